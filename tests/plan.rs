@@ -1,5 +1,5 @@
 //! Plan scripts: what an operator does, and what then is to be seen, as text. `HOLDFAST_RENEW=1` writes what
-//! is seen now.
+//! is seen now; `HOLDFAST_PLANS=move,grow` runs only those with one of these words in their names.
 
 use std::{fs, path::Path};
 
@@ -20,6 +20,12 @@ fn every_script_shows_what_it_says() {
     let mut scripts: Vec<_> = fs::read_dir(&dir).unwrap().map(|entry| entry.unwrap().path()).collect();
     scripts.sort();
     assert!(scripts.len() >= AT_LEAST, "{} scripts in {}", scripts.len(), dir.display());
+    if let Ok(words) = std::env::var("HOLDFAST_PLANS") {
+        scripts.retain(|path| {
+            words.split(',').any(|word| path.file_name().unwrap().to_string_lossy().contains(word))
+        });
+        assert!(!scripts.is_empty(), "no script has {words} in its name");
+    }
     let renew = std::env::var_os("HOLDFAST_RENEW").is_some();
     let mut differ = Vec::new();
     for path in scripts {

@@ -299,10 +299,12 @@ fn mkdir_and_rmdir_become_wishes_where_they_are_verbs() {
     assert_eq!(tree::rmdir(&view, "volumes/db/on/box3"), Ok(client("box3", false)));
     assert_eq!(wish(&view, "volumes/db/on/box3/kind", "client"), client("box3", true));
     let place = |boxes: &[&str]| Some(Place::Boxes(boxes.iter().map(|on| world::on(on)).collect()));
-    let more = change(|c| (c.replicas, c.place) = (Some(Or::Set(3)), place(&["box1", "box2", "box3"])));
+    let more = change(|c| {
+        (c.replicas, c.place, c.once) = (Some(Or::Set(3)), place(&["box1", "box2", "box3"]), true)
+    });
     assert_eq!(wish(&view, "volumes/db/on/box3/kind", "replica"), Wish::ChangeVolume(name("db"), more));
     let fewer = change(|c| {
-        (c.replicas, c.place) = (Some(Or::Set(1)), place(&["box2"]));
+        (c.replicas, c.place, c.once) = (Some(Or::Set(1)), place(&["box2"]), true);
         c.client = Some((world::on("box1"), true));
     });
     assert_eq!(wish(&view, "volumes/db/on/box1/kind", "client"), Wish::ChangeVolume(name("db"), fewer));

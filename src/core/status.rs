@@ -9,6 +9,7 @@ mod health;
 mod here;
 mod leg;
 mod mounts;
+mod placing;
 pub mod state;
 mod stop;
 mod table;

@@ -8,7 +8,7 @@ use crate::core::{
     model::{
         date::span_text,
         drbd::minor_of,
-        intent::{Assignment, Checking, Place, Volume},
+        intent::{Assignment, Checking, Volume},
         names::BoxName,
         refusal,
         size::Size,
@@ -31,14 +31,6 @@ fn size_text(size: Option<Size>) -> String {
     size.map_or("none".to_owned(), |size| size.to_string())
 }
 
-/// The boxes with `between` them, or `auto`.
-fn place_text(volume: &Volume, between: &str) -> String {
-    match &volume.place {
-        Place::Auto => "auto".to_owned(),
-        Place::Boxes(boxes) => boxes.iter().map(BoxName::as_str).collect::<Vec<_>>().join(between),
-    }
-}
-
 pub fn size(view: &View, args: &Args<'_>) -> Text {
     let (volume, nr) = (args.volume(view)?, args.device_nr().unwrap_or(0));
     Some(size_text(if nr == 0 { volume.size } else { *volume.more.get(&nr)? }))
@@ -49,7 +41,7 @@ pub fn replicas(view: &View, args: &Args<'_>) -> Text {
 }
 
 pub fn place(view: &View, args: &Args<'_>) -> Text {
-    Some(place_text(args.volume(view)?, " "))
+    Some(args.volume(view)?.place_text(" "))
 }
 
 pub fn pool(view: &View, args: &Args<'_>) -> Text {
@@ -95,7 +87,7 @@ fn spec_text(volume: &Volume) -> String {
         "size={}{devices} replicas={} place={} pool={} group={} spread={}",
         size_text(volume.size),
         or_default(volume.replicas),
-        place_text(volume, ","),
+        volume.place_text(","),
         or_default(volume.pool.as_ref()),
         volume.group,
         or_default(volume.spread.as_ref())

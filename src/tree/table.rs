@@ -105,7 +105,8 @@ pub static TABLE: &[Row] = &[
     ),
     wish(
         "volumes/VOL/place",
-        "auto, or the boxes that may have a copy: with more than replicas, some of them",
+        "auto; the boxes that may have a copy: with more than replicas, some of them; or a label of boxes, like zone:a, or with \
+         numbers of copies zone:a:2 zone:b:1",
         read_volume::place,
         write::place,
     ),

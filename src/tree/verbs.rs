@@ -7,7 +7,7 @@ use super::{
 };
 use crate::core::{
     model::{
-        intent::{Assignment, Place},
+        intent::{Assignment, Place, Volume},
         names::{BoxName, VolumeName},
         refusal::{Errno, Refusal, quote},
         wish::{VolumeChange, Wish},
@@ -113,7 +113,7 @@ fn new_name(name: &str) -> Result<VolumeName, Refusal> {
     VolumeName::new(name).map_err(|refusal| Refusal::new(Errno::NotPermitted, refusal.text))
 }
 
-/// The boxes that have a copy are named from then on, as if they had been written into `place`.
+/// Where `place` names boxes, it names the new one from then on. Elsewhere it stays as it is.
 fn move_copy(view: &View, name: &VolumeName, on: &BoxName, to: BoxName) -> Result<Wish, Refusal> {
     let volume = view.intent.volumes.get(name);
     let a = volume.and_then(|volume| view.intent.assignments.get(&volume.id));
@@ -124,7 +124,7 @@ fn move_copy(view: &View, name: &VolumeName, on: &BoxName, to: BoxName) -> Resul
         );
         return Err(Refusal::new(Errno::NotFound, text));
     }
-    let named = volume.and_then(|volume| volume.place.boxes()).filter(|named| named.contains(on));
+    let named = volume.and_then(Volume::named).filter(|named| named.contains(on));
     // One that is to go, because its copy moves here, may be kept after all.
     if has(&to) && named.is_none_or(|named| named.contains(&to)) {
         // Not EEXIST: mv would take something for overwritten.
@@ -139,7 +139,8 @@ fn move_copy(view: &View, name: &VolumeName, on: &BoxName, to: BoxName) -> Resul
         named.cloned().unwrap_or_else(|| a.into_iter().flat_map(Assignment::replicas).cloned().collect());
     boxes.remove(on);
     boxes.insert(to);
-    let change = VolumeChange { place: Some(Place::Boxes(boxes)), ..VolumeChange::default() };
+    let once = volume.is_some_and(|volume| volume.place == Place::Auto);
+    let change = VolumeChange { place: Some(Place::Boxes(boxes)), once, ..VolumeChange::default() };
     Ok(Wish::ChangeVolume(name.clone(), change))
 }
 

@@ -15,7 +15,7 @@ use crate::core::{
         disk::Disk,
         hex,
         intent::{Checking, Duty, Place},
-        labels::{Labels, Spread},
+        labels::{Labels, Spread, Zones},
         names::{BoxName, ClusterName, DiskName, GroupName, PoolName, VolumeName},
         numbers::DEVICES_MAX,
         options::Options,
@@ -101,6 +101,12 @@ fn set(
         "size" => change.size = wished_size(view, args, value)?,
         "devices" => change.devices = devices(value)?,
         "replicas" => change.replicas = Some(or_default(value, parse_replicas)?),
+        "place" if value.contains([':', '=']) => {
+            let zones =
+                Zones::parse(&value.split([' ', ',']).filter(|word| !word.is_empty()).collect::<Vec<_>>())?;
+            change.replicas = change.replicas.take().or(zones.copies().map(Or::Set));
+            (change.place, change.zones) = (Some(Place::Auto), Some(zones.into()));
+        }
         "place" => change.place = Some(parse_place(value)?),
         "pool" => change.pool = Some(or_default(value, PoolName::new)?),
         "group" => change.group = Some(GroupName::new(value)?),
@@ -277,8 +283,7 @@ pub fn role(view: &View, args: &Args<'_>, value: &str) -> Wished {
     Ok(Wish::SetRole(VolumeName::new(args.volume)?, BoxName::new(args.on)?, primary))
 }
 
-/// A copy more or less is asked for by naming all boxes that are to have one, as if they had been written
-/// into `place`.
+/// A copy more or less is asked for by naming all boxes that are to have one, as `mv` does.
 pub fn kind(view: &View, args: &Args<'_>, value: &str) -> Wished {
     let (name, on) = (VolumeName::new(args.volume)?, BoxName::new(args.on)?);
     let Some(volume) = args.volume(view) else {
@@ -314,6 +319,7 @@ pub fn kind(view: &View, args: &Args<'_>, value: &str) -> Wished {
     }
     if replicas.is_some() {
         (change.replicas, change.place) = (replicas.map(Or::Set), Some(Place::Boxes(holders)));
+        change.once = volume.place == Place::Auto;
     }
     Ok(Wish::ChangeVolume(name, change))
 }

@@ -183,6 +183,8 @@ pub fn volume(random: &mut Random) -> Volume {
         hold: random.one_in(9),
         two_primaries_s: random.below(2) as u64,
         two_primaries_at_s: 0,
+        zones: None,
+        aim: None,
         more: some(random, 2, |random| (1 + random.below(9) as u16, maybe(random, size)))
             .into_iter()
             .collect(),
@@ -557,6 +559,8 @@ fn wish(random: &mut Random) -> Wish {
                 size: maybe(random, size),
                 replicas: maybe(random, |random| or(random, |random| random.below(4) as u8)),
                 place: maybe(random, place),
+                zones: None,
+                once: random.one_in(4),
                 pool: maybe(random, |random| or(random, pool)),
                 group: maybe(random, group_name),
                 options: maybe(random, |random| word(random, &OPTIONS)),

@@ -21,7 +21,9 @@ use holdfast::{
     tree::{self, Kind},
 };
 
-const SCRAPS: [&[u8]; 26] = [
+const SCRAPS: [&[u8]; 28] = [
+    b"zone:a",
+    b"zone:a:2,zone:b:1",
     b"blank size>=1G rotational=0",
     b"main wipe=S-vdd",
     b"20G",

@@ -296,6 +296,8 @@ fn volume(nth: Nth, order: &Order) -> Option<Record> {
             hold: false,
             two_primaries_s: 0,
             two_primaries_at_s: 0,
+            zones: None,
+            aim: None,
             more: BTreeMap::new(),
         })
     })

@@ -114,6 +114,8 @@ fn volume(name: &str, digit: &str, size: Option<Size>) -> Volume {
         hold: false,
         two_primaries_s: 0,
         two_primaries_at_s: 0,
+        zones: None,
+        aim: None,
         more: BTreeMap::new(),
     }
 }

@@ -52,6 +52,8 @@ pub fn volume(name: &str, number: u64, size: Option<u64>) -> Volume {
         hold: false,
         two_primaries_s: 0,
         two_primaries_at_s: 0,
+        zones: None,
+        aim: None,
         more: BTreeMap::new(),
     }
 }

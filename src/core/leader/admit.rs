@@ -240,7 +240,7 @@ fn change_group(
             continue;
         };
         // Each counts on what the ones before it leave.
-        let boxes = copies::check_places(&World { intent: &intent, ..*world }, a, volume, drbd)?;
+        let boxes = copies::check_places(&World { intent: &intent, ..*world }, a, volume, drbd, false)?;
         if let Some(pool) = intent.pool_of(volume) {
             let mut later = a.clone();
             add_replicas(&intent, &mut later, &boxes, &pool);

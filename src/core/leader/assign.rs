@@ -7,8 +7,9 @@ use std::{
 };
 
 use super::{
-    disks,
-    place::{Clients, Wanted, are_near, replicas_max},
+    disks, moves,
+    passed::{reasons, remedies},
+    place::{Clients, Wanted, are_near, misplaced, replicas_max},
     replicas::{self, add_client, add_replicas, check_tie_breaker, find_places, removal, tie_breakers},
     sync_turns::SyncTurns,
     trash,
@@ -113,6 +114,9 @@ pub fn assign(
     let over = votes_over(&World { intent, reports, alive });
     intent.apply(&over);
     txn.extend(over);
+    let moved = moves::ended(&World { intent, reports, alive }, open.iter(), drbd);
+    intent.apply(&moved);
+    txn.extend(moved);
     let homeless = alive.iter().filter_map(|name| reports.get(name)).flat_map(|report| &report.homeless);
     let homeless: BTreeSet<&VolumeName> =
         homeless.filter_map(|id| Some(&intent.volume_of(intent.assignments.get(id)?)?.name)).collect();
@@ -182,7 +186,8 @@ fn is_decided(intent: &Intent, volume: &Volume, drbd: DrbdVersion) -> bool {
     let (pool, spread) = (intent.pool_of(volume), intent.spread_of(volume));
     let is_near = |(at, name)| a.replicas().take(at).any(|other| are_near(intent, spread, name, other));
     let placed = a.replicas().count() <= replicas
-        && volume.place.boxes().is_none_or(|boxes| a.replicas().all(|name| boxes.contains(name)))
+        && volume.aim.is_none()
+        && misplaced(intent, volume, a).next().is_none()
         && a.legs.values().all(|leg| leg.pool.is_none() || leg.pool == pool)
         && !a.replicas().enumerate().any(is_near);
     a == &grown
@@ -257,9 +262,9 @@ pub fn assign_volume(
     } else {
         let (boxes, why) = find_places(world, &a, &wanted, replicas);
         if boxes.len() < replicas {
-            let why = if why.is_empty() { "there are no further boxes".to_owned() } else { why.join("; ") };
+            let (why, next) = (reasons(&why), remedies(world.intent, volume, &why, boxes.len()));
             let text = format!(
-                "{} cannot be placed: {} of {replicas} replicas find room: {why}",
+                "{} cannot be placed: {} of {replicas} replicas find room: {why}; {next}",
                 volume.name,
                 boxes.len()
             );
@@ -292,7 +297,7 @@ fn first_assignment(intent: &Intent, volume: &Volume, size: Size) -> Result<Assi
         Refusal::new(
             Errno::NoSpace,
             format!(
-                "{} cannot be made: all ports from {PORT_FIRST} to {} are taken",
+                "{} cannot be made: all ports from {PORT_FIRST} to {} are taken; each volume has one, also in the trash: rmdir one in trash, or a volume and then that",
                 volume.name,
                 META_PORT - 1
             ),
@@ -400,7 +405,8 @@ fn assign_meta(world: &World<'_>, drbd: DrbdVersion) -> Txn {
     let Some(pool) = old.legs.values().find_map(|leg| leg.pool.clone()) else { return Txn::new() };
     let replicas = META_REPLICAS.min(replicas_max(drbd));
     let clients = Clients::new();
-    let wanted = Wanted { replicas, only: None, pool: &pool, drbd, spread: None, clients: &clients };
+    let wanted =
+        Wanted { replicas, only: None, zones: None, pool: &pool, drbd, spread: None, clients: &clients };
     if is_complete(world.intent, old, replicas, drbd, &clients)
         && !replicas::has_stray(world, old, &wanted)
         && !old.legs.values().any(|leg| leg.had_copy)
@@ -427,7 +433,8 @@ pub fn meta_has_place(world: &World<'_>, a: &Assignment) -> bool {
     let pool = a.legs.values().find_map(|leg| leg.pool.as_ref());
     drbd.zip(pool).is_some_and(|(drbd, pool)| {
         let replicas = META_REPLICAS.min(replicas_max(drbd));
-        let wanted = Wanted { replicas, only: None, pool, drbd, spread: None, clients: &Clients::new() };
+        let wanted =
+            Wanted { replicas, only: None, zones: None, pool, drbd, spread: None, clients: &Clients::new() };
         a.replicas().filter(stays).count() >= replicas || !find_places(world, a, &wanted, 1).0.is_empty()
     })
 }

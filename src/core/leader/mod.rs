@@ -3,6 +3,8 @@
 pub mod admit;
 pub mod assign;
 pub mod disks;
+mod moves;
+pub mod passed;
 pub mod place;
 pub mod replicas;
 pub mod sync_turns;

@@ -3,10 +3,12 @@
 
 use std::{cmp::Reverse, collections::BTreeSet};
 
+use super::passed::{Cause, Passed};
 use crate::core::{
     model::{
         drbd::DrbdVersion,
         intent::{Assignment, Duty, Intent, Removal, Volume},
+        labels::Zones,
         names::{BoxName, LabelName, PoolName, VolumeId},
         report::Vg,
         size::Size,
@@ -22,6 +24,8 @@ pub struct Want<'a> {
     pub taken: &'a BTreeSet<BoxName>,
     /// Only these, where the operator named them.
     pub only: Option<&'a BTreeSet<BoxName>>,
+    /// Only on boxes with these labels.
+    pub zones: Option<&'a Zones>,
     /// What the LVs of a replica take.
     pub size: Size,
     /// [`Assignment::block_bytes`]
@@ -39,17 +43,19 @@ pub struct Want<'a> {
 type Filter = fn(&World<'_>, &BoxName, &Want<'_>) -> Result<(), String>;
 
 /// In this order: the first that refuses is the reason given.
-const FILTERS: [Filter; 10] = [
-    stays,
-    is_active,
-    is_alive,
-    is_named,
-    has_label,
-    is_not_leaving,
-    has_same_drbd,
-    has_pool,
-    has_small_blocks,
-    has_room,
+const FILTERS: [(Filter, Cause); 12] = [
+    (stays, Cause::Leaves),
+    (is_named, Cause::Place),
+    (is_in_a_zone, Cause::Place),
+    (is_active, Cause::Duty),
+    (is_alive, Cause::Away),
+    (has_label, Cause::Spread),
+    (is_not_leaving, Cause::Busy),
+    (has_same_drbd, Cause::Unwell),
+    (has_all_disks, Cause::Unwell),
+    (has_pool, Cause::NoDisk),
+    (has_small_blocks, Cause::Blocks),
+    (has_room, Cause::Room),
 ];
 
 fn stays(world: &World<'_>, name: &BoxName, _: &Want<'_>) -> Result<(), String> {
@@ -71,6 +77,11 @@ fn is_alive(world: &World<'_>, name: &BoxName, _: &Want<'_>) -> Result<(), Strin
 fn is_named(_: &World<'_>, name: &BoxName, want: &Want<'_>) -> Result<(), String> {
     let named = want.only.is_none_or(|only| only.contains(name));
     named.then_some(()).ok_or_else(|| format!("place does not name {name}"))
+}
+
+fn is_in_a_zone(world: &World<'_>, name: &BoxName, want: &Want<'_>) -> Result<(), String> {
+    let is = fits_zone(world.intent, want.zones, name, std::iter::empty());
+    is.then_some(()).ok_or_else(|| format!("{name} has no label that place names"))
 }
 
 fn has_label(world: &World<'_>, name: &BoxName, want: &Want<'_>) -> Result<(), String> {
@@ -95,7 +106,7 @@ fn has_same_drbd(world: &World<'_>, name: &BoxName, want: &Want<'_>) -> Result<(
     }
 }
 
-fn has_pool(world: &World<'_>, name: &BoxName, want: &Want<'_>) -> Result<(), String> {
+fn has_all_disks(world: &World<'_>, name: &BoxName, want: &Want<'_>) -> Result<(), String> {
     let vgs = world.current(name).map(|r| &r.vgs);
     match vgs.and_then(|v| v.known()) {
         None => Err(format!("{name}'s volume groups could not be read")),
@@ -103,9 +114,13 @@ fn has_pool(world: &World<'_>, name: &BoxName, want: &Want<'_>) -> Result<(), St
             "{name}: pool {} misses a disk, and takes nothing new before it is back or given up",
             want.pool
         )),
-        Some(vgs) if vgs.contains_key(want.pool) => Ok(()),
-        Some(_) => Err(format!("{name} has no disk in pool {}", want.pool)),
+        Some(_) => Ok(()),
     }
+}
+
+fn has_pool(world: &World<'_>, name: &BoxName, want: &Want<'_>) -> Result<(), String> {
+    let vg = world.current(name).and_then(|report| report.vgs.known()?.get(want.pool));
+    vg.map(drop).ok_or_else(|| format!("{name} has no disk in pool {}", want.pool))
 }
 
 fn has_small_blocks(world: &World<'_>, name: &BoxName, want: &Want<'_>) -> Result<(), String> {
@@ -122,13 +137,13 @@ fn has_room(world: &World<'_>, name: &BoxName, want: &Want<'_>) -> Result<(), St
 }
 
 /// Up to `count` boxes for further replicas, best first; and why each other box was not taken.
-pub fn place(world: &World<'_>, want: &Want<'_>, count: usize) -> (Vec<BoxName>, Vec<String>) {
+pub fn place(world: &World<'_>, want: &Want<'_>, count: usize) -> (Vec<BoxName>, Vec<Passed>) {
     let mut fit = Vec::new();
     let mut refusals = Vec::new();
     for name in world.intent.members.keys().filter(|name| !want.taken.contains(*name)) {
-        match FILTERS.iter().try_for_each(|filter| filter(world, name, want)) {
-            Ok(()) => fit.push(name.clone()),
-            Err(why) => refusals.push(why),
+        match FILTERS.iter().find_map(|(filter, cause)| Some((filter(world, name, want).err()?, *cause))) {
+            None => fit.push(name.clone()),
+            Some((text, cause)) => refusals.push(Passed { on: name.clone(), cause, text }),
         }
     }
     fit.sort_by_cached_key(|name| {
@@ -146,7 +161,7 @@ fn of_one_kind(
     want: &Want<'_>,
     count: usize,
     fit: &[BoxName],
-) -> (Vec<BoxName>, Vec<String>) {
+) -> (Vec<BoxName>, Vec<Passed>) {
     let blocks = |name: &BoxName| world.block_bytes(name, want.pool);
     let kinds: BTreeSet<u32> = fit.iter().map(blocks).filter(|bytes| *bytes > 0).collect();
     let is_of = |name: &BoxName, kind: u32| [0, kind].contains(&blocks(name));
@@ -165,19 +180,26 @@ fn choose<'a>(
     want: &Want<'_>,
     count: usize,
     fit: impl Iterator<Item = &'a BoxName>,
-) -> (Vec<BoxName>, Vec<String>) {
+) -> (Vec<BoxName>, Vec<Passed>) {
     let (mut taken, mut refusals) = (Vec::new(), Vec::new());
     for name in fit {
         if taken.len() == count {
             break;
         }
+        if !fits_zone(world.intent, want.zones, name, want.beside.iter().chain(&taken)) {
+            let text =
+                format!("the boxes with the label of {name} have all the copies that place gives them");
+            refusals.push(Passed { on: name.clone(), cause: Cause::Place, text });
+            continue;
+        }
         let near = |other: &&BoxName| are_near(world.intent, want.spread, name, other);
         let same = want.beside.iter().chain(&taken).find(near).zip(want.spread);
         match same.and_then(|(other, label)| Some((other, label, world.intent.label(other, label)?))) {
             Some((other, label, value)) => {
-                refusals.push(format!(
+                let text = format!(
                     "{name} has the label {label}={value}, as {other} has, which has a copy or gets one"
-                ));
+                );
+                refusals.push(Passed { on: name.clone(), cause: Cause::Spread, text });
             }
             None => taken.push(name.clone()),
         }
@@ -204,8 +226,11 @@ pub fn may_join(world: &World<'_>, a: &Assignment, name: &BoxName, drbd: DrbdVer
 /// The box that votes without a replica: of those that could, one that is near no replica, and has the fewest
 /// legs.
 pub fn place_tie_breaker(world: &World<'_>, a: &Assignment, wanted: &Wanted<'_>) -> Option<BoxName> {
-    let is_near =
-        |name: &BoxName| a.replicas().any(|other| are_near(world.intent, wanted.spread, name, other));
+    let zone = wanted.zones.filter(|zones| zones.values.len() > 1).map(|zones| &zones.label);
+    let is_near = |name: &BoxName| {
+        [zone, wanted.spread]
+            .map(|label| a.replicas().any(|other| are_near(world.intent, label, name, other)))
+    };
     let boxes = world.intent.staying().map(|member| &member.name);
     let could = boxes.filter(|name| may_join(world, a, name, wanted.drbd));
     let rank = |name: &&BoxName| {
@@ -236,6 +261,8 @@ pub struct Wanted<'a> {
     pub replicas: usize,
     /// Only on these boxes, where the operator named them.
     pub only: Option<&'a BTreeSet<BoxName>>,
+    /// Only on boxes with these labels.
+    pub zones: Option<&'a Zones>,
     /// The pool that their LVs go to.
     pub pool: &'a PoolName,
     /// The DRBD that the boxes run.
@@ -253,8 +280,8 @@ impl<'a> Wanted<'a> {
     /// Of a volume.
     pub fn of(intent: &'a Intent, volume: &'a Volume, pool: &'a PoolName, drbd: DrbdVersion) -> Self {
         let replicas = usize::from(intent.replicas_of(volume)).min(replicas_max(drbd));
-        let (only, spread) = (volume.place.boxes(), intent.spread_of(volume));
-        Self { replicas, only, pool, drbd, spread, clients: &volume.clients }
+        let (only, spread) = (volume.named(), intent.spread_of(volume));
+        Self { replicas, only, zones: volume.zones.as_deref(), pool, drbd, spread, clients: &volume.clients }
     }
 }
 
@@ -262,4 +289,45 @@ impl<'a> Wanted<'a> {
 pub fn are_near(intent: &Intent, spread: Option<&LabelName>, one: &BoxName, other: &BoxName) -> bool {
     let value = |name| intent.label(name, spread?);
     value(one).is_some_and(|same| value(other) == Some(same))
+}
+
+/// The box has a label that `zones` names, and the copies `beside` it leave a place in its zone. It may be
+/// among these itself.
+pub fn fits_zone<'a>(
+    intent: &Intent,
+    zones: Option<&Zones>,
+    name: &BoxName,
+    beside: impl Iterator<Item = &'a BoxName>,
+) -> bool {
+    let Some(zones) = zones else { return true };
+    let Some(value) = intent.label(name, &zones.label) else { return false };
+    let there = beside.filter(|other| *other != name && intent.label(other, &zones.label) == Some(value));
+    there.count() < zones.most(value)
+}
+
+/// Whether the labels in `place` or in `spread` keep a copy off this box, with others `beside` it.
+pub fn labels_forbid<'a>(
+    intent: &Intent,
+    volume: &Volume,
+    name: &BoxName,
+    mut beside: impl Iterator<Item = &'a BoxName> + Clone,
+) -> Option<Cause> {
+    if !fits_zone(intent, volume.zones.as_deref(), name, beside.clone()) {
+        return Some(Cause::Place);
+    }
+    let label = intent.spread_of(volume)?;
+    let near = beside.any(|other| other != name && are_near(intent, Some(label), name, other));
+    (near || intent.label(name, label).is_none()).then_some(Cause::Spread)
+}
+
+/// The boxes with a copy that `place` or a move wants elsewhere; of a zone with too many, all.
+pub fn misplaced<'a>(
+    intent: &'a Intent,
+    volume: &'a Volume,
+    a: &'a Assignment,
+) -> impl Iterator<Item = &'a BoxName> {
+    a.replicas().filter(move |name| {
+        volume.named().is_some_and(|named| !named.contains(*name))
+            || !fits_zone(intent, volume.zones.as_deref(), name, a.replicas())
+    })
 }

@@ -6,7 +6,8 @@
 use std::{cmp::Reverse, collections::BTreeSet};
 
 use super::{
-    place::{Clients, Want, Wanted, are_near, may_join, place, place_tie_breaker, replicas_max},
+    passed::Passed,
+    place::{Clients, Want, Wanted, are_near, fits_zone, may_join, place, place_tie_breaker, replicas_max},
     sync_turns::SyncTurns,
 };
 use crate::core::{
@@ -172,16 +173,24 @@ fn is_stray(copy: &Replica<'_>, wanted: &Wanted<'_>) -> bool {
     let Replica { world, a, .. } = copy;
     let stays = |one: &Replica<'_>| {
         wanted.only.is_none_or(|only| only.contains(one.on))
+            && fits_zone(world.intent, wanted.zones, one.on, std::iter::empty())
             && one.leg.pool.as_ref() == Some(wanted.pool)
             && world.duty(one.on) != Duty::Drain
             && !world.is_given_up(one.on)
             && !one.is_homeless()
     };
     // Of two that are too near the one stays that is used.
-    let comes_first = |one: &Replica<'_>| (!one.is_in_use(), one.on) < (!copy.is_in_use(), copy.on);
-    let near =
-        |other: &Replica<'_>| other.on != copy.on && are_near(world.intent, wanted.spread, copy.on, other.on);
-    !stays(copy) || Replica::copies(world, a).filter(near).any(|other| stays(&other) && comes_first(&other))
+    let comes_first =
+        |one: &Replica<'_>, other: &Replica<'_>| (!one.is_in_use(), one.on) < (!other.is_in_use(), other.on);
+    let is_apart = |one: &Replica<'_>| {
+        let near = |other: &Replica<'_>| {
+            other.on != one.on && are_near(world.intent, wanted.spread, one.on, other.on)
+        };
+        stays(one)
+            && !Replica::copies(world, a).filter(near).any(|other| stays(&other) && comes_first(&other, one))
+    };
+    let before = Replica::copies(world, a).filter(|other| comes_first(other, copy) && is_apart(other));
+    !is_apart(copy) || !fits_zone(world.intent, wanted.zones, copy.on, before.map(|other| other.on))
 }
 
 /// Some copy is to go elsewhere.
@@ -210,7 +219,7 @@ pub fn find_places(
     a: &Assignment,
     wanted: &Wanted<'_>,
     count: usize,
-) -> (Vec<BoxName>, Vec<String>) {
+) -> (Vec<BoxName>, Vec<Passed>) {
     find_free(world, a, wanted, &a.replicas().cloned().collect(), count)
 }
 
@@ -220,7 +229,7 @@ pub fn find_places_later(
     a: &Assignment,
     wanted: &Wanted<'_>,
     count: usize,
-) -> (Vec<BoxName>, Vec<String>) {
+) -> (Vec<BoxName>, Vec<Passed>) {
     find_free(world, a, wanted, &staying(world, a, wanted), count)
 }
 
@@ -236,12 +245,16 @@ fn find_free(
     wanted: &Wanted<'_>,
     taken: &BTreeSet<BoxName>,
     count: usize,
-) -> (Vec<BoxName>, Vec<String>) {
-    let Wanted { only, pool, drbd, spread, .. } = *wanted;
+) -> (Vec<BoxName>, Vec<Passed>) {
+    let Wanted { only, zones, pool, drbd, spread, .. } = *wanted;
     let beside = staying(world, a, wanted);
     let (id, size) = (&a.id, lv::lvs_size_for(a, drbd));
     let block_bytes = a.block_bytes;
-    place(world, &Want { id, taken, only, size, block_bytes, pool, drbd, spread, beside: &beside }, count)
+    place(
+        world,
+        &Want { id, taken, only, zones, size, block_bytes, pool, drbd, spread, beside: &beside },
+        count,
+    )
 }
 
 /// A voter's box may become a replica's.

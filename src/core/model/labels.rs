@@ -1,5 +1,7 @@
 //! PURE: labels of boxes, like `rack=r1`, and over which of them a volume's copies are spread.
 
+mod zones;
+
 use std::{collections::BTreeMap, fmt};
 
 use serde::{Deserialize, Serialize};
@@ -8,6 +10,8 @@ use super::{
     names::LabelName,
     refusal::{Errno, Refusal, quote},
 };
+
+pub use zones::Zones;
 
 /// What copies are always spread over, so that no label can be called so.
 const BOX: &str = "box";

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     intent::{Checking, Duty, Group, Member, Place, Record, Volume},
-    labels::{Labels, Spread},
+    labels::{Labels, Spread, Zones},
     names::{BoxName, DiskName, GroupName, PoolName, VolumeName},
     options::Options,
     size::Size,
@@ -43,6 +43,11 @@ pub struct VolumeChange {
     pub replicas: Option<Or<u8>>,
     /// `place`
     pub place: Option<Place>,
+    /// With `place` auto: the label that was written there.
+    pub zones: Option<Box<Zones>>,
+    /// The boxes in `place` are only where the copies move now. A leader of an older version writes them into
+    /// `place`.
+    pub once: bool,
     /// `pool`
     pub pool: Option<Or<PoolName>>,
     /// `group`
@@ -76,13 +81,23 @@ pub enum DeviceChange {
 impl VolumeChange {
     /// Makes the volume what is asked.
     pub fn apply(&self, to: &mut Volume) {
+        let lies =
+            |v: &Volume| (v.replicas, v.place_text(" "), v.pool.clone(), v.group.clone(), v.spread.clone());
+        let before = lies(to);
         to.size = self.size.or(to.size);
         self.replicas.iter().for_each(|replicas| to.replicas = replicas.value());
-        self.place.iter().for_each(|place| to.place.clone_from(place));
+        if let Some(place) = self.place.as_ref().filter(|_| !self.once) {
+            (to.place, to.zones) = (place.clone(), self.zones.clone().filter(|_| *place == Place::Auto));
+        }
         self.pool.iter().for_each(|pool| to.pool = pool.value());
         self.group.iter().for_each(|group| to.group.clone_from(group));
         self.options.iter().for_each(|options| to.options.clone_from(options));
         self.spread.iter().for_each(|spread| to.spread = spread.value());
+        if self.once {
+            to.aim = self.place.as_ref().and_then(Place::boxes).cloned();
+        } else if lies(to) != before {
+            to.aim = None; // the newer word counts
+        }
         to.hold = self.hold.unwrap_or(to.hold);
         to.two_primaries_s = self.two_primaries_s.unwrap_or(to.two_primaries_s);
         for (nr, change) in &self.devices {

@@ -4,15 +4,11 @@ use std::collections::BTreeSet;
 
 use super::{
     leg::are_split,
-    mounts,
+    mounts, placing,
     state::{State, resource_state, spare, trouble_line, volume_state},
 };
 use crate::core::{
-    leader::{
-        assign::META_REPLICAS,
-        place::{self, are_near},
-        voting::voted_for_away,
-    },
+    leader::{assign::META_REPLICAS, place, voting::voted_for_away},
     model::{
         date::utc,
         disk::{Disk, Standing},
@@ -193,7 +189,8 @@ fn what_follows(view: &View, member: &Member) -> String {
     let (world, name) = (view.world(), &member.name);
     let volumes = view.intent.assignments.values().filter(|a| !a.is_meta());
     let copies = volumes.filter_map(|a| Replica::of(&world, a, name)).filter(Replica::has_copy);
-    let (anew, stay): (Vec<_>, Vec<_>) = copies.partition(Replica::is_done_without);
+    let (anew, stay): (Vec<_>, Vec<_>) =
+        copies.partition(|copy| copy.is_done_without() && placing::is_free(view, copy.a, name));
     let removes = view.intent.removals.values().any(|removal| &removal.on == name);
     if view.intent.members.len() < 3 || anew.is_empty() && stay.is_empty() && !removes {
         return String::new();
@@ -441,8 +438,7 @@ fn replication(view: &View, volume: &Volume) -> Vec<String> {
     let mut lines: Vec<_> = sentence(view, assignment, &about, &state).into_iter().collect();
     if let Some(assignment) = assignment {
         lines.extend(waits_for_close(view, volume, assignment, &about));
-        lines.extend(kept_by_place(view, volume, assignment, &about));
-        lines.extend(near(view, volume, assignment, &about));
+        lines.extend(placing::problems(view, volume, assignment, &about));
         lines.extend(held_by_away(view, volume, &about));
         lines.extend(unborn(view, assignment, &about));
         lines.extend(perhaps_old(view, assignment, &about));
@@ -455,19 +451,6 @@ fn replication(view: &View, volume: &Volume) -> Vec<String> {
         lines.extend(mounts::stopped(view, assignment, &about));
     }
     lines
-}
-
-/// A box has no place for its copy, and the operator named the boxes.
-fn kept_by_place(view: &View, volume: &Volume, assignment: &Assignment, about: &str) -> Option<String> {
-    let named = volume.place.boxes()?;
-    let homeless = |name: &BoxName| view.current(name).is_some_and(|r| r.homeless.contains(&assignment.id));
-    let on = assignment.replicas().find(|name| homeless(name))?;
-    let mut others = view.intent.members.values().filter(|member| !named.contains(&member.name));
-    others.find(|member| member.duty == Duty::Active)?;
-    let named = named.iter().map(BoxName::as_str).collect::<Vec<_>>().join(" ");
-    Some(format!(
-        "{about}: {on} has no disk for its copy, and place names only {named}: to have it made on another box: echo auto > {about}/place"
-    ))
 }
 
 /// 8.4: the role is where nobody can be asked.
@@ -514,32 +497,19 @@ fn differ(assignment: &Assignment, about: &str) -> Option<String> {
     ))
 }
 
-/// Two copies that are to have nothing in common have.
-fn near(view: &View, volume: &Volume, assignment: &Assignment, about: &str) -> Option<String> {
-    let (intent, label) = (&view.intent, view.intent.spread_of(volume)?);
-    if let Some(on) = assignment.replicas().find(|on| intent.label(on, label).is_none()) {
-        return Some(format!(
-            "{about}: {on} has a copy and no label {label}, over which the copies are to be spread: echo {label}=VALUE > \
-             nodes/{on}/labels"
-        ));
-    }
-    let pair = assignment.replicas().enumerate().find_map(|(at, one)| {
-        let near = |other: &&BoxName| are_near(intent, Some(label), one, other);
-        Some((assignment.replicas().take(at).find(near)?, one))
-    });
-    let ((other, one), value) = pair.and_then(|pair| Some((pair, intent.label(pair.1, label)?)))?;
-    Some(format!(
-        "{about}: both {other} and {one} have the label {label}={value}: one copy moves as soon as a box with another {label} has \
-         room for it"
-    ))
-}
-
 /// A box is given up, and its copy is not made anew all the same.
 fn waited_for(view: &View, assignment: &Assignment, about: &str) -> Option<String> {
     let world = view.world();
     let mut given_up = Replica::copies(&world, assignment).filter(|copy| world.is_given_up(copy.on));
     given_up.find_map(|copy| {
         let name = copy.on;
+        let undecided = assignment.legs.len() == 2 && !assignment.fenced && view.intent.members.len() > 2;
+        if undecided && copy.blocker().is_none() {
+            return Some(format!(
+                "{about}: its copy on {name} is not made anew: no third box had a vote, so it may have been used there; bring \
+                 {name} back; if it is gone for good: rmdir nodes/{name}"
+            ));
+        }
         let why = match copy.blocker()? {
             Blocker::InUse => format!(
                 "it counts as used there; if {name} is off for good: echo secondary > {about}/on/{name}/role"

@@ -4,6 +4,7 @@ use std::fmt;
 
 use super::leg::{LegState, leg_state};
 use crate::core::{
+    leader::place::misplaced,
     model::{
         drbd::{Device, DiskState, Resource, Role},
         intent::{Assignment, Duty, Place, Volume},
@@ -146,11 +147,11 @@ pub(crate) fn spare<'a>(
     assignment: &'a Assignment,
 ) -> impl Iterator<Item = &'a BoxName> {
     let more = assignment.replicas().count() > usize::from(view.intent.replicas_of(volume));
-    let named = volume.place.boxes();
+    let misplaced: Vec<_> = misplaced(&view.intent, volume, assignment).cloned().collect();
     let drains = |name: &BoxName| view.world().duty(name) == Duty::Drain;
     let pool = view.intent.pool_of(volume);
     let elsewhere = move |name: &BoxName| {
-        named.is_some_and(|named| !named.contains(name))
+        misplaced.contains(name)
             || pool.is_some() && assignment.legs.get(name).is_some_and(|leg| leg.pool != pool)
     };
     assignment.replicas().filter(move |name| more || drains(name) || elsewhere(name))

@@ -7,7 +7,10 @@ use std::collections::BTreeSet;
 use super::{assignments, volumes};
 use crate::{
     core::{
-        leader::{assign::META_REPLICAS, place::are_near},
+        leader::{
+            assign::META_REPLICAS,
+            place::{are_near, fits_zone},
+        },
         model::{
             intent::{Change, Duty, Intent, Record, Removal, Txn, Volume},
             names::{BoxName, VolumeId},
@@ -185,7 +188,8 @@ impl World {
                 a.replicas().any(near)
             };
             let elsewhere = |v: &Volume| {
-                v.place.boxes().is_some_and(|boxes| !boxes.contains(&l.on))
+                v.named().is_some_and(|boxes| !boxes.contains(&l.on))
+                    || !fits_zone(&intent, v.zones.as_deref(), &l.on, a.replicas())
                     || intent.pool_of(v) != l.leg.pool
                     || near(v)
             };

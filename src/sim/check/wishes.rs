@@ -78,9 +78,12 @@ impl Checker {
             Change::Delete(key) => matches!(tip.get(key), Some(Record::Member(m)) if m.leaving),
             // The next token.
             Change::Put(Record::Cluster(_)) => joins_or_goes || names_leader(change, tip),
-            // The time for which two boxes might have it open is over.
+            // The time for which two boxes might have it open is over, or a move is.
             Change::Put(Record::Volume(new)) => match tip.get(&format!("volume/{}", new.name)) {
-                Some(Record::Volume(old)) => *new == Volume { two_primaries_s: 0, ..old.clone() },
+                Some(Record::Volume(old)) => {
+                    *new == Volume { two_primaries_s: 0, ..old.clone() }
+                        || *new == Volume { aim: None, ..old.clone() }
+                }
                 _ => false,
             },
             // It has the new key that it was to make; or it has been away for long, or is back.

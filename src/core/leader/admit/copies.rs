@@ -3,6 +3,7 @@
 use super::{find_volume, put, refuse, words};
 use crate::core::{
     leader::{
+        passed::{reasons, remedies},
         place::Wanted,
         replicas::{find_places, find_places_later, go_on_alone, staying},
     },
@@ -56,6 +57,29 @@ pub(super) fn check_place(
             if built.is_some() { ", or write auto" } else { ", write auto, or write fewer into replicas" }
         ),
     )
+}
+
+/// A label that no box has is a slip of the pen; and copies are counted in one way only.
+pub(super) fn check_zones(intent: &Intent, old: &Volume, new: &Volume) -> Result<(), Refusal> {
+    let Some(zones) = &new.zones else { return Ok(()) };
+    let (label, replicas) = (&zones.label, intent.replicas_of(new));
+    let is_known = |value| intent.members.keys().any(|on| intent.label(on, label) == Some(value));
+    if let Some(value) = zones.values.keys().find(|value| old.zones != new.zones && !is_known(*value)) {
+        let text =
+            format!("no box has the label {label}={value}: echo {label}={value} > nodes/BOX/labels first");
+        return refuse(Errno::Invalid, text);
+    }
+    match zones.copies().filter(|copies| new.replicas != Some(*copies)) {
+        Some(copies) => refuse(
+            Errno::Invalid,
+            format!(
+                "place \"{}\" sets replicas to {copies}: for {replicas} copies write their numbers into volumes/{}/place",
+                new.place_text(" "),
+                new.name
+            ),
+        ),
+        None => Ok(()),
+    }
 }
 
 pub(super) fn check_growth(
@@ -115,8 +139,9 @@ pub(super) fn check_growth(
 
 /// Replicas are wanted that there are not: more, or elsewhere.
 pub(super) fn asks_for_places(before: &Intent, old: &Volume, after: &Intent, new: &Volume) -> bool {
-    let lies =
-        |intent: &Intent, v: &Volume| (v.place.clone(), intent.pool_of(v), intent.spread_of(v).cloned());
+    let lies = |intent: &Intent, v: &Volume| {
+        (v.named().cloned(), v.zones.clone(), intent.pool_of(v), intent.spread_of(v).cloned())
+    };
     lies(before, old) != lies(after, new) || before.replicas_of(old) < after.replicas_of(new)
 }
 
@@ -127,11 +152,12 @@ pub(super) fn check_places(
     a: &Assignment,
     new: &Volume,
     drbd: DrbdVersion,
+    by_mv: bool,
 ) -> Result<Vec<BoxName>, Refusal> {
     let Some(pool) = world.intent.pool_of(new) else { return Ok(Vec::new()) };
     let wanted = Wanted::of(world.intent, new, &pool, drbd);
     let lacking = wanted.replicas.saturating_sub(staying(world, a, &wanted).len());
-    let (boxes, refusals) = find_places(world, a, &wanted, lacking);
+    let (boxes, mut passed) = find_places(world, a, &wanted, lacking);
     if boxes.len() == lacking {
         return Ok(boxes);
     }
@@ -140,19 +166,17 @@ pub(super) fn check_places(
     if !boxes.is_empty() && later.len() == lacking {
         return Ok(later);
     }
-    let mut why =
-        if refusals.is_empty() { "there are no further boxes".to_owned() } else { refusals.join("; ") };
+    // Who names a box is not told of the others.
+    passed.retain(|one| !by_mv || new.named().is_none_or(|named| named.contains(&one.on)));
+    let (mut why, next) = (reasons(&passed), remedies(world.intent, new, &passed, 0));
     let moves = a.legs.values().any(|leg| leg.pool.as_ref().is_some_and(|there| there != &pool));
     if moves {
         why += "; from pool to pool a copy moves by way of a further box with a disk there";
     }
-    if new.place.boxes().is_some_and(|boxes| boxes.len() < world.intent.members.len()) {
-        why += &format!("; to allow all boxes: echo auto > volumes/{}/place", new.name);
-    }
     refuse(
         Errno::NoSpace,
         format!(
-            "\"{}\" replicas of {} find no room{}: it has one on {}; {why}",
+            "\"{}\" replicas of {} find no room{}: it has one on {}; {why}; {next}",
             wanted.replicas,
             new.name,
             if moves { format!(" in pool {pool}") } else { String::new() },

@@ -6,6 +6,7 @@ use super::{find_pool, find_staying, put, refuse};
 use crate::core::{
     leader::{
         disks::twin,
+        passed::{Cause, reasons, remedies},
         place::{Clients, Wanted},
         replicas::find_places,
         trash,
@@ -154,7 +155,7 @@ fn check_emptying(
     }
     let (names, used) = (vg.lying.get(&disk.device), vg.used.get(&disk.device).copied().unwrap_or_default());
     let lvs = vg.lvs.iter().filter(|lv| names.is_some_and(|names| names.contains(&lv.name)));
-    let mut stuck = Vec::new();
+    let (mut stuck, mut next) = (Vec::new(), vec!["hand over more disks".to_owned()]);
     let ids: BTreeSet<_> = lvs.map(|lv| &lv.id).collect();
     for a in ids.into_iter().filter_map(|id| world.intent.assignments.get(id)) {
         if world.follows(on, report, pool, &disk.device, a) {
@@ -162,13 +163,18 @@ fn check_emptying(
         }
         let volume = world.intent.volume_of(a);
         let only = volume.and_then(|volume| volume.place.boxes());
+        let zones = volume.and_then(|volume| volume.zones.as_deref());
         let spread = volume.and_then(|volume| world.intent.spread_of(volume));
         let (replicas, clients) = (a.replicas().count(), &Clients::new());
-        let (boxes, why) = find_places(world, a, &Wanted { replicas, only, pool, drbd, spread, clients }, 1);
+        let (boxes, why) =
+            find_places(world, a, &Wanted { replicas, only, zones, pool, drbd, spread, clients }, 1);
         if boxes.is_empty() {
             let what = if a.is_meta() { "the cluster's own state" } else { a.name() };
-            let why = if why.is_empty() { "there are no further boxes".to_owned() } else { why.join("; ") };
-            stuck.push(format!("{what}: {why}"));
+            if let Some(volume) = volume.filter(|_| stuck.is_empty()) {
+                let rules: Vec<_> = why.iter().filter(|one| one.cause != Cause::Room).cloned().collect();
+                next.extend((!rules.is_empty()).then(|| remedies(world.intent, volume, &rules, 0)));
+            }
+            stuck.push(format!("{what}: {}", reasons(&why)));
         }
     }
     if stuck.is_empty() && !vg.lvs.is_empty() {
@@ -178,11 +184,11 @@ fn check_emptying(
     refuse(
         Errno::NoSpace,
         format!(
-            "{path} cannot be emptied: {} are on it, the other disks of pool {pool} on {on} have {} free, and no other box takes {}; \
-             hand over more disks",
+            "{path} cannot be emptied: {} are on it, the other disks of pool {pool} on {on} have {} free, and no other box takes {}; {}",
             used.beside(room),
             room.beside(used),
-            if stuck.is_empty() { "what is there".to_owned() } else { stuck.join(" / ") }
+            if stuck.is_empty() { "what is there".to_owned() } else { stuck.join(" / ") },
+            next.join(", or ")
         ),
     )
 }

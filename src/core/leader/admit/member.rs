@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use super::{find_box, put, refuse, words};
 use crate::core::{
     leader::{
+        passed::{reasons, remedies},
         place::Wanted,
         replicas::{add_replicas, find_places, take_leg},
         trash,
@@ -189,7 +190,7 @@ pub(super) fn set_labels(intent: &Intent, name: &BoxName, labels: &Labels) -> Re
 fn check_room(world: &World<'_>, name: &BoxName, txn: &Txn) -> Result<(), Refusal> {
     let mut intent = world.intent.clone();
     intent.apply(txn);
-    let mut stuck = Vec::new();
+    let (mut stuck, mut next) = (Vec::new(), None);
     for a in world.intent.assignments.values() {
         let pool = a.legs.get(name).and_then(|leg| leg.pool.as_ref());
         // The cluster's own state may stay: it is small, and has a copy wherever there can be one.
@@ -199,25 +200,21 @@ fn check_room(world: &World<'_>, name: &BoxName, txn: &Txn) -> Result<(), Refusa
         if a.replicas().count() > replicas {
             continue;
         }
+        let volume = &Volume { aim: None, ..volume.clone() }; // a move does not keep a box from being emptied
         let wanted = Wanted::of(&intent, volume, pool, drbd);
         let (boxes, why) = find_places(&World { intent: &intent, ..*world }, a, &wanted, 1);
         if boxes.is_empty() {
-            let why = if why.is_empty() { "there are no further boxes".to_owned() } else { why.join("; ") };
-            stuck.push(format!("{}: {why}", a.name()));
+            next.get_or_insert_with(|| remedies(&intent, volume, &why, replicas.saturating_sub(1)));
+            stuck.push(format!("{}: {}", a.name(), reasons(&why)));
         }
         let mut moved = a.clone();
         add_replicas(&intent, &mut moved, &boxes, pool);
         intent.apply(&put(Record::Assignment(moved)));
     }
-    if stuck.is_empty() {
-        return Ok(());
-    }
+    let Some(next) = next else { return Ok(()) };
     refuse(
         Errno::NoSpace,
-        format!(
-            "{name} cannot be emptied: these find no room on other boxes: {}; hand over more disks, or ask for fewer replicas",
-            stuck.join(" / ")
-        ),
+        format!("{name} cannot be emptied: these find no room on other boxes: {}; {next}", stuck.join(" / ")),
     )
 }
 

@@ -1,7 +1,7 @@
 //! Volumes: made, changed, renamed, removed.
 
 use super::{
-    copies::{asks_for_places, check_growth, check_place, check_places},
+    copies::{asks_for_places, check_growth, check_place, check_places, check_zones},
     find_group, find_pool, find_staying, find_volume, put, refuse, words,
 };
 use crate::core::{
@@ -143,7 +143,7 @@ pub(super) fn change(
     }
     if let Some(Place::Boxes(boxes)) = &change.place {
         // A box that was named before may have been removed since: what is read may be written back.
-        let was_named = |b: &BoxName| matches!(&old.place, Place::Boxes(old) if old.contains(b));
+        let was_named = |b: &BoxName| old.named().is_some_and(|old| old.contains(b));
         let new = boxes.iter().filter(|b| !was_named(b));
         new.map(|b| find_staying(intent, b)).try_for_each(|found| found.map(drop))?;
     }
@@ -186,21 +186,17 @@ pub(super) fn change(
     }
     let drbd = check_replicas_of(world, me, &new)?;
     let built = intent.assignments.get(&new.id);
+    check_zones(intent, old, &new)?;
     check_place(intent, old, &new, built)?;
     if let Some(a) = built {
         let mut later = a.clone();
         later.grow_to(&new);
         check_growth(world, a, &later, &new, drbd)?;
         if asks_for_places(intent, old, intent, &new) {
-            check_places(world, &later, &new, drbd)?;
+            check_places(world, &later, &new, drbd, change.once)?;
         }
     }
-    let more = assign_volume(world, &new, drbd, &mut None).map_err(|r| {
-        Refusal::new(
-            r.errno,
-            format!("{}; take a smaller size, fewer replicas, or hand over more disks", r.text),
-        )
-    })?;
+    let more = assign_volume(world, &new, drbd, &mut None)?;
     let mut txn = put(Record::Volume(new));
     txn.extend(more);
     Ok(txn)

@@ -8,7 +8,7 @@ use super::cluster::{self, Member};
 use crate::core::model::{
     date::utc,
     drbd::{Device, DrbdVersion},
-    labels::Spread,
+    labels::{Spread, Zones},
     names::{BoxName, GroupName, PoolName, VolumeId, VolumeName},
     numbers::{META_NAME, VOTERS_MIN, is_none_s, is_zero},
     options::Options,
@@ -53,6 +53,12 @@ pub struct Volume {
     /// Where.
     #[serde(default)]
     pub place: Place,
+    /// Where `place` is a label and not boxes. Older versions skip it, and read `auto`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub zones: Option<Box<Zones>>,
+    /// The boxes that are to have the copies after `mv`. The leader forgets it when they have them, or cannot.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub aim: Option<BTreeSet<BoxName>>,
     /// None: as the group says.
     pub pool: Option<PoolName>,
     /// Which group's defaults hold.
@@ -85,6 +91,20 @@ pub struct Volume {
 }
 
 impl Volume {
+    /// The only boxes that may have a copy now, by `place` or by a move; None: no boxes are named.
+    pub fn named(&self) -> Option<&BTreeSet<BoxName>> {
+        self.aim.as_ref().or(self.place.boxes())
+    }
+
+    /// What `place` reads, with `between` its words.
+    pub fn place_text(&self, between: &str) -> String {
+        match (&self.place, &self.zones) {
+            (Place::Boxes(boxes), _) => boxes.iter().map(BoxName::as_str).collect::<Vec<_>>().join(between),
+            (Place::Auto, Some(zones)) => zones.words().join(between),
+            (Place::Auto, None) => "auto".to_owned(),
+        }
+    }
+
     /// One of which only the name is known so far.
     pub fn new(name: VolumeName, id: VolumeId, secret: String, group: GroupName) -> Self {
         Self {
@@ -94,6 +114,8 @@ impl Volume {
             size: None,
             replicas: None,
             place: Place::Auto,
+            zones: None,
+            aim: None,
             pool: None,
             group,
             primary: None,

@@ -1,0 +1,92 @@
+//! PURE: why boxes were passed over for a copy, and what an operator can do about that.
+
+use std::collections::BTreeSet;
+
+use crate::core::model::{
+    intent::{Intent, Volume},
+    names::BoxName,
+};
+
+/// Why a box gets no copy, in the order in which remedies are said.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Cause {
+    /// Its pool is too full.
+    Room,
+    /// It has no disk in the pool.
+    NoDisk,
+    /// Its disks have too large blocks.
+    Blocks,
+    /// Its disks, LVM or DRBD are not in order.
+    Unwell,
+    /// It is not heard.
+    Away,
+    /// Its duty is not active.
+    Duty,
+    /// It still removes an old copy.
+    Busy,
+    /// It lacks the label in `spread`, or has it in common with a copy.
+    Spread,
+    /// `place` does not allow it.
+    Place,
+    /// It leaves the cluster.
+    Leaves,
+}
+
+/// A box that gets no copy.
+#[derive(Clone, Debug)]
+pub struct Passed {
+    /// The box.
+    pub on: BoxName,
+    /// The first reason that was found.
+    pub cause: Cause,
+    /// The same in words that name the box.
+    pub text: String,
+}
+
+/// All reasons, as a part of a sentence.
+pub fn reasons(passed: &[Passed]) -> String {
+    if passed.is_empty() {
+        return "there are no further boxes".to_owned();
+    }
+    passed.iter().map(|one| one.text.as_str()).collect::<Vec<_>>().join("; ")
+}
+
+/// What would give the volume a further place, one remedy for each cause. `fewer`: a number of replicas that
+/// would do; 0: none.
+pub fn remedies(intent: &Intent, volume: &Volume, passed: &[Passed], fewer: usize) -> String {
+    let causes: BTreeSet<Cause> = passed.iter().map(|one| one.cause).collect();
+    let first = causes.iter().filter_map(|cause| passed.iter().find(|one| one.cause == *cause));
+    let mut all: Vec<String> = first.map(|one| remedy(intent, volume, one)).collect();
+    if passed.is_empty() {
+        all.push(JOIN.to_owned());
+    }
+    if fewer > 0 && volume.zones.as_ref().is_none_or(|zones| zones.copies().is_none()) {
+        all.push(format!("ask for fewer copies (echo {fewer} > volumes/{}/replicas)", volume.name));
+    }
+    all.join(", or ")
+}
+
+const JOIN: &str = "let another box join (holdfast join)";
+
+fn remedy(intent: &Intent, volume: &Volume, Passed { on, cause, .. }: &Passed) -> String {
+    let name = &volume.name;
+    let pool = intent.pool_of(volume).map_or_else(|| "POOL".to_owned(), |pool| pool.to_string());
+    match cause {
+        Cause::Room if intent.assignments.contains_key(&volume.id) => "hand over more disks".to_owned(),
+        Cause::Room => "take a smaller size, or hand over more disks".to_owned(),
+        Cause::NoDisk => format!("give {on} a disk (echo {pool} > nodes/{on}/disks/DISK/pool)"),
+        Cause::Blocks => "take a box whose disks have smaller blocks".to_owned(),
+        Cause::Unwell => format!("repair {on} (cat health)"),
+        Cause::Away => format!("bring {on} back"),
+        Cause::Duty => format!("let {on} take copies (echo active > nodes/{on}/duty)"),
+        Cause::Busy => "try again in some seconds".to_owned(),
+        Cause::Spread => {
+            format!("change nodes/{on}/labels, or spread over boxes only (echo box > volumes/{name}/spread)")
+        }
+        Cause::Place if volume.aim.as_ref().is_some_and(|aim| !aim.contains(on)) => {
+            format!("let its move end first (holdfast wait {name})")
+        }
+        Cause::Place => format!("allow all boxes (echo auto > volumes/{name}/place)"),
+        Cause::Leaves => JOIN.to_owned(),
+    }
+}

@@ -1,0 +1,109 @@
+//! What `health` says of `place` and `spread`: copies that do not lie as they ask, and copies that they keep
+//! from being made anew.
+
+use crate::core::{
+    leader::{
+        passed::Cause,
+        place::{are_near, fits_zone, labels_forbid},
+    },
+    model::{
+        intent::{Assignment, Duty, Volume},
+        names::BoxName,
+    },
+    world::view::View,
+};
+
+/// The lines about one volume.
+pub fn problems(
+    view: &View,
+    volume: &Volume,
+    a: &Assignment,
+    about: &str,
+) -> impl Iterator<Item = String> + use<> {
+    [kept, outside, near].map(|line| line(view, volume, a, about)).into_iter().flatten()
+}
+
+/// Neither `place` nor `spread` keeps the copy on this box from being made anew on another.
+pub fn is_free(view: &View, a: &Assignment, on: &BoxName) -> bool {
+    view.intent.volume_of(a).is_none_or(|volume| forbidden(view, volume, a, Some(on)).is_none())
+}
+
+/// There are boxes without a copy, and none of them may have a further one, or the one that is `lost`: why.
+fn forbidden(view: &View, volume: &Volume, a: &Assignment, lost: Option<&BoxName>) -> Option<Cause> {
+    let beside: Vec<_> = a.replicas().filter(|on| Some(*on) != lost).collect();
+    if beside.len() >= usize::from(view.intent.replicas_of(volume)) {
+        return None;
+    }
+    let active = view.intent.staying().filter(|member| member.duty == Duty::Active && !member.given_up);
+    let free = active.map(|member| &member.name).filter(|name| !a.replicas().any(|on| on == *name));
+    let why = |name: &BoxName| match volume.place.boxes() {
+        Some(named) if !named.contains(name) => Some(Cause::Place),
+        Some(_) | None => labels_forbid(&view.intent, volume, name, beside.iter().copied()),
+    };
+    free.map(why).min().flatten()
+}
+
+/// A copy is lost, and the operator's own rule allows no other.
+fn kept(view: &View, volume: &Volume, a: &Assignment, about: &str) -> Option<String> {
+    let world = view.world();
+    let homeless = |on: &BoxName| view.current(on).is_some_and(|report| report.homeless.contains(&a.id));
+    let lost = a.replicas().find(|on| homeless(on) || world.is_given_up(on));
+    let cause = forbidden(view, volume, a, lost)?;
+    let what = match lost {
+        Some(on) if homeless(on) => format!("{on} has no disk for its copy"),
+        Some(on) => format!("{on} is given up"),
+        // The volume's state says it.
+        None if volume
+            .place
+            .boxes()
+            .into_iter()
+            .flatten()
+            .any(|on| !view.intent.members.contains_key(on)) =>
+        {
+            return None;
+        }
+        None => "a copy is missing".to_owned(),
+    };
+    let (rule, remedy) = match view.intent.spread_of(volume).filter(|_| cause == Cause::Spread) {
+        Some(label) => (format!("no box with another {label} is left"), format!("echo box > {about}/spread")),
+        None => {
+            (format!("place names only {}", volume.place_text(" ")), format!("echo auto > {about}/place"))
+        }
+    };
+    Some(format!("{about}: {what}, and {rule}: to have it made on another box: {remedy}"))
+}
+
+/// A label has changed under a copy, and no box may take it over.
+fn outside(view: &View, volume: &Volume, a: &Assignment, about: &str) -> Option<String> {
+    let zones = volume.zones.as_deref()?;
+    let on = a.replicas().find(|on| !fits_zone(&view.intent, Some(zones), on, a.replicas()))?;
+    let everywhere = a.replicas().count() == view.intent.members.len()
+        && a.replicas().count() <= usize::from(view.intent.replicas_of(volume));
+    (everywhere || !is_free(view, a, on)).then(|| {
+        format!(
+            "{about}: its copy on {on} is not where place wants it ({}), and no other box may have it: change \
+             nodes/{on}/labels or {about}/place",
+            volume.place_text(" ")
+        )
+    })
+}
+
+/// Two copies that are to have nothing in common have.
+fn near(view: &View, volume: &Volume, assignment: &Assignment, about: &str) -> Option<String> {
+    let (intent, label) = (&view.intent, view.intent.spread_of(volume)?);
+    if let Some(on) = assignment.replicas().find(|on| intent.label(on, label).is_none()) {
+        return Some(format!(
+            "{about}: {on} has a copy and no label {label}, over which the copies are to be spread: echo {label}=VALUE > \
+             nodes/{on}/labels"
+        ));
+    }
+    let pair = assignment.replicas().enumerate().find_map(|(at, one)| {
+        let near = |other: &&BoxName| are_near(intent, Some(label), one, other);
+        Some((assignment.replicas().take(at).find(near)?, one))
+    });
+    let ((other, one), value) = pair.and_then(|pair| Some((pair, intent.label(pair.1, label)?)))?;
+    Some(format!(
+        "{about}: both {other} and {one} have the label {label}={value}: one copy moves as soon as a box with another {label} has \
+         room for it"
+    ))
+}
