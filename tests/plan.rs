@@ -205,6 +205,28 @@ fn a_volume_is_there_when_it_can_be_opened_and_used_by_who_uses_it() {
     }
 }
 
+/// What `holdfast wait` goes by, looked at all the time. On DRBD 9 box1 has the device without a copy.
+#[test]
+fn nothing_is_pending_only_when_every_device_has_grown() {
+    for major in [8, 9] {
+        let mut session = Session::new();
+        let ask = |session: &mut Session, line: &str| session.command(&Command::parse(line).unwrap());
+        ask(&mut session, &format!("cluster 3 {major}"));
+        ask(&mut session, "mkdir volumes/db");
+        ask(&mut session, "write volumes/db/spec size=64M place=box2,box3");
+        ask(&mut session, "quiet");
+        ask(&mut session, "write volumes/db/size 128M");
+        assert_eq!(ask(&mut session, "cat volumes/db/pending"), ["size"]);
+        while ask(&mut session, "cat volumes/db/pending") != ["-"] {
+            session.world.run(10);
+            assert!(session.world.now_ms < 60_000, "DRBD {major}: it stays pending");
+        }
+        let devices = (0..3).filter_map(|at| session.world.kernels.counters(at).remove(&1000));
+        let grown = devices.filter(|device| device.size_kib >= 128 << 10).count();
+        assert_eq!(grown, if major == 9 { 3 } else { 2 });
+    }
+}
+
 /// The first line that differs, with what is around it.
 fn difference(said: &str, seen: &str) -> String {
     let (said, seen): (Vec<_>, Vec<_>) = (said.lines().collect(), seen.lines().collect());

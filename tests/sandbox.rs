@@ -323,3 +323,59 @@ fn what_the_manual_shows_works() {
         }
     }
 }
+
+#[test]
+fn wait_ends_when_what_was_asked_is_so() {
+    if skipped("wait_ends") {
+        return;
+    }
+    for drbd in ["8", "9"] {
+        let sandbox = Sandbox::start(&["--drbd", drbd], Stdio::null());
+        let wait = |on: &str| format!("{} wait --timeout 60 --mount {on}", env!("CARGO_BIN_EXE_holdfast"));
+        let (here, db) = (wait("box2"), "box2/volumes/db");
+        sandbox.good(&format!(
+            "mkdir {db} && echo size=64M place=box2,box3 > {db}/spec && {here} --primary {db}/"
+        ));
+        assert_eq!(sandbox.reads("box2/debug/usable"), "db\n");
+        let after =
+            |script: &str| sandbox.good(&format!("{script} && {here} db && cat {db}/state {db}/pending"));
+        let grown = after(&format!("echo 128M > {db}/size"));
+        assert!(!grown.contains("grow") && !grown.contains("size"), "{grown}");
+        sandbox.good(&format!("{here} --synced db"));
+        assert_eq!(after(&format!("mv {db}/on/box3 {db}/on/box1")), "ready\n-\n");
+        if drbd == "9" {
+            assert!(sandbox.reads(&format!("{db}/status")).contains("any 1 can be lost now"));
+        } else {
+            assert!(sandbox.bad(&format!("{} --primary db", wait("box1"))).contains("box2 was made Primary"));
+            assert!(sandbox.bad(&format!("{} --primary db", wait("box3"))).contains("db is not on box3"));
+        }
+        sandbox.control("quit");
+        sandbox.ends();
+    }
+}
+
+#[test]
+fn wait_says_what_can_never_end_well_and_shows_progress_on_a_terminal() {
+    if skipped("wait_says") {
+        return;
+    }
+    let sandbox = Sandbox::start(&[], Stdio::null());
+    let wait = format!("{} wait --timeout 60 --mount ..", env!("CARGO_BIN_EXE_holdfast"));
+    sandbox.good("cd box1/volumes; mkdir a db; echo 64M > db/size");
+    for (script, why) in [
+        (format!("{wait} --synced db a"), "a has no size yet: echo 20G > "),
+        (format!("{wait} bd"), "the volumes are: db a"),
+        (format!("echo 9T > db/size; {wait} db"), "was refused: db cannot grow to \"9T\""),
+    ] {
+        let (code, _, err) = sandbox.shell(&format!("cd box1/volumes; {script}"));
+        assert!(code == 1 && err.contains(why), "{script}: {err}");
+    }
+    sandbox.good(&format!("cd box1/volumes; echo 64M > db/size; {wait} --synced db"));
+    sandbox.control("power-off box2");
+    until("it is missed", || sandbox.reads("box1/volumes/db/state").starts_with("degraded"));
+    let (_, shown, _) =
+        sandbox.shell(&format!("cd box1/volumes; script -qc '{wait} --synced --timeout 3 db' /dev/null"));
+    assert!(shown.contains("\x1b[?7ldb is still degraded"), "{shown:?}");
+    sandbox.control("quit");
+    sandbox.ends();
+}

@@ -390,3 +390,24 @@ fn after_a_killed_daemon_the_tree_is_mounted_again() {
     assert_eq!(mounts(&at), 1);
     assert_eq!(site.good("cat name"), "lab\n");
 }
+
+#[test]
+fn what_is_no_verb_leaves_one_sentence_in_errors() {
+    let Some(site) = site("no_verb") else { return };
+    for (script, sentence) in [
+        ("rm -r volumes/db", "rmdir volumes/db"),
+        ("chmod -R 777 volumes/db", "keeps its mode and owner"),
+        ("chown 1 volumes/db/size", "keeps its mode and owner"),
+        ("mv pools/main pools/hdd", "mkdir the new pool"),
+        ("mv nodes/box3 nodes/boxc", "holdfast leave"),
+        ("mv volumes/db volumes/web", "there is a volume of that name"),
+        ("mkdir shop", "mkdir volumes/shop"),
+    ] {
+        let before = site.good("cat errors").lines().count();
+        site.bad(script);
+        let errors = site.good("cat errors");
+        assert_eq!(errors.lines().count(), before + 1, "{script}: {errors}");
+        assert!(errors.lines().last().unwrap().contains(sentence), "{script}: {errors}");
+    }
+    site.good("chmod 644 volumes/db/size");
+}

@@ -36,7 +36,7 @@ must_fail box 3 "echo 96M >$V/db/size"
 must_fail box 3 "echo 900T >$V/db/size"
 must_fail box 3 "echo lots >$V/db/size"
 expect_eq size "$(box 3 cat $V/db/size)" 192M
-must box 3 "holdfast wait db --synced --timeout 600"
+must box 2 "holdfast wait db --timeout 600"
 grown 192
 
 say "the file system too"

@@ -90,7 +90,7 @@ for file in state status id error on/box2/disk on/box2/kind; do must_fail box 1 
 must_fail box 1 "rm -f $V/db/size"
 must_fail box 1 "touch $V/db/new"
 must_fail box 1 "ln -s x $V/db/link"
-must_fail box 1 "mv $V/db $V/db2"
+must_fail box 1 "mv $V/db $V/other"
 must_fail box 1 "mkdir $V/db/on/box1"
 must_fail box 1 "rmdir $V/db/on/box2"
 must_fail box 1 "rmdir /cluster/nodes/box1"

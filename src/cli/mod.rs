@@ -53,9 +53,11 @@ holdfast turns a few Linux boxes with disks into one pool of replicated block de
   holdfast takeover [--yes=BOX]
         on a box that is left, when the leader of two boxes, or most of more, are gone for good: it says what that risks,
         asks, and makes this box the leader; without a terminal BOX, this box's name, has to be spelled out
-  holdfast wait VOLUME... [--synced] [--timeout SECONDS]
-        until every VOLUME can be used, or with --synced until it has all its replicas; without --timeout, or with 0,
-        for as long as that takes, or until a VOLUME has been failed for 30 s
+  holdfast wait VOLUME... [--synced] [--primary] [--timeout SECONDS]
+        until every VOLUME can be used, has the size that was asked, and has ended a move; with --synced until it has all
+        its replicas and votes; --primary gives this box the role (DRBD 8.4) and waits only until the device can be opened
+        here. It fails if a VOLUME has no size, if a write to it was just refused, or when it has been failed for 30 s;
+        without --timeout, or with 0, there is no other limit
   holdfast wait --here [VOLUME...] [--timeout SECONDS]
         until this box's own replicas are up, whether other boxes are there or not; or until every VOLUME can be opened on
         this box, which with DRBD 8.4 takes the role primary here. For units that mount at boot
@@ -172,6 +174,7 @@ pub(crate) struct Args {
     boxes: Option<usize>,
     drbd: Option<u8>,
     synced: bool,
+    primary: bool,
     here: bool,
     shutdown: bool,
     detach: bool,
@@ -210,7 +213,7 @@ const COMMANDS: [(&str, Run, &[&str]); 14] = [
     ("leave", leave::run, &["yes"]),
     ("probe", probe::run, &[]),
     ("daemon", daemon::run, &["detach", "debug", "mount", "record"]),
-    ("wait", wait::run, &["synced", "here", "shutdown", "timeout", "mount"]),
+    ("wait", wait::run, &["synced", "primary", "here", "shutdown", "timeout", "mount"]),
     ("status", status::run, &["mount"]),
     ("meta-store", meta_store::run, &[]),
     ("generator", generator::run, &[]),
@@ -305,6 +308,7 @@ fn parse(parser: &mut lexopt::Parser, command: &str, allowed: &[&str]) -> Result
                 })?);
             }
             "synced" => args.synced = true,
+            "primary" => args.primary = true,
             "here" => args.here = true,
             "shutdown" => args.shutdown = true,
             "detach" => args.detach = true,

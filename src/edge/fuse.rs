@@ -10,6 +10,7 @@ mod handles;
 mod inodes;
 mod mount;
 mod polls;
+mod refused;
 
 pub use mount::FuseError;
 
@@ -25,6 +26,7 @@ use std::{
 use handles::{Handles, OpenFile};
 use inodes::Inodes;
 use nix::unistd::{getegid, geteuid};
+use refused::Refused;
 
 use crate::{
     core::{
@@ -69,6 +71,7 @@ struct Shared {
     view: RwLock<Arc<View>>,
     files: Mutex<Handles<OpenFile<PollNotifier>>>,
     inodes: Mutex<Inodes>,
+    refused: Mutex<Refused>,
     mounted_at: SystemTime,
     /// Whom the files belong to: whoever mounted them.
     owner: (u32, u32),
@@ -108,7 +111,10 @@ impl Shared {
             Kind::Link => tree::target(view, path)?.len(),
             Kind::Fact | Kind::Wish | Kind::Secret => tree::read(view, path)?.len(),
         };
-        Some(self.attributes(ino, file_type(node.kind), node.mode, size as u64))
+        let attr = self.attributes(ino, file_type(node.kind), node.mode, size as u64);
+        // By this `holdfast wait` knows how old a refusal is, whatever other boxes' clocks say.
+        let refused = path.strip_suffix("/error").and_then(|about| lock(&self.refused).at(about));
+        Some(FileAttr { mtime: refused.unwrap_or(attr.mtime), ..attr })
     }
 
     fn attributes(&self, ino: u64, kind: FileType, perm: u16, size: u64) -> FileAttr {
@@ -186,6 +192,7 @@ impl Mounted {
             view: RwLock::new(view),
             files: Mutex::default(),
             inodes: Mutex::default(),
+            refused: Mutex::default(),
             mounted_at: SystemTime::now(),
             owner: (uid.as_raw(), gid.as_raw()),
         });
@@ -267,6 +274,24 @@ impl<S: Sink> Tree<S> {
             Ok(wish) => self.sink.wish(about, wish, answer),
             Err(refusal) => self.sink.refused(about, refusal, answer),
         }
+    }
+
+    /// The same for a write or a move, for which somebody may wait next.
+    fn ask_and_note(&self, path: &str, asked: Result<Wish, Refusal>, answer: Answer) {
+        let (shared, about) = (Arc::clone(&self.shared), tree::about(path));
+        let answer: Answer = Box::new(move |result| {
+            // One that timed out may still be made.
+            let refused = result.as_ref().is_err_and(|refusal| refusal.errno != Errno::TimedOut);
+            lock(&shared.refused).answered(about, refused);
+            answer(result);
+        });
+        self.ask(path, asked, answer);
+    }
+
+    /// Refuses what a program may try on each file of the tree.
+    fn refuse_once(&self, request: &Request, path: &str, refusal: Refusal, answer: Answer) {
+        let is_first = lock(&self.shared.refused).is_first_of(request.pid());
+        if is_first { self.ask(path, Err(refusal), answer) } else { answer(Err(refusal)) }
     }
 
     /// Something that is no verb here.
@@ -366,17 +391,26 @@ impl<S: Sink> Filesystem for Tree<S> {
         _: Option<TimeOrNow>,
         _: Option<TimeOrNow>,
         _: Option<SystemTime>,
-        handle: Option<FileHandle>,
+        _: Option<FileHandle>,
         _: Option<SystemTime>,
         _: Option<SystemTime>,
         _: Option<SystemTime>,
         _: Option<BsdFileFlags>,
         reply: ReplyAttr,
     ) {
-        if mode.is_some() || uid.is_some() || gid.is_some() {
-            return reply.error(Code::EPERM);
-        }
-        self.getattr(request, ino, handle, reply);
+        guarded("setattr", || {
+            let Some(path) = self.shared.path(ino) else { return reply.error(Code::ENOENT) };
+            let Some(attr) = self.shared.attr(&self.shared.view(), &path, ino.0) else {
+                return reply.error(Code::ENOENT);
+            };
+            // Editors set what is so already.
+            let asked =
+                [(mode.map(|mode| mode & 0o7777), attr.perm.into()), (uid, attr.uid), (gid, attr.gid)];
+            if asked.iter().all(|(new, old)| new.is_none_or(|new| new == *old)) {
+                return reply.attr(&TTL, &attr);
+            }
+            self.refuse_once(request, &path, tree::chmod(&path), Box::new(move |_| reply.error(Code::EPERM)));
+        });
     }
 
     fn readlink(&self, _: &Request, ino: INodeNo, reply: ReplyData) {
@@ -440,7 +474,7 @@ impl<S: Sink> Filesystem for Tree<S> {
                 Ok(()) => reply.written(length),
                 Err(refusal) => reply.error(code(refusal.errno)),
             });
-            self.ask(&path, asked, answer);
+            self.ask_and_note(&path, asked, answer);
         });
     }
 
@@ -555,13 +589,15 @@ impl<S: Sink> Filesystem for Tree<S> {
             let (from, to) = (self.shared.child(parent, name), self.shared.child(new_parent, new_name));
             let (Some(from), Some(to)) = (from, to) else { return reply.error(Code::ENOENT) };
             let asked = tree::rename(&self.shared.view(), &from, &to);
-            self.ask(&from, asked, empty(reply));
+            self.ask_and_note(&from, asked, empty(reply));
         });
     }
 
-    /// Not filed: `rm -rf` of a volume would fill `errors` with one line per file.
-    fn unlink(&self, _: &Request, _: INodeNo, _: &OsStr, reply: ReplyEmpty) {
-        reply.error(Code::EPERM);
+    fn unlink(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
+        guarded("unlink", || match self.shared.child(parent, name) {
+            Some(path) => self.refuse_once(request, &path, tree::unlink(&path), empty(reply)),
+            None => reply.error(Code::ENOENT),
+        });
     }
 
     fn create(&self, _: &Request, parent: INodeNo, name: &OsStr, _: u32, _: u32, _: i32, reply: ReplyCreate) {

@@ -28,4 +28,4 @@ pub use docs::{manual, tree_text};
 pub use path::{Entry, NodeRef, about, list, read, resolve, target};
 pub use read::room;
 pub use row::Kind;
-pub use verbs::{fixed, mkdir, rename, rmdir, write};
+pub use verbs::{chmod, fixed, mkdir, rename, rmdir, unlink, write};

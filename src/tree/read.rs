@@ -350,6 +350,10 @@ pub fn box_volume(_: &View, args: &Args<'_>) -> Text {
     Some(format!("../../../volumes/{}", args.volume))
 }
 
+pub fn me(view: &View, _: &Args<'_>) -> Text {
+    Some(view.me.as_ref().map_or("-", BoxName::as_str).to_owned())
+}
+
 pub fn revision(view: &View, _: &Args<'_>) -> Text {
     Some(view.intent.stamp.revision.to_string())
 }

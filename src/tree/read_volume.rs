@@ -118,6 +118,11 @@ pub fn state(view: &View, args: &Args<'_>) -> Text {
     Some(state::state_line(view, args.volume(view)?))
 }
 
+pub fn pending(view: &View, args: &Args<'_>) -> Text {
+    let words = status::pending(view, args.volume(view)?);
+    Some(if words.is_empty() { "-".to_owned() } else { words.join(" ") })
+}
+
 pub fn health(view: &View, args: &Args<'_>) -> Text {
     Some(or_ok(&status::volume_health(view, args.volume(view)?)))
 }

@@ -142,10 +142,15 @@ pub static TABLE: &[Row] = &[
         "unsized creating ready syncing moving degraded growing stopped wedged failed, then detail; poll(2) wakes on change",
         read_volume::state,
     ),
+    fact(
+        "volumes/VOL/pending",
+        "what is not so yet: size (a device is still smaller), move, vote (no third box decides between its copies yet); - if nothing",
+        read_volume::pending,
+    ),
     wish(
         "volumes/VOL/check",
-        "verify: all copies are read and compared; or the box from which the others are to get what differs; `only BOX`: what is \
-         missing is gone for good, and a stopped volume goes on with what BOX has; none: nothing is asked",
+        "verify: all copies are read and compared; or the box from which the others are to get what differs; `only BOX`: a \
+         volume that is stopped or in split brain goes on with what BOX has, and what only others have is lost; none: nothing is asked",
         read_volume::check,
         write::check,
     ),
@@ -380,6 +385,7 @@ pub static TABLE: &[Row] = &[
     dir("nodes/BOX/volumes", "the volumes that have a part there"),
     each(link("nodes/BOX/volumes/VOL", "to the volume", read::box_volume), names::BOX_VOLUMES),
     dir("debug", "internals, no promise: for people who look for a fault"),
+    fact("debug/box", "the name of this box", read::me),
     fact("debug/revision", "how many commits of wishes and assignments this box knows", read::revision),
     fact("debug/epoch", "the leadership that made the newest", read::epoch),
     fact(

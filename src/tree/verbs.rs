@@ -51,7 +51,13 @@ fn below<'p>(view: &View, path: &'p str) -> Option<Fit<'p>> {
 
 /// What making the directory `path` asks for. EEXIST where this box already knows one.
 pub fn mkdir(view: &View, path: &str) -> Result<Wish, Refusal> {
-    let Some(fit) = below(view, path) else { return Err(fixed(path, "made")) };
+    let Some(fit) = below(view, path) else {
+        let mut refusal = fixed(path, "made");
+        if VolumeName::new(path).is_ok() {
+            refusal.text += &format!("; for a volume: mkdir volumes/{path}");
+        }
+        return Err(refusal);
+    };
     if path::exists(view, &fit) {
         return Err(Refusal::new(
             Errno::Exists,
@@ -89,6 +95,15 @@ pub fn rename(view: &View, from: &str, to: &str) -> Result<Wish, Refusal> {
         }
         (["trash" | "volumes", _], ["volumes", _]) if path::find(view, to).is_some() => {
             return Err(never_renamed(view, from, to));
+        }
+        // mv moves things into a directory that is there.
+        (["trash" | "volumes", old], ["volumes", name, below]) if old == below => {
+            let text = format!(
+                "{} cannot become {}: there is a volume of that name; take another",
+                quote(from),
+                quote(&format!("volumes/{name}"))
+            );
+            return Err(Refusal::new(Errno::NotPermitted, text));
         }
         (["trash", label], ["volumes", name]) => {
             return Ok(Wish::BringBack((*label).to_owned(), new_name(name)?));
@@ -156,17 +171,56 @@ fn never_renamed(view: &View, from: &str, to: &str) -> Refusal {
         ["volumes", _] => "a volume gets another name within volumes/, and rmdir removes it",
         ["trash", _] => "it can only be restored, with a name that is free: mv it to volumes/NAME",
         ["volumes", _, "on", _] => "a copy moves to another box within its on/",
+        ["pools", _] => {
+            return kept_name(
+                from,
+                "mkdir the new pool, hand it disks, and write its name into the pool of groups and volumes",
+            );
+        }
+        ["groups", _] => {
+            return kept_name(from, "mkdir the new group, and write its name into volumes/VOL/group");
+        }
+        ["nodes", _] => {
+            return kept_name(
+                from,
+                "rmdir it; then on that box: holdfast leave, change its host name, holdfast join",
+            );
+        }
         _ => return fixed(from, "renamed"),
     };
     Refusal::new(Errno::NotPermitted, format!("{} cannot become {}: {why}", quote(from), quote(to)))
 }
 
-/// Why `path` cannot be made, linked, unlinked or given another mode or owner (`done`): EPERM.
+fn kept_name(path: &str, instead: &str) -> Refusal {
+    Refusal::new(Errno::NotPermitted, format!("{} cannot be renamed: {instead}", quote(path)))
+}
+
+/// Why `rm` does not remove the file at `path`, and what does: EPERM.
+pub fn unlink(path: &str) -> Refusal {
+    let instead = match path.split('/').collect::<Vec<_>>()[..] {
+        [kind @ ("volumes" | "trash" | "pools" | "groups" | "nodes"), name, _, ..] => {
+            format!("to remove {name} as a whole: rmdir {kind}/{name}")
+        }
+        _ => "rmdir removes volumes, pools, groups and boxes".to_owned(),
+    };
+    Refusal::new(
+        Errno::NotPermitted,
+        format!("{} cannot be removed: rm removes nothing here; {instead}", quote(path)),
+    )
+}
+
+/// Why `path` gets no other mode or owner: EPERM.
+pub fn chmod(path: &str) -> Refusal {
+    let text = format!("{} keeps its mode and owner: everybody reads, and root writes", quote(path));
+    Refusal::new(Errno::NotPermitted, text)
+}
+
+/// Why `path` cannot be made, linked or renamed (`done`): EPERM.
 pub fn fixed(path: &str, done: &str) -> Refusal {
     Refusal::new(
         Errno::NotPermitted,
         format!(
-            "{} cannot be {done}: the verbs here are writing into files, mkdir and rmdir in volumes, pools and groups, and rmdir in nodes",
+            "{} cannot be {done}: the verbs here are writing into files, mkdir and rmdir in volumes, pools and groups, rmdir in nodes, and mv of volumes and their copies",
             quote(path)
         ),
     )

@@ -7,6 +7,7 @@ mod moves;
 pub mod passed;
 pub mod place;
 pub mod replicas;
+pub mod split;
 pub mod sync_turns;
 pub mod trash;
 pub mod voting;

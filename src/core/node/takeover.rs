@@ -88,6 +88,15 @@ impl Node {
             // On 8.4 all boxes vote, on 9 those where the cluster's store is.
             let voters =
                 if meta.fenced { words(self.intent.members.keys()) } else { words(meta.legs.keys()) };
+            if self.lacks_majority(meta) {
+                return no(
+                    Errno::NotPermitted,
+                    format!(
+                        "no takeover is possible yet: these boxes have just lost their majority, and may find it again: \
+                         {voters}; if those that are away are gone for good, run holdfast takeover again in 15 seconds"
+                    ),
+                );
+            }
             return no(
                 Errno::NotPermitted,
                 format!(

@@ -3,12 +3,16 @@
 use std::collections::BTreeSet;
 
 use super::{
-    leg::are_split,
     mounts, placing,
     state::{State, resource_state, spare, trouble_line, volume_state},
 };
 use crate::core::{
-    leader::{assign::META_REPLICAS, place, voting::voted_for_away},
+    leader::{
+        assign::META_REPLICAS,
+        place,
+        split::{are_split, split_pair},
+        voting::voted_for_away,
+    },
     model::{
         date::utc,
         disk::{Disk, Standing},
@@ -636,7 +640,7 @@ fn frozen(view: &View, assignment: &Assignment, about: &str) -> Vec<String> {
 fn split_meta(view: &View, meta: &Assignment) -> Option<String> {
     let leader = view.leader.as_ref()?;
     let mut others = meta.replicas().filter(|name| *name != leader);
-    let other = others.find(|other| are_split(view, meta, leader, other))?;
+    let other = others.find(|other| are_split(&view.world(), meta, leader, other))?;
     Some(format!(
         "the cluster's own state: split brain: {leader} leads, and {other} was told things that {leader} may not have; its copy is made \
          anew: if this stays, see `errors`"
@@ -661,10 +665,14 @@ fn unsure(view: &View, assignment: &Assignment, about: &str) -> Option<String> {
 /// Two copies that each have writes that the other lacks. It stays while DRBD connects and gives up again and
 /// again.
 fn split(view: &View, assignment: &Assignment, about: &str) -> Option<String> {
-    let diskful: Vec<_> = assignment.replicas().collect();
-    let pairs =
-        diskful.iter().enumerate().flat_map(|(at, one)| diskful[at + 1..].iter().map(|other| (*one, *other)));
-    let (one, other) = pairs.into_iter().find(|(one, other)| are_split(view, assignment, one, other))?;
+    let (one, other) = split_pair(&view.world(), assignment)?;
+    if !assignment.is_meta() {
+        return Some(format!(
+            "{about}: split brain: {one} and {other} each have writes that the other lacks; choose whose to drop, save what you \
+             need from there and unmount it: `echo only {one} > {about}/check` drops for good what was written on {other}, `echo \
+             only {other} > {about}/check` what was written on {one}"
+        ));
+    }
     Some(format!(
         "{about}: split brain: {one} and {other} each have writes that the other lacks; choose whose to drop, and there run \
          `systemctl stop holdfast; drbdadm disconnect {res}; drbdadm secondary {res}; drbdadm connect --discard-my-data {res}`, \

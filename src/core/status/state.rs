@@ -88,10 +88,7 @@ impl fmt::Display for State {
 pub fn volume_state(view: &View, volume: &Volume) -> State {
     match view.intent.assignments.get(&volume.id) {
         Some(assignment) => {
-            // An old copy that is being removed is still in the way of a new one.
-            let mut removals = view.intent.removals_of(&volume.id).map(|(_, l)| l).filter(|l| l.is_linked());
-            let moves = spare(view, volume, assignment).next().is_some()
-                || removals.any(|leave| view.current(&leave.on).is_some());
+            let moves = is_moving(view, volume, assignment);
             let state = resource_state(view, assignment, &lane(&assignment.resource));
             let (there, asked) =
                 (assignment.replicas().count(), usize::from(view.intent.replicas_of(volume)));
@@ -111,7 +108,14 @@ pub fn volume_state(view: &View, volume: &Volume) -> State {
     }
 }
 
-/// The same, with what is waited for where that has been so for a while: `state`, `status`.
+/// A copy is to go, or is being removed: until then it is in the way of a new one.
+pub(super) fn is_moving(view: &View, volume: &Volume, assignment: &Assignment) -> bool {
+    let mut removals = view.intent.removals_of(&volume.id).map(|(_, l)| l).filter(|l| l.is_linked());
+    spare(view, volume, assignment).next().is_some()
+        || removals.any(|leave| view.current(&leave.on).is_some())
+}
+
+/// A volume's state, with what is waited for where that has been so for a while: `state`, `status`.
 pub fn state_line(view: &View, volume: &Volume) -> String {
     let state = volume_state(view, volume);
     match state {

@@ -6,6 +6,7 @@ use crate::core::{
         passed::{reasons, remedies},
         place::Wanted,
         replicas::{find_places, find_places_later, go_on_alone, staying},
+        split::{are_split, split_pair},
     },
     model::{
         drbd::{DiskState, DrbdVersion},
@@ -223,6 +224,16 @@ pub(super) fn check(
             format!("{name} has no two copies that could be compared; write more into replicas"),
         );
     };
+    if let Some((one, other)) = split_pair(world, a) {
+        let stays = if let Checking::From(on) = what { on.as_str() } else { "BOX" };
+        return refuse(
+            Errno::Invalid,
+            format!(
+                "{name} is in split brain between {one} and {other}: to keep what {stays} has, and lose what only the other \
+                 has: echo only {stays} > volumes/{name}/check"
+            ),
+        );
+    }
     if let Checking::From(on) = what {
         check_has_copy(a, on)?;
         if a.check.as_ref().and_then(|check| check.differs_kib).unwrap_or_default() == 0 {
@@ -253,7 +264,7 @@ fn check_has_copy(a: &Assignment, on: &BoxName) -> Result<(), Refusal> {
     refuse(Errno::NotFound, format!("{on} has no copy of {}; these have: {}", a.name(), words(a.replicas())))
 }
 
-/// A volume that is stopped goes on with what this box has: what it waits for is gone for good, by the
+/// A volume that is stopped or in split brain goes on with what this box has: the rest is given up, by the
 /// operator's word.
 fn go_on_with(
     world: &World<'_>,
@@ -266,7 +277,9 @@ fn go_on_with(
         return refuse(Errno::Invalid, format!("{name} has no data yet: there is nothing to go on with"));
     };
     check_has_copy(a, on)?;
-    if newest_is_lost(world, a).is_none()
+    let split = a.replicas().any(|other| other != on && are_split(world, a, on, other));
+    if !split
+        && newest_is_lost(world, a).is_none()
         && let Some(Replica { on: good, .. }) = Replica::copies(world, a).find(Replica::can_be_used)
     {
         return refuse(
@@ -276,7 +289,12 @@ fn go_on_with(
     }
     let mut others = Replica::all(world, a).filter(|leg| leg.on != on);
     if let Some(Replica { on: user, .. }) = others.find(Replica::is_seen_in_use) {
-        return refuse(Errno::Busy, format!("{name} is in use on {user}: unmount it there first"));
+        let role = volume.primary.as_ref().filter(|primary| *primary == user);
+        let role = role.map(|_| format!(", and echo secondary > volumes/{name}/on/{user}/role"));
+        return refuse(
+            Errno::Busy,
+            format!("{name} is in use on {user}: unmount it there first{}", role.unwrap_or_default()),
+        );
     }
     if let Some((other, why)) = asleep(world, a, Some(on)).into_iter().next() {
         return refuse(

@@ -1,0 +1,177 @@
+//! One volume that is waited for, as its directory in the tree shows it.
+
+use std::{
+    fs,
+    path::{Path, PathBuf},
+    thread::sleep,
+    time::{Duration, Instant},
+};
+
+use super::watch::watch;
+use crate::{
+    cli::{Failure, Outcome, fail, unreadable},
+    core::model::names::VolumeName,
+};
+
+/// What failed is tried again, after half a second at first: what is failed for so long was tried six times.
+const FAILED_FOR: Duration = Duration::from_secs(30);
+/// A size that was just written on another box is looked for so often, with this pause.
+const LOOKS: (u32, Duration) = (20, Duration::from_millis(50));
+/// A write that was refused no longer ago than this is taken for what is waited for.
+const JUST_NOW: Duration = Duration::from_secs(3);
+/// So many names are offered for one that is not there.
+const NAMES_SHOWN: usize = 8;
+
+pub(super) struct Volume<'a> {
+    mount: &'a Path,
+    name: VolumeName,
+    dir: PathBuf,
+}
+
+fn read(path: &Path) -> String {
+    fs::read_to_string(path).unwrap_or_default().trim_end().to_owned()
+}
+
+impl<'a> Volume<'a> {
+    /// By its name, or its directory as a shell completes it. Fails where there is none, or it has no size.
+    pub(super) fn find(mount: &'a Path, word: &str) -> Result<Self, Failure> {
+        let word = word.trim_end_matches('/');
+        let name = VolumeName::new(word.rsplit_once("volumes/").map_or(word, |(_, name)| name))?;
+        let volumes = mount.join("volumes");
+        let volume = Self { mount, dir: volumes.join(name.as_str()), name };
+        let name = &volume.name;
+        if !volume.dir.exists() {
+            let all = fs::read_dir(&volumes).map_err(|error| unreadable(&volumes, &error))?;
+            let all = all.flatten().map(|entry| entry.file_name().to_string_lossy().into_owned());
+            let others = alike(name.as_str(), all.collect());
+            return fail(format!("there is no volume \"{name}\" in {}; {others}", volumes.display()));
+        }
+        for _ in 0..LOOKS.0 {
+            if read(&volume.dir.join("state")) != "unsized" {
+                return Ok(volume);
+            }
+            volume.check_not_refused()?;
+            sleep(LOOKS.1);
+        }
+        fail(match volume.error().as_str() {
+            "" => format!("{name} has no size yet: echo 20G > {}/size", volume.dir.display()),
+            why => format!("{name} has no size yet: {why}"),
+        })
+    }
+
+    fn error(&self) -> String {
+        read(&self.dir.join("error"))
+    }
+
+    /// Fails where the last write on this box was refused a moment ago: only then `error` is newer than the
+    /// files beside it.
+    pub(super) fn check_not_refused(&self) -> Outcome {
+        let time = |file| fs::metadata(self.dir.join(file)).and_then(|about| about.modified()).ok();
+        let refused = time("error").filter(|at| Some(*at) > time("id"));
+        let just_now = refused.and_then(|at| at.elapsed().ok()).is_some_and(|ago| ago <= JUST_NOW);
+        match just_now.then(|| self.error()).filter(|why| !why.is_empty()) {
+            Some(why) => fail(format!("the last write to {} was refused: {why}", self.name)),
+            None => Ok(()),
+        }
+    }
+
+    /// Until it can be used at the size that was asked. With `synced`, and once it is seen to move, until it has
+    /// all copies and votes.
+    pub(super) fn wait(&self, mut synced: bool, until: Option<Instant>) -> Outcome {
+        let name = &self.name;
+        let mut paths = vec![self.dir.join("state")];
+        // A daemon of an older version has no such file.
+        paths.extend(Some(self.dir.join("pending")).filter(|path| path.exists()));
+        let mut failed = Lasting::default();
+        watch(&paths, until, |texts| {
+            let state = &texts[0];
+            let is_pending = |word| texts[1..].iter().any(|text| text.split(' ').any(|one| one == word));
+            let word = state.split([' ', ':']).next().unwrap_or_default();
+            if failed.has_lasted(matches!(word, "failed" | "wedged")) {
+                return fail(format!("{name} is {state}; see {}/error", self.dir.display()));
+            }
+            synced |= is_pending("move");
+            let usable = word == "ready" || !synced && matches!(word, "syncing" | "moving" | "degraded");
+            Ok(if !usable {
+                Some(format!("{name} is still {state}"))
+            } else if is_pending("size") {
+                Some(format!("{name} is still smaller than asked, and {state}"))
+            } else if is_pending("move") {
+                Some(format!("{name} is still moving"))
+            } else {
+                (synced && is_pending("vote")).then(|| format!("{name} is still without its third vote"))
+            })
+        })
+    }
+
+    /// Until it can be opened on this box. `patient`: also while a box keeps failing at it.
+    pub(super) fn openable(&self, patient: bool, until: Option<Instant>) -> Outcome {
+        let name = &self.name;
+        let mut failed = Lasting::default();
+        watch(&[self.mount.join("debug/usable")], until, |texts| {
+            if texts[0].split(' ').any(|word| word == name.as_str()) {
+                return Ok(None);
+            }
+            if failed.has_lasted(!patient && !self.error().is_empty()) {
+                return fail(format!("{name} cannot be opened on this box: {}", self.error()));
+            }
+            Ok(Some(format!("{name} cannot be opened on this box; see {}/status", self.dir.display())))
+        })
+    }
+
+    /// Asks for the role primary on this box, where DRBD needs that. It is never taken from another box.
+    pub(super) fn promote(&self) -> Outcome {
+        let (name, dir, path) = (&self.name, self.dir.display(), self.mount.join("debug/box"));
+        let me = fs::read_to_string(&path).map_err(|error| unreadable(&path, &error))?;
+        let me = me.trim_end();
+        let nine = read(&self.mount.join(format!("nodes/{me}/drbd"))).starts_with('9');
+        let role = self.dir.join(format!("on/{me}/role"));
+        if !role.exists() {
+            let how =
+                if nine { format!("mkdir {dir}/on/{me}") } else { format!("mv {dir}/on/BOX {dir}/on/{me}") };
+            return fail(format!(
+                "{name} is not on {me}: run this on a box in {dir}/on, or bring it here: {how}"
+            ));
+        }
+        if nine {
+            let users = read(&self.dir.join("used-by"));
+            let is_free = users.split(' ').any(|on| on == "-" || on == me);
+            if !is_free && read(&self.dir.join("two-primaries")) == "none" {
+                return fail(format!("{name} is in use on {users}: unmount it there first"));
+            }
+        } else if read(&role) != "primary"
+            && let Err(error) = fs::write(&role, "primary\n")
+        {
+            let why = Some(self.error()).filter(|why| !why.is_empty()).unwrap_or_else(|| error.to_string());
+            return fail(format!("{me} was not made Primary: {why}"));
+        }
+        Ok(())
+    }
+}
+
+/// Since when something has been failing without a break.
+#[derive(Default)]
+struct Lasting(Option<Instant>);
+
+impl Lasting {
+    fn has_lasted(&mut self, fails: bool) -> bool {
+        self.0 = fails.then(|| self.0.unwrap_or_else(Instant::now));
+        self.0.is_some_and(|since| since.elapsed() >= FAILED_FOR)
+    }
+}
+
+/// The names that there are, those first that have most letters in common with what was typed.
+fn alike(typed: &str, mut names: Vec<String>) -> String {
+    if names.is_empty() {
+        return "there is none yet".to_owned();
+    }
+    let lacks = |one: &str, other: &str| {
+        one.chars().filter(|c| !other.chars().any(|o| o.eq_ignore_ascii_case(c))).count()
+    };
+    names.sort_by_cached_key(|name| {
+        (lacks(name, typed) + lacks(typed, name), name.len().abs_diff(typed.len()))
+    });
+    let more = if names.len() > NAMES_SHOWN { " ..." } else { "" };
+    names.truncate(NAMES_SHOWN);
+    format!("the volumes are: {}{more}", names.join(" "))
+}
