@@ -1,6 +1,7 @@
 //! `make soak SEEDS=N`: that many simulated clusters under faults, on all cores. It goes on after a failure
-//! and ends with a table: which invariant broke, on which DRBD, how often. The shortest failure of each kind
-//! becomes a script for `holdfast replay`. The exit code is 1 if any broke.
+//! and ends with a table: which invariant broke, on which DRBD, how often. The first `SCRIPTS` failures of
+//! each kind become short scripts for `holdfast replay`. `HURRY=yes`: the operator is in a hurry. The exit
+//! code is 1 if any broke.
 
 use std::{
     collections::BTreeMap,
@@ -12,7 +13,7 @@ use std::{
     time::Instant,
 };
 
-use holdfast::sim::simulate::{self, Done, Failure, LENGTH};
+use holdfast::sim::simulate::{self, Done, Failure, LENGTH, Operator};
 
 /// An invariant's number, and DRBD's.
 type Kind = (u8, &'static str);
@@ -43,8 +44,10 @@ fn main() -> ExitCode {
     let (seeds, from) = (number("SEEDS", 1_000), number("FROM", 0));
     let threads = number("THREADS", std::thread::available_parallelism().map_or(1, |n| n.get() as u64));
     let (failed, all) = (Mutex::<Vec<Failure>>::default(), Mutex::<Done>::default());
+    let hurried = std::env::var("HURRY").is_ok_and(|word| word == "yes");
+    let operator = if hurried { Operator::Hurried } else { Operator::Calm };
     let started = Instant::now();
-    spread(threads, seeds, |at| match simulate::run(from + at, LENGTH) {
+    spread(threads, seeds, |at| match simulate::run(from + at, operator) {
         Ok(done) => all.lock().unwrap_or_else(PoisonError::into_inner).add(done),
         Err(failure) => {
             println!(
@@ -79,20 +82,22 @@ fn main() -> ExitCode {
 
 /// The table, a line a kind, with its shortest script.
 fn report(threads: u64, kinds: &BTreeMap<Kind, Vec<Failure>>) {
-    let kinds: Vec<_> = kinds.iter().collect();
-    let lines = Mutex::<BTreeMap<Kind, String>>::default();
-    spread(threads, kinds.len() as u64, |at| {
-        let (kind, failures) = kinds[at as usize];
-        let Some(first) = failures.iter().min_by_key(|failure| failure.commands.len()) else { return };
-        let shortest = simulate::shrink(first.clone());
-        let path = format!("target/seed-{}.txt", shortest.seed);
-        let there = match std::fs::write(&path, shortest.script()) {
-            Ok(()) => format!("{path}, {} commands", shortest.commands.len()),
-            Err(error) => format!("{path}: {error}\n{}", shortest.script()),
+    let each = number("SCRIPTS", 3) as usize;
+    let chosen: Vec<_> = kinds.values().flat_map(|failures| failures.iter().take(each)).collect();
+    let scripts = Mutex::<Vec<(Kind, usize, String)>>::default();
+    spread(threads, chosen.len() as u64, |at| {
+        let short = simulate::shrink(chosen[at as usize].clone());
+        let (path, commands) = (format!("target/seed-{}.txt", short.seed), short.commands.len());
+        let there = match std::fs::write(&path, short.script()) {
+            Ok(()) => format!("{path}, {commands} commands"),
+            Err(error) => format!("{path}: {error}\n{}", short.script()),
         };
-        let line = format!("{:>9}  {:>4}  {:>5}  {there}", kind.0, kind.1, failures.len());
-        lines.lock().unwrap_or_else(PoisonError::into_inner).insert(*kind, line);
+        scripts.lock().unwrap_or_else(PoisonError::into_inner).push((kind(&short), commands, there));
     });
+    let scripts = scripts.into_inner().unwrap_or_else(PoisonError::into_inner);
     println!("\ninvariant  DRBD  times  holdfast replay");
-    lines.into_inner().unwrap_or_else(PoisonError::into_inner).values().for_each(|line| println!("{line}"));
+    for (kind, failures) in kinds {
+        let shortest = scripts.iter().filter(|(of, ..)| of == kind).min().map_or("", |(.., there)| there);
+        println!("{:>9}  {:>4}  {:>5}  {shortest}", kind.0, kind.1, failures.len());
+    }
 }

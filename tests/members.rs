@@ -279,7 +279,7 @@ fn part(seen: &mut Seen) {
     for at in [1, 2] {
         let mut alone = linked(&seen.intent);
         alone.peers.get_mut(&0).unwrap().connection = ConnectionState::Connecting;
-        seen.report(at).drbd = Known::Known(BTreeMap::from([(META_NAME.to_owned(), alone)]));
+        seen.report(at).drbd = Known::Known(BTreeMap::from([(META_NAME.to_owned(), alone)])).shared();
     }
 }
 
@@ -305,7 +305,8 @@ fn a_third_box_that_has_nothing_left_stays_for_that_too() {
     seen.decide();
     assert!(seen.has(3));
     for at in [1, 2] {
-        seen.report(at).drbd = Known::Known(BTreeMap::from([(META_NAME.to_owned(), linked(&seen.intent))]));
+        seen.report(at).drbd =
+            Known::Known(BTreeMap::from([(META_NAME.to_owned(), linked(&seen.intent))])).shared();
     }
     seen.decide();
     assert!(!seen.has(3));
@@ -340,13 +341,13 @@ fn removals(disk: DiskState, other: Option<DiskState>) -> (usize, Vec<String>) {
     };
     let vgs = BTreeMap::from([(pool, Vg { lvs: vec![lv], ..Vg::default() })]);
     let there = seen.report(2);
-    (there.drbd, there.vgs) = (mine, Known::Known(vgs));
-    there.conf = Known::Known(BTreeMap::from([(
+    (there.drbd, there.vgs) = (mine.shared(), Known::Known(vgs).shared());
+    there.conf = Known::Known(From::from([(
         META_NAME.to_owned(),
         ConfFile { crc: 1, crc_but_addresses: 1, adjusted: true, majority: true, disks: 0 },
     )]));
     match theirs {
-        Some(drbd) => seen.report(1).drbd = drbd,
+        Some(drbd) => seen.report(1).drbd = drbd.shared(),
         None => seen.away([1]),
     }
     let report = Report::clone(&seen.reports[&on(2)]);

@@ -10,7 +10,7 @@ fn no_invariant_breaks_under_any_of_the_seeds() {
     let seeds = std::env::var("HOLDFAST_SEEDS").map_or(300, |text| text.parse().unwrap());
     let mut done = simulate::Done::default();
     for seed in 0..seeds {
-        match simulate::run(seed, simulate::LENGTH) {
+        match simulate::run(seed, simulate::Operator::Calm) {
             Ok(this) => done.add(this),
             Err(failure) => {
                 let failure = simulate::shrink(failure);

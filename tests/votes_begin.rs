@@ -44,7 +44,7 @@ impl Leader {
 
     fn sees(&mut self, name: &str, connection: ConnectionState) {
         let resource = if name == "box3" { BTreeMap::new() } else { copy(connection) };
-        self.change(name, |report| report.drbd = Known::Known(resource));
+        self.change(name, |report| report.drbd = Known::Known(resource).shared());
     }
 
     /// Its kernel was brought to the file, as it says who knows of that commit.

@@ -38,6 +38,7 @@ fn walk(commands: &[Command], line: &mut dyn FnMut(&str)) -> Option<String> {
         let seen = walk.session.command(command);
         walk.tell(seen);
         if let Some(broken) = walk.broken() {
+            walk.show_all();
             return Some(broken);
         }
     }
@@ -47,6 +48,8 @@ fn walk(commands: &[Command], line: &mut dyn FnMut(&str)) -> Option<String> {
     let broken = walk.broken();
     if broken.is_none() {
         (walk.line)("# no invariant is broken");
+    } else {
+        walk.show_all();
     }
     broken
 }
@@ -69,6 +72,16 @@ impl Walk<'_> {
         seen.iter().for_each(|seen| (self.line)(format!("  {seen}").trim_end()));
         let now = self.session.world.now_ms;
         (self.line)(&format!("  at {}.{:03} s", now / 1_000, now % 1_000));
+    }
+
+    /// How things stand.
+    fn show_all(&mut self) {
+        for what in ["boxes", "drbd", "plan", "health"] {
+            self.session
+                .command(&Command::Show(what.to_owned()))
+                .iter()
+                .for_each(|seen| (self.line)(&format!("  {what}: {seen}")));
+        }
     }
 
     fn broken(&self) -> Option<String> {

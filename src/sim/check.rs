@@ -110,17 +110,21 @@ fn stamp_of(records: &Records) -> Stamp {
 }
 
 fn volumes(records: &Records) -> impl Iterator<Item = &Volume> {
-    records.values().filter_map(|r| if let Record::Volume(v) = r { Some(v) } else { None })
+    records.under("volume/").filter_map(|(_, r)| if let Record::Volume(v) = r { Some(v) } else { None })
 }
 
 /// The assignments among records.
 pub(super) fn assignments(records: &Records) -> impl Iterator<Item = &Assignment> {
-    records.values().filter_map(|r| if let Record::Assignment(a) = r { Some(a) } else { None })
+    records
+        .under("assignment/")
+        .filter_map(|(_, r)| if let Record::Assignment(a) = r { Some(a) } else { None })
 }
 
 /// The same of removed volumes that can be restored.
 pub(super) fn kept(records: &Records) -> impl Iterator<Item = &Assignment> {
-    records.values().filter_map(|r| if let Record::Trash(r) = r { Some(&r.assignment) } else { None })
+    records
+        .under("trash/")
+        .filter_map(|(_, r)| if let Record::Trash(r) = r { Some(&r.assignment) } else { None })
 }
 
 /// It knows what it has granted, and may grant it.

@@ -74,6 +74,8 @@ pub enum Command {
     PowerOff(String),
     /// `power-on BOX`
     PowerOn(String),
+    /// `power-on BOX inactive`: its initramfs has seen the disks and activated no LV, and nothing does later.
+    PowerOnInactive(String),
     /// `cut A B`: nothing passes between them.
     Cut(String, String),
     /// `cut-from A B`: nothing passes from A to B.
@@ -218,6 +220,7 @@ impl Command {
             ["stop", at] => Self::Stop(owned(at)),
             ["start", at] => Self::Start(owned(at)),
             ["power-off", at] => Self::PowerOff(owned(at)),
+            ["power-on", at, "inactive"] => Self::PowerOnInactive(owned(at)),
             ["power-on", at] => Self::PowerOn(owned(at)),
             ["cut", a, b] => Self::Cut(owned(a), owned(b)),
             ["cut-from", a, b] => Self::CutFrom(owned(a), owned(b)),
@@ -295,6 +298,7 @@ impl fmt::Display for Command {
             Self::Stop(at) => write!(f, "stop {at}"),
             Self::Start(at) => write!(f, "start {at}"),
             Self::PowerOff(at) => write!(f, "power-off {at}"),
+            Self::PowerOnInactive(at) => write!(f, "power-on {at} inactive"),
             Self::PowerOn(at) => write!(f, "power-on {at}"),
             Self::Cut(a, b) => write!(f, "cut {a} {b}"),
             Self::CutFrom(a, b) => write!(f, "cut-from {a} {b}"),

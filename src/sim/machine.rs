@@ -13,13 +13,14 @@ use crate::core::{
         names::{BoxName, VolumeId},
         report::Source,
         res_file,
+        shared::Shared,
         vote::Vote,
     },
     node::Node,
 };
 
 /// Records by key.
-pub type Records = BTreeMap<String, Record>;
+pub type Records = Shared<String, Record>;
 
 /// What is done to the next step that a box takes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -121,6 +122,19 @@ pub enum Unsaved {
     Founded,
     /// These are its pairs now.
     Keys(Vec<String>),
+}
+
+impl Unsaved {
+    /// It may change [`Machine::kept`].
+    pub fn has_keys(&self) -> bool {
+        let of_member =
+            |change: &Change| matches!(change, Change::Put(Record::Member(_)) | Change::Delete(_));
+        match self {
+            Self::Change { whole, txn } => *whole || txn.iter().any(of_member),
+            Self::Keys(_) => true,
+            Self::Vote { .. } | Self::Founded => false,
+        }
+    }
 }
 
 /// The daemon of a box.
@@ -239,8 +253,8 @@ impl Machine {
 
     /// The keys that its disk holds: of its own pairs, and of the members.
     pub fn kept(&self) -> (Vec<String>, u32) {
-        let records = self.saved.iter().flat_map(|saved| saved.values());
-        let members = records.filter(|r| matches!(r, Record::Member(_))).cloned();
+        let records = self.saved.iter().flat_map(|saved| saved.under("member/"));
+        let members = records.map(|(_, record)| record.clone());
         (self.keys.clone(), Intent::from_records(members).keys_crc())
     }
 
@@ -270,8 +284,8 @@ pub fn apply(records: &mut Records, whole: bool, txn: &[Change]) {
     }
     for change in txn {
         match change {
-            Change::Put(record) => drop(records.insert(record.key(), record.clone())),
-            Change::Delete(key) => drop(records.remove(key)),
+            Change::Put(record) => records.insert(record.key(), record.clone()),
+            Change::Delete(key) => records.remove(key),
         }
     }
 }

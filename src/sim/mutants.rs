@@ -31,8 +31,9 @@ const MUTANTS: [(&str, &[u8]); 13] = [
 fn is_found(name: &'static str, breaks: &[u8]) {
     mutant::set(name);
     for invariant in breaks {
-        let broken =
-            |seed| simulate::run(seed, simulate::LENGTH).err().filter(|f| f.broken.invariant == *invariant);
+        let broken = |seed| {
+            simulate::run(seed, simulate::Operator::Calm).err().filter(|f| f.broken.invariant == *invariant)
+        };
         let Some(failure) = (0..SEEDS).find_map(broken) else {
             panic!("{name}: invariant {invariant} did not break in {SEEDS} runs")
         };

@@ -2,8 +2,6 @@
 
 #![allow(clippy::wildcard_enum_match_arm)] // one command at a time is told apart
 
-use std::collections::BTreeMap;
-
 use super::{
     command::{Command, Verb},
     drbd::BoxId,
@@ -185,13 +183,14 @@ impl Session {
             "health" => self.in_tree(None, &Verb::Cat("health".to_owned())),
             "plan" => self.world.plans(),
             "boxes" => self.world.boxes.iter().map(|m| box_line(m, &self.world)).collect(),
+            "drbd" => self.world.drbd_lines(),
             "disks" => self.world.disk_lines(),
             "steps" => {
                 let steps = self.world.steps.get(self.steps_shown..).unwrap_or_default().to_vec();
                 self.steps_shown = self.world.steps.len();
                 steps
             }
-            _ => no("there is: show volumes, boxes, health, plan, steps, disks"),
+            _ => no("there is: show volumes, boxes, health, plan, steps, disks, drbd"),
         }
     }
 }
@@ -318,6 +317,7 @@ impl World {
             Command::Start(at) => self.start(self.named(at)?),
             Command::PowerOff(at) => self.power_off(self.named(at)?),
             Command::PowerOn(at) => self.power_on(self.named(at)?),
+            Command::PowerOnInactive(at) => self.boot_up(self.named(at)?, false),
             Command::Cut(a, b) => {
                 let (a, b) = (self.named(a)?, self.named(b)?);
                 self.net.cut.extend([(a, b), (b, a)]);
@@ -484,7 +484,7 @@ impl World {
             Record::Member(member),
         ];
         let machine = &mut self.boxes[at];
-        machine.saved = Some(records.into_iter().map(|r| (r.key(), r)).collect::<BTreeMap<_, _>>());
+        machine.saved = Some(records.into_iter().map(|r| (r.key(), r)).collect());
         machine.founding = true;
         self.start(at);
         Ok(Lines::new())
@@ -573,6 +573,35 @@ impl World {
         if before + stopped.len() > 0 {
             self.ask_to_look(at, Source::Mounts, 0);
         }
+    }
+
+    /// What each kernel has, also where no daemon tells of it.
+    fn drbd_lines(&self) -> Lines {
+        let line = |(at, name, _)| {
+            let found = self.kernels.look(at, name)?;
+            let device = found.device()?;
+            let stop = match device.quorum {
+                _ if found.is_frozen() => " frozen",
+                Some(false) => " without quorum",
+                _ => "",
+            };
+            let peers = found.peers.values().map(|peer| {
+                format!(
+                    "; {} {} {}",
+                    peer.name.as_deref().unwrap_or_default(),
+                    peer.connection,
+                    peer.disk().unwrap_or_default()
+                )
+            });
+            Some(format!(
+                "{name} on {}: {} {}{stop}{}",
+                self.boxes[at].name,
+                found.role,
+                device.disk,
+                peers.collect::<String>()
+            ))
+        };
+        self.kernels.uses().filter_map(line).collect()
     }
 
     fn disk_lines(&self) -> Lines {

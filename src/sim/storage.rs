@@ -200,11 +200,11 @@ impl Storage {
 
     /// The kernel is a new one: it finds all disks where they are. LVM activates a group only where no disk
     /// of it is missing.
-    pub fn boot(&mut self, kernels: &mut Kernels) {
+    pub fn boot(&mut self, activates: bool, kernels: &mut Kernels) {
         let whole: BTreeSet<_> =
             self.groups.keys().filter(|pool| self.must_be_whole(pool).is_ok()).cloned().collect();
         for (pool, lvs) in &mut self.groups {
-            lvs.iter_mut().for_each(|lv| (lv.stale, lv.active) = (false, whole.contains(pool)));
+            lvs.iter_mut().for_each(|lv| (lv.stale, lv.active) = (false, activates && whole.contains(pool)));
         }
         self.backings_change(kernels);
     }

@@ -13,7 +13,7 @@ use std::{
 use super::{
     check::Checker,
     drbd::{BoxId, HelperCall, Kernels, Version},
-    machine::{Eye, Machine, MetaStore, Mind, Records},
+    machine::{Eye, Machine, MetaStore, Mind, Records, Unsaved},
     net::{Net, Pair},
     rng::Rng,
     storage::Drive,
@@ -315,8 +315,11 @@ impl World {
             Ev::Step { at, life, boot, job, index } => self.step_ends(at, life, boot, &job, index),
             Ev::Saved(at, life) => {
                 if self.life(at) == life {
+                    let of_keys = self.boxes[at].unsaved.front().is_some_and(Unsaved::has_keys);
                     let vote = self.boxes[at].save_one();
-                    self.tell_kept(at);
+                    if of_keys {
+                        self.tell_kept(at);
+                    }
                     if let Some(seq) = vote {
                         self.take(at, Input::VoteKept { seq, durable: true });
                     }
@@ -441,7 +444,7 @@ impl World {
     /// It is no member, as far as is committed: a newcomer, or it was removed.
     pub fn is_stranger(&self, at: BoxId) -> bool {
         let Some(me) = self.boxes.get(at).filter(|_| !self.check.durable.is_empty()) else { return false };
-        match self.check.durable.get(&format!("member/{}", me.name)) {
+        match self.check.durable.get(&["member/", me.name.as_str()].concat()) {
             Some(Record::Member(member)) => !me.made_keys.contains(&member.public_key),
             Some(_) | None => true,
         }
@@ -653,11 +656,16 @@ impl World {
 
     /// Power is back; the daemon starts a moment later, if the box belongs to a cluster.
     pub fn power_on(&mut self, at: BoxId) {
+        self.boot_up(at, true);
+    }
+
+    /// The same. `activates`: LVM activates the groups that are whole by itself.
+    pub(super) fn boot_up(&mut self, at: BoxId, activates: bool) {
         if self.boxes[at].on {
             return;
         }
         self.boxes[at].on = true;
-        self.boxes[at].storage.boot(&mut self.kernels);
+        self.boxes[at].storage.boot(activates, &mut self.kernels);
         self.wires_changed = true;
         let (boot, delay) = (self.boot(at), self.rng.within(300, 1_500));
         self.after(delay, Ev::Start(at, boot));

@@ -220,7 +220,10 @@ fn facts(random: &mut Random, mind: &Mind) -> Facts {
         4 => {
             let view = mind.node.view();
             let mine = view.reports.get(&mind.me).and_then(|report| report.drbd.known().cloned());
-            Facts::Drbd(Known::Known(mine.unwrap_or_else(|| make::resources(random))))
+            Facts::Drbd(Known::Known(mine.map_or_else(
+                || make::resources(random),
+                |mine| mine.iter().map(|(name, r)| (name.clone(), r.clone())).collect(),
+            )))
         }
         _ => {
             let name = random.pick(&["db", "web", "holdfast-meta", "placed"]);

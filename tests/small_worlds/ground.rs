@@ -339,7 +339,7 @@ impl Seen {
         for (name, n, is) in [(one, 0, facts.others[0]), (three, 2, facts.others[1])] {
             let OtherIs::There { lv, disk, trouble } = is else { continue };
             let mut report = Report { drbd_version: Some(version(w.order.major)), ..Report::default() };
-            report.vgs = vgs(w, lv, 1);
+            report.vgs = vgs(w, lv, 1).shared();
             report.drbd = Known::Known(disk.map(|disk| theirs(w, n, disk)).into_iter().collect());
             if trouble {
                 report.trouble.insert(format!("volumes/{}", w.nth.name(&w.order)), "no".to_owned());
@@ -349,9 +349,9 @@ impl Seen {
         }
         let report = Report {
             drbd_version: facts.version_known.then(|| version(w.order.major)),
-            vgs: vgs(w, facts.lv, w.order.life),
-            drbd: kernel(w, facts),
-            conf: conf_files(w, facts.conf),
+            vgs: vgs(w, facts.lv, w.order.life).shared(),
+            drbd: kernel(w, facts).shared(),
+            conf: conf_files(w, facts.conf).shared(),
             ..Report::default()
         };
         seen.reports.insert(me, Arc::new(report));

@@ -16,6 +16,7 @@ use holdfast::core::{
         names::{BoxName, PoolName},
         report::{Known, Lv, Report, Vg},
         res_file::ConfFile,
+        shared::Shared,
         step::{LvRef, SeedHow, Step},
     },
     plan::Part,
@@ -80,14 +81,14 @@ impl Machine {
         self.vg(&lv.pool)?.lvs.iter_mut().find(same)
     }
 
-    fn conf(&mut self) -> Option<&mut BTreeMap<String, ConfFile>> {
+    fn conf(&mut self) -> Option<&mut Shared<String, ConfFile>> {
         match &mut self.mine().conf {
             Known::Known(conf) => Some(conf),
             Known::Unknown(_) => None,
         }
     }
 
-    fn resources(&mut self) -> Option<&mut BTreeMap<String, Resource>> {
+    fn resources(&mut self) -> Option<&mut Shared<String, Resource>> {
         match &mut self.mine().drbd {
             Known::Known(resources) => Some(resources),
             Known::Unknown(_) => None,
@@ -152,8 +153,10 @@ impl Machine {
             | Step::RepairVg { .. }
             | Step::RefreshLv { .. } => {}
             Step::ActivateLv { lv } => self.lv(lv)?.active = true,
-            Step::Down { resource, .. } => drop(self.resources()?.remove(resource)),
-            Step::RemoveConf { resource } => drop(self.conf()?.remove(resource)?),
+            Step::Down { resource, .. } => self.resources()?.remove(resource),
+            Step::RemoveConf { resource } => {
+                self.conf().filter(|conf| conf.contains_key(resource))?.remove(resource)
+            }
             Step::RemoveLv { lv } => {
                 self.lv(lv)?;
                 self.vg(&lv.pool)?.lvs.retain(|l| l.name != lv.name);
@@ -184,7 +187,11 @@ impl Machine {
             }
         };
         let resource = Resource { name: name.clone(), role: Role::Secondary, ..Resource::default() };
-        let resource = self.resources()?.entry(name).or_insert(resource);
+        let all = self.resources()?;
+        if !all.contains_key(&name) {
+            all.insert(name.clone(), resource);
+        }
+        let resource = all.get_mut(&name)?;
         let device = resource.devices.entry(0).or_default();
         (device.minor, device.disk, device.size_kib) = (a.minor, disk, size_kib);
         let ids: Vec<u8> = link_ids(&self.w.order).into_iter().flatten().collect();

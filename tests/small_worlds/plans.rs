@@ -1,10 +1,7 @@
 //! Plans from all small states. Each test's product is complete within what it lists; what it holds still is
 //! said there.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-};
+use std::{collections::BTreeSet, sync::Arc};
 
 use super::{
     checks::{Case, check},
@@ -17,6 +14,7 @@ use holdfast::core::{
         drbd::{DiskState as D, Role},
         intent::Intent,
         report::Known,
+        shared::Shared,
         step::{Job, Step},
     },
     plan::cache::PlanCache,
@@ -300,7 +298,7 @@ fn together(one: (&Wanted, &Seen), other: (&Wanted, &Seen)) -> (Intent, Seen) {
         let theirs = holdfast::core::model::report::Report::clone(theirs);
         let add = |vgs: &mut Known<_>| {
             if let (Known::Known(mine), Some(more)) = (vgs, theirs.vgs.known()) {
-                let mine: &mut BTreeMap<_, holdfast::core::model::report::Vg> = mine;
+                let mine: &mut Shared<_, holdfast::core::model::report::Vg> = mine;
                 for (pool, vg) in more {
                     mine.get_mut(pool).unwrap().lvs.extend(vg.lvs.iter().cloned());
                 }
@@ -313,8 +311,8 @@ fn together(one: (&Wanted, &Seen), other: (&Wanted, &Seen)) -> (Intent, Seen) {
     (intent, seen)
 }
 
-fn extend<V: Clone>(mine: &mut Known<BTreeMap<String, V>>, more: &Known<BTreeMap<String, V>>) {
+fn extend<V: Clone>(mine: &mut Known<Shared<String, V>>, more: &Known<Shared<String, V>>) {
     if let (Known::Known(mine), Some(more)) = (mine, more.known()) {
-        mine.extend(more.clone());
+        mine.extend(more.iter().map(|(name, fact)| (name.clone(), fact.clone())));
     }
 }

@@ -281,13 +281,17 @@ impl Small {
         let unknown = || "lost".to_owned();
         let report = Report {
             drbd_version: (is != BoxIs::NoModule).then(|| version(self.major)),
-            disks: Known::Known(disks),
+            disks: Known::Known(disks).shared(),
             vgs: match is {
                 BoxIs::VgsUnknown => Known::Unknown(unknown()),
-                BoxIs::NoPool => Known::Known(BTreeMap::new()),
-                _ => Known::Known(BTreeMap::from([(pool("main"), vg)])),
+                BoxIs::NoPool => Known::Known(BTreeMap::new()).shared(),
+                _ => Known::Known(BTreeMap::from([(pool("main"), vg)])).shared(),
             },
-            drbd: if is == BoxIs::DrbdUnknown { Known::Unknown(unknown()) } else { Known::Known(resources) },
+            drbd: if is == BoxIs::DrbdUnknown {
+                Known::Unknown(unknown())
+            } else {
+                Known::Known(resources).shared()
+            },
             known_keys: self.intent.keys_crc(),
             ..Report::default()
         };

@@ -166,9 +166,9 @@ pub fn report(name: &str, version: DrbdVersion) -> Report {
         kernel: "6.12.57+deb13-amd64".to_owned(),
         drbd_version: Some(version),
         since_s: 1_772_366_400,
-        disks: Known::Known(disks),
-        vgs: Known::Known(BTreeMap::from([(pool("main"), vg)])),
-        drbd: Known::Known(BTreeMap::new()),
+        disks: Known::Known(disks).shared(),
+        vgs: Known::Known(BTreeMap::from([(pool("main"), vg)])).shared(),
+        drbd: Known::Known(BTreeMap::new()).shared(),
         ..Report::default()
     }
 }
@@ -278,7 +278,7 @@ pub fn world() -> View {
             about: "volumes/web".to_owned(),
             text: text.to_owned(),
         };
-        report.errors = vec![
+        *Arc::make_mut(&mut report.errors) = vec![
             line(1_772_366_400, "\"1X\" is not a size: the units are K, M, G, T and P; write it like 20G"),
             line(1_772_366_460, "\"\u{e4}\" is not plain ASCII text: write letters, digits and signs"),
         ];

@@ -18,6 +18,7 @@ use super::{
     hex,
     names::{BoxName, GroupName, LabelName, PoolName, VolumeId, VolumeName},
     options::Options,
+    shared::Shared,
 };
 
 pub use cluster::{Cluster, DiskWish, Duty, Group, Member, Pool, PoolKind};
@@ -135,17 +136,17 @@ pub struct Intent {
     /// The groups.
     pub groups: BTreeMap<GroupName, Group>,
     /// What was said of disks, by key.
-    pub disks: BTreeMap<String, DiskWish>,
+    pub disks: Shared<String, DiskWish>,
     /// The volumes.
-    pub volumes: BTreeMap<VolumeName, Volume>,
+    pub volumes: Shared<VolumeName, Volume>,
     /// What was decided for them; and for the meta resource.
-    pub assignments: BTreeMap<VolumeId, Assignment>,
+    pub assignments: Shared<VolumeId, Assignment>,
     /// What has to go, by key.
-    pub removals: BTreeMap<String, Removal>,
+    pub removals: Shared<String, Removal>,
     /// Removed volumes, by their names in the trash.
-    pub trash: BTreeMap<String, Removed>,
+    pub trash: Shared<String, Removed>,
     /// The newest requests that were carried out: seeds by slot.
-    pub done: BTreeMap<u16, String>,
+    pub done: Shared<u16, String>,
 }
 
 impl Intent {
@@ -160,19 +161,20 @@ impl Intent {
     }
 
     fn put(&mut self, record: Record) {
-        let key = record.key();
+        let is_by_key = matches!(record, Record::Disk(_) | Record::Removal(_));
+        let key = if is_by_key { record.key() } else { String::new() };
         match record {
             Record::Cluster(c) => self.cluster = Some(c),
             Record::Member(m) => drop(self.members.insert(m.name.clone(), m)),
             Record::Pool(p) => drop(self.pools.insert(p.name.clone(), p)),
             Record::Group(g) => drop(self.groups.insert(g.name.clone(), g)),
-            Record::Disk(d) => drop(self.disks.insert(key, d)),
-            Record::Volume(v) => drop(self.volumes.insert(v.name.clone(), v)),
-            Record::Assignment(a) => drop(self.assignments.insert(a.id.clone(), a)),
-            Record::Removal(l) => drop(self.removals.insert(key, l)),
-            Record::Trash(r) => drop(self.trash.insert(r.label(), r)),
+            Record::Disk(d) => self.disks.insert(key, d),
+            Record::Volume(v) => self.volumes.insert(v.name.clone(), v),
+            Record::Assignment(a) => self.assignments.insert(a.id.clone(), a),
+            Record::Removal(l) => self.removals.insert(key, l),
+            Record::Trash(r) => self.trash.insert(r.label(), r),
             Record::Stamp(s) => self.stamp = s,
-            Record::Done(d) => drop(self.done.insert(d.slot, d.seed)),
+            Record::Done(d) => self.done.insert(d.slot, d.seed),
         }
     }
 
@@ -182,11 +184,11 @@ impl Intent {
             "member" => drop(self.members.remove(rest)),
             "pool" => drop(self.pools.remove(rest)),
             "group" => drop(self.groups.remove(rest)),
-            "disk" => drop(self.disks.remove(key)),
-            "volume" => drop(self.volumes.remove(rest)),
-            "assignment" => drop(self.assignments.remove(rest)),
-            "leave" => drop(self.removals.remove(key)),
-            "trash" => drop(self.trash.remove(rest)),
+            "disk" => self.disks.remove(key),
+            "volume" => self.volumes.remove(rest),
+            "assignment" => self.assignments.remove(rest),
+            "leave" => self.removals.remove(key),
+            "trash" => self.trash.remove(rest),
             _ => {} // `cluster`, `stamp` and `done` are never removed
         }
     }
@@ -229,7 +231,8 @@ impl Intent {
 
     /// What was decided for the meta resource.
     pub fn meta(&self) -> Option<&Assignment> {
-        self.assignments.get(VolumeId::META)
+        // Its id is the lowest that there is.
+        self.assignments.values().next().filter(|a| a.is_meta())
     }
 
     /// The group of a volume, if it still exists.
@@ -290,8 +293,8 @@ impl Intent {
 
     /// What has to go of one resource, by key.
     pub fn removals_of(&self, id: &VolumeId) -> impl Iterator<Item = (&String, &Removal)> {
-        let all = format!("leave/{id}/");
-        self.removals.range(all.clone()..).take_while(move |(key, _)| key.starts_with(&all))
+        let any = !self.removals.is_empty();
+        self.removals.under(if any { ["leave/", id.as_str(), "/"].concat() } else { String::new() })
     }
 
     /// The boxes that are to stay.

@@ -6,7 +6,10 @@ use std::{borrow::Borrow, fmt};
 
 use serde::{Deserialize, Serialize};
 
-use super::refusal::{Errno, Refusal, quote};
+use super::{
+    refusal::{Errno, Refusal, quote},
+    text::Text,
+};
 
 /// Longest name in bytes: an LV name has 127, and `VOLUME.NN` with LVM's own suffixes must fit.
 pub const NAME_MAX_BYTES: usize = 48;
@@ -57,15 +60,15 @@ macro_rules! name {
     ($(#[$doc:meta])* $type:ident, $kind:literal, $check:ident) => {
         $(#[$doc])*
         #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-        #[serde(try_from = "String", into = "String")]
-        pub struct $type(String);
+        #[serde(try_from = "String")]
+        pub struct $type(Text);
 
         impl $type {
             /// Checks and takes `text`. EINVAL, with the rule, where it is not such a name.
             pub fn new(text: impl Into<String>) -> Result<Self, Refusal> {
                 let text = text.into();
                 $check($kind, &text)?;
-                Ok(Self(text))
+                Ok(Self(text.as_str().into()))
             }
 
             /// The name as it was given.
@@ -83,7 +86,7 @@ macro_rules! name {
 
         impl From<$type> for String {
             fn from(name: $type) -> String {
-                name.0
+                name.as_str().to_owned()
             }
         }
 
@@ -141,7 +144,7 @@ name!(
 /// What stays the same of a disk when its kernel name changes: WWN, serial or, with neither, its slot.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(from = "String")]
-pub struct DiskIdent(String);
+pub struct DiskIdent(Text);
 
 /// How the identity of a disk begins that tells none.
 const UNKNOWN: &str = "name:";
@@ -159,7 +162,7 @@ impl DiskIdent {
     /// printable characters without spaces or slashes are kept, others become `_`.
     pub fn new(text: &str) -> Self {
         let printable = |c: char| if c.is_ascii_graphic() && c != '/' { c } else { '_' };
-        Self(text.chars().take(96).map(printable).collect())
+        Self(text.chars().take(96).map(printable).collect::<String>().as_str().into())
     }
 
     /// One that tells nothing of itself: by its kernel name, which may be another disk's tomorrow.
@@ -182,6 +185,11 @@ impl DiskIdent {
         Self::new(&format!("{PLACE}{slot}"))
     }
 
+    /// As it is printed.
+    pub fn as_str(&self) -> &str {
+        &self.0
+    }
+
     /// See [`DiskIdent::unknown`].
     pub fn is_unknown(&self) -> bool {
         self.0.starts_with(UNKNOWN)
@@ -197,7 +205,7 @@ impl fmt::Display for DiskIdent {
 /// A volume's identity for life: 16 hexadecimal digits, made at random when the volume is made.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(try_from = "String")]
-pub struct VolumeId(String);
+pub struct VolumeId(Text);
 
 impl TryFrom<String> for VolumeId {
     type Error = String;
@@ -210,7 +218,7 @@ impl VolumeId {
     /// Takes 16 lower-case hexadecimal digits; None for anything else.
     pub fn parse(text: &str) -> Option<Self> {
         let good = text.len() == 16 && text.bytes().all(|b| b.is_ascii_digit() || (b'a'..=b'f').contains(&b));
-        good.then(|| Self(text.to_owned()))
+        good.then(|| Self(text.into()))
     }
 
     /// The digits of the meta resource's id, the same in every cluster.
@@ -218,7 +226,7 @@ impl VolumeId {
 
     /// The id of the meta resource.
     pub fn meta() -> Self {
-        Self(Self::META.to_owned())
+        Self(Self::META.into())
     }
 
     /// The digits.

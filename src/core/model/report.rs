@@ -5,6 +5,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     net::IpAddr,
+    sync::Arc,
 };
 
 use serde::{Deserialize, Serialize};
@@ -16,6 +17,7 @@ use super::{
     mounts::Mounts,
     names::{BoxName, DiskName, PoolName, VolumeId},
     res_file::ConfFile,
+    shared::Shared,
     size::Size,
     vote::Grant,
 };
@@ -50,6 +52,16 @@ impl<T> Known<T> {
         match self {
             Known::Known(_) => None,
             Known::Unknown(why) => Some(why),
+        }
+    }
+}
+
+impl<K: Ord, V> Known<BTreeMap<K, V>> {
+    /// What was seen, as a report keeps it.
+    pub fn shared(self) -> Known<Shared<K, V>> {
+        match self {
+            Known::Known(facts) => Known::Known(facts.into_iter().collect()),
+            Known::Unknown(why) => Known::Unknown(why),
         }
     }
 }
@@ -176,23 +188,23 @@ pub struct Report {
     /// Its IP addresses at which others could reach it. Empty: not told.
     pub addresses: BTreeSet<IpAddr>,
     /// Its disks by the kernel's name.
-    pub disks: Known<BTreeMap<DiskName, Disk>>,
+    pub disks: Known<Shared<DiskName, Disk>>,
     /// Its volume groups of pools.
-    pub vgs: Known<BTreeMap<PoolName, Vg>>,
+    pub vgs: Known<Shared<PoolName, Vg>>,
     /// Its DRBD resources, also those of others.
-    pub drbd: Known<BTreeMap<String, Resource>>,
+    pub drbd: Known<Shared<String, Resource>>,
     /// The .res files that are there, by resource; only for the box itself.
     #[serde(skip)]
-    pub conf: Known<BTreeMap<String, ConfFile>>,
+    pub conf: Known<Shared<String, ConfFile>>,
     /// What this box tried and failed at, by `volumes/VOL` or `nodes/BOX/...`; an entry goes when it
     /// succeeds.
     pub trouble: BTreeMap<String, String>,
     /// The newest refusals of writes that were made on this box.
-    pub errors: Vec<ErrorLine>,
+    pub errors: Arc<Vec<ErrorLine>>,
     /// What was granted on this box after a refusal about the same thing: the number of the newest line it
     /// answers.
     #[serde(rename = "settled")]
-    pub answered: BTreeMap<String, u64>,
+    pub answered: Shared<String, u64>,
     /// Keys of the removals that this box was told of and has nothing left of. Only its own word counts: that a
     /// report shows no LV may mean that it is older than the LV.
     pub left: BTreeSet<String>,
@@ -215,9 +227,9 @@ pub struct Report {
     /// The resources whose kernel asks here before it goes on alone (8.4): it was brought to the file that
     /// says so. And which request this is, counted from 1
     /// ([`Assignment::asks_count`](super::intent::Assignment::asks_count)), as this box knows.
-    pub fences: BTreeMap<VolumeId, u32>,
+    pub fences: Shared<VolumeId, u32>,
     /// The newest comparison that this box has ended, by its number, and how much differed then, in KiB.
-    pub checked: BTreeMap<VolumeId, (u32, u64)>,
+    pub checked: Shared<VolumeId, (u32, u64)>,
     /// The newest public key that this box made and will not lose. Empty: not told.
     pub key: String,
     /// Of the members' keys ([`Intent::keys_crc`](super::intent::Intent::keys_crc)) as this box will know

@@ -378,5 +378,5 @@ pub struct Job {
 
 /// The lane of a resource.
 pub fn lane(resource: &str) -> String {
-    format!("volumes/{resource}")
+    ["volumes/", resource].concat()
 }

@@ -13,6 +13,7 @@ use crate::core::model::{
     names::{DiskIdent, DiskName, PoolName},
     report::{Known, Source, Vg},
     res_file::ConfFile,
+    shared::Shared,
     step::{Step, lane},
 };
 
@@ -28,10 +29,10 @@ impl Node {
             Facts::Disks(disks) => {
                 self.looks.udev_is_done =
                     disks.known().is_none_or(|disks| disks.values().all(|disk| disk.settled));
-                self.disks(disks)
+                self.disks(disks.shared())
             }
-            Facts::Vgs(vgs) => self.vgs(vgs),
-            Facts::Conf(conf) => self.conf(conf),
+            Facts::Vgs(vgs) => self.vgs(vgs.shared()),
+            Facts::Conf(conf) => self.conf(conf.shared()),
             Facts::Counters(counters) => {
                 self.looks.counted = counters;
                 false
@@ -48,7 +49,7 @@ impl Node {
                 }
                 changed
             }
-            Facts::Drbd(drbd) => self.drbd(drbd),
+            Facts::Drbd(drbd) => self.drbd(drbd.shared()),
             Facts::Resource(name, resource) => self.resource(name, resource),
         };
         self.facts_changed |= changed;
@@ -57,10 +58,10 @@ impl Node {
     /// Marks the disks that have been blank and unchanged for long enough, and remembers when the others will
     /// have been. None is marked while udev still has events to work on: right after a boot its records can
     /// be those of the initramfs, which does not know the admin's newest rules.
-    fn settle(&mut self, disks: &mut Known<BTreeMap<DiskName, Disk>>) {
+    fn settle(&mut self, disks: &mut Known<Shared<DiskName, Disk>>) {
         let before = std::mem::take(&mut self.looks.settling);
         let Known::Known(disks) = disks else { return };
-        for (name, disk) in disks {
+        for (name, disk) in disks.iter_mut() {
             disk.settled = false;
             if disk.standing != Standing::Blank {
                 continue;
@@ -120,17 +121,17 @@ impl Node {
         mine.disks.known()?.values().find(|disk| &disk.device == device).map(|disk| disk.ident.clone())
     }
 
-    fn disks(&mut self, mut disks: Known<BTreeMap<DiskName, Disk>>) -> bool {
+    fn disks(&mut self, mut disks: Known<Shared<DiskName, Disk>>) -> bool {
         if let Known::Known(disks) = &mut disks {
             disks.values_mut().for_each(|disk| disk.ident = self.name_of(disk));
             let old = self.reports[&self.me].disks.known();
-            self.work.lost.mark(old.unwrap_or(&BTreeMap::new()), disks);
+            self.work.lost.mark(old.unwrap_or(&Shared::new()), disks);
         }
         self.settle(&mut disks);
         let changed = self.mine().disks != disks;
         if changed {
             // What copies lie on, and may have to leave.
-            let used = |disks: &Known<BTreeMap<DiskName, Disk>>| {
+            let used = |disks: &Known<Shared<DiskName, Disk>>| {
                 let all = disks.known().into_iter().flatten().map(|(_, disk)| disk);
                 let used =
                     all.filter(|disk| matches!(disk.standing, Standing::Claimed(_)) || disk.ails.is_some());
@@ -146,7 +147,7 @@ impl Node {
         changed
     }
 
-    fn vgs(&mut self, mut vgs: Known<BTreeMap<PoolName, Vg>>) -> bool {
+    fn vgs(&mut self, mut vgs: Known<Shared<PoolName, Vg>>) -> bool {
         if let Known::Known(vgs) = &mut vgs {
             vgs.values_mut().for_each(Vg::miss_as_one);
         }
@@ -158,7 +159,7 @@ impl Node {
         changed
     }
 
-    fn conf(&mut self, conf: Known<BTreeMap<String, ConfFile>>) -> bool {
+    fn conf(&mut self, conf: Known<Shared<String, ConfFile>>) -> bool {
         let changed = self.work.planned.facts_change(&self.reports[&self.me].conf, &conf);
         if changed {
             self.change_mine().conf = conf;
@@ -182,7 +183,7 @@ impl Node {
         true
     }
 
-    fn drbd(&mut self, mut drbd: Known<BTreeMap<String, Resource>>) -> bool {
+    fn drbd(&mut self, mut drbd: Known<Shared<String, Resource>>) -> bool {
         self.work.lanes.observed_drbd();
         if let Known::Known(now) = &mut drbd {
             now.values_mut().for_each(|resource| *resource = std::mem::take(resource).as_one());
@@ -205,7 +206,7 @@ impl Node {
     fn resource(&mut self, name: String, resource: Option<Resource>) -> bool {
         self.work.lanes.observed_drbd();
         let mut resource = resource.map(Resource::as_one);
-        let Known::Known(all) = &self.reports[&self.me].drbd else { return false };
+        let Known::Known(all) = self.mine().drbd.clone() else { return false };
         let old = all.get(&name);
         let minors = |r: Option<&Resource>| -> BTreeSet<u32> {
             r.into_iter().flat_map(|r| r.devices.values()).flat_map(Device::minors).collect()
@@ -224,7 +225,6 @@ impl Node {
             return false;
         }
         self.work.lost.resource_changes(&name, old, resource.as_ref(), self.now_ms);
-        let old = old.cloned();
         if &self.mine().alone != self.work.lost.alone() {
             self.change_mine().alone = self.work.lost.alone().clone();
             self.facts_changed = true;
@@ -236,9 +236,10 @@ impl Node {
             let disks = self.mine().disks.clone();
             self.disks(disks);
         }
-        if let Some((old, new)) = old.as_ref().zip(resource.as_ref()) {
+        if let Some((old, new)) = old.zip(resource.as_ref()) {
             self.check_check(&name, old, new);
         }
+        drop(all); // or the change would copy it
         self.put_resource(name, resource);
         true
     }
@@ -284,7 +285,7 @@ impl Node {
         let most_kib = differ.filter(|_| !begins).and_then(|differ| differ.into_iter().max());
         let (id, number) = (a.id.clone(), check.number);
         match most_kib.filter(|kib| *kib == 0 || check.what == Checking::Verify) {
-            Some(kib) => drop(self.change_mine().checked.insert(id, (number, kib))),
+            Some(kib) => self.change_mine().checked.insert(id, (number, kib)),
             None => drop(self.looks.compared.insert(id, compared)),
         }
     }
@@ -324,10 +325,7 @@ impl Node {
     fn put_resource(&mut self, name: String, resource: Option<Resource>) {
         self.work.planned.resource_changed(&name);
         let Known::Known(all) = &mut self.change_mine().drbd else { return };
-        match resource {
-            Some(resource) => drop(all.insert(name, resource)),
-            None => drop(all.remove(&name)),
-        }
+        all.set(name, resource);
     }
 }
 
@@ -512,7 +510,7 @@ mod tests {
         node.take(0, 1, seen(&[("nvme0n1", &a), ("nvme1n1", &b)]));
         let world = node.world();
         assert!(world.awaited_disk(&me, node.mine(), &pool).is_none(), "it is missing");
-        let (name, disk) = node.mine().disks.known().unwrap().last_key_value().unwrap();
+        let (name, disk) = node.mine().disks.known().unwrap().iter().last().unwrap();
         assert!(pool_for(&world, &me, name, disk).unwrap_err().contains("handed back"));
     }
 

@@ -47,8 +47,10 @@ impl Node {
                 self.out.push(Output::Run(job.clone()));
             }
         }
-        let fences =
-            self.work.planned.fences(&self.mine().fences, |lane| self.work.lanes.is_idle(lane, self.now_ms));
+        let fences = self
+            .work
+            .planned
+            .fences(&self.intent, &self.mine().fences, |lane| self.work.lanes.is_idle(lane, self.now_ms));
         if fences != self.mine().fences {
             self.change_mine().fences = fences;
             self.facts_changed = true;
@@ -115,6 +117,9 @@ impl Node {
 
     /// Disks that are gone are given up after a while.
     pub(super) fn check_lost(&mut self) {
+        if !self.work.lost.misses_any() && !self.work.planned.have_disks_changed() {
+            return;
+        }
         let heal_after_s = self.intent.cluster.as_ref().and_then(|cluster| cluster.heal_after_s);
         let heal_after_ms = heal_after_s.map(|s| s.saturating_mul(1_000));
         let own = || self.intent.disks.values().filter(|wish| wish.on == self.me);

@@ -82,11 +82,13 @@ impl Node {
         let meta = self.intent.meta();
         let resource = meta.and_then(|meta| self.mine().resource(&meta.resource));
         let primary = resource.is_some_and(|r| r.role == Role::Primary);
-        let idle = matches!(self.lead, Lead::No | Lead::Failed { .. });
+        if !primary || !matches!(self.lead, Lead::No | Lead::Failed { .. }) {
+            return;
+        }
         let named = self.intent.cluster.as_ref().is_some_and(|cluster| cluster.leader == self.me);
         let diskless = resource.is_some_and(|r| r.devices.values().all(|d| d.disk == DiskState::Diskless));
         let others = !named || diskless || meta.is_some_and(|meta| self.elects(meta));
-        let stale = primary && idle && others && self.lead_due_ms().is_none();
+        let stale = others && self.lead_due_ms().is_none();
         // More than once: somebody who looks into it may hold it open.
         if stale && self.now_ms >= self.leadership.give_back_ms {
             self.out.push(Output::CloseStore);
@@ -105,6 +107,9 @@ impl Node {
         // What is left here of a copy that others do without is nothing to lead with.
         let meta = self.intent.meta().filter(|meta| meta.legs.contains_key(&self.me))?;
         let resource = self.mine().resource(&meta.resource)?;
+        if self.leadership.leaderless_ms.is_none() && resource.role != Role::Primary && !self.is_ordered() {
+            return None;
+        }
         let device = resource.device()?;
         let elects = self.elects(meta);
         let votes = elects && meta.fenced;
@@ -399,8 +404,8 @@ impl Node {
         let goes = self.leadership.stopping || removals || bare || none;
         let wanted =
             |name: &BoxName| goes || !is_active(&self.me) && is_active(name) || preferred == Some(name);
-        let mut fit: Vec<_> =
-            Replica::copies(&world, meta).filter(fit).map(|copy| copy.on).filter(|n| wanted(n)).collect();
+        let fit = Replica::copies(&world, meta).filter(|copy| wanted(copy.on)).filter(fit);
+        let mut fit: Vec<_> = fit.map(|copy| copy.on).collect();
         fit.sort_by_key(|name| (!is_active(name), preferred != Some(*name)));
         fit.first().map(|name| (*name).clone())
     }

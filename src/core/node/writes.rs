@@ -1,5 +1,7 @@
 //! Writes: from the one who waits for it to the leader, and the answer back. Every write is answered, once.
 
+use std::sync::Arc;
+
 use super::{Asker, Lead, Node, Output, Waiting};
 use crate::core::{
     leader::{admit::admit, voting::voted_for_away},
@@ -9,6 +11,7 @@ use crate::core::{
         names::BoxName,
         refusal::{Errno, Refusal},
         report::{ErrorLine, Report},
+        shared::Shared,
         wish::{Request, Wish},
     },
     world::World,
@@ -158,7 +161,7 @@ impl Node {
             about,
             text: refusal.text.clone(),
         };
-        let errors = &mut self.change_mine().errors;
+        let errors = Arc::make_mut(&mut self.change_mine().errors);
         errors.push(line);
         let surplus = errors.len().saturating_sub(ERRORS_KEPT);
         errors.drain(..surplus);
@@ -167,15 +170,15 @@ impl Node {
     /// A write was granted: what was refused about the same thing before is said no more.
     fn settle_refusals(&mut self, about: &str) {
         let newest = |about: &str| {
-            let lines = self.reports.values().flat_map(|report| &report.errors);
+            let lines = self.reports.values().flat_map(|report| report.errors.iter());
             lines.filter(|line| line.about == about).map(|line| line.number).max()
         };
         let Some(number) = newest(about).filter(|n| self.mine().answered.get(about) != Some(n)) else {
             return;
         };
         // Lines go with time, and what answers them with them.
-        let mut answered = self.mine().answered.clone();
-        answered.retain(|about, _| newest(about).is_some());
+        let kept = self.mine().answered.iter().filter(|(about, _)| newest(about).is_some());
+        let mut answered: Shared<_, _> = kept.map(|(about, number)| (about.clone(), *number)).collect();
         answered.insert(about.to_owned(), number);
         self.change_mine().answered = answered;
     }

@@ -13,6 +13,7 @@ use crate::core::model::{
     numbers::META_NAME,
     report::Known,
     res_file,
+    shared::Shared,
     step::{Job, Step, lane},
 };
 
@@ -35,11 +36,13 @@ pub struct PlanCache {
     /// By resource; those that are at rest are left out.
     parts: BTreeMap<String, Part>,
     claims: Vec<Job>,
+    /// See [`PlanCache::have_disks_changed`].
+    disks_planned: bool,
     /// Checksums of the .res files that there should be, by assignment: rendering is most of the work of
     /// planning.
     crcs: BTreeMap<VolumeId, u32>,
     /// The resources whose kernel was brought to a file with fencing: see [`PlanCache::fences`].
-    fences: BTreeMap<VolumeId, (String, u32)>,
+    fences: Shared<VolumeId, u32>,
     /// The resources whose resync is to wait, or to go on: [`resyncs::of_resyncs`].
     turns: BTreeMap<String, bool>,
 }
@@ -51,8 +54,9 @@ impl Default for PlanCache {
             was: (false, false, false),
             parts: BTreeMap::new(),
             claims: Vec::new(),
+            disks_planned: false,
             crcs: BTreeMap::new(),
-            fences: BTreeMap::new(),
+            fences: Shared::new(),
             turns: BTreeMap::new(),
         }
     }
@@ -67,17 +71,15 @@ impl PlanCache {
     /// The facts of resources go from `old` to `new`; whether these differ.
     pub fn facts_change<V: PartialEq>(
         &mut self,
-        old: &Known<BTreeMap<String, V>>,
-        new: &Known<BTreeMap<String, V>>,
+        old: &Known<Shared<String, V>>,
+        new: &Known<Shared<String, V>>,
     ) -> bool {
         if old == new {
             return false;
         }
         match (old, new) {
             (Known::Known(old), Known::Known(new)) => {
-                let others = new.iter().filter(|(name, fact)| old.get(*name) != Some(*fact));
-                let gone = old.keys().filter(|name| !new.contains_key(*name));
-                self.stale.resources.extend(others.map(|(name, _)| name).chain(gone).cloned());
+                self.stale.resources.extend(old.changes(new).map(|(name, ..)| name.clone()));
             }
             (Known::Unknown(_), _) | (_, Known::Unknown(_)) => self.stale.all = true,
         }
@@ -92,6 +94,11 @@ impl PlanCache {
     /// Disks changed.
     pub fn claims_changed(&mut self) {
         self.stale.claims = true;
+    }
+
+    /// Disks, groups or what was said of them may have changed since this was asked last.
+    pub fn have_disks_changed(&mut self) -> bool {
+        std::mem::take(&mut self.disks_planned) || self.stale.all || self.stale.claims
     }
 
     /// What is expected to come back with a disk is otherwise now.
@@ -119,7 +126,11 @@ impl PlanCache {
                 Change::Put(Record::Volume(volume)) => self.volume_changes(intent, &volume.id),
                 Change::Put(Record::Removal(removal)) => self.removal_changes(removal),
                 Change::Put(Record::Disk(_)) => self.disks_wished(),
-                Change::Put(Record::Member(_)) => self.intent_replaced(),
+                Change::Put(Record::Member(new)) => match intent.members.get(&new.name) {
+                    // The .res files stay as they are.
+                    Some(old) if old.addresses().eq(new.addresses()) => self.all_changed(),
+                    Some(_) | None => self.intent_replaced(),
+                },
                 Change::Put(Record::Cluster(_) | Record::Pool(_) | Record::Group(_)) => {}
                 Change::Put(Record::Trash(_) | Record::Stamp(_) | Record::Done(_)) => {}
                 Change::Delete(key) => self.record_goes(intent, key),
@@ -165,7 +176,7 @@ impl PlanCache {
         let Stale { all, others, claims: disks, mut resources } = std::mem::take(&mut self.stale);
         let all = all || current_changed;
         if all || disks {
-            self.claims = claims(&here);
+            (self.claims, self.disks_planned) = (claims(&here), true);
         }
         let here = if all { here.for_many() } else { here };
         let intent = here.world.intent;
@@ -217,7 +228,7 @@ impl PlanCache {
             let whole = here.world.intent.seen_by(here.me, a);
             let fences = |drbd| res_file::fences(&whole, &here.world.intent.members, drbd);
             if adjusted && here.report.drbd_version.is_some_and(fences) {
-                self.fences.insert(a.id.clone(), (lane(&resource), a.asks_count));
+                self.fences.insert(a.id.clone(), a.asks_count);
             } else {
                 self.fences.remove(&a.id);
             }
@@ -257,12 +268,17 @@ impl PlanCache {
     /// [`Assignment::asks_count`].
     pub fn fences(
         &self,
-        told: &BTreeMap<VolumeId, u32>,
+        intent: &Intent,
+        told: &Shared<VolumeId, u32>,
         idle: impl Fn(&str) -> bool,
-    ) -> BTreeMap<VolumeId, u32> {
-        let known = |id: &VolumeId, lane: &str, count: u32| told.get(id) == Some(&count) || idle(lane);
-        let fences = self.fences.iter().filter(|(id, (lane, count))| known(id, lane, *count));
-        fences.map(|(id, (_, count))| (id.clone(), *count)).collect()
+    ) -> Shared<VolumeId, u32> {
+        let mut fences = self.fences.clone();
+        for (id, ..) in told.changes(&self.fences) {
+            if !intent.assignments.get(id).is_some_and(|a| idle(&lane(&a.resource))) {
+                fences.remove(id);
+            }
+        }
+        fences
     }
 
     /// What there is to do, in order of lanes.

@@ -13,6 +13,7 @@ use crate::core::model::{
     names::{DiskIdent, DiskName, PoolName},
     numbers::META_NAME,
     report::{Known, Vg},
+    shared::Shared,
 };
 
 /// How long a disk that is gone is waited for.
@@ -61,7 +62,7 @@ impl Lost {
     /// waited for.
     pub fn look<'a>(
         &mut self,
-        vgs: &'a Known<BTreeMap<PoolName, Vg>>,
+        vgs: &'a Known<Shared<PoolName, Vg>>,
         expected: impl Iterator<Item = &'a PoolName>,
         hidden: &BTreeSet<&PoolName>,
         heal_after_ms: Option<u64>,
@@ -166,7 +167,7 @@ impl Lost {
 
     /// Says of each disk whether it gives errors. One that was pulled out has another chance when it is back,
     /// and copies that were cut off since then may have been on it.
-    pub fn mark(&mut self, old: &BTreeMap<DiskName, Disk>, disks: &mut BTreeMap<DiskName, Disk>) {
+    pub fn mark(&mut self, old: &Shared<DiskName, Disk>, disks: &mut Shared<DiskName, Disk>) {
         if old.iter().any(|(name, old)| disks.get(name).is_none_or(|disk| disk.ident != old.ident)) {
             self.cut_off.clear();
         }
@@ -180,6 +181,11 @@ impl Lost {
     pub fn forget_errors(&mut self, resource: &str) {
         self.cut_off.remove(resource);
         self.errors.remove(resource);
+    }
+
+    /// Some pool misses a disk.
+    pub fn misses_any(&self) -> bool {
+        !self.since_ms.is_empty()
     }
 
     /// The pool's missing disks are not waited for any more.
@@ -358,11 +364,11 @@ mod tests {
         use DiskState::{Diskless, UpToDate};
         let (good, gone) = (resource(UpToDate, Connected, UpToDate), resource(Diskless, Connected, UpToDate));
         let disk = Disk::blank(DiskIdent::new("a"));
-        let there = BTreeMap::from([(DiskName::new("sdb").unwrap(), disk)]);
+        let there = Shared::from([(DiskName::new("sdb").unwrap(), disk)]);
         let mut lost = Lost::default();
         for at_ms in 0..5 {
             lost.resource_changes("db", Some(&good), Some(&gone), at_ms);
-            lost.mark(&there, &mut BTreeMap::new());
+            lost.mark(&there, &mut Shared::new());
             lost.resource_changes("db", Some(&gone), Some(&good), at_ms);
             assert!(!lost.has_errors("db"));
         }
@@ -370,9 +376,9 @@ mod tests {
         let mut now = there.clone();
         lost.mark(&there, &mut now);
         assert!(now.values().all(|disk| disk.ails.is_some()));
-        lost.mark(&there, &mut BTreeMap::new());
+        lost.mark(&there, &mut Shared::new());
         let mut back = there.clone();
-        lost.mark(&BTreeMap::new(), &mut back);
+        lost.mark(&Shared::new(), &mut back);
         assert_eq!(back, there, "it has another chance");
     }
 
@@ -380,7 +386,7 @@ mod tests {
     fn a_missing_disk_is_waited_for_and_one_that_is_back_is_not_given_up() {
         let pool = PoolName::new("main").unwrap();
         let vgs =
-            |missing_pvs| Known::Known(BTreeMap::from([(pool.clone(), Vg { missing_pvs, ..Vg::default() })]));
+            |missing_pvs| Known::Known(Shared::from([(pool.clone(), Vg { missing_pvs, ..Vg::default() })]));
         let mut lost = Lost::default();
         let look = |lost: &mut Lost, vgs, now_ms| {
             let changed = lost.look(&vgs, [&pool].into_iter(), &BTreeSet::new(), Some(2 * WAIT_MS), now_ms);
@@ -392,7 +398,7 @@ mod tests {
         assert_eq!(look(&mut lost, vgs(1), WAIT_MS + 5), (true, true, false));
         assert_eq!(look(&mut lost, vgs(1), 2 * WAIT_MS + 5), (true, true, true));
         assert_eq!(look(&mut lost, vgs(0), 2 * WAIT_MS + 6), (true, false, false));
-        let gone = || Known::Known(BTreeMap::new());
+        let gone = || Known::Known(Shared::new());
         assert_eq!(look(&mut lost, gone(), 2 * WAIT_MS + 7), (false, false, false), "it begins anew");
         assert!(!look(&mut Lost::default(), gone(), 0).0);
         assert_eq!(look(&mut lost, gone(), 4 * WAIT_MS + 7), (true, true, true));
@@ -403,7 +409,7 @@ mod tests {
         let pool = PoolName::new("main").unwrap();
         let mut lost = Lost::default();
         let mut look = |hidden: &[&PoolName], now_ms| {
-            let (vgs, hidden) = (Known::Known(BTreeMap::new()), hidden.iter().copied().collect());
+            let (vgs, hidden) = (Known::Known(Shared::new()), hidden.iter().copied().collect());
             lost.look(&vgs, [&pool].into_iter(), &hidden, Some(WAIT_MS), now_ms);
             lost.is_given_up(&pool) || lost.is_overdue(&pool)
         };

@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Checker, assignments, stamp_of, volumes, wishes::was_done};
+use super::{Checker, assignments, stamp_of, volumes};
 use crate::{
     core::model::{
         intent::{Assignment, Record, Removal, Stamp},
@@ -34,25 +34,23 @@ impl Checker {
         }
         self.check_sizes(before, after);
         self.check_numbers(before, after);
-        if let Some(asked) = self.asked.values().find(|a| a.refused && was_done(after, &a.seed)) {
+        let done = self.durable.changes(after).filter_map(|(.., new)| match new {
+            Some(Record::Done(done)) => Some(&done.seed),
+            _ => None,
+        });
+        let refused =
+            done.filter_map(|seed| self.asked.values().find(|a| a.refused && &a.seed == seed)).last();
+        if let Some(asked) = refused {
             let text = format!("{:?} was refused and is committed after that", asked.wish);
             self.fail(3, text);
         }
-        let address = |key: &String, records: &Records| match records.get(key) {
-            Some(Record::Member(m)) => Some(m.address),
-            Some(_) | None => None,
-        };
         // It may be in a commit of a leader that died before that was answered.
-        let moves = |key: &String| {
-            address(key, &self.durable).is_some_and(|old| address(key, after).is_some_and(|new| new != old))
-        };
-        let moves = self.durable.keys().any(moves);
-        self.moved |= moves;
+        self.moved |= self.durable.changes(after).any(|change| matches!(change, (_, Some(Record::Member(old)), Some(Record::Member(new))) if old.address != new.address));
         self.durable = after.clone();
     }
 
     fn check_sizes(&mut self, before: &Records, after: &Records) {
-        for record in before.values() {
+        for record in before.changes(after).filter_map(|(_, old, _)| old) {
             let (old, new, what) = match record {
                 Record::Volume(v) => {
                     let same = volumes(after).find(|n| n.id == v.id);
@@ -76,6 +74,11 @@ impl Checker {
         let mut secrets: BTreeSet<&str> = BTreeSet::new();
         let mut tokens: BTreeSet<&str> = BTreeSet::new();
         let mut wrong = Vec::new();
+        for change in before.changes(after) {
+            if let (_, Some(Record::Assignment(old)), Some(Record::Assignment(new))) = change {
+                wrong.extend(changed(old, new));
+            }
+        }
         for record in after.values() {
             match record {
                 Record::Assignment(a) => {
@@ -90,9 +93,6 @@ impl Checker {
                             wrong.push(format!("{} has node-id {} twice", a.resource, leg.node_id));
                         }
                     }
-                    wrong.extend(
-                        assignments(before).find(|old| old.id == a.id).and_then(|old| changed(old, a)),
-                    );
                 }
                 Record::Removal(l) => {
                     if seen.insert(l.minor, &l.id).is_some_and(|id| id != &l.id) {

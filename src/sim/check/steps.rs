@@ -106,7 +106,7 @@ impl World {
             let member = self.check.durable.get(&format!("member/{}", self.boxes[at].name));
             let ordered = |record: &Record| matches!(record, Record::Removal(l) if &l.id == id && l.on == self.boxes[at].name);
             let removals = matches!(member, Some(Record::Member(m)) if m.leaving)
-                || self.check.durable.values().any(ordered)
+                || self.check.durable.under("leave/").any(|(_, record)| ordered(record))
                 || self.was_recalled(at, id)
                 || self.is_stranger(at);
             copies.there += 1;
@@ -168,7 +168,7 @@ impl World {
     /// A copy is to go only where as many are left as are wanted. With 8.4, which has no third, one may go
     /// before another comes.
     pub(in crate::sim) fn check_leaves(&mut self, before: &Records, after: &Records) {
-        let new = after.iter().filter(|(key, _)| !before.contains_key(*key)).map(|(_, record)| record);
+        let new = before.changes(after).filter_map(|(_, old, new)| new.filter(|_| old.is_none()));
         for l in new.filter_map(|r| if let Record::Removal(l) = r { Some(l) } else { None }) {
             // What is restored from the trash begins with the copies that can be seen then.
             if !assignments(before).any(|a| a.id == l.id) {
@@ -285,7 +285,8 @@ impl World {
 
     /// See [`Checker::recalled`].
     pub(in crate::sim) fn note_recalled(&mut self, before: &Records, after: &Records) {
-        let gone = before.iter().filter(|(key, _)| !after.contains_key(*key));
+        let gone =
+            before.changes(after).filter_map(|(key, old, new)| Some((key, old.filter(|_| new.is_none())?)));
         let removals = gone.filter(|(_, record)| matches!(record, Record::Removal(_)));
         let now_ms = self.now_ms;
         self.check.recalled.extend(removals.map(|(key, record)| (key.clone(), (now_ms, record.clone()))));

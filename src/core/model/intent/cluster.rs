@@ -286,7 +286,7 @@ impl DiskWish {
 
     /// The key that one about this disk is kept under.
     pub fn key(on: &BoxName, ident: &DiskIdent) -> String {
-        format!("disk/{on}/{ident}")
+        ["disk/", on.as_str(), "/", ident.as_str()].concat()
     }
 }
 

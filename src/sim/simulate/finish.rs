@@ -1,0 +1,283 @@
+//! The end of a run: the faults stop, and the cluster has to come to rest with all that it acknowledged.
+
+use crate::{
+    core::model::{
+        intent::{Assignment, Intent, Leg, Record, Volume},
+        names::{BoxName, VolumeId},
+        numbers::META_NAME,
+    },
+    sim::{
+        check::{assignments, kept},
+        drbd::BoxId,
+        net::pair,
+        session::Session,
+        world::World,
+    },
+};
+
+/// Everything has to be quiet so soon after the faults stopped.
+const QUIET_WITHIN_MS: u64 = 300_000;
+/// Joins that were cut off are tried again so often.
+const REJOIN_TRIES: usize = 3;
+/// Everybody who asked is answered so soon.
+const ANSWERED_WITHIN_MS: u64 = 12_000;
+
+/// Everything is mended, and what has to hold then is checked: what does not is in `world.check.broken`.
+pub fn finish(session: &mut Session) {
+    if session.world.check.broken.is_some() {
+        return;
+    }
+    let world = &mut session.world;
+    mend_all(world);
+    world.run(ANSWERED_WITHIN_MS);
+    join_again(world);
+    if !world.run_until_quiet(QUIET_WITHIN_MS) {
+        if world.kernels.is_ungranted() && is_split(world) {
+            return; // see `simulate`
+        }
+        let plans = world.plans();
+        let what = if plans.is_empty() {
+            "work goes on".to_owned()
+        } else {
+            format!("planned: {}", plans.join("; "))
+        };
+        return world.check.fail(11, format!("not quiet within {} s: {what}", QUIET_WITHIN_MS / 1_000));
+    }
+    (0..world.boxes.len())
+        .filter(|at| world.is_stranger(*at))
+        .collect::<Vec<_>>()
+        .into_iter()
+        .for_each(|at| world.power_off(at));
+    for machine in &world.boxes {
+        if machine.mind.as_ref().is_some_and(|mind| !mind.node.is_right()) {
+            let text = format!("{} would plan something else from nothing", machine.name);
+            return world.check.fail(11, text);
+        }
+    }
+    all_linked(world);
+    same_everywhere(world);
+    everything_is_there(world);
+    clients_are_there(world);
+    nothing_is_left(world);
+    restarts_change_nothing(world);
+}
+
+/// Some kernel found two copies that each have a generation of their own.
+fn is_split(world: &World) -> bool {
+    (0..world.boxes.len()).any(|at| world.kernels.look_all(at).values().any(|r| !r.split.is_empty()))
+}
+
+/// Boxes that were taken in and were not told so ask again, with the same token; one that was told so in the
+/// last moment has power.
+fn join_again(world: &mut World) {
+    for _ in 0..REJOIN_TRIES {
+        for at in (0..world.boxes.len()).filter(|at| !world.is_stranger(*at)).collect::<Vec<_>>() {
+            world.power_on(at);
+        }
+        let untold: Vec<_> = (0..world.boxes.len())
+            .filter(|at| world.boxes[*at].saved.is_none() && !world.is_stranger(*at))
+            .collect();
+        for at in untold {
+            world.power_on(at);
+            let record = world.check.durable.get(&format!("member/{}", world.boxes[at].name));
+            if let (Some(Record::Member(member)), Some(leader)) = (record, world.leader()) {
+                world.token = member.token.clone().unwrap_or_default();
+                // The tree's own refusal; the next try may do better.
+                drop(world.join(at, leader, true));
+            }
+        }
+        world.run(ANSWERED_WITHIN_MS);
+    }
+}
+
+/// Power, disks, wires and daemons are all there again; whoever used a device has closed it. Boxes that were
+/// removed are off: they are nobody's. Their disks work, too: one may have asked to join a moment ago.
+fn mend_all(world: &mut World) {
+    world.mend();
+    for at in 0..world.boxes.len() {
+        world.plug_back(at);
+        if world.is_stranger(at) {
+            world.power_off(at);
+            continue;
+        }
+        world.power_on(at);
+        world.start(at);
+    }
+    let open: Vec<(BoxId, String, u32)> = world
+        .kernels
+        .uses()
+        .filter(|(_, resource, _)| *resource != META_NAME)
+        .map(|(at, resource, used)| (at, resource.to_owned(), used.openers))
+        .collect();
+    for (at, resource, openers) in open {
+        (0..openers).for_each(|_| world.kernels.close(at, &resource));
+    }
+}
+
+/// Every two members have a link, whatever became of their keys.
+fn all_linked(world: &mut World) {
+    let members: Vec<BoxId> = (0..world.boxes.len()).filter(|at| !world.is_stranger(*at)).collect();
+    for (n, a) in members.iter().enumerate() {
+        for b in &members[n + 1..] {
+            if !world.net.links.get(&pair(*a, *b)).is_some_and(|link| link.up) {
+                let text = format!("{} and {} have no link", world.boxes[*a].name, world.boxes[*b].name);
+                return world.check.fail(11, text);
+            }
+        }
+    }
+}
+
+/// Every box knows what the leader committed, and everybody who asked was answered.
+fn same_everywhere(world: &mut World) {
+    if world.leader().is_none() {
+        return world.check.fail(11, "nobody leads".to_owned());
+    }
+    let mut wrong = Vec::new();
+    for machine in &world.boxes {
+        let Some(node) = machine.node() else { continue };
+        let known = node.intent().records();
+        let same = known.len() == world.check.durable.len()
+            && known.iter().all(|r| world.check.durable.get(&r.key()) == Some(r));
+        if !same {
+            wrong.push(format!("{} does not know what was committed", machine.name));
+        }
+    }
+    wrong.into_iter().for_each(|text| world.check.fail(3, text));
+    if let Some(wish) = world.check.unanswered(&world.boxes) {
+        world.check.fail(3, format!("{wish} was never answered"));
+    }
+}
+
+/// Volumes are as large as was asked, and their copies hold what was written, all the same.
+fn everything_is_there(world: &mut World) {
+    let mut wrong: Vec<(u8, String)> = Vec::new();
+    let intent = Intent::from_records(world.check.durable.values().cloned());
+    for a in assignments(&world.check.durable) {
+        if intent.volume_of(a).is_some_and(|volume| intent.options_of(volume) != a.options) {
+            wrong.push((11, format!("{} has not the options that were asked for", a.resource)));
+        }
+        let good: Vec<_> = world
+            .replicas(&a.id)
+            .filter_map(|(_, lv)| world.kernels.replica(lv.backing))
+            .filter(|r| r.up_to_date && r.attached.is_some())
+            .collect();
+        if good.windows(2).any(|two| two[0].content != two[1].content) {
+            wrong.push((8, format!("two UpToDate copies of {} differ", a.resource)));
+        }
+        let written = world.check.written.get(&a.id).copied();
+        if let (Some(written), Some(one)) = (written, good.first())
+            && !world.kernels.descends(one.content, written)
+        {
+            wrong.push((8, format!("{} lacks what was written", a.resource)));
+        }
+        if written.is_some() && good.is_empty() {
+            wrong.push((1, format!("{} has no good copy any more", a.resource)));
+        }
+        // A box whose disks were wiped and taken back has no place for its copy.
+        let has_pool = |(name, leg): &(&BoxName, &Leg)| {
+            let storage = world.find(name.as_str()).map(|at| &world.boxes[at].storage);
+            leg.pool.as_ref().zip(storage).is_some_and(|(pool, storage)| storage.there(pool))
+        };
+        let wanted = a.legs.iter().filter(has_pool).count();
+        if good.is_empty() || good.len() < wanted {
+            if !world.check.excused.contains(&a.id) {
+                wrong.push((11, format!("{} has {} good copies of {wanted}", a.resource, good.len())));
+            }
+            continue;
+        }
+        if a.replicas().count() > wanted {
+            continue; // it grows when that copy is there, or was away for so long that it is given up
+        }
+        for name in a.legs.keys() {
+            let Some(at) = world.find(name.as_str()) else { continue };
+            let size_kib = world.kernels.counters(at).get(&a.minor).map_or(0, |c| c.size_kib);
+            if size_kib * 1024 < a.size.bytes() {
+                wrong.push((
+                    9,
+                    format!("{} has {size_kib} KiB on {name}, {} were asked for", a.resource, a.size),
+                ));
+            }
+        }
+    }
+    wrong.into_iter().for_each(|(invariant, text)| world.check.fail(invariant, text));
+}
+
+/// Whoever is to use a volume can.
+fn clients_are_there(world: &mut World) {
+    let records = world.check.durable.values();
+    let volumes = records.filter_map(|r| if let Record::Volume(v) = r { Some(v) } else { None });
+    let lacks = |v: &&Volume| {
+        let mut built = assignments(&world.check.durable).filter(|a| a.born && a.id == v.id);
+        built.any(|a| !v.clients.iter().all(|on| a.legs.contains_key(on)))
+    };
+    let lacking = volumes.filter(lacks).map(|v| format!("a client of {} has no part of it", v.name));
+    lacking.collect::<Vec<_>>().into_iter().for_each(|text| world.check.fail(11, text));
+}
+
+/// No LV, no .res file and no resource that nobody wants, and no order to remove one.
+fn nothing_is_left(world: &mut World) {
+    let durable = &world.check.durable;
+    let mut wrong = Vec::new();
+    for (key, record) in durable {
+        let Record::Removal(removal) = record else { continue };
+        // Its disk may come back with the LV, as far as anybody said.
+        let machine = world.boxes.iter().find(|machine| machine.name == removal.on);
+        let group = removal.leg.pool.as_ref().zip(machine);
+        let away = group.is_some_and(|(pool, machine)| !machine.storage.there(pool));
+        if removal.is_linked() || !away {
+            wrong.push(format!("{key} is still there"));
+        }
+    }
+    for (at, machine) in world.boxes.iter().enumerate().filter(|(at, _)| !world.is_stranger(*at)) {
+        let leg = |resource: &str| {
+            assignments(durable).any(|a| a.resource == resource && a.legs.contains_key(&machine.name))
+        };
+        for lv in machine.storage.groups.values().flatten() {
+            let wanted = |id: &VolumeId, life: u32| {
+                let all = assignments(durable).chain(kept(durable));
+                let mut known = all.filter(|a| &a.id == id).peekable();
+                let nobody_s = known.peek().is_none() && machine.has_past;
+                nobody_s || known.any(|a| a.legs.get(&machine.name).is_some_and(|leg| leg.life == life))
+            };
+            if lv.tags.as_ref().is_some_and(|tags| !wanted(&tags.id, tags.life)) {
+                wrong.push(format!("LV {} is left on {}", lv.name, machine.name));
+            }
+        }
+        let in_kernel = world.kernels.look_all(at).into_keys().filter(|r| !leg(r));
+        wrong.extend(in_kernel.map(|r| format!("{r} is left in the kernel of {}", machine.name)));
+        wrong.extend(
+            machine.conf.keys().filter(|r| !leg(r)).map(|r| format!("{r}.res is left on {}", machine.name)),
+        );
+    }
+    let good =
+        |a: &Assignment| world.replicas(&a.id).any(|(_, lv)| !lv.fresh && world.is_good(&a.id, lv.backing));
+    let lost = kept(durable).find(|a| !good(a) && !world.check.excused.contains(&a.id));
+    let lost = lost.map(|a| format!("{} is in the trash without a good copy", a.resource));
+    wrong.into_iter().for_each(|text| world.check.fail(11, text));
+    lost.into_iter().for_each(|text| world.check.fail(1, text));
+}
+
+/// A restart of every daemon interrupts nothing: no step, no change in any kernel.
+fn restarts_change_nothing(world: &mut World) {
+    if world.check.broken.is_some() {
+        return;
+    }
+    let look =
+        |world: &World| -> Vec<_> { (0..world.boxes.len()).map(|at| world.kernels.look_all(at)).collect() };
+    let before = look(world);
+    let steps = world.steps_taken;
+    for at in 0..world.boxes.len() {
+        world.crash(at);
+        world.start(at);
+    }
+    if !world.run_until_quiet(QUIET_WITHIN_MS) {
+        world.check.fail(11, "not quiet after all daemons were restarted".to_owned());
+    }
+    if world.steps_taken != steps {
+        let taken = world.steps_taken - steps;
+        world.check.fail(5, format!("{taken} steps were taken after a mere restart"));
+    }
+    if look(world) != before {
+        world.check.fail(5, "a mere restart changed what the kernels have".to_owned());
+    }
+}
