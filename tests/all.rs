@@ -34,6 +34,7 @@ mod tree_pure;
 mod tree_site;
 mod tree_states;
 mod tree_world;
+mod typed;
 mod units;
 mod votes_begin;
 mod zoo;

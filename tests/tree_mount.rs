@@ -411,3 +411,9 @@ fn what_is_no_verb_leaves_one_sentence_in_errors() {
     }
     site.good("chmod 644 volumes/db/size");
 }
+
+#[test]
+fn an_empty_line_in_a_write_of_its_own_is_no_error() {
+    let Some(site) = site("empty_line") else { return };
+    assert_eq!(site.good("{ echo 1.5T; echo; } > volumes/db/size && cat volumes/db/size"), "1536G\n");
+}

@@ -316,7 +316,7 @@ fn refused_writes_say_what_was_written_why_and_what_to_try() {
     let view = world::world();
     let cases = [
         ("volumes/db/size", "twenty", Errno::Invalid, "write it like 20G"),
-        ("volumes/db/size", "1.5G", Errno::Invalid, "next smaller unit"),
+        ("volumes/db/size", "20GB", Errno::Invalid, "write 20G"),
         ("volumes/db/size", "0", Errno::Invalid, "like 20G or 512M"),
         ("volumes/db/size", "none", Errno::Invalid, "rmdir it"),
         ("volumes/db/size", "20G 30G", Errno::Invalid, "not a size"),

@@ -48,7 +48,7 @@ box 1 "grep . $disks/$fs/reason $disks/$gpt/reason $disks/$used/reason"
 before=$(everything)
 
 say "sizes"
-for size in lots 10GB -1 0 1.5G 1K 99999999999999999999; do
+for size in lots 10GB -1 0 1.500G 1K 99999999999999999999; do
     refused 2 "echo '$size' >$V/db/size" volumes/db/error "\"$size\""
 done
 refused 2 "echo >$V/db/size" volumes/db/error "empty"

@@ -28,6 +28,7 @@ use std::{
 use lexopt::prelude::*;
 
 use crate::{
+    core::model::date::span,
     edge::run::{Cmd, run},
     own_store::STATE_DIR,
 };
@@ -288,9 +289,11 @@ fn parse(parser: &mut lexopt::Parser, command: &str, allowed: &[&str]) -> Result
             "disk" => args.disk = Some(text()?),
             "timeout" => {
                 let given = text()?;
-                let seconds = given.parse();
+                let seconds = given.parse().or_else(|_| span(&given));
                 args.timeout = Some(seconds.map_err(|_| {
-                    Failure::used_wrongly(format_args!("--timeout {given:?} is not a number of seconds"))
+                    Failure::used_wrongly(format_args!(
+                        "--timeout {given:?} is not a number of seconds, nor like 10m"
+                    ))
                 })?);
             }
             "boxes" => {

@@ -88,15 +88,20 @@ struct Sandbox {
     clock: (Instant, u64),
 }
 
+/// A model's new cluster gets a name, and the trash that a real one has.
+fn furnish(session: &mut Session) {
+    for (path, value) in [("name", "sandbox"), ("trash-keep", "1d")] {
+        let write = Verb::Write(path.to_owned(), value.to_owned());
+        session.command(&Command::Do(None, write)).into_iter().for_each(say);
+    }
+}
+
 impl Sandbox {
     /// The cluster is built at once, in no time.
     fn new(place: Place, events: SyncSender<Event>, boxes: usize, major: u8) -> Self {
         let mut session = Session::new();
         session.command(&Command::Cluster(boxes, major, DISK, 1)).into_iter().for_each(say);
-        for (path, value) in [("name", "sandbox"), ("trash-keep", "1d")] {
-            let write = Verb::Write(path.to_owned(), value.to_owned());
-            session.command(&Command::Do(None, write)).into_iter().for_each(say);
-        }
+        furnish(&mut session);
         let clock = (Instant::now(), session.world.now_ms);
         let seats = Seats::new(place.dir.clone(), events);
         Self { session, seats, place, prompt: Prompt::None, clock }
@@ -211,6 +216,9 @@ impl Sandbox {
             self.seats.clear();
         }
         self.session.command(command).into_iter().for_each(say);
+        if matches!(command, Command::Cluster(..)) {
+            furnish(&mut self.session);
+        }
         let now = self.session.world.now_ms;
         if anew || now > self.now_ms() {
             self.clock = (Instant::now(), now);

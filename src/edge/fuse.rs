@@ -467,9 +467,12 @@ impl<S: Sink> Filesystem for Tree<S> {
     ) {
         guarded("write", || {
             let Some(path) = self.shared.path(ino) else { return reply.error(Code::ENOENT) };
-            let asked = tree::write(&self.shared.view(), &path, data, offset);
             // Not more than was accepted by `init`.
             let length = u32::try_from(data.len()).unwrap_or(u32::MAX);
+            if tree::is_blank_rest(data, offset) {
+                return reply.written(length);
+            }
+            let asked = tree::write(&self.shared.view(), &path, data, offset);
             let answer: Answer = Box::new(move |answer| match answer {
                 Ok(()) => reply.written(length),
                 Err(refusal) => reply.error(code(refusal.errno)),

@@ -5,7 +5,7 @@
 use std::fmt;
 
 use super::machine::{Eye, StepFault};
-use crate::core::model::{names::DiskName, refusal::quote, size::Size};
+use crate::core::model::{date::span, names::DiskName, refusal::quote, size::Size};
 
 /// What an operator does in the tree.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -161,14 +161,9 @@ fn verb(words: &[&str]) -> Option<Verb> {
     })
 }
 
-/// `500ms`, `3s`, or milliseconds.
+/// `500ms`, a span like `3s` or `2h`, or milliseconds.
 fn time(word: &str) -> Option<u64> {
-    let (digits, unit) = match (word.strip_suffix("ms"), word.strip_suffix('s')) {
-        (Some(digits), _) => (digits, 1),
-        (None, Some(digits)) => (digits, 1_000),
-        (None, None) => (word, 1),
-    };
-    digits.parse::<u64>().ok()?.checked_mul(unit)
+    word.strip_suffix("ms").unwrap_or(word).parse().ok().or_else(|| span(word).ok()?.checked_mul(1_000))
 }
 
 impl Command {

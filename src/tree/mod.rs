@@ -28,4 +28,5 @@ pub use docs::{manual, tree_text};
 pub use path::{Entry, NodeRef, about, list, read, resolve, target};
 pub use read::room;
 pub use row::Kind;
+pub use value::is_blank_rest;
 pub use verbs::{chmod, fixed, mkdir, rename, rmdir, unlink, write};

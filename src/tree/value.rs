@@ -4,11 +4,14 @@ use std::collections::BTreeSet;
 
 use super::args::VALUE_MAX_BYTES;
 use crate::core::model::{
+    date::span,
     intent::Place,
-    names::BoxName,
+    names::{BoxName, LabelName},
     refusal::{Errno, Refusal, quote},
+    typed::{flag, unquoted, words},
     wish::Or,
 };
+use crate::core::world::view::View;
 
 /// Bytes of a bad input that are looked at for a sentence: more than it quotes.
 const QUOTE_MAX_BYTES: usize = 320;
@@ -18,8 +21,9 @@ pub fn invalid(text: String) -> Refusal {
     Refusal::new(Errno::Invalid, text)
 }
 
-/// The value in one write(2): surrounding blanks and one newline at the end do not belong to it.
-pub fn value(bytes: &[u8], offset: u64) -> Result<&str, Refusal> {
+/// The value in one write(2): blanks, empty lines and quotation marks around it do not belong to it, nor does
+/// a byte order mark. A tab or a no-break space in it is a blank.
+pub fn value(bytes: &[u8], offset: u64) -> Result<String, Refusal> {
     let lossy = || quote(&String::from_utf8_lossy(&bytes[..bytes.len().min(QUOTE_MAX_BYTES)]));
     if offset != 0 {
         return Err(invalid(format!(
@@ -34,22 +38,71 @@ pub fn value(bytes: &[u8], offset: u64) -> Result<&str, Refusal> {
             bytes.len()
         )));
     }
-    // Newlines are no blanks: of those only the one at the end is meant by nothing.
-    let blank = |byte: &u8| matches!(byte, b' ' | b'\t' | b'\r');
-    let line = bytes.strip_suffix(b"\n").unwrap_or(bytes);
-    let begin = line.iter().position(|byte| !blank(byte)).unwrap_or(line.len());
-    let end = line.iter().rposition(|byte| !blank(byte)).map_or(begin, |at| at + 1);
-    let inner = &line[begin..end];
-    if inner.contains(&b'\n') {
+    if bytes.starts_with(b"\xff\xfe") || bytes.starts_with(b"\xfe\xff") {
+        return Err(invalid(format!(
+            "{} is not plain ASCII text but UTF-16: iconv -f UTF-16 converts it",
+            lossy()
+        )));
+    }
+    let text = String::from_utf8_lossy(bytes).replace(['\t', '\u{a0}', '\u{202f}'], " ");
+    let inner = unquoted(text.trim_start_matches('\u{feff}').trim_ascii());
+    if inner.contains(['\n', '\r']) {
         return Err(invalid(format!("{} has more than one line: write one line at a time", lossy())));
     }
     if inner.is_empty() {
         return Err(invalid(format!("{} is empty: write a value, see README for this file's", lossy())));
     }
-    if !inner.iter().all(|byte| (b' '..=b'~').contains(byte)) {
+    if !inner.bytes().all(|byte| (b' '..=b'~').contains(&byte)) {
         return Err(invalid(format!("{} is not plain ASCII text: write letters, digits and signs", lossy())));
     }
-    std::str::from_utf8(inner).map_err(|_| invalid(format!("{} is not plain ASCII text", lossy())))
+    Ok(inner.to_owned())
+}
+
+/// A write of empty lines after a value, as bash's `printf` and `echo` make it: it asks for nothing.
+pub fn is_blank_rest(bytes: &[u8], offset: u64) -> bool {
+    offset > 0 && bytes.trim_ascii().is_empty()
+}
+
+/// The words that files know.
+const KEYWORDS: [&str; 14] = [
+    "active",
+    "auto",
+    "away",
+    "blank",
+    "box",
+    "client",
+    "default",
+    "drain",
+    "none",
+    "primary",
+    "replica",
+    "secondary",
+    "tie-breaker",
+    "verify",
+];
+
+/// `Auto` is `auto`, unless a box, a pool, a group or a label is called so.
+pub fn keyword<'a>(view: &View, value: &'a str) -> &'a str {
+    let intent = &view.intent;
+    let is_label = || {
+        let label = LabelName::new(value);
+        label.is_ok_and(|label| intent.members.keys().any(|on| intent.label(on, &label).is_some()))
+    };
+    let is_name = || {
+        intent.members.contains_key(value)
+            || intent.pools.contains_key(value)
+            || intent.groups.contains_key(value)
+    };
+    let mut known = KEYWORDS.into_iter();
+    known.find(|word| word.eq_ignore_ascii_case(value) && !is_name() && !is_label()).unwrap_or(value)
+}
+
+/// A span of time in seconds; None for any word that says "not at all". `off`: the one that this file reads.
+pub fn span_or_off(value: &str, off: &str) -> Result<Option<u64>, Refusal> {
+    if flag(value) == Some(false) || ["never", "none"].iter().any(|word| word.eq_ignore_ascii_case(value)) {
+        return Ok(None);
+    }
+    span(value).map(Some).map_err(|refusal| invalid(format!("{refusal}, or {off}")))
 }
 
 /// `default`, or what `parse` makes of the value.
@@ -75,12 +128,21 @@ pub fn replicas(value: &str) -> Result<u8, Refusal> {
 }
 
 /// `auto`, or boxes with blanks or commas between them, each once.
-pub fn place(value: &str) -> Result<Place, Refusal> {
-    if value == "auto" {
-        return Ok(Place::Auto);
+pub fn place(view: &View, value: &str) -> Result<Place, Refusal> {
+    match value.to_ascii_lowercase().as_str() {
+        _ if value != "auto" && view.intent.members.contains_key(value) => {}
+        "auto" | "any" | "default" => return Ok(Place::Auto),
+        "all" | "none" => {
+            let text = format!(
+                "there is no box {}: write auto to let holdfast choose, or name the boxes",
+                quote(value)
+            );
+            return Err(Refusal::new(Errno::NotFound, text));
+        }
+        _ => {}
     }
     let mut boxes = BTreeSet::new();
-    for word in value.split([' ', ',']).filter(|word| !word.is_empty()) {
+    for word in words(value) {
         if word == "auto" {
             return Err(invalid(format!("{} names boxes and auto: write one or the other", quote(value))));
         }
@@ -110,8 +172,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_newline_and_surrounding_blanks_do_not_count() {
-        for bytes in [&b"20G"[..], b"20G\n", b"  20G \n", b"\t20G\t", b"20G\r\n"] {
+    fn empty_lines_and_surrounding_blanks_do_not_count() {
+        for bytes in [&b"20G"[..], b"20G\n", b"  20G \n", b"\t20G\t", b"20G\r\n", b"\n20G\n\n"] {
             assert_eq!(value(bytes, 0).unwrap(), "20G");
         }
         assert_eq!(value(b"box1  box2\n", 0).unwrap(), "box1  box2");
@@ -123,12 +185,9 @@ mod tests {
             &b""[..],
             b"\n",
             b"  \n",
-            b"20G\n\n",
             b"20G\n30G\n",
-            b"\n20G",
             b"20\0G",
             b"20\x1bG",
-            b"20\tG",
             b"\xff\xfe",
             "2\u{e4}".as_bytes(),
             &[b'x'; VALUE_MAX_BYTES + 1],

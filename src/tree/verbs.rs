@@ -3,7 +3,7 @@
 use super::{
     path::{self, Fit},
     row::{Act, Verb},
-    value::value,
+    value::{keyword, value},
 };
 use crate::core::{
     model::{
@@ -28,9 +28,11 @@ fn not_quoted(path: &str) -> Refusal {
 pub fn write(view: &View, path: &str, bytes: &[u8], offset: u64) -> Result<Wish, Refusal> {
     let fit = path::find(view, path).ok_or_else(|| missing(path))?;
     match fit.row().act {
-        Act::Wish(_, write) => write(view, &fit.args, value(bytes, offset)?),
+        // A name that is given, not chosen, stays as it was typed.
+        Act::Wish(_, write) if path == "name" => write(view, &fit.args, &value(bytes, offset)?),
+        Act::Wish(_, write) => write(view, &fit.args, keyword(view, &value(bytes, offset)?)),
         // Everyone may read the errors, and what is quoted there may be a part of the secret.
-        Act::Secret(_, write) => write(view, &fit.args, value(bytes, offset).map_err(|_| not_quoted(path))?),
+        Act::Secret(_, write) => write(view, &fit.args, &value(bytes, offset).map_err(|_| not_quoted(path))?),
         Act::Fact(_) => Err(Refusal::new(
             Errno::NotPermitted,
             format!(

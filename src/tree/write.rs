@@ -6,12 +6,11 @@ use std::{collections::BTreeMap, net::IpAddr};
 use super::{
     args::Args,
     read_volume::promotes_by_opening,
-    value::{invalid, or_default, place as parse_place, replicas as parse_replicas},
+    value::{invalid, keyword, or_default, place as parse_place, replicas as parse_replicas, span_or_off},
 };
 use crate::core::{
     model::{
         claim_policy::Policy,
-        date::span,
         disk::Disk,
         hex,
         intent::{Checking, Duty, Place},
@@ -22,6 +21,7 @@ use crate::core::{
         refusal::{Errno, Refusal, quote},
         size::Size,
         token::Token,
+        typed::{flag, pairs, words},
         wish::{DeviceChange, GroupChange, Or, VolumeChange, WipeOrder, Wish},
     },
     status,
@@ -46,23 +46,18 @@ pub fn preferred_leader(_: &View, _: &Args<'_>, value: &str) -> Wished {
 }
 
 pub fn heal_after(_: &View, _: &Args<'_>, value: &str) -> Wished {
-    Ok(Wish::SetHealAfter(span_or_never(value, "1h or 90m")?))
-}
-
-/// None: never.
-fn span_or_never(value: &str, like: &str) -> Result<Option<u64>, Refusal> {
-    match span(value) {
-        None if value != "never" => {
-            Err(invalid(format!("{} is no span of time: write one like {like}, or never", quote(value))))
-        }
-        span => Ok(span),
+    if value == "0" {
+        return Err(invalid(
+            "\"0\" is no span of time: write never, or 0s to give a box up at once".to_owned(),
+        ));
     }
+    Ok(Wish::SetHealAfter(span_or_off(value, "never")?))
 }
 
 pub fn trash_keep(_: &View, _: &Args<'_>, value: &str) -> Wished {
-    let seconds = span(value);
-    let seconds = seconds.ok_or_else(|| {
-        invalid(format!("{} is no span of time: write one like 1d or 12h, or 0s", quote(value)))
+    // Never to keep, or never to delete? A wrong guess would empty the trash.
+    let seconds = span_or_off(value, "0s")?.ok_or_else(|| {
+        invalid(format!("{} is no span of time: write 0s to keep nothing, which empties the trash, or 365d to keep for long", quote(value)))
     })?;
     Ok(Wish::SetTrashKeep(seconds))
 }
@@ -97,17 +92,19 @@ fn set(
     key: &str,
     value: &str,
 ) -> Result<(), Refusal> {
-    match key {
+    // `size=20G`, written into size.
+    let value =
+        keyword(view, value.strip_prefix(key).and_then(|rest| rest.strip_prefix('=')).unwrap_or(value));
+    match key.to_ascii_lowercase().as_str() {
         "size" => change.size = wished_size(view, args, value)?,
         "devices" => change.devices = devices(value)?,
         "replicas" => change.replicas = Some(or_default(value, parse_replicas)?),
         "place" if value.contains([':', '=']) => {
-            let zones =
-                Zones::parse(&value.split([' ', ',']).filter(|word| !word.is_empty()).collect::<Vec<_>>())?;
+            let zones = Zones::parse(&words(value).collect::<Vec<_>>())?;
             change.replicas = change.replicas.take().or(zones.copies().map(Or::Set));
             (change.place, change.zones) = (Some(Place::Auto), Some(zones.into()));
         }
-        "place" => change.place = Some(parse_place(value)?),
+        "place" => change.place = Some(parse_place(view, value)?),
         "pool" => change.pool = Some(or_default(value, PoolName::new)?),
         "group" => change.group = Some(GroupName::new(value)?),
         "spread" => change.spread = Some(or_default(value, Spread::parse)?),
@@ -124,7 +121,7 @@ fn devices(value: &str) -> Result<BTreeMap<u16, DeviceChange>, Refusal> {
         let change = if size == "none" { DeviceChange::Make } else { DeviceChange::Size(Size::parse(size)?) };
         Ok((nr.parse().map_err(|_| wrong())?, change))
     };
-    value.split(',').map(device).collect()
+    value.split([',', ';']).map(str::trim).map(device).collect()
 }
 
 /// `none` is what a volume without a size reads: there it changes nothing, elsewhere it cannot be meant.
@@ -136,11 +133,24 @@ fn wished_size(view: &View, args: &Args<'_>, value: &str) -> Result<Option<Size>
             "\"none\" would take the size {size} of {} back, and no volume shrinks; to remove it with its data, rmdir it",
             args.volume
         ))),
-        _ => match Size::parse(value)? {
+        _ => match whole_size(value, now)? {
             Size(0) => Err(invalid(format!("{} is no size: write one like 20G or 512M", quote(value)))),
             size => Ok(Some(size)),
         },
     }
+}
+
+/// LVM's `+5G` and `100%FREE` are not taken: written twice, they would grow a volume twice.
+fn whole_size(value: &str, now: Option<Size>) -> Result<Size, Refusal> {
+    let refuse = |why: &str| Err(invalid(format!("{} is not a size: {why}", quote(value))));
+    if let Some(more) = value.strip_prefix('+').and_then(|more| Size::parse(more.trim()).ok()) {
+        let sum = Size(now.unwrap_or_default().bytes().saturating_add(more.bytes()));
+        return refuse(&format!("this file takes the whole size, not a difference; write {sum}"));
+    }
+    if value.contains('%') || value.eq_ignore_ascii_case("max") {
+        return refuse("shares of a pool are not taken; see nodes/*/pools/*/free, and write it like 20G");
+    }
+    Size::parse(value)
 }
 
 pub fn size(view: &View, args: &Args<'_>, value: &str) -> Wished {
@@ -153,7 +163,7 @@ pub fn device_size(view: &View, args: &Args<'_>, value: &str) -> Wished {
     let now = args.volume(view).and_then(|volume| volume.more.get(&nr).copied().flatten());
     let change = match value {
         "none" if now.is_none() => DeviceChange::Make,
-        _ => DeviceChange::Size(Size::parse(value)?),
+        _ => DeviceChange::Size(whole_size(value, now)?),
     };
     change_device(args, nr, change)
 }
@@ -213,11 +223,7 @@ pub fn options(_: &View, args: &Args<'_>, value: &str) -> Wished {
 }
 
 pub fn hold(_: &View, args: &Args<'_>, value: &str) -> Wished {
-    let hold = match value {
-        "1" => true,
-        "0" => false,
-        _ => return Err(invalid(format!("{} is neither 1 nor 0", quote(value)))),
-    };
+    let hold = flag(value).ok_or_else(|| invalid(format!("{} is neither 1 nor 0", quote(value))))?;
     let change = VolumeChange { hold: Some(hold), ..VolumeChange::default() };
     Ok(Wish::ChangeVolume(VolumeName::new(args.volume)?, change))
 }
@@ -235,27 +241,25 @@ pub fn check(_: &View, args: &Args<'_>, value: &str) -> Wished {
 }
 
 pub fn two_primaries(_: &View, args: &Args<'_>, value: &str) -> Wished {
-    let for_s = if value == "none" { Some(0) } else { span(value).filter(|for_s| *for_s > 0) };
-    let for_s = for_s.filter(|for_s| *for_s <= TWO_PRIMARIES_MAX_S).ok_or_else(|| {
-        invalid(format!("{} is no span of time up to a day: write one like 10m, or none", quote(value)))
-    })?;
+    let for_s = Some(span_or_off(value, "none")?.unwrap_or(0))
+        .filter(|for_s| *for_s <= TWO_PRIMARIES_MAX_S)
+        .ok_or_else(|| {
+            invalid(format!("{} is no span of time up to a day: write one like 10m, or none", quote(value)))
+        })?;
     let change = VolumeChange { two_primaries_s: Some(for_s), ..VolumeChange::default() };
     Ok(Wish::ChangeVolume(VolumeName::new(args.volume)?, change))
 }
 
 pub fn spec(view: &View, args: &Args<'_>, value: &str) -> Wished {
-    let mut changes: Vec<(&str, &str)> = Vec::new();
-    for word in value.split(' ').filter(|word| !word.is_empty()) {
-        let (key, value) = word.split_once('=').ok_or_else(|| {
-            invalid(format!("{} in spec is not like size=20G: the keys are {KEYS}", quote(word)))
-        })?;
-        if changes.iter().any(|(seen, _)| *seen == key) {
+    let unlike = |part| invalid(format!("{} in spec is not like size=20G: the keys are {KEYS}", quote(part)));
+    let changes = pairs(value).map_err(unlike)?;
+    for (at, (key, value)) in changes.iter().enumerate() {
+        if changes[..at].iter().any(|(seen, _)| seen.eq_ignore_ascii_case(key)) {
+            let word = quote(&format!("{key}={value}"));
             return Err(invalid(format!(
-                "{} gives {key} twice: name each key once, nothing was changed",
-                quote(word)
+                "{word} gives {key:.20} twice: name each key once, nothing was changed"
             )));
         }
-        changes.push((key, value));
     }
     change(view, args, &changes)
 }
@@ -345,7 +349,7 @@ pub fn group_spread(_: &View, args: &Args<'_>, value: &str) -> Wished {
 }
 
 pub fn group_check_every(_: &View, args: &Args<'_>, value: &str) -> Wished {
-    let check_every_s = match span_or_never(value, "30d or 1d")? {
+    let check_every_s = match span_or_off(value, "never")? {
         Some(seconds) if seconds < CHECK_EVERY_LEAST_S => {
             return Err(invalid(format!(
                 "{} is too often: all of each copy is read; 1h at least",
@@ -396,7 +400,8 @@ pub fn second_address(_: &View, args: &Args<'_>, value: &str) -> Wished {
 }
 
 fn ip(value: &str) -> Result<IpAddr, Refusal> {
-    value.parse().map_err(|_| {
+    let bare = value.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(value);
+    bare.parse().map_err(|_| {
         invalid(format!(
             "{} is no IP address: write one like 10.0.0.9, without a port or a net",
             quote(value)

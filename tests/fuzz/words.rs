@@ -139,6 +139,10 @@ fn sizes_print_as_they_read_and_never_overflow() {
         };
         run.note(&text);
         match Size::parse(&text) {
+            // Other forms are in tests/typed.rs.
+            Ok(_) if text.contains([' ', '.', ',', 'b', 'B', 'i', 'I']) => {
+                assert!(text.starts_with(|c: char| c.is_ascii_digit()))
+            }
             Ok(taken) => assert_eq!(Some(taken.bytes()), size(&text)),
             Err(refusal) => {
                 assert_eq!(size(&text), None, "{refusal}");

@@ -17,6 +17,7 @@ use crate::core::{
         intent::{Assignment, Change, Cluster, Group, Intent, Member, Pool, Record, Txn, Volume},
         names::{BoxName, ClusterName, GroupName, PoolName, VolumeName},
         refusal::{Errno, Refusal},
+        typed::check_is_no_word,
         wish::{GroupChange, Request, Wish},
     },
     world::World,
@@ -38,7 +39,12 @@ pub fn admit(world: &World<'_>, me: &BoxName, request: &Request) -> Result<Txn, 
         Wish::MakeVolume(name) => volume::make(intent, name, request),
         Wish::RemoveVolume(name) => volume::remove(world, name, request.at_s),
         Wish::RenameVolume(name, to) => volume::rename(intent, name, to),
-        Wish::BringBack(label, name) => trash::bring_back(world, label, name),
+        Wish::BringBack(label, name) => {
+            if intent.trash.get(label).is_some_and(|removed| &removed.volume.name != name) {
+                volume::check_other_name(name)?;
+            }
+            trash::bring_back(world, label, name)
+        }
         Wish::Purge(label) => trash::purge(intent, label),
         Wish::ChangeVolume(name, change) => volume::change(world, me, name, change, request.at_s),
         Wish::Check(name, what) => copies::check(world, name, what, request),
@@ -49,7 +55,7 @@ pub fn admit(world: &World<'_>, me: &BoxName, request: &Request) -> Result<Txn, 
         Wish::AdoptGroup(on, disk, pool, group) => disk::adopt(world, on, disk, pool, group),
         Wish::MakePool(name) => match intent.pools.contains_key(name) {
             true => refuse(Errno::Exists, format!("pool {name} exists")),
-            false => Ok(put(Record::Pool(Pool::new(name.clone())))),
+            false => check_is_no_word("pool", name.as_str()).map(|()| put(Record::Pool(Pool::new(name.clone())))),
         },
         Wish::SetPoolClaim(name, claim) => {
             let (old, claim) = (find_pool(intent, name)?, Policy::parse(claim)?);
@@ -187,6 +193,7 @@ fn make_group(intent: &Intent, name: &GroupName) -> Result<Txn, Refusal> {
     if intent.groups.contains_key(name) {
         return refuse(Errno::Exists, format!("group {name} exists"));
     }
+    check_is_no_word("group", name.as_str())?;
     let model = find_group(intent, &GroupName::new("default")?)?;
     Ok(put(Record::Group(Group { name: name.clone(), ..model.clone() })))
 }

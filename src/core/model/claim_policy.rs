@@ -12,6 +12,7 @@ use super::{
     disk::Disk,
     refusal::{Errno, Refusal, quote},
     size::Size,
+    typed::{flag, words},
 };
 
 /// The conditions, for sentences.
@@ -51,9 +52,10 @@ impl Conditions {
         if let Some(text) = word.strip_prefix("size<=") {
             return Ok(self.at_most.replace(size(text)?).is_none());
         }
+        if let Some(turns) = word.strip_prefix("rotational=").and_then(flag) {
+            return Ok(self.rotational.replace(turns).is_none());
+        }
         match word {
-            "rotational=0" => Ok(self.rotational.replace(false).is_none()),
-            "rotational=1" => Ok(self.rotational.replace(true).is_none()),
             "removable" => Ok(!std::mem::replace(&mut self.removable, true)),
             // What a shell leaves of size>=100G: it takes the rest for the name of a file.
             "size" => {
@@ -76,7 +78,7 @@ impl Policy {
             let text = format!("{} is no policy for disks: {why}", quote(text));
             Err(Refusal::new(Errno::Invalid, text))
         };
-        let mut words = text.split(' ').filter(|word| !word.is_empty());
+        let mut words = words(text);
         let mut wanted = Conditions::default();
         match words.next() {
             Some("none") if words.next().is_none() => return Ok(Self::None),

@@ -1,5 +1,10 @@
 //! Times as people write them.
 
+use super::{
+    refusal::{Errno, Refusal, quote},
+    typed::Number,
+};
+
 /// Seconds since 1970 as UTC: `2026-03-01T12:00:00Z`.
 pub fn utc(seconds: u64) -> String {
     let (days, rest) = (seconds / 86_400, seconds % 86_400);
@@ -20,14 +25,46 @@ pub fn utc(seconds: u64) -> String {
 /// Seconds in each unit of a span of time, the largest first.
 const UNITS: [(&str, u64); 4] = [("d", 86_400), ("h", 3_600), ("m", 60), ("s", 1)];
 
-/// A span of time like `90m`, in seconds; None: it is none.
-pub fn span(text: &str) -> Option<u64> {
-    let (number, unit) = text.split_at(text.find(|c: char| !c.is_ascii_digit())?);
-    let (_, seconds) = UNITS.into_iter().find(|(name, _)| *name == unit)?;
-    number.parse::<u64>().ok()?.checked_mul(seconds)
+/// A span of time like `90m`, `1h30m`, `1.5 hours` or `2w`, in seconds. EINVAL for anything else, also for a
+/// number without a unit, and for `M`, which may be months.
+pub fn span(text: &str) -> Result<u64, Refusal> {
+    let refuse =
+        |why: &str| Refusal::new(Errno::Invalid, format!("{} is no span of time: {why}", quote(text)));
+    let unlike = || refuse("write one like 90m, 1h30m or 7d (the units are s, m, h, d and w)");
+    if let Ok(number) = text.parse::<u32>() {
+        return Err(refuse(&format!("it lacks a unit; write {number}s, {number}m, {number}h or {number}d")));
+    }
+    let (mut rest, mut sum, mut before) = (text, 0_u64, u64::MAX);
+    loop {
+        let (number, after) =
+            Number::leading(rest).filter(|(n, _)| n.as_thousands().is_none()).ok_or_else(unlike)?;
+        let (unit, after) =
+            after.split_at(after.find(|c: char| !c.is_ascii_alphabetic()).unwrap_or(after.len()));
+        if unit == "M" && before > 86_400 {
+            return Err(refuse("M may be minutes or months; write m for minutes, or 30d for a month"));
+        }
+        before = seconds_in(unit).filter(|unit| *unit < before).ok_or_else(unlike)?;
+        let (seconds, _) = number.times(before).filter(|(_, exact)| *exact).ok_or_else(unlike)?;
+        sum = sum.checked_add(seconds).ok_or_else(unlike)?;
+        rest = after.trim_start_matches([' ', ',']);
+        if rest.is_empty() {
+            return Ok(sum);
+        }
+    }
 }
 
-/// The same as text, in the largest unit that is exact.
+fn seconds_in(unit: &str) -> Option<u64> {
+    Some(match unit.to_ascii_lowercase().as_str() {
+        "s" | "sec" | "secs" | "second" | "seconds" => 1,
+        "m" | "min" | "mins" | "minute" | "minutes" => 60,
+        "h" | "hr" | "hrs" | "hour" | "hours" => 3_600,
+        "d" | "day" | "days" => 86_400,
+        "w" | "week" | "weeks" => 7 * 86_400,
+        _ => return None,
+    })
+}
+
+/// A span as text, in the largest unit that is exact.
 pub fn span_text(seconds: u64) -> String {
     let fitting = UNITS.into_iter().find(|(_, unit)| seconds > 0 && seconds.is_multiple_of(*unit));
     let (name, unit) = fitting.unwrap_or(("s", 1));
@@ -44,8 +81,8 @@ mod tests {
         for (text, same) in [("3600s", "1h"), ("90m", "90m"), ("48h", "2d"), ("0d", "0s"), ("61s", "61s")] {
             assert_eq!(span_text(span(text).unwrap()), same);
         }
-        for bad in ["", "h", "5", "5 h", "1.5h", "-1h", "5w", "1h30m", "99999999999999999d"] {
-            assert_eq!(span(bad), None, "{bad}");
+        for bad in ["", "h", "5", "1h30", "0.5s", "-1h", "1M", "1m 1h", "99999999999999999d"] {
+            assert!(span(bad).is_err(), "{bad}");
         }
     }
 

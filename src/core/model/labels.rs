@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::{
     names::LabelName,
     refusal::{Errno, Refusal, quote},
+    typed::{pairs, words},
 };
 
 pub use zones::Zones;
@@ -25,11 +26,22 @@ impl Labels {
     /// EINVAL, with the input and the reason, for what are no labels.
     pub fn parse(text: &str) -> Result<Self, Refusal> {
         let mut labels = Self::default();
-        for word in text.split(' ').filter(|word| !word.is_empty() && text != "none") {
-            let refuse = |why: &str| Refusal::new(Errno::Invalid, format!("{} {why}", quote(word)));
-            let (name, value) = word.split_once('=').ok_or_else(|| {
-                refuse("is no label: write none, or words like rack=r1 with blanks between them")
-            })?;
+        if text == "none" {
+            return Ok(labels);
+        }
+        let unlike = |part: &str| {
+            let text = format!(
+                "{} is no label: write none, or words like rack=r1 with blanks between them",
+                quote(part)
+            );
+            Refusal::new(Errno::Invalid, text)
+        };
+        for (name, value) in pairs(text).map_err(unlike)? {
+            let word = format!("{name}={value}");
+            let refuse = |why: &str| Refusal::new(Errno::Invalid, format!("{} {why}", quote(&word)));
+            if let Some(more) = words(value).nth(1) {
+                return Err(unlike(more));
+            }
             if name == BOX {
                 return Err(refuse("cannot be set: copies are spread over boxes always; take another name"));
             }

@@ -24,5 +24,6 @@ pub mod size;
 pub mod step;
 mod text;
 pub mod token;
+pub mod typed;
 pub mod vote;
 pub mod wish;

@@ -16,6 +16,8 @@ use serde::{Deserialize, Serialize};
 use super::{
     drbd::DrbdVersion,
     refusal::{Errno, Refusal, quote},
+    size::Size,
+    typed::{flag, pairs},
 };
 
 /// A section of the .res file.
@@ -57,6 +59,7 @@ const fn both(name: &'static str, section: Section, values: Values) -> Setting {
     Setting { name, section, values, only_9: &[] }
 }
 
+const LIKE: &str = "write none, or words like max-buffers=8000 with blanks between them";
 const YES_NO: Values = Values::Words(&["yes", "no"]);
 /// What DRBD counts rates and buffers in.
 const KIB: u64 = 1 << 10;
@@ -158,6 +161,23 @@ impl Setting {
         }
     }
 
+    /// How DRBD spells what was typed.
+    fn spelling(&self, value: &str) -> Option<String> {
+        match self.values {
+            _ if self.may_be(value) => Some(value.to_owned()),
+            Values::Number(..) => None,
+            // Without a unit DRBD does not count bytes.
+            Values::Size(..) => {
+                let size = Size::parse(value).ok().filter(|_| value.ends_with(char::is_alphabetic));
+                size.map(|size| size.to_string()).filter(|text| text.ends_with(char::is_alphabetic))
+            }
+            Values::Words(words) => {
+                let value = flag(value).map_or(value, |yes| if yes { "yes" } else { "no" });
+                words.iter().find(|word| word.eq_ignore_ascii_case(value)).map(ToString::to_string)
+            }
+        }
+    }
+
     fn may_be(&self, value: &str) -> bool {
         let number = |digits: &str| {
             let plain = !digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit());
@@ -186,20 +206,24 @@ impl Options {
     /// EINVAL, with the input and the reason, for what cannot be set.
     pub fn parse(text: &str) -> Result<Self, Refusal> {
         let mut options = Self::default();
-        for word in text.split(' ').filter(|word| !word.is_empty() && text != "none") {
-            options.add(word).map_err(|why| {
-                let text = format!("{} cannot be set: {why}", quote(word));
-                Refusal::new(Errno::Invalid, text)
-            })?;
+        if text == "none" {
+            return Ok(options);
+        }
+        let refuse = |word: &str, why: &str| {
+            Refusal::new(Errno::Invalid, format!("{} cannot be set: {why}", quote(word)))
+        };
+        for (name, value) in pairs(text).map_err(|part| refuse(part, LIKE))? {
+            let known = TABLE.iter().find(|known| known.name.eq_ignore_ascii_case(name));
+            let word = format!("{name}={value}");
+            let spelled = known.and_then(|known| Some(format!("{}={}", known.name, known.spelling(value)?)));
+            options.add(spelled.as_ref().unwrap_or(&word)).map_err(|why| refuse(&word, &why))?;
         }
         Ok(options)
     }
 
     fn add(&mut self, word: &str) -> Result<(), String> {
         let names = || TABLE.iter().map(|known| known.name).collect::<Vec<_>>().join(" ");
-        let (name, value) = word.split_once('=').ok_or_else(|| {
-            "write none, or words like max-buffers=8000 with blanks between them".to_owned()
-        })?;
+        let (name, value) = word.split_once('=').ok_or(LIKE)?;
         let Some(known) = TABLE.iter().find(|known| known.name == name) else {
             return Err(if OURS.iter().any(|ours| name.starts_with(ours)) {
                 format!("what holdfast promises hangs on {name}, so it sets that itself; leave it out")

@@ -4,7 +4,10 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::refusal::{Errno, Refusal, quote};
+use super::{
+    refusal::{Errno, Refusal, quote},
+    typed::Number,
+};
 
 /// A number of bytes. Reads `20G`, `512M` or plain bytes; prints the largest unit that is exact.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -15,39 +18,39 @@ const FINEST: u32 = 19;
 const UNITS: [(char, u32); 6] = [('E', 60), ('P', 50), ('T', 40), ('G', 30), ('M', 20), ('K', 10)];
 
 impl Size {
-    /// Takes `20G` (binary: 20 times 2^30), `512M`, `64K`, `1T`, `1P` or a number of bytes. EINVAL for
-    /// anything else.
+    /// Takes `20G`, `20GiB`, `20Gi` or `20 g` (binary: 20 times 2^30), `1.5T`, or a number of bytes. A fraction
+    /// that is no whole number of bytes is rounded up to the next M (of M: to the next K). EINVAL for anything
+    /// else; where two things can be meant, like `20GB`, it says how each is written.
     pub fn parse(text: &str) -> Result<Self, Refusal> {
-        let refuse = |why: &str| {
-            Refusal::new(
-                Errno::Invalid,
-                format!("{} is not a size: {why}; write it like 20G, 512M or a number of bytes", quote(text)),
-            )
+        let refuse =
+            |why: &str| Refusal::new(Errno::Invalid, format!("{} is not a size: {why}", quote(text)));
+        let like = |why: &str| refuse(&format!("{why}; write it like 20G, 512M or a number of bytes"));
+        let is_unit = |(_, unit): &(Number<'_>, &str)| unit.bytes().all(|b| b.is_ascii_alphabetic());
+        let (number, unit) = Number::leading(text).filter(is_unit).ok_or_else(|| {
+            like("it has to be one number, without marks between thousands, and perhaps a unit")
+        })?;
+        let unit = unit.to_ascii_uppercase();
+        let known = UNITS.iter().find_map(|(letter, shift)| Some((*shift, unit.strip_prefix(*letter)?)));
+        let (shift, end) = match known {
+            None if matches!(unit.as_str(), "" | "B" | "BYTES") => (0, ""),
+            Some((shift, end @ ("" | "I" | "IB" | "B"))) => (shift, end),
+            Some(_) | None => return Err(like("the units are K, M, G, T and P")),
         };
-        let digits = text.trim_end_matches(|c: char| c.is_ascii_alphabetic());
-        let unit = &text[digits.len()..];
-        if digits.contains('.') {
-            return Err(refuse("fractions are not taken, use the next smaller unit"));
+        let too_large = || like("the number is too large");
+        let (bytes, exact) = number.times(1 << shift).ok_or_else(too_large)?;
+        let step = if exact { 1 } else { 1 << shift.saturating_sub(10).min(20) };
+        let size = Size(bytes.checked_next_multiple_of(step).ok_or_else(too_large)?);
+        if let Some(thousands) = number.as_thousands() {
+            let letter = if shift == 0 { "" } else { &unit[..1] };
+            return Err(refuse(&format!("it can be read in two ways; write {thousands}{letter} or {size}")));
         }
-        if digits.is_empty() || !digits.bytes().all(|b| b.is_ascii_digit()) {
-            return Err(refuse("it has to be a whole number and perhaps a unit"));
+        if end == "B" {
+            let (decimal, _) = number.times(1_000_u64.pow(shift / 10)).ok_or_else(too_large)?;
+            return Err(refuse(&format!(
+                "{unit} means two things; write {size} for powers of 1024, or {decimal} for powers of 1000"
+            )));
         }
-        let shift = match unit.chars().map(|c| c.to_ascii_uppercase()).collect::<Vec<_>>()[..] {
-            [] => 0,
-            [c] => {
-                UNITS.iter().find(|(u, _)| *u == c).ok_or_else(|| refuse("the units are K, M, G, T and P"))?.1
-            }
-            [_, 'B'] | [_, 'I', 'B'] => {
-                return Err(refuse("units are one letter and binary, as LVM's: G is 1024 M"));
-            }
-            _ => return Err(refuse("the units are K, M, G, T and P")),
-        };
-        let number: u64 = digits.parse().map_err(|_| refuse("the number is too large"))?;
-        number
-            .checked_shl(shift)
-            .filter(|v| v >> shift == number)
-            .map(Size)
-            .ok_or_else(|| refuse("the number is too large"))
+        if shift == 0 && !exact { Err(like("it lacks a unit")) } else { Ok(size) }
     }
 
     /// The number of bytes.
@@ -115,11 +118,10 @@ mod tests {
             "",
             "G",
             "ten",
-            "1.5G",
+            "1.500G",
             "10GB",
-            "10GiB",
             "-1",
-            "1 G",
+            "1.5",
             "99999999999999999999",
             "99999999P",
             "5X",

@@ -15,6 +15,7 @@ use crate::core::{
         options::Options,
         refusal::{Errno, Refusal, quote},
         size::Size,
+        typed::check_is_no_word,
         wish::{DeviceChange, Or, Request, VolumeChange},
     },
     mutant,
@@ -34,10 +35,19 @@ pub(super) fn make(intent: &Intent, name: &VolumeName, request: &Request) -> Res
     match intent.volumes.get(name) {
         Some(there) if there.id == id => return Ok(Txn::new()),
         Some(_) => return refuse(Errno::Exists, format!("volume {name} exists")),
-        None => name.check_new()?,
+        None => check_name(name)?,
     }
     let secret = request.secret_digits().chars().take(32).collect();
     Ok(put(Record::Volume(Volume::new(name.clone(), id, secret, GroupName::new("default")?))))
+}
+
+fn check_name(name: &VolumeName) -> Result<(), Refusal> {
+    name.check_new().and_then(|()| check_is_no_word("volume", name.as_str()))
+}
+
+/// The same for `mv`, which would explain EINVAL as a move of a directory into itself.
+pub(super) fn check_other_name(name: &VolumeName) -> Result<(), Refusal> {
+    check_name(name).map_err(|refusal| Refusal::new(Errno::NotPermitted, refusal.text))
 }
 
 pub(super) fn remove(world: &World<'_>, name: &VolumeName, at_s: u64) -> Result<Txn, Refusal> {
@@ -81,7 +91,7 @@ pub(super) fn rename(intent: &Intent, name: &VolumeName, to: &VolumeName) -> Res
     if intent.volumes.contains_key(to) {
         return refuse(Errno::Exists, format!("volume {to} exists: take another name"));
     }
-    to.check_new()?;
+    check_other_name(to)?;
     let mut txn = vec![Change::Delete(Record::Volume(volume.clone()).key())];
     txn.push(Change::Put(Record::Volume(Volume { name: to.clone(), ..volume.clone() })));
     if let Some(a) = intent.assignments.get(&volume.id) {
