@@ -132,7 +132,7 @@ impl Host for RealHost {
             Step::PauseSync { resource, on } => self.drbd.pause_sync(resource, *on),
             Step::Verify { resource } => self.drbd.verify(resource),
             Step::InvalidateRemote { resource } => self.drbd.invalidate_remote(resource),
-            Step::Down { resource, minor } => self.drbd.down(resource, *minor),
+            Step::Down { resource, minor, only } => self.drbd.down(resource, *minor, *only),
             Step::RemoveConf { resource } => self.drbd.remove_conf(resource),
             Step::RemoveLv { lv } => self.lvm.remove(lv),
         }

@@ -77,6 +77,7 @@ one_box() {
     on n1 "$work/first"
     must at n1 "holdfast init --disk /dev/vdb --name stock"
     eventually 60 at n1 "grep -x n1 /cluster/leader"
+    must at n1 "grep '^$([ -n "${DRBD_MODULES:-}" ] && echo 9 || echo 8)\.' /cluster/nodes/n1/drbd"
     volume n1 "size=64M replicas=1"
     must "$stock/box.py" plug "$work" n1 2 "$work/second"
     eventually 60 at n1 "grep -x claimed /cluster/nodes/n1/disks/vdc/state"

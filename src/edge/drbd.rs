@@ -33,7 +33,7 @@ use crate::core::{
         numbers::META_NAME,
         report::Known,
         res_file::{ConfFile, ResFile},
-        step::{SeedHow, StepClass, StepError},
+        step::{Only, SeedHow, StepClass, StepError},
     },
     plan::missing_disks,
 };
@@ -323,6 +323,9 @@ impl Drbd {
             }
             let host = nix::unistd::gethostname().map_err(|e| system_error("gethostname", &e.into()))?;
             let attaches = self.is_9() && ResFile(&text).has_disk_on(&host.to_string_lossy());
+            if self.is_9() && !attaches {
+                Only::Spare.check(&found)?;
+            }
             for node_id in late_at_attach(&each).into_iter().filter(|_| attaches) {
                 // Refused to a Primary that would lose its quorum by that; then it is tried as it is.
                 let cut = self.drbdsetup().args(["disconnect", resource, &node_id.to_string()]);
@@ -645,7 +648,7 @@ impl Drbd {
     }
 
     /// Takes it out of the kernel, if it has this minor and nothing has it open.
-    pub fn down(&self, resource: &str, minor: u32) -> Result<(), StepError> {
+    pub fn down(&self, resource: &str, minor: u32, only: Only) -> Result<(), StepError> {
         let Some(found) = self.look(resource)? else { return Ok(()) };
         if let Some(other) = found.devices.values().find(|device| device.minor != minor) {
             let text = format!("{resource} has minor {} now, not {minor}: left alone", other.minor);
@@ -654,6 +657,7 @@ impl Drbd {
         if self.path(resource).exists() {
             self.file(resource)?;
         }
+        only.check(&found)?;
         // First what an opener refuses, so that a device in use keeps its links.
         if found.role == Role::Primary {
             // 8.4 has a role for each device.
@@ -689,14 +693,14 @@ impl Drbd {
             let text = self.file(&resource).map_err(sentence)?;
             let minor =
                 ResFile(&text).minors().remove(&0).ok_or_else(|| format!("{resource}.res names no minor"))?;
-            let mut down = self.down(&resource, minor);
+            let mut down = self.down(&resource, minor, Only::Closed);
             for _ in 0..DOWN_TRIES {
                 let Err(error) = &down else { break };
                 if !is_in_transit(error) {
                     break;
                 }
                 sleep(LOOK_PAUSE);
-                down = self.down(&resource, minor);
+                down = self.down(&resource, minor, Only::Closed);
             }
             down.and_then(|()| self.remove_conf(&resource)).map_err(sentence)?;
             done.push(resource);

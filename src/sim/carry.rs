@@ -21,7 +21,7 @@ use crate::core::{
         names::BoxName,
         report::{Known, Source},
         res_file::{self, ConfFile},
-        step::{Job, Step, StepClass, StepError},
+        step::{Job, Only, Step, StepClass, StepError},
     },
     node::{Facts, Input, Output},
     plan::missing_disks,
@@ -392,7 +392,10 @@ impl World {
             Step::Demote { resource } if !nine && machine.readers.contains(resource) => {
                 Err(failed(StepClass::Busy, format!("{resource} is open")))
             }
-            Step::Down { resource, minor } => kernels.down(at, resource, *minor),
+            Step::Down { resource, minor, only } => {
+                kernels.look(at, resource).map_or(Ok(()), |found| only.check(&found.as_one()))?;
+                kernels.down(at, resource, *minor)
+            }
             Step::Adjust { resource, forget } => self.adjust(at, resource, forget),
             Step::Seed { resource, how } => self.with_file(at, resource)?.seed(at, resource, *how),
             Step::Promote { resource } => self.with_file(at, resource)?.promote(at, resource),
@@ -470,6 +473,9 @@ impl World {
         let (boxes, kernels) = (&self.boxes, &mut self.kernels);
         let machine = &boxes[at];
         let Some(text) = machine.conf.get(resource) else { return Ok(()) };
+        if self.version.is_9() && !ResFile(text).has_disk_on(machine.name.as_str()) {
+            kernels.look(at, resource).map_or(Ok(()), |found| Only::Spare.check(&found.as_one()))?;
+        }
         let named = |name: &str| boxes.iter().position(|m| m.name.as_str() == name);
         let backing = |path: &str| machine.storage.by_path(path);
         let adjusted = kernels.adjust(at, text, &named, machine.name.as_str(), &backing);

@@ -21,7 +21,7 @@ use super::{
     world::World,
 };
 use crate::core::model::{
-    drbd::{ConnectionState, Resource, Role},
+    drbd::{ConnectionState, Peer, Resource, Role},
     hex,
     intent::{Assignment, Intent, Record, Stamp, Volume},
     names::{BoxName, DiskIdent, VolumeId},
@@ -56,6 +56,8 @@ pub struct Checker {
     pub wipes: BTreeMap<DiskIdent, u64>,
     /// Volumes whose data was lost with a disk.
     pub excused: BTreeSet<VolumeId>,
+    /// Copies that were lost with a disk.
+    pub wiped: BTreeSet<(VolumeId, BoxName)>,
     /// What each leader decides from: with what is not durable yet.
     tips: BTreeMap<BoxId, Records>,
     /// All that were, in order.
@@ -192,6 +194,13 @@ impl World {
             })
     }
 
+    /// DRBD 9 has no quorum on two boxes: whoever opens such a volume while they are apart may split it.
+    pub(super) fn may_open(&self, at: BoxId, volume: &str) -> bool {
+        let Some(a) = assignments(&self.check.durable).find(|a| a.name() == volume) else { return true };
+        let Some(found) = self.kernels.look(at, &a.resource) else { return true };
+        !self.version.is_9() || found.peers.len() != 1 || found.peers.values().all(Peer::is_connected)
+    }
+
     /// The kernels of the meta resource count the boxes that it is on now (9). Before that, one that was
     /// removed a moment ago is counted as lost, and of three copies with another it would be two.
     fn is_told_of_meta(&self) -> bool {
@@ -236,7 +245,12 @@ impl World {
     }
 
     /// A disk is blank all of a sudden: what had its last good copy there is lost, and nobody's fault.
-    pub(super) fn excuse(&mut self) {
+    pub(super) fn excuse(&mut self, at: BoxId) {
+        let (all, on) = (assignments(&self.check.durable), &self.boxes[at].name);
+        let gone =
+            all.filter(|a| a.legs.contains_key(on) && !self.replicas(&a.id).any(|(holder, _)| holder == at));
+        let gone: Vec<_> = gone.map(|a| (a.id.clone(), on.clone())).collect();
+        self.check.wiped.extend(gone);
         let lost: Vec<VolumeId> = assignments(&self.check.durable)
             .chain(kept(&self.check.durable))
             .filter(|a| !self.replicas(&a.id).any(|(_, lv)| !lv.fresh && self.is_good(&a.id, lv.backing)))

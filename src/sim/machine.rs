@@ -89,6 +89,8 @@ pub struct Machine {
     pub unsaved: VecDeque<Unsaved>,
     /// When the last of the commands that were begun ends: a new daemon waits for those of the dead one.
     pub busy_until_ms: u64,
+    /// When the cluster's store gives the last of the answers that are on their way.
+    pub answers_ms: u64,
     /// The daemon, while it runs.
     pub mind: Option<Mind>,
     /// Counts the daemon's lives: what belongs to an older one is dropped.
@@ -205,6 +207,7 @@ impl Machine {
             founding: false,
             unsaved: VecDeque::new(),
             busy_until_ms: 0,
+            answers_ms: 0,
             mind: None,
             life: 0,
             readers: Vec::new(),

@@ -341,7 +341,7 @@ impl World {
                 }
                 self.drives_changed(at);
                 if matches!(command, Command::Wipe(..)) {
-                    self.excuse();
+                    self.excuse(at);
                 }
             }
             Command::Rot(volume, at) => {

@@ -181,8 +181,11 @@ fn play(commands: &[Command], in_model: bool) -> (Vec<Command>, Option<Broken>) 
 }
 
 /// What an operator is told not to do is not done where a run was made shorter, either: only a box that was
-/// removed is cleared or replaced.
+/// removed is cleared or replaced, and see [`World::may_open`].
 fn is_told(world: &World, command: &Command) -> bool {
+    if let Command::Use(volume, at) = command {
+        return world.find(at).is_none_or(|at| world.may_open(at, volume));
+    }
     let (Command::Leave(at) | Command::Replace(at)) = command else { return true };
     world.find(at).is_none_or(|at| world.is_stranger(at))
 }

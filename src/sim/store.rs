@@ -10,7 +10,8 @@ use super::{
 };
 use crate::core::{
     model::{
-        intent::{Change, Txn},
+        disk::Standing,
+        intent::{Change, Record, Txn},
         numbers::META_NAME,
     },
     node::Input,
@@ -106,10 +107,18 @@ impl World {
     }
 
     pub(super) fn store_commit(&mut self, at: BoxId, seq: u64, txn: Txn) {
-        // A disk that is missing is said to be gone for good. If it is back all the same, it has what nobody
+        // A disk that is missing or dead is said to be gone for good. If it is back all the same, it has what nobody
         // knows of any more.
         let gone = txn.iter().filter_map(|change| match change {
             Change::Delete(key) => key.strip_prefix("disk/")?.split('/').next(),
+            Change::Put(Record::Disk(wish)) if wish.pool.is_none() => {
+                let view = self.view(at)?;
+                let mut disks = view.reports.get(&wish.on)?.disks.known()?.values();
+                let is_fine = disks.any(|d| {
+                    d.ident == wish.ident && matches!(d.standing, Standing::Claimed(_) | Standing::Blank)
+                });
+                (!is_fine).then(|| wish.on.as_str())
+            }
             Change::Put(_) => None,
         });
         let boxes: Vec<BoxId> = gone.filter_map(|name| self.find(name)).collect();
@@ -172,16 +181,16 @@ impl World {
                 before = after;
             }
         }
-        if again {
-            let delay = self.rng.within(3, 30);
-            self.after(delay, Ev::StoreWrite(at, life));
-        }
-        let mut delay = 1;
+        let next_ms = again.then(|| self.rng.within(3, 30));
+        // The store answers in order.
+        let mut delay = self.boxes[at].answers_ms.saturating_sub(self.now_ms).max(1);
         for (seq, _) in done {
             delay += self.rng.below(3);
             let input = Input::Committed { seq, result: result.clone() };
             self.after(delay, Ev::Tell(at, life, Box::new(input)));
         }
+        self.boxes[at].answers_ms = self.now_ms + delay;
+        next_ms.into_iter().for_each(|next_ms| self.after(next_ms, Ev::StoreWrite(at, life)));
     }
 
     /// The power goes while a batch is on its way: some replicas have it, or none, and nobody was told.

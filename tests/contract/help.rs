@@ -12,7 +12,7 @@ use holdfast::core::{
         report::{Known, Lv, Source, Vg},
         res_file::{self, ConfFile},
         size::Size,
-        step::{LvRef, Step, StepClass, StepError},
+        step::{LvRef, Only, Step, StepClass, StepError},
     },
     node::Facts,
 };
@@ -191,7 +191,7 @@ pub fn resize(resource: &str) -> Step {
 }
 
 pub fn down(resource: &str, minor: u32) -> Step {
-    Step::Down { resource: resource.into(), minor }
+    Step::Down { resource: resource.into(), minor, only: Only::Closed }
 }
 
 // ---- looking

@@ -222,7 +222,7 @@ fn lost_its_copy(case: &Case<'_>) -> bool {
 
 fn only_what_leaves_is_taken_down(case: &Case<'_>) -> Result<(), String> {
     case.each(|step| {
-        let Step::Down { resource, minor } = step else { return Ok(()) };
+        let Step::Down { resource, minor, .. } = step else { return Ok(()) };
         if lost_its_copy(case) {
             return Ok(());
         }

@@ -36,7 +36,7 @@ pub fn change(
     turns: &mut Option<SyncTurns>,
 ) -> Option<Change> {
     if !a.born {
-        return None;
+        return begin_elsewhere(world, a, wanted).map(|removal| Change::Put(Record::Removal(removal)));
     }
     let before: Vec<BoxName> = a.replicas().cloned().collect();
     let change =
@@ -45,6 +45,25 @@ pub fn change(
         turns.take(world, a);
     }
     change
+}
+
+/// The pools of all boxes that were to have the first copies are gone for good: another box takes the place
+/// of one of them.
+fn begin_elsewhere(world: &World<'_>, a: &mut Assignment, wanted: &Wanted<'_>) -> Option<Removal> {
+    let is_gone = |copy: Replica<'_>| {
+        copy.report()
+            .zip(copy.leg.pool.as_ref())
+            .is_some_and(|(report, pool)| world.pool_is_gone(copy.on, report, pool))
+    };
+    if a.is_meta() || !Replica::copies(world, a).all(is_gone) {
+        return None;
+    }
+    let (mut less, from) = (a.clone(), a.replicas().next()?.clone());
+    let removal = take_leg(&mut less, &from)?.unlinked();
+    let to = find_places(world, &less, wanted, 1).0.pop().filter(|to| *to != from)?;
+    *a = less;
+    add_replicas(world.intent, a, &[to], wanted.pool);
+    Some(removal)
 }
 
 /// The others went before they had all of it: the copy that was to go is needed. One that is still in use is
@@ -90,7 +109,7 @@ fn next(
     let may_go = fit >= replicas || place.is_some();
     let lost = |name: &&BoxName| {
         let copy = Replica::of(world, a, name);
-        copy.is_some_and(|copy| copy.is_homeless() && copy.lv().is_none() && copy.has_another())
+        copy.is_some_and(|copy| copy.is_homeless() && copy.has_no_lv() && copy.has_another())
     };
     // Of the cluster's own state also where there is no place for another: a copy that is lost counts for its
     // quorum.

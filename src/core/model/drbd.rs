@@ -344,6 +344,11 @@ impl Peer {
         self.is_connected() && self.disk() == Some(DiskState::UpToDate)
     }
 
+    /// It has a good copy, and all that is here.
+    pub fn has_same(&self) -> bool {
+        self.has_good_copy() && self.device().is_some_and(|d| d.replication.is_in_step())
+    }
+
     /// This box waits for the peer's bitmap of some volume, as it does for a moment before each resync.
     pub fn lacks_bitmap(&self) -> bool {
         self.devices.values().any(|d| d.replication == ReplicationState::WFBitMapS)

@@ -5,6 +5,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use super::{
+    drbd::{DiskState, Peer, Resource, Role},
     names::{DiskIdent, PoolName, VolumeId},
     size::Size,
 };
@@ -150,7 +151,7 @@ pub enum Step {
         text: String,
     },
     /// `drbdadm adjust`: bring the kernel from what it has to what the .res file says. Then `drbdsetup
-    /// forget-peer`.
+    /// forget-peer`. A copy that the file no longer names is let go of [`Only::Spare`].
     Adjust {
         /// The resource.
         resource: String,
@@ -240,6 +241,8 @@ pub enum Step {
         resource: String,
         /// Only if it has this minor: another resource may have the name by now.
         minor: u32,
+        /// And only if the kernel, asked right before, says this.
+        only: Only,
     },
     /// Remove `/etc/drbd.d/RESOURCE.res`.
     RemoveConf {
@@ -251,6 +254,32 @@ pub enum Step {
         /// Which.
         lv: LvRef,
     },
+}
+
+/// What has to be so when a copy is let go of. A plan is made from DRBD's events, which come late.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Only {
+    /// Nothing more than that it is not open here.
+    Closed,
+    /// No peer is Primary, either: this copy would be outdated.
+    Unused,
+    /// If this copy is UpToDate, another is connected and in step.
+    Spare,
+}
+
+impl Only {
+    /// Whether that is so of what the kernel has now; Busy, with the reason, if it is not.
+    pub fn check(self, found: &Resource) -> Result<(), StepError> {
+        let mut peers = found.peers.values();
+        let why = match self {
+            Self::Unused if peers.any(|peer| peer.role == Role::Primary) => "it is in use on another box",
+            Self::Spare if found.disk() == Some(DiskState::UpToDate) && !peers.any(Peer::has_same) => {
+                "no other copy is known to have all that is in this one"
+            }
+            Self::Closed | Self::Unused | Self::Spare => return Ok(()),
+        };
+        Err(StepError { class: StepClass::Busy, text: format!("{} stays: {why}", found.name) })
+    }
 }
 
 /// What happens next after a step failed.

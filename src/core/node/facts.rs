@@ -8,7 +8,7 @@ use std::{
 use super::{Facts, Node, Output};
 use crate::core::model::{
     disk::{Disk, Standing},
-    drbd::{Counters, Device, DiskState, DrbdVersion, PeerDevice, ReplicationState, Resource},
+    drbd::{Counters, Device, DiskState, DrbdVersion, Peer, PeerDevice, ReplicationState, Resource},
     intent::{Checking, DiskWish},
     names::{DiskIdent, DiskName, PoolName},
     report::{Known, Source, Vg},
@@ -212,6 +212,14 @@ impl Node {
             r.into_iter().flat_map(|r| r.devices.values()).flat_map(Device::minors).collect()
         };
         let (before, now) = (minors(old), minors(resource.as_ref()));
+        // Copies without data take the size of the smallest when they meet.
+        let is_empty = |r: &Resource| {
+            r.disk() == Some(DiskState::Inconsistent) && !r.peers.values().any(Peer::has_good_copy)
+        };
+        if old.is_some_and(is_empty) {
+            self.looks.counters.retain(|minor, _| !before.contains(minor));
+            self.looks.count_after = self.newest_look;
+        }
         if before != now {
             // What was counted, or is being looked at, is of another device that had the minor.
             self.looks.counters.retain(|minor, _| before.contains(minor) == now.contains(minor));

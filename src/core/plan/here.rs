@@ -8,10 +8,7 @@ use super::{
 };
 use crate::core::{
     model::{
-        drbd::{
-            ConnectionState, Device, DiskState, DrbdVersion, Peer, PeerDevice, ReplicationState, Resource,
-            Role,
-        },
+        drbd::{ConnectionState, Device, DiskState, DrbdVersion, ReplicationState, Resource, Role},
         intent::{Assignment, Leg, Removal},
         names::{BoxName, PoolName, VolumeId},
         report::{Lv, Report},
@@ -169,12 +166,6 @@ pub(super) fn primary_peer(here: &Here<'_>, id: &VolumeId, resource: &Resource) 
     let is_there = |leg: &Leg| if nine { leg.node_id == *node_id } else { leg.pool.is_some() };
     let mut all = legs.chain(leaving);
     Some(all.find(|(name, leg)| *name != here.me && is_there(leg)).map(|(name, _)| name.clone()))
-}
-
-/// It is connected, and has what is here.
-pub(super) fn is_same(peer: &Peer) -> bool {
-    let good = |d: &PeerDevice| d.disk == DiskState::UpToDate && d.replication.is_in_step();
-    peer.connection == ConnectionState::Connected && peer.devices.get(&0).is_some_and(good)
 }
 
 /// The other boxes' copies, as they say themselves.

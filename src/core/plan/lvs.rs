@@ -18,7 +18,7 @@ use crate::core::{
         names::{PoolName, VolumeId},
         report::Lv,
         size::Size,
-        step::{LvRef, Step},
+        step::{LvRef, Only, Step},
     },
     world::replica::Replica,
 };
@@ -107,7 +107,7 @@ pub(super) fn stay_down(own: &Own<'_>) -> Option<Next> {
     let (_, device) = own.own_running().filter(|(_, device)| device.disk == DiskState::Diskless)?;
     let mut roles = resource.peers.values().map(|peer| peer.role).chain([resource.role]);
     let used = roles.any(|role| role == Role::Primary) || device.open == Some(true);
-    (!used).then(|| Next::Do(vec![Step::Down { resource: own.name(), minor: a.minor }]))
+    (!used).then(|| Next::Do(vec![Step::Down { resource: own.name(), minor: a.minor, only: Only::Closed }]))
 }
 
 /// Whether another disk of this box has room for a new copy; None: this one is not cut off by errors again

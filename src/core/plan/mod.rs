@@ -18,7 +18,7 @@ use std::collections::BTreeMap;
 
 use here::{Here, removals_elsewhere};
 use lvs::{activate_first, has_room_beside_bad_disk, lacking, lv_of, total};
-use removal::{carry_out, is_lost_for_good};
+use removal::{carry_out, help_to_lead, is_lost_for_good};
 use running::waits_for_role;
 use waits::{Next, WaitsFor};
 
@@ -95,6 +95,10 @@ pub fn plan(
             (Next::Do(steps), _) => part.job.steps.extend(steps),
             (Next::Wait(why), _) => drop(part.waits.get_or_insert(why)),
         }
+    }
+    if let (None, [(_, removal), ..]) = (a, removals) {
+        part.job.steps.extend(removals.iter().find_map(|(_, removal)| help_to_lead(here, removal)));
+        activate_first(here, &removal.id, &mut part.job.steps);
     }
     let goes_on = |removal: &Removal| here.world.intent.assignments.contains_key(&removal.id);
     part.minds_others = removals.iter().any(|(_, removal)| goes_on(removal));

@@ -1,7 +1,7 @@
 //! Copies that are to go: when others have what is on them, and how they are let go of.
 
 use super::{
-    here::{Here, are_all_good_elsewhere, elsewhere, has_good_elsewhere, is_same, primary_peer},
+    here::{Here, are_all_good_elsewhere, elsewhere, has_good_elsewhere, primary_peer},
     lvs::remove_lvs,
     waits::{Next, WaitsFor},
 };
@@ -10,8 +10,9 @@ use crate::core::{
         drbd::{ConnectionState, Device, DiskState, DrbdVersion, Resource, Role},
         fence, hex,
         intent::{Assignment, Leg, Removal},
+        numbers::META_NAME,
         res_file,
-        step::Step,
+        step::{Only, Step},
         vote::Verdict,
     },
     mutant,
@@ -72,17 +73,36 @@ pub(super) fn carry_out(
     let file = conf.contains_key(&removal.resource) && own.is_none();
     if !all_fresh && !has_another(here, removal, up, file) {
         let known = up.is_some() || !resources.contains_key(&removal.resource);
-        let steps = if file && known { check_needed(here, removal, up) } else { None };
+        // Without its file it was taken down already, and the others have failed since.
+        let steps = if own.is_none() && known { check_needed(here, removal, up) } else { None };
         return Some(steps.map_or(Next::Wait(WaitsFor::Replacement), Next::Do));
     }
     if up.is_some() || file && !resources.contains_key(&removal.resource) {
-        steps.push(Step::Down { resource: removal.resource.clone(), minor: removal.minor });
+        let only = match here.world.intent.assignments.get(&removal.id) {
+            None => Only::Unused,
+            Some(a) if a.born && removal.is_linked() && !mutant::is("drop a leg that is needed") => {
+                Only::Spare
+            }
+            Some(_) => Only::Closed,
+        };
+        steps.push(Step::Down { resource: removal.resource.clone(), minor: removal.minor, only });
     }
     if file && !mutant::is("leave the file behind") {
         steps.push(Step::RemoveConf { resource: removal.resource.clone() });
     }
     steps.extend(if removal.keep { Vec::new() } else { remove_lvs(lvs) });
     Some(Next::Do(steps))
+}
+
+/// Without a leader, a copy of the cluster's own state that is to go comes up by the file that it has: the
+/// others may have to meet it before one of them can lead.
+pub(super) fn help_to_lead(here: &Here<'_>, removal: &Removal) -> Option<Step> {
+    let resource = &removal.resource;
+    let is_down =
+        !here.report.drbd.known()?.contains_key(resource) && here.report.conf.known()?.contains_key(resource);
+    let is_there = || !here.lvs_of(&removal.id, removal.leg.life).is_empty();
+    let due = here.adrift && resource == META_NAME && removal.is_linked() && is_down && is_there();
+    due.then(|| Step::Adjust { resource: resource.clone(), forget: Vec::new() })
 }
 
 /// A copy that is to go, and may be the only one with all of it, has its LV. Those who have a link for it are
@@ -92,13 +112,15 @@ fn check_needed(here: &Here<'_>, removal: &Removal, up: Option<&Resource>) -> Op
     if !removal.is_linked() {
         let is_idle =
             |up: &&Resource| up.role != Role::Primary && up.devices.values().all(|d| d.open != Some(true));
-        return up.filter(is_idle).map(|_| vec![Step::Down { resource: resource(), minor: removal.minor }]);
+        return up
+            .filter(is_idle)
+            .map(|_| vec![Step::Down { resource: resource(), minor: removal.minor, only: Only::Closed }]);
     }
     let a = here.world.intent.assignments.get(&removal.id)?;
     let text = here.conf(a, here.report.drbd_version?);
     let adjust = Step::Adjust { resource: resource(), forget: Vec::new() };
     // It was away, and others may have another address since.
-    if hex::crc(&text) != here.report.conf.known()?.get(&removal.resource)?.crc {
+    if here.report.conf.known()?.get(&removal.resource).is_none_or(|file| file.crc != hex::crc(&text)) {
         return Some(vec![Step::WriteConf { resource: resource(), text }, adjust]);
     }
     up.is_none().then(|| vec![adjust])
@@ -128,7 +150,7 @@ fn has_another(here: &Here<'_>, removal: &Removal, up: Option<&Resource>, file: 
         DiskState::DUnknown | DiskState::Consistent | DiskState::UpToDate | DiskState::Other => false,
     };
     let stays = |id: u8| a.legs.values().any(|leg| leg.node_id == id) || !nine;
-    up.devices.values().any(is_stale) || up.peers.iter().any(|(id, peer)| stays(*id) && is_same(peer))
+    up.devices.values().any(is_stale) || up.peers.iter().any(|(id, peer)| stays(*id) && peer.has_same())
 }
 
 /// The leg's disk has been gone for long, and another copy had all of it; or it is gone for so long that the

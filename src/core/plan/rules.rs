@@ -5,7 +5,7 @@
 //! (`queue`).
 
 use super::{
-    here::{Here, Own, has_good_elsewhere, is_same, is_up_there, removals_elsewhere},
+    here::{Here, Own, has_good_elsewhere, is_up_there, removals_elsewhere},
     lvs::{build_lvs, give_up_missing, leave_bad_disk, lv_of, lv_ref, pool_with_missing, stay_down},
     missing_disks::is_covered,
     removal::{is_lost_for_good, release},
@@ -13,11 +13,11 @@ use super::{
     waits::{Next, Unseen, WaitsFor},
 };
 use crate::core::model::{
-    drbd::{DiskState, DrbdVersion, Role},
+    drbd::{DiskState, DrbdVersion, Peer, Role},
     hex,
     intent::{Assignment, Leg, Removal},
     res_file::{self, ConfFile},
-    step::Step,
+    step::{Only, Step},
 };
 
 /// None: it has nothing to say about this leg now.
@@ -207,7 +207,7 @@ fn keep_copy(own: &Own<'_>) -> Option<Next> {
     let Some(resource) = own.resource else { return Some(Next::Do(vec![adjust])) };
     let all = || {
         let others = a.legs.iter().filter(|(name, l)| *name != here.me && l.pool.is_some());
-        others.map(|(_, l)| l).all(|l| resource.peers.get(&l.node_id).is_some_and(is_same))
+        others.map(|(_, l)| l).all(|l| resource.peers.get(&l.node_id).is_some_and(Peer::has_same))
     };
     let spare = match resource.devices.get(&0).map(|device| device.disk) {
         // Its disk may have been away.
@@ -265,7 +265,7 @@ fn begin_again(own: &Own<'_>) -> Option<Next> {
     let its = here.world.current(leader).and_then(|report| report.resource(&a.resource)?.devices.get(&0));
     let is_good = its.is_some_and(|device| device.disk == DiskState::UpToDate);
     let (pool, lv) = lv_of(here, a, leg, 0).filter(|_| is_split && is_good)?;
-    let down = Step::Down { resource: own.name(), minor: a.minor };
+    let down = Step::Down { resource: own.name(), minor: a.minor, only: Only::Closed };
     Some(Next::Do(vec![down, Step::RemoveLv { lv: lv_ref(pool, lv) }]))
 }
 

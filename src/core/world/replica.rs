@@ -105,6 +105,11 @@ impl<'a> Replica<'a> {
         report.lv(pool, &self.a.id, self.leg.life).zip(report.vgs.known()?.get(pool))
     }
 
+    /// Its box sees its LVs, and none is this copy's.
+    pub fn has_no_lv(&self) -> bool {
+        self.report().is_some_and(|report| report.vgs.known().is_some()) && self.lv().is_none()
+    }
+
     /// Its LV is there, and so are the disks that it lies on.
     pub fn has_disk(&self) -> bool {
         self.lv().is_some_and(|(lv, vg)| !vg.partial.contains(&lv.name))
@@ -210,8 +215,7 @@ impl<'a> Replica<'a> {
         let is_compared = |other: Self| {
             let peers = &resource.peers;
             let peer = if nine { peers.get(&other.leg.node_id) } else { peers.values().next() };
-            let in_step = |peer: &Peer| peer.device().is_some_and(|d| d.replication.is_in_step());
-            peer.is_some_and(|peer| peer.has_good_copy() && in_step(peer))
+            peer.is_some_and(Peer::has_same)
         };
         match mine.disk {
             DiskState::Inconsistent | DiskState::Outdated => others.next().is_some(),

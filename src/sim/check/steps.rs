@@ -12,6 +12,7 @@ use crate::{
             place::{are_near, fits_zone},
         },
         model::{
+            drbd::DiskState,
             intent::{Change, Duty, Intent, Record, Removal, Txn, Volume},
             names::{BoxName, VolumeId},
             numbers::META_NAME,
@@ -37,6 +38,8 @@ pub(in crate::sim) struct Before {
     resource: Option<VolumeId>,
     copies: Copies,
     foreign: bool,
+    /// This box's kernel had no copy of it.
+    diskless: bool,
 }
 
 /// Good copies of a volume.
@@ -137,7 +140,9 @@ impl World {
     pub(in crate::sim) fn before_step(&self, at: BoxId, step: &Step) -> Before {
         let resource = self.wanted(step);
         let copies = resource.as_ref().map_or(Copies::default(), |id| self.count(at, id));
-        Before { resource, copies, foreign: self.is_foreign(at, step) }
+        let found = resource_of(step).and_then(|name| self.kernels.look(at, name));
+        let diskless = found.is_none_or(|found| found.disk() == Some(DiskState::Diskless));
+        Before { resource, copies, diskless, foreign: self.is_foreign(at, step) }
     }
 
     /// The step would write where somebody else's data is, and has been for long.
@@ -191,6 +196,7 @@ impl World {
                 v.named().is_some_and(|boxes| !boxes.contains(&l.on))
                     || !fits_zone(&intent, v.zones.as_deref(), &l.on, a.replicas())
                     || intent.pool_of(v) != l.leg.pool
+                    || v.aim.as_ref().is_some_and(|boxes| !boxes.contains(&l.on))
                     || near(v)
             };
             let elsewhere = volumes(after).any(|v| v.id == l.id && elsewhere(v));
@@ -239,7 +245,7 @@ impl World {
             self.check_seed(&name, step, *how);
         }
         let Some(id) = &before.resource else { return };
-        let (before, now) = (before.copies, self.count(at, id));
+        let (diskless, before, now) = (before.diskless, before.copies, self.count(at, id));
         if before.there > 0 && now.there == 0 {
             self.check.fail(1, format!("{name}: {step}: that was the last good copy"));
         }
@@ -252,9 +258,10 @@ impl World {
             self.check.fail(1, format!("{name}: {step}: that was the last good copy in use"));
         }
         // The new part of a device that grew is synced, and DRBD calls all of the target Inconsistent
-        // meanwhile. So it does when copies that differ are made alike.
+        // meanwhile. So it does when copies that differ are made alike. And a disk that is attached shows others that they
+        // are cut off from the Primary.
         let syncs = matches!(step, Step::Resize { .. } | Step::InvalidateRemote { .. })
-            || self.check.moved && matches!(step, Step::Adjust { .. });
+            || (self.check.moved || diskless) && matches!(step, Step::Adjust { .. });
         if !syncs && !frozen && now.reached < before.reached && now.kept < wanted {
             let text =
                 format!("{name}: {step}: {} good copies in use became {}", before.reached, now.reached);

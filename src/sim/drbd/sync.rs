@@ -288,12 +288,13 @@ impl Cluster {
     /// Begins a new generation at a Primary and at all replicas that it writes, if any other replica lacks
     /// it.
     pub(super) fn bump(&mut self, at: BoxId, world: &mut World) {
+        let good = self.good(at, world);
         let Some(node) = self.nodes.get_mut(&at) else { return };
-        node.bump_due = false;
+        // Peers that are silent for a moment are told of it before they get the next write.
+        node.bump_due = world.nine && good.is_empty();
         if !world.nine {
             return self.bump_84(at, world);
         }
-        let good = self.good(at, world);
         let ids: Vec<u8> = good.iter().filter_map(|at| Some(self.nodes.get(at)?.me)).collect();
         let new = world.new_id();
         let mut needed = false;

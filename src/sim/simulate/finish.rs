@@ -5,6 +5,7 @@ use crate::{
         intent::{Assignment, Intent, Leg, Record, Volume},
         names::{BoxName, VolumeId},
         numbers::META_NAME,
+        wish::Wish,
     },
     sim::{
         check::{assignments, kept},
@@ -30,6 +31,7 @@ pub fn finish(session: &mut Session) {
     let world = &mut session.world;
     mend_all(world);
     world.run(ANSWERED_WITHIN_MS);
+    take_over(world);
     join_again(world);
     if !world.run_until_quiet(QUIET_WITHIN_MS) {
         if world.kernels.is_ungranted() && is_split(world) {
@@ -67,6 +69,20 @@ fn is_split(world: &World) -> bool {
     (0..world.boxes.len()).any(|at| world.kernels.look_all(at).values().any(|r| !r.split.is_empty()))
 }
 
+/// 8.4: the cluster's own state lost its other copy for good before the boxes voted about it. No majority can
+/// say which copy counts, so `health` asks for an order, and gets it.
+fn take_over(world: &mut World) {
+    let meta = assignments(&world.check.durable).find(|a| a.is_meta() && a.asks && !a.fenced);
+    let Some(meta) = meta.filter(|_| world.leader().is_none()) else { return };
+    let is_leg = |at: &BoxId| meta.legs.contains_key(&world.boxes[*at].name);
+    let left: Vec<_> =
+        world.replicas(&meta.id).filter(|(_, lv)| !lv.fresh).map(|(at, _)| at).filter(is_leg).collect();
+    if let [at] = left[..] {
+        world.wish(at, "takeover", Wish::TakeOver(world.boxes[at].name.clone()));
+        world.run(ANSWERED_WITHIN_MS);
+    }
+}
+
 /// Boxes that were taken in and were not told so ask again, with the same token; one that was told so in the
 /// last moment has power.
 fn join_again(world: &mut World) {
@@ -95,6 +111,10 @@ fn join_again(world: &mut World) {
 fn mend_all(world: &mut World) {
     world.mend();
     for at in 0..world.boxes.len() {
+        // A disk that gave errors has another chance with the next daemon.
+        if world.boxes[at].storage.drives.iter().any(|drive| drive.weak) {
+            world.crash(at);
+        }
         world.plug_back(at);
         if world.is_stranger(at) {
             world.power_off(at);
@@ -251,7 +271,10 @@ fn nothing_is_left(world: &mut World) {
     }
     let good =
         |a: &Assignment| world.replicas(&a.id).any(|(_, lv)| !lv.fresh && world.is_good(&a.id, lv.backing));
-    let lost = kept(durable).find(|a| !good(a) && !world.check.excused.contains(&a.id));
+    // Its disk was wiped a moment before it was chosen to be kept.
+    let wiped =
+        |a: &Assignment| a.legs.keys().all(|on| world.check.wiped.contains(&(a.id.clone(), on.clone())));
+    let lost = kept(durable).find(|a| !good(a) && !wiped(a) && !world.check.excused.contains(&a.id));
     let lost = lost.map(|a| format!("{} is in the trash without a good copy", a.resource));
     wrong.into_iter().for_each(|text| world.check.fail(11, text));
     lost.into_iter().for_each(|text| world.check.fail(1, text));

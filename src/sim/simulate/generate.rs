@@ -190,7 +190,8 @@ fn data(world: &World, rng: &mut Rng, major: u8) -> Option<Command> {
     let (resource, at) = rng.pick(&legs)?.clone();
     // With 8.4 a device is only opened where the operator asked for it to be Primary.
     let primary = world.find(&at).and_then(|at| world.kernels.used(at, &resource)).map(|used| used.role);
-    (major >= 9 || primary == Some(Role::Primary)).then_some(Command::Use(volume, at))
+    let may = major >= 9 && world.may_open(world.find(&at)?, &volume);
+    (may || primary == Some(Role::Primary)).then_some(Command::Use(volume, at))
 }
 
 /// The volume that DRBD knows by this name.
