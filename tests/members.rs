@@ -339,7 +339,7 @@ fn removals(disk: DiskState, other: Option<DiskState>) -> (usize, Vec<String>) {
         zeroed: false,
         active: true,
     };
-    let vgs = BTreeMap::from([(pool, Vg { lvs: vec![lv], ..Vg::default() })]);
+    let vgs = BTreeMap::from([(pool, Vg { lvs: [lv].into_iter().collect(), ..Vg::default() })]);
     let there = seen.report(2);
     (there.drbd, there.vgs) = (mine.shared(), Known::Known(vgs).shared());
     there.conf = Known::Known(From::from([(
@@ -359,7 +359,6 @@ fn removals(disk: DiskState, other: Option<DiskState>) -> (usize, Vec<String>) {
         current: true,
         verdicts: &verdicts,
         begins_anew: false,
-        lvs: None,
         adrift: false,
         lost: &Lost::default(),
     };

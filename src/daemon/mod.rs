@@ -36,7 +36,7 @@ use crate::{
             step::{Job, Step, StepClass, StepError},
             wish::{Request, Wish},
         },
-        node::{Input, Node, Output},
+        node::{Input, Node, Outbox, Output},
         plan::resyncs,
     },
     edge::{
@@ -95,6 +95,7 @@ pub(crate) enum Asker {
 /// See the module.
 pub struct Daemon {
     node: Node,
+    outbox: Outbox,
     edges: Edges,
     keeper: Ledger,
     started: Instant,
@@ -149,6 +150,7 @@ impl Daemon {
             due: Vec::new(),
             jobs: VecDeque::new(),
             working: 0,
+            outbox: Outbox::default(),
             members: Vec::new(),
             looked: now,
             addressed: now,
@@ -245,6 +247,7 @@ impl Daemon {
         {
             self.node.keep_secret(secret);
         }
+        self.outbox.note(&input);
         for output in self.node.take(self.now_ms(), now_s(), input) {
             self.carry(output);
         }
@@ -257,7 +260,7 @@ impl Daemon {
                 Some(Asker::Newcomer(request)) => self.welcome(request, result),
                 None => {}
             },
-            Output::Send(name, message) => self.send(&name, &message),
+            Output::Send(name, message) => self.send(&name, message),
             Output::Commit { seq, txn } => {
                 self.export_due = true;
                 if !self.edges.meta.commit(seq, own_store::ops(&txn)) {
@@ -321,10 +324,11 @@ impl Daemon {
         }
     }
 
-    fn send(&self, name: &BoxName, message: &Message) {
-        match serde_json::to_vec(message) {
-            Ok(bytes) => drop(self.edges.links.send(name.as_str(), bytes)),
-            Err(error) => log::error!("a message to {name} cannot be written: {error}"),
+    fn send(&mut self, name: &BoxName, message: Message) {
+        let bytes = serde_json::to_vec(&self.outbox.shorten(&self.node, name, message));
+        let bytes = bytes.inspect_err(|error| log::error!("a message to {name} cannot be written: {error}"));
+        if !bytes.is_ok_and(|bytes| self.edges.links.send(name.as_str(), bytes)) {
+            self.outbox.lost(name);
         }
     }
 

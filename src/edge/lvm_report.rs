@@ -216,6 +216,8 @@ impl Section {
 }
 
 fn group(vg: &VgRow, pvs: &[PvRow], lvs: &[LvRow], segs: &[SegRow]) -> Result<Vg, String> {
+    let mut by_lv: BTreeMap<&str, Vec<&SegRow>> = BTreeMap::new();
+    segs.iter().for_each(|seg| by_lv.entry(&seg.lv_name).or_default().push(seg));
     Ok(Vg {
         name: vg.vg_name.clone(),
         tags: tags(&vg.vg_tags),
@@ -224,7 +226,10 @@ fn group(vg: &VgRow, pvs: &[PvRow], lvs: &[LvRow], segs: &[SegRow]) -> Result<Vg
         extent_bytes: number("vg_extent_size", &vg.vg_extent_size)?,
         missing_pvs: number("vg_missing_pv_count", &vg.vg_missing_pv_count)?,
         pvs: pvs.iter().map(PvRow::read).collect::<Result<_, _>>()?,
-        lvs: lvs.iter().map(|lv| lv.read(segs)).collect::<Result<_, _>>()?,
+        lvs: lvs
+            .iter()
+            .map(|lv| lv.read(by_lv.get(lv.lv_name.as_str()).map_or(&[], Vec::as_slice)))
+            .collect::<Result<_, _>>()?,
         returned: BTreeSet::new(),
     })
 }
@@ -241,11 +246,10 @@ impl PvRow {
 }
 
 impl LvRow {
-    fn read(&self, segs: &[SegRow]) -> Result<Lv, String> {
+    fn read(&self, segs: &[&SegRow]) -> Result<Lv, String> {
         let active = self.lv_active == "active";
         // Like `/dev/vdc(0),/dev/vdd(17)`: with the extent where it begins.
-        let own =
-            segs.iter().filter(|seg| seg.lv_name == self.lv_name).flat_map(|seg| seg.devices.split(','));
+        let own = segs.iter().flat_map(|seg| seg.devices.split(','));
         let devices = own.filter_map(|part| Some(part.split_once('(')?.0));
         Ok(Lv {
             name: self.lv_name.clone(),

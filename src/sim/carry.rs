@@ -489,6 +489,11 @@ impl World {
     // ---- links
 
     fn send(&mut self, from: BoxId, to: &BoxName, message: Message) {
+        // box2 sends what has changed. The others send whole reports, like the version before.
+        let message = match self.boxes[from].mind.as_mut().filter(|_| from == 1) {
+            Some(mind) => mind.outbox.shorten(&mind.node, to, message),
+            None => message,
+        };
         let Some(to) = self.find(to.as_str()) else { return };
         let (now, delay) = (self.now_ms, self.rng.within(1, 15));
         let Some((queue, last, number)) = self.net.queue(from, to) else { return };

@@ -16,7 +16,7 @@ use crate::core::{
         shared::Shared,
         vote::Vote,
     },
-    node::Node,
+    node::{Node, Outbox},
 };
 
 /// Records by key.
@@ -143,6 +143,8 @@ impl Unsaved {
 pub struct Mind {
     /// What decides.
     pub node: Node,
+    /// What it has sent.
+    pub outbox: Outbox,
     /// Lanes with a job under way.
     pub jobs: BTreeSet<String>,
     /// Sources that are being looked at; true: and once more after that.

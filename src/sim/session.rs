@@ -617,7 +617,7 @@ impl World {
                 ));
             }
             for (pool, vg) in machine.storage.look_vgs() {
-                for lv in vg.lvs {
+                for lv in vg.lvs.iter() {
                     let fresh = if lv.fresh { ", fresh" } else { "" };
                     let active = if lv.active { "" } else { ", its disk is away" };
                     lines.push(format!(

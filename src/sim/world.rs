@@ -30,7 +30,7 @@ use crate::core::{
         step::Job,
         wish::{Request, Wish},
     },
-    node::{Facts, Input, Node},
+    node::{Facts, Input, Node, Outbox},
 };
 
 /// The model's clock starts here, in seconds since 1970: 2026-01-01.
@@ -377,6 +377,7 @@ impl World {
         if mind.node.needs_secret() {
             mind.node.keep_secret(format!("{at:032x}{now_ms:032x}"));
         }
+        mind.outbox.note(&input);
         let outputs = mind.node.take(now_ms, now_s, input);
         let wake = mind.node.next_wake_ms();
         let after = mind.node.intent().stamp;
@@ -553,6 +554,7 @@ impl World {
         machine.life += 1;
         machine.mind = Some(Mind {
             node,
+            outbox: Outbox::default(),
             jobs: BTreeSet::new(),
             looking: BTreeMap::new(),
             asked: BTreeMap::new(),

@@ -215,7 +215,7 @@ pub fn vg(b: &dyn Bench) -> Vg {
 }
 
 pub fn lv(b: &dyn Bench, name: &str) -> Option<Lv> {
-    vg_of(b, &pool())?.lvs.into_iter().find(|lv| lv.name == name)
+    vg_of(b, &pool())?.lvs.iter().find(|lv| lv.name == name).cloned()
 }
 
 /// Our .res file.

@@ -85,7 +85,7 @@ pub fn an_lv_is_made_once_and_is_fresh(b: &dyn Bench) {
         zeroed: false,
         active: true,
     };
-    assert_eq!(after.lvs, [wanted]);
+    assert_eq!(*after.lvs, [wanted]);
     assert_eq!(after.free.bytes(), before.free.bytes() - lv_size(b, SIZE).bytes());
     // Again with another size: it is there, and stays as it is.
     twice(b, create(&db_lv(), Size(1 << 50)));

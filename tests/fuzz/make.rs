@@ -385,7 +385,7 @@ fn vg(random: &mut Random) -> Vg {
         missing_pvs: random.below(2) as u32,
         partial: BTreeSet::new(),
         returned: BTreeSet::new(),
-        lvs: some(random, 3, lv),
+        lvs: some(random, 3, lv).into_iter().collect(),
     }
 }
 
@@ -495,6 +495,7 @@ fn vote(random: &mut Random) -> VoteMessage {
 
 pub fn report(random: &mut Random) -> Report {
     Report {
+        takes_changes: false,
         version: text(random),
         kernel: text(random),
         drbd_version: maybe(random, version),

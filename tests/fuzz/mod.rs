@@ -16,6 +16,7 @@ mod node;
 mod paths;
 mod peer;
 mod random;
+mod report_changes;
 mod runs;
 mod values;
 mod words;

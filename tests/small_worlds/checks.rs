@@ -510,7 +510,7 @@ fn what_is_called_gone_is_gone(case: &Case<'_>) -> Result<(), String> {
         // Where the LV may come back, the leader keeps the order; the others only need no link any more.
         let there =
             removal.leg.pool.as_ref().is_none_or(|pool| vgs.contains_key(pool)) || removal.is_linked();
-        let mut lvs = vgs.values().flat_map(|vg| &vg.lvs);
+        let mut lvs = vgs.values().flat_map(|vg| vg.lvs.iter());
         let lv = lvs.any(|lv| lv.id == removal.id && lv.life == removal.leg.life);
         let up =
             drbd.get(&removal.resource).is_some_and(|r| r.devices.values().any(|d| d.minor == removal.minor));
@@ -530,7 +530,7 @@ pub fn is_right(case: &Case<'_>) -> bool {
     else {
         return false;
     };
-    let lvs = || vgs.values().flat_map(|vg| &vg.lvs);
+    let lvs = || vgs.values().flat_map(|vg| vg.lvs.iter());
     let over = |l: &Removal| {
         let lv = lvs().any(|lv| lv.id == l.id && lv.life == l.leg.life);
         let up = drbd.get(&l.resource).is_some_and(|r| r.devices.values().any(|d| d.minor == l.minor));

@@ -369,7 +369,6 @@ impl Seen {
             lost: &NO_LOSS,
             verdicts: &NO_VOTES,
             begins_anew: false,
-            lvs: None,
         }
     }
 }
@@ -405,7 +404,7 @@ fn vgs(w: &Wanted, is: LvIs, life: u32) -> Known<BTreeMap<PoolName, Vg>> {
         LvIs::Unknown => return Known::Unknown("lvm does not answer".to_owned()),
         LvIs::NoVg => return Known::Known(all),
         LvIs::Absent => {}
-        LvIs::OtherPool => drop(all.insert(other, Vg { lvs: vec![lv], ..vg.clone() })),
+        LvIs::OtherPool => drop(all.insert(other, Vg { lvs: [lv].into_iter().collect(), ..vg.clone() })),
         LvIs::Fresh => vg.lvs.push(Lv { fresh: true, zeroed: false, ..lv }),
         LvIs::FreshSmall => vg.lvs.push(Lv { fresh: true, zeroed: false, size: small, ..lv }),
         LvIs::Zeroed => vg.lvs.push(lv),

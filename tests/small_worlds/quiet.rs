@@ -146,7 +146,7 @@ fn keeps(case: &Case<'_>, removal: &Removal) -> bool {
         return false;
     };
     let vgs = case.here.report.vgs.known().into_iter().flatten();
-    let mut lvs = vgs.flat_map(|(_, vg)| &vg.lvs);
+    let mut lvs = vgs.flat_map(|(_, vg)| vg.lvs.iter());
     if !lvs.any(|lv| lv.id == removal.id && lv.life == removal.leg.life && !lv.fresh) {
         return false;
     }

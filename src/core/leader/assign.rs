@@ -12,6 +12,7 @@ use super::{
     place::{Clients, Wanted, are_near, misplaced, replicas_max},
     replicas::{self, add_client, add_replicas, check_tie_breaker, find_places, removal, tie_breakers},
     sync_turns::SyncTurns,
+    touched::LastLook,
     trash,
     voting::{begin_votes, votes_over},
 };
@@ -42,18 +43,24 @@ pub struct Tip {
     pub intent: Intent,
     /// All volumes but those that are decided: see [`is_decided`].
     open: BTreeSet<VolumeName>,
+    last: LastLook,
 }
 
 impl Tip {
     /// Nothing is known to be decided yet.
     pub fn new(intent: Intent) -> Self {
-        Self { open: intent.volumes.keys().cloned().collect(), intent }
+        Self { open: intent.volumes.keys().cloned().collect(), intent, last: LastLook::default() }
     }
 
     /// Takes the changes of `txn` over.
     pub fn apply(&mut self, txn: &[Change]) {
         txn.iter().for_each(|change| self.reopen(change));
         self.intent.apply(txn);
+    }
+
+    /// The volumes that two boxes may have open at once.
+    pub fn with_two_primaries(&self) -> impl Iterator<Item = &Volume> {
+        self.open.iter().filter_map(|name| self.intent.volumes.get(name)).filter(|v| v.two_primaries_s > 0)
     }
 
     /// What is decided may not be after this.
@@ -94,7 +101,7 @@ pub fn assign(
     alive: &BTreeSet<BoxName>,
     me: &BoxName,
 ) -> (Txn, BTreeMap<String, String>) {
-    let Tip { intent, open } = tip;
+    let Tip { intent, open, last } = tip;
     let mut refusals = BTreeMap::new();
     let Some(drbd) = (World { intent, reports, alive }).drbd(me) else { return (Txn::new(), refusals) };
     let mut txn = finished_removals(&World { intent, reports, alive });
@@ -102,7 +109,8 @@ pub fn assign(
     let gone = disks::emptied_boxes(&World { intent, reports, alive });
     intent.apply(&gone);
     txn.extend(gone);
-    let removals = leftovers(&World { intent, reports, alive });
+    let touched = last.touched(&World { intent, reports, alive });
+    let removals = leftovers(&World { intent, reports, alive }, &touched);
     intent.apply(&removals);
     txn.extend(removals);
     let keys = disks::new_keys(&World { intent, reports, alive });
@@ -111,7 +119,7 @@ pub fn assign(
     let disks = disks::disks(&World { intent, reports, alive });
     intent.apply(&disks);
     txn.extend(disks);
-    let over = votes_over(&World { intent, reports, alive });
+    let over = votes_over(&World { intent, reports, alive }, &touched);
     intent.apply(&over);
     txn.extend(over);
     let moved = moves::ended(&World { intent, reports, alive }, open.iter(), drbd);
@@ -175,6 +183,9 @@ pub fn is_right(
 
 /// Whatever boxes may report, but that one has no place for its copy, [`assign_volume`] changes nothing.
 fn is_decided(intent: &Intent, volume: &Volume, drbd: DrbdVersion) -> bool {
+    if volume.two_primaries_s > 0 {
+        return false; // its time is counted
+    }
     if volume.size.is_none() {
         return true;
     }
@@ -193,7 +204,7 @@ fn is_decided(intent: &Intent, volume: &Volume, drbd: DrbdVersion) -> bool {
     a == &grown
         && a.block_bytes > 0
         && a.options == intent.options_of(volume)
-        && a.two_primaries == (volume.two_primaries_s > 0)
+        && !a.two_primaries
         && a.to_check().is_none()
         && !a.legs.values().any(|leg| leg.had_copy)
         && seeded
@@ -486,19 +497,23 @@ fn finished_removals(world: &World<'_>) -> Txn {
 /// What a box has of an earlier life of its leg, though no order to remove it is left: it was taken out of
 /// the cluster while it was away, and joined again with its disks. Or it was to lead by order with a new copy
 /// of the cluster's own state, and did not.
-fn leftovers(world: &World<'_>) -> Txn {
+fn leftovers(world: &World<'_>, touched: &BTreeSet<VolumeId>) -> Txn {
     let mut txn = Txn::new();
-    for a in world.intent.assignments.values().filter(|a| a.lives > 0 || a.is_meta()) {
+    let touched = touched.iter().filter_map(|id| world.intent.assignments.get(id));
+    for a in touched.filter(|a| a.lives > 0 || a.is_meta()) {
         for name in world.intent.members.keys() {
             let vgs = world.current(name).and_then(|report| report.vgs.known());
             let lvs =
-                vgs.into_iter().flatten().flat_map(|(pool, vg)| vg.lvs.iter().map(move |lv| (pool, lv)));
-            for (pool, lv) in lvs.filter(|(_, lv)| lv.id == a.id && (lv.life <= a.lives || a.is_meta())) {
+                vgs.into_iter().flatten().flat_map(|(pool, vg)| vg.lvs.of(&a.id).map(move |lv| (pool, lv)));
+            for (pool, lv) in lvs.filter(|(_, lv)| lv.life <= a.lives || a.is_meta()) {
                 let wanted = a.legs.get(name).is_some_and(|leg| leg.life == lv.life);
+                if wanted {
+                    continue;
+                }
                 // Its node id is not known any more; whichever it was, it is among those that are gone.
                 let leg = Leg::new(Removal::NO_NODE_ID, Some(pool.clone()), lv.life);
                 let order = Record::Removal(removal(a, name, leg));
-                if !wanted && !world.intent.removals.contains_key(&order.key()) {
+                if !world.intent.removals.contains_key(&order.key()) {
                     txn.push(Change::Put(order));
                 }
             }

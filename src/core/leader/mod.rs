@@ -9,5 +9,6 @@ pub mod place;
 pub mod replicas;
 pub mod split;
 pub mod sync_turns;
+mod touched;
 pub mod trash;
 pub mod voting;

@@ -145,7 +145,7 @@ fn let_go(removed: &Removed, on: &BoxName) -> Txn {
 fn is_there(world: &World<'_>, removed: &Removed, on: &BoxName, leg: &Leg) -> bool {
     let vg = leg.pool.as_ref().and_then(|pool| world.current(on)?.vgs.known()?.get(pool));
     vg.is_some_and(|vg| {
-        let lv = vg.by_leg().get(&(&removed.assignment.id, leg.life)).copied();
+        let lv = vg.lvs.of_leg(&removed.assignment.id, leg.life);
         lv.is_some_and(|lv| !vg.partial.contains(&lv.name))
     })
 }
@@ -189,6 +189,9 @@ pub fn tidy(world: &World<'_>) -> Txn {
                 if let Some(txn) = lost.find_map(|(_, removed)| without(world, removed, name)) {
                     return txn;
                 }
+                continue;
+            }
+            if kept().next().is_none() {
                 continue;
             }
             let soon = vg.free.bytes().saturating_add(world.leaving(name, vg));

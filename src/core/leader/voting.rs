@@ -6,7 +6,7 @@ use crate::core::{
     model::{
         drbd::DrbdVersion,
         intent::{Assignment, Change, Record, Txn, cluster},
-        names::BoxName,
+        names::{BoxName, VolumeId},
         res_file,
         vote::majority,
     },
@@ -47,7 +47,7 @@ fn is_fenced(world: &World<'_>, a: &Assignment) -> bool {
 /// one, which knows nothing of all this. Where one copy is gone, what was granted to the other is not given
 /// back before most boxes know that (core/node/votes.rs). And those that nobody votes about yet, and whose
 /// copies are known to have parted: a Primary would stay frozen for as long as the other box is away.
-pub(crate) fn votes_over(world: &World<'_>) -> Txn {
+pub(crate) fn votes_over(world: &World<'_>, touched: &BTreeSet<VolumeId>) -> Txn {
     let intent = world.intent;
     let over = |a: &&Assignment| {
         let single =
@@ -58,7 +58,11 @@ pub(crate) fn votes_over(world: &World<'_>) -> Txn {
         single || too_soon || !of_use && have_met(world, a) && both_know()
     };
     // First what costs nothing: on DRBD 9 nothing is voted about.
-    let over = intent.assignments.values().filter(|a| a.asks || a.fenced).filter(over);
+    let over = touched
+        .iter()
+        .filter_map(|id| intent.assignments.get(id))
+        .filter(|a| a.asks || a.fenced)
+        .filter(over);
     over.map(|a| Change::Put(Record::Assignment(Assignment { asks: false, fenced: false, ..a.clone() })))
         .collect()
 }

@@ -10,6 +10,7 @@ use super::{
     names::BoxName,
     refusal::Refusal,
     report::Report,
+    report_changes::ReportChanges,
     vote::VoteMessage,
     wish::Request,
 };
@@ -52,6 +53,8 @@ pub enum Message {
     Resigned,
     /// What the sender knows of itself.
     Report(Arc<Report>),
+    /// What has changed in that since the last one on this link.
+    Changes(Box<ReportChanges>),
     /// To the leader: a wish that was made at the sender.
     Ask(Request),
     /// To another leader: a wish that one before it was asked for and did not answer.

@@ -14,6 +14,7 @@ use super::{
     disk::Disk,
     drbd::{DrbdVersion, Peer, Resource},
     intent::Member,
+    lvs::Lvs,
     mounts::Mounts,
     names::{BoxName, DiskName, PoolName, VolumeId},
     res_file::ConfFile,
@@ -47,6 +48,14 @@ impl<T> Known<T> {
         }
     }
 
+    /// What `make` makes of the fact, where there is one.
+    pub fn map<U>(self, make: impl FnOnce(T) -> U) -> Known<U> {
+        match self {
+            Known::Known(fact) => Known::Known(make(fact)),
+            Known::Unknown(why) => Known::Unknown(why),
+        }
+    }
+
     /// Why it is not known, where it is not.
     pub fn why(&self) -> Option<&str> {
         match self {
@@ -59,10 +68,7 @@ impl<T> Known<T> {
 impl<K: Ord, V> Known<BTreeMap<K, V>> {
     /// What was seen, as a report keeps it.
     pub fn shared(self) -> Known<Shared<K, V>> {
-        match self {
-            Known::Known(facts) => Known::Known(facts.into_iter().collect()),
-            Known::Unknown(why) => Known::Unknown(why),
-        }
+        self.map(Shared::from_iter)
     }
 }
 
@@ -114,25 +120,15 @@ pub struct Vg {
     #[serde(default)]
     pub returned: BTreeSet<String>,
     /// Our LVs in it.
-    pub lvs: Vec<Lv>,
+    pub lvs: Lvs,
 }
 
 impl Vg {
-    /// The LVs of volumes' first devices by whose they are and which life of the leg: for who looks many up.
-    pub fn by_leg(&self) -> BTreeMap<(&VolumeId, u32), &Lv> {
-        let mut by_leg = BTreeMap::new();
-        for lv in self.lvs.iter().filter(|lv| lv.device_nr == 0) {
-            by_leg.entry((&lv.id, lv.life)).or_insert(lv);
-        }
-        by_leg
-    }
-
     /// A copy's first LV counts for one on a missing disk where any of its LVs is: without that the copy is
     /// lost.
     pub fn miss_as_one(&mut self) {
         for lv in self.lvs.iter().filter(|lv| lv.device_nr > 0) {
-            let is_first = |l: &&Lv| (&l.id, l.life, l.device_nr) == (&lv.id, lv.life, 0);
-            let first = self.lvs.iter().find(is_first).filter(|_| self.partial.contains(&lv.name));
+            let first = self.lvs.of_leg(&lv.id, lv.life).filter(|_| self.partial.contains(&lv.name));
             self.partial.extend(first.map(|first| first.name.clone()));
         }
     }
@@ -140,7 +136,7 @@ impl Vg {
     /// Whether any LV of a copy lies on this disk.
     pub fn has_part_on(&self, device: &str, id: &VolumeId, life: u32) -> bool {
         let names = self.lying.get(device);
-        let mut lvs = self.lvs.iter().filter(|lv| (&lv.id, lv.life) == (id, life));
+        let mut lvs = self.lvs.of(id).filter(|lv| lv.life == life);
         lvs.any(|lv| names.is_some_and(|names| names.contains(&lv.name)))
     }
 }
@@ -181,6 +177,9 @@ pub struct Report {
     pub drbd_version: Option<DrbdVersion>,
     /// That module and its tools know clients that do not vote.
     pub silent_clients: bool,
+    /// Its version reads what has changed in a report, in place of all of it.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub takes_changes: bool,
     /// Seconds since 1970 when this daemon started.
     pub since_s: u64,
     /// Who leads, as far as this box knows.
@@ -249,14 +248,14 @@ impl Report {
 
     /// The LVs of a leg that the box is known to have: one for each device.
     pub fn lvs<'a>(&'a self, pool: &PoolName, id: &'a VolumeId, life: u32) -> impl Iterator<Item = &'a Lv> {
-        let lvs = self.vgs.known().and_then(|vgs| vgs.get(pool)).into_iter().flat_map(|vg| &vg.lvs);
-        lvs.filter(move |lv| &lv.id == id && lv.life == life)
+        let lvs = self.vgs.known().and_then(|vgs| vgs.get(pool)).into_iter().flat_map(|vg| vg.lvs.of(id));
+        lvs.filter(move |lv| lv.life == life)
     }
 
     /// The first LV of a leg, if the box is known to have it.
     pub fn lv(&self, pool: &PoolName, id: &VolumeId, life: u32) -> Option<&Lv> {
         let vg = self.vgs.known()?.get(pool)?;
-        vg.lvs.iter().find(|lv| &lv.id == id && lv.life == life && lv.device_nr == 0)
+        vg.lvs.of_leg(id, life)
     }
 
     /// The link to another box's leg, as this box's kernel sees it. DRBD 8.4 has one peer and does not number

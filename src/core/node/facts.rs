@@ -153,10 +153,32 @@ impl Node {
         }
         let changed = self.mine().vgs != vgs;
         if changed {
-            self.work.planned.all_changed();
+            match self.with_other_lvs(&vgs) {
+                Some(resources) => self.work.planned.lvs_changed(resources.iter()),
+                None => self.work.planned.all_changed(),
+            }
             self.change_mine().vgs = vgs;
         }
         changed
+    }
+
+    /// The resources whose LVs are not as they were. None: any copy may be concerned, since a disk is missing or is
+    /// to be left.
+    fn with_other_lvs(&self, vgs: &Known<Shared<PoolName, Vg>>) -> Option<Vec<String>> {
+        let mut resources = Vec::new();
+        for (pool, old, new) in self.mine().vgs.known()?.changes(vgs.known()?) {
+            let (old, new) = old.zip(new)?;
+            let is_whole = |vg: &Vg| vg.missing_pvs == 0 && vg.partial.is_empty();
+            if !is_whole(old)
+                || !is_whole(new)
+                || !self.world().avoided(&self.me, self.mine(), pool).is_empty()
+            {
+                return None;
+            }
+            let changed = old.lvs.changes(&new.lvs).filter_map(|lv| self.intent.assignments.get(&lv.id));
+            resources.extend(changed.map(|a| a.resource.clone()));
+        }
+        Some(resources)
     }
 
     fn conf(&mut self, conf: Known<Shared<String, ConfFile>>) -> bool {

@@ -150,7 +150,6 @@ impl Node {
             adrift: self.adrift,
             lost: &self.work.lost,
             verdicts: &self.votes.verdicts,
-            lvs: None,
         }
     }
 }

@@ -10,6 +10,7 @@
 //! | `writes` | a write's way to the leader and its answer |
 //! | `lead` | being the leader: the store, commits, decisions |
 //! | `peers` | the other boxes |
+//! | `outbox` | what is sent of a report |
 //! | `store_copies` | copies of the store that are newer than what a leader opened |
 //! | `facts` | observations of this box |
 //! | `votes` | what is granted and asked for, and what 8.4's kernel is told about a lost peer |
@@ -25,6 +26,7 @@ mod jobs;
 mod keys;
 mod lead;
 mod moments;
+mod outbox;
 mod peers;
 mod state;
 mod store_copies;
@@ -35,6 +37,7 @@ mod votes;
 mod writes;
 
 pub use input::{Facts, Input, Output};
+pub use outbox::Outbox;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -101,7 +104,7 @@ impl Node {
     /// A box that starts with what its own store says.
     pub fn new(me: BoxName, intent: Intent, founding: bool, mine: Report, now_ms: u64) -> Self {
         let now_s = mine.since_s;
-        let reports = BTreeMap::from([(me.clone(), Arc::new(mine))]);
+        let reports = BTreeMap::from([(me.clone(), Arc::new(Report { takes_changes: true, ..mine }))]);
         let mut node = Self {
             alive: BTreeSet::from([me.clone()]),
             me,

@@ -41,6 +41,7 @@ fn stamps_of(message: &Message) -> Vec<Stamp> {
         | Message::Recall
         | Message::Resigned
         | Message::Report(_)
+        | Message::Changes(_)
         | Message::Ask(_)
         | Message::AskAgain { .. }
         | Message::Vote(_)
@@ -60,6 +61,7 @@ fn led_with(message: &Message) -> Option<Stamp> {
         | Message::Copy(_)
         | Message::Resigned
         | Message::Report(_)
+        | Message::Changes(_)
         | Message::Ask(_)
         | Message::AskAgain { .. }
         | Message::Vote(_)
@@ -163,6 +165,11 @@ impl Node {
                 self.reports.insert(from, report);
                 self.work.planned.others_changed();
                 self.facts_changed = true;
+            }
+            Message::Changes(changes) => {
+                if let Some(old) = self.world().current(&from) {
+                    self.message(from, Message::Report(Arc::new(changes.onto(old))));
+                }
             }
             Message::Ask(request) => self.asked(from, &request, None),
             Message::AskAgain { request, since } => self.asked(from, &request, Some(since)),

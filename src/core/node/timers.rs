@@ -38,7 +38,7 @@ impl Node {
         let Lead::Yes { tip, durable: true, heir: None, .. } = &self.lead else {
             return self.timers.two_primaries.clear();
         };
-        let asked = tip.intent.volumes.values().filter(|volume| volume.two_primaries_s > 0);
+        let asked = tip.with_two_primaries();
         let counted = std::mem::take(&mut self.timers.two_primaries);
         let mut over = Vec::new();
         for volume in asked {

@@ -45,6 +45,8 @@ pub struct PlanCache {
     fences: Shared<VolumeId, u32>,
     /// The resources whose resync is to wait, or to go on: [`resyncs::of_resyncs`].
     turns: BTreeMap<String, bool>,
+    /// This box's resources that [`resyncs::takes_part`].
+    resyncing: BTreeSet<String>,
 }
 
 impl Default for PlanCache {
@@ -58,6 +60,7 @@ impl Default for PlanCache {
             crcs: BTreeMap::new(),
             fences: Shared::new(),
             turns: BTreeMap::new(),
+            resyncing: BTreeSet::new(),
         }
     }
 }
@@ -89,6 +92,12 @@ impl PlanCache {
     /// Facts of all resources changed, or none knows which.
     pub fn all_changed(&mut self) {
         self.stale.all = true;
+    }
+
+    /// LVs of these resources came, went or grew, and with them the room in their groups has changed.
+    pub fn lvs_changed<'a>(&mut self, resources: impl Iterator<Item = &'a String>) {
+        self.stale.resources.extend(resources.cloned().chain(self.parts.keys().cloned()));
+        self.stale.claims = true;
     }
 
     /// Disks changed.
@@ -178,11 +187,11 @@ impl PlanCache {
         if all || disks {
             (self.claims, self.disks_planned) = (claims(&here), true);
         }
-        let here = if all { here.for_many() } else { here };
         let intent = here.world.intent;
         if all {
             self.parts.clear();
             self.fences.clear();
+            self.resyncing.clear();
             let legs = intent.assignments.values().filter(|a| a.legs.contains_key(here.me));
             resources = legs.map(|a| a.resource.clone()).collect();
             resources
@@ -197,12 +206,18 @@ impl PlanCache {
             let removals = || intent.removals.values().any(|l| &l.on == here.me && l.resource == name);
             intent.assignment_of(name).is_some_and(|a| a.legs.contains_key(here.me)) || removals()
         };
-        let turns =
-            resyncs::of_resyncs(here.report, is_ours).map(|(name, waits)| (name.clone(), waits)).collect();
+        for name in &resources {
+            if here.report.resource(name).is_some_and(resyncs::takes_part) && is_ours(name) {
+                self.resyncing.insert(name.clone());
+            } else {
+                self.resyncing.remove(name);
+            }
+        }
+        let turns = resyncs::of_resyncs(here.report, &self.resyncing)
+            .map(|(name, waits)| (name.clone(), waits))
+            .collect();
         let before = std::mem::replace(&mut self.turns, turns);
         resources.extend(self.turns.keys().chain(before.keys()).cloned());
-        // What waits is planned anew whenever a box says something, and may be much.
-        let here = if here.lvs.is_none() && resources.len() > 1 { here.for_many() } else { here };
         let mut removals: BTreeMap<&str, Vec<(&String, &Removal)>> = BTreeMap::new();
         for (key, removal) in intent.removals.iter().filter(|(_, l)| &l.on == here.me) {
             if resources.contains(&removal.resource) {

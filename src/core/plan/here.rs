@@ -40,12 +40,7 @@ pub struct Here<'a> {
     pub lost: &'a Lost,
     /// How the votes about this box's copies stand (8.4).
     pub verdicts: &'a BTreeMap<VolumeId, Verdict>,
-    /// This box's LVs by whose they are and which life of the leg, where many are looked up.
-    pub lvs: Option<Lvs<'a>>,
 }
-
-/// See [`Here::lvs`].
-pub type Lvs<'a> = BTreeMap<(&'a VolumeId, u32), Vec<(&'a PoolName, &'a Lv)>>;
 
 impl<'a> Here<'a> {
     /// The first of the facts that every plan is made from that is not known.
@@ -54,15 +49,6 @@ impl<'a> Here<'a> {
         let known =
             [(drbd.why(), Unseen::Drbd), (conf.why(), Unseen::Files), (vgs.why(), Unseen::Lvm)].into_iter();
         known.filter_map(|(why, what)| why.map(|_| what)).next()
-    }
-
-    /// The same, for who looks many LVs up.
-    pub fn for_many(self) -> Self {
-        let mut lvs = Lvs::new();
-        for (pool, vg) in self.report.vgs.known().into_iter().flatten() {
-            vg.lvs.iter().for_each(|lv| lvs.entry((&lv.id, lv.life)).or_default().push((pool, lv)));
-        }
-        Self { lvs: Some(lvs), ..self }
     }
 
     /// The .res file that this box is to have of a resource.
@@ -98,17 +84,14 @@ impl<'a> Here<'a> {
 
     /// The same for the cluster's own state, where it begins anew.
     pub fn of_new_meta(&self) -> Option<Here<'a>> {
-        self.begins_anew.then_some(Here { current: true, lvs: None, ..*self })
+        self.begins_anew.then_some(Here { current: true, ..*self })
     }
 
     /// The LVs of one life of this box's leg.
     pub(crate) fn lvs_of(&self, id: &VolumeId, life: u32) -> Vec<(&'a PoolName, &'a Lv)> {
-        if let Some(lvs) = &self.lvs {
-            return lvs.get(&(id, life)).cloned().unwrap_or_default();
-        }
         let all = self.report.vgs.known().into_iter().flatten();
-        let all = all.flat_map(|(pool, vg)| vg.lvs.iter().map(move |lv| (pool, lv)));
-        all.filter(|(_, lv)| &lv.id == id && lv.life == life).collect()
+        let all = all.flat_map(|(pool, vg)| vg.lvs.of(id).map(move |lv| (pool, lv)));
+        all.filter(|(_, lv)| lv.life == life).collect()
     }
 }
 
@@ -209,8 +192,8 @@ pub(super) fn out_of_step(here: &Here<'_>, a: &Assignment) -> Option<WaitsFor> {
             .and_then(|peer| peer.devices.get(&0))
             .is_some_and(|d| d.replication == ReplicationState::Established)
     };
-    let mut removals = here.world.intent.removals.values();
-    if let Some(removal) = removals.find(|removal| removal.id == a.id && removal.is_linked()) {
+    let mut removals = here.world.intent.removals_of(&a.id).map(|(_, removal)| removal);
+    if let Some(removal) = removals.find(|removal| removal.is_linked()) {
         return Some(WaitsFor::Compared(removal.on.clone()));
     }
     let mut others = a.legs.iter().filter(|(name, leg)| *name != here.me && leg.pool.is_some());

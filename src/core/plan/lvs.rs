@@ -58,8 +58,8 @@ pub(super) fn activate_first(here: &Here<'_>, id: &VolumeId, steps: &mut Vec<Ste
     }
     let vgs = here.report.vgs.known().into_iter().flatten();
     let idle = vgs.flat_map(|(pool, vg)| {
-        let idle = |lv: &&Lv| &lv.id == id && !lv.active && !lv.fresh && !vg.partial.contains(&lv.name);
-        vg.lvs.iter().filter(idle).map(move |lv| Step::ActivateLv { lv: lv_ref(pool, lv) })
+        let idle = |lv: &&Lv| !lv.active && !lv.fresh && !vg.partial.contains(&lv.name);
+        vg.lvs.of(id).filter(idle).map(move |lv| Step::ActivateLv { lv: lv_ref(pool, lv) })
     });
     steps.splice(0..0, idle.collect::<Vec<_>>());
 }

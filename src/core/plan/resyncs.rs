@@ -1,5 +1,7 @@
 //! Of many large resyncs only a few run at a time on a box: which wait, and which go on.
 
+use std::collections::BTreeSet;
+
 use crate::core::{
     model::{
         drbd::{DiskState, PeerDevice, ReplicationState, Resource},
@@ -29,10 +31,12 @@ pub fn takes_part(resource: &Resource) -> bool {
 
 /// What a box does about the resyncs of its copies, which DRBD begins by itself: the resources of which they
 /// are to wait (true) or to go on. Of many large ones a few go on; then those of which there are the fewest
-/// good copies. That needs no leader.
-pub fn of_resyncs(report: &Report, is_ours: impl Fn(&str) -> bool) -> impl Iterator<Item = (&String, bool)> {
-    let all = report.drbd.known().into_iter().flatten();
-    let mut all: Vec<_> = all.filter(|(name, found)| takes_part(found) && is_ours(name)).collect();
+/// good copies. That needs no leader. `names`: those that take part.
+pub fn of_resyncs<'a>(
+    report: &'a Report,
+    names: &'a BTreeSet<String>,
+) -> impl Iterator<Item = (&'a String, bool)> {
+    let mut all: Vec<_> = names.iter().filter_map(|name| Some((name, report.resource(name)?))).collect();
     let good = |found: &Resource| peer_devices(found).filter(|d| d.disk == DiskState::UpToDate).count();
     all.sort_by_key(|(name, found)| (good(found), *name));
     let (held, running): (Vec<_>, Vec<_>) = all.into_iter().partition(|(_, found)| is_held(found));

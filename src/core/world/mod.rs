@@ -155,11 +155,10 @@ impl<'a> World<'a> {
     /// The resources whose copies were on disks of this pool that the box misses.
     pub fn lost_with(&self, on: &'a BoxName, pool: &'a PoolName) -> impl Iterator<Item = &'a Assignment> {
         let vg = self.current(on).and_then(|report| report.vgs.known()?.get(pool));
-        let lvs = vg.map(Vg::by_leg);
         self.intent.assignments.values().filter(move |a| {
             let leg = a.legs.get(on).filter(|leg| leg.pool.as_ref() == Some(pool));
             let is_partial = |leg: &Leg| {
-                let lv = lvs.as_ref().and_then(|lvs| lvs.get(&(&a.id, leg.life)));
+                let lv = vg.and_then(|vg| vg.lvs.of_leg(&a.id, leg.life));
                 lv.zip(vg).is_some_and(|(lv, vg)| vg.partial.contains(&lv.name))
             };
             leg.is_some_and(|leg| vg.is_none() || is_partial(leg))
@@ -221,7 +220,6 @@ impl<'a> World<'a> {
     pub fn promised(&self, name: &BoxName, report: &Report, pool: &PoolName) -> u64 {
         let vg = report.vgs.known().and_then(|vgs| vgs.get(pool));
         let Some((vg, drbd)) = vg.zip(report.drbd_version) else { return 0 };
-        let lvs: BTreeMap<_, _> = vg.lvs.iter().map(|lv| ((&lv.id, lv.life, lv.device_nr), lv)).collect();
         self.intent
             .assignments
             .values()
@@ -230,7 +228,11 @@ impl<'a> World<'a> {
             })
             .flat_map(|(a, leg)| a.devices().map(move |(nr, size)| (&a.id, leg.life, nr, size)))
             .map(|(id, life, nr, size)| {
-                let there = lvs.get(&(id, life, nr)).map_or(0, |lv| lv.size.bytes());
+                let there = vg
+                    .lvs
+                    .of(id)
+                    .find(|lv| (lv.life, lv.device_nr) == (life, nr))
+                    .map_or(0, |lv| lv.size.bytes());
                 lv::lv_size_for(size, drbd).bytes().saturating_sub(there)
             })
             .fold(0, u64::saturating_add)
@@ -239,7 +241,7 @@ impl<'a> World<'a> {
     /// Bytes of LVs in a group that are in the trash.
     pub fn kept(&self, vg: &Vg) -> u64 {
         let trash: BTreeSet<&VolumeId> = self.intent.trash.values().map(|r| &r.assignment.id).collect();
-        let kept = vg.lvs.iter().filter(|lv| trash.contains(&lv.id)).map(|lv| lv.size.bytes());
+        let kept = trash.into_iter().flat_map(|id| vg.lvs.of(id)).map(|lv| lv.size.bytes());
         kept.fold(0, u64::saturating_add)
     }
 
@@ -247,7 +249,7 @@ impl<'a> World<'a> {
     pub fn leaving(&self, name: &BoxName, vg: &Vg) -> u64 {
         let removals = self.intent.removals.values().filter(|removal| &removal.on == name && !removal.keep);
         let leaving: BTreeSet<_> = removals.map(|removal| (&removal.id, removal.leg.life)).collect();
-        let lvs = vg.lvs.iter().filter(|lv| leaving.contains(&(&lv.id, lv.life)));
+        let lvs = leaving.into_iter().flat_map(|(id, life)| vg.lvs.of(id).filter(move |lv| lv.life == life));
         lvs.map(|lv| lv.size.bytes()).fold(0, u64::saturating_add)
     }
 }

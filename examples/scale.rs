@@ -1,0 +1,186 @@
+//! `make bench`: what one operation costs one daemon with few volumes and with many, as a ratio.
+//!
+//! A cluster of three model boxes with DRBD 9 makes one volume. Its records and reports are multiplied, and
+//! given to one real node, which leads.
+//!
+//! Messages go through JSON and a view is made after each input, as in the daemon. No
+//! store, LVM or DRBD is in it. Each figure is the median of some hundred tries.
+
+use std::{collections::BTreeMap, sync::Arc, time::Instant};
+
+use holdfast::{
+    core::{
+        model::{
+            drbd::{Resource, Role},
+            intent::{Assignment, Intent, Volume},
+            message::Message,
+            names::{BoxName, VolumeId, VolumeName},
+            report::{Known, Lv, Report},
+            report_changes::ReportChanges,
+            res_file::{self, ConfFile},
+            size::Size,
+            wish::{Request, Wish},
+        },
+        node::{Facts, Input, Node, Outbox, Output},
+        world::view::View,
+    },
+    sim::{Session, script, version},
+    tree,
+};
+
+const VOLUMES: [usize; 3] = [100, 1_000, 10_000];
+const TRIES: usize = 201;
+
+/// One try, by its number.
+type Operation = fn(&mut Daemon, usize);
+
+const OPERATIONS: [(&str, Operation); 5] = [
+    ("an event of DRBD, and the report", |daemon, nr| {
+        let resource = used(&daemon.view.reports["box1"], nr);
+        daemon.take(Input::Facts(Facts::Resource(resource.name.clone(), Some(resource))));
+    }),
+    ("a peer's report", |daemon, nr| {
+        let old = &daemon.view.reports["box2"];
+        let (mut new, resource) = (Report::clone(old), used(old, nr));
+        known(&mut new.drbd).insert(resource.name.clone(), resource);
+        let message = wired(&Message::Changes(Box::new(ReportChanges::between(old, &new))));
+        daemon.take(Input::Message(BoxName::new("box2").expect("a name"), message));
+    }),
+    ("a commit", |daemon, nr| daemon.write("volumes/v2/hold", &(nr % 2).to_string())),
+    ("a read of `state`", |daemon, _| drop(tree::read(&daemon.view, "volumes/v3/state").expect("a file"))),
+    ("a grow", |daemon, nr| daemon.write("volumes/v4/size", &format!("{}M", 68 + 4 * nr))),
+];
+
+fn known<T>(fact: &mut Known<T>) -> &mut T {
+    let Known::Known(fact) = fact else { panic!("the model sees everything") };
+    fact
+}
+
+/// A volume is opened and closed in turns.
+fn used(report: &Report, nr: usize) -> Resource {
+    Resource {
+        role: [Role::Secondary, Role::Primary][nr % 2],
+        ..report.resource("v1").expect("it is up").clone()
+    }
+}
+
+fn wired(message: &Message) -> Message {
+    serde_json::from_slice(&serde_json::to_vec(message).expect("JSON")).expect("JSON")
+}
+
+/// A cluster at rest with so many volumes.
+fn cluster(volumes: usize) -> (Intent, BTreeMap<BoxName, Report>) {
+    let mut session = Session::new();
+    let text = "> cluster 3 9 4G 1\n> mkdir volumes/v0\n> write volumes/v0/spec size=64M place=box1,box2\n> quiet\n> run 10s\n";
+    script::commands(text)
+        .expect("a script")
+        .iter()
+        .for_each(|command| assert!(session.command(command).is_empty()));
+    let view = session.world.view(0).expect("box1 runs");
+    let (first, mut intent) = (&view.intent.volumes["v0"], Intent::clone(&view.intent));
+    let mut reports: BTreeMap<_, _> =
+        view.reports.iter().map(|(name, r)| (name.clone(), Report::clone(r))).collect();
+    for nr in 1..volumes {
+        let (name, minor) = (format!("v{nr}"), 1_000 + nr as u32);
+        let id = VolumeId::parse(&format!("{:016x}", (nr as u64).reverse_bits())).expect("an id");
+        let a = Assignment {
+            id: id.clone(),
+            resource: name.clone(),
+            minor,
+            ..intent.assignments[&first.id].clone()
+        };
+        let file = ConfFile::of(&res_file::render(&a, &intent.members, version(9)), true);
+        for (_, report) in reports.iter_mut().filter(|(on, _)| a.legs.contains_key(*on)) {
+            let mut resource = Resource { name: name.clone(), ..known(&mut report.drbd)["v0"].clone() };
+            resource.devices.values_mut().for_each(|device| device.minor = minor);
+            known(&mut report.drbd).insert(name.clone(), resource);
+            known(&mut report.conf).insert(name.clone(), file);
+            for vg in known(&mut report.vgs).values_mut() {
+                let lv = vg.lvs.iter().take(2).find(|lv| lv.id == first.id).cloned();
+                vg.lvs.extend(lv.map(|lv| Lv { name: format!("{name}.0"), id: id.clone(), ..lv }));
+                vg.size = Size(vg.size.bytes() + a.size.bytes());
+            }
+        }
+        let name = VolumeName::new(name).expect("a name");
+        intent.volumes.insert(name.clone(), Volume { name, id: id.clone(), ..first.clone() });
+        intent.assignments.insert(id, a);
+    }
+    (intent, reports)
+}
+
+struct Daemon {
+    node: Node,
+    outbox: Outbox,
+    view: View,
+    now_ms: u64,
+    granted: u64,
+}
+
+impl Daemon {
+    fn new(volumes: usize) -> Self {
+        let (intent, mut reports) = cluster(volumes);
+        let (me, mine) = reports.pop_first().expect("box1");
+        let node = Node::new(me, intent, false, Report { leader: None, ..mine }, 0);
+        let mut daemon =
+            Self { node, outbox: Outbox::default(), view: View::default(), now_ms: 0, granted: 0 };
+        for (name, report) in reports {
+            daemon.take(Input::LinkUp(name.clone()));
+            daemon.take(Input::Message(name, wired(&Message::Report(Arc::new(report)))));
+        }
+        assert!(daemon.node.leads() && daemon.node.has_no_plan(), "{:?}", daemon.view.plan.first());
+        daemon
+    }
+
+    fn take(&mut self, input: Input) {
+        // Long enough for each change to be reported.
+        self.now_ms += 200;
+        self.outbox.note(&input);
+        for output in self.node.take(self.now_ms, 1 << 31, input) {
+            #[allow(clippy::wildcard_enum_match_arm)] // the machine is left out
+            match output {
+                Output::Send(to, message) => {
+                    drop(serde_json::to_vec(&self.outbox.shorten(&self.node, &to, message)))
+                }
+                Output::OpenStore { .. } => self.take(Input::StoreOpened(Ok(self.node.intent().records()))),
+                Output::Commit { seq, .. } => self.take(Input::Committed { seq, result: Ok(()) }),
+                Output::Answer { result, .. } => {
+                    result.expect("granted");
+                    self.granted += 1;
+                }
+                _ => {}
+            }
+        }
+        self.view = self.node.view();
+    }
+
+    fn write(&mut self, path: &str, value: &str) {
+        let wish: Wish = tree::write(&self.view, path, value.as_bytes(), 0).expect("a wish");
+        let ticket = self.granted;
+        let request = Request { seed: format!("{ticket:064x}"), at_s: 0, wish };
+        self.take(Input::Wish { ticket, about: tree::about(path), request });
+        assert_eq!(self.granted, ticket + 1);
+    }
+}
+
+fn main() {
+    let mut daemons = VOLUMES.map(Daemon::new);
+    println!(
+        "| µs on the leader, with so many volumes | {} | most / fewest |",
+        VOLUMES.map(|n| n.to_string()).join(" | ")
+    );
+    println!("|---|---|---|---|---|");
+    for (name, operation) in OPERATIONS {
+        let mut times = VOLUMES.map(|_| Vec::new());
+        // In turns, so that a busy moment hits all sizes.
+        for nr in 0..TRIES {
+            for (daemon, times) in daemons.iter_mut().zip(&mut times) {
+                let began = Instant::now();
+                operation(daemon, nr);
+                times.push(began.elapsed());
+            }
+        }
+        let [few, more, most] =
+            times.map(|mut times| times.select_nth_unstable(TRIES / 2).1.as_secs_f64() * 1e6);
+        println!("| {name} | {few:.0} | {more:.0} | {most:.0} | {:.1} |", most / few);
+    }
+}

@@ -1,0 +1,50 @@
+//! Of a report only what has changed is sent: the other box has to end up with all of it.
+
+use std::sync::Arc;
+
+use holdfast::core::{
+    model::{intent::Intent, message::Message, names::BoxName, report::Report},
+    node::{Input, Node, Outbox},
+};
+
+use super::{make, runs::runs};
+
+fn wired(message: &Message) -> Message {
+    serde_json::from_slice(&serde_json::to_vec(message).unwrap()).unwrap()
+}
+
+#[test]
+fn a_box_has_each_report_whole_and_only_one_that_reads_changes_is_sent_any() {
+    let [from, to] = ["box1", "box2"].map(|name| BoxName::new(name).unwrap());
+    runs(300, |run| {
+        let [mut sender, mut receiver] =
+            [&from, &to].map(|me| Node::new(me.clone(), Intent::default(), false, Report::default(), 0));
+        let mut outbox = Outbox::default();
+        // Each link may be to another version.
+        for takes_changes in [true, true, false, true] {
+            let theirs = Message::Report(Arc::new(Report { takes_changes, ..Report::default() }));
+            for input in
+                [Input::LinkDown(to.clone()), Input::LinkUp(to.clone()), Input::Message(to.clone(), theirs)]
+            {
+                outbox.note(&input);
+                sender.take(0, 0, input);
+            }
+            receiver.take(0, 0, Input::LinkUp(from.clone()));
+            let mut sent = Vec::new();
+            for nr in 0..3 {
+                let whole = Message::Report(Arc::new(make::report(&mut run.random)));
+                sent.push(wired(&outbox.shorten(&sender, &to, whole.clone())));
+                assert_eq!(matches!(sent[nr], Message::Changes(_)), takes_changes && nr > 0);
+                receiver.take(0, 0, Input::Message(from.clone(), sent[nr].clone()));
+                assert_eq!(Message::Report(Arc::clone(&receiver.view().reports[&from])), wired(&whole));
+            }
+            let last = receiver.view().reports[&from].clone();
+            receiver.take(0, 0, Input::LinkDown(from.clone()));
+            if takes_changes {
+                receiver.take(0, 0, Input::LinkUp(from.clone()));
+                receiver.take(0, 0, Input::Message(from.clone(), sent[1].clone()));
+                assert_eq!(receiver.view().reports[&from], last, "changes of the link before");
+            }
+        }
+    });
+}
