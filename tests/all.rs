@@ -37,4 +37,5 @@ mod tree_world;
 mod typed;
 mod units;
 mod votes_begin;
+mod warnings;
 mod zoo;

@@ -417,3 +417,52 @@ fn an_empty_line_in_a_write_of_its_own_is_no_error() {
     let Some(site) = site("empty_line") else { return };
     assert_eq!(site.good("{ echo 1.5T; echo; } > volumes/db/size && cat volumes/db/size"), "1536G\n");
 }
+
+/// Debian has the groups staff and users on every system.
+#[test]
+fn operators_write_what_is_theirs_and_root_stays_root() {
+    let Some(site) = site("operators") else { return };
+    let by = |group: &str, script: &str| {
+        format!("setpriv --reuid 65534 --regid 65534 --groups {group} bash -c '{script}'")
+    };
+    let denied = |group: &str, script: &str| {
+        assert!(site.bad(&by(group, script)).contains("Permission denied"), "{script}")
+    };
+    let owns = |group: &str| {
+        site.good(&format!("until [ $(stat -c %G volumes/db/size) = {group} ]; do sleep 0.05; done"))
+    };
+    denied("staff", "mkdir volumes/new");
+    site.good("echo staff > operators");
+    owns("staff");
+    site.good(&by(
+        "staff",
+        "mkdir volumes/new && echo 1G > volumes/new/size && rmdir volumes/new && echo away > nodes/box1/duty",
+    ));
+    for file in [
+        "operators",
+        "groups/default/operators",
+        "token",
+        "takeover",
+        "pools/main/claim",
+        "nodes/box1/address",
+        "nodes/box1/key",
+        "nodes/box1/disks/vdd/pool",
+    ] {
+        denied("staff", &format!("echo none > {file}"));
+    }
+    denied("staff", "cat token");
+    denied("staff", "rmdir nodes/box2");
+    denied("users", "echo 30G > volumes/db/size");
+
+    site.good("echo users > groups/default/operators");
+    owns("users");
+    site.good(&by("users", "echo 30G > volumes/db/size"));
+    denied("users", "rmdir volumes/db");
+    denied("users", "echo 1 > groups/default/replicas");
+    // A file that was opened while the volume was theirs.
+    denied("users", "exec 3> volumes/db/size; echo other > volumes/db/group; echo 40G >&3");
+    assert_eq!(site.good("cat volumes/db/size"), "30G\n");
+
+    site.good("echo no-such-group > operators; until grep -q 'knows no Unix group no-such-group' health; do sleep 0.05; done");
+    denied("staff", "mkdir volumes/new");
+}

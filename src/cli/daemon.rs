@@ -40,6 +40,7 @@ use crate::{
             types::{LinkKeys, PeerEvent},
         },
         run::{Programs, Recording, Tool, wait_for_commands},
+        setup,
         store::{StoreEvent, StoreThread},
         systemd::Systemd,
         udev::Monitor,
@@ -98,6 +99,10 @@ pub(super) fn run(args: &Args) -> Outcome {
     node.remember_votes(local.votes.clone());
     note.into_iter().for_each(|line| node.note(line));
     let (edges, _kept) = start_edges(args, &programs, version, store, &local, &node, &events)?;
+    let to_loop = events.clone();
+    setup::follow(programs, move |setup| {
+        to_loop.send(Event::Node(Input::Facts(Facts::Setup(setup)))).is_ok()
+    })?;
     stop_on_signals(events)?;
     log::info!("holdfast {} runs as {}", env!("CARGO_PKG_VERSION"), local.identity.name);
     let mut systemd = Systemd::at(std::env::var_os("NOTIFY_SOCKET").as_deref());
@@ -136,6 +141,7 @@ fn first_report(version: DrbdVersion) -> Report {
         version: env!("CARGO_PKG_VERSION").to_owned(),
         kernel: kernel.map_or_else(|_| String::new(), |u| u.release().to_string_lossy().into_owned()),
         drbd_version: Some(version),
+        setup: Some(Arc::default()),
         since_s: SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |d| d.as_secs()),
         ..Report::default()
     }

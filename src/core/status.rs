@@ -11,6 +11,8 @@ mod leg;
 mod mounts;
 mod pending;
 mod placing;
+mod room;
+mod setup;
 pub mod state;
 mod stop;
 mod table;

@@ -212,10 +212,27 @@ impl Drbd {
         match ours(&path).map_err(failed)? {
             None if there => return Err(refused(format!("{} is not ours: left alone", path.display()))),
             Some(old) if old == text => return Ok(()),
-            None | Some(_) => {}
+            Some(_) => {}
+            None => self.check_minor_is_ours(resource, text)?,
         }
         self.forget_note(resource).map_err(failed)?;
         replace(&path, text).map_err(failed)
+    }
+
+    /// Before a resource gets its first file. With one, `adjust` would change what somebody else runs under the
+    /// same name and minor. A device of ours whose file was lost has its note for udev, or one of our LVs.
+    fn check_minor_is_ours(&self, resource: &str, text: &str) -> Result<(), StepError> {
+        let is_unknown = |minor: &u32| {
+            Path::new(&format!("/sys/block/drbd{minor}")).exists() && !self.device_file(*minor).exists()
+        };
+        let mut minors = ResFile(text).minors().into_values().filter(|_| resource != META_NAME);
+        let Some(minor) = minors.find(is_unknown) else { return Ok(()) };
+        // Never recorded: it prints secrets.
+        let shown = run(&Cmd::new(self.programs.path(Tool::Drbdsetup), DEADLINE).args(["show", resource]));
+        if shown.is_ok_and(|shown| shown.stdout.contains("/dev/holdfast-")) {
+            return Ok(());
+        }
+        Err(refused(format!("/dev/drbd{minor} is somebody else's: left alone; see drbdsetup status")))
     }
 
     /// Removes the file, if it is ours.

@@ -6,6 +6,7 @@
 //!
 //! What must not go in: what files there are or what they mean (tree), and deciding anything.
 
+mod gids;
 mod handles;
 mod inodes;
 mod mount;
@@ -72,6 +73,7 @@ struct Shared {
     files: Mutex<Handles<OpenFile<PollNotifier>>>,
     inodes: Mutex<Inodes>,
     refused: Mutex<Refused>,
+    gids: Mutex<gids::Gids>,
     mounted_at: SystemTime,
     /// Whom the files belong to: whoever mounted them.
     owner: (u32, u32),
@@ -90,6 +92,12 @@ impl Shared {
     /// Root may have as many files open as it likes, and whoever made the mount.
     fn is_owner(&self, request: &Request) -> bool {
         [0, self.owner.0].contains(&request.uid())
+    }
+
+    /// The number of the group that may write there besides root.
+    fn operators(&self, view: &View, path: &str) -> Option<u32> {
+        let name = tree::operators(view, path)?;
+        *lock(&self.gids).get(name)?
     }
 
     fn path(&self, ino: INodeNo) -> Option<String> {
@@ -111,7 +119,10 @@ impl Shared {
             Kind::Link => tree::target(view, path)?.len(),
             Kind::Fact | Kind::Wish | Kind::Secret => tree::read(view, path)?.len(),
         };
-        let attr = self.attributes(ino, file_type(node.kind), node.mode, size as u64);
+        let mut attr = self.attributes(ino, file_type(node.kind), node.mode, size as u64);
+        if let (Kind::Dir | Kind::Wish, Some(gid)) = (node.kind, self.operators(view, path)) {
+            (attr.gid, attr.perm) = (gid, attr.perm | 0o020);
+        }
         // By this `holdfast wait` knows how old a refusal is, whatever other boxes' clocks say.
         let refused = path.strip_suffix("/error").and_then(|about| lock(&self.refused).at(about));
         Some(FileAttr { mtime: refused.unwrap_or(attr.mtime), ..attr })
@@ -177,6 +188,8 @@ pub struct Mounted {
     shared: Arc<Shared>,
     /// A view was published.
     published: SyncSender<()>,
+    /// It names other operators.
+    other_operators: SyncSender<()>,
     /// Of a mount that root did not make.
     _session: Option<BackgroundSession>,
 }
@@ -193,10 +206,12 @@ impl Mounted {
             files: Mutex::default(),
             inodes: Mutex::default(),
             refused: Mutex::default(),
+            gids: Mutex::default(),
             mounted_at: SystemTime::now(),
             owner: (uid.as_raw(), gid.as_raw()),
         });
         let published = polls::start(&shared).map_err(failed)?;
+        let other_operators = gids::start(&shared).map_err(failed)?;
         let tree = Tree { shared: Arc::clone(&shared), sink, dirs: Mutex::default() };
         if !uid.is_root() {
             drop(device);
@@ -205,11 +220,11 @@ impl Mounted {
                 let missing = error.kind() == io::ErrorKind::NotFound;
                 if missing { FuseError::Helper(error) } else { failed(error) }
             })?;
-            return Ok(Mounted { at: Some(at), shared, published, _session: Some(session) });
+            return Ok(Mounted { at: Some(at), shared, published, other_operators, _session: Some(session) });
         }
         mount::attach(&at, &device)?;
         // From here on the mount goes with this value.
-        let mounted = Mounted { at: Some(at.clone()), shared, published, _session: None };
+        let mounted = Mounted { at: Some(at.clone()), shared, published, other_operators, _session: None };
         Session::from_fd(tree, device.into(), SessionACL::All, Config::default())
             .and_then(Session::spawn)
             .map_err(failed)?;
@@ -218,7 +233,14 @@ impl Mounted {
 
     /// From now on reads are served from `view`. Whoever polls a file whose text it changes is woken soon.
     pub fn publish(&self, view: Arc<View>) {
-        *self.shared.view.write().unwrap_or_else(PoisonError::into_inner) = view;
+        let mut shown = self.shared.view.write().unwrap_or_else(PoisonError::into_inner);
+        *shown = view;
+        let gids = lock(&self.shared.gids);
+        gids::note_unknown(&mut shown, &gids);
+        if !gids.keys().eq(tree::all_operators(&shown)) {
+            let _ = self.other_operators.try_send(());
+        }
+        drop((gids, shown));
         // Full: one before this is still to be looked at, and then this one is.
         let _ = self.published.try_send(());
     }
@@ -428,7 +450,11 @@ impl<S: Sink> Filesystem for Tree<S> {
             let path = self.shared.path(ino);
             match path.filter(|path| tree::resolve(&self.shared.view(), path).is_some()) {
                 Some(path) => {
-                    let file = OpenFile { path, text: None, waiter: None };
+                    let by_group = self
+                        .shared
+                        .operators(&self.shared.view(), &path)
+                        .filter(|_| !self.shared.is_owner(request));
+                    let file = OpenFile { path, by_group, text: None, waiter: None };
                     match lock(&self.shared.files).add(file, self.shared.is_owner(request)) {
                         Some(handle) => reply.opened(FileHandle(handle), FopenFlags::FOPEN_DIRECT_IO),
                         None => reply.error(Code::ENFILE),
@@ -457,7 +483,7 @@ impl<S: Sink> Filesystem for Tree<S> {
         &self,
         _: &Request,
         ino: INodeNo,
-        _: FileHandle,
+        handle: FileHandle,
         offset: u64,
         data: &[u8],
         _: WriteFlags,
@@ -472,7 +498,13 @@ impl<S: Sink> Filesystem for Tree<S> {
             if tree::is_blank_rest(data, offset) {
                 return reply.written(length);
             }
-            let asked = tree::write(&self.shared.view(), &path, data, offset);
+            let view = self.shared.view();
+            // The kernel asked when it was opened. Since then the name may have gone to somebody else's volume.
+            let by_group = lock(&self.shared.files).get(handle.0).and_then(|file| file.by_group);
+            if by_group.is_some() && by_group != self.shared.operators(&view, &path) {
+                return reply.error(Code::EACCES);
+            }
+            let asked = tree::write(&view, &path, data, offset);
             let answer: Answer = Box::new(move |answer| match answer {
                 Ok(()) => reply.written(length),
                 Err(refusal) => reply.error(code(refusal.errno)),

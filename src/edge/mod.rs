@@ -16,6 +16,7 @@ pub mod mounts;
 pub mod outcome;
 pub mod peer;
 pub mod run;
+pub mod setup;
 pub mod store;
 pub mod systemd;
 pub mod udev;

@@ -543,6 +543,7 @@ impl World {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             kernel: "model".to_owned(),
             drbd_version: Some(self.version),
+            setup: Some(Default::default()),
             silent_clients: self.version.knows_tie_breakers(),
             since_s: self.now_s(at),
             ..Report::default()

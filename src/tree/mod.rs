@@ -14,6 +14,7 @@
 pub mod args;
 mod docs;
 mod names;
+mod operators;
 mod path;
 mod read;
 mod read_volume;
@@ -25,6 +26,7 @@ mod verbs;
 mod write;
 
 pub use docs::{manual, tree_text};
+pub use operators::{all_operators, operators};
 pub use path::{Entry, NodeRef, about, list, read, resolve, target};
 pub use read::room;
 pub use row::Kind;

@@ -115,6 +115,21 @@ pub fn pool_claim(view: &View, args: &Args<'_>) -> Text {
     Some(args.pool(view)?.claim.to_string())
 }
 
+pub fn pool_warn(view: &View, args: &Args<'_>) -> Text {
+    Some(match args.pool(view)?.warn_percent {
+        None => "default".to_owned(),
+        Some(0) => "never".to_owned(),
+        Some(percent) => format!("{percent}%"),
+    })
+}
+
+/// Of the group that is named, or else of the cluster.
+pub fn operators(view: &View, args: &Args<'_>) -> Text {
+    let of_cluster = || view.intent.cluster.as_ref()?.operators.as_ref();
+    let who = args.group(view).map_or_else(of_cluster, |group| group.operators.as_ref());
+    Some(who.map_or_else(|| "none".to_owned(), ToString::to_string))
+}
+
 /// The pool's volume groups on all members, as last heard.
 fn vgs<'v>(view: &'v View, pool: &str) -> impl Iterator<Item = &'v Vg> {
     let reports = view.intent.members.keys().filter_map(|name| view.reports.get(name));

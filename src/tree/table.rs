@@ -67,6 +67,12 @@ pub static TABLE: &[Row] = &[
         write::trash_keep,
     ),
     wish(
+        "operators",
+        "the Unix group that may manage volumes and groups besides root; or none",
+        read::operators,
+        write::operators,
+    ),
+    wish(
         "takeover",
         "the box that led last; where no majority can elect one: on a box that is left, write its own name to let it lead \
          (`holdfast takeover` says what that risks, and asks)",
@@ -268,10 +274,16 @@ pub static TABLE: &[Row] = &[
         read::pool_claim,
         write::pool_claim,
     ),
+    wish(
+        "pools/POOL/warn",
+        "how full it may be on a box before health calls that a problem, like 80%; default: only advice, from 90% on; or never",
+        read::pool_warn,
+        write::pool_warn,
+    ),
     fact("pools/POOL/size", "on all boxes together, as last heard of each", read::pool_size),
     fact("pools/POOL/free", "not given to any logical volume, on all boxes together", read::pool_free),
     fact("pools/POOL/promised", "asked by volumes, each copy counted", read::pool_promised),
-    dir("groups", "defaults that volumes share: mkdir makes one, rmdir removes an unused one"),
+    dir("groups", "defaults that volumes share: mkdir makes one, mv renames it, rmdir removes an unused one"),
     verbs(
         each(
             dir("groups/GROUP", "the defaults of one group; what changes here changes in its volumes, too"),
@@ -299,6 +311,12 @@ pub static TABLE: &[Row] = &[
         "how often the copies of each volume are compared: a span like 30d, or never; one volume at a time",
         read::group_check_every,
         write::group_check_every,
+    ),
+    wish(
+        "groups/GROUP/operators",
+        "the Unix group that may change its volumes, in place of the cluster's operators; or none",
+        read::operators,
+        write::operators,
     ),
     dir("nodes", "the boxes"),
     verbs(

@@ -97,9 +97,14 @@ pub fn keyword<'a>(view: &View, value: &'a str) -> &'a str {
     known.find(|word| word.eq_ignore_ascii_case(value) && !is_name() && !is_label()).unwrap_or(value)
 }
 
-/// A span of time in seconds; None for any word that says "not at all". `off`: the one that this file reads.
+/// Any word that says "not at all".
+pub fn is_off(value: &str) -> bool {
+    flag(value) == Some(false) || ["never", "none"].iter().any(|word| word.eq_ignore_ascii_case(value))
+}
+
+/// A span of time in seconds; None for any such word. `off`: the one that this file reads.
 pub fn span_or_off(value: &str, off: &str) -> Result<Option<u64>, Refusal> {
-    if flag(value) == Some(false) || ["never", "none"].iter().any(|word| word.eq_ignore_ascii_case(value)) {
+    if is_off(value) {
         return Ok(None);
     }
     span(value).map(Some).map_err(|refusal| invalid(format!("{refusal}, or {off}")))

@@ -8,7 +8,7 @@ use super::{
 use crate::core::{
     model::{
         intent::{Assignment, Place, Volume},
-        names::{BoxName, VolumeName},
+        names::{BoxName, GroupName, VolumeName},
         refusal::{Errno, Refusal, quote},
         wish::{VolumeChange, Wish},
     },
@@ -30,7 +30,8 @@ pub fn write(view: &View, path: &str, bytes: &[u8], offset: u64) -> Result<Wish,
     match fit.row().act {
         // A name that is given, not chosen, stays as it was typed.
         Act::Wish(_, write) if path == "name" => write(view, &fit.args, &value(bytes, offset)?),
-        Act::Wish(_, write) => write(view, &fit.args, keyword(view, &value(bytes, offset)?)),
+        Act::Wish(_, write) => write(view, &fit.args, keyword(view, &value(bytes, offset)?))
+            .and_then(|wish| known_to_all(view, path, wish)),
         // Everyone may read the errors, and what is quoted there may be a part of the secret.
         Act::Secret(_, write) => write(view, &fit.args, &value(bytes, offset).map_err(|_| not_quoted(path))?),
         Act::Fact(_) => Err(Refusal::new(
@@ -41,6 +42,20 @@ pub fn write(view: &View, path: &str, bytes: &[u8], offset: u64) -> Result<Wish,
             ),
         )),
         Act::Dir | Act::Link(_) => Err(fixed(path, "written")),
+    }
+}
+
+/// Any box may lead next, and would forget what it does not know.
+fn known_to_all(view: &View, path: &str, wish: Wish) -> Result<Wish, Refusal> {
+    match view.reports.iter().find(|(_, report)| wish.is_new() && report.setup.is_none()) {
+        Some((old, _)) => Err(Refusal::new(
+            Errno::NotSupported,
+            format!(
+                "{} cannot be changed in this way yet: {old} runs an older holdfast; upgrade it first",
+                quote(path)
+            ),
+        )),
+        None => Ok(wish),
     }
 }
 
@@ -84,7 +99,7 @@ fn verb(verb: &Verb, fit: &Fit<'_>, path: &str, done: &str) -> Result<Wish, Refu
     }
 }
 
-/// What renaming `from` to `to` asks for: a volume gets another name, a removed one is restored, or a copy
+/// What renaming `from` to `to` asks for: a volume or a group gets another name, a removed one is restored, or a copy
 /// moves to another box. Never EXDEV or EINVAL: mv would begin to copy.
 pub fn rename(view: &View, from: &str, to: &str) -> Result<Wish, Refusal> {
     let (was, becomes): (Vec<_>, Vec<_>) = (from.split('/').collect(), to.split('/').collect());
@@ -109,6 +124,11 @@ pub fn rename(view: &View, from: &str, to: &str) -> Result<Wish, Refusal> {
         }
         (["trash", label], ["volumes", name]) => {
             return Ok(Wish::BringBack((*label).to_owned(), new_name(name)?));
+        }
+        (["groups", name], ["groups", to, ..]) => {
+            let [name, to] = [name, to]
+                .map(|name| GroupName::new(*name).map_err(|why| Refusal::new(Errno::NotPermitted, why.text)));
+            return known_to_all(view, from, Wish::RenameGroup(name?, to?));
         }
         (["volumes", name], ["volumes", to]) => {
             return Ok(Wish::RenameVolume(new_name(name)?, new_name(to)?));
@@ -179,9 +199,7 @@ fn never_renamed(view: &View, from: &str, to: &str) -> Refusal {
                 "mkdir the new pool, hand it disks, and write its name into the pool of groups and volumes",
             );
         }
-        ["groups", _] => {
-            return kept_name(from, "mkdir the new group, and write its name into volumes/VOL/group");
-        }
+        ["groups", _] => "a group gets another name within groups/",
         ["nodes", _] => {
             return kept_name(
                 from,
@@ -213,7 +231,10 @@ pub fn unlink(path: &str) -> Refusal {
 
 /// Why `path` gets no other mode or owner: EPERM.
 pub fn chmod(path: &str) -> Refusal {
-    let text = format!("{} keeps its mode and owner: everybody reads, and root writes", quote(path));
+    let text = format!(
+        "{} keeps its mode and owner: to let others than root write, echo UNIX-GROUP > operators",
+        quote(path)
+    );
     Refusal::new(Errno::NotPermitted, text)
 }
 
@@ -222,7 +243,7 @@ pub fn fixed(path: &str, done: &str) -> Refusal {
     Refusal::new(
         Errno::NotPermitted,
         format!(
-            "{} cannot be {done}: the verbs here are writing into files, mkdir and rmdir in volumes, pools and groups, rmdir in nodes, and mv of volumes and their copies",
+            "{} cannot be {done}: the verbs here are writing into files, mkdir and rmdir in volumes, pools and groups, rmdir in nodes, and mv of volumes, copies and groups",
             quote(path)
         ),
     )

@@ -6,7 +6,9 @@ use std::{collections::BTreeMap, net::IpAddr};
 use super::{
     args::Args,
     read_volume::promotes_by_opening,
-    value::{invalid, keyword, or_default, place as parse_place, replicas as parse_replicas, span_or_off},
+    value::{
+        invalid, is_off, keyword, or_default, place as parse_place, replicas as parse_replicas, span_or_off,
+    },
 };
 use crate::core::{
     model::{
@@ -15,7 +17,7 @@ use crate::core::{
         hex,
         intent::{Checking, Duty, Place},
         labels::{Labels, Spread, Zones},
-        names::{BoxName, ClusterName, DiskName, GroupName, PoolName, VolumeName},
+        names::{BoxName, ClusterName, DiskName, GroupName, PoolName, UnixGroup, VolumeName},
         numbers::DEVICES_MAX,
         options::Options,
         refusal::{Errno, Refusal, quote},
@@ -388,6 +390,23 @@ pub fn disk_pool(view: &View, args: &Args<'_>, value: &str) -> Wished {
 
 pub fn pool_claim(_: &View, args: &Args<'_>, value: &str) -> Wished {
     Ok(Wish::SetPoolClaim(PoolName::new(args.pool)?, Policy::parse(value)?.to_string()))
+}
+
+pub fn pool_warn(_: &View, args: &Args<'_>, value: &str) -> Wished {
+    let percent = match value.trim_end_matches(['%', ' ']).parse::<u8>() {
+        Ok(percent @ 1..=100) => Some(percent),
+        Err(_) if value == "default" => None,
+        Err(_) if is_off(value) => Some(0),
+        Ok(_) | Err(_) => {
+            return Err(invalid(format!("{} is no limit: write 1% to 100%, default or never", quote(value))));
+        }
+    };
+    Ok(Wish::SetPoolWarn(PoolName::new(args.pool)?, percent))
+}
+
+pub fn operators(view: &View, args: &Args<'_>, value: &str) -> Wished {
+    let who = if value == "none" { None } else { Some(UnixGroup::new(value)?) };
+    Ok(Wish::SetOperators(args.group(view).map(|group| group.name.clone()), who))
 }
 
 pub fn address(_: &View, args: &Args<'_>, value: &str) -> Wished {

@@ -185,6 +185,7 @@ pub fn volume(random: &mut Random) -> Volume {
         two_primaries_at_s: 0,
         zones: None,
         aim: None,
+        growth: Default::default(),
         more: some(random, 2, |random| (1 + random.below(9) as u16, maybe(random, size)))
             .into_iter()
             .collect(),
@@ -269,6 +270,7 @@ fn cluster(random: &mut Random) -> Cluster {
         leader: on(random),
         named: false,
         preferred: None,
+        operators: None,
         heal_after_s: maybe(random, |random| random.next() >> random.below(64)),
         trash_keep_s: random.next() >> random.below(64),
     }
@@ -307,6 +309,7 @@ pub fn record(random: &mut Random) -> Record {
             options: word(random, &OPTIONS),
             spread: spread(random),
             check_every_s: random.next(),
+            operators: None,
         }),
         4 => Record::Disk(DiskWish {
             on: on(random),
@@ -499,6 +502,7 @@ pub fn report(random: &mut Random) -> Report {
         version: text(random),
         kernel: text(random),
         drbd_version: maybe(random, version),
+        setup: random.one_in(2).then(Default::default),
         silent_clients: random.one_in(2),
         since_s: random.number(),
         leader: maybe(random, on),

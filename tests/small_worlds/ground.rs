@@ -298,6 +298,7 @@ fn volume(nth: Nth, order: &Order) -> Option<Record> {
             two_primaries_at_s: 0,
             zones: None,
             aim: None,
+            growth: Default::default(),
             more: BTreeMap::new(),
         })
     })

@@ -116,6 +116,7 @@ fn volume(name: &str, digit: &str, size: Option<Size>) -> Volume {
         two_primaries_at_s: 0,
         zones: None,
         aim: None,
+        growth: Default::default(),
         more: BTreeMap::new(),
     }
 }

@@ -193,7 +193,13 @@ fn grant(view: &mut View, wish: Wish) {
         Wish::SetPreferredLeader(preferred) => world::change_intent(view, |intent| {
             intent.cluster.as_mut().unwrap().preferred = preferred;
         }),
+        Wish::SetOperators(group, who) => world::change_intent(view, |intent| match group {
+            Some(group) => intent.groups.get_mut(&group).unwrap().operators = who,
+            None => intent.cluster.as_mut().unwrap().operators = who,
+        }),
         Wish::SetRole(..)
+        | Wish::SetPoolWarn(..)
+        | Wish::RenameGroup(..)
         | Wish::RenameVolume(..)
         | Wish::BringBack(..)
         | Wish::Purge(_)

@@ -54,6 +54,7 @@ pub fn volume(name: &str, number: u64, size: Option<u64>) -> Volume {
         two_primaries_at_s: 0,
         zones: None,
         aim: None,
+        growth: Default::default(),
         more: BTreeMap::new(),
     }
 }
@@ -162,6 +163,7 @@ pub fn report(name: &str, version: DrbdVersion) -> Report {
         ]);
     }
     Report {
+        setup: Some(Arc::default()),
         version: "0.1.0".to_owned(),
         kernel: "6.12.57+deb13-amd64".to_owned(),
         drbd_version: Some(version),

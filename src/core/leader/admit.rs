@@ -6,10 +6,11 @@
 
 mod copies;
 mod disk;
+mod group;
 mod member;
 mod volume;
 
-use super::{replicas::add_replicas, trash};
+use super::trash;
 use crate::core::{
     model::{
         claim_policy::Policy,
@@ -18,7 +19,7 @@ use crate::core::{
         names::{BoxName, ClusterName, GroupName, PoolName, VolumeName},
         refusal::{Errno, Refusal},
         typed::check_is_no_word,
-        wish::{GroupChange, Request, Wish},
+        wish::{Request, Wish},
     },
     world::World,
 };
@@ -59,13 +60,22 @@ pub fn admit(world: &World<'_>, me: &BoxName, request: &Request) -> Result<Txn, 
         },
         Wish::SetPoolClaim(name, claim) => {
             let (old, claim) = (find_pool(intent, name)?, Policy::parse(claim)?);
-            let same = old.claim == claim;
-            Ok(if same { Txn::new() } else { put(Record::Pool(Pool { claim, ..old.clone() })) })
+            Ok(put_changed(Record::Pool, old, Pool { claim, ..old.clone() }))
         }
+        Wish::SetPoolWarn(name, percent) => {
+            let old = find_pool(intent, name)?;
+            Ok(put_changed(Record::Pool, old, Pool { warn_percent: *percent, ..old.clone() }))
+        }
+        Wish::SetOperators(None, who) => change_cluster(intent, |cluster| cluster.operators.clone_from(who)),
+        Wish::SetOperators(Some(name), who) => {
+            let old = find_group(intent, name)?;
+            Ok(put_changed(Record::Group, old, Group { operators: who.clone(), ..old.clone() }))
+        }
+        Wish::RenameGroup(name, to) => group::rename(intent, name, to),
         Wish::RemovePool(name) => remove_pool(world, name),
-        Wish::MakeGroup(name) => make_group(intent, name),
-        Wish::RemoveGroup(name) => remove_group(intent, name),
-        Wish::ChangeGroup(name, change) => change_group(world, me, name, change),
+        Wish::MakeGroup(name) => group::make(intent, name),
+        Wish::RemoveGroup(name) => group::remove(intent, name),
+        Wish::ChangeGroup(name, change) => group::change(world, me, name, change),
         Wish::SetPreferredLeader(None) => change_cluster(intent, |cluster| cluster.preferred = None),
         Wish::SetPreferredLeader(Some(name)) => set_preferred_leader(intent, name),
         Wish::SetHealAfter(after_s) => change_cluster(intent, |cluster| cluster.heal_after_s = *after_s),
@@ -119,6 +129,10 @@ fn set_preferred_leader(intent: &Intent, name: &BoxName) -> Result<Txn, Refusal>
 
 fn put(record: Record) -> Txn {
     vec![Change::Put(record)]
+}
+
+fn put_changed<T: PartialEq>(record: fn(T) -> Record, old: &T, new: T) -> Txn {
+    if &new == old { Txn::new() } else { put(record(new)) }
 }
 
 fn find_volume<'a>(intent: &'a Intent, name: &VolumeName) -> Result<&'a Volume, Refusal> {
@@ -189,77 +203,9 @@ fn remove_pool(world: &World<'_>, name: &PoolName) -> Result<Txn, Refusal> {
     }
 }
 
-fn make_group(intent: &Intent, name: &GroupName) -> Result<Txn, Refusal> {
-    if intent.groups.contains_key(name) {
-        return refuse(Errno::Exists, format!("group {name} exists"));
-    }
-    check_is_no_word("group", name.as_str())?;
-    let model = find_group(intent, &GroupName::new("default")?)?;
-    Ok(put(Record::Group(Group { name: name.clone(), ..model.clone() })))
-}
-
-fn remove_group(intent: &Intent, name: &GroupName) -> Result<Txn, Refusal> {
-    let group = find_group(intent, name)?;
-    if name.as_str() == "default" {
-        return refuse(Errno::Busy, "group default is the one that new volumes are in; it stays");
-    }
-    match intent.volumes.values().find(|v| &v.group == name) {
-        Some(volume) => refuse(Errno::Busy, format!("group {name} is used by volume {}", volume.name)),
-        None => Ok(vec![Change::Delete(Record::Group(group.clone()).key())]),
-    }
-}
-
-/// What volumes of it have no wish of their own for follows, also in those that are built.
-fn change_group(
-    world: &World<'_>,
-    me: &BoxName,
-    name: &GroupName,
-    change: &GroupChange,
-) -> Result<Txn, Refusal> {
-    let old = find_group(world.intent, name)?;
-    if let Some(replicas) = change.replicas {
-        volume::check_replicas(world, me, replicas)?;
-    }
-    if let Some(pool) = &change.pool {
-        find_pool(world.intent, pool)?;
-    }
-    if let Some(options) = &change.options {
-        volume::check_options(world, me, options)?;
-    }
-    if let Some(spread) = &change.spread
-        && &old.spread != spread
-    {
-        volume::check_spread(world.intent, spread)?;
-    }
-    let mut new = old.clone();
-    change.apply(&mut new);
-    if &new == old {
-        return Ok(Txn::new());
-    }
-    let txn = put(Record::Group(new));
-    let mut intent = world.intent.clone();
-    intent.apply(&txn);
-    for volume in world.intent.volumes.values().filter(|volume| &volume.group == name) {
-        let built = world.intent.assignments.get(&volume.id).zip(world.drbd(me));
-        let Some((a, drbd)) =
-            built.filter(|_| copies::asks_for_places(world.intent, volume, &intent, volume))
-        else {
-            continue;
-        };
-        // Each counts on what the ones before it leave.
-        let boxes = copies::check_places(&World { intent: &intent, ..*world }, a, volume, drbd, false)?;
-        if let Some(pool) = intent.pool_of(volume) {
-            let mut later = a.clone();
-            add_replicas(&intent, &mut later, &boxes, &pool);
-            intent.apply(&put(Record::Assignment(later)));
-        }
-    }
-    Ok(txn)
-}
-
 fn change_cluster(intent: &Intent, change: impl FnOnce(&mut Cluster)) -> Result<Txn, Refusal> {
     let Some(old) = &intent.cluster else { return refuse(Errno::ReadOnly, "this box belongs to no cluster") };
     let mut new = old.clone();
     change(&mut new);
-    Ok(if &new == old { Txn::new() } else { put(Record::Cluster(new)) })
+    Ok(put_changed(Record::Cluster, old, new))
 }

@@ -12,6 +12,7 @@ use super::{
     place::{Clients, Wanted, are_near, misplaced, replicas_max},
     replicas::{self, add_client, add_replicas, check_tie_breaker, find_places, removal, tie_breakers},
     sync_turns::SyncTurns,
+    taken,
     touched::LastLook,
     trash,
     voting::{begin_votes, votes_over},
@@ -250,7 +251,7 @@ pub fn assign_volume(
     let old = world.intent.assignments.get(&volume.id);
     let mut a = match old {
         Some(a) => a.clone(),
-        None => first_assignment(world.intent, volume, size)?,
+        None => first_assignment(world, volume, size)?,
     };
     a.grow_to(volume);
     // The file of a copy that leaves is not written any more, and some options have to be the same at both
@@ -297,14 +298,17 @@ pub fn assign_volume(
     Ok(changed(old, a, txn))
 }
 
-fn first_assignment(intent: &Intent, volume: &Volume, size: Size) -> Result<Assignment, Refusal> {
+fn first_assignment(world: &World<'_>, volume: &Volume, size: Size) -> Result<Assignment, Refusal> {
+    let intent = world.intent;
     let leaving =
         intent.removals.values().map(|l| l.minor).filter(|_| !mutant::is("give away minors that leave"));
     let kept = intent.trash.values().map(|removed| removed.assignment.minor);
     let used: BTreeSet<u32> =
         intent.assignments.values().map(|a| a.minor).chain(leaving).chain(kept).collect();
     let last = MINOR_FIRST + u32::from(META_PORT - PORT_FIRST);
-    let minor = (MINOR_FIRST..last).find(|m| !used.contains(m)).ok_or_else(|| {
+    let port_of = |minor: u32| PORT_FIRST + u16::try_from(minor - MINOR_FIRST).unwrap_or(u16::MAX);
+    let is_free = |m: &u32| !used.contains(m) && !taken::are_numbers(world, volume, *m, port_of(*m));
+    let minor = (MINOR_FIRST..last).find(is_free).ok_or_else(|| {
         Refusal::new(
             Errno::NoSpace,
             format!(
@@ -314,8 +318,8 @@ fn first_assignment(intent: &Intent, volume: &Volume, size: Size) -> Result<Assi
             ),
         )
     })?;
-    let port = PORT_FIRST + u16::try_from(minor - MINOR_FIRST).unwrap_or(u16::MAX);
-    let resource = free_name(intent, &volume.name);
+    let port = port_of(minor);
+    let resource = free_name(world, &volume.name);
     Ok(Assignment {
         id: volume.id.clone(),
         called: (resource != volume.name.as_str()).then(|| volume.name.clone()),
@@ -374,14 +378,15 @@ fn end_check(world: &World<'_>, a: &mut Assignment) {
 }
 
 /// What DRBD and LVM are to call a new volume. Its name may still be that of a volume that was renamed, or is
-/// in the trash.
-fn free_name(intent: &Intent, name: &VolumeName) -> String {
+/// in the trash, or be somebody else's.
+fn free_name(world: &World<'_>, name: &VolumeName) -> String {
+    let intent = world.intent;
     let kept = intent.trash.values().map(|removed| &removed.assignment);
     let taken: BTreeSet<&str> =
         intent.assignments.values().chain(kept).map(|a| a.resource.as_str()).collect();
     let with = |number: usize| format!("{:.40}.{number}", name.as_str());
     let mut names = std::iter::once(name.to_string()).chain((2..).map(with));
-    names.find(|name| !taken.contains(name.as_str())).unwrap_or_default()
+    names.find(|name| !taken.contains(name.as_str()) && !taken::is_name(world, name)).unwrap_or_default()
 }
 
 /// The assignment of a cluster's first meta resource: one leg on the box that founds it.

@@ -9,6 +9,7 @@ pub mod place;
 pub mod replicas;
 pub mod split;
 pub mod sync_turns;
+pub mod taken;
 mod touched;
 pub mod trash;
 pub mod voting;

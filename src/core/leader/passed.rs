@@ -18,6 +18,8 @@ pub enum Cause {
     Blocks,
     /// Its disks, LVM or DRBD are not in order.
     Unwell,
+    /// Something else there has the volume's DRBD name, minor or port.
+    Foreign,
     /// It is not heard.
     Away,
     /// Its duty is not active.
@@ -77,6 +79,7 @@ fn remedy(intent: &Intent, volume: &Volume, Passed { on, cause, .. }: &Passed) -
         Cause::NoDisk => format!("give {on} a disk (echo {pool} > nodes/{on}/disks/DISK/pool)"),
         Cause::Blocks => "take a box whose disks have smaller blocks".to_owned(),
         Cause::Unwell => format!("repair {on} (cat health)"),
+        Cause::Foreign => format!("free that on {on} (drbdadm dump, ss -ltnp)"),
         Cause::Away => format!("bring {on} back"),
         Cause::Duty => format!("let {on} take copies (echo active > nodes/{on}/duty)"),
         Cause::Busy => "try again in some seconds".to_owned(),

@@ -3,7 +3,10 @@
 
 use std::{cmp::Reverse, collections::BTreeSet};
 
-use super::passed::{Cause, Passed};
+use super::{
+    passed::{Cause, Passed},
+    taken::clash,
+};
 use crate::core::{
     model::{
         drbd::DrbdVersion,
@@ -43,7 +46,7 @@ pub struct Want<'a> {
 type Filter = fn(&World<'_>, &BoxName, &Want<'_>) -> Result<(), String>;
 
 /// In this order: the first that refuses is the reason given.
-const FILTERS: [(Filter, Cause); 12] = [
+const FILTERS: [(Filter, Cause); 13] = [
     (stays, Cause::Leaves),
     (is_named, Cause::Place),
     (is_in_a_zone, Cause::Place),
@@ -52,6 +55,7 @@ const FILTERS: [(Filter, Cause); 12] = [
     (has_label, Cause::Spread),
     (is_not_leaving, Cause::Busy),
     (has_same_drbd, Cause::Unwell),
+    (has_free_numbers, Cause::Foreign),
     (has_all_disks, Cause::Unwell),
     (has_pool, Cause::NoDisk),
     (has_small_blocks, Cause::Blocks),
@@ -104,6 +108,11 @@ fn has_same_drbd(world: &World<'_>, name: &BoxName, want: &Want<'_>) -> Result<(
         Some(v) if v.is_9() == want.drbd.is_9() => Ok(()),
         Some(v) => Err(format!("{name} runs DRBD {v}, the others {}", want.drbd)),
     }
+}
+
+fn has_free_numbers(world: &World<'_>, name: &BoxName, want: &Want<'_>) -> Result<(), String> {
+    let what = world.intent.assignments.get(want.id).and_then(|a| clash(world, a, name));
+    what.map_or(Ok(()), |what| Err(format!("something else on {name} has its {what}")))
 }
 
 fn has_all_disks(world: &World<'_>, name: &BoxName, want: &Want<'_>) -> Result<(), String> {
@@ -219,6 +228,7 @@ pub fn may_join(world: &World<'_>, a: &Assignment, name: &BoxName, drbd: DrbdVer
     };
     !a.legs.contains_key(name)
         && world.alive.contains(name)
+        && clash(world, a, name).is_none()
         && world.drbd(name).is_some_and(|v| v.is_9() == drbd.is_9())
         && !world.intent.removals.values().any(|l| &l.on == name && l.id == a.id && !is_away(l))
 }

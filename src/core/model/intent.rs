@@ -253,7 +253,7 @@ impl Intent {
     /// The boxes that are to have a copy of a volume: those that it names, or those that have one.
     pub fn holders_of(&self, volume: &Volume) -> BTreeSet<BoxName> {
         let there = self.assignments.get(&volume.id).into_iter().flat_map(Assignment::replicas);
-        let named = volume.place.boxes().filter(|boxes| boxes.len() == usize::from(self.replicas_of(volume)));
+        let named = volume.named().filter(|boxes| boxes.len() == usize::from(self.replicas_of(volume)));
         named.cloned().unwrap_or_else(|| there.cloned().collect())
     }
 

@@ -18,6 +18,7 @@ use super::{
     mounts::Mounts,
     names::{BoxName, DiskName, PoolName, VolumeId},
     res_file::ConfFile,
+    setup::Setup,
     shared::Shared,
     size::Size,
     vote::Grant,
@@ -237,6 +238,9 @@ pub struct Report {
     /// What it knows of mounts of volumes.
     #[serde(skip_serializing_if = "Mounts::is_empty")]
     pub mounts: Mounts,
+    /// The system around holdfast. None: an older version.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub setup: Option<Arc<Setup>>,
 }
 
 impl Report {

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::{
     intent::{Checking, Duty, Group, Member, Place, Record, Volume},
     labels::{Labels, Spread, Zones},
-    names::{BoxName, DiskName, GroupName, PoolName, VolumeName},
+    names::{BoxName, DiskName, GroupName, PoolName, UnixGroup, VolumeName},
     options::Options,
     size::Size,
 };
@@ -183,6 +183,12 @@ pub enum Wish {
     RemovePool(PoolName),
     /// A write into `pools/POOL/claim`: see [`Policy`](super::claim_policy::Policy).
     SetPoolClaim(PoolName, String),
+    /// A write into `pools/POOL/warn`: see [`Pool::warn_percent`](super::intent::Pool::warn_percent).
+    SetPoolWarn(PoolName, Option<u8>),
+    /// A write into the `operators` of a group, or of the cluster (None); `none` is None.
+    SetOperators(Option<GroupName>, Option<UnixGroup>),
+    /// `mv groups/GROUP groups/NAME`
+    RenameGroup(GroupName, GroupName),
     /// `mkdir groups/GROUP`
     MakeGroup(GroupName),
     /// `rmdir groups/GROUP`
@@ -221,6 +227,15 @@ pub enum Wish {
     /// The same by a box that also knows of volumes that the cluster may not know: after `holdfast rebuild`
     /// elsewhere.
     Bring(Member, String, Vec<Record>),
+}
+
+impl Wish {
+    /// A leader that reports no [`Setup`](super::setup::Setup) is too old for it: it would not answer, or drop a
+    /// part.
+    pub fn is_new(&self) -> bool {
+        matches!(self, Self::SetPoolWarn(..) | Self::SetOperators(..) | Self::RenameGroup(..))
+            || matches!(self, Self::ChangeVolume(_, change) if change.zones.is_some())
+    }
 }
 
 /// A wish on its way to the leader.

@@ -49,6 +49,11 @@ impl Node {
                 }
                 changed
             }
+            Facts::Setup(setup) => {
+                let changed = self.mine().setup.as_ref().is_none_or(|old| old.foreign != setup.foreign);
+                self.change_mine().setup = Some(setup.into());
+                changed
+            }
             Facts::Drbd(drbd) => self.drbd(drbd.shared()),
             Facts::Resource(name, resource) => self.resource(name, resource),
         };

@@ -16,6 +16,7 @@ use crate::core::model::{
     refusal::Refusal,
     report::{Known, Source, Vg},
     res_file::ConfFile,
+    setup::Setup,
     step::{Job, Step, StepError},
     vote::Vote,
     wish::Request,
@@ -39,6 +40,8 @@ pub enum Facts {
     Addresses(BTreeSet<IpAddr>),
     /// [`Source::Mounts`]; what cannot be looked at is not told.
     Mounts(Mounts),
+    /// The system around holdfast; it comes by itself, once a minute.
+    Setup(Setup),
     /// All of DRBD, or that its events were lost.
     Drbd(Known<BTreeMap<String, Resource>>),
     /// One resource; None: it is gone.

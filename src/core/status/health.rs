@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::{
-    mounts, placing,
+    mounts, placing, room, setup,
     state::{State, resource_state, spare, trouble_line, volume_state},
 };
 use crate::core::{
@@ -55,6 +55,8 @@ pub fn health(view: &View) -> Vec<String> {
         box_problems(view, name, report, &mut lines);
         lines.extend(mounts::never_mounted(view, name, report));
     }
+    lines.extend(setup::problems(view));
+    lines.extend(room::problems(view));
     lines.extend(handed_over(view));
     lines.extend(mixed_drbd(view));
     lines.extend(strange_lvs(view));
@@ -71,7 +73,7 @@ pub fn health(view: &View) -> Vec<String> {
 /// What is no problem yet, and may become one if nothing is done.
 pub fn advice(view: &View) -> Vec<String> {
     let boots = view.all_current().flat_map(|(name, report)| mounts::better_options(view, name, report));
-    third_box(view).into_iter().chain(boots).collect()
+    third_box(view).into_iter().chain(boots).chain(setup::advice(view)).chain(room::advice(view)).collect()
 }
 
 fn third_box(view: &View) -> Option<String> {

@@ -2,6 +2,7 @@
 
 use super::{state::is_moving, stop::is_there};
 use crate::core::{
+    leader::taken::clash,
     model::{
         drbd::DrbdVersion,
         intent::{Assignment, Duty, Volume},
@@ -40,7 +41,11 @@ fn lacks_vote(view: &View, a: &Assignment, drbd: DrbdVersion) -> bool {
     if !a.replicas().count().is_multiple_of(2) {
         return false;
     }
-    let can = |on: &BoxName| view.alive.contains(on) && world.drbd(on).is_some_and(DrbdVersion::is_9);
+    let can = |on: &BoxName| {
+        view.alive.contains(on)
+            && clash(&world, a, on).is_none()
+            && world.drbd(on).is_some_and(DrbdVersion::is_9)
+    };
     let voters: Vec<_> = Replica::all(&world, a).filter(|leg| leg.leg.only_votes()).collect();
     if voters.is_empty() {
         return view.intent.staying().any(|member| can(&member.name) && !a.legs.contains_key(&member.name));

@@ -6,6 +6,8 @@ use std::collections::HashMap;
 pub struct OpenFile<W> {
     /// Which.
     pub path: String,
+    /// Where it was opened by another user than the owner: the number of the group that could write it then.
+    pub by_group: Option<u32>,
     /// What was last read through it; None before the first read, and where the file was gone.
     pub text: Option<Vec<u8>>,
     /// Somebody polls and is told when the text changes.

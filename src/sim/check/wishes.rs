@@ -254,9 +254,20 @@ fn explains(wish: &Wish, id: &str, change: &Change) -> bool {
         (Wish::SetPoolClaim(name, claim), Change::Put(Record::Pool(p))) => {
             &p.name == name && p.claim.to_string() == *claim
         }
+        (Wish::SetPoolWarn(name, percent), Change::Put(Record::Pool(p))) => {
+            (&p.name, &p.warn_percent) == (name, percent)
+        }
+        (Wish::SetOperators(None, who), Change::Put(Record::Cluster(c))) => &c.operators == who,
+        (Wish::SetOperators(Some(name), who), Change::Put(Record::Group(g))) => {
+            (&g.name, &g.operators) == (name, who)
+        }
+        (Wish::RenameGroup(_, to), Change::Put(Record::Group(g))) => &g.name == to,
+        (Wish::RenameGroup(_, to), Change::Put(Record::Volume(v))) => &v.group == to,
         (Wish::RemovePool(name), Change::Delete(key)) => key.strip_prefix("pool/") == Some(name.as_str()),
         (Wish::MakeGroup(name), Change::Put(Record::Group(g))) => &g.name == name,
-        (Wish::RemoveGroup(name), Change::Delete(key)) => key.strip_prefix("group/") == Some(name.as_str()),
+        (Wish::RemoveGroup(name) | Wish::RenameGroup(name, _), Change::Delete(key)) => {
+            key.strip_prefix("group/") == Some(name.as_str())
+        }
         (Wish::ChangeGroup(name, c), Change::Put(Record::Group(g))) => {
             let mut same = g.clone();
             c.apply(&mut same);
@@ -347,7 +358,9 @@ fn holds(wish: &Wish, id: &str, records: &Records) -> bool {
             Some(Record::Member(member)) => member.leaving,
             _ => true,
         },
-        Wish::SetTrashKeep(_) => records.values().any(|r| there(&Change::Put(r.clone()))),
+        Wish::SetTrashKeep(_) | Wish::SetPoolWarn(..) | Wish::SetOperators(..) | Wish::RenameGroup(..) => {
+            records.values().any(|r| there(&Change::Put(r.clone())))
+        }
         Wish::SetPreferredLeader(_) | Wish::SetClusterName(_) | Wish::SetHealAfter(_) => {
             records.values().any(|r| there(&Change::Put(r.clone())))
         }

@@ -207,6 +207,14 @@ pub(super) fn change(
         }
     }
     let more = assign_volume(world, &new, drbd, &mut None)?;
+    let bytes = |v: &Volume| {
+        v.size.iter().chain(v.more.values().flatten()).map(|size| size.bytes()).fold(0, u64::saturating_add)
+    };
+    // 0: the request tells no time.
+    if bytes(&new) > bytes(old) && at_s > 0 {
+        let added = Size(bytes(&new) - bytes(old));
+        new.growth.add(at_s, added);
+    }
     let mut txn = put(Record::Volume(new));
     txn.extend(more);
     Ok(txn)

@@ -8,7 +8,7 @@ use crate::core::model::{
     claim_policy::Policy,
     disk::{Disk, NvmeIdents},
     labels::{Labels, Spread},
-    names::{BoxName, DiskIdent, DiskName, GroupName, PoolName},
+    names::{BoxName, DiskIdent, DiskName, GroupName, PoolName, UnixGroup},
     numbers::is_none_s,
     options::Options,
 };
@@ -39,6 +39,9 @@ pub struct Cluster {
     /// For so long a removed volume can be restored. 0: it is gone at once.
     #[serde(default = "trash_keep")]
     pub trash_keep_s: u64,
+    /// The Unix group that may manage volumes and groups.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub operators: Option<UnixGroup>,
 }
 
 /// A day.
@@ -57,7 +60,18 @@ impl Cluster {
     pub fn new(id: String, name: String, link_key: String, join_secret: String, leader: BoxName) -> Self {
         let (named, preferred) = (false, None);
         let (heal_after_s, trash_keep_s) = (heal_after(), trash_keep());
-        Self { id, name, link_key, join_secret, leader, named, preferred, heal_after_s, trash_keep_s }
+        Self {
+            id,
+            name,
+            link_key,
+            join_secret,
+            leader,
+            named,
+            preferred,
+            heal_after_s,
+            trash_keep_s,
+            operators: None,
+        }
     }
 }
 
@@ -175,12 +189,15 @@ pub struct Pool {
     /// Which disks it takes by itself. None, where an older version or `holdfast rebuild` made it.
     #[serde(default, skip_serializing_if = "is_none")]
     pub claim: Policy,
+    /// A box's part that is so full, in percent, is a problem; 0: nothing is said of room. None: only advice.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub warn_percent: Option<u8>,
 }
 
 impl Pool {
     /// One that takes no disk by itself.
     pub fn new(name: PoolName) -> Self {
-        Self { name, kind: PoolKind::Lvm, claim: Policy::None }
+        Self { name, kind: PoolKind::Lvm, claim: Policy::None, warn_percent: None }
     }
 }
 
@@ -206,13 +223,16 @@ pub struct Group {
     /// The copies are compared so often; 0: only when somebody asks for it.
     #[serde(default, skip_serializing_if = "is_none_s")]
     pub check_every_s: u64,
+    /// The Unix group that may change its volumes, in place of the cluster's.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub operators: Option<UnixGroup>,
 }
 
 impl Group {
     /// One that asks for nothing special.
     pub fn new(name: GroupName, replicas: u8, pool: PoolName) -> Self {
         let (options, spread) = (Options::default(), Spread::default());
-        Self { name, replicas, pool, options, spread, check_every_s: 0 }
+        Self { name, replicas, pool, options, spread, check_every_s: 0, operators: None }
     }
 }
 

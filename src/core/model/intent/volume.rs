@@ -8,6 +8,7 @@ use super::cluster::{self, Member};
 use crate::core::model::{
     date::utc,
     drbd::{Device, DrbdVersion},
+    growth::Growth,
     labels::{Spread, Zones},
     names::{BoxName, GroupName, PoolName, VolumeId, VolumeName},
     numbers::{META_NAME, VOTERS_MIN, is_none_s, is_zero},
@@ -88,6 +89,9 @@ pub struct Volume {
     /// one's.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub more: BTreeMap<u16, Option<Size>>,
+    /// What was added to its sizes lately.
+    #[serde(default, skip_serializing_if = "Growth::is_none")]
+    pub growth: Growth,
 }
 
 impl Volume {
@@ -126,6 +130,7 @@ impl Volume {
             two_primaries_s: 0,
             two_primaries_at_s: 0,
             more: BTreeMap::new(),
+            growth: Growth::default(),
         }
     }
 }

@@ -1,0 +1,108 @@
+//! Groups: made, changed, renamed, removed.
+
+use super::{copies, find_group, find_pool, put, refuse, volume};
+use crate::core::{
+    leader::replicas::add_replicas,
+    model::{
+        intent::{Change, Group, Intent, Record, Removed, Txn, Volume},
+        names::{BoxName, GroupName},
+        refusal::{Errno, Refusal},
+        typed::check_is_no_word,
+        wish::GroupChange,
+    },
+    world::World,
+};
+
+pub(super) fn make(intent: &Intent, name: &GroupName) -> Result<Txn, Refusal> {
+    if intent.groups.contains_key(name) {
+        return refuse(Errno::Exists, format!("group {name} exists"));
+    }
+    check_is_no_word("group", name.as_str())?;
+    let model = find_group(intent, &GroupName::new("default")?)?;
+    Ok(put(Record::Group(Group { name: name.clone(), operators: None, ..model.clone() })))
+}
+
+pub(super) fn remove(intent: &Intent, name: &GroupName) -> Result<Txn, Refusal> {
+    let group = find_group(intent, name)?;
+    if name.as_str() == "default" {
+        return refuse(Errno::Busy, "group default is the one that new volumes are in; it stays");
+    }
+    match intent.volumes.values().find(|v| &v.group == name) {
+        Some(volume) => refuse(Errno::Busy, format!("group {name} is used by volume {}", volume.name)),
+        None => Ok(vec![Change::Delete(Record::Group(group.clone()).key())]),
+    }
+}
+
+/// What volumes of it have no wish of their own for follows, also in those that are built.
+pub(super) fn change(
+    world: &World<'_>,
+    me: &BoxName,
+    name: &GroupName,
+    change: &GroupChange,
+) -> Result<Txn, Refusal> {
+    let old = find_group(world.intent, name)?;
+    if let Some(replicas) = change.replicas {
+        volume::check_replicas(world, me, replicas)?;
+    }
+    if let Some(pool) = &change.pool {
+        find_pool(world.intent, pool)?;
+    }
+    if let Some(options) = &change.options {
+        volume::check_options(world, me, options)?;
+    }
+    if let Some(spread) = &change.spread
+        && &old.spread != spread
+    {
+        volume::check_spread(world.intent, spread)?;
+    }
+    let mut new = old.clone();
+    change.apply(&mut new);
+    if &new == old {
+        return Ok(Txn::new());
+    }
+    let txn = put(Record::Group(new));
+    let mut intent = world.intent.clone();
+    intent.apply(&txn);
+    for volume in world.intent.volumes.values().filter(|volume| &volume.group == name) {
+        let built = world.intent.assignments.get(&volume.id).zip(world.drbd(me));
+        let Some((a, drbd)) =
+            built.filter(|_| copies::asks_for_places(world.intent, volume, &intent, volume))
+        else {
+            continue;
+        };
+        // Each counts on what the ones before it leave.
+        let boxes = copies::check_places(&World { intent: &intent, ..*world }, a, volume, drbd, false)?;
+        if let Some(pool) = intent.pool_of(volume) {
+            let mut later = a.clone();
+            add_replicas(&intent, &mut later, &boxes, &pool);
+            intent.apply(&put(Record::Assignment(later)));
+        }
+    }
+    Ok(txn)
+}
+
+/// Its volumes go with it, also those in the trash. Never EINVAL: see `tree::rename`.
+pub(super) fn rename(intent: &Intent, name: &GroupName, to: &GroupName) -> Result<Txn, Refusal> {
+    let group = find_group(intent, name)?;
+    if name.as_str() == "default" {
+        return refuse(
+            Errno::Busy,
+            format!("group default is the one that new volumes are in; it stays: mkdir groups/{to}"),
+        );
+    }
+    if intent.groups.contains_key(to) {
+        return refuse(Errno::Exists, format!("group {to} exists: take another name"));
+    }
+    check_is_no_word("group", to.as_str()).or_else(|refusal| refuse(Errno::NotPermitted, refusal.text))?;
+    let moved =
+        |volume: &Volume| (&volume.group == name).then(|| Volume { group: to.clone(), ..volume.clone() });
+    let volumes = intent.volumes.values().filter_map(moved).map(Record::Volume);
+    let trash = intent
+        .trash
+        .values()
+        .filter_map(|old| Some(Record::Trash(Removed { volume: moved(&old.volume)?, ..old.clone() })));
+    let mut txn = put(Record::Group(Group { name: to.clone(), ..group.clone() }));
+    txn.extend(volumes.chain(trash).map(Change::Put));
+    txn.push(Change::Delete(Record::Group(group.clone()).key()));
+    Ok(txn)
+}

@@ -1,0 +1,130 @@
+//! What `health` says of room before a write is refused for the lack of it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::core::{
+    leader::place::labels_forbid,
+    model::{
+        intent::{Duty, Pool},
+        lv::lvs_size_for,
+        names::{BoxName, PoolName},
+        size::Size,
+    },
+    world::view::View,
+};
+
+/// So full a box's part of a pool may be, in percent, where `warn` says nothing else.
+const FULL_PERCENT: u8 = 90;
+/// What will be full within so many days is said.
+const SOON_DAYS: u64 = 14;
+/// So many volumes are named in a line.
+const NAMED: usize = 5;
+
+/// A box's part of a pool.
+struct Part<'a> {
+    on: &'a BoxName,
+    pool: &'a Pool,
+    size: Size,
+    /// What the trash has counts as room.
+    room: Size,
+}
+
+fn parts<'a>(view: &'a View, pools: impl Iterator<Item = &'a Pool>) -> impl Iterator<Item = Part<'a>> {
+    pools.flat_map(move |pool| {
+        view.all_current().filter_map(move |(on, report)| {
+            let size = report.vgs.known()?.get(&pool.name)?.size;
+            Some(Part { on, pool, size, room: view.world().room(on, &pool.name)? })
+        })
+    })
+}
+
+/// Pools that are fuller than their operator wrote into `warn`.
+pub fn problems(view: &View) -> impl Iterator<Item = String> {
+    let watched = view.intent.pools.values().filter(|pool| pool.warn_percent.is_some());
+    parts(view, watched).filter_map(|part| full(&part))
+}
+
+/// Other pools that are full or will be, and boxes whose copies would find no room elsewhere.
+pub fn advice(view: &View) -> Vec<String> {
+    let parts: Vec<_> = parts(view, view.intent.pools.values()).collect();
+    let line = |part: &Part<'_>| match (part.pool.warn_percent, full(part)) {
+        (None, Some(line)) => Some(line),
+        (Some(0), _) | (_, Some(_)) => None,
+        (_, None) => fills(view, part),
+    };
+    let heals = view.intent.cluster.as_ref().is_some_and(|cluster| cluster.heal_after_s.is_some());
+    let lost = view.alive.iter().filter(|_| heals).filter_map(|on| unhealed(view, &parts, on));
+    parts.iter().filter_map(line).chain(lost).collect()
+}
+
+fn full(Part { on, pool, size, room }: &Part<'_>) -> Option<String> {
+    let limit = Some(pool.warn_percent.unwrap_or(FULL_PERCENT)).filter(|limit| *limit > 0)?;
+    let used = u128::from(size.bytes().saturating_sub(room.bytes()));
+    let percent = (used * 100).checked_div(size.bytes().into()).filter(|percent| *percent >= limit.into())?;
+    Some(format!(
+        "{on}: pool {0} is {percent}% full, {1} are left: plug another disk in, or move a copy away; pools/{0}/warn sets the limit",
+        pool.name,
+        room.about()
+    ))
+}
+
+/// What was asked on one single day is somebody moving in, and no trend.
+fn fills(view: &View, Part { on, pool, room, .. }: &Part<'_>) -> Option<String> {
+    let now_s = view.current(on)?.setup.as_ref()?.at_s;
+    let here = view.intent.volumes.values().filter(|volume| {
+        let leg = view.intent.assignments.get(&volume.id).and_then(|a| a.legs.get(*on));
+        leg.is_some_and(|leg| leg.pool.as_ref() == Some(&pool.name))
+    });
+    let (mut days, mut bytes) = (BTreeSet::new(), 0_u64);
+    for (day, size) in here.flat_map(|volume| volume.growth.last_week(now_s)) {
+        days.insert(day);
+        bytes = bytes.saturating_add(size.bytes());
+    }
+    let left_days = room.bytes().saturating_mul(7).checked_div(bytes)?.saturating_add(1);
+    (days.len() > 1 && left_days <= SOON_DAYS).then(|| {
+        format!(
+            "{on}: pool {} will be full within {left_days}d: its volumes grew by {} in the last week, and {} are left; plug another disk in",
+            pool.name,
+            Size(bytes).about(),
+            room.about()
+        )
+    })
+}
+
+/// Deals the box's copies out as the leader would: small ones first, each to the box with the most room. That a
+/// volume has no other box to go to at all is the operator's own choice, and not said.
+fn unhealed(view: &View, parts: &[Part<'_>], lost: &BoxName) -> Option<String> {
+    let (intent, drbd) = (&view.intent, view.world().drbd(lost)?);
+    let active = parts
+        .iter()
+        .filter(|part| view.world().duty(part.on) == Duty::Active && part.pool.warn_percent != Some(0));
+    let mut rooms: BTreeMap<(&BoxName, &PoolName), u64> =
+        active.map(|part| ((part.on, &part.pool.name), part.room.bytes())).collect();
+    let copies = intent.volumes.values().filter_map(|volume| {
+        let a = intent.assignments.get(&volume.id).filter(|a| a.replicas().count() > 1)?;
+        Some((volume, a, a.legs.get(lost)?.pool.as_ref()?))
+    });
+    let mut copies: Vec<_> = copies.collect();
+    copies.sort_by_key(|(_, a, _)| a.size);
+    let mut stuck = Vec::new();
+    for (volume, a, pool) in copies {
+        let beside: Vec<_> = a.replicas().filter(|on| *on != lost).collect();
+        let may = |on: &BoxName| {
+            !a.replicas().any(|holder| holder == on)
+                && volume.place.boxes().is_none_or(|named| named.contains(on))
+                && labels_forbid(intent, volume, on, beside.iter().copied()).is_none()
+        };
+        let allowed = rooms.iter_mut().filter(|((on, there), _)| *there == pool && may(on));
+        let Some(room) = allowed.map(|(_, room)| room).max() else { continue };
+        match room.checked_sub(lvs_size_for(a, drbd).bytes()) {
+            Some(rest) => *room = rest,
+            None => stuck.push(volume.name.as_str()),
+        }
+    }
+    if stuck.len() > NAMED {
+        stuck.splice(NAMED.., ["..."]);
+    }
+    (!stuck.is_empty()).then(|| {
+        format!("if {lost} were lost, no other box would have room for its copies of {}: plug more disks into the others", stuck.join(", "))
+    })
+}

@@ -1,0 +1,115 @@
+//! What `health` says of the system around holdfast on each box.
+
+use crate::core::{
+    model::{
+        date::span_text,
+        foreign::Foreign,
+        names::BoxName,
+        refusal::quote,
+        setup::{LOOK_EVERY_S, Setup},
+    },
+    world::view::View,
+};
+
+/// Boxes read their clocks at different moments: only more than this is a difference, in seconds.
+const CLOCKS_APART_S: u64 = 3 * LOOK_EVERY_S;
+
+fn all(view: &View) -> impl Iterator<Item = (&BoxName, &Setup)> {
+    view.all_current().filter_map(|(name, report)| Some((name, report.setup.as_deref()?)))
+}
+
+/// What keeps DRBD's tools from working now.
+pub fn problems(view: &View) -> impl Iterator<Item = String> {
+    all(view).flat_map(|(name, setup)| renamed(name, setup).into_iter().chain(clashes(view, name, setup)))
+}
+
+/// What does no harm yet.
+pub fn advice(view: &View) -> impl Iterator<Item = String> {
+    let each = all(view).flat_map(|(name, setup)| [kernel(view, name, setup), guests(name, setup)]);
+    each.chain([clocks(view), large_packets(view)]).flatten()
+}
+
+/// Why this box would come back from a reboot without its volumes.
+pub fn after_reboot(view: &View, name: &BoxName) -> impl Iterator<Item = String> {
+    let own = all(view).filter(move |(on, _)| *on == name);
+    own.flat_map(|(name, setup)| [renamed(name, setup), kernel(view, name, setup)]).flatten()
+}
+
+fn renamed(name: &BoxName, setup: &Setup) -> Option<String> {
+    (!setup.host_name.is_empty() && setup.host_name != name.as_str()).then(|| {
+        format!(
+            "{name}: its host name is {} now, and drbdadm finds its volumes by that: hostnamectl set-hostname {name} there",
+            quote(&setup.host_name)
+        )
+    })
+}
+
+fn clashes(view: &View, name: &BoxName, setup: &Setup) -> Vec<String> {
+    if setup.foreign == Foreign::default() {
+        return Vec::new();
+    }
+    let is_client = |a| view.intent.volume_of(a).is_some_and(|volume| volume.clients.contains(name));
+    let found = view.intent.assignments.values().filter_map(|a| Some((a, setup.foreign.clash(a)?)));
+    let here = found.filter(|(a, _)| a.legs.contains_key(name) || a.is_meta() || is_client(a));
+    here.map(|(a, what)| {
+        let anew = if a.born { "" } else { ", or rmdir the volume and make it again" };
+        format!(
+            "{name}: something else there has the {what} that {} needs: find it (drbdadm dump, drbdsetup show, ss -ltnp) and give \
+             it another{anew}",
+            a.name()
+        )
+    })
+    .collect()
+}
+
+fn kernel(view: &View, name: &BoxName, setup: &Setup) -> Option<String> {
+    let (next, now) = (setup.next_kernel.as_ref()?, view.world().drbd(name)?);
+    let release = &next.release;
+    let has = match next.drbd {
+        None => "no DRBD module".to_owned(),
+        Some(generation) if (generation == 9) == now.is_9() => return None,
+        Some(generation) => format!("DRBD {generation}, and {now} runs"),
+    };
+    let how = if now.is_9() {
+        format!("install its headers, then dkms autoinstall -k {release}")
+    } else {
+        format!("see modinfo -k {release} drbd")
+    };
+    Some(format!("{name}: its newest kernel {release} has {has}; before it reboots, {how}"))
+}
+
+fn guests(name: &BoxName, setup: &Setup) -> Option<String> {
+    setup.lvm_sees_guests.then(|| {
+        format!(
+            "{name}: its LVM can activate volume groups that guests make in volumes, and then holds these open: put \
+             \"r|^/dev/drbd|\" first into global_filter in /etc/lvm/lvm.conf there"
+        )
+    })
+}
+
+fn clocks(view: &View) -> Option<String> {
+    let times = || all(view).map(|(name, setup)| (setup.at_s, name)).filter(|(at_s, _)| *at_s > 0);
+    let ((early_s, early), (late_s, late)) = (times().min()?, times().max()?);
+    let apart_s = Some(late_s - early_s).filter(|apart_s| *apart_s > CLOCKS_APART_S)?;
+    let unit_s = [86_400, 3_600].into_iter().find(|unit_s| apart_s >= 2 * unit_s).unwrap_or(60);
+    Some(format!(
+        "the clock of {late} is about {} ahead of that of {early}: volumes do not mind, but the times in errors and trash are \
+         wrong; see timedatectl on both",
+        span_text(apart_s - apart_s % unit_s)
+    ))
+}
+
+/// Where large packets are lost, the daemons' own link hangs as well: that box looks as if it were off.
+fn large_packets(view: &View) -> Option<String> {
+    let me = view.intent.members.get(view.me.as_ref()?)?;
+    let mtu = view.current(&me.name)?.setup.as_ref()?.large_mtus.get(&me.address)?;
+    let away = view.intent.members.values().find(|member| !view.alive.contains(&member.name))?;
+    let headers = if away.address.is_ipv4() { 28 } else { 48 };
+    Some(format!(
+        "{} has an MTU of {mtu}: if {} answers ping, but not ping -M do -s {} {}, the network drops large packets",
+        me.name,
+        away.name,
+        mtu.saturating_sub(headers),
+        away.address
+    ))
+}

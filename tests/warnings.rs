@@ -1,0 +1,161 @@
+//! What follows from what boxes tell of the system around them: warnings, and numbers that are not given out.
+
+use std::sync::Arc;
+
+use crate::tree_world as world;
+use holdfast::{
+    core::{
+        leader::admit::admit,
+        model::{
+            refusal::{Errno, Refusal},
+            setup::{Kernel, Setup},
+            wish::Request,
+        },
+        world::view::View,
+    },
+    sim::{Command, Session},
+    tree,
+};
+
+const DAY_S: u64 = 86_400;
+
+fn tell(view: &mut View, on: &str, change: impl FnOnce(&mut Setup)) {
+    world::change_report(view, on, |report| change(Arc::make_mut(report.setup.as_mut().unwrap())));
+}
+
+fn read(view: &View, path: &str) -> String {
+    String::from_utf8(tree::read(view, path).unwrap()).unwrap()
+}
+
+/// Three boxes with 100G each, and the volume db without a size.
+fn cluster() -> View {
+    let mut session = Session::new();
+    for line in ["cluster 3 9 100G", "mkdir volumes/db", "quiet"] {
+        assert!(session.command(&Command::parse(line).unwrap()).is_empty());
+    }
+    let view = session.world.boxes[0].node().unwrap().view();
+    assert_eq!(read(&view, "health"), "ok\n");
+    view
+}
+
+/// Granted by box1 on this day since 1970.
+fn write(view: &mut View, path: &str, value: &str, day: u64) -> Result<(), Refusal> {
+    let wish = tree::write(view, path, value.as_bytes(), 0)?;
+    let txn =
+        admit(&view.world(), &world::on("box1"), &Request { at_s: day * DAY_S, seed: "5".repeat(64), wish })?;
+    world::change_intent(view, |intent| intent.apply(&txn));
+    Ok(())
+}
+
+#[test]
+fn another_host_name_is_a_problem() {
+    let mut view = cluster();
+    tell(&mut view, "box2", |setup| setup.host_name = "box2".to_owned());
+    tell(&mut view, "box3", |setup| setup.host_name = "boxc".to_owned());
+    for file in ["health", "nodes/box3/health"] {
+        assert!(read(&view, file).starts_with("box3: its host name is \"boxc\" now"), "{file}");
+    }
+}
+
+#[test]
+fn a_kernel_without_the_same_drbd_is_said_before_the_reboot() {
+    let mut view = cluster();
+    for (drbd, said) in
+        [(Some(9), "ok\n"), (Some(8), "6.12 has DRBD 8, and 9."), (None, "6.12 has no DRBD module")]
+    {
+        tell(&mut view, "box2", |setup| {
+            setup.next_kernel = Some(Kernel { release: "6.12".to_owned(), drbd })
+        });
+        assert!(
+            read(&view, "nodes/box2/health").contains(said) && read(&view, "health").contains(said),
+            "{drbd:?}"
+        );
+    }
+}
+
+#[test]
+fn clocks_may_differ_by_the_time_between_two_looks() {
+    let mut view = cluster();
+    tell(&mut view, "box1", |setup| setup.at_s = 1_000);
+    tell(&mut view, "box2", |setup| setup.at_s = 1_100);
+    assert_eq!(read(&view, "health"), "ok\n");
+    tell(&mut view, "box3", |setup| setup.at_s = 1_610);
+    assert!(
+        read(&view, "health").starts_with("ok\nadvice: the clock of box3 is about 10m ahead of that of box1")
+    );
+}
+
+#[test]
+fn a_hypervisor_is_told_the_filter_that_it_lacks() {
+    let mut view = cluster();
+    tell(&mut view, "box2", |setup| setup.lvm_sees_guests = true);
+    let health = read(&view, "health");
+    assert!(health.starts_with("ok\nadvice: box2: ") && health.contains("\"r|^/dev/drbd|\""), "{health}");
+}
+
+#[test]
+fn a_large_mtu_is_named_when_a_box_is_not_heard() {
+    let mut view = cluster();
+    tell(&mut view, "box1", |setup| setup.large_mtus = [("10.77.0.1".parse().unwrap(), 9_000)].into());
+    assert_eq!(read(&view, "health"), "ok\n");
+    view.alive.remove("box3");
+    assert!(read(&view, "health").contains("ping -M do -s 8972 10.77.0.3"));
+}
+
+#[test]
+fn a_pool_will_be_full_by_the_last_weeks_growth() {
+    let mut view = cluster();
+    let health_on = |view: &mut View, day| {
+        tell(view, "box1", |setup| setup.at_s = day * DAY_S);
+        read(view, "health")
+    };
+    write(&mut view, "volumes/db/spec", "size=50G place=box1", 100).unwrap();
+    assert_eq!(health_on(&mut view, 100), "ok\n", "one day is no trend");
+    write(&mut view, "volumes/db/size", "70G", 103).unwrap();
+    assert!(
+        health_on(&mut view, 104).contains("box1: pool main will be full within 3d: its volumes grew by 70G")
+    );
+    assert_eq!(health_on(&mut view, 108), "ok\n");
+}
+
+#[test]
+fn what_somebody_else_has_on_any_box_is_not_given_out() {
+    let mut view = cluster();
+    tell(&mut view, "box3", |setup| {
+        setup.foreign.read("resource db { device minor 1000; address 10.0.0.1:7001; }")
+    });
+    write(&mut view, "volumes/db/spec", "size=1G place=box1", 1).unwrap();
+    let a = &view.intent.assignments[&view.intent.volumes["db"].id];
+    assert_eq!((a.resource.as_str(), a.minor, a.port), ("db.2", 1002, 7002));
+
+    // It comes later.
+    tell(&mut view, "box2", |setup| setup.foreign.ports = [7002].into());
+    assert_eq!(read(&view, "health"), "ok\n");
+    let refusal = write(&mut view, "volumes/db/place", "box2", 1).unwrap_err();
+    assert!(refusal.text.contains("something else on box2 has its port 7002"), "{refusal}");
+    tell(&mut view, "box1", |setup| setup.foreign.minors = [1002].into());
+    assert!(read(&view, "health").starts_with("box1: something else there has the minor 1002 that db needs"));
+}
+
+#[test]
+fn without_a_free_port_no_smaller_size_is_advised() {
+    let mut view = cluster();
+    tell(&mut view, "box3", |setup| setup.foreign.ports = (7_000..=u16::MAX).collect());
+    let text = write(&mut view, "volumes/db/size", "1G", 1).unwrap_err().text;
+    assert!(text.contains("all ports") && text.contains("rmdir") && !text.contains("smaller"), "{text}");
+}
+
+#[test]
+fn what_an_older_box_would_forget_is_refused_until_it_is_upgraded() {
+    let mut view = cluster();
+    world::change_report(&mut view, "box3", |report| report.setup = None);
+    for (path, value) in [("volumes/db/place", "zone:a"), ("operators", "staff"), ("pools/main/warn", "80%")]
+    {
+        let refusal = write(&mut view, path, value, 1).unwrap_err();
+        assert!(
+            refusal.errno == Errno::NotSupported && refusal.text.contains("box3 runs an older"),
+            "{refusal}"
+        );
+    }
+    write(&mut view, "volumes/db/size", "1G", 1).unwrap();
+}
