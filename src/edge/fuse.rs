@@ -1,4 +1,4 @@
-//! The tree as a mounted file system. The only file that names fuser.
+//! The tree as a mounted file system. The only module that names fuser.
 //!
 //! Reads are served from the newest published view; a write, mkdir or rmdir becomes a wish for the [`Sink`],
 //! which answers it from any thread at any time. No request is waited for here: one thread serves all of
@@ -12,6 +12,7 @@ mod inodes;
 mod mount;
 mod polls;
 mod refused;
+mod shared;
 
 pub use mount::FuseError;
 
@@ -20,14 +21,13 @@ use std::{
     io,
     panic::{AssertUnwindSafe, catch_unwind},
     path::{Path, PathBuf},
-    sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, mpsc::SyncSender},
+    sync::{Arc, Mutex, PoisonError, RwLock, mpsc::SyncSender},
     time::{Duration, SystemTime},
 };
 
 use handles::{Handles, OpenFile};
-use inodes::Inodes;
 use nix::unistd::{getegid, geteuid};
-use refused::Refused;
+use shared::{BLOCK_BYTES, Shared, file_type, lock};
 
 use crate::{
     core::{
@@ -37,14 +37,14 @@ use crate::{
         },
         world::view::View,
     },
-    tree::{self, Kind, args},
+    tree::{self, args},
 };
 use fuser::{
-    BackgroundSession, BsdFileFlags, Config, Errno as Code, FileAttr, FileHandle, FileType, Filesystem,
-    FopenFlags, Generation, INodeNo, InitFlags, KernelConfig, LockOwner, MountOption, OpenFlags, PollEvents,
-    PollFlags, PollNotifier, RenameFlags, ReplyAttr, ReplyCreate, ReplyData, ReplyDirectory, ReplyEmpty,
-    ReplyEntry, ReplyIoctl, ReplyOpen, ReplyPoll, ReplyStatfs, ReplyWrite, ReplyXattr, Request, Session,
-    SessionACL, TimeOrNow, WriteFlags,
+    BackgroundSession, BsdFileFlags, Config, Errno as Code, FileHandle, FileType, Filesystem, FopenFlags,
+    Generation, INodeNo, InitFlags, KernelConfig, LockOwner, MountOption, OpenFlags, PollEvents, PollFlags,
+    PollNotifier, RenameFlags, ReplyAttr, ReplyCreate, ReplyData, ReplyDirectory, ReplyEmpty, ReplyEntry,
+    ReplyIoctl, ReplyOpen, ReplyPoll, ReplyStatfs, ReplyWrite, ReplyXattr, Request, Session, SessionACL,
+    TimeOrNow, WriteFlags,
 };
 
 /// How a request is answered: once, from any thread. Dropping it answers EIO.
@@ -64,99 +64,6 @@ pub trait Sink: Send + Sync + 'static {
 const WRITE_MAX_BYTES: u32 = 64 * 1024;
 /// Nothing is cached by the kernel: the next look is a fresh one.
 const TTL: Duration = Duration::ZERO;
-/// What sizes are told in; no more than a custom.
-const BLOCK_BYTES: u32 = 4096;
-
-/// What the FUSE thread and the publisher share.
-struct Shared {
-    view: RwLock<Arc<View>>,
-    files: Mutex<Handles<OpenFile<PollNotifier>>>,
-    inodes: Mutex<Inodes>,
-    refused: Mutex<Refused>,
-    gids: Mutex<gids::Gids>,
-    mounted_at: SystemTime,
-    /// Whom the files belong to: whoever mounted them.
-    owner: (u32, u32),
-}
-
-/// A panic elsewhere must not take the tree down with it: what these hold is whole after every statement.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
-impl Shared {
-    fn view(&self) -> Arc<View> {
-        Arc::clone(&self.view.read().unwrap_or_else(PoisonError::into_inner))
-    }
-
-    /// Root may have as many files open as it likes, and whoever made the mount.
-    fn is_owner(&self, request: &Request) -> bool {
-        [0, self.owner.0].contains(&request.uid())
-    }
-
-    /// The number of the group that may write there besides root.
-    fn operators(&self, view: &View, path: &str) -> Option<u32> {
-        let name = tree::operators(view, path)?;
-        *lock(&self.gids).get(name)?
-    }
-
-    fn path(&self, ino: INodeNo) -> Option<String> {
-        lock(&self.inodes).path(ino.0)
-    }
-
-    /// The path of a name in a directory. A name that is not UTF-8 is in no table: what is shown of it ends
-    /// up in a refusal.
-    fn child(&self, parent: INodeNo, name: &OsStr) -> Option<String> {
-        let (parent, name) = (self.path(parent)?, name.to_string_lossy());
-        Some(if parent.is_empty() { name.into_owned() } else { format!("{parent}/{name}") })
-    }
-
-    fn attr(&self, view: &View, path: &str, ino: u64) -> Option<FileAttr> {
-        let node = tree::resolve(view, path)?;
-        // tar and cp believe in sizes, so they are real ones.
-        let size = match node.kind {
-            Kind::Dir => 0,
-            Kind::Link => tree::target(view, path)?.len(),
-            Kind::Fact | Kind::Wish | Kind::Secret => tree::read(view, path)?.len(),
-        };
-        let mut attr = self.attributes(ino, file_type(node.kind), node.mode, size as u64);
-        if let (Kind::Dir | Kind::Wish, Some(gid)) = (node.kind, self.operators(view, path)) {
-            (attr.gid, attr.perm) = (gid, attr.perm | 0o020);
-        }
-        // By this `holdfast wait` knows how old a refusal is, whatever other boxes' clocks say.
-        let refused = path.strip_suffix("/error").and_then(|about| lock(&self.refused).at(about));
-        Some(FileAttr { mtime: refused.unwrap_or(attr.mtime), ..attr })
-    }
-
-    fn attributes(&self, ino: u64, kind: FileType, perm: u16, size: u64) -> FileAttr {
-        FileAttr {
-            ino: INodeNo(ino),
-            size,
-            blocks: size.div_ceil(512),
-            atime: self.mounted_at,
-            mtime: self.mounted_at,
-            ctime: self.mounted_at,
-            crtime: self.mounted_at,
-            kind,
-            perm,
-            // 1 also for directories: find then does not count on 2 plus the number of subdirectories.
-            nlink: 1,
-            uid: self.owner.0,
-            gid: self.owner.1,
-            rdev: 0,
-            blksize: BLOCK_BYTES,
-            flags: 0,
-        }
-    }
-}
-
-fn file_type(kind: Kind) -> FileType {
-    match kind {
-        Kind::Dir => FileType::Directory,
-        Kind::Fact | Kind::Wish | Kind::Secret => FileType::RegularFile,
-        Kind::Link => FileType::Symlink,
-    }
-}
 
 fn code(errno: Errno) -> Code {
     match errno {

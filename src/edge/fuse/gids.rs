@@ -3,7 +3,6 @@
 //! In a thread of its own: a directory service may take long to answer.
 
 use std::{
-    collections::BTreeMap,
     io,
     sync::{
         Arc, PoisonError,
@@ -15,7 +14,7 @@ use std::{
 
 use nix::unistd::Group;
 
-use super::{Shared, lock};
+use super::shared::{Gids, Shared, lock};
 use crate::{
     core::{model::names::UnixGroup, world::view::View},
     tree,
@@ -23,9 +22,6 @@ use crate::{
 
 /// A group may be made, or get another number, at any time.
 const AGAIN: Duration = Duration::from_secs(10);
-
-/// By name; None: this box knows no such group, and then only root writes.
-pub(super) type Gids = BTreeMap<UnixGroup, Option<u32>>;
 
 /// Starts the thread. It also looks whenever something is sent, and ends with the sender.
 pub(super) fn start(shared: &Arc<Shared>) -> io::Result<SyncSender<()>> {

@@ -13,7 +13,10 @@ use std::{
     thread,
 };
 
-use super::{Shared, guarded, lock};
+use super::{
+    guarded,
+    shared::{Shared, lock},
+};
 use crate::tree;
 
 /// Starts the thread. It looks at the newest view whenever something is sent, and ends with the sender.
