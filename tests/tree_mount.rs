@@ -230,7 +230,7 @@ fn poll_on_state_wakes_when_its_text_changes_and_only_then() {
     assert_eq!(text(&mut file), "syncing 50%\n");
     assert!(polled(&file, 100).is_empty());
     // The volume goes.
-    site.change(|view| world::change_intent(view, |intent| drop(intent.volumes.remove("placed"))));
+    site.change(|view| world::change_intent(view, |intent| intent.volumes.remove("placed")));
     let events = polled(&file, 20_000);
     assert!(events.contains(PollFlags::POLLHUP), "{events:?}");
 }
@@ -331,7 +331,7 @@ fn a_volume_that_comes_back_is_alive_where_somebody_stood_in_the_removed_one() {
         if by == "here" {
             site.good("rmdir volumes/new; mkdir volumes/new");
         } else {
-            site.change(|view| world::change_intent(view, |intent| drop(intent.volumes.remove("new"))));
+            site.change(|view| world::change_intent(view, |intent| intent.volumes.remove("new")));
             while site.at.join("volumes/new").exists() {
                 sleep(Duration::from_millis(5));
             }

@@ -74,7 +74,7 @@ fn each_kind_of_trouble_has_its_word() {
                 i.volumes.get_mut("db").unwrap().size = None;
             });
         }),
-        ("creating", |v| change_intent(v, |i| drop(i.assignments.remove(&world::id(1))))),
+        ("creating", |v| change_intent(v, |i| i.assignments.remove(&world::id(1)))),
         ("creating", |v| born(v, false)),
         ("failed: box2: lvcreate: no room; try again", |v| {
             born(v, false);

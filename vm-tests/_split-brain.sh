@@ -1,6 +1,7 @@
 #!/bin/bash
 # DRBD 8.4 with two boxes, which cannot vote: one that is cut off goes on writing, and the other can be told to. health says split brain
 # when they meet, not for a mere cut; the way out in docs/troubleshooting.md works. With three boxes: 33-votes-84.sh.
+# With BY_HAND=yes it takes the way with DRBD's own tools.
 # deadline: 600
 . "$(dirname "$0")/_lib.sh"
 need_cluster 2
@@ -39,12 +40,16 @@ for try in $(seq 20); do
 done
 
 say "box2's writes are dropped"
-must box 2 "systemctl stop holdfast"
-box 2 "drbdadm disconnect db" || true
-must box 2 "drbdadm secondary db && drbdadm connect --discard-my-data db"
-box 1 "drbdadm connect db" || true
-until_box 2 120 "drbdadm dstate db | grep -qx UpToDate/UpToDate"
-must box 2 "systemctl start holdfast"
+if [ -n "${BY_HAND:-}" ]; then
+    must box 2 "systemctl stop holdfast"
+    box 2 "drbdadm disconnect db" || true
+    must box 2 "drbdadm secondary db && drbdadm connect --discard-my-data db"
+    box 1 "drbdadm connect db" || true
+    until_box 2 120 "drbdadm dstate db | grep -qx UpToDate/UpToDate"
+    must box 2 "systemctl start holdfast"
+else
+    must box 2 "echo only box1 >$V/db/check"
+fi
 must box 1 "grep -qx one /mnt/db/letter"
 must box 1 "holdfast wait db --synced --timeout 600"
 until_box 1 60 "! grep 'split brain' /cluster/health"

@@ -130,7 +130,7 @@ impl Machine {
             Step::GrowLv { lv, size } => self.lv(lv)?.size = *size,
             Step::WriteConf { resource, text } => {
                 let file = ConfFile::of(text, false);
-                let _ = self.conf()?.insert(resource.clone(), file);
+                self.conf()?.insert(resource.clone(), file);
             }
             Step::Adjust { .. } => self.adjust()?,
             Step::Seed { how, .. } => {

@@ -183,7 +183,7 @@ fn run(mounted: Mounted, mut view: View, receive: &Receiver<Event>, asked: &Aske
 fn grant(view: &mut View, wish: Wish) {
     match wish {
         Wish::MakeVolume(name) => world::add(view, world::volume(name.as_str(), 77, None)),
-        Wish::RemoveVolume(name) => world::change_intent(view, |intent| drop(intent.volumes.remove(&name))),
+        Wish::RemoveVolume(name) => world::change_intent(view, |intent| intent.volumes.remove(&name)),
         Wish::ChangeVolume(name, change) => world::change_intent(view, |intent| {
             change.apply(intent.volumes.get_mut(&name).unwrap());
         }),

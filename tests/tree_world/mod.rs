@@ -244,11 +244,11 @@ pub fn assign(view: &mut View, assignment: Assignment, version: DrbdVersion) {
             drbd.insert(assignment.resource.clone(), resource);
         });
     }
-    change_intent(view, |intent| drop(intent.assignments.insert(assignment.id.clone(), assignment)));
+    change_intent(view, |intent| intent.assignments.insert(assignment.id.clone(), assignment));
 }
 
 pub fn add(view: &mut View, volume: Volume) {
-    change_intent(view, |intent| drop(intent.volumes.insert(volume.name.clone(), volume)));
+    change_intent(view, |intent| intent.volumes.insert(volume.name.clone(), volume));
 }
 
 /// Three boxes with DRBD 9 and a volume in each state that does not come from trouble.
@@ -294,7 +294,7 @@ pub fn world() -> View {
         leg: Leg::new(0, Some(pool("main")), 1),
         keep: false,
     };
-    change_intent(&mut view, |intent| drop(intent.removals.insert("leave/9/box2/1".to_owned(), removal)));
+    change_intent(&mut view, |intent| intent.removals.insert("leave/9/box2/1".to_owned(), removal));
     view.plan = vec!["adjust web".to_owned(), "remove gone.res".to_owned()];
     view.counters = vec![("commits", 17), ("steps", 42)];
     view

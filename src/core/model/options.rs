@@ -17,7 +17,7 @@ use super::{
     drbd::DrbdVersion,
     refusal::{Errno, Refusal, quote},
     size::Size,
-    typed::{flag, pairs},
+    typed::{flag, pairs, words},
 };
 
 /// A section of the .res file.
@@ -216,6 +216,9 @@ impl Options {
             let known = TABLE.iter().find(|known| known.name.eq_ignore_ascii_case(name));
             let word = format!("{name}={value}");
             let spelled = known.and_then(|known| Some(format!("{}={}", known.name, known.spelling(value)?)));
+            if let Some(stray) = words(value).nth(1).filter(|_| spelled.is_none()) {
+                return Err(refuse(stray, LIKE));
+            }
             options.add(spelled.as_ref().unwrap_or(&word)).map_err(|why| refuse(&word, &why))?;
         }
         Ok(options)
@@ -340,7 +343,8 @@ mod tests {
             ("c-max-rate=249", "c-max-rate=249", "250 to 4194304 units of 1024 bytes"),
             ("c-max-rate=5000G", "c-max-rate=5000G", "250 to"),
             ("c-max-rate=99999999999999999999", "c-max-rate=99999999999999999999", "250 to"),
-            ("c-max-rate=1;", "c-max-rate=1;", "250 to"),
+            ("c-max-rate=1;", "c-max-rate=1", "250 to"),
+            ("c-max-rate=300;}", "}", "write none"),
             ("protocol=A protocol=B", "protocol=B", "twice"),
         ] {
             let refusal = Options::parse(text).unwrap_err();

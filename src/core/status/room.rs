@@ -25,6 +25,8 @@ struct Part<'a> {
     on: &'a BoxName,
     pool: &'a Pool,
     size: Size,
+    /// Free on disks that fail or are to go: neither used nor room.
+    idle: Size,
     /// What the trash has counts as room.
     room: Size,
 }
@@ -32,8 +34,11 @@ struct Part<'a> {
 fn parts<'a>(view: &'a View, pools: impl Iterator<Item = &'a Pool>) -> impl Iterator<Item = Part<'a>> {
     pools.flat_map(move |pool| {
         view.all_current().filter_map(move |(on, report)| {
-            let size = report.vgs.known()?.get(&pool.name)?.size;
-            Some(Part { on, pool, size, room: view.world().room(on, &pool.name)? })
+            let vg = report.vgs.known()?.get(&pool.name)?;
+            let avoided = view.world().avoided(on, report, &pool.name);
+            let idle = avoided.iter().filter_map(|device| vg.pvs.get(*device)).map(|free| free.bytes());
+            let (size, idle) = (vg.size, Size(idle.fold(0, u64::saturating_add)));
+            Some(Part { on, pool, size, idle, room: view.world().room(on, &pool.name)? })
         })
     })
 }
@@ -57,9 +62,9 @@ pub fn advice(view: &View) -> Vec<String> {
     parts.iter().filter_map(line).chain(lost).collect()
 }
 
-fn full(Part { on, pool, size, room }: &Part<'_>) -> Option<String> {
+fn full(Part { on, pool, size, idle, room }: &Part<'_>) -> Option<String> {
     let limit = Some(pool.warn_percent.unwrap_or(FULL_PERCENT)).filter(|limit| *limit > 0)?;
-    let used = u128::from(size.bytes().saturating_sub(room.bytes()));
+    let used = u128::from(size.bytes().saturating_sub(room.bytes()).saturating_sub(idle.bytes()));
     let percent = (used * 100).checked_div(size.bytes().into()).filter(|percent| *percent >= limit.into())?;
     Some(format!(
         "{on}: pool {0} is {percent}% full, {1} are left: plug another disk in, or move a copy away; pools/{0}/warn sets the limit",
