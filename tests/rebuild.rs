@@ -328,10 +328,10 @@ fn an_lv_that_no_file_names_is_named_and_left_alone() {
 #[test]
 fn only_a_box_with_a_copy_of_the_clusters_own_store_founds_and_any_may_bring() {
     let intent = three(NINE);
-    let voter = seen(&intent, &b(3), NINE);
-    let why = rebuild(&voter, true).unwrap_err();
+    let tie_breaker = seen(&intent, &b(3), NINE);
+    let why = rebuild(&tie_breaker, true).unwrap_err();
     assert!(why.contains("box1 box2"), "{why}");
-    let brought = Intent::from_records(rebuild(&voter, false).unwrap().records);
+    let brought = Intent::from_records(rebuild(&tie_breaker, false).unwrap().records);
     assert_eq!(brought.assignments.keys().map(VolumeId::as_str).collect::<Vec<_>>(), [DB]);
     let mut without = seen(&intent, &b(1), NINE);
     without.files.remove(META_NAME);
@@ -341,14 +341,14 @@ fn only_a_box_with_a_copy_of_the_clusters_own_store_founds_and_any_may_bring() {
 #[test]
 fn a_size_is_never_guessed() {
     let intent = three(NINE);
-    let mut voter = seen(&intent, &b(3), NINE);
+    let mut tie_breaker = seen(&intent, &b(3), NINE);
     let size = |seen: &Seen| rebuild(seen, false).map(|f| Intent::from_records(f.records).volumes["db"].size);
-    assert_eq!(size(&voter), Ok(Some(Size(64 << 20))), "from the device that runs");
+    assert_eq!(size(&tie_breaker), Ok(Some(Size(64 << 20))), "from the device that runs");
     // Where the LV leaves more than was asked for, the device has it.
-    voter.kernel.get_mut("db").unwrap().devices.get_mut(&0).unwrap().size_kib = (68 << 10) - 100;
-    assert_eq!(size(&voter), Ok(Some(Size(64 << 20))));
-    voter.kernel.clear();
-    assert!(size(&voter).unwrap_err().contains("the size of db cannot be known"));
+    tie_breaker.kernel.get_mut("db").unwrap().devices.get_mut(&0).unwrap().size_kib = (68 << 10) - 100;
+    assert_eq!(size(&tie_breaker), Ok(Some(Size(64 << 20))));
+    tie_breaker.kernel.clear();
+    assert!(size(&tie_breaker).unwrap_err().contains("the size of db cannot be known"));
     let mut away = seen(&intent, &b(1), NINE);
     away.vgs.get_mut("main").unwrap().lvs.retain(|lv| lv.name != "db.0");
     assert!(rebuild(&away, true).unwrap().notes[0].contains("is a disk away?"));

@@ -15,17 +15,16 @@
 //!
 //! Words, each for one thing:
 //!
-//! - *leg*: a volume's part on one box, with a replica or without. Its *life* counts: an LV of an earlier
-//!   life is never taken for it.
+//! - *leg*: a volume's part on one box. Its *life* counts: an LV of an earlier life is never taken for it.
 //! - *replica*: a leg with data. What users read calls it a copy.
-//! - *tie-breaker*: a leg without data that is there for DRBD 9's quorum. A *client* is one that is there to
-//!   be opened.
-//! - *removal*: the order to a box to take its leg down.
-//! - *meta resource*: the small DRBD resource with the *cluster store*. Each box has a *box store* besides,
-//!   on its system disk.
-//! - *vote*: what boxes give one replica of a fenced volume on DRBD 8.4, which has no quorum.
+//! - *tie-breaker*: a leg without data, for DRBD 9's quorum. A *client* is one that is there to be opened.
+//! - *removal*: the order to a box to take its leg down. Only boxes *leave*.
+//! - *meta resource*: DRBD under the *cluster's own store*. A *box's own store* is on its system disk.
+//! - *voter*: a box that gives its vote to one replica of a fenced volume on DRBD 8.4, which has no quorum.
 //! - *first copy*, `seed` in code: the replica that is declared UpToDate when a volume is made.
-//! - *nine*, *eight*: the two DRBDs, 9 and 8.4.
+//! - *lane*: what a job is about, like `volumes/db`. One job of a lane runs at a time.
+//! - *settled*: udev's word, said of a disk that has stopped changing.
+//! - *generation*: which DRBD, *nine* (9) or *eight* (8.4).
 
 pub mod leader;
 pub mod model;

@@ -354,8 +354,8 @@ fn volume(seen: &Seen, a: &Assignment) -> Result<Volume, String> {
 /// theirs.
 fn clients(a: &Assignment) -> BTreeSet<BoxName> {
     let none = BTreeSet::new();
-    let (voters, wanted) = tie_breakers(a, &none, false);
-    if voters.len() > wanted { voters.into_iter().cloned().collect() } else { none }
+    let (breakers, wanted) = tie_breakers(a, &none, false);
+    if breakers.len() > wanted { breakers.into_iter().cloned().collect() } else { none }
 }
 
 /// 8.4: who is Primary now stays it.

@@ -128,7 +128,7 @@ fn keeps_what_it_is(
             Some(now) => require(now.node_id == leg.node_id, 6, "a node id changes")?,
             None => {
                 let told = after.removals.values().any(|l| l.id == old.id && &l.on == on && &l.leg == leg);
-                require(told, 1, "a voter goes, and its box is not told")?;
+                require(told, 1, "a tie-breaker goes, and its box is not told")?;
             }
         }
     }
@@ -141,15 +141,15 @@ fn legs_are_where_they_may_be(
     old: Option<&Assignment>,
 ) -> Result<(), String> {
     let diskful = new.replicas().count();
-    let voters = new.legs.len() - diskful;
+    let tie_breakers = new.legs.len() - diskful;
     // A box that stays without its copy votes until it is known that another one does.
-    require(diskful >= 1 && voters <= 2, 0, "no replica, or three voters")?;
+    require(diskful >= 1 && tie - breakers <= 2, 0, "no replica, or three tie-breakers")?;
     require(
         new.seed.as_ref().is_some_and(|s| new.replicas().any(|d| d == s)),
         1,
         "a seed that is no replica",
     )?;
-    require(before.major >= 9 || (diskful <= 2 && voters == 0), 0, "more than DRBD 8.4 can do")?;
+    require(before.major >= 9 || (diskful <= 2 && tie - breakers == 0), 0, "more than DRBD 8.4 can do")?;
     for (on, leg) in &new.legs {
         require(before.intent.members.contains_key(on), 0, "a leg on no box")?;
         let there = old.and_then(|old| old.legs.get(on));

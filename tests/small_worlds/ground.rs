@@ -41,14 +41,14 @@ pub const GROWN: Size = Size(256 << 20);
 pub enum Seat {
     No,
     Replica,
-    Voter,
+    TieBreaker,
 }
 
 /// What this box has to give up.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Goes {
     Nothing,
-    /// Its leg of the volume itself: a replica or a voter.
+    /// Its leg of the volume itself: a replica or a tie-breaker.
     This(Seat),
     /// Its leg of a volume that had the name before: another id, another minor.
     Old(Seat),
@@ -245,7 +245,7 @@ fn assignment(nth: Nth, order: &Order) -> Option<Assignment> {
         let pool = match seat {
             Seat::No => return None,
             Seat::Replica => Some(pool("main")),
-            Seat::Voter => None,
+            Seat::TieBreaker => None,
         };
         let life = if n == ME { order.life } else { 1 };
         Some((names[n].clone(), Leg::new(u8::try_from(n).unwrap(), pool, life)))
@@ -309,7 +309,7 @@ fn removal(nth: Nth, order: &Order) -> Option<Record> {
         Goes::Nothing => return None,
         Goes::This(seat) => (nth.id(order), Whose::Own, seat),
         Goes::Old(seat) => (nth.old_id(), Whose::Old, seat),
-        Goes::Elsewhere => (nth.id(order), Whose::Own, Seat::Voter),
+        Goes::Elsewhere => (nth.id(order), Whose::Own, Seat::TieBreaker),
     };
     let on = if order.goes == Goes::Elsewhere { 2 } else { ME };
     let pool = (seat == Seat::Replica).then(|| pool("main"));
@@ -464,7 +464,7 @@ pub fn link_ids(order: &Order) -> [Option<u8>; 2] {
     }
     [(0, seats[0]), (2, seats[2])].map(|(id, seat)| {
         // Two without a disk have nothing to say to each other.
-        let needed = seat != Seat::No && (seat == Seat::Replica || seats[ME] != Seat::Voter);
+        let needed = seat != Seat::No && (seat == Seat::Replica || seats[ME] != Seat::TieBreaker);
         needed.then_some(id)
     })
 }

@@ -182,7 +182,7 @@ fn tries(case: &Case<'_>) -> Option<&'static str> {
 fn others(order: &Order, kind: OtherIs) -> [OtherIs; 2] {
     let seats = order.seats.unwrap_or([Seat::No; 3]);
     [seats[0], seats[2]].map(|seat| match (seat, kind) {
-        (Seat::Voter, OtherIs::There { .. }) => there(LvIs::Absent, Some(DiskState::Diskless)),
+        (Seat::TieBreaker, OtherIs::There { .. }) => there(LvIs::Absent, Some(DiskState::Diskless)),
         _ => kind,
     })
 }

@@ -63,10 +63,10 @@ fn who_missed_an_answer_is_linked_anew_by_a_primary() {
     assert_eq!(missed(Role::Secondary, DiskState::Negotiating), [""; 0]);
 }
 
-/// A volume that was open on the box of its voter did not grow until it was closed: the voter cannot resize,
+/// A volume that was open on the box of its tie-breaker did not grow until it was closed: the tie-breaker cannot resize,
 /// and the replicas left it to the Primary.
 #[test]
-fn a_volume_that_is_open_on_its_voter_grows() {
+fn a_volume_that_is_open_on_its_tie_breaker_grows() {
     let order = Order { seats: Some([VOTE, DISK, DISK]), grown: true, seed: ME, ..PLAIN };
     let open = LinkIs::There(
         ConnectionState::Connected,

@@ -37,9 +37,9 @@ pub fn each<T: Sync, R: Send>(items: &[T], work: impl Fn(&T) -> R + Sync) -> Vec
 
 pub const NO: Seat = Seat::No;
 pub const DISK: Seat = Seat::Replica;
-pub const VOTE: Seat = Seat::Voter;
+pub const VOTE: Seat = Seat::TieBreaker;
 
-/// Who can have what. DRBD 8.4 knows two replicas and no voters.
+/// Who can have what. DRBD 8.4 knows two replicas and no tie-breakers.
 pub const SEATS_9: [[Seat; 3]; 8] = [
     [NO, DISK, NO],
     [DISK, DISK, NO],

@@ -56,7 +56,7 @@ pub enum Phase {
     /// Replicas on the first so many boxes; what their kernels say.
     Built {
         replicas: usize,
-        voter: bool,
+        tie_breaker: bool,
         born: bool,
         up: Option<DiskState>,
         open: bool,
@@ -191,22 +191,22 @@ impl Small {
     }
 
     fn phase(&mut self, phase: Phase) {
-        let legs = |replicas: usize, voter: bool| {
+        let legs = |replicas: usize, tie_breaker: bool| {
             let mut legs: Vec<_> = (0..replicas).map(|n| leg(n, true)).collect();
-            legs.extend(voter.then(|| leg(2, false)));
+            legs.extend(tie_breaker.then(|| leg(2, false)));
             legs
         };
         match phase {
             Phase::None => {}
             Phase::Unsized => self.put(Record::Volume(volume("db", "a", None))),
             Phase::Sized => self.put(Record::Volume(volume("db", "a", Some(SIZE)))),
-            Phase::Built { replicas, voter, born, .. } => {
+            Phase::Built { replicas, tie_breaker, born, .. } => {
                 let wish = Volume {
                     replicas: Some(u8::try_from(replicas).unwrap()),
                     ..volume("db", "a", Some(SIZE))
                 };
                 self.put(Record::Volume(wish));
-                let a = assignment("db", "a", 1000, legs(replicas, voter));
+                let a = assignment("db", "a", 1000, legs(replicas, tie - breaker));
                 self.put(Record::Assignment(Assignment { born, ..a }));
             }
             Phase::Leaving(replicas) => {
@@ -348,7 +348,8 @@ fn resource(a: &Assignment, on: &BoxName, disk: DiskState, open: bool, major: u8
 
 pub fn phases(major: u8) -> Vec<Phase> {
     use DiskState::{Inconsistent, UpToDate};
-    let built = |replicas, voter, born, up| Phase::Built { replicas, voter, born, up, open: false };
+    let built =
+        |replicas, tie_breaker, born, up| Phase::Built { replicas, tie_breaker, born, up, open: false };
     let mut phases =
         vec![Phase::None, Phase::Unsized, Phase::Sized, Phase::Leaving(1), Phase::Leaving(2), Phase::Gone];
     phases.extend([
@@ -360,7 +361,7 @@ pub fn phases(major: u8) -> Vec<Phase> {
         built(2, false, false, Some(UpToDate)),
         built(2, false, true, Some(UpToDate)),
         built(2, false, true, None),
-        Phase::Built { replicas: 2, voter: false, born: true, up: Some(UpToDate), open: true },
+        Phase::Built { replicas: 2, tie_breaker: false, born: true, up: Some(UpToDate), open: true },
     ]);
     if major >= 9 {
         phases.extend([

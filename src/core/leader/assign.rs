@@ -216,7 +216,7 @@ fn is_decided(intent: &Intent, volume: &Volume, drbd: DrbdVersion) -> bool {
         && is_complete(intent, a, replicas, drbd, &volume.clients)
 }
 
-/// Born, and it has all replicas, all clients and the voter that it can have.
+/// Born, and it has all replicas, all clients and the tie-breaker that it can have.
 fn is_complete(
     intent: &Intent,
     a: &Assignment,
@@ -225,9 +225,9 @@ fn is_complete(
     clients: &Clients,
 ) -> bool {
     let everywhere = || intent.staying().all(|member| a.legs.contains_key(&member.name));
-    let (voters, wanted) = tie_breakers(a, clients, false);
-    let voter = voters.len() == wanted || voters.len() < wanted && everywhere();
-    let diskless = voter && clients.iter().all(|name| a.legs.contains_key(name));
+    let (breakers, wanted) = tie_breakers(a, clients, false);
+    let tie_broken = breakers.len() == wanted || breakers.len() < wanted && everywhere();
+    let diskless = tie_broken && clients.iter().all(|name| a.legs.contains_key(name));
     let fenced = a.fenced || !res_file::may_fence(a, &intent.members, drbd);
     // Whether clients vote hangs on what the boxes can.
     let sure = clients.is_empty() && !a.legs.values().any(|leg| leg.silent);

@@ -276,7 +276,7 @@ fn find_free(
     )
 }
 
-/// A voter's box may become a replica's.
+/// A tie-breaker's box may become a replica's.
 pub fn add_replicas(intent: &Intent, a: &mut Assignment, boxes: &[BoxName], pool: &PoolName) {
     for name in boxes {
         let tie_breaker = a.legs.get(name).map(|leg| (leg.node_id, leg.life));
@@ -366,7 +366,7 @@ pub fn begin_anew(
     (alone, txn)
 }
 
-/// DRBD 9: an even number of replicas gets a diskless voter where there is a box for it, unless clients break
+/// DRBD 9: an even number of replicas gets a tie-breaker where there is a box for it, unless clients break
 /// a tie; an odd one needs none.
 pub fn check_tie_breaker(world: &World<'_>, a: &mut Assignment, wanted: &Wanted<'_>) -> Option<Removal> {
     if !wanted.drbd.is_9() || a.legs.is_empty() {

@@ -240,7 +240,7 @@ impl Intent {
         self.groups.get(&volume.group)
     }
 
-    /// How many diskful replicas a volume is to have: its own wish, the boxes it names, or its group's
+    /// How many replicas a volume is to have: its own wish, the boxes it names, or its group's
     /// default.
     pub fn replicas_of(&self, volume: &Volume) -> u8 {
         match (&volume.replicas, &volume.place) {

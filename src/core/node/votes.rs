@@ -111,7 +111,7 @@ impl Node {
     fn sides<'a>(&'a self, a: &'a Assignment) -> impl Iterator<Item = &'a BoxName> {
         let removals =
             self.intent.removals_of(&a.id).map(|(_, removal)| removal).filter(|removal| removal.is_linked());
-        let leaving = removals.map(|leave| &leave.on).filter(|on| !a.legs.contains_key(*on));
+        let leaving = removals.map(|removal| &removal.on).filter(|on| !a.legs.contains_key(*on));
         a.replicas().chain(leaving)
     }
 

@@ -301,7 +301,7 @@ impl PlanCache {
         self.claims.iter().chain(self.parts.values().map(|p| &p.job).filter(|j| !j.steps.is_empty()))
     }
 
-    /// The leaves that this box has nothing left of. `idle` says of a lane that nothing runs in it and
+    /// The removals that this box has nothing left of. `idle` says of a lane that nothing runs in it and
     /// that all it did has been looked at: what is being made now is not seen yet.
     pub fn left(&self, idle: impl Fn(&str) -> bool) -> BTreeSet<String> {
         let cleared = self.parts.values().filter(|p| !p.cleared.is_empty() && idle(&p.job.lane));

@@ -393,24 +393,24 @@ fn concerned(view: &View, wish: &DiskWish, pool: &PoolName) -> String {
 fn meta(view: &View) -> Vec<String> {
     let Some(meta) = view.intent.meta() else { return Vec::new() };
     let mut lines = Vec::new();
-    let diskful: BTreeSet<_> = meta.replicas().collect();
+    let replicas: BTreeSet<_> = meta.replicas().collect();
     let pools: BTreeSet<_> = meta.legs.values().filter_map(|leg| leg.pool.as_ref()).collect();
     let others = view.all_current().filter(|(name, report)| {
         let vgs = report.vgs.known();
         let stays = |member: &Member| !member.leaving && member.duty == Duty::Active;
         let stays = view.intent.members.get(*name).is_some_and(stays);
         stays
-            && !diskful.contains(name)
+            && !replicas.contains(name)
             && vgs.is_some_and(|vgs| pools.iter().any(|pool| vgs.contains_key(*pool)))
     });
     let others: Vec<_> = others.map(|(name, _)| name.to_string()).collect();
     let drbd = view.all_current().find_map(|(_, report)| report.drbd_version);
     let wanted = drbd.map_or(1, |drbd| META_REPLICAS.min(place::replicas_max(drbd)));
-    if diskful.len() < wanted && !others.is_empty() {
+    if replicas.len() < wanted && !others.is_empty() {
         lines.push(format!(
             "the cluster's own state has {} of {wanted} copies, and {} can hold another: it is made by itself, one after \
              the other; if this stays, see `errors`",
-            diskful.len(),
+            replicas.len(),
             others.join(" ")
         ));
     }
@@ -638,7 +638,7 @@ fn frozen(view: &View, assignment: &Assignment, about: &str) -> Vec<String> {
     view.all_current().filter_map(line).collect()
 }
 
-/// The same of the wishes, where one of the two leads: whose writes count is settled.
+/// The same of the wishes, where one of the two leads: whose writes count is decided.
 fn split_meta(view: &View, meta: &Assignment) -> Option<String> {
     let leader = view.leader.as_ref()?;
     let mut others = meta.replicas().filter(|name| *name != leader);

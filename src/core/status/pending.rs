@@ -46,10 +46,10 @@ fn lacks_vote(view: &View, a: &Assignment, drbd: DrbdVersion) -> bool {
             && clash(&world, a, on).is_none()
             && world.drbd(on).is_some_and(DrbdVersion::is_9)
     };
-    let voters: Vec<_> = Replica::all(&world, a).filter(|leg| leg.leg.only_votes()).collect();
-    if voters.is_empty() {
+    let breakers: Vec<_> = Replica::all(&world, a).filter(|leg| leg.leg.only_votes()).collect();
+    if breakers.is_empty() {
         return view.intent.staying().any(|member| can(&member.name) && !a.legs.contains_key(&member.name));
     }
     // One that had a copy gets its vote only when nobody uses the device there.
-    voters.iter().any(|leg| can(leg.on) && if leg.leg.had_copy { leg.is_idle() } else { !is_there(leg) })
+    breakers.iter().any(|leg| can(leg.on) && if leg.leg.had_copy { leg.is_idle() } else { !is_there(leg) })
 }

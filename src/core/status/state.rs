@@ -112,7 +112,7 @@ pub fn volume_state(view: &View, volume: &Volume) -> State {
 pub(super) fn is_moving(view: &View, volume: &Volume, assignment: &Assignment) -> bool {
     let mut removals = view.intent.removals_of(&volume.id).map(|(_, l)| l).filter(|l| l.is_linked());
     spare(view, volume, assignment).next().is_some()
-        || removals.any(|leave| view.current(&leave.on).is_some())
+        || removals.any(|removal| view.current(&removal.on).is_some())
 }
 
 /// A volume's state, with what is waited for where that has been so for a while: `state`, `status`.

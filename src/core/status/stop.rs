@@ -85,9 +85,9 @@ fn costs(view: &View, leg: &Replica<'_>) -> Vec<String> {
         line(format!("{left} of its {} boxes would be left, which is no majority", a.legs.len()));
     }
     // See `quorum-minimum-redundancy` in `res_file`.
-    let diskful = a.replicas().count();
-    if nine && a.is_meta() && diskful > 2 && (1..majority(diskful)).contains(&copies) {
-        line(format!("{copies} of its {diskful} copies would be left, which is no majority"));
+    let replicas = a.replicas().count();
+    if nine && a.is_meta() && replicas > 2 && (1..majority(replicas)).contains(&copies) {
+        line(format!("{copies} of its {replicas} copies would be left, which is no majority"));
     }
     let (members, others) =
         (view.intent.members.len(), view.alive.iter().filter(|other| *other != name).count());

@@ -100,7 +100,7 @@ pub fn copies_on(view: &View, name: &BoxName) -> usize {
     let goes = |a: &Assignment| !a.is_meta() || meta_has_place(&view.world(), a);
     let there = view.intent.assignments.values().filter(|a| a.replicas().any(|holder| holder == name));
     let copies = there.filter(|a| goes(a)).count();
-    copies + view.intent.removals.values().filter(|leave| &leave.on == name).count()
+    copies + view.intent.removals.values().filter(|removal| &removal.on == name).count()
 }
 
 fn disks(report: &Report) -> String {
@@ -148,16 +148,16 @@ fn place(view: &View, assignment: &Assignment) -> String {
             None => format!("({name}{star})"),
         }
     };
-    let voters = assignment.legs.iter().filter(|(_, leg)| leg.pool.is_none()).map(|(name, _)| name);
-    assignment.replicas().chain(voters).map(word).collect::<Vec<_>>().join(" ")
+    let diskless = assignment.legs.iter().filter(|(_, leg)| leg.pool.is_none()).map(|(name, _)| name);
+    assignment.replicas().chain(diskless).map(word).collect::<Vec<_>>().join(" ")
 }
 
 /// Removed volumes of which some box still has a part: resource to boxes.
 fn dying(view: &View) -> Vec<String> {
     let mut left: BTreeMap<&str, Vec<&BoxName>> = BTreeMap::new();
-    for leave in view.intent.removals.values() {
-        if !view.intent.assignments.contains_key(&leave.id) {
-            left.entry(leave.resource.as_str()).or_default().push(&leave.on);
+    for removal in view.intent.removals.values() {
+        if !view.intent.assignments.contains_key(&removal.id) {
+            left.entry(removal.resource.as_str()).or_default().push(&removal.on);
         }
     }
     let words = |boxes: &[&BoxName]| {

@@ -115,9 +115,9 @@ fn a_disk_is_attached_apart_from_all_good_peers_but_one() {
     let mut used = with(Role::Secondary, Diskless, [UpToDate; 2]);
     used.peers.get_mut(&2).unwrap().role = Role::Primary;
     assert_eq!(late_at_attach(&used), [1].into());
-    let mut voter = with(Role::Secondary, Diskless, [UpToDate, Diskless]);
-    voter.peers.get_mut(&2).unwrap().devices.get_mut(&0).unwrap().client = true;
-    assert_eq!(late_at_attach(&voter), [2].into());
+    let mut tie_breaker = with(Role::Secondary, Diskless, [UpToDate, Diskless]);
+    tie_breaker.peers.get_mut(&2).unwrap().devices.get_mut(&0).unwrap().client = true;
+    assert_eq!(late_at_attach(&tie_breaker), [2].into());
     assert!(late_at_attach(&with(Role::Secondary, UpToDate, [UpToDate; 2])).is_empty());
     let text = "    on \"a\" {\n        disk none;\n    }\n    on \"b\" {\n        disk \"/dev/x\";\n    }\n";
     assert!(["a", "b", "c"].map(|host| ResFile(text).has_disk_on(host)) == [false, true, false]);

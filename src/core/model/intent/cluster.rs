@@ -210,7 +210,7 @@ fn is_none(policy: &Policy) -> bool {
 pub struct Group {
     /// Its name.
     pub name: GroupName,
-    /// How many diskful replicas.
+    /// How many replicas.
     pub replicas: u8,
     /// Which pool.
     pub pool: PoolName,

@@ -135,7 +135,7 @@ impl Volume {
     }
 }
 
-/// One replica or voter of a resource on one box.
+/// One replica or tie-breaker of a resource on one box.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Leg {
     /// DRBD 9's node id within the resource; never changes while the leg exists.
