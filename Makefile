@@ -12,7 +12,7 @@ SEEDS ?= 2000
 CHAOS_CUTS ?= 100
 FROM ?= 0
 
-.PHONY: demo test build unit lint vm-test contracts chaos no-votes zoo stock soak release install deb setup clean
+.PHONY: demo test build unit lint vm-test contracts chaos no-votes zoo stock stock-up soak release install deb setup clean
 
 demo: setup
 	bash vm-tests/demo
@@ -59,6 +59,10 @@ zoo: release
 # An ordinary Debian, installed as docs/install.md says, through reboots and power cuts. Half an hour for each of RELEASES.
 stock: release
 	bash vm-tests/run _stock-debian
+
+# Three such boxes with the package and a blank disk each, to try things by hand.
+stock-up: release
+	PARTS=by_hand bash vm-tests/_stock-debian.sh
 
 # Simulated clusters under faults, as many as asked for, on all cores.
 soak: setup

@@ -2,7 +2,8 @@
 # A box that has holdfast's package comes back after a reboot, a power cut, and without one of its disks, with its volume
 # mounted by /etc/fstab; nobody waits for a volume before they can log in. On ordinary Debian: its own kernel, initramfs and units.
 # An upgrade and the removal of the package touch no volume.
-# DEB names the package, if it was made before. RELEASES="bookworm trixie" names the releases, one after the other. BOXES=3: then three boxes, cut off all at once.
+# DEB names the package, if it was made before. RELEASES="bookworm trixie" names the releases, one after the other.
+# PARTS names what is done on each: one_box (if not said), three_boxes, by_hand. BOXES=3 is the first two.
 # QUICK=yes: only the reboot and the power cut. DRBD_MODULES=DIR has DRBD 9's modules for the release's kernel.
 # deadline: 5400
 . "$(dirname "$0")/_lib.sh"
@@ -60,11 +61,7 @@ install() {
 # volume NAME SPEC: db, with a file system, mounted by a line of fstab.
 volume() {
     must at "$1" "mkdir /cluster/volumes/db && echo '$2' >/cluster/volumes/db/spec && holdfast wait --timeout 120 db"
-    # DRBD 9 promotes by itself.
-    if at "$1" "grep ^8 /cluster/nodes/$1/drbd"; then
-        must at "$1" "echo primary >/cluster/volumes/db/on/$1/role"
-        eventually 60 at "$1" "grep -x $1 /cluster/volumes/db/used-by"
-    fi
+    must at "$1" "holdfast wait --timeout 120 --primary db"
     must at "$1" "mkfs.ext4 -q /cluster/volumes/db/device && mkdir -p /srv/db
         echo '/cluster/volumes/db/device /srv/db ext4 _netdev,nofail,x-systemd.requires=holdfast-volume@db.service 0 0' >>/etc/fstab
         systemctl daemon-reload && systemctl start srv-db.mount && echo by itself >/srv/db/letter && sync"
@@ -124,13 +121,39 @@ one_box() {
     end_all
 }
 
-three_boxes() {
-    local n join
+# all_on: n1 to n3 get power at the same time.
+all_on() {
+    local n pid pids=()
+    started=(n1 n2 n3)
+    for n in 1 2 3; do
+        on "n$n" "$work/disk$n" &
+        pids+=($!)
+    done
+    for pid in "${pids[@]}"; do wait "$pid" || fail "a box did not come up"; done
+}
+
+# three_new: n1 to n3, each with the package and a blank disk.
+three_new() {
+    local n
     for n in 1 2 3; do
         truncate -s 1G "$work/disk$n"
         must "$stock/image.sh" box "$work" "n$n" "10.9.0.$n"
-        on "n$n" "$work/disk$n"
     done
+    all_on
+}
+
+by_hand() {
+    three_new
+    echo "n1, n2 and n3 are up, each with a blank /dev/vdb. In another terminal:"
+    echo "    $stock/box.py sh $work n1 'holdfast init --disk /dev/vdb --name lab'"
+    echo "    $stock/box.py reboot $work n1"
+    read -r -p "Enter ends them. " || :
+    end_all
+}
+
+three_boxes() {
+    local n join
+    three_new
     must at n1 "holdfast init --disk /dev/vdb --name stock"
     for n in 2 3; do
         eventually 60 at n1 "grep -x n1 /cluster/leader"
@@ -139,17 +162,20 @@ three_boxes() {
     done
     eventually 120 at n1 "[ \"\$(head -n 1 /cluster/health)\" = ok ]"
     volume n1 "size=64M place=n1,n2"
+    for n in 3 2 1; do
+        say "$1: n$n of three boxes reboots"
+        must "$stock/box.py" reboot "$work" "n$n"
+        mounted n1
+    done
     say "$1: three boxes, cut off all at once"
     end_all
-    for n in 1 2 3; do on "n$n" "$work/disk$n" & done
-    wait
-    started=(n1 n2 n3)
+    all_on
     mounted n1
     end_all
 }
 
+[ "${BOXES:-1}" != 3 ] || PARTS="one_box three_boxes"
 for release in ${RELEASES:-bookworm}; do
     install "$release"
-    one_box "$release"
-    [ "${BOXES:-1}" != 3 ] || three_boxes "$release"
+    for part in ${PARTS:-one_box}; do "$part" "$release"; done
 done
