@@ -143,13 +143,13 @@ fn legs_are_where_they_may_be(
     let diskful = new.replicas().count();
     let tie_breakers = new.legs.len() - diskful;
     // A box that stays without its copy votes until it is known that another one does.
-    require(diskful >= 1 && tie - breakers <= 2, 0, "no replica, or three tie-breakers")?;
+    require(diskful >= 1 && tie_breakers <= 2, 0, "no replica, or three tie-breakers")?;
     require(
         new.seed.as_ref().is_some_and(|s| new.replicas().any(|d| d == s)),
         1,
         "a seed that is no replica",
     )?;
-    require(before.major >= 9 || (diskful <= 2 && tie - breakers == 0), 0, "more than DRBD 8.4 can do")?;
+    require(before.major >= 9 || (diskful <= 2 && tie_breakers == 0), 0, "more than DRBD 8.4 can do")?;
     for (on, leg) in &new.legs {
         require(before.intent.members.contains_key(on), 0, "a leg on no box")?;
         let there = old.and_then(|old| old.legs.get(on));

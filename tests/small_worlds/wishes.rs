@@ -206,7 +206,7 @@ impl Small {
                     ..volume("db", "a", Some(SIZE))
                 };
                 self.put(Record::Volume(wish));
-                let a = assignment("db", "a", 1000, legs(replicas, tie - breaker));
+                let a = assignment("db", "a", 1000, legs(replicas, tie_breaker));
                 self.put(Record::Assignment(Assignment { born, ..a }));
             }
             Phase::Leaving(replicas) => {
