@@ -12,7 +12,7 @@ SEEDS ?= 2000
 CHAOS_CUTS ?= 100
 FROM ?= 0
 
-.PHONY: demo test build unit lint vm-test contracts chaos no-votes zoo stock stock-up soak release install deb setup clean
+.PHONY: demo test build unit lint vm-test contracts chaos no-votes zoo stock stock-up soak bench release install deb setup clean
 
 demo: setup
 	bash vm-tests/demo
@@ -64,9 +64,13 @@ stock: release
 stock-up: release
 	PARTS=by_hand bash vm-tests/_stock-debian.sh
 
-# Simulated clusters under faults, as many as asked for, on all cores.
+# Simulated clusters under faults, as many as asked for, on all cores. HURRY=yes: with an operator in a hurry.
 soak: setup
 	SEEDS=$(SEEDS) FROM=$(FROM) $(CARGO) run --quiet --release --example soak
+
+# What an operation costs one daemon with 100 volumes and with 10,000.
+bench: setup
+	$(CARGO) run --quiet --release --example scale
 
 release: setup
 	$(CARGO) build --release

@@ -32,10 +32,15 @@ on() {
     eventually 60 at "$1" "ip -4 address show scope global | grep inet"
 }
 
+# is_well NAME: health says ok there, or what it says is shown.
+is_well() {
+    eventually 120 at "$1" "cat /cluster/health; head -n 1 /cluster/health | grep -qx ok"
+}
+
 # mounted NAME: its volume is mounted by itself, with what was written, and nothing is wrong.
 mounted() {
     eventually 200 at "$1" "grep -x 'by itself' /srv/db/letter"
-    eventually 60 at "$1" "[ \"\$(head -n 1 /cluster/health)\" = ok ]"
+    is_well "$1"
 }
 
 # install RELEASE: $work/tree and what boots it.
@@ -160,7 +165,7 @@ three_boxes() {
         join=$(at n1 "cat /cluster/token")
         must at "n$n" "holdfast join $join"
     done
-    eventually 120 at n1 "[ \"\$(head -n 1 /cluster/health)\" = ok ]"
+    is_well n1
     volume n1 "size=64M place=n1,n2"
     for n in 3 2 1; do
         say "$1: n$n of three boxes reboots"
