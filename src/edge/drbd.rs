@@ -33,7 +33,7 @@ use crate::core::{
         numbers::META_NAME,
         report::Known,
         res_file::{ConfFile, ResFile},
-        step::{Only, SeedHow, StepClass, StepError},
+        step::{Only, SeedHow, StepClass, StepError, check_forgotten},
     },
     plan::missing_disks,
 };
@@ -343,6 +343,7 @@ impl Drbd {
             if self.is_9() && !attaches {
                 Only::Spare.check(&found)?;
             }
+            check_forgotten(&found, forget)?;
             for node_id in late_at_attach(&each).into_iter().filter(|_| attaches) {
                 // Refused to a Primary that would lose its quorum by that; then it is tried as it is.
                 let cut = self.drbdsetup().args(["disconnect", resource, &node_id.to_string()]);

@@ -21,7 +21,7 @@ use crate::core::{
         names::BoxName,
         report::{Known, Source},
         res_file::{self, ConfFile},
-        step::{Job, Only, Step, StepClass, StepError},
+        step::{Job, Only, Step, StepClass, StepError, check_forgotten},
     },
     node::{Facts, Input, Output},
     plan::missing_disks,
@@ -476,6 +476,7 @@ impl World {
         if self.version.is_9() && !ResFile(text).has_disk_on(machine.name.as_str()) {
             kernels.look(at, resource).map_or(Ok(()), |found| Only::Spare.check(&found.as_one()))?;
         }
+        kernels.look(at, resource).map_or(Ok(()), |found| check_forgotten(&found, forget))?;
         let named = |name: &str| boxes.iter().position(|m| m.name.as_str() == name);
         let backing = |path: &str| machine.storage.by_path(path);
         let adjusted = kernels.adjust(at, text, &named, machine.name.as_str(), &backing);

@@ -26,6 +26,7 @@ use crate::core::model::{
     intent::{Assignment, Intent, Record, Stamp, Volume},
     names::{BoxName, DiskIdent, VolumeId},
     res_file,
+    wish::Wish,
 };
 
 /// An invariant that does not hold.
@@ -48,6 +49,11 @@ pub struct Checker {
     pub head: Version,
     /// Leaders whose store lacks commits that a daemon knows: they take them over.
     behind: BTreeSet<BoxId>,
+    /// The box that last opened the store by an operator's order.
+    ordered: Option<BoxId>,
+    /// That order gave up commits, or a store that was not gone: what `holdfast takeover` warns of. There is
+    /// no one order of commits any more, so invariants 3 and 4 are void. Those about volumes still hold.
+    pub forked: bool,
     /// The newest durable wishes and assignments.
     pub durable: Records,
     /// The newest write to each volume that its writer was told of.
@@ -78,7 +84,8 @@ pub struct Checker {
 impl Checker {
     /// An invariant does not hold; only the first counts.
     pub fn fail(&mut self, invariant: u8, text: String) {
-        if self.broken.is_none() && !self.off {
+        let void = self.off || self.forked && matches!(invariant, 3 | 4);
+        if self.broken.is_none() && !void {
             self.broken = Some(Broken { invariant, text });
         }
     }
@@ -174,7 +181,8 @@ impl World {
             && assignments(&self.check.durable).all(|a| {
                 let fine =
                     self.replicas(&a.id).filter(|(on, lv)| hit(*on, lv) || good(&a.id, *on, lv)).count();
-                let spared = self.replicas(&a.id).any(|(on, lv)| !hit(on, lv));
+                let stays = |on: BoxId| a.replicas().any(|name| *name == self.boxes[on].name);
+                let spared = self.replicas(&a.id).any(|(on, lv)| !hit(on, lv) && stays(on));
                 let primary = self.kernels.look(at, &a.resource).filter(|r| r.role == Role::Primary);
                 let seen = |r: Resource| r.peers.values().all(|p| p.connection == ConnectionState::Connected);
                 let votes = self.version.is_9() || a.fenced;
@@ -269,6 +277,14 @@ impl World {
         let minds = self.boxes.iter().filter_map(|machine| machine.mind.as_ref());
         let is_known = minds.map(|mind| mind.node.intent().stamp).any(|stamp| Some(stamp) >= newest);
         let lacks = !self.kernels.descends(content, self.check.head);
+        let life = self.life(at);
+        let orders =
+            |a: &Asked| matches!(a.wish, Wish::TakeOver(_)) && (a.at, a.life) == (at, life) && !a.refused;
+        if self.check.asked.values().any(orders) {
+            self.check.ordered = Some(at);
+        }
+        // The first opening by order loses nothing that a daemon knows.
+        self.check.forked |= lacks && self.check.ordered.is_some_and(|by| by != at || !is_known);
         if lacks && is_known {
             self.check.behind.insert(at);
         } else {

@@ -436,6 +436,7 @@ impl World {
 
     /// What lies on them works or does not, and udev says that something changed.
     fn drives_changed(&mut self, at: BoxId) {
+        self.boxes[at].disks_changed_ms = self.now_ms;
         self.boxes[at].storage.drives_changed(&mut self.kernels);
         for source in [Source::Disks, Source::Vgs] {
             self.ask_to_look(at, source, 0);

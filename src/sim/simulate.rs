@@ -84,6 +84,8 @@ pub struct Done {
     pub granted: u64,
     /// Wishes that were refused.
     pub refused: u64,
+    /// Runs in which a takeover forked the cluster's store: see [`Checker::forked`](super::check::Checker).
+    pub forked: u64,
 }
 
 impl Done {
@@ -93,6 +95,7 @@ impl Done {
         self.steps += other.steps;
         self.granted += other.granted;
         self.refused += other.refused;
+        self.forked += other.forked;
     }
 }
 
@@ -152,7 +155,13 @@ pub fn run(seed: u64, operator: Operator) -> Result<Done, Failure> {
 fn done(world: &World) -> Done {
     let granted = world.answers.values().filter(|a| a.is_ok()).count() as u64;
     let refused = world.answers.len() as u64 - granted;
-    Done { events: world.events, steps: world.steps_taken, granted, refused }
+    Done {
+        events: world.events,
+        steps: world.steps_taken,
+        granted,
+        refused,
+        forked: world.check.forked.into(),
+    }
 }
 
 /// The same commands again; what breaks.
@@ -199,7 +208,12 @@ fn is_in_model(world: &World, command: &Command) -> bool {
     drive.is_none_or(|(at, drive)| !world.leads_alone(at) && world.can_spare(at, drive))
 }
 
-/// Takes away what is not needed to break the same invariant.
+/// How the sentence about it begins, without names and numbers.
+fn words(broken: &Broken) -> impl Iterator<Item = &str> {
+    broken.text.split(' ').filter(|word| word.chars().all(char::is_alphabetic)).take(3)
+}
+
+/// Takes away what is not needed to break the same thing.
 pub fn shrink(mut failure: Failure) -> Failure {
     let mut runs = 0;
     let mut chunk = failure.commands.len() / 2;
@@ -210,7 +224,7 @@ pub fn shrink(mut failure: Failure) -> Failure {
             let shorter = [&failure.commands[..at], &failure.commands[end..]].concat();
             runs += 1;
             match play(&shorter, true) {
-                (commands, Some(broken)) if broken.invariant == failure.broken.invariant => {
+                (commands, Some(broken)) if words(&broken).eq(words(&failure.broken)) => {
                     failure = Failure { broken, commands, ..failure };
                 }
                 (_, Some(_) | None) => at = end,

@@ -124,12 +124,21 @@ pub(crate) fn disks(world: &World<'_>) -> Txn {
                     });
                     pool.map(|pool| DiskWish::of(on.clone(), name.clone(), disk, Some(pool)))
                 }
-                None => None,
+                None => brought_along(world, on, name, disk),
             };
             txn.extend(wish.map(|wish| Change::Put(Record::Disk(wish))));
         }
     }
     txn
+}
+
+/// A box that joins again has its disks in their pools still. Without a record nobody would wait for one that
+/// is missing.
+fn brought_along(world: &World<'_>, on: &BoxName, name: &DiskName, disk: &Disk) -> Option<DiskWish> {
+    let Standing::Claimed(pool) = &disk.standing else { return None };
+    let stays = world.intent.members.get(on).is_some_and(|member| !member.leaving);
+    (stays && world.intent.pools.contains_key(pool) && twin(world, on, name, disk).is_none())
+        .then(|| DiskWish::of(on.clone(), name.clone(), disk, Some(pool.clone())))
 }
 
 /// Its serial and its slot, where they were not known or are others; not while two disks call themselves so.

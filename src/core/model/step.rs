@@ -151,7 +151,8 @@ pub enum Step {
         text: String,
     },
     /// `drbdadm adjust`: bring the kernel from what it has to what the .res file says. Then `drbdsetup
-    /// forget-peer`. A copy that the file no longer names is let go of [`Only::Spare`].
+    /// forget-peer`. A copy that the file no longer names is let go of [`Only::Spare`]; and see
+    /// [`check_forgotten`].
     Adjust {
         /// The resource.
         resource: String,
@@ -280,6 +281,16 @@ impl Only {
         };
         Err(StepError { class: StepClass::Busy, text: format!("{} stays: {why}", found.name) })
     }
+}
+
+/// Busy, if one of the peers that are to be forgotten is Primary: it was opened as its leg was taken away, and
+/// a copy that cuts the link to it is outdated.
+pub fn check_forgotten(found: &Resource, forget: &[u8]) -> Result<(), StepError> {
+    if !forget.iter().filter_map(|id| found.peers.get(id)).any(|peer| peer.role == Role::Primary) {
+        return Ok(());
+    }
+    let text = format!("{} keeps its links: it is in use on a box that is to do without it", found.name);
+    Err(StepError { class: StepClass::Busy, text })
 }
 
 /// What happens next after a step failed.

@@ -446,6 +446,9 @@ impl Node {
     }
 
     pub(super) fn decide(&mut self) {
+        if self.awaits_copy() {
+            return;
+        }
         let Lead::Yes { tip, durable: true, heir: None, .. } = &mut self.lead else { return };
         let (mut txn, refusals) = assign(tip, &self.reports, &self.alive, &self.me);
         self.refusals = refusals;

@@ -406,10 +406,29 @@ impl Node {
         due.cloned().collect()
     }
 
-    /// Copies that are kept as left behind, and have met the other one since.
+    /// Copies that are kept as left behind, and have met the other one since. Of the cluster's own state
+    /// also one that this box leads with, and one that will never meet the other while nobody leads: both may
+    /// have been left behind in turn.
     fn caught_up(&self) -> Vec<VolumeId> {
         let behind = self.votes.kept.iter().filter(|(_, vote)| vote.behind).map(|(id, _)| id);
-        behind.filter(|id| self.copy(id).is_some_and(|copy| copy.has_met())).cloned().collect()
+        let counts = |copy: &OwnCopy<'_>| {
+            let is_split = copy.resource.is_some_and(|r| !r.split.is_empty());
+            self.leads() && copy.disk() == Some(DiskState::UpToDate) || self.adrift && is_split
+        };
+        let is_new = |id: &&VolumeId| {
+            self.copy(id).is_some_and(|copy| copy.has_met() || id.as_str() == VolumeId::META && counts(&copy))
+        };
+        behind.filter(is_new).cloned().collect()
+    }
+
+    /// This box's copy was to go, and is down and without its file: the other had all of it. The votes for it
+    /// are of no use, and without a leader nobody else could end them.
+    fn is_let_go(&self, id: &VolumeId) -> bool {
+        let Some(a) = self.intent.assignments.get(id) else { return false };
+        let mine = self.mine();
+        !a.legs.contains_key(&self.me)
+            && mine.drbd.known().is_some_and(|all| !all.contains_key(&a.resource))
+            && mine.conf.known().is_some_and(|all| !all.contains_key(&a.resource))
     }
 
     /// Asks whoever has not granted it; under a new number if nothing is being asked for.
@@ -591,6 +610,13 @@ impl Node {
         self.judge(id);
     }
 
+    /// The other copy counts from now on: this one asks for no votes before it has met that.
+    fn stay_behind(&mut self, id: &VolumeId) {
+        self.votes.kept.entry(id.clone()).or_default().behind = true;
+        self.keep(id, None);
+        self.give_votes_back(id);
+    }
+
     /// What the plan is told.
     pub(super) fn judge(&mut self, id: &VolumeId) {
         let told = self.votes.campaigns.get(id).is_some_and(|c| self.now_ms < c.told_ms + TOLD_MS);
@@ -636,9 +662,7 @@ impl Node {
             self.keep(&id, None);
         }
         for id in self.left_behind() {
-            self.votes.kept.entry(id.clone()).or_default().behind = true;
-            self.keep(&id, None);
-            self.give_votes_back(&id);
+            self.stay_behind(&id);
         }
         let copies = self.intent.assignments.values();
         let alone = copies.filter(|a| self.voted_copy(&a.id).is_some_and(|copy| copy.is_alone()));
@@ -666,6 +690,9 @@ impl Node {
         // The other copy is gone for good. Whoever knows that grants it to nobody else.
         if single && campaign.needs_grants() && membership::most_know_members(&self.world()) {
             return self.give_votes_back(id);
+        }
+        if !single && campaign.needs_grants() && self.is_let_go(id) {
+            return self.stay_behind(id);
         }
         if wanted && now_ms >= campaign.again_ms {
             self.ask_all(id);

@@ -120,9 +120,14 @@ impl<'a> Replica<'a> {
         self.lv().is_some_and(|(lv, vg)| vg.partial.contains(&lv.name))
     }
 
-    /// Its box says that it has no place for the copy, or will have none.
+    /// Its box says that it has no place for the copy, or will have none. Of a copy that is there it may
+    /// have said so before the operator let its disk stay after all.
     pub fn is_homeless(&self) -> bool {
-        self.report().is_some_and(|report| report.homeless.contains(&self.a.id))
+        let Some(report) = self.report().filter(|report| report.homeless.contains(&self.a.id)) else {
+            return false;
+        };
+        let avoids = |pool| !self.world.avoided(self.on, report, pool).is_empty();
+        !self.has_disk() || self.leg.pool.as_ref().is_some_and(avoids)
     }
 
     /// Its box has a place for the copy, and misses no disk of the pool.

@@ -25,6 +25,15 @@ impl Checker {
     /// A commit is durable on the meta resource.
     pub fn durable(&mut self, at: BoxId, life: u64, before: &Records, after: &Records) {
         let stamp = stamp_of(after);
+        let newest = stamp_of(&self.durable);
+        let beside = |by| {
+            stamp_of(before) != newest && stamp <= newest
+                || by != at && self.behind.contains(&by) && stamp_of(before) < newest
+        };
+        self.forked |= self.ordered.is_some_and(beside);
+        if self.forked && stamp < newest {
+            return; // its leader gives way when it hears the other
+        }
         if stamp <= stamp_of(before) || stamp <= stamp_of(&self.durable) {
             self.fail(4, format!("commit {stamp:?} follows {:?}", stamp_of(&self.durable)));
         }

@@ -130,7 +130,7 @@ impl World {
     fn wanted(&self, step: &Step) -> Option<VolumeId> {
         let name = resource_of(step)?;
         if name == META_NAME {
-            return Some(VolumeId::meta());
+            return Some(VolumeId::meta()).filter(|_| !self.check.forked);
         }
         let assigned = assignments(&self.check.durable).find(|a| a.resource == name)?;
         let matches = step.lv().is_none_or(|lv| lv.id == assigned.id);
@@ -185,7 +185,10 @@ impl World {
             let good = self.replicas(&l.id).any(|(at, lv)| {
                 let machine = &self.boxes[at];
                 let there = machine.name == l.on && machine.storage.usable(lv);
-                there && !lv.fresh && self.is_good(&l.id, lv.backing)
+                // Of a disk that has just come back no leader can know.
+                let attached = self.kernels.replica(lv.backing).is_some_and(|r| r.attached.is_some());
+                let known = attached || self.now_ms >= machine.disks_changed_ms + JOB_MS;
+                there && known && !lv.fresh && self.is_good(&l.id, lv.backing)
             });
             let intent = Intent::from_records(after.values().cloned());
             let near = |v: &Volume| {
@@ -254,14 +257,16 @@ impl World {
         let frozen = matches!(step, Step::DetachByForce { .. });
         // One that is to leave may be taken down when the others went a moment ago. It stays on its disk.
         let stays = before.kept == before.attached;
-        if stays && !frozen && before.attached > 0 && now.attached == 0 {
+        let relinks = self.check.moved && matches!(step, Step::Adjust { .. });
+        if stays && !frozen && !relinks && before.attached > 0 && now.attached == 0 {
             self.check.fail(1, format!("{name}: {step}: that was the last good copy in use"));
         }
         // The new part of a device that grew is synced, and DRBD calls all of the target Inconsistent
         // meanwhile. So it does when copies that differ are made alike. And a disk that is attached shows others that they
         // are cut off from the Primary.
         let syncs = matches!(step, Step::Resize { .. } | Step::InvalidateRemote { .. })
-            || (self.check.moved || diskless) && matches!(step, Step::Adjust { .. });
+            || relinks
+            || diskless && matches!(step, Step::Adjust { .. });
         if !syncs && !frozen && now.reached < before.reached && now.kept < wanted {
             let text =
                 format!("{name}: {step}: {} good copies in use became {}", before.reached, now.reached);

@@ -77,7 +77,12 @@ impl Checker {
             // It has nothing left.
             Change::Delete(key) => matches!(tip.get(key), Some(Record::Member(m)) if m.leaving),
             // The next token.
-            Change::Put(Record::Cluster(_)) => joins_or_goes || names_leader(change, tip),
+            Change::Put(Record::Cluster(_)) => {
+                let known =
+                    self.history.iter().map(|(_, records)| records).filter(|_| self.behind.contains(&at));
+                joins_or_goes
+                    || [&*tip, &self.durable].into_iter().chain(known).any(|old| names_leader(change, old))
+            }
             // The time for which two boxes might have it open is over, or a move is.
             Change::Put(Record::Volume(new)) => match tip.get(&format!("volume/{}", new.name)) {
                 Some(Record::Volume(old)) => {

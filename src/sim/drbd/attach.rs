@@ -211,7 +211,8 @@ impl Cluster {
         if !world.nine && node.role == Role::Secondary && node.links.iter().any(secondary) {
             return Err("Failure: (131) Need one Primary node to resize.".into());
         }
-        if !world.nine && self.waits(at) {
+        // DRBD 9 agrees on a size with all that it takes for connected (`change_cluster_wide_device_size`).
+        if self.waits(at) {
             return Err("State change failed: (-23) Timeout in operation".into());
         }
         let all = self.component(at, world);

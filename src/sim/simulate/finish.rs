@@ -69,14 +69,20 @@ fn is_split(world: &World) -> bool {
     (0..world.boxes.len()).any(|at| world.kernels.look_all(at).values().any(|r| !r.split.is_empty()))
 }
 
-/// 8.4: the cluster's own state lost its other copy for good before the boxes voted about it. No majority can
-/// say which copy counts, so `health` asks for an order, and gets it.
+/// 8.4: the cluster's own state lost its other copy for good before the boxes voted about it; or it has
+/// forked. No majority can say which copy counts, so `health` asks for an order, and gets it.
 fn take_over(world: &mut World) {
-    let meta = assignments(&world.check.durable).find(|a| a.is_meta() && a.asks && !a.fenced);
+    let needs = |a: &&Assignment| a.is_meta() && (a.asks && !a.fenced || world.check.forked);
+    let meta = assignments(&world.check.durable).find(needs);
     let Some(meta) = meta.filter(|_| world.leader().is_none()) else { return };
     let is_leg = |at: &BoxId| meta.legs.contains_key(&world.boxes[*at].name);
-    let left: Vec<_> =
-        world.replicas(&meta.id).filter(|(_, lv)| !lv.fresh).map(|(at, _)| at).filter(is_leg).collect();
+    let is_whole = |lv| !world.check.forked || world.kernels.replica(lv).is_some_and(|r| r.up_to_date);
+    let left: Vec<_> = world
+        .replicas(&meta.id)
+        .filter(|(_, lv)| !lv.fresh && is_whole(lv.backing))
+        .map(|(at, _)| at)
+        .filter(is_leg)
+        .collect();
     if let [at] = left[..] {
         world.wish(at, "takeover", Wish::TakeOver(world.boxes[at].name.clone()));
         world.run(ANSWERED_WITHIN_MS);
@@ -255,8 +261,9 @@ fn nothing_is_left(world: &mut World) {
         for lv in machine.storage.groups.values().flatten() {
             let wanted = |id: &VolumeId, life: u32| {
                 let all = assignments(durable).chain(kept(durable));
-                let mut known = all.filter(|a| &a.id == id).peekable();
-                let nobody_s = known.peek().is_none() && machine.has_past;
+                let mut known = all.filter(|a| &a.id == id);
+                let nobody_s =
+                    (machine.has_past || world.check.forked) && !assignments(durable).any(|a| &a.id == id);
                 nobody_s || known.any(|a| a.legs.get(&machine.name).is_some_and(|leg| leg.life == life))
             };
             if lv.tags.as_ref().is_some_and(|tags| !wanted(&tags.id, tags.life)) {
