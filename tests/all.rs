@@ -22,6 +22,7 @@ mod rebuild;
 mod recorded;
 mod recording;
 mod released;
+mod renamed;
 mod replay;
 mod rooms;
 mod sandbox;

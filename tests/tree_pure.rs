@@ -181,6 +181,8 @@ fn changes_nothing(view: &View, wish: &Wish) -> bool {
         Wish::SetOperators(None, who) => &intent.cluster.as_ref().unwrap().operators == who,
         Wish::MakeVolume(_)
         | Wish::RenameGroup(..)
+        | Wish::RenamePool(..)
+        | Wish::RenameBox(..)
         | Wish::RemoveVolume(_)
         | Wish::RenameVolume(..)
         | Wish::BringBack(..)
@@ -389,7 +391,7 @@ fn what_is_no_verb_is_refused_with_the_verb_to_use() {
         (tree::rename(&view, "volumes/db", "volumes/web"), Errno::Exists, "taken"),
         (tree::rename(&view, "volumes/db/on/box1", "volumes/web/on/box1"), Errno::Exists, "taken"),
         (tree::rename(&view, "volumes/db/size", "volumes/db/x"), Errno::NotPermitted, "cannot be renamed"),
-        (tree::rename(&view, "pools/main", "pools/x"), Errno::NotPermitted, "cannot be renamed"),
+        (tree::rename(&view, "pools/main", "groups/x"), Errno::NotPermitted, "within pools/"),
     ];
     for (answer, errno, part) in cases {
         let refusal = answer.expect_err(part);

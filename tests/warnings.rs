@@ -159,3 +159,12 @@ fn what_an_older_box_would_forget_is_refused_until_it_is_upgraded() {
     }
     write(&mut view, "volumes/db/size", "1G", 1).unwrap();
 }
+
+#[test]
+fn nothing_is_renamed_while_a_box_would_forget_it() {
+    let mut view = cluster();
+    world::change_report(&mut view, "box3", |report| report.level = 0);
+    for (from, to) in [("pools/main", "pools/hdd"), ("nodes/box1", "nodes/oak")] {
+        assert_eq!(tree::rename(&view, from, to).unwrap_err().errno, Errno::Busy);
+    }
+}

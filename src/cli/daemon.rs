@@ -24,9 +24,11 @@ use crate::{
             numbers::PEER_PORT,
             refusal::Refusal,
             report::{Known, Report},
+            setup::Setup,
             wish::Wish,
         },
         node::{Facts, Input, Node},
+        world::shown::Shown,
     },
     daemon::{Daemon, Edges, cluster_store::ClusterStore, event::Event, observers::Observers},
     edge::{
@@ -141,7 +143,7 @@ fn first_report(version: DrbdVersion) -> Report {
         version: env!("CARGO_PKG_VERSION").to_owned(),
         kernel: kernel.map_or_else(|_| String::new(), |u| u.release().to_string_lossy().into_owned()),
         drbd_version: Some(version),
-        setup: Some(Arc::default()),
+        setup: Some(Setup { host_name: setup::host_name(), ..Setup::default() }.into()),
         since_s: SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |d| d.as_secs()),
         ..Report::default()
     }
@@ -182,7 +184,8 @@ fn start_edges(
     let monitor = Monitor::start(move |others| drop(to_loop.send(Event::DisksChanged(others))))?;
     let meta = ClusterStore::start(Meta::new(Arc::clone(programs)), local.rebuilt.clone(), events.clone())?;
     let links = start_links(local, events)?;
-    let tree = Mounted::mount(args.mount(), Arc::new(node.view()), Sink(events.clone()))?;
+    let tree =
+        Mounted::mount(args.mount(), Arc::new(Shown::default().of(node.view())), Sink(events.clone()))?;
     let to_loop = events.clone();
     let host =
         RealHost::new(Arc::clone(programs)).telling(move || drop(to_loop.send(Event::DisksChanged(true))));

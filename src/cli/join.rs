@@ -35,7 +35,7 @@ pub(super) fn run(args: &Args) -> Outcome {
     let token = if word == "-" { Token::parse(&read_token()?)? } else { Token::parse(word)? };
     own_store::check_new(args.state_dir())?;
     // A box that brings volumes from another cluster keeps the name that it had there.
-    let name = if args.rebuild { network::box_name()? } else { network::new_box_name()? };
+    let name = if args.rebuild { network::first_box_name()? } else { network::new_box_name()? };
     Programs::resolve()?;
     // What was given is looked at first.
     let given = args.address.as_deref().map(|given| network::address(Some(given))).transpose()?;

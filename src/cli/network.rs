@@ -8,18 +8,29 @@ use std::{
 };
 
 use super::{Failure, fail, say};
-use crate::{core::model::names::BoxName, edge::address};
+use crate::{
+    core::model::{names::BoxName, res_file::ResFile},
+    edge::{address, drbd::Drbd, run::Programs},
+};
 
 /// The host name of a box that was never given one (hostname(5)).
 const NAMELESS: [&str; 2] = ["localhost", "localhost.localdomain"];
 
 /// The host name, checked.
-pub(super) fn box_name() -> Result<BoxName, Failure> {
+fn box_name() -> Result<BoxName, Failure> {
     let name = nix::unistd::gethostname()?;
     BoxName::new(name.to_string_lossy()).or_else(|refusal| fail(unnamed(refusal)))
 }
 
-/// The same for a new member, which keeps this name in the cluster.
+/// The name under which this box joined, as its .res files tell: its host name may be another by now.
+pub(super) fn first_box_name() -> Result<BoxName, Failure> {
+    let host = box_name()?;
+    let files = Drbd::new(Programs::resolve()?.into()).files()?;
+    let first = files.values().find_map(|text| BoxName::new(ResFile(text).box_of(host.as_str())?).ok());
+    Ok(first.unwrap_or(host))
+}
+
+/// The host name of a new member, which keeps this name in the cluster.
 pub(super) fn new_box_name() -> Result<BoxName, Failure> {
     let name = box_name()?;
     if NAMELESS.contains(&name.as_str()) {

@@ -38,7 +38,7 @@ pub(super) fn run(args: &Args) -> Outcome {
         }
         Err(other) => return Err(other.into()),
     }
-    let me = network::box_name()?;
+    let me = network::first_box_name()?;
     let seen = look(&me)?;
     let found = rebuild(&seen, true).or_else(fail)?;
     let Some(address) = found.address(&me) else {

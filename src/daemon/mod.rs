@@ -38,6 +38,7 @@ use crate::{
         },
         node::{Input, Node, Outbox, Output},
         plan::resyncs,
+        world::shown::Shown,
     },
     edge::{
         fence::FenceRequest,
@@ -96,6 +97,7 @@ pub(crate) enum Asker {
 pub struct Daemon {
     node: Node,
     outbox: Outbox,
+    shown: Shown,
     edges: Edges,
     keeper: Ledger,
     started: Instant,
@@ -151,6 +153,7 @@ impl Daemon {
             jobs: VecDeque::new(),
             working: 0,
             outbox: Outbox::default(),
+            shown: Shown::default(),
             members: Vec::new(),
             looked: now,
             addressed: now,
@@ -203,7 +206,7 @@ impl Daemon {
     }
 
     fn publish(&mut self) {
-        self.edges.tree.publish(Arc::new(self.node.view()));
+        self.edges.tree.publish(Arc::new(self.shown.of(self.node.view())));
         self.due.drain(..).for_each(|(answer, result)| answer(result));
     }
 

@@ -46,7 +46,7 @@ fn look(programs: &Programs) -> Setup {
         ["lvmconfig", "--type", "full", "devices/global_filter", "devices/filter", "devices/use_devicesfile"];
     let has_list = Path::new("/etc/lvm/devices/system.devices").exists();
     Setup {
-        host_name: nix::unistd::gethostname().unwrap_or_default().to_string_lossy().into_owned(),
+        host_name: host_name(),
         large_mtus: large_mtus(),
         next_kernel: next_kernel(root),
         lvm_sees_guests: HYPERVISORS.iter().any(|path| Path::new(path).exists())
@@ -54,6 +54,11 @@ fn look(programs: &Programs) -> Setup {
         foreign: foreign::look(root, || ask(Tool::Drbdsetup, &["show", "all"]).unwrap_or_default()),
         at_s: SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs()),
     }
+}
+
+/// The kernel's host name; empty where it cannot be told.
+pub fn host_name() -> String {
+    nix::unistd::gethostname().unwrap_or_default().to_string_lossy().into_owned()
 }
 
 fn large_mtus() -> BTreeMap<IpAddr, u32> {

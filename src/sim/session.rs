@@ -26,7 +26,7 @@ use crate::{
             wish::Wish,
         },
         node::Input,
-        world::view::View,
+        world::{shown::Shown, view::View},
     },
     tree,
 };
@@ -249,7 +249,7 @@ impl World {
 
     /// What a box can show now.
     pub fn view(&self, at: BoxId) -> Option<View> {
-        Some(self.boxes.get(at)?.node()?.view())
+        Some(Shown::default().of(self.boxes.get(at)?.node()?.view()))
     }
 
     /// A verb in the tree of a box: its ticket, or the tree's refusal.

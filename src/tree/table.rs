@@ -260,9 +260,12 @@ pub static TABLE: &[Row] = &[
         "for how long it has been kept, counted once in a while",
         read_volume::removed_kept,
     ),
-    dir("pools", "pools of disks: mkdir makes one, rmdir removes an empty one"),
+    dir("pools", "pools of disks: mkdir makes one, mv renames it, rmdir removes an empty one"),
     verbs(
-        each(dir("pools/POOL", "one pool, on each box the volume group holdfast-POOL"), names::POOLS),
+        each(
+            dir("pools/POOL", "one pool, on each box the volume group holdfast-POOL, by its first name"),
+            names::POOLS,
+        ),
         Verb::Asks(write::make_pool),
         Verb::Asks(write::remove_pool),
     ),
@@ -320,7 +323,7 @@ pub static TABLE: &[Row] = &[
     ),
     dir("nodes", "the boxes"),
     verbs(
-        each(dir("nodes/BOX", "one box; rmdir takes it out of the cluster"), names::BOXES),
+        each(dir("nodes/BOX", "one box; mv renames it, rmdir takes it out of the cluster"), names::BOXES),
         Verb::Never(Errno::NotPermitted, "a box becomes a member by `holdfast join TOKEN` on that box"),
         Verb::Asks(write::remove_box),
     ),

@@ -7,9 +7,11 @@ use super::{
 };
 use crate::core::{
     model::{
+        aliases::Aliases,
         intent::{Assignment, Place, Volume},
-        names::{BoxName, GroupName, VolumeName},
+        names::{BoxName, VolumeName},
         refusal::{Errno, Refusal, quote},
+        report::Report,
         wish::{VolumeChange, Wish},
     },
     world::view::View,
@@ -31,7 +33,7 @@ pub fn write(view: &View, path: &str, bytes: &[u8], offset: u64) -> Result<Wish,
         // A name that is given, not chosen, stays as it was typed.
         Act::Wish(_, write) if path == "name" => write(view, &fit.args, &value(bytes, offset)?),
         Act::Wish(_, write) => write(view, &fit.args, keyword(view, &value(bytes, offset)?))
-            .and_then(|wish| known_to_all(view, path, wish)),
+            .and_then(|wish| for_leader(view, path, wish)),
         // Everyone may read the errors, and what is quoted there may be a part of the secret.
         Act::Secret(_, write) => write(view, &fit.args, &value(bytes, offset).map_err(|_| not_quoted(path))?),
         Act::Fact(_) => Err(Refusal::new(
@@ -45,9 +47,15 @@ pub fn write(view: &View, path: &str, bytes: &[u8], offset: u64) -> Result<Wish,
     }
 }
 
+/// The leader knows boxes and pools by their first names.
+fn for_leader(view: &View, path: &str, wish: Wish) -> Result<Wish, Refusal> {
+    known_to_all(view, path, Aliases::of(&view.intent).wish(wish))
+}
+
 /// Any box may lead next, and would forget what it does not know.
 fn known_to_all(view: &View, path: &str, wish: Wish) -> Result<Wish, Refusal> {
-    match view.reports.iter().find(|(_, report)| wish.is_new() && report.setup.is_none()) {
+    let is_old = |report: &Report| wish.is_new() && report.setup.is_none() || report.level < wish.level();
+    match view.reports.iter().find(|(_, report)| is_old(report)) {
         Some((old, _)) => Err(Refusal::new(
             Errno::NotSupported,
             format!(
@@ -81,13 +89,13 @@ pub fn mkdir(view: &View, path: &str) -> Result<Wish, Refusal> {
             format!("{} is there already: take another name", quote(path)),
         ));
     }
-    verb(&fit.row().mkdir, &fit, path, "made")
+    for_leader(view, path, verb(&fit.row().mkdir, &fit, path, "made")?)
 }
 
 /// What removing the directory `path` asks for.
 pub fn rmdir(view: &View, path: &str) -> Result<Wish, Refusal> {
     let fit = path::find(view, path).ok_or_else(|| missing(path))?;
-    verb(&fit.row().rmdir, &fit, path, "removed")
+    for_leader(view, path, verb(&fit.row().rmdir, &fit, path, "removed")?)
 }
 
 fn verb(verb: &Verb, fit: &Fit<'_>, path: &str, done: &str) -> Result<Wish, Refusal> {
@@ -99,9 +107,14 @@ fn verb(verb: &Verb, fit: &Fit<'_>, path: &str, done: &str) -> Result<Wish, Refu
     }
 }
 
-/// What renaming `from` to `to` asks for: a volume or a group gets another name, a removed one is restored, or a copy
+/// What renaming `from` to `to` asks for: something gets another name, a removed one is restored, or a copy
 /// moves to another box. Never EXDEV or EINVAL: mv would begin to copy.
 pub fn rename(view: &View, from: &str, to: &str) -> Result<Wish, Refusal> {
+    // After EOPNOTSUPP mv tries a second time.
+    for_leader(view, from, renamed(view, from, to)?).map_err(|old| Refusal::new(Errno::Busy, old.text))
+}
+
+fn renamed(view: &View, from: &str, to: &str) -> Result<Wish, Refusal> {
     let (was, becomes): (Vec<_>, Vec<_>) = (from.split('/').collect(), to.split('/').collect());
     match (&was[..], &becomes[..]) {
         // `mv trash/db@... volumes/`
@@ -126,10 +139,10 @@ pub fn rename(view: &View, from: &str, to: &str) -> Result<Wish, Refusal> {
             return Ok(Wish::BringBack((*label).to_owned(), new_name(name)?));
         }
         (["groups", name], ["groups", to, ..]) => {
-            let [name, to] = [name, to]
-                .map(|name| GroupName::new(*name).map_err(|why| Refusal::new(Errno::NotPermitted, why.text)));
-            return known_to_all(view, from, Wish::RenameGroup(name?, to?));
+            return Ok(Wish::RenameGroup(new_name(name)?, new_name(to)?));
         }
+        (["pools", name], ["pools", to, ..]) => return Ok(Wish::RenamePool(new_name(name)?, new_name(to)?)),
+        (["nodes", name], ["nodes", to, ..]) => return Ok(Wish::RenameBox(new_name(name)?, new_name(to)?)),
         (["volumes", name], ["volumes", to]) => {
             return Ok(Wish::RenameVolume(new_name(name)?, new_name(to)?));
         }
@@ -146,8 +159,8 @@ pub fn rename(view: &View, from: &str, to: &str) -> Result<Wish, Refusal> {
     Err(never_renamed(view, from, to))
 }
 
-fn new_name(name: &str) -> Result<VolumeName, Refusal> {
-    VolumeName::new(name).map_err(|refusal| Refusal::new(Errno::NotPermitted, refusal.text))
+fn new_name<N: TryFrom<String, Error = Refusal>>(name: &str) -> Result<N, Refusal> {
+    N::try_from(name.to_owned()).map_err(|refusal| Refusal::new(Errno::NotPermitted, refusal.text))
 }
 
 /// Where `place` names boxes, it names the new one from then on. Elsewhere it stays as it is.
@@ -193,26 +206,12 @@ fn never_renamed(view: &View, from: &str, to: &str) -> Refusal {
         ["volumes", _] => "a volume gets another name within volumes/, and rmdir removes it",
         ["trash", _] => "it can only be restored, with a name that is free: mv it to volumes/NAME",
         ["volumes", _, "on", _] => "a copy moves to another box within its on/",
-        ["pools", _] => {
-            return kept_name(
-                from,
-                "mkdir the new pool, hand it disks, and write its name into the pool of groups and volumes",
-            );
-        }
+        ["pools", _] => "a pool gets another name within pools/",
         ["groups", _] => "a group gets another name within groups/",
-        ["nodes", _] => {
-            return kept_name(
-                from,
-                "rmdir it; then on that box: holdfast leave, change its host name, holdfast join",
-            );
-        }
+        ["nodes", _] => "a box gets another name within nodes/",
         _ => return fixed(from, "renamed"),
     };
     Refusal::new(Errno::NotPermitted, format!("{} cannot become {}: {why}", quote(from), quote(to)))
-}
-
-fn kept_name(path: &str, instead: &str) -> Refusal {
-    Refusal::new(Errno::NotPermitted, format!("{} cannot be renamed: {instead}", quote(path)))
 }
 
 /// Why `rm` does not remove the file at `path`, and what does: EPERM.
@@ -243,7 +242,7 @@ pub fn fixed(path: &str, done: &str) -> Refusal {
     Refusal::new(
         Errno::NotPermitted,
         format!(
-            "{} cannot be {done}: the verbs here are writing into files, mkdir and rmdir in volumes, pools and groups, rmdir in nodes, and mv of volumes, copies and groups",
+            "{} cannot be {done}: the verbs here are writing into files, mkdir and rmdir in volumes, pools and groups, rmdir in nodes, and mv of volumes, copies, groups, pools and boxes",
             quote(path)
         ),
     )

@@ -278,6 +278,7 @@ fn cluster(random: &mut Random) -> Cluster {
 
 fn member(random: &mut Random) -> Member {
     Member {
+        alias: None,
         name: on(random),
         public_key: if random.one_in(9) { text(random) } else { key(random) },
         token: maybe(random, key),
@@ -498,6 +499,7 @@ fn vote(random: &mut Random) -> VoteMessage {
 
 pub fn report(random: &mut Random) -> Report {
     Report {
+        level: 1,
         takes_changes: false,
         version: text(random),
         kernel: text(random),

@@ -200,6 +200,8 @@ fn grant(view: &mut View, wish: Wish) {
         Wish::SetRole(..)
         | Wish::SetPoolWarn(..)
         | Wish::RenameGroup(..)
+        | Wish::RenamePool(..)
+        | Wish::RenameBox(..)
         | Wish::RenameVolume(..)
         | Wish::BringBack(..)
         | Wish::Purge(_)

@@ -164,6 +164,7 @@ pub fn report(name: &str, version: DrbdVersion) -> Report {
     }
     Report {
         setup: Some(Arc::default()),
+        level: 1,
         version: "0.1.0".to_owned(),
         kernel: "6.12.57+deb13-amd64".to_owned(),
         drbd_version: Some(version),

@@ -8,11 +8,13 @@ mod copies;
 mod disk;
 mod group;
 mod member;
+mod rename;
 mod volume;
 
 use super::trash;
 use crate::core::{
     model::{
+        aliases::Aliases,
         claim_policy::Policy,
         hex,
         intent::{Assignment, Change, Cluster, Group, Intent, Member, Pool, Record, Txn, Volume},
@@ -21,7 +23,7 @@ use crate::core::{
         typed::check_is_no_word,
         wish::{Request, Wish},
     },
-    world::World,
+    world::{World, shown::Shown, view::View},
 };
 
 fn refuse<T>(errno: Errno, text: impl Into<String>) -> Result<T, Refusal> {
@@ -30,6 +32,19 @@ fn refuse<T>(errno: Errno, text: impl Into<String>) -> Result<T, Refusal> {
 
 /// What granting `request` changes, decided by the leader `me`. An empty transaction: it is so already.
 pub fn admit(world: &World<'_>, me: &BoxName, request: &Request) -> Result<Txn, Refusal> {
+    decide(world, me, request).map_err(|refusal| as_shown(world, me, request).unwrap_or(refusal))
+}
+
+/// The same refusal with boxes and pools under the names that people see; None where these are the same.
+fn as_shown(world: &World<'_>, me: &BoxName, request: &Request) -> Option<Refusal> {
+    let aliases = Some(Aliases::of(world.intent)).filter(|aliases| !aliases.is_empty())?;
+    let (intent, reports, alive) = (world.intent.clone().into(), world.reports.clone(), world.alive.clone());
+    let view = Shown::default().of(View { intent, reports, alive, ..View::default() });
+    let request = Request { wish: aliases.wish(request.wish.clone()), ..request.clone() };
+    decide(&view.world(), &aliases.of_box(me), &request).err()
+}
+
+fn decide(world: &World<'_>, me: &BoxName, request: &Request) -> Result<Txn, Refusal> {
     let intent = world.intent;
     // Ids and secrets are taken from it, and secrets are written into .res files; another box may have sent
     // it.
@@ -54,10 +69,12 @@ pub fn admit(world: &World<'_>, me: &BoxName, request: &Request) -> Result<Txn, 
         Wish::SetDiskPool(on, disk, Some(pool)) => disk::hand_over(world, on, disk, pool, None),
         Wish::WipeDisk(on, disk, pool, order) => disk::hand_over(world, on, disk, pool, Some(order)),
         Wish::AdoptGroup(on, disk, pool, group) => disk::adopt(world, on, disk, pool, group),
-        Wish::MakePool(name) => match intent.pools.contains_key(name) {
-            true => refuse(Errno::Exists, format!("pool {name} exists")),
-            false => check_is_no_word("pool", name.as_str()).map(|()| put(Record::Pool(Pool::new(name.clone())))),
-        },
+        Wish::MakePool(name) => {
+            rename::check_pool_name(intent, name)?;
+            check_is_no_word("pool", name.as_str()).map(|()| put(Record::Pool(Pool::new(name.clone()))))
+        }
+        Wish::RenamePool(name, to) => rename::pool(world, name, to),
+        Wish::RenameBox(name, to) => rename::member(intent, name, to),
         Wish::SetPoolClaim(name, claim) => {
             let (old, claim) = (find_pool(intent, name)?, Policy::parse(claim)?);
             Ok(put_changed(Record::Pool, old, Pool { claim, ..old.clone() }))

@@ -43,7 +43,10 @@ pub fn pool_for(world: &World<'_>, on: &BoxName, name: &DiskName, disk: &Disk) -
         report.and_then(|report| other_blocks(world, on, report, pool, disk)).map_or(Ok(()), Err)
     };
     if let Some(steer) = &disk.steer {
-        let pool = PoolName::new(steer.as_str()).ok().filter(|pool| intent.pools.contains_key(pool));
+        let mut pools = intent.pools.values();
+        let pool =
+            pools.find(|pool| pool.alias.iter().chain([&pool.name]).any(|name| name.as_str() == steer));
+        let pool = pool.map(|pool| pool.name.clone());
         let rule = format!("a udev rule says HOLDFAST_POOL={}, and", quote(steer));
         let pool = pool.ok_or_else(|| format!("{rule} there is no such pool: {by_hand}"))?;
         return fits(&pool).map(|()| pool).map_err(|why| format!("{rule} {why}"));

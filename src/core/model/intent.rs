@@ -15,7 +15,7 @@ use std::{
 use serde::{Deserialize, Serialize};
 
 use super::{
-    hex,
+    hex, lv,
     names::{BoxName, GroupName, LabelName, PoolName, VolumeId, VolumeName},
     options::Options,
     shared::Shared,
@@ -129,6 +129,8 @@ pub struct Intent {
     pub stamp: Stamp,
     /// None only before a box has joined.
     pub cluster: Option<Cluster>,
+    /// It is the copy that people see: see [`aliases`](super::aliases).
+    pub is_shown: bool,
     /// The boxes.
     pub members: BTreeMap<BoxName, Member>,
     /// The pools.
@@ -310,6 +312,12 @@ impl Intent {
     /// The label whose values a volume's copies are spread over: its own wish or its group's default.
     pub fn spread_of<'a>(&'a self, volume: &'a Volume) -> Option<&'a LabelName> {
         volume.spread.as_ref().or_else(|| Some(&self.group_of(volume)?.spread))?.label()
+    }
+
+    /// LVM's name for a pool's volume groups, which a rename leaves as it was.
+    pub fn vg_name(&self, pool: &PoolName) -> String {
+        let first = self.pools.get(pool).and_then(|pool| pool.alias.as_ref()).filter(|_| self.is_shown);
+        lv::vg_name(first.unwrap_or(pool))
     }
 
     /// The value that a label has on a box.

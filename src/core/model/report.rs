@@ -17,12 +17,16 @@ use super::{
     lvs::Lvs,
     mounts::Mounts,
     names::{BoxName, DiskName, PoolName, VolumeId},
+    numbers::is_zero,
     res_file::ConfFile,
     setup::Setup,
     shared::Shared,
     size::Size,
     vote::Grant,
 };
+
+/// [`Report::level`] of this version.
+pub const LEVEL: u32 = 1;
 
 /// A fact, or why it could not be had.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -181,6 +185,9 @@ pub struct Report {
     /// Its version reads what has changed in a report, in place of all of it.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub takes_changes: bool,
+    /// Rises with each version that has wishes or records which those before it would not keep.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub level: u32,
     /// Seconds since 1970 when this daemon started.
     pub since_s: u64,
     /// Who leads, as far as this box knows.

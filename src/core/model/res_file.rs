@@ -11,7 +11,7 @@ pub use write::{fences, may_fence, render, render_without};
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::hex::crc;
+use super::{hex::crc, names::BoxName};
 
 /// How every file of ours begins. A file that does not is never replaced or removed.
 pub const MARK: &str = "# Made by holdfast";
@@ -72,10 +72,15 @@ impl<'a> ResFile<'a> {
         self.0.lines().filter_map(|line| line.trim().strip_prefix("disk \"")?.strip_suffix("\";")).collect()
     }
 
+    /// The box that has this host name, by its first name.
+    pub fn box_of(self, host: &str) -> Option<&'a str> {
+        hosts(self.0.lines().find(|line| hosts(line).any(|name| name == host))?).next()
+    }
+
     /// This host has a disk in it.
     pub fn has_disk_on(self, host: &str) -> bool {
-        let own = format!("on \"{host}\" {{");
-        let mut lines = self.0.lines().map(str::trim).skip_while(|line| *line != own);
+        let mut lines =
+            self.0.lines().map(str::trim).skip_while(|line| !hosts(line).any(|name| name == host));
         lines.find(|line| line.starts_with("disk ")).is_some_and(|line| line != "disk none;")
     }
 
@@ -94,11 +99,25 @@ impl<'a> ResFile<'a> {
     }
 }
 
-/// CRC-32 of a file's text without what says where boxes are reached.
+/// The host names in a line that begins a box's section.
+fn hosts(line: &str) -> impl Iterator<Item = &str> {
+    line.trim().strip_prefix("on ").unwrap_or_default().split('"').skip(1).step_by(2)
+}
+
+/// The same file, in which drbdadm finds the section of box `on` under this host name, too. The kernel calls
+/// drbdadm itself, so no argument can tell it.
+pub fn with_host_name(text: &str, on: &BoxName, host: &BoxName) -> String {
+    if ResFile(text).box_of(host.as_str()).is_some() {
+        return text.to_owned();
+    }
+    text.replacen(&format!(" on \"{on}\" "), &format!(" on \"{on}\" \"{host}\" "), 1)
+}
+
+/// CRC-32 of a file's text without what says where boxes are reached, and under which host names.
 pub fn crc_but_addresses(text: &str) -> u32 {
     let mut hasher = crc32fast::Hasher::new();
     // A connection is longer where boxes have second addresses; who has one follows from the rest.
-    let where_reached = ["address ", "connection ", "path ", "}"];
+    let where_reached = ["on ", "address ", "connection ", "path ", "}"];
     let lines =
         text.lines().filter(|line| !where_reached.iter().any(|word| line.trim_start().starts_with(word)));
     lines.for_each(|line| hasher.update(line.as_bytes()));

@@ -189,6 +189,10 @@ pub enum Wish {
     SetOperators(Option<GroupName>, Option<UnixGroup>),
     /// `mv groups/GROUP groups/NAME`
     RenameGroup(GroupName, GroupName),
+    /// `mv pools/POOL pools/NAME`
+    RenamePool(PoolName, PoolName),
+    /// `mv nodes/BOX nodes/NAME`
+    RenameBox(BoxName, BoxName),
     /// `mkdir groups/GROUP`
     MakeGroup(GroupName),
     /// `rmdir groups/GROUP`
@@ -230,6 +234,11 @@ pub enum Wish {
 }
 
 impl Wish {
+    /// The lowest [`Report::level`](super::report::Report::level) of a box that knows it.
+    pub fn level(&self) -> u32 {
+        u32::from(matches!(self, Self::RenamePool(..) | Self::RenameBox(..)))
+    }
+
     /// A leader that reports no [`Setup`](super::setup::Setup) is too old for it: it would not answer, or drop a
     /// part.
     pub fn is_new(&self) -> bool {

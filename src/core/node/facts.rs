@@ -51,6 +51,9 @@ impl Node {
             }
             Facts::Setup(setup) => {
                 let changed = self.mine().setup.as_ref().is_none_or(|old| old.foreign != setup.foreign);
+                if self.mine().setup.as_ref().is_none_or(|old| old.host_name != setup.host_name) {
+                    self.work.planned.intent_replaced(); // it is in the .res files
+                }
                 self.change_mine().setup = Some(setup.into());
                 changed
             }

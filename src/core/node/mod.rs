@@ -51,7 +51,7 @@ use super::{
     model::{
         intent::{Change, Intent, Member, Record, Txn},
         names::BoxName,
-        report::{Report, Source},
+        report::{LEVEL, Report, Source},
         step::lane,
     },
     plan::waits::Standstills,
@@ -104,7 +104,8 @@ impl Node {
     /// A box that starts with what its own store says.
     pub fn new(me: BoxName, intent: Intent, founding: bool, mine: Report, now_ms: u64) -> Self {
         let now_s = mine.since_s;
-        let reports = BTreeMap::from([(me.clone(), Arc::new(Report { takes_changes: true, ..mine }))]);
+        let reports =
+            BTreeMap::from([(me.clone(), Arc::new(Report { takes_changes: true, level: LEVEL, ..mine }))]);
         let mut node = Self {
             alive: BTreeSet::from([me.clone()]),
             me,

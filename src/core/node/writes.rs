@@ -6,6 +6,7 @@ use super::{Asker, Lead, Node, Output, Waiting};
 use crate::core::{
     leader::{admit::admit, voting::voted_for_away},
     model::{
+        aliases::Aliases,
         intent::{Change, DONE_KEPT, Done, Record, Txn},
         message::Message,
         names::BoxName,
@@ -48,7 +49,7 @@ impl Node {
         });
         self.writes.expire_ms = self.writes.expire_ms.min(self.now_ms + LEADER_WITHIN_MS);
         if let Some(Err(refusal)) = order {
-            return self.answer(Asker::Here { ticket }, Err(refusal));
+            return self.refuse_here(ticket, &refusal);
         }
         self.forward();
     }
@@ -143,6 +144,12 @@ impl Node {
         }
     }
 
+    /// This box's own refusal, with boxes under the names that people see.
+    fn refuse_here(&mut self, ticket: u64, refusal: &Refusal) {
+        let text = Aliases::of(&self.intent).text(&refusal.text);
+        self.answer(Asker::Here { ticket }, Err(Refusal::new(refusal.errno, text)));
+    }
+
     /// The leader answered a request that was made here.
     pub(super) fn answered(&mut self, seed: &str, result: Result<(), Refusal>) {
         if let Some(ticket) = self.writes.waiting.iter().find(|w| w.request.seed == seed).map(|w| w.ticket) {
@@ -216,7 +223,7 @@ impl Node {
                     format!("there is no leader to take the write: {}", self.why_no_leader()),
                 )
             };
-            self.answer(Asker::Here { ticket }, Err(refusal));
+            self.refuse_here(ticket, &refusal);
         }
     }
 

@@ -137,7 +137,9 @@ impl PlanCache {
                 Change::Put(Record::Disk(_)) => self.disks_wished(),
                 Change::Put(Record::Member(new)) => match intent.members.get(&new.name) {
                     // The .res files stay as they are.
-                    Some(old) if old.addresses().eq(new.addresses()) => self.all_changed(),
+                    Some(old) if old.addresses().eq(new.addresses()) && old.alias == new.alias => {
+                        self.all_changed()
+                    }
                     Some(_) | None => self.intent_replaced(),
                 },
                 Change::Put(Record::Cluster(_) | Record::Pool(_) | Record::Group(_)) => {}

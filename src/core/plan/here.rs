@@ -55,12 +55,18 @@ impl<'a> Here<'a> {
     pub fn conf(&self, a: &Assignment, drbd: DrbdVersion) -> String {
         let intent = self.world.intent;
         let lacks = intent.members.get(self.me).map(|member| self.report.lacks(member));
-        res_file::render_without(
+        let text = res_file::render_without(
             &intent.seen_by(self.me, a),
             &intent.members,
             drbd,
             &lacks.unwrap_or_default(),
-        )
+        );
+        let alias = intent.members.get(self.me).and_then(|member| member.alias.clone());
+        let host = self.report.setup.as_ref().map(|setup| setup.host_name.as_str());
+        let host = host
+            .filter(|host| !["", self.me.as_str()].contains(host))
+            .and_then(|host| BoxName::new(host).ok());
+        alias.iter().chain(&host).fold(text, |text, host| res_file::with_host_name(&text, self.me, host))
     }
 
     /// What was on this box's copy, whose disk is gone, another has: that was seen when it went; or the disk

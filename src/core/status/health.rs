@@ -19,7 +19,6 @@ use crate::core::{
         drbd::{DiskState, Role},
         fence::linked_disk,
         intent::{Assignment, DiskWish, Duty, Member, Removal, Volume},
-        lv::vg_name,
         names::{BoxName, PoolName},
         numbers::PEER_PORT,
         refusal::one_line,
@@ -291,7 +290,7 @@ fn strange_lvs(view: &View) -> Vec<String> {
                 format!(
                     "{name}: LV {0}/{1} is of no volume of this cluster (id {2}); if nothing on it is needed, lvremove {0}/{1} \
                      there",
-                    vg_name(pool), lv.name, lv.id
+                    view.intent.vg_name(pool), lv.name, lv.id
                 )
             }));
         }

@@ -20,7 +20,8 @@ fn all(view: &View) -> impl Iterator<Item = (&BoxName, &Setup)> {
 
 /// What keeps DRBD's tools from working now.
 pub fn problems(view: &View) -> impl Iterator<Item = String> {
-    all(view).flat_map(|(name, setup)| renamed(name, setup).into_iter().chain(clashes(view, name, setup)))
+    all(view)
+        .flat_map(|(name, setup)| renamed(view, name, setup).into_iter().chain(clashes(view, name, setup)))
 }
 
 /// What does no harm yet.
@@ -29,16 +30,21 @@ pub fn advice(view: &View) -> impl Iterator<Item = String> {
     each.chain([clocks(view), large_packets(view)]).flatten()
 }
 
-/// Why this box would come back from a reboot without its volumes.
+/// What is to be put right before this box reboots.
 pub fn after_reboot(view: &View, name: &BoxName) -> impl Iterator<Item = String> {
     let own = all(view).filter(move |(on, _)| *on == name);
-    own.flat_map(|(name, setup)| [renamed(name, setup), kernel(view, name, setup)]).flatten()
+    own.flat_map(|(name, setup)| [renamed(view, name, setup), kernel(view, name, setup)]).flatten()
 }
 
-fn renamed(name: &BoxName, setup: &Setup) -> Option<String> {
-    (!setup.host_name.is_empty() && setup.host_name != name.as_str()).then(|| {
+fn renamed(view: &View, name: &BoxName, setup: &Setup) -> Option<String> {
+    let alias = view.intent.members.get(name)?.alias.as_ref().unwrap_or(name);
+    let host = setup.host_name.as_str();
+    (!["", name.as_str(), alias.as_str()].contains(&host)).then(|| {
+        let free = BoxName::new(host).ok().filter(|host| !view.intent.members.contains_key(host));
+        let or =
+            free.map(|host| format!(", or to keep it: mv nodes/{name} nodes/{host}")).unwrap_or_default();
         format!(
-            "{name}: its host name is {} now, and drbdadm finds its volumes by that: hostnamectl set-hostname {name} there",
+            "{name}: its host name is {} now: hostnamectl set-hostname {name} there{or}",
             quote(&setup.host_name)
         )
     })

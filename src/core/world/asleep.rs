@@ -5,7 +5,7 @@
 //! reach may be in use.
 
 use super::{World, replica::Replica};
-use crate::core::model::{drbd::DiskState, intent::Assignment, lv::vg_name, names::BoxName, report::Known};
+use crate::core::model::{drbd::DiskState, intent::Assignment, names::BoxName, report::Known};
 
 impl Replica<'_> {
     /// Why the copy is not up or not seen, with what mends that. None: it is up, or its box or disk is away.
@@ -28,7 +28,7 @@ impl Replica<'_> {
             return Some(format!("the DRBD module is not loaded on {on}: `modprobe drbd` there"));
         }
         if !lv.active {
-            let path = format!("{}/{}", vg_name(self.leg.pool.as_ref()?), lv.name);
+            let path = format!("{}/{}", self.world.intent.vg_name(self.leg.pool.as_ref()?), lv.name);
             return Some(format!("its LV on {on} is not active: `lvchange -ay {path}` there"));
         }
         // One that the kernel let go of lies on a disk that gives errors: it is as good as lost.

@@ -6,6 +6,7 @@ pub mod blocks;
 pub mod links;
 pub mod membership;
 pub mod replica;
+pub mod shown;
 pub mod usage;
 pub mod view;
 

@@ -266,6 +266,12 @@ fn explains(wish: &Wish, id: &str, change: &Change) -> bool {
         (Wish::SetOperators(Some(name), who), Change::Put(Record::Group(g))) => {
             (&g.name, &g.operators) == (name, who)
         }
+        (Wish::RenamePool(name, to), Change::Put(Record::Pool(p))) => {
+            &p.name == name && p.alias.as_ref().unwrap_or(name) == to
+        }
+        (Wish::RenameBox(name, to), Change::Put(Record::Member(m))) => {
+            &m.name == name && m.alias.as_ref().unwrap_or(name) == to
+        }
         (Wish::RenameGroup(_, to), Change::Put(Record::Group(g))) => &g.name == to,
         (Wish::RenameGroup(_, to), Change::Put(Record::Volume(v))) => &v.group == to,
         (Wish::RemovePool(name), Change::Delete(key)) => key.strip_prefix("pool/") == Some(name.as_str()),
@@ -345,7 +351,9 @@ fn holds(wish: &Wish, id: &str, records: &Records) -> bool {
         Wish::WipeDisk(..) | Wish::AdoptGroup(..) | Wish::SetPoolClaim(..) | Wish::ChangeGroup(..) => {
             records.values().any(|r| there(&Change::Put(r.clone())))
         }
-        Wish::MakePool(_) | Wish::MakeGroup(_) => records.values().any(|r| there(&Change::Put(r.clone()))),
+        Wish::MakePool(_) | Wish::MakeGroup(_) | Wish::RenamePool(..) | Wish::RenameBox(..) => {
+            records.values().any(|r| there(&Change::Put(r.clone())))
+        }
         Wish::Join(member, _) | Wish::Bring(member, ..) => {
             let key = format!("member/{}", member.name);
             records.get(&key).is_some_and(|r| there(&Change::Put(r.clone())))

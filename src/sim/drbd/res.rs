@@ -222,7 +222,7 @@ fn net(conf: &mut Conf, section: &Statement) {
 }
 
 fn host(section: &Statement, nine: bool) -> Result<Host, String> {
-    let name = section.value().to_owned();
+    let name = section.words.get(1).cloned().unwrap_or_default();
     let (mut node_id, mut address, mut more) = (None, None, BTreeMap::new());
     for line in section.inner() {
         match line.head() {

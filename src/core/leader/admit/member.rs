@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use super::{find_box, put, refuse, words};
+use super::{find_box, put, refuse, rename, words};
 use crate::core::{
     leader::{
         passed::{reasons, remedies},
@@ -70,6 +70,7 @@ pub(super) fn join(
     if let Some(there) = again {
         return readdress(intent, there, Member { address: newcomer.address, ..there.clone() });
     }
+    rename::check_no_alias(intent, name)?;
     let known = intent.members.get(name).and_then(|known| known.second);
     let second = known.filter(|second| *second != newcomer.address);
     let new = Member::new(name.clone(), newcomer.public_key.clone(), newcomer.address);
@@ -501,12 +502,13 @@ pub(super) fn bring(
             Record::Member(m) => {
                 m.public_key.is_empty()
                     && !tip.members.contains_key(&m.name)
+                    && rename::check_no_alias(&tip, &m.name).is_ok()
                     && tip
                         .members
                         .values()
                         .all(|there| there.addresses().all(|a| m.addresses().all(|b| a != b)))
             }
-            Record::Pool(pool) => !tip.pools.contains_key(&pool.name),
+            Record::Pool(pool) => rename::check_pool_name(&tip, &pool.name).is_ok(),
             Record::Disk(wish) => wish.on == member.name && !tip.disks.contains_key(&record.key()),
             Record::Cluster(_)
             | Record::Group(_)

@@ -111,8 +111,11 @@ impl Duty {
 /// A box that belongs to the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Member {
-    /// Its host name.
+    /// Its host name when it joined.
     pub name: BoxName,
+    /// Its other name after `mv`: see [`aliases`](crate::core::model::aliases).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub alias: Option<BoxName>,
     /// Its static public key: 64 hexadecimal digits. Empty: `holdfast rebuild` found its name, and it has to
     /// join again.
     pub public_key: String,
@@ -148,6 +151,7 @@ impl Member {
         let (duty, given_up, labels) = (Duty::Active, false, Labels::default());
         Self {
             name,
+            alias: None,
             public_key,
             address,
             second: None,
@@ -184,6 +188,9 @@ pub enum PoolKind {
 pub struct Pool {
     /// Its name.
     pub name: PoolName,
+    /// Its other name after `mv`: see [`aliases`](crate::core::model::aliases).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub alias: Option<PoolName>,
     /// How it keeps data.
     pub kind: PoolKind,
     /// Which disks it takes by itself. None, where an older version or `holdfast rebuild` made it.
@@ -197,7 +204,7 @@ pub struct Pool {
 impl Pool {
     /// One that takes no disk by itself.
     pub fn new(name: PoolName) -> Self {
-        Self { name, kind: PoolKind::Lvm, claim: Policy::None, warn_percent: None }
+        Self { name, alias: None, kind: PoolKind::Lvm, claim: Policy::None, warn_percent: None }
     }
 }
 

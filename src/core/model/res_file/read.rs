@@ -138,7 +138,7 @@ impl ResFile<'_> {
                         secret.replace(value(line, "shared-secret").and_then(quoted).ok_or_else(bad)?);
                     there.map_or(Ok(()), |_| Err(bad()))?;
                 }
-                ["on", word, "{"] => {
+                ["on", word, .., "{"] => {
                     let box_name = quoted(word).ok_or_else(bad)?.to_owned();
                     let there = parts.insert(box_name.clone(), Part::default());
                     there.map_or(Ok(()), |_| Err(bad()))?;
