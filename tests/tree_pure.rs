@@ -170,6 +170,8 @@ fn changes_nothing(view: &View, wish: &Wish) -> bool {
         Wish::SetTrashKeep(keep_s) => &intent.cluster.as_ref().unwrap().trash_keep_s == keep_s,
         Wish::SetDuty(name, duty) => &intent.members[name].duty == duty,
         Wish::SetAddress(name, address) => &intent.members[name].address == address,
+        Wish::SetNextAddress(name, address) => intent.members[name].next_address == Some(*address),
+        Wish::SetAddresses(all) => all.iter().all(|(name, address)| &intent.members[name].address == address),
         Wish::SetSecondAddress(name, address) => &intent.members[name].second == address,
         Wish::SetKey(name, key) => {
             let member = &intent.members[name];

@@ -168,3 +168,16 @@ fn nothing_is_renamed_while_a_box_would_forget_it() {
         assert_eq!(tree::rename(&view, from, to).unwrap_err().errno, Errno::Busy);
     }
 }
+
+#[test]
+fn an_address_that_a_box_does_not_have_is_not_changed_with_others() {
+    let mut view = cluster();
+    world::change_report(&mut view, "box2", |report| {
+        report.addresses = ["10.78.0.2".parse().unwrap()].into()
+    });
+    for (path, value) in [("addresses", "box1=10.78.0.1 box2=10.78.0.22"), ("nodes/box2/address", "fd00::2")]
+    {
+        assert!(write(&mut view, path, value, 1).unwrap_err().text.contains("is no address of box2"));
+    }
+    write(&mut view, "addresses", "box1=10.78.0.1 box2=10.78.0.2", 1).unwrap();
+}

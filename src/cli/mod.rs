@@ -9,6 +9,7 @@ mod leave;
 mod meta_store;
 mod network;
 mod probe;
+mod readdress;
 mod rebuild;
 mod replay;
 mod sandbox;
@@ -54,6 +55,8 @@ holdfast turns a few Linux boxes with disks into one pool of replicated block de
   holdfast takeover [--yes=BOX]
         on a box that is left, when the leader of two boxes, or most of more, are gone for good: it says what that risks,
         asks, and makes this box the leader; without a terminal BOX, this box's name, has to be spelled out
+  holdfast readdress BOX=IP...
+        on any one box, when the boxes have come up with new addresses and do not find each other
   holdfast wait VOLUME... [--synced] [--primary] [--timeout SECONDS]
         until every VOLUME can be used, has the size that was asked, and has ended a move; with --synced until it has all
         its replicas and votes; --primary gives this box the role (DRBD 8.4) and waits only until the device can be opened
@@ -90,7 +93,7 @@ Everything else is done in the tree, see /cluster/README:
 
 Options, after the command:
   --state-dir DIR   where this box keeps who it is (/var/lib/holdfast), for every command
-  --mount DIR       where the tree is (/cluster), for daemon, wait, status and takeover
+  --mount DIR       where the tree is (/cluster), for daemon, wait, status, readdress and takeover
   --socket PATH     where the daemon listens (/run/holdfast/fence), for fence-peer
 Exit codes: 0 done, 1 failed (one sentence on standard error says why), 2 used wrongly.
 ";
@@ -207,7 +210,7 @@ impl Args {
 type Run = fn(&Args) -> Outcome;
 
 /// The commands, each with its options; all of them know `--state-dir`, too.
-const COMMANDS: [(&str, Run, &[&str]); 14] = [
+const COMMANDS: [(&str, Run, &[&str]); 15] = [
     ("init", init::run, &["disk", "name", "address"]),
     ("join", join::run, &["address", "rebuild"]),
     ("rebuild", rebuild::run, &["name", "yes"]),
@@ -220,6 +223,7 @@ const COMMANDS: [(&str, Run, &[&str]); 14] = [
     ("generator", generator::run, &[]),
     ("fence-peer", fence_peer::run, &["socket"]),
     ("takeover", takeover::run, &["yes", "mount"]),
+    ("readdress", readdress::run, &["mount"]),
     ("sandbox", sandbox::run, &["boxes", "drbd"]),
     ("replay", replay::run, &[]),
 ];

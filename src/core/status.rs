@@ -9,6 +9,7 @@ mod health;
 mod here;
 mod leg;
 mod mounts;
+mod network;
 mod pending;
 mod placing;
 mod room;

@@ -194,7 +194,13 @@ pub fn box_labels(view: &View, args: &Args<'_>) -> Text {
 }
 
 pub fn box_address(view: &View, args: &Args<'_>) -> Text {
-    Some(args.member(view)?.address.to_string())
+    let member = args.member(view)?;
+    Some(member.next_address.unwrap_or(member.address).to_string())
+}
+
+pub fn addresses(view: &View, _: &Args<'_>) -> Text {
+    let words: Vec<_> = view.intent.members.values().map(|m| format!("{}={}", m.name, m.address)).collect();
+    Some(if words.is_empty() { "-".to_owned() } else { words.join(" ") })
 }
 
 pub fn box_second_address(view: &View, args: &Args<'_>) -> Text {

@@ -73,6 +73,12 @@ pub static TABLE: &[Row] = &[
         write::operators,
     ),
     wish(
+        "addresses",
+        "where all boxes are reached now, like box1=10.0.0.1 box2=10.0.0.2; changes those that it names at once, also without a leader (`holdfast readdress` waits for that)",
+        read::addresses,
+        write::addresses,
+    ),
+    wish(
         "takeover",
         "the box that led last; where no majority can elect one: on a box that is left, write its own name to let it lead \
          (`holdfast takeover` says what that risks, and asks)",
@@ -329,7 +335,7 @@ pub static TABLE: &[Row] = &[
     ),
     wish(
         "nodes/BOX/address",
-        "where it is reached: peers on port 6999, DRBD on 7000 to 7999; give the box the new one before it is written here",
+        "where it is reached: peers on port 6999, DRBD on 7000 to 7999; give the box the new one before it is written here; one of the other IP family waits until all boxes have one",
         read::box_address,
         write::address,
     ),

@@ -1,7 +1,7 @@
 //! What a write into each file asks for. Names and values are checked for what they are, not for what there
 //! is.
 
-use std::{collections::BTreeMap, net::IpAddr};
+use std::collections::BTreeMap;
 
 use super::{
     args::Args,
@@ -12,6 +12,7 @@ use super::{
 };
 use crate::core::{
     model::{
+        addresses::{self, ip},
         claim_policy::Policy,
         disk::Disk,
         hex,
@@ -409,23 +410,19 @@ pub fn operators(view: &View, args: &Args<'_>, value: &str) -> Wished {
     Ok(Wish::SetOperators(args.group(view).map(|group| group.name.clone()), who))
 }
 
-pub fn address(_: &View, args: &Args<'_>, value: &str) -> Wished {
-    Ok(Wish::SetAddress(BoxName::new(args.on)?, ip(value)?))
+pub fn address(view: &View, args: &Args<'_>, value: &str) -> Wished {
+    let (on, address) = (BoxName::new(args.on)?, ip(value)?);
+    let same_family = args.member(view).is_none_or(|member| member.address.is_ipv4() == address.is_ipv4());
+    Ok(if same_family { Wish::SetAddress(on, address) } else { Wish::SetNextAddress(on, address) })
+}
+
+pub fn addresses(_: &View, _: &Args<'_>, value: &str) -> Wished {
+    Ok(Wish::SetAddresses(addresses::parse(value)?))
 }
 
 pub fn second_address(_: &View, args: &Args<'_>, value: &str) -> Wished {
     let address = if value == "none" { None } else { Some(ip(value)?) };
     Ok(Wish::SetSecondAddress(BoxName::new(args.on)?, address))
-}
-
-fn ip(value: &str) -> Result<IpAddr, Refusal> {
-    let bare = value.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(value);
-    bare.parse().map_err(|_| {
-        invalid(format!(
-            "{} is no IP address: write one like 10.0.0.9, without a port or a net",
-            quote(value)
-        ))
-    })
 }
 
 pub fn duty(_: &View, args: &Args<'_>, value: &str) -> Wished {

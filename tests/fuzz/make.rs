@@ -278,6 +278,7 @@ fn cluster(random: &mut Random) -> Cluster {
 
 fn member(random: &mut Random) -> Member {
     Member {
+        next_address: None,
         alias: None,
         name: on(random),
         public_key: if random.one_in(9) { text(random) } else { key(random) },
@@ -499,6 +500,7 @@ fn vote(random: &mut Random) -> VoteMessage {
 
 pub fn report(random: &mut Random) -> Report {
     Report {
+        sought: Default::default(),
         level: 1,
         takes_changes: false,
         version: text(random),

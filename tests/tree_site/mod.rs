@@ -200,6 +200,8 @@ fn grant(view: &mut View, wish: Wish) {
         Wish::SetRole(..)
         | Wish::SetPoolWarn(..)
         | Wish::RenameGroup(..)
+        | Wish::SetAddresses(_)
+        | Wish::SetNextAddress(..)
         | Wish::RenamePool(..)
         | Wish::RenameBox(..)
         | Wish::RenameVolume(..)

@@ -4,6 +4,7 @@
 //! A granted wish is a transaction, together with what has to be assigned for it; a refused one changes
 //! nothing.
 
+mod address;
 mod copies;
 mod disk;
 mod group;
@@ -120,8 +121,10 @@ fn decide(world: &World<'_>, me: &BoxName, request: &Request) -> Result<Txn, Ref
                 refuse(Errno::Invalid, "this token is not the present one; write \"new\" to make a new one")
             }
         },
-        Wish::SetAddress(name, address) => member::set_address(intent, name, *address),
-        Wish::SetSecondAddress(name, address) => member::set_second_address(world, me, name, *address),
+        Wish::SetAddress(name, address) => address::set_address(intent, name, *address),
+        Wish::SetNextAddress(name, address) => address::set_next(world, name, *address),
+        Wish::SetAddresses(all) => address::set_all(world, all),
+        Wish::SetSecondAddress(name, address) => address::set_second_address(world, me, name, *address),
         Wish::SetKey(name, key) => member::set_key(intent, name, key.as_deref(), request),
         Wish::RemoveBox(name) => member::remove(world, me, name, request),
         Wish::Join(newcomer, shown) => member::join(intent, newcomer, shown, request),

@@ -84,6 +84,7 @@ impl Aliases {
     pub fn report(&self, report: &Report) -> Report {
         let mut new = report.clone();
         self.boxes(&mut new.leader);
+        new.sought = self.keys(&new.sought);
         self.boxes(new.votes.values_mut().map(|grant| &mut grant.side));
         new.vgs = new.vgs.map(|vgs| vgs.iter().map(|(pool, vg)| (self.of_pool(pool), vg.clone())).collect());
         new.trouble = new.trouble.into_iter().map(|(about, text)| (self.text(&about), text)).collect();
@@ -121,6 +122,7 @@ impl Aliases {
             }
             Wish::RemovePool(pool) | Wish::RenamePool(pool, _) => self.pools([pool]),
             Wish::SetPoolClaim(pool, _) | Wish::SetPoolWarn(pool, _) => self.pools([pool]),
+            Wish::SetAddresses(all) => *all = self.keys(all),
             Wish::SetPreferredLeader(on) => self.boxes(on),
             Wish::SetRole(_, on, _)
             | Wish::SetDiskPool(on, _, None)
@@ -128,6 +130,7 @@ impl Aliases {
             | Wish::SetLabels(on, _)
             | Wish::TakeOver(on)
             | Wish::SetAddress(on, _)
+            | Wish::SetNextAddress(on, _)
             | Wish::SetSecondAddress(on, _)
             | Wish::SetKey(on, _)
             | Wish::RemoveBox(on)

@@ -11,6 +11,7 @@ use std::{
 use serde::{Deserialize, Serialize};
 
 use super::{
+    addresses::Addresses,
     disk::Disk,
     drbd::{DrbdVersion, Peer, Resource},
     intent::Member,
@@ -197,6 +198,9 @@ pub struct Report {
     pub hears: BTreeSet<BoxName>,
     /// Its IP addresses at which others could reach it. Empty: not told.
     pub addresses: BTreeSet<IpAddr>,
+    /// New addresses of boxes that were written here, and wait for a leader: see `node::seek`.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub sought: Addresses,
     /// Its disks by the kernel's name.
     pub disks: Known<Shared<DiskName, Disk>>,
     /// Its volume groups of pools.

@@ -6,6 +6,7 @@ use std::{collections::BTreeMap, net::IpAddr};
 use serde::{Deserialize, Serialize};
 
 use super::{
+    addresses::Addresses,
     intent::{Checking, Duty, Group, Member, Place, Record, Volume},
     labels::{Labels, Spread, Zones},
     names::{BoxName, DiskName, GroupName, PoolName, UnixGroup, VolumeName},
@@ -219,6 +220,10 @@ pub enum Wish {
     SetToken(Option<String>),
     /// `echo IP > nodes/BOX/address`
     SetAddress(BoxName, IpAddr),
+    /// The same with an address of the other IP family.
+    SetNextAddress(BoxName, IpAddr),
+    /// `echo BOX=IP ... > addresses`
+    SetAddresses(Addresses),
     /// `echo IP > nodes/BOX/second-address`, or `none` (None)
     SetSecondAddress(BoxName, Option<IpAddr>),
     /// `echo new > nodes/BOX/key` (None): the box is to make another key pair. The public key that was
@@ -236,7 +241,10 @@ pub enum Wish {
 impl Wish {
     /// The lowest [`Report::level`](super::report::Report::level) of a box that knows it.
     pub fn level(&self) -> u32 {
-        u32::from(matches!(self, Self::RenamePool(..) | Self::RenameBox(..)))
+        u32::from(matches!(
+            self,
+            Self::RenamePool(..) | Self::RenameBox(..) | Self::SetNextAddress(..) | Self::SetAddresses(_)
+        ))
     }
 
     /// A leader that reports no [`Setup`](super::setup::Setup) is too old for it: it would not answer, or drop a

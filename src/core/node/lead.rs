@@ -373,7 +373,7 @@ impl Node {
             Lead::Failed { .. } => self.leadership.handed_over.is_some() && self.leader.is_none(),
             Lead::Yes { .. } | Lead::No | Lead::Opening => false,
         };
-        if self.leadership.stopping && !hands_over && self.writes.waiting.is_empty() {
+        if self.leadership.stopping && !hands_over && self.writes.waiting.iter().all(|w| w.seeks) {
             self.out.push(Output::Stopped);
         }
     }

@@ -10,6 +10,7 @@
 //! | `writes` | a write's way to the leader and its answer |
 //! | `lead` | being the leader: the store, commits, decisions |
 //! | `peers` | the other boxes |
+//! | `seek` | new addresses while nobody leads |
 //! | `outbox` | what is sent of a report |
 //! | `store_copies` | copies of the store that are newer than what a leader opened |
 //! | `facts` | observations of this box |
@@ -28,6 +29,7 @@ mod lead;
 mod moments;
 mod outbox;
 mod peers;
+mod seek;
 mod state;
 mod store_copies;
 mod takeover;
@@ -49,6 +51,7 @@ use state::{Asker, Lead, Leadership, Links, Looks, Pairs, Takeover, Timers, Vote
 use super::{
     leader::assign,
     model::{
+        addresses::moved,
         intent::{Change, Intent, Member, Record, Txn},
         names::BoxName,
         report::{LEVEL, Report, Source},
@@ -199,6 +202,7 @@ impl Node {
     /// After everything that happened: decide, plan, spread.
     fn pump(&mut self) {
         self.expire();
+        self.check_sought();
         self.check_settling();
         self.check_moments();
         self.check_votes();
@@ -279,8 +283,9 @@ impl Node {
 
     fn publish_members(&mut self) {
         let (members, _) = &mut self.links.told;
-        if !self.intent.members.values().eq(members.iter()) {
-            let new: Vec<Member> = self.intent.members.values().cloned().collect();
+        let now = moved(&self.intent.members, &self.links.sought);
+        if !now.values().eq(members.iter()) {
+            let new: Vec<Member> = now.values().cloned().collect();
             let old = std::mem::replace(members, new);
             let stays = |m: &Member| {
                 self.intent.members.get(&m.name).is_some_and(|there| there.public_key == m.public_key)

@@ -10,6 +10,7 @@ use super::moments::Moments;
 use crate::core::{
     leader::assign::Tip,
     model::{
+        addresses::Addresses,
         drbd::Counters,
         intent::{Intent, Member, Stamp, Txn},
         names::{BoxName, DiskName, VolumeId},
@@ -120,6 +121,8 @@ pub(super) struct Waiting {
     pub(super) sent: bool,
     /// The newest revision here when a leader was asked first.
     pub(super) asked_at: Option<u64>,
+    /// Its writer is answered, and it waits on: see `seek`.
+    pub(super) seeks: bool,
 }
 
 /// What a leadership began with.
@@ -276,6 +279,8 @@ pub(super) struct Links {
     pub(super) report_sent_ms: u64,
     /// What [`Output::Members`] and [`Output::JoinSecrets`] said last.
     pub(super) told: (Vec<Member>, Vec<String>),
+    /// Where boxes are looked for in place of their addresses: see `seek`.
+    pub(super) sought: Addresses,
 }
 
 impl Default for Links {
@@ -286,6 +291,7 @@ impl Default for Links {
             known: Default::default(),
             report_dirty: true,
             report_sent_ms: Default::default(),
+            sought: Default::default(),
             told: Default::default(),
         }
     }

@@ -6,6 +6,7 @@ use super::{Asker, Lead, Node, Output, Waiting};
 use crate::core::{
     leader::{admit::admit, voting::voted_for_away},
     model::{
+        addresses::SEEK_FOR_S,
         aliases::Aliases,
         intent::{Change, DONE_KEPT, Done, Record, Txn},
         message::Message,
@@ -46,6 +47,7 @@ impl Node {
             since_ms: self.now_ms,
             sent: false,
             asked_at: None,
+            seeks: false,
         });
         self.writes.expire_ms = self.writes.expire_ms.min(self.now_ms + LEADER_WITHIN_MS);
         if let Some(Err(refusal)) = order {
@@ -136,7 +138,7 @@ impl Node {
                     Ok(()) => self.settle_refusals(&waiting.about),
                     Err(refusal) => self.keep_refusal(waiting.about, refusal),
                 }
-                self.out.push(Output::Answer { ticket, result });
+                self.out.extend((!waiting.seeks).then_some(Output::Answer { ticket, result }));
             }
             Asker::There { name, seed } => {
                 self.out.push(Output::Send(name, Message::Answer { seed, result }))
@@ -197,8 +199,8 @@ impl Node {
         }
         let leader_within_ms = if self.may_succeed() { SUCCESSOR_WITHIN_MS } else { LEADER_WITHIN_MS };
         let has_time = |w: &Waiting| w.asked_at.is_some() || is_order(&w.request);
-        let ends_ms =
-            |w: &Waiting| w.since_ms + if has_time(w) { ANSWER_WITHIN_MS } else { leader_within_ms };
+        let within_ms = |w: &Waiting| if has_time(w) { ANSWER_WITHIN_MS } else { leader_within_ms };
+        let ends_ms = |w: &Waiting| w.since_ms + if w.seeks { SEEK_FOR_S * 1_000 } else { within_ms(w) };
         let late = |w: &&Waiting| self.now_ms >= ends_ms(w);
         let expired: Vec<_> = self
             .writes
@@ -210,6 +212,9 @@ impl Node {
         self.writes.expire_ms =
             self.writes.waiting.iter().filter(|w| !late(w)).map(ends_ms).min().unwrap_or(u64::MAX);
         for (ticket, asked, order) in expired {
+            if !asked && self.seek(ticket) {
+                continue;
+            }
             let refusal = if order && !asked {
                 self.why_not_taken_over()
             } else if asked {

@@ -8,6 +8,7 @@ use super::{
 };
 use crate::core::{
     model::{
+        addresses::{Addresses, moved},
         drbd::{ConnectionState, Device, DiskState, DrbdVersion, ReplicationState, Resource, Role},
         intent::{Assignment, Leg, Removal},
         names::{BoxName, PoolName, VolumeId},
@@ -54,13 +55,11 @@ impl<'a> Here<'a> {
     /// The .res file that this box is to have of a resource.
     pub fn conf(&self, a: &Assignment, drbd: DrbdVersion) -> String {
         let intent = self.world.intent;
-        let lacks = intent.members.get(self.me).map(|member| self.report.lacks(member));
-        let text = res_file::render_without(
-            &intent.seen_by(self.me, a),
-            &intent.members,
-            drbd,
-            &lacks.unwrap_or_default(),
-        );
+        let sought = if a.is_meta() { self.world.sought() } else { Addresses::new() };
+        let members = moved(&intent.members, &sought);
+        let lacks = members.get(self.me).map(|member| self.report.lacks(member));
+        let text =
+            res_file::render_without(&intent.seen_by(self.me, a), &members, drbd, &lacks.unwrap_or_default());
         let alias = intent.members.get(self.me).and_then(|member| member.alias.clone());
         let host = self.report.setup.as_ref().map(|setup| setup.host_name.as_str());
         let host = host

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::{
-    mounts, placing, room, setup,
+    mounts, network, placing, room, setup,
     state::{State, resource_state, spare, trouble_line, volume_state},
 };
 use crate::core::{
@@ -72,7 +72,13 @@ pub fn health(view: &View) -> Vec<String> {
 /// What is no problem yet, and may become one if nothing is done.
 pub fn advice(view: &View) -> Vec<String> {
     let boots = view.all_current().flat_map(|(name, report)| mounts::better_options(view, name, report));
-    third_box(view).into_iter().chain(boots).chain(setup::advice(view)).chain(room::advice(view)).collect()
+    third_box(view)
+        .into_iter()
+        .chain(network::changes_family(view))
+        .chain(boots)
+        .chain(setup::advice(view))
+        .chain(room::advice(view))
+        .collect()
 }
 
 fn third_box(view: &View) -> Option<String> {
@@ -225,14 +231,7 @@ fn box_problems(view: &View, name: &BoxName, report: &Report, lines: &mut Vec<St
     } else if let Known::Unknown(why) = &report.drbd {
         lines.push(format!("{name}: its DRBD resources cannot be read: {}", one_line(why)));
     }
-    let member = view.intent.members.get(name);
-    for ip in member.map(|member| report.lacks(member)).unwrap_or_default() {
-        let file =
-            if member.is_some_and(|member| member.address == ip) { "address" } else { "second-address" };
-        lines.push(format!(
-            "{name}: it does not have its address {ip}: see its network, or write another into nodes/{name}/{file}"
-        ));
-    }
+    lines.extend(network::lacking(view, name, report));
     if let Known::Unknown(why) = &report.disks {
         lines.push(format!("{name}: its disks cannot be read: {}", one_line(why)));
     }

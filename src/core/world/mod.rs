@@ -16,6 +16,7 @@ use std::{
 };
 
 use super::model::{
+    addresses::Addresses,
     disk::{Disk, Standing},
     drbd::DrbdVersion,
     intent::{Assignment, DiskWish, Duty, Intent, Leg, Removal},
@@ -45,6 +46,13 @@ impl<'a> World<'a> {
     /// The DRBD module of a box, by its current or last report.
     pub fn drbd(&self, name: &BoxName) -> Option<DrbdVersion> {
         self.reports.get(name)?.drbd_version
+    }
+
+    /// Where boxes are looked for until a leader has stored that, by the word of any box that is heard.
+    pub fn sought(&self) -> Addresses {
+        let told =
+            self.reports.iter().filter(|(by, report)| !report.sought.is_empty() && self.alive.contains(*by));
+        told.flat_map(|(_, report)| report.sought.clone()).collect()
     }
 
     /// What the operator has the box do.

@@ -297,6 +297,13 @@ fn explains(wish: &Wish, id: &str, change: &Change) -> bool {
         (Wish::SetAddress(name, address), Change::Put(Record::Member(m))) => {
             (&m.name, &m.address) == (name, address)
         }
+        (Wish::SetAddresses(all), Change::Put(Record::Member(m))) => all.get(&m.name) == Some(&m.address),
+        (Wish::SetNextAddress(name, address), Change::Put(Record::Member(m))) if &m.name == name => {
+            m.next_address.unwrap_or(m.address) == *address
+        }
+        (Wish::SetNextAddress(_, address), Change::Put(Record::Member(m))) => {
+            m.address.is_ipv4() == address.is_ipv4()
+        }
         (Wish::SetSecondAddress(name, address), Change::Put(Record::Member(m))) => {
             (&m.name, &m.second) == (name, address)
         }
@@ -361,7 +368,11 @@ fn holds(wish: &Wish, id: &str, records: &Records) -> bool {
         Wish::SetAddress(name, address) => {
             matches!(records.get(&format!("member/{name}")), Some(Record::Member(m)) if &m.address == address)
         }
+        Wish::SetAddresses(all) => {
+            all.iter().all(|(on, ip)| holds(&Wish::SetAddress(on.clone(), *ip), id, records))
+        }
         Wish::SetKey(name, _)
+        | Wish::SetNextAddress(name, _)
         | Wish::SetDuty(name, _)
         | Wish::SetLabels(name, _)
         | Wish::SetSecondAddress(name, _) => {

@@ -1,8 +1,9 @@
-//! Who belongs to the cluster: joining and its token, addresses, taking a box out.
+//! Who belongs to the cluster: joining and its token, taking a box out.
 
-use std::net::IpAddr;
-
-use super::{find_box, put, refuse, rename, words};
+use super::{
+    address::{check_addresses, readdress},
+    find_box, put, refuse, rename, words,
+};
 use crate::core::{
     leader::{
         passed::{reasons, remedies},
@@ -83,45 +84,6 @@ pub(super) fn join(
 fn new_token(cluster: &Cluster, request: &Request) -> Change {
     let join_secret = request.seed.to_ascii_lowercase();
     Change::Put(Record::Cluster(Cluster { join_secret, ..cluster.clone() }))
-}
-
-/// The links to the box and all its DRBD resources follow.
-pub(super) fn set_address(intent: &Intent, name: &BoxName, address: IpAddr) -> Result<Txn, Refusal> {
-    let old = find_box(intent, name)?;
-    readdress(intent, old, Member { address, ..old.clone() })
-}
-
-/// They get a second path wherever both boxes have a second address.
-pub(super) fn set_second_address(
-    world: &World<'_>,
-    me: &BoxName,
-    name: &BoxName,
-    second: Option<IpAddr>,
-) -> Result<Txn, Refusal> {
-    let old = find_box(world.intent, name)?;
-    match world.drbd(me) {
-        Some(drbd) if !drbd.is_9() && second.is_some() => refuse(
-            Errno::NotSupported,
-            format!(
-                "{name} cannot have a second address: that takes DRBD 9, and this is {drbd}; a bond of both networks has one"
-            ),
-        ),
-        Some(_) | None => readdress(world.intent, old, Member { second, ..old.clone() }),
-    }
-}
-
-fn readdress(intent: &Intent, old: &Member, new: Member) -> Result<Txn, Refusal> {
-    if new == *old {
-        return Ok(Txn::new());
-    }
-    if new.second == Some(new.address) {
-        return refuse(
-            Errno::Exists,
-            format!("{} would have {} twice; give it one of another network", new.name, new.address),
-        );
-    }
-    check_addresses(intent, &new)?;
-    Ok(put(Record::Member(new)))
 }
 
 /// The box makes the key itself, when it hears of this: no other ever has its secret half. Whoever got hold
@@ -217,48 +179,6 @@ fn check_room(world: &World<'_>, name: &BoxName, txn: &Txn) -> Result<(), Refusa
         Errno::NoSpace,
         format!("{name} cannot be emptied: these find no room on other boxes: {}; {next}", stuck.join(" / ")),
     )
-}
-
-/// What other boxes can reach and no other member has.
-fn check_addresses(intent: &Intent, new: &Member) -> Result<(), Refusal> {
-    let name = &new.name;
-    let others = || intent.members.values().filter(|m| &m.name != name);
-    for address in new.addresses() {
-        let useless = match address {
-            IpAddr::V4(v4) => v4.is_link_local() || v4.is_broadcast(),
-            IpAddr::V6(v6) => v6.is_unicast_link_local() || v6.to_ipv4_mapped().is_some(),
-        };
-        if useless || address.is_loopback() || address.is_unspecified() || address.is_multicast() {
-            return refuse(
-                Errno::Invalid,
-                format!(
-                    "\"{address}\" is no address at which other boxes could reach {name}; give one of its network"
-                ),
-            );
-        }
-        if let Some(other) = others().find(|m| m.addresses().any(|there| there == address)) {
-            return refuse(
-                Errno::Exists,
-                format!("\"{address}\" is the address of {} already; give {name} another", other.name),
-            );
-        }
-    }
-    // A DRBD link has both ends in one family.
-    let all = others().flat_map(|m| m.addresses().map(|there| (&m.name, there))).chain([(name, new.address)]);
-    let mut pairs =
-        all.flat_map(|(other, there)| new.addresses().map(move |address| (other, there, address)));
-    match pairs.find(|(_, there, address)| there.is_ipv4() != address.is_ipv4()) {
-        Some((other, there, address)) => {
-            let family = if address.is_ipv4() { "IPv4" } else { "IPv6" };
-            refuse(
-                Errno::Invalid,
-                format!(
-                    "\"{address}\" is an {family} address and {other} has {there}: DRBD links boxes of one family; give {name} one like that"
-                ),
-            )
-        }
-        None => Ok(()),
-    }
 }
 
 /// `rmdir nodes/BOX`. A box that is heard first removes what it has; one that is away is taken out at once,

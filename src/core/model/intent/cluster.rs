@@ -121,6 +121,9 @@ pub struct Member {
     pub public_key: String,
     /// Where it is reached: peers on port 6999, DRBD on 7000 to 7999.
     pub address: IpAddr,
+    /// One of the other IP family. It takes the place of `address` when all boxes have one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub next_address: Option<IpAddr>,
     /// The same over another network, for when the first does not work: DRBD 9 has a second path there.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub second: Option<IpAddr>,
@@ -154,6 +157,7 @@ impl Member {
             alias: None,
             public_key,
             address,
+            next_address: None,
             second: None,
             token: None,
             leaving: false,
