@@ -134,6 +134,7 @@ impl Host for RealHost {
             Step::InvalidateRemote { resource } => self.drbd.invalidate_remote(resource),
             Step::Down { resource, minor, only } => self.drbd.down(resource, *minor, *only),
             Step::RemoveConf { resource } => self.drbd.remove_conf(resource),
+            Step::RelabelLv { lv, name, id } => self.lvm.relabel(lv, name, id),
             Step::RemoveLv { lv } => self.lvm.remove(lv),
         }
     }

@@ -299,8 +299,16 @@ fn what_is_brought_never_replaces_what_the_cluster_knows() {
     let mut leaving = without.clone();
     let a = known.assignments[DB].clone();
     let leg = a.legs[&b(1)].clone();
-    let removal =
-        Removal { id: a.id, resource: a.resource, minor: a.minor, port: a.port, on: b(1), leg, keep: false };
+    let removal = Removal {
+        id: a.id,
+        resource: a.resource,
+        minor: a.minor,
+        port: a.port,
+        on: b(1),
+        leg,
+        keep: false,
+        becomes: None,
+    };
     leaving.apply(&[Change::Put(Record::Removal(removal))]);
     assert!(!bring(&leaving, &|_, _| {}), "what is being removed does not come back");
     let mut keyed = known.clone();

@@ -1,11 +1,10 @@
 #!/bin/bash
-# DRBD 8.4 with two boxes, which cannot vote: one that is cut off goes on writing, and the other can be told to. health says split brain
+# Two boxes, which cannot vote: one that is cut off goes on writing, and the other can be told to. health says split brain
 # when they meet, not for a mere cut; the way out in docs/troubleshooting.md works. With three boxes: 33-votes-84.sh.
 # With BY_HAND=yes it takes the way with DRBD's own tools.
 # deadline: 600
 . "$(dirname "$0")/_lib.sh"
 need_cluster 2
-[ "$GENERATION" = 8 ] || skip "DRBD 9 promotes by opening: roles are not told to it"
 
 make_volume 1 db "size=64M place=box1,box2"
 use 2 db
@@ -20,17 +19,18 @@ for try in 1 2 3 4 5 6; do
 done
 
 say "box1 is told to be Primary, and both write"
-must box 1 "echo secondary >$V/db/on/box2/role"
-must box 1 "echo primary >$V/db/on/box1/role"
-until_box 1 60 "grep -qw box1 $V/db/used-by"
+[ "$GENERATION" = 9 ] || must box 1 "echo secondary >$V/db/on/box2/role"
+promote 1 db
 # Nobody sees both: that there is one is found when they meet.
-must box 1 "mkdir -p /mnt/db && mount $V/db/device /mnt/db && echo one >/mnt/db/letter && sync"
+until_box 1 60 "mkdir -p /mnt/db && mount $V/db/device /mnt/db"
+must box 1 "echo one >/mnt/db/letter && sync"
 must box 2 "echo two >/mnt/db/letter && sync"
 
 say "mended: health says it, and goes on saying it"
 must "$LAB" mend
 until_box 1 120 "grep 'volumes/db: split brain: ' /cluster/health"
-until_box 1 60 "grep -F '(-12)' /cluster/health | grep 'unmount it there'"
+must box 1 "grep -F 'degraded (split brain' $V/db/state"
+[ "$GENERATION" = 9 ] || until_box 1 60 "grep -F '(-12)' /cluster/health | grep 'unmount it there'"
 # box2 is no longer Primary: now only what DRBD found says it.
 must box 2 "umount /mnt/db"
 until_box 1 60 "[ \"\$(cat $V/db/used-by)\" = box1 ]"
@@ -57,5 +57,13 @@ unmount 1 db
 mount_on 2 db
 must box 2 "grep -qx one /mnt/db/letter"
 unmount 2 db
+if [ -z "${BY_HAND:-}" ]; then
+    say "they are in the trash"
+    must box 2 "mv /cluster/trash/db.dropped@* $V/old && holdfast wait --primary --timeout 600 old"
+    mount_on 2 old
+    must box 2 "grep -qx two /mnt/old/letter"
+    unmount 2 old
+    remove_volume 1 old
+fi
 remove_volume 1 db
 healthy 60

@@ -434,6 +434,24 @@ impl Lvm {
         self.lvm("lvextend").args(["-L", &size_arg(size), &full_name(lv)]).run()
     }
 
+    /// Gives it to another volume, if it is not open. The tags change last: until then it is the old one's,
+    /// under either name.
+    pub fn relabel(&self, lv: &LvRef, name: &str, id: &VolumeId) -> Result<(), StepError> {
+        let vg = lv::vg_name(&lv.pool);
+        let lock = self.lock(&vg);
+        let _turn = lock.lock().unwrap_or_else(PoisonError::into_inner);
+        match self.find(lv) {
+            Err(error) if error.class == StepClass::Gone => return Ok(()),
+            Ok(found) if found.open => return Err(busy(lv)),
+            found => drop(found?),
+        }
+        if lv.name != name {
+            self.lvm("lvrename").args([&vg, &lv.name, name]).run()?;
+        }
+        let [old, new] = [&lv.id, id].map(|id| format!("{ID}{id}"));
+        self.lvm("lvchange").args(["--deltag", &old, "--addtag", &new, &format!("{vg}/{name}")]).run()
+    }
+
     /// Wipes both ends and removes it, if it is not open. One that is not there is removed already.
     pub fn remove(&self, lv: &LvRef) -> Result<(), StepError> {
         let vg = lv::vg_name(&lv.pool);

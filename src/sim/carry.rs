@@ -290,9 +290,9 @@ impl World {
             Some(Step::TakeBack { .. } | Step::RepairVg { .. }) => self.rng.within(50, 500),
             Some(Step::EmptyDisk { .. } | Step::ReleaseDisk { .. }) => self.rng.within(50, 500),
             Some(Step::AdoptVg { .. }) => self.rng.within(50, 500),
-            Some(Step::GrowLv { .. } | Step::RefreshLv { .. } | Step::RemoveLv { .. }) => {
-                self.rng.within(50, 400)
-            }
+            Some(
+                Step::GrowLv { .. } | Step::RefreshLv { .. } | Step::RemoveLv { .. } | Step::RelabelLv { .. },
+            ) => self.rng.within(50, 400),
         }
     }
 
@@ -385,6 +385,7 @@ impl World {
                 }
                 Ok(())
             }
+            Step::RelabelLv { lv, name, id } => machine.storage.relabel(lv, name, id, kernels),
             Step::RemoveLv { lv } => machine.storage.remove(lv, kernels),
             Step::Down { resource, .. } if machine.readers.contains(resource) => {
                 Err(failed(StepClass::Busy, format!("{resource} is open")))

@@ -10,7 +10,7 @@ use super::drbd::{BackingId, Kernels};
 use crate::core::model::{
     disk::{Disk, Evidence, Opinion, PvOf, Standing, standing},
     lv,
-    names::{DiskIdent, DiskName, PoolName},
+    names::{DiskIdent, DiskName, PoolName, VolumeId},
     report::{Lv, Vg},
     size::Size,
     step::{LvRef, StepClass, StepError},
@@ -616,6 +616,27 @@ impl Storage {
         if let Some(lvs) = self.groups.get_mut(&lv.pool) {
             lvs.retain(|there| there.backing != backing);
         }
+        Ok(())
+    }
+
+    /// Gives an LV to another volume.
+    pub fn relabel(
+        &mut self,
+        lv: &LvRef,
+        name: &str,
+        id: &VolumeId,
+        kernels: &Kernels,
+    ) -> Result<(), StepError> {
+        self.must_be_whole(&lv.pool)?;
+        let found = match self.find(lv) {
+            Err(error) if error.class == StepClass::Gone => return Ok(()),
+            found => found?,
+        };
+        if found.held || kernels.replica(found.backing).is_some_and(|r| r.attached.is_some()) {
+            return Err(failed(StepClass::Busy, format!("LV {} is open", lv.name)));
+        }
+        name.clone_into(&mut found.name);
+        found.tags = Some(LvRef { name: name.to_owned(), id: id.clone(), ..lv.clone() });
         Ok(())
     }
 }

@@ -245,6 +245,7 @@ pub fn assignment(random: &mut Random) -> Assignment {
 fn removal(random: &mut Random) -> Removal {
     let id = id(random);
     Removal {
+        becomes: None,
         resource: resource_name(random, &id),
         id,
         minor: 999 + random.below(4) as u32,

@@ -170,7 +170,11 @@ fn check_step(step: &Step) {
         | Step::RepairVg { .. }
         | Step::ActivateLv { .. }
         | Step::RefreshLv { .. } => {}
-        Step::ClaimDisk { .. } | Step::CreateMd { .. } | Step::GrowLv { .. } | Step::RemoveLv { .. } => {}
+        Step::ClaimDisk { .. }
+        | Step::CreateMd { .. }
+        | Step::GrowLv { .. }
+        | Step::RemoveLv { .. }
+        | Step::RelabelLv { .. } => {}
         Step::WipeDisk { .. } => {}
     }
 }

@@ -136,7 +136,7 @@ fn resource_of(step: &Step) -> Option<&str> {
         Step::ClaimDisk { .. } | Step::WipeDisk { .. } | Step::CreateLv { .. } | Step::CreateMd { .. } => {
             None
         }
-        Step::GrowLv { .. } | Step::RemoveLv { .. } => None,
+        Step::GrowLv { .. } | Step::RemoveLv { .. } | Step::RelabelLv { .. } => None,
     }
 }
 
@@ -442,7 +442,7 @@ fn rank(step: &Step) -> u8 {
     match step {
         Step::Down { .. } => 1,
         Step::RemoveConf { .. } => 2,
-        Step::RemoveLv { .. } => 3,
+        Step::RemoveLv { .. } | Step::RelabelLv { .. } => 3,
         Step::CreateLv { .. } => 4,
         Step::GrowLv { .. } => 5,
         Step::CreateMd { .. } | Step::ActivateLv { .. } | Step::RefreshLv { .. } => 6,

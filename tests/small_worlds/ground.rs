@@ -321,6 +321,7 @@ fn removal(nth: Nth, order: &Order) -> Option<Record> {
         on: boxes()[on].clone(),
         leg: Leg::new(u8::try_from(on).unwrap(), pool, 1),
         keep: false,
+        becomes: None,
     }))
 }
 

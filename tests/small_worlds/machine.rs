@@ -157,6 +157,7 @@ impl Machine {
             Step::RemoveConf { resource } => {
                 self.conf().filter(|conf| conf.contains_key(resource))?.remove(resource)
             }
+            Step::RelabelLv { .. } => panic!("no small world has a split brain"),
             Step::RemoveLv { lv } => {
                 self.lv(lv)?;
                 self.vg(&lv.pool)?.lvs.retain(|l| l.name != lv.name);

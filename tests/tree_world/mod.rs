@@ -294,6 +294,7 @@ pub fn world() -> View {
         on: on("box2"),
         leg: Leg::new(0, Some(pool("main")), 1),
         keep: false,
+        becomes: None,
     };
     change_intent(&mut view, |intent| intent.removals.insert("leave/9/box2/1".to_owned(), removal));
     view.plan = vec!["adjust web".to_owned(), "remove gone.res".to_owned()];

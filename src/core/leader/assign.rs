@@ -298,7 +298,12 @@ pub fn assign_volume(
     Ok(changed(old, a, txn))
 }
 
-fn first_assignment(world: &World<'_>, volume: &Volume, size: Size) -> Result<Assignment, Refusal> {
+/// A name, a minor and a port that are free; no legs yet.
+pub(super) fn first_assignment(
+    world: &World<'_>,
+    volume: &Volume,
+    size: Size,
+) -> Result<Assignment, Refusal> {
     let intent = world.intent;
     let leaving =
         intent.removals.values().map(|l| l.minor).filter(|_| !mutant::is("give away minors that leave"));
@@ -490,6 +495,8 @@ fn finished_removals(world: &World<'_>) -> Txn {
     let unlinked = spared.map(|l| Change::Put(Record::Removal(l.clone().unlinked())));
     let reports = world.intent.removals.iter().filter_map(|(key, l)| Some((key, l, world.current(&l.on)?)));
     let gone = reports.filter(|(key, _, report)| report.left.contains(*key));
+    // An LV may be on its way to this volume.
+    let gone = gone.filter(|(_, removal, _)| world.intent.removal_into(&removal.id).is_none());
     let changes = gone.filter_map(|(key, removal, report)| {
         if !world.may_return(&removal.on, report, removal) {
             return Some(Change::Delete(key.clone()));

@@ -3,6 +3,7 @@
 pub mod admit;
 pub mod assign;
 pub mod disks;
+pub mod dropped;
 mod moves;
 pub mod passed;
 pub mod place;

@@ -467,5 +467,6 @@ pub fn removal(a: &Assignment, on: &BoxName, leg: Leg) -> Removal {
         on: on.clone(),
         leg,
         keep: false,
+        becomes: None,
     }
 }

@@ -78,7 +78,7 @@ pub fn bring_back(world: &World<'_>, label: &str, name: &VolumeName) -> Result<T
     // DRBD may be on its way down, under who opens it. One without a node id waits only for a disk.
     let mut orders = intent.removals_of(&removed.assignment.id).map(|(_, order)| order);
     let goes = |order: &&Removal| world.alive.contains(&order.on) && order.leg.node_id != Removal::NO_NODE_ID;
-    if let Some(order) = orders.find(goes) {
+    if let Some(order) = orders.find(goes).or_else(|| intent.removal_into(&removed.assignment.id)) {
         return Err(Refusal::new(
             Errno::Busy,
             format!("{label} is still being taken down on {}: try again in some seconds", order.on),

@@ -299,6 +299,11 @@ impl Intent {
         self.removals.under(if any { ["leave/", id.as_str(), "/"].concat() } else { String::new() })
     }
 
+    /// The removal that still has to give this volume in the trash its LVs.
+    pub fn removal_into(&self, id: &VolumeId) -> Option<&Removal> {
+        self.removals.values().find(|removal| removal.becomes.as_ref() == Some(id))
+    }
+
     /// The boxes that are to stay.
     pub fn staying(&self) -> impl Iterator<Item = &Member> {
         self.members.values().filter(|member| !member.leaving)

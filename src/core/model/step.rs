@@ -250,6 +250,15 @@ pub enum Step {
         /// The resource.
         resource: String,
     },
+    /// Give an LV the name and the tags of another volume, if all its tags match and nothing has it open.
+    RelabelLv {
+        /// Which.
+        lv: LvRef,
+        /// Its new name.
+        name: String,
+        /// Whose it becomes.
+        id: VolumeId,
+    },
     /// Wipe the DRBD metadata and remove the LV, if all its tags match and nothing has it open.
     RemoveLv {
         /// Which.
@@ -332,6 +341,7 @@ impl Step {
             | Step::GrowLv { lv, .. }
             | Step::ActivateLv { lv }
             | Step::RefreshLv { lv }
+            | Step::RelabelLv { lv, .. }
             | Step::RemoveLv { lv } => Some(lv),
             Step::ClaimDisk { .. }
             | Step::WipeDisk { .. }
@@ -402,6 +412,7 @@ impl fmt::Display for Step {
             }
             Step::Down { resource, .. } => write!(f, "take {resource} down"),
             Step::RemoveConf { resource } => write!(f, "remove {resource}.res"),
+            Step::RelabelLv { lv, name, .. } => write!(f, "keep LV {}/{} as {name}", lv.pool, lv.name),
             Step::RemoveLv { lv } => write!(f, "remove LV {}/{}", lv.pool, lv.name),
         }
     }

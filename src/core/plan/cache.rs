@@ -160,6 +160,11 @@ impl PlanCache {
             Some(("leave", _)) => {
                 intent.removals.get(key).iter().for_each(|l| self.removal_changes(l));
             }
+            Some(("trash", label)) => {
+                let removal =
+                    intent.trash.get(label).and_then(|removed| intent.removal_into(&removed.volume.id));
+                removal.iter().for_each(|l| self.removal_changes(l));
+            }
             Some(("disk", _)) => self.disks_wished(),
             Some(("member", _)) => self.intent_replaced(),
             Some(_) | None => {}

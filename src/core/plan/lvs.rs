@@ -13,7 +13,7 @@ use super::{
 use crate::core::{
     model::{
         drbd::{Device, DiskState, DrbdVersion, Role, minor_of},
-        intent::{Assignment, Leg},
+        intent::{Assignment, Leg, Removal},
         lv,
         names::{PoolName, VolumeId},
         report::Lv,
@@ -27,6 +27,19 @@ use crate::core::{
 pub(super) fn remove_lvs(mut lvs: Vec<(&PoolName, &Lv)>) -> Vec<Step> {
     lvs.sort_by_key(|(_, lv)| Reverse(lv.device_nr));
     lvs.into_iter().map(|(pool, lv)| Step::RemoveLv { lv: lv_ref(pool, lv) }).collect()
+}
+
+/// The LVs of a leg that goes are removed, or given to a volume in the trash.
+pub(super) fn dispose(here: &Here<'_>, removal: &Removal, lvs: Vec<(&PoolName, &Lv)>) -> Vec<Step> {
+    let mut trash = here.world.intent.trash.values().map(|removed| &removed.assignment);
+    let Some(to) = removal.becomes.as_ref().and_then(|id| trash.find(|a| &a.id == id)) else {
+        return remove_lvs(lvs);
+    };
+    let relabel = |(pool, lv): (&PoolName, &Lv)| {
+        let name = lv::lv_name_in(pool, &to.id, &to.resource, lv.device_nr);
+        Step::RelabelLv { lv: lv_ref(pool, lv), name, id: to.id.clone() }
+    };
+    lvs.into_iter().map(relabel).collect()
 }
 
 pub(super) fn lv_ref(pool: &PoolName, lv: &Lv) -> LvRef {

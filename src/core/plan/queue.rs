@@ -192,7 +192,7 @@ fn touched(step: &Step) -> (&'static [Source], bool) {
             (&[Source::Vgs, Source::Disks], false)
         }
         Step::RepairVg { .. } | Step::EmptyDisk { .. } => (&[Source::Vgs], false),
-        Step::ActivateLv { .. } | Step::RefreshLv { .. } => (&[Source::Vgs], false),
+        Step::ActivateLv { .. } | Step::RefreshLv { .. } | Step::RelabelLv { .. } => (&[Source::Vgs], false),
         Step::WipeDisk { .. } => (&[Source::Disks], false),
         Step::CreateLv { .. } | Step::CreateMd { .. } | Step::GrowLv { .. } | Step::RemoveLv { .. } => {
             (&[Source::Vgs], false)

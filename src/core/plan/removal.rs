@@ -2,7 +2,7 @@
 
 use super::{
     here::{Here, are_all_good_elsewhere, elsewhere, has_good_elsewhere, primary_peer},
-    lvs::remove_lvs,
+    lvs::dispose,
     waits::{Next, WaitsFor},
 };
 use crate::core::{
@@ -43,7 +43,11 @@ pub(super) fn carry_out(
             return None;
         }
         let spare = all_fresh || are_all_good_elsewhere(here, a);
-        return Some(if spare { Next::Do(remove_lvs(lvs)) } else { Next::Wait(WaitsFor::Replacement) });
+        return Some(if spare {
+            Next::Do(dispose(here, removal, lvs))
+        } else {
+            Next::Wait(WaitsFor::Replacement)
+        });
     }
     let removed = !here.world.intent.assignments.contains_key(&removal.id);
     if let Some(by) = up.filter(|_| removed).and_then(|up| primary_peer(here, &removal.id, up)) {
@@ -90,7 +94,7 @@ pub(super) fn carry_out(
     if file && !mutant::is("leave the file behind") {
         steps.push(Step::RemoveConf { resource: removal.resource.clone() });
     }
-    steps.extend(if removal.keep { Vec::new() } else { remove_lvs(lvs) });
+    steps.extend(if removal.keep { Vec::new() } else { dispose(here, removal, lvs) });
     Some(Next::Do(steps))
 }
 

@@ -9,12 +9,13 @@ use super::{
 use crate::core::{
     leader::{
         assign::META_REPLICAS,
+        dropped::why_not_kept,
         place,
         split::{are_split, split_pair},
         voting::voted_for_away,
     },
     model::{
-        date::utc,
+        date::{span_text, utc},
         disk::{Disk, Standing},
         drbd::{DiskState, Role},
         fence::linked_disk,
@@ -543,6 +544,9 @@ fn sentence(view: &View, assignment: Option<&Assignment>, about: &str, state: &S
         State::Unsized | State::Creating | State::Ready | State::Syncing(_) => None,
         State::Moving(_) | State::Waiting | State::Growing => None,
         State::Wedged(_) | State::Failed(_) => None,
+        State::Degraded(why) if assignment.is_some_and(|a| split_pair(&view.world(), a).is_some()) => {
+            Some(format!("{about}: degraded: {why}; it can be used, and is not mirrored between them"))
+        }
         State::Degraded(why) => Some(format!(
             "{about}: degraded: {why}; it can be used, with fewer copies than asked: bring back what is missing, or see that another box has room for it"
         )),
@@ -667,10 +671,17 @@ fn unsure(view: &View, assignment: &Assignment, about: &str) -> Option<String> {
 fn split(view: &View, assignment: &Assignment, about: &str) -> Option<String> {
     let (one, other) = split_pair(&view.world(), assignment)?;
     if !assignment.is_meta() {
+        let keep = span_text(view.intent.cluster.as_ref()?.trash_keep_s);
+        let drops = |on| match Replica::of(&view.world(), assignment, on).and_then(|copy| why_not_kept(&copy))
+        {
+            Some(why) => format!("drops for good what was written on {on} ({why})"),
+            None => format!("puts the copy on {on} into the trash for {keep}"),
+        };
         return Some(format!(
             "{about}: split brain: {one} and {other} each have writes that the other lacks; choose whose to drop, save what you \
-             need from there and unmount it: `echo only {one} > {about}/check` drops for good what was written on {other}, `echo \
-             only {other} > {about}/check` what was written on {one}"
+             need from there and unmount it: `echo only {one} > {about}/check` {}, `echo only {other} > {about}/check` {}",
+            drops(other),
+            drops(one)
         ));
     }
     Some(format!(

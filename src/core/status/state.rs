@@ -4,7 +4,7 @@ use std::fmt;
 
 use super::leg::{LegState, leg_state};
 use crate::core::{
-    leader::place::misplaced,
+    leader::{place::misplaced, split::split_pair},
     model::{
         drbd::{Device, DiskState, Resource, Role},
         intent::{Assignment, Duty, Place, Volume},
@@ -199,7 +199,9 @@ pub fn resource_state(view: &View, assignment: &Assignment, about: &str) -> Stat
     }
     let legs: Vec<LegState> = assignment.replicas().map(|name| leg_state(view, assignment, name)).collect();
     if legs.iter().any(|leg| matches!(leg, LegState::Bad(_))) {
-        return State::Degraded(describe(&legs));
+        let split = split_pair(&world, assignment)
+            .map(|(one, other)| format!("split brain between {one} and {other}"));
+        return State::Degraded(split.unwrap_or_else(|| describe(&legs)));
     }
     if legs.iter().any(|leg| matches!(leg, LegState::Small)) {
         return failed().unwrap_or(State::Growing);

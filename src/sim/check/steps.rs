@@ -83,6 +83,7 @@ fn resource_of(step: &Step) -> Option<&str> {
         | Step::GrowLv { lv, .. }
         | Step::ActivateLv { lv }
         | Step::RefreshLv { lv }
+        | Step::RelabelLv { lv, .. }
         | Step::RemoveLv { lv } => Some(lv.name.strip_suffix(".0").unwrap_or(&lv.name)),
         Step::WriteConf { resource, .. } | Step::Adjust { resource, .. } | Step::Seed { resource, .. } => {
             Some(resource)

@@ -233,6 +233,9 @@ fn explains(wish: &Wish, id: &str, change: &Change) -> bool {
         (Wish::SetRole(name, on, primary), Change::Put(Record::Volume(v))) => {
             &v.name == name && (v.primary.as_ref() == Some(on)) == *primary
         }
+        (Wish::Check(_, Checking::Only(on)), Change::Put(Record::Trash(r))) => {
+            !r.assignment.legs.contains_key(on)
+        }
         // Who else was to have it Primary is gone for good.
         (Wish::Check(name, Checking::Only(_)), Change::Put(Record::Volume(v))) => {
             &v.name == name && v.primary.is_none()

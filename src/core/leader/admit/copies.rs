@@ -3,6 +3,7 @@
 use super::{find_volume, put, refuse, words};
 use crate::core::{
     leader::{
+        dropped,
         passed::{reasons, remedies},
         place::Wanted,
         replicas::{find_places, find_places_later, go_on_alone, staying},
@@ -216,7 +217,7 @@ pub(super) fn check(
     let number = u32::from_str_radix(request.seed.get(..8).unwrap_or_default(), 16).unwrap_or_default();
     let check = Some(Check { what: what.clone(), number, at_s: request.at_s, differs_kib: None });
     if let Checking::Only(on) = what {
-        return go_on_with(world, volume, on, check);
+        return go_on_with(world, volume, on, check, request);
     }
     let Some(a) = a.filter(|a| a.born && a.replicas().count() > 1) else {
         return refuse(
@@ -271,6 +272,7 @@ fn go_on_with(
     volume: &Volume,
     on: &BoxName,
     check: Option<Check>,
+    request: &Request,
 ) -> Result<Txn, Refusal> {
     let name = &volume.name;
     let Some(a) = world.intent.assignments.get(&volume.id).filter(|a| a.born) else {
@@ -317,6 +319,9 @@ fn go_on_with(
         }
     }
     let (alone, mut txn) = go_on_alone(a, on);
+    if split {
+        txn.extend(dropped::keep(world, a, on, request));
+    }
     txn.push(Change::Put(Record::Assignment(Assignment { check, ..alone })));
     if volume.primary.as_ref().is_some_and(|primary| primary != on) {
         txn.push(Change::Put(Record::Volume(Volume { primary: None, ..volume.clone() })));

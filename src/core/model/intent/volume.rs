@@ -361,6 +361,9 @@ pub struct Removal {
     /// Its LV stays: the volume is in the trash, and can be restored.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub keep: bool,
+    /// Its LVs are not removed but given to this volume, as long as that is in the trash.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub becomes: Option<VolumeId>,
 }
 
 /// A volume that was removed and can be restored.

@@ -1,0 +1,88 @@
+//! PURE: a copy that loses a split brain becomes a volume of its own in the trash.
+//!
+//! From then on it is kept, restored and cleared away like any other there. Its box gives the LVs the new
+//! volume's name and tags in place of removing them: see [`Removal::becomes`].
+
+use super::{
+    assign::first_assignment,
+    replicas::{go_on_alone, removal},
+};
+use crate::core::{
+    model::{
+        drbd::DiskState,
+        intent::{Assignment, Change, Check, Checking, Place, Record, Removal, Removed, Txn, Volume},
+        lv::lvs_size_for,
+        names::{BoxName, VolumeId, VolumeName},
+        wish::Request,
+    },
+    world::{World, replica::Replica},
+};
+
+/// From this [`level`](crate::core::model::report::Report::level) on, boxes know of it.
+const SINCE_LEVEL: u32 = 1;
+
+/// Why this copy would not be kept; None: it would. Nothing else in the trash has to go for it.
+pub fn why_not_kept(copy: &Replica<'_>) -> Option<&'static str> {
+    let Replica { world, a, on, leg } = copy;
+    let has_room = || {
+        let room = world.room(on, leg.pool.as_ref()?)?.bytes().saturating_sub(world.kept(copy.lv()?.1));
+        Some(room >= lvs_size_for(a, world.drbd(on)?).bytes())
+    };
+    if world.intent.cluster.as_ref().is_none_or(|cluster| cluster.trash_keep_s == 0) {
+        Some("trash-keep is 0s")
+    } else if world.reports.values().any(|report| report.level < SINCE_LEVEL) {
+        Some("a box runs an older holdfast")
+    } else if !copy.disk().is_some_and(DiskState::has_data) {
+        Some("that copy is not seen whole")
+    } else if has_room() != Some(true) {
+        Some("its pool has no room for it beside a new copy")
+    } else {
+        let volume = world.intent.volume_of(a)?;
+        first_assignment(world, volume, a.size).is_err().then_some("all ports are taken")
+    }
+}
+
+/// To follow [`go_on_alone`] in its transaction: the other copies go to the trash, where they can.
+pub(super) fn keep(world: &World<'_>, a: &Assignment, stays: &BoxName, request: &Request) -> Txn {
+    let (mut intent, mut txn) = (world.intent.clone(), Txn::new());
+    for copy in Replica::copies(world, a).filter(|copy| copy.on != stays && why_not_kept(copy).is_none()) {
+        let Some(removed) = as_removed(&World { intent: &intent, ..*world }, &copy, request) else {
+            continue;
+        };
+        let becomes = Some(removed.volume.id.clone());
+        let order = Removal { becomes, ..removal(a, copy.on, copy.leg.clone()).unlinked() };
+        txn.extend([Record::Removal(order), Record::Trash(removed)].map(Change::Put));
+        intent.apply(&txn);
+    }
+    txn
+}
+
+/// With a name, numbers and a secret of its own: restored, it never meets the volume that it came from.
+fn as_removed(world: &World<'_>, copy: &Replica<'_>, request: &Request) -> Option<Removed> {
+    let (old, node_id) = (world.intent.volume_of(copy.a)?, copy.leg.node_id);
+    let name = VolumeName::new(format!("{:.40}.dropped", old.name)).ok()?;
+    let id = VolumeId::parse(&format!("{:.14}{node_id:02x}", request.id_digits()))?;
+    let secret = format!("{:.46}{node_id:02x}", request.secret_digits());
+    let volume = Volume {
+        size: Some(copy.a.size),
+        more: old.more.clone(),
+        place: Place::Boxes([copy.on.clone()].into()),
+        pool: copy.leg.pool.clone(),
+        ..Volume::new(name, id, secret, old.group.clone())
+    };
+    let (Assignment { legs, gone, lives, seed, block_bytes, .. }, _) = go_on_alone(copy.a, copy.on);
+    // DRBD may call it Outdated when it comes up again.
+    let check = Some(Check {
+        what: Checking::Only(copy.on.clone()),
+        number: 0,
+        at_s: request.at_s,
+        differs_kib: None,
+    });
+    let new = first_assignment(world, &volume, copy.a.size).ok()?;
+    let assignment = Assignment { born: true, legs, gone, lives, seed, block_bytes, check, ..new };
+    let mut removed = Removed { volume, assignment, at_s: request.at_s, kept_s: 0 };
+    while world.intent.trash.contains_key(&removed.label()) {
+        removed.at_s += 1;
+    }
+    Some(removed)
+}
