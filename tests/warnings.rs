@@ -181,3 +181,15 @@ fn an_address_that_a_box_does_not_have_is_not_changed_with_others() {
     }
     write(&mut view, "addresses", "box1=10.78.0.1 box2=10.78.0.2", 1).unwrap();
 }
+
+#[test]
+fn lost_large_packets_are_a_problem() {
+    let mut view = cluster();
+    world::change_report(&mut view, "box2", |report| {
+        report.only_small = ["10.77.0.3".parse().unwrap()].into()
+    });
+    assert!(
+        read(&view, "health")
+            .starts_with("box2: small packets reach box3 at 10.77.0.3 and large ones do not")
+    );
+}

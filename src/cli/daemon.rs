@@ -184,6 +184,8 @@ fn start_edges(
     let monitor = Monitor::start(move |others| drop(to_loop.send(Event::DisksChanged(others))))?;
     let meta = ClusterStore::start(Meta::new(Arc::clone(programs)), local.rebuilt.clone(), events.clone())?;
     let links = start_links(local, events)?;
+    let to_loop = events.clone();
+    links.probe(move |found| drop(to_loop.send(Event::Node(Input::Facts(Facts::OnlySmall(found))))))?;
     let tree =
         Mounted::mount(args.mount(), Arc::new(Shown::default().of(node.view())), Sink(events.clone()))?;
     let to_loop = events.clone();

@@ -14,6 +14,7 @@
 mod channel;
 mod door;
 mod links;
+mod probe;
 pub mod types;
 mod work;
 

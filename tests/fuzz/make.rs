@@ -501,6 +501,7 @@ fn vote(random: &mut Random) -> VoteMessage {
 
 pub fn report(random: &mut Random) -> Report {
     Report {
+        only_small: Default::default(),
         sought: Default::default(),
         level: 1,
         takes_changes: false,

@@ -15,6 +15,8 @@ use std::thread;
 
 /// QEMU sends no larger frames.
 const FRAME_MAX_BYTES: usize = 68 * 1024;
+/// Larger ones are dropped, as by a switch without jumbo frames.
+const PASSES_BYTES: usize = 1_518;
 /// Frames on their way to one box: about what a network card holds. A full queue drops, as a switch does.
 const QUEUE_FRAMES: usize = 512;
 
@@ -133,7 +135,7 @@ fn forward(from: usize, socket: &UnixDatagram, queues: &[SyncSender<Vec<u8>>], c
     let mut buffer = vec![0u8; FRAME_MAX_BYTES];
     loop {
         // An error here is about one datagram; the port itself stays.
-        let Ok(length) = socket.recv(&mut buffer) else { continue };
+        let Ok(length @ ..=PASSES_BYTES) = socket.recv(&mut buffer) else { continue };
         let frame = &buffer[..length];
         let targets = route(from, frame, queues.len(), &cuts.read().unwrap_or_else(PoisonError::into_inner));
         for to in targets {

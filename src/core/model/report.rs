@@ -201,6 +201,9 @@ pub struct Report {
     /// New addresses of boxes that were written here, and wait for a leader: see `node::seek`.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub sought: Addresses,
+    /// Addresses of other boxes that small packets from here reach, and large ones do not.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub only_small: BTreeSet<IpAddr>,
     /// Its disks by the kernel's name.
     pub disks: Known<Shared<DiskName, Disk>>,
     /// Its volume groups of pools.

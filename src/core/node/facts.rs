@@ -57,6 +57,12 @@ impl Node {
                 self.change_mine().setup = Some(setup.into());
                 changed
             }
+            Facts::OnlySmall(addresses) => {
+                if self.mine().only_small != addresses {
+                    self.change_mine().only_small = addresses;
+                }
+                false
+            }
             Facts::Drbd(drbd) => self.drbd(drbd.shared()),
             Facts::Resource(name, resource) => self.resource(name, resource),
         };

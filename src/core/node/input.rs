@@ -42,6 +42,8 @@ pub enum Facts {
     Mounts(Mounts),
     /// The system around holdfast; it comes by itself, once a minute.
     Setup(Setup),
+    /// Addresses of other boxes that only small packets reach; likewise.
+    OnlySmall(BTreeSet<IpAddr>),
     /// All of DRBD, or that its events were lost.
     Drbd(Known<BTreeMap<String, Resource>>),
     /// One resource; None: it is gone.

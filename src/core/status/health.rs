@@ -233,6 +233,7 @@ fn box_problems(view: &View, name: &BoxName, report: &Report, lines: &mut Vec<St
         lines.push(format!("{name}: its DRBD resources cannot be read: {}", one_line(why)));
     }
     lines.extend(network::lacking(view, name, report));
+    lines.extend(network::only_small(view, name, report));
     if let Known::Unknown(why) = &report.disks {
         lines.push(format!("{name}: its disks cannot be read: {}", one_line(why)));
     }
@@ -416,7 +417,8 @@ fn meta(view: &View) -> Vec<String> {
     lines.extend(match resource_state(view, meta, &lane(&meta.resource)) {
         // Whether it can be used is said by the line about the leader.
         State::Degraded(why) => Some(format!(
-            "the cluster's own state: degraded: {why}; it has fewer copies than asked: bring what is missing back"
+            "the cluster's own state: degraded: {why}; it has fewer copies than asked: {}",
+            network::closed_port(view, meta).as_deref().unwrap_or("bring what is missing back")
         )),
         state @ (State::Unsized
         | State::Creating
@@ -467,8 +469,15 @@ fn held_by_away(view: &View, volume: &Volume, about: &str) -> Option<String> {
     ))
 }
 
-/// It is being made, and a box that is to have a copy has gone.
+/// It is being made, and a box that is to have a copy has gone or is not reached.
 fn unborn(view: &View, assignment: &Assignment, about: &str) -> Option<String> {
+    let stands = || view.all_current().any(|(_, report)| report.waits.contains_key(&assignment.resource));
+    if !assignment.born
+        && stands()
+        && let Some(how) = network::closed_port(view, assignment)
+    {
+        return Some(format!("{about}: is not made yet, since its copies do not connect: {how}"));
+    }
     let on = assignment.replicas().find(|on| !assignment.born && !view.alive.contains(*on))?;
     Some(format!(
         "{about}: is not made yet, since {on} went away: bring {on} back, or rmdir {about} and make it again"
@@ -548,7 +557,11 @@ fn sentence(view: &View, assignment: Option<&Assignment>, about: &str, state: &S
             Some(format!("{about}: degraded: {why}; it can be used, and is not mirrored between them"))
         }
         State::Degraded(why) => Some(format!(
-            "{about}: degraded: {why}; it can be used, with fewer copies than asked: bring back what is missing, or see that another box has room for it"
+            "{about}: degraded: {why}; it can be used, with fewer copies than asked: {}",
+            assignment
+                .and_then(|a| network::closed_port(view, a))
+                .as_deref()
+                .unwrap_or("bring back what is missing, or see that another box has room for it")
         )),
         State::Stopped(why) => {
             if let Some(asleep) = assignment.and_then(|assignment| sleeping(view, assignment)) {

@@ -1,8 +1,8 @@
 //! What `health` says of the boxes' addresses, and of the way between them.
 
 use crate::core::{
-    model::{names::BoxName, report::Report},
-    world::view::View,
+    model::{drbd::ConnectionState, intent::Assignment, names::BoxName, report::Report},
+    world::{replica::Replica, view::View},
 };
 
 /// A line for each address that the box should have, and has not.
@@ -29,4 +29,29 @@ pub fn changes_family(view: &View) -> Option<String> {
     Some(format!(
         "the boxes change to {family} when all have such an address, and need their old ones until then; next: echo ADDRESS > nodes/{due}/address"
     ))
+}
+
+/// A line for each address at which the box's large packets do not arrive.
+pub fn only_small(view: &View, name: &BoxName, report: &Report) -> Vec<String> {
+    let all = view.intent.members.values().flat_map(|member| member.addresses().map(|ip| (&member.name, ip)));
+    let line = |(other, ip)| {
+        format!(
+            "{name}: small packets reach {other} at {ip} and large ones do not, so links hang: raise the MTU of what is between them, \
+             or lower it on both (ip link set DEVICE mtu BYTES)"
+        )
+    };
+    all.filter(|(_, ip)| report.only_small.contains(ip)).map(line).collect()
+}
+
+/// Two boxes are heard, and their kernels look for each other in vain: what to do.
+pub fn closed_port(view: &View, a: &Assignment) -> Option<String> {
+    let copies = || Replica::copies(&view.world(), a);
+    let seeks = |one: &Replica<'_>, other: &Replica<'_>| {
+        one.on != other.on
+            && one.peer(other).is_some_and(|peer| peer.connection == ConnectionState::Connecting)
+    };
+    let (one, other) = copies().find_map(|one| {
+        Some((one.on, copies().find(|other| seeks(&one, other) && seeks(other, &one))?.on))
+    })?;
+    Some(format!("if this stays, see that TCP port {} is open between {one} and {other}", a.port))
 }

@@ -23,7 +23,9 @@ use std::{
 
 use snow::{Builder, HandshakeState, StatelessTransportState};
 
-use super::types::{CONNECT_AFTER_MS, DEAD_AFTER_MS, HANDSHAKE_AFTER_MS, MAX_MESSAGE_BYTES, PeerError};
+use super::types::{
+    CONNECT_AFTER_MS, DEAD_AFTER_MS, HANDSHAKE_AFTER_MS, MAX_MESSAGE_BYTES, PROBE, PeerError,
+};
 
 const PATTERN: &str = "Noise_XXpsk3_25519_ChaChaPoly_BLAKE2s";
 /// Where the pattern mixes the shared secret in: with the third message.
@@ -158,13 +160,17 @@ impl Handshake {
         Ok(Handshake { stream: Arc::new(stream), address, deadline })
     }
 
-    /// What the connecting side wants.
-    pub fn read_kind(&self) -> Result<Kind, PeerError> {
+    /// What the connecting side wants; None: it is a probe.
+    pub fn read_kind(&self) -> Result<Option<Kind>, PeerError> {
         let mut byte = [0];
         self.read(&mut byte)?;
+        if byte == [PROBE] {
+            return Ok(None);
+        }
         [Kind::Link, Kind::Join]
             .into_iter()
             .find(|kind| kind.byte() == byte[0])
+            .map(Some)
             .ok_or_else(|| self.bad_frame("it does not speak this protocol"))
     }
 
@@ -473,7 +479,7 @@ mod tests {
         let accepting = std::thread::spawn(move || {
             let (stream, address) = listener.accept().unwrap();
             let handshake = Handshake::accepted(stream, address).unwrap();
-            let kind = handshake.read_kind().unwrap();
+            let kind = handshake.read_kind().unwrap().unwrap();
             let (channel, told, _) = handshake
                 .respond(&Secrets { kind, me: &server, psk: &[1; 32], cluster: "c" }, &[], &[])
                 .unwrap();

@@ -4,7 +4,7 @@
 //! read and write are in `work`.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     io,
     net::{IpAddr, SocketAddr, TcpListener},
     os::fd::AsRawFd,
@@ -27,6 +27,7 @@ use nix::sys::{
 use super::{
     channel::{Channel, Closer, Identity},
     door::Door,
+    probe::probe_on,
     types::{
         DEAD_AFTER_MS, LinkKeys, MAX_MESSAGE_BYTES, Member, PeerError, PeerEvent, QUEUE_BYTES, QUEUE_MESSAGES,
     },
@@ -129,6 +130,21 @@ impl Links {
             drop((listener, ending));
         })?;
         Ok(Links { shared, address, accept_ended })
+    }
+
+    /// From now on tells once a minute which addresses of members only small packets reach.
+    ///
+    /// # Errors
+    /// `Thread`.
+    pub fn probe(&self, tell: impl Fn(BTreeSet<IpAddr>) + Send + 'static) -> Result<(), PeerError> {
+        let shared = Arc::clone(&self.shared);
+        let others = move || {
+            let state = shared.lock();
+            let others = state.members.values().filter(|member| member.name != shared.me);
+            (!shared.is_stopping())
+                .then(|| others.flat_map(|m| [Some(m.address), m.second]).flatten().collect())
+        };
+        spawn("peer-probe", move || probe_on(others, tell))
     }
 
     /// Where it listens.

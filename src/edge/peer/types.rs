@@ -43,6 +43,9 @@ pub const DIAL_AFTER_MS: u64 = 15_000;
 /// Pause before dialling again, doubling from the one to the other.
 pub const REDIAL_MS: (u64, u64) = (200, 5_000);
 
+/// The first byte of a connection that is only to be closed: see `probe`.
+pub(super) const PROBE: u8 = b'P';
+
 /// What this box needs to talk to its cluster.
 #[derive(Clone)]
 pub struct LinkKeys {

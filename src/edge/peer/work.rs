@@ -185,11 +185,12 @@ fn wait_readable(shared: &Shared, listener: Option<&TcpListener>, limit: PollTim
 fn receive_one(shared: &Arc<Shared>, stream: TcpStream, address: SocketAddr, slot: HandshakeSlot) {
     let received =
         Handshake::accepted(stream, address).and_then(|handshake| match handshake.read_kind()? {
-            Kind::Link => {
+            None => Ok(()),
+            Some(Kind::Link) => {
                 let (channel, name) = let_in(shared, handshake)?;
                 run(shared, channel, &name, None, Some(slot))
             }
-            Kind::Join => receive_join(shared, handshake, address),
+            Some(Kind::Join) => receive_join(shared, handshake, address),
         });
     if let Err(error) = received {
         shared.tell(PeerEvent::Refused(error.to_string()));
