@@ -99,6 +99,8 @@ pub struct Drbd {
     folder: PathBuf,
     notes: PathBuf,
     devices: PathBuf,
+    /// Where the kernel lists its block devices.
+    sys_block: PathBuf,
     /// Notes that could not be written, and those that hold until then.
     kept: Mutex<BTreeMap<String, (u32, Option<Instant>)>>,
 }
@@ -107,7 +109,7 @@ impl Drbd {
     /// With DRBD's programs as found at start, and files where its tools look for them.
     pub fn new(programs: Arc<Programs>) -> Self {
         let [folder, notes, devices] = [FOLDER, NOTES, DEVICES].map(PathBuf::from);
-        Self { programs, folder, notes, devices, kept: Mutex::default() }
+        Self { programs, folder, notes, devices, sys_block: "/sys/block".into(), kept: Mutex::default() }
     }
 
     /// What DRBD sends no events for, by minor.
@@ -223,7 +225,7 @@ impl Drbd {
     /// same name and minor. A device of ours whose file was lost has its note for udev, or one of our LVs.
     fn check_minor_is_ours(&self, resource: &str, text: &str) -> Result<(), StepError> {
         let is_unknown = |minor: &u32| {
-            Path::new(&format!("/sys/block/drbd{minor}")).exists() && !self.device_file(*minor).exists()
+            self.sys_block.join(format!("drbd{minor}")).exists() && !self.device_file(*minor).exists()
         };
         let mut minors = ResFile(text).minors().into_values().filter(|_| resource != META_NAME);
         let Some(minor) = minors.find(is_unknown) else { return Ok(()) };

@@ -14,8 +14,8 @@ fn drbd(name: &str) -> Option<Drbd> {
     };
     let folder = std::env::temp_dir().join(format!("holdfast-drbd-{name}-{}", std::process::id()));
     fs::create_dir_all(&folder).unwrap();
-    let [notes, devices] = ["notes", "devices"].map(|name| folder.join(name));
-    Some(Drbd { programs, folder, notes, devices, kept: Mutex::default() })
+    let [notes, devices, sys_block] = ["notes", "devices", "block"].map(|name| folder.join(name));
+    Some(Drbd { programs, folder, notes, devices, sys_block, kept: Mutex::default() })
 }
 
 fn device(nr: u16, minor: u32) -> String {
@@ -40,6 +40,20 @@ fn udev_is_told_a_volumes_name_as_long_as_it_has_a_file() {
     for minor in [999, 1000, 3000] {
         assert!(!drbd.device_file(minor).exists());
     }
+    fs::remove_dir_all(&drbd.folder).unwrap();
+}
+
+#[test]
+fn no_first_file_is_written_for_a_minor_that_somebody_else_has() {
+    let drbd = drbd("minors").expect("DRBD's and LVM's programs are installed");
+    let text = format!("{} for volume db (id x)\n{}{}", res_file::MARK, device(0, 1000), device(2, 3000));
+    fs::create_dir_all(drbd.sys_block.join("drbd3000")).unwrap();
+    let error = drbd.write_conf("not-in-the-kernel", &text).unwrap_err();
+    assert!(error.text.starts_with("/dev/drbd3000 is somebody else's"), "{error}");
+    assert!(drbd.files().unwrap().is_empty());
+    // A device of ours, whose file was lost.
+    drbd.name_devices(&text);
+    drbd.write_conf("not-in-the-kernel", &text).unwrap();
     fs::remove_dir_all(&drbd.folder).unwrap();
 }
 
