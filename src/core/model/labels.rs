@@ -95,6 +95,19 @@ impl From<Spread> for String {
 impl Spread {
     /// EINVAL for what cannot be a label's name.
     pub fn parse(text: &str) -> Result<Self, Refusal> {
+        if let Some((label, _)) =
+            text.split_once([':', '=']).filter(|(label, _)| LabelName::new(*label).is_ok())
+        {
+            let counted =
+                Zones::parse(&words(text).collect::<Vec<_>>()).ok().filter(|zones| zones.copies().is_some());
+            let place =
+                counted.map_or_else(|| format!("{label}:a:2 {label}:b:1"), |zones| zones.words().join(" "));
+            let text = format!(
+                "{} is not a label name: spread takes only {label}, for one copy each; to count copies: echo {place:.200} > volumes/VOL/place",
+                quote(text)
+            );
+            return Err(Refusal::new(Errno::Invalid, text));
+        }
         if text == BOX { Ok(Self(None)) } else { Ok(Self(Some(LabelName::new(text)?))) }
     }
 
