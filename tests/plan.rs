@@ -227,6 +227,38 @@ fn nothing_is_pending_only_when_every_device_has_grown() {
     }
 }
 
+/// Monitoring goes by the first line of `health`. Looked at all the time, on every box.
+#[test]
+fn a_copy_that_joins_is_no_problem() {
+    for (major, replicas, change) in [
+        (8, 1, "replicas=2 place=box1,box4"),
+        (9, 2, "replicas=3 place=box1,box2,box3"),
+        (9, 2, "replicas=3 place=box1,box2,box4"),
+        (9, 2, "place=box1,box3"),
+        (9, 2, "place=box1,box4"),
+    ] {
+        let mut session = Session::new();
+        let mut ask = |line: &str| session.command(&Command::parse(line).unwrap());
+        ask(&format!("cluster 4 {major}"));
+        ask("mkdir volumes/db");
+        ask(&format!("write volumes/db/spec size=64M place={}", ["box1", "box2"][..replicas].join(",")));
+        ask("quiet");
+        ask("write volumes/db/place auto");
+        assert_eq!(ask(&format!("write volumes/db/spec {change}")), Vec::<String>::new());
+        for ms in (0..8_000).step_by(20) {
+            for on in 1..=4 {
+                assert_eq!(
+                    ask(&format!("on box{on} cat health"))[0],
+                    "ok",
+                    "DRBD {major}, {change}: {ms} ms"
+                );
+            }
+            ask("run 20ms");
+        }
+        assert_eq!(ask("cat volumes/db/state"), ["ready"]);
+    }
+}
+
 /// The first line that differs, with what is around it.
 fn difference(said: &str, seen: &str) -> String {
     let (said, seen): (Vec<_>, Vec<_>) = (said.lines().collect(), seen.lines().collect());

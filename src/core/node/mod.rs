@@ -11,6 +11,7 @@
 //! | `lead` | being the leader: the store, commits, decisions |
 //! | `peers` | the other boxes |
 //! | `seek` | new addresses while nobody leads |
+//! | `recent` | what is too new to be a problem |
 //! | `outbox` | what is sent of a report |
 //! | `store_copies` | copies of the store that are newer than what a leader opened |
 //! | `facts` | observations of this box |
@@ -29,6 +30,7 @@ mod lead;
 mod moments;
 mod outbox;
 mod peers;
+mod recent;
 mod seek;
 mod state;
 mod store_copies;
@@ -46,6 +48,7 @@ use std::{
     sync::Arc,
 };
 
+use recent::Recent;
 use state::{Asker, Lead, Leadership, Links, Looks, Pairs, Takeover, Timers, Votes, Waiting, Work, Writes};
 
 use super::{
@@ -94,6 +97,7 @@ pub struct Node {
     facts_changed: bool,
     out: Vec<Output>,
     timers: Timers,
+    recent: Recent,
     looks: Looks,
     writes: Writes,
     leadership: Leadership,
@@ -129,6 +133,7 @@ impl Node {
             facts_changed: true,
             out: Vec::new(),
             timers: Timers::new(now_ms),
+            recent: Recent::new(now_ms),
             looks: Looks::default(),
             writes: Writes::default(),
             leadership: Leadership::default(),
@@ -229,6 +234,8 @@ impl Node {
         self.start_jobs();
         self.look_at_counters();
         self.check_stop();
+        let world = World { intent: &self.intent, reports: &self.reports, alive: &self.alive };
+        self.recent.forget(&world, self.now_ms);
     }
 
     /// When [`Input::Tick`] is needed at the latest, on the clock of `now_ms`.
@@ -268,6 +275,7 @@ impl Node {
     /// What was tried for a resource counts no more once something else is wanted of it.
     fn apply(&mut self, txn: &Txn) {
         self.work.planned.intent_changes(&self.intent, txn);
+        self.recent.note(&self.intent, txn, self.now_ms);
         Arc::make_mut(&mut self.intent).apply(txn);
         for change in txn {
             match change {
@@ -346,6 +354,10 @@ impl Node {
             takeover: self
                 .takeover()
                 .map_or_else(|why| vec![format!("no: {}", why.text)], |(_, lines)| lines),
+            is_early: self.recent.has_just_started(self.now_ms)
+                && self.reports.len() == 1
+                && self.intent.members.len() > 1,
+            joining: self.recent.joining(),
             notes,
             plan: steps.chain(waits).collect(),
             counters: vec![

@@ -70,7 +70,7 @@ impl Node {
             return no(
                 Errno::Busy,
                 format!(
-                    "{leader} leads and is there, nothing is to be taken over; to move the lead: echo BOX > preferred-leader"
+                    "{leader} leads and is there, nothing is to be taken over; to move the lead: echo BOX > preferred-leader; if it went off just now, try again in 20 seconds"
                 ),
             );
         }

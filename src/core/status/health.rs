@@ -36,6 +36,9 @@ use crate::core::{
     },
 };
 
+/// In place of any advice to go on without other boxes.
+const EARLY: &str = "holdfast has just started here and has heard no other box yet: look again in 20 seconds";
+
 /// All problems that this box knows of; none of them is "still syncing". Empty: `ok`.
 pub fn health(view: &View) -> Vec<String> {
     if let Some(removed) = &view.removed {
@@ -114,6 +117,9 @@ fn leader(view: &View) -> Option<String> {
         return Some(format!(
             "no leader: {last} led last; writes are refused until the cluster's own state is up again, which is there: {why}"
         ));
+    }
+    if view.is_early {
+        return Some(format!("no leader: {last} led last; writes are refused for now; {EARLY}"));
     }
     let drbd = view.all_current().find_map(|(_, report)| report.drbd_version);
     if let Some((side, voters)) = view.intent.meta().and_then(|meta| voted_for_away(&view.world(), meta)) {
@@ -253,8 +259,10 @@ fn box_problems(view: &View, name: &BoxName, report: &Report, lines: &mut Vec<St
             lines.push(format!("{name}: its volume groups cannot be read: {}", one_line(why)));
         }
         Known::Known(vgs) => lines.extend(vgs.iter().filter(|(_, vg)| vg.missing_pvs > 0).map(|(pool, vg)| {
+            let is_there = view.world().awaited_disk(name, report, pool).is_some_and(|wish| view.world().is_plugged_in(wish));
+            let how = if is_there { "one is plugged in and cannot be used, see its line" } else { "put what was pulled out back in" };
             format!(
-                "{name}: pool {pool} misses {} of its disks: put what was pulled out back in; what was on it is made anew where \
+                "{name}: pool {pool} misses {} of its disks: {how}; what was on it is made anew where \
                  another copy has all of it and there is room: after half a minute, or after heal-after if it went while the box was off",
                 vg.missing_pvs
             )
@@ -374,6 +382,11 @@ pub fn waits_for(view: &View, on: &BoxName, pool: &PoolName, disk: &Disk) -> Opt
         return Some(why);
     }
     world.misses_disk(on, report, pool).then(|| match world.awaited_disk(on, report, pool) {
+        Some(wish) if world.is_plugged_in(wish) => format!(
+            "the pool cannot use {0} ({1}) here: if nothing on it is needed: echo none > nodes/{on}/disks/{0}/pool",
+            wish.name,
+            wish.which()
+        ),
         Some(wish) => format!(
             "the pool misses {0} ({1}) here: plug that in again; if it is gone for good: echo none > nodes/{on}/disks/{0}/pool",
             wish.name,
@@ -568,6 +581,9 @@ fn sentence(view: &View, assignment: Option<&Assignment>, about: &str, state: &S
                 return Some(format!(
                     "{about}: stopped: {why}; a copy is there, and is to be brought up: {asleep}"
                 ));
+            }
+            if view.is_early {
+                return Some(format!("{about}: stopped: {why}; {EARLY}"));
             }
             let way_out = if about.starts_with("volumes/") {
                 format!(

@@ -7,6 +7,7 @@ use crate::core::{
         intent::{Assignment, Checking, Leg, Volume},
         names::BoxName,
         report::Known,
+        step::lane,
     },
     world::{replica::Replica, view::View},
 };
@@ -62,7 +63,8 @@ pub(super) enum LegState {
 pub(super) fn leg_state(view: &View, assignment: &Assignment, name: &BoxName) -> LegState {
     let world = view.world();
     let leg = Replica::of(&world, assignment, name);
-    let is_awaited = || leg.is_some_and(|leg| leg.is_awaited());
+    let joins = joins(view, assignment, name);
+    let is_awaited = || joins || leg.is_some_and(|leg| leg.is_awaited());
     let resource = match sight(view, assignment, name) {
         Sight::Away => return LegState::Bad(format!("{name} is away")),
         Sight::Unknown(why) => return LegState::Unknown(format!("{name} does not know its replicas: {why}")),
@@ -79,6 +81,9 @@ pub(super) fn leg_state(view: &View, assignment: &Assignment, name: &BoxName) ->
     if let Some(done) = sync_done_hundredths(view, assignment, name) {
         return LegState::Syncing(name.clone(), done);
     }
+    if joins && resource.disk() != Some(DiskState::UpToDate) {
+        return LegState::Syncing(name.clone(), 0);
+    }
     let Some(device) = resource.device() else {
         return LegState::Bad(format!("{name} has no copy running"));
     };
@@ -93,14 +98,22 @@ pub(super) fn leg_state(view: &View, assignment: &Assignment, name: &BoxName) ->
         return LegState::Bad(format!("{name} has no quorum"));
     }
     if let Some(why) = unlinked(view, assignment, name) {
-        return LegState::Bad(why);
+        return if joins { LegState::Syncing(name.clone(), 9_999) } else { LegState::Bad(why) };
     }
     if small(assignment, device) { LegState::Small } else { LegState::Good }
+}
+
+/// The copy was added a moment ago, and nothing has gone wrong with it.
+fn joins(view: &View, assignment: &Assignment, name: &BoxName) -> bool {
+    let is_new = |copy: &Replica<'_>| view.joining.contains(&(assignment.id.clone(), copy.leg.node_id));
+    let copy = Replica::of(&view.world(), assignment, name).filter(is_new);
+    copy.is_some_and(|copy| copy.has_place() && view.troubles(&lane(&assignment.resource)).next().is_none())
 }
 
 /// The first link to another replica whose box is alive that does not stand.
 fn unlinked(view: &View, assignment: &Assignment, name: &BoxName) -> Option<String> {
     let others = assignment.legs.iter().filter(|(other, leg)| *other != name && leg.pool.is_some());
+    let others = others.filter(|(other, _)| !joins(view, assignment, other));
     let mut running = others.filter(|(other, _)| matches!(sight(view, assignment, other), Sight::There(_)));
     running.find_map(|(other, leg)| {
         let link = peer(view, assignment, name, leg);

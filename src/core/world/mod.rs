@@ -93,6 +93,12 @@ impl<'a> World<'a> {
         wishes.find(|wish| !there(wish))
     }
 
+    /// Its box sees the disk, whether that works or not.
+    pub fn is_plugged_in(&self, wish: &DiskWish) -> bool {
+        let disks = self.current(&wish.on).and_then(|report| report.disks.known());
+        disks.is_some_and(|disks| disks.values().any(|disk| disk.ident == wish.ident))
+    }
+
     /// The box's volume group of the pool is not there, and the operator gave it no disk that might bring it
     /// back.
     pub fn pool_is_gone(&self, name: &BoxName, report: &Report, pool: &PoolName) -> bool {

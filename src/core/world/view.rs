@@ -8,7 +8,12 @@ use std::{
 
 use super::World;
 use crate::core::model::{
-    hex, intent::Intent, names::BoxName, numbers::PEER_PORT, report::Report, token::Token,
+    hex,
+    intent::Intent,
+    names::{BoxName, VolumeId},
+    numbers::PEER_PORT,
+    report::Report,
+    token::Token,
 };
 
 /// The note that says that nothing of it is real: no problem, so it is not counted as one.
@@ -36,6 +41,10 @@ pub struct View {
     /// What it means if this box takes the lead now, by an operator's order, in lines of which the first
     /// begins with its name; or one line `no: ` with the reason.
     pub takeover: Vec<String>,
+    /// Its daemon has just started and has heard no other box yet: nothing is to be given up by what it knows.
+    pub is_early: bool,
+    /// Copies that were added a moment ago, by resource and node id: that they are not connected is no problem.
+    pub joining: BTreeSet<(VolumeId, u8)>,
     /// Its own lines for `health`, each a sentence with what to do.
     pub notes: Vec<String>,
     /// Steps that this box would take or is taking, and then what it waits for, for `debug/plan`.

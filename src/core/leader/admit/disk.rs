@@ -100,6 +100,11 @@ pub(super) fn hand_back(world: &World<'_>, on: &BoxName, name: &DiskName) -> Res
 
 /// Nobody says by the way that the last copy of something is gone for good.
 fn check_not_last(world: &World<'_>, wish: &DiskWish) -> Result<(), Refusal> {
+    let is = if world.is_plugged_in(wish) {
+        "cannot be used: see its reason"
+    } else {
+        "is missing: plug it in again"
+    };
     let lost = wish.pool.iter().flat_map(|pool| world.lost_with(&wish.on, pool));
     let is_last =
         |a: &&Assignment| a.born && Replica::of(world, a, &wish.on).is_some_and(|copy| !copy.has_another());
@@ -110,7 +115,7 @@ fn check_not_last(world: &World<'_>, wish: &DiskWish) -> Result<(), Refusal> {
         return refuse(
             Errno::Busy,
             format!(
-                "the only copy of trash/{0} is on nodes/{1}/disks/{2}, which is missing: plug it in again, or rmdir trash/{0} first",
+                "the only copy of trash/{0} is on nodes/{1}/disks/{2}, which {is}, or rmdir trash/{0} first",
                 removed.label(),
                 wish.on,
                 wish.name
@@ -120,7 +125,7 @@ fn check_not_last(world: &World<'_>, wish: &DiskWish) -> Result<(), Refusal> {
     refuse(
         Errno::Busy,
         format!(
-            "no other copy of {0} is known to be good than the one on nodes/{1}/disks/{2}, which is missing: plug it in again, or \
+            "no other copy of {0} is known to be good than the one on nodes/{1}/disks/{2}, which {is}, or \
              bring the other boxes of {0} back; if it is lost: echo only BOX > volumes/{0}/check goes on with what BOX has, or \
              rmdir volumes/{0}",
             a.name(),
