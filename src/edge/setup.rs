@@ -20,9 +20,10 @@ use crate::core::model::setup::{Kernel, LOOK_EVERY_S, Setup};
 const DEADLINE: Duration = Duration::from_secs(20);
 /// What every Ethernet passes, in bytes.
 const PLAIN_MTU: u32 = 1_500;
-/// One of these is there where libvirt, Proxmox, Xen, Ganeti or Incus runs guests.
+/// One of these is there where libvirt, Proxmox, Xen, Ganeti or Incus runs guests. The folder /etc/xen comes
+/// with drbd-utils.
 const HYPERVISORS: [&str; 5] =
-    ["/etc/libvirt/qemu", "/var/lib/pve-cluster", "/etc/xen", "/var/lib/ganeti", "/var/lib/incus"];
+    ["/etc/libvirt/qemu", "/var/lib/pve-cluster", "/etc/xen/xl.conf", "/var/lib/ganeti", "/var/lib/incus"];
 
 /// Starts a thread that looks now and then once a minute, until `tell` answers false. Fails where the system
 /// makes no thread.
