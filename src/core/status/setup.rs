@@ -26,7 +26,9 @@ pub fn problems(view: &View) -> impl Iterator<Item = String> {
 
 /// What does no harm yet.
 pub fn advice(view: &View) -> impl Iterator<Item = String> {
-    let each = all(view).flat_map(|(name, setup)| [kernel(view, name, setup), guests(name, setup)]);
+    // Also of a box that is away: without its module no daemon runs there that could say so.
+    let kernels = view.reports.iter().map(|(name, report)| kernel(view, name, report.setup.as_ref()?));
+    let each = kernels.chain(all(view).map(|(name, setup)| guests(name, setup)));
     each.chain([clocks(view), large_packets(view)]).flatten()
 }
 
@@ -81,7 +83,8 @@ fn kernel(view: &View, name: &BoxName, setup: &Setup) -> Option<String> {
     } else {
         format!("see modinfo -k {release} drbd")
     };
-    Some(format!("{name}: its newest kernel {release} has {has}; before it reboots, {how}"))
+    let when = if view.alive.contains(name) { "before it reboots" } else { "if that is why it is away" };
+    Some(format!("{name}: its newest kernel {release} has {has}; {when}, {how}"))
 }
 
 fn guests(name: &BoxName, setup: &Setup) -> Option<String> {
