@@ -10,6 +10,7 @@ use holdfast::{
     core::{
         leader::admit::admit,
         model::{
+            addresses::moved,
             claim_policy::Policy,
             intent::{Change, Check, Checking, DiskWish, Intent, Record},
             names::{BoxName, DiskName, PoolName},
@@ -118,6 +119,10 @@ fn granted(view: &View, wish: &Wish) -> Intent {
         Wish::SetHealAfter(after_s) => intent.cluster.as_mut().unwrap().heal_after_s = *after_s,
         Wish::SetTrashKeep(keep_s) => intent.cluster.as_mut().unwrap().trash_keep_s = *keep_s,
         Wish::SetDuty(name, duty) => intent.members.get_mut(name).unwrap().duty = *duty,
+        Wish::SetAddresses(all) => intent.members = moved(&intent.members, all).into_owned(),
+        Wish::SetNextAddress(name, address) => {
+            intent.members.get_mut(name).unwrap().next_address = Some(*address)
+        }
         Wish::SetAddress(name, address) => intent.members.get_mut(name).unwrap().address = *address,
         Wish::SetSecondAddress(name, address) => intent.members.get_mut(name).unwrap().second = *address,
         Wish::SetToken(Some(secret)) => intent.cluster.as_mut().unwrap().join_secret.clone_from(secret),
@@ -149,7 +154,8 @@ fn reads_back(view: &View, path: &str, wish: &Wish) {
     assert_eq!(granted(&after, &again), *after.intent, "{path}: {text:?} is {again:?}, not {wish:?}");
     let is_order =
         matches!(wish, Wish::WipeDisk(..) | Wish::AdoptGroup(..) | Wish::SetToken(None) | Wish::Check(..));
-    if !path.ends_with("/spec") && !is_order {
+    // These two read all, and a write names only a part.
+    if !path.ends_with("/spec") && path != "addresses" && !is_order {
         assert_eq!(&again, wish, "{path} reads {text:?}");
     }
 }
