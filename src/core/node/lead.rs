@@ -257,6 +257,8 @@ impl Node {
         }
         let why = if self.meta_quorum() == Some(false) {
             "the meta resource lost its quorum"
+        } else if meta.is_some_and(|meta| self.keeps_others_out(meta)) {
+            "the other copies of the meta resource cannot connect while it is Primary here"
         } else if gone {
             "the meta resource has no copy in reach"
         } else if frozen && lost {
@@ -267,6 +269,19 @@ impl Node {
             return;
         };
         self.resign(why.to_owned());
+    }
+
+    /// DRBD 9: both other copies have left in good order, as when addresses change, and one wants to come back.
+    /// A Primary refuses that for ever: it would lose its quorum by `quorum-minimum-redundancy`.
+    fn keeps_others_out(&self, meta: &Assignment) -> bool {
+        let world = self.world();
+        let Some(own) = Replica::of(&world, meta, &self.me) else { return false };
+        let others = || Replica::copies(&world, meta).filter(|copy| copy.on != own.on);
+        let has_left = |peer: &Peer| !peer.is_connected() && peer.disk() == Some(DiskState::Outdated);
+        let knocks = |peer: &Peer| peer.connection == ConnectionState::Connecting;
+        others().count() > 1
+            && others().all(|copy| own.peer(&copy).is_some_and(has_left))
+            && others().any(|copy| copy.peer(&own).is_some_and(knocks))
     }
 
     /// Another leads, and began later, or in the same second and goes first by name: by an operator's order,
