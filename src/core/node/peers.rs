@@ -71,7 +71,6 @@ fn led_with(message: &Message) -> Option<Stamp> {
 
 impl Node {
     pub(super) fn link_up(&mut self, name: BoxName) {
-        self.change_mine().hears.insert(name.clone());
         self.out.push(Output::Send(name.clone(), self.hello()));
         self.out.push(Output::Send(name.clone(), Message::Report(Arc::clone(&self.reports[&self.me]))));
         self.links.unwelcome.remove(&name);
@@ -81,7 +80,6 @@ impl Node {
 
     pub(super) fn link_down(&mut self, name: &BoxName) {
         self.links.linked.remove(name);
-        self.change_mine().hears.remove(name);
         self.links.known.remove(name);
         self.alive.remove(name);
         self.takeover.gone_s.insert(name.clone(), self.now_s);
