@@ -198,6 +198,7 @@ fn what_is_decided_keeps_what_there_is_and_comes_to_an_end() {
                 let boxes_are = box_state(&mut every);
                 let meta = MetaIs { born: every.flag(), up: every.flag() };
                 let mut small = Small::new(major, phase, boxes_are, meta);
+                small.note_disks();
                 let volume = small.intent.volumes.get(&db()).cloned();
                 if let Some(volume) = volume.filter(|volume| volume.size.is_some()) {
                     let replicas = Some(every.of(&[1, 2, 3, 7]));

@@ -166,6 +166,15 @@ impl Small {
         self.intent.apply(&[Change::Put(record)]);
     }
 
+    /// The disks that are in the pool have their records, as after any leader's first look.
+    pub fn note_disks(&mut self) {
+        let name = DiskName::new("vdb").unwrap();
+        for (on, report) in self.reports.clone() {
+            let disk = report.disks.known().unwrap().get(&name).unwrap();
+            self.put(Record::Disk(DiskWish::of(on, name.clone(), disk, Some(pool("main")))));
+        }
+    }
+
     fn found(&mut self, is: MetaIs) {
         for (n, name) in boxes().into_iter().enumerate() {
             self.put(Record::Member(member(name, n)));

@@ -137,42 +137,24 @@ fn keep_links(own: &Own<'_>) -> Option<Next> {
     }
     let mut removals = removals_elsewhere(here, a);
     let up = removals.find(|removal| !removal.is_linked() && is_up_there(here, removal))?;
-    // DRBD keeps that one up for a Primary without a disk: this copy is attached first, by the file as it is.
-    let is_primary = own.resource.is_some_and(|r| r.role == Role::Primary);
-    let mut steps = if is_primary && is_stale(own) { refresh(own) } else { Vec::new() };
-    if steps.is_empty() {
-        return Some(Next::Wait(WaitsFor::Down(up.on.clone())));
-    }
-    steps.push(Step::Adjust { resource: own.name(), forget: Vec::new() });
-    Some(Next::Do(steps))
-}
-
-/// The kernel has let go of the copy, and its disk is there.
-fn is_detached(own: &Own<'_>) -> bool {
-    let is_diskless = own.running().is_some_and(|(_, d)| d.disk == DiskState::Diskless);
-    own.leg.pool.is_some() && is_diskless && own.on_missing.is_none()
-}
-
-/// What the LVs of a detached copy need: their disk may have been away.
-fn refresh(own: &Own<'_>) -> Vec<Step> {
-    if !is_detached(own) {
-        return Vec::new();
-    }
-    let lvs = own.here.lvs_of(&own.a.id, own.leg.life).into_iter().filter(|(_, lv)| lv.active);
-    lvs.map(|(pool, lv)| Step::RefreshLv { lv: lv_ref(pool, lv) }).collect()
+    Some(Next::Wait(WaitsFor::Down(up.on.clone())))
 }
 
 /// The LVs, the .res file, and the kernel by that.
 fn bring_up(own: &Own<'_>) -> Option<Next> {
-    let Own { here, a, drbd, .. } = *own;
+    let Own { here, a, leg, drbd, .. } = *own;
     let mut steps = own.lvs.as_ref().map_or_else(|_| Vec::new(), |lvs| lvs.make.clone());
-    if steps.is_empty() {
-        steps = refresh(own);
+    let is_diskless = own.running().is_some_and(|(_, d)| d.disk == DiskState::Diskless);
+    let detached = leg.pool.is_some() && is_diskless && own.on_missing.is_none();
+    if detached && steps.is_empty() {
+        // Its disk may have been away.
+        let lvs = here.lvs_of(&a.id, leg.life).into_iter().filter(|(_, lv)| lv.active);
+        steps.extend(lvs.map(|(pool, lv)| Step::RefreshLv { lv: lv_ref(pool, lv) }));
     }
     if is_stale(own) {
         steps.push(Step::WriteConf { resource: own.name(), text: here.conf(a, drbd) });
     }
-    if is_behind(own) || is_detached(own) || differs(own) {
+    if is_behind(own) || detached || differs(own) {
         // A copy that leaves is still linked.
         let linked = |id: &u8| removals_elsewhere(here, a).any(|l| l.is_linked() && l.leg.node_id == *id);
         let forget = a.gone.iter().copied().filter(|id| drbd.is_9() && !linked(id)).collect();
