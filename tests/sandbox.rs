@@ -379,3 +379,34 @@ fn wait_says_what_can_never_end_well_and_shows_progress_on_a_terminal() {
     sandbox.control("quit");
     sandbox.ends();
 }
+
+#[test]
+fn settings_are_restored_in_another_cluster() {
+    if skipped("settings_are_restored") {
+        return;
+    }
+    let [old, new] = [(); 2].map(|()| Sandbox::start(&[], Stdio::null()));
+    old.good(
+        "set -e; cd box1; echo 2h >heal-after; echo rack=a >nodes/box2/labels; mkdir pools/ssd groups/one
+         echo 1 >groups/one/replicas; cd volumes; mkdir db unsized; echo size=64M group=one place=rack:a >db/spec
+         echo 1 >db/hold; echo protocol=B >db/options; mkdir db/on/box3",
+    );
+    let file = place().display().to_string();
+    old.holdfast(&format!("backup --mount box1 {file}"));
+    let saved = fs::read_to_string(&file).unwrap();
+    assert!(saved.contains("\nheal-after:2h\n") && saved.contains("/box3/kind:client\n"), "{saved}");
+    let holdfast = env!("CARGO_BIN_EXE_holdfast");
+    old.bad(&format!("{holdfast} backup --mount nowhere {file}"));
+
+    let (code, said, _) =
+        new.shell(&format!("sed s/group=one/group=two/ {file} | {holdfast} restore --mount box1 -"));
+    assert!(code == 1 && said.starts_with("volumes/db/spec: there is no group two"), "{said}");
+    new.holdfast(&format!("restore --mount box1 {file}"));
+    assert_eq!(new.holdfast("backup --mount box1"), saved);
+    assert!(new.holdfast(&format!("restore --mount box1 {file}")).starts_with("0 written"));
+    fs::remove_file(file).unwrap();
+    for sandbox in [old, new] {
+        sandbox.control("quit");
+        sandbox.ends();
+    }
+}

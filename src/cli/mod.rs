@@ -1,5 +1,6 @@
 //! The commands. What can be done through the tree is done there; these are what the tree cannot do.
 
+mod backup;
 mod daemon;
 mod fence_peer;
 mod generator;
@@ -70,6 +71,10 @@ holdfast turns a few Linux boxes with disks into one pool of replicated block de
         on this box only
   holdfast status
         boxes and volumes as a table; the same as cat /cluster/status
+  holdfast backup [FILE]
+        save or print the settings of the cluster, its pools, groups and volumes; no data and no secrets
+  holdfast restore FILE
+        write these settings back; volumes that are missing are made, empty
   holdfast sandbox [DIR] [--boxes N] [--drbd 8|9]
         a cluster of model boxes to play with: nothing is real but the trees, DIR/box1, DIR/box2 and so on; no root
         needed; `help` at its prompt lists what can be done to boxes
@@ -93,7 +98,7 @@ Everything else is done in the tree, see /cluster/README:
 
 Options, after the command:
   --state-dir DIR   where this box keeps who it is (/var/lib/holdfast), for every command
-  --mount DIR       where the tree is (/cluster), for daemon, wait, status, readdress and takeover
+  --mount DIR       where the tree is (/cluster), for daemon, wait, status, backup, restore, readdress and takeover
   --socket PATH     where the daemon listens (/run/holdfast/fence), for fence-peer
 Exit codes: 0 done, 1 failed (one sentence on standard error says why), 2 used wrongly.
 ";
@@ -210,7 +215,7 @@ impl Args {
 type Run = fn(&Args) -> Outcome;
 
 /// The commands, each with its options; all of them know `--state-dir`, too.
-const COMMANDS: [(&str, Run, &[&str]); 15] = [
+const COMMANDS: [(&str, Run, &[&str]); 17] = [
     ("init", init::run, &["disk", "name", "address"]),
     ("join", join::run, &["address", "rebuild"]),
     ("rebuild", rebuild::run, &["name", "yes"]),
@@ -219,6 +224,8 @@ const COMMANDS: [(&str, Run, &[&str]); 15] = [
     ("daemon", daemon::run, &["detach", "debug", "mount", "record"]),
     ("wait", wait::run, &["synced", "primary", "here", "shutdown", "timeout", "mount"]),
     ("status", status::run, &["mount"]),
+    ("backup", backup::backup, &["mount"]),
+    ("restore", backup::restore, &["mount"]),
     ("meta-store", meta_store::run, &[]),
     ("generator", generator::run, &[]),
     ("fence-peer", fence_peer::run, &["socket"]),

@@ -1,0 +1,213 @@
+//! `holdfast backup` and `holdfast restore`: the settings in the tree as lines `FILE:VALUE`, the form in which
+//! `grep -H .` prints them.
+
+use std::{
+    fs::{self, File},
+    io::{self, Read, Write},
+    path::Path,
+};
+
+use super::{Args, Failure, Outcome, fail, say, unreadable};
+use crate::core::model::refusal::quote;
+
+/// What is saved, in an order in which it can be written. Addresses, keys, disks and roles are left out: they
+/// belong to the machines.
+const SETTINGS: [&str; 18] = [
+    "name",
+    "heal-after",
+    "trash-keep",
+    "operators",
+    "nodes/*/labels",
+    "pools/*/claim",
+    "pools/*/warn",
+    "groups/*/pool",
+    "groups/*/replicas",
+    "groups/*/spread",
+    "groups/*/options",
+    "groups/*/check-every",
+    "groups/*/operators",
+    "volumes/*/spec",
+    "volumes/*/options",
+    "volumes/*/hold",
+    "volumes/*/on/*/kind",
+    "preferred-leader",
+];
+/// A file with this first line is whole only with the last.
+const FIRST: &str = "# holdfast backup";
+const LAST: &str = "# end";
+const BYTES_MAX: u64 = 16 << 20;
+
+/// Writes the file, whole or not at all; or prints it.
+pub(super) fn backup(args: &Args) -> Outcome {
+    if args.words.len() > 1 {
+        return Err(Failure::used_wrongly("holdfast backup takes one file at most"));
+    }
+    let mut lines = vec![FIRST.to_owned()];
+    for pattern in SETTINGS {
+        collect(args.mount(), pattern, &mut lines).map_err(|error| unreadable(args.mount(), &error))?;
+    }
+    let text = format!("{}\n{LAST}", lines.join("\n"));
+    match args.words.first().filter(|file| *file != "-") {
+        Some(file) => {
+            save(file, &text).or_else(|error| fail(format!("{file:?} cannot be written: {error}")))?
+        }
+        None => say(text),
+    }
+    Ok(())
+}
+
+fn collect(tree: &Path, pattern: &str, lines: &mut Vec<String>) -> io::Result<()> {
+    let Some((dir, rest)) = pattern.split_once('*') else {
+        let value = fs::read_to_string(tree.join(pattern))?;
+        // Where copies and tie-breakers are is holdfast's choice.
+        if !pattern.ends_with("/kind") || value.trim() == "client" {
+            lines.push(format!("{pattern}:{}", value.trim()));
+        }
+        return Ok(());
+    };
+    for entry in fs::read_dir(tree.join(dir))? {
+        let entry = entry?;
+        let found = collect(tree, &format!("{dir}{}{rest}", entry.file_name().display()), lines);
+        // It may have been removed meanwhile.
+        if entry.path().try_exists()? {
+            found?;
+        }
+    }
+    Ok(())
+}
+
+fn save(file: &str, text: &str) -> io::Result<()> {
+    // Like /dev/stdout.
+    if fs::symlink_metadata(file).is_ok_and(|there| !there.is_file()) {
+        return writeln!(File::create(file)?, "{text}");
+    }
+    let beside = format!("{file}.{}", std::process::id());
+    let mut new = File::create_new(&beside)?;
+    let saved =
+        writeln!(new, "{text}").and_then(|()| new.sync_all()).and_then(|()| fs::rename(&beside, file));
+    saved.inspect_err(|_| drop(fs::remove_file(&beside)))
+}
+
+/// Writes what differs. It goes on after a refusal, and fails at the end.
+pub(super) fn restore(args: &Args) -> Outcome {
+    let [file] = &args.words[..] else {
+        return Err(Failure::used_wrongly("holdfast restore takes one file"));
+    };
+    let unfit = |why: String| Failure { text: format!("nothing is restored from {file:?}: {why}"), code: 1 };
+    let text = load(file).map_err(unfit)?;
+    let settings = parse(&text).map_err(unfit)?;
+    let tree = args.mount();
+    let leader = fs::read_to_string(tree.join("leader")).map_err(|error| unreadable(tree, &error))?;
+    if leader.trim() == "-" {
+        return Err(unfit("no box leads: see health".to_owned()));
+    }
+    let errors = || fs::read_to_string(tree.join("errors")).unwrap_or_default();
+    let (mut written, mut refused) = (0, 0);
+    for (file, value) in settings {
+        let before = errors();
+        match set(tree, file, value) {
+            Ok(differed) => written += usize::from(differed),
+            Err(error) => {
+                let now = errors();
+                let why = now.lines().last().filter(|_| now != before).and_then(|line| line.split_once(": "));
+                say(format_args!("{file}: {}", why.map_or(error.to_string(), |(_, why)| why.to_owned())));
+                refused += 1;
+            }
+        }
+    }
+    if refused > 0 {
+        return fail(format!(
+            "{written} written, {refused} refused: mend that, and run holdfast restore again"
+        ));
+    }
+    say(format_args!("{written} written; all settings are as in {file}"));
+    Ok(())
+}
+
+fn load(file: &str) -> Result<String, String> {
+    let mut bytes = Vec::new();
+    let opened = File::open(if file == "-" { "/dev/stdin" } else { file });
+    opened.and_then(|file| file.take(BYTES_MAX + 1).read_to_end(&mut bytes)).map_err(|e| e.to_string())?;
+    if bytes.len() as u64 > BYTES_MAX {
+        return Err(format!("it has more than {} MiB", BYTES_MAX >> 20));
+    }
+    let text = String::from_utf8(bytes).ok().filter(|text| !text.contains('\0'));
+    text.ok_or_else(|| "it is no text in UTF-8: save it as that".to_owned())
+}
+
+/// Files with their values, in the order of [`SETTINGS`].
+fn parse(text: &str) -> Result<Vec<(&str, &str)>, String> {
+    let end = if text.contains('\n') { '\n' } else { '\r' };
+    let lines = || text.trim_start_matches('\u{feff}').split(end).map(str::trim);
+    if lines().any(|line| line == FIRST) && !lines().any(|line| line == LAST) {
+        return Err(format!("it is cut off: the line {LAST:?} is missing"));
+    }
+    let mut settings = Vec::new();
+    for (line, number) in lines().zip(1..) {
+        let line = line.split('#').next().unwrap_or_default();
+        if line.is_empty() {
+            continue;
+        }
+        let setting = line.split_once(':').map(|(file, value)| (file.trim(), value.trim()));
+        settings.push(setting.filter(|(file, value)| rank(file).is_some() && !value.is_empty()).ok_or_else(
+            || format!("line {number}, {}, is no setting: holdfast backup shows how they look", quote(line)),
+        )?);
+    }
+    settings.sort_by_key(|(file, _)| rank(file));
+    if settings.is_empty() { Err("there is no setting in it".to_owned()) } else { Ok(settings) }
+}
+
+/// Its place in [`SETTINGS`]. None also for what would lead out of the tree.
+fn rank(file: &str) -> Option<usize> {
+    let is_name = |part: &str| part.starts_with(char::is_alphanumeric);
+    let shape = || {
+        file.split('/').enumerate().map(|(at, part)| if at % 2 == 1 && is_name(part) { "*" } else { part })
+    };
+    SETTINGS.iter().position(|pattern| pattern.split('/').eq(shape()))
+}
+
+/// Whether it had to be written. A box that has a copy by now does not lose it to become a client.
+fn set(tree: &Path, file: &str, value: &str) -> io::Result<bool> {
+    let path = tree.join(file);
+    let missing = path.parent().filter(|dir| !dir.exists());
+    missing.map_or(Ok(()), fs::create_dir)?;
+    let now = fs::read_to_string(&path)?;
+    if now.trim() == value || file.ends_with("/kind") && now.trim() == "replica" {
+        return Ok(missing.is_some());
+    }
+    fs::write(path, value).map(|()| true)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_file_is_read_as_people_save_it() {
+        for text in [
+            "volumes/db/spec:place=zone:a\nname:lab\n",
+            "\u{feff}name: lab \r\n\r\n# volumes/old/spec:size=1G\r\n volumes/db/spec:place=zone:a # here",
+            "# holdfast backup\rname:lab\rvolumes/db/spec:place=zone:a\r# end\r",
+        ] {
+            assert_eq!(
+                parse(text),
+                Ok(vec![("name", "lab"), ("volumes/db/spec", "place=zone:a")]),
+                "{text:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn what_is_not_whole_or_no_setting_is_refused() {
+        for (text, why) in [
+            ("\n", "there is no setting"),
+            ("# holdfast backup\nvolumes/db/spec:size=1", "it is cut off"),
+            ("volumes/db/spec:size=1G\ngroup=fast", "line 2"),
+            ("volumes/../spec:size=1G", "line 1"),
+            ("/etc/name:lab", "line 1"),
+            ("volumes/db/check:only box1", "line 1"),
+        ] {
+            assert!(parse(text).is_err_and(|said| said.starts_with(why)), "{text:?}");
+        }
+    }
+}
