@@ -12,6 +12,7 @@ use crate::core::{
         dropped::why_not_kept,
         place,
         split::{are_split, split_pair},
+        trash,
         voting::voted_for_away,
     },
     model::{
@@ -80,9 +81,23 @@ pub fn advice(view: &View) -> Vec<String> {
         .into_iter()
         .chain(network::changes_family(view))
         .chain(boots)
+        .chain(without_vote(view))
         .chain(setup::advice(view))
         .chain(room::advice(view))
         .collect()
+}
+
+/// DRBD 9: see [`Leg::had_copy`](crate::core::model::intent::Leg).
+fn without_vote(view: &View) -> impl Iterator<Item = String> {
+    let even = view.intent.assignments.values().filter(|a| a.replicas().count().is_multiple_of(2));
+    let legs = even.filter(|a| !a.is_meta()).flat_map(|a| Replica::all(&view.world(), a));
+    legs.filter(|leg| leg.leg.had_copy && leg.is_in_use()).map(|leg| {
+        format!(
+            "volumes/{}: {} has used it since its copy left, and breaks no tie: unmount it there for a minute",
+            leg.a.name(),
+            leg.on
+        )
+    })
 }
 
 fn third_box(view: &View) -> Option<String> {
@@ -296,8 +311,11 @@ fn strange_lvs(view: &View) -> Vec<String> {
     for (name, report) in view.all_current().filter(|_| view.leader.is_some()) {
         for (pool, vg) in report.vgs.known().into_iter().flatten() {
             lines.extend(vg.lvs.iter().filter(|lv| !known(lv)).map(|lv| {
+                let resource = lv.name.strip_suffix(".0").filter(|name| view.intent.assignment_of(name).is_none());
+                let down = resource.filter(|name| report.resource(name).is_some());
+                let down = down.map_or_else(String::new, |name| format!("drbdsetup down {name}; rm /etc/drbd.d/{name}.res; "));
                 format!(
-                    "{name}: LV {0}/{1} is of no volume of this cluster (id {2}); if nothing on it is needed, lvremove {0}/{1} \
+                    "{name}: LV {0}/{1} is of no volume of this cluster (id {2}); if nothing on it is needed, {down}lvremove {0}/{1} \
                      there",
                     view.intent.vg_name(pool), lv.name, lv.id
                 )
@@ -341,10 +359,10 @@ fn handed_over(view: &View) -> Vec<String> {
                 ))
             }
             Some(Standing::Unfit(why)) => Some(format!(
-                "{place} ({}) of pool {pool} fails: {why}{}; put another in its place; if nothing on it is needed: echo none > \
-                 {place}/pool{}",
+                "{place} ({}) of pool {pool} fails: {why}{}; put another in its place; {}: echo none > {place}/pool{}",
                 wish.which(),
                 concerned(view, wish, pool),
+                when_to_give_up(view, &wish.on, pool),
                 instead(view, &wish.on, pool),
             )),
             Some(standing) => Some(match disk.and_then(|disk| waits_for(view, &wish.on, pool, disk)) {
@@ -362,6 +380,16 @@ fn handed_over(view: &View) -> Vec<String> {
         }
     };
     view.intent.disks.values().filter_map(line).collect()
+}
+
+fn when_to_give_up(view: &View, on: &BoxName, pool: &PoolName) -> &'static str {
+    let world = view.world();
+    let mut lost = world.lost_with(on, pool).filter_map(|a| Replica::of(&world, a, on));
+    if lost.all(|copy| copy.has_another()) && trash::last_on(&world, on, pool).is_none() {
+        "other boxes have all that was on it, so give it up"
+    } else {
+        "if nothing on it is needed"
+    }
 }
 
 /// What puts a blank disk of the box into the place of one that is lost, where no policy does it.
@@ -551,6 +579,14 @@ fn waited_for(view: &View, assignment: &Assignment, about: &str) -> Option<Strin
 /// 8.4: nobody can use the device without a copy on the same box.
 fn waits_for_close(view: &View, volume: &Volume, assignment: &Assignment, about: &str) -> Option<String> {
     let on = volume.primary.as_ref()?;
+    if Replica::of(&view.world(), assignment, on)
+        .is_some_and(|copy| copy.is_homeless() && !copy.has_disk() && copy.has_another())
+    {
+        return Some(format!(
+            "{about}: its lost copy is made anew on {on} only, since it is in use there: plug a blank disk into {on}; or unmount it, \
+             then echo secondary > {about}/on/{on}/role"
+        ));
+    }
     let waits = assignment.replicas().count() > 1 && spare(view, volume, assignment).all(|name| name == on);
     let waits = waits && spare(view, volume, assignment).next().is_some();
     waits.then(|| {

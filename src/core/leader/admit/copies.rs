@@ -295,7 +295,10 @@ fn go_on_with(
         let role = role.map(|_| format!(", and echo secondary > volumes/{name}/on/{user}/role"));
         return refuse(
             Errno::Busy,
-            format!("{name} is in use on {user}: unmount it there first{}", role.unwrap_or_default()),
+            format!(
+                "{name} is in use on {user}: unmount it there first{}",
+                role.as_deref().unwrap_or("; if that is done, try again in a moment")
+            ),
         );
     }
     if let Some((other, why)) = asleep(world, a, Some(on)).into_iter().next() {
@@ -323,8 +326,11 @@ fn go_on_with(
         txn.extend(dropped::keep(world, a, on, request));
     }
     txn.push(Change::Put(Record::Assignment(Assignment { check, ..alone })));
-    if volume.primary.as_ref().is_some_and(|primary| primary != on) {
-        txn.push(Change::Put(Record::Volume(Volume { primary: None, ..volume.clone() })));
+    // 8.4: the role may have been given to the other side while this one went on.
+    let has_role = |copy: &Replica<'_>| !world.drbd(on).is_some_and(DrbdVersion::is_9) && copy.is_in_use();
+    let primary = Replica::of(world, a, on).filter(has_role).map(|_| on.clone());
+    if volume.primary != primary {
+        txn.push(Change::Put(Record::Volume(Volume { primary, ..volume.clone() })));
     }
     Ok(txn)
 }
