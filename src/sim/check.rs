@@ -54,6 +54,11 @@ pub struct Checker {
     /// That order gave up commits, or a store that was not gone: what `holdfast takeover` warns of. There is
     /// no one order of commits any more, so invariants 3 and 4 are void. Those about volumes still hold.
     pub forked: bool,
+    /// 8.4: resources whose disk was pulled below their Primary. No kernel asks for votes then, so if the
+    /// daemons are away, too, they may end in a split brain, which an operator has to decide.
+    pub pulled: BTreeSet<String>,
+    /// The run has ended so.
+    pub split: bool,
     /// The newest durable wishes and assignments.
     pub durable: Records,
     /// The newest write to each volume that its writer was told of.
@@ -250,6 +255,14 @@ impl World {
     pub(super) fn leads_alone(&self, at: BoxId) -> bool {
         let machine = &self.boxes[at];
         (machine.named_leader() || self.check.is_named(&machine.name)) && !self.elects()
+    }
+
+    /// See [`Checker::pulled`].
+    pub(super) fn note_pulled(&mut self, at: BoxId) {
+        let name = &self.boxes[at].name;
+        let used = volumes(&self.check.durable).filter(|v| v.primary.as_ref() == Some(name));
+        let used = used.filter_map(|v| assignments(&self.check.durable).find(|a| a.id == v.id));
+        self.check.pulled.extend(used.map(|a| a.resource.clone()));
     }
 
     /// A disk is blank all of a sudden: what had its last good copy there is lost, and nobody's fault.

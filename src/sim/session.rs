@@ -330,6 +330,9 @@ impl World {
             }
             Command::BreakDisk(at, slot) | Command::Pull(at, slot) | Command::Wipe(at, slot) => {
                 let (at, slot) = (self.named(at)?, slot.clone());
+                if matches!(command, Command::Pull(..)) {
+                    self.note_pulled(at);
+                }
                 let now = self.now_ms;
                 let storage = &mut self.boxes[at].storage;
                 storage.now_ms = now;

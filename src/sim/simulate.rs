@@ -86,6 +86,8 @@ pub struct Done {
     pub refused: u64,
     /// Runs in which a takeover forked the cluster's store: see [`Checker::forked`](super::check::Checker).
     pub forked: u64,
+    /// Runs that ended in a split brain which DRBD 8.4 cannot rule out.
+    pub split: u64,
 }
 
 impl Done {
@@ -96,6 +98,7 @@ impl Done {
         self.granted += other.granted;
         self.refused += other.refused;
         self.forked += other.forked;
+        self.split += other.split;
     }
 }
 
@@ -161,6 +164,7 @@ fn done(world: &World) -> Done {
         granted,
         refused,
         forked: world.check.forked.into(),
+        split: world.check.split.into(),
     }
 }
 

@@ -72,7 +72,10 @@ fn begin_elsewhere(world: &World<'_>, a: &mut Assignment, wanted: &Wanted<'_>) -
 fn take_back(world: &World<'_>, a: &mut Assignment) -> Option<Change> {
     let heard = |name: &BoxName| world.current(name).is_some_and(|report| report.drbd.known().is_some());
     let good = |copy: Replica<'_>| copy.is_up_to_date();
-    let (all, none) = (Replica::copies(world, a).all(good), !Replica::copies(world, a).any(good));
+    let (all, none) = (
+        Replica::copies(world, a).all(good),
+        !Replica::copies(world, a).any(|copy| good(copy) || copy.can_be_used()),
+    );
     let sure = a.legs.len() > 2 || a.replicas().all(heard);
     let is_needed = |removal: &&Removal| {
         let pool = removal.leg.pool.as_ref().zip(world.current(&removal.on));

@@ -193,6 +193,9 @@ pub struct Report {
     pub since_s: u64,
     /// Who leads, as far as this box knows.
     pub leader: Option<BoxName>,
+    /// The boxes that it has a link with. Empty: none, or not told.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub hears: BTreeSet<BoxName>,
     /// Its IP addresses at which others could reach it. Empty: not told.
     pub addresses: BTreeSet<IpAddr>,
     /// New addresses of boxes that were written here, and wait for a leader: see `node::seek`.

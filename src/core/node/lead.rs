@@ -9,6 +9,7 @@ use std::{
 use super::{
     Lead, Node, Output,
     state::{Asker, Pending},
+    votes::would_lead_unasked,
 };
 use crate::core::{
     leader::assign::{Tip, assign},
@@ -165,8 +166,8 @@ impl Node {
     fn may_ask(&self, meta: &Assignment, resource: &Resource) -> bool {
         match linked_disk(resource) {
             Some(DiskState::UpToDate | DiskState::Inconsistent) => true,
-            Some(_) => self.votes.verdicts.get(&meta.id) == Some(&Verdict::Won),
-            None => self.may_win(meta),
+            None if !would_lead_unasked(resource) => self.may_win(meta),
+            Some(_) | None => self.votes.verdicts.get(&meta.id) == Some(&Verdict::Won),
         }
     }
 

@@ -71,6 +71,7 @@ fn led_with(message: &Message) -> Option<Stamp> {
 
 impl Node {
     pub(super) fn link_up(&mut self, name: BoxName) {
+        self.change_mine().hears.insert(name.clone());
         self.out.push(Output::Send(name.clone(), self.hello()));
         self.out.push(Output::Send(name.clone(), Message::Report(Arc::clone(&self.reports[&self.me]))));
         self.links.unwelcome.remove(&name);
@@ -80,6 +81,7 @@ impl Node {
 
     pub(super) fn link_down(&mut self, name: &BoxName) {
         self.links.linked.remove(name);
+        self.change_mine().hears.remove(name);
         self.links.known.remove(name);
         self.alive.remove(name);
         self.takeover.gone_s.insert(name.clone(), self.now_s);
@@ -120,7 +122,9 @@ impl Node {
                     self.out.push(Output::Send(from, answer));
                 } else if leads && stamp == self.intent.stamp {
                     self.follow(from);
-                } else if stamp < self.intent.stamp && (self.adrift || self.names(&self.intent, &from)) {
+                } else if stamp < self.intent.stamp
+                    && (self.adrift || self.names(&self.intent, &from) || self.lacks_keys(&from))
+                {
                     let records = Arc::new(self.known_intent().records());
                     self.out.push(Output::Send(from, Message::Named(records)));
                 } else if stamp > self.intent.stamp && !leads && self.adrift {
@@ -194,10 +198,9 @@ impl Node {
     /// Takes everything over from a leader, unless what is known here is newer.
     fn take_state(&mut self, from: BoxName, records: Vec<Record>) {
         let new = Intent::from_records(records);
-        if self.has_begun() {
+        if self.has_begun() || self.check_older(&from, new.stamp) {
             return;
         }
-        self.check_older(&from, new.stamp);
         // In one epoch the newer revision has all that the older one has: this one may have been read from
         // the store.
         let stale = new.stamp < self.intent.stamp;
@@ -215,6 +218,11 @@ impl Node {
         self.replace_intent(new);
         self.publish_members();
         self.facts_changed = true;
+    }
+
+    /// It may have been off when the leader joined, and then does not let that in.
+    fn lacks_keys(&self, name: &BoxName) -> bool {
+        self.world().current(name).is_some_and(|report| report.known_keys != self.intent.keys_crc())
     }
 
     /// `name` is to lead, as far as `intent` says, and nobody is known to lead.

@@ -269,6 +269,8 @@ pub(super) struct Pairs {
 /// The other boxes, as they can be spoken to. Kept by `peers`.
 #[derive(Debug)]
 pub(super) struct Links {
+    /// The last epoch whose leader was shown that it lacks commits.
+    pub(super) offered_to: Option<u64>,
     /// The boxes that can be spoken to.
     pub(super) linked: BTreeSet<BoxName>,
     /// Who does not let this box in, and why, since they were last linked.
@@ -286,6 +288,7 @@ pub(super) struct Links {
 impl Default for Links {
     fn default() -> Self {
         Self {
+            offered_to: None,
             linked: Default::default(),
             unwelcome: Default::default(),
             known: Default::default(),

@@ -201,8 +201,9 @@ impl Node {
         }
     }
 
-    /// What a leader tells is older than what is here, or began from what was: it is told so.
-    pub(super) fn check_older(&mut self, from: &BoxName, new: Stamp) {
+    /// What a leader tells is older than what is here, or began from what was: it is told so. True: it is
+    /// not followed before it has answered, or this box would undo what it has built since.
+    pub(super) fn check_older(&mut self, from: &BoxName, new: Stamp) -> bool {
         let mine = self.intent.stamp;
         let is_heard = self.leader.as_ref().is_none_or(|leader| leader == from);
         if new.epoch < mine.epoch && is_heard {
@@ -214,6 +215,8 @@ impl Node {
                 shown(mine)
             ));
             self.offer(from);
+            return self.links.offered_to.replace(new.epoch) != Some(new.epoch);
         }
+        false
     }
 }

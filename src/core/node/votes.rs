@@ -85,7 +85,7 @@ impl OwnCopy<'_> {
             Some((ConnectionState::Connected, disk)) => {
                 matches!(disk, DiskState::Diskless | DiskState::Failed | DiskState::Detaching)
             }
-            Some(_) | None => self.is_primary(),
+            Some(_) | None => self.is_primary() || self.resource.is_some_and(would_lead_unasked),
         }
     }
 
@@ -93,6 +93,15 @@ impl OwnCopy<'_> {
     fn has_met(&self) -> bool {
         self.resource.is_some_and(fence::has_met)
     }
+}
+
+/// The kernel remembers that the other copy of the cluster's own state was outdated, and so promotes this one
+/// without asking. But its votes were given back if its disk was away.
+pub(super) fn would_lead_unasked(resource: &Resource) -> bool {
+    let is_outdated = |peer: &Peer| !peer.is_connected() && peer.disk() == Some(DiskState::Outdated);
+    resource.name == META_NAME
+        && resource.disk() == Some(DiskState::UpToDate)
+        && resource.peers.values().any(is_outdated)
 }
 
 impl Node {
@@ -407,13 +416,15 @@ impl Node {
     }
 
     /// Copies that are kept as left behind, and have met the other one since. Of the cluster's own state
-    /// also one that this box leads with, and one that will never meet the other while nobody leads: both may
+    /// also one that this box leads with or is about to, and one that will never meet the other while nobody leads: both may
     /// have been left behind in turn.
     fn caught_up(&self) -> Vec<VolumeId> {
         let behind = self.votes.kept.iter().filter(|(_, vote)| vote.behind).map(|(id, _)| id);
         let counts = |copy: &OwnCopy<'_>| {
             let is_split = copy.resource.is_some_and(|r| !r.split.is_empty());
-            self.leads() && copy.disk() == Some(DiskState::UpToDate) || self.adrift && is_split
+            self.leads() && copy.disk() == Some(DiskState::UpToDate)
+                || self.adrift && is_split
+                || self.leader.is_none() && copy.resource.is_some_and(would_lead_unasked)
         };
         let is_new = |id: &&VolumeId| {
             self.copy(id).is_some_and(|copy| copy.has_met() || id.as_str() == VolumeId::META && counts(&copy))

@@ -70,6 +70,10 @@ impl Node {
             self.leader = leader;
             self.facts_changed = true;
             self.writes.waiting.iter_mut().for_each(|w| w.sent = false);
+            if self.leader.is_none() {
+                // The next one may open a store that lacks what is known here.
+                self.tell_others(&self.hello());
+            }
         }
         self.forward();
     }

@@ -195,7 +195,7 @@ pub(super) fn out_of_step(here: &Here<'_>, a: &Assignment) -> Option<WaitsFor> {
         let peer = here.report.peer(&a.resource, leg.node_id);
         peer.filter(|peer| peer.connection == ConnectionState::Connected)
             .and_then(|peer| peer.devices.get(&0))
-            .is_some_and(|d| d.replication == ReplicationState::Established)
+            .is_some_and(|d| d.replication == ReplicationState::Established && d.disk != DiskState::Diskless)
     };
     let mut removals = here.world.intent.removals_of(&a.id).map(|(_, removal)| removal);
     if let Some(removal) = removals.find(|removal| removal.is_linked()) {

@@ -42,6 +42,12 @@ pub(super) fn dispose(here: &Here<'_>, removal: &Removal, lvs: Vec<(&PoolName, &
     lvs.into_iter().map(relabel).collect()
 }
 
+/// What the LVs of a detached copy need: their disk may have been away.
+pub(super) fn refresh_lvs(here: &Here<'_>, id: &VolumeId, leg: &Leg) -> impl Iterator<Item = Step> {
+    let active = here.lvs_of(id, leg.life).into_iter().filter(|(_, lv)| lv.active);
+    active.map(|(pool, lv)| Step::RefreshLv { lv: lv_ref(pool, lv) })
+}
+
 pub(super) fn lv_ref(pool: &PoolName, lv: &Lv) -> LvRef {
     LvRef {
         pool: pool.clone(),

@@ -2,12 +2,12 @@
 
 use super::{
     here::{Here, are_all_good_elsewhere, elsewhere, has_good_elsewhere, primary_peer},
-    lvs::dispose,
+    lvs::{dispose, refresh_lvs},
     waits::{Next, WaitsFor},
 };
 use crate::core::{
     model::{
-        drbd::{ConnectionState, Device, DiskState, DrbdVersion, Resource, Role},
+        drbd::{ConnectionState, Device, DiskState, DrbdVersion, Peer, Resource, Role},
         fence, hex,
         intent::{Assignment, Leg, Removal},
         numbers::META_NAME,
@@ -16,6 +16,7 @@ use crate::core::{
         vote::Verdict,
     },
     mutant,
+    world::replica::Replica,
 };
 
 /// What is left to be done for it; None: the rules for this box's own leg come first. `own`: that, of a
@@ -42,7 +43,7 @@ pub(super) fn carry_out(
         if attached || named {
             return None;
         }
-        let spare = all_fresh || are_all_good_elsewhere(here, a);
+        let spare = all_fresh || are_all_good_elsewhere(here, a) && is_outlived(here, a, removal);
         return Some(if spare {
             Next::Do(dispose(here, removal, lvs))
         } else {
@@ -58,7 +59,7 @@ pub(super) fn carry_out(
     // fails, and can be closed.
     let spared = || {
         let a = here.world.intent.assignments.get(&removal.id);
-        !removal.is_linked() && a.is_some_and(|a| are_all_good_elsewhere(here, a))
+        !removal.is_linked() && a.is_some_and(|a| has_good_elsewhere(here, a))
     };
     if (removed || spared())
         && let Some(up) = up.filter(|up| up.role == Role::Primary && up.is_frozen_by("fencing"))
@@ -94,8 +95,27 @@ pub(super) fn carry_out(
     if file && !mutant::is("leave the file behind") {
         steps.push(Step::RemoveConf { resource: removal.resource.clone() });
     }
+    let goes_on = here.world.intent.assignments.get(&removal.id).filter(|a| a.born && !all_fresh);
+    if goes_on.is_some_and(|a| removal.is_linked() && !steps.is_empty() || !is_outlived(here, a, removal)) {
+        return Some(if steps.is_empty() { Next::Wait(WaitsFor::Replacement) } else { Next::Do(steps) });
+    }
     steps.extend(if removal.keep { Vec::new() } else { dispose(here, removal, lvs) });
     Some(Next::Do(steps))
+}
+
+/// Another box has seen this copy go, and has its own still. Whatever it said before that may be old: a link
+/// is cut for seconds before either end knows, and its disk may have died meanwhile.
+fn is_outlived(here: &Here<'_>, a: &Assignment, removal: &Removal) -> bool {
+    !removal.is_linked() || is_seen(here, a, removal).any(|seen| !seen)
+}
+
+/// For each whole copy that stays: whether its box says that it is linked to this one.
+fn is_seen<'a>(here: &'a Here<'a>, a: &'a Assignment, removal: &'a Removal) -> impl Iterator<Item = bool> {
+    let mine = Replica::new(&here.world, a, here.me, &removal.leg);
+    let whole = Replica::copies(&here.world, a).filter(|copy| {
+        copy.on != here.me && matches!(copy.disk(), Some(DiskState::UpToDate | DiskState::Consistent))
+    });
+    whole.map(move |copy| copy.peer(&mine).is_some_and(Peer::has_good_copy))
 }
 
 /// Without a leader, a copy of the cluster's own state that is to go comes up by the file that it has: the
@@ -113,21 +133,33 @@ pub(super) fn help_to_lead(here: &Here<'_>, removal: &Removal) -> Option<Step> {
 /// to meet it; others may wait for it to be down before they make the links that they need to get all of it.
 fn check_needed(here: &Here<'_>, removal: &Removal, up: Option<&Resource>) -> Option<Vec<Step>> {
     let resource = || removal.resource.clone();
+    let a = here.world.intent.assignments.get(&removal.id)?;
     if !removal.is_linked() {
-        let is_idle =
-            |up: &&Resource| up.role != Role::Primary && up.devices.values().all(|d| d.open != Some(true));
+        let is_idle = |up: &&Resource| {
+            (up.role != Role::Primary || has_good_elsewhere(here, a))
+                && up.devices.values().all(|d| d.open != Some(true))
+        };
         return up
             .filter(is_idle)
             .map(|_| vec![Step::Down { resource: resource(), minor: removal.minor, only: Only::Closed }]);
     }
-    let a = here.world.intent.assignments.get(&removal.id)?;
     let text = here.conf(a, here.report.drbd_version?);
     let adjust = Step::Adjust { resource: resource(), forget: Vec::new() };
     // It was away, and others may have another address since.
-    if here.report.conf.known()?.get(&removal.resource).is_none_or(|file| file.crc != hex::crc(&text)) {
+    if here
+        .report
+        .conf
+        .known()?
+        .get(&removal.resource)
+        .is_none_or(|file| file.crc != hex::crc(&text) || !file.adjusted)
+    {
         return Some(vec![Step::WriteConf { resource: resource(), text }, adjust]);
     }
-    up.is_none().then(|| vec![adjust])
+    let Some(up) = up else { return Some(vec![adjust]) };
+    // Its disk may have been away.
+    let is_back = up.disk() == Some(DiskState::Diskless)
+        && Replica::new(&here.world, a, here.me, &removal.leg).has_disk();
+    is_back.then(|| refresh_lvs(here, &a.id, &removal.leg).chain([adjust]).collect())
 }
 
 /// What is on a replica that leaves a volume is on another, too: it may have been written to after it was to
@@ -154,7 +186,9 @@ fn has_another(here: &Here<'_>, removal: &Removal, up: Option<&Resource>, file: 
         DiskState::DUnknown | DiskState::Consistent | DiskState::UpToDate | DiskState::Other => false,
     };
     let stays = |id: u8| a.legs.values().any(|leg| leg.node_id == id) || !nine;
-    up.devices.values().any(is_stale) || up.peers.iter().any(|(id, peer)| stays(*id) && peer.has_same())
+    // The other box has to say so, too: then what `is_outlived` hears of it is newer.
+    let has_same = up.peers.iter().any(|(id, peer)| stays(*id) && peer.has_same());
+    up.devices.values().any(is_stale) || has_same && is_seen(here, a, removal).any(|seen| seen)
 }
 
 /// The leg's disk has been gone for long, and another copy had all of it; or it is gone for so long that the

@@ -6,7 +6,9 @@
 
 use super::{
     here::{Here, Own, has_good_elsewhere, is_up_there, removals_elsewhere},
-    lvs::{build_lvs, give_up_missing, leave_bad_disk, lv_of, lv_ref, pool_with_missing, stay_down},
+    lvs::{
+        build_lvs, give_up_missing, leave_bad_disk, lv_of, lv_ref, pool_with_missing, refresh_lvs, stay_down,
+    },
     missing_disks::is_covered,
     removal::{is_lost_for_good, release},
     running::{check, differs, grow, link_anew, resize, role, seed, sync},
@@ -124,8 +126,7 @@ fn keep_old_file(own: &Own<'_>) -> Option<Next> {
     if !is_stale(own) || own.resource.is_none() || own.here.current {
         return None;
     }
-    let adjust = || vec![Step::Adjust { resource: own.name(), forget: Vec::new() }];
-    let as_it_is = || (own.a.is_meta() && is_unadjusted(own)).then(adjust);
+    let as_it_is = || (own.a.is_meta() && (is_unadjusted(own) || can_attach(own))).then(|| by_old_file(own));
     Some(readdress(own).or_else(as_it_is).map_or(Next::Wait(WaitsFor::Leader), Next::Do))
 }
 
@@ -137,24 +138,41 @@ fn keep_links(own: &Own<'_>) -> Option<Next> {
     }
     let mut removals = removals_elsewhere(here, a);
     let up = removals.find(|removal| !removal.is_linked() && is_up_there(here, removal))?;
-    Some(Next::Wait(WaitsFor::Down(up.on.clone())))
+    // DRBD keeps that one up for a Primary without a disk: this copy is attached first, by the file as it is.
+    let is_primary = own.resource.is_some_and(|r| r.role == Role::Primary);
+    let attaches = is_primary && is_stale(own) && can_attach(own);
+    Some(if attaches { Next::Do(by_old_file(own)) } else { Next::Wait(WaitsFor::Down(up.on.clone())) })
+}
+
+/// The copy is detached, and its LVs and a file that names them are there.
+fn can_attach(own: &Own<'_>) -> bool {
+    let is_named = own.file.is_some_and(|file| !own.drbd.is_9() || file.has_disk(own.leg.node_id));
+    is_detached(own) && is_named && own.lvs.as_ref().is_ok_and(|lvs| lvs.make.is_empty())
+}
+
+/// Brings the kernel to the file as it is.
+fn by_old_file(own: &Own<'_>) -> Vec<Step> {
+    let refresh = refresh_lvs(own.here, &own.a.id, own.leg).filter(|_| is_detached(own));
+    refresh.chain([Step::Adjust { resource: own.name(), forget: Vec::new() }]).collect()
+}
+
+/// The kernel has let go of the copy, and its disk is there.
+fn is_detached(own: &Own<'_>) -> bool {
+    let is_diskless = own.running().is_some_and(|(_, d)| d.disk == DiskState::Diskless);
+    own.leg.pool.is_some() && is_diskless && own.on_missing.is_none()
 }
 
 /// The LVs, the .res file, and the kernel by that.
 fn bring_up(own: &Own<'_>) -> Option<Next> {
-    let Own { here, a, leg, drbd, .. } = *own;
+    let Own { here, a, drbd, .. } = *own;
     let mut steps = own.lvs.as_ref().map_or_else(|_| Vec::new(), |lvs| lvs.make.clone());
-    let is_diskless = own.running().is_some_and(|(_, d)| d.disk == DiskState::Diskless);
-    let detached = leg.pool.is_some() && is_diskless && own.on_missing.is_none();
-    if detached && steps.is_empty() {
-        // Its disk may have been away.
-        let lvs = here.lvs_of(&a.id, leg.life).into_iter().filter(|(_, lv)| lv.active);
-        steps.extend(lvs.map(|(pool, lv)| Step::RefreshLv { lv: lv_ref(pool, lv) }));
+    if steps.is_empty() && is_detached(own) {
+        steps.extend(refresh_lvs(here, &a.id, own.leg));
     }
     if is_stale(own) {
         steps.push(Step::WriteConf { resource: own.name(), text: here.conf(a, drbd) });
     }
-    if is_behind(own) || detached || differs(own) {
+    if is_behind(own) || is_detached(own) || differs(own) {
         // A copy that leaves is still linked.
         let linked = |id: &u8| removals_elsewhere(here, a).any(|l| l.is_linked() && l.leg.node_id == *id);
         let forget = a.gone.iter().copied().filter(|id| drbd.is_9() && !linked(id)).collect();
@@ -212,9 +230,7 @@ fn keep_copy(own: &Own<'_>) -> Option<Next> {
     let spare = match resource.devices.get(&0).map(|device| device.disk) {
         // Its disk may have been away.
         Some(DiskState::Diskless) if !vg.partial.contains(&lv.name) => {
-            let lvs = here.lvs_of(&removal.id, removal.leg.life).into_iter();
-            let refresh = lvs.map(|(pool, lv)| Step::RefreshLv { lv: lv_ref(pool, lv) });
-            return Some(Next::Do(refresh.chain([adjust]).collect()));
+            return Some(Next::Do(refresh_lvs(here, &a.id, &removal.leg).chain([adjust]).collect()));
         }
         // Without the disk nothing can be compared; unless the operator said that it is gone for good.
         Some(DiskState::Diskless) => {
@@ -271,14 +287,18 @@ fn begin_again(own: &Own<'_>) -> Option<Next> {
 
 /// The meta resource's file where boxes have other addresses now and nobody leads: its links are what a
 /// leader has to come from, and each end goes by its own file. What else the file says stays: that may be
-/// newer than what is known here.
+/// newer than what is known here. On 8.4 not where it links nobody, and both boxes with a copy are heard.
 fn readdress(own: &Own<'_>) -> Option<Vec<Step>> {
     let Own { here, a, drbd, .. } = *own;
     let file = own.file.filter(|file| here.adrift && a.is_meta() && file.crc != own.crc)?;
     let text = here.conf(a, drbd);
     let alone = stands_alone(here, a);
     let forget = a.gone.iter().copied().filter(|_| alone && drbd.is_9()).collect();
-    (alone || res_file::crc_but_addresses(&text) == file.crc_but_addresses).then(|| {
+    let is_idle =
+        own.resource.is_some_and(|r| r.role == Role::Secondary && !r.peers.values().any(Peer::is_connected));
+    let is_known =
+        !drbd.is_9() && is_idle && a.legs.len() == 2 && a.legs.keys().all(|on| here.world.alive.contains(on));
+    (alone || is_known || res_file::crc_but_addresses(&text) == file.crc_but_addresses).then(|| {
         vec![Step::WriteConf { resource: own.name(), text }, Step::Adjust { resource: own.name(), forget }]
     })
 }

@@ -1,15 +1,22 @@
 //! PURE: copies whose disks are there, and which DRBD does not have up: neither lost nor old.
 //!
 //! Why: going on without a copy, by `holdfast takeover` or `only BOX`, is right only where that copy is gone.
-//! One that a boot left inactive may be the newest, and comes up with one command.
+//! One that a boot left inactive may be the newest, and comes up with one command. One that only other boxes
+//! reach may be in use.
 
 use super::{World, replica::Replica};
 use crate::core::model::{drbd::DiskState, intent::Assignment, names::BoxName, report::Known};
 
 impl Replica<'_> {
-    /// Why the copy is not up, with what mends that. None: it is up, or its box or its disk is away.
+    /// Why the copy is not up or not seen, with what mends that. None: it is up, or its box or disk is away.
     pub fn why_asleep(&self) -> Option<String> {
-        let (report, on, disk) = (self.report()?, self.on, self.disk());
+        let (on, disk) = (self.on, self.disk());
+        let Some(report) = self.report() else {
+            let hears =
+                |by: &&BoxName| self.world.current(by).is_some_and(|report| report.hears.contains(on));
+            let by = self.world.alive.iter().find(hears)?;
+            return Some(format!("{on} runs, and {by} reaches it: mend the network"));
+        };
         if disk.is_some_and(|disk| !matches!(disk, DiskState::Diskless | DiskState::Failed)) {
             return None;
         }

@@ -20,7 +20,10 @@ impl World {
     /// been promoted, and then be lost. With a majority for that one it is known that this one has to give
     /// way.
     fn may_be_granted(&self, at: BoxId, resource: &str) -> bool {
-        let Some(a) = assignments(&self.check.durable).find(|a| a.resource == resource) else { return true };
+        let Some(a) = assignments(&self.check.durable).find(|a| a.resource == resource) else {
+            // Nobody votes about a removed volume, and only a leader knows that it is not restored.
+            return self.hears_a_leader(at);
+        };
         if !a.fenced && a.replicas().count() == 2 {
             // Nobody votes yet: a leader that hears of it lets it go on. Without one, for the lead itself, an
             // operator does.

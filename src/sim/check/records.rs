@@ -41,7 +41,10 @@ impl Checker {
         if owner != (at, life) {
             self.fail(4, format!("two leaderships commit in epoch {}", stamp.epoch));
         }
-        self.check_sizes(before, after);
+        // A store that was behind may have had a last commit that nobody was told of.
+        if !self.behind.contains(&at) || stamp.epoch == stamp_of(before).epoch {
+            self.check_sizes(before, after);
+        }
         self.check_numbers(before, after);
         let done = self.durable.changes(after).filter_map(|(.., new)| match new {
             Some(Record::Done(done)) => Some(&done.seed),

@@ -176,8 +176,10 @@ impl World {
     pub(in crate::sim) fn check_leaves(&mut self, before: &Records, after: &Records) {
         let new = before.changes(after).filter_map(|(_, old, new)| new.filter(|_| old.is_none()));
         for l in new.filter_map(|r| if let Record::Removal(l) = r { Some(l) } else { None }) {
-            // What is restored from the trash begins with the copies that can be seen then.
-            if !assignments(before).any(|a| a.id == l.id) {
+            // It was no copy until now: the volume was in the trash, or the box was no member.
+            if !assignments(before)
+                .any(|a| a.id == l.id && a.legs.get(&l.on).is_some_and(|leg| leg.life == l.leg.life))
+            {
                 continue;
             }
             let Some(a) = assignments(after).find(|a| a.id == l.id && !a.is_meta()) else { continue };

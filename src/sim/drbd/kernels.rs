@@ -527,6 +527,7 @@ impl Kernels {
         let cluster = backing.attached.and_then(|(index, at)| Some((self.clusters.get(index)?, at)));
         Some(ReplicaView {
             content: backing.content,
+            consistent: md.consistent,
             up_to_date: md.up_to_date,
             attached: cluster.map(|(cluster, at)| (at, cluster.name.clone())),
         })

@@ -81,7 +81,9 @@ impl Cluster {
         let primary = node.role == Role::Primary;
         let Some(link) = node.link_to_mut(peer) else { return };
         let was_up = link.is_up();
-        let had_data = was_up && link.disk == DiskState::UpToDate;
+        // `lost_contact_to_peer_data` in drbd_state.c: also one that is being filled, perhaps by another.
+        let had_data = was_up
+            && (link.disk == DiskState::UpToDate || world.nine && link.disk == DiskState::Inconsistent);
         let ends = was_up || to == ConnectionState::StandAlone && link.state != to;
         link.state = to;
         link.role = Role::Unknown;

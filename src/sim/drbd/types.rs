@@ -57,6 +57,8 @@ pub enum IoError {
 pub struct ReplicaView {
     /// What it holds. While it is the target of a sync: what it held before.
     pub content: Version,
+    /// Its metadata says that it is whole.
+    pub consistent: bool,
     /// Its metadata says that it is consistent and was not outdated.
     pub up_to_date: bool,
     /// Where it is attached, and to which resource.

@@ -33,8 +33,14 @@ pub fn finish(session: &mut Session) {
     world.run(ANSWERED_WITHIN_MS);
     take_over(world);
     join_again(world);
+    if world.check.forked {
+        clear_away(world);
+    }
     if !world.run_until_quiet(QUIET_WITHIN_MS) {
-        if world.kernels.is_ungranted() && is_split(world) {
+        let is_split =
+            split(world).any(|name| world.kernels.is_ungranted() || world.check.pulled.contains(&name));
+        if is_split {
+            world.check.split = true;
             return; // see `simulate`
         }
         let plans = world.plans();
@@ -64,15 +70,31 @@ pub fn finish(session: &mut Session) {
     restarts_change_nothing(world);
 }
 
-/// Some kernel found two copies that each have a generation of their own.
-fn is_split(world: &World) -> bool {
-    (0..world.boxes.len()).any(|at| world.kernels.look_all(at).values().any(|r| !r.split.is_empty()))
+/// Resources of which a kernel found two copies that each have a generation of their own.
+fn split(world: &World) -> impl Iterator<Item = String> {
+    let all = (0..world.boxes.len()).flat_map(|at| world.kernels.look_all(at));
+    all.filter(|(_, r)| !r.split.is_empty()).map(|(name, _)| name)
 }
 
-/// 8.4: the cluster's own state lost its other copy for good before the boxes voted about it; or it has
-/// forked. No majority can say which copy counts, so `health` asks for an order, and gets it.
+/// After a fork: volumes that only the side which lost knew of are taken down, as `health` says.
+fn clear_away(world: &mut World) {
+    for at in 0..world.boxes.len() {
+        for (name, found) in world.kernels.look_all(at) {
+            let is_known = assignments(&world.check.durable).any(|a| a.resource == name);
+            let minor = found.device().map_or(0, |device| device.minor);
+            if !is_known && world.kernels.down(at, &name, minor).is_ok() {
+                world.boxes[at].conf.remove(&name);
+            }
+        }
+    }
+}
+
+/// 8.4: the cluster's own state lost its other copy for good before the boxes voted about it; 9: one
+/// of its two, and then its quorum; or it has forked.
+/// No majority can say which copy counts, so `health` asks for an order, and gets it.
 fn take_over(world: &mut World) {
-    let needs = |a: &&Assignment| a.is_meta() && (a.asks && !a.fenced || world.check.forked);
+    let needs =
+        |a: &&Assignment| a.is_meta() && (a.asks && !a.fenced || world.version.is_9() || world.check.forked);
     let meta = assignments(&world.check.durable).find(needs);
     let Some(meta) = meta.filter(|_| world.leader().is_none()) else { return };
     let is_leg = |at: &BoxId| meta.legs.contains_key(&world.boxes[*at].name);
@@ -84,6 +106,7 @@ fn take_over(world: &mut World) {
         .filter(is_leg)
         .collect();
     if let [at] = left[..] {
+        world.run(ANSWERED_WITHIN_MS);
         world.wish(at, "takeover", Wish::TakeOver(world.boxes[at].name.clone()));
         world.run(ANSWERED_WITHIN_MS);
     }
@@ -276,8 +299,14 @@ fn nothing_is_left(world: &mut World) {
             machine.conf.keys().filter(|r| !leg(r)).map(|r| format!("{r}.res is left on {}", machine.name)),
         );
     }
-    let good =
-        |a: &Assignment| world.replicas(&a.id).any(|(_, lv)| !lv.fresh && world.is_good(&a.id, lv.backing));
+    // Who opened it as it was removed may have outdated the copy: `only BOX` brings that up.
+    let good = |a: &Assignment| {
+        let written = world.check.written.get(&a.id);
+        let mut copies = world.replicas(&a.id).filter_map(|(_, lv)| world.kernels.replica(lv.backing));
+        copies.any(|r| {
+            r.consistent && written.is_none_or(|written| world.kernels.descends(r.content, *written))
+        })
+    };
     // Its disk was wiped a moment before it was chosen to be kept.
     let wiped =
         |a: &Assignment| a.legs.keys().all(|on| world.check.wiped.contains(&(a.id.clone(), on.clone())));
