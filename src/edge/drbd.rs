@@ -6,15 +6,14 @@
 //! that cannot be parsed, or another resource's fault, does not stop this one. What must not go in: which act
 //! is due (core), LVs (edge/lvm.rs), the stream of events (edge/drbd_events.rs).
 
+mod files;
 mod patience;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
     fs,
-    io::{self, ErrorKind, Write},
-    os::unix::fs::OpenOptionsExt,
-    path::{Path, PathBuf},
-    sync::{Arc, Mutex, PoisonError},
+    path::PathBuf,
+    sync::{Arc, Mutex},
     thread::sleep,
     time::{Duration, Instant},
 };
@@ -32,7 +31,7 @@ use crate::core::{
         fence, hex, lv,
         numbers::META_NAME,
         report::Known,
-        res_file::{ConfFile, ResFile},
+        res_file::ResFile,
         step::{Only, SeedHow, StepClass, StepError, check_forgotten},
     },
     plan::missing_disks,
@@ -157,33 +156,6 @@ impl Drbd {
         self.version().is_some_and(DrbdVersion::is_9)
     }
 
-    /// Our .res files by resource.
-    pub fn conf(&self) -> Known<BTreeMap<String, ConfFile>> {
-        let known = |(resource, text): (String, String)| {
-            let adjusted = self.adjusted(&resource, hex::crc(&text));
-            (resource, ConfFile::of(&text, adjusted))
-        };
-        let all = || self.files().map(|files| files.into_iter().map(known).collect());
-        all().map_or_else(|e| Known::Unknown(format!("{}: {e}", self.folder.display())), Known::Known)
-    }
-
-    /// The texts of our .res files by resource.
-    ///
-    /// # Errors
-    /// What the system says of the folder or of a file.
-    pub fn files(&self) -> io::Result<BTreeMap<String, String>> {
-        let mut found = BTreeMap::new();
-        for entry in fs::read_dir(&self.folder)? {
-            let path = entry?.path();
-            let resource = path.file_name().and_then(|name| name.to_str()?.strip_suffix(".res"));
-            let Some(resource) = resource else { continue };
-            if let Some(text) = ours(&path)? {
-                found.insert(resource.to_owned(), text);
-            }
-        }
-        Ok(found)
-    }
-
     /// What the kernel has under these names, with the sizes of its devices.
     ///
     /// # Errors
@@ -206,82 +178,6 @@ impl Drbd {
         Ok(found)
     }
 
-    /// Puts the file in place, whole or not at all. A file that is not ours stays.
-    pub fn write_conf(&self, resource: &str, text: &str) -> Result<(), StepError> {
-        let path = self.path(resource);
-        let failed = |error: io::Error| system_error(&path.display().to_string(), &error);
-        let there = path.try_exists().map_err(failed)?;
-        match ours(&path).map_err(failed)? {
-            None if there => return Err(refused(format!("{} is not ours: left alone", path.display()))),
-            Some(old) if old == text => return Ok(()),
-            Some(_) => {}
-            None => self.check_minor_is_ours(resource, text)?,
-        }
-        self.forget_note(resource).map_err(failed)?;
-        replace(&path, text).map_err(failed)
-    }
-
-    /// Before a resource gets its first file. With one, `adjust` would change what somebody else runs under the
-    /// same name and minor. A device of ours whose file was lost has its note for udev, or one of our LVs.
-    fn check_minor_is_ours(&self, resource: &str, text: &str) -> Result<(), StepError> {
-        let is_unknown = |minor: &u32| {
-            self.sys_block.join(format!("drbd{minor}")).exists() && !self.device_file(*minor).exists()
-        };
-        let mut minors = ResFile(text).minors().into_values().filter(|_| resource != META_NAME);
-        let Some(minor) = minors.find(is_unknown) else { return Ok(()) };
-        // Never recorded: it prints secrets.
-        let shown = run(&Cmd::new(self.programs.path(Tool::Drbdsetup), DEADLINE).args(["show", resource]));
-        if shown.is_ok_and(|shown| shown.stdout.contains("/dev/holdfast-")) {
-            return Ok(());
-        }
-        Err(refused(format!("/dev/drbd{minor} is somebody else's: left alone; see drbdsetup status")))
-    }
-
-    /// Removes the file, if it is ours.
-    pub fn remove_conf(&self, resource: &str) -> Result<(), StepError> {
-        let path = self.path(resource);
-        let failed = |error: io::Error| system_error(&path.display().to_string(), &error);
-        let Some(text) = ours(&path).map_err(failed)? else { return Ok(()) };
-        self.forget_note(resource).map_err(failed)?;
-        // Its link is gone with the device; the next one of that minor may be somebody else's.
-        ResFile(&text)
-            .minors()
-            .into_values()
-            .for_each(|minor| drop(fs::remove_file(self.device_file(minor))));
-        fs::remove_file(&path).and_then(|()| sync_folder(&path)).map_err(failed)
-    }
-
-    /// What adjust noted: it brought the kernel to the text with this checksum, in this life of the kernel.
-    fn adjusted(&self, resource: &str, crc: u32) -> bool {
-        let noted = fs::read_to_string(self.notes.join(resource));
-        let kept = self.kept.lock().unwrap_or_else(PoisonError::into_inner).get(resource).copied();
-        let holds = |until: Option<Instant>| until.is_none_or(|until| Instant::now() < until);
-        kept.is_some_and(|(of, until)| of == crc && holds(until))
-            || noted.is_ok_and(|text| text == crc.to_string())
-    }
-
-    fn note(&self, resource: &str, crc: u32) {
-        let path = self.notes.join(resource);
-        let written = fs::create_dir_all(&self.notes).and_then(|()| fs::write(&path, crc.to_string()));
-        if let Err(error) = written {
-            log::warn!("{}: {error}", path.display());
-            self.keep_note(resource, crc, None);
-        }
-    }
-
-    fn keep_note(&self, resource: &str, crc: u32, until: Option<Instant>) {
-        let mut kept = self.kept.lock().unwrap_or_else(PoisonError::into_inner);
-        kept.insert(resource.to_owned(), (crc, until));
-    }
-
-    fn forget_note(&self, resource: &str) -> io::Result<()> {
-        self.kept.lock().unwrap_or_else(PoisonError::into_inner).remove(resource);
-        match fs::remove_file(self.notes.join(resource)) {
-            Err(error) if error.kind() != ErrorKind::NotFound => Err(error),
-            Ok(()) | Err(_) => Ok(()),
-        }
-    }
-
     /// Writes metadata for a just created replica on `device`, whatever was there.
     pub fn create_md(&self, minor: u32, device: &str) -> Result<(), StepError> {
         let version = self.version().ok_or_else(|| refused("DRBD's module is not loaded: modprobe drbd"))?;
@@ -294,30 +190,6 @@ impl Drbd {
             cmd.args(["v08", device, "internal", "create-md"])
         };
         call(&cmd)
-    }
-
-    fn device_file(&self, minor: u32) -> PathBuf {
-        self.devices.join(format!("drbd{minor}"))
-    }
-
-    /// The devices' links in /dev/holdfast, as the file of their resource says. Done before there are the
-    /// devices: udev's rules run when they come; where they are there, they are run once more.
-    fn name_devices(&self, conf: &str) {
-        let Some(volume) = ResFile(conf).volume() else { return };
-        for (nr, minor) in ResFile(conf).minors() {
-            self.name_device(&if nr == 0 { volume.to_owned() } else { format!("{volume}@{nr}") }, minor);
-        }
-    }
-
-    fn name_device(&self, volume: &str, minor: u32) {
-        let (path, text) = (self.device_file(minor), format!("HOLDFAST_VOLUME={volume}\n"));
-        if fs::read_to_string(&path).is_ok_and(|old| old == text) {
-            return;
-        }
-        if let Err(error) = fs::create_dir_all(&self.devices).and_then(|()| fs::write(&path, text)) {
-            log::warn!("{volume} gets no link in /dev/holdfast: {}: {error}", path.display());
-        }
-        let _ = fs::write(format!("/sys/block/drbd{minor}/uevent"), "change");
     }
 
     /// Brings the kernel to what the file says.
@@ -759,20 +631,6 @@ impl Drbd {
         self.look_at_each(resource)?.ok_or(StepError { class: StepClass::Gone, text })
     }
 
-    /// The text of our file for it: without one, a resource of that name is not ours.
-    fn file(&self, resource: &str) -> Result<String, StepError> {
-        let path = self.path(resource);
-        let text = ours(&path).map_err(|e| system_error(&path.display().to_string(), &e))?;
-        text.ok_or_else(|| StepError {
-            class: StepClass::Gone,
-            text: format!("{} is not there or not ours", path.display()),
-        })
-    }
-
-    fn path(&self, resource: &str) -> PathBuf {
-        self.folder.join(format!("{resource}.res"))
-    }
-
     fn drbdadm(&self, resource: &str) -> Cmd {
         let path = self.path(resource).display().to_string();
         self.programs.cmd(Tool::Drbdadm, self.patience(resource)).args(["-c", &path])
@@ -780,7 +638,7 @@ impl Drbd {
 
     /// As long as a command about all of this resource may take.
     fn patience(&self, resource: &str) -> Duration {
-        let text = ours(&self.path(resource)).ok().flatten().unwrap_or_default();
+        let text = self.file(resource).unwrap_or_default();
         let bytes = ResFile(&text).disks().into_iter().map(patience::bytes_of);
         patience::for_bytes(bytes.fold(0, u64::saturating_add), self.version())
     }
@@ -811,15 +669,6 @@ fn call(cmd: &Cmd) -> Result<(), StepError> {
     run(cmd).map(drop).map_err(|error: RunError| step_error(&error))
 }
 
-/// The file's text if it begins with our mark; None if there is no file or another's.
-fn ours(path: &Path) -> io::Result<Option<String>> {
-    match fs::read(path) {
-        Ok(bytes) => Ok(String::from_utf8(bytes).ok().filter(|text| ResFile(text).is_ours())),
-        Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
-        Err(error) => Err(error),
-    }
-}
-
 /// A disk is to be attached: the node ids of the peers that are to connect after that. Seen with 9.2.18:
 /// while two peers are connected that both have newer data, each sends its bitmap, the disk stays
 /// Negotiating, and attach never returns; so it is compared with one of them first. That is the Primary,
@@ -837,25 +686,6 @@ fn late_at_attach(resource: &Resource) -> BTreeSet<u8> {
         );
     }
     late
-}
-
-/// Written beside, synced, renamed. The name ends so that drbdadm's `*.res` does not match it.
-fn replace(path: &Path, text: &str) -> io::Result<()> {
-    let beside = path.with_extension("res.new");
-    match fs::remove_file(&beside) {
-        Err(error) if error.kind() != ErrorKind::NotFound => return Err(error),
-        Ok(()) | Err(_) => {}
-    }
-    // It carries the links' secret.
-    let mut file = fs::OpenOptions::new().write(true).create_new(true).mode(0o600).open(&beside)?;
-    file.write_all(text.as_bytes())?;
-    file.sync_all()?;
-    fs::rename(&beside, path)?;
-    sync_folder(path)
-}
-
-fn sync_folder(path: &Path) -> io::Result<()> {
-    path.parent().map_or(Ok(()), |folder| fs::File::open(folder)?.sync_all())
 }
 
 #[cfg(test)]

@@ -6,10 +6,10 @@
 //! found out by asking and looking again. What was said to a kernel counts until a look at the kernel that
 //! began later shows both copies connected and UpToDate: DRBD's events may be older than its question.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-};
+mod grants;
+mod sweep;
+
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
     Node, Output,
@@ -19,28 +19,22 @@ use crate::core::{
     model::{
         drbd::{ConnectionState, Device, DiskState, DrbdVersion, Peer, Resource, Role},
         fence::{self, FenceCode},
-        intent::{Assignment, Stamp, cluster},
+        intent::{Assignment, Stamp},
         message::Message,
         names::{BoxName, VolumeId},
         numbers::META_NAME,
-        report::Source,
         step::{Step, lane},
         vote::{Outcome, Tally, Verdict, Vote, VoteMessage},
     },
     mutant,
-    world::membership,
 };
 
 /// A kernel is answered within that; `edge::fence` gives up half a second later.
 const ANSWER_WITHIN_MS: u64 = 6_500;
-/// All resources are gone through so often.
-const SWEEP_MS: u64 = 250;
 /// Who has not granted what goes on being asked for is asked again so often.
 const AGAIN_MS: u64 = 1_000;
 /// Two that ask against each other do not do so in step.
 const APART_MS: u64 = 150;
-/// Grants that are not needed are given back, and the kernel is looked at, no more often.
-const MIND_MS: u64 = 1_000;
 /// A kernel that froze has asked by then, and what it was told shows in its facts.
 const TOLD_MS: u64 = 1_500;
 
@@ -197,174 +191,6 @@ impl Node {
                 }
                 Due::Own { id, round, mine } => self.begun(&id, round, mine),
             }
-        }
-    }
-
-    // ---- what this box grants
-
-    /// Whether it is not granted now, whoever holds it. What keeps two sides apart is [`Vote::ask`]; here it
-    /// is seen to that both count the same boxes and both kernels ask, and, so that the right one wins, that
-    /// who runs goes on.
-    fn may_not_grant(&self, id: &VolumeId, side: &BoxName, counted: &Counted, primary: bool) -> bool {
-        let Some(a) = self.intent.assignments.get(id).filter(|a| a.fenced) else { return true };
-        if !self.sides(a).any(|name| name == side) || self.is_behind(counted) {
-            return true;
-        }
-        // What it does not know of can only be for this side, if the other needs nothing.
-        let free = |name: &BoxName| self.votes.freed.get(id).is_some_and(|freed| freed.contains(name));
-        if !self.is_known(id) && !self.sides(a).all(|name| name == side || free(name)) {
-            return true;
-        }
-        let Some(other) = self.sides(a).find(|name| *name != side) else { return true };
-        let there = if self.alive.contains(other) { self.reports.get(other) } else { None };
-        let resource = there.and_then(|report| report.resource(&a.resource));
-        // A Primary that runs, or could, is not outvoted by a Secondary whose wire is cut.
-        let used = resource
-            .is_some_and(|r| r.role == Role::Primary && r.disk_of(a.minor) == Some(DiskState::UpToDate));
-        used && (!primary || other == &self.me)
-    }
-
-    /// It knows less than this box of who belongs to the cluster: of boxes that joined, or of those that were
-    /// removed, which may know as little, and make a majority with it.
-    fn is_behind(&self, counted: &Counted) -> bool {
-        counted.stamp < self.intent.stamp && !self.intent.members.keys().eq(&counted.members)
-    }
-
-    pub(super) fn vote_message(&mut self, from: BoxName, message: VoteMessage) {
-        // Its link may not be cut yet.
-        let stranger = !self.intent.members.contains_key(&from);
-        match message {
-            VoteMessage::Ask { id, round, .. } if stranger => {
-                let denied = VoteMessage::Denied { id, round, holder: None };
-                self.out.push(Output::Send(from, Message::Vote(denied)));
-            }
-            _ if stranger => {}
-            VoteMessage::Ask { id, round, members, stamp, primary } => {
-                let counted = Counted { members, stamp };
-                // Whoever leads may not reach it. If one does, it listens to that one.
-                if self.is_behind(&counted) {
-                    let records = Arc::new(self.known_intent().records());
-                    self.out.push(Output::Send(from.clone(), Message::Named(records)));
-                }
-                self.vote_asked(from, id, round, &counted, primary);
-            }
-            VoteMessage::Granted { id, round } => self.vote_answered(from, &id, round, Ok(())),
-            VoteMessage::Denied { id, round, holder } => self.vote_answered(from, &id, round, Err(holder)),
-            VoteMessage::Release { id, round } => self.release(&id, &from, round),
-            VoteMessage::Free { id } => self.freed(&id, from),
-        }
-    }
-
-    // ---- whether it knows what it has granted
-
-    /// That side needs no grant of an earlier time. When none does, this box knows what it has granted:
-    /// nothing.
-    fn freed(&mut self, id: &VolumeId, side: BoxName) {
-        self.votes.freed.entry(id.clone()).or_default().insert(side);
-        self.check_known(id);
-    }
-
-    fn check_known(&mut self, id: &VolumeId) {
-        let Some(a) = self.intent.assignments.get(id) else { return };
-        let all = |freed: &BTreeSet<BoxName>| self.sides(a).all(|side| freed.contains(side));
-        if !self.is_known(id) && self.votes.freed.get(id).is_some_and(all) {
-            self.votes.kept.entry(id.clone()).or_default().known = true;
-            self.keep(id, None);
-        }
-        if self.is_known(id) {
-            self.votes.freed.remove(id);
-        }
-    }
-
-    /// Resources with two copies of which it does not know that. Of its own copies, what it relied on is not
-    /// known either.
-    fn check_unsure(&mut self) {
-        let intent = Arc::clone(&self.intent);
-        let two = |a: &&Assignment| {
-            let votes = a.fenced || cluster::is_majority_of_use(&intent.members);
-            votes && self.sides(a).count() == 2 && !self.is_known(&a.id)
-        };
-        let unsure: BTreeSet<VolumeId> =
-            intent.assignments.values().filter(two).map(|a| a.id.clone()).collect();
-        for id in &unsure {
-            let freed = self.votes.freed.get(id).is_some_and(|freed| freed.contains(&self.me));
-            if !freed && self.copy(id).is_some() {
-                self.votes.campaigns.entry(id.clone()).or_default().relied = true;
-            }
-            self.check_known(id);
-        }
-        let still = |id: &VolumeId| !self.is_known(id);
-        let unsure: BTreeSet<VolumeId> = unsure.into_iter().filter(still).collect();
-        if self.mine().unsure != unsure {
-            self.change_mine().unsure = unsure;
-            // Who leads has votes begin by it.
-            self.facts_changed = true;
-        }
-    }
-
-    /// What others do not know whether they have granted it to this box, which has not relied on it: it needs
-    /// it no more. It is said once what this box knows of them as members is durable: from then on it counts
-    /// them.
-    fn free_others(&mut self) {
-        let unsure =
-            self.reports.iter().filter(|(name, _)| *name != &self.me && self.links.linked.contains(*name));
-        let pairs = unsure.flat_map(|(name, report)| report.unsure.iter().map(move |id| (name, id)));
-        let needs = |id: &VolumeId| self.votes.campaigns.get(id).is_some_and(|campaign| campaign.relied);
-        let due = pairs.filter(|(name, id)| {
-            let told = self.votes.told.contains(&((*name).clone(), (*id).clone()));
-            !told && self.copy(id).is_some() && !needs(id) && self.intent.members.contains_key(*name)
-        });
-        let due: Vec<(BoxName, VolumeId)> = due.map(|(name, id)| (name.clone(), id.clone())).collect();
-        for (name, id) in due {
-            self.votes.told.insert((name.clone(), id.clone()));
-            let campaign = self.votes.campaigns.get_mut(&id);
-            campaign.and_then(|campaign| campaign.tally.as_mut()).into_iter().for_each(|t| t.forget(&name));
-            self.votes.kept.entry(id.clone()).or_default();
-            self.keep(&id, Some(Due::Send(name, VoteMessage::Free { id: id.clone() })));
-        }
-    }
-
-    /// Its link is new: it may have begun anew.
-    pub(super) fn untold(&mut self, name: &BoxName) {
-        self.votes.told.retain(|(to, _)| to != name);
-    }
-
-    /// Boxes that are members no more, or that have a new life under an old name: what they granted is void,
-    /// and what they said.
-    pub(super) fn forget_voters(&mut self, gone: &BTreeSet<BoxName>) {
-        for name in gone {
-            self.untold(name);
-            self.votes.freed.values_mut().for_each(|freed| freed.retain(|side| side != name));
-            for campaign in self.votes.campaigns.values_mut() {
-                campaign.tally.iter_mut().for_each(|tally| tally.forget(name));
-            }
-        }
-    }
-
-    fn vote_asked(&mut self, from: BoxName, id: VolumeId, round: u64, counted: &Counted, primary: bool) {
-        let holder = match self.votes.kept.get(&id).and_then(|vote| vote.grant.as_ref()) {
-            Some(held) if held.side != from => Some(held.side.clone()),
-            Some(_) | None => None,
-        };
-        let known = self.intent.assignments.contains_key(&id);
-        let denied = VoteMessage::Denied { id: id.clone(), round, holder: holder.clone().filter(|_| known) };
-        if self.may_not_grant(&id, &from, counted, primary) {
-            return self.out.push(Output::Send(from, Message::Vote(denied)));
-        }
-        let vote = self.votes.kept.entry(id.clone()).or_default();
-        match vote.ask(&from, round) {
-            Ok(()) => {
-                vote.known = true;
-                let granted = VoteMessage::Granted { id: id.clone(), round };
-                self.keep(&id, Some(Due::Send(from, granted)));
-            }
-            Err(_) => self.out.push(Output::Send(from, Message::Vote(denied))),
-        }
-    }
-
-    fn release(&mut self, id: &VolumeId, side: &BoxName, upto: u64) {
-        if self.votes.kept.get_mut(id).is_some_and(|vote| vote.release(side, upto)) {
-            self.keep(id, None);
         }
     }
 
@@ -645,151 +471,6 @@ impl Node {
             && let Some(a) = self.intent.assignments.get(id)
         {
             self.work.planned.resource_changed(&a.resource);
-        }
-    }
-
-    // ---- over time
-
-    /// When something is to be done about votes though nothing happens.
-    pub(super) fn votes_due_ms(&self) -> Option<u64> {
-        let owes = self.reports.iter().any(|(name, report)| name != &self.me && !report.unsure.is_empty());
-        let needs = self.votes.campaigns.values().any(Campaign::needs_grants);
-        let lags = !self.left_behind().is_empty() || !self.caught_up().is_empty();
-        let minds = needs || owes || lags || !self.mine().unsure.is_empty();
-        minds.then_some(self.votes.sweep_ms)
-    }
-
-    /// Asks for what is needed, gives back what is not, and answers the kernels that have waited long enough.
-    pub(super) fn check_votes(&mut self) {
-        if self.now_ms < self.votes.sweep_ms {
-            return;
-        }
-        self.votes.sweep_ms = self.now_ms + SWEEP_MS;
-        if self.mine().drbd_version.is_none_or(DrbdVersion::is_9) {
-            return;
-        }
-        for id in self.caught_up() {
-            self.votes.kept.entry(id.clone()).or_default().behind = false;
-            self.keep(&id, None);
-        }
-        for id in self.left_behind() {
-            self.stay_behind(&id);
-        }
-        let copies = self.intent.assignments.values();
-        let alone = copies.filter(|a| self.voted_copy(&a.id).is_some_and(|copy| copy.is_alone()));
-        let mut ids: BTreeSet<VolumeId> = alone.map(|a| a.id.clone()).collect();
-        ids.extend(self.votes.campaigns.keys().cloned());
-        for id in ids {
-            self.check_campaign(&id);
-        }
-        if self.now_ms >= self.votes.minded_ms + MIND_MS {
-            self.votes.minded_ms = self.now_ms;
-            self.check_grants();
-        }
-    }
-
-    fn check_campaign(&mut self, id: &VolumeId) {
-        let now_ms = self.now_ms;
-        let alone = self.voted_copy(id).is_some_and(|copy| copy.is_alone());
-        let campaign = self.votes.campaigns.entry(id.clone()).or_default();
-        if campaign.calls.iter().any(|(_, until_ms)| now_ms >= *until_ms) {
-            self.fails(id, FenceCode::NotKnown);
-        }
-        let Some(campaign) = self.votes.campaigns.get(id) else { return };
-        let wanted = alone || !campaign.calls.is_empty();
-        let single = self.intent.assignments.contains_key(id) && self.copy(id).is_none();
-        // The other copy is gone for good. Whoever knows that grants it to nobody else.
-        if single && campaign.needs_grants() && membership::most_know_members(&self.world()) {
-            return self.give_votes_back(id);
-        }
-        if !single && campaign.needs_grants() && self.is_let_go(id) {
-            return self.stay_behind(id);
-        }
-        if wanted && now_ms >= campaign.again_ms {
-            self.ask_all(id);
-        } else if !wanted && campaign.tally.is_some() && !campaign.relied {
-            self.give_votes_back(id);
-        }
-        self.count_votes(id);
-    }
-
-    /// Grants that nobody needs any more: this box's own ones, and those that others hold for it.
-    fn check_grants(&mut self) {
-        let holders = self.reports.iter().filter(|(name, _)| self.alive.contains(*name));
-        let held: Vec<(BoxName, VolumeId, u64)> = holders
-            .flat_map(|(name, report)| report.votes.iter().map(move |(id, grant)| (name, id, grant)))
-            .filter(|(_, _, grant)| grant.side == self.me)
-            .map(|(name, id, grant)| (name.clone(), id.clone(), grant.round))
-            .collect();
-        for (name, id, round) in held {
-            let vote = self.votes.kept.entry(id.clone()).or_default();
-            vote.asked = vote.asked.max(round);
-            let asked = vote.asked;
-            if self.votes.campaigns.get(&id).is_some_and(Campaign::needs_grants) {
-                continue;
-            }
-            if name == self.me {
-                self.release(&id, &self.me.clone(), asked);
-            } else {
-                let release = VoteMessage::Release { id, round: asked };
-                self.out.push(Output::Send(name, Message::Vote(release)));
-            }
-        }
-        self.forget_votes();
-        self.check_unsure();
-        self.free_others();
-        let waits = |(id, campaign): (&VolumeId, &Campaign)| {
-            campaign.needs_grants() && self.copy(id).is_some_and(|copy| copy.has_met())
-        };
-        if self.votes.campaigns.iter().any(waits) {
-            let request = self.next_look();
-            self.out.push(Output::Observe(Source::Links, request));
-        }
-    }
-
-    /// Of what is not wanted any more, as the leader says now, nothing is kept.
-    fn forget_votes(&mut self) {
-        if self.leader.is_none() {
-            return;
-        }
-        let intent = Arc::clone(&self.intent);
-        let known = |id: &VolumeId| intent.assignments.get(id);
-        self.votes.freed.retain(|id, _| intent.assignments.contains_key(id));
-        let gone: Vec<VolumeId> = self.votes.kept.keys().filter(|id| known(id).is_none()).cloned().collect();
-        for id in gone {
-            self.fails(&id, FenceCode::NotKnown);
-            self.votes.campaigns.remove(&id);
-            self.votes.verdicts.remove(&id);
-            self.votes.kept.remove(&id);
-            self.keep(&id, None);
-        }
-        let stray = |(id, vote): (&VolumeId, &Vote)| {
-            let side = &vote.grant.as_ref()?.side;
-            let has_copy = self.sides(known(id)?).any(|on| on == side);
-            (!has_copy).then(|| (id.clone(), side.clone()))
-        };
-        let stray: Vec<_> = self.votes.kept.iter().filter_map(stray).collect();
-        for (id, side) in stray {
-            self.release(&id, &side, u64::MAX);
-        }
-    }
-
-    /// The kernel was looked at.
-    pub(super) fn links_seen(&mut self, met: BTreeSet<String>) {
-        self.votes.met = met;
-    }
-
-    /// All requests to look at it up to this number are answered by what was seen.
-    pub(super) fn links_looked(&mut self, upto: u64) {
-        let met = std::mem::take(&mut self.votes.met);
-        let ids = met.iter().filter_map(|name| Some(self.intent.assignment_of(name)?.id.clone()));
-        for id in ids.collect::<Vec<_>>() {
-            let over = self.votes.campaigns.get(&id).is_some_and(|campaign| {
-                campaign.calls.is_empty() && campaign.needs_grants() && upto > campaign.after_look
-            });
-            if over {
-                self.give_votes_back(&id);
-            }
         }
     }
 }

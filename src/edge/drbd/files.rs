@@ -1,0 +1,195 @@
+//! The files of our resources: .res files, notes of what the kernel was brought to, and names for udev.
+
+use std::{
+    collections::BTreeMap,
+    fs,
+    io::{self, ErrorKind, Write},
+    os::unix::fs::OpenOptionsExt,
+    path::{Path, PathBuf},
+    sync::PoisonError,
+    time::Instant,
+};
+
+use super::{DEADLINE, Drbd};
+use crate::core::model::{
+    hex,
+    numbers::META_NAME,
+    report::Known,
+    res_file::{ConfFile, ResFile},
+    step::{StepClass, StepError},
+};
+use crate::edge::{
+    outcome::{refused, system_error},
+    run::{Cmd, Tool, run},
+};
+
+impl Drbd {
+    /// Our .res files by resource.
+    pub fn conf(&self) -> Known<BTreeMap<String, ConfFile>> {
+        let known = |(resource, text): (String, String)| {
+            let adjusted = self.adjusted(&resource, hex::crc(&text));
+            (resource, ConfFile::of(&text, adjusted))
+        };
+        let all = || self.files().map(|files| files.into_iter().map(known).collect());
+        all().map_or_else(|e| Known::Unknown(format!("{}: {e}", self.folder.display())), Known::Known)
+    }
+
+    /// The texts of our .res files by resource.
+    ///
+    /// # Errors
+    /// What the system says of the folder or of a file.
+    pub fn files(&self) -> io::Result<BTreeMap<String, String>> {
+        let mut found = BTreeMap::new();
+        for entry in fs::read_dir(&self.folder)? {
+            let path = entry?.path();
+            let resource = path.file_name().and_then(|name| name.to_str()?.strip_suffix(".res"));
+            let Some(resource) = resource else { continue };
+            if let Some(text) = ours(&path)? {
+                found.insert(resource.to_owned(), text);
+            }
+        }
+        Ok(found)
+    }
+
+    /// Puts the file in place, whole or not at all. A file that is not ours stays.
+    pub fn write_conf(&self, resource: &str, text: &str) -> Result<(), StepError> {
+        let path = self.path(resource);
+        let failed = |error: io::Error| system_error(&path.display().to_string(), &error);
+        let there = path.try_exists().map_err(failed)?;
+        match ours(&path).map_err(failed)? {
+            None if there => return Err(refused(format!("{} is not ours: left alone", path.display()))),
+            Some(old) if old == text => return Ok(()),
+            Some(_) => {}
+            None => self.check_minor_is_ours(resource, text)?,
+        }
+        self.forget_note(resource).map_err(failed)?;
+        replace(&path, text).map_err(failed)
+    }
+
+    /// Before a resource gets its first file. With one, `adjust` would change what somebody else runs under the
+    /// same name and minor. A device of ours whose file was lost has its note for udev, or one of our LVs.
+    fn check_minor_is_ours(&self, resource: &str, text: &str) -> Result<(), StepError> {
+        let is_unknown = |minor: &u32| {
+            self.sys_block.join(format!("drbd{minor}")).exists() && !self.device_file(*minor).exists()
+        };
+        let mut minors = ResFile(text).minors().into_values().filter(|_| resource != META_NAME);
+        let Some(minor) = minors.find(is_unknown) else { return Ok(()) };
+        // Never recorded: it prints secrets.
+        let shown = run(&Cmd::new(self.programs.path(Tool::Drbdsetup), DEADLINE).args(["show", resource]));
+        if shown.is_ok_and(|shown| shown.stdout.contains("/dev/holdfast-")) {
+            return Ok(());
+        }
+        Err(refused(format!("/dev/drbd{minor} is somebody else's: left alone; see drbdsetup status")))
+    }
+
+    /// Removes the file, if it is ours.
+    pub fn remove_conf(&self, resource: &str) -> Result<(), StepError> {
+        let path = self.path(resource);
+        let failed = |error: io::Error| system_error(&path.display().to_string(), &error);
+        let Some(text) = ours(&path).map_err(failed)? else { return Ok(()) };
+        self.forget_note(resource).map_err(failed)?;
+        // Its link is gone with the device; the next one of that minor may be somebody else's.
+        ResFile(&text)
+            .minors()
+            .into_values()
+            .for_each(|minor| drop(fs::remove_file(self.device_file(minor))));
+        fs::remove_file(&path).and_then(|()| sync_folder(&path)).map_err(failed)
+    }
+
+    /// What adjust noted: it brought the kernel to the text with this checksum, in this life of the kernel.
+    fn adjusted(&self, resource: &str, crc: u32) -> bool {
+        let noted = fs::read_to_string(self.notes.join(resource));
+        let kept = self.kept.lock().unwrap_or_else(PoisonError::into_inner).get(resource).copied();
+        let holds = |until: Option<Instant>| until.is_none_or(|until| Instant::now() < until);
+        kept.is_some_and(|(of, until)| of == crc && holds(until))
+            || noted.is_ok_and(|text| text == crc.to_string())
+    }
+
+    pub(super) fn note(&self, resource: &str, crc: u32) {
+        let path = self.notes.join(resource);
+        let written = fs::create_dir_all(&self.notes).and_then(|()| fs::write(&path, crc.to_string()));
+        if let Err(error) = written {
+            log::warn!("{}: {error}", path.display());
+            self.keep_note(resource, crc, None);
+        }
+    }
+
+    pub(super) fn keep_note(&self, resource: &str, crc: u32, until: Option<Instant>) {
+        let mut kept = self.kept.lock().unwrap_or_else(PoisonError::into_inner);
+        kept.insert(resource.to_owned(), (crc, until));
+    }
+
+    pub(super) fn forget_note(&self, resource: &str) -> io::Result<()> {
+        self.kept.lock().unwrap_or_else(PoisonError::into_inner).remove(resource);
+        match fs::remove_file(self.notes.join(resource)) {
+            Err(error) if error.kind() != ErrorKind::NotFound => Err(error),
+            Ok(()) | Err(_) => Ok(()),
+        }
+    }
+
+    pub(super) fn device_file(&self, minor: u32) -> PathBuf {
+        self.devices.join(format!("drbd{minor}"))
+    }
+
+    /// The devices' links in /dev/holdfast, as the file of their resource says. Done before there are the
+    /// devices: udev's rules run when they come; where they are there, they are run once more.
+    pub(super) fn name_devices(&self, conf: &str) {
+        let Some(volume) = ResFile(conf).volume() else { return };
+        for (nr, minor) in ResFile(conf).minors() {
+            self.name_device(&if nr == 0 { volume.to_owned() } else { format!("{volume}@{nr}") }, minor);
+        }
+    }
+
+    fn name_device(&self, volume: &str, minor: u32) {
+        let (path, text) = (self.device_file(minor), format!("HOLDFAST_VOLUME={volume}\n"));
+        if fs::read_to_string(&path).is_ok_and(|old| old == text) {
+            return;
+        }
+        if let Err(error) = fs::create_dir_all(&self.devices).and_then(|()| fs::write(&path, text)) {
+            log::warn!("{volume} gets no link in /dev/holdfast: {}: {error}", path.display());
+        }
+        let _ = fs::write(format!("/sys/block/drbd{minor}/uevent"), "change");
+    }
+
+    /// The text of our file for it: without one, a resource of that name is not ours.
+    pub(super) fn file(&self, resource: &str) -> Result<String, StepError> {
+        let path = self.path(resource);
+        let text = ours(&path).map_err(|e| system_error(&path.display().to_string(), &e))?;
+        text.ok_or_else(|| StepError {
+            class: StepClass::Gone,
+            text: format!("{} is not there or not ours", path.display()),
+        })
+    }
+
+    pub(super) fn path(&self, resource: &str) -> PathBuf {
+        self.folder.join(format!("{resource}.res"))
+    }
+}
+
+/// The file's text if it begins with our mark; None if there is no file or another's.
+fn ours(path: &Path) -> io::Result<Option<String>> {
+    match fs::read(path) {
+        Ok(bytes) => Ok(String::from_utf8(bytes).ok().filter(|text| ResFile(text).is_ours())),
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+        Err(error) => Err(error),
+    }
+}
+
+/// Written beside, synced, renamed. The name ends so that drbdadm's `*.res` does not match it.
+pub(super) fn replace(path: &Path, text: &str) -> io::Result<()> {
+    let beside = path.with_extension("res.new");
+    match fs::remove_file(&beside) {
+        Err(error) if error.kind() != ErrorKind::NotFound => return Err(error),
+        Ok(()) | Err(_) => {}
+    }
+    // It carries the links' secret.
+    let mut file = fs::OpenOptions::new().write(true).create_new(true).mode(0o600).open(&beside)?;
+    file.write_all(text.as_bytes())?;
+    file.sync_all()?;
+    fs::rename(&beside, path)?;
+    sync_folder(path)
+}
+
+fn sync_folder(path: &Path) -> io::Result<()> {
+    path.parent().map_or(Ok(()), |folder| fs::File::open(folder)?.sync_all())
+}
