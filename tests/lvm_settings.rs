@@ -158,18 +158,19 @@ fn a_disk_that_its_group_went_on_without_is_taken_back() {
     if !inside("a_disk_that_its_group_went_on_without_is_taken_back") {
         return;
     }
-    let [first, second, _] = disks();
+    let [first, second, third] = disks();
     settings("");
     sh(&format!(
-        "vgcreate --addtag holdfast holdfast-main {first} {second}
-         mv {second} /run/second; vgreduce --removemissing holdfast-main; mv /run/second {second}"
+        "vgcreate --addtag holdfast holdfast-main {first} {second} {third}
+         mv {second} {third} /run; vgreduce --removemissing holdfast-main; mv /run/loop* /dev"
     ))
     .unwrap();
     let (lvm, pool) = (lvm(), PoolName::new("main").unwrap());
-    assert_eq!(group(&lvm).returned, [second.clone()].into());
+    assert_eq!(group(&lvm).returned, [second.clone(), third.clone()].into());
     lvm.take_back(&pool, &second, || Ok(())).unwrap();
+    lvm.take_back(&pool, &third, || Ok(())).unwrap();
     let after = group(&lvm);
-    assert!(after.returned.is_empty() && after.pvs.contains_key(&second), "{after:?}");
+    assert!(after.returned.is_empty() && after.pvs.len() == 3, "{after:?}");
 }
 
 #[test]

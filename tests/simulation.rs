@@ -10,7 +10,8 @@ fn no_invariant_breaks_under_any_of_the_seeds() {
     let seeds = std::env::var("HOLDFAST_SEEDS").map_or(300, |text| text.parse().unwrap());
     let mut done = simulate::Done::default();
     for seed in 0..seeds {
-        match simulate::run(seed, simulate::Operator::Calm) {
+        let operator = if seed % 3 == 0 { simulate::Operator::Hurried } else { simulate::Operator::Calm };
+        match simulate::run(seed, operator) {
             Ok(this) => done.add(this),
             Err(failure) => {
                 let failure = simulate::shrink(failure);

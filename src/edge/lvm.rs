@@ -322,7 +322,8 @@ impl Lvm {
             }
             check()?;
             self.lvm("vgck").args(["--updatemetadata", &vg.name]).run()?;
-            self.lvm("vgextend").args([&vg.name, device]).run()
+            // That has wiped all such disks: another could not be known again.
+            self.lvm("vgextend").arg(&vg.name).args(vg.returned.iter().map(String::as_str)).run()
         })
     }
 

@@ -13,7 +13,7 @@ use holdfast::core::model::{
     drbd::{ConnectionState, DiskState, Peer, PeerDevice, ReplicationState, Resource, Role},
     intent::Assignment,
     size::Size,
-    step::{LvRef, SeedHow, Step, StepClass},
+    step::{LvRef, Only, SeedHow, Step, StepClass},
 };
 
 /// Another volume of the same boxes.
@@ -180,6 +180,8 @@ pub fn only_one_at_a_time_is_primary(all: &Boxes<'_>) {
             all.sees(&found(b, DB), Part::First).is_some_and(|(peer, _)| peer.role == Role::Primary)
         });
         refused(b, promote(DB), StepClass::Refused);
+        refused(b, Step::Down { resource: DB.into(), minor: MINOR, only: Only::Unused }, StepClass::Busy);
+        refused(b, Step::Adjust { resource: DB.into(), forget: vec![0] }, StepClass::Busy);
         assert!(b.open(MINOR, true).is_err());
         twice(b, demote(DB));
         assert_eq!(found(b, DB).role, Role::Secondary);
@@ -322,6 +324,9 @@ pub fn one_box_goes_while_the_other_is_used(all: &Boxes<'_>) {
         assert_eq!(device(&found(b, DB)).disk, DiskState::UpToDate);
     });
     drop(user);
+    if all.is(Part::First) {
+        refused(b, Step::Down { resource: DB.into(), minor: MINOR, only: Only::Spare }, StepClass::Busy);
+    }
     if all.has_leg() && !all.is(Part::Second) {
         twice_when_closed(b, down(DB, MINOR));
         twice(b, remove_conf(DB));

@@ -352,18 +352,16 @@ pub fn go_on_alone(a: &Assignment, on: &BoxName) -> (Assignment, Txn) {
     (alone, txn)
 }
 
-/// The same where this box has no copy: it gets one, which begins empty. Another leader may give it one at
-/// the same time, so its life is told by the time, in seconds since 1970.
+/// The same where this box has no copy: it gets one, which begins empty.
 pub fn begin_anew(
     intent: &Intent,
     a: &Assignment,
     on: &BoxName,
     pool: &PoolName,
-    now_s: u64,
+    life: u32,
 ) -> (Assignment, Txn) {
     let (mut alone, txn) = go_on_alone(a, on);
     add_replicas(intent, &mut alone, std::slice::from_ref(on), pool);
-    let life = u32::try_from(now_s).unwrap_or(u32::MAX / 2);
     alone.legs.values_mut().for_each(|leg| leg.life = leg.life.max(life));
     (alone.born, alone.seed) = (false, Some(on.clone()));
     (alone, txn)

@@ -23,7 +23,7 @@ use crate::core::{
         vote::{Verdict, majority},
     },
     mutant,
-    world::replica::Replica,
+    world::{links::may_win, replica::Replica},
 };
 
 /// Commits that may be on their way to the disk at once; the store's thread takes them together.
@@ -88,7 +88,8 @@ impl Node {
         }
         let named = self.intent.cluster.as_ref().is_some_and(|cluster| cluster.leader == self.me);
         let diskless = resource.is_some_and(|r| r.devices.values().all(|d| d.disk == DiskState::Diskless));
-        let others = !named || diskless || meta.is_some_and(|meta| self.elects(meta));
+        let leaves = self.intent.members.get(&self.me).is_none_or(|member| member.leaving);
+        let others = !named || leaves || diskless || meta.is_some_and(|meta| self.elects(meta));
         let stale = others && self.lead_due_ms().is_none();
         // More than once: somebody who looks into it may hold it open.
         if stale && self.now_ms >= self.leadership.give_back_ms {
@@ -166,21 +167,9 @@ impl Node {
     fn may_ask(&self, meta: &Assignment, resource: &Resource) -> bool {
         match linked_disk(resource) {
             Some(DiskState::UpToDate | DiskState::Inconsistent) => true,
-            None if !would_lead_unasked(resource) => self.may_win(meta),
+            None if !would_lead_unasked(resource) => may_win(&self.world(), meta, &self.me),
             Some(_) | None => self.votes.verdicts.get(&meta.id) == Some(&Verdict::Won),
         }
-    }
-
-    /// Enough boxes are in touch that have not voted for the other copy (8.4): asking them may come to
-    /// something.
-    pub(super) fn may_win(&self, meta: &Assignment) -> bool {
-        let votes_for_other = |name: &&BoxName| {
-            let grant = self.reports.get(*name).and_then(|report| report.votes.get(&meta.id));
-            grant.is_some_and(|grant| grant.side != self.me)
-        };
-        let members = &self.intent.members;
-        let there = self.alive.iter().filter(|name| members.contains_key(*name));
-        there.filter(|name| !votes_for_other(name)).count() >= majority(members.len())
     }
 
     /// All other copies are connected: this one is as new as any.
@@ -217,7 +206,9 @@ impl Node {
     /// The kernel was brought to a file that turns quorum on: without it, it says `quorum:yes` to everybody.
     fn has_quorum_on(&self, meta: &Assignment) -> bool {
         let file = self.mine().conf.known().and_then(|files| files.get(&meta.resource));
-        file.is_some_and(|file| file.adjusted && file.majority)
+        // 8.4: votes about a single copy end only with a leader's next commit.
+        let is_single = || self.intent.with_leaving(meta).legs.len() == 1;
+        file.is_some_and(|file| file.adjusted && (file.majority || is_single()))
     }
 
     pub(super) fn elects(&self, meta: &Assignment) -> bool {

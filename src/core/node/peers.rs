@@ -71,7 +71,10 @@ fn led_with(message: &Message) -> Option<Stamp> {
 
 impl Node {
     pub(super) fn link_up(&mut self, name: BoxName) {
-        self.change_mine().hears.insert(name.clone());
+        // Links come up one by one at the start, when there is much else to report.
+        let is_news = !self.recent.has_just_started(self.now_ms) || self.takeover.gone_s.contains_key(&name);
+        self.links.report_dirty |= is_news;
+        Arc::make_mut(self.reports.entry(self.me.clone()).or_default()).hears.insert(name.clone());
         self.out.push(Output::Send(name.clone(), self.hello()));
         self.out.push(Output::Send(name.clone(), Message::Report(Arc::clone(&self.reports[&self.me]))));
         self.links.unwelcome.remove(&name);
@@ -141,7 +144,9 @@ impl Node {
                 // are.
                 let other = self.leader.is_none() && (self.adrift || new.members != self.intent.members);
                 let minds = other || self.names(&new, &self.me);
-                if new.stamp > self.intent.stamp && minds && !self.has_begun() {
+                // A box that was taken out was not told all of that commit.
+                let is_whole = new.members.contains_key(&from);
+                if new.stamp > self.intent.stamp && minds && is_whole && !self.has_begun() {
                     self.take_over(new);
                 }
             }

@@ -269,8 +269,8 @@ pub(super) struct Pairs {
 /// The other boxes, as they can be spoken to. Kept by `peers`.
 #[derive(Debug)]
 pub(super) struct Links {
-    /// The last epoch whose leader was shown that it lacks commits.
-    pub(super) offered_to: Option<u64>,
+    /// The last epoch whose leader was shown that it lacks commits, and when first, in ms.
+    pub(super) offered_to: Option<(u64, u64)>,
     /// The boxes that can be spoken to.
     pub(super) linked: BTreeSet<BoxName>,
     /// Who does not let this box in, and why, since they were last linked.

@@ -29,6 +29,9 @@ use crate::core::{
     mutant,
 };
 
+/// A leader that takes a copy over has done so by then.
+const TAKEN_WITHIN_MS: u64 = 3_000;
+
 /// The changes that make `new` of `old`, but for the stamp.
 pub(super) fn difference(old: &Intent, new: &Intent) -> Txn {
     let by_key = |intent: &Intent| -> BTreeMap<String, Record> {
@@ -202,7 +205,7 @@ impl Node {
     }
 
     /// What a leader tells is older than what is here, or began from what was: it is told so. True: it is
-    /// not followed before it has answered, or this box would undo what it has built since.
+    /// not followed yet, or this box would undo what it has built since.
     pub(super) fn check_older(&mut self, from: &BoxName, new: Stamp) -> bool {
         let mine = self.intent.stamp;
         let is_heard = self.leader.as_ref().is_none_or(|leader| leader == from);
@@ -215,7 +218,9 @@ impl Node {
                 shown(mine)
             ));
             self.offer(from);
-            return self.links.offered_to.replace(new.epoch) != Some(new.epoch);
+            self.links.offered_to.take_if(|(epoch, _)| *epoch != new.epoch);
+            let (_, since_ms) = *self.links.offered_to.get_or_insert((new.epoch, self.now_ms));
+            return self.now_ms < since_ms + TAKEN_WITHIN_MS;
         }
         false
     }

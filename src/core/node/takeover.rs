@@ -23,7 +23,7 @@ use crate::core::{
         refusal::{Errno, Refusal},
         report::Vg,
     },
-    world::{asleep::asleep, replica::Replica},
+    world::{asleep::asleep, links::may_win, replica::Replica},
 };
 
 /// What this box leads with.
@@ -342,7 +342,9 @@ impl Node {
         // majority.
         let file = self.mine().conf.known().and_then(|files| files.get(&meta.resource));
         let alone = elects && !meta.fenced && file.is_some_and(|file| file.adjusted && !file.majority);
-        self.meta_quorum() == Some(false) || alone || elects && meta.fenced && !self.may_win(meta)
+        self.meta_quorum() == Some(false)
+            || alone
+            || elects && meta.fenced && !may_win(&self.world(), meta, &self.me)
     }
 
     /// By order the cluster's store goes on here without what a majority would need, or without a good copy.
@@ -355,7 +357,9 @@ impl Node {
         let Ok((means, _)) = self.takeover() else { return };
         let (mut alone, mut txn) = match &means {
             Means::Copy | Means::OldCopy => replicas::go_on_alone(meta, &self.me),
-            Means::NewCopy(pool) => replicas::begin_anew(&self.intent, meta, &self.me, pool, self.now_s),
+            Means::NewCopy(pool) => {
+                replicas::begin_anew(&self.intent, meta, &self.me, pool, self.new_life(meta, pool))
+            }
         };
         if matches!(means, Means::OldCopy) {
             let what = Checking::Only(self.me.clone());
@@ -365,6 +369,14 @@ impl Node {
         self.takeover.before_order = Some(Arc::clone(&self.intent));
         self.founding = !matches!(means, Means::Copy);
         self.apply(&txn);
+    }
+
+    /// Of a new copy of the store. Another leader may give this box one at the same time, so it is the time in
+    /// seconds since 1970; or that of the LV which an order before this one has left, and which has the name.
+    fn new_life(&self, meta: &Assignment, pool: &PoolName) -> u32 {
+        let vg = self.mine().vgs.known().and_then(|vgs| vgs.get(pool));
+        let left = vg.and_then(|vg| vg.lvs.of(&meta.id).find(|lv| lv.life > meta.lives.saturating_add(1)));
+        left.map_or(u32::try_from(self.now_s).unwrap_or(u32::MAX / 2), |lv| lv.life)
     }
 
     /// Another leads, or knows more: what was ordered here counts no more.

@@ -247,9 +247,9 @@ impl Node {
     fn caught_up(&self) -> Vec<VolumeId> {
         let behind = self.votes.kept.iter().filter(|(_, vote)| vote.behind).map(|(id, _)| id);
         let counts = |copy: &OwnCopy<'_>| {
-            let is_split = copy.resource.is_some_and(|r| !r.split.is_empty());
+            let is_apart = copy.is_alone() || copy.resource.is_some_and(|r| !r.split.is_empty());
             self.leads() && copy.disk() == Some(DiskState::UpToDate)
-                || self.adrift && is_split
+                || self.adrift && is_apart
                 || self.leader.is_none() && copy.resource.is_some_and(would_lead_unasked)
         };
         let is_new = |id: &&VolumeId| {
@@ -355,17 +355,19 @@ impl Node {
     fn outcome(&self, id: &VolumeId) -> Outcome {
         let Some(copy) = self.voted_copy(id) else { return Outcome::Failed };
         let Some(campaign) = self.votes.campaigns.get(id) else { return Outcome::Failed };
-        let Some(tally) = &campaign.tally else { return Outcome::Failed };
         let may_answer = |name: &BoxName| match name == &self.me {
             true => true, // on its way to the box's store
             false => self.links.linked.contains(name),
         };
-        let outcome = tally.outcome(self.intent.members.keys(), may_answer, copy.other);
+        let outcome = campaign.tally.as_ref().map_or(Outcome::Failed, |tally| {
+            tally.outcome(self.intent.members.keys(), may_answer, copy.other)
+        });
         if outcome != Outcome::Won && self.runs_elsewhere(id, &copy) { Outcome::Lost } else { outcome }
     }
 
     /// This copy is frozen under a Primary, and the other one is in use: it became Primary after the two had
-    /// parted, which takes a majority, even if not all of that can be asked any more.
+    /// parted, which takes a majority, even if not all of that can be asked any more. Of the cluster's
+    /// own state it is enough that the other led last, once nobody has for long.
     fn runs_elsewhere(&self, id: &VolumeId, copy: &OwnCopy<'_>) -> bool {
         let frozen = copy.is_primary() && copy.resource.is_some_and(|r| r.is_frozen_by("fencing"));
         let Some(there) = self.reports.get(copy.other).filter(|_| frozen && self.alive.contains(copy.other))
@@ -373,9 +375,17 @@ impl Node {
             return false;
         };
         let Some(a) = self.intent.assignments.get(id) else { return false };
+        let led_last = self
+            .intent
+            .cluster
+            .as_ref()
+            .is_some_and(|cluster| &cluster.leader == copy.other && !cluster.named);
+        if a.is_meta() && led_last && self.adrift {
+            return true;
+        }
         // It may have lost its own store since.
         let for_itself = there.votes.get(id).is_some_and(|grant| &grant.side == copy.other);
-        let for_itself = for_itself || there.unsure.contains(id);
+        let for_itself = for_itself || there.unsure.contains(id) || a.is_meta() && led_last;
         let good = |r: &Resource| r.disk_of(a.minor) == Some(DiskState::UpToDate);
         let parted = |r: &Resource| !r.peers.values().any(Peer::is_connected);
         let runs = |r: &Resource| r.role == Role::Primary && !r.is_frozen() && good(r) && parted(r);

@@ -97,7 +97,9 @@ pub fn plan(
         }
     }
     if let (None, [(_, removal), ..]) = (a, removals) {
-        part.job.steps.extend(removals.iter().find_map(|(_, removal)| help_to_lead(here, removal)));
+        part.job
+            .steps
+            .extend(removals.iter().find_map(|(_, removal)| help_to_lead(here, removal)).unwrap_or_default());
         activate_first(here, &removal.id, &mut part.job.steps);
     }
     let goes_on = |removal: &Removal| here.world.intent.assignments.contains_key(&removal.id);

@@ -118,15 +118,13 @@ fn is_seen<'a>(here: &'a Here<'a>, a: &'a Assignment, removal: &'a Removal) -> i
     whole.map(move |copy| copy.peer(&mine).is_some_and(Peer::has_good_copy))
 }
 
-/// Without a leader, a copy of the cluster's own state that is to go comes up by the file that it has: the
-/// others may have to meet it before one of them can lead.
-pub(super) fn help_to_lead(here: &Here<'_>, removal: &Removal) -> Option<Step> {
-    let resource = &removal.resource;
-    let is_down =
-        !here.report.drbd.known()?.contains_key(resource) && here.report.conf.known()?.contains_key(resource);
-    let is_there = || !here.lvs_of(&removal.id, removal.leg.life).is_empty();
-    let due = here.adrift && resource == META_NAME && removal.is_linked() && is_down && is_there();
-    due.then(|| Step::Adjust { resource: resource.clone(), forget: Vec::new() })
+/// Without a leader, a copy of the cluster's own state that is to go comes up again: the others may have to
+/// meet it before one of them can lead.
+pub(super) fn help_to_lead(here: &Here<'_>, removal: &Removal) -> Option<Vec<Step>> {
+    let is_down = !here.report.drbd.known()?.contains_key(&removal.resource);
+    let is_there = || here.lvs_of(&removal.id, removal.leg.life).iter().any(|(_, lv)| !lv.fresh);
+    let due = here.adrift && removal.resource == META_NAME && removal.is_linked() && is_down && is_there();
+    due.then(|| check_needed(here, removal, None))?
 }
 
 /// A copy that is to go, and may be the only one with all of it, has its LV. Those who have a link for it are
@@ -144,22 +142,19 @@ fn check_needed(here: &Here<'_>, removal: &Removal, up: Option<&Resource>) -> Op
             .map(|_| vec![Step::Down { resource: resource(), minor: removal.minor, only: Only::Closed }]);
     }
     let text = here.conf(a, here.report.drbd_version?);
-    let adjust = Step::Adjust { resource: resource(), forget: Vec::new() };
-    // It was away, and others may have another address since.
-    if here
-        .report
-        .conf
-        .known()?
-        .get(&removal.resource)
-        .is_none_or(|file| file.crc != hex::crc(&text) || !file.adjusted)
-    {
-        return Some(vec![Step::WriteConf { resource: resource(), text }, adjust]);
+    let file = here.report.conf.known()?.get(&removal.resource);
+    let mut steps = Vec::new();
+    let has_disk = || Replica::new(&here.world, a, here.me, &removal.leg).has_disk();
+    if up.and_then(Resource::disk) == Some(DiskState::Diskless) && has_disk() {
+        steps.extend(refresh_lvs(here, &a.id, &removal.leg));
     }
-    let Some(up) = up else { return Some(vec![adjust]) };
-    // Its disk may have been away.
-    let is_back = up.disk() == Some(DiskState::Diskless)
-        && Replica::new(&here.world, a, here.me, &removal.leg).has_disk();
-    is_back.then(|| refresh_lvs(here, &a.id, &removal.leg).chain([adjust]).collect())
+    // It was away, and others may have another address since.
+    if file.is_none_or(|file| file.crc != hex::crc(&text)) {
+        steps.push(Step::WriteConf { resource: resource(), text });
+    }
+    let due = !steps.is_empty() || up.is_none() || file.is_some_and(|file| !file.adjusted);
+    steps.push(Step::Adjust { resource: resource(), forget: Vec::new() });
+    due.then_some(steps)
 }
 
 /// What is on a replica that leaves a volume is on another, too: it may have been written to after it was to

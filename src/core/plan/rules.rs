@@ -173,12 +173,15 @@ fn bring_up(own: &Own<'_>) -> Option<Next> {
         steps.push(Step::WriteConf { resource: own.name(), text: here.conf(a, drbd) });
     }
     if is_behind(own) || is_detached(own) || differs(own) {
-        // A copy that leaves is still linked.
-        let linked = |id: &u8| removals_elsewhere(here, a).any(|l| l.is_linked() && l.leg.node_id == *id);
-        let forget = a.gone.iter().copied().filter(|id| drbd.is_9() && !linked(id)).collect();
-        steps.push(Step::Adjust { resource: own.name(), forget });
+        steps.push(Step::Adjust { resource: own.name(), forget: forgotten(own) });
     }
     (!steps.is_empty()).then_some(Next::Do(steps))
+}
+
+/// DRBD 9: node ids of legs that are gone. A copy that leaves is still linked.
+fn forgotten(own: &Own<'_>) -> Vec<u8> {
+    let linked = |id: &u8| removals_elsewhere(own.here, own.a).any(|l| l.is_linked() && l.leg.node_id == *id);
+    own.a.gone.iter().copied().filter(|id| own.drbd.is_9() && !linked(id)).collect()
 }
 
 /// There is no .res file, or one that says something else than it should.
@@ -285,20 +288,18 @@ fn begin_again(own: &Own<'_>) -> Option<Next> {
     Some(Next::Do(vec![down, Step::RemoveLv { lv: lv_ref(pool, lv) }]))
 }
 
-/// The meta resource's file where boxes have other addresses now and nobody leads: its links are what a
-/// leader has to come from, and each end goes by its own file. What else the file says stays: that may be
-/// newer than what is known here. On 8.4 not where it links nobody, and both boxes with a copy are heard.
+/// The meta resource's file while nobody leads: its links are what a leader has to come from, and each end
+/// goes by its own file. That may be newer than what is known here, so only addresses are changed in it
+/// unless all its boxes are heard: they have told each other what they know.
 fn readdress(own: &Own<'_>) -> Option<Vec<Step>> {
     let Own { here, a, drbd, .. } = *own;
     let file = own.file.filter(|file| here.adrift && a.is_meta() && file.crc != own.crc)?;
     let text = here.conf(a, drbd);
-    let alone = stands_alone(here, a);
-    let forget = a.gone.iter().copied().filter(|_| alone && drbd.is_9()).collect();
-    let is_idle =
-        own.resource.is_some_and(|r| r.role == Role::Secondary && !r.peers.values().any(Peer::is_connected));
-    let is_known =
-        !drbd.is_9() && is_idle && a.legs.len() == 2 && a.legs.keys().all(|on| here.world.alive.contains(on));
-    (alone || is_known || res_file::crc_but_addresses(&text) == file.crc_but_addresses).then(|| {
+    let is_idle = own.resource.is_some_and(|r| r.role == Role::Secondary);
+    let are_heard = a.legs.len() > 1 && a.legs.keys().all(|on| here.world.alive.contains(on));
+    let is_known = stands_alone(here, a) || is_idle && are_heard;
+    let forget = if is_known { forgotten(own) } else { Vec::new() };
+    (is_known || res_file::crc_but_addresses(&text) == file.crc_but_addresses).then(|| {
         vec![Step::WriteConf { resource: own.name(), text }, Step::Adjust { resource: own.name(), forget }]
     })
 }

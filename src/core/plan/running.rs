@@ -111,9 +111,8 @@ pub(super) fn seed(own: &Own<'_>) -> Option<Next> {
             return has_data(name); // the same, and not linked
         }
         let failing = report.is_some_and(|r| r.trouble.contains_key(&lane(&a.resource)));
-        let pool_gone = report.zip(leg.pool.as_ref());
-        let pool_gone = pool_gone.is_some_and(|(r, pool)| here.world.pool_is_gone(name, r, pool));
-        if report.is_some() && !failing && !pool_gone && (!connected || !is_made) {
+        let no_pool = at.is_some_and(|(r, pool)| r.vgs.known().is_some_and(|vgs| !vgs.contains_key(pool)));
+        if report.is_some() && !failing && !no_pool && (!connected || !is_made) {
             return Some(Next::Wait(WaitsFor::Copy(name.clone()))); // or it is about to say what it has
         }
         all_connected &= connected;
@@ -232,8 +231,16 @@ pub(super) fn role(own: &Own<'_>) -> Option<Next> {
         || elsewhere(here, a).any(|d| matches!(d.disk, DiskState::UpToDate | DiskState::Consistent));
     // A kernel that is connected asks nobody, even if there is no copy at the other end and this one is old.
     let voted = match fence::linked_disk(resource) {
+        // It may be connected by the time that the command runs.
+        None if a.fenced => {
+            let is_known = resource
+                .peers
+                .values()
+                .any(|peer| matches!(peer.disk(), Some(DiskState::Outdated | DiskState::Inconsistent)));
+            is_known || links::may_win(&here.world, a, here.me)
+        }
         // Nobody votes, and the other copy is there, too: which one is newer is known when they have met.
-        None => a.fenced || fence::stands_alone(resource) || !is_there(),
+        None => fence::stands_alone(resource) || !is_there(),
         Some(DiskState::UpToDate | DiskState::Inconsistent) => true,
         Some(_) => !a.fenced || here.verdicts.get(&a.id) == Some(&Verdict::Won),
     };

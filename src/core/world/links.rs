@@ -6,6 +6,7 @@ use crate::core::model::{
     fence,
     intent::Assignment,
     names::BoxName,
+    vote::majority,
 };
 
 /// A first copy is there once the daemon that makes it is through with it: before that nobody can open it.
@@ -96,4 +97,12 @@ pub fn have_met(world: &World<'_>, a: &Assignment) -> bool {
 pub fn have_parted(world: &World<'_>, a: &Assignment) -> bool {
     let mut seen = Replica::copies(world, a).filter_map(|copy| copy.resource());
     seen.any(|resource| !fence::has_met(resource))
+}
+
+/// 8.4: most boxes are heard and have not voted for the other copy: asking them may come to something.
+pub fn may_win(world: &World<'_>, a: &Assignment, side: &BoxName) -> bool {
+    let members = &world.intent.members;
+    let heard = members.keys().filter_map(|name| world.current(name));
+    let free = heard.filter(|report| report.votes.get(&a.id).is_none_or(|grant| &grant.side == side));
+    free.count() >= majority(members.len())
 }

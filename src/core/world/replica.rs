@@ -179,10 +179,11 @@ impl<'a> Replica<'a> {
 
     // ---- may it be the newest
 
-    /// By its box's own word the copy was lost while no other had all that was in it. Of the cluster's own
+    /// By its box's last word the copy was lost while no other had all that was in it. Of the cluster's own
     /// state each box has a copy in its own store, too, and shows it to whoever leads next.
     pub(super) fn was_alone(&self) -> bool {
-        !self.a.is_meta() && self.report().is_some_and(|report| report.alone.contains(&self.a.resource))
+        !self.a.is_meta()
+            && self.world.reports.get(self.on).is_some_and(|report| report.alone.contains(&self.a.resource))
     }
 
     /// A majority may be for this copy, whose box is away (8.4).
@@ -210,7 +211,7 @@ impl<'a> Replica<'a> {
         let holds = |device: &Device| device.disk == DiskState::UpToDate && device.quorum != Some(false);
         let mut others = Self::copies(&self.world, self.a)
             .filter(|other| other.on != self.on && other.running().is_some_and(|(_, device)| holds(device)));
-        let Some(report) = self.report() else { return others.next().is_some() };
+        let Some(report) = self.report() else { return !self.was_alone() && others.next().is_some() };
         let Some((resource, mine)) = self.running() else {
             // Nothing of it is up. What lies on its disk may be anything.
             let known = report.drbd.known().is_some() && report.vgs.known().is_some();

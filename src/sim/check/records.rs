@@ -31,6 +31,14 @@ impl Checker {
                 || by != at && self.behind.contains(&by) && stamp_of(before) < newest
         };
         self.forked |= self.ordered.is_some_and(beside);
+        // It grants something before it was shown what its store lacks.
+        let is_wished = || before.changes(after).any(|(.., new)| matches!(new, Some(Record::Done(_))));
+        let is_first_epoch = || self.epochs.values().filter(|owner| **owner == (at, life)).count() == 1;
+        self.forked |= self.ordered == Some(at)
+            && self.behind.contains(&at)
+            && stamp.epoch == stamp_of(before).epoch
+            && is_first_epoch()
+            && is_wished();
         if self.forked && stamp < newest {
             return; // its leader gives way when it hears the other
         }

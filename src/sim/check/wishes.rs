@@ -133,7 +133,8 @@ impl Checker {
             Change::Put(Record::Done(done)) => Some(done.seed.as_str()),
             _ => None,
         });
-        if let Some(seed) = seed.filter(|seed| was_done(tip, seed)) {
+        // A copy that is taken over, in an epoch of its own, brings its notes of requests along.
+        if let Some(seed) = seed.filter(|seed| was_done(tip, seed) && stamp.epoch == stamp_of(tip).epoch) {
             strange = Some(format!("request {seed} is carried out twice"));
         }
         // Who was told that it may or may not be made is not lied to.
@@ -237,8 +238,8 @@ fn explains(wish: &Wish, id: &str, change: &Change) -> bool {
             !r.assignment.legs.contains_key(on)
         }
         // Who else was to have it Primary is gone for good.
-        (Wish::Check(name, Checking::Only(_)), Change::Put(Record::Volume(v))) => {
-            &v.name == name && v.primary.is_none()
+        (Wish::Check(name, Checking::Only(on)), Change::Put(Record::Volume(v))) => {
+            &v.name == name && v.primary.as_ref().is_none_or(|primary| primary == on)
         }
         (Wish::RemoveVolume(name) | Wish::RenameVolume(name, _), Change::Delete(key)) => {
             key.strip_prefix("volume/") == Some(name.as_str())

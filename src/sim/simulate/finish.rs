@@ -97,7 +97,7 @@ fn take_over(world: &mut World) {
         |a: &&Assignment| a.is_meta() && (a.asks && !a.fenced || world.version.is_9() || world.check.forked);
     let meta = assignments(&world.check.durable).find(needs);
     let Some(meta) = meta.filter(|_| world.leader().is_none()) else { return };
-    let is_leg = |at: &BoxId| meta.legs.contains_key(&world.boxes[*at].name);
+    let is_leg = |at: &BoxId| meta.replicas().any(|on| *on == world.boxes[*at].name);
     let is_whole = |lv| !world.check.forked || world.kernels.replica(lv).is_some_and(|r| r.up_to_date);
     let left: Vec<_> = world
         .replicas(&meta.id)
@@ -281,12 +281,17 @@ fn nothing_is_left(world: &mut World) {
         let leg = |resource: &str| {
             assignments(durable).any(|a| a.resource == resource && a.legs.contains_key(&machine.name))
         };
+        // The operator said that a disk was gone for good, and it came back.
+        let gave_up = durable
+            .values()
+            .any(|r| matches!(r, Record::Disk(w) if w.on == machine.name && w.pool.is_none()))
+            && world.check.pulled_from.contains(&at);
         for lv in machine.storage.groups.values().flatten() {
             let wanted = |id: &VolumeId, life: u32| {
                 let all = assignments(durable).chain(kept(durable));
                 let mut known = all.filter(|a| &a.id == id);
-                let nobody_s =
-                    (machine.has_past || world.check.forked) && !assignments(durable).any(|a| &a.id == id);
+                let nobody_s = (machine.has_past || gave_up || world.check.forked)
+                    && !assignments(durable).any(|a| &a.id == id);
                 nobody_s || known.any(|a| a.legs.get(&machine.name).is_some_and(|leg| leg.life == life))
             };
             if lv.tags.as_ref().is_some_and(|tags| !wanted(&tags.id, tags.life)) {

@@ -75,6 +75,9 @@ pub(super) fn remove(world: &World<'_>, name: &VolumeName, at_s: u64) -> Result<
                     "{name} is in use on {on}: unmount it there, or see that {on} is off; then echo secondary > \
                      volumes/{name}/on/{on}/role, and rmdir again"
                 ),
+                (false, None) if !world.alive.contains(on) => {
+                    format!("{name} may be in use on {on}, which is away: bring {on} back, then rmdir again")
+                }
                 (false, None) => format!("{name} is still being closed on {on}: try again in some seconds"),
             };
             return refuse(Errno::Busy, text);
