@@ -6,6 +6,7 @@
 # PARTS names what is done on each: one_box (if not said), three_boxes, by_hand. BOXES=3 is the first two.
 # QUICK=yes: only the reboot and the power cut. DRBD_MODULES=DIR has DRBD 9's modules for the release's kernel.
 # deadline: 5400
+exec {typed}<&0 # _lib.sh closes it
 . "$(dirname "$0")/_lib.sh"
 stock=$(cd "$(dirname "$0")/stock" && pwd)
 repo=$(cd "$(dirname "$0")/.." && pwd)
@@ -152,7 +153,7 @@ by_hand() {
     echo "n1, n2 and n3 are up, each with a blank /dev/vdb. In another terminal:"
     echo "    $stock/box.py sh $work n1 'holdfast init --disk /dev/vdb --name lab'"
     echo "    $stock/box.py reboot $work n1"
-    read -r -p "Enter ends them. " || :
+    read -r -u "$typed" -p "Enter ends them. " || :
     end_all
 }
 

@@ -155,6 +155,8 @@ WORDS = {word.__name__: word for word in (start, sh, reboot, plug, pull, off)}
 if __name__ == "__main__":
     if len(sys.argv) < 4 or sys.argv[1] not in WORDS:
         sys.exit(__doc__)
+    if not os.path.isdir(sys.argv[2]):
+        sys.exit(f"there are no boxes in {sys.argv[2]}: make stock-up starts some")
     result = WORDS[sys.argv[1]](*sys.argv[2:])
     if sys.argv[1] == "sh":
         print(result[1], end="")
