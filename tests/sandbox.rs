@@ -400,9 +400,10 @@ fn settings_are_restored_in_another_cluster() {
 
     let (code, said, _) =
         new.shell(&format!("sed s/group=one/group=two/ {file} | {holdfast} restore --mount box1 -"));
-    assert!(code == 1 && said.starts_with("volumes/db/spec: there is no group two"), "{said}");
+    assert!(code == 1 && said.contains("volumes/db/spec is refused: there is no group two"), "{said}");
     new.holdfast(&format!("restore --mount box1 {file}"));
     assert_eq!(new.holdfast("backup --mount box1"), saved);
+    new.good("echo 96M > box1/volumes/db/size");
     assert!(new.holdfast(&format!("restore --mount box1 {file}")).starts_with("0 written"));
     fs::remove_file(file).unwrap();
     for sandbox in [old, new] {

@@ -8,7 +8,7 @@ use std::{
 };
 
 use super::{Args, Failure, Outcome, fail, say, unreadable};
-use crate::core::model::refusal::quote;
+use crate::core::model::{refusal::quote, size::Size};
 
 /// What is saved, in an order in which it can be written. Addresses, keys, disks and roles are left out: they
 /// belong to the machines.
@@ -77,15 +77,20 @@ fn collect(tree: &Path, pattern: &str, lines: &mut Vec<String>) -> io::Result<()
 }
 
 fn save(file: &str, text: &str) -> io::Result<()> {
-    // Like /dev/stdout.
-    if fs::symlink_metadata(file).is_ok_and(|there| !there.is_file()) {
+    let there = fs::metadata(file).ok();
+    if there.as_ref().is_some_and(|there| !there.is_file()) {
         return writeln!(File::create(file)?, "{text}");
     }
-    let beside = format!("{file}.{}", std::process::id());
+    let file = fs::canonicalize(file).unwrap_or_else(|_| file.into());
+    let beside = file.with_extension(format!("new{}", std::process::id()));
     let mut new = File::create_new(&beside)?;
-    let saved =
-        writeln!(new, "{text}").and_then(|()| new.sync_all()).and_then(|()| fs::rename(&beside, file));
-    saved.inspect_err(|_| drop(fs::remove_file(&beside)))
+    let mut fill = || {
+        there.as_ref().map_or(Ok(()), |there| new.set_permissions(there.permissions()))?;
+        writeln!(new, "{text}")?;
+        new.sync_all()?;
+        fs::rename(&beside, &file)
+    };
+    fill().inspect_err(|_| drop(fs::remove_file(&beside)))
 }
 
 /// Writes what differs. It goes on after a refusal, and fails at the end.
@@ -106,11 +111,18 @@ pub(super) fn restore(args: &Args) -> Outcome {
     for (file, value) in settings {
         let before = errors();
         match set(tree, file, value) {
-            Ok(differed) => written += usize::from(differed),
+            Ok(None) => {}
+            Ok(Some(value)) => {
+                say(format_args!("{file}:{value}"));
+                written += 1;
+            }
             Err(error) => {
                 let now = errors();
                 let why = now.lines().last().filter(|_| now != before).and_then(|line| line.split_once(": "));
-                say(format_args!("{file}: {}", why.map_or(error.to_string(), |(_, why)| why.to_owned())));
+                say(format_args!(
+                    "{file} is refused: {}",
+                    why.map_or(error.to_string(), |(_, why)| why.to_owned())
+                ));
                 refused += 1;
             }
         }
@@ -120,7 +132,7 @@ pub(super) fn restore(args: &Args) -> Outcome {
             "{written} written, {refused} refused: mend that, and run holdfast restore again"
         ));
     }
-    say(format_args!("{written} written; all settings are as in {file}"));
+    say(format_args!("{written} written"));
     Ok(())
 }
 
@@ -166,16 +178,25 @@ fn rank(file: &str) -> Option<usize> {
     SETTINGS.iter().position(|pattern| pattern.split('/').eq(shape()))
 }
 
-/// Whether it had to be written. A box that has a copy by now does not lose it to become a client.
-fn set(tree: &Path, file: &str, value: &str) -> io::Result<bool> {
+/// What was written, if anything. A box that has a copy by now does not lose it to become a client.
+fn set(tree: &Path, file: &str, value: &str) -> io::Result<Option<String>> {
     let path = tree.join(file);
     let missing = path.parent().filter(|dir| !dir.exists());
     missing.map_or(Ok(()), fs::create_dir)?;
     let now = fs::read_to_string(&path)?;
+    let value = if file.ends_with("/spec") { no_smaller(value, &now) } else { value.to_owned() };
     if now.trim() == value || file.ends_with("/kind") && now.trim() == "replica" {
-        return Ok(missing.is_some());
+        return Ok(missing.map(|_| value));
     }
-    fs::write(path, value).map(|()| true)
+    fs::write(path, &value).map(|()| Some(value))
+}
+
+/// A volume that has grown since keeps its size.
+fn no_smaller(spec: &str, now: &str) -> String {
+    let size = |word: &str| Size::parse(word.strip_prefix("size=")?).ok();
+    let has = now.split(' ').next().unwrap_or_default();
+    let is_smaller = |word: &str| word == "size=none" || size(word).is_some() && size(word) < size(has);
+    spec.split(' ').map(|word| if is_smaller(word) { has } else { word }).collect::<Vec<_>>().join(" ")
 }
 
 #[cfg(test)]

@@ -322,8 +322,15 @@ impl Lvm {
             }
             check()?;
             self.lvm("vgck").args(["--updatemetadata", &vg.name]).run()?;
-            // That has wiped all such disks: another could not be known again.
-            self.lvm("vgextend").arg(&vg.name).args(vg.returned.iter().map(String::as_str)).run()
+            let extend = |device: &str| self.lvm("vgextend").args([&vg.name, device]).run();
+            // That has wiped all such disks: the others could not be known again. One that the operator
+            // has given up is handed back from there.
+            for other in vg.returned.iter().filter(|other| *other != device) {
+                if let Err(error) = extend(other.as_str()) {
+                    log::warn!("{other} is not taken back: {error}");
+                }
+            }
+            extend(device)
         })
     }
 

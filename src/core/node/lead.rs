@@ -20,7 +20,7 @@ use crate::core::{
         message::Message,
         names::BoxName,
         report::Report,
-        vote::{Verdict, majority},
+        vote::Verdict,
     },
     mutant,
     world::{links::may_win, replica::Replica},
@@ -113,7 +113,8 @@ impl Node {
             return None;
         }
         let device = resource.device()?;
-        let elects = self.elects(meta);
+        // 8.4: votes about a single copy end only with a leader's next commit.
+        let elects = self.elects(meta) && self.intent.with_leaving(meta).legs.len() > 1;
         let votes = elects && meta.fenced;
         let ordered = !elects && self.is_ordered();
         // Whoever led on without its own copy has let go of it since; or an operator let go of the others.
@@ -206,9 +207,7 @@ impl Node {
     /// The kernel was brought to a file that turns quorum on: without it, it says `quorum:yes` to everybody.
     fn has_quorum_on(&self, meta: &Assignment) -> bool {
         let file = self.mine().conf.known().and_then(|files| files.get(&meta.resource));
-        // 8.4: votes about a single copy end only with a leader's next commit.
-        let is_single = || self.intent.with_leaving(meta).legs.len() == 1;
-        file.is_some_and(|file| file.adjusted && (file.majority || is_single()))
+        file.is_some_and(|file| file.adjusted && file.majority)
     }
 
     pub(super) fn elects(&self, meta: &Assignment) -> bool {

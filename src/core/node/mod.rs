@@ -215,6 +215,7 @@ impl Node {
         self.note_meeting();
         self.try_lead();
         self.check_adrift();
+        self.check_offer();
         self.check_lost();
         self.forget_heir();
         if self.links.report_dirty && self.now_ms >= self.links.report_sent_ms + REPORT_EVERY_MS

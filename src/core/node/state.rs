@@ -269,8 +269,7 @@ pub(super) struct Pairs {
 /// The other boxes, as they can be spoken to. Kept by `peers`.
 #[derive(Debug)]
 pub(super) struct Links {
-    /// The last epoch whose leader was shown that it lacks commits, and when first, in ms.
-    pub(super) offered_to: Option<(u64, u64)>,
+    pub(super) offer: Option<Offer>,
     /// The boxes that can be spoken to.
     pub(super) linked: BTreeSet<BoxName>,
     /// Who does not let this box in, and why, since they were last linked.
@@ -288,7 +287,7 @@ pub(super) struct Links {
 impl Default for Links {
     fn default() -> Self {
         Self {
-            offered_to: None,
+            offer: None,
             linked: Default::default(),
             unwelcome: Default::default(),
             known: Default::default(),
@@ -307,4 +306,14 @@ pub(super) struct Work {
     pub(super) lanes: JobQueues,
     pub(super) moments: Moments,
     pub(super) planned: PlanCache,
+}
+
+/// A leader was shown commits that its store lacks.
+#[derive(Debug)]
+pub(super) struct Offer {
+    pub(super) to: BoxName,
+    /// In which it led then.
+    pub(super) epoch: u64,
+    /// It is not followed before, in that epoch. None: that is over.
+    pub(super) until_ms: Option<u64>,
 }

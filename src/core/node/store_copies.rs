@@ -18,7 +18,10 @@ use std::{
     sync::Arc,
 };
 
-use super::{Lead, Node, Output, state::Begun};
+use super::{
+    Lead, Node, Output,
+    state::{Begun, Offer},
+};
 use crate::core::{
     leader::replicas::go_on_alone,
     model::{
@@ -212,16 +215,28 @@ impl Node {
         if new.epoch < mine.epoch && is_heard {
             self.offer(from);
         } else if new.epoch > mine.epoch && new.revision <= mine.revision {
+            if let Some(offer) = self.links.offer.as_ref().filter(|offer| offer.epoch == new.epoch) {
+                return offer.until_ms.is_some();
+            }
             self.note(format!(
                 "{from} leads with {} and did not have this box's {}: it is shown it",
                 shown(new),
                 shown(mine)
             ));
             self.offer(from);
-            self.links.offered_to.take_if(|(epoch, _)| *epoch != new.epoch);
-            let (_, since_ms) = *self.links.offered_to.get_or_insert((new.epoch, self.now_ms));
-            return self.now_ms < since_ms + TAKEN_WITHIN_MS;
+            let until_ms = Some(self.now_ms + TAKEN_WITHIN_MS);
+            self.links.offer = Some(Offer { to: from.clone(), epoch: new.epoch, until_ms });
+            return true;
         }
         false
+    }
+
+    /// A leader that has not taken this box's copy over in time is followed as it is.
+    pub(super) fn check_offer(&mut self) {
+        let Some(offer) = &mut self.links.offer else { return };
+        if offer.until_ms.take_if(|ms| self.now_ms >= *ms).is_some() && self.intent.stamp.epoch < offer.epoch
+        {
+            self.out.push(Output::Send(offer.to.clone(), Message::Behind));
+        }
     }
 }

@@ -384,8 +384,11 @@ fn handed_over(view: &View) -> Vec<String> {
 
 fn when_to_give_up(view: &View, on: &BoxName, pool: &PoolName) -> &'static str {
     let world = view.world();
-    let mut lost = world.lost_with(on, pool).filter_map(|a| Replica::of(&world, a, on));
-    if lost.all(|copy| copy.has_another()) && trash::last_on(&world, on, pool).is_none() {
+    let legs = view.intent.assignments.values().filter_map(|a| Replica::of(&world, a, on));
+    if legs.filter(|copy| copy.leg.pool.as_ref() == Some(pool)).all(|copy| copy.has_another())
+        && !view.intent.removals.values().any(|removal| &removal.on == on && removal.is_linked())
+        && trash::last_on(&world, on, pool).is_none()
+    {
         "other boxes have all that was on it, so give it up"
     } else {
         "if nothing on it is needed"

@@ -1,9 +1,6 @@
 //! Whether a resource can do without its leg on one box.
 
-use super::{
-    links::{is_linked, may_win},
-    replica::Replica,
-};
+use super::{links::is_linked, replica::Replica};
 
 /// What keeps a leg where it is, in the order in which it is said.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -60,9 +57,9 @@ impl Replica<'_> {
         let Some(drbd) = rest.legs.keys().find_map(|other| self.world.current(other)?.drbd_version) else {
             return false;
         };
-        // 8.4: boxes that are not told would still vote for it.
-        let has_votes = || self.a.fenced && rest.legs.keys().any(|other| may_win(&self.world, self.a, other));
-        let elected = if drbd.is_9() { rest.legs.len() > 1 } else { has_votes() };
+        // 8.4: boxes that are not told could still make it the leader, unless they have voted for the other.
+        let is_outvoted = || !self.a.is_meta() || self.is_outvoted();
+        let elected = if drbd.is_9() { rest.legs.len() > 1 } else { self.a.fenced && is_outvoted() };
         let sure = !self.has_copy() || elected;
         sure && is_linked(&self.world, &rest, drbd) && self.blocker().is_none()
     }

@@ -198,6 +198,13 @@ impl<'a> Replica<'a> {
         self.a.fenced && members.keys().filter(|voter| may(voter)).count() >= majority(members.len())
     }
 
+    /// Most boxes say that they have voted for the other copy (8.4).
+    pub(super) fn is_outvoted(&self) -> bool {
+        let members = &self.world.intent.members;
+        let votes = members.keys().filter_map(|voter| self.world.current(voter)?.votes.get(&self.a.id));
+        votes.filter(|grant| &grant.side != self.on).count() >= majority(members.len())
+    }
+
     /// A copy that is lost may be the newest, whatever DRBD calls the others'.
     pub fn may_be_newest(&self) -> bool {
         self.was_alone() || self.may_have_votes()

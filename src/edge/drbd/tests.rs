@@ -2,6 +2,7 @@ use std::os::unix::fs::PermissionsExt;
 
 use super::*;
 use crate::core::model::res_file;
+use crate::core::model::res_file::ConfFile;
 
 /// Files in a folder of their own; programs that do not matter here.
 fn drbd(name: &str) -> Option<Drbd> {
