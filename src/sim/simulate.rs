@@ -48,8 +48,8 @@ pub const LENGTH: usize = 300;
 /// With 8.4 a copy whose peer loses its disk has the votes of the others in that time, and nothing else fails
 /// before that.
 const VOTED_WITHIN_MS: u64 = 4_000;
-/// Runs that are spent on making a failure shorter.
-const SHRINK_RUNS: usize = 600;
+/// Events that are spent on making a failure shorter: some 600 runs, or a few of one that never comes to rest.
+const SHRINK_EVENTS: u64 = 2_000_000;
 
 /// How a run ended.
 #[derive(Clone, Debug)]
@@ -170,11 +170,11 @@ fn done(world: &World) -> Done {
 
 /// The same commands again; what breaks.
 pub fn repeat(commands: &[Command]) -> Option<Broken> {
-    play(commands, false).1
+    play(commands, false).1.check.broken
 }
 
-/// Carries out those that may be, `in_model`: that the fault model has; with what breaks.
-fn play(commands: &[Command], in_model: bool) -> (Vec<Command>, Option<Broken>) {
+/// Carries out those that may be, `in_model`: that the fault model has; with the world after them.
+fn play(commands: &[Command], in_model: bool) -> (Vec<Command>, World) {
     let mut session = Session::new();
     session.world.verbose = false;
     let mut played = Vec::new();
@@ -190,7 +190,7 @@ fn play(commands: &[Command], in_model: bool) -> (Vec<Command>, Option<Broken>) 
         }
     }
     finish(&mut session);
-    (played, session.world.check.broken)
+    (played, session.world)
 }
 
 /// What an operator is told not to do is not done where a run was made shorter, either: only a box that was
@@ -219,19 +219,20 @@ fn words(broken: &Broken) -> impl Iterator<Item = &str> {
 
 /// Takes away what is not needed to break the same thing.
 pub fn shrink(mut failure: Failure) -> Failure {
-    let mut runs = 0;
+    let mut events = 0;
     let mut chunk = failure.commands.len() / 2;
-    while chunk > 0 && runs < SHRINK_RUNS {
+    while chunk > 0 && events < SHRINK_EVENTS {
         let mut at = 1;
-        while at < failure.commands.len() && runs < SHRINK_RUNS {
+        while at < failure.commands.len() && events < SHRINK_EVENTS {
             let end = (at + chunk).min(failure.commands.len());
             let shorter = [&failure.commands[..at], &failure.commands[end..]].concat();
-            runs += 1;
-            match play(&shorter, true) {
-                (commands, Some(broken)) if words(&broken).eq(words(&failure.broken)) => {
+            let (commands, world) = play(&shorter, true);
+            events += world.events;
+            match world.check.broken {
+                Some(broken) if words(&broken).eq(words(&failure.broken)) => {
                     failure = Failure { broken, commands, ..failure };
                 }
-                (_, Some(_) | None) => at = end,
+                Some(_) | None => at = end,
             }
         }
         chunk /= 2;

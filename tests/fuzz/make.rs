@@ -512,6 +512,7 @@ pub fn report(random: &mut Random) -> Report {
         silent_clients: random.one_in(2),
         since_s: random.number(),
         leader: maybe(random, on),
+        hears: some(random, 2, on).into_iter().collect(),
         addresses: some(random, 3, address).into_iter().collect(),
         disks: disks(random).shared(),
         vgs: vgs(random).shared(),

@@ -71,6 +71,8 @@ def sh(d, name, command, timeout=None):
             time.sleep(0.5)
         if time.time() > until:
             sys.exit(f"{name} does not answer: see {d}/{name}.console")
+    if command is None:
+        return 0, ""
     s.sendall(f"{{ {command}\n}} </dev/null 2>&1 | cat; printf '%s %s\\n' {mark}= ${{PIPESTATUS[0]}}\n".encode())
     out = read(s, mark + "= ", until)
     if out is None:
@@ -101,7 +103,11 @@ def reboot(d, name):
     until = time.time() + 900
     while time.time() < until:
         time.sleep(2)
-        code, new = sh(d, name, boot_id, 600)
+        sh(d, name, None, 600)
+        try:  # the boot before may have answered that, and end now
+            code, new = sh(d, name, boot_id, 20)
+        except SystemExit:
+            continue
         if code == 0 and new != old:
             return
     sys.exit(f"{name} did not boot again")

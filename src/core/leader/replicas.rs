@@ -74,7 +74,8 @@ fn take_back(world: &World<'_>, a: &mut Assignment) -> Option<Change> {
     let good = |copy: Replica<'_>| copy.is_up_to_date();
     let (all, none) = (
         Replica::copies(world, a).all(good),
-        !Replica::copies(world, a).any(|copy| good(copy) || copy.can_be_used()),
+        !Replica::copies(world, a)
+            .any(|copy| good(copy) || copy.can_be_used() || copy.why_asleep().is_some()),
     );
     let sure = a.legs.len() > 2 || a.replicas().all(heard);
     let is_needed = |removal: &&Removal| {

@@ -1,7 +1,7 @@
 //! Copies that are to go: when others have what is on them, and how they are let go of.
 
 use super::{
-    here::{Here, are_all_good_elsewhere, elsewhere, has_good_elsewhere, primary_peer},
+    here::{Here, are_all_good_elsewhere, has_good_elsewhere, primary_peer},
     lvs::{dispose, refresh_lvs},
     waits::{Next, WaitsFor},
 };
@@ -109,7 +109,8 @@ fn is_outlived(here: &Here<'_>, a: &Assignment, removal: &Removal) -> bool {
     !removal.is_linked() || is_seen(here, a, removal).any(|seen| !seen)
 }
 
-/// For each whole copy that stays: whether its box says that it is linked to this one.
+/// For each whole copy that stays: whether its box says that it is linked to this one. 8.4's that came
+/// up alone says Consistent.
 fn is_seen<'a>(here: &'a Here<'a>, a: &'a Assignment, removal: &'a Removal) -> impl Iterator<Item = bool> {
     let mine = Replica::new(&here.world, a, here.me, &removal.leg);
     let whole = Replica::copies(&here.world, a).filter(|copy| {
@@ -165,13 +166,12 @@ fn has_another(here: &Here<'_>, removal: &Removal, up: Option<&Resource>, file: 
         return true;
     }
     let good_elsewhere = || has_good_elsewhere(here, a);
-    // 8.4's that came up alone says Consistent. DRBD had compared the two when the file was removed.
     let nine = here.report.drbd_version.is_some_and(DrbdVersion::is_9);
-    let alone_elsewhere = || !nine && elsewhere(here, a).any(|d| d.disk == DiskState::Consistent);
     if !removal.is_linked() {
         return are_all_good_elsewhere(here, a);
     }
-    let Some(up) = up else { return !file && (good_elsewhere() || alone_elsewhere()) };
+    // DRBD had compared them when the file was removed. The other may lack its quorum until this one is forgotten.
+    let Some(up) = up else { return !file && is_seen(here, a, removal).next().is_some() };
     let is_stale = |d: &Device| match d.disk {
         // An Outdated copy can be the last data there is.
         DiskState::Inconsistent | DiskState::Outdated | DiskState::Diskless | DiskState::Failed => {

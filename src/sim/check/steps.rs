@@ -189,8 +189,7 @@ impl World {
                 let machine = &self.boxes[at];
                 let there = machine.name == l.on && machine.storage.usable(lv);
                 // Of a disk that has just come back no leader can know.
-                let attached = self.kernels.replica(lv.backing).is_some_and(|r| r.attached.is_some());
-                let known = attached || self.now_ms >= machine.disks_changed_ms + JOB_MS;
+                let known = self.now_ms >= machine.disks_changed_ms + JOB_MS;
                 there && known && !lv.fresh && self.is_good(&l.id, lv.backing)
             });
             let intent = Intent::from_records(after.values().cloned());
