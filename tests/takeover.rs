@@ -317,7 +317,10 @@ fn one_that_gives_up_follows_though_it_has_committed_more() {
     let fewer = Stamp { revision: stamp.revision - 1, ..stamp };
     let [_, _, state, _] = said(&Intent::clone(node.intent()), fewer);
     node.take(61_000, 1_061, Input::LinkUp(on("box1")));
-    let done = node.take(61_000, 1_061, Input::Message(on("box1"), state));
+    let done = node.take(61_000, 1_061, Input::Message(on("box1"), state.clone()));
+    assert_eq!(node.view().leader, None, "the other may take its copy over");
+    assert!(node.take(64_000, 1_064, Input::Tick).contains(&Output::Send(on("box1"), Message::Behind)));
+    node.take(64_010, 1_064, Input::Message(on("box1"), state));
     assert_eq!((node.view().leader, node.intent().stamp), (Some(on("box1")), fewer));
     assert!(
         done.iter().any(|o| matches!(o, Output::Send(_, Message::Copy(_)))),

@@ -75,9 +75,10 @@ wishes() {
     remove_volume "$1" new
 }
 
-# All that was asked for.
+# All that was asked for, in the files that both versions have.
 asked() {
-    box "$1" 'cd /cluster && grep -r . name id volumes/*/spec volumes/*/id volumes/*/options pools/*/kind groups nodes/*/disks/*/pool nodes/*/labels'
+    box "$1" 'cd /cluster && grep -r . name id volumes/*/spec volumes/*/id volumes/*/options pools/*/kind \
+        groups/*/replicas groups/*/pool groups/*/options groups/*/spread groups/*/check-every nodes/*/disks/*/pool nodes/*/labels'
 }
 
 # join N: with the token that there is now.

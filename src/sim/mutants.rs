@@ -10,9 +10,8 @@ use crate::core::mutant;
 const SEEDS: u64 = 500;
 
 /// The broken rule, and the invariants that it breaks.
-const MUTANTS: [(&str, &[u8]); 13] = [
+const MUTANTS: [(&str, &[u8]); 12] = [
     ("grant both sides", &[4]),
-    ("grant what is not known", &[3]),
     // Of a volume with one replica that is the last copy, of one with two it is one too few.
     ("drop a leg that is needed", &[1, 7]),
     ("claim what is not blank", &[2]),
@@ -53,24 +52,39 @@ fn each_broken_rule_is_found_and_each_invariant_finds_one() {
     });
 }
 
-/// The one that leads makes two new keys while box3 is away, which then knows neither. Too rare a case for
+/// The one that leads makes two new keys while box2 is away, which then knows neither. Too rare a case for
 /// runs at random.
-const AWAY: &str = "> cluster 3 9
-> power-off box3
+const AWAY: &str = "> cluster 2 9
+> power-off box2
 > write nodes/box1/key new
 > run 10s
 > write nodes/box1/key new
 > run 10s
-> power-on box3
+> power-on box2
 > run 30s
 ";
 
-#[test]
-fn a_key_that_is_forgotten_while_another_box_needs_it_is_found() {
-    let commands = script::commands(AWAY).unwrap_or_default();
-    assert_eq!((commands.len(), simulate::repeat(&commands)), (8, None));
-    mutant::set("forget keys that are needed");
+/// The script breaks that invariant with the broken rule, and none without.
+fn is_found_by(script: &str, name: &'static str, invariant: u8) {
+    let commands = script::commands(script).unwrap_or_default();
+    assert_eq!(simulate::repeat(&commands), None);
+    mutant::set(name);
     let broken = simulate::repeat(&commands);
     mutant::set("");
-    assert!(broken.as_ref().is_some_and(|broken| broken.invariant == 11), "{broken:?}");
+    assert!(broken.as_ref().is_some_and(|broken| broken.invariant == invariant), "{broken:?}");
+}
+
+#[test]
+fn a_key_that_is_forgotten_while_another_box_needs_it_is_found() {
+    is_found_by(AWAY, "forget keys that are needed", 11);
+}
+
+/// It takes three faults in the right order, which 500 runs at random do not always have.
+#[test]
+fn a_vote_of_a_box_that_lost_its_store_is_found() {
+    is_found_by(
+        include_str!("../../tests/plan/votes-a-voter-loses-its-store-84.txt"),
+        "grant what is not known",
+        8,
+    );
 }

@@ -55,6 +55,7 @@ impl Machine {
 
     /// One plan, its steps, and what follows by itself. None when nothing was to do and nothing changed.
     pub fn round(&mut self) -> Option<Vec<Step>> {
+        self.show_to_others();
         let (part, checked) = self.with_case(check);
         if let Err(why) = checked {
             panic!("{why}\nplan: {:#?}\n{:#?}\n{:#?}", part.job.steps, self.w.intent, self.seen.reports);
@@ -67,6 +68,21 @@ impl Machine {
         part.cleared.iter().for_each(|key| self.w.intent.apply(&[Change::Delete(key.clone())]));
         let changed = self.goes_on();
         (changed || !part.job.steps.is_empty() || !part.cleared.is_empty()).then_some(part.job.steps)
+    }
+
+    /// The other boxes see whether a copy that is to go is still there.
+    fn show_to_others(&mut self) {
+        let own =
+            self.w.intent.removals.values().find(|removal| removal.on == self.me && removal.is_linked());
+        let Some(minor) = own.map(|removal| removal.minor) else { return };
+        let is_up = self.device().is_some_and(|d| d.minor == minor && d.disk == DiskState::UpToDate);
+        for (_, report) in self.seen.reports.iter_mut().filter(|(name, _)| **name != self.me) {
+            let Known::Known(all) = &mut Arc::make_mut(report).drbd else { continue };
+            for peer in all.values_mut().flat_map(|resource| resource.peers.values_mut()) {
+                peer.connection =
+                    if is_up { ConnectionState::Connected } else { ConnectionState::Connecting };
+            }
+        }
     }
 
     fn vg(&mut self, pool: &PoolName) -> Option<&mut Vg> {

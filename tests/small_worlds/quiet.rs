@@ -152,17 +152,17 @@ fn keeps(case: &Case<'_>, removal: &Removal) -> bool {
     }
     let up = case.here.report.resource(case.resource);
     let own = up.filter(|r| r.devices.values().any(|d| d.minor == removal.minor));
+    let good = |name: &BoxName| {
+        let resource = case.here.world.current(name).and_then(|r| r.resource(&a.resource));
+        resource.is_some_and(|r| r.devices.get(&0).is_some_and(|d| d.disk == DiskState::UpToDate))
+    };
     if let Some(up) = own.filter(|_| removal.is_linked()) {
         let same = |p: &Peer| {
             p.connection == ConnectionState::Connected
                 && p.devices.get(&0).is_some_and(|d| d.disk == DiskState::UpToDate)
         };
-        return !up.peers.values().any(same);
+        return !up.peers.values().any(same) || !a.replicas().any(good);
     }
-    let good = |name: &BoxName| {
-        let resource = case.here.world.current(name).and_then(|r| r.resource(&a.resource));
-        resource.is_some_and(|r| r.devices.get(&0).is_some_and(|d| d.disk == DiskState::UpToDate))
-    };
     let has_file = case.here.report.conf.known().is_some_and(|conf| conf.contains_key(case.resource));
     has_file && removal.is_linked() || !a.replicas().any(good)
 }
@@ -172,10 +172,13 @@ fn owes(case: &Case<'_>) -> bool {
     case.here.current && case.here.world.intent.removals.values().any(|l| &l.on == case.here.me)
 }
 
-/// What is only tried: exactly this one step, over and over.
+/// What is only tried: to bring it up, over and over.
 fn tries(case: &Case<'_>) -> Option<&'static str> {
     let mut removals = case.here.world.intent.removals.values().filter(|l| &l.on == case.here.me);
-    let adjusts = matches!(&case.part.job.steps[..], [Step::Adjust { .. }]);
+    let adjusts = matches!(
+        &case.part.job.steps[..],
+        [Step::Adjust { .. }] | [Step::RefreshLv { .. }, Step::Adjust { .. }]
+    );
     (adjusts && removals.any(|removal| keeps(case, removal))).then_some(TRIES[0])
 }
 
