@@ -136,11 +136,13 @@ pub(crate) fn disks(world: &World<'_>) -> Txn {
 }
 
 /// A box that joins again has its disks in their pools still. Without a record nobody would wait for one that
-/// is missing.
+/// is missing. LVM may know a disk a moment before udev has read its serial: one that was recorded then would
+/// be missed for ever.
 fn brought_along(world: &World<'_>, on: &BoxName, name: &DiskName, disk: &Disk) -> Option<DiskWish> {
     let Standing::Claimed(pool) = &disk.standing else { return None };
     let stays = world.intent.members.get(on).is_some_and(|member| !member.leaving);
-    (stays && world.intent.pools.contains_key(pool) && twin(world, on, name, disk).is_none())
+    let is_named = !disk.ident.is_unknown();
+    (stays && is_named && world.intent.pools.contains_key(pool) && twin(world, on, name, disk).is_none())
         .then(|| DiskWish::of(on.clone(), name.clone(), disk, Some(pool.clone())))
 }
 
@@ -217,6 +219,21 @@ mod tests {
         let reports = BTreeMap::from([(on.clone(), report.into())]);
         let world = World { intent: &intent, reports: &reports, alive: &BTreeSet::from([on.clone()]) };
         pool_for(&world, &on, &DiskName::new("sdb").unwrap(), &disks[0]).map(|pool| pool.to_string())
+    }
+
+    #[test]
+    fn a_disk_of_a_pool_is_recorded_only_once_udev_has_named_it() {
+        let (on, sdb) = (BoxName::new("box1").unwrap(), DiskName::new("sdb").unwrap());
+        let pool = PoolName::new("main").unwrap();
+        let member = Member::new(on.clone(), String::new(), [192, 0, 2, 1].into());
+        let intent = Intent::from_records([Record::Member(member), Record::Pool(Pool::new(pool.clone()))]);
+        let recorded = |ident| {
+            let disk = Disk { standing: Standing::Claimed(pool.clone()), ..Disk::blank(ident) };
+            let report = Report { disks: Known::Known([(sdb.clone(), disk)].into()), ..Report::default() };
+            let reports = BTreeMap::from([(on.clone(), report.into())]);
+            disks(&World { intent: &intent, reports: &reports, alive: &BTreeSet::from([on.clone()]) }).len()
+        };
+        assert_eq!((recorded(DiskIdent::unknown(&sdb)), recorded(DiskIdent::new("wwn-1"))), (0, 1));
     }
 
     #[test]
