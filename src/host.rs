@@ -94,7 +94,7 @@ impl Host for RealHost {
         match step {
             Step::ClaimDisk { pool, device, ident } => self.claim(pool, device, ident),
             Step::TakeBack { pool, device, ident } => {
-                self.lvm.take_back(pool, device, || udev::one(device, ident).map(drop))
+                self.lvm.take_back(pool, device, || self.disks.clean(device, ident))
             }
             Step::EmptyDisk { pool, device, ident } => {
                 self.lvm.empty(pool, device, || udev::one(device, ident).map(drop))

@@ -7,6 +7,7 @@
 
 use std::{
     fs,
+    path::Path,
     process::Command,
     sync::{Arc, mpsc::channel},
 };
@@ -17,7 +18,7 @@ use holdfast::{
         report::{Known, Vg},
         step::StepError,
     },
-    edge::{lvm::Lvm, run::Programs},
+    edge::{lvm::Lvm, run::Programs, zero},
 };
 
 /// Set in the namespace: the loop devices, and a folder of the test's own.
@@ -167,8 +168,15 @@ fn a_disk_that_its_group_went_on_without_is_taken_back() {
     .unwrap();
     let (lvm, pool) = (lvm(), PoolName::new("main").unwrap());
     assert_eq!(group(&lvm).returned, [second.clone(), third.clone()].into());
-    lvm.take_back(&pool, &second, || Ok(())).unwrap();
-    lvm.take_back(&pool, &third, || Ok(())).unwrap();
+    let wipe = |disk: &str, more: &[u64]| {
+        let areas = |size| more.iter().map(|beyond| (size + beyond, 1)).collect::<Vec<_>>();
+        zero::at(Path::new(disk), |size| [vec![(0, 16 << 20)], areas(size)].concat())
+    };
+    wipe(&second, &[0]).unwrap_err();
+    assert_eq!(group(&lvm).returned.len(), 2, "a wipe that is cut short leaves it known");
+    for disk in [&second, &third] {
+        lvm.take_back(&pool, disk, || wipe(disk, &[]).map_err(|error| panic!("{error}"))).unwrap();
+    }
     let after = group(&lvm);
     assert!(after.returned.is_empty() && after.pvs.len() == 3, "{after:?}");
 }

@@ -302,13 +302,14 @@ impl Lvm {
         })
     }
 
-    /// Takes a disk into the pool's group that was in it, and without which the group went on. What is on it
-    /// is wiped by LVM, which does that only to such a disk; `check` as in [`Lvm::claim`].
+    /// Takes a disk into the pool's group that was in it, and without which the group went on. `wipe` makes it
+    /// blank, so that it is claimed like any other if this is cut short. `vgck --updatemetadata` would leave a
+    /// PV without a group, which could be anybody's.
     pub fn take_back(
         &self,
         pool: &PoolName,
         device: &str,
-        check: impl FnOnce() -> Result<(), StepError>,
+        wipe: impl FnOnce() -> Result<(), StepError>,
     ) -> Result<(), StepError> {
         self.on_group(pool, |vg| {
             if vg.pvs.iter().any(|pv| pv.device == device) {
@@ -320,17 +321,8 @@ impl Lvm {
                     vg.name
                 )));
             }
-            check()?;
-            self.lvm("vgck").args(["--updatemetadata", &vg.name]).run()?;
-            let extend = |device: &str| self.lvm("vgextend").args([&vg.name, device]).run();
-            // That has wiped all such disks: the others could not be known again. One that the operator
-            // has given up is handed back from there.
-            for other in vg.returned.iter().filter(|other| *other != device) {
-                if let Err(error) = extend(other.as_str()) {
-                    log::warn!("{other} is not taken back: {error}");
-                }
-            }
-            extend(device)
+            wipe()?;
+            self.lvm("vgextend").args([&vg.name, device]).run()
         })
     }
 

@@ -9,7 +9,7 @@
 
 use std::{
     fs::{self, File, OpenOptions},
-    io::{self, ErrorKind, Read, Seek, SeekFrom, Write},
+    io::{self, BufWriter, ErrorKind, Read, Seek, SeekFrom, Write},
     os::unix::fs::{FileTypeExt, MetadataExt, OpenOptionsExt},
     path::Path,
     time::{Duration, Instant},
@@ -40,14 +40,21 @@ fn open(device: &Path) -> io::Result<(File, u64)> {
 }
 
 /// Writes zeroes over parts of a device: `areas` has offset and length of each, in bytes, for the device's
-/// size.
+/// size. The first MiB goes last, in one write: until then LVM knows the disk by it.
 pub fn at(device: &Path, areas: impl Fn(u64) -> Vec<(u64, u64)>) -> io::Result<()> {
     let (mut file, size_bytes) = open(device)?;
-    for (start, length) in areas(size_bytes) {
-        file.seek(SeekFrom::Start(start))?;
-        io::copy(&mut io::repeat(0).take(length), &mut file)?;
+    let areas = areas(size_bytes);
+    for (from, to) in [(END_BYTES, u64::MAX), (0, END_BYTES)] {
+        for (start, length) in &areas {
+            let (start, end) = (from.max(*start), to.min(start + length));
+            let mut writer = BufWriter::with_capacity(END_BYTES as usize, &mut file);
+            writer.seek(SeekFrom::Start(start.min(end)))?;
+            io::copy(&mut io::repeat(0).take(end.saturating_sub(start)), &mut writer)?;
+            writer.flush()?;
+        }
+        file.sync_all()?;
     }
-    file.sync_all()
+    Ok(())
 }
 
 /// Makes all of it read as zeroes if that costs next to nothing: true. Else (false) only both ends are wiped.
