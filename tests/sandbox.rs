@@ -404,7 +404,8 @@ fn settings_are_restored_in_another_cluster() {
     new.holdfast(&format!("restore --mount box1 {file}"));
     assert_eq!(new.holdfast("backup --mount box1"), saved);
     new.good("echo 96M > box1/volumes/db/size");
-    assert!(new.holdfast(&format!("restore --mount box1 {file}")).starts_with("0 written"));
+    let (_, said, _) = new.shell(&format!("sed s/:2h/:120min/ {file} | {holdfast} restore --mount box1 -"));
+    assert_eq!(said, "volumes/db/spec keeps its size of 96M: no volume shrinks\n0 written\n");
     fs::remove_file(file).unwrap();
     for sandbox in [old, new] {
         sandbox.control("quit");

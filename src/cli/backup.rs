@@ -8,7 +8,7 @@ use std::{
 };
 
 use super::{Args, Failure, Outcome, fail, say, unreadable};
-use crate::core::model::{refusal::quote, size::Size};
+use crate::core::model::{refusal::quote, size::Size, typed::pairs};
 
 /// What is saved, in an order in which it can be written. Addresses, keys, disks and roles are left out: they
 /// belong to the machines.
@@ -184,19 +184,29 @@ fn set(tree: &Path, file: &str, value: &str) -> io::Result<Option<String>> {
     let missing = path.parent().filter(|dir| !dir.exists());
     missing.map_or(Ok(()), fs::create_dir)?;
     let now = fs::read_to_string(&path)?;
-    let value = if file.ends_with("/spec") { no_smaller(value, &now) } else { value.to_owned() };
+    let larger = no_smaller(value, &now).filter(|_| file.ends_with("/spec"));
+    if let Some((size, _)) = &larger {
+        say(format_args!("{file} keeps its size of {size}: no volume shrinks"));
+    }
+    let value = larger.map_or_else(|| value.to_owned(), |(_, spec)| spec);
     if now.trim() == value || file.ends_with("/kind") && now.trim() == "replica" {
         return Ok(missing.map(|_| value));
     }
-    fs::write(path, &value).map(|()| Some(value))
+    fs::write(&path, &value)?;
+    // It may have been the same in other words.
+    Ok((missing.is_some() || fs::read_to_string(&path)? != now).then_some(value))
 }
 
-/// A volume that has grown since keeps its size.
-fn no_smaller(spec: &str, now: &str) -> String {
-    let size = |word: &str| Size::parse(word.strip_prefix("size=")?).ok();
-    let has = now.split(' ').next().unwrap_or_default();
-    let is_smaller = |word: &str| word == "size=none" || size(word).is_some() && size(word) < size(has);
-    spec.split(' ').map(|word| if is_smaller(word) { has } else { word }).collect::<Vec<_>>().join(" ")
+/// The size of a volume that has grown since, and the spec with that.
+fn no_smaller(spec: &str, now: &str) -> Option<(Size, String)> {
+    let is_size = |name: &str| name.eq_ignore_ascii_case("size");
+    let (_, has) = pairs(now.trim()).ok()?.into_iter().find(|(name, _)| is_size(name))?;
+    let (saved, size) = (pairs(spec).ok()?, Size::parse(has).ok()?);
+    let is_smaller = |value: &str| value == "none" || Size::parse(value).is_ok_and(|saved| saved < size);
+    saved.iter().find(|(name, value)| is_size(name) && is_smaller(value))?;
+    let words =
+        saved.iter().map(|(name, value)| format!("{name}={}", if is_size(name) { has } else { value }));
+    Some((size, words.collect::<Vec<_>>().join(" ")))
 }
 
 #[cfg(test)]
@@ -215,6 +225,17 @@ mod tests {
                 Ok(vec![("name", "lab"), ("volumes/db/spec", "place=zone:a")]),
                 "{text:?}"
             );
+        }
+    }
+
+    #[test]
+    fn a_size_is_kept_however_the_smaller_one_is_typed() {
+        let kept = |spec| no_smaller(spec, "size=1100M replicas=3\n").map(|(_, spec)| spec.to_lowercase());
+        for spec in ["size=32M replicas=2", "SIZE = 1 GiB;replicas=2", "size=none,\treplicas=2"] {
+            assert_eq!(kept(spec).as_deref(), Some("size=1100m replicas=2"), "{spec}");
+        }
+        for spec in ["size=2 GiB", "size=1100M", "size=much", "replicas=2"] {
+            assert_eq!(kept(spec), None, "{spec}");
         }
     }
 

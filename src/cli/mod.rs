@@ -131,7 +131,9 @@ impl<E: std::error::Error> From<E> for Failure {
 /// The tree, or a part of it, that is not there.
 fn unreadable(path: &Path, error: &std::io::Error) -> Failure {
     let path = path.display();
-    let text = format!("{path} cannot be read ({error}): is the daemon running? systemctl status holdfast");
+    let text = format!(
+        "{path} cannot be read ({error}): is the daemon running? systemctl status holdfast; in a sandbox, add --mount DIR/BOX"
+    );
     Failure { text, code: 1 }
 }
 
