@@ -234,6 +234,7 @@ fn a_copy_that_joins_is_no_problem() {
         (8, 1, "replicas=2 place=box1,box4"),
         (9, 2, "replicas=3 place=box1,box2,box3"),
         (9, 2, "replicas=3 place=box1,box2,box4"),
+        (9, 2, "replicas=4"),
         (9, 2, "place=box1,box3"),
         (9, 2, "place=box1,box4"),
     ] {
@@ -245,7 +246,7 @@ fn a_copy_that_joins_is_no_problem() {
         ask("quiet");
         ask("write volumes/db/place auto");
         assert_eq!(ask(&format!("write volumes/db/spec {change}")), Vec::<String>::new());
-        for ms in (0..8_000).step_by(20) {
+        for ms in (0..8_000).step_by(5) {
             for on in 1..=4 {
                 assert_eq!(
                     ask(&format!("on box{on} cat health"))[0],
@@ -253,7 +254,7 @@ fn a_copy_that_joins_is_no_problem() {
                     "DRBD {major}, {change}: {ms} ms"
                 );
             }
-            ask("run 20ms");
+            ask("run 5ms");
         }
         assert_eq!(ask("cat volumes/db/state"), ["ready"]);
     }

@@ -163,7 +163,7 @@ impl Sandbox {
         let world = &mut self.session.world;
         if let Some(broken) = world.check.broken.take() {
             say(format_args!(
-                "invariant {} is broken: {}; unless an order said that it risks that, this is a bug in holdfast or in the model; \
+                "invariant {} is broken: {}; that is to be expected in a split brain, and after takeover or only BOX; otherwise it is a bug in holdfast or in the model; \
                  nothing is checked from here on",
                 broken.invariant, broken.text
             ));

@@ -169,7 +169,7 @@ mod tests {
             ("etc/drbd.conf", "include \"drbd.d/*.res\";"),
             ("etc/drbd.d/db.res", ours),
             ("etc/drbd.d/more.res", "include \"/var/lib/linstor.d/*.res\"; include \"../drbd.conf\";"),
-            ("var/lib/linstor.d/v1.res", "resource v1 { device minor 1001; address 10.0.0.1:7001; }"),
+            ("var/lib/linstor.d/v1.res", include_str!("../../tests/fixtures/linstor/v1.res")),
             ("var/lib/linstor.d/v9.old", "resource v9 { device minor 1009; }"),
             ("sys/block/drbd1000/size", ""),
             ("sys/block/drbd1002/size", ""),

@@ -14,17 +14,19 @@ use crate::core::{
 const EARLY_MS: u64 = 20_000;
 /// By then a new copy has its LV and its links, also on a slow box.
 const JOINS_MS: u64 = 60_000;
+/// By then the leader has added the next copy, if it can.
+const NEXT_MS: u64 = 2_000;
 
 #[derive(Debug)]
 pub(super) struct Recent {
     started_ms: u64,
-    /// When copies were added, by resource and node id.
-    added_ms: BTreeMap<(VolumeId, u8), u64>,
+    /// Until when copies that were added count as joining, by resource and node id.
+    until_ms: BTreeMap<(VolumeId, u8), u64>,
 }
 
 impl Recent {
     pub(super) fn new(now_ms: u64) -> Self {
-        Self { started_ms: now_ms, added_ms: BTreeMap::new() }
+        Self { started_ms: now_ms, until_ms: BTreeMap::new() }
     }
 
     /// `txn` will be applied to `intent`.
@@ -36,21 +38,26 @@ impl Recent {
                 .legs
                 .iter()
                 .filter(|(on, leg)| leg.pool.is_some() && !old.replicas().any(|had| had == *on));
-            self.added_ms.extend(added.map(|(_, leg)| ((new.id.clone(), leg.node_id), now_ms)));
+            self.until_ms.extend(added.map(|(_, leg)| ((new.id.clone(), leg.node_id), now_ms + JOINS_MS)));
         }
     }
 
-    /// A copy has joined when its resource was seen whole, or its time is over.
+    /// A copy has joined when its resource was seen whole and no other is to follow, or its time is over.
     pub(super) fn forget(&mut self, world: &World<'_>, now_ms: u64) {
-        let is_open = |id: &VolumeId| {
-            let a = world.intent.assignments.get(id)?;
-            Some(!is_whole(world, a, a.replicas().find_map(|on| world.drbd(on))?))
-        };
-        self.added_ms.retain(|(id, _), at_ms| now_ms < *at_ms + JOINS_MS && is_open(id) == Some(true));
+        self.until_ms.retain(|(id, _), until_ms| {
+            let Some(a) = world.intent.assignments.get(id) else { return false };
+            let Some(drbd) = a.replicas().find_map(|on| world.drbd(on)) else { return false };
+            if is_whole(world, a, drbd) {
+                let asked = world.intent.volume_of(a).map_or(0, |volume| world.intent.replicas_of(volume));
+                let next_ms = if a.replicas().count() < asked.into() { NEXT_MS } else { 0 };
+                *until_ms = (now_ms + next_ms).min(*until_ms);
+            }
+            now_ms < *until_ms
+        });
     }
 
     pub(super) fn joining(&self) -> BTreeSet<(VolumeId, u8)> {
-        self.added_ms.keys().cloned().collect()
+        self.until_ms.keys().cloned().collect()
     }
 
     pub(super) fn has_just_started(&self, now_ms: u64) -> bool {

@@ -93,7 +93,7 @@ fn without_vote(view: &View) -> impl Iterator<Item = String> {
     let legs = even.filter(|a| !a.is_meta()).flat_map(|a| Replica::all(&view.world(), a));
     legs.filter(|leg| leg.leg.had_copy && leg.is_in_use()).map(|leg| {
         format!(
-            "volumes/{}: {} has used it since its copy left, and breaks no tie: unmount it there for a minute",
+            "volumes/{}: {1} has used it since its copy left, and breaks no tie, so the volume stops if a copy is lost: unmount it there for a minute, or mv a copy back to {1}",
             leg.a.name(),
             leg.on
         )
@@ -359,7 +359,7 @@ fn handed_over(view: &View) -> Vec<String> {
                 ))
             }
             Some(Standing::Unfit(why)) => Some(format!(
-                "{place} ({}) of pool {pool} fails: {why}{}; put another in its place; {}: echo none > {place}/pool{}",
+                "{place} ({}) of pool {pool} fails: {why}{}; {}: echo none > {place}/pool{}; then put another in its place",
                 wish.which(),
                 concerned(view, wish, pool),
                 when_to_give_up(view, &wish.on, pool),
@@ -745,9 +745,12 @@ fn split(view: &View, assignment: &Assignment, about: &str) -> Option<String> {
             Some(why) => format!("drops for good what was written on {on} ({why})"),
             None => format!("puts the copy on {on} into the trash for {keep}"),
         };
+        let nine = view.world().drbd(one).is_some_and(|drbd| drbd.is_9());
+        let role =
+            if nine { String::new() } else { format!(", and echo secondary > {about}/on/BOX/role for it") };
         return Some(format!(
             "{about}: split brain: {one} and {other} each have writes that the other lacks; choose whose to drop, save what you \
-             need from there and unmount it: `echo only {one} > {about}/check` {}, `echo only {other} > {about}/check` {}",
+             need from there and unmount it{role}: `echo only {one} > {about}/check` {}, `echo only {other} > {about}/check` {}",
             drops(other),
             drops(one)
         ));

@@ -99,6 +99,11 @@ pub fn volume_state(view: &View, volume: &Volume) -> State {
                 (State::Ready, true) if !begun => State::Waiting,
                 (State::Ready, true) => State::Moving(None),
                 (State::Syncing(done), true) => State::Moving(Some(*done)),
+                (State::Ready, false)
+                    if there < asked && view.joining.iter().any(|(id, _)| *id == volume.id) =>
+                {
+                    State::Waiting
+                }
                 (State::Ready, false) => lacking(view, volume, assignment).map_or(state, State::Degraded),
                 (_, _) => state,
             }

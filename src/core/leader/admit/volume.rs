@@ -239,7 +239,7 @@ pub(super) fn check_spread(intent: &Intent, spread: &Spread) -> Result<(), Refus
         Some(label) if !intent.members.keys().any(|name| intent.label(name, label).is_some()) => refuse(
             Errno::Invalid,
             format!(
-                "no box has the label {label}: echo {label}=VALUE > nodes/BOX/labels for each of them first"
+                "no box has the label {label}: echo {label}=VALUE > nodes/BOX/labels for each of them first; to spread over boxes only, write box"
             ),
         ),
         Some(_) | None => Ok(()),
