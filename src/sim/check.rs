@@ -71,6 +71,8 @@ pub struct Checker {
     pub excused: BTreeSet<VolumeId>,
     /// Copies that were lost with a disk.
     pub wiped: BTreeSet<(VolumeId, BoxName)>,
+    /// Copies that `only BOX` gave up.
+    given_up: BTreeSet<(VolumeId, BoxId)>,
     /// What each leader decides from: with what is not durable yet.
     tips: BTreeMap<BoxId, Records>,
     /// All that were, in order.
@@ -290,8 +292,11 @@ impl World {
     /// in its own store, and shows them to whoever leads.
     pub(super) fn check_meta_read(&mut self, at: BoxId, content: Version) {
         let newest = self.contents.get(&self.check.head).map(stamp_of);
-        let minds = self.boxes.iter().filter_map(|machine| machine.mind.as_ref());
-        let is_known = minds.map(|mind| mind.node.intent().stamp).any(|stamp| Some(stamp) >= newest);
+        let knows =
+            |by: &BoxId| self.boxes[*by].node().is_some_and(|node| Some(node.intent().stamp) >= newest);
+        let knowing: Vec<BoxId> = (0..self.boxes.len()).filter(knows).collect();
+        let is_known = !knowing.is_empty();
+        let is_shown = knowing.iter().any(|by| *by == at || self.net.whole(at, *by));
         let lacks = !self.kernels.descends(content, self.check.head);
         let life = self.life(at);
         let orders =
@@ -299,8 +304,8 @@ impl World {
         if self.check.asked.values().any(orders) {
             self.check.ordered = Some(at);
         }
-        // The first opening by order loses nothing that a daemon knows.
-        self.check.forked |= lacks && self.check.ordered.is_some_and(|by| by != at || !is_known);
+        // The first opening by order loses nothing that a daemon in reach knows.
+        self.check.forked |= lacks && self.check.ordered.is_some_and(|by| by != at || !is_shown);
         if lacks && is_known {
             self.check.behind.insert(at);
         } else {

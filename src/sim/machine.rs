@@ -67,8 +67,8 @@ pub struct Machine {
     /// Its disks may hold LVs of volumes that were removed while it was no member, or while the disks were
     /// said to be gone for good.
     pub has_past: bool,
-    /// When a disk last came or went.
-    pub disks_changed_ms: u64,
+    /// When a disk last came or went, and what a slow box takes longer to see that.
+    pub disks_seen_ms: u64,
     /// The system disk: the public keys of its pairs, the oldest first.
     pub keys: Vec<String>,
     /// All that this machine ever made, as who it is now: one of them is its member's.
@@ -200,7 +200,7 @@ impl Machine {
             on: true,
             clock_s: 0,
             has_past: false,
-            disks_changed_ms: 0,
+            disks_seen_ms: 0,
             keys: Vec::new(),
             made_keys: Vec::new(),
             keys_made: 0,

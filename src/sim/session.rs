@@ -439,7 +439,8 @@ impl World {
 
     /// What lies on them works or does not, and udev says that something changed.
     fn drives_changed(&mut self, at: BoxId) {
-        self.boxes[at].disks_changed_ms = self.now_ms;
+        // A look may have begun a moment ago.
+        self.boxes[at].disks_seen_ms = self.now_ms + 2 * self.boxes[at].stale_ms;
         self.boxes[at].storage.drives_changed(&mut self.kernels);
         for source in [Source::Disks, Source::Vgs] {
             self.ask_to_look(at, source, 0);
@@ -551,7 +552,7 @@ impl World {
             }
             Command::Abort(_, _, place) => self.stopped(at, minor, Some(place)),
             Command::Put(..) => match self.kernels.write(at, volume) {
-                Ok(content) => drop(self.check.written.insert(id, content)),
+                Ok(content) => self.note_written(at, id, content),
                 Err(error) => return Err(format!("write: {error:?}")),
             },
             _ => {

@@ -127,7 +127,8 @@ impl Node {
     /// lead.
     pub(super) fn lacks(&self, stamp: Stamp) -> bool {
         match &self.lead {
-            Lead::Yes { begun, durable: true, .. } => begun.lacks(stamp),
+            // Another may have begun to lead in the same second, and have come further.
+            Lead::Yes { begun, tip, durable: true, .. } => begun.lacks(stamp) || stamp > tip.intent.stamp,
             Lead::Failed { .. } => self.intent.stamp == Stamp::default() && stamp > Stamp::default(),
             Lead::Yes { .. } | Lead::Opening | Lead::No => false,
         }

@@ -397,6 +397,8 @@ impl Node {
         let Some(copy) = self.voted_copy(id) else { return self.fails(id, FenceCode::NotKnown) };
         let (alone, primary) = (copy.is_alone(), copy.is_primary());
         let (outcome, apart) = (self.outcome(id), self.is_taken_apart(id));
+        // A copy that leaves may still have votes while its box removes it, and counts on this one.
+        let is_last = self.intent.assignments.get(id).is_some_and(|a| a.replicas().eq([&self.me]));
         let Some(campaign) = self.votes.campaigns.get_mut(id) else { return };
         match outcome {
             Outcome::Won if apart => self.fails(id, FenceCode::NotKnown),
@@ -408,7 +410,7 @@ impl Node {
                 }
                 self.tell_kernels(calls, FenceCode::PeerOutdated);
             }
-            Outcome::Lost if primary => self.fails(id, FenceCode::NotKnown),
+            Outcome::Lost if primary || is_last => self.fails(id, FenceCode::NotKnown),
             Outcome::Lost => self.fails(id, FenceCode::PeerActive),
             Outcome::Failed => self.fails(id, FenceCode::NotKnown),
             Outcome::Open => {}

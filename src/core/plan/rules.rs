@@ -14,19 +14,22 @@ use super::{
     running::{check, differs, grow, link_anew, resize, role, seed, sync},
     waits::{Next, Unseen, WaitsFor},
 };
-use crate::core::model::{
-    drbd::{DiskState, DrbdVersion, Peer, Role},
-    hex,
-    intent::{Assignment, Leg, Removal},
-    res_file::{self, ConfFile},
-    step::{Only, Step},
+use crate::core::{
+    model::{
+        drbd::{DiskState, DrbdVersion, Peer, Role},
+        hex,
+        intent::{Assignment, Leg, Removal},
+        res_file::{self, ConfFile},
+        step::{Only, Step},
+    },
+    world::replica::Replica,
 };
 
 /// None: it has nothing to say about this leg now.
 type Rule = fn(&Own<'_>) -> Option<Next>;
 
 /// The first that answers wins, also where it says to wait.
-const RULES: [(&str, Rule); 15] = [
+const RULES: [(&str, Rule); 16] = [
     ("what DRBD 8.4 has frozen is decided on", thaw),
     (".res files that cannot be read are left alone", see_files),
     ("a copy that leaves stays until others have all of it", keep_copy),
@@ -40,6 +43,7 @@ const RULES: [(&str, Rule); 15] = [
     ("a DRBD resource of another volume is left alone", leave_others_resource),
     ("a copy on a missing disk is not brought up", stay_without_disk),
     ("what runs is changed only by a leader's word", keep_old_file),
+    ("a copy that may be old gives a new one no vote", keep_voters),
     ("links stay until an old part elsewhere is down", keep_links),
     ("LVs, .res file and kernel are brought up to what is wanted", bring_up),
 ];
@@ -128,6 +132,23 @@ fn keep_old_file(own: &Own<'_>) -> Option<Next> {
     }
     let as_it_is = || (own.a.is_meta() && (is_unadjusted(own) || can_attach(own))).then(|| by_old_file(own));
     Some(readdress(own).or_else(as_it_is).map_or(Next::Wait(WaitsFor::Leader), Next::Do))
+}
+
+/// DRBD 9: a copy was added as this box went away, and the box that went on may have been written alone. Now
+/// that one is away. By the new file this copy and the empty one would be a majority.
+fn keep_voters(own: &Own<'_>) -> Option<Next> {
+    let Own { here, a, .. } = *own;
+    let file = own.file.filter(|file| own.drbd.is_9() && !a.is_meta() && file.has_disk(own.leg.node_id))?;
+    let copies = || Replica::copies(&here.world, a).filter(|copy| copy.on != here.me);
+    copies().find(|copy| !file.has_disk(copy.leg.node_id))?;
+    let away = copies().find(|copy| file.has_disk(copy.leg.node_id) && !copy.is_heard())?;
+    if !a.born || copies().any(|copy| copy.is_up_to_date()) {
+        return None;
+    }
+    let Some((_, device)) = own.running() else {
+        return own.lvs.as_ref().is_ok_and(|lvs| lvs.make.is_empty()).then(|| Next::Do(by_old_file(own)));
+    };
+    (device.quorum == Some(false)).then(|| Next::Wait(WaitsFor::InStep(away.on.clone())))
 }
 
 /// It may be Primary there.

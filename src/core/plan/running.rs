@@ -8,7 +8,7 @@ use super::{
 };
 use crate::core::{
     model::{
-        drbd::{ConnectionState, DiskState, Peer, PeerDevice, ReplicationState, Resource, Role},
+        drbd::{ConnectionState, Device, DiskState, Peer, PeerDevice, ReplicationState, Resource, Role},
         fence,
         intent::{Assignment, Checking, Leg},
         lv,
@@ -62,7 +62,7 @@ pub(super) fn differs(own: &Own<'_>) -> bool {
     given_up || !same_peers
 }
 
-/// The first copy is declared good; or by the operator's order an old one.
+/// The first copy is declared good; or by the operator's order an old one; or the only one that is left.
 pub(super) fn seed(own: &Own<'_>) -> Option<Next> {
     let Own { here, a, .. } = *own;
     let (resource, device) = own.running()?;
@@ -73,7 +73,7 @@ pub(super) fn seed(own: &Own<'_>) -> Option<Next> {
         return seed(SeedHow::Only);
     }
     if a.born {
-        return None;
+        return is_left_alone(own, device).then(|| seed(SeedHow::Only))?;
     }
     if a.seed.as_ref() != Some(here.me) {
         return a.seed.clone().map(|name| Next::Wait(WaitsFor::FirstCopy(name)));
@@ -121,6 +121,15 @@ pub(super) fn seed(own: &Own<'_>) -> Option<Next> {
     let others = a.replicas().count() > 1;
     let all_zero = all_zero || mutant::is("call equal what was not zeroed");
     seed(if others && all_connected && all_zero { SeedHow::ClearBitmap } else { SeedHow::Force })
+}
+
+/// DRBD 8.4: the copy came up while there was another to ask about, and is the only one now. Its kernel would
+/// call it Consistent until it is Primary, and the LV of the other would be kept for as long.
+fn is_left_alone(own: &Own<'_>, device: &Device) -> bool {
+    let Own { here, a, .. } = *own;
+    let asks = a.asks || a.fenced || own.file.is_none_or(|file| file.majority);
+    let is_only = || here.world.intent.with_leaving(a).replicas().eq([here.me]);
+    !own.drbd.is_9() && !a.is_meta() && device.disk == DiskState::Consistent && !asks && is_only()
 }
 
 /// What build_lvs has found: see there.

@@ -13,15 +13,16 @@ use crate::{
         },
         model::{
             drbd::DiskState,
-            intent::{Change, Duty, Intent, Record, Removal, Txn, Volume},
+            intent::{Assignment, Change, Duty, Intent, Record, Removal, Txn, Volume},
             names::{BoxName, VolumeId},
             numbers::META_NAME,
             step::{SeedHow, Step, StepError},
         },
     },
     sim::{
-        drbd::BoxId,
+        drbd::{BoxId, Version},
         machine::{Machine, Records},
+        net::{TIMEOUT_MS, TIMEOUT_SPREAD_MS},
         storage::{Content, Drive, LogicalVolume},
         world::World,
     },
@@ -40,6 +41,8 @@ pub(in crate::sim) struct Before {
     foreign: bool,
     /// This box's kernel had no copy of it.
     diskless: bool,
+    /// It is a copy of the cluster's own state that DRBD does not connect any more.
+    apart: bool,
 }
 
 /// Good copies of a volume.
@@ -142,8 +145,9 @@ impl World {
         let resource = self.wanted(step);
         let copies = resource.as_ref().map_or(Copies::default(), |id| self.count(at, id));
         let found = resource_of(step).and_then(|name| self.kernels.look(at, name));
+        let apart = found.as_ref().is_some_and(|found| found.name == META_NAME && !found.split.is_empty());
         let diskless = found.is_none_or(|found| found.disk() == Some(DiskState::Diskless));
-        Before { resource, copies, diskless, foreign: self.is_foreign(at, step) }
+        Before { resource, copies, diskless, apart, foreign: self.is_foreign(at, step) }
     }
 
     /// The step would write where somebody else's data is, and has been for long.
@@ -188,8 +192,8 @@ impl World {
             let good = self.replicas(&l.id).any(|(at, lv)| {
                 let machine = &self.boxes[at];
                 let there = machine.name == l.on && machine.storage.usable(lv);
-                // Of a disk that has just come back no leader can know.
-                let known = self.now_ms >= machine.disks_changed_ms + JOB_MS;
+                // Of a disk that has just come back no leader can know, nor that its box is cut off since.
+                let known = self.now_ms >= machine.disks_seen_ms + JOB_MS + TIMEOUT_MS + TIMEOUT_SPREAD_MS;
                 there && known && !lv.fresh && self.is_good(&l.id, lv.backing)
             });
             let intent = Intent::from_records(after.values().cloned());
@@ -250,7 +254,8 @@ impl World {
             self.check_seed(&name, step, *how);
         }
         let Some(id) = &before.resource else { return };
-        let (diskless, before, now) = (before.diskless, before.copies, self.count(at, id));
+        let Before { diskless, apart, copies: before, .. } = before;
+        let now = self.count(at, id);
         if before.there > 0 && now.there == 0 {
             self.check.fail(1, format!("{name}: {step}: that was the last good copy"));
         }
@@ -269,7 +274,7 @@ impl World {
         let syncs = matches!(step, Step::Resize { .. } | Step::InvalidateRemote { .. })
             || relinks
             || diskless && matches!(step, Step::Adjust { .. });
-        if !syncs && !frozen && now.reached < before.reached && now.kept < wanted {
+        if !syncs && !frozen && !apart && now.reached < before.reached && now.kept < wanted {
             let text =
                 format!("{name}: {step}: {} good copies in use became {}", before.reached, now.reached);
             self.check.fail(7, text);
@@ -321,11 +326,22 @@ impl World {
         self.check.unheard.extend(unheard);
     }
 
+    /// A write was acknowledged. One on a box whose copy an operator has given up is given up, too.
+    pub(in crate::sim) fn note_written(&mut self, at: BoxId, id: VolumeId, content: Version) {
+        let has_leg = |a: &Assignment| a.id == id && a.legs.contains_key(&self.boxes[at].name);
+        if !self.check.given_up.contains(&(id.clone(), at)) || assignments(&self.check.durable).any(has_leg) {
+            self.check.written.insert(id, content);
+        }
+    }
+
     /// A volume is to go on with what one box has: what only others had is not missed.
     pub(in crate::sim) fn check_given_up(&mut self, txn: &Txn) {
         for change in txn {
             let Change::Put(Record::Assignment(a)) = change else { continue };
             let Some(on) = a.goes_on_with() else { continue };
+            let others = self.replicas(&a.id).filter(|(at, _)| &self.boxes[*at].name != on);
+            let others: Vec<_> = others.map(|(at, _)| (a.id.clone(), at)).collect();
+            self.check.given_up.extend(others);
             let lv =
                 self.replicas(&a.id).find(|(at, _)| &self.boxes[*at].name == on).map(|(_, lv)| lv.backing);
             if let Some(replica) = lv.and_then(|lv| self.kernels.replica(lv)) {

@@ -138,7 +138,9 @@ impl Checker {
             strange = Some(format!("request {seed} is carried out twice"));
         }
         // Who was told that it may or may not be made is not lied to.
-        let open = |a: &&mut Asked| !a.granted && !a.refused && Some(a.seed.as_str()) == seed;
+        // One that was granted since may still reach a leader of old, whose commit will fail.
+        let is_late = stamp.epoch < stamp_of(&self.durable).epoch;
+        let open = |a: &&mut Asked| (!a.granted || is_late) && !a.refused && Some(a.seed.as_str()) == seed;
         let asked = self.asked.values_mut().find(open);
         match asked {
             None => strange = strange.or(wished.first().map(|c| format!("nobody asked for {c:?}"))),
