@@ -183,7 +183,10 @@ impl World {
         };
         let linked = |r: &Record| matches!(r, Record::Removal(removal) if removal.is_linked());
         let leaving = self.check.durable.values().any(linked);
-        let saved = |a: &Assignment| self.replicas(&a.id).any(|(on, lv)| !hit(on, lv) && good(&a.id, on, lv));
+        let saved = |a: &Assignment| {
+            let mut kept = self.replicas(&a.id).filter(|(on, _)| a.legs.contains_key(&self.boxes[*on].name));
+            kept.any(|(on, lv)| !hit(on, lv) && good(&a.id, on, lv))
+        };
         !leaving
             && kept(&self.check.durable).all(saved)
             && self.is_told_of_meta()
