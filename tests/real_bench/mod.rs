@@ -247,7 +247,7 @@ impl Bench for RealBench {
         let vg = lv::vg_name(pool);
         sh(&format!("vgremove -qq -y {vg}"));
         for device in self.disks() {
-            sh(&format!("blkdiscard -z {device}"));
+            self.clean(&device, Spoil::FileSystem);
         }
     }
 }

@@ -252,7 +252,9 @@ fn taken(e: &Evidence) -> Option<Standing> {
     match (&e.udev, &e.probe) {
         (Opinion::Found(a), Opinion::Found(b)) if a == b => foreign(with_partitions(a, e)),
         (Opinion::Found(a), Opinion::Found(b)) => foreign(format!("{a} (udev), {b} (probe)")),
-        (Opinion::Found(a), Opinion::Clean) => unsure(format!("udev finds {a}, the probe nothing")),
+        (Opinion::Found(a), Opinion::Clean) => {
+            unsure(format!("udev finds {a}, the probe nothing; udevadm trigger has it look again"))
+        }
         // udev knows signatures only.
         (Opinion::Clean, Opinion::Found(b)) => foreign(b.clone()),
         (Opinion::Found(a), Opinion::Unsure(why)) => foreign(format!("{a} (udev); probe: {why}")),
@@ -411,7 +413,10 @@ mod tests {
     fn two_probes_that_disagree_are_both_named() {
         let mut e = blank();
         e.udev = Opinion::Found("ext4".into());
-        assert_eq!(standing(&e).to_string(), "left alone: udev finds ext4, the probe nothing");
+        assert_eq!(
+            standing(&e).to_string(),
+            "left alone: udev finds ext4, the probe nothing; udevadm trigger has it look again"
+        );
         e.probe = Opinion::Found("xfs".into());
         assert_eq!(standing(&e).to_string(), "foreign: ext4 (udev), xfs (probe)");
     }
