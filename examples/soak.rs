@@ -65,8 +65,8 @@ fn main() -> ExitCode {
         seeds as f64 / seconds / threads as f64
     );
     println!(
-        "{} events, {} steps, {} wishes granted, {} refused; a takeover forked the store in {} runs, {} ended in a split brain",
-        done.events, done.steps, done.granted, done.refused, done.forked, done.split
+        "{} events, {} steps, {} wishes granted, {} refused; a takeover forked the store in {} runs, {} ended in a split brain, {} needed a takeover in the end",
+        done.events, done.steps, done.granted, done.refused, done.forked, done.split, done.helped
     );
     let mut kinds: BTreeMap<Kind, Vec<Failure>> = BTreeMap::new();
     for failure in failed.into_inner().unwrap_or_else(PoisonError::into_inner) {

@@ -18,7 +18,7 @@ pub mod state;
 mod stop;
 mod table;
 
-pub use health::{advice, health, volume_health, waits_for};
+pub use health::{NO_MAJORITY, advice, health, volume_health, waits_for};
 pub use here::{down_here, open_here};
 pub use leg::{check_words, disk_word, kind_word, links_words, sync_done_hundredths};
 pub use pending::pending;

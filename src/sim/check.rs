@@ -59,8 +59,10 @@ pub struct Checker {
     pub pulled: BTreeSet<String>,
     /// The run has ended so.
     pub split: bool,
-    /// Boxes of which a disk was pulled.
-    pub pulled_from: BTreeSet<BoxId>,
+    /// In the end nobody led without the takeover that `health` asked for.
+    pub helped: bool,
+    /// Boxes of which a disk was pulled or broke: it is there again in the end.
+    pub may_return: BTreeSet<BoxId>,
     /// The newest durable wishes and assignments.
     pub durable: Records,
     /// The newest write to each volume that its writer was told of.
@@ -266,7 +268,6 @@ impl World {
 
     /// See [`Checker::pulled`].
     pub(super) fn note_pulled(&mut self, at: BoxId) {
-        self.check.pulled_from.insert(at);
         let name = &self.boxes[at].name;
         let used = volumes(&self.check.durable).filter(|v| v.primary.as_ref() == Some(name));
         let used = used.filter_map(|v| assignments(&self.check.durable).find(|a| a.id == v.id));

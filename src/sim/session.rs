@@ -333,6 +333,9 @@ impl World {
                 if matches!(command, Command::Pull(..)) {
                     self.note_pulled(at);
                 }
+                if !matches!(command, Command::Wipe(..)) {
+                    self.check.may_return.insert(at);
+                }
                 let now = self.now_ms;
                 let storage = &mut self.boxes[at].storage;
                 storage.now_ms = now;

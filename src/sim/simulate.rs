@@ -88,6 +88,8 @@ pub struct Done {
     pub forked: u64,
     /// Runs that ended in a split brain which DRBD 8.4 cannot rule out.
     pub split: u64,
+    /// Runs that needed an operator's takeover when the faults had stopped.
+    pub helped: u64,
 }
 
 impl Done {
@@ -99,6 +101,7 @@ impl Done {
         self.refused += other.refused;
         self.forked += other.forked;
         self.split += other.split;
+        self.helped += other.helped;
     }
 }
 
@@ -165,6 +168,7 @@ fn done(world: &World) -> Done {
         refused,
         forked: world.check.forked.into(),
         split: world.check.split.into(),
+        helped: world.check.helped.into(),
     }
 }
 

@@ -183,7 +183,7 @@ impl Node {
             Message::Ask(request) => self.asked(from, &request, None),
             Message::AskAgain { request, since } => self.asked(from, &request, Some(since)),
             Message::Vote(message) => self.vote_message(from, message),
-            Message::Answer { seed, result } => self.answered(&seed, result),
+            Message::Answer { seed, result } => self.answered(&from, &seed, result),
         }
     }
 

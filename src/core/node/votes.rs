@@ -247,7 +247,9 @@ impl Node {
     fn caught_up(&self) -> Vec<VolumeId> {
         let behind = self.votes.kept.iter().filter(|(_, vote)| vote.behind).map(|(id, _)| id);
         let counts = |copy: &OwnCopy<'_>| {
-            let is_apart = copy.is_alone() || copy.resource.is_some_and(|r| !r.split.is_empty());
+            let is_apart = copy.is_alone()
+                || copy.disk() == Some(DiskState::Consistent)
+                || copy.resource.is_some_and(|r| !r.split.is_empty());
             self.leads() && copy.disk() == Some(DiskState::UpToDate)
                 || self.adrift && is_apart
                 || self.leader.is_none() && copy.resource.is_some_and(would_lead_unasked)

@@ -156,8 +156,11 @@ impl Node {
         self.answer(Asker::Here { ticket }, Err(Refusal::new(refusal.errno, text)));
     }
 
-    /// The leader answered a request that was made here.
-    pub(super) fn answered(&mut self, seed: &str, result: Result<(), Refusal>) {
+    /// A leader answered a request that was made here. What one of before refuses, the next may have granted.
+    pub(super) fn answered(&mut self, by: &BoxName, seed: &str, result: Result<(), Refusal>) {
+        if result.is_err() && self.leader.as_ref() != Some(by) {
+            return;
+        }
         if let Some(ticket) = self.writes.waiting.iter().find(|w| w.request.seed == seed).map(|w| w.ticket) {
             self.answer(Asker::Here { ticket }, result);
         }

@@ -148,7 +148,8 @@ fn keep_voters(own: &Own<'_>) -> Option<Next> {
     let Some((_, device)) = own.running() else {
         return own.lvs.as_ref().is_ok_and(|lvs| lvs.make.is_empty()).then(|| Next::Do(by_old_file(own)));
     };
-    (device.quorum == Some(false)).then(|| Next::Wait(WaitsFor::InStep(away.on.clone())))
+    let is_unsure = device.disk == DiskState::UpToDate && device.quorum == Some(false);
+    is_unsure.then(|| Next::Wait(WaitsFor::InStep(away.on.clone())))
 }
 
 /// It may be Primary there.
@@ -192,6 +193,11 @@ fn bring_up(own: &Own<'_>) -> Option<Next> {
     }
     if is_stale(own) {
         steps.push(Step::WriteConf { resource: own.name(), text: here.conf(a, drbd) });
+    }
+    // DRBD gives up each link to a copy that is smaller than the others have become.
+    let larger = grow(own).filter(|next| matches!(next, Next::Do(_)) && steps.is_empty());
+    if larger.is_some() && !is_behind(own) && differs(own) {
+        return larger;
     }
     if is_behind(own) || is_detached(own) || differs(own) {
         steps.push(Step::Adjust { resource: own.name(), forget: forgotten(own) });
@@ -305,7 +311,8 @@ fn begin_again(own: &Own<'_>) -> Option<Next> {
     let its = here.world.current(leader).and_then(|report| report.resource(&a.resource)?.devices.get(&0));
     let is_good = its.is_some_and(|device| device.disk == DiskState::UpToDate);
     let (pool, lv) = lv_of(here, a, leg, 0).filter(|_| is_split && is_good)?;
-    let down = Step::Down { resource: own.name(), minor: a.minor, only: Only::Closed };
+    // Not if it has reached the leader by then.
+    let down = Step::Down { resource: own.name(), minor: a.minor, only: Only::Unused };
     Some(Next::Do(vec![down, Step::RemoveLv { lv: lv_ref(pool, lv) }]))
 }
 

@@ -40,6 +40,10 @@ use crate::core::{
 /// In place of any advice to go on without other boxes.
 const EARLY: &str = "holdfast has just started here and has heard no other box yet: look again in 20 seconds";
 
+/// How the line ends that asks for an order though no box is away.
+pub const NO_MAJORITY: &str = "all boxes are there, and no copy of the cluster's own state gets a majority; writes are refused; \
+    plug in what disks are missing, or: `holdfast takeover` on this box";
+
 /// All problems that this box knows of; none of them is "still syncing". Empty: `ok`.
 pub fn health(view: &View) -> Vec<String> {
     if let Some(removed) = &view.removed {
@@ -145,10 +149,15 @@ fn leader(view: &View) -> Option<String> {
         ));
     }
     if view.intent.meta().is_some_and(|meta| meta.elects(&view.intent.members, drbd)) {
+        // Votes are divided (8.4), or too many copies lack their disks.
+        let all_there = view.intent.members.keys().all(|name| view.alive.contains(name));
+        if all_there && view.takeover.first().is_some_and(|line| !line.starts_with("no: ")) {
+            return Some(format!("no leader: {last} led last; {NO_MAJORITY}"));
+        }
         if is_elected_now(view) {
             return Some(format!(
                 "no leader: {last} led last; writes are refused until the boxes have made one of them the leader, which takes some \
-                 seconds"
+                 seconds; if this stays, see health on each box"
             ));
         }
         let boxes = if view.intent.meta().is_some_and(|meta| meta.fenced) {

@@ -41,8 +41,6 @@ pub(in crate::sim) struct Before {
     foreign: bool,
     /// This box's kernel had no copy of it.
     diskless: bool,
-    /// It is a copy of the cluster's own state that DRBD does not connect any more.
-    apart: bool,
 }
 
 /// Good copies of a volume.
@@ -145,9 +143,8 @@ impl World {
         let resource = self.wanted(step);
         let copies = resource.as_ref().map_or(Copies::default(), |id| self.count(at, id));
         let found = resource_of(step).and_then(|name| self.kernels.look(at, name));
-        let apart = found.as_ref().is_some_and(|found| found.name == META_NAME && !found.split.is_empty());
         let diskless = found.is_none_or(|found| found.disk() == Some(DiskState::Diskless));
-        Before { resource, copies, diskless, apart, foreign: self.is_foreign(at, step) }
+        Before { resource, copies, diskless, foreign: self.is_foreign(at, step) }
     }
 
     /// The step would write where somebody else's data is, and has been for long.
@@ -254,7 +251,7 @@ impl World {
             self.check_seed(&name, step, *how);
         }
         let Some(id) = &before.resource else { return };
-        let Before { diskless, apart, copies: before, .. } = before;
+        let Before { diskless, copies: before, .. } = before;
         let now = self.count(at, id);
         if before.there > 0 && now.there == 0 {
             self.check.fail(1, format!("{name}: {step}: that was the last good copy"));
@@ -274,7 +271,7 @@ impl World {
         let syncs = matches!(step, Step::Resize { .. } | Step::InvalidateRemote { .. })
             || relinks
             || diskless && matches!(step, Step::Adjust { .. });
-        if !syncs && !frozen && !apart && now.reached < before.reached && now.kept < wanted {
+        if !syncs && !frozen && now.reached < before.reached && now.kept < wanted {
             let text =
                 format!("{name}: {step}: {} good copies in use became {}", before.reached, now.reached);
             self.check.fail(7, text);

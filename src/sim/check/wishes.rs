@@ -19,8 +19,6 @@ use crate::{
 pub(super) struct Asked {
     pub(super) wish: Wish,
     pub(super) seed: String,
-    /// The newest commit that carries it out: one that was lost with its leader may be made again.
-    pub(super) by: Option<Stamp>,
     pub(super) answered: bool,
     /// Answered, and surely not done.
     pub(super) refused: bool,
@@ -43,7 +41,6 @@ impl Checker {
             Asked {
                 wish: request.wish.clone(),
                 seed: request.seed.clone(),
-                by: None,
                 answered: false,
                 refused: false,
                 granted: false,
@@ -138,14 +135,11 @@ impl Checker {
             strange = Some(format!("request {seed} is carried out twice"));
         }
         // Who was told that it may or may not be made is not lied to.
-        // One that was granted since may still reach a leader of old, whose commit will fail.
-        let is_late = stamp.epoch < stamp_of(&self.durable).epoch;
-        let open = |a: &&mut Asked| (!a.granted || is_late) && !a.refused && Some(a.seed.as_str()) == seed;
-        let asked = self.asked.values_mut().find(open);
+        let open = |a: &&Asked| !a.granted && !a.refused && Some(a.seed.as_str()) == seed;
+        let asked = self.asked.values().find(open);
         match asked {
             None => strange = strange.or(wished.first().map(|c| format!("nobody asked for {c:?}"))),
             Some(asked) => {
-                asked.by = Some(stamp);
                 let other = wished.iter().find(|change| !explains(&asked.wish, id_of(&asked.seed), change));
                 strange =
                     strange.or(other.map(|change| format!("{:?} does not ask for {change:?}", asked.wish)));
@@ -160,24 +154,20 @@ impl Checker {
 
     /// Somebody was answered.
     pub fn answered(&mut self, ticket: u64, result: &Result<(), Refusal>) {
-        let durable = stamp_of(&self.durable);
         let Some(asked) = self.asked.get_mut(&ticket) else { return };
         asked.answered = true;
         asked.granted = result.is_ok();
         asked.refused = result.as_ref().is_err_and(|refusal| refusal.errno != Errno::TimedOut);
-        let (wish, seed, by, since) = (asked.wish.clone(), asked.seed.clone(), asked.by, asked.since);
-        match (result, by) {
-            (Ok(()), Some(by)) if by > durable => {
-                self.fail(3, format!("{wish:?} was answered before its commit {by:?} was durable"));
-            }
+        let (wish, seed, since) = (asked.wish.clone(), asked.seed.clone(), asked.since);
+        match result {
             // It was so when it was looked at, which was after it was asked.
-            (Ok(()), _) if !was_done(&self.durable, &seed) && !self.was_so(since, &wish, id_of(&seed)) => {
-                self.fail(3, format!("{wish:?} was granted and is not so"));
+            Ok(()) if !was_done(&self.durable, &seed) && !self.was_so(since, &wish, id_of(&seed)) => {
+                self.fail(3, format!("{wish:?} was granted and is not durable"));
             }
-            (Err(refusal), _) if refusal.errno != Errno::TimedOut && was_done(&self.durable, &seed) => {
+            Err(refusal) if refusal.errno != Errno::TimedOut && was_done(&self.durable, &seed) => {
                 self.fail(3, format!("{wish:?} was refused ({refusal}) and is committed"));
             }
-            (Ok(()) | Err(_), _) => {}
+            Ok(()) | Err(_) => {}
         }
     }
 

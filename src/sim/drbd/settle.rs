@@ -6,7 +6,7 @@ use super::{
     disk::Md,
     types::BoxId,
 };
-use crate::core::model::drbd::{DiskState, ReplicationState, Role};
+use crate::core::model::drbd::{ConnectionState, DiskState, ReplicationState, Role};
 
 /// More rounds than any change needs.
 const ROUNDS: usize = 12;
@@ -135,7 +135,7 @@ impl Cluster {
     }
 
     /// Who is connected to a Primary (one with quorum) only by way of others misses its writes.
-    fn outdate_weak(&mut self, world: &World) -> bool {
+    fn outdate_weak(&mut self, world: &mut World) -> bool {
         let mut any = false;
         let primaries: Vec<BoxId> = self
             .nodes
@@ -145,6 +145,12 @@ impl Cluster {
             .collect();
         for primary in primaries.into_iter().filter(|at| !self.waits(*at)).collect::<Vec<_>>() {
             for at in self.component(primary, world).into_iter().filter(|at| *at != primary) {
+                // 9: asked by way of others, it pings the Primary first (`process_twopc` in drbd_receiver.c).
+                let is_up = |from, to| self.nodes[&from].link_to(to).is_some_and(|link| link.is_up());
+                if world.nine && is_up(at, primary) && !is_up(primary, at) {
+                    self.drop_end(at, primary, ConnectionState::Connecting, world);
+                    any = true;
+                }
                 let Some(node) = self.nodes.get_mut(&at) else { continue };
                 if node.link_to(primary).is_some_and(|link| link.is_up()) || node.role == Role::Primary {
                     continue;

@@ -1,11 +1,14 @@
 //! The end of a run: the faults stop, and the cluster has to come to rest with all that it acknowledged.
 
 use crate::{
-    core::model::{
-        intent::{Assignment, Intent, Leg, Record, Volume},
-        names::{BoxName, VolumeId},
-        numbers::META_NAME,
-        wish::Wish,
+    core::{
+        model::{
+            intent::{Assignment, Intent, Leg, Record, Volume},
+            names::{BoxName, VolumeId},
+            numbers::META_NAME,
+            wish::Wish,
+        },
+        status::{NO_MAJORITY, health},
     },
     sim::{
         check::{assignments, kept},
@@ -33,6 +36,7 @@ pub fn finish(session: &mut Session) {
     world.run(ANSWERED_WITHIN_MS);
     take_over(world);
     join_again(world);
+    end_tie(world);
     if world.check.forked {
         clear_away(world);
     }
@@ -107,9 +111,24 @@ fn take_over(world: &mut World) {
         .collect();
     if let [at] = left[..] {
         world.run(ANSWERED_WITHIN_MS);
-        world.wish(at, "takeover", Wish::TakeOver(world.boxes[at].name.clone()));
-        world.run(ANSWERED_WITHIN_MS);
+        order_takeover(world, at);
     }
+}
+
+/// All is there that will be, and `health` asks for an order.
+fn end_tie(world: &mut World) {
+    let asks = |at: &BoxId| {
+        world.view(*at).is_some_and(|view| health(&view).iter().any(|line| line.ends_with(NO_MAJORITY)))
+    };
+    if let Some(at) = (0..world.boxes.len()).filter(|_| world.leader().is_none()).find(asks) {
+        order_takeover(world, at);
+    }
+}
+
+fn order_takeover(world: &mut World, at: BoxId) {
+    world.check.helped = true;
+    world.wish(at, "takeover", Wish::TakeOver(world.boxes[at].name.clone()));
+    world.run(ANSWERED_WITHIN_MS);
 }
 
 /// Boxes that were taken in and were not told so ask again, with the same token; one that was told so in the
@@ -273,7 +292,8 @@ fn nothing_is_left(world: &mut World) {
         let machine = world.boxes.iter().find(|machine| machine.name == removal.on);
         let group = removal.leg.pool.as_ref().zip(machine);
         let away = group.is_some_and(|(pool, machine)| !machine.storage.there(pool));
-        if removal.is_linked() || !away {
+        let holds_up = removal.is_linked() && assignments(durable).any(|a| a.id == removal.id);
+        if holds_up || !away {
             wrong.push(format!("{key} is still there"));
         }
     }
@@ -285,7 +305,7 @@ fn nothing_is_left(world: &mut World) {
         let gave_up = durable
             .values()
             .any(|r| matches!(r, Record::Disk(w) if w.on == machine.name && w.pool.is_none()))
-            && world.check.pulled_from.contains(&at);
+            && world.check.may_return.contains(&at);
         for lv in machine.storage.groups.values().flatten() {
             let wanted = |id: &VolumeId, life: u32| {
                 let all = assignments(durable).chain(kept(durable));
