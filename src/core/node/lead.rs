@@ -250,6 +250,8 @@ impl Node {
             "the meta resource lost its quorum"
         } else if meta.is_some_and(|meta| self.keeps_others_out(meta)) {
             "the other copies of the meta resource cannot connect while it is Primary here"
+        } else if !self.intent.members.contains_key(&self.me) {
+            "the store that it opened says that it was removed"
         } else if gone {
             "the meta resource has no copy in reach"
         } else if frozen && lost {

@@ -232,14 +232,17 @@ fn is_moved(here: &Here<'_>, a: &Assignment, file: &ConfFile, drbd: DrbdVersion)
     hex::crc(&text) != file.crc && res_file::crc_but_addresses(&text) == file.crc_but_addresses
 }
 
-/// What is due where the box is to go on without its copy, as long as its own file names that. None: all
+/// What is due where the box is to go on without its copy, as long as its own file or kernel has that. None: all
 /// others are known to have what is in it, and the kernel may let go of it.
 fn keep_copy(own: &Own<'_>) -> Option<Next> {
     let Own { here, a, leg, .. } = *own;
     let file = own.file?;
     let mut removals = here.world.intent.removals_of(&a.id).map(|(_, l)| l).filter(|l| l.is_linked());
     let removal = removals.find(|l| &l.on == here.me)?;
-    if leg.pool.is_some() || !file.has_disk(leg.node_id) || is_lost_for_good(here, removal) {
+    // The file may be without it already, and the kernel have kept it.
+    let has_it =
+        file.has_disk(leg.node_id) || own.resource.is_some_and(|r| r.disk() == Some(DiskState::UpToDate));
+    if leg.pool.is_some() || !has_it || is_lost_for_good(here, removal) {
         return None;
     }
     let (Some(vgs), Some(pool)) = (here.report.vgs.known(), &removal.leg.pool) else {
@@ -281,7 +284,7 @@ fn keep_copy(own: &Own<'_>) -> Option<Next> {
 fn readdress_copy(own: &Own<'_>, removal: &Removal, file: &ConfFile) -> Option<Vec<Step>> {
     let mut with_copy = own.a.clone();
     with_copy.legs.insert(own.here.me.clone(), removal.leg.clone());
-    is_moved(own.here, &with_copy, file, own.drbd).then(|| {
+    (!file.has_disk(own.leg.node_id) || is_moved(own.here, &with_copy, file, own.drbd)).then(|| {
         let text = own.here.conf(&with_copy, own.drbd);
         let adjust = Step::Adjust { resource: own.name(), forget: Vec::new() };
         vec![Step::WriteConf { resource: own.name(), text }, adjust]
@@ -323,7 +326,7 @@ fn readdress(own: &Own<'_>) -> Option<Vec<Step>> {
     let Own { here, a, drbd, .. } = *own;
     let file = own.file.filter(|file| here.adrift && a.is_meta() && file.crc != own.crc)?;
     let text = here.conf(a, drbd);
-    let is_idle = own.resource.is_some_and(|r| r.role == Role::Secondary);
+    let is_idle = own.resource.is_some_and(|r| r.role == Role::Secondary || r.is_frozen_by("fencing"));
     let are_heard = a.legs.len() > 1 && a.legs.keys().all(|on| here.world.alive.contains(on));
     let is_known = stands_alone(here, a) || is_idle && are_heard;
     let forget = if is_known { forgotten(own) } else { Vec::new() };
