@@ -148,7 +148,7 @@ pub(super) fn kept(records: &Records) -> impl Iterator<Item = &Assignment> {
 }
 
 /// It knows what it has granted, and may grant it.
-fn knows_votes(machine: &Machine, id: &VolumeId) -> bool {
+pub(super) fn knows_votes(machine: &Machine, id: &VolumeId) -> bool {
     machine.votes.get(id).is_some_and(|vote| vote.known)
 }
 

@@ -134,22 +134,22 @@ fn keep_old_file(own: &Own<'_>) -> Option<Next> {
     Some(readdress(own).or_else(as_it_is).map_or(Next::Wait(WaitsFor::Leader), Next::Do))
 }
 
-/// DRBD 9: a copy was added as this box went away, and the box that went on may have been written alone. Now
-/// that one is away. By the new file this copy and the empty one would be a majority.
+/// DRBD 9: a copy was added as this box went away, and the box that went on may have been written alone. By
+/// the new file this copy and the empty one would be a majority: first it needs one by the old file.
 fn keep_voters(own: &Own<'_>) -> Option<Next> {
     let Own { here, a, .. } = *own;
     let file = own.file.filter(|file| own.drbd.is_9() && !a.is_meta() && file.has_disk(own.leg.node_id))?;
     let copies = || Replica::copies(&here.world, a).filter(|copy| copy.on != here.me);
     copies().find(|copy| !file.has_disk(copy.leg.node_id))?;
-    let away = copies().find(|copy| file.has_disk(copy.leg.node_id) && !copy.is_heard())?;
-    if !a.born || copies().any(|copy| copy.is_up_to_date()) {
+    let other = copies().find(|copy| file.has_disk(copy.leg.node_id))?;
+    if !a.born || has_good_elsewhere(here, a) {
         return None;
     }
     let Some((_, device)) = own.running() else {
         return own.lvs.as_ref().is_ok_and(|lvs| lvs.make.is_empty()).then(|| Next::Do(by_old_file(own)));
     };
     let is_unsure = device.disk == DiskState::UpToDate && device.quorum == Some(false);
-    is_unsure.then(|| Next::Wait(WaitsFor::InStep(away.on.clone())))
+    is_unsure.then(|| Next::Wait(WaitsFor::InStep(other.on.clone())))
 }
 
 /// It may be Primary there.

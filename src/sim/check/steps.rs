@@ -326,8 +326,16 @@ impl World {
     /// A write was acknowledged. One on a box whose copy an operator has given up is given up, too.
     pub(in crate::sim) fn note_written(&mut self, at: BoxId, id: VolumeId, content: Version) {
         let has_leg = |a: &Assignment| a.id == id && a.legs.contains_key(&self.boxes[at].name);
-        if !self.check.given_up.contains(&(id.clone(), at)) || assignments(&self.check.durable).any(has_leg) {
-            self.check.written.insert(id, content);
+        let a = assignments(&self.check.durable).find(|a| has_leg(a));
+        if a.is_none() && self.check.given_up.contains(&(id.clone(), at)) {
+            return;
+        }
+        // Without a quorum both sides can be written: that ends in a split brain, which is seen.
+        let has_quorum = self.version.is_9() && a.is_some_and(|a| a.legs.len() > 2);
+        let before = self.check.written.insert(id, content);
+        if has_quorum && before.is_some_and(|before| !self.kernels.descends(content, before)) {
+            self.check
+                .fail(8, format!("{} writes on a copy that lacks what was written", self.boxes[at].name));
         }
     }
 

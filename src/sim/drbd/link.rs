@@ -170,6 +170,13 @@ impl Cluster {
         if (&one.options.secret, &one.options.same) != (&other.options.secret, &other.options.same) {
             return self.give_up(a, b, world);
         }
+        // "The peer is configured to be diskless but presents ..." (`receive_state` in drbd_receiver.c).
+        let presents = |at: &Node, peer: BoxId, there: &Node| {
+            at.link_to(peer).is_some_and(|link| link.client) && there.disk > DiskState::Diskless
+        };
+        if world.nine && (presents(one, b, other) || presents(other, a, one)) {
+            return self.give_up(a, b, world);
+        }
         if world.nine && self.must_wait(a, b, world) {
             return self.try_soon(a, b, world);
         }

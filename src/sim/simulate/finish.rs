@@ -11,8 +11,9 @@ use crate::{
         status::{NO_MAJORITY, health},
     },
     sim::{
-        check::{assignments, kept},
+        check::{assignments, kept, knows_votes},
         drbd::BoxId,
+        machine::Machine,
         net::pair,
         session::Session,
         world::World,
@@ -115,8 +116,14 @@ fn take_over(world: &mut World) {
     }
 }
 
-/// All is there that will be, and `health` asks for an order.
+/// A copy of the cluster's own state has lost its disk, or (8.4) a box its votes, and `health` asks for an order.
 fn end_tie(world: &mut World) {
+    let Some(meta) = assignments(&world.check.durable).find(|a| a.is_meta()) else { return };
+    let has_copy = |on: &BoxName| world.replicas(&meta.id).any(|(at, _)| world.boxes[at].name == *on);
+    let has_votes = |machine: &Machine| machine.mind.is_none() || knows_votes(machine, &meta.id);
+    if meta.replicas().all(has_copy) && (!meta.fenced || world.boxes.iter().all(has_votes)) {
+        return;
+    }
     let asks = |at: &BoxId| {
         world.view(*at).is_some_and(|view| health(&view).iter().any(|line| line.ends_with(NO_MAJORITY)))
     };
