@@ -1,14 +1,7 @@
 //! `holdfast init`: decides what the new cluster is and writes it into this box's own store. The daemon
 //! builds it.
 
-use std::{
-    collections::BTreeMap,
-    fs,
-    path::Path,
-    sync::Arc,
-    thread::sleep,
-    time::{Duration, Instant},
-};
+use std::{collections::BTreeMap, path::Path, sync::Arc};
 
 use super::{Args, Failure, Outcome, fail, network, say, start};
 use crate::{
@@ -28,8 +21,6 @@ use crate::{
     own_store::{self, Identity, Local},
     random,
 };
-
-const LEADS_WITHIN: Duration = Duration::from_secs(60);
 
 /// Founds a cluster with this box as its only member so far.
 pub(super) fn run(args: &Args) -> Outcome {
@@ -73,22 +64,12 @@ pub(super) fn run(args: &Args) -> Outcome {
     own_store::create(args.state_dir(), &local)?;
     say(format_args!("cluster {} is founded: {name} at {address}, first disk {}", cluster.name, disk.device));
     start(args, "start it with:            systemctl enable --now holdfast")?;
-    wait_for_lead(args.mount());
     say(
         "other blank disks, here and on boxes that join, become part of pool main by themselves, until you say",
     );
     say("                          echo none > /cluster/pools/main/claim");
     say("then, for each other box: cat /cluster/token, and there: holdfast join TOKEN");
     Ok(())
-}
-
-/// Where the daemon was started: no box can join before this one leads. If it does not, `health` says why.
-fn wait_for_lead(tree: &Path) {
-    let begun = Instant::now();
-    let has_none = || fs::read_to_string(tree.join("leader")).is_ok_and(|leader| leader.trim() == "-");
-    while has_none() && begun.elapsed() < LEADS_WITHIN {
-        sleep(Duration::from_millis(250));
-    }
 }
 
 /// The disk that was named, if it is blank; without a name, what could be named.

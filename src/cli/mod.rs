@@ -19,12 +19,13 @@ mod takeover;
 mod wait;
 
 use std::{
-    fmt,
+    fmt, fs,
     io::{ErrorKind, Write},
     path::{Path, PathBuf},
     process::ExitCode,
     sync::OnceLock,
-    time::Duration,
+    thread::sleep,
+    time::{Duration, Instant},
 };
 
 use lexopt::prelude::*;
@@ -103,6 +104,8 @@ Options, after the command:
 Exit codes: 0 done, 1 failed (one sentence on standard error says why), 2 used wrongly.
 ";
 
+/// A box that has just started has a leader by then, also a slow one.
+const LEADS_WITHIN: Duration = Duration::from_secs(60);
 /// Longer than systemd itself waits for it.
 const START_WITHIN: Duration = Duration::from_secs(100);
 
@@ -131,9 +134,9 @@ impl<E: std::error::Error> From<E> for Failure {
 /// The tree, or a part of it, that is not there.
 fn unreadable(path: &Path, error: &std::io::Error) -> Failure {
     let path = path.display();
-    let text = format!(
-        "{path} cannot be read ({error}): is the daemon running? systemctl status holdfast; in a sandbox, add --mount DIR/BOX"
-    );
+    let sandbox = if Path::new(MOUNT).exists() { "" } else { "; in a sandbox, add --mount DIR/BOX" };
+    let text =
+        format!("{path} cannot be read ({error}): is the daemon running? systemctl status holdfast{sandbox}");
     Failure { text, code: 1 }
 }
 
@@ -167,6 +170,11 @@ fn start(args: &Args, how: &str) -> Outcome {
     match systemctl(&["start", "holdfast"]) {
         Ok(_) => say("the daemon runs, and will after each boot"),
         Err(error) => return fail(format!("the daemon does not start: {error}; see journalctl -u holdfast")),
+    }
+    // No box can join before one leads, and until then `status` looks alarming. If none does, `health` says why.
+    let (begun, leader) = (Instant::now(), args.mount().join("leader"));
+    while fs::read_to_string(&leader).is_ok_and(|name| name.trim() == "-") && begun.elapsed() < LEADS_WITHIN {
+        sleep(Duration::from_millis(250));
     }
     Ok(())
 }

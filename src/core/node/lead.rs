@@ -49,6 +49,9 @@ const CONSISTENT_MS: u64 = 2_000;
 const ADRIFT_MS: u64 = 15_000;
 /// A box that is to be emptied and goes away is given up after that.
 const DRAIN_AWAY_S: u64 = 30;
+/// So long before a box is given up the other copies ask for votes (8.4): then all have them, and are healed
+/// in their order.
+const VOTES_MS: u64 = 3_000;
 /// A leader whose meta resource is frozen for so long (8.4) cannot commit, and gives up.
 const FROZEN_MS: u64 = 4_000;
 
@@ -493,6 +496,16 @@ impl Node {
         if !txn.is_empty() {
             self.commit(txn, Vec::new());
         }
+    }
+
+    /// That box is given up, or will be in a moment.
+    pub(super) fn is_about_given_up(&self, name: &BoxName) -> bool {
+        let due_ms = || {
+            let (since_ms, _) = self.leadership.silent.get(name)?;
+            let after_s = given_up_after_s(&self.intent, self.intent.members.get(name)?)?;
+            Some(since_ms.saturating_add(after_s.saturating_mul(1_000)))
+        };
+        self.world().is_given_up(name) || due_ms().is_some_and(|due_ms| self.now_ms + VOTES_MS >= due_ms)
     }
 
     /// For who looks at it: when that will be, as this box counts.

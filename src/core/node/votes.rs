@@ -48,6 +48,8 @@ struct Counted {
 struct OwnCopy<'a> {
     other: &'a BoxName,
     resource: Option<&'a Resource>,
+    /// The other's box is given up, or about to be. Its copy is made elsewhere once it cannot win the votes any more.
+    is_left: bool,
 }
 
 impl OwnCopy<'_> {
@@ -79,7 +81,9 @@ impl OwnCopy<'_> {
             Some((ConnectionState::Connected, disk)) => {
                 matches!(disk, DiskState::Diskless | DiskState::Failed | DiskState::Detaching)
             }
-            Some(_) | None => self.is_primary() || self.resource.is_some_and(would_lead_unasked),
+            Some(_) | None => {
+                self.is_left || self.is_primary() || self.resource.is_some_and(would_lead_unasked)
+            }
         }
     }
 
@@ -127,7 +131,7 @@ impl Node {
         let other = self.sides(a).find(|name| *name != &self.me)?;
         let resource = self.mine().resource(&a.resource);
         let resource = resource.filter(|r| r.device().is_none_or(|d| d.minor == a.minor));
-        Some(OwnCopy { other, resource })
+        Some(OwnCopy { other, resource, is_left: self.is_about_given_up(other) })
     }
 
     /// The same, if boxes vote about it.

@@ -48,18 +48,23 @@ impl Replica<'_> {
         (untold || heard && !is_linked(world, &rest, drbd)).then_some(Blocker::Broken)
     }
 
+    /// The others go on without this leg now. 8.4: boxes that are not told yet could still let its copy go
+    /// on, unless they have voted for the other.
+    pub fn is_done_without(&self) -> bool {
+        let may_ask = self.a.fenced && self.has_copy() && (self.a.is_meta() || !self.is_heard());
+        self.can_be_done_without() && (!may_ask || self.is_outvoted())
+    }
+
     /// What is on a box that is given up cannot be newer than the others' copies: without it there was a
     /// majority, or there were votes. And all others are told now: a kernel that is not could make a majority
     /// of the old legs with this one when it is back.
-    pub fn is_done_without(&self) -> bool {
+    pub fn can_be_done_without(&self) -> bool {
         let mut rest = self.a.clone();
         rest.legs.remove(self.on);
         let Some(drbd) = rest.legs.keys().find_map(|other| self.world.current(other)?.drbd_version) else {
             return false;
         };
-        // 8.4: boxes that are not told could still make it the leader, unless they have voted for the other.
-        let is_outvoted = || !self.a.is_meta() || self.is_outvoted();
-        let elected = if drbd.is_9() { rest.legs.len() > 1 } else { self.a.fenced && is_outvoted() };
+        let elected = if drbd.is_9() { rest.legs.len() > 1 } else { self.a.fenced };
         let sure = !self.has_copy() || elected;
         sure && is_linked(&self.world, &rest, drbd) && self.blocker().is_none()
     }
