@@ -186,6 +186,20 @@ impl<'a> Replica<'a> {
             && self.world.reports.get(self.on).is_some_and(|report| report.alone.contains(&self.a.resource))
     }
 
+    /// Its box is away. By its last word the copy had its quorum from one whose disk had failed, and no other
+    /// was good (DRBD 9). That one gives the same quorum to an older copy that comes back.
+    pub fn leaned_on_a_failed_disk(&self) -> bool {
+        let said = self.world.reports.get(self.on).and_then(|report| report.resource(&self.a.resource));
+        let Some(resource) = said.filter(|_| !self.a.is_meta() && !self.is_heard()) else { return false };
+        let ran = |device: &Device| device.disk == DiskState::UpToDate && device.quorum == Some(true);
+        let has_failed = |peer: &Peer| {
+            peer.is_connected() && peer.device().is_some_and(|d| d.disk == DiskState::Diskless && !d.client)
+        };
+        resource.device_of(self.a.minor).is_some_and(ran)
+            && resource.peers.values().any(has_failed)
+            && !resource.peers.values().any(Peer::has_good_copy)
+    }
+
     /// A majority may be for this copy, whose box is away (8.4).
     pub fn may_have_votes(&self) -> bool {
         let may = |voter: &BoxName| {
@@ -218,7 +232,9 @@ impl<'a> Replica<'a> {
         let holds = |device: &Device| device.disk == DiskState::UpToDate && device.quorum != Some(false);
         let mut others = Self::copies(&self.world, self.a)
             .filter(|other| other.on != self.on && other.running().is_some_and(|(_, device)| holds(device)));
-        let Some(report) = self.report() else { return !self.was_alone() && others.next().is_some() };
+        let Some(report) = self.report() else {
+            return !self.was_alone() && !self.leaned_on_a_failed_disk() && others.next().is_some();
+        };
         let Some((resource, mine)) = self.running() else {
             // Nothing of it is up. What lies on its disk may be anything.
             let known = report.drbd.known().is_some() && report.vgs.known().is_some();

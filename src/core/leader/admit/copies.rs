@@ -280,7 +280,12 @@ fn go_on_with(
     };
     check_has_copy(a, on)?;
     let split = a.replicas().any(|other| other != on && are_split(world, a, on, other));
+    let leaving = world.intent.removals_of(&a.id).map(|(_, removal)| removal).filter(|l| l.is_linked());
+    let waited_for: Vec<_> =
+        leaving.filter(|l| Replica::new(world, a, &l.on, &l.leg).leaned_on_a_failed_disk()).collect();
     if !split
+        && waited_for.is_empty()
+        && !Replica::copies(world, a).any(|copy| copy.leaned_on_a_failed_disk())
         && newest_is_lost(world, a).is_none()
         && let Some(Replica { on: good, .. }) = Replica::copies(world, a).find(Replica::can_be_used)
     {
@@ -322,6 +327,7 @@ fn go_on_with(
         }
     }
     let (alone, mut txn) = go_on_alone(a, on);
+    txn.extend(waited_for.into_iter().map(|l| Change::Put(Record::Removal(l.clone().unlinked()))));
     if split {
         txn.extend(dropped::keep(world, a, on, request));
     }
