@@ -16,7 +16,7 @@ use super::{
 };
 use crate::core::{
     model::{
-        drbd::{DiskState, DrbdVersion, Peer, Role},
+        drbd::{DiskState, DrbdVersion, Peer, Resource, Role},
         hex,
         intent::{Assignment, Leg, Removal},
         res_file::{self, ConfFile},
@@ -187,6 +187,9 @@ fn is_detached(own: &Own<'_>) -> bool {
 /// The LVs, the .res file, and the kernel by that.
 fn bring_up(own: &Own<'_>) -> Option<Next> {
     let Own { here, a, drbd, .. } = *own;
+    if holds_given_up_copy(own) {
+        return Some(Next::Do(vec![Step::Down { resource: own.name(), minor: a.minor, only: Only::Closed }]));
+    }
     let mut steps = own.lvs.as_ref().map_or_else(|_| Vec::new(), |lvs| lvs.make.clone());
     if steps.is_empty() && is_detached(own) {
         steps.extend(refresh_lvs(here, &a.id, own.leg));
@@ -203,6 +206,19 @@ fn bring_up(own: &Own<'_>) -> Option<Next> {
         steps.push(Step::Adjust { resource: own.name(), forget: forgotten(own) });
     }
     (!steps.is_empty()).then_some(Next::Do(steps))
+}
+
+/// The box is to vote only, and its kernel has the copy that was given up. That is compared with no other, so
+/// `adjust` would never let go of it.
+fn holds_given_up_copy(own: &Own<'_>) -> bool {
+    let Own { here, a, leg, .. } = *own;
+    let is_idle = |r: &Resource| r.role == Role::Secondary && r.disk() == Some(DiskState::UpToDate);
+    let mut removals = here.world.intent.removals_of(&a.id);
+    leg.pool.is_none()
+        && !is_stale(own)
+        && own.resource.is_some_and(is_idle)
+        && removals.any(|(_, removal)| &removal.on == here.me && !removal.is_linked())
+        && has_good_elsewhere(here, a)
 }
 
 /// DRBD 9: node ids of legs that are gone. A copy that leaves is still linked.
