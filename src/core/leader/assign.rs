@@ -24,7 +24,7 @@ use crate::core::{
             Assignment, Change, Duty, Intent, Leg, META_BLOCK_BYTES, Member, Record, Removal, Txn, Volume,
         },
         names::{BoxName, PoolName, VolumeId, VolumeName},
-        numbers::{META_MINOR, META_NAME, META_PORT, META_SIZE, MINOR_FIRST, PORT_FIRST},
+        numbers::{META_MINOR, META_NAME, META_PORT, META_SIZE, Numbers, PORT_FIRST},
         options::Options,
         refusal::{Errno, Refusal},
         report::Report,
@@ -308,12 +308,10 @@ pub(super) fn first_assignment(
     let leaving =
         intent.removals.values().map(|l| l.minor).filter(|_| !mutant::is("give away minors that leave"));
     let kept = intent.trash.values().map(|removed| removed.assignment.minor);
-    let used: BTreeSet<u32> =
-        intent.assignments.values().map(|a| a.minor).chain(leaving).chain(kept).collect();
-    let last = MINOR_FIRST + u32::from(META_PORT - PORT_FIRST);
-    let port_of = |minor: u32| PORT_FIRST + u16::try_from(minor - MINOR_FIRST).unwrap_or(u16::MAX);
-    let is_free = |m: &u32| !used.contains(m) && !taken::are_numbers(world, volume, *m, port_of(*m));
-    let minor = (MINOR_FIRST..last).find(is_free).ok_or_else(|| {
+    let used: BTreeSet<u32> = leaving.chain(kept).collect();
+    let is_free =
+        |n: &Numbers| !used.contains(&n.minor) && !taken::are_numbers(world, volume, n.minor, n.port);
+    let Numbers { minor, port } = intent.unassigned_numbers().find(is_free).ok_or_else(|| {
         Refusal::new(
             Errno::NoSpace,
             format!(
@@ -323,7 +321,6 @@ pub(super) fn first_assignment(
             ),
         )
     })?;
-    let port = port_of(minor);
     let resource = free_name(world, &volume.name);
     Ok(Assignment {
         id: volume.id.clone(),
@@ -386,12 +383,13 @@ fn end_check(world: &World<'_>, a: &mut Assignment) {
 /// in the trash, or be somebody else's.
 fn free_name(world: &World<'_>, name: &VolumeName) -> String {
     let intent = world.intent;
-    let kept = intent.trash.values().map(|removed| &removed.assignment);
-    let taken: BTreeSet<&str> =
-        intent.assignments.values().chain(kept).map(|a| a.resource.as_str()).collect();
+    let is_ours = |name: &str| {
+        intent.assignment_of(name).is_some()
+            || intent.trash.values().any(|kept| kept.assignment.resource == name)
+    };
     let with = |number: usize| format!("{:.40}.{number}", name.as_str());
     let mut names = std::iter::once(name.to_string()).chain((2..).map(with));
-    names.find(|name| !taken.contains(name.as_str()) && !taken::is_name(world, name)).unwrap_or_default()
+    names.find(|name| !is_ours(name) && !taken::is_name(world, name)).unwrap_or_default()
 }
 
 /// The assignment of a cluster's first meta resource: one leg on the box that founds it.

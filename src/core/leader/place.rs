@@ -156,7 +156,7 @@ pub fn place(world: &World<'_>, want: &Want<'_>, count: usize) -> (Vec<BoxName>,
         }
     }
     fit.sort_by_cached_key(|name| {
-        (Reverse(world.room(name, want.pool)), legs_on(world.intent, name), name.clone())
+        (Reverse(world.room(name, want.pool)), world.intent.legs_on(name), name.clone())
     });
     let (taken, why) = of_one_kind(world, want, count, &fit);
     refusals.extend(why);
@@ -244,13 +244,9 @@ pub fn place_tie_breaker(world: &World<'_>, a: &Assignment, wanted: &Wanted<'_>)
     let boxes = world.intent.staying().map(|member| &member.name);
     let could = boxes.filter(|name| may_join(world, a, name, wanted.drbd));
     let rank = |name: &&BoxName| {
-        (world.duty(name) != Duty::Active, is_near(name), legs_on(world.intent, name), (*name).clone())
+        (world.duty(name) != Duty::Active, is_near(name), world.intent.legs_on(name), (*name).clone())
     };
     could.min_by_key(rank).cloned()
-}
-
-fn legs_on(intent: &Intent, name: &BoxName) -> usize {
-    intent.assignments.values().filter(|a| a.legs.contains_key(name)).count()
 }
 
 /// Replicas under DRBD 8.4 at most.

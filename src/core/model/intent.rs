@@ -5,6 +5,7 @@
 //! [`Txn`].
 
 pub(crate) mod cluster;
+mod tally;
 mod volume;
 
 use std::{
@@ -16,12 +17,15 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     hex, lv,
+    memo::Memo,
     names::{BoxName, GroupName, LabelName, PoolName, VolumeId, VolumeName},
+    numbers::Numbers,
     options::Options,
     shared::Shared,
 };
 
 pub use cluster::{Cluster, DiskWish, Duty, Group, Member, Pool, PoolKind};
+pub use tally::Tally;
 pub use volume::{Assignment, Check, Checking, Leg, Place, Removal, Removed, Volume};
 
 /// The blocks that its file system has: with these a copy can be on any disk.
@@ -149,6 +153,8 @@ pub struct Intent {
     pub trash: Shared<String, Removed>,
     /// The newest requests that were carried out: seeds by slot.
     pub done: Shared<u16, String>,
+    /// Of the assignments, as they were when it was asked last.
+    pub tally: Memo<Tally>,
 }
 
 impl Intent {
@@ -349,7 +355,22 @@ impl Intent {
             Some(volume) => self.assignments.get(&volume.id),
             None => self.meta(),
         };
-        named.filter(is_it).or_else(|| self.assignments.values().find(is_it))
+        named.filter(is_it).or_else(|| self.tallied(|tally| self.assignments.get(tally.named(resource)?)))
+    }
+
+    /// In how many resources a box has a part.
+    pub fn legs_on(&self, on: &BoxName) -> usize {
+        self.tallied(|tally| tally.legs_on(on))
+    }
+
+    /// The numbers that no assignment has, lowest first. Removals and the trash may have them.
+    pub fn unassigned_numbers(&self) -> impl Iterator<Item = Numbers> {
+        let free_from = |place| Some(self.tallied(|tally| tally.free_from(place)));
+        std::iter::successors(free_from(0), move |place| free_from(place + 1)).map_while(Numbers::at)
+    }
+
+    fn tallied<R>(&self, ask: impl FnOnce(&Tally) -> R) -> R {
+        self.tally.with(|tally| ask(tally.follow(&self.assignments)))
     }
 }
 

@@ -16,6 +16,7 @@ pub mod intent;
 pub mod labels;
 pub mod lv;
 pub mod lvs;
+pub mod memo;
 pub mod message;
 pub mod mounts;
 pub mod names;

@@ -12,6 +12,30 @@ pub const PORT_FIRST: u16 = 7000;
 /// So many further devices a volume can have: each takes a thousand minors.
 pub const DEVICES_MAX: u16 = 9;
 
+/// The first minor and the port of a volume. They are the same on every box, and each is given out once in the
+/// cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Numbers {
+    /// Of its first device.
+    pub minor: u32,
+    /// TCP.
+    pub port: u16,
+}
+
+impl Numbers {
+    /// Those that are given out at this place, counted from 0. None: there are not so many.
+    pub fn at(place: usize) -> Option<Self> {
+        let nr = u16::try_from(place).ok().filter(|nr| *nr < META_PORT - PORT_FIRST)?;
+        Some(Self { minor: MINOR_FIRST + u32::from(nr), port: PORT_FIRST + nr })
+    }
+
+    /// The reverse of [`Numbers::at`]. None: no volume gets this minor for its first device.
+    pub fn place_of(minor: u32) -> Option<usize> {
+        let place = usize::try_from(minor.checked_sub(MINOR_FIRST)?).ok()?;
+        Self::at(place).map(|_| place)
+    }
+}
+
 /// Where peers listen.
 pub const PEER_PORT: u16 = 6999;
 

@@ -235,22 +235,17 @@ impl<'a> World<'a> {
     pub fn promised(&self, name: &BoxName, report: &Report, pool: &PoolName) -> u64 {
         let vg = report.vgs.known().and_then(|vgs| vgs.get(pool));
         let Some((vg, drbd)) = vg.zip(report.drbd_version) else { return 0 };
-        self.intent
-            .assignments
-            .values()
-            .filter_map(|a| {
-                a.legs.get(name).filter(|leg| leg.pool.as_ref() == Some(pool)).map(|leg| (a, leg))
-            })
-            .flat_map(|(a, leg)| a.devices().map(move |(nr, size)| (&a.id, leg.life, nr, size)))
-            .map(|(id, life, nr, size)| {
-                let there = vg
-                    .lvs
-                    .of(id)
-                    .find(|lv| (lv.life, lv.device_nr) == (life, nr))
-                    .map_or(0, |lv| lv.size.bytes());
-                lv::lv_size_for(size, drbd).bytes().saturating_sub(there)
-            })
-            .fold(0, u64::saturating_add)
+        let lacks = |a: &Assignment| {
+            let Some(leg) = a.legs.get(name).filter(|leg| leg.pool.as_ref() == Some(pool)) else { return 0 };
+            let lacks = a.devices().map(|(nr, size)| {
+                let there = vg.lvs.of(&a.id).find(|lv| (lv.life, lv.device_nr) == (leg.life, nr));
+                lv::lv_size_for(size, drbd).bytes().saturating_sub(there.map_or(0, |lv| lv.size.bytes()))
+            });
+            lacks.fold(0, u64::saturating_add)
+        };
+        let site = (name.clone(), pool.clone(), drbd);
+        let unmet = vg.lvs.unmet(&self.intent.assignments, site, |a| lacks(a) > 0);
+        unmet.into_iter().map(lacks).fold(0, u64::saturating_add)
     }
 
     /// Bytes of LVs in a group that are in the trash.
