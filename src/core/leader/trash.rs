@@ -171,10 +171,25 @@ pub fn grow_older(intent: &Intent, by_s: u64) -> Txn {
     intent.trash.values().flat_map(older).collect()
 }
 
+/// A copy that was to be removed turns out to be the good one: it is kept, too.
+fn keep_better(world: &World<'_>) -> Option<Txn> {
+    let mut orders = world.intent.removals.iter();
+    let (key, order, removed) =
+        orders.find_map(|(key, order)| Some((key, order, world.trash_that_needs(order)?)))?;
+    let mut more = removed.clone();
+    more.assignment.gone.remove(&order.leg.node_id);
+    more.assignment.legs.insert(order.on.clone(), order.leg.clone());
+    let kept = Record::Removal(Removal { keep: true, ..order.clone() });
+    Some(vec![Change::Delete(key.clone()), Change::Put(kept), Change::Put(Record::Trash(more))])
+}
+
 /// What the trash is in the way of: a disk that is gone is not waited for because of it; and where copies
 /// that are to be made or to grow lack room, or a disk is to be emptied, the oldest that lies there goes, if
 /// that helps.
 pub fn tidy(world: &World<'_>) -> Txn {
+    if let Some(txn) = keep_better(world) {
+        return txn;
+    }
     let intent = world.intent;
     let ids: BTreeMap<&VolumeId, &Removed> = intent.trash.values().map(|r| (&r.assignment.id, r)).collect();
     for name in intent.members.keys() {

@@ -74,6 +74,9 @@ pub(super) fn carry_out(
         steps.push(Step::ResumeIo { resource: name() });
         return Some(Next::Do(steps));
     }
+    if here.world.trash_that_needs(removal).is_some() {
+        return Some(Next::Wait(WaitsFor::Replacement));
+    }
     // While there is its file it may have come up since it was looked at.
     let file = conf.contains_key(&removal.resource) && own.is_none();
     if !all_fresh && !has_another(here, removal, up, file) {

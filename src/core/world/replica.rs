@@ -9,7 +9,7 @@ use super::World;
 use crate::core::model::{
     drbd::{Device, DiskState, DrbdVersion, Peer, Resource, Role},
     fence::linked_disk,
-    intent::{Assignment, Leg},
+    intent::{Assignment, Leg, Removal, Removed},
     names::BoxName,
     report::{Lv, Report, Vg},
     step::lane,
@@ -258,6 +258,21 @@ impl<'a> Replica<'a> {
             | DiskState::UpToDate
             | DiskState::Other => others.any(is_compared),
         }
+    }
+}
+
+impl<'a> World<'a> {
+    /// The volume in the trash that this copy is to be removed from, though it is UpToDate and DRBD calls none
+    /// of those that are kept so. They were chosen by what boxes had said a moment before.
+    pub fn trash_that_needs(&self, removal: &Removal) -> Option<&'a Removed> {
+        if removal.keep || !removal.is_linked() || removal.leg.pool.is_none() {
+            return None;
+        }
+        let removed = self.intent.trash.values().find(|removed| removed.assignment.id == removal.id)?;
+        let copy = Replica::new(self, &removed.assignment, &removal.on, &removal.leg);
+        let is_bad = |disk| matches!(disk, DiskState::Outdated | DiskState::Inconsistent);
+        let is_worse = |kept: Replica<'_>| copy.peer(&kept).and_then(Peer::disk).is_some_and(is_bad);
+        (copy.is_up_to_date() && Replica::copies(self, copy.a).all(is_worse)).then_some(removed)
     }
 }
 
