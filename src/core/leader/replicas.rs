@@ -353,7 +353,28 @@ pub fn go_on_alone(a: &Assignment, on: &BoxName) -> (Assignment, Txn) {
     (alone, txn)
 }
 
-/// The same where this box has no copy: it gets one, which begins empty.
+/// The same for the cluster's own state. A copy of this box that was to leave stays.
+pub fn lead_alone(intent: &Intent, meta: &Assignment, on: &BoxName) -> (Assignment, Txn) {
+    let Some((key, order)) = leaving_copy(intent, meta, on) else { return go_on_alone(meta, on) };
+    let mut with_copy = meta.clone();
+    with_copy.gone.remove(&order.leg.node_id);
+    with_copy.legs.insert(on.clone(), order.leg.clone());
+    let (alone, mut txn) = go_on_alone(&with_copy, on);
+    txn.push(Change::Delete(key.clone()));
+    (alone, txn)
+}
+
+/// The order by which this box's copy is to leave, while the others still have a link for it.
+pub fn leaving_copy<'a>(
+    intent: &'a Intent,
+    a: &'a Assignment,
+    on: &BoxName,
+) -> Option<(&'a String, &'a Removal)> {
+    let mut orders = intent.removals_of(&a.id).filter(|_| !a.replicas().any(|name| name == on));
+    orders.find(|(_, order)| &order.on == on && order.is_linked() && order.leg.pool.is_some())
+}
+
+/// The same as [`go_on_alone`] where this box has no copy: it gets one, which begins empty.
 pub fn begin_anew(
     intent: &Intent,
     a: &Assignment,

@@ -23,7 +23,7 @@ use super::{
     state::{Begun, Offer},
 };
 use crate::core::{
-    leader::replicas::go_on_alone,
+    leader::replicas::lead_alone,
     model::{
         intent::{Change, Cluster, Intent, Record, Stamp, Txn},
         message::Message,
@@ -101,7 +101,7 @@ impl Node {
         let mut txn = if takes_own { difference(&stored, &own) } else { Txn::new() };
         // The order is younger than what is stored.
         let legs = stored.meta().filter(|meta| by_order && !takes_own && !meta.legs.keys().eq([&self.me]));
-        if let Some((alone, removals)) = legs.map(|meta| go_on_alone(meta, &self.me)) {
+        if let Some((alone, removals)) = legs.map(|meta| lead_alone(&stored, meta, &self.me)) {
             txn.extend(removals);
             txn.push(Change::Put(Record::Assignment(alone)));
         }

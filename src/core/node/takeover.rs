@@ -31,7 +31,7 @@ use crate::core::{
 pub(super) enum Means {
     /// Its copy of the cluster's store, which is good.
     Copy,
-    /// Its copy, which is Outdated: others went on without it.
+    /// Its copy, which is Outdated or was to leave: others went on without it.
     OldCopy,
     /// A new one in this pool.
     NewCopy(PoolName),
@@ -240,6 +240,12 @@ impl Node {
                     ),
                 );
             }
+            // A new one would take the place of what may be the newest there is.
+            (None, Some(disk))
+                if disk.has_data() && replicas::leaving_copy(&self.intent, meta, me).is_some() =>
+            {
+                return Ok(Means::OldCopy);
+            }
             (None, _) => {}
         }
         let needed = self.mine().drbd_version.map(|drbd| lv_size_for(META_SIZE, drbd));
@@ -356,7 +362,7 @@ impl Node {
         let Some(meta) = self.intent.meta().filter(|meta| due && lost(meta)) else { return };
         let Ok((means, _)) = self.takeover() else { return };
         let (mut alone, mut txn) = match &means {
-            Means::Copy | Means::OldCopy => replicas::go_on_alone(meta, &self.me),
+            Means::Copy | Means::OldCopy => replicas::lead_alone(&self.intent, meta, &self.me),
             Means::NewCopy(pool) => {
                 replicas::begin_anew(&self.intent, meta, &self.me, pool, self.new_life(meta, pool))
             }
