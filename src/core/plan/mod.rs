@@ -18,7 +18,7 @@ use std::collections::BTreeMap;
 
 use here::{Here, removals_elsewhere};
 use lvs::{activate_first, has_room_beside_bad_disk, lacking, lv_of, total};
-use removal::{carry_out, help_to_lead, is_lost_for_good};
+use removal::{carry_out, help_to_lead, is_lost_for_good, was_let_go};
 use running::waits_for_role;
 use waits::{Next, WaitsFor};
 
@@ -85,7 +85,8 @@ pub fn plan(
     };
     for (key, removal) in removals.iter().filter(|_| here.current) {
         let Some(next) = carry_out(here, removal, a) else { continue };
-        let gone = removal.keep || removal.is_linked() && is_lost_for_good(here, removal);
+        let gone =
+            removal.keep || removal.is_linked() && (is_lost_for_good(here, removal) || was_let_go(here, a));
         let may_return = !gone && here.world.may_return(here.me, here.report, removal);
         match (next, &removal.leg.pool) {
             (Next::Do(steps), Some(pool)) if steps.is_empty() && may_return => {

@@ -198,6 +198,17 @@ pub(super) fn is_lost_for_good(here: &Here<'_>, removal: &Removal) -> bool {
         || here.has_waited(&removal.id, pool) && goes_on()
 }
 
+/// The box goes on without a copy, and all that stay are good. Once its file and kernel are without the old
+/// one, that is never compared again: no link has to wait for its disk.
+pub(super) fn was_let_go(here: &Here<'_>, own: Option<(&Assignment, &Leg)>) -> bool {
+    own.is_some_and(|(a, leg)| {
+        let file = here.report.conf.known().and_then(|files| files.get(&a.resource));
+        leg.had_copy
+            && file.is_some_and(|file| file.adjusted && !file.has_disk(leg.node_id))
+            && are_all_good_elsewhere(here, a)
+    })
+}
+
 /// 8.4: what is due where I/O is frozen, or was taken apart; also without a leader. None: the normal plan.
 pub(super) fn release(here: &Here<'_>, a: &Assignment, leg: &Leg, resource: &Resource) -> Option<Vec<Step>> {
     let name = || a.resource.clone();
