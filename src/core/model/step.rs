@@ -275,6 +275,8 @@ pub enum Only {
     Unused,
     /// If this copy is UpToDate, another is connected and in step.
     Spare,
+    /// As `Unused`, and the peer with this node id is not connected: the two copies are still apart.
+    ApartFrom(u8),
 }
 
 impl Only {
@@ -282,11 +284,16 @@ impl Only {
     pub fn check(self, found: &Resource) -> Result<(), StepError> {
         let mut peers = found.peers.values();
         let why = match self {
-            Self::Unused if peers.any(|peer| peer.role == Role::Primary) => "it is in use on another box",
+            Self::Unused | Self::ApartFrom(_) if peers.any(|peer| peer.role == Role::Primary) => {
+                "it is in use on another box"
+            }
+            Self::ApartFrom(id) if found.peers.get(&id).is_some_and(Peer::is_connected) => {
+                "it has met the copy that it was apart from"
+            }
             Self::Spare if found.disk() == Some(DiskState::UpToDate) && !peers.any(Peer::has_same) => {
                 "no other copy is known to have all that is in this one"
             }
-            Self::Closed | Self::Unused | Self::Spare => return Ok(()),
+            Self::Closed | Self::Unused | Self::Spare | Self::ApartFrom(_) => return Ok(()),
         };
         Err(StepError { class: StepClass::Busy, text: format!("{} stays: {why}", found.name) })
     }

@@ -331,7 +331,7 @@ fn begin_again(own: &Own<'_>) -> Option<Next> {
     let is_good = its.is_some_and(|device| device.disk == DiskState::UpToDate);
     let (pool, lv) = lv_of(here, a, leg, 0).filter(|_| is_split && is_good)?;
     // Not if it has reached the leader by then.
-    let down = Step::Down { resource: own.name(), minor: a.minor, only: Only::Unused };
+    let down = Step::Down { resource: own.name(), minor: a.minor, only: Only::ApartFrom(link) };
     Some(Next::Do(vec![down, Step::RemoveLv { lv: lv_ref(pool, lv) }]))
 }
 
