@@ -16,7 +16,7 @@ use super::{
 };
 use crate::core::{
     model::{
-        drbd::{DiskState, DrbdVersion, Peer, Resource, Role},
+        drbd::{DiskState, Peer, Resource, Role},
         hex,
         intent::{Assignment, Leg, Removal},
         res_file::{self, ConfFile},
@@ -243,9 +243,8 @@ fn is_behind(own: &Own<'_>) -> bool {
 }
 
 /// Only addresses have changed since the file was written.
-fn is_moved(here: &Here<'_>, a: &Assignment, file: &ConfFile, drbd: DrbdVersion) -> bool {
-    let text = here.conf(a, drbd);
-    hex::crc(&text) != file.crc && res_file::crc_but_addresses(&text) == file.crc_but_addresses
+fn is_moved(text: &str, file: &ConfFile) -> bool {
+    hex::crc(text) != file.crc && res_file::crc_but_addresses(text) == file.crc_but_addresses
 }
 
 /// What is due where the box is to go on without its copy, as long as its own file or kernel has that. None: all
@@ -296,12 +295,18 @@ fn keep_copy(own: &Own<'_>) -> Option<Next> {
     (!spare).then(|| readdress_copy(own, removal, file).map_or_else(waits, Next::Do))
 }
 
-/// The others may have another address since this box's copy was to leave.
+/// The others may have another address since this box's copy was to leave. Where more than that has changed,
+/// the file is written by a leader's word, and only if a copy that stays is not reached by the old one.
 fn readdress_copy(own: &Own<'_>, removal: &Removal, file: &ConfFile) -> Option<Vec<Step>> {
     let mut with_copy = own.a.clone();
     with_copy.legs.insert(own.here.me.clone(), removal.leg.clone());
-    (!file.has_disk(own.leg.node_id) || is_moved(own.here, &with_copy, file, own.drbd)).then(|| {
-        let text = own.here.conf(&with_copy, own.drbd);
+    let text = own.here.conf(&with_copy, own.drbd);
+    let is_apart = |copy: Replica<'_>| {
+        !own.here.report.peer(&own.a.resource, copy.leg.node_id).is_some_and(Peer::is_connected)
+    };
+    let is_old = own.here.current && (hex::crc(&text) != file.crc || is_unadjusted(own));
+    let is_cut_off = is_old && Replica::copies(&own.here.world, own.a).any(is_apart);
+    (!file.has_disk(own.leg.node_id) || is_moved(&text, file) || is_cut_off).then(|| {
         let adjust = Step::Adjust { resource: own.name(), forget: Vec::new() };
         vec![Step::WriteConf { resource: own.name(), text }, adjust]
     })
