@@ -125,6 +125,7 @@ impl Host for RealHost {
             Step::Disconnect { resource } => self.drbd.disconnect(resource),
             Step::Connect { resource } => self.drbd.connect(resource),
             Step::LinkAnew { resource, node_id } => self.drbd.link_anew(resource, *node_id),
+            Step::Link { resource, node_id, on } => self.drbd.link(resource, *node_id, *on),
             Step::Detach { resource } => self.drbd.detach(resource),
             Step::DetachByForce { resource } => self.drbd.detach_by_force(resource),
             Step::ResumeIo { resource } => self.drbd.resume_io(resource),

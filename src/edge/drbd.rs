@@ -440,6 +440,15 @@ impl Drbd {
         call(&self.drbdadm(resource).args(["connect", resource]))
     }
 
+    /// Closes the link to a peer that is away, or opens it again (9).
+    pub fn link(&self, resource: &str, node_id: u8, on: bool) -> Result<(), StepError> {
+        if !self.needed(resource)?.peers.get(&node_id).is_some_and(|peer| peer.is_to_be_switched(on)) {
+            return Ok(());
+        }
+        let verb = if on { "connect" } else { "disconnect" };
+        call(&self.drbdsetup().args([verb, resource, &node_id.to_string()]))
+    }
+
     /// Lets go of a copy on a disk that is gone.
     pub fn detach(&self, resource: &str) -> Result<(), StepError> {
         if !missing_disks::is_to_be_detached(&self.needed(resource)?).map_err(refused)? {

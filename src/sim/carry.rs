@@ -274,9 +274,9 @@ impl World {
             Some(Step::Promote { .. } | Step::Demote { .. } | Step::Resize { .. }) => {
                 self.rng.within(20, 200)
             }
-            Some(Step::Disconnect { .. } | Step::Connect { .. } | Step::LinkAnew { .. }) => {
-                self.rng.within(20, 200)
-            }
+            Some(
+                Step::Disconnect { .. } | Step::Connect { .. } | Step::LinkAnew { .. } | Step::Link { .. },
+            ) => self.rng.within(20, 200),
             Some(Step::Verify { .. } | Step::InvalidateRemote { .. } | Step::PauseSync { .. }) => {
                 self.rng.within(20, 200)
             }
@@ -405,6 +405,11 @@ impl World {
             Step::Disconnect { .. } | Step::Connect { .. } => self.link_step(at, step),
             // The model's DRBD misses no answer.
             Step::LinkAnew { .. } => Ok(()),
+            Step::Link { resource, node_id, on } => {
+                let found = self.found(at, resource)?;
+                let due = found.peers.get(node_id).is_some_and(|peer| peer.is_to_be_switched(*on));
+                if due { self.kernels.link(at, resource, *node_id, *on) } else { Ok(()) }
+            }
             Step::PauseSync { resource, on } => self.with_file(at, resource)?.pause_sync(at, resource, *on),
             Step::Verify { resource } => self.with_file(at, resource)?.verify(at, resource),
             Step::InvalidateRemote { resource } => {

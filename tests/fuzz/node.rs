@@ -153,6 +153,7 @@ fn check_step(step: &Step) {
         | Step::Disconnect { resource }
         | Step::Connect { resource }
         | Step::LinkAnew { resource, .. }
+        | Step::Link { resource, .. }
         | Step::Verify { resource }
         | Step::PauseSync { resource, .. }
         | Step::InvalidateRemote { resource }

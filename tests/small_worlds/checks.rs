@@ -120,6 +120,7 @@ fn resource_of(step: &Step) -> Option<&str> {
             Some(resource)
         }
         Step::Verify { resource }
+        | Step::Link { resource, .. }
         | Step::InvalidateRemote { resource }
         | Step::PauseSync { resource, .. } => Some(resource),
         Step::Detach { resource } | Step::DetachByForce { resource } | Step::ResumeIo { resource } => {
@@ -450,7 +451,7 @@ fn rank(step: &Step) -> u8 {
         Step::Adjust { .. } => 8,
         Step::Seed { .. } | Step::Promote { .. } | Step::Demote { .. } | Step::Resize { .. } => 9,
         // What is taken apart or released is not built at the same time.
-        Step::Disconnect { .. } | Step::Connect { .. } | Step::LinkAnew { .. } => 9,
+        Step::Disconnect { .. } | Step::Connect { .. } | Step::LinkAnew { .. } | Step::Link { .. } => 9,
         Step::Verify { .. } | Step::InvalidateRemote { .. } | Step::PauseSync { .. } => 9,
         Step::Detach { .. } | Step::DetachByForce { .. } | Step::ResumeIo { .. } => 9,
         Step::ClaimDisk { .. }

@@ -159,7 +159,7 @@ impl Machine {
             Step::Demote { .. } => self.up()?.role = Role::Secondary,
             Step::Resize { .. } => self.device()?.size_kib = self.a()?.size.0 / 1024,
             // No plan has these yet.
-            Step::Disconnect { .. } | Step::Connect { .. } | Step::LinkAnew { .. } => {}
+            Step::Disconnect { .. } | Step::Connect { .. } | Step::LinkAnew { .. } | Step::Link { .. } => {}
             Step::Verify { .. } | Step::InvalidateRemote { .. } | Step::PauseSync { .. } => {}
             Step::Detach { .. } | Step::DetachByForce { .. } | Step::ResumeIo { .. } => {}
             Step::EmptyDisk { .. }

@@ -339,6 +339,11 @@ impl Peer {
         self.connection == ConnectionState::Connected
     }
 
+    /// The link is closed and is to be open (`on`), or waits for the peer and is to be closed.
+    pub fn is_to_be_switched(&self, on: bool) -> bool {
+        self.connection == if on { ConnectionState::StandAlone } else { ConnectionState::Connecting }
+    }
+
     /// The link stands, and the peer's copy is UpToDate.
     pub fn has_good_copy(&self) -> bool {
         self.is_connected() && self.disk() == Some(DiskState::UpToDate)

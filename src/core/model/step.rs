@@ -195,6 +195,16 @@ pub enum Step {
         /// The peer's.
         node_id: u8,
     },
+    /// DRBD 9: the link to a peer that is away is closed, so that it gets no vote from here when it is back;
+    /// or it is opened again. One that is connected stays.
+    Link {
+        /// The resource.
+        resource: String,
+        /// The peer's.
+        node_id: u8,
+        /// It is to be open.
+        on: bool,
+    },
     /// `drbdadm detach`: let go of a copy whose disk is gone, which DRBD has not noticed yet. Refused unless
     /// another has all of it.
     Detach {
@@ -360,6 +370,7 @@ impl Step {
             Step::WriteConf { .. } | Step::Adjust { .. } | Step::Seed { .. } => None,
             Step::Promote { .. } | Step::Demote { .. } | Step::Resize { .. } => None,
             Step::Disconnect { .. } | Step::Connect { .. } | Step::LinkAnew { .. } => None,
+            Step::Link { .. } => None,
             Step::Verify { .. } | Step::InvalidateRemote { .. } | Step::PauseSync { .. } => None,
             Step::Detach { .. } | Step::DetachByForce { .. } | Step::ResumeIo { .. } => None,
             Step::Down { .. } | Step::RemoveConf { .. } => None,
@@ -409,6 +420,9 @@ impl fmt::Display for Step {
             Step::ResumeIo { resource } => write!(f, "let the frozen I/O of {resource} end"),
             Step::Resize { resource } => write!(f, "resize {resource}"),
             Step::LinkAnew { resource, node_id } => write!(f, "link {resource} with peer {node_id} anew"),
+            Step::Link { resource, node_id, on } => {
+                write!(f, "{} the link of {resource} to peer {node_id}", if *on { "open" } else { "close" })
+            }
             Step::PauseSync { resource, on: true } => {
                 write!(f, "have the resync of {resource} wait for others")
             }

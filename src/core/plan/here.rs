@@ -138,6 +138,12 @@ impl<'a> Own<'a> {
         self.running().filter(|(_, device)| device.minor == self.a.minor)
     }
 
+    /// The leg's pool, if the disk below its copy is missing, or all are.
+    pub fn pool_away(&self) -> Option<&'a PoolName> {
+        let (pool, vgs) = (self.leg.pool.as_ref()?, self.here.report.vgs.known()?);
+        (!vgs.contains_key(pool) || self.on_missing.is_some()).then_some(pool)
+    }
+
     pub fn name(&self) -> String {
         self.a.resource.clone()
     }

@@ -113,13 +113,12 @@ pub(super) fn give_up_missing(own: &Own<'_>) -> Option<Next> {
 /// vote to an older copy. So the resource is down here until the disk is back, or the others have shown that
 /// they are a majority without this box.
 pub(super) fn stay_down(own: &Own<'_>) -> Option<Next> {
-    let Own { here, a, leg, .. } = *own;
-    let (pool, vgs) = (leg.pool.as_ref()?, here.report.vgs.known()?);
-    let away = !vgs.contains_key(pool) || own.on_missing.is_some();
+    let Own { here, a, .. } = *own;
+    let pool = own.pool_away()?;
     // Or how it was lost is not known, and the others are to show that they do without.
     let unsure = here.lost.is_overdue(pool) && !here.lost.was_covered(&a.resource);
     let due = unsure || here.lost.alone().contains(&a.resource);
-    if !own.drbd.is_9() || a.is_meta() || !a.born || !away || !due {
+    if !own.drbd.is_9() || a.is_meta() || !a.born || !due {
         return None;
     }
     let Some(resource) = own.resource else { return Some(Next::Wait(WaitsFor::Disk(pool.clone()))) };

@@ -11,7 +11,7 @@ use super::{
     },
     missing_disks::is_covered,
     removal::{is_lost_for_good, release},
-    running::{check, differs, grow, link_anew, resize, role, seed, sync},
+    running::{check, differs, grow, link_anew, resize, role, seed, sync, withhold_vote},
     waits::{Next, Unseen, WaitsFor},
 };
 use crate::core::{
@@ -29,8 +29,9 @@ use crate::core::{
 type Rule = fn(&Own<'_>) -> Option<Next>;
 
 /// The first that answers wins, also where it says to wait.
-const RULES: [(&str, Rule); 16] = [
+const RULES: [(&str, Rule); 18] = [
     ("what DRBD 8.4 has frozen is decided on", thaw),
+    ("a box without its disk gives no vote to a copy that was away", withhold_vote),
     (".res files that cannot be read are left alone", see_files),
     ("a copy that leaves stays until others have all of it", keep_copy),
     ("a copy whose volume group is gone is detached", detach_vanished),
@@ -45,6 +46,7 @@ const RULES: [(&str, Rule); 16] = [
     ("what runs is changed only by a leader's word", keep_old_file),
     ("a copy that may be old gives a new one no vote", keep_voters),
     ("links stay until an old part elsewhere is down", keep_links),
+    ("a box that is to vote only lets go of a copy that was given up", drop_given_up_copy),
     ("LVs, .res file and kernel are brought up to what is wanted", bring_up),
 ];
 
@@ -187,9 +189,6 @@ fn is_detached(own: &Own<'_>) -> bool {
 /// The LVs, the .res file, and the kernel by that.
 fn bring_up(own: &Own<'_>) -> Option<Next> {
     let Own { here, a, drbd, .. } = *own;
-    if holds_given_up_copy(own) {
-        return Some(Next::Do(vec![Step::Down { resource: own.name(), minor: a.minor, only: Only::Closed }]));
-    }
     let mut steps = own.lvs.as_ref().map_or_else(|_| Vec::new(), |lvs| lvs.make.clone());
     if steps.is_empty() && is_detached(own) {
         steps.extend(refresh_lvs(here, &a.id, own.leg));
@@ -210,15 +209,16 @@ fn bring_up(own: &Own<'_>) -> Option<Next> {
 
 /// The box is to vote only, and its kernel has the copy that was given up. That is compared with no other, so
 /// `adjust` would never let go of it.
-fn holds_given_up_copy(own: &Own<'_>) -> bool {
+fn drop_given_up_copy(own: &Own<'_>) -> Option<Next> {
     let Own { here, a, leg, .. } = *own;
     let is_idle = |r: &Resource| r.role == Role::Secondary && r.disk() == Some(DiskState::UpToDate);
     let mut removals = here.world.intent.removals_of(&a.id);
-    leg.pool.is_none()
+    let due = leg.pool.is_none()
         && !is_stale(own)
         && own.resource.is_some_and(is_idle)
         && removals.any(|(_, removal)| &removal.on == here.me && !removal.is_linked())
-        && has_good_elsewhere(here, a)
+        && has_good_elsewhere(here, a);
+    due.then(|| Next::Do(vec![Step::Down { resource: own.name(), minor: a.minor, only: Only::Closed }]))
 }
 
 /// DRBD 9: node ids of legs that are gone. A copy that leaves is still linked.

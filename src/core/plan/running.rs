@@ -18,7 +18,10 @@ use crate::core::{
         vote::Verdict,
     },
     mutant,
-    world::links::{self, is_whole},
+    world::{
+        links::{self, is_whole},
+        replica::Replica,
+    },
 };
 
 /// DRBD 9: a peer still waits for what this Primary answered when its disk was attached.
@@ -35,6 +38,37 @@ pub(super) fn link_anew(own: &Own<'_>) -> Option<Next> {
     Some(Next::Do(vec![Step::LinkAnew { resource: own.name(), node_id: leg.node_id }]))
 }
 
+/// DRBD 9 counts this box for a quorum though its disk is away. While the others go on with that vote, a copy
+/// that is away gets old; when it is back it could have the same vote. So its link is closed until it has met
+/// another copy, or does not call itself good any more.
+pub(super) fn withhold_vote(own: &Own<'_>) -> Option<Next> {
+    let Own { here, a, .. } = *own;
+    let resource = own.resource.filter(|_| votes_without_disk(own))?;
+    let all = here.world.intent.with_leaving(a);
+    let others = || Replica::copies(&here.world, &all).filter(|copy| copy.on != here.me);
+    let link = |copy: &Replica<'_>| resource.peers.get(&copy.leg.node_id);
+    let is_harmless = |copy: &Replica<'_>| {
+        let is_open = |by: &Replica<'_>| link(by).is_some_and(|peer| !peer.is_to_be_switched(true));
+        let has_met = |by: Replica<'_>| copy.peer(&by).is_some_and(Peer::has_good_copy) && is_open(&by);
+        let is_bad = |disk| matches!(disk, DiskState::Outdated | DiskState::Inconsistent);
+        copy.disk().is_some_and(is_bad) || others().filter(|by| by.on != copy.on).any(has_met)
+    };
+    let goes_on = others().any(|copy| link(&copy).is_some_and(Peer::has_good_copy));
+    let steps = others().filter_map(|copy| {
+        let on = is_harmless(&copy);
+        let due = link(&copy)?.is_to_be_switched(on) && (on || goes_on);
+        due.then(|| Step::Link { resource: own.name(), node_id: copy.leg.node_id, on })
+    });
+    Some(steps.collect::<Vec<_>>()).filter(|steps| !steps.is_empty()).map(Next::Do)
+}
+
+/// DRBD 9: the resource is up without its copy, whose disk is away. The cluster's own state asks for a majority
+/// of good copies, to which that does not count.
+fn votes_without_disk(own: &Own<'_>) -> bool {
+    let is_diskless = own.own_running().is_some_and(|(_, device)| device.disk == DiskState::Diskless);
+    is_diskless && own.drbd.is_9() && own.a.born && !own.a.is_meta() && own.pool_away().is_some()
+}
+
 /// What the kernel has is not what the .res file says: something is missing, left over, or was given up.
 pub(super) fn differs(own: &Own<'_>) -> bool {
     let Own { here, a, leg, .. } = *own;
@@ -48,7 +82,8 @@ pub(super) fn differs(own: &Own<'_>) -> bool {
     if mutant::is("adjust at every start") && !here.current {
         return true;
     }
-    let given_up = resource.peers.values().any(|p| p.connection == ConnectionState::StandAlone);
+    let given_up = resource.peers.values().any(|p| p.connection == ConnectionState::StandAlone)
+        && !votes_without_disk(own);
     // Two without a replica have no connection: see `res_file`.
     let linked = |l: &Leg| l.pool.is_some() || leg.pool.is_some();
     let all = here.world.intent.seen_by(here.me, a);

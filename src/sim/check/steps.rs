@@ -91,6 +91,7 @@ fn resource_of(step: &Step) -> Option<&str> {
         }
         Step::Promote { resource } | Step::Demote { resource } | Step::Resize { resource } => Some(resource),
         Step::Verify { resource }
+        | Step::Link { resource, .. }
         | Step::InvalidateRemote { resource }
         | Step::PauseSync { resource, .. } => Some(resource),
         Step::Disconnect { resource } | Step::Connect { resource } | Step::LinkAnew { resource, .. } => {

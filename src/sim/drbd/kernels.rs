@@ -274,6 +274,13 @@ impl Kernels {
         done("drbdadm connect", resource, answer.unwrap_or(Ok(())))
     }
 
+    /// `drbdsetup connect` or `disconnect`, for one link that is not connected.
+    pub fn link(&mut self, at: BoxId, resource: &str, node_id: u8, on: bool) -> Result<(), StepError> {
+        let index = self.needed(at, resource)?;
+        self.with(index, |cluster, world| cluster.switch_link(at, node_id, on, world));
+        Ok(())
+    }
+
     /// `drbdadm detach --force`: the replica is let go of, even if it is the last.
     pub fn detach_by_force(&mut self, at: BoxId, resource: &str) -> Result<(), StepError> {
         let index = self.needed(at, resource)?;

@@ -123,6 +123,16 @@ impl Cluster {
         }
     }
 
+    /// One link that is not connected stands alone, or tries again (`on`).
+    pub(super) fn switch_link(&mut self, at: BoxId, node_id: u8, on: bool, world: &mut World) {
+        let links = self.nodes.get_mut(&at).into_iter().flat_map(|node| &mut node.links);
+        for link in links.filter(|link| link.id == node_id && !link.is_up()) {
+            link.state = if on { ConnectionState::Connecting } else { ConnectionState::StandAlone };
+            link.retry_at = world.now_ms + FIRST_MS;
+        }
+        self.settle(world);
+    }
+
     fn give_up(&mut self, a: BoxId, b: BoxId, world: &mut World) {
         self.drop_end(a, b, ConnectionState::StandAlone, world);
         self.drop_end(b, a, ConnectionState::StandAlone, world);
