@@ -12,7 +12,7 @@ SEEDS ?= 2000
 CHAOS_CUTS ?= 100
 FROM ?= 0
 
-.PHONY: demo test build unit lint vm-test contracts chaos no-votes zoo stock stock-up soak bench release install deb setup clean
+.PHONY: demo test build unit lint vm-test contracts chaos no-votes zoo stock stock-up soak soak-large bench release install deb setup clean
 
 demo: setup
 	bash vm-tests/demo
@@ -67,6 +67,10 @@ stock-up: release
 # Simulated clusters under faults, as many as asked for, on all cores. HURRY=yes: with an operator in a hurry.
 soak: setup
 	SEEDS=$(SEEDS) FROM=$(FROM) $(CARGO) run --quiet --release --example soak
+
+# One simulated cluster of BOXES (100) boxes with VOLUMES (10000) volumes, whose leader loses power.
+soak-large: setup
+	$(CARGO) run --quiet --release --example large
 
 # What an operation costs one daemon with 100 volumes and with 10,000.
 bench: setup

@@ -4,7 +4,7 @@
 //! given to one real node, which leads.
 //!
 //! Messages go through JSON and a view is made after each input, as in the daemon. No
-//! store, LVM or DRBD is in it. Each figure is the median of some hundred tries.
+//! store, LVM or DRBD is in it. Each figure is the median of many tries.
 
 use std::{collections::BTreeMap, sync::Arc, time::Instant};
 
@@ -15,6 +15,7 @@ use holdfast::{
             intent::{Assignment, Intent, Volume},
             message::Message,
             names::{BoxName, VolumeId, VolumeName},
+            numbers::Numbers,
             report::{Known, Lv, Report},
             report_changes::ReportChanges,
             res_file::{self, ConfFile},
@@ -30,25 +31,34 @@ use holdfast::{
 
 const VOLUMES: [usize; 3] = [100, 1_000, 10_000];
 const TRIES: usize = 201;
+/// Fewer of what stays unfinished here, and is looked at again after each input.
+const FEW_TRIES: usize = 15;
 
 /// One try, by its number.
 type Operation = fn(&mut Daemon, usize);
 
-const OPERATIONS: [(&str, Operation); 5] = [
-    ("an event of DRBD, and the report", |daemon, nr| {
+const OPERATIONS: [(&str, usize, Operation); 6] = [
+    ("an event of DRBD, and the report", TRIES, |daemon, nr| {
         let resource = used(&daemon.view.reports["box1"], nr);
         daemon.take(Input::Facts(Facts::Resource(resource.name.clone(), Some(resource))));
     }),
-    ("a peer's report", |daemon, nr| {
+    ("a peer's report", TRIES, |daemon, nr| {
         let old = &daemon.view.reports["box2"];
         let (mut new, resource) = (Report::clone(old), used(old, nr));
         known(&mut new.drbd).insert(resource.name.clone(), resource);
         let message = wired(&Message::Changes(Box::new(ReportChanges::between(old, &new))));
         daemon.take(Input::Message(BoxName::new("box2").expect("a name"), message));
     }),
-    ("a commit", |daemon, nr| daemon.write("volumes/v2/hold", &(nr % 2).to_string())),
-    ("a read of `state`", |daemon, _| drop(tree::read(&daemon.view, "volumes/v3/state").expect("a file"))),
-    ("a grow", |daemon, nr| daemon.write("volumes/v4/size", &format!("{}M", 68 + 4 * nr))),
+    ("a commit", TRIES, |daemon, nr| daemon.write("volumes/v2/hold", &(nr % 2).to_string())),
+    ("a read of `state`", TRIES, |daemon, _| {
+        drop(tree::read(&daemon.view, "volumes/v3/state").expect("a file"))
+    }),
+    ("a grow", TRIES, |daemon, nr| daemon.write("volumes/v4/size", &format!("{}M", 68 + 4 * nr))),
+    ("a new volume: `mkdir` and `size`", FEW_TRIES, |daemon, nr| {
+        let wish = Wish::MakeVolume(VolumeName::new(format!("new{nr}")).expect("a name"));
+        daemon.ask("volumes", wish);
+        daemon.write(&format!("volumes/new{nr}/size"), "64M");
+    }),
 ];
 
 fn known<T>(fact: &mut Known<T>) -> &mut T {
@@ -81,12 +91,13 @@ fn cluster(volumes: usize) -> (Intent, BTreeMap<BoxName, Report>) {
     let mut reports: BTreeMap<_, _> =
         view.reports.iter().map(|(name, r)| (name.clone(), Report::clone(r))).collect();
     for nr in 1..volumes {
-        let (name, minor) = (format!("v{nr}"), 1_000 + nr as u32);
+        let (name, Numbers { minor, port }) = (format!("v{nr}"), Numbers::at(nr).expect("numbers"));
         let id = VolumeId::parse(&format!("{:016x}", (nr as u64).reverse_bits())).expect("an id");
         let a = Assignment {
             id: id.clone(),
             resource: name.clone(),
             minor,
+            port,
             ..intent.assignments[&first.id].clone()
         };
         let file = ConfFile::of(&res_file::render(&a, &intent.members, version(9)), true);
@@ -138,9 +149,7 @@ impl Daemon {
         for output in self.node.take(self.now_ms, 1 << 31, input) {
             #[allow(clippy::wildcard_enum_match_arm)] // the machine is left out
             match output {
-                Output::Send(to, message) => {
-                    drop(serde_json::to_vec(&self.outbox.shorten(&self.node, &to, message)))
-                }
+                Output::Send(to, message) => drop(self.outbox.write(&self.node, &to, message).expect("JSON")),
                 Output::OpenStore { .. } => self.take(Input::StoreOpened(Ok(self.node.intent().records()))),
                 Output::Commit { seq, .. } => self.take(Input::Committed { seq, result: Ok(()) }),
                 Output::Answer { result, .. } => {
@@ -155,24 +164,46 @@ impl Daemon {
 
     fn write(&mut self, path: &str, value: &str) {
         let wish: Wish = tree::write(&self.view, path, value.as_bytes(), 0).expect("a wish");
+        self.ask(path, wish);
+    }
+
+    fn ask(&mut self, path: &str, wish: Wish) {
         let ticket = self.granted;
-        let request = Request { seed: format!("{ticket:064x}"), at_s: 0, wish };
+        let request = Request { seed: format!("{:016x}", ticket + 1).repeat(4), at_s: 0, wish };
         self.take(Input::Wish { ticket, about: tree::about(path), request });
         assert_eq!(self.granted, ticket + 1);
     }
 }
 
+/// KiB that this process has in memory, without its program.
+fn resident_kib() -> u64 {
+    let status = std::fs::read_to_string("/proc/self/status").expect("Linux");
+    let line = status.lines().find_map(|line| line.strip_prefix("RssAnon:")).expect("RssAnon");
+    line.trim_end_matches("kB").trim().parse().expect("a number")
+}
+
+/// MiB of a process that has one leader with so many volumes, and nothing else.
+fn memory_mib(volumes: usize) -> f64 {
+    let me = std::env::current_exe().expect("this program");
+    let said = std::process::Command::new(me).arg(volumes.to_string()).output().expect("it runs");
+    String::from_utf8_lossy(&said.stdout).trim().parse::<f64>().expect("a number") / 1024.0
+}
+
 fn main() {
+    if let Some(volumes) = std::env::args().nth(1) {
+        let _daemon = Daemon::new(volumes.parse().expect("a number of volumes"));
+        return println!("{}", resident_kib());
+    }
     let mut daemons = VOLUMES.map(Daemon::new);
     println!(
         "| µs on the leader, with so many volumes | {} | most / fewest |",
         VOLUMES.map(|n| n.to_string()).join(" | ")
     );
     println!("|---|---|---|---|---|");
-    for (name, operation) in OPERATIONS {
+    for (name, tries, operation) in OPERATIONS {
         let mut times = VOLUMES.map(|_| Vec::new());
         // In turns, so that a busy moment hits all sizes.
-        for nr in 0..TRIES {
+        for nr in 0..tries {
             for (daemon, times) in daemons.iter_mut().zip(&mut times) {
                 let began = Instant::now();
                 operation(daemon, nr);
@@ -180,7 +211,9 @@ fn main() {
             }
         }
         let [few, more, most] =
-            times.map(|mut times| times.select_nth_unstable(TRIES / 2).1.as_secs_f64() * 1e6);
+            times.map(|mut times| times.select_nth_unstable(tries / 2).1.as_secs_f64() * 1e6);
         println!("| {name} | {few:.0} | {more:.0} | {most:.0} | {:.1} |", most / few);
     }
+    let [few, more, most] = VOLUMES.map(memory_mib);
+    println!("| MiB of memory | {few:.1} | {more:.1} | {most:.1} | |");
 }

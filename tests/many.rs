@@ -1,10 +1,19 @@
-//! Many volumes: what is looked up is what a search would find.
+//! Many volumes: what is looked up is what a search would find, and all of them fit.
+
+use std::collections::BTreeSet;
 
 use holdfast::{
     core::{
-        model::{intent::Intent, lv::lv_size_for, numbers::Numbers},
+        model::{
+            drbd::minor_of,
+            intent::{Intent, Leg, Record},
+            lv::lv_size_for,
+            names::{BoxName, VolumeName},
+            numbers::{DEVICES_MAX, META_MINOR, META_PORT, Numbers, PEER_PORT},
+        },
         world::view::View,
     },
+    edge::peer::types::MAX_MESSAGE_BYTES,
     sim::{Command, Session},
 };
 
@@ -67,4 +76,39 @@ fn what_is_looked_up_is_what_a_search_finds_also_in_an_older_view() {
     assert_eq!(views.iter().rev().map(|view| compare(view)).sum::<u64>(), promised);
     let last = &views.last().unwrap().intent;
     assert_eq!(**last, Intent::from_records(last.records()), "what is kept is no part of it");
+}
+
+#[test]
+fn no_two_devices_have_one_minor_and_no_two_volumes_one_port() {
+    let all: Vec<_> = (0..).map_while(Numbers::at).collect();
+    assert_eq!(all.len(), 10_999);
+    // As 0.1.0 gave them out.
+    assert_eq!([all[0], all[998]].map(|n| (n.minor, n.port)), [(1_000, 7_000), (1_998, 7_998)]);
+    let (mut minors, mut ports) = (BTreeSet::from([META_MINOR]), BTreeSet::from([META_PORT, PEER_PORT]));
+    for (place, numbers) in all.iter().enumerate() {
+        assert!(ports.insert(numbers.port) && numbers.are_given_out(), "{numbers:?}");
+        assert!((0..=DEVICES_MAX).all(|nr| minors.insert(minor_of(numbers.minor, nr))), "{numbers:?}");
+        assert_eq!(Numbers::place_of(numbers.minor), Some(place));
+    }
+    assert!(minors.last() < Some(&(1 << 20)), "the kernel has 20 bits for a minor");
+    assert_eq!((0..200_000).chain([u32::MAX]).filter_map(Numbers::place_of).count(), all.len());
+    assert!(!Numbers { minor: 20_000, port: 7_000 }.are_given_out());
+}
+
+#[test]
+fn the_most_volumes_with_the_most_legs_and_the_longest_names_are_one_message() {
+    let mut session = Session::new();
+    for line in ["cluster 3 9", "mkdir volumes/a", "write volumes/a/size 64M", "quiet"] {
+        assert_eq!(tell(&mut session, line), Vec::<String>::new(), "{line}");
+    }
+    let intent = session.world.view(0).unwrap().intent;
+    let mut volume = intent.volumes["a"].clone();
+    let mut a = intent.assignments[&volume.id].clone();
+    volume.name = VolumeName::new("v".repeat(48)).unwrap();
+    a.resource = volume.name.to_string();
+    let boxes = (0..24).map(|nr| BoxName::new(format!("b{nr:047}")).unwrap());
+    volume.clients = boxes.clone().take(16).collect();
+    a.legs = boxes.map(|on| (on, Leg::new(31, intent.pool_of(&volume), 1))).collect();
+    let each = serde_json::to_vec(&[Record::Volume(volume), Record::Assignment(a)]).unwrap().len();
+    assert!(each * (0..).map_while(Numbers::at).count() < MAX_MESSAGE_BYTES, "{each}");
 }

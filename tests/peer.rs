@@ -19,7 +19,10 @@ use std::{
 
 use holdfast::edge::peer::{
     Identity, Links, join,
-    types::{LinkKeys, MAX_HANDSHAKES, MAX_HANDSHAKES_FROM_ONE, Member, PeerError, PeerEvent, QUEUE_BYTES},
+    types::{
+        LinkKeys, MAX_HANDSHAKES, MAX_HANDSHAKES_FROM_ONE, MAX_MESSAGE_BYTES, Member, PeerError, PeerEvent,
+        QUEUE_BYTES,
+    },
 };
 
 use nix::sys::socket::{AddressFamily, SockFlag, SockType, SockaddrIn, bind, connect, socket};
@@ -224,7 +227,7 @@ fn two_members_talk_both_ways_in_order() {
         assert_eq!(node.0.message(node.1), b"after");
     }
     assert!(!a.links.send("c", vec![]), "nobody of that name");
-    assert!(!a.links.send("b", vec![0; (16 << 20) + 1]), "too long");
+    assert!(!a.links.send("b", vec![0; MAX_MESSAGE_BYTES + 1]), "too long");
     assert!(a.links.send("b", b"still up".to_vec()));
     assert_eq!(b.message("a"), b"still up");
 }

@@ -146,6 +146,22 @@ fn without_a_free_port_no_smaller_size_is_advised() {
 }
 
 #[test]
+fn the_thousandth_volume_has_a_port_of_the_second_range_once_all_boxes_know_it() {
+    let mut view = cluster();
+    tell(&mut view, "box3", |setup| setup.foreign.ports = (7_000..8_000).collect());
+    let mut older = view.clone();
+    world::change_report(&mut older, "box2", |report| report.level = 0);
+    let text = write(&mut older, "volumes/db/size", "1G", 1).unwrap_err().text;
+    assert!(
+        text.contains("from 7000 to 7998 are taken") && text.contains("upgrade holdfast on box2"),
+        "{text}"
+    );
+    write(&mut view, "volumes/db/size", "1G", 1).unwrap();
+    let a = &view.intent.assignments[&view.intent.volumes["db"].id];
+    assert_eq!((a.minor, a.port), (20_000, 20_000));
+}
+
+#[test]
 fn what_an_older_box_would_forget_is_refused_until_it_is_upgraded() {
     let mut view = cluster();
     world::change_report(&mut view, "box3", |report| report.setup = None);

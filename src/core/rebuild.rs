@@ -19,7 +19,7 @@ use super::{
         intent::{Assignment, DiskWish, Group, Leg, Member, Pool, Record, Volume},
         lv,
         names::{BoxName, DiskName, GroupName, PoolName, VolumeId, VolumeName},
-        numbers::{META_MINOR, META_NAME, META_PORT, META_SIZE, MINOR_FIRST, PORT_FIRST},
+        numbers::{META_MINOR, META_NAME, META_PORT, META_SIZE, MINOR_FIRST, MORE_PORTS, PORTS},
         report::Vg,
         res_file::{self, Content, ResFile},
         size::Size,
@@ -117,7 +117,7 @@ fn check_unique<'a>(files: impl Iterator<Item = &'a Content>) -> Result<(), Stri
         let (minor, port) = if file.resource == META_NAME {
             (file.minor == META_MINOR, file.port == META_PORT)
         } else {
-            (file.minor >= MINOR_FIRST, (PORT_FIRST..META_PORT).contains(&file.port))
+            (file.minor >= MINOR_FIRST, PORTS.contains(&file.port) || MORE_PORTS.contains(&file.port))
         };
         if !minor || !port {
             return Err(format!(

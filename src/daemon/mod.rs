@@ -328,7 +328,7 @@ impl Daemon {
     }
 
     fn send(&mut self, name: &BoxName, message: Message) {
-        let bytes = serde_json::to_vec(&self.outbox.shorten(&self.node, name, message));
+        let bytes = self.outbox.write(&self.node, name, message);
         let bytes = bytes.inspect_err(|error| log::error!("a message to {name} cannot be written: {error}"));
         if !bytes.is_ok_and(|bytes| self.edges.links.send(name.as_str(), bytes)) {
             self.outbox.lost(name);

@@ -24,7 +24,7 @@ use crate::core::{
             Assignment, Change, Duty, Intent, Leg, META_BLOCK_BYTES, Member, Record, Removal, Txn, Volume,
         },
         names::{BoxName, PoolName, VolumeId, VolumeName},
-        numbers::{META_MINOR, META_NAME, META_PORT, META_SIZE, Numbers, PORT_FIRST},
+        numbers::{META_MINOR, META_NAME, META_PORT, META_SIZE, Numbers},
         options::Options,
         refusal::{Errno, Refusal},
         report::Report,
@@ -304,23 +304,7 @@ pub(super) fn first_assignment(
     volume: &Volume,
     size: Size,
 ) -> Result<Assignment, Refusal> {
-    let intent = world.intent;
-    let leaving =
-        intent.removals.values().map(|l| l.minor).filter(|_| !mutant::is("give away minors that leave"));
-    let kept = intent.trash.values().map(|removed| removed.assignment.minor);
-    let used: BTreeSet<u32> = leaving.chain(kept).collect();
-    let is_free =
-        |n: &Numbers| !used.contains(&n.minor) && !taken::are_numbers(world, volume, n.minor, n.port);
-    let Numbers { minor, port } = intent.unassigned_numbers().find(is_free).ok_or_else(|| {
-        Refusal::new(
-            Errno::NoSpace,
-            format!(
-                "{} cannot be made: all ports from {PORT_FIRST} to {} are taken; each volume has one, also in the trash: rmdir one in trash, or a volume and then that",
-                volume.name,
-                META_PORT - 1
-            ),
-        )
-    })?;
+    let Numbers { minor, port } = taken::free_numbers(world, volume)?;
     let resource = free_name(world, &volume.name);
     Ok(Assignment {
         id: volume.id.clone(),

@@ -1,5 +1,7 @@
-//! PURE: names, minors and ports that are not given out, because somebody else has them on some box. Boxes
-//! that are away count by what they said last.
+//! PURE: names, minors and ports that are not given out, because a volume has them, or somebody else on some
+//! box. Boxes that are away count by what they said last.
+
+use std::collections::BTreeSet;
 
 use crate::core::{
     model::{
@@ -7,9 +9,44 @@ use crate::core::{
         foreign::Foreign,
         intent::{Assignment, Volume},
         names::BoxName,
+        numbers::{MORE_PORTS, Numbers, PORTS},
+        refusal::{Errno, Refusal},
     },
+    mutant,
     world::World,
 };
+
+/// From this [`level`](crate::core::model::report::Report::level) on, boxes know of [`MORE_PORTS`]: an older
+/// one would not rebuild a cluster that has them.
+const MORE_SINCE_LEVEL: u32 = 1;
+
+/// The lowest numbers that a new volume can have. ENOSPC: there are none.
+pub fn free_numbers(world: &World<'_>, volume: &Volume) -> Result<Numbers, Refusal> {
+    let intent = world.intent;
+    let leaving =
+        intent.removals.values().map(|l| l.minor).filter(|_| !mutant::is("give away minors that leave"));
+    let kept = intent.trash.values().map(|removed| removed.assignment.minor);
+    let used: BTreeSet<u32> = leaving.chain(kept).collect();
+    let free =
+        intent.unassigned_numbers().find(|n| !used.contains(&n.minor) && !are_foreign(world, volume, *n));
+    let older = world.reports.iter().find(|(_, report)| report.level < MORE_SINCE_LEVEL);
+    let more = match (free, older) {
+        (Some(free), Some((on, _))) if !PORTS.contains(&free.port) => {
+            format!("; or upgrade holdfast on {on}, then there are more")
+        }
+        (Some(free), _) => return Ok(free),
+        (None, _) => String::new(),
+    };
+    let mut ports = format!("from {} to {}", PORTS.start, PORTS.end - 1);
+    if free.is_none() {
+        ports = format!("{ports} and from {} to {}", MORE_PORTS.start, MORE_PORTS.end - 1);
+    }
+    let text = format!(
+        "{} cannot be made: all ports {ports} are taken; each volume has one, also in the trash: rmdir one in trash, or a volume and then that{more}",
+        volume.name
+    );
+    Err(Refusal::new(Errno::NoSpace, text))
+}
 
 fn foreign<'a>(world: &World<'a>) -> impl Iterator<Item = &'a Foreign> {
     world.reports.values().filter_map(|report| Some(&report.setup.as_ref()?.foreign))
@@ -24,7 +61,7 @@ pub fn is_name(world: &World<'_>, name: &str) -> bool {
 }
 
 /// Somebody has this port, or a minor that the volume's devices would get from this first one.
-pub fn are_numbers(world: &World<'_>, volume: &Volume, minor: u32, port: u16) -> bool {
+fn are_foreign(world: &World<'_>, volume: &Volume, Numbers { minor, port }: Numbers) -> bool {
     let minors = || [0].iter().chain(volume.more.keys()).map(|nr| minor_of(minor, *nr));
     foreign(world)
         .any(|theirs| theirs.ports.contains(&port) || minors().any(|minor| theirs.minors.contains(&minor)))

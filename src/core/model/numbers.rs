@@ -1,9 +1,10 @@
 //! Minors, ports and names that are given out or kept for the meta resource.
 
+use std::ops::Range;
+
 use super::size::Size;
 
-/// The first minor and port given to volumes, and how many there can be: DRBD uses 7000 to 7998, meta has
-/// 7999.
+/// The first minor and port given to volumes: see [`Numbers`].
 pub const MINOR_FIRST: u32 = 1000;
 
 /// See [`MINOR_FIRST`].
@@ -22,17 +23,44 @@ pub struct Numbers {
     pub port: u16,
 }
 
+/// Ports of the first 999 volumes.
+pub const PORTS: Range<u16> = PORT_FIRST..META_PORT;
+
+/// Ports of further ones. Those from 8000 on are left to the many programs that expect them; Kubernetes begins
+/// at 30000, and the kernel's own choices at 32768.
+pub const MORE_PORTS: Range<u16> = 20_000..30_000;
+
+/// The minor that goes with the first of [`MORE_PORTS`]. After each thousand volumes 9000 are left out, for
+/// their further devices.
+const MORE_MINOR_FIRST: u32 = 20_000;
+
+/// How many of [`PORTS`] there are.
+const FIRST_ONES: u16 = PORTS.end - PORTS.start;
+
 impl Numbers {
     /// Those that are given out at this place, counted from 0. None: there are not so many.
     pub fn at(place: usize) -> Option<Self> {
-        let nr = u16::try_from(place).ok().filter(|nr| *nr < META_PORT - PORT_FIRST)?;
-        Some(Self { minor: MINOR_FIRST + u32::from(nr), port: PORT_FIRST + nr })
+        let nr = u16::try_from(place).ok()?;
+        let Some(more) = nr.checked_sub(FIRST_ONES) else {
+            return Some(Self { minor: MINOR_FIRST + u32::from(nr), port: PORT_FIRST + nr });
+        };
+        let port = MORE_PORTS.start.checked_add(more).filter(|port| MORE_PORTS.contains(port))?;
+        let more = u32::from(more);
+        Some(Self { minor: MORE_MINOR_FIRST + more / 1_000 * 10_000 + more % 1_000, port })
     }
 
     /// The reverse of [`Numbers::at`]. None: no volume gets this minor for its first device.
     pub fn place_of(minor: u32) -> Option<usize> {
-        let place = usize::try_from(minor.checked_sub(MINOR_FIRST)?).ok()?;
-        Self::at(place).map(|_| place)
+        let place = match minor.checked_sub(MORE_MINOR_FIRST) {
+            Some(more) => u32::from(FIRST_ONES) + more / 10_000 * 1_000 + more % 10_000,
+            None => minor.checked_sub(MINOR_FIRST)?,
+        };
+        usize::try_from(place).ok().filter(|place| Self::at(*place).is_some_and(|it| it.minor == minor))
+    }
+
+    /// A volume can get these two together.
+    pub fn are_given_out(self) -> bool {
+        Self::place_of(self.minor).and_then(Self::at) == Some(self)
     }
 }
 

@@ -3,15 +3,26 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use super::{Input, Node};
-use crate::core::model::{message::Message, names::BoxName, report::Report, report_changes::ReportChanges};
+use crate::core::model::{
+    intent::Record, message::Message, names::BoxName, report::Report, report_changes::ReportChanges,
+};
 
-/// The last report that went to each box, on the link that there is now.
+/// See the module.
 #[derive(Debug, Default)]
-pub struct Outbox(BTreeMap<BoxName, Arc<Report>>);
+pub struct Outbox {
+    /// The last report that went to each box, on the link that there is now.
+    reports: BTreeMap<BoxName, Arc<Report>>,
+    /// The whole state as it was written since the last input: a new leader sends the same to all.
+    state: Option<(Arc<Vec<Record>>, Bytes)>,
+}
+
+/// A message as JSON.
+type Bytes = Arc<Vec<u8>>;
 
 impl Outbox {
     /// To be shown each input before the node takes it.
     pub fn note(&mut self, input: &Input) {
+        self.state = None;
         if let Input::LinkUp(name) | Input::LinkDown(name) = input {
             self.lost(name);
         }
@@ -19,13 +30,28 @@ impl Outbox {
 
     /// Something may not have arrived there: the next report is whole.
     pub fn lost(&mut self, to: &BoxName) {
-        self.0.remove(to);
+        self.reports.remove(to);
+    }
+
+    /// The bytes to send for a message that `node` has put out.
+    ///
+    /// # Errors
+    /// It cannot be written as JSON.
+    pub fn write(&mut self, node: &Node, to: &BoxName, message: Message) -> serde_json::Result<Bytes> {
+        let message = self.shorten(node, to, message);
+        let Message::State(records) = &message else { return serde_json::to_vec(&message).map(Arc::new) };
+        let bytes = match self.state.take().filter(|(last, _)| Arc::ptr_eq(last, records)) {
+            Some((_, bytes)) => bytes,
+            None => Arc::new(serde_json::to_vec(&message)?),
+        };
+        self.state = Some((Arc::clone(records), Arc::clone(&bytes)));
+        Ok(bytes)
     }
 
     /// What to send in place of a message that `node` has put out.
     pub fn shorten(&mut self, node: &Node, to: &BoxName, message: Message) -> Message {
         let Message::Report(new) = &message else { return message };
-        let old = self.0.insert(to.clone(), Arc::clone(new));
+        let old = self.reports.insert(to.clone(), Arc::clone(new));
         match old.filter(|_| node.world().current(to).is_some_and(|there| there.takes_changes)) {
             Some(old) => Message::Changes(Box::new(ReportChanges::between(&old, new))),
             None => message,

@@ -81,7 +81,7 @@ pub(super) struct State {
 
 struct Link {
     id: u64,
-    queue: SyncSender<Vec<u8>>,
+    queue: SyncSender<Arc<Vec<u8>>>,
     queued_bytes: Arc<AtomicUsize>,
     closer: Closer,
     /// Why it was cut from this side, if it was.
@@ -212,7 +212,8 @@ impl Links {
     /// Queues a message to a member. False if it is not linked, or the message is above
     /// [`MAX_MESSAGE_BYTES`], or too much waits for it already: then it is cut off. True promises nothing:
     /// the link may go down. Does not wait.
-    pub fn send(&self, to: &str, message: Vec<u8>) -> bool {
+    pub fn send(&self, to: &str, message: impl Into<Arc<Vec<u8>>>) -> bool {
+        let message = message.into();
         let mut state = self.shared.lock();
         let Some(link) = state.links.get_mut(to).filter(|link| link.why.is_none()) else { return false };
         let size_bytes = message.len();
@@ -364,6 +365,6 @@ impl Shared {
 /// What the threads of a link need of its place in the state.
 pub(super) struct Registered {
     pub id: u64,
-    pub queued: Receiver<Vec<u8>>,
+    pub queued: Receiver<Arc<Vec<u8>>>,
     pub queued_bytes: Arc<AtomicUsize>,
 }

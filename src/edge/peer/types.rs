@@ -4,8 +4,9 @@ use std::{fmt, io, net::SocketAddr, sync::mpsc::SyncSender};
 
 use super::channel::Identity;
 
-/// Longest message between members, in bytes: several times the whole state of a large cluster.
-pub const MAX_MESSAGE_BYTES: usize = 16 << 20;
+/// Longest message between members, in bytes: the whole state with as many volumes as there can be, each
+/// with all the copies and clients that it can have.
+pub const MAX_MESSAGE_BYTES: usize = 64 << 20;
 
 /// Longest message of a newcomer, in bytes: it may tell of a thousand volumes that it has.
 pub const MAX_JOIN_BYTES: usize = 1 << 20;
@@ -14,7 +15,7 @@ pub const MAX_JOIN_BYTES: usize = 1 << 20;
 pub const QUEUE_MESSAGES: usize = 1_024;
 
 /// Bytes that may wait for one member.
-pub const QUEUE_BYTES: usize = 64 << 20;
+pub const QUEUE_BYTES: usize = 2 * MAX_MESSAGE_BYTES;
 
 /// Connections in handshake at a time that do not come from a member's address; one more is closed at once.
 pub const MAX_HANDSHAKES: usize = 64;

@@ -289,7 +289,7 @@ fn run(
 /// Sends what is queued, and pings when nothing is, until the link is taken out of the state.
 fn send_queued(
     mut sender: Sender,
-    queued: &Receiver<Vec<u8>>,
+    queued: &Receiver<Arc<Vec<u8>>>,
     queued_bytes: &AtomicUsize,
 ) -> Result<(), PeerError> {
     loop {

@@ -17,7 +17,7 @@ use crate::core::{
         intent::{Assignment, Change, Cluster, Duty, Intent, Member, Record, Txn, Volume},
         labels::Labels,
         names::BoxName,
-        numbers::{META_PORT, MINOR_FIRST, PORT_FIRST},
+        numbers::Numbers,
         refusal::{Errno, Refusal},
         wish::Request,
     },
@@ -465,8 +465,7 @@ fn may_be_brought(tip: &Intent, member: &Member, volume: &Volume, a: &Assignment
     let known = a.legs.iter().all(|(name, leg)| {
         tip.members.contains_key(name) && leg.pool.as_ref().is_none_or(|pool| tip.pools.contains_key(pool))
     });
-    let numbers = (PORT_FIRST..META_PORT).contains(&a.port)
-        && a.minor.checked_sub(MINOR_FIRST) == Some(u32::from(a.port - PORT_FIRST));
+    let numbers = Numbers { minor: a.minor, port: a.port }.are_given_out();
     let is_its = volume.name.as_str() == a.name()
         && volume.size == Some(a.size)
         && volume.more == a.more.iter().map(|(nr, size)| (*nr, Some(*size))).collect();
