@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{assignments, volumes};
+use super::{assignments, stamp_of, volumes};
 use crate::{
     core::{
         leader::{
@@ -13,7 +13,7 @@ use crate::{
         },
         model::{
             drbd::DiskState,
-            intent::{Assignment, Change, Duty, Intent, Record, Removal, Txn, Volume},
+            intent::{Assignment, Change, Duty, Intent, Record, Removal, Stamp, Txn, Volume},
             names::{BoxName, VolumeId},
             numbers::META_NAME,
             step::{SeedHow, Step, StepError},
@@ -178,6 +178,14 @@ impl World {
     pub(in crate::sim) fn check_leaves(&mut self, before: &Records, after: &Records) {
         let new = before.changes(after).filter_map(|(_, old, new)| new.filter(|_| old.is_none()));
         for l in new.filter_map(|r| if let Record::Removal(l) = r { Some(l) } else { None }) {
+            // A leader took over another box's newer copy of the store: the order was checked when it was given.
+            let key = Record::Removal(l.clone()).key();
+            let had_it = |(stamp, records): &(Stamp, Records)| {
+                *stamp < stamp_of(before) && records.get(&key).is_some()
+            };
+            if stamp_of(after).epoch != stamp_of(before).epoch && self.check.history.iter().any(had_it) {
+                continue;
+            }
             // It was no copy until now: the volume was in the trash, or the box was no member.
             if !assignments(before)
                 .any(|a| a.id == l.id && a.legs.get(&l.on).is_some_and(|leg| leg.life == l.leg.life))
@@ -215,7 +223,7 @@ impl World {
             let weak = self.boxes.iter().any(|machine| machine.name == l.on && weak(machine));
             let ordered = elsewhere || after.values().any(goes);
             // One that is away is not waited for where the operator wants its copy elsewhere.
-            let unheard = self.check.unheard.contains(&Record::Removal(l.clone()).key());
+            let unheard = self.check.unheard.contains(&key);
             let nine = self.version.is_9();
             let moves = ordered && (unheard || !nine) || weak && !nine;
             // Without the copy of one that is away for long there are fewer until another is made.
