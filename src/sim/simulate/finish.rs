@@ -6,8 +6,11 @@ use crate::{
             intent::{Assignment, Intent, Leg, Record, Volume},
             names::{BoxName, VolumeId},
             numbers::META_NAME,
+            report::Source,
+            step::LvRef,
             wish::Wish,
         },
+        plan::waits::WaitsFor,
         status::{NO_MAJORITY, health},
     },
     sim::{
@@ -41,7 +44,8 @@ pub fn finish(session: &mut Session) {
     if world.check.forked {
         clear_away(world);
     }
-    if !world.run_until_quiet(QUIET_WITHIN_MS) {
+    let is_quiet = world.run_until_quiet(QUIET_WITHIN_MS);
+    if !is_quiet || remove_strange_lvs(world) && !world.run_until_quiet(QUIET_WITHIN_MS) {
         let is_split =
             split(world).any(|name| world.kernels.is_ungranted() || world.check.pulled.contains(&name));
         if is_split {
@@ -92,6 +96,27 @@ fn clear_away(world: &mut World) {
             }
         }
     }
+}
+
+/// A box joined again with the LV of a volume that is gone, and a new copy waits for its name. holdfast never
+/// deletes such an LV: the operator does, if `health` says so. Whether there was one.
+fn remove_strange_lvs(world: &mut World) -> bool {
+    let mut any = false;
+    for at in (0..world.boxes.len()).filter(|at| world.boxes[*at].has_past).collect::<Vec<_>>() {
+        let Some(view) = world.view(at) else { continue };
+        let (lines, machine) = (health(&view), &world.boxes[at]);
+        let is_in_the_way = |lv: &LvRef| {
+            let waits = format!("waits for {}", WaitsFor::LvName(lv.name.clone()));
+            let is_named = |line: &String| line.contains(lv.id.as_str()) && line.contains("lvremove");
+            view.plan.iter().any(|line| line.ends_with(&waits)) && lines.iter().any(is_named)
+        };
+        let lvs = machine.storage.groups.values().flatten().filter_map(|lv| lv.tags.clone());
+        for lv in lvs.filter(is_in_the_way).collect::<Vec<_>>() {
+            any |= world.boxes[at].storage.remove(&lv, &mut world.kernels).is_ok();
+            world.ask_to_look(at, Source::Vgs, 0);
+        }
+    }
+    any
 }
 
 /// 8.4: the cluster's own state lost its other copy for good before the boxes voted about it; 9: one
