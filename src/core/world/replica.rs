@@ -221,7 +221,19 @@ impl<'a> Replica<'a> {
 
     /// A copy that is lost may be the newest, whatever DRBD calls the others'.
     pub fn may_be_newest(&self) -> bool {
-        self.was_alone() || self.may_have_votes()
+        self.was_alone() && !self.is_written_off() || self.may_have_votes()
+    }
+
+    /// The copy's LV is gone, no disk is awaited that could bring it back, and the volume is in use with
+    /// another good copy: nothing is left to wait for, nor to choose.
+    fn is_written_off(&self) -> bool {
+        let is_gone = |(report, pool)| !self.world.waits_for_disk(self.on, report, pool) && self.has_no_lv();
+        let goes_on = |(resource, device): (&Resource, &Device)| {
+            let is_good = device.disk == DiskState::UpToDate && device.quorum != Some(false);
+            is_good && resource.role == Role::Primary && !resource.is_frozen()
+        };
+        self.report().zip(self.leg.pool.as_ref()).is_some_and(is_gone)
+            && Self::copies(&self.world, self.a).any(|other| other.running().is_some_and(goes_on))
     }
 
     // ---- is there another
