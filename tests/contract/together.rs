@@ -270,6 +270,16 @@ pub fn a_box_that_was_down_is_brought_up_to_date(all: &Boxes<'_>) {
             let link = all.sees(&now, Part::Second);
             link.is_none_or(|(peer, _)| peer.connection != ConnectionState::Connected)
         });
+        if b.drbd().is_9() {
+            for (on, state) in [(false, ConnectionState::StandAlone), (true, ConnectionState::Connecting)] {
+                let is = |state| found(b, DB).peers[&1].connection == state;
+                until(b, "the link is at rest", || {
+                    is(ConnectionState::StandAlone) || is(ConnectionState::Connecting)
+                });
+                twice(b, Step::Link { resource: DB.into(), node_id: 1, on });
+                until(b, "the link is switched", || is(state));
+            }
+        }
         twice(b, promote(DB));
         b.write(MINOR, 6);
     });
