@@ -232,7 +232,7 @@ fn what_follows(view: &View, member: &Member) -> String {
     let volumes = view.intent.assignments.values().filter(|a| !a.is_meta());
     let copies = volumes.filter_map(|a| Replica::of(&world, a, name)).filter(Replica::has_copy);
     let (anew, stay): (Vec<_>, Vec<_>) =
-        copies.partition(|copy| copy.can_be_done_without() && placing::is_free(view, copy.a, name));
+        copies.partition(|copy| copy.is_dispensable() && placing::is_free(view, copy.a, name));
     let removes = view.intent.removals.values().any(|removal| &removal.on == name);
     if view.intent.members.len() < 3 || anew.is_empty() && stay.is_empty() && !removes {
         return String::new();

@@ -52,13 +52,13 @@ impl Replica<'_> {
     /// on, unless they have voted for the other.
     pub fn is_done_without(&self) -> bool {
         let may_ask = self.a.fenced && self.has_copy() && (self.a.is_meta() || !self.is_heard());
-        self.can_be_done_without() && (!may_ask || self.is_outvoted())
+        self.is_dispensable() && (!may_ask || self.is_outvoted())
     }
 
     /// What is on a box that is given up cannot be newer than the others' copies: without it there was a
     /// majority, or there were votes. And all others are told now: a kernel that is not could make a majority
     /// of the old legs with this one when it is back.
-    pub fn can_be_done_without(&self) -> bool {
+    pub fn is_dispensable(&self) -> bool {
         let mut rest = self.a.clone();
         rest.legs.remove(self.on);
         let Some(drbd) = rest.legs.keys().find_map(|other| self.world.current(other)?.drbd_version) else {

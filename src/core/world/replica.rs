@@ -186,11 +186,16 @@ impl<'a> Replica<'a> {
             && self.world.reports.get(self.on).is_some_and(|report| report.alone.contains(&self.a.resource))
     }
 
-    /// Its box is away. By its last word the copy had its quorum from one whose disk had failed, and no other
-    /// was good (DRBD 9). That one gives the same quorum to an older copy that comes back.
-    pub fn leaned_on_a_failed_disk(&self) -> bool {
+    /// Its box is away, and by its last word the copy may have writes that no other has. It was lost so; or
+    /// (DRBD 9) no other was good, and it had its quorum from a box whose disk had failed. That box may have
+    /// given the same quorum to an older copy since.
+    pub fn went_away_ahead(&self) -> bool {
+        !self.is_heard() && (self.was_alone() || self.had_quorum_from_a_failed_disk())
+    }
+
+    fn had_quorum_from_a_failed_disk(&self) -> bool {
         let said = self.world.reports.get(self.on).and_then(|report| report.resource(&self.a.resource));
-        let Some(resource) = said.filter(|_| !self.a.is_meta() && !self.is_heard()) else { return false };
+        let Some(resource) = said.filter(|_| !self.a.is_meta()) else { return false };
         let ran = |device: &Device| device.disk == DiskState::UpToDate && device.quorum == Some(true);
         let has_failed = |peer: &Peer| {
             peer.is_connected() && peer.device().is_some_and(|d| d.disk == DiskState::Diskless && !d.client)
@@ -245,7 +250,7 @@ impl<'a> Replica<'a> {
         let mut others = Self::copies(&self.world, self.a)
             .filter(|other| other.on != self.on && other.running().is_some_and(|(_, device)| holds(device)));
         let Some(report) = self.report() else {
-            return !self.was_alone() && !self.leaned_on_a_failed_disk() && others.next().is_some();
+            return !self.went_away_ahead() && others.next().is_some();
         };
         let Some((resource, mine)) = self.running() else {
             // Nothing of it is up. What lies on its disk may be anything.

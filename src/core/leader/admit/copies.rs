@@ -282,10 +282,10 @@ fn go_on_with(
     let split = a.replicas().any(|other| other != on && are_split(world, a, on, other));
     let leaving = world.intent.removals_of(&a.id).map(|(_, removal)| removal).filter(|l| l.is_linked());
     let waited_for: Vec<_> =
-        leaving.filter(|l| Replica::new(world, a, &l.on, &l.leg).leaned_on_a_failed_disk()).collect();
+        leaving.filter(|l| Replica::new(world, a, &l.on, &l.leg).went_away_ahead()).collect();
     if !split
         && waited_for.is_empty()
-        && !Replica::copies(world, a).any(|copy| copy.leaned_on_a_failed_disk())
+        && !Replica::copies(world, a).any(|copy| copy.went_away_ahead())
         && newest_is_lost(world, a).is_none()
         && let Some(Replica { on: good, .. }) = Replica::copies(world, a).find(Replica::can_be_used)
     {
