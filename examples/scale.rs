@@ -182,7 +182,7 @@ fn resident_kib() -> u64 {
     line.trim_end_matches("kB").trim().parse().expect("a number")
 }
 
-/// MiB of a process that has one leader with so many volumes, and nothing else.
+/// MiB that a leader with so many volumes holds, seen in a process of its own.
 fn memory_mib(volumes: usize) -> f64 {
     let me = std::env::current_exe().expect("this program");
     let said = std::process::Command::new(me).arg(volumes.to_string()).output().expect("it runs");
@@ -191,8 +191,11 @@ fn memory_mib(volumes: usize) -> f64 {
 
 fn main() {
     if let Some(volumes) = std::env::args().nth(1) {
-        let _daemon = Daemon::new(volumes.parse().expect("a number of volumes"));
-        return println!("{}", resident_kib());
+        let volumes = volumes.parse().expect("a number of volumes");
+        // Making up the first leaves free memory behind, and as much is free after the second.
+        let (_first, before_kib) = (Daemon::new(volumes), resident_kib());
+        let _second = Daemon::new(volumes);
+        return println!("{}", resident_kib().saturating_sub(before_kib));
     }
     let mut daemons = VOLUMES.map(Daemon::new);
     println!(
@@ -215,5 +218,5 @@ fn main() {
         println!("| {name} | {few:.0} | {more:.0} | {most:.0} | {:.1} |", most / few);
     }
     let [few, more, most] = VOLUMES.map(memory_mib);
-    println!("| MiB of memory | {few:.1} | {more:.1} | {most:.1} | |");
+    println!("| MiB of memory that it holds | {few:.1} | {more:.1} | {most:.1} | |");
 }

@@ -45,7 +45,7 @@ use crate::{
         setup,
         store::{StoreEvent, StoreThread},
         systemd::Systemd,
-        udev::Monitor,
+        udev::{Heard, Monitor},
     },
     host::{Host, RealHost},
     log::Seldom,
@@ -181,7 +181,7 @@ fn start_edges(
 ) -> Result<(Edges, (EventStream, Monitor, FenceSocket)), Failure> {
     let drbd = follow_drbd(programs, version, events)?;
     let to_loop = events.clone();
-    let monitor = Monitor::start(move |others| drop(to_loop.send(Event::DisksChanged(others))))?;
+    let monitor = Monitor::start(move |heard| drop(to_loop.send(Event::DisksChanged(heard))))?;
     let meta = ClusterStore::start(Meta::new(Arc::clone(programs)), local.rebuilt.clone(), events.clone())?;
     let links = start_links(local, events)?;
     let to_loop = events.clone();
@@ -189,8 +189,8 @@ fn start_edges(
     let tree =
         Mounted::mount(args.mount(), Arc::new(Shown::default().of(node.view())), Sink(events.clone()))?;
     let to_loop = events.clone();
-    let host =
-        RealHost::new(Arc::clone(programs)).telling(move || drop(to_loop.send(Event::DisksChanged(true))));
+    let host = RealHost::new(Arc::clone(programs))
+        .telling(move || drop(to_loop.send(Event::DisksChanged(Heard::OtherDisks))));
     let host: Arc<dyn Host> = Arc::new(host);
     let observers = Observers::start(&host, events)?;
     let fence = listen_to_kernel(events)?;

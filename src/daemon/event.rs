@@ -5,7 +5,7 @@ use crate::{
         model::{message::JoinAsk, refusal::Refusal, wish::Wish},
         node::Input,
     },
-    edge::{fence::FenceRequest, fuse::Answer, peer::types::JoinRequest, store::StoreEvent},
+    edge::{fence::FenceRequest, fuse::Answer, peer::types::JoinRequest, store::StoreEvent, udev::Heard},
 };
 
 /// Something happened.
@@ -38,8 +38,8 @@ pub enum Event {
     Local(StoreEvent),
     /// This box's kernel asks about a peer.
     FencePeer(FenceRequest),
-    /// udev saw a disk come, go or change. True: come or go, or it is known now what is on it.
-    DisksChanged(bool),
+    /// udev saw a disk come, go or change; or it is known now what is on one.
+    DisksChanged(Heard),
     /// A worker is free again.
     WorkerFree,
     /// SIGTERM or SIGINT.

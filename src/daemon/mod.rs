@@ -4,6 +4,7 @@
 //! signals) posts [`Event`]s. Nothing in here sleeps or runs a command.
 
 pub mod cluster_store;
+mod echoes;
 pub mod event;
 pub mod observers;
 
@@ -20,6 +21,7 @@ use std::{
 };
 
 use cluster_store::ClusterStore;
+use echoes::Echoes;
 use event::Event;
 use observers::Observers;
 
@@ -48,6 +50,7 @@ use crate::{
             types::{self, JoinRequest},
         },
         store::{StoreEvent, StoreThread, types::Records},
+        udev::Heard,
     },
     host::Host,
     own_store::{self, Identity, Ledger, Local},
@@ -56,6 +59,8 @@ use crate::{
 
 /// Jobs that run at once; a wedged one does not count.
 const WORKERS: usize = 16;
+/// What an event of udev may be about.
+const DISKS: [Source; 2] = [Source::Disks, Source::Vgs];
 /// Everything is looked at again so often, in case an event was missed.
 const LOOK_AGAIN: Duration = Duration::from_secs(60);
 /// The box's own addresses, of which no event tells.
@@ -112,6 +117,7 @@ pub struct Daemon {
     due: Vec<(Answer, Result<(), Refusal>)>,
     jobs: VecDeque<Job>,
     working: usize,
+    echoes: Echoes,
     members: Vec<types::Member>,
     looked: Instant,
     addressed: Instant,
@@ -152,6 +158,7 @@ impl Daemon {
             due: Vec::new(),
             jobs: VecDeque::new(),
             working: 0,
+            echoes: Echoes::default(),
             outbox: Outbox::default(),
             shown: Shown::default(),
             members: Vec::new(),
@@ -222,14 +229,12 @@ impl Daemon {
             Event::Meta(event) => self.meta(event),
             Event::Local(event) => self.local(event),
             Event::FencePeer(request) => self.fence_peer(request),
-            Event::DisksChanged(others) => {
-                for source in [Source::Disks, Source::Vgs] {
-                    if others {
-                        self.edges.observers.look_now(source);
-                    } else {
-                        self.edges.observers.look(source, 0);
-                    }
-                }
+            Event::DisksChanged(Heard::Lvm) => self.echoes.hear(Instant::now()),
+            Event::DisksChanged(Heard::Change) => {
+                DISKS.into_iter().for_each(|s| self.edges.observers.look(s, 0))
+            }
+            Event::DisksChanged(Heard::OtherDisks) => {
+                DISKS.into_iter().for_each(|s| self.edges.observers.look_now(s))
             }
             Event::WorkerFree => {
                 self.working = self.working.saturating_sub(1);
@@ -532,6 +537,9 @@ impl Daemon {
     }
 
     fn routine(&mut self) {
+        if self.echoes.take_due(Instant::now(), self.working > 0) {
+            DISKS.into_iter().for_each(|source| self.edges.observers.look(source, 0));
+        }
         if self.addressed.elapsed() >= ADDRESSES_AGAIN {
             self.addressed = Instant::now();
             self.edges.observers.look(Source::Addresses, 0);

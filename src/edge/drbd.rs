@@ -334,7 +334,8 @@ impl Drbd {
 
     /// Makes the first copy UpToDate, if no copy is known that counts more.
     pub fn seed(&self, resource: &str, how: SeedHow) -> Result<(), StepError> {
-        let found = self.needed(resource)?;
+        let each = self.needed_each(resource)?;
+        let found = each.clone().as_one();
         let mine = found.devices.get(&0).map(|device| device.disk).unwrap_or_default();
         if mine == DiskState::UpToDate {
             return Ok(());
@@ -350,12 +351,11 @@ impl Drbd {
         match how {
             SeedHow::ClearBitmap => {
                 // The first one last: it may have ended midway.
-                let devices = self.needed_each(resource)?.devices;
                 let mut due =
-                    devices.iter().rev().filter(|(_, device)| device.disk == DiskState::Inconsistent);
-                due.try_for_each(|(nr, _)| {
-                    let volume = format!("{resource}/{nr}");
-                    call(&self.drbdadm(resource).args(["new-current-uuid", "--clear-bitmap", &volume]))
+                    each.devices.values().rev().filter(|device| device.disk == DiskState::Inconsistent);
+                due.try_for_each(|device| {
+                    let cmd = self.programs.cmd(Tool::Drbdsetup, self.patience(resource));
+                    call(&cmd.args(["new-current-uuid", &device.minor.to_string(), "--clear-bitmap"]))
                 })
             }
             SeedHow::Force | SeedHow::Only => {

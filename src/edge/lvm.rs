@@ -1,11 +1,12 @@
 //! LVM: looking at the pools' volume groups, and making, growing and removing logical volumes in them.
 //!
 //! Why: everything that may destroy data goes by tags, and these are asked of LVM right before, not believed
-//! from an earlier look. A volume group is ours if it is called `holdfast-POOL` and has the tag `holdfast`; a
-//! logical volume is ours if it has all of its tags. Nothing else is written. LVM's writing commands on one
-//! volume group wait for each other inside LVM, with its own lock and a process each; a mutex per group here
-//! makes them wait without a process. What must not go in: what lies on a logical volume (edge/drbd.rs,
-//! edge/zero.rs), whether a disk is blank (edge/udev.rs).
+//! from an earlier look; only lvcreate's own word counts for the step that follows it. A volume group is ours
+//! if it is called `holdfast-POOL` and has the tag `holdfast`; a logical volume is ours if it has all of its
+//! tags. Nothing else is written. LVM's writing commands on one volume group wait for each other inside LVM,
+//! with its own lock and a process each; a mutex per group here makes them wait without a process. What must
+//! not go in: what lies on a logical volume (edge/drbd.rs, edge/zero.rs), whether a disk is blank
+//! (edge/udev.rs).
 
 mod settings;
 
@@ -13,7 +14,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     fs,
     path::Path,
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
     thread,
     time::{Duration, Instant},
 };
@@ -39,6 +40,8 @@ use crate::core::model::{
 const DEADLINE: Duration = Duration::from_secs(120);
 /// Disks that are plugged in together are claimed together: the first waits so long for the others.
 const TOGETHER: Duration = Duration::from_millis(100);
+/// For so long an LV that lvcreate has made is not asked about: the next step of its job begins at once.
+const JUST_NOW: Duration = Duration::from_secs(1);
 /// The tag of every volume group of ours.
 const VG_TAG: &str = "holdfast";
 const VOLUME: &str = "holdfast.volume=";
@@ -63,6 +66,10 @@ pub struct Lvm {
     claims: Mutex<Claims>,
     /// Devices that this daemon began to empty.
     moves: Mutex<BTreeSet<String>>,
+    /// LVs that were made and not asked about since, and when.
+    made: Mutex<BTreeMap<LvRef, Instant>>,
+    /// LVs that have their metadata and wait to lose the fresh mark, and whether they are zeroed.
+    finished: Mutex<BTreeMap<LvRef, bool>>,
     /// LVM's last report, and when it was asked for it.
     last: Mutex<Option<(Instant, Report)>>,
 }
@@ -77,6 +84,8 @@ impl Lvm {
             ours: Mutex::default(),
             claims: Mutex::default(),
             moves: Mutex::default(),
+            made: Mutex::default(),
+            finished: Mutex::default(),
             last: Mutex::default(),
         }
     }
@@ -258,7 +267,7 @@ impl Lvm {
         let result = cmd.arg(&vg).args(pv.iter().copied()).run();
         match result {
             Err(error) if error.text.contains("already exists") => self.reuse(lv),
-            result => result,
+            result => result.map(|()| self.made().extend([(lv.clone(), Instant::now())])),
         }
     }
 
@@ -399,28 +408,53 @@ impl Lvm {
         lv: &LvRef,
         make: impl FnOnce(&str) -> Result<(), StepError>,
     ) -> Result<(), StepError> {
-        let found = self.find(lv)?;
-        if !found.tags.contains(FRESH) {
-            log::debug!("{} has its metadata", full_name(lv));
-            return Ok(());
-        }
-        if found.open {
-            return Err(busy(lv));
-        }
-        if !found.active {
-            self.switch_on(lv)?;
-        }
         let device = lv::lv_path(&lv.pool, &lv.name);
+        let is_new = self.made().remove(lv).is_some_and(|at| at.elapsed() < JUST_NOW);
+        if !is_new || !Path::new(&device).exists() {
+            let found = self.find(lv)?;
+            if !found.tags.contains(FRESH) {
+                log::debug!("{} has its metadata", full_name(lv));
+                return Ok(());
+            }
+            if found.open {
+                return Err(busy(lv));
+            }
+            if !found.active {
+                self.switch_on(lv)?;
+            }
+        }
         // Its disk may have been away: then the kernel still has the one that was pulled out.
         let zero = || zero::cheaply(Path::new(&device)).map_err(|e| system_error(&device, &e));
         let zeroed = zero().or_else(|_| self.refresh(lv).and_then(|()| zero()))?;
         make(&device)?;
-        let vg = lv::vg_name(&lv.pool);
-        let lock = self.lock(&vg);
+        self.finish(lv, zeroed)
+    }
+
+    /// Takes the fresh mark off. Who has the turn does it for those that wait for theirs, too.
+    fn finish(&self, lv: &LvRef, zeroed: bool) -> Result<(), StepError> {
+        let finished = || self.finished.lock().unwrap_or_else(PoisonError::into_inner);
+        finished().insert(lv.clone(), zeroed);
+        let lock = self.lock(&lv::vg_name(&lv.pool));
         let _turn = lock.lock().unwrap_or_else(PoisonError::into_inner);
-        let cmd = self.lvm("lvchange").args(["--deltag", FRESH]);
-        let cmd = if zeroed { cmd.args(["--addtag", ZEROED]) } else { cmd };
-        cmd.arg(&full_name(lv)).run()
+        if finished().remove(lv).is_none() {
+            return Ok(());
+        }
+        let mut others = finished().clone();
+        others.retain(|other, is_zeroed| other.pool == lv.pool && *is_zeroed == zeroed);
+        let change = |others: &BTreeMap<LvRef, bool>| {
+            let cmd = self.lvm("lvchange").args(["--deltag", FRESH]);
+            let cmd = if zeroed { cmd.args(["--addtag", ZEROED]) } else { cmd };
+            others.keys().chain([lv]).fold(cmd, |cmd, lv| cmd.arg(&full_name(lv))).run()
+        };
+        match change(&others) {
+            // It may be another's fault; each of them tries by itself.
+            Err(error) if !others.is_empty() && error.class != StepClass::Wedged => change(&BTreeMap::new()),
+            result => result.map(|()| finished().retain(|other, _| !others.contains_key(other))),
+        }
+    }
+
+    fn made(&self) -> MutexGuard<'_, BTreeMap<LvRef, Instant>> {
+        self.made.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Makes it at least so large.
@@ -478,6 +512,7 @@ impl Lvm {
     }
 
     fn find(&self, lv: &LvRef) -> Result<lvm_report::Lv, StepError> {
+        self.made().retain(|made, at| made.name != lv.name && at.elapsed() < JUST_NOW);
         let report = self.report()?;
         find_in(&report, lv).cloned()
     }

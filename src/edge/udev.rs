@@ -12,7 +12,7 @@ mod monitor;
 mod record;
 mod smart;
 
-pub use monitor::Monitor;
+pub use monitor::{Heard, Monitor};
 
 use std::{
     collections::BTreeMap,

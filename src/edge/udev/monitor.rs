@@ -1,6 +1,5 @@
 //! A thread that hears udev's events and says "look again". Which device it was does not matter: every look
-//! is at all. Only whether one came or went: that is worth a look at once, while each LV that is made changes
-//! several.
+//! is at all. Only how soon it is worth one: each LV that is made changes several.
 
 use std::{
     io::{self, PipeReader, PipeWriter},
@@ -16,7 +15,7 @@ use nix::{
 
 use udev::EventType;
 
-use super::record::is_no_disk;
+use super::{PV, record::is_no_disk};
 
 /// Events come in bursts (a disk, its partitions, changes by the rules' own probes): one look after each
 /// burst.
@@ -30,6 +29,27 @@ fn matters(name: &str) -> bool {
     name.starts_with("dm-") || !is_no_disk(name)
 }
 
+/// What events were about, the least urgent first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Heard {
+    /// Only what each command of LVM touches: mapped devices, and disks that are PVs.
+    Lvm,
+    /// Something on another disk has changed.
+    Change,
+    /// A disk came or went.
+    OtherDisks,
+}
+
+/// None: that device does not matter.
+fn heard(name: &str, what: EventType, is_pv: bool) -> Option<Heard> {
+    matters(name).then(|| match what {
+        _ if is_no_disk(name) => Heard::Lvm,
+        EventType::Add | EventType::Remove => Heard::OtherDisks,
+        _ if is_pv => Heard::Lvm,
+        EventType::Change | EventType::Bind | EventType::Unbind | EventType::Unknown => Heard::Change,
+    })
+}
+
 /// The thread; it ends when this is dropped.
 pub struct Monitor {
     thread: Option<JoinHandle<()>>,
@@ -38,9 +58,9 @@ pub struct Monitor {
 }
 
 impl Monitor {
-    /// Starts to listen; `on` is called from the thread, with true if a disk came or went. Without udevd this
+    /// Starts to listen; `on` is called from the thread, with the most urgent of a burst. Without udevd this
     /// succeeds, and nothing is ever heard.
-    pub fn start(on: impl Fn(bool) + Send + 'static) -> io::Result<Self> {
+    pub fn start(on: impl Fn(Heard) + Send + 'static) -> io::Result<Self> {
         let (stopped, stop) = io::pipe()?;
         // udev's objects belong to one thread, so the socket is made in it.
         let listen = move || {
@@ -65,11 +85,11 @@ impl Drop for Monitor {
     }
 }
 
-fn hear(socket: &udev::MonitorSocket, stopped: &PipeReader, on: &impl Fn(bool)) -> io::Result<()> {
+fn hear(socket: &udev::MonitorSocket, stopped: &PipeReader, on: &impl Fn(Heard)) -> io::Result<()> {
     // What was there before the socket listened is found by a look after it.
-    on(true);
+    on(Heard::OtherDisks);
     loop {
-        let (mut heard, mut others) = (false, false);
+        let mut most = None;
         let mut since: Option<Instant> = None;
         while since.is_none_or(|since| since.elapsed() < BURST_LIMIT) {
             match wait(socket, stopped, since.is_some())? {
@@ -80,18 +100,16 @@ fn hear(socket: &udev::MonitorSocket, stopped: &PipeReader, on: &impl Fn(bool)) 
             let mut count = 0;
             for event in socket.iter() {
                 count += 1;
-                let name = event.sysname().to_string_lossy();
-                heard |= matters(&name);
-                others |=
-                    !is_no_disk(&name) && matches!(event.event_type(), EventType::Add | EventType::Remove);
+                let is_pv = event.property_value("ID_FS_TYPE").is_some_and(|kind| kind == PV);
+                most = most.max(heard(&event.sysname().to_string_lossy(), event.event_type(), is_pv));
             }
             if count == 0 {
                 // Readable and yet nothing: events were lost (the socket's buffer was full).
-                (heard, others) = (true, true);
+                most = Some(Heard::OtherDisks);
             }
         }
-        if heard {
-            on(others);
+        if let Some(most) = most {
+            on(most);
         }
     }
 }
@@ -132,10 +150,18 @@ mod tests {
     #[test]
     fn it_asks_for_a_first_look_and_ends_when_dropped() {
         let (to, from) = mpsc::channel();
-        let monitor = Monitor::start(move |others| to.send(others).unwrap_or_default()).unwrap();
-        assert_eq!(from.recv_timeout(Duration::from_secs(10)), Ok(true));
+        let monitor = Monitor::start(move |heard| to.send(heard).unwrap_or_default()).unwrap();
+        assert_eq!(from.recv_timeout(Duration::from_secs(10)), Ok(Heard::OtherDisks));
         drop(monitor);
         assert_eq!(from.recv_timeout(Duration::from_secs(10)), Err(mpsc::RecvTimeoutError::Disconnected));
+    }
+
+    #[test]
+    fn only_what_lvm_causes_may_wait() {
+        assert_eq!(heard("dm-3", EventType::Add, false), Some(Heard::Lvm));
+        assert_eq!(heard("vdb", EventType::Change, true), Some(Heard::Lvm));
+        assert_eq!(heard("vdb", EventType::Change, false), Some(Heard::Change));
+        assert_eq!(heard("vdb", EventType::Remove, true), Some(Heard::OtherDisks));
     }
 
     #[test]
