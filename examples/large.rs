@@ -80,8 +80,8 @@ fn all_are_ready(session: &Session, volumes: usize) -> Result<String, String> {
     for nr in 0..volumes {
         let state = tree::read(&view, &format!("volumes/v{nr}/state"))
             .ok_or_else(|| format!("v{nr} is not there"))?;
-        if state.trim() != "ready" {
-            return Err(format!("v{nr} is {state}"));
+        if state != b"ready\n" {
+            return Err(format!("v{nr} is {}", String::from_utf8_lossy(&state)));
         }
     }
     Ok(view.leader.ok_or("nobody leads")?.to_string())
