@@ -244,6 +244,21 @@ impl Cluster {
         }
         self.establish(run);
         self.satisfied(run.target, source_md.current, world);
+        self.tell_in_step(run.target, source_md.current, world);
+    }
+
+    /// 9: the target tells its other peers of its generation. Those that have the same keep no bitmap for it
+    /// (`drbd_uuid_detect_finished_resyncs`).
+    fn tell_in_step(&self, target: BoxId, current: u64, world: &mut World) {
+        for peer in
+            self.live_peers(target, world).into_iter().filter(|peer| self.run_of(*peer, target).is_none())
+        {
+            let Some(node) = self.nodes.get(&peer) else { continue };
+            let md = world.disks.md_mut(node.backing).filter(|md| md.current == current);
+            if let Some((md, link)) = md.zip(node.link_to(target)) {
+                md.clear_slot(link.id);
+            }
+        }
     }
 
     fn establish(&mut self, run: Run) {
