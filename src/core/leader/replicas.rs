@@ -120,15 +120,17 @@ fn next(
         let copy = Replica::of(world, a, name);
         copy.is_some_and(|copy| copy.is_homeless() && copy.has_no_lv() && copy.has_another())
     };
-    // Of the cluster's own state also where there is no place for another: a copy that is lost counts for its
-    // quorum.
-    if let Some(name) = strays.iter().find(lost).filter(|_| may_go || a.is_meta()) {
-        return let_go(world, a, name, drbd);
-    }
     // Where the operator wants it elsewhere, one that is away is not waited for. With 8.4 it is: a Primary
     // there may be frozen.
-    let ordered = |name| drbd.is_9() && strays.contains(name) && !world.alive.contains(name);
-    let without = |name| world.is_given_up(name) || ordered(name);
+    let ordered = |name: &BoxName| drbd.is_9() && strays.contains(name) && !world.alive.contains(name);
+    let without = |name: &BoxName| world.is_given_up(name) || ordered(name);
+    // The box would come up without a disk from then on, and a copy that is not told would count it as one.
+    let are_told = a.replicas().all(|name| world.alive.contains(name) || without(name));
+    // Of the cluster's own state also where there is no place for another: a copy that is lost counts for its
+    // quorum.
+    if let Some(name) = strays.iter().find(lost).filter(|_| may_go && are_told || a.is_meta()) {
+        return let_go(world, a, name, drbd);
+    }
     let given_up = Replica::all(world, a)
         .find(|leg| without(leg.on) && (!leg.has_copy() || may_go) && leg.is_done_without());
     if let Some((name, tie_breaker)) = given_up.map(|leg| (leg.on.clone(), !leg.has_copy())) {

@@ -38,9 +38,9 @@ pub(super) fn link_anew(own: &Own<'_>) -> Option<Next> {
     Some(Next::Do(vec![Step::LinkAnew { resource: own.name(), node_id: leg.node_id }]))
 }
 
-/// DRBD 9 counts this box for a quorum though its disk is away. While the others go on with that vote, a copy
+/// DRBD 9 counts this box for a quorum though its copy is gone. While the others go on with that vote, a copy
 /// that is away gets old; when it is back it could have the same vote. So its link is closed until it has met
-/// another copy, or does not call itself good any more.
+/// another copy, does not call itself good any more, or knows that there is no copy here.
 pub(super) fn withhold_vote(own: &Own<'_>) -> Option<Next> {
     let Own { here, a, .. } = *own;
     let resource = own.resource.filter(|_| votes_without_disk(own))?;
@@ -51,7 +51,10 @@ pub(super) fn withhold_vote(own: &Own<'_>) -> Option<Next> {
         let is_open = |by: &Replica<'_>| link(by).is_some_and(|peer| !peer.is_to_be_switched(true));
         let has_met = |by: Replica<'_>| copy.peer(&by).is_some_and(Peer::has_good_copy) && is_open(&by);
         let is_bad = |disk| matches!(disk, DiskState::Outdated | DiskState::Inconsistent);
-        copy.disk().is_some_and(is_bad) || others().filter(|by| by.on != copy.on).any(has_met)
+        let file = copy.report().and_then(|report| report.conf.known()?.get(&a.resource));
+        let knows =
+            own.leg.had_copy && file.is_some_and(|file| file.adjusted && !file.has_disk(own.leg.node_id));
+        knows || copy.disk().is_some_and(is_bad) || others().filter(|by| by.on != copy.on).any(has_met)
     };
     let goes_on = others().any(|copy| link(&copy).is_some_and(Peer::has_good_copy));
     let steps = others().filter_map(|copy| {
@@ -62,11 +65,12 @@ pub(super) fn withhold_vote(own: &Own<'_>) -> Option<Next> {
     Some(steps.collect::<Vec<_>>()).filter(|steps| !steps.is_empty()).map(Next::Do)
 }
 
-/// DRBD 9: the resource is up without its copy, whose disk is away. The cluster's own state asks for a majority
-/// of good copies, to which that does not count.
+/// DRBD 9: the resource is up without its copy, whose disk is away or which was let go of. The cluster's own
+/// state asks for a majority of good copies, to which that does not count.
 fn votes_without_disk(own: &Own<'_>) -> bool {
     let is_diskless = own.own_running().is_some_and(|(_, device)| device.disk == DiskState::Diskless);
-    is_diskless && own.drbd.is_9() && own.a.born && !own.a.is_meta() && own.pool_away().is_some()
+    let is_gone = own.leg.had_copy || own.pool_away().is_some();
+    is_diskless && is_gone && own.drbd.is_9() && own.a.born && !own.a.is_meta()
 }
 
 /// What the kernel has is not what the .res file says: something is missing, left over, or was given up.
@@ -307,6 +311,16 @@ pub(super) fn role(own: &Own<'_>) -> Option<Next> {
 
 /// DRBD brings a copy up to date by itself, from one that it can reach.
 pub(super) fn sync(own: &Own<'_>) -> Option<Next> {
+    // Its links follow what these say: see `withhold_vote`.
+    if let Some(resource) = own.resource.filter(|_| votes_without_disk(own)) {
+        let all = own.here.world.intent.with_leaving(own.a);
+        let is_apart = |copy: &Replica<'_>| {
+            resource.peers.get(&copy.leg.node_id).is_some_and(|peer| !peer.is_connected())
+        };
+        if let Some(copy) = Replica::copies(&own.here.world, &all).find(is_apart) {
+            return Some(Next::Wait(WaitsFor::InStep(copy.on.clone())));
+        }
+    }
     let (resource, device) = own.running().filter(|_| own.leg.pool.is_some() && own.a.born)?;
     let good = |peer: &Peer| {
         peer.connection == ConnectionState::Connected
