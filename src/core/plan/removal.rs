@@ -123,12 +123,19 @@ fn is_seen<'a>(here: &'a Here<'a>, a: &'a Assignment, removal: &'a Removal) -> i
 }
 
 /// Without a leader, a copy of the cluster's own state that is to go comes up again: the others may have to
-/// meet it before one of them can lead.
+/// meet it before one of them can lead. One that they have no link for goes down: they wait for that.
 pub(super) fn help_to_lead(here: &Here<'_>, removal: &Removal) -> Option<Vec<Step>> {
+    if !here.adrift || removal.resource != META_NAME {
+        return None;
+    }
+    if !removal.is_linked() {
+        here.report.resource(META_NAME).filter(|up| up.role == Role::Secondary)?;
+        let (resource, minor) = (removal.resource.clone(), removal.minor);
+        return Some(vec![Step::Down { resource, minor, only: Only::Closed }]);
+    }
     let is_down = !here.report.drbd.known()?.contains_key(&removal.resource);
     let is_there = || here.lvs_of(&removal.id, removal.leg.life).iter().any(|(_, lv)| !lv.fresh);
-    let due = here.adrift && removal.resource == META_NAME && removal.is_linked() && is_down && is_there();
-    due.then(|| check_needed(here, removal, None))?
+    (is_down && is_there()).then(|| check_needed(here, removal, None))?
 }
 
 /// A copy that is to go, and may be the only one with all of it, has its LV. Those who have a link for it are
