@@ -1,6 +1,7 @@
 //! `make soak SEEDS=N`: that many simulated clusters under faults, on all cores. It goes on after a failure
 //! and ends with a table: which invariant broke, on which DRBD, how often. The first `SCRIPTS` failures of
-//! each kind become short scripts for `holdfast replay`. `HURRY=yes`: the operator is in a hurry. The exit
+//! each kind become short scripts for `holdfast replay`. `HURRY=yes`: the operator is in a hurry.
+//! `THIN=yes`: has a thin pool, and takes snapshots. The exit
 //! code is 1 if any broke.
 
 use std::{
@@ -44,8 +45,9 @@ fn main() -> ExitCode {
     let (seeds, from) = (number("SEEDS", 1_000), number("FROM", 0));
     let threads = number("THREADS", std::thread::available_parallelism().map_or(1, |n| n.get() as u64));
     let (failed, all) = (Mutex::<Vec<Failure>>::default(), Mutex::<Done>::default());
-    let hurried = std::env::var("HURRY").is_ok_and(|word| word == "yes");
-    let operator = if hurried { Operator::Hurried } else { Operator::Calm };
+    let is_asked = |(name, _): &(&str, Operator)| std::env::var(name).is_ok_and(|word| word == "yes");
+    let asked = [("HURRY", Operator::Hurried), ("THIN", Operator::Thin)].into_iter().find(is_asked);
+    let operator = asked.map_or(Operator::Calm, |(_, operator)| operator);
     let started = Instant::now();
     spread(threads, seeds, |at| match simulate::run(from + at, operator) {
         Ok(done) => all.lock().unwrap_or_else(PoisonError::into_inner).add(done),
@@ -65,8 +67,15 @@ fn main() -> ExitCode {
         seeds as f64 / seconds / threads as f64
     );
     println!(
-        "{} events, {} steps, {} wishes granted, {} refused; a takeover forked the store in {} runs, {} ended in a split brain, {} needed a takeover in the end",
-        done.events, done.steps, done.granted, done.refused, done.forked, done.split, done.helped
+        "{} events, {} steps, {} wishes granted, {} refused, {} snapshots; a takeover forked the store in {} runs, {} ended in a split brain, {} needed a takeover in the end",
+        done.events,
+        done.steps,
+        done.granted,
+        done.refused,
+        done.snapshots,
+        done.forked,
+        done.split,
+        done.helped
     );
     let mut kinds: BTreeMap<Kind, Vec<Failure>> = BTreeMap::new();
     for failure in failed.into_inner().unwrap_or_else(PoisonError::into_inner) {

@@ -14,13 +14,13 @@ use crate::{
             disk::Disk,
             names::{DiskIdent, DiskName, PoolName},
             report::{Known, Source},
-            step::{Step, StepError},
+            step::{LvFrom, SnapStep, Step, StepError},
         },
         node::Facts,
     },
     edge::{
         address,
-        drbd::Drbd,
+        drbd::{Drbd, Holds},
         lvm::Lvm,
         mounts,
         run::Programs,
@@ -41,6 +41,7 @@ pub trait Host: Send + Sync {
 pub struct RealHost {
     lvm: Lvm,
     drbd: Drbd,
+    holds: Holds,
     disks: Disks,
 }
 
@@ -50,6 +51,7 @@ impl RealHost {
         Self {
             lvm: Lvm::new(Arc::clone(&programs)),
             drbd: Drbd::new(Arc::clone(&programs)),
+            holds: Holds::new(Arc::clone(&programs)),
             disks: Disks::new(programs),
         }
     }
@@ -60,6 +62,28 @@ impl RealHost {
         let late = Arc::new(late);
         let changed = Arc::clone(&late);
         Self { disks: self.disks.telling(move || late()), lvm: self.lvm.telling(move || changed()), ..self }
+    }
+
+    /// Lets I/O go on that was held when a daemon before this one was killed.
+    pub fn recover(&self) {
+        self.holds.recover();
+    }
+
+    fn snap(&self, step: &SnapStep) -> Result<(), StepError> {
+        match step {
+            SnapStep::FitThin(pool) => self.lvm.fit_thin(pool),
+            SnapStep::RemoveThin(pool) => self.lvm.remove_thin(pool),
+            SnapStep::Prepare { held, takes, .. } => {
+                self.lvm.prepare_snapshots(takes).and_then(|()| self.holds.prepare(held, mounts::places))
+            }
+            SnapStep::Hold { round, held, limit_s } => self.holds.hold(round, held, *limit_s),
+            SnapStep::Take { round, takes, .. } => {
+                self.holds.within(round, || takes.iter().try_for_each(|take| self.lvm.take_snapshot(take)))
+            }
+            SnapStep::LetGo { round, all_taken } => self.holds.let_go(round, *all_taken),
+            SnapStep::Activate(lv) => self.lvm.activate_snapshot(lv),
+            SnapStep::Remove(lv) => self.lvm.remove_snapshot(lv),
+        }
     }
 
     fn look_at_disks(&self) -> Known<BTreeMap<DiskName, Disk>> {
@@ -110,7 +134,11 @@ impl Host for RealHost {
             Step::WipeDisk { device, ident, foreign } => {
                 self.disks.wipe(device, ident, foreign, || self.lvm.pools_by_device())
             }
-            Step::CreateLv { lv, volume, size, pv } => self.lvm.create(lv, volume, *size, pv.as_deref()),
+            Step::CreateLv { lv, volume, size, from } => match from {
+                LvFrom::Disks(pv) => self.lvm.create(lv, volume, *size, pv.as_deref()),
+                LvFrom::Thin => self.lvm.create_thin(lv, volume, *size, None),
+                LvFrom::Snapshot(of) => self.lvm.create_thin(lv, volume, *size, Some(of)),
+            },
             Step::CreateMd { lv, minor } => {
                 self.lvm.make_md(lv, |device| self.drbd.create_md(*minor, device))
             }
@@ -137,6 +165,7 @@ impl Host for RealHost {
             Step::RemoveConf { resource } => self.drbd.remove_conf(resource),
             Step::RelabelLv { lv, name, id } => self.lvm.relabel(lv, name, id),
             Step::RemoveLv { lv } => self.lvm.remove(lv),
+            Step::Snap(step) => self.snap(step),
         }
     }
 }

@@ -64,7 +64,7 @@ fn the_manual_page_and_the_completion_have_every_command() {
         assert!(page.contains(&format!("\n.B holdfast {}\n", line.replace('-', "\\-"))), "{line}:\n{page}");
     }
     assert!(known > 14, "{help}");
-    assert_eq!(complete("wa"), ["wait", "wait", "wait"]);
+    assert_eq!(complete("wa"), ["wait"; 4]);
     assert_eq!(complete("init --"), ["--disk", "--name", "--address", "--state-dir"]);
     assert_eq!(complete("status --"), ["--state-dir", "--mount"]);
 }

@@ -62,6 +62,7 @@ fn volume(legs: BTreeMap<BoxName, Leg>) -> Assignment {
         options: Options::default(),
         two_primaries: false,
         check: None,
+        from: None,
     }
 }
 

@@ -165,17 +165,9 @@ impl Bench for ModelBench {
         let of_pool = |content: &Content| content == &Content::Pv(pool.clone());
         let on = storage.drives.iter().position(|drive| of_pool(&drive.content)).unwrap();
         storage.groups.get_mut(pool).unwrap().push(LogicalVolume {
-            name: name.to_owned(),
-            tags: None,
-            size,
-            fresh: false,
-            zeroed: false,
             on: vec![(on, size.bytes())],
             active: false,
-            held: false,
-            backing,
-            since_ms,
-            stale: false,
+            ..LogicalVolume::new(name, size, backing, since_ms)
         });
     }
 

@@ -97,6 +97,7 @@ fn cluster(random: &mut Random, drbd: DrbdVersion) -> Intent {
             options: Options::default(),
             two_primaries: false,
             check: None,
+            from: None,
         };
         intent.apply(&[Change::Put(Record::Assignment(assignment))]);
     }
@@ -260,6 +261,7 @@ fn three(drbd: DrbdVersion) -> Intent {
             options: Options::default(),
             two_primaries: false,
             check: None,
+            from: None,
         }))]);
     }
     intent

@@ -10,7 +10,11 @@ fn no_invariant_breaks_under_any_of_the_seeds() {
     let seeds = std::env::var("HOLDFAST_SEEDS").map_or(300, |text| text.parse().unwrap());
     let mut done = simulate::Done::default();
     for seed in 0..seeds {
-        let operator = if seed % 3 == 0 { simulate::Operator::Hurried } else { simulate::Operator::Calm };
+        let operator = match seed % 6 {
+            0 | 3 => simulate::Operator::Hurried,
+            _ if seed % 5 == 0 => simulate::Operator::Thin,
+            _ => simulate::Operator::Calm,
+        };
         match simulate::run(seed, operator) {
             Ok(this) => done.add(this),
             Err(failure) => {
@@ -21,7 +25,10 @@ fn no_invariant_breaks_under_any_of_the_seeds() {
     }
     println!("{seeds} seeds: {done:?}");
     assert!(
-        done.granted > seeds && done.refused > seeds && done.steps > 10 * seeds,
+        done.granted > seeds
+            && done.refused > seeds
+            && done.steps > 10 * seeds
+            && done.snapshots > seeds / 10,
         "the runs do little: {done:?}"
     );
 }

@@ -11,7 +11,7 @@ use holdfast::{
             refusal::Errno,
             report::{Known, Vg},
             size::Size,
-            wish::{Or, VolumeChange, Wish},
+            wish::{Or, SnapWish, VolumeChange, Wish},
         },
         world::view::View,
     },
@@ -181,7 +181,12 @@ fn changes_nothing(view: &View, wish: &Wish) -> bool {
         Wish::SetPoolWarn(name, percent) => &intent.pools[name].warn_percent == percent,
         Wish::SetOperators(Some(name), who) => &intent.groups[name].operators == who,
         Wish::SetOperators(None, who) => &intent.cluster.as_ref().unwrap().operators == who,
+        Wish::Snap(SnapWish::SetKind(name, kind)) => &intent.pools[name].kind == kind,
+        Wish::Snap(SnapWish::SetOvercommit(name, percent)) => intent.pools[name].overcommit() == *percent,
+        Wish::Snap(SnapWish::SetPause(pause_s)) => intent.cluster.as_ref().unwrap().pause_s() == *pause_s,
+        Wish::Snap(SnapWish::SetFrom(_, from)) => from.is_none(),
         Wish::MakeVolume(_)
+        | Wish::Snap(SnapWish::Make(..) | SnapWish::Remove(..))
         | Wish::RenameGroup(..)
         | Wish::RenamePool(..)
         | Wish::RenameBox(..)
@@ -375,7 +380,7 @@ fn what_is_no_verb_is_refused_with_the_verb_to_use() {
         (tree::mkdir(&view, "volumes/snapshot1"), Errno::Invalid, "LVM"),
         (tree::mkdir(&view, "volumes/db/on/box1"), Errno::Exists, "there already"),
         (tree::mkdir(&view, "volumes/none/on/box1"), Errno::NotPermitted, "mkdir and rmdir in"),
-        (tree::mkdir(&view, "volumes/db/snapshots"), Errno::NotPermitted, "mkdir and rmdir in"),
+        (tree::mkdir(&view, "volumes/db/backups"), Errno::NotPermitted, "mkdir and rmdir in"),
         (tree::mkdir(&view, "nodes/box9"), Errno::NotPermitted, "holdfast join"),
         (tree::mkdir(&view, "nodes/box1/disks/x"), Errno::NotPermitted, "volumes, pools and groups"),
         (tree::mkdir(&view, "things"), Errno::NotPermitted, "volumes, pools and groups"),

@@ -12,12 +12,15 @@ use crate::core::model::{refusal::quote, size::Size, typed::pairs};
 
 /// What is saved, in an order in which it can be written. Addresses, keys, disks and roles are left out: they
 /// belong to the machines.
-const SETTINGS: [&str; 18] = [
+const SETTINGS: [&str; 24] = [
     "name",
     "heal-after",
     "trash-keep",
+    "snapshot-pause",
     "operators",
     "nodes/*/labels",
+    "pools/*/kind",
+    "pools/*/overcommit",
     "pools/*/claim",
     "pools/*/warn",
     "groups/*/pool",
@@ -25,6 +28,9 @@ const SETTINGS: [&str; 18] = [
     "groups/*/spread",
     "groups/*/options",
     "groups/*/check-every",
+    "groups/*/snapshot-keep",
+    "groups/*/snapshot-yield",
+    "groups/*/snapshot-every",
     "groups/*/operators",
     "volumes/*/spec",
     "volumes/*/options",
@@ -60,7 +66,7 @@ fn collect(tree: &Path, pattern: &str, lines: &mut Vec<String>) -> io::Result<()
     let Some((dir, rest)) = pattern.split_once('*') else {
         let value = fs::read_to_string(tree.join(pattern))?;
         // Where copies and tie-breakers are is holdfast's choice.
-        if !pattern.ends_with("/kind") || value.trim() == "client" {
+        if !pattern.contains("/on/") || value.trim() == "client" {
             lines.push(format!("{pattern}:{}", value.trim()));
         }
         return Ok(());

@@ -191,6 +191,7 @@ fn start_edges(
     let to_loop = events.clone();
     let host = RealHost::new(Arc::clone(programs))
         .telling(move || drop(to_loop.send(Event::DisksChanged(Heard::OtherDisks))));
+    host.recover();
     let host: Arc<dyn Host> = Arc::new(host);
     let observers = Observers::start(&host, events)?;
     let fence = listen_to_kernel(events)?;

@@ -4,6 +4,7 @@ mod backup;
 mod daemon;
 mod fence_peer;
 mod generator;
+mod hold;
 mod init;
 mod join;
 mod leave;
@@ -12,8 +13,10 @@ mod network;
 mod probe;
 mod readdress;
 mod rebuild;
+mod receive;
 mod replay;
 mod sandbox;
+mod send;
 mod status;
 mod takeover;
 mod wait;
@@ -64,6 +67,8 @@ holdfast turns a few Linux boxes with disks into one pool of replicated block de
         its replicas and votes; --primary gives this box the role (DRBD 8.4) and waits only until the device can be opened
         here. It fails if a VOLUME has no size, if a write to it was just refused, or when it has been failed for 30 s;
         without --timeout, or with 0, there is no other limit
+  holdfast wait VOLUME@SNAPSHOT... [--timeout SECONDS]
+        until the snapshot is taken and can be read; it fails if the snapshot does. Its directory will do, also in a group
   holdfast wait --here [VOLUME...] [--timeout SECONDS]
         until this box's own replicas are up, whether other boxes are there or not; or until every VOLUME can be opened on
         this box, which with DRBD 8.4 takes the role primary here. For units that mount at boot
@@ -76,6 +81,12 @@ holdfast turns a few Linux boxes with disks into one pool of replicated block de
         save or print the settings of the cluster, its pools, groups and volumes; no data and no secrets
   holdfast restore FILE
         write these settings back; volumes that are missing are made, empty
+  holdfast send VOLUME@SNAPSHOT [--since SNAPSHOT]
+        on a box that has the snapshot: write it to standard output, without its zeroes and with checksums; with --since only
+        what differs from that one
+  holdfast receive VOLUME [KEY=VALUE...]
+        make VOLUME of such a stream on standard input, with these words of its spec, or bring it up to date by the changes;
+        in a thin pool it keeps a snapshot for the next changes, and prints its name
   holdfast sandbox [DIR] [--boxes N] [--drbd 8|9]
         a cluster of model boxes to play with: nothing is real but the trees, DIR/box1, DIR/box2 and so on; no root
         needed; `help` at its prompt lists what can be done to boxes
@@ -87,6 +98,8 @@ holdfast turns a few Linux boxes with disks into one pool of replicated block de
         It reads both ends and samples between them, 64 MiB at most, and writes nothing
   holdfast meta-store DIR
         for the daemon to call: keeps the cluster's store in DIR open, in a process of its own, since that may hang
+  holdfast hold SECONDS RESOURCE...
+        for the daemon to call: holds the I/O while a snapshot is taken, and lets it go on whatever becomes of the daemon
   holdfast generator DIR DIR DIR
         for systemd to call: what lines of /etc/fstab need that mount volumes, see systemd.generator(7)
   holdfast fence-peer
@@ -99,7 +112,7 @@ Everything else is done in the tree, see /cluster/README:
 
 Options, after the command:
   --state-dir DIR   where this box keeps who it is (/var/lib/holdfast), for every command
-  --mount DIR       where the tree is (/cluster), for daemon, wait, status, backup, restore, readdress and takeover
+  --mount DIR       where the tree is (/cluster), for daemon, wait, status, backup, restore, send, receive, readdress and takeover
   --socket PATH     where the daemon listens (/run/holdfast/fence), for fence-peer
 Exit codes: 0 done, 1 failed (one sentence on standard error says why), 2 used wrongly.
 ";
@@ -187,6 +200,7 @@ pub(crate) struct Args {
     name: Option<String>,
     address: Option<String>,
     disk: Option<String>,
+    since: Option<String>,
     record: Option<PathBuf>,
     socket: Option<PathBuf>,
     timeout: Option<u64>,
@@ -225,7 +239,7 @@ impl Args {
 type Run = fn(&Args) -> Outcome;
 
 /// The commands, each with its options; all of them know `--state-dir`, too.
-const COMMANDS: [(&str, Run, &[&str]); 17] = [
+const COMMANDS: [(&str, Run, &[&str]); 20] = [
     ("init", init::run, &["disk", "name", "address"]),
     ("join", join::run, &["address", "rebuild"]),
     ("rebuild", rebuild::run, &["name", "yes"]),
@@ -236,7 +250,10 @@ const COMMANDS: [(&str, Run, &[&str]); 17] = [
     ("status", status::run, &["mount"]),
     ("backup", backup::backup, &["mount"]),
     ("restore", backup::restore, &["mount"]),
+    ("send", send::run, &["since", "mount"]),
+    ("receive", receive::run, &["mount"]),
     ("meta-store", meta_store::run, &[]),
+    ("hold", hold::run, &[]),
     ("generator", generator::run, &[]),
     ("fence-peer", fence_peer::run, &["socket"]),
     ("takeover", takeover::run, &["yes", "mount"]),
@@ -307,6 +324,7 @@ fn parse(parser: &mut lexopt::Parser, command: &str, allowed: &[&str]) -> Result
             "socket" => args.socket = Some(text()?.into()),
             "name" => args.name = Some(text()?),
             "address" => args.address = Some(text()?),
+            "since" => args.since = Some(text()?),
             "disk" => args.disk = Some(text()?),
             "timeout" => {
                 let given = text()?;

@@ -1,7 +1,8 @@
 //! `holdfast wait`: until what was asked of volumes is so, by poll(2) on their files; or, with --here, until
 //! they can be used on this box.
 
-mod volume;
+pub(super) mod snapshot;
+pub(super) mod volume;
 mod watch;
 
 use std::{
@@ -11,6 +12,7 @@ use std::{
 
 use super::{Args, Failure, Outcome, say};
 use crate::edge::run::{self, Cmd};
+use snapshot::Snapshot;
 use volume::Volume;
 use watch::watch;
 
@@ -36,8 +38,14 @@ pub(super) fn run(args: &Args) -> Outcome {
         return Err(Failure::used_wrongly("holdfast wait needs a volume"));
     }
     // What can never end well is said before anything is waited for.
-    let volumes = args.words.iter().map(|word| Volume::find(args.mount(), word));
-    let volumes = volumes.collect::<Result<Vec<_>, _>>()?;
+    let (mut snapshots, mut volumes) = (Vec::new(), Vec::new());
+    for word in &args.words {
+        match Snapshot::find(args.mount(), word) {
+            Some(snapshot) => snapshots.push(snapshot?),
+            None => volumes.push(Volume::find(args.mount(), word)?),
+        }
+    }
+    snapshots.iter().try_for_each(|snapshot| snapshot.wait(until))?;
     if args.here {
         return volumes.iter().try_for_each(|volume| volume.openable(true, until));
     }

@@ -16,7 +16,7 @@ use super::{
     model::{
         disk::{Disk, Standing},
         drbd::{DrbdVersion, Resource, Role},
-        intent::{Assignment, DiskWish, Group, Leg, Member, Pool, Record, Volume},
+        intent::{Assignment, DiskWish, Group, Leg, Member, Pool, PoolKind, Record, Volume},
         lv,
         names::{BoxName, DiskName, GroupName, PoolName, VolumeId, VolumeName},
         numbers::{META_MINOR, META_NAME, META_PORT, META_SIZE, MINOR_FIRST, MORE_PORTS, PORTS},
@@ -223,6 +223,7 @@ fn assignment(seen: &Seen, file: &Content, notes: &mut Vec<String>) -> Result<As
         options: file.options.clone(),
         two_primaries: false,
         check: None,
+        from: None,
     })
 }
 
@@ -313,7 +314,14 @@ fn pools_and_disks(seen: &Seen, assignments: &[Assignment]) -> Result<Vec<Record
     let legs = || assignments.iter().flat_map(|a| a.legs.values());
     let named = legs().filter_map(|leg| leg.pool.clone());
     let pools: BTreeSet<PoolName> = named.chain(seen.vgs.keys().cloned()).collect();
-    let mut records: Vec<Record> = pools.iter().map(|name| Record::Pool(Pool::new(name.clone()))).collect();
+    let pool = |name: &PoolName| {
+        let is_thin = seen.vgs.get(name).is_some_and(|vg| vg.thin.is_some());
+        Record::Pool(Pool {
+            kind: if is_thin { PoolKind::Thin } else { PoolKind::Lvm },
+            ..Pool::new(name.clone())
+        })
+    };
+    let mut records: Vec<Record> = pools.iter().map(pool).collect();
     if let Some(pool) = default_pool(seen, assignments) {
         let name = GroupName::new("default").map_err(|refusal| refusal.text)?;
         records.push(Record::Group(Group::new(name, 2, pool)));

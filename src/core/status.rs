@@ -14,6 +14,7 @@ mod pending;
 mod placing;
 mod room;
 mod setup;
+pub mod snapshots;
 pub mod state;
 mod stop;
 mod table;

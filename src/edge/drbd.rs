@@ -7,6 +7,7 @@
 //! is due (core), LVs (edge/lvm.rs), the stream of events (edge/drbd_events.rs).
 
 mod files;
+mod hold;
 mod patience;
 
 use std::{
@@ -18,6 +19,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+pub use hold::Holds;
 use patience::DEADLINE;
 
 use super::{

@@ -502,10 +502,15 @@ impl<S: Sink> Filesystem for Tree<S> {
         });
     }
 
-    fn rmdir(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
+    fn rmdir(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
         guarded("rmdir", || {
             let Some(path) = self.shared.child(parent, name) else { return reply.error(Code::ENOENT) };
             let asked = tree::rmdir(&self.shared.view(), &path);
+            // `rm -r` comes here with the directories that are empty.
+            if let Some(refusal) = asked.as_ref().err().filter(|refusal| refusal.errno == Errno::NotPermitted)
+            {
+                return self.refuse_once(request, &path, refusal.clone(), empty(reply));
+            }
             let (shared, removed, answer) = (Arc::clone(&self.shared), path.clone(), empty(reply));
             let answer: Answer = Box::new(move |result| {
                 if result.is_ok() {

@@ -8,7 +8,10 @@
 //! not go in: what lies on a logical volume (edge/drbd.rs, edge/zero.rs), whether a disk is blank
 //! (edge/udev.rs).
 
+mod costs;
 mod settings;
+mod thin;
+mod thin_tools;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -19,10 +22,11 @@ use std::{
     time::{Duration, Instant},
 };
 
+use costs::Costs;
 use settings::Settings;
 
 use super::{
-    lvm_report::{self, VgReport},
+    lvm_report::{self, Kind, VgReport},
     outcome::{refused, step_error, system_error},
     run::{Cmd, Output, Programs, Tool, run},
     zero,
@@ -72,6 +76,7 @@ pub struct Lvm {
     finished: Mutex<BTreeMap<LvRef, bool>>,
     /// LVM's last report, and when it was asked for it.
     last: Mutex<Option<(Instant, Report)>>,
+    costs: Costs,
 }
 
 impl Lvm {
@@ -87,6 +92,7 @@ impl Lvm {
             made: Mutex::default(),
             finished: Mutex::default(),
             last: Mutex::default(),
+            costs: Costs::default(),
         }
     }
 
@@ -99,7 +105,16 @@ impl Lvm {
     /// The pools' volume groups with the LVs that are ours.
     pub fn vgs(&self) -> Known<BTreeMap<PoolName, Vg>> {
         match self.report() {
-            Ok(report) => facts(&report),
+            Ok(report) => facts(&report).map(|mut vgs| {
+                for (pool, facts) in &mut vgs {
+                    report
+                        .vgs
+                        .get(&lv::vg_name(pool))
+                        .iter()
+                        .for_each(|vg| self.costs.tell(&self.programs, vg, facts));
+                }
+                vgs
+            }),
             Err(error) => Known::Unknown(error.text),
         }
     }
@@ -296,7 +311,9 @@ impl Lvm {
     /// Has the kernel look for the LV's disks again: one that was pulled out and is back is another device to
     /// it.
     pub fn refresh(&self, lv: &LvRef) -> Result<(), StepError> {
-        self.find(lv)?;
+        if self.find(lv)?.kind == Kind::Thin && self.revive(lv)? {
+            return Ok(());
+        }
         self.lvm("lvchange").args(["--refresh", &full_name(lv)]).run()
     }
 
@@ -422,6 +439,9 @@ impl Lvm {
             if !found.active {
                 self.switch_on(lv)?;
             }
+            if self.fill(lv, &found)? {
+                return make(&device).and_then(|()| self.finish(lv, true));
+            }
         }
         // Its disk may have been away: then the kernel still has the one that was pulled out.
         let zero = || zero::cheaply(Path::new(&device)).map_err(|e| system_error(&device, &e));
@@ -462,8 +482,13 @@ impl Lvm {
         let vg = lv::vg_name(&lv.pool);
         let lock = self.lock(&vg);
         let _turn = lock.lock().unwrap_or_else(PoisonError::into_inner);
-        if self.find(lv)?.size_bytes >= size.bytes() {
+        let report = self.report()?;
+        let found = find_in(&report, lv)?;
+        let Some(more) = size.bytes().checked_sub(found.size_bytes).filter(|more| *more > 0) else {
             return Ok(());
+        };
+        if let Some(group) = report.vgs.get(&vg).filter(|_| found.kind == Kind::Thin) {
+            self.fit(group, Size(more))?;
         }
         self.lvm("lvextend").args(["-L", &size_arg(size), &full_name(lv)]).run()
     }
@@ -498,7 +523,8 @@ impl Lvm {
         if found.open {
             return Err(busy(lv));
         }
-        if !found.partial {
+        // What a thin one had reads as zeroes in the next.
+        if !found.partial && found.kind != Kind::Thin {
             if !found.active {
                 self.switch_on(lv)?;
             }
@@ -508,7 +534,7 @@ impl Lvm {
             // Its disk may have been away: then the kernel still has the one that was pulled out.
             wipe().or_else(|_| self.refresh(lv).and_then(|()| wipe()))?;
         }
-        self.lvm("lvremove").args(["-y", &full_name(lv)]).run()
+        self.remove_lv(&vg, &found)
     }
 
     fn find(&self, lv: &LvRef) -> Result<lvm_report::Lv, StepError> {
@@ -667,6 +693,8 @@ fn vg_facts(vg: &lvm_report::Vg) -> Vg {
         partial: vg.lvs.iter().filter(|lv| lv.partial).map(|lv| lv.name.clone()).collect(),
         returned: vg.returned.clone(),
         lvs: vg.lvs.iter().filter_map(lv_facts).collect(),
+        thin: thin::pool_facts(vg),
+        snapshots: thin::snapshot_facts(vg),
     }
 }
 
@@ -716,9 +744,7 @@ mod tests {
             size_bytes: 60,
             tags: tags.iter().map(|tag| (*tag).to_owned()).collect(),
             active: true,
-            open: false,
-            partial: false,
-            devices: BTreeSet::new(),
+            ..lvm_report::Lv::default()
         }
     }
 

@@ -27,11 +27,12 @@ pub const ARGS: [&str; 23] = [
     "--configreport",
     "lv",
     "-o",
-    "lv_name,lv_size,lv_tags,lv_active,lv_device_open,lv_health_status",
+    "lv_name,lv_size,lv_tags,lv_active,lv_device_open,lv_health_status,lv_attr,pool_lv,origin,origin_size,data_percent,\
+     metadata_percent,lv_metadata_size,lv_when_full",
     "--configreport",
     "seg",
     "-o",
-    "lv_name,devices",
+    "lv_name,devices,thin_id",
     "--configreport",
     "pvseg",
 ];
@@ -83,8 +84,20 @@ pub struct Pv {
     pub missing: bool,
 }
 
+/// What a logical volume is.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Kind {
+    /// A thin pool.
+    ThinPool,
+    /// It lies in a thin pool.
+    Thin,
+    /// Any other.
+    #[default]
+    Thick,
+}
+
 /// A logical volume.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Lv {
     /// Its name.
     pub name: String,
@@ -100,6 +113,28 @@ pub struct Lv {
     pub partial: bool,
     /// The devices that it lies on; LVM's hidden volumes are left out.
     pub devices: BTreeSet<String>,
+    /// What it is.
+    pub kind: Kind,
+    /// LVM's word for what ails it; empty: nothing.
+    pub health: String,
+    /// Of a thin one: its pool's name. Else empty.
+    pub pool: String,
+    /// Of a thin one: its number in that pool.
+    pub thin_id: Option<u32>,
+    /// Of a snapshot: the name of what it was taken of.
+    pub origin: String,
+    /// The size of that.
+    pub origin_bytes: u64,
+    /// Of a thick snapshot: it ran out of room.
+    pub invalid: bool,
+    /// Of an active thin pool: how much of its data is taken, in hundredths of a percent.
+    pub data_hundredths: u16,
+    /// The same of its metadata.
+    pub meta_hundredths: u16,
+    /// The size of its metadata.
+    pub meta_bytes: u64,
+    /// A write that finds no room in it fails, and does not wait.
+    pub errors_when_full: bool,
 }
 
 impl VgReport {
@@ -187,6 +222,8 @@ struct SegRow {
     lv_name: String,
     #[serde(default)]
     devices: String,
+    #[serde(default)]
+    thin_id: String,
 }
 
 #[derive(Deserialize)]
@@ -198,6 +235,22 @@ struct LvRow {
     lv_device_open: String,
     #[serde(default)]
     lv_health_status: String,
+    #[serde(flatten)]
+    thin: ThinRow,
+}
+
+/// Each is empty where it does not apply.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct ThinRow {
+    lv_attr: String,
+    pool_lv: String,
+    origin: String,
+    origin_size: String,
+    data_percent: String,
+    metadata_percent: String,
+    lv_metadata_size: String,
+    lv_when_full: String,
 }
 
 impl Section {
@@ -218,7 +271,7 @@ impl Section {
 fn group(vg: &VgRow, pvs: &[PvRow], lvs: &[LvRow], segs: &[SegRow]) -> Result<Vg, String> {
     let mut by_lv: BTreeMap<&str, Vec<&SegRow>> = BTreeMap::new();
     segs.iter().for_each(|seg| by_lv.entry(&seg.lv_name).or_default().push(seg));
-    Ok(Vg {
+    let mut group = Vg {
         name: vg.vg_name.clone(),
         tags: tags(&vg.vg_tags),
         size_bytes: number("vg_size", &vg.vg_size)?,
@@ -231,7 +284,16 @@ fn group(vg: &VgRow, pvs: &[PvRow], lvs: &[LvRow], segs: &[SegRow]) -> Result<Vg
             .map(|lv| lv.read(by_lv.get(lv.lv_name.as_str()).map_or(&[], Vec::as_slice)))
             .collect::<Result<_, _>>()?,
         returned: BTreeSet::new(),
-    })
+    };
+    // LVM does not tell where a chunk lies, and nothing in a thin pool can be read without all of its metadata.
+    let used: BTreeSet<_> =
+        group.pvs.iter().filter(|pv| !pv.missing && pv.used_bytes > 0).map(|pv| pv.device.clone()).collect();
+    let partial: BTreeSet<_> = group.lvs.iter().filter(|lv| lv.partial).map(|lv| lv.name.clone()).collect();
+    for lv in group.lvs.iter_mut().filter(|lv| lv.kind == Kind::Thin) {
+        lv.devices.clone_from(&used);
+        lv.partial |= partial.contains(&lv.pool);
+    }
+    Ok(group)
 }
 
 impl PvRow {
@@ -251,6 +313,9 @@ impl LvRow {
         // Like `/dev/vdc(0),/dev/vdd(17)`: with the extent where it begins.
         let own = segs.iter().flat_map(|seg| seg.devices.split(','));
         let devices = own.filter_map(|part| Some(part.split_once('(')?.0));
+        let thin = &self.thin;
+        // Like `17.61`, always with two decimals.
+        let hundredths = |percent: &str| percent.replace('.', "").parse().unwrap_or(0);
         Ok(Lv {
             name: self.lv_name.clone(),
             size_bytes: number("lv_size", &self.lv_size)?,
@@ -261,6 +326,21 @@ impl LvRow {
             open: self.lv_device_open == "open" || (active && !self.lv_device_open.is_empty()),
             partial: self.lv_health_status == "partial",
             devices: devices.filter(|device| device.starts_with('/')).map(str::to_owned).collect(),
+            kind: match thin.lv_attr.chars().next() {
+                Some('t') => Kind::ThinPool,
+                _ if !thin.pool_lv.is_empty() && segs.iter().any(|seg| !seg.thin_id.is_empty()) => Kind::Thin,
+                _ => Kind::Thick,
+            },
+            health: self.lv_health_status.clone(),
+            pool: thin.pool_lv.clone(),
+            thin_id: segs.iter().find_map(|seg| seg.thin_id.parse().ok()),
+            origin: thin.origin.clone(),
+            origin_bytes: thin.origin_size.parse().unwrap_or(0),
+            invalid: matches!(thin.lv_attr.chars().nth(4), Some('I' | 'S')),
+            data_hundredths: hundredths(&thin.data_percent),
+            meta_hundredths: hundredths(&thin.metadata_percent),
+            meta_bytes: thin.lv_metadata_size.parse().unwrap_or(0),
+            errors_when_full: thin.lv_when_full == "error",
         })
     }
 }

@@ -18,6 +18,7 @@ pub mod peer;
 pub mod run;
 pub mod setup;
 pub mod store;
+pub mod stream;
 pub mod systemd;
 pub mod udev;
 pub mod zero;

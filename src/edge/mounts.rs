@@ -15,11 +15,15 @@
 use std::{
     collections::BTreeMap,
     fs,
+    os::unix::fs::MetadataExt,
     path::{Component, Path, PathBuf},
     time::{SystemTime, UNIX_EPOCH},
 };
 
-use nix::errno::Errno;
+use nix::{
+    errno::Errno,
+    sys::stat::{major, minor},
+};
 
 use crate::core::model::mounts::{FstabLine, Mounts, Stopped};
 
@@ -41,6 +45,20 @@ pub fn look() -> Mounts {
     let stopped = mounted.iter().filter(|m| has_stopped(m));
     let stopped = stopped.map(|m| Stopped { minor: m.minor, place: m.place.clone(), kind: m.kind.clone() });
     Mounts { lines: lines.collect(), stopped: stopped.collect() }
+}
+
+/// Where file systems on these minors can be reached, each once. One that another mount hides is left out,
+/// and so is btrfs, which is whole at any instant.
+pub fn places(minors: &[u32]) -> Vec<String> {
+    let mountinfo = fs::read("/proc/self/mountinfo").unwrap_or_default();
+    let all = mounted(&String::from_utf8_lossy(&mountinfo)).into_iter().filter(|m| minors.contains(&m.minor));
+    let place = |m: Mounted| {
+        let place = m.place.replace("\\040", " ");
+        let device = fs::metadata(&place).ok().filter(fs::Metadata::is_dir)?.dev();
+        (format!("{}:{}", major(device), minor(device)) == format!("{DRBD_MAJOR}{}", m.minor))
+            .then_some(place)
+    };
+    all.filter_map(place).collect()
 }
 
 /// A file system on a DRBD device.

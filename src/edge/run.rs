@@ -24,7 +24,7 @@ use std::fs::File;
 use std::io::PipeReader;
 use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, ExitStatus, Stdio};
+use std::process::{Child, ChildStdin, ChildStdout, Command, ExitStatus, Stdio};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -98,6 +98,15 @@ impl Cmd {
             text += &if plain { format!(" {arg}") } else { format!(" '{arg}'") };
         }
         text
+    }
+
+    /// Starts it without its deadline, with pipes to its standard input and from its standard output. It
+    /// outlives the caller, and can tell by the end of its input that the caller is gone.
+    pub fn start(&self) -> std::io::Result<(Child, ChildStdin, ChildStdout)> {
+        let mut child = self.command().stdin(Stdio::piped()).stderr(Stdio::inherit()).spawn()?;
+        let (input, output) =
+            child.stdin.take().zip(child.stdout.take()).ok_or(std::io::ErrorKind::BrokenPipe)?;
+        Ok((child, input, output))
     }
 
     fn command(&self) -> Command {

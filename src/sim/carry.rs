@@ -21,7 +21,7 @@ use crate::core::{
         names::BoxName,
         report::{Known, Source},
         res_file::{self, ConfFile},
-        step::{Job, Only, Step, StepClass, StepError, check_forgotten},
+        step::{Job, LvFrom, Only, Step, StepClass, StepError, check_forgotten},
     },
     node::{Facts, Input, Output},
     plan::missing_disks,
@@ -289,7 +289,7 @@ impl World {
             }
             Some(Step::TakeBack { .. } | Step::RepairVg { .. }) => self.rng.within(50, 500),
             Some(Step::EmptyDisk { .. } | Step::ReleaseDisk { .. }) => self.rng.within(50, 500),
-            Some(Step::AdoptVg { .. }) => self.rng.within(50, 500),
+            Some(Step::AdoptVg { .. } | Step::Snap(_)) => self.rng.within(50, 500),
             Some(
                 Step::GrowLv { .. } | Step::RefreshLv { .. } | Step::RemoveLv { .. } | Step::RelabelLv { .. },
             ) => self.rng.within(50, 400),
@@ -365,7 +365,12 @@ impl World {
             Step::WipeDisk { device, ident, foreign } => {
                 machine.storage.wipe_by_order(device, ident, foreign)
             }
-            Step::CreateLv { lv, size, pv, .. } => machine.storage.create(lv, *size, pv.as_deref(), kernels),
+            Step::CreateLv { lv, size, from, .. } => match from {
+                LvFrom::Disks(pv) => machine.storage.create(lv, *size, pv.as_deref(), kernels),
+                LvFrom::Thin => machine.storage.create_thin(lv, *size, None, kernels),
+                LvFrom::Snapshot(of) => machine.storage.create_thin(lv, *size, Some(of), kernels),
+            },
+            Step::Snap(step) => self.snap_step(at, step),
             Step::CreateMd { lv, .. } => machine.storage.create_md(lv, zeroes, kernels),
             Step::GrowLv { lv, size } => machine.storage.grow(lv, *size, kernels),
             Step::WriteConf { resource, .. } if machine.has_foreign_conf(resource) => {

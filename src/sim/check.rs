@@ -7,6 +7,7 @@
 
 mod frozen;
 mod records;
+mod snapshots;
 mod steps;
 mod wishes;
 
@@ -67,6 +68,10 @@ pub struct Checker {
     pub durable: Records,
     /// The newest write to each volume that its writer was told of.
     pub written: BTreeMap<VolumeId, Version>,
+    /// What a snapshot has to hold at least, and what a volume that is made of one begins with: by their keys.
+    due: BTreeMap<String, Version>,
+    /// Counts the snapshots that became ready.
+    pub snapshots: u64,
     /// When somebody last ordered to wipe a disk: for what was on it then.
     pub wipes: BTreeMap<DiskIdent, u64>,
     /// Volumes whose data was lost with a disk.

@@ -88,6 +88,8 @@ pub enum Command {
     Rot(String, String),
     /// `weaken BOX SLOT`: every 12 s something on it fails.
     Weaken(String, DiskName),
+    /// `overflow BOX POOL`: its thin pool there runs full.
+    Overflow(String, String),
     /// `pull BOX SLOT`
     Pull(String, DiskName),
     /// `replug BOX SERIAL SLOT`: a disk that was pulled comes back in this slot, and works.
@@ -223,6 +225,7 @@ impl Command {
             ["break-disk", at, in_slot] => Self::BreakDisk(owned(at), slot(in_slot)?),
             ["rot", volume, at] => Self::Rot(owned(volume), owned(at)),
             ["weaken", at, in_slot] => Self::Weaken(owned(at), slot(in_slot)?),
+            ["overflow", at, pool] => Self::Overflow(owned(at), owned(pool)),
             ["pull", at, in_slot] => Self::Pull(owned(at), slot(in_slot)?),
             ["replug", at, serial, in_slot] => Self::Replug(owned(at), owned(serial), slot(in_slot)?),
             ["wipe", at, in_slot] => Self::Wipe(owned(at), slot(in_slot)?),
@@ -301,6 +304,7 @@ impl fmt::Display for Command {
             Self::BreakDisk(at, slot) => write!(f, "break-disk {at} {slot}"),
             Self::Rot(volume, at) => write!(f, "rot {volume} {at}"),
             Self::Weaken(at, slot) => write!(f, "weaken {at} {slot}"),
+            Self::Overflow(at, pool) => write!(f, "overflow {at} {pool}"),
             Self::Pull(at, slot) => write!(f, "pull {at} {slot}"),
             Self::Replug(at, serial, slot) => write!(f, "replug {at} {serial} {slot}"),
             Self::Wipe(at, slot) => write!(f, "wipe {at} {slot}"),

@@ -101,6 +101,7 @@ mod tests {
             options: Options::default(),
             two_primaries: false,
             check: None,
+            from: None,
         };
         let members = (0..3).filter_map(|at| world.member(at)).map(|m| (m.name.clone(), m)).collect();
         let text = res_file::render(&a, &members, EIGHT);

@@ -8,7 +8,8 @@ use crate::core::{
     model::{
         drbd::Resource,
         hex,
-        intent::{Change, Intent, Record, Txn},
+        hold::Held,
+        intent::{Change, Intent, Record, Round, Txn},
         mounts::Mounts,
         names::{BoxName, VolumeId},
         report::Source,
@@ -56,6 +57,14 @@ pub struct DrbdEvent {
     pub state: Option<Resource>,
 }
 
+/// What `holdfast hold` does on a box.
+#[derive(Clone, Debug)]
+pub struct Holding {
+    pub(super) held: Vec<Held>,
+    pub(super) since_ms: u64,
+    pub(super) until_ms: u64,
+}
+
 /// A box.
 pub struct Machine {
     /// Its name.
@@ -97,6 +106,8 @@ pub struct Machine {
     pub mind: Option<Mind>,
     /// Counts the daemon's lives: what belongs to an older one is dropped.
     pub life: u64,
+    /// The I/O that it holds for snapshots, or has held.
+    pub holds: BTreeMap<Round, Holding>,
     /// Resources that somebody has open for reading only.
     pub readers: Vec<String>,
     /// The meta resource is mounted here: it stays so when the daemon dies.
@@ -215,6 +226,7 @@ impl Machine {
             answers_ms: 0,
             mind: None,
             life: 0,
+            holds: BTreeMap::new(),
             readers: Vec::new(),
             mounted: false,
             lingers: false,

@@ -22,6 +22,7 @@ mod session;
 pub mod simulate;
 mod storage;
 mod store;
+mod thin;
 mod world;
 
 pub use command::{Command, Verb};

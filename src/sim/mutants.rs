@@ -3,7 +3,10 @@
 
 use std::{collections::BTreeSet, thread};
 
-use super::{script, simulate};
+use super::{
+    script,
+    simulate::{self, Operator},
+};
 use crate::core::mutant;
 
 /// Found within so many runs, or the invariant is not being checked.
@@ -26,13 +29,18 @@ const MUTANTS: [(&str, &[u8]); 12] = [
     ("leave the file behind", &[11]),
 ];
 
+/// Found by an operator who takes snapshots.
+const OF_SNAPSHOTS: [(&str, &[u8]); 3] = [
+    ("hold until told", &[10]),
+    ("take snapshots without waiting", &[12]),
+    ("go back under the old id", &[13]),
+];
+
 /// The broken rule is found by each of these invariants.
-fn is_found(name: &'static str, breaks: &[u8]) {
+fn is_found(name: &'static str, breaks: &[u8], operator: Operator) {
     mutant::set(name);
     for invariant in breaks {
-        let broken = |seed| {
-            simulate::run(seed, simulate::Operator::Calm).err().filter(|f| f.broken.invariant == *invariant)
-        };
+        let broken = |seed| simulate::run(seed, operator).err().filter(|f| f.broken.invariant == *invariant);
         let Some(failure) = (0..SEEDS).find_map(broken) else {
             panic!("{name}: invariant {invariant} did not break in {SEEDS} runs")
         };
@@ -42,12 +50,16 @@ fn is_found(name: &'static str, breaks: &[u8]) {
 
 #[test]
 fn each_broken_rule_is_found_and_each_invariant_finds_one() {
-    let found: BTreeSet<u8> = MUTANTS.iter().flat_map(|(_, breaks)| *breaks).copied().collect();
-    assert_eq!(found.into_iter().collect::<Vec<_>>(), (1..=11).collect::<Vec<u8>>());
+    let found: BTreeSet<u8> =
+        MUTANTS.iter().chain(&OF_SNAPSHOTS).flat_map(|(_, breaks)| *breaks).copied().collect();
+    assert_eq!(found.into_iter().collect::<Vec<_>>(), (1..=13).collect::<Vec<u8>>());
     // A rule is broken on one thread only; a panic there is one here.
     thread::scope(|scope| {
         for (name, breaks) in MUTANTS {
-            scope.spawn(move || is_found(name, breaks));
+            scope.spawn(move || is_found(name, breaks, Operator::Calm));
+        }
+        for (name, breaks) in OF_SNAPSHOTS {
+            scope.spawn(move || is_found(name, breaks, Operator::Thin));
         }
     });
 }

@@ -354,6 +354,12 @@ impl World {
                 let at = self.named(at)?;
                 self.kernels.rot(at, volume);
             }
+            Command::Overflow(at, pool) => {
+                let (at, pool) =
+                    (self.named(at)?, PoolName::new(pool.as_str()).map_err(|refusal| refusal.text)?);
+                let filled = self.boxes[at].storage.fill_thin(&pool, &mut self.kernels);
+                filled.ok_or_else(|| format!("there is no thin pool in {pool}"))?;
+            }
             Command::Weaken(at, slot) => {
                 let at = self.named(at)?;
                 let storage = &mut self.boxes[at].storage;
@@ -554,6 +560,7 @@ impl World {
                 self.stopped(at, minor, None);
             }
             Command::Abort(_, _, place) => self.stopped(at, minor, Some(place)),
+            Command::Put(..) if self.is_held(at, volume) => return Err("write: held".to_owned()),
             Command::Put(..) => match self.kernels.write(at, volume) {
                 Ok(content) => self.note_written(at, id, content),
                 Err(error) => return Err(format!("write: {error:?}")),

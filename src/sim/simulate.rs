@@ -37,6 +37,7 @@
 mod finish;
 mod generate;
 mod hurry;
+mod thin;
 
 pub use finish::finish;
 
@@ -90,6 +91,8 @@ pub struct Done {
     pub split: u64,
     /// Runs that needed an operator's takeover when the faults had stopped.
     pub helped: u64,
+    /// Snapshots that became ready.
+    pub snapshots: u64,
 }
 
 impl Done {
@@ -102,6 +105,7 @@ impl Done {
         self.forked += other.forked;
         self.split += other.split;
         self.helped += other.helped;
+        self.snapshots += other.snapshots;
     }
 }
 
@@ -117,6 +121,8 @@ pub enum Operator {
     Calm,
     /// Also does what is in `hurry`.
     Hurried,
+    /// Is calm, and also does what is in `thin`.
+    Thin,
 }
 
 /// One whole run of [`LENGTH`] generated commands.
@@ -132,7 +138,11 @@ pub fn run(seed: u64, operator: Operator) -> Result<Done, Failure> {
     session.world.verbose = false;
     let over = |world: &World| world.check.broken.is_some() || world.kernels.is_ungranted();
     let hurried = operator == Operator::Hurried;
-    let mut next = if hurried { hurry::first_volume(major >= 9) } else { Vec::new() };
+    let mut next = match operator {
+        Operator::Calm => Vec::new(),
+        Operator::Hurried => hurry::first_volume(major >= 9),
+        Operator::Thin => thin::first_volume(&session.world, major >= 9),
+    };
     loop {
         for command in next {
             session.command(&command);
@@ -142,7 +152,9 @@ pub fn run(seed: u64, operator: Operator) -> Result<Done, Failure> {
             break;
         }
         let hasty = (hurried && rng.percent(8)).then(|| hurry::hurry(&session.world, &mut rng, &commands));
-        next = hasty.flatten().unwrap_or_else(|| {
+        let thin =
+            (operator == Operator::Thin && rng.percent(15)).then(|| thin::next(&session.world, &mut rng));
+        next = hasty.or(thin).flatten().unwrap_or_else(|| {
             let command = generate::generate(&session.world, &mut rng, major);
             let disk = matches!(command, Command::BreakDisk(..) | Command::Pull(..) | Command::Wipe(..));
             [command]
@@ -169,6 +181,7 @@ fn done(world: &World) -> Done {
         forked: world.check.forked.into(),
         split: world.check.split.into(),
         helped: world.check.helped.into(),
+        snapshots: world.check.snapshots,
     }
 }
 

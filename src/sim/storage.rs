@@ -9,11 +9,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::drbd::{BackingId, Kernels};
 use crate::core::model::{
     disk::{Disk, Evidence, Opinion, PvOf, Standing, standing},
+    intent::Round,
     lv,
     names::{DiskIdent, DiskName, PoolName, VolumeId},
-    report::{Lv, Vg},
+    report::{Lv, SnapLv, Vg},
     size::Size,
     step::{LvRef, StepClass, StepError},
+    thin::Thin,
 };
 
 /// LVM's extent.
@@ -91,6 +93,20 @@ impl Drive {
     }
 }
 
+/// What an LV is beside a linear one.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub enum Part {
+    /// Nothing.
+    #[default]
+    Linear,
+    /// The thin pool.
+    Pool(Thin),
+    /// It lies in that.
+    Thin,
+    /// A snapshot of this instant; a thick one with the name of the LV that it needs.
+    Snapshot(Round, Option<String>),
+}
+
 /// An LV in a group of ours.
 #[derive(Clone, Debug)]
 pub struct LogicalVolume {
@@ -116,6 +132,29 @@ pub struct LogicalVolume {
     pub since_ms: u64,
     /// A disk of it was pulled out: to the kernel, what comes back is another device.
     pub stale: bool,
+    /// What it has to do with a thin pool or a snapshot.
+    pub part: Part,
+}
+
+impl LogicalVolume {
+    /// One that is active, without tags, and on no drive yet.
+    pub fn new(name: &str, size: Size, backing: BackingId, since_ms: u64) -> Self {
+        let (name, on, part) = (name.to_owned(), Vec::new(), Part::Linear);
+        Self {
+            name,
+            tags: None,
+            size,
+            fresh: false,
+            zeroed: false,
+            on,
+            active: true,
+            held: false,
+            backing,
+            since_ms,
+            stale: false,
+            part,
+        }
+    }
 }
 
 /// All drives of a box and the groups on them.
@@ -133,7 +172,7 @@ pub(super) fn failed(class: StepClass, text: impl Into<String>) -> StepError {
     StepError { class, text: text.into() }
 }
 
-fn refused<T>(text: impl Into<String>) -> Result<T, StepError> {
+pub(super) fn refused<T>(text: impl Into<String>) -> Result<T, StepError> {
     Err(failed(StepClass::Refused, text))
 }
 
@@ -278,6 +317,13 @@ impl Storage {
             }
             let all = || self.groups.get(pool).into_iter().flatten();
             let lvs = all().filter_map(|lv| self.lv_facts(lv));
+            let snapshot = |lv: &LogicalVolume| {
+                let cost = Some(Size(lv.on.iter().map(|(_, bytes)| bytes).sum()));
+                (
+                    lv.name.clone(),
+                    SnapLv { size: lv.size, cost, active: lv.active && self.usable(lv), invalid: false },
+                )
+            };
             let returned = self.drives.iter().filter(|d| d.left_behind && d.works());
             let returned = returned.filter(|d| d.content == Content::Pv(pool.clone()));
             found.insert(
@@ -293,6 +339,11 @@ impl Storage {
                     partial: all().filter(|lv| !is_shown(lv)).map(|lv| lv.name.clone()).collect(),
                     returned: returned.map(Drive::device).collect(),
                     lvs: lvs.collect(),
+                    thin: self.thin(pool),
+                    snapshots: all()
+                        .filter(|lv| matches!(lv.part, Part::Snapshot(..)))
+                        .map(snapshot)
+                        .collect(),
                 },
             );
         }
@@ -422,6 +473,7 @@ impl Storage {
             lv.on.retain(|(on, _)| *on != from);
             lv.on.extend(to);
         }
+        self.follow_thin(pool);
         Ok(())
     }
 
@@ -462,7 +514,7 @@ impl Storage {
         Ok(())
     }
 
-    fn must_be_whole(&self, pool: &PoolName) -> Result<(), StepError> {
+    pub(super) fn must_be_whole(&self, pool: &PoolName) -> Result<(), StepError> {
         if self.pvs(pool).all(|(_, drive)| drive.is_shown()) {
             return Ok(());
         }
@@ -517,24 +569,13 @@ impl Storage {
         self.must_be_whole(&lv.pool)?;
         let size = Size(size.bytes().next_multiple_of(EXTENT));
         let on = self.allocate(&lv.pool, size.bytes(), pv)?;
-        let made = LogicalVolume {
-            name: lv.name.clone(),
-            tags: Some(lv.clone()),
-            size,
-            fresh: true,
-            zeroed: false,
-            on,
-            active: true,
-            held: false,
-            backing: kernels.new_backing(size),
-            since_ms: self.now_ms,
-            stale: false,
-        };
+        let made = LogicalVolume::new(&lv.name, size, kernels.new_backing(size), self.now_ms);
+        let made = LogicalVolume { tags: Some(lv.clone()), fresh: true, on, ..made };
         self.groups.entry(lv.pool.clone()).or_default().push(made);
         Ok(())
     }
 
-    fn allocate(
+    pub(super) fn allocate(
         &self,
         pool: &PoolName,
         bytes: u64,
@@ -582,7 +623,7 @@ impl Storage {
         let found = self.find(lv)?;
         found.active = true;
         kernels.create_md(found.backing)?;
-        (found.fresh, found.zeroed) = (false, zeroes);
+        (found.fresh, found.zeroed) = (false, zeroes || found.zeroed);
         Ok(())
     }
 
@@ -595,7 +636,17 @@ impl Storage {
             return Ok(());
         }
         self.must_be_whole(&lv.pool)?;
-        let on = self.allocate(&lv.pool, more, None)?;
+        let is_origin =
+            |other: &LogicalVolume| matches!(&other.part, Part::Snapshot(_, Some(of)) if *of == lv.name);
+        if self.groups.get(&lv.pool).is_some_and(|lvs| lvs.iter().any(is_origin)) {
+            return refused("snapshot origin volumes can be resized only while inactive");
+        }
+        let is_thin = self.find(lv)?.is_thin();
+        let on = if is_thin {
+            self.fit(&lv.pool, Size(more), kernels).map(|()| Vec::new())
+        } else {
+            self.allocate(&lv.pool, more, None)
+        }?;
         let found = self.find(lv)?;
         found.size = size;
         found.on.extend(on);
@@ -614,7 +665,11 @@ impl Storage {
         }
         kernels.drop_backing(backing);
         if let Some(lvs) = self.groups.get_mut(&lv.pool) {
-            lvs.retain(|there| there.backing != backing);
+            // Its thick snapshots go with it.
+            lvs.retain(|there| {
+                there.backing != backing
+                    && !matches!(&there.part, Part::Snapshot(_, Some(of)) if *of == lv.name)
+            });
         }
         Ok(())
     }

@@ -178,6 +178,7 @@ impl World {
                 apply(&mut after, false, txn);
                 self.check_leaves(&before, &after);
                 self.note_recalled(&before, &after);
+                self.check_snapshots(&before, &after);
                 before = after;
             }
         }

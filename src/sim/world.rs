@@ -605,6 +605,7 @@ impl World {
             return;
         }
         machine.life += 1;
+        machine.holds.clear();
         let kept = self.rng.below(machine.unsaved.len() as u64 + 1);
         for _ in 0..kept {
             let _ = machine.save_one(); // nobody is left to be told

@@ -28,6 +28,8 @@ pub struct Args<'a> {
     pub removed: &'a str,
     /// N
     pub device: &'a str,
+    /// SNAP
+    pub snapshot: &'a str,
 }
 
 impl<'a> Args<'a> {
@@ -39,6 +41,7 @@ impl<'a> Args<'a> {
             "DISK" => self.disk = name,
             "VOL@TIME" => self.removed = name,
             "N" => self.device = name,
+            "SNAP" => self.snapshot = name,
             _ => self.volume = name,
         }
     }

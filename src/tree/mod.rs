@@ -19,6 +19,7 @@ mod path;
 mod read;
 mod read_volume;
 mod row;
+mod snapshots;
 mod table;
 mod text;
 mod value;

@@ -6,7 +6,7 @@ use crate::core::{
     model::{
         date::{span_text, utc},
         disk::{Disk, Standing},
-        intent::{DiskWish, Duty, PoolKind},
+        intent::{DiskWish, Duty},
         names::{BoxName, DiskName, PoolName},
         refusal,
         report::{ErrorLine, Vg},
@@ -106,9 +106,7 @@ pub fn refusals(view: &View) -> Vec<(&ErrorLine, &BoxName)> {
 }
 
 pub fn pool_kind(view: &View, args: &Args<'_>) -> Text {
-    args.pool(view).map(|pool| match pool.kind {
-        PoolKind::Lvm => "lvm".to_owned(),
-    })
+    args.pool(view).map(|pool| pool.kind.as_str().to_owned())
 }
 
 pub fn pool_claim(view: &View, args: &Args<'_>) -> Text {
@@ -148,7 +146,7 @@ fn sum(sizes: impl Iterator<Item = Size>) -> Text {
 /// a volume takes its own part.
 pub fn room(view: &View) -> (Size, Size) {
     let all = || view.intent.pools.keys().flat_map(|pool| vgs(view, pool.as_str()));
-    (total(all().map(|vg| vg.size)), total(all().map(|vg| vg.free)))
+    (total(all().map(|vg| vg.size)), total(all().map(Vg::unused)))
 }
 
 pub fn pool_size(view: &View, args: &Args<'_>) -> Text {
@@ -156,7 +154,11 @@ pub fn pool_size(view: &View, args: &Args<'_>) -> Text {
 }
 
 pub fn pool_free(view: &View, args: &Args<'_>) -> Text {
-    sum(vgs(view, args.pool).map(|vg| vg.free))
+    sum(vgs(view, args.pool).map(Vg::unused))
+}
+
+pub fn pool_allocated(view: &View, args: &Args<'_>) -> Text {
+    sum(vgs(view, args.pool).map(|vg| Size(vg.size.bytes().saturating_sub(vg.unused().bytes()))))
 }
 
 pub fn pool_promised(view: &View, args: &Args<'_>) -> Text {
@@ -258,7 +260,12 @@ pub fn vg_size(view: &View, args: &Args<'_>) -> Text {
 }
 
 pub fn vg_free(view: &View, args: &Args<'_>) -> Text {
-    Some(args.vg(view)?.free.to_string())
+    Some(args.vg(view)?.unused().to_string())
+}
+
+pub fn vg_room(view: &View, args: &Args<'_>) -> Text {
+    let room = view.world().last_room(&args.member(view)?.name, &PoolName::new(args.pool).ok()?);
+    Some(room.map_or_else(|| "-".to_owned(), |room| room.to_string()))
 }
 
 /// What is told of a disk; of one that is missing nothing is known.

@@ -136,6 +136,7 @@ pub fn error(view: &View, args: &Args<'_>) -> Text {
     let lane = args.assignment(view).map(|a| lane(&a.resource));
     let failed = lane.iter().flat_map(|lane| view.troubles(lane));
     parts.extend(failed.map(|(name, text)| format!("{name}: {}", state::trouble_line(text))));
+    parts.extend(args.volume(view).and_then(status::snapshots::stayed));
     Some(parts.join("; "))
 }
 
@@ -151,7 +152,7 @@ pub fn device(view: &View, args: &Args<'_>) -> Text {
 }
 
 pub fn id(view: &View, args: &Args<'_>) -> Text {
-    Some(args.volume(view)?.id.to_string())
+    Some(args.volume(view)?.first_id().to_string())
 }
 
 pub fn used_by(view: &View, args: &Args<'_>) -> Text {

@@ -10,7 +10,7 @@ use crate::core::{
 };
 
 /// The words in paths that stand for users' names.
-pub const SLOTS: [&str; 7] = ["POOL", "GROUP", "BOX", "DISK", "VOL", "VOL@TIME", "N"];
+pub const SLOTS: [&str; 8] = ["POOL", "GROUP", "BOX", "DISK", "VOL", "VOL@TIME", "N", "SNAP"];
 
 /// What a read prints, without the last newline; None where there is nothing to read now.
 pub type Read = fn(&View, &Args<'_>) -> Option<String>;

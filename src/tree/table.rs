@@ -7,12 +7,13 @@
 use super::{
     docs, names, read, read_volume,
     row::{Act, Names, Read, Row, Target, Verb, Write},
-    write,
+    snapshots, write,
 };
 use crate::core::model::refusal::Errno;
 
-const FIXED: &str = "directories are made by mkdir in volumes, pools and groups only";
-const KEPT: &str = "this directory belongs to the tree; rmdir works on volumes, pools, groups and boxes";
+const FIXED: &str = "directories are made by mkdir in volumes, snapshots, pools and groups only";
+const KEPT: &str =
+    "this directory belongs to the tree; rmdir works on volumes, snapshots, pools, groups and boxes";
 
 const fn row(path: &'static str, help: &'static str, act: Act) -> Row {
     let (mkdir, rmdir) = (Verb::Never(Errno::NotPermitted, FIXED), Verb::Never(Errno::NotPermitted, KEPT));
@@ -65,6 +66,12 @@ pub static TABLE: &[Row] = &[
         "how long a removed volume can be restored, like 1d or 12h; 0s: not at all",
         read::trash_keep,
         write::trash_keep,
+    ),
+    wish(
+        "snapshot-pause",
+        "for how long a snapshot may hold I/O, like 8s; one that needs longer fails, and I/O goes on",
+        snapshots::pause,
+        snapshots::set_pause,
     ),
     wish(
         "operators",
@@ -142,6 +149,13 @@ pub static TABLE: &[Row] = &[
         read_volume::options,
         write::options,
     ),
+    wish(
+        "volumes/VOL/from",
+        "OTHER@SNAP makes a new volume a clone of that snapshot; SNAP has this one go back to its own, after a snapshot undo-TIME; \
+         none once that is done",
+        snapshots::from,
+        snapshots::set_from,
+    ),
     wish("volumes/VOL/hold", "1: rmdir is refused; or 0", read_volume::hold, write::hold),
     wish(
         "volumes/VOL/two-primaries",
@@ -156,7 +170,7 @@ pub static TABLE: &[Row] = &[
     ),
     fact(
         "volumes/VOL/pending",
-        "what is not so yet: size (a device is still smaller), move, vote (no third box decides between its copies yet); - if nothing",
+        "what is not so yet: size (a device is still smaller), move, vote (no third box decides between its copies yet), from (it is not made of its snapshot yet); - if nothing",
         read_volume::pending,
     ),
     wish(
@@ -251,6 +265,42 @@ pub static TABLE: &[Row] = &[
         read_volume::leg_links,
     ),
     link("volumes/VOL/on/BOX/device", "the block device there", read_volume::leg_device),
+    dir("volumes/VOL/snapshots", "the volume as it was: mkdir takes a snapshot, in use; rmdir removes one"),
+    verbs(
+        each(
+            dir("volumes/VOL/snapshots/SNAP", "one snapshot; `holdfast wait VOL@SNAP` waits for it"),
+            snapshots::SNAPSHOTS,
+        ),
+        Verb::Asks(snapshots::make),
+        Verb::Asks(snapshots::remove),
+    ),
+    fact(
+        "volumes/VOL/snapshots/SNAP/state",
+        "taking, ready, away (no box that has it is heard), or failed and why",
+        snapshots::state,
+    ),
+    fact("volumes/VOL/snapshots/SNAP/created", "when it was asked for, UTC", snapshots::created),
+    fact("volumes/VOL/snapshots/SNAP/id", "its identity; its LVs are called so", snapshots::id),
+    fact("volumes/VOL/snapshots/SNAP/on", "the boxes that have it", snapshots::on),
+    fact(
+        "volumes/VOL/snapshots/SNAP/size",
+        "what it costs on a box: the room that rmdir would free; - if not known yet",
+        snapshots::cost,
+    ),
+    link("volumes/VOL/snapshots/SNAP/device", "the block device, read-only, on its boxes", snapshots::device),
+    fact(
+        "volumes/VOL/snapshots/SNAP/length",
+        "so many bytes of device are the volume's; DRBD's metadata follow",
+        snapshots::length,
+    ),
+    dir("volumes/VOL/snapshots/SNAP/devices", "the same for each device of the volume"),
+    each(dir("volumes/VOL/snapshots/SNAP/devices/N", "one of them"), snapshots::DEVICES),
+    link("volumes/VOL/snapshots/SNAP/devices/N/device", "the block device", snapshots::device),
+    fact(
+        "volumes/VOL/snapshots/SNAP/devices/N/length",
+        "so many bytes of it are the volume's",
+        snapshots::length,
+    ),
     dir(
         "trash",
         "removed volumes with their data, until trash-keep is over or their room is needed; mv one back into volumes",
@@ -275,7 +325,18 @@ pub static TABLE: &[Row] = &[
         Verb::Asks(write::make_pool),
         Verb::Asks(write::remove_pool),
     ),
-    fact("pools/POOL/kind", "how it keeps data: lvm (linear logical volumes)", read::pool_kind),
+    wish(
+        "pools/POOL/kind",
+        "how it keeps data: lvm (linear logical volumes), or thin (a thin pool, with snapshots); write it while nothing lies in it",
+        read::pool_kind,
+        snapshots::set_kind,
+    ),
+    wish(
+        "pools/POOL/overcommit",
+        "how many times its room a thin pool promises at most, like 1.5",
+        snapshots::overcommit,
+        snapshots::set_overcommit,
+    ),
     wish(
         "pools/POOL/claim",
         "which blank disks it takes by itself: none, or blank and conditions, like 'blank rotational=0 size>=100G'; the first pool by \
@@ -285,12 +346,17 @@ pub static TABLE: &[Row] = &[
     ),
     wish(
         "pools/POOL/warn",
-        "how full it may be on a box before health calls that a problem, like 80%; default: only advice, from 90% on; or never",
+        "how full it may be on a box before health calls that a problem, like 80%; default: only advice, from 90% on, and for a thin pool 80%; or never",
         read::pool_warn,
         write::pool_warn,
     ),
     fact("pools/POOL/size", "on all boxes together, as last heard of each", read::pool_size),
-    fact("pools/POOL/free", "not given to any logical volume, on all boxes together", read::pool_free),
+    fact(
+        "pools/POOL/free",
+        "not given to any logical volume, or not written in a thin pool, on all boxes together",
+        read::pool_free,
+    ),
+    fact("pools/POOL/allocated", "the rest of size", read::pool_allocated),
     fact("pools/POOL/promised", "asked by volumes, each copy counted", read::pool_promised),
     dir("groups", "defaults that volumes share: mkdir makes one, mv renames it, rmdir removes an unused one"),
     verbs(
@@ -321,6 +387,42 @@ pub static TABLE: &[Row] = &[
         read::group_check_every,
         write::group_check_every,
     ),
+    wish(
+        "groups/GROUP/snapshot-every",
+        "how often each volume in a thin pool gets a snapshot auto-TIME: a span like 1h, or never",
+        snapshots::every,
+        snapshots::set_every,
+    ),
+    wish(
+        "groups/GROUP/snapshot-keep",
+        "which of these stay: like 24h 7d 4w for the last of each of 24 hours, 7 days and 4 weeks; a plain number for the newest",
+        snapshots::keep,
+        snapshots::set_keep,
+    ),
+    wish(
+        "groups/GROUP/snapshot-yield",
+        "1: the oldest of these go while their pool is fuller than its warn; or 0",
+        snapshots::yields,
+        snapshots::set_yields,
+    ),
+    dir(
+        "groups/GROUP/snapshots",
+        "the snapshots of its volumes, by name: mkdir takes one of each, all at one instant",
+    ),
+    verbs(
+        each(
+            dir("groups/GROUP/snapshots/SNAP", "those of one name; rmdir removes them all"),
+            snapshots::SNAPSHOTS,
+        ),
+        Verb::Asks(snapshots::make),
+        Verb::Asks(snapshots::remove),
+    ),
+    fact(
+        "groups/GROUP/snapshots/SNAP/state",
+        "that of the one which is furthest from ready",
+        snapshots::state,
+    ),
+    fact("groups/GROUP/snapshots/SNAP/volumes", "the volumes that have one", snapshots::of_volumes),
     wish(
         "groups/GROUP/operators",
         "the Unix group that may change its volumes, in place of the cluster's operators; or none",
@@ -385,7 +487,16 @@ pub static TABLE: &[Row] = &[
     dir("nodes/BOX/pools", "its part of each pool"),
     each(dir("nodes/BOX/pools/POOL", "its volume group holdfast-POOL"), names::VGS),
     fact("nodes/BOX/pools/POOL/size", "all of it", read::vg_size),
-    fact("nodes/BOX/pools/POOL/free", "not given to any logical volume", read::vg_free),
+    fact(
+        "nodes/BOX/pools/POOL/free",
+        "not given to any logical volume, or not written in a thin pool",
+        read::vg_free,
+    ),
+    fact(
+        "nodes/BOX/pools/POOL/room",
+        "what can still be promised to copies there; - if not known",
+        read::vg_room,
+    ),
     dir("nodes/BOX/disks", "its disks"),
     each(dir("nodes/BOX/disks/DISK", "one disk, by the kernel's name there"), names::DISKS),
     fact("nodes/BOX/disks/DISK/size", "all of it", read::disk_size),

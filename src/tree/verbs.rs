@@ -217,6 +217,9 @@ fn never_renamed(view: &View, from: &str, to: &str) -> Refusal {
 /// Why `rm` does not remove the file at `path`, and what does: EPERM.
 pub fn unlink(path: &str) -> Refusal {
     let instead = match path.split('/').collect::<Vec<_>>()[..] {
+        [kind, name, "snapshots", snapshot, _, ..] => {
+            format!("to remove {snapshot}: rmdir {kind}/{name}/snapshots/{snapshot}")
+        }
         [kind @ ("volumes" | "trash" | "pools" | "groups" | "nodes"), name, _, ..] => {
             format!("to remove {name} as a whole: rmdir {kind}/{name}")
         }

@@ -7,7 +7,7 @@ use super::{
 use holdfast::core::model::{
     disk::Standing,
     names::{DiskIdent, PoolName},
-    step::{Step, StepClass},
+    step::{LvFrom, Step, StepClass},
 };
 
 pub fn a_disk_is_taken_only_as_the_one_that_was_seen(b: &dyn Bench) {
@@ -66,7 +66,15 @@ pub fn another_disk_makes_the_pool_larger(b: &dyn Bench) {
     assert_eq!(after.size.bytes(), before.size.bytes() + after.pvs[second].bytes());
     let lv = lv_ref("second.0");
     let size = after.extent;
-    twice(b, Step::CreateLv { lv: lv.clone(), volume: "second".into(), size, pv: Some(second.clone()) });
+    twice(
+        b,
+        Step::CreateLv {
+            lv: lv.clone(),
+            volume: "second".into(),
+            size,
+            from: LvFrom::Disks(Some(second.clone())),
+        },
+    );
     let filled = vg(b);
     assert_eq!(filled.pvs[first], after.pvs[first]);
     assert_eq!(filled.pvs[second].bytes(), after.pvs[second].bytes() - size.bytes());

@@ -12,7 +12,7 @@ use holdfast::core::{
         report::{Known, Lv, Source, Vg},
         res_file::{self, ConfFile},
         size::Size,
-        step::{LvRef, Only, Step, StepClass, StepError},
+        step::{LvFrom, LvRef, Only, Step, StepClass, StepError},
     },
     node::Facts,
 };
@@ -72,6 +72,7 @@ pub fn assignment(b: &dyn Bench, resource: &str, minor: u32, boxes: usize) -> As
         options: Options::default(),
         two_primaries: false,
         check: None,
+        from: None,
     }
 }
 
@@ -135,7 +136,7 @@ pub fn claim(device: &str, ident: DiskIdent) -> Step {
 }
 
 pub fn create(lv: &LvRef, size: Size) -> Step {
-    Step::CreateLv { lv: lv.clone(), volume: DB.into(), size, pv: None }
+    Step::CreateLv { lv: lv.clone(), volume: DB.into(), size, from: LvFrom::Disks(None) }
 }
 
 pub fn create_md(lv: &LvRef) -> Step {

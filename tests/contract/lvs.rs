@@ -11,7 +11,7 @@ use holdfast::core::model::{
     names::{PoolName, VolumeId},
     report::Lv,
     size::Size,
-    step::{LvRef, Step, StepClass},
+    step::{LvFrom, LvRef, Step, StepClass},
 };
 
 pub fn what_is_not_ours_in_a_group_is_left_alone(b: &dyn Bench) {
@@ -46,7 +46,7 @@ pub fn an_lv_needs_room(b: &dyn Bench) {
         lv: lv_ref("away.0"),
         volume: "away".into(),
         size: SIZE,
-        pv: Some("/dev/vdzz".to_owned()),
+        from: LvFrom::Disks(Some("/dev/vdzz".to_owned())),
     };
     refused(b, elsewhere, StepClass::Refused);
     assert_eq!(vg(b), before);
@@ -73,7 +73,7 @@ pub fn an_lv_is_made_once_and_is_fresh(b: &dyn Bench) {
     // A size that is no multiple of an extent is rounded up.
     let size = Size(lv_size(b, SIZE).bytes() - 512);
     let pv = Some(b.disks()[0].clone());
-    twice(b, Step::CreateLv { lv: db_lv(), volume: "db".into(), size, pv: pv.clone() });
+    twice(b, Step::CreateLv { lv: db_lv(), volume: "db".into(), size, from: LvFrom::Disks(pv.clone()) });
     let after = vg(b);
     let wanted = Lv {
         name: "db.0".into(),

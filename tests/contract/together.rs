@@ -13,7 +13,7 @@ use holdfast::core::model::{
     drbd::{ConnectionState, DiskState, Peer, PeerDevice, ReplicationState, Resource, Role},
     intent::Assignment,
     size::Size,
-    step::{LvRef, Only, SeedHow, Step, StepClass},
+    step::{LvFrom, LvRef, Only, SeedHow, Step, StepClass},
 };
 
 /// Another volume of the same boxes.
@@ -113,7 +113,10 @@ impl<'a> Boxes<'a> {
 
     fn make_replica(&self, lv: &LvRef, resource: &str, minor: u32, size: Size) {
         let size = lv_size(self.b, size);
-        twice(self.b, Step::CreateLv { lv: lv.clone(), volume: resource.into(), size, pv: None });
+        twice(
+            self.b,
+            Step::CreateLv { lv: lv.clone(), volume: resource.into(), size, from: LvFrom::Disks(None) },
+        );
         twice(self.b, Step::CreateMd { lv: lv.clone(), minor });
     }
 

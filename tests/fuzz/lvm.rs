@@ -18,15 +18,16 @@ fn tags(random: &mut Random) -> BTreeSet<String> {
 }
 
 fn lv(random: &mut Random) -> Lv {
-    let active = random.one_in(2);
+    let (active, partial) = (random.one_in(2), random.one_in(3));
     Lv {
         name: make::text(random),
         size_bytes: random.number(),
         tags: tags(random),
         active,
         open: active && random.one_in(2),
-        partial: random.one_in(3),
-        devices: BTreeSet::new(),
+        health: if partial { "partial".to_owned() } else { String::new() },
+        partial,
+        ..Lv::default()
     }
 }
 

@@ -12,20 +12,23 @@ use holdfast::core::model::{
         ConnectionState, Device, DiskState, DrbdVersion, Peer, PeerDevice, ReplicationState, Resource, Role,
     },
     hex,
+    hold::Hold,
     intent::{
-        Assignment, Change, Check, Checking, Cluster, DiskWish, Duty, Group, Leg, Member, Place, Pool,
-        Record, Removal, Removed, Stamp, Txn, Volume,
+        Assignment, Back, Change, Check, Checking, Cluster, DiskWish, Duty, Group, Leg, Member, Place, Pool,
+        PoolKind, Record, Removal, Removed, Snapshot, SnapshotState, Stamp, Taken, Txn, Volume,
     },
     labels::{Labels, Spread},
     message::Message,
     mounts::{FstabLine, Mounts, Stopped},
-    names::{BoxName, DiskIdent, DiskName, GroupName, PoolName, VolumeId, VolumeName},
+    names::{BoxName, DiskIdent, DiskName, GroupName, PoolName, SnapshotName, VolumeId, VolumeName},
     numbers::META_NAME,
     refusal::{Errno, Refusal},
-    report::{ErrorLine, Known, Lv, Report, Vg, Waits},
+    report::{ErrorLine, Known, Lv, Report, SnapLv, Vg, Waits},
+    schedule::Schedule,
     size::Size,
+    thin::Thin,
     vote::{Grant, VoteMessage},
-    wish::{DeviceChange, GroupChange, Or, Request, VolumeChange, WipeOrder, Wish},
+    wish::{DeviceChange, GroupChange, Or, Request, SnapWish, VolumeChange, Whose, WipeOrder, Wish},
 };
 
 const BOXES: [&str; 4] = ["box1", "box2", "box3", "box4"];
@@ -185,6 +188,8 @@ pub fn volume(random: &mut Random) -> Volume {
         two_primaries_at_s: 0,
         zones: None,
         aim: None,
+        was: random.one_in(5).then(|| id(random)),
+        back: random.one_in(5).then(|| Back::Waits { to: id(random), after: id(random) }.into()),
         growth: Default::default(),
         more: some(random, 2, |random| (1 + random.below(9) as u16, maybe(random, size)))
             .into_iter()
@@ -210,6 +215,7 @@ fn resource_name(random: &mut Random, id: &VolumeId) -> String {
 pub fn assignment(random: &mut Random) -> Assignment {
     let id = id(random);
     Assignment {
+        from: random.one_in(5).then(|| Record::Snapshot(snapshot(random)).key()),
         resource: resource_name(random, &id),
         called: maybe(random, volume_name),
         id,
@@ -262,6 +268,51 @@ fn removed(random: &mut Random) -> Removed {
     Removed { volume, assignment, at_s: random.next() >> 30, kept_s: random.next() >> random.below(64) }
 }
 
+fn kind(random: &mut Random) -> PoolKind {
+    [PoolKind::Lvm, PoolKind::Thin][random.below(2)]
+}
+
+fn snapshot_name(random: &mut Random) -> SnapshotName {
+    SnapshotName::new(NAMES[random.below(3)]).unwrap()
+}
+
+fn snapshot(random: &mut Random) -> Snapshot {
+    let states = [
+        SnapshotState::Taking,
+        SnapshotState::Ready,
+        SnapshotState::Failed(text(random)),
+        SnapshotState::Removed,
+    ];
+    let devices = some(random, 2, |random| (random.below(3) as u16, size(random))).into_iter().collect();
+    Snapshot {
+        of: id(random),
+        round: id(random),
+        name: snapshot_name(random),
+        at_s: random.next() >> 30,
+        scheduled: random.one_in(2),
+        state: random.pick(&states).clone(),
+        resource: Taken { id: id(random), devices, block_bytes: 512, drbd: version(random) },
+        on: some(random, 3, |random| (on(random), pool(random))).into_iter().collect(),
+        holders: some(random, 3, on).into_iter().collect(),
+    }
+}
+
+fn snap_wish(random: &mut Random) -> SnapWish {
+    let whose =
+        if random.one_in(3) { Whose::Group(group_name(random)) } else { Whose::Volume(volume_name(random)) };
+    match random.below(6) {
+        0 => SnapWish::SetKind(pool(random), kind(random)),
+        1 => SnapWish::SetOvercommit(pool(random), random.number() as u16),
+        2 => SnapWish::SetPause(random.number()),
+        3 => SnapWish::Make(whose, snapshot_name(random)),
+        4 => SnapWish::Remove(whose, snapshot_name(random)),
+        _ => SnapWish::SetFrom(
+            volume_name(random),
+            maybe(random, |random| (volume_name(random), snapshot_name(random))),
+        ),
+    }
+}
+
 fn cluster(random: &mut Random) -> Cluster {
     Cluster {
         id: secret(random)[..16].to_owned(),
@@ -271,6 +322,7 @@ fn cluster(random: &mut Random) -> Cluster {
         leader: on(random),
         named: false,
         preferred: None,
+        snapshot_pause_s: maybe(random, Random::number),
         operators: None,
         heal_after_s: maybe(random, |random| random.next() >> random.below(64)),
         trash_keep_s: random.next() >> random.below(64),
@@ -301,10 +353,10 @@ pub fn stamp(random: &mut Random) -> Stamp {
 }
 
 pub fn record(random: &mut Random) -> Record {
-    match random.below(10) {
+    match random.below(11) {
         0 => Record::Cluster(cluster(random)),
         1 => Record::Member(member(random)),
-        2 => Record::Pool(Pool::new(pool(random))),
+        2 => Record::Pool(Pool { kind: kind(random), ..Pool::new(pool(random)) }),
         3 => Record::Group(Group {
             name: group_name(random),
             replicas: random.below(4) as u8,
@@ -312,6 +364,7 @@ pub fn record(random: &mut Random) -> Record {
             options: word(random, &OPTIONS),
             spread: spread(random),
             check_every_s: random.next(),
+            schedule: Schedule { every_s: random.number(), yields: random.one_in(2), ..Schedule::default() },
             operators: None,
         }),
         4 => Record::Disk(DiskWish {
@@ -328,6 +381,7 @@ pub fn record(random: &mut Random) -> Record {
         6 => Record::Assignment(assignment(random)),
         7 => Record::Removal(removal(random)),
         8 => Record::Trash(removed(random)),
+        9 => Record::Snapshot(snapshot(random)),
         _ => Record::Stamp(stamp(random)),
     }
 }
@@ -392,6 +446,15 @@ fn vg(random: &mut Random) -> Vg {
         partial: BTreeSet::new(),
         returned: BTreeSet::new(),
         lvs: some(random, 3, lv).into_iter().collect(),
+        thin: random.one_in(3).then(|| {
+            let [data, used, meta, meta_used] = [(); 4].map(|()| size(random));
+            Thin { data, used, meta, meta_used, full: random.one_in(3), has_others: false }
+        }),
+        snapshots: some(random, 2, |random| {
+            (snapshot(random).lv_name(0), SnapLv { size: size(random), ..SnapLv::default() })
+        })
+        .into_iter()
+        .collect(),
     }
 }
 
@@ -503,7 +566,19 @@ pub fn report(random: &mut Random) -> Report {
     Report {
         only_small: Default::default(),
         sought: Default::default(),
-        level: 1,
+        level: 2,
+        holds: some(random, 2, |random| {
+            let holds = [
+                Hold::Prepared,
+                Hold::Holds(1),
+                Hold::Taken(1, 2),
+                Hold::Done(2),
+                Hold::Failed(text(random)),
+            ];
+            (id(random), random.pick(&holds).clone())
+        })
+        .into_iter()
+        .collect(),
         takes_changes: false,
         version: text(random),
         kernel: text(random),
@@ -563,6 +638,9 @@ fn or<T>(random: &mut Random, make: impl FnOnce(&mut Random) -> T) -> Or<T> {
 }
 
 fn wish(random: &mut Random) -> Wish {
+    if random.one_in(8) {
+        return Wish::Snap(snap_wish(random));
+    }
     match random.below(14) {
         0 => Wish::MakeVolume(volume_name(random)),
         1 => Wish::RemoveVolume(volume_name(random)),
@@ -614,6 +692,8 @@ fn wish(random: &mut Random) -> Wish {
                 options: maybe(random, |random| word(random, &OPTIONS)),
                 spread: maybe(random, spread),
                 check_every_s: maybe(random, Random::next),
+                snapshot_every_s: maybe(random, Random::number),
+                ..GroupChange::default()
             };
             Wish::ChangeGroup(group_name(random), change)
         }

@@ -168,6 +168,7 @@ fn check_step(step: &Step) {
         | Step::ReleaseDisk { .. }
         | Step::AdoptVg { .. }
         | Step::TakeBack { .. }
+        | Step::Snap(_)
         | Step::RepairVg { .. }
         | Step::ActivateLv { .. }
         | Step::RefreshLv { .. } => {}

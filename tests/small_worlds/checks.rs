@@ -130,6 +130,7 @@ fn resource_of(step: &Step) -> Option<&str> {
         | Step::ReleaseDisk { .. }
         | Step::AdoptVg { .. }
         | Step::TakeBack { .. }
+        | Step::Snap(_)
         | Step::RepairVg { .. }
         | Step::ActivateLv { .. }
         | Step::RefreshLv { .. } => None,
@@ -460,6 +461,7 @@ fn rank(step: &Step) -> u8 {
         | Step::EmptyDisk { .. }
         | Step::ReleaseDisk { .. }
         | Step::AdoptVg { .. }
+        | Step::Snap(_)
         | Step::RepairVg { .. } => 10,
     }
 }

@@ -271,6 +271,7 @@ fn assignment(nth: Nth, order: &Order) -> Option<Assignment> {
         options: Options::default(),
         two_primaries: false,
         check: None,
+        from: None,
     })
 }
 
@@ -298,6 +299,8 @@ fn volume(nth: Nth, order: &Order) -> Option<Record> {
             two_primaries_at_s: 0,
             zones: None,
             aim: None,
+            was: None,
+            back: None,
             growth: Default::default(),
             more: BTreeMap::new(),
         })

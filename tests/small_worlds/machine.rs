@@ -166,6 +166,7 @@ impl Machine {
             | Step::ReleaseDisk { .. }
             | Step::AdoptVg { .. }
             | Step::TakeBack { .. }
+            | Step::Snap(_)
             | Step::RepairVg { .. }
             | Step::RefreshLv { .. } => {}
             Step::ActivateLv { lv } => self.lv(lv)?.active = true,

@@ -116,6 +116,8 @@ fn volume(name: &str, digit: &str, size: Option<Size>) -> Volume {
         two_primaries_at_s: 0,
         zones: None,
         aim: None,
+        was: None,
+        back: None,
         growth: Default::default(),
         more: BTreeMap::new(),
     }
@@ -143,6 +145,7 @@ fn assignment(name: &str, digit: &str, minor: u32, legs: Vec<(BoxName, Leg)>) ->
         options: Options::default(),
         two_primaries: false,
         check: None,
+        from: None,
     }
 }
 

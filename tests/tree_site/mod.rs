@@ -223,6 +223,7 @@ fn grant(view: &mut View, wish: Wish) {
         | Wish::Check(..)
         | Wish::SetToken(_)
         | Wish::Join(..)
+        | Wish::Snap(_)
         | Wish::Bring(..)
         | Wish::RemoveBox(_)
         | Wish::SetAddress(..)

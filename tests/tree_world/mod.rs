@@ -54,6 +54,8 @@ pub fn volume(name: &str, number: u64, size: Option<u64>) -> Volume {
         two_primaries_at_s: 0,
         zones: None,
         aim: None,
+        was: None,
+        back: None,
         growth: Default::default(),
         more: BTreeMap::new(),
     }
@@ -87,6 +89,7 @@ pub fn assignment(name: &str, number: u64, size: u64, legs: &[&str]) -> Assignme
         options: Options::default(),
         two_primaries: false,
         check: None,
+        from: None,
     }
 }
 
@@ -164,7 +167,7 @@ pub fn report(name: &str, version: DrbdVersion) -> Report {
     }
     Report {
         setup: Some(Arc::default()),
-        level: 1,
+        level: 2,
         version: "0.1.0".to_owned(),
         kernel: "6.12.57+deb13-amd64".to_owned(),
         drbd_version: Some(version),

@@ -3,7 +3,7 @@
 use std::fmt::Write;
 
 /// An example, and what it does.
-const ROWS: [(&str, &str); 49] = [
+const ROWS: [(&str, &str); 50] = [
     ("", "in the tree of the leader, as a shell would:"),
     ("mkdir volumes/db", "also rmdir, cat, ls, mv"),
     ("write volumes/db/size 1G", "echo 1G > volumes/db/size"),
@@ -36,6 +36,7 @@ const ROWS: [(&str, &str); 49] = [
     ("pull box1 sdc", "take it out"),
     ("replug box1 disk4 sdc", "put one back in, by its serial (show disks)"),
     ("break-disk box1 sdc", "everything on it fails"),
+    ("overflow box1 fast", "its part of the thin pool fast runs full"),
     ("weaken box1 sdc", "every 12 s something on it fails"),
     ("wipe box1 sdc", "make it blank"),
     ("fill box1 sdc ext4", "somebody else puts this on it"),

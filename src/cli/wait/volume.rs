@@ -10,7 +10,7 @@ use std::{
 use super::watch::watch;
 use crate::{
     cli::{Failure, Outcome, fail, unreadable},
-    core::model::names::VolumeName,
+    core::{model::names::VolumeName, status::snapshots::STAYED},
 };
 
 /// What failed is tried again, after half a second at first: what is failed for so long was tried six times.
@@ -22,7 +22,7 @@ const JUST_NOW: Duration = Duration::from_secs(3);
 /// So many names are offered for one that is not there.
 const NAMES_SHOWN: usize = 8;
 
-pub(super) struct Volume<'a> {
+pub(in crate::cli) struct Volume<'a> {
     mount: &'a Path,
     name: VolumeName,
     dir: PathBuf,
@@ -34,7 +34,7 @@ fn read(path: &Path) -> String {
 
 impl<'a> Volume<'a> {
     /// By its name, or its directory as a shell completes it. Fails where there is none, or it has no size.
-    pub(super) fn find(mount: &'a Path, word: &str) -> Result<Self, Failure> {
+    pub(in crate::cli) fn find(mount: &'a Path, word: &str) -> Result<Self, Failure> {
         let word = word.trim_end_matches('/');
         let name = VolumeName::new(word.rsplit_once("volumes/").map_or(word, |(_, name)| name))?;
         let volumes = mount.join("volumes");
@@ -65,7 +65,7 @@ impl<'a> Volume<'a> {
 
     /// Fails where the last write on this box was refused a moment ago: only then `error` is newer than the
     /// files beside it.
-    pub(super) fn check_not_refused(&self) -> Outcome {
+    pub(in crate::cli) fn check_not_refused(&self) -> Outcome {
         let time = |file| fs::metadata(self.dir.join(file)).and_then(|about| about.modified()).ok();
         let refused = time("error").filter(|at| Some(*at) > time("id"));
         let just_now = refused.and_then(|at| at.elapsed().ok()).is_some_and(|ago| ago <= JUST_NOW);
@@ -77,7 +77,7 @@ impl<'a> Volume<'a> {
 
     /// Until it can be used at the size that was asked. With `synced`, and once it is seen to move, until it has
     /// all copies and votes.
-    pub(super) fn wait(&self, mut synced: bool, until: Option<Instant>) -> Outcome {
+    pub(in crate::cli) fn wait(&self, mut synced: bool, until: Option<Instant>) -> Outcome {
         let name = &self.name;
         let mut paths = vec![self.dir.join("state")];
         // A daemon of an older version has no such file.
@@ -94,6 +94,8 @@ impl<'a> Volume<'a> {
             let usable = word == "ready" || !synced && matches!(word, "syncing" | "moving" | "degraded");
             Ok(if !usable {
                 Some(format!("{name} is still {state}"))
+            } else if is_pending("from") {
+                Some(format!("{name} is still being made of its snapshot"))
             } else if is_pending("size") {
                 Some(format!("{name} is still smaller than asked, and {state}"))
             } else if is_pending("move") {
@@ -101,11 +103,15 @@ impl<'a> Volume<'a> {
             } else {
                 (synced && is_pending("vote")).then(|| format!("{name} is still without its third vote"))
             })
-        })
+        })?;
+        match self.error().split_once(STAYED) {
+            Some((_, why)) => fail(format!("{name}{}{why}", STAYED.trim_start_matches("it"))),
+            None => Ok(()),
+        }
     }
 
     /// Until it can be opened on this box. `patient`: also while a box keeps failing at it.
-    pub(super) fn openable(&self, patient: bool, until: Option<Instant>) -> Outcome {
+    pub(in crate::cli) fn openable(&self, patient: bool, until: Option<Instant>) -> Outcome {
         let name = &self.name;
         let mut failed = Lasting::default();
         watch(&[self.mount.join("debug/usable")], until, |texts| {
@@ -120,7 +126,7 @@ impl<'a> Volume<'a> {
     }
 
     /// Asks for the role primary on this box, where DRBD needs that. It is never taken from another box.
-    pub(super) fn promote(&self) -> Outcome {
+    pub(in crate::cli) fn promote(&self) -> Outcome {
         let (name, dir, path) = (&self.name, self.dir.display(), self.mount.join("debug/box"));
         let me = fs::read_to_string(&path).map_err(|error| unreadable(&path, &error))?;
         let me = me.trim_end();

@@ -10,6 +10,7 @@ mod disk;
 mod group;
 mod member;
 mod rename;
+mod snapshot;
 mod volume;
 
 use super::trash;
@@ -129,6 +130,7 @@ fn decide(world: &World<'_>, me: &BoxName, request: &Request) -> Result<Txn, Ref
         Wish::RemoveBox(name) => member::remove(world, me, name, request),
         Wish::Join(newcomer, shown) => member::join(intent, newcomer, shown, request),
         Wish::Bring(newcomer, shown, records) => member::bring(intent, newcomer, shown, records, request),
+        Wish::Snap(wish) => snapshot::decide(world, me, wish, request),
     }
 }
 
@@ -217,7 +219,9 @@ fn remove_pool(world: &World<'_>, name: &PoolName) -> Result<Txn, Refusal> {
         let lies = |a: &&Assignment| a.legs.values().any(|leg| leg.pool.as_ref() == Some(name));
         intent.assignments.values().find(lies).map(|a| format!("volume {}, which still moves away", a.name()))
     };
-    match group.or(volume).or(disk).or_else(moves) {
+    let mut snapshots = intent.snapshots.values().filter(|s| s.is_kept());
+    let snapshot = snapshots.find(|s| s.on.values().any(|pool| pool == name));
+    match group.or(volume).or(disk).or_else(moves).or(snapshot.map(|s| format!("snapshot {}", s.name))) {
         Some(user) => refuse(Errno::Busy, format!("pool {name} is used by {user}")),
         None => Ok(vec![Change::Delete(Record::Pool(pool.clone()).key())]),
     }

@@ -7,10 +7,11 @@ use std::{
 };
 
 use super::{
-    disks, moves,
+    clones, disks, moves,
     passed::{reasons, remedies},
     place::{Clients, Wanted, are_near, misplaced, replicas_max},
     replicas::{self, add_client, add_replicas, check_tie_breaker, find_places, removal, tie_breakers},
+    snapshots,
     sync_turns::SyncTurns,
     taken,
     touched::LastLook,
@@ -71,7 +72,7 @@ impl Tip {
             Change::Put(Record::Assignment(a)) => self.reopen_volume(&a.id),
             Change::Put(Record::Member(_) | Record::Pool(_) | Record::Group(_)) => self.reopen_all(),
             Change::Put(Record::Removal(_) | Record::Disk(_) | Record::Cluster(_)) => {}
-            Change::Put(Record::Trash(_) | Record::Stamp(_) | Record::Done(_)) => {}
+            Change::Put(Record::Trash(_) | Record::Snapshot(_) | Record::Stamp(_) | Record::Done(_)) => {}
             Change::Delete(key) => match key.split_once('/') {
                 Some(("assignment", id)) => {
                     VolumeId::parse(id).iter().for_each(|id| self.reopen_volume(id));
@@ -126,6 +127,9 @@ pub fn assign(
     let moved = moves::ended(&World { intent, reports, alive }, open.iter(), drbd);
     intent.apply(&moved);
     txn.extend(moved);
+    let taken = snapshots::decide(&World { intent, reports, alive });
+    intent.apply(&taken);
+    txn.extend(taken);
     let homeless = alive.iter().filter_map(|name| reports.get(name)).flat_map(|report| &report.homeless);
     let homeless: BTreeSet<&VolumeName> =
         homeless.filter_map(|id| Some(&intent.volume_of(intent.assignments.get(id)?)?.name)).collect();
@@ -144,7 +148,9 @@ pub fn assign(
         if named.is_some_and(|named| named.name != name) {
             continue;
         }
-        match assign_volume(&World { intent, reports, alive }, volume, drbd, &mut turns) {
+        let world = World { intent, reports, alive };
+        let back = clones::go_back(&world, volume, drbd);
+        match back.map_or_else(|| assign_volume(&world, volume, drbd, &mut turns), Ok) {
             Ok(changes) => {
                 intent.apply(&changes);
                 txn.extend(changes);
@@ -186,6 +192,9 @@ pub fn is_right(
 fn is_decided(intent: &Intent, volume: &Volume, drbd: DrbdVersion) -> bool {
     if volume.two_primaries_s > 0 {
         return false; // its time is counted
+    }
+    if snapshots::is_going_back(volume) {
+        return false;
     }
     if volume.size.is_none() {
         return true;
@@ -265,11 +274,16 @@ pub fn assign_volume(
             drbd.is_9() && (volume.two_primaries_s > 0 || a.two_primaries && are_two_primary(world, &a));
     }
     a.born = a.born || has_up_to_date(world, &a);
+    if a.born && a.from.take().is_some() {
+        a.grow_to(volume);
+    }
     begin_votes(world, &mut a, drbd);
     let wanted = Wanted::of(world.intent, volume, &pool, drbd);
     let replicas = wanted.replicas;
     let mut txn = Txn::new();
-    if old.is_some() {
+    if a.from.is_some() {
+        txn.extend(clones::drop_lacking(world, &mut a));
+    } else if old.is_some() {
         txn.extend(replicas::change(world, &mut a, &wanted, turns));
     } else {
         let (boxes, why) = find_places(world, &a, &wanted, replicas);
@@ -327,6 +341,7 @@ pub(super) fn first_assignment(
         options: Options::default(),
         two_primaries: false,
         check: None,
+        from: None,
     })
 }
 
@@ -400,6 +415,7 @@ pub fn found_meta(me: &BoxName, pool: &PoolName, secret: String) -> Assignment {
         options: Options::default(),
         two_primaries: false,
         check: None,
+        from: None,
     }
 }
 

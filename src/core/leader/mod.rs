@@ -2,12 +2,15 @@
 
 pub mod admit;
 pub mod assign;
+mod clones;
 pub mod disks;
 pub mod dropped;
 mod moves;
 pub mod passed;
 pub mod place;
 pub mod replicas;
+pub mod schedule;
+pub mod snapshots;
 pub mod split;
 pub mod sync_turns;
 pub mod taken;

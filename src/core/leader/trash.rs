@@ -44,7 +44,7 @@ pub fn put_away(world: &World<'_>, volume: &Volume, a: &Assignment, at_s: u64) -
             ),
         ));
     }
-    let volume = Volume { primary: None, ..volume.clone() };
+    let volume = Volume { primary: None, back: None, ..volume.clone() };
     let mut removed = Removed { volume, assignment: kept, at_s, kept_s: 0 };
     while world.intent.trash.contains_key(&removed.label()) {
         removed.at_s += 1;
@@ -209,7 +209,7 @@ pub fn tidy(world: &World<'_>) -> Txn {
             if kept().next().is_none() {
                 continue;
             }
-            let soon = vg.free.bytes().saturating_add(world.leaving(name, vg));
+            let soon = world.free(pool, vg).bytes().saturating_add(world.leaving(name, vg));
             let there = kept().map(|(lv, _)| lv.size.bytes()).fold(soon, u64::saturating_add);
             let needed = world.promised(name, report, pool);
             let mut emptied = world.given_back(name, report, pool).into_iter();

@@ -11,7 +11,7 @@ use super::{
     intent::{Assignment, Checking, Intent, Place, Record, Volume},
     names::{BoxName, PoolName},
     report::{Known, Report},
-    wish::{Or, Wish},
+    wish::{Or, SnapWish, Wish},
 };
 
 /// From each name in an intent to its alias, where it has one.
@@ -122,6 +122,7 @@ impl Aliases {
             }
             Wish::RemovePool(pool) | Wish::RenamePool(pool, _) => self.pools([pool]),
             Wish::SetPoolClaim(pool, _) | Wish::SetPoolWarn(pool, _) => self.pools([pool]),
+            Wish::Snap(SnapWish::SetKind(pool, _) | SnapWish::SetOvercommit(pool, _)) => self.pools([pool]),
             Wish::SetAddresses(all) => *all = self.keys(all),
             Wish::SetPreferredLeader(on) => self.boxes(on),
             Wish::SetRole(_, on, _)
@@ -139,7 +140,7 @@ impl Aliases {
             Wish::BringBack(..) | Wish::Purge(_) | Wish::MakePool(_) | Wish::SetOperators(..) => {}
             Wish::RenameGroup(..) | Wish::MakeGroup(_) | Wish::RemoveGroup(_) => {}
             Wish::SetHealAfter(_) | Wish::SetTrashKeep(_) | Wish::SetClusterName(_) => {}
-            Wish::SetToken(_) | Wish::Join(..) | Wish::Bring(..) => {}
+            Wish::SetToken(_) | Wish::Join(..) | Wish::Bring(..) | Wish::Snap(_) => {}
         }
         wish
     }
@@ -156,7 +157,14 @@ impl Aliases {
         match record {
             Record::Cluster(cluster) => self.boxes(cluster.preferred.iter_mut().chain([&mut cluster.leader])),
             Record::Member(m) => m.alias.iter_mut().for_each(|alias| std::mem::swap(alias, &mut m.name)),
-            Record::Pool(p) => p.alias.iter_mut().for_each(|alias| std::mem::swap(alias, &mut p.name)),
+            Record::Pool(p) => {
+                p.alias.iter_mut().for_each(|alias| std::mem::swap(alias, &mut p.name));
+                p.filled = self.keys(&p.filled);
+            }
+            Record::Snapshot(s) => {
+                (s.on, s.holders) = (self.keys(&s.on), self.set(&s.holders));
+                self.pools(s.on.values_mut());
+            }
             Record::Group(group) => self.pools([&mut group.pool]),
             Record::Disk(wish) => {
                 self.boxes([&mut wish.on]);

@@ -5,6 +5,7 @@
 //! [`Txn`].
 
 pub(crate) mod cluster;
+mod snapshot;
 mod tally;
 mod volume;
 
@@ -25,6 +26,7 @@ use super::{
 };
 
 pub use cluster::{Cluster, DiskWish, Duty, Group, Member, Pool, PoolKind};
+pub use snapshot::{Back, Round, Snapshot, SnapshotState, Taken};
 pub use tally::Tally;
 pub use volume::{Assignment, Check, Checking, Leg, Place, Removal, Removed, Volume};
 
@@ -74,6 +76,8 @@ pub enum Record {
     Removal(Removal),
     /// Under `trash/VOL@TIME`.
     Trash(Removed),
+    /// Under `snapshot/ID/ROUND`.
+    Snapshot(Snapshot),
     /// One, under `stamp`: written by every commit.
     Stamp(Stamp),
     /// Under `done/SLOT`.
@@ -106,6 +110,7 @@ impl Record {
                 format!("leave/{}/{}/{}{kept}", l.id, l.on, l.leg.life)
             }
             Record::Trash(r) => format!("trash/{}", r.label()),
+            Record::Snapshot(s) => Snapshot::key(&s.of, &s.round),
             Record::Stamp(_) => "stamp".to_owned(),
             Record::Done(d) => format!("done/{}", d.slot),
         }
@@ -151,6 +156,10 @@ pub struct Intent {
     pub removals: Shared<String, Removal>,
     /// Removed volumes, by their names in the trash.
     pub trash: Shared<String, Removed>,
+    /// Snapshots, by key.
+    pub snapshots: Shared<String, Snapshot>,
+    /// Those of them that are not ready: nearly all are, and need no look.
+    pub unready: Shared<String, Snapshot>,
     /// The newest requests that were carried out: seeds by slot.
     pub done: Shared<u16, String>,
     /// Of the assignments, as they were when it was asked last.
@@ -169,7 +178,7 @@ impl Intent {
     }
 
     fn put(&mut self, record: Record) {
-        let is_by_key = matches!(record, Record::Disk(_) | Record::Removal(_));
+        let is_by_key = matches!(record, Record::Disk(_) | Record::Removal(_) | Record::Snapshot(_));
         let key = if is_by_key { record.key() } else { String::new() };
         match record {
             Record::Cluster(c) => self.cluster = Some(c),
@@ -181,6 +190,10 @@ impl Intent {
             Record::Assignment(a) => self.assignments.insert(a.id.clone(), a),
             Record::Removal(l) => self.removals.insert(key, l),
             Record::Trash(r) => self.trash.insert(r.label(), r),
+            Record::Snapshot(s) => {
+                self.unready.set(key.clone(), (s.state != SnapshotState::Ready).then(|| s.clone()));
+                self.snapshots.insert(key, s);
+            }
             Record::Stamp(s) => self.stamp = s,
             Record::Done(d) => self.done.insert(d.slot, d.seed),
         }
@@ -197,6 +210,9 @@ impl Intent {
             "assignment" => self.assignments.remove(rest),
             "leave" => self.removals.remove(key),
             "trash" => self.trash.remove(rest),
+            "snapshot" => {
+                [&mut self.snapshots, &mut self.unready].into_iter().for_each(|all| all.remove(key))
+            }
             _ => {} // `cluster`, `stamp` and `done` are never removed
         }
     }
@@ -213,6 +229,7 @@ impl Intent {
         all.extend(self.assignments.values().cloned().map(Record::Assignment));
         all.extend(self.removals.values().cloned().map(Record::Removal));
         all.extend(self.trash.values().cloned().map(Record::Trash));
+        all.extend(self.snapshots.values().cloned().map(Record::Snapshot));
         all.extend(
             self.done.iter().map(|(slot, seed)| Record::Done(Done { slot: *slot, seed: seed.clone() })),
         );
@@ -308,6 +325,41 @@ impl Intent {
     /// The removal that still has to give this volume in the trash its LVs.
     pub fn removal_into(&self, id: &VolumeId) -> Option<&Removal> {
         self.removals.values().find(|removal| removal.becomes.as_ref() == Some(id))
+    }
+
+    /// The snapshots of a volume that people see, in no order.
+    pub fn snapshots_of(&self, volume: &Volume) -> impl Iterator<Item = &Snapshot> + Clone + use<'_> {
+        let any = !self.snapshots.is_empty();
+        let start = if any { ["snapshot/", volume.first_id().as_str(), "/"].concat() } else { String::new() };
+        self.snapshots.under(start).map(|(_, s)| s).filter(|s| s.state != SnapshotState::Removed)
+    }
+
+    /// The snapshots that the boxes are at.
+    pub fn taking(&self) -> impl Iterator<Item = &Snapshot> + Clone {
+        self.unready.values().filter(|snapshot| snapshot.state == SnapshotState::Taking)
+    }
+
+    /// The one with this name.
+    pub fn snapshot(&self, volume: &Volume, name: &str) -> Option<&Snapshot> {
+        self.snapshots_of(volume).find(|snapshot| snapshot.name.as_str() == name)
+    }
+
+    /// The snapshot that the first copies of a resource are still to be made of.
+    pub fn source_of(&self, a: &Assignment) -> Option<&Snapshot> {
+        self.snapshots.get(a.from.as_ref()?)
+    }
+
+    /// The volume that is still to be made of this snapshot of `of`, or to go back to it.
+    pub fn user_of<'a>(&'a self, of: &'a Volume, snapshot: &Snapshot) -> Option<&'a str> {
+        if matches!(of.back.as_deref(), Some(Back::Waits { to, .. }) if *to == snapshot.round) {
+            return Some(of.name.as_str());
+        }
+        self.assignments.values().find(|a| self.source_of(a) == Some(snapshot)).map(Assignment::name)
+    }
+
+    /// It is a pool of kind `thin`.
+    pub fn is_thin(&self, pool: &PoolName) -> bool {
+        self.pools.get(pool).is_some_and(|pool| pool.kind == PoolKind::Thin)
     }
 
     /// The boxes that are to stay.

@@ -55,6 +55,20 @@ pub fn lvs_size_for(a: &Assignment, drbd: DrbdVersion) -> Size {
     Size(a.devices().map(|(_, size)| lv_size_for(size, drbd).bytes()).fold(0, u64::saturating_add))
 }
 
+/// The size of the device that DRBD makes of an LV: see [`lv_size_for`].
+pub fn data_in(lv: Size, drbd: DrbdVersion) -> Size {
+    let slots = if drbd.is_9() { PEER_SLOTS_9 } else { 1 };
+    let bitmap = (lv.bytes().div_ceil(4 << 10).div_ceil(64) * 8 * slots).next_multiple_of(4 << 10);
+    Size(lv.bytes().saturating_sub(bitmap + (36 << 10)))
+}
+
+/// The room that a snapshot of a thick LV gets for what is overwritten while it is there: a fifth, and for
+/// small ones all that there can be.
+pub fn snapshot_room(lv: Size) -> Size {
+    const SMALL: u64 = 256 << 20;
+    Size((lv.bytes() / 5).max(lv.bytes().min(SMALL) + (4 << 20)))
+}
+
 /// The roundest size of a device for which an LV of this size would be made: the reverse of [`lv_size_for`].
 /// It is never more than the LV holds.
 pub fn size_for_lv(lv: Size, drbd: DrbdVersion) -> Size {

@@ -129,6 +129,10 @@ name!(
     GroupName, "group", check
 );
 name!(
+    /// A snapshot of a volume.
+    SnapshotName, "snapshot", check
+);
+name!(
     /// A group of users, as each box's `getent group` knows it.
     UnixGroup, "Unix group", check
 );

@@ -14,7 +14,8 @@ use super::{
     addresses::Addresses,
     disk::Disk,
     drbd::{DrbdVersion, Peer, Resource},
-    intent::Member,
+    hold::Hold,
+    intent::{Member, Round},
     lvs::Lvs,
     mounts::Mounts,
     names::{BoxName, DiskName, PoolName, VolumeId},
@@ -23,11 +24,12 @@ use super::{
     setup::Setup,
     shared::Shared,
     size::Size,
+    thin::Thin,
     vote::Grant,
 };
 
 /// [`Report::level`] of this version.
-pub const LEVEL: u32 = 1;
+pub const LEVEL: u32 = 2;
 
 /// A fact, or why it could not be had.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -94,10 +96,24 @@ pub struct Lv {
     pub size: Size,
     /// It was just made: no DRBD metadata on it yet, never written by anyone.
     pub fresh: bool,
-    /// All of it read as zeroes when its metadata was made.
+    /// All of it read as zeroes when its metadata was made, or as the snapshot that it is made of.
     pub zeroed: bool,
     /// Its device node exists.
     pub active: bool,
+}
+
+/// The LV of a snapshot.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct SnapLv {
+    /// That of the LV that it was taken of.
+    pub size: Size,
+    /// The room that it alone takes; None: not known yet.
+    pub cost: Option<Size>,
+    /// Its device node exists.
+    pub active: bool,
+    /// It is thick, and more was overwritten than it had room for: it cannot be read any more.
+    pub invalid: bool,
 }
 
 /// A pool's volume group on one box.
@@ -127,9 +143,33 @@ pub struct Vg {
     pub returned: BTreeSet<String>,
     /// Our LVs in it.
     pub lvs: Lvs,
+    /// Its thin pool, if it has one: then all our LVs and snapshots lie in that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub thin: Option<Thin>,
+    /// Our snapshots in it, by the names of their LVs.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub snapshots: BTreeMap<String, SnapLv>,
 }
 
 impl Vg {
+    /// What is given to no LV, and in a thin pool not written.
+    pub fn unused(&self) -> Size {
+        let unwritten = self.thin.map_or(0, |thin| thin.data.bytes().saturating_sub(thin.used.bytes()));
+        Size(self.free.bytes().saturating_add(unwritten))
+    }
+
+    /// How much data its thin pool can come to hold.
+    pub fn thin_room(&self) -> Size {
+        self.thin.unwrap_or_default().room(self.size, self.free)
+    }
+
+    /// What its thin pool is to be, with `more` bytes of LVs or snapshots than there are.
+    pub fn thin_wanted(&self, more: Size) -> Thin {
+        let sizes = self.lvs.iter().map(|lv| lv.size).chain(self.snapshots.values().map(|lv| lv.size));
+        let promised = sizes.fold(more.bytes(), |sum, size| sum.saturating_add(size.bytes()));
+        self.thin.unwrap_or_default().fitted(self.size, self.free, self.extent, Size(promised))
+    }
+
     /// A copy's first LV counts for one on a missing disk where any of its LVs is: without that the copy is
     /// lost.
     pub fn miss_as_one(&mut self) {
@@ -222,7 +262,7 @@ pub struct Report {
     /// answers.
     #[serde(rename = "settled")]
     pub answered: Shared<String, u64>,
-    /// Keys of the removals that this box was told of and has nothing left of. Only its own word counts: that a
+    /// Keys of the removals, and of removed snapshots, that this box was told of and has nothing left of. Only its own word counts: that a
     /// report shows no LV may mean that it is older than the LV.
     pub left: BTreeSet<String>,
     /// Since its daemon started it has compared what it has with what a leader wants.
@@ -247,6 +287,9 @@ pub struct Report {
     pub fences: Shared<VolumeId, u32>,
     /// The newest comparison that this box has ended, by its number, and how much differed then, in KiB.
     pub checked: Shared<VolumeId, (u32, u64)>,
+    /// How far it is with the snapshots that are being taken.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub holds: BTreeMap<Round, Hold>,
     /// The newest public key that this box made and will not lose. Empty: not told.
     pub key: String,
     /// Of the members' keys ([`Intent::keys_crc`](super::intent::Intent::keys_crc)) as this box will know

@@ -1,5 +1,7 @@
 //! A step: one idempotent act on this box's LVM or DRBD. `plan` makes them, the host takes them.
 
+mod snapshot;
+
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
@@ -9,6 +11,8 @@ use super::{
     names::{DiskIdent, PoolName, VolumeId},
     size::Size,
 };
+
+pub use snapshot::{SnapRef, SnapStep, Take};
 
 /// Which LV, told by everything that must match before it is touched.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -24,6 +28,17 @@ pub struct LvRef {
     /// Tag: which life of the leg.
     #[serde(rename = "generation")]
     pub life: u32,
+}
+
+/// Where a new LV comes to lie, and what is in it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum LvFrom {
+    /// On the group's disks; on the PV with this device node, where it fits on one.
+    Disks(Option<String>),
+    /// In the group's thin pool, which is made or grows for it. It reads as zeroes.
+    Thin,
+    /// It has what this snapshot has: shared with it in a thin pool, else copied.
+    Snapshot(SnapRef),
 }
 
 /// How the first UpToDate copy comes to be.
@@ -106,7 +121,7 @@ pub enum Step {
         /// Whose.
         pool: PoolName,
     },
-    /// Make an LV, tagged, marked fresh; on one PV where `pv` is given.
+    /// Make an LV, tagged, marked fresh.
     CreateLv {
         /// What to make.
         lv: LvRef,
@@ -114,8 +129,8 @@ pub enum Step {
         volume: String,
         /// At least so large; rounded up to extents.
         size: Size,
-        /// `/dev/NAME` of the PV that it fits on.
-        pv: Option<String>,
+        /// Where, and of what.
+        from: LvFrom,
     },
     /// Zero a fresh LV where the disk does that by itself, write DRBD metadata, take the fresh mark off.
     CreateMd {
@@ -274,6 +289,8 @@ pub enum Step {
         /// Which.
         lv: LvRef,
     },
+    /// Something about a thin pool or a snapshot.
+    Snap(SnapStep),
 }
 
 /// What has to be so when a copy is let go of. A plan is made from DRBD's events, which come late.
@@ -373,7 +390,7 @@ impl Step {
             Step::Link { .. } => None,
             Step::Verify { .. } | Step::InvalidateRemote { .. } | Step::PauseSync { .. } => None,
             Step::Detach { .. } | Step::DetachByForce { .. } | Step::ResumeIo { .. } => None,
-            Step::Down { .. } | Step::RemoveConf { .. } => None,
+            Step::Down { .. } | Step::RemoveConf { .. } | Step::Snap(_) => None,
         }
     }
 }
@@ -392,9 +409,13 @@ impl fmt::Display for Step {
             Step::ReleaseDisk { pool, device, .. } => write!(f, "take disk {device} out of pool {pool}"),
             Step::AdoptVg { pool, group, .. } => write!(f, "make volume group {group} that of pool {pool}"),
             Step::RepairVg { pool } => write!(f, "have pool {pool} go on without its missing disks"),
-            Step::CreateLv { lv, size, pv, .. } => {
+            Step::CreateLv { lv, size, from, .. } => {
                 write!(f, "create LV {}/{} of {}", lv.pool, lv.name, size.about())?;
-                pv.iter().try_for_each(|pv| write!(f, " on {pv}"))
+                match from {
+                    LvFrom::Disks(pv) => pv.iter().try_for_each(|pv| write!(f, " on {pv}")),
+                    LvFrom::Thin => f.write_str(" in the thin pool"),
+                    LvFrom::Snapshot(snapshot) => write!(f, " from snapshot {}", snapshot.name),
+                }
             }
             Step::CreateMd { lv, .. } => write!(f, "create metadata on {}/{}", lv.pool, lv.name),
             Step::GrowLv { lv, size } => write!(f, "grow LV {}/{} to {}", lv.pool, lv.name, size.about()),
@@ -435,6 +456,7 @@ impl fmt::Display for Step {
             Step::RemoveConf { resource } => write!(f, "remove {resource}.res"),
             Step::RelabelLv { lv, name, .. } => write!(f, "keep LV {}/{} as {name}", lv.pool, lv.name),
             Step::RemoveLv { lv } => write!(f, "remove LV {}/{}", lv.pool, lv.name),
+            Step::Snap(step) => step.fmt(f),
         }
     }
 }

@@ -7,10 +7,11 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     addresses::Addresses,
-    intent::{Checking, Duty, Group, Member, Place, Record, Volume},
+    intent::{Checking, Duty, Group, Member, Place, PoolKind, Record, Volume},
     labels::{Labels, Spread, Zones},
-    names::{BoxName, DiskName, GroupName, PoolName, UnixGroup, VolumeName},
+    names::{BoxName, DiskName, GroupName, PoolName, SnapshotName, UnixGroup, VolumeName},
     options::Options,
+    schedule::Keep,
     size::Size,
 };
 
@@ -130,6 +131,12 @@ pub struct GroupChange {
     pub spread: Option<Spread>,
     /// `check-every`, in seconds; 0: never.
     pub check_every_s: Option<u64>,
+    /// `snapshot-every`, in seconds; 0: never.
+    pub snapshot_every_s: Option<u64>,
+    /// `snapshot-keep`
+    pub snapshot_keep: Option<Keep>,
+    /// `snapshot-yield`
+    pub snapshot_yields: Option<bool>,
 }
 
 impl GroupChange {
@@ -140,7 +147,43 @@ impl GroupChange {
         self.options.iter().for_each(|options| to.options.clone_from(options));
         self.spread.iter().for_each(|spread| to.spread.clone_from(spread));
         to.check_every_s = self.check_every_s.unwrap_or(to.check_every_s);
+        to.schedule.every_s = self.snapshot_every_s.unwrap_or(to.schedule.every_s);
+        self.snapshot_keep.iter().for_each(|keep| to.schedule.keep.clone_from(keep));
+        to.schedule.yields = self.snapshot_yields.unwrap_or(to.schedule.yields);
     }
+
+    /// It is about the group's schedule.
+    fn is_of_schedule(&self) -> bool {
+        self.snapshot_every_s.is_some() || self.snapshot_keep.is_some() || self.snapshot_yields.is_some()
+    }
+}
+
+/// Whose snapshot it is.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Whose {
+    /// One volume's.
+    Volume(VolumeName),
+    /// Each volume of the group has one, all of one instant.
+    Group(GroupName),
+}
+
+/// What is asked about thin pools and snapshots.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum SnapWish {
+    /// A write into `pools/POOL/kind`.
+    SetKind(PoolName, PoolKind),
+    /// A write into `pools/POOL/overcommit`, in percent.
+    SetOvercommit(PoolName, u16),
+    /// A write into `snapshot-pause`, in seconds.
+    SetPause(u64),
+    /// `mkdir .../snapshots/SNAP`
+    Make(Whose, SnapshotName),
+    /// `rmdir .../snapshots/SNAP`
+    Remove(Whose, SnapshotName),
+    /// `echo VOLUME@SNAP > volumes/VOL/from`, or `none`.
+    SetFrom(VolumeName, Option<(VolumeName, SnapshotName)>),
 }
 
 /// What is to be wiped: nothing that came there after it was written.
@@ -236,11 +279,16 @@ pub enum Wish {
     /// The same by a box that also knows of volumes that the cluster may not know: after `holdfast rebuild`
     /// elsewhere.
     Bring(Member, String, Vec<Record>),
+    /// Something about thin pools and snapshots.
+    Snap(SnapWish),
 }
 
 impl Wish {
     /// The lowest [`Report::level`](super::report::Report::level) of a box that knows it.
     pub fn level(&self) -> u32 {
+        if matches!(self, Self::Snap(_)) || matches!(self, Self::ChangeGroup(_, c) if c.is_of_schedule()) {
+            return 2;
+        }
         u32::from(matches!(
             self,
             Self::RenamePool(..) | Self::RenameBox(..) | Self::SetNextAddress(..) | Self::SetAddresses(_)

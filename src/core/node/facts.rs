@@ -130,7 +130,9 @@ impl Node {
         let leg = a.legs.get(&self.me)?;
         let (mine, pool) = (self.mine(), leg.pool.as_ref()?);
         let lv = mine.lvs(pool, &a.id, leg.life).find(|lv| lv.device_nr == device_nr)?;
-        let mut below = mine.vgs.known()?.get(pool)?.lying.iter().filter(|(_, lvs)| lvs.contains(&lv.name));
+        // In a thin pool errors may come of a lack of room, and nothing tells on which disk a chunk lies.
+        let vg = mine.vgs.known()?.get(pool).filter(|vg| vg.thin.is_none())?;
+        let mut below = vg.lying.iter().filter(|(_, lvs)| lvs.contains(&lv.name));
         let (device, _) = below.next().filter(|_| below.next().is_none())?;
         mine.disks.known()?.values().find(|disk| &disk.device == device).map(|disk| disk.ident.clone())
     }
@@ -183,7 +185,9 @@ impl Node {
         for (pool, old, new) in self.mine().vgs.known()?.changes(vgs.known()?) {
             let (old, new) = old.zip(new)?;
             let is_whole = |vg: &Vg| vg.missing_pvs == 0 && vg.partial.is_empty();
+            let is_full = |vg: &Vg| vg.thin.is_some_and(|thin| thin.full);
             if !is_whole(old)
+                || is_full(old) != is_full(new)
                 || !is_whole(new)
                 || !self.world().avoided(&self.me, self.mine(), pool).is_empty()
             {
@@ -263,6 +267,7 @@ impl Node {
         }
         if let Some(now) = &mut resource {
             put_counters(now, &self.looks.counters);
+            self.overlook_hold(now);
             self.work.moments.mark(&name, now);
         }
         if old == resource.as_ref() {

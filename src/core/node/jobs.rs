@@ -90,6 +90,7 @@ impl Node {
                 self.work.lost.forget_errors(&a.resource);
             }
         }
+        self.note_hold(steps, &result);
         self.work.moments.end(steps, self.now_ms);
         let class = result.as_ref().err().map(|(_, e)| e.class);
         let request = self.next_look();

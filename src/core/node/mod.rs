@@ -32,6 +32,7 @@ mod outbox;
 mod peers;
 mod recent;
 mod seek;
+mod snapshots;
 mod state;
 mod store_copies;
 mod takeover;
@@ -230,6 +231,7 @@ impl Node {
         self.check_trash();
         self.check_two_primaries();
         self.check_checks();
+        self.check_snapshots();
         self.check_key();
         self.check_order();
         self.start_jobs();

@@ -12,8 +12,9 @@ use crate::core::{
     model::{
         addresses::Addresses,
         drbd::Counters,
-        intent::{Intent, Member, Stamp, Txn},
-        names::{BoxName, DiskName, VolumeId},
+        intent::{Intent, Member, Round, Stamp, Txn},
+        names::{BoxName, DiskName, PoolName, VolumeId},
+        size::Size,
         vote::{Tally, Verdict, Vote, VoteMessage},
         wish::Request,
     },
@@ -154,12 +155,31 @@ pub(super) struct Timers {
     pub(super) two_primaries: BTreeMap<(VolumeId, u64), u64>,
     /// When it is looked at next which volumes are to be compared.
     pub(super) checks_ms: u64,
+    pub(super) snapshots: SnapshotLooks,
 }
 
 impl Timers {
     pub(super) fn new(now_ms: u64) -> Self {
-        Self { trash_ms: now_ms, two_primaries: Default::default(), checks_ms: Default::default() }
+        Self {
+            trash_ms: now_ms,
+            two_primaries: Default::default(),
+            checks_ms: Default::default(),
+            snapshots: Default::default(),
+        }
     }
+}
+
+/// What the leader remembers between two looks at snapshots. A new one begins anew.
+#[derive(Debug, Default)]
+pub(super) struct SnapshotLooks {
+    pub(super) look_ms: u64,
+    pub(super) tidy_ms: u64,
+    /// Since when each round has been seen to go on.
+    pub(super) rounds: BTreeMap<Round, u64>,
+    /// Snapshots, by key, that a box lacked at the last look: a report can be older than a snapshot.
+    pub(super) lacking: BTreeSet<(String, BoxName)>,
+    /// The most that was seen in each thin pool since its growth was noted last, and when that was.
+    pub(super) used: BTreeMap<(PoolName, BoxName), (Size, u64)>,
 }
 
 /// What the last looks at this box found that is no part of its report. Kept by `facts`.

@@ -5,7 +5,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Part, claims, here::Here, plan, resyncs, waits::WaitsFor};
+use super::{
+    Part, claims,
+    here::Here,
+    plan, resyncs,
+    snapshots::{self, RoundPart},
+    waits::WaitsFor,
+};
 use crate::core::model::{
     hex,
     intent::{Assignment, Change, Intent, Leg, Record, Removal},
@@ -24,6 +30,7 @@ struct Stale {
     /// What depends on other boxes' reports.
     others: bool,
     claims: bool,
+    snapshots: bool,
     resources: BTreeSet<String>,
 }
 
@@ -36,6 +43,7 @@ pub struct PlanCache {
     /// By resource; those that are at rest are left out.
     parts: BTreeMap<String, Part>,
     claims: Vec<Job>,
+    rounds: Vec<RoundPart>,
     /// See [`PlanCache::have_disks_changed`].
     disks_planned: bool,
     /// Checksums of the .res files that there should be, by assignment: rendering is most of the work of
@@ -56,6 +64,7 @@ impl Default for PlanCache {
             was: (false, false, false),
             parts: BTreeMap::new(),
             claims: Vec::new(),
+            rounds: Vec::new(),
             disks_planned: false,
             crcs: BTreeMap::new(),
             fences: Shared::new(),
@@ -100,6 +109,11 @@ impl PlanCache {
         self.stale.claims = true;
     }
 
+    /// How far this box is with a snapshot has changed.
+    pub fn snapshots_changed(&mut self) {
+        self.stale.snapshots = true;
+    }
+
     /// Disks changed.
     pub fn claims_changed(&mut self) {
         self.stale.claims = true;
@@ -142,7 +156,15 @@ impl PlanCache {
                     }
                     Some(_) | None => self.intent_replaced(),
                 },
-                Change::Put(Record::Cluster(_) | Record::Pool(_) | Record::Group(_)) => {}
+                Change::Put(Record::Pool(new)) => match intent.pools.get(&new.name) {
+                    Some(old) if (old.kind, old.overcommit()) != (new.kind, new.overcommit()) => {
+                        self.intent_replaced()
+                    }
+                    Some(_) | None => {}
+                },
+                Change::Put(Record::Snapshot(_)) => (self.stale.snapshots, self.stale.others) = (true, true),
+                Change::Put(Record::Cluster(_)) => self.snapshots_changed(),
+                Change::Put(Record::Group(_)) => {}
                 Change::Put(Record::Trash(_) | Record::Stamp(_) | Record::Done(_)) => {}
                 Change::Delete(key) => self.record_goes(intent, key),
             }
@@ -165,6 +187,7 @@ impl PlanCache {
                     intent.trash.get(label).and_then(|removed| intent.removal_into(&removed.volume.id));
                 removal.iter().for_each(|l| self.removal_changes(l));
             }
+            Some(("snapshot", _)) => self.snapshots_changed(),
             Some(("disk", _)) => self.disks_wished(),
             Some(("member", _)) => self.intent_replaced(),
             Some(_) | None => {}
@@ -189,12 +212,26 @@ impl PlanCache {
     pub fn renew(&mut self, here: Here<'_>) -> bool {
         let now = (here.current, here.adrift, here.begins_anew);
         let current_changed = std::mem::replace(&mut self.was, now) != now;
-        let Stale { all, others, claims: disks, mut resources } = std::mem::take(&mut self.stale);
+        let Stale { all, others, claims: disks, snapshots, mut resources } = std::mem::take(&mut self.stale);
         let all = all || current_changed;
         if all || disks {
             (self.claims, self.disks_planned) = (claims(&here), true);
         }
         let intent = here.world.intent;
+        // Snapshots that are at rest do not depend on other boxes or on any resource.
+        let misses_disks = || here.report.vgs.known().into_iter().flatten().any(|(_, vg)| vg.missing_pvs > 0);
+        let minds = || {
+            !here.report.holds.is_empty()
+                || !self.rounds.is_empty()
+                || intent.taking().next().is_some()
+                || misses_disks()
+        };
+        let snapshots = all || disks || snapshots || (others || !resources.is_empty()) && minds();
+        let snapshots = snapshots
+            && !(intent.snapshots.is_empty() && here.report.holds.is_empty() && self.rounds.is_empty());
+        if snapshots {
+            self.rounds = snapshots::plan(&here);
+        }
         if all {
             self.parts.clear();
             self.fences.clear();
@@ -207,7 +244,7 @@ impl PlanCache {
             resources.extend(self.parts.iter().filter(|(_, p)| p.minds_others).map(|(name, _)| name.clone()));
         }
         if resources.is_empty() {
-            return all || disks;
+            return all || disks || snapshots;
         }
         let is_ours = |name: &str| {
             let removals = || intent.removals.values().any(|l| &l.on == here.me && l.resource == name);
@@ -305,14 +342,18 @@ impl PlanCache {
 
     /// What there is to do, in order of lanes.
     pub fn jobs(&self) -> impl Iterator<Item = &Job> {
-        self.claims.iter().chain(self.parts.values().map(|p| &p.job).filter(|j| !j.steps.is_empty()))
+        let jobs = self.rounds.iter().map(|round| &round.job).chain(self.parts.values().map(|p| &p.job));
+        self.claims.iter().chain(jobs.filter(|j| !j.steps.is_empty()))
     }
 
     /// The removals that this box has nothing left of. `idle` says of a lane that nothing runs in it and
     /// that all it did has been looked at: what is being made now is not seen yet.
     pub fn left(&self, idle: impl Fn(&str) -> bool) -> BTreeSet<String> {
-        let cleared = self.parts.values().filter(|p| !p.cleared.is_empty() && idle(&p.job.lane));
-        cleared.flat_map(|p| p.cleared.iter().cloned()).collect()
+        let parts = self.parts.values().map(|p| (&p.job, &p.cleared));
+        let all = parts.chain(self.rounds.iter().map(|round| (&round.job, &round.cleared)));
+        all.filter(|(job, keys)| !keys.is_empty() && idle(&job.lane))
+            .flat_map(|(_, keys)| keys.clone())
+            .collect()
     }
 
     /// What is waited for, by resource.
@@ -342,7 +383,8 @@ impl PlanCache {
     pub fn is_right(&self, here: Here<'_>) -> bool {
         let mut anew = Self::default();
         anew.renew(here);
-        (self.was, &self.parts, &self.claims) == (anew.was, &anew.parts, &anew.claims)
+        (self.was, &self.parts, &self.claims, &self.rounds)
+            == (anew.was, &anew.parts, &anew.claims, &anew.rounds)
     }
 
     /// Something changes that DRBD sends no events for.

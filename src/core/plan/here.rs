@@ -15,6 +15,7 @@ use crate::core::{
         report::{Lv, Report},
         res_file::{self, ConfFile},
         step::Step,
+        thin,
         vote::Verdict,
     },
     world::{World, replica::Replica},
@@ -60,6 +61,9 @@ impl<'a> Here<'a> {
         let lacks = members.get(self.me).map(|member| self.report.lacks(member));
         let text =
             res_file::render_without(&intent.seen_by(self.me, a), &members, drbd, &lacks.unwrap_or_default());
+        let is_thin =
+            a.legs.get(self.me).and_then(|leg| leg.pool.as_ref()).is_some_and(|pool| intent.is_thin(pool));
+        let text = if is_thin { thin::with_discards(&text) } else { text };
         let alias = intent.members.get(self.me).and_then(|member| member.alias.clone());
         let host = self.report.setup.as_ref().map(|setup| setup.host_name.as_str());
         let host = host

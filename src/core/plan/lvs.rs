@@ -13,14 +13,14 @@ use super::{
 use crate::core::{
     model::{
         drbd::{Device, DiskState, DrbdVersion, Role, minor_of},
-        intent::{Assignment, Leg, Removal},
+        intent::{Assignment, Leg, Removal, Snapshot},
         lv,
         names::{PoolName, VolumeId},
         report::Lv,
         size::Size,
-        step::{LvRef, Only, Step},
+        step::{LvFrom, LvRef, Only, SnapRef, Step},
     },
-    world::replica::Replica,
+    world::{replica::Replica, snapshots::lvs_on},
 };
 
 /// The first device's goes last: as long as it is there, there is something of the copy.
@@ -56,6 +56,11 @@ pub(super) fn lv_ref(pool: &PoolName, lv: &Lv) -> LvRef {
         device_nr: lv.device_nr,
         life: lv.life,
     }
+}
+
+/// One device of a snapshot in a pool.
+pub(super) fn snap_ref(snapshot: &Snapshot, pool: &PoolName, device_nr: u16) -> SnapRef {
+    SnapRef { pool: pool.clone(), name: snapshot.lv_name(device_nr), round: snapshot.round.clone() }
 }
 
 pub(super) fn lv_of<'a>(
@@ -128,6 +133,17 @@ pub(super) fn stay_down(own: &Own<'_>) -> Option<Next> {
     (!used).then(|| Next::Do(vec![Step::Down { resource: own.name(), minor: a.minor, only: Only::Closed }]))
 }
 
+/// A copy that a full thin pool has cut off would fail again at its first write. The last one is attached all
+/// the same: it can be read, and files can be removed from it.
+pub(super) fn wait_for_room(own: &Own<'_>) -> Option<Next> {
+    let Own { here, a, leg, .. } = *own;
+    own.own_running().filter(|(_, device)| device.disk == DiskState::Diskless)?;
+    let (pool, _) = lv_of(here, a, leg, 0)?;
+    let is_full = here.report.vgs.known()?.get(pool)?.thin?.full;
+    let is_current = own.file.is_some_and(|file| file.crc == own.crc);
+    (is_full && is_current && has_good_elsewhere(here, a)).then(|| Next::Wait(WaitsFor::Full(pool.clone())))
+}
+
 /// Whether another disk of this box has room for a new copy; None: this one is not cut off by errors again
 /// and again.
 pub(super) fn has_room_beside_bad_disk(
@@ -137,7 +153,7 @@ pub(super) fn has_room_beside_bad_disk(
     drbd: DrbdVersion,
 ) -> Option<bool> {
     let (pool, _) = lv_of(here, a, leg, 0).filter(|_| here.lost.has_errors(&a.resource))?;
-    let vg = here.report.vgs.known()?.get(pool).filter(|vg| vg.missing_pvs == 0)?;
+    let vg = here.report.vgs.known()?.get(pool).filter(|vg| vg.missing_pvs == 0 && vg.thin.is_none())?;
     let avoided = here.world.avoided(here.me, here.report, pool);
     let lies_on = |device: &&str| vg.has_part_on(device, &a.id, leg.life);
     avoided.iter().any(lies_on).then(|| one_disk(&vg.pvs, &avoided, lv::lvs_size_for(a, drbd)).is_some())
@@ -193,8 +209,12 @@ fn cannot_make(
         Some(WaitsFor::Leader)
     } else if vg.missing_pvs > 0 {
         Some(WaitsFor::Disk(pool.clone()))
-    } else if vg.free < needed {
+    } else if here.world.free(pool, vg) < needed {
         Some(WaitsFor::Room(pool.clone(), needed))
+    } else if a.from.is_some()
+        && here.world.intent.source_of(a).and_then(|s| lvs_on(&here.world, s, here.me)).is_none()
+    {
+        Some(WaitsFor::Snapshot)
     } else if here.world.too_large_blocks(here.me, pool, a.block_bytes).is_some() {
         Some(WaitsFor::Blocks(pool.clone()))
     } else {
@@ -244,7 +264,12 @@ pub(super) fn build_lvs(
             let taken = pv.as_ref().and_then(|pv| room.get_mut(pv));
             taken.into_iter().for_each(|free| *free = Size(free.bytes().saturating_sub(wanted.bytes())));
             let volume = a.resource.clone();
-            steps.make.push(Step::CreateLv { lv: lv.clone(), volume, size: wanted, pv });
+            let from = match here.world.intent.source_of(a) {
+                Some(snapshot) => LvFrom::Snapshot(snap_ref(snapshot, pool, nr)),
+                None if here.world.intent.is_thin(pool) => LvFrom::Thin,
+                None => LvFrom::Disks(pv),
+            };
+            steps.make.push(Step::CreateLv { lv: lv.clone(), volume, size: wanted, from });
             steps.make.push(Step::CreateMd { lv, minor });
             continue;
         };

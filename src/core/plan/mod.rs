@@ -12,6 +12,7 @@ mod removal;
 pub mod resyncs;
 mod rules;
 mod running;
+mod snapshots;
 pub mod waits;
 
 use std::collections::BTreeMap;
@@ -27,6 +28,7 @@ use super::{
         disk::{Disk, Standing},
         drbd::{DrbdVersion, Peer, Resource},
         intent::{Assignment, Leg, Removal},
+        names::PoolName,
         report::Vg,
         size::Size,
         step::{Job, Step, lane},
@@ -154,7 +156,7 @@ fn is_homeless(here: &Here<'_>, a: &Assignment, leg: &Leg) -> bool {
         Some(vg) => {
             let size = total(&lacking(here, a, leg, drbd));
             let takes = here.world.too_large_blocks(here.me, pool, a.block_bytes).is_none();
-            vg.missing_pvs == 0 && (vg.free < size && !frees(here, vg, size) || size.bytes() > 0 && !takes)
+            vg.missing_pvs == 0 && (!has_room(here, pool, vg, size) || size.bytes() > 0 && !takes)
         }
         None => {
             here.world.pool_is_gone(here.me, here.report, pool)
@@ -163,10 +165,10 @@ fn is_homeless(here: &Here<'_>, a: &Assignment, leg: &Leg) -> bool {
     }
 }
 
-/// There will be room for it when LVs are gone that are about to be removed, or that are in the trash.
-fn frees(here: &Here<'_>, vg: &Vg, size: Size) -> bool {
+/// There is room for it, or will be when LVs are gone that are about to be removed, or that are in the trash.
+fn has_room(here: &Here<'_>, pool: &PoolName, vg: &Vg, size: Size) -> bool {
     let soon = here.world.kept(vg).saturating_add(here.world.leaving(here.me, vg));
-    vg.free.bytes().saturating_add(soon) >= size.bytes()
+    here.world.free(pool, vg).bytes().saturating_add(soon) >= size.bytes()
 }
 
 /// It grows, or syncs on 8.4.
@@ -217,8 +219,9 @@ pub fn claims(here: &Here<'_>) -> Vec<Job> {
         jobs.insert(format!("nodes/{}/disks/{name}", here.me), vec![step]);
     }
     for (pool, vg) in here.report.vgs.known().into_iter().flatten() {
-        if vg.missing_pvs > 0 && vg.partial.is_empty() && here.lost.is_given_up(pool) {
-            let step = Step::RepairVg { pool: pool.clone() };
+        let is_spare = vg.missing_pvs > 0 && vg.partial.is_empty() && here.lost.is_given_up(pool);
+        let repair = is_spare.then(|| Step::RepairVg { pool: pool.clone() });
+        if let Some(step) = repair.or_else(|| snapshots::thin_pool(pool, vg)) {
             jobs.insert(format!("nodes/{}/pools/{pool}", here.me), vec![step]);
         }
     }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::core::model::{
     report::Source,
-    step::{Job, Step, StepClass},
+    step::{Job, SnapStep, Step, StepClass},
 };
 
 /// The first pause before the same steps are taken again; it doubles.
@@ -193,6 +193,9 @@ fn touched(step: &Step) -> (&'static [Source], bool) {
         }
         Step::RepairVg { .. } | Step::EmptyDisk { .. } => (&[Source::Vgs], false),
         Step::ActivateLv { .. } | Step::RefreshLv { .. } | Step::RelabelLv { .. } => (&[Source::Vgs], false),
+        // No look is waited for while I/O is held.
+        Step::Snap(SnapStep::Prepare { .. } | SnapStep::Hold { .. } | SnapStep::Take { .. }) => (&[], false),
+        Step::Snap(_) => (&[Source::Vgs], false),
         Step::WipeDisk { .. } => (&[Source::Disks], false),
         Step::CreateLv { .. } | Step::CreateMd { .. } | Step::GrowLv { .. } | Step::RemoveLv { .. } => {
             (&[Source::Vgs], false)

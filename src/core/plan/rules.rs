@@ -8,6 +8,7 @@ use super::{
     here::{Here, Own, has_good_elsewhere, is_up_there, removals_elsewhere},
     lvs::{
         build_lvs, give_up_missing, leave_bad_disk, lv_of, lv_ref, pool_with_missing, refresh_lvs, stay_down,
+        wait_for_room,
     },
     missing_disks::is_covered,
     removal::{is_lost_for_good, release},
@@ -29,7 +30,7 @@ use crate::core::{
 type Rule = fn(&Own<'_>) -> Option<Next>;
 
 /// The first that answers wins, also where it says to wait.
-const RULES: [(&str, Rule); 18] = [
+const RULES: [(&str, Rule); 19] = [
     ("what DRBD 8.4 has frozen is decided on", thaw),
     ("a box without its disk gives no vote to a copy that was away", withhold_vote),
     (".res files that cannot be read are left alone", see_files),
@@ -40,6 +41,7 @@ const RULES: [(&str, Rule); 18] = [
     ("a copy on a missing disk is given up where another has all of it", give_up_missing),
     ("a resource whose lost copy may be the newest stays down", stay_down),
     ("a copy on a disk with errors moves to another disk", leave_bad_disk),
+    ("a copy in a full thin pool stays detached while another is good", wait_for_room),
     ("without its LVs a leg is only closed", close_without_lvs),
     ("a DRBD resource of another volume is left alone", leave_others_resource),
     ("a copy on a missing disk is not brought up", stay_without_disk),

@@ -32,6 +32,10 @@ pub enum WaitsFor {
     Disk(PoolName),
     /// The pool has less room than this.
     Room(PoolName, Size),
+    /// The thin pool is full.
+    Full(PoolName),
+    /// The snapshot that its first copy is to be made of cannot be read here.
+    Snapshot,
     /// The pool's disks write larger blocks than the volume was made for.
     Blocks(PoolName),
     /// An LV that is no part of this copy has the name.
@@ -95,7 +99,7 @@ impl WaitsFor {
             Self::Closed(name) => name.as_ref(),
             Self::Leader | Self::Sight(_) | Self::Disk(_) | Self::Room(..) | Self::Blocks(_) => None,
             Self::LvName(_) | Self::ResourceName(_) | Self::GoodCopy | Self::Replacement => None,
-            Self::AllCopies | Self::Votes => None,
+            Self::AllCopies | Self::Votes | Self::Full(_) | Self::Snapshot => None,
         }
     }
 
@@ -114,6 +118,8 @@ impl fmt::Display for WaitsFor {
             Self::Sight(Unseen::Files) => f.write_str("the .res files: they cannot be read"),
             Self::Disk(pool) => write!(f, "a missing disk of pool {pool}"),
             Self::Room(pool, size) => write!(f, "{size} of room in pool {pool}"),
+            Self::Full(pool) => write!(f, "room in pool {pool}, which is full"),
+            Self::Snapshot => f.write_str("the snapshot that it is made of"),
             Self::Blocks(pool) => write!(f, "a disk with smaller blocks in pool {pool}"),
             Self::LvName(name) => write!(f, "another LV to be gone that has the name {name}"),
             Self::ResourceName(name) => {
@@ -187,7 +193,9 @@ mod tests {
             Some(W::Sight(Unseen::Lvm)) => W::Sight(Unseen::Files),
             Some(W::Sight(Unseen::Files)) => W::Disk(pool()?),
             Some(W::Disk(_)) => W::Room(pool()?, Size(68 << 20)),
-            Some(W::Room(..)) => W::Blocks(pool()?),
+            Some(W::Room(..)) => W::Full(pool()?),
+            Some(W::Full(_)) => W::Snapshot,
+            Some(W::Snapshot) => W::Blocks(pool()?),
             Some(W::Blocks(_)) => W::LvName("db.0".to_owned()),
             Some(W::LvName(_)) => W::ResourceName("db".to_owned()),
             Some(W::ResourceName(_)) => W::FirstCopy(name()?),

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::{
-    mounts, network, placing, room, setup,
+    mounts, network, placing, room, setup, snapshots,
     state::{State, resource_state, spare, trouble_line, volume_state},
 };
 use crate::core::{
@@ -65,11 +65,13 @@ pub fn health(view: &View) -> Vec<String> {
     }
     lines.extend(setup::problems(view));
     lines.extend(room::problems(view));
+    lines.extend(snapshots::problems(view));
     lines.extend(handed_over(view));
     lines.extend(mixed_drbd(view));
     lines.extend(strange_lvs(view));
     lines.extend(meta(view));
     lines.extend(view.intent.volumes.values().flat_map(|volume| replication(view, volume)));
+    lines.extend(view.intent.volumes.values().flat_map(|volume| snapshots::of_volume(view, volume)));
     for (name, report) in view.all_current() {
         let failed = report.trouble.iter();
         lines.extend(failed.map(|(about, text)| format!("{name}: {about}: {}", trouble_line(text))));
@@ -88,6 +90,7 @@ pub fn advice(view: &View) -> Vec<String> {
         .chain(without_vote(view))
         .chain(setup::advice(view))
         .chain(room::advice(view))
+        .chain(snapshots::advice(view))
         .collect()
 }
 
@@ -121,6 +124,7 @@ fn third_box(view: &View) -> Option<String> {
 pub fn volume_health(view: &View, volume: &Volume) -> Vec<String> {
     let about = lane(volume.name.as_str());
     let mut lines = replication(view, volume);
+    lines.extend(snapshots::of_volume(view, volume));
     let lane = view.intent.assignments.get(&volume.id).map(|a| lane(&a.resource));
     let failed = lane.iter().flat_map(|lane| view.troubles(lane));
     lines.extend(failed.map(|(name, text)| format!("{name}: {about}: {}", trouble_line(text))));

@@ -2,7 +2,7 @@
 
 use super::{state::is_moving, stop::is_there};
 use crate::core::{
-    leader::taken::clash,
+    leader::{snapshots::is_going_back, taken::clash},
     model::{
         drbd::DrbdVersion,
         intent::{Assignment, Duty, Volume},
@@ -13,7 +13,7 @@ use crate::core::{
     world::{replica::Replica, view::View},
 };
 
-/// Some of the words `size`, `move` and `vote`, in this order.
+/// Some of the words `size`, `move`, `vote` and `from`, in this order.
 pub fn pending(view: &View, volume: &Volume) -> Vec<&'static str> {
     let Some(a) = view.intent.assignments.get(&volume.id) else { return Vec::new() };
     let world = view.world();
@@ -26,7 +26,7 @@ pub fn pending(view: &View, volume: &Volume) -> Vec<&'static str> {
     let moves = volume.aim.is_some() || !drains && is_moving(view, volume, a);
     let drbd = a.replicas().find_map(|on| world.drbd(on));
     let vote = drbd.is_some_and(|drbd| lacks_vote(view, a, drbd));
-    [("size", size), ("move", moves), ("vote", vote)]
+    [("size", size), ("move", moves), ("vote", vote), ("from", a.from.is_some() || is_going_back(volume))]
         .into_iter()
         .filter_map(|(word, is)| is.then_some(word))
         .collect()

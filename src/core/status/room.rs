@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::core::{
     leader::place::labels_forbid,
     model::{
-        intent::{Duty, Pool},
+        intent::{Duty, Pool, PoolKind},
         lv::lvs_size_for,
         names::{BoxName, PoolName},
         size::Size,
@@ -63,7 +63,9 @@ pub fn advice(view: &View) -> Vec<String> {
 }
 
 fn full(Part { on, pool, size, idle, room }: &Part<'_>) -> Option<String> {
-    let limit = Some(pool.warn_percent.unwrap_or(FULL_PERCENT)).filter(|limit| *limit > 0)?;
+    // A thin one is as full as it is written: see `snapshots`.
+    let limit = Some(pool.warn_percent.unwrap_or(FULL_PERCENT))
+        .filter(|limit| *limit > 0 && pool.kind == PoolKind::Lvm)?;
     let used = u128::from(size.bytes().saturating_sub(room.bytes()).saturating_sub(idle.bytes()));
     let percent = (used * 100).checked_div(size.bytes().into()).filter(|percent| *percent >= limit.into())?;
     Some(format!(

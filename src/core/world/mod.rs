@@ -7,6 +7,7 @@ pub mod links;
 pub mod membership;
 pub mod replica;
 pub mod shown;
+pub mod snapshots;
 pub mod usage;
 pub mod view;
 
@@ -19,7 +20,7 @@ use super::model::{
     addresses::Addresses,
     disk::{Disk, Standing},
     drbd::DrbdVersion,
-    intent::{Assignment, DiskWish, Duty, Intent, Leg, Removal},
+    intent::{Assignment, DiskWish, Duty, Intent, Leg, PoolKind, Removal},
     lv,
     names::{BoxName, PoolName, VolumeId},
     report::{Lv, Report, Vg},
@@ -220,12 +221,26 @@ impl<'a> World<'a> {
         self.room_by(name, self.reports.get(name)?, pool)
     }
 
+    /// Bytes for which LVs can still be made in a group. In a thin pool that is what its overcommit leaves,
+    /// and none once it is full.
+    pub fn free(&self, pool: &PoolName, vg: &Vg) -> Size {
+        let Some(pool) = self.intent.pools.get(pool).filter(|pool| pool.kind == PoolKind::Thin) else {
+            return vg.free;
+        };
+        if vg.thin.is_some_and(|thin| thin.full) {
+            return Size(0);
+        }
+        let limit = (vg.thin_room().bytes() / 100).saturating_mul(pool.overcommit().into());
+        let limit = limit - limit % vg.extent.bytes().max(1);
+        Size(vg.lvs.iter().fold(limit, |left, lv| left.saturating_sub(lv.size.bytes())))
+    }
+
     fn room_by(&self, name: &BoxName, report: &'a Report, pool: &PoolName) -> Option<Size> {
         let vg = report.vgs.known()?.get(pool).filter(|vg| vg.missing_pvs == 0)?;
         report.drbd_version?;
         let back = self.avoided(name, report, pool);
         let lost = back.iter().filter_map(|device| vg.pvs.get(*device)).map(|free| free.bytes());
-        let free = vg.free.bytes().saturating_sub(lost.fold(0, u64::saturating_add));
+        let free = self.free(pool, vg).bytes().saturating_sub(lost.fold(0, u64::saturating_add));
         let free = free.saturating_add(self.kept(vg));
         Some(Size(free.saturating_sub(self.promised(name, report, pool))))
     }

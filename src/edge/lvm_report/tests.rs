@@ -29,8 +29,7 @@ fn a_group_is_read_with_its_disks_and_volumes() {
         tags: tags(&["hf.minor=1000", "hf.volume=db"]),
         active: true,
         open: true,
-        partial: false,
-        devices: BTreeSet::new(),
+        ..Lv::default()
     };
     assert_eq!((vg.lvs.len(), &vg.lvs[1]), (3, &db));
     let off = &vg.lvs[2];

@@ -70,6 +70,7 @@ impl World {
         if self.now_ms < self.check.looked_ms + 500 {
             return;
         }
+        self.check_holds();
         let now = self.now_ms;
         let before = std::mem::replace(&mut self.check.looked_ms, now);
         // Where nothing happens nobody looks, and all is as it was.

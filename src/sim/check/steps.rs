@@ -78,7 +78,8 @@ fn resource_of(step: &Step) -> Option<&str> {
         | Step::EmptyDisk { .. }
         | Step::ReleaseDisk { .. }
         | Step::AdoptVg { .. }
-        | Step::RepairVg { .. } => None,
+        | Step::RepairVg { .. }
+        | Step::Snap(_) => None,
         Step::CreateLv { volume, .. } => Some(volume),
         Step::CreateMd { lv, .. }
         | Step::GrowLv { lv, .. }
@@ -290,7 +291,9 @@ impl World {
     fn check_seed(&mut self, name: &BoxName, step: &Step, how: SeedHow) {
         let Some(id) = self.wanted(step) else { return };
         let legs: Vec<&LogicalVolume> = self.replicas(&id).map(|(_, lv)| lv).collect();
-        let differ = how == SeedHow::ClearBitmap && legs.iter().any(|lv| !lv.zeroed);
+        let contents: BTreeSet<_> =
+            legs.iter().filter_map(|lv| Some(self.kernels.replica(lv.backing)?.content)).collect();
+        let differ = how == SeedHow::ClearBitmap && (legs.iter().any(|lv| !lv.zeroed) || contents.len() > 1);
         let written = self.check.written.get(&id).copied();
         let mine = self
             .replicas(&id)

@@ -4,10 +4,13 @@
 
 use super::{Checker, stamp_of};
 use crate::{
-    core::model::{
-        intent::{Change, Checking, Cluster, DiskWish, Member, Record, Stamp, Volume},
-        refusal::{Errno, Refusal},
-        wish::{Request, VolumeChange, Wish},
+    core::{
+        leader::snapshots::is_going_back,
+        model::{
+            intent::{Change, Checking, Cluster, DiskWish, Member, Pool, Record, Stamp, Volume},
+            refusal::{Errno, Refusal},
+            wish::{Request, SnapWish, VolumeChange, Wish},
+        },
     },
     sim::{
         drbd::BoxId,
@@ -80,11 +83,19 @@ impl Checker {
                 joins_or_goes
                     || [&*tip, &self.durable].into_iter().chain(known).any(|old| names_leader(change, old))
             }
-            // The time for which two boxes might have it open is over, or a move is.
+            // The time for which two boxes might have it open is over, or a move is, or its way back.
             Change::Put(Record::Volume(new)) => match tip.get(&format!("volume/{}", new.name)) {
                 Some(Record::Volume(old)) => {
                     *new == Volume { two_primaries_s: 0, ..old.clone() }
                         || *new == Volume { aim: None, ..old.clone() }
+                        || is_going_back(old)
+                            && *new
+                                == Volume {
+                                    id: new.id.clone(),
+                                    was: new.was.clone(),
+                                    back: new.back.clone(),
+                                    ..old.clone()
+                                }
                 }
                 _ => false,
             },
@@ -107,6 +118,9 @@ impl Checker {
             },
             // It was there for longer, or one of its copies is gone.
             Change::Put(Record::Trash(new)) => tip.contains_key(&Record::Trash(new.clone()).key()),
+            Change::Put(Record::Pool(new)) => {
+                matches!(tip.get(&format!("pool/{}", new.name)), Some(Record::Pool(old)) if *new == Pool { filled: new.filled.clone(), ..old.clone() })
+            }
             Change::Put(_) => false,
         };
         // A leader of old that takes over what another has committed since; its own commit will fail.
@@ -202,11 +216,14 @@ fn is_wish(change: &Change) -> bool {
     match change {
         Change::Put(record) => match record {
             Record::Assignment(_) | Record::Removal(_) | Record::Stamp(_) | Record::Done(_) => false,
+            Record::Snapshot(_) => false,
             Record::Trash(_) => true,
             Record::Cluster(_) | Record::Member(_) | Record::Pool(_) | Record::Group(_) => true,
             Record::Disk(_) | Record::Volume(_) => true,
         },
-        Change::Delete(key) => !["assignment/", "leave/", "trash/"].iter().any(|kind| key.starts_with(kind)),
+        Change::Delete(key) => {
+            !["assignment/", "leave/", "trash/", "snapshot/"].iter().any(|kind| key.starts_with(kind))
+        }
     }
 }
 
@@ -251,6 +268,16 @@ fn explains(wish: &Wish, id: &str, change: &Change) -> bool {
         (Wish::AdoptGroup(on, _, pool, _), Change::Put(Record::Disk(d))) => {
             (&d.on, d.pool.as_ref()) == (on, Some(pool))
         }
+        (Wish::Snap(wish), Change::Put(record)) => match (wish, record) {
+            (SnapWish::SetKind(name, kind), Record::Pool(p)) => (&p.name, &p.kind) == (name, kind),
+            (SnapWish::SetOvercommit(name, percent), Record::Pool(p)) => {
+                &p.name == name && p.overcommit() == *percent
+            }
+            (SnapWish::SetPause(pause_s), Record::Cluster(c)) => c.pause_s() == *pause_s,
+            (SnapWish::SetFrom(name, _), Record::Volume(v)) => &v.name == name,
+            (SnapWish::Make(_, name), Record::Snapshot(s)) => &s.name == name && s.round.as_str() == id,
+            _ => false,
+        },
         (Wish::MakePool(name), Change::Put(Record::Pool(p))) => &p.name == name,
         (Wish::SetPoolClaim(name, claim), Change::Put(Record::Pool(p))) => {
             &p.name == name && p.claim.to_string() == *claim
@@ -334,7 +361,8 @@ fn holds(wish: &Wish, id: &str, records: &Records) -> bool {
     let there = |change: &Change| explains(wish, id, change);
     match wish {
         // It may have been changed again since.
-        Wish::Check(..) => true,
+        Wish::Check(..) | Wish::Snap(SnapWish::Remove(..)) => true,
+        Wish::Snap(_) => records.values().any(|r| there(&Change::Put(r.clone()))),
         Wish::RemoveVolume(name) => !records.contains_key(&format!("volume/{name}")),
         Wish::RenameVolume(_, name) | Wish::BringBack(_, name) => {
             records.contains_key(&format!("volume/{name}"))

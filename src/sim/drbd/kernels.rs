@@ -68,6 +68,16 @@ impl Kernels {
         self.world.disks.add(size.bytes() / 1024)
     }
 
+    /// A new LV with all that this one has, its metadata too.
+    pub fn copy_backing(&mut self, id: BackingId) -> Option<BackingId> {
+        let (size_kib, content, md) =
+            self.world.disks.get(id).map(|of| (of.size_kib, of.content, of.md.clone()))?;
+        let new = self.world.disks.add(size_kib);
+        let copy = self.world.disks.get_mut(new)?;
+        (copy.content, copy.md) = (content, md);
+        Some(new)
+    }
+
     /// The LV is larger now; DRBD does not know yet.
     pub fn grow_backing(&mut self, id: BackingId, size: Size) {
         if let Some(backing) = self.world.disks.get_mut(id) {

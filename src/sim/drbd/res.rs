@@ -128,7 +128,8 @@ const NET: [&str; 8] = [
     "allow-two-primaries",
 ];
 /// `fencing` is a word of `disk` with 8.4 only.
-const DISK: [&str; 5] = ["on-io-error", "c-max-rate", "c-min-rate", "c-fill-target", "fencing"];
+const DISK: [&str; 6] =
+    ["on-io-error", "rs-discard-granularity", "c-max-rate", "c-min-rate", "c-fill-target", "fencing"];
 const HANDLERS: [&str; 1] = ["fence-peer"];
 
 /// Only these words may be in a section; anything else is a parse error as it is for drbdadm.

@@ -76,6 +76,7 @@ pub fn finish(session: &mut Session) {
     everything_is_there(world);
     clients_are_there(world);
     nothing_is_left(world);
+    world.check_snapshots_are_at_rest();
     restarts_change_nothing(world);
 }
 
@@ -196,6 +197,8 @@ fn mend_all(world: &mut World) {
             world.crash(at);
         }
         world.plug_back(at);
+        let storage = &mut world.boxes[at].storage;
+        storage.groups.clone().keys().for_each(|pool| storage.trim_thin(pool));
         if world.is_stranger(at) {
             world.power_off(at);
             continue;

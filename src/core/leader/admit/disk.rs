@@ -158,6 +158,16 @@ fn check_emptying(
     if world.fits_elsewhere(on, report, pool, &disk.device) {
         return Ok(());
     }
+    // A thin pool leaves a disk only as a whole, and snapshots move to no other box.
+    let mut snapshots = world.intent.snapshots.values().filter(|s| s.is_kept() && s.on.get(on) == Some(pool));
+    if let Some(snapshot) = snapshots.next() {
+        let text = format!(
+            "{path} cannot be emptied: the other disks of pool {pool} on {on} have no room for it, and snapshots like {} do not move \
+             to other boxes; hand over more disks, or rmdir the snapshots",
+            snapshot.name
+        );
+        return refuse(Errno::NoSpace, text);
+    }
     let (names, used) = (vg.lying.get(&disk.device), vg.used.get(&disk.device).copied().unwrap_or_default());
     let lvs = vg.lvs.iter().filter(|lv| names.is_some_and(|names| names.contains(&lv.name)));
     let (mut stuck, mut next) = (Vec::new(), vec!["hand over more disks".to_owned()]);

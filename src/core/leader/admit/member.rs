@@ -2,7 +2,7 @@
 
 use super::{
     address::{check_addresses, readdress},
-    find_box, put, refuse, rename, words,
+    find_box, put, refuse, rename, snapshot, words,
 };
 use crate::core::{
     leader::{
@@ -231,6 +231,7 @@ pub(super) fn remove(
     }
     check_members(world, name)?;
     check_legs(world, name)?;
+    snapshot::check_none_only_on(intent, name)?;
     let kept = intent.trash.values().filter(|removed| removed.assignment.legs.contains_key(name));
     let kept: Vec<_> = kept.map(|removed| (removed, trash::without(world, removed, name))).collect();
     if let Some((removed, _)) = kept.iter().find(|(_, without)| without.is_none()) {
@@ -436,6 +437,7 @@ pub(super) fn bring(
             | Record::Assignment(_)
             | Record::Removal(_)
             | Record::Trash(_)
+            | Record::Snapshot(_)
             | Record::Stamp(_)
             | Record::Done(_) => false,
         };

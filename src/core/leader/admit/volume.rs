@@ -2,7 +2,7 @@
 
 use super::{
     copies::{asks_for_places, check_growth, check_place, check_places, check_zones},
-    find_group, find_pool, find_staying, find_volume, put, refuse, words,
+    find_group, find_pool, find_staying, find_volume, put, refuse, snapshot, words,
 };
 use crate::core::{
     leader::{assign::assign_volume, place::replicas_max, trash},
@@ -58,7 +58,8 @@ pub(super) fn remove(world: &World<'_>, name: &VolumeName, at_s: u64) -> Result<
             format!("{name} is held: if it is to go, echo 0 > volumes/{name}/hold, then rmdir again"),
         );
     }
-    let mut txn = vec![Change::Delete(Record::Volume(volume.clone()).key())];
+    let mut txn = snapshot::remove_with(world.intent, volume)?;
+    txn.push(Change::Delete(Record::Volume(volume.clone()).key()));
     if let Some(a) = world.intent.assignments.get(&volume.id) {
         if let Some((on, why)) = a.legs.keys().find_map(|on| Some((on, world.current(on)?.drbd.why()?))) {
             return refuse(
@@ -204,6 +205,9 @@ pub(super) fn change(
     if let Some(a) = built {
         let mut later = a.clone();
         later.grow_to(&new);
+        if &later != a {
+            snapshot::check_may_grow(intent, old)?;
+        }
         check_growth(world, a, &later, &new, drbd)?;
         if asks_for_places(intent, old, intent, &new) {
             check_places(world, &later, &new, drbd, change.once)?;

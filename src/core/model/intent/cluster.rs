@@ -7,10 +7,14 @@ use serde::{Deserialize, Serialize};
 use crate::core::model::{
     claim_policy::Policy,
     disk::{Disk, NvmeIdents},
+    growth::Growth,
+    hold::{PAUSE_MAX_S, PAUSE_S},
     labels::{Labels, Spread},
     names::{BoxName, DiskIdent, DiskName, GroupName, PoolName, UnixGroup},
     numbers::is_none_s,
     options::Options,
+    schedule::Schedule,
+    thin::OVERCOMMIT_PERCENT,
 };
 
 /// The cluster as a whole. One record.
@@ -42,6 +46,9 @@ pub struct Cluster {
     /// The Unix group that may manage volumes and groups.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub operators: Option<UnixGroup>,
+    /// See [`Cluster::pause_s`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub snapshot_pause_s: Option<u64>,
 }
 
 /// A day.
@@ -71,7 +78,13 @@ impl Cluster {
             heal_after_s,
             trash_keep_s,
             operators: None,
+            snapshot_pause_s: None,
         }
+    }
+
+    /// For so many seconds a snapshot holds I/O at most.
+    pub fn pause_s(&self) -> u64 {
+        self.snapshot_pause_s.unwrap_or(PAUSE_S).min(PAUSE_MAX_S)
     }
 }
 
@@ -179,12 +192,24 @@ impl Member {
     }
 }
 
-/// How a pool keeps its data. Only thick LVs so far.
+/// How a pool keeps its data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum PoolKind {
     /// A volume group of linear LVs.
     Lvm,
+    /// A volume group with a thin pool, in which all LVs lie.
+    Thin,
+}
+
+impl PoolKind {
+    /// As it is written and read.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Lvm => "lvm",
+            Self::Thin => "thin",
+        }
+    }
 }
 
 /// A pool of disks, on each box a volume group.
@@ -203,12 +228,34 @@ pub struct Pool {
     /// A box's part that is so full, in percent, is a problem; 0: nothing is said of room. None: only advice.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub warn_percent: Option<u8>,
+    /// See [`Pool::overcommit`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub overcommit_percent: Option<u16>,
+    /// Of a thin one: what was written into each box's part in the last week.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub filled: BTreeMap<BoxName, Growth>,
 }
 
 impl Pool {
     /// One that takes no disk by itself.
     pub fn new(name: PoolName) -> Self {
-        Self { name, alias: None, kind: PoolKind::Lvm, claim: Policy::None, warn_percent: None }
+        Self {
+            name,
+            alias: None,
+            kind: PoolKind::Lvm,
+            claim: Policy::None,
+            warn_percent: None,
+            overcommit_percent: None,
+            filled: BTreeMap::new(),
+        }
+    }
+
+    /// How much may be promised on a box, in percent of the room there.
+    pub fn overcommit(&self) -> u16 {
+        match self.kind {
+            PoolKind::Lvm => 100,
+            PoolKind::Thin => self.overcommit_percent.unwrap_or(OVERCOMMIT_PERCENT),
+        }
     }
 }
 
@@ -237,13 +284,25 @@ pub struct Group {
     /// The Unix group that may change its volumes, in place of the cluster's.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub operators: Option<UnixGroup>,
+    /// Snapshots that its volumes get by themselves.
+    #[serde(default, skip_serializing_if = "Schedule::is_none")]
+    pub schedule: Schedule,
 }
 
 impl Group {
     /// One that asks for nothing special.
     pub fn new(name: GroupName, replicas: u8, pool: PoolName) -> Self {
         let (options, spread) = (Options::default(), Spread::default());
-        Self { name, replicas, pool, options, spread, check_every_s: 0, operators: None }
+        Self {
+            name,
+            replicas,
+            pool,
+            options,
+            spread,
+            check_every_s: 0,
+            operators: None,
+            schedule: Schedule::default(),
+        }
     }
 }
 

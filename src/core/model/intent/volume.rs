@@ -4,7 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Deserializer, Serialize, de::Error};
 
-use super::cluster::{self, Member};
+use super::{
+    cluster::{self, Member},
+    snapshot::Back,
+};
 use crate::core::model::{
     date::utc,
     drbd::{Device, DrbdVersion},
@@ -42,8 +45,15 @@ impl Place {
 pub struct Volume {
     /// Its name now.
     pub name: VolumeName,
-    /// Its identity for life.
+    /// Its identity, until it goes back to a snapshot. Then it gets another, so that no copy of before can be
+    /// taken for one of now.
     pub id: VolumeId,
+    /// The one that it was made with, where that is another: see [`Volume::first_id`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub was: Option<VolumeId>,
+    /// It was asked to go back to a snapshot.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub back: Option<Box<Back>>,
     /// The secret its DRBD links share: 32 hexadecimal digits, made when the volume was made.
     #[serde(deserialize_with = "secret")]
     pub secret: String,
@@ -95,6 +105,11 @@ pub struct Volume {
 }
 
 impl Volume {
+    /// Its identity for life: people see this one, and its snapshots have it.
+    pub fn first_id(&self) -> &VolumeId {
+        self.was.as_ref().unwrap_or(&self.id)
+    }
+
     /// The only boxes that may have a copy now, by `place` or by a move; None: no boxes are named.
     pub fn named(&self) -> Option<&BTreeSet<BoxName>> {
         self.aim.as_ref().or(self.place.boxes())
@@ -114,6 +129,8 @@ impl Volume {
         Self {
             name,
             id,
+            was: None,
+            back: None,
             secret,
             size: None,
             replicas: None,
@@ -230,6 +247,9 @@ pub struct Assignment {
     /// The newest comparison of its copies.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub check: Option<Check>,
+    /// The key of the snapshot that its first copies are made of, while it is not born.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub from: Option<String>,
 }
 
 /// What the operator wants done about copies that may differ though DRBD takes them for equal.
@@ -290,8 +310,11 @@ impl Assignment {
     }
 
     /// They are to have at least the sizes that the volume asks for. Further ones are there from the
-    /// beginning, or never.
+    /// beginning, or never. One that is made of a snapshot begins with the sizes of that.
     pub fn grow_to(&mut self, volume: &Volume) {
+        if self.from.is_some() {
+            return;
+        }
         self.size = self.size.max(volume.size.unwrap_or_default());
         for (nr, size) in &mut self.more {
             *size = (*size).max(volume.more.get(nr).copied().flatten().unwrap_or_default());

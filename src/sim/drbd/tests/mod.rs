@@ -75,6 +75,7 @@ impl Lab {
             options: Options::default(),
             two_primaries: false,
             check: None,
+            from: None,
         };
         let disks = BTreeMap::new();
         let mut lab = Lab { k: Kernels::new(version), version, a, disks, now: 0, fencing: false };

@@ -1,0 +1,37 @@
+//! `holdfast hold SECONDS RESOURCE...`: holds I/O for the daemon that calls it. See edge/drbd/hold.rs.
+
+use std::{
+    io,
+    sync::{Arc, mpsc},
+    thread,
+    time::Duration,
+};
+
+use nix::sys::{
+    prctl,
+    signal::{SigSet, Signal},
+};
+
+use super::{Args, Failure, Outcome, say};
+use crate::edge::{drbd::Drbd, mounts, run::Programs};
+
+/// Until it is told, its input ends, or the time is over.
+pub(super) fn run(args: &Args) -> Outcome {
+    let given = args.words.split_first().filter(|(_, resources)| !resources.is_empty());
+    let Some((seconds, resources)) =
+        given.and_then(|(seconds, rest)| Some((seconds.parse::<u8>().ok()?, rest)))
+    else {
+        return Err(Failure::used_wrongly("holdfast hold takes seconds and resources"));
+    };
+    // Else it would be seen as `exe`.
+    prctl::set_name(c"holdfast")?;
+    // It ends soon enough by itself, and not before it has let go.
+    SigSet::from_iter([Signal::SIGTERM, Signal::SIGINT, Signal::SIGHUP]).thread_block()?;
+    let (tell, order) = mpsc::channel();
+    thread::Builder::new()
+        .spawn(move || io::stdin().lines().map_while(Result::ok).next().map(|_| tell.send(())))?;
+    let drbd = Drbd::new(Arc::new(Programs::resolve()?));
+    let held =
+        drbd.hold(resources, Duration::from_secs(seconds.into()), &order, mounts::places, |line| say(line));
+    Ok(held.inspect_err(|error| say(error))?)
+}

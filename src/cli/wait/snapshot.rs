@@ -1,0 +1,50 @@
+//! One snapshot that is waited for.
+
+use std::{
+    path::{Path, PathBuf},
+    time::Instant,
+};
+
+use super::watch::watch;
+use crate::{
+    cli::{Failure, Outcome, fail, unreadable},
+    core::model::names::{GroupName, SnapshotName},
+};
+
+/// A snapshot's directory in the tree.
+pub(in crate::cli) struct Snapshot {
+    /// As it was typed.
+    pub(in crate::cli) name: String,
+    pub(in crate::cli) dir: PathBuf,
+}
+
+impl Snapshot {
+    /// By `VOLUME@SNAPSHOT`, or its directory, also in a group. None: the word is not like that. Fails where
+    /// there is none.
+    pub(in crate::cli) fn find(mount: &Path, word: &str) -> Option<Result<Self, Failure>> {
+        let word = word.trim_end_matches('/');
+        let (whose, name) = word.rsplit_once("/snapshots/").or(word.split_once('@'))?;
+        let (above, whose) = whose.rsplit_once('/').unwrap_or(("", whose));
+        let found = || {
+            let kind = mount.join(if above.ends_with("groups") { "groups" } else { "volumes" });
+            kind.metadata().map_err(|error| unreadable(&kind, &error))?;
+            let all = kind.join(GroupName::new(whose)?.as_str()).join("snapshots");
+            let dir = all.join(SnapshotName::new(name)?.as_str());
+            if !dir.exists() {
+                return fail(format!("there is no snapshot \"{whose}@{name}\": ls {}", all.display()));
+            }
+            Ok(Self { name: format!("{whose}@{name}"), dir })
+        };
+        Some(found())
+    }
+
+    /// Until it can be read.
+    pub(in crate::cli) fn wait(&self, until: Option<Instant>) -> Outcome {
+        let name = &self.name;
+        watch(&[self.dir.join("state")], until, |texts| match texts[0].as_str() {
+            "ready" => Ok(None),
+            failed if failed.starts_with("failed") => fail(format!("{name} has {failed}")),
+            state => Ok(Some(format!("{name} is still {state}"))),
+        })
+    }
+}

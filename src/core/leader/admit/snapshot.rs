@@ -1,0 +1,264 @@
+//! Thin pools and snapshots: kinds of pools, snapshots made and removed, clones, going back.
+
+use super::{
+    change_cluster, find_group, find_pool, find_volume, put, put_changed, refuse, volume::check_replicas,
+    words,
+};
+use crate::core::{
+    leader::{
+        clones,
+        snapshots::{Begin, begin, is_going_back, keep, remove},
+    },
+    model::{
+        date::utc,
+        intent::{Back, Change, Intent, Pool, PoolKind, Record, Round, Snapshot, SnapshotState, Txn, Volume},
+        names::{BoxName, PoolName, SnapshotName, VolumeName},
+        refusal::{Errno, Refusal},
+        wish::{Request, SnapWish, Whose},
+    },
+    world::{World, usage::opener},
+};
+
+/// So many volumes are held at one instant at most: each takes its part of the pause.
+const TOGETHER_MAX: usize = 16;
+
+pub(super) fn decide(
+    world: &World<'_>,
+    me: &BoxName,
+    wish: &SnapWish,
+    request: &Request,
+) -> Result<Txn, Refusal> {
+    let intent = world.intent;
+    let Some(round) = Round::parse(request.id_digits()) else {
+        return refuse(Errno::Invalid, "the request carries no id");
+    };
+    match wish {
+        SnapWish::SetKind(name, kind) => set_kind(world, name, *kind),
+        SnapWish::SetOvercommit(name, percent) => match find_pool(intent, name)? {
+            pool if pool.overcommit() == *percent => Ok(Txn::new()),
+            pool if pool.kind == PoolKind::Thin => {
+                Ok(put(Record::Pool(Pool { overcommit_percent: Some(*percent), ..pool.clone() })))
+            }
+            _ => refuse(
+                Errno::NotSupported,
+                format!(
+                    "pool {name} is thick, and cannot promise more than it has: that takes one of kind thin"
+                ),
+            ),
+        },
+        SnapWish::SetPause(pause_s) => change_cluster(intent, |cluster| {
+            cluster.snapshot_pause_s =
+                Some(*pause_s).filter(|s| *s != cluster.pause_s()).or(cluster.snapshot_pause_s);
+        }),
+        SnapWish::Make(whose, name) => {
+            let what = Begin { name, round: &round, at_s: request.at_s };
+            let volumes = volumes_of(intent, whose)?;
+            if let (Whose::Group(group), false) = (whose, (1..=TOGETHER_MAX).contains(&volumes.len())) {
+                let text = format!(
+                    "group {group} has {} volumes, and a snapshot of one instant takes 1 to {TOGETHER_MAX}: echo GROUP > volumes/VOL/group",
+                    volumes.len()
+                );
+                return refuse(Errno::NotSupported, text);
+            }
+            volumes.into_iter().map(|volume| begin(world, volume, &what).map(keep)).collect()
+        }
+        SnapWish::Remove(whose, name) => {
+            let volumes = volumes_of(intent, whose)?.into_iter();
+            let named = volumes.filter_map(|volume| Some((volume, intent.snapshot(volume, name.as_str())?)));
+            named
+                .map(|(volume, snapshot)| check_unused(intent, volume, snapshot).map(|()| remove(snapshot)))
+                .collect()
+        }
+        SnapWish::SetFrom(name, None) => {
+            let old = find_volume(intent, name)?;
+            Ok(put_changed(Record::Volume, old, Volume { back: None, ..old.clone() }))
+        }
+        SnapWish::SetFrom(name, Some((of, snapshot))) => {
+            let (volume, snapshot) = (find_volume(intent, name)?, find_ready(intent, of, snapshot)?);
+            let is_source = |a| intent.source_of(a) == Some(snapshot);
+            let is_aim = matches!(volume.back.as_deref(), Some(Back::Waits { to, .. }) if name == of && *to == snapshot.round);
+            if is_aim || intent.assignments.get(&volume.id).is_some_and(is_source) {
+                Ok(Txn::new())
+            } else if name == of {
+                go_back(world, me, volume, snapshot, &round, request.at_s)
+            } else {
+                make_clone(world, me, volume, snapshot)
+            }
+        }
+    }
+}
+
+/// Those of a group that are built.
+fn volumes_of<'a>(intent: &'a Intent, whose: &Whose) -> Result<Vec<&'a Volume>, Refusal> {
+    match whose {
+        Whose::Volume(name) => Ok(vec![find_volume(intent, name)?]),
+        Whose::Group(name) => {
+            find_group(intent, name)?;
+            Ok(intent.volumes.values().filter(|v| &v.group == name && v.size.is_some()).collect())
+        }
+    }
+}
+
+fn find_ready<'a>(intent: &'a Intent, of: &VolumeName, name: &SnapshotName) -> Result<&'a Snapshot, Refusal> {
+    let volume = find_volume(intent, of)?;
+    let Some(snapshot) = intent.snapshot(volume, name.as_str()) else {
+        return refuse(
+            Errno::NotFound,
+            format!("{of} has no snapshot \"{name}\": ls volumes/{of}/snapshots"),
+        );
+    };
+    match &snapshot.state {
+        SnapshotState::Ready => Ok(snapshot),
+        SnapshotState::Failed(why) => {
+            refuse(Errno::Failed, format!("\"{of}@{name}\" has failed ({why}): take another"))
+        }
+        SnapshotState::Taking | SnapshotState::Removed => refuse(
+            Errno::Busy,
+            format!("\"{of}@{name}\" is being taken: holdfast wait {of}@{name}, then write it again"),
+        ),
+    }
+}
+
+/// LVs of one kind do not become the other.
+fn set_kind(world: &World<'_>, name: &PoolName, kind: PoolKind) -> Result<Txn, Refusal> {
+    let (intent, old) = (world.intent, find_pool(world.intent, name)?);
+    let all = intent.assignments.values().chain(intent.trash.values().map(|removed| &removed.assignment));
+    let legs = all.flat_map(|a| a.legs.values()).chain(intent.removals.values().map(|removal| &removal.leg));
+    let mut pools =
+        legs.filter_map(|leg| leg.pool.as_ref()).chain(intent.snapshots.values().flat_map(|s| s.on.values()));
+    let mut vgs = world.reports.values().filter_map(|report| report.vgs.known()?.get(name));
+    if old.kind != kind && (pools.any(|pool| pool == name) || vgs.any(|vg| !vg.lvs.is_empty())) {
+        let kind = kind.as_str();
+        return refuse(
+            Errno::Busy,
+            format!(
+                "pool {name} cannot become \"{kind}\" while anything lies in it: mkdir pools/NEW, echo {kind} > pools/NEW/kind, \
+                 give that disks, and echo NEW > volumes/VOL/pool"
+            ),
+        );
+    }
+    Ok(put_changed(Record::Pool, old, Pool { kind, ..old.clone() }))
+}
+
+/// Once a clone has its first copy, it needs the snapshot no more.
+fn check_unused(intent: &Intent, volume: &Volume, snapshot: &Snapshot) -> Result<(), Refusal> {
+    match intent.user_of(volume, snapshot) {
+        Some(user) => refuse(
+            Errno::Busy,
+            format!(
+                "{user} is being made of \"{}@{}\": holdfast wait {user}, then rmdir again",
+                volume.name, snapshot.name
+            ),
+        ),
+        None => Ok(()),
+    }
+}
+
+/// The snapshots that have failed go with their volume; others have to be removed first.
+pub(super) fn remove_with(intent: &Intent, volume: &Volume) -> Result<Txn, Refusal> {
+    let (name, kept) = (&volume.name, intent.snapshots_of(volume).filter(|s| s.is_kept()));
+    if kept.clone().next().is_none() {
+        return Ok(intent.snapshots_of(volume).map(remove).collect());
+    }
+    let some = words(kept.take(3).map(|s| &s.name));
+    refuse(
+        Errno::Busy,
+        format!("{name} has snapshots, like {some}: rmdir volumes/{name}/snapshots/*, then rmdir again"),
+    )
+}
+
+/// Snapshots do not move: a box that goes would take the last copy of one along.
+pub(super) fn check_none_only_on(intent: &Intent, on: &BoxName) -> Result<(), Refusal> {
+    let mut all =
+        intent.volumes.values().flat_map(|volume| intent.snapshots_of(volume).map(move |s| (volume, s)));
+    match all.find(|(_, s)| s.is_kept() && s.on.keys().eq([on])) {
+        Some((Volume { name, .. }, s)) => refuse(
+            Errno::Busy,
+            format!(
+                "{on} cannot be removed: no other box has {name}@{0}; rmdir volumes/{name}/snapshots/{0} first",
+                s.name
+            ),
+        ),
+        None => Ok(()),
+    }
+}
+
+/// LVM grows no LV that has a thick snapshot.
+pub(super) fn check_may_grow(intent: &Intent, volume: &Volume) -> Result<(), Refusal> {
+    let name = &volume.name;
+    match intent.snapshots_of(volume).find(|s| s.is_kept() && !s.on.values().all(|pool| intent.is_thin(pool)))
+    {
+        Some(thick) => refuse(
+            Errno::Busy,
+            format!(
+                "{name} cannot grow while it has a snapshot in a thick pool: rmdir volumes/{name}/snapshots/{}",
+                thick.name
+            ),
+        ),
+        None => Ok(()),
+    }
+}
+
+fn make_clone(world: &World<'_>, me: &BoxName, old: &Volume, snapshot: &Snapshot) -> Result<Txn, Refusal> {
+    if old.size.is_some() || !old.more.is_empty() {
+        let text = format!(
+            "{0} has a size or devices already, and only a new volume is made of another's snapshot: mkdir volumes/NEW, write \
+             from there, and then a larger size",
+            old.name
+        );
+        return refuse(Errno::Exists, text);
+    }
+    let drbd = check_replicas(world, me, world.intent.replicas_of(old))?;
+    let mut new = old.clone();
+    new.more = snapshot.resource.devices.iter().map(|(nr, size)| (*nr, Some(*size))).collect();
+    new.size = new.more.remove(&0).flatten();
+    let a = clones::assignment(world, &new, snapshot, None, drbd)?;
+    // Else it would move to its group's pool at once, and share nothing with the snapshot.
+    let there = a.legs.values().find_map(|leg| leg.pool.clone());
+    if new.pool.is_none() && world.intent.pool_of(&new) != there {
+        new.pool = there;
+    }
+    Ok([Record::Volume(new), Record::Assignment(a)].map(Change::Put).into())
+}
+
+fn go_back(
+    world: &World<'_>,
+    me: &BoxName,
+    old: &Volume,
+    to: &Snapshot,
+    round: &Round,
+    at_s: u64,
+) -> Result<Txn, Refusal> {
+    let (intent, name) = (world.intent, &old.name);
+    let cannot =
+        |errno, why: String| refuse(errno, format!("{name} cannot go back to \"{}\": {why}", to.name));
+    let a = intent.assignments.get(&old.id).filter(|_| !is_going_back(old));
+    let Some(a) = a else {
+        return cannot(Errno::Busy, format!("it is going back to another; holdfast wait {name}"));
+    };
+    let mut pools = to.on.values().chain(a.legs.values().filter_map(|leg| leg.pool.as_ref()));
+    if let Some(pool) = pools.find(|pool| !intent.is_thin(pool)) {
+        let why = format!(
+            "pool {pool} is thick; for a copy: mkdir volumes/NEW, echo {name}@{} > volumes/NEW/from",
+            to.name
+        );
+        return cannot(Errno::NotSupported, why);
+    }
+    if old.hold {
+        return cannot(Errno::Busy, format!("it is held; echo 0 > volumes/{name}/hold"));
+    }
+    if let Some(on) = opener(world, a, old) {
+        let role = if old.primary.is_some() {
+            format!(", and echo secondary > volumes/{name}/on/{on}/role")
+        } else {
+            String::new()
+        };
+        return cannot(Errno::Busy, format!("it is in use on {on}; unmount it there{role}"));
+    }
+    clones::assignment(world, old, to, Some(a), check_replicas(world, me, intent.replicas_of(old))?)?;
+    let names = (at_s..).map(|at_s| format!("undo-{}", utc(at_s).replace(['-', ':'], "")));
+    let free = names.take(300).find(|name| intent.snapshot(old, name).is_none()).unwrap_or_default();
+    let undo = begin(world, old, &Begin { name: &SnapshotName::new(free)?, round, at_s })?;
+    let back = Some(Back::Waits { to: to.round.clone(), after: round.clone() }.into());
+    Ok(vec![keep(undo), Change::Put(Record::Volume(Volume { back, ..old.clone() }))])
+}

@@ -1,0 +1,131 @@
+//! PURE: volumes that are made of a snapshot, and volumes that go back to one.
+//!
+//! Both get a new resource, whose first copies are made on boxes that have the snapshot and are declared
+//! equal. A snapshot's DRBD metadata is never used again: with it an old and a new copy could both call
+//! themselves UpToDate. And one that goes back gets a new id, port and minor, so a copy of before, on a box
+//! that was away, cannot even connect: it is removed like that of any volume that is gone.
+
+use super::{
+    assign::first_assignment,
+    place::Wanted,
+    replicas::{add_client, add_replicas, check_tie_breaker, removal, take_leg},
+};
+use crate::core::{
+    model::{
+        drbd::DrbdVersion,
+        intent::{Assignment, Back, Change, Duty, Record, Round, Snapshot, SnapshotState, Txn, Volume},
+        lv::lvs_size_for,
+        names::{BoxName, PoolName},
+        refusal::{Errno, Refusal},
+    },
+    mutant,
+    world::{World, replica::Replica, snapshots::lvs_on, usage::opener},
+};
+
+/// The resource of a volume that begins as this snapshot. `old`: the one that it replaces, whose room it gets.
+pub fn assignment(
+    world: &World<'_>,
+    volume: &Volume,
+    snapshot: &Snapshot,
+    old: Option<&Assignment>,
+    drbd: DrbdVersion,
+) -> Result<Assignment, Refusal> {
+    let refuse = |errno, why: String| {
+        Refusal::new(errno, format!("{} cannot be made of \"{}\": {why}", volume.name, snapshot.name))
+    };
+    if snapshot.resource.drbd.is_9() != drbd.is_9() {
+        let why = "that was taken under another DRBD, whose metadata have another size; holdfast send and receive copy it";
+        return Err(refuse(Errno::NotSupported, why.to_owned()));
+    }
+    let mut more = snapshot.resource.devices.clone();
+    let size = more.remove(&0).unwrap_or_default();
+    let mut a = Assignment {
+        more,
+        block_bytes: snapshot.resource.block_bytes,
+        options: world.intent.options_of(volume),
+        from: Some(Snapshot::key(&snapshot.of, &snapshot.round)),
+        ..first_assignment(world, volume, size)?
+    };
+    if let Some(old) = old {
+        (a.resource, a.called) = (old.resource.clone(), old.called.clone());
+    }
+    let had_copy = |on: &BoxName| old.is_some_and(|old| old.replicas().any(|name| name == on));
+    let can = |(on, pool): &(&BoxName, &PoolName)| {
+        let has_room = |room| had_copy(on) || room >= lvs_size_for(&a, drbd);
+        world.intent.staying().any(|member| &member.name == *on)
+            && lvs_on(world, snapshot, on).is_some()
+            && world.room(on, pool).is_some_and(has_room)
+    };
+    let mut places: Vec<_> = snapshot.on.iter().filter(can).collect();
+    // Where the volume is to be elsewhere, its copies move afterwards.
+    let is_unnamed = |on: &BoxName| volume.named().is_some_and(|named| !named.contains(on));
+    places.sort_by_key(|(on, _)| (is_unnamed(on), world.duty(on) != Duty::Active, !had_copy(on)));
+    let Some((_, pool)) = places.first().copied() else {
+        let boxes = snapshot.on.keys().map(BoxName::as_str).collect::<Vec<_>>().join(" ");
+        let why = format!("its boxes ({boxes}) are away or lack {} of room; see health", size.about());
+        return Err(refuse(Errno::NoSpace, why));
+    };
+    let wanted = Wanted::of(world.intent, volume, pool, drbd);
+    for (on, pool) in places.into_iter().take(wanted.replicas) {
+        add_replicas(world.intent, &mut a, std::slice::from_ref(on), pool);
+    }
+    let seed = a.replicas().next().cloned();
+    a.seed = seed;
+    while add_client(world, &mut a, &wanted) {}
+    check_tie_breaker(world, &mut a, &wanted);
+    Ok(a)
+}
+
+/// A box lost the snapshot before it made its first copy of it: the others begin without that one.
+pub(super) fn drop_lacking(world: &World<'_>, a: &mut Assignment) -> Option<Change> {
+    let source = world.intent.source_of(a).filter(|_| a.replicas().count() > 1)?;
+    let lacks = |copy: &Replica<'_>| !source.on.contains_key(copy.on) && copy.has_no_lv();
+    let on = Replica::copies(world, a).find(lacks)?.on.clone();
+    take_leg(a, &on).map(|removal| Change::Put(Record::Removal(removal.unlinked())))
+}
+
+/// The next step of a volume that goes back; None: it does not, or waits for its snapshot.
+pub(super) fn go_back(world: &World<'_>, volume: &Volume, drbd: DrbdVersion) -> Option<Txn> {
+    let Some(Back::Waits { to, after }) = volume.back.as_deref() else { return None };
+    let find = |round| world.intent.snapshots.get(&Snapshot::key(volume.first_id(), round));
+    let result = match find(after).map(|snapshot| &snapshot.state) {
+        Some(SnapshotState::Taking) => return None,
+        Some(SnapshotState::Ready) => replace(world, volume, find(to), after, drbd),
+        Some(SnapshotState::Failed(why)) => {
+            Err(format!("the snapshot of what is there now has failed ({why})"))
+        }
+        Some(SnapshotState::Removed) | None => {
+            Err("the snapshot of what is there now was removed".to_owned())
+        }
+    };
+    Some(result.unwrap_or_else(|why| {
+        vec![Change::Put(Record::Volume(Volume { back: Some(Back::Failed(why).into()), ..volume.clone() }))]
+    }))
+}
+
+fn replace(
+    world: &World<'_>,
+    volume: &Volume,
+    to: Option<&Snapshot>,
+    id: &Round,
+    drbd: DrbdVersion,
+) -> Result<Txn, String> {
+    let to = to.filter(|snapshot| snapshot.state == SnapshotState::Ready).ok_or("its snapshot is gone")?;
+    let old = world.intent.assignments.get(&volume.id).ok_or("it is not built")?;
+    if let Some(on) = opener(world, old, volume) {
+        return Err(format!("it was opened on {on} meanwhile"));
+    }
+    let new = Volume { id: id.clone(), was: Some(volume.first_id().clone()), back: None, ..volume.clone() };
+    let a = assignment(world, &new, to, Some(old), drbd).map_err(|refusal| refusal.text)?;
+    if mutant::is("go back under the old id") {
+        let a = Assignment { born: false, from: a.from, ..old.clone() };
+        return Ok([Record::Volume(Volume { back: None, ..volume.clone() }), Record::Assignment(a)]
+            .map(Change::Put)
+            .into());
+    }
+    let orders = old.legs.iter().map(|(on, leg)| removal(old, on, leg.clone()));
+    let mut txn: Txn = orders.map(|order| Change::Put(Record::Removal(order))).collect();
+    txn.push(Change::Delete(Record::Assignment(old.clone()).key()));
+    txn.extend([Record::Volume(new), Record::Assignment(a)].map(Change::Put));
+    Ok(txn)
+}

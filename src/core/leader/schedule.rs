@@ -1,0 +1,87 @@
+//! PURE: what the leader does about snapshots by itself: it makes those that are due, and removes those
+//! that a schedule does not keep.
+
+use std::collections::BTreeSet;
+
+use super::snapshots::{Begin, begin, keep, remove};
+use crate::core::{
+    model::{
+        date::utc,
+        intent::{Change, Round, Snapshot, SnapshotState, Txn, Volume},
+        names::{PoolName, SnapshotName},
+        schedule::Schedule,
+    },
+    world::{
+        World,
+        snapshots::{is_crowded, vg_of},
+    },
+};
+
+/// The volumes whose group has a schedule, or has had one.
+fn scheduled<'a>(world: &World<'a>) -> impl Iterator<Item = (&'a Volume, &'a Schedule)> + use<'a> {
+    let intent = world.intent;
+    let any = intent.groups.values().any(|group| !group.schedule.is_none());
+    let volumes = intent.volumes.values().take_while(move |_| any);
+    volumes
+        .filter_map(|volume| Some((volume, &intent.group_of(volume)?.schedule)))
+        .filter(|(_, s)| !s.is_none())
+}
+
+/// The next snapshot that is due at this time, in seconds since 1970, and can be taken: one in each span,
+/// and never two at once in a pool. One that has failed is tried again after `AGAIN_S`.
+pub fn next(world: &World<'_>, now_s: u64, round: &Round) -> Option<Change> {
+    const AGAIN_S: u64 = 300;
+    let intent = world.intent;
+    let busy: BTreeSet<&PoolName> = intent.taking().flat_map(|s| s.on.values()).collect();
+    let name = SnapshotName::new(format!("auto-{}", utc(now_s).replace(['-', ':'], ""))).ok()?;
+    let is_due = |(volume, schedule): &(&Volume, &Schedule)| {
+        let serves = |s: &Snapshot| {
+            s.at_s / schedule.every_s == now_s / schedule.every_s
+                && (s.is_kept() || now_s.abs_diff(s.at_s) < AGAIN_S)
+        };
+        schedule.every_s > 0 && !intent.snapshots_of(volume).filter(|s| s.scheduled).any(serves)
+    };
+    let is_free = |s: &Snapshot| s.on.values().all(|pool| intent.is_thin(pool) && !busy.contains(pool));
+    let what = Begin { name: &name, round, at_s: now_s };
+    let mut could =
+        scheduled(world).filter(is_due).filter_map(|(volume, _)| begin(world, volume, &what).ok());
+    could.find(is_free).map(|snapshot| keep(Snapshot { scheduled: true, ..snapshot }))
+}
+
+/// Those of a schedule that it does not keep; and failed ones, once there is a newer one. Nothing goes of a
+/// schedule that is off.
+pub fn expired(world: &World<'_>) -> Txn {
+    let mut txn = Txn::new();
+    for (volume, schedule) in scheduled(world).filter(|(_, schedule)| schedule.every_s > 0) {
+        let own = || world.intent.snapshots_of(volume).filter(|s| s.scheduled);
+        let stay =
+            schedule.keep.of(&own().filter(|s| s.state == SnapshotState::Ready).map(|s| s.at_s).collect());
+        let newest = own().map(|s| s.at_s).max();
+        let goes = |s: &&Snapshot| match s.state {
+            SnapshotState::Ready => !stay.contains(&s.at_s) && world.intent.user_of(volume, s).is_none(),
+            SnapshotState::Failed(_) => Some(s.at_s) < newest,
+            SnapshotState::Taking | SnapshotState::Removed => false,
+        };
+        txn.extend(own().filter(goes).map(remove));
+    }
+    txn
+}
+
+/// The oldest of a schedule that lies in a crowded pool and may go for room; never a volume's newest. What
+/// that frees is seen before the next goes.
+pub fn yielding(world: &World<'_>) -> Option<Change> {
+    let intent = world.intent;
+    let goes =
+        |s: &Snapshot| s.state == SnapshotState::Removed && s.on.keys().any(|on| world.alive.contains(on));
+    let is_in_the_way = |s: &&Snapshot| {
+        let mut places = s.on.iter().filter_map(|(on, pool)| intent.pools.get(pool).zip(vg_of(world, s, on)));
+        places.any(|(pool, vg)| is_crowded(pool, vg))
+    };
+    let spare = scheduled(world).filter(|(_, schedule)| schedule.yields).flat_map(|(volume, _)| {
+        let own = intent.snapshots_of(volume).filter(|s| s.scheduled && s.state == SnapshotState::Ready);
+        let newest = own.clone().map(|s| s.at_s).max();
+        own.filter(move |s| Some(s.at_s) < newest && intent.user_of(volume, s).is_none())
+    });
+    let oldest = spare.filter(is_in_the_way).min_by_key(|s| s.at_s);
+    oldest.filter(|_| !intent.unready.values().any(goes)).map(remove)
+}

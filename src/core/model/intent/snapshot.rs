@@ -1,0 +1,116 @@
+//! Snapshots as they are wanted, and what has become of them.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+
+use crate::core::model::{
+    drbd::DrbdVersion,
+    lv,
+    names::{BoxName, PoolName, SnapshotName, VolumeId},
+    size::Size,
+};
+
+/// Names the instant at which snapshots are taken, of one volume or of several.
+pub type Round = VolumeId;
+
+/// A volume as it was at one instant.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Snapshot {
+    /// The volume, by [`Volume::first_id`](super::Volume::first_id).
+    pub of: VolumeId,
+    /// With `of`, its identity.
+    pub round: Round,
+    /// What the operator calls it.
+    pub name: SnapshotName,
+    /// When it was asked for, in seconds since 1970.
+    pub at_s: u64,
+    /// A schedule made it, and may remove it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub scheduled: bool,
+    /// What has become of it.
+    pub state: SnapshotState,
+    /// The resource as it was then. Its sizes say where DRBD's metadata lie in the LVs.
+    pub resource: Taken,
+    /// The boxes that have it, and in which pool.
+    pub on: BTreeMap<BoxName, PoolName>,
+    /// The boxes that hold the I/O while it is taken: all that could write.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub holders: BTreeSet<BoxName>,
+}
+
+/// What a snapshot keeps of the resource that it was taken of.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Taken {
+    /// Its id.
+    pub id: VolumeId,
+    /// The sizes of its devices, from number 0 on.
+    pub devices: BTreeMap<u16, Size>,
+    /// [`Assignment::block_bytes`](super::Assignment::block_bytes)
+    pub block_bytes: u32,
+    /// The DRBD that it ran on: the metadata of 9 are larger.
+    pub drbd: DrbdVersion,
+}
+
+impl Taken {
+    /// How much of one of its LVs is the device, and not DRBD's metadata.
+    pub fn data_in(&self, lv: Size) -> Size {
+        lv::data_in(lv, self.drbd)
+    }
+}
+
+/// What has become of a snapshot.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum SnapshotState {
+    /// The boxes are at it.
+    Taking,
+    /// All of its LVs are of the same instant.
+    Ready,
+    /// It is of no use, and its LVs are removed: one sentence.
+    Failed(String),
+    /// It is not shown any more. The record goes with its last LV.
+    Removed,
+}
+
+impl Snapshot {
+    /// The key that it is kept under.
+    pub fn key(of: &VolumeId, round: &Round) -> String {
+        ["snapshot/", of.as_str(), "/", round.as_str()].concat()
+    }
+
+    /// It is there, or is being made.
+    pub fn is_kept(&self) -> bool {
+        matches!(self.state, SnapshotState::Taking | SnapshotState::Ready)
+    }
+
+    /// The LV of one of its devices. No volume's name has a `+`.
+    pub fn lv_name(&self, device_nr: u16) -> String {
+        format!("{}+{}.{device_nr}", self.of, self.round)
+    }
+
+    /// Those of all its devices.
+    pub fn lv_names(&self) -> impl Iterator<Item = String> {
+        self.resource.devices.keys().map(|nr| self.lv_name(*nr))
+    }
+
+    /// The same in another state. Nobody holds I/O for it any more.
+    pub fn in_state(&self, state: SnapshotState) -> Self {
+        Self { state, holders: BTreeSet::new(), ..self.clone() }
+    }
+}
+
+/// How a volume goes back to one of its snapshots.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Back {
+    /// It will, once the snapshot of what is there now is ready.
+    Waits {
+        /// The snapshot that it goes back to.
+        to: Round,
+        /// The one that is taken before. It is the volume's next id, too.
+        after: Round,
+    },
+    /// It did not, and stays as it was: one sentence.
+    Failed(String),
+}

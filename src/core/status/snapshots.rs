@@ -1,0 +1,133 @@
+//! What `health` says of thin pools and snapshots.
+
+use std::collections::BTreeSet;
+
+use crate::core::{
+    model::{
+        intent::{Back, Pool, Snapshot, SnapshotState, Volume},
+        names::BoxName,
+        refusal::one_line,
+        report::{Report, Vg},
+        size::Size,
+    },
+    world::{
+        snapshots::{fullness, is_crowded, lvs_on, vg_of},
+        view::View,
+    },
+};
+
+/// How a volume's `error` says that it is as it was before a write into `from`.
+pub const STAYED: &str = "it did not go back: ";
+/// A pool that will be full within so many days is spoken of.
+const SOON_DAYS: u64 = 14;
+
+/// The thin pools of the boxes that are heard.
+fn parts(view: &View) -> impl Iterator<Item = (&BoxName, &Report, &Pool, &Vg)> {
+    view.all_current().flat_map(move |(on, report)| {
+        let vgs = report.vgs.known().into_iter().flatten().filter(|(_, vg)| vg.thin.is_some());
+        vgs.filter_map(move |(pool, vg)| Some((on, report, view.intent.pools.get(pool)?, vg)))
+    })
+}
+
+/// What can still be written, and for how many days that lasts at the pace of the last week. What was
+/// written on one single day is somebody moving in, and no pace.
+fn lasts(on: &BoxName, report: &Report, pool: &Pool, vg: &Vg) -> (Size, Option<u64>) {
+    let left = vg.thin_room().bytes().saturating_sub(vg.thin.unwrap_or_default().used.bytes());
+    let week = pool.filled.get(on).zip(report.setup.as_ref());
+    let week: Vec<_> = week.iter().flat_map(|(filled, setup)| filled.last_week(setup.at_s)).collect();
+    let bytes = week.iter().fold(0, |sum: u64, (_, size)| sum.saturating_add(size.bytes()));
+    let days =
+        week.first().zip(week.last()).map_or(0, |((first, _), (last, _))| last.saturating_sub(*first) + 1);
+    (Size(left), left.saturating_mul(days).checked_div(bytes).filter(|_| days > 1).map(|days| days + 1))
+}
+
+/// Thin pools that are full or nearly so, and snapshots that belong to nothing.
+pub fn problems(view: &View) -> Vec<String> {
+    const MEND: &str = "plug another disk in there, remove snapshots, or run fstrim in its volumes";
+    let line = |(on, report, pool, vg): (&BoxName, &Report, &Pool, &Vg)| {
+        let (name, (data, meta)) = (&pool.name, fullness(vg)?);
+        if vg.thin?.full {
+            return Some(format!(
+                "{on}: pool {name} is full, and its copies fail where they are written: plug another disk in there, or remove snapshots"
+            ));
+        }
+        let (left, days) = lasts(on, report, pool, vg);
+        let days = days.map_or_else(String::new, |days| format!(", for {days}d at the last week's pace"));
+        let what = match meta > data {
+            true => format!("the metadata of pool {name} is {meta}% full"),
+            false => format!("pool {name} is {data}% full, {} can still be written{days}", left.about()),
+        };
+        (pool.warn_percent != Some(0) && is_crowded(pool, vg))
+            .then(|| format!("{on}: {what}: {MEND}; pools/{name}/warn sets the limit"))
+    };
+    parts(view).filter_map(line).chain(strange(view)).collect()
+}
+
+/// Thin pools that will be full soon.
+pub fn advice(view: &View) -> impl Iterator<Item = String> {
+    let quiet = parts(view).filter(|(_, _, pool, vg)| pool.warn_percent != Some(0) && !is_crowded(pool, vg));
+    quiet.filter_map(|(on, report, pool, vg)| {
+        let (left, days) = lasts(on, report, pool, vg);
+        let days = days.filter(|days| *days <= SOON_DAYS)?;
+        Some(format!(
+            "{on}: pool {} will be full within {days}d at the last week's pace, {} can still be written; plug another disk in",
+            pool.name,
+            left.about()
+        ))
+    })
+}
+
+/// Nothing removes them: they may be all that is left after `holdfast rebuild`.
+fn strange(view: &View) -> Vec<String> {
+    let mut lines = Vec::new();
+    for (on, report) in view.all_current().filter(|_| view.leader.is_some()) {
+        for (pool, vg) in report.vgs.known().into_iter().flatten().filter(|(_, vg)| !vg.snapshots.is_empty())
+        {
+            let here = view.intent.snapshots.values().filter(|snapshot| snapshot.on.contains_key(on));
+            let known: BTreeSet<String> = here.flat_map(Snapshot::lv_names).collect();
+            let group = view.intent.vg_name(pool);
+            lines.extend(vg.snapshots.keys().filter(|name| !known.contains(*name)).map(|name| {
+                format!("{on}: LV {group}/{name} is no snapshot of this cluster; `lvs -o +lv_tags` there says what it was, and if that is not needed: lvremove {group}/{name}")
+            }));
+        }
+    }
+    lines
+}
+
+/// Why a volume did not go back, where it was asked to.
+pub fn stayed(volume: &Volume) -> Option<String> {
+    let Some(Back::Failed(why)) = volume.back.as_deref() else { return None };
+    Some(format!("{STAYED}{}; write from again, or none into it", one_line(why)))
+}
+
+/// What is wrong with one volume's snapshots.
+pub fn of_volume(view: &View, volume: &Volume) -> Vec<String> {
+    let (world, name) = (view.world(), &volume.name);
+    let line = |snapshot: &Snapshot| {
+        let rmdir = format!("rmdir volumes/{name}/snapshots/{}", snapshot.name);
+        let misses = |on: &&BoxName| {
+            vg_of(&world, snapshot, on).is_some_and(|vg| vg.partial.contains(&snapshot.lv_name(0)))
+        };
+        match &snapshot.state {
+            SnapshotState::Failed(why) => {
+                Some(format!("snapshot {} has failed: {}; {rmdir}", snapshot.name, one_line(why)))
+            }
+            SnapshotState::Ready if !snapshot.on.keys().any(|on| lvs_on(&world, snapshot, on).is_some()) => {
+                let on = snapshot.on.keys().find(misses)?;
+                Some(format!(
+                    "snapshot {} lies on a missing disk of {on}, and keeps its pool from being repaired: plug that in, or {rmdir}",
+                    snapshot.name
+                ))
+            }
+            SnapshotState::Ready | SnapshotState::Taking | SnapshotState::Removed => None,
+        }
+    };
+    let is_scheduled = view.intent.group_of(volume).is_some_and(|group| group.schedule.every_s > 0);
+    let thick = view
+        .intent
+        .pool_of(volume)
+        .filter(|pool| is_scheduled && volume.size.is_some() && !view.intent.is_thin(pool));
+    let thick = thick.map(|pool| format!("it gets no snapshots by its group's schedule, since pool {pool} is thick: give it a thin pool, or another group"));
+    let lines = view.intent.snapshots_of(volume).filter_map(line).chain(stayed(volume)).chain(thick);
+    lines.map(|line| format!("volumes/{name}: {line}")).collect()
+}

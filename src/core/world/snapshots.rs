@@ -1,0 +1,70 @@
+//! Snapshots as the boxes have them now, and how full the thin pools are that they lie in.
+
+use super::{World, replica::Replica};
+use crate::core::model::{
+    drbd::DrbdVersion,
+    hold::Held,
+    intent::{Pool, Snapshot},
+    names::BoxName,
+    report::{SnapLv, Vg},
+    thin::Thin,
+};
+
+/// So full a thin pool may be, in percent, where `warn` says nothing else.
+pub const THIN_WARN_PERCENT: u8 = 80;
+
+/// The volume group in which a box that is heard is to have the snapshot.
+pub fn vg_of<'a>(world: &World<'a>, snapshot: &Snapshot, on: &BoxName) -> Option<&'a Vg> {
+    world.current(on)?.vgs.known()?.get(snapshot.on.get(on)?)
+}
+
+/// The LVs of all its devices, if the box is heard and they can be read there.
+pub fn lvs_on<'a>(world: &World<'a>, snapshot: &Snapshot, on: &BoxName) -> Option<Vec<&'a SnapLv>> {
+    let vg = vg_of(world, snapshot, on)?;
+    let lv = |name: String| vg.snapshots.get(&name).filter(|lv| !lv.invalid && !vg.partial.contains(&name));
+    snapshot.lv_names().map(lv).collect()
+}
+
+/// The box does not have it any more, and never will: not while a disk is away that may bring it back.
+pub fn is_lost_on(world: &World<'_>, snapshot: &Snapshot, on: &BoxName) -> bool {
+    let is_gone =
+        |vg: &Vg| snapshot.lv_names().any(|name| vg.snapshots.get(&name).is_none_or(|lv| lv.invalid));
+    let at = world.current(on).zip(snapshot.on.get(on));
+    !world.intent.members.contains_key(on)
+        || vg_of(world, snapshot, on).is_some_and(is_gone)
+        || at.is_some_and(|(report, pool)| world.pool_is_gone(on, report, pool))
+}
+
+/// What a box holds while the snapshot is taken. None: it has no leg of the resource.
+pub fn held_by(world: &World<'_>, snapshot: &Snapshot, by: &BoxName) -> Option<Held> {
+    let a = world.intent.assignments.get(&snapshot.resource.id).filter(|a| a.legs.contains_key(by))?;
+    let nine = world.drbd(by).is_some_and(DrbdVersion::is_9);
+    let ids = |such: &dyn Fn(&BoxName) -> bool| {
+        let others = Replica::all(world, a).filter(|leg| leg.on != by && such(leg.on));
+        others.map(|leg| if nine { leg.leg.node_id } else { 0 }).collect()
+    };
+    Some(Held {
+        resource: a.resource.clone(),
+        minor: a.minor,
+        peers: ids(&|on| snapshot.holders.contains(on)),
+        copies: ids(&|on| snapshot.on.contains_key(on)),
+        here: snapshot.on.contains_key(by),
+    })
+}
+
+/// How much is written into a group's thin pool, in percent of what it can come to hold: of data, and of
+/// metadata. None: there is no thin pool.
+pub fn fullness(vg: &Vg) -> Option<(u64, u64)> {
+    let thin = vg.thin?;
+    let percent = |part: u64, of: u64| part / (of / 100).max(1);
+    // The metadata and its spare grow together.
+    let meta_room = thin.meta.bytes().saturating_add(vg.free.bytes() / 2).min(Thin::META_MOST);
+    Some((percent(thin.used.bytes(), vg.thin_room().bytes()), percent(thin.meta_used.bytes(), meta_room)))
+}
+
+/// A box's thin pool is fuller than the pool's `warn`, or than the default where that is `never`.
+pub fn is_crowded(pool: &Pool, vg: &Vg) -> bool {
+    let limit = pool.warn_percent.filter(|limit| *limit > 0).unwrap_or(THIN_WARN_PERCENT);
+    vg.thin.is_some_and(|thin| thin.full)
+        || fullness(vg).is_some_and(|(data, meta)| data.max(meta) >= limit.into())
+}

@@ -1,0 +1,65 @@
+//! What thin snapshots cost. That takes a read of all of a pool's metadata, so it is found out beside the
+//! looks at LVM, and each look is told what was found last.
+
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Mutex, PoisonError},
+    thread,
+    time::{Duration, Instant},
+};
+
+use super::{thin::is_snapshot, thin_tools};
+use crate::{
+    core::model::{report::Vg, size::Size},
+    edge::{lvm_report, run::Programs},
+};
+
+/// After a read comes a rest so many times as long, and at least [`REST`].
+const RESTS: u32 = 100;
+const REST: Duration = Duration::from_secs(20);
+
+#[derive(Default)]
+struct Found {
+    /// By the names of the LVs.
+    costs: BTreeMap<String, Size>,
+    reads: bool,
+    not_before: Option<Instant>,
+}
+
+/// By volume group.
+#[derive(Default)]
+pub(super) struct Costs(Arc<Mutex<BTreeMap<String, Found>>>);
+
+impl Costs {
+    /// Puts into `facts` what is known, and begins a new read where one is due.
+    pub(super) fn tell(&self, programs: &Arc<Programs>, vg: &lvm_report::Vg, facts: &mut Vg) {
+        let snapshots = vg.lvs.iter().filter(|lv| is_snapshot(lv) && lv.active && !lv.partial);
+        let ids: Vec<_> = snapshots.filter_map(|lv| Some((lv.name.clone(), lv.thin_id?))).collect();
+        if ids.is_empty() {
+            return;
+        }
+        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let found = all.entry(vg.name.clone()).or_default();
+        facts
+            .snapshots
+            .iter_mut()
+            .for_each(|(name, lv)| lv.cost = lv.cost.or(found.costs.get(name).copied()));
+        if found.reads || found.not_before.is_some_and(|at| Instant::now() < at) {
+            return;
+        }
+        let (all, programs, vg) = (Arc::clone(&self.0), Arc::clone(programs), vg.name.clone());
+        let read = move || {
+            let begun = Instant::now();
+            let by_id = thin_tools::exclusive(&programs, &vg);
+            let by_id = by_id
+                .inspect_err(|why| log::debug!("what snapshots cost is not known: {why}"))
+                .unwrap_or_default();
+            let costs = ids.into_iter().filter_map(|(name, id)| Some((name, *by_id.get(&id)?))).collect();
+            let not_before = Some(Instant::now() + REST.max(begun.elapsed() * RESTS));
+            all.lock()
+                .unwrap_or_else(PoisonError::into_inner)
+                .insert(vg, Found { costs, reads: false, not_before });
+        };
+        found.reads = thread::Builder::new().name("costs".to_owned()).spawn(read).is_ok();
+    }
+}

@@ -1,0 +1,285 @@
+//! A group's thin pool, the LVs in it, and snapshots in pools of both kinds.
+//!
+//! Formats and flags: lvmthin(7), LVM 2.03.16. A snapshot has tags of its own and none of a copy's, so that
+//! nothing takes it for one. What must not go in: how large a thin pool is to be (core/model/thin.rs).
+
+use std::{
+    collections::BTreeMap,
+    fs::{File, OpenOptions},
+    io::{self, Read},
+    ops::Range,
+    path::Path,
+    sync::PoisonError,
+};
+
+use super::{
+    FRESH, Lvm, VG_TAG, VOLUME, find_in, foreign, full_name, lv_facts, size_arg, tags, thin_tools, vg_facts,
+};
+use crate::{
+    core::model::{
+        lv,
+        names::PoolName,
+        report::SnapLv,
+        size::Size,
+        step::{LvRef, SnapRef, StepClass, StepError, Take},
+        thin::{CHUNK_BYTES, THIN_LV, Thin},
+    },
+    edge::{
+        lvm_report::{self, Kind},
+        outcome::{refused, system_error},
+    },
+};
+
+const ROUND: &str = "holdfast.round=";
+const SNAPSHOT: &str = "holdfast.snapshot=";
+/// On a copy's LV: the snapshot's that it is made of.
+const FROM: &str = "holdfast.from=";
+
+fn pool_in(vg: &lvm_report::Vg) -> Option<&lvm_report::Lv> {
+    vg.lvs.iter().find(|lv| lv.name == THIN_LV && lv.kind == Kind::ThinPool && lv.tags.contains(VG_TAG))
+}
+
+pub(super) fn is_snapshot(lv: &lvm_report::Lv) -> bool {
+    lv.tags.iter().any(|tag| tag.starts_with(ROUND))
+}
+
+fn part(bytes: u64, hundredths: u16) -> Size {
+    Size(u64::try_from(u128::from(bytes) * u128::from(hundredths) / 10_000).unwrap_or(bytes))
+}
+
+/// The group's thin pool, if it has ours.
+pub(super) fn pool_facts(vg: &lvm_report::Vg) -> Option<Thin> {
+    let pool = pool_in(vg)?;
+    let is_others = |lv: &lvm_report::Lv| lv.pool == THIN_LV && lv_facts(lv).is_none() && !is_snapshot(lv);
+    Some(Thin {
+        data: Size(pool.size_bytes),
+        used: part(pool.size_bytes, pool.data_hundredths),
+        meta: Size(pool.meta_bytes),
+        meta_used: part(pool.meta_bytes, pool.meta_hundredths),
+        full: pool.health == "out_of_data" || pool.health == "metadata_read_only" && !needs_check(pool),
+        has_others: vg.lvs.iter().any(is_others),
+    })
+}
+
+/// Its metadata could not be written, and not for lack of room.
+fn needs_check(pool: &lvm_report::Lv) -> bool {
+    pool.health == "failed" || pool.health == "metadata_read_only" && pool.meta_hundredths < 9_000
+}
+
+/// Its snapshots. What a thin one costs is not in LVM's report.
+pub(super) fn snapshot_facts(vg: &lvm_report::Vg) -> BTreeMap<String, SnapLv> {
+    let facts = |lv: &lvm_report::Lv| {
+        let is_thick = lv.kind != Kind::Thin;
+        let size = Size(if is_thick { lv.origin_bytes } else { lv.size_bytes });
+        SnapLv { size, cost: is_thick.then_some(Size(lv.size_bytes)), active: lv.active, invalid: lv.invalid }
+    };
+    vg.lvs.iter().filter(|lv| is_snapshot(lv)).map(|lv| (lv.name.clone(), facts(lv))).collect()
+}
+
+/// The snapshot of that name, if its tag is this. Gone: there is none.
+fn find_snapshot<'v>(vg: &'v lvm_report::Vg, lv: &SnapRef) -> Result<&'v lvm_report::Lv, StepError> {
+    let (name, tag) = (format!("{}/{}", vg.name, lv.name), format!("{ROUND}{}", lv.round));
+    match vg.lvs.iter().find(|found| found.name == lv.name) {
+        Some(found) if found.tags.contains(&tag) => Ok(found),
+        Some(_) => Err(refused(format!("LV {name} has no tag {tag}: left alone"))),
+        None => Err(StepError { class: StepClass::Gone, text: format!("there is no LV {name}") }),
+    }
+}
+
+impl Lvm {
+    /// Has the group's thin pool grow to what is promised in it.
+    pub fn fit_thin(&self, pool: &PoolName) -> Result<(), StepError> {
+        self.on_group(pool, |vg| if pool_in(vg).is_some() { self.fit(vg, Size(0)) } else { Ok(()) })
+    }
+
+    /// Makes the thin pool, or has it grow, for `more` bytes of LVs than there are. In the group's turn.
+    pub(super) fn fit(&self, vg: &lvm_report::Vg, more: Size) -> Result<(), StepError> {
+        let facts = vg_facts(vg);
+        let (wanted, name) = (facts.thin_wanted(more), format!("{}/{THIN_LV}", vg.name));
+        let (data, meta) = (size_arg(wanted.data), size_arg(wanted.meta));
+        if let Some(now) = facts.thin {
+            if wanted.meta > now.meta {
+                self.lvm("lvextend").args(["--poolmetadatasize", &meta, &name]).run()?;
+            }
+            if wanted.data > now.data {
+                self.lvm("lvextend").args(["-L", &data, &name]).run()?;
+            }
+        } else {
+            // With zeroing: else what a removed volume had would show in a new one, and differ between copies.
+            let how = ["-y", "--type", "thin-pool", "-Zy", "--discards", "passdown", "--addtag", VG_TAG];
+            let sizes = ["-L", &data, "--poolmetadatasize", &meta, "-c", &size_arg(Size(CHUNK_BYTES))];
+            self.lvm("lvcreate").args(how).args(sizes).args(["-n", THIN_LV, &vg.name]).run()?;
+        }
+        if pool_in(vg).is_some_and(|pool| pool.errors_when_full) {
+            return Ok(());
+        }
+        // Else writes wait for a minute when it is full, and with them the writer on another box.
+        self.lvm("lvchange").args(["--errorwhenfull", "y", &name]).run()
+    }
+
+    /// Removes the group's thin pool if nothing lies in it.
+    pub fn remove_thin(&self, pool: &PoolName) -> Result<(), StepError> {
+        self.on_group(pool, |vg| {
+            if pool_in(vg).is_none() || vg.lvs.iter().any(|lv| lv.pool == THIN_LV) {
+                return Ok(());
+            }
+            self.lvm("lvremove").args(["-y", &format!("{}/{THIN_LV}", vg.name)]).run()
+        })
+    }
+
+    /// Makes a copy's LV in the thin pool, or of a snapshot; or finds it made. One of a thick snapshot is
+    /// filled when it gets its metadata.
+    pub fn create_thin(
+        &self,
+        lv: &LvRef,
+        volume: &str,
+        size: Size,
+        of: Option<&SnapRef>,
+    ) -> Result<(), StepError> {
+        self.on_group(&lv.pool, |vg| {
+            if vg.lvs.iter().any(|there| there.name == lv.name) {
+                return self.reuse(lv);
+            }
+            let source = of.map(|of| find_snapshot(vg, of)).transpose()?;
+            let cmd = self.lvm("lvcreate").args(["-y", "-n", &lv.name]);
+            let mut cmd = match source {
+                None => cmd.args(["-Wn", "-V", &size_arg(size), "--thinpool", THIN_LV, &vg.name]),
+                Some(of) if of.kind == Kind::Thin => {
+                    cmd.args(["-s", "-kn", "-ay", "-prw", &format!("{}/{}", vg.name, of.name)])
+                }
+                Some(of) => cmd.args(["-Wn", "-Zn", "-L", &size_arg(Size(of.origin_bytes)), &vg.name]),
+            };
+            if source.is_none_or(|of| of.kind == Kind::Thin) {
+                self.fit(vg, size)?;
+            }
+            let more = [format!("{VOLUME}{volume}"), FRESH.to_owned()]
+                .into_iter()
+                .chain(of.map(|of| format!("{FROM}{}", of.name)));
+            for tag in tags(lv).into_iter().chain(more) {
+                cmd = cmd.args(["--addtag", &tag]);
+            }
+            cmd.run()
+        })
+    }
+
+    /// Whether a fresh LV has what all first copies have without being zeroed. One that is to have what a
+    /// thick snapshot has gets that now, however long it takes.
+    pub(super) fn fill(&self, lv: &LvRef, found: &lvm_report::Lv) -> Result<bool, StepError> {
+        let from = found.tags.iter().find_map(|tag| tag.strip_prefix(FROM));
+        let Some(from) = from.filter(|_| found.kind != Kind::Thin) else {
+            return Ok(found.kind == Kind::Thin);
+        };
+        let (source, target) = (lv::lv_path(&lv.pool, from), lv::lv_path(&lv.pool, &lv.name));
+        let copy = || {
+            let mut to = OpenOptions::new().write(true).open(&target)?;
+            io::copy(
+                &mut io::BufReader::with_capacity(1 << 20, File::open(&source)?).take(found.size_bytes),
+                &mut to,
+            )?;
+            to.sync_all()
+        };
+        copy().map_err(|error| system_error(&format!("copying {source}"), &error))?;
+        // What was read last may have come from the page cache.
+        let is_whole = |vg: &lvm_report::Vg| Ok(vg.lvs.iter().any(|lv| lv.name == from && !lv.invalid));
+        self.on_group(&lv.pool, is_whole)?
+            .then_some(true)
+            .ok_or_else(|| refused(format!("{source} ran out of room while it was copied")))
+    }
+
+    /// A thin pool that lost its disk takes no writes before it is activated anew, which checks its metadata.
+    /// LVM refuses that while an LV in it is open. False: it is not such a one.
+    pub(super) fn revive(&self, lv: &LvRef) -> Result<bool, StepError> {
+        self.on_group(&lv.pool, |vg| {
+            if !pool_in(vg).is_some_and(needs_check) {
+                return Ok(false);
+            }
+            let name = |lv: &lvm_report::Lv| format!("{}/{}", vg.name, lv.name);
+            let active: Vec<_> =
+                vg.lvs.iter().filter(|lv| lv.pool == THIN_LV && lv.active).map(name).collect();
+            let (names, pool) = (|| active.iter().map(String::as_str), format!("{}/{THIN_LV}", vg.name));
+            self.lvm("lvchange").arg("-an").args(names()).arg(&pool).run()?;
+            self.lvm("lvchange").arg("-ay").args(names()).arg(&full_name(lv)).run().map(|()| true)
+        })
+    }
+
+    /// Makes room for these snapshots, and sees that each is of a copy of ours.
+    pub fn prepare_snapshots(&self, takes: &[Take]) -> Result<(), StepError> {
+        let (report, mut more) = (self.report()?, BTreeMap::new());
+        for take in takes {
+            if find_in(&report, &take.of)?.kind == Kind::Thin {
+                *more.entry(&take.lv.pool).or_default() += take.size.bytes();
+            }
+        }
+        more.into_iter().try_for_each(|(pool, bytes)| self.on_group(pool, |vg| self.fit(vg, Size(bytes))))
+    }
+
+    /// Takes one. I/O is held meanwhile, so this is one command, and a thin one is activated later.
+    pub fn take_snapshot(&self, take: &Take) -> Result<(), StepError> {
+        let vg = lv::vg_name(&take.lv.pool);
+        let lock = self.lock(&vg);
+        let _turn = lock.lock().unwrap_or_else(PoisonError::into_inner);
+        if !self.is_ours(&vg)? {
+            return Err(foreign(&vg));
+        }
+        let (round, called) = (format!("{ROUND}{}", take.lv.round), format!("{SNAPSHOT}{}", take.called));
+        let cmd = self.lvm("lvcreate").args([
+            "-s",
+            "-pr",
+            "-n",
+            &take.lv.name,
+            "--addtag",
+            &round,
+            "--addtag",
+            &called,
+        ]);
+        let cmd = match take.room {
+            // With chunks of 4 KiB, LVM's default, writes to the copy take five times as long.
+            Some(room) => cmd.args(["-L", &size_arg(room), "-c", &size_arg(Size(CHUNK_BYTES))]),
+            None => cmd.args(["-kn", "-an"]),
+        };
+        cmd.arg(&full_name(&take.of)).run()
+    }
+
+    /// Gives a snapshot its device node.
+    pub fn activate_snapshot(&self, lv: &SnapRef) -> Result<(), StepError> {
+        self.on_group(&lv.pool, |vg| {
+            let found = find_snapshot(vg, lv)?;
+            // A thick one is active together with its copy.
+            let name = if found.kind == Kind::Thin { &found.name } else { &found.origin };
+            self.lvm("lvchange").args(["-ay", &format!("{}/{name}", vg.name)]).run()
+        })
+    }
+
+    /// Removes a snapshot that is not open. One that is not there is removed already.
+    pub fn remove_snapshot(&self, lv: &SnapRef) -> Result<(), StepError> {
+        self.on_group(&lv.pool, |vg| match find_snapshot(vg, lv) {
+            Err(error) if error.class == StepClass::Gone => Ok(()),
+            Ok(found) if found.open => {
+                let text = format!("{} is open: unmount it", lv::lv_path(&lv.pool, &lv.name));
+                Err(StepError { class: StepClass::Busy, text })
+            }
+            found => self.remove_lv(&vg.name, found?),
+        })
+    }
+
+    /// The bytes in which the snapshot with this device may differ from another, or from zeroes. The error says
+    /// why its pool cannot tell.
+    pub fn changed(&self, device: &Path, since: Option<&Path>) -> Result<Vec<Range<u64>>, String> {
+        let report = self.report().map_err(|error| error.text)?;
+        let find = |device: &Path| {
+            let vg = report.vgs.get(device.parent()?.file_name()?.to_str()?)?;
+            Some((&vg.name, vg.lvs.iter().find(|lv| device.ends_with(&lv.name))?.thin_id?))
+        };
+        let (vg, id) = find(device).ok_or("it is not in a thin pool")?;
+        let since = since
+            .map(|old| find(old).filter(|(other, _)| *other == vg).ok_or("the two are not in one thin pool"));
+        thin_tools::changed(&self.programs, vg, since.transpose()?.map(|(_, id)| id), id)
+    }
+
+    /// LVM tells a thin pool of each LV that goes. Where that lies on a missing disk it has to be forced to go
+    /// on without.
+    pub(super) fn remove_lv(&self, vg: &str, lv: &lvm_report::Lv) -> Result<(), StepError> {
+        let force = (lv.kind == Kind::Thin && lv.partial).then_some("-ff");
+        self.lvm("lvremove").arg("-y").args(force).arg(&format!("{vg}/{}", lv.name)).run()
+    }
+}

@@ -1,0 +1,240 @@
+//! Thin pools and snapshots on a model box, and the holds that they are taken under.
+//!
+//! A thin pool is an LV without tags; what lies in it lies on all of its disks, and takes no room there. How
+//! much is written into it is not modelled: it is full when a script says so, until it grows or loses a
+//! snapshot.
+
+use super::{
+    drbd::{BoxId, Kernels},
+    machine::Holding,
+    storage::{LogicalVolume, Part, Storage, failed, refused},
+    world::World,
+};
+use crate::core::model::{
+    hold::Held,
+    names::PoolName,
+    size::Size,
+    step::{LvRef, SnapRef, SnapStep, StepClass, StepError, Take},
+    thin::{THIN_LV, Thin},
+};
+
+impl LogicalVolume {
+    /// It lies in the thin pool.
+    pub(super) fn is_thin(&self) -> bool {
+        matches!(self.part, Part::Thin | Part::Snapshot(_, None))
+    }
+}
+
+impl Storage {
+    /// The LV of that name.
+    pub(super) fn named(&self, pool: &PoolName, name: &str) -> Option<&LogicalVolume> {
+        self.groups.get(pool)?.iter().find(|lv| lv.name == name)
+    }
+
+    /// The group's thin pool.
+    pub(super) fn thin(&self, pool: &PoolName) -> Option<Thin> {
+        if let Part::Pool(thin) = self.named(pool, THIN_LV)?.part { Some(thin) } else { None }
+    }
+
+    fn lvs(&mut self, pool: &PoolName) -> &mut Vec<LogicalVolume> {
+        self.groups.entry(pool.clone()).or_default()
+    }
+
+    fn set_thin(&mut self, pool: &PoolName, thin: Thin) {
+        self.lvs(pool).iter_mut().filter(|lv| lv.name == THIN_LV).for_each(|lv| lv.part = Part::Pool(thin));
+    }
+
+    /// What lies in the thin pool lies where that does.
+    pub(super) fn follow_thin(&mut self, pool: &PoolName) {
+        let on = self.named(pool, THIN_LV).into_iter().flat_map(|lv| &lv.on);
+        let on: Vec<_> = on.map(|(drive, _)| (*drive, 0)).collect();
+        self.lvs(pool).iter_mut().filter(|lv| lv.is_thin()).for_each(|lv| lv.on.clone_from(&on));
+    }
+
+    /// Makes the thin pool, or has it grow.
+    pub(super) fn fit(
+        &mut self,
+        pool: &PoolName,
+        more: Size,
+        kernels: &mut Kernels,
+    ) -> Result<(), StepError> {
+        self.must_be_whole(pool)?;
+        let Some(vg) = self.look_vgs().remove(pool) else {
+            return refused(format!("pool {pool} is not there"));
+        };
+        let (now, mut wanted) = (vg.thin.unwrap_or_default(), vg.thin_wanted(more));
+        if wanted.data.bytes() == 0 {
+            return refused(format!("insufficient free space in pool {pool}"));
+        }
+        let bytes = |thin: Thin| thin.data.bytes() + 2 * thin.meta.bytes();
+        let on = self.allocate(pool, bytes(wanted) - bytes(now), None)?;
+        if vg.thin.is_none() {
+            let made = LogicalVolume::new(THIN_LV, Size(0), kernels.new_backing(Size(0)), self.now_ms);
+            self.lvs(pool).push(made);
+        }
+        wanted.full &= wanted.data == now.data;
+        self.lvs(pool).iter_mut().filter(|lv| lv.name == THIN_LV).for_each(|lv| lv.on.extend(&on));
+        self.set_thin(pool, wanted);
+        self.follow_thin(pool);
+        Ok(())
+    }
+
+    /// Makes a copy's LV in the thin pool, or of a snapshot.
+    pub(super) fn create_thin(
+        &mut self,
+        lv: &LvRef,
+        size: Size,
+        of: Option<&SnapRef>,
+        kernels: &mut Kernels,
+    ) -> Result<(), StepError> {
+        if self.named(&lv.pool, &lv.name).is_some() {
+            return self.activate(lv);
+        }
+        let source = of.map(|of| self.snapshot(of).cloned()).transpose()?;
+        let is_thin = source.as_ref().is_none_or(LogicalVolume::is_thin);
+        let on = if is_thin {
+            self.fit(&lv.pool, size, kernels).map(|()| Vec::new())
+        } else {
+            self.allocate(&lv.pool, size.bytes(), None)
+        }?;
+        let backing = source.as_ref().map_or_else(|| None, |of| kernels.copy_backing(of.backing));
+        let made = LogicalVolume::new(
+            &lv.name,
+            size,
+            backing.unwrap_or_else(|| kernels.new_backing(size)),
+            self.now_ms,
+        );
+        let part = if is_thin { Part::Thin } else { Part::Linear };
+        self.lvs(&lv.pool).push(LogicalVolume {
+            tags: Some(lv.clone()),
+            fresh: true,
+            zeroed: true,
+            on,
+            part,
+            ..made
+        });
+        self.follow_thin(&lv.pool);
+        Ok(())
+    }
+
+    fn snapshot(&self, lv: &SnapRef) -> Result<&LogicalVolume, StepError> {
+        let is_it =
+            |found: &&LogicalVolume| matches!(&found.part, Part::Snapshot(round, _) if *round == lv.round);
+        let found = self.named(&lv.pool, &lv.name).filter(|found| is_it(found) && self.usable(found));
+        found.ok_or_else(|| failed(StepClass::Gone, format!("there is no LV {}", lv.name)))
+    }
+
+    fn take(&mut self, take: &Take, kernels: &mut Kernels) -> Result<(), StepError> {
+        let pool = &take.lv.pool;
+        self.must_be_whole(pool)?;
+        let of = self.named(pool, &take.of.name).filter(|_| self.named(pool, &take.lv.name).is_none());
+        let Some((size, backing)) = of.and_then(|of| Some((of.size, kernels.copy_backing(of.backing)?)))
+        else {
+            return refused(format!("LV {} is there already, or its origin is not", take.lv.name));
+        };
+        let on =
+            self.allocate(pool, take.room.map_or(0, |room| room.bytes().next_multiple_of(4 << 20)), None)?;
+        let part = Part::Snapshot(take.lv.round.clone(), take.room.map(|_| take.of.name.clone()));
+        let made = LogicalVolume::new(&take.lv.name, size, backing, self.now_ms);
+        self.lvs(pool).push(LogicalVolume { on, part, active: take.room.is_some(), ..made });
+        self.follow_thin(pool);
+        Ok(())
+    }
+
+    /// All that the thin pool has is written, and more is: DRBD lets go of the copies in it.
+    pub(super) fn fill_thin(&mut self, pool: &PoolName, kernels: &mut Kernels) -> Option<()> {
+        let thin = self.thin(pool)?;
+        self.set_thin(pool, Thin { used: thin.data, full: true, ..thin });
+        for lv in
+            self.groups.get(pool)?.iter().filter(|lv| lv.part == Part::Thin && self.usable(lv) && !lv.stale)
+        {
+            kernels.fail_backing(lv.backing);
+            kernels.mend_backing(lv.backing);
+        }
+        Some(())
+    }
+
+    /// Half of what was written is not needed any more.
+    pub(super) fn trim_thin(&mut self, pool: &PoolName) {
+        if let Some(thin) = self.thin(pool) {
+            self.set_thin(pool, Thin { used: Size(thin.used.bytes() / 2), full: false, ..thin });
+        }
+    }
+}
+
+impl World {
+    /// A write to this resource on this box waits.
+    pub(super) fn is_held(&self, at: BoxId, resource: &str) -> bool {
+        let mut holds = self.boxes[at].holds.values().filter(|hold| self.now_ms < hold.until_ms);
+        holds.any(|hold| hold.held.iter().any(|one| one.resource == resource))
+    }
+
+    fn check_held(&self, at: BoxId, held: &[Held]) -> Result<(), StepError> {
+        held.iter().try_for_each(|one| {
+            let Some(found) = self.kernels.look(at, &one.resource) else { return refused("it is down") };
+            if self.kernels.used(at, &one.resource).is_some_and(|used| used.unanswered.is_some()) {
+                return refused("writes are still on their way");
+            }
+            one.check(&found.as_one()).or_else(refused)
+        })
+    }
+
+    /// As host.rs does.
+    pub(super) fn snap_step(&mut self, at: BoxId, step: &SnapStep) -> Result<(), StepError> {
+        let now_ms = self.now_ms;
+        let late = || failed(StepClass::Refused, "it took too long, so the I/O went on");
+        match step {
+            SnapStep::Prepare { held, .. } | SnapStep::Hold { held, .. } => self.check_held(at, held)?,
+            SnapStep::LetGo { round, all_taken } => {
+                let hold = self.boxes[at].holds.remove(round).filter(|hold| now_ms < hold.until_ms);
+                return if *all_taken { self.check_held(at, &hold.ok_or_else(late)?.held) } else { Ok(()) };
+            }
+            SnapStep::FitThin(_)
+            | SnapStep::RemoveThin(_)
+            | SnapStep::Take { .. }
+            | SnapStep::Activate(_)
+            | SnapStep::Remove(_) => {}
+        }
+        let (machine, kernels) = (&mut self.boxes[at], &mut self.kernels);
+        let storage = &mut machine.storage;
+        match step {
+            SnapStep::FitThin(pool) if storage.thin(pool).is_some() => storage.fit(pool, Size(0), kernels)?,
+            SnapStep::RemoveThin(pool) if !storage.lvs(pool).iter().any(LogicalVolume::is_thin) => {
+                storage.lvs(pool).retain(|lv| lv.name != THIN_LV);
+            }
+            SnapStep::Prepare { takes, .. } => {
+                let mut thin = takes.iter().filter(|take| take.room.is_none());
+                thin.try_for_each(|take| storage.fit(&take.lv.pool, take.size, kernels))?;
+            }
+            // The process of a daemon that is dead lets go at once.
+            SnapStep::Hold { round, held, limit_s } if machine.mind.is_some() => {
+                let until_ms = now_ms.saturating_add(limit_s.saturating_mul(1_000));
+                machine
+                    .holds
+                    .insert(round.clone(), Holding { held: held.clone(), since_ms: now_ms, until_ms });
+            }
+            SnapStep::Take { round, takes, .. } => {
+                // LVM goes on with its command when the hold ends under it.
+                let taken = takes.iter().try_for_each(|take| storage.take(take, kernels));
+                taken.inspect_err(|_| drop(machine.holds.remove(round)))?;
+            }
+            SnapStep::Activate(lv) => {
+                storage.snapshot(lv)?;
+                storage
+                    .lvs(&lv.pool)
+                    .iter_mut()
+                    .filter(|there| there.name == lv.name)
+                    .for_each(|there| there.active = true);
+            }
+            SnapStep::Remove(lv) => {
+                storage.lvs(&lv.pool).retain(|there| there.name != lv.name);
+                storage.trim_thin(&lv.pool);
+            }
+            SnapStep::FitThin(_)
+            | SnapStep::RemoveThin(_)
+            | SnapStep::Hold { .. }
+            | SnapStep::LetGo { .. } => {}
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,262 @@
+//! The files of thin pools, snapshots and schedules: what they print, and what a write into them asks for.
+
+use std::collections::BTreeSet;
+
+use super::{
+    args::Args,
+    row::Names,
+    value::{invalid, span_or_off},
+};
+use crate::core::{
+    leader::snapshots::is_going_back,
+    model::{
+        date::{span, span_text, utc},
+        hold::{PAUSE_MAX_S, PAUSE_S},
+        intent::{Back, PoolKind, Snapshot, SnapshotState, Volume},
+        names::{BoxName, GroupName, PoolName, SnapshotName, VolumeName},
+        refusal::{Refusal, one_line, quote},
+        schedule::Keep,
+        size::Size,
+        typed::{Number, flag},
+        wish::{GroupChange, SnapWish, Whose, Wish},
+    },
+    world::{
+        snapshots::{lvs_on, vg_of},
+        view::View,
+    },
+};
+
+type Text = Option<String>;
+type Wished = Result<Wish, Refusal>;
+
+/// A schedule makes a snapshot so often at most.
+const EVERY_LEAST_S: u64 = 60;
+
+/// The volumes that a path is about: the one that it names, or those of its group.
+fn volumes<'v>(view: &'v View, args: &Args<'_>) -> Vec<&'v Volume> {
+    match args.group(view) {
+        Some(group) => view.intent.volumes.values().filter(|volume| volume.group == group.name).collect(),
+        None => args.volume(view).into_iter().collect(),
+    }
+}
+
+/// The snapshots of that name which these volumes have.
+fn named<'v>(view: &'v View, args: &Args<'_>) -> Vec<(&'v Volume, &'v Snapshot)> {
+    let of = |volume| Some((volume, view.intent.snapshot(volume, args.snapshot)?));
+    volumes(view, args).into_iter().filter_map(of).collect()
+}
+
+fn one<'v>(view: &'v View, args: &Args<'_>) -> Option<&'v Snapshot> {
+    view.intent.snapshot(args.volume(view)?, args.snapshot)
+}
+
+pub const SNAPSHOTS: Names = Names {
+    list: |view, args| {
+        let all = volumes(view, args).into_iter().flat_map(|volume| view.intent.snapshots_of(volume));
+        all.map(|snapshot| snapshot.name.to_string()).collect::<BTreeSet<_>>().into_iter().collect()
+    },
+    has: |view, args| !named(view, args).is_empty(),
+};
+pub const DEVICES: Names = Names {
+    list: |view, args| {
+        one(view, args).iter().flat_map(|s| s.resource.devices.keys()).map(ToString::to_string).collect()
+    },
+    has: |view, args| {
+        one(view, args).zip(args.device_nr()).is_some_and(|(s, nr)| s.resource.devices.contains_key(&nr))
+    },
+};
+
+fn whose(args: &Args<'_>) -> Result<Whose, Refusal> {
+    if args.group.is_empty() {
+        VolumeName::new(args.volume).map(Whose::Volume)
+    } else {
+        GroupName::new(args.group).map(Whose::Group)
+    }
+}
+
+pub fn make(args: &Args<'_>) -> Wished {
+    let name = SnapshotName::new(args.snapshot)?;
+    if name.as_str().eq_ignore_ascii_case("none") {
+        return Err(invalid(format!(
+            "{} is no name for a snapshot: from reads so; take another",
+            quote(args.snapshot)
+        )));
+    }
+    Ok(Wish::Snap(SnapWish::Make(whose(args)?, name)))
+}
+
+pub fn remove(args: &Args<'_>) -> Wished {
+    Ok(Wish::Snap(SnapWish::Remove(whose(args)?, SnapshotName::new(args.snapshot)?)))
+}
+
+/// Of several the one that is furthest from ready. It is not before it can be read on each box that is heard.
+pub fn state(view: &View, args: &Args<'_>) -> Text {
+    let line = |(_, snapshot): (_, &Snapshot)| {
+        let lvs = || snapshot.on.keys().filter_map(|on| lvs_on(&view.world(), snapshot, on));
+        match &snapshot.state {
+            SnapshotState::Failed(why) => (0, format!("failed: {}", one_line(why))),
+            SnapshotState::Ready if lvs().next().is_none() => {
+                (1, "away: no box that is heard can read it".to_owned())
+            }
+            SnapshotState::Ready if lvs().flatten().all(|lv| lv.active) => (3, "ready".to_owned()),
+            SnapshotState::Ready | SnapshotState::Taking | SnapshotState::Removed => (2, "taking".to_owned()),
+        }
+    };
+    named(view, args).into_iter().map(line).min().map(|(_, line)| line)
+}
+
+pub fn of_volumes(view: &View, args: &Args<'_>) -> Text {
+    Some(named(view, args).iter().map(|(volume, _)| volume.name.as_str()).collect::<Vec<_>>().join(" "))
+}
+
+pub fn created(view: &View, args: &Args<'_>) -> Text {
+    Some(utc(one(view, args)?.at_s))
+}
+
+pub fn id(view: &View, args: &Args<'_>) -> Text {
+    one(view, args).map(|snapshot| format!("{}+{}", snapshot.of, snapshot.round))
+}
+
+pub fn on(view: &View, args: &Args<'_>) -> Text {
+    let snapshot = one(view, args)?;
+    let boxes: Vec<_> = snapshot.on.keys().filter(|_| snapshot.is_kept()).map(BoxName::as_str).collect();
+    Some(if boxes.is_empty() { "-".to_owned() } else { boxes.join(" ") })
+}
+
+/// On the box where it costs most.
+pub fn cost(view: &View, args: &Args<'_>) -> Text {
+    let snapshot = one(view, args)?;
+    let boxes = snapshot.on.keys().filter_map(|on| lvs_on(&view.world(), snapshot, on));
+    let costs = boxes
+        .filter_map(|lvs| lvs.iter().try_fold(0, |sum: u64, lv| Some(sum.saturating_add(lv.cost?.bytes()))));
+    Some(costs.max().map_or_else(|| "-".to_owned(), |bytes| Size(bytes).to_string()))
+}
+
+/// What DRBD gave of its LV: a little more than was asked.
+pub fn length(view: &View, args: &Args<'_>) -> Text {
+    let snapshot = one(view, args)?;
+    let name = snapshot.lv_name(args.device_nr().unwrap_or(0));
+    let lvs = snapshot.on.keys().filter_map(|on| vg_of(&view.world(), snapshot, on)?.snapshots.get(&name));
+    let least = lvs.map(|lv| snapshot.resource.data_in(lv.size).bytes()).min();
+    Some(least.map_or_else(|| "-".to_owned(), |bytes| bytes.to_string()))
+}
+
+/// Its LV on this box; on another, the path that it has on the first of its boxes.
+pub fn device(view: &View, args: &Args<'_>) -> Text {
+    let snapshot = one(view, args).filter(|snapshot| snapshot.state == SnapshotState::Ready)?;
+    let pool = view.me.as_ref().and_then(|me| snapshot.on.get(me)).or(snapshot.on.values().next())?;
+    let dir = if view.is_sandbox() { "/nonexistent" } else { "/dev" };
+    Some(format!("{dir}/{}/{}", view.intent.vg_name(pool), snapshot.lv_name(args.device_nr().unwrap_or(0))))
+}
+
+/// What is still to be done: once it is done, what is read must not ask for it again.
+pub fn from(view: &View, args: &Args<'_>) -> Text {
+    let (intent, volume) = (&view.intent, args.volume(view)?);
+    let source = match volume.back.as_deref() {
+        Some(Back::Waits { to, .. }) => intent.snapshots.get(&Snapshot::key(volume.first_id(), to)),
+        Some(Back::Failed(_)) | None => args.assignment(view).and_then(|a| intent.source_of(a)),
+    };
+    let Some(source) = source else { return Some("none".to_owned()) };
+    let of = intent.volumes.values().find(|of| of.first_id() == &source.of && of.id != volume.id);
+    Some(of.map_or_else(|| source.name.to_string(), |of| format!("{}@{}", of.name, source.name)))
+}
+
+pub fn set_from(view: &View, args: &Args<'_>, value: &str) -> Wished {
+    let name = VolumeName::new(args.volume)?;
+    let is_made = args.assignment(view).is_some_and(|a| a.from.is_some());
+    if value == "none" && is_made && !args.volume(view).is_some_and(is_going_back) {
+        return Err(invalid(format!(
+            "\"none\" comes too late: {name} is being made of its snapshot; holdfast wait {name}"
+        )));
+    }
+    // As a shell completes it.
+    let path = value.trim_end_matches('/').rsplit_once("/snapshots/");
+    let path = path.map(|(of, snapshot)| (of.rsplit('/').next().unwrap_or(of), snapshot));
+    let (of, snapshot) = path.or(value.split_once('@')).unwrap_or((args.volume, value));
+    let source =
+        if value == "none" { None } else { Some((VolumeName::new(of)?, SnapshotName::new(snapshot)?)) };
+    Ok(Wish::Snap(SnapWish::SetFrom(name, source)))
+}
+
+pub fn pause(view: &View, _: &Args<'_>) -> Text {
+    Some(span_text(view.intent.cluster.as_ref().map_or(PAUSE_S, |cluster| cluster.pause_s())))
+}
+
+pub fn set_pause(_: &View, _: &Args<'_>, value: &str) -> Wished {
+    match span(value)? {
+        pause_s @ 1..=PAUSE_MAX_S => Ok(Wish::Snap(SnapWish::SetPause(pause_s))),
+        _ => Err(invalid(format!("{} is no pause: write 1s to {PAUSE_MAX_S}s", quote(value)))),
+    }
+}
+
+pub fn set_kind(_: &View, args: &Args<'_>, value: &str) -> Wished {
+    let kind = match value.to_ascii_lowercase().as_str() {
+        "lvm" | "thick" => PoolKind::Lvm,
+        "thin" | "lvmthin" | "lvm-thin" | "lvm_thin" => PoolKind::Thin,
+        _ => return Err(invalid(format!("{} is no kind of pool here: write lvm or thin", quote(value)))),
+    };
+    Ok(Wish::Snap(SnapWish::SetKind(PoolName::new(args.pool)?, kind)))
+}
+
+pub fn overcommit(view: &View, args: &Args<'_>) -> Text {
+    let percent = args.pool(view)?.overcommit();
+    Some(
+        format!("{}.{:02}", percent / 100, percent % 100)
+            .trim_end_matches('0')
+            .trim_end_matches('.')
+            .to_owned(),
+    )
+}
+
+pub fn set_overcommit(_: &View, args: &Args<'_>, value: &str) -> Wished {
+    let percent = Number::leading(value).and_then(|(number, unit)| match unit {
+        "" | "x" => number.times(100),
+        "%" => number.times(1),
+        _ => None,
+    });
+    match percent.and_then(|(percent, _)| u16::try_from(percent).ok()) {
+        Some(percent @ 100..=10_000) => {
+            Ok(Wish::Snap(SnapWish::SetOvercommit(PoolName::new(args.pool)?, percent)))
+        }
+        Some(_) | None => {
+            Err(invalid(format!("{} is no factor from 1 to 100: write one like 1.5", quote(value))))
+        }
+    }
+}
+
+fn change_group(args: &Args<'_>, change: GroupChange) -> Wished {
+    Ok(Wish::ChangeGroup(GroupName::new(args.group)?, change))
+}
+
+pub fn every(view: &View, args: &Args<'_>) -> Text {
+    let every_s = args.group(view)?.schedule.every_s;
+    Some(if every_s == 0 { "never".to_owned() } else { span_text(every_s) })
+}
+
+pub fn set_every(_: &View, args: &Args<'_>, value: &str) -> Wished {
+    let every_s = span_or_off(value, "never")?;
+    if every_s.is_some_and(|every_s| every_s < EVERY_LEAST_S) {
+        return Err(invalid(format!(
+            "{} is too often: each snapshot holds the I/O for a moment; 1m at least",
+            quote(value)
+        )));
+    }
+    change_group(args, GroupChange { snapshot_every_s: Some(every_s.unwrap_or(0)), ..GroupChange::default() })
+}
+
+pub fn keep(view: &View, args: &Args<'_>) -> Text {
+    Some(args.group(view)?.schedule.keep.to_string())
+}
+
+pub fn set_keep(_: &View, args: &Args<'_>, value: &str) -> Wished {
+    change_group(args, GroupChange { snapshot_keep: Some(Keep::parse(value)?), ..GroupChange::default() })
+}
+
+pub fn yields(view: &View, args: &Args<'_>) -> Text {
+    Some(u8::from(args.group(view)?.schedule.yields).to_string())
+}
+
+pub fn set_yields(_: &View, args: &Args<'_>, value: &str) -> Wished {
+    let yields = flag(value).ok_or_else(|| invalid(format!("{} is neither 1 nor 0", quote(value))))?;
+    change_group(args, GroupChange { snapshot_yields: Some(yields), ..GroupChange::default() })
+}

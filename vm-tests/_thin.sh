@@ -1,0 +1,38 @@
+# Helpers for the scripts about thin pools and snapshots; after _lib.sh.
+# shellcheck shell=bash
+
+# thin_pool SIZE: pool fast is thin, and has a disk of that size in each of three boxes.
+thin_pool() {
+    # An emulated box takes seconds for each program.
+    must box 1 "echo 60s >/cluster/snapshot-pause && echo none >/cluster/pools/main/claim"
+    must box 1 "mkdir /cluster/pools/fast && cd /cluster/pools/fast && echo thin >kind && echo blank >claim"
+    for number in 1 2 3; do must "$LAB" add-disk box$number "$1" --serial fast$number; done
+    until_box 1 90 "[ \$(ls -d /cluster/nodes/*/pools/fast | wc -l) = 3 ]"
+}
+
+# start_writers N VOLUME: four processes write with fsync into the file system, until stop_writers.
+start_writers() {
+    local writer
+    start_writer "$1" "$2"
+    for writer in 1 2 3; do
+        must box "$1" "setsid perl -e '$WRITER' /mnt/$2/numbers$writer /run/$2.$writer 0.05 >/dev/null 2>&1 &"
+    done
+}
+
+# stop_writers N VOLUME: none has had an error.
+stop_writers() {
+    writer_goes_on "$1" "$2"
+    must box "$1" "touch /run/$2.{1,2,3}.stop"
+    stop_writer "$1" "$2"
+    must box "$1" "! cat /run/$2.*.error 2>/dev/null"
+}
+
+# snapshot_sum N VOLUME SNAPSHOT: of the volume's part of it, as box N reads it.
+snapshot_sum() {
+    box "$1" "set -o pipefail; cd $V/$2/snapshots/$3 && head -c \$(cat length) device | cksum" || echo "box$1 cannot read it"
+}
+
+# mapped N VOLUME: so many percent of its thin copy on box N take room.
+mapped() {
+    box "$1" "lvs --noheadings -o data_percent holdfast-fast/$2.0 | tr -d ' ' | cut -d . -f 1"
+}
