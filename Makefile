@@ -72,9 +72,13 @@ soak: setup
 soak-large: setup
 	$(CARGO) run --quiet --release --example large
 
-# What an operation costs one daemon with 100 volumes and with 10,000.
-bench: setup
+# Ratios: many volumes to few, the tree to the simplest file system, and in boxes holdfast to the same by hand. Hours without KVM;
+# vm-tests/_bench.sh says how to have less.
+bench: release
 	$(CARGO) run --quiet --release --example scale
+	$(CARGO) run --quiet --release --example tree target/release/holdfast
+	bash vm-tests/run _bench
+	@echo "skipped: Ganeti and LINSTOR: the bench cannot set them up; docs/measured.md has LINSTOR's figures"
 
 release: setup
 	$(CARGO) build --release

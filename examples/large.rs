@@ -6,7 +6,7 @@ use std::{process::ExitCode, time::Instant};
 
 use holdfast::{
     core::model::message::Message,
-    sim::{Command, Session},
+    sim::{Command, Session, World, version},
     tree,
 };
 
@@ -36,10 +36,21 @@ fn ask_all(session: &mut Session, lines: impl Iterator<Item = String>) -> Result
     tell(session, "run 1s")
 }
 
+/// As the command `cluster` does, which takes 16 boxes at most.
+fn form(session: &mut Session, boxes: usize) -> Result<(), String> {
+    session.world = World::new(boxes, version(9), 1);
+    session.world.verbose = false;
+    (1..=boxes).try_for_each(|nr| tell(session, &format!("plug box{nr} sdb 1T")))?;
+    tell(session, "init box1 sdb")?;
+    tell(session, "quiet")?;
+    (2..=boxes).try_for_each(|nr| tell(session, &format!("join box{nr}")))?;
+    tell(session, "quiet")
+}
+
 fn run(boxes: usize, volumes: usize) -> Result<(), String> {
     let (mut session, started) = (Session::new(), Instant::now());
     let done = |what: &str| println!("{:>5} s  {what}", started.elapsed().as_secs());
-    tell(&mut session, &format!("cluster {boxes} 9 1T"))?;
+    form(&mut session, boxes)?;
     done(&format!("{boxes} boxes have joined"));
     for from in (0..volumes).step_by(TOGETHER) {
         let batch = from..volumes.min(from + TOGETHER);
