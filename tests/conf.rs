@@ -60,6 +60,7 @@ fn volume(legs: BTreeMap<BoxName, Leg>) -> Assignment {
         lives: 0,
         block_bytes: 0,
         options: Options::default(),
+        tuned: Options::default(),
         two_primaries: false,
         check: None,
         from: None,

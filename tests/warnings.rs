@@ -8,12 +8,14 @@ use holdfast::{
         leader::admit::admit,
         model::{
             refusal::{Errno, Refusal},
+            report::Known,
+            res_file::{self, ResFile},
             setup::{Kernel, Setup},
             wish::Request,
         },
         world::view::View,
     },
-    sim::{Command, Session},
+    sim::{Command, Session, version},
     tree,
 };
 
@@ -208,4 +210,66 @@ fn lost_large_packets_are_a_problem() {
         read(&view, "health")
             .starts_with("box2: small packets reach box3 at 10.77.0.3 and large ones do not")
     );
+}
+
+/// box1 and box2 have links of so many Mbit/s; a disk of box2 rotates or not.
+fn with_hardware(mbit: [u32; 2], rotational: bool) -> View {
+    let mut view = cluster();
+    for (on, mbit) in ["box1", "box2"].into_iter().zip(mbit) {
+        let address = view.intent.members[on].address;
+        tell(&mut view, on, |setup| setup.links_mbit.extend((mbit > 0).then_some((address, mbit))));
+    }
+    world::change_report(&mut view, "box2", |report| {
+        let Known::Known(disks) = &mut report.disks else { panic!("they are seen") };
+        disks.values_mut().for_each(|disk| disk.rotational = rotational);
+    });
+    view
+}
+
+fn file_of_db(view: &View, major: u8) -> String {
+    let a = &view.intent.assignments[&view.intent.volumes["db"].id];
+    res_file::render(a, &view.intent.members, version(major))
+}
+
+#[test]
+fn defaults_follow_the_slowest_link_and_disk_of_a_new_volume() {
+    let fast = "al-extents=6433 c-fill-target=1M max-buffers=8000 max-epoch-size=8000";
+    for (mbit, rotational, tuned) in [
+        ([0, 100_000], false, "none"),
+        ([1_000, 100_000], false, "none"),
+        ([25_000, 25_000], true, "al-extents=3389"),
+        ([10_000, 100_000], false, fast),
+        ([25_000, 40_000], false, &fast.replace("1M", "1M c-max-rate=2G")),
+    ] {
+        let mut view = with_hardware(mbit, rotational);
+        write(&mut view, "volumes/db/spec", "size=1G place=box1,box2", 1).unwrap();
+        assert_eq!(read(&view, "volumes/db/options"), "none\n");
+        for text in [8, 9].map(|major| file_of_db(&view, major)) {
+            let found = ResFile(&text).content("db").unwrap();
+            assert_eq!((found.tuned.to_string().as_str(), found.options.is_none()), (tuned, true));
+            for (name, value) in tuned.split(' ').filter_map(|word| word.split_once('=')) {
+                let lines = text.lines().map(str::trim).filter(|line| line.starts_with(name));
+                assert_eq!(lines.collect::<Vec<_>>(), [format!("{name} {value};")]);
+            }
+        }
+    }
+}
+
+#[test]
+fn what_somebody_set_goes_over_defaults_and_a_volume_that_is_there_keeps_its_own() {
+    let mut view = with_hardware([10_000, 10_000], false);
+    write(&mut view, "groups/default/options", "max-buffers=4000", 1).unwrap();
+    write(&mut view, "volumes/db/spec", "size=1G place=box1,box2", 1).unwrap();
+    tell(&mut view, "box2", |setup| setup.links_mbit.clear());
+    write(&mut view, "volumes/db/options", "al-extents=67", 1).unwrap();
+    let text = file_of_db(&view, 9);
+    for (line, is_there) in [
+        ("al-extents 67;", true),
+        ("max-buffers 4000;", true),
+        ("max-epoch-size 8000;", true),
+        ("al-extents 6433;", false),
+        ("max-buffers 8000;", false),
+    ] {
+        assert_eq!(text.contains(line), is_there, "{line} {text}");
+    }
 }

@@ -221,6 +221,7 @@ fn assignment(seen: &Seen, file: &Content, notes: &mut Vec<String>) -> Result<As
         lives: 0,
         block_bytes: 0,
         options: file.options.clone(),
+        tuned: file.tuned.clone(),
         two_primaries: false,
         check: None,
         from: None,

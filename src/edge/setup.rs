@@ -1,4 +1,4 @@
-//! Looks at the system around holdfast: host name, MTUs, the next kernel, LVM's filters.
+//! Looks at the system around holdfast: host name, MTUs, speeds of links, the next kernel, LVM's filters.
 //!
 //! What must not go in: what is wrong with any of it (core/status/setup.rs).
 
@@ -48,7 +48,8 @@ fn look(programs: &Programs) -> Setup {
     let has_list = Path::new("/etc/lvm/devices/system.devices").exists();
     Setup {
         host_name: host_name(),
-        large_mtus: large_mtus(),
+        large_mtus: by_address(|dir| number(&dir.join("mtu")).filter(|mtu| *mtu > PLAIN_MTU)),
+        links_mbit: by_address(speed_mbit),
         next_kernel: next_kernel(root),
         lvm_sees_guests: HYPERVISORS.iter().any(|path| Path::new(path).exists())
             && ask(Tool::Lvm, &filters).is_some_and(|said| !hides_drbd(&said, has_list)),
@@ -62,15 +63,30 @@ pub fn host_name() -> String {
     nix::unistd::gethostname().unwrap_or_default().to_string_lossy().into_owned()
 }
 
-fn large_mtus() -> BTreeMap<IpAddr, u32> {
+/// What `read` finds in the folder that sysfs has for the interface of each address.
+fn by_address(read: impl Fn(&Path) -> Option<u32>) -> BTreeMap<IpAddr, u32> {
     let all = nix::ifaddrs::getifaddrs().into_iter().flatten().filter_map(|interface| {
         let address = interface.address?;
         let v4 = address.as_sockaddr_in().map(|a| IpAddr::from(a.ip()));
         let ip = v4.or_else(|| address.as_sockaddr_in6().map(|a| IpAddr::from(a.ip())))?;
-        let mtu = fs::read_to_string(format!("/sys/class/net/{}/mtu", interface.interface_name)).ok()?;
-        Some((ip, mtu.trim().parse().ok()?))
+        Some((ip, read(&Path::new("/sys/class/net").join(interface.interface_name))?))
     });
-    all.filter(|(ip, mtu)| *mtu > PLAIN_MTU && !ip.is_loopback()).collect()
+    all.filter(|(ip, _)| !ip.is_loopback()).collect()
+}
+
+fn number(file: &Path) -> Option<u32> {
+    fs::read_to_string(file).ok()?.trim().parse().ok()
+}
+
+/// Of the slowest card below it that has a link. A bond would tell the sum, which no connection gets, and a
+/// bridge what its guests' ports make up.
+fn speed_mbit(dir: &Path) -> Option<u32> {
+    if dir.join("device").exists() {
+        return number(&dir.join("speed"));
+    }
+    let entries = fs::read_dir(dir).ok()?.flatten();
+    let below = entries.filter(|entry| entry.file_name().to_string_lossy().starts_with("lower_"));
+    below.filter_map(|entry| speed_mbit(&entry.path())).min()
 }
 
 /// The one with the highest version in /boot. Only DRBD 9 has its transport in a module of its own.
@@ -145,6 +161,24 @@ mod tests {
                 Some(Kernel { release: "6.1.0-10".to_owned(), drbd })
             );
         }
+    }
+
+    #[test]
+    fn a_link_is_as_fast_as_the_slowest_card_below_it() {
+        let files = [
+            ("br0/speed", "10000\n"),
+            ("br0/lower_tap0/speed", "10\n"),
+            ("br0/lower_bond0/speed", "3500\n"),
+            ("br0/lower_bond0/lower_eth0/device", ""),
+            ("br0/lower_bond0/lower_eth0/speed", "1000\n"),
+            ("br0/lower_bond0/lower_eth1/device", ""),
+            ("br0/lower_bond0/lower_eth1/speed", "2500\n"),
+            ("virtio/device", ""),
+            ("virtio/speed", "-1\n"),
+            ("wg0/mtu", "1420\n"),
+        ];
+        let speeds = |root: &Path| ["br0", "virtio", "wg0"].map(|name| speed_mbit(&root.join(name)));
+        assert_eq!(within("speed", &files, speeds), [Some(1_000), None, None]);
     }
 
     #[test]

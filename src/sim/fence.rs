@@ -99,6 +99,7 @@ mod tests {
             lives: 0,
             block_bytes: 0,
             options: Options::default(),
+            tuned: Options::default(),
             two_primaries: false,
             check: None,
             from: None,

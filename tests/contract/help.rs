@@ -70,6 +70,7 @@ pub fn assignment(b: &dyn Bench, resource: &str, minor: u32, boxes: usize) -> As
         lives: 0,
         block_bytes: 0,
         options: Options::default(),
+        tuned: Options::default(),
         two_primaries: false,
         check: None,
         from: None,

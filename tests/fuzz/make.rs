@@ -234,6 +234,7 @@ pub fn assignment(random: &mut Random) -> Assignment {
         lives: random.below(3) as u32,
         block_bytes: *random.pick(&[0, 512, 4096]),
         options: word(random, &OPTIONS),
+        tuned: word(random, &OPTIONS),
         two_primaries: random.one_in(9),
         check: maybe(random, |random| Check {
             what: match random.below(3) {

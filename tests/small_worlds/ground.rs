@@ -269,6 +269,7 @@ fn assignment(nth: Nth, order: &Order) -> Option<Assignment> {
         lives: 0,
         block_bytes: 512,
         options: Options::default(),
+        tuned: Options::default(),
         two_primaries: false,
         check: None,
         from: None,

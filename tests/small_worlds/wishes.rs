@@ -143,6 +143,7 @@ fn assignment(name: &str, digit: &str, minor: u32, legs: Vec<(BoxName, Leg)>) ->
         lives: 0,
         block_bytes: 512,
         options: Options::default(),
+        tuned: Options::default(),
         two_primaries: false,
         check: None,
         from: None,

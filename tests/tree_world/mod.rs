@@ -87,6 +87,7 @@ pub fn assignment(name: &str, number: u64, size: u64, legs: &[&str]) -> Assignme
         lives: 0,
         block_bytes: 0,
         options: Options::default(),
+        tuned: Options::default(),
         two_primaries: false,
         check: None,
         from: None,

@@ -15,7 +15,7 @@ use super::{
     sync_turns::SyncTurns,
     taken,
     touched::LastLook,
-    trash,
+    trash, tuning,
     voting::{begin_votes, votes_over},
 };
 use crate::core::{
@@ -297,6 +297,7 @@ pub fn assign_volume(
             return Err(Refusal::new(Errno::NoSpace, text));
         }
         add_replicas(world.intent, &mut a, &boxes, &pool);
+        a.tuned = tuning::for_copies(world, &a);
         while add_client(world, &mut a, &wanted) {}
         check_tie_breaker(world, &mut a, &wanted);
     }
@@ -339,6 +340,7 @@ pub(super) fn first_assignment(
         lives: 0,
         block_bytes: 0,
         options: Options::default(),
+        tuned: Options::default(),
         two_primaries: false,
         check: None,
         from: None,
@@ -413,6 +415,7 @@ pub fn found_meta(me: &BoxName, pool: &PoolName, secret: String) -> Assignment {
         lives: 0,
         block_bytes: META_BLOCK_BYTES,
         options: Options::default(),
+        tuned: Options::default(),
         two_primaries: false,
         check: None,
         from: None,

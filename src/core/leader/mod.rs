@@ -16,4 +16,5 @@ pub mod sync_turns;
 pub mod taken;
 mod touched;
 pub mod trash;
+mod tuning;
 pub mod voting;

@@ -19,6 +19,9 @@ pub struct Setup {
     pub host_name: String,
     /// Its addresses on interfaces with an MTU above 1500, and that MTU in bytes.
     pub large_mtus: BTreeMap<IpAddr, u32>,
+    /// Its addresses on interfaces that tell their speed, and that in Mbit/s.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub links_mbit: BTreeMap<IpAddr, u32>,
     /// The newest kernel that is installed.
     pub next_kernel: Option<Kernel>,
     /// It runs virtual machines, and its own LVM looks into DRBD's devices.

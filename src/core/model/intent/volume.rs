@@ -241,6 +241,9 @@ pub struct Assignment {
     /// link.
     #[serde(default, skip_serializing_if = "Options::is_none")]
     pub options: Options,
+    /// Those that suited the disks and links of its first copies. They count where `options` says nothing.
+    #[serde(default, skip_serializing_if = "Options::is_none")]
+    pub tuned: Options,
     /// Two boxes may have it open at once (DRBD 9).
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub two_primaries: bool,

@@ -58,6 +58,8 @@ pub struct Content {
     pub asks: bool,
     /// What was set by hand.
     pub options: Options,
+    /// What suited its disks and links.
+    pub tuned: Options,
     /// By box.
     pub hosts: BTreeMap<BoxName, Host>,
 }
@@ -120,7 +122,7 @@ impl ResFile<'_> {
             return Err(format!("{} with the id {id} is no resource's name", quote(name)));
         }
         let (mut resource, mut secret, mut lives) = (None, None, BTreeMap::new());
-        let mut options = Options::default();
+        let (mut options, mut tuned) = (Options::default(), Options::default());
         let mut parts: BTreeMap<String, Part> = BTreeMap::new();
         let (mut host, mut device_nr, mut more) = (None, 0, BTreeSet::new());
         for (number, line) in text.lines().enumerate().map(|(at, line)| (at + 1, line.trim())) {
@@ -129,6 +131,7 @@ impl ResFile<'_> {
             match words[..] {
                 ["#", "Legs:", ..] => lives = self::lives(line).ok_or_else(bad)?,
                 ["#", "Options:", ..] => options = Options::from(line["# Options:".len()..].to_owned()),
+                ["#", "Tuned:", ..] => tuned = Options::from(line["# Tuned:".len()..].to_owned()),
                 ["resource", word, "{"] => {
                     let there = resource.replace(quoted(word).ok_or_else(bad)?);
                     there.map_or(Ok(()), |_| Err(bad()))?;
@@ -211,6 +214,7 @@ impl ResFile<'_> {
                 port: 0,
                 asks: self.asks(),
                 options,
+                tuned,
                 hosts: BTreeMap::new(),
             },
             parts,

@@ -106,7 +106,9 @@ fn head(a: &Assignment, hosts: &[Host<'_>]) -> String {
         if a.is_meta() { "the cluster's own store".to_owned() } else { format!("volume {}", a.name()) };
     let legs = hosts.iter().map(|h| format!(" {}={}/{}", h.name, h.leg.node_id, h.leg.life));
     let legs: String = legs.collect();
-    let options = if a.options.is_none() { String::new() } else { format!("# Options: {}\n", a.options) };
+    let noted =
+        [("Options", &a.options), ("Tuned", &a.tuned)].into_iter().filter(|(_, some)| !some.is_none());
+    let options: String = noted.map(|(word, some)| format!("# {word}: {some}\n")).collect();
     format!(
         "{MARK} for {what} (id {}). Do not edit: it is written again.\n\
          # Without holdfast: `drbdadm up {}` brings it up, `drbdadm down {}` takes it down.\n\
@@ -151,11 +153,12 @@ fn options_9(text: &mut String, a: &Assignment, hosts: &[Host<'_>], drbd: DrbdVe
     line!(text, "    }}");
 }
 
-/// What was set by hand, and `ours` where nothing was. DRBD has two Primaries with protocol C only: whatever
-/// was chosen, it is that for as long as there may be two.
+/// What was set by hand, else what suits its disks and links, else `ours`. DRBD has two Primaries with protocol
+/// C only: whatever was chosen, it is that for as long as there may be two.
 fn chosen(text: &mut String, a: &Assignment, drbd: DrbdVersion, section: Section, ours: &[(&str, &str)]) {
     let is_off = |name: &str| a.two_primaries && name == "protocol";
-    let set: Vec<_> = a.options.of(section, drbd).filter(|(name, _)| !is_off(name)).collect();
+    let all = a.options.over(&a.tuned);
+    let set: Vec<_> = all.of(section, drbd).filter(|(name, _)| !is_off(name)).collect();
     let ours = ours.iter().filter(|(name, _)| !set.iter().any(|(other, _)| other == name));
     for (name, value) in ours.chain(&set) {
         line!(text, "        {name} {value};");

@@ -73,6 +73,7 @@ impl Lab {
             lives: 0,
             block_bytes: 0,
             options: Options::default(),
+            tuned: Options::default(),
             two_primaries: false,
             check: None,
             from: None,

@@ -1,0 +1,37 @@
+//! PURE: DRBD's options that suit the disks and links of a new volume. What an operator sets goes over them.
+//!
+//! DRBD's own defaults suit a link of 1 Gbit/s. Each of these counts for one end only, so boxes that do not know
+//! of them go on with the others. docs/volumes.md has the reason and the price of each. What must not go in:
+//! anything that risks data, like leaving out flushes: no disk says that its battery is good.
+
+use crate::core::{
+    model::{disk::Standing, intent::Assignment, names::BoxName, options::Options},
+    world::{World, replica::Replica},
+};
+
+/// Links of at least so many Mbit/s, whether a disk may rotate, and what suits that. The first that fits counts.
+const TABLE: [(u32, bool, &str); 3] = [
+    (25_000, false, "al-extents=6433 c-fill-target=1M c-max-rate=2G max-buffers=8000 max-epoch-size=8000"),
+    (10_000, false, "al-extents=6433 c-fill-target=1M max-buffers=8000 max-epoch-size=8000"),
+    (10_000, true, "al-extents=3389"),
+];
+
+/// By the slowest link and the slowest disk of the boxes with a copy. None where one of them is not known.
+pub(super) fn for_copies(world: &World<'_>, a: &Assignment) -> Options {
+    let slowest_mbit = a.replicas().map(|on| link_mbit(world, on)).min().flatten().unwrap_or_default();
+    let rotates = Replica::copies(world, a).any(|copy| may_rotate(&copy));
+    let row = TABLE.iter().find(|(mbit, rotating, _)| slowest_mbit >= *mbit && (*rotating || !rotates));
+    row.map(|(.., words)| Options::from((*words).to_owned())).unwrap_or_default()
+}
+
+fn link_mbit(world: &World<'_>, on: &BoxName) -> Option<u32> {
+    let address = world.intent.members.get(on)?.address;
+    world.current(on)?.setup.as_ref()?.links_mbit.get(&address).copied()
+}
+
+/// Any disk of its pool there does: the copy may grow onto each.
+fn may_rotate(copy: &Replica<'_>) -> bool {
+    let is_its = |standing: &Standing| matches!(standing, Standing::Claimed(pool) if copy.leg.pool.as_ref() == Some(pool));
+    let disks = copy.report().and_then(|report| report.disks.known());
+    disks.is_none_or(|disks| disks.values().any(|disk| disk.rotational && is_its(&disk.standing)))
+}
