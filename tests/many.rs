@@ -73,7 +73,7 @@ fn what_is_looked_up_is_what_a_search_finds_also_in_an_older_view() {
         }
     }
     assert!(promised > 0, "no LV was ever seen on its way");
-    assert_eq!(views.iter().rev().map(|view| compare(view)).sum::<u64>(), promised);
+    assert_eq!(views.iter().rev().map(compare).sum::<u64>(), promised);
     let last = &views.last().unwrap().intent;
     assert_eq!(**last, Intent::from_records(last.records()), "what is kept is no part of it");
 }
