@@ -11,7 +11,7 @@ use super::{
 };
 use crate::core::model::refusal::Errno;
 
-const FIXED: &str = "directories are made by mkdir in volumes, snapshots, pools and groups only";
+const FIXED: &str = "directories are made by mkdir in volumes, pools and groups only, and in their snapshots";
 const KEPT: &str =
     "this directory belongs to the tree; rmdir works on volumes, snapshots, pools, groups and boxes";
 

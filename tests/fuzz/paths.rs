@@ -15,7 +15,7 @@ use holdfast::{
             intent::Intent,
             refusal::Errno,
             report::Known,
-            wish::{VolumeChange, Wish},
+            wish::{SnapWish, VolumeChange, Whose, Wish},
         },
         world::view::View,
     },
@@ -92,7 +92,8 @@ fn check(view: &View, path: &str) {
         let volume = target.strip_prefix("../../../volumes/").map(|name| {
             tree::resolve(view, &format!("volumes/{name}")).is_some_and(|node| node.kind == Kind::Dir)
         });
-        assert_eq!(device.or(volume), Some(true), "{path:?} -> {target:?}");
+        let snapshot = target.strip_prefix("/dev/holdfast-").map(|rest| rest.split('/').count() == 2);
+        assert_eq!(device.or(volume).or(snapshot), Some(true), "{path:?} -> {target:?}");
     }
 }
 
@@ -142,6 +143,10 @@ fn check_verbs(view: &View, path: &str, other: &str) {
             );
             assert_eq!(format!("volumes/{volume}/on/{on}"), path);
         }
+        Ok(Wish::Snap(SnapWish::Make(whose, made))) => match whose {
+            Whose::Volume(volume) => assert_eq!(format!("volumes/{volume}/snapshots/{made}"), path),
+            Whose::Group(group) => assert_eq!(format!("groups/{group}/snapshots/{made}"), path),
+        },
         Ok(wish) => panic!("mkdir {path:?} asks for {wish:?}"),
         Err(refusal) => check_refusal(&refusal),
     }

@@ -12,10 +12,10 @@ use holdfast::{
         model::{
             addresses::moved,
             claim_policy::Policy,
-            intent::{Change, Check, Checking, DiskWish, Intent, Record},
+            intent::{Change, Check, Checking, DiskWish, Intent, PoolKind, Record},
             names::{BoxName, DiskName, PoolName},
             refusal::Refusal,
-            wish::{Request, Wish},
+            wish::{Request, SnapWish, Wish},
         },
         world::{World, view::View},
     },
@@ -134,7 +134,15 @@ fn granted(view: &View, wish: &Wish) -> Intent {
         Wish::SetPoolWarn(name, percent) => intent.pools.get_mut(name).unwrap().warn_percent = *percent,
         Wish::SetOperators(Some(name), who) => intent.groups.get_mut(name).unwrap().operators.clone_from(who),
         Wish::SetOperators(None, who) => intent.cluster.as_mut().unwrap().operators.clone_from(who),
-        Wish::SetToken(None) => {}
+        Wish::Snap(SnapWish::SetKind(name, kind)) => intent.pools.get_mut(name).unwrap().kind = *kind,
+        Wish::Snap(SnapWish::SetOvercommit(name, percent)) => {
+            let pool = intent.pools.get_mut(name).unwrap();
+            (pool.kind, pool.overcommit_percent) = (PoolKind::Thin, Some(*percent));
+        }
+        Wish::Snap(SnapWish::SetPause(pause_s)) => {
+            intent.cluster.as_mut().unwrap().snapshot_pause_s = Some(*pause_s)
+        }
+        Wish::SetToken(None) | Wish::Snap(SnapWish::SetFrom(..)) => {}
         other => panic!("no write asks for {other:?}"),
     }
     intent
@@ -152,8 +160,14 @@ fn reads_back(view: &View, path: &str, wish: &Wish) {
     let again = tree::write(&after, path, &text, 0);
     let again = again.unwrap_or_else(|why| panic!("{path} reads {text:?}, which it refuses: {why}"));
     assert_eq!(granted(&after, &again), *after.intent, "{path}: {text:?} is {again:?}, not {wish:?}");
-    let is_order =
-        matches!(wish, Wish::WipeDisk(..) | Wish::AdoptGroup(..) | Wish::SetToken(None) | Wish::Check(..));
+    let is_order = matches!(
+        wish,
+        Wish::Snap(SnapWish::SetFrom(..))
+            | Wish::WipeDisk(..)
+            | Wish::AdoptGroup(..)
+            | Wish::SetToken(None)
+            | Wish::Check(..)
+    );
     // These two read all, and a write names only a part.
     if !path.ends_with("/spec") && path != "addresses" && !is_order {
         assert_eq!(&again, wish, "{path} reads {text:?}");
