@@ -1,11 +1,6 @@
 //! `holdfast hold SECONDS RESOURCE...`: holds I/O for the daemon that calls it. See edge/drbd/hold.rs.
 
-use std::{
-    io,
-    sync::{Arc, mpsc},
-    thread,
-    time::Duration,
-};
+use std::{io, sync::mpsc, thread, time::Duration};
 
 use nix::sys::{
     prctl,
@@ -13,7 +8,7 @@ use nix::sys::{
 };
 
 use super::{Args, Failure, Outcome, say};
-use crate::edge::{drbd::Drbd, mounts, run::Programs};
+use crate::edge::{drbd::hold, mounts, run::Programs};
 
 /// Until it is told, its input ends, or the time is over.
 pub(super) fn run(args: &Args) -> Outcome {
@@ -30,8 +25,7 @@ pub(super) fn run(args: &Args) -> Outcome {
     let (tell, order) = mpsc::channel();
     thread::Builder::new()
         .spawn(move || io::stdin().lines().map_while(Result::ok).next().map(|_| tell.send(())))?;
-    let drbd = Drbd::new(Arc::new(Programs::resolve()?));
-    let held =
-        drbd.hold(resources, Duration::from_secs(seconds.into()), &order, mounts::places, |line| say(line));
+    let limit = Duration::from_secs(seconds.into());
+    let held = hold(Programs::resolve()?, resources, limit, &order, mounts::places, |line| say(line));
     Ok(held.inspect_err(|error| say(error))?)
 }

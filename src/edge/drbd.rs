@@ -19,7 +19,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-pub use hold::Holds;
+pub use hold::{Holds, hold};
 use patience::DEADLINE;
 
 use super::{
@@ -232,6 +232,7 @@ impl Drbd {
             }
         }
         self.name_devices(&text);
+        self.bound_discards(&text);
         let adjusted = call(&self.drbdadm(resource).args(["adjust", resource]));
         // Links come after disks, and were not made then.
         let is_written = adjusted.as_ref().is_err_and(is_written);
@@ -257,6 +258,23 @@ impl Drbd {
             self.note(resource, hex::crc(&text));
         }
         Ok(())
+    }
+
+    /// Linux 6.1 lets a thin LV discard 16 GiB at once. Its DRBD takes that in 32 bits, finds 0, and turns
+    /// `rs-discard-granularity` off (`sanitize_disk_conf` in drbd_nl.c): then a sync fills all of the LV.
+    fn bound_discards(&self, text: &str) {
+        const MOST_BYTES: u64 = 1 << 30;
+        let disks = ResFile(text).disks().into_iter().filter(|_| text.contains("rs-discard-granularity"));
+        for device in disks.filter_map(|disk| fs::canonicalize(disk).ok()) {
+            let limit =
+                self.sys_block.join(device.file_name().unwrap_or_default()).join("queue/discard_max_bytes");
+            let now = fs::read_to_string(&limit).ok().and_then(|bytes| bytes.trim().parse::<u64>().ok());
+            if now > Some(MOST_BYTES)
+                && let Err(error) = fs::write(&limit, MOST_BYTES.to_string())
+            {
+                log::warn!("a sync may fill all of {}: {}: {error}", device.display(), limit.display());
+            }
+        }
     }
 
     /// A disk that was attached by an earlier job waits for its peers' answer. 9.2.18 misses one that comes

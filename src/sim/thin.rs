@@ -175,7 +175,7 @@ impl World {
             if self.kernels.used(at, &one.resource).is_some_and(|used| used.unanswered.is_some()) {
                 return refused("writes are still on their way");
             }
-            one.check(&found.as_one()).or_else(refused)
+            one.check(&found.as_one(), false).or_else(refused)
         })
     }
 

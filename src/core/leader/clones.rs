@@ -9,6 +9,7 @@ use super::{
     assign::first_assignment,
     place::Wanted,
     replicas::{add_client, add_replicas, check_tie_breaker, removal, take_leg},
+    trash::put_away,
 };
 use crate::core::{
     model::{
@@ -46,12 +47,9 @@ pub fn assignment(
         from: Some(Snapshot::key(&snapshot.of, &snapshot.round)),
         ..first_assignment(world, volume, size)?
     };
-    if let Some(old) = old {
-        (a.resource, a.called) = (old.resource.clone(), old.called.clone());
-    }
-    let had_copy = |on: &BoxName| old.is_some_and(|old| old.replicas().any(|name| name == on));
+    let old_pool = |on: &BoxName| old.and_then(|old| old.legs.get(on)?.pool.as_ref());
     let can = |(on, pool): &(&BoxName, &PoolName)| {
-        let has_room = |room| had_copy(on) || room >= lvs_size_for(&a, drbd);
+        let has_room = |room| old_pool(on) == Some(pool) || room >= lvs_size_for(&a, drbd);
         world.intent.staying().any(|member| &member.name == *on)
             && lvs_on(world, snapshot, on).is_some()
             && world.room(on, pool).is_some_and(has_room)
@@ -59,7 +57,7 @@ pub fn assignment(
     let mut places: Vec<_> = snapshot.on.iter().filter(can).collect();
     // Where the volume is to be elsewhere, its copies move afterwards.
     let is_unnamed = |on: &BoxName| volume.named().is_some_and(|named| !named.contains(on));
-    places.sort_by_key(|(on, _)| (is_unnamed(on), world.duty(on) != Duty::Active, !had_copy(on)));
+    places.sort_by_key(|(on, _)| (is_unnamed(on), world.duty(on) != Duty::Active, old_pool(on).is_none()));
     let Some((_, pool)) = places.first().copied() else {
         let boxes = snapshot.on.keys().map(BoxName::as_str).collect::<Vec<_>>().join(" ");
         let why = format!("its boxes ({boxes}) are away or lack {} of room; see health", size.about());
@@ -88,9 +86,13 @@ pub(super) fn drop_lacking(world: &World<'_>, a: &mut Assignment) -> Option<Chan
 pub(super) fn go_back(world: &World<'_>, volume: &Volume, drbd: DrbdVersion) -> Option<Txn> {
     let Some(Back::Waits { to, after }) = volume.back.as_deref() else { return None };
     let find = |round| world.intent.snapshots.get(&Snapshot::key(volume.first_id(), round));
+    let to = find(to).filter(|snapshot| snapshot.state == SnapshotState::Ready).ok_or("its snapshot is gone");
+    let at_s = find(after).map_or(0, |undo| undo.at_s);
     let result = match find(after).map(|snapshot| &snapshot.state) {
         Some(SnapshotState::Taking) => return None,
-        Some(SnapshotState::Ready) => replace(world, volume, find(to), after, drbd),
+        Some(SnapshotState::Ready) => {
+            to.map_err(str::to_owned).and_then(|to| replace(world, volume, to, after, at_s, drbd))
+        }
         Some(SnapshotState::Failed(why)) => {
             Err(format!("the snapshot of what is there now has failed ({why})"))
         }
@@ -103,19 +105,22 @@ pub(super) fn go_back(world: &World<'_>, volume: &Volume, drbd: DrbdVersion) -> 
     }))
 }
 
-fn replace(
+/// The volume begins anew as this snapshot, under this id. What it had goes to the trash where that can be:
+/// somebody may have opened it since any box last said so. `at_s`: seconds since 1970.
+pub(super) fn replace(
     world: &World<'_>,
     volume: &Volume,
-    to: Option<&Snapshot>,
+    to: &Snapshot,
     id: &Round,
+    at_s: u64,
     drbd: DrbdVersion,
 ) -> Result<Txn, String> {
-    let to = to.filter(|snapshot| snapshot.state == SnapshotState::Ready).ok_or("its snapshot is gone")?;
     let old = world.intent.assignments.get(&volume.id).ok_or("it is not built")?;
     if let Some(on) = opener(world, old, volume) {
         return Err(format!("it was opened on {on} meanwhile"));
     }
-    let new = Volume { id: id.clone(), was: Some(volume.first_id().clone()), back: None, ..volume.clone() };
+    let (was, secret) = (Some(volume.first_id().clone()), format!("{:.32}{id}", volume.secret));
+    let new = Volume { id: id.clone(), was, secret, back: None, ..volume.clone() };
     let a = assignment(world, &new, to, Some(old), drbd).map_err(|refusal| refusal.text)?;
     if mutant::is("go back under the old id") {
         let a = Assignment { born: false, from: a.from, ..old.clone() };
@@ -123,8 +128,10 @@ fn replace(
             .map(Change::Put)
             .into());
     }
-    let orders = old.legs.iter().map(|(on, leg)| removal(old, on, leg.clone()));
-    let mut txn: Txn = orders.map(|order| Change::Put(Record::Removal(order))).collect();
+    // Restored, it is another volume, and has no snapshots.
+    let kept = put_away(world, &Volume { was: Some(id.clone()), ..volume.clone() }, old, at_s);
+    let orders = old.legs.iter().map(|(on, leg)| Change::Put(Record::Removal(removal(old, on, leg.clone()))));
+    let mut txn = kept.unwrap_or_else(|_| orders.collect());
     txn.push(Change::Delete(Record::Assignment(old.clone()).key()));
     txn.extend([Record::Volume(new), Record::Assignment(a)].map(Change::Put));
     Ok(txn)

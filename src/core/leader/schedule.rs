@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use super::snapshots::{Begin, begin, keep, remove};
 use crate::core::{
     model::{
-        date::utc,
+        date::stamp,
         intent::{Change, Round, Snapshot, SnapshotState, Txn, Volume},
         names::{PoolName, SnapshotName},
         schedule::Schedule,
@@ -33,7 +33,7 @@ pub fn next(world: &World<'_>, now_s: u64, round: &Round) -> Option<Change> {
     const AGAIN_S: u64 = 300;
     let intent = world.intent;
     let busy: BTreeSet<&PoolName> = intent.taking().flat_map(|s| s.on.values()).collect();
-    let name = SnapshotName::new(format!("auto-{}", utc(now_s).replace(['-', ':'], ""))).ok()?;
+    let name = SnapshotName::new(format!("auto-{}", stamp(now_s))).ok()?;
     let is_due = |(volume, schedule): &(&Volume, &Schedule)| {
         let serves = |s: &Snapshot| {
             s.at_s / schedule.every_s == now_s / schedule.every_s
@@ -49,11 +49,11 @@ pub fn next(world: &World<'_>, now_s: u64, round: &Round) -> Option<Change> {
 }
 
 /// Those of a schedule that it does not keep; and failed ones, once there is a newer one. Nothing goes of a
-/// schedule that is off.
-pub fn expired(world: &World<'_>) -> Txn {
+/// schedule that is off. Those of a clock that was ahead count when their time has come.
+pub fn expired(world: &World<'_>, now_s: u64) -> Txn {
     let mut txn = Txn::new();
     for (volume, schedule) in scheduled(world).filter(|(_, schedule)| schedule.every_s > 0) {
-        let own = || world.intent.snapshots_of(volume).filter(|s| s.scheduled);
+        let own = || world.intent.snapshots_of(volume).filter(|s| s.scheduled && s.at_s <= now_s);
         let stay =
             schedule.keep.of(&own().filter(|s| s.state == SnapshotState::Ready).map(|s| s.at_s).collect());
         let newest = own().map(|s| s.at_s).max();

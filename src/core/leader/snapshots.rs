@@ -90,6 +90,13 @@ pub fn begin(world: &World<'_>, volume: &Volume, what: &Begin<'_>) -> Result<Sna
     if let Some(on) = silent.or(opener(world, a, volume).filter(|on| !holders.contains(*on))) {
         return Err(refuse(Errno::Busy, format!("{on} may write to it, and does not answer; see health")));
     }
+    let is_ahead = |copy: &Replica<'_>| copy.may_be_newest() || copy.went_away_ahead();
+    if let Some(copy) = Replica::copies(world, a).find(|copy| !holders.contains(copy.on) && is_ahead(copy)) {
+        return Err(refuse(
+            Errno::Busy,
+            format!("the copy on {} may be newer, and is away; see health", copy.on),
+        ));
+    }
     let snapshot = Snapshot {
         of: volume.first_id().clone(),
         round: what.round.clone(),
@@ -108,7 +115,7 @@ pub fn begin(world: &World<'_>, volume: &Volume, what: &Begin<'_>) -> Result<Sna
     };
     for on in &snapshot.holders {
         let found = Replica::of(world, a, on).and_then(|leg| leg.resource());
-        let checked = held_by(world, &snapshot, on).zip(found).map(|(held, found)| held.check(found));
+        let checked = held_by(world, &snapshot, on).zip(found).map(|(held, found)| held.check(found, false));
         checked
             .unwrap_or_else(|| Err("it is not up".to_owned()))
             .map_err(|why| busy(&format!("on {on} {why}")))?;
@@ -159,7 +166,7 @@ fn places(
     {
         return Err((
             Errno::NotSupported,
-            format!("in a thick pool it can have only one; rmdir {}, {to_thin}", other.name),
+            format!("in a thick pool it can have only one; rmdir {} first", other.name),
         ));
     }
     let needed = |a: &Assignment| {

@@ -22,6 +22,11 @@ pub fn utc(seconds: u64) -> String {
     format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}Z")
 }
 
+/// The same for a name: `20260301T120000Z`.
+pub fn stamp(seconds: u64) -> String {
+    utc(seconds).replace(['-', ':'], "")
+}
+
 /// Seconds in each unit of a span of time, the largest first.
 const UNITS: [(&str, u64); 4] = [("d", 86_400), ("h", 3_600), ("m", 60), ("s", 1)];
 

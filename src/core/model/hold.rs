@@ -55,8 +55,9 @@ pub struct Held {
 
 impl Held {
     /// Whether all copies that are taken have the same, and nobody else can write, by what the kernel has
-    /// now. The error is a sentence.
-    pub fn check(&self, found: &Resource) -> Result<(), String> {
+    /// now. `begun`: this box may have suspended it; before, that is somebody else's doing, which the end of a
+    /// hold would undo. The error is a sentence.
+    pub fn check(&self, found: &Resource, begun: bool) -> Result<(), String> {
         let name = &self.resource;
         let disk = found.disk_of(self.minor).ok_or_else(|| format!("{name} is not up"))?;
         // Two without a copy have no link, and each has one to all copies.
@@ -67,7 +68,7 @@ impl Held {
             Err(format!("another copy of {name} is not connected, or not up to date"))
         } else if found.peers.iter().any(|(id, peer)| peer.is_connected() && !self.peers.contains(id)) {
             Err(format!("a box that takes no part has connected to {name}"))
-        } else if found.is_frozen() && found.suspended != "user" {
+        } else if found.is_frozen() && !(begun && found.suspended == "user") {
             Err(format!("the I/O of {name} is frozen ({})", found.suspended))
         } else {
             Ok(())

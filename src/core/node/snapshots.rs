@@ -93,7 +93,7 @@ impl Node {
                 hex::crc(&format!("{} {}", stamp.epoch, self.now_s)),
                 stamp.revision % (1 << 32)
             );
-            txn = schedule::expired(&world);
+            txn = schedule::expired(&world, self.now_s);
             txn.extend(Round::parse(&round).and_then(|round| schedule::next(&world, self.now_s, &round)));
         }
         if !txn.is_empty() {

@@ -133,17 +133,6 @@ pub(super) fn stay_down(own: &Own<'_>) -> Option<Next> {
     (!used).then(|| Next::Do(vec![Step::Down { resource: own.name(), minor: a.minor, only: Only::Closed }]))
 }
 
-/// A copy that a full thin pool has cut off would fail again at its first write. The last one is attached all
-/// the same: it can be read, and files can be removed from it.
-pub(super) fn wait_for_room(own: &Own<'_>) -> Option<Next> {
-    let Own { here, a, leg, .. } = *own;
-    own.own_running().filter(|(_, device)| device.disk == DiskState::Diskless)?;
-    let (pool, _) = lv_of(here, a, leg, 0)?;
-    let is_full = here.report.vgs.known()?.get(pool)?.thin?.full;
-    let is_current = own.file.is_some_and(|file| file.crc == own.crc);
-    (is_full && is_current && has_good_elsewhere(here, a)).then(|| Next::Wait(WaitsFor::Full(pool.clone())))
-}
-
 /// Whether another disk of this box has room for a new copy; None: this one is not cut off by errors again
 /// and again.
 pub(super) fn has_room_beside_bad_disk(
@@ -209,7 +198,8 @@ fn cannot_make(
         Some(WaitsFor::Leader)
     } else if vg.missing_pvs > 0 {
         Some(WaitsFor::Disk(pool.clone()))
-    } else if here.world.free(pool, vg) < needed {
+    } else if here.world.free(pool, vg) < needed && (a.from.is_none() || vg.thin.is_none()) {
+        // One that goes back is promised twice until its old copy is gone.
         Some(WaitsFor::Room(pool.clone(), needed))
     } else if a.from.is_some()
         && here.world.intent.source_of(a).and_then(|s| lvs_on(&here.world, s, here.me)).is_none()

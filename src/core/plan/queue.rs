@@ -99,6 +99,9 @@ impl JobQueues {
         lane.wedged = failed == Some(StepClass::Wedged);
         lane.awaits =
             steps.iter().flat_map(|step| touched(step).0).map(|source| (*source, request)).collect();
+        if failed.is_some() && matches!(steps, [Step::Snap(_)]) {
+            lane.awaits.insert(Source::Vgs, request); // the hold is over, and a part may have been taken
+        }
         lane.remember(now_ms);
         if steps.iter().any(|step| touched(step).1) {
             lane.drbd_until_ms = now_ms + DRBD_WITHIN_MS;

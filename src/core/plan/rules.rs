@@ -8,7 +8,6 @@ use super::{
     here::{Here, Own, has_good_elsewhere, is_up_there, removals_elsewhere},
     lvs::{
         build_lvs, give_up_missing, leave_bad_disk, lv_of, lv_ref, pool_with_missing, refresh_lvs, stay_down,
-        wait_for_room,
     },
     missing_disks::is_covered,
     removal::{is_lost_for_good, release},
@@ -106,6 +105,18 @@ fn thaw(own: &Own<'_>) -> Option<Next> {
 
 fn see_files(own: &Own<'_>) -> Option<Next> {
     own.here.report.conf.why().map(|_| Next::Wait(WaitsFor::Sight(Unseen::Files)))
+}
+
+/// A copy that a full thin pool has cut off would fail again at its first write. The last one is attached all
+/// the same: it can be read, and files can be removed from it. Roles change meanwhile as ever.
+fn wait_for_room(own: &Own<'_>) -> Option<Next> {
+    let Own { here, a, leg, .. } = *own;
+    let pool = leg.pool.as_ref().filter(|_| is_detached(own) && !is_stale(own))?;
+    let is_full = here.report.vgs.known()?.get(pool)?.thin?.full;
+    let is_linked = own.resource.is_some_and(|r| r.peers.values().any(Peer::has_good_copy));
+    let role = || role(own).filter(|next| here.current && matches!(next, Next::Do(_)));
+    (is_full && is_linked && has_good_elsewhere(here, a))
+        .then(|| role().unwrap_or_else(|| Next::Wait(WaitsFor::Full(pool.clone()))))
 }
 
 /// DRBD 8.4: it was used without its disk, and is not any more.

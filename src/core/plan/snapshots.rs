@@ -84,6 +84,10 @@ fn take_part(here: &Here<'_>, round: &Round, taking: &[&Snapshot]) -> Option<Sna
             let limit_s = if mutant::is("hold until told") { u64::MAX } else { limit_s };
             Some(SnapStep::Hold { round, held: held()?, limit_s })
         }
+        // This daemon is new, and the one before it took part.
+        Some(Hold::Prepared) if heard.iter().any(|h| matches!(h, Some(Hold::Taken(..) | Hold::Done(_)))) => {
+            Some(SnapStep::LetGo { round, all_taken: false })
+        }
         Some(Hold::Holds(_)) => {
             let number = |hold: &Option<&Hold>| match hold {
                 Some(Hold::Holds(number) | Hold::Taken(number, _)) => Some(*number),

@@ -39,11 +39,11 @@ const FENCED_EVERY: Duration = Duration::from_millis(250);
 /// Where the file systems on these minors are mounted.
 type Places = fn(&[u32]) -> Vec<String>;
 
-/// What is held, or about to be.
-#[derive(Default, Serialize, Deserialize)]
-struct Note {
-    /// Resources, each with the minors of its devices.
-    resources: BTreeMap<String, Vec<u32>>,
+/// What is held of one resource, or about to be. A note is a list of these.
+#[derive(Serialize, Deserialize)]
+struct Noted {
+    name: String,
+    minors: Vec<u32>,
     /// Mount points.
     frozen: Vec<String>,
 }
@@ -75,14 +75,14 @@ impl Holds {
 
     /// Writes the dirty pages of file systems on these, so that the freeze has little to do.
     pub fn prepare(&self, held: &[Held], places: Places) -> Result<(), StepError> {
-        self.check(held)?;
-        let note = self.drbd.note_for(held.iter().map(|one| one.resource.as_str()))?;
+        self.check(held, false)?;
+        let note = self.drbd.note_for(held.iter().map(|one| &one.resource), places)?;
         let sync = |place: &String| {
             File::open(place)
                 .and_then(|dir| Ok(nix::unistd::syncfs(dir)?))
                 .map_err(|e| system_error(place, &e))
         };
-        places(&note.resources.into_values().flatten().collect::<Vec<_>>()).iter().try_for_each(sync)
+        note.iter().flat_map(|one| &one.frozen).try_for_each(sync)
     }
 
     /// Holds them for `limit_s` seconds at most.
@@ -102,7 +102,7 @@ impl Holds {
         thread::Builder::new().name("hold".to_owned()).spawn(watch).map_err(unstarted)?;
         let holder = Holder { held: held.to_vec(), order, said };
         holder.expect(HELD, Duration::from_secs(limit_s) + DEADLINE)?;
-        self.check(held)?;
+        self.check(held, true)?;
         self.holders().insert(round.clone(), holder);
         Ok(())
     }
@@ -130,11 +130,11 @@ impl Holds {
         };
         // If it is gone, it has said why.
         drop(holder.order.write_all(b"\n"));
-        holder.expect(BY_ORDER, DEADLINE).and_then(|()| self.check(&holder.held))
+        holder.expect(BY_ORDER, DEADLINE).and_then(|()| self.check(&holder.held, true))
     }
 
-    fn check(&self, held: &[Held]) -> Result<(), StepError> {
-        each(held, |one| one.check(&self.drbd.needed(&one.resource)?).map_err(refused))
+    fn check(&self, held: &[Held], begun: bool) -> Result<(), StepError> {
+        each(held, |one| one.check(&self.drbd.needed(&one.resource)?, begun).map_err(refused))
     }
 
     fn holders(&self) -> std::sync::MutexGuard<'_, BTreeMap<Round, Holder>> {
@@ -176,114 +176,115 @@ fn is_drained(proc_drbd: &str, minors: &[u32]) -> bool {
     minors.iter().all(is_idle)
 }
 
-impl Drbd {
-    /// `holdfast hold`: holds these resources until `order` has a line, or ends, or `limit` is over.
-    pub fn hold(
-        &self,
-        resources: &[String],
-        limit: Duration,
-        order: &mpsc::Receiver<()>,
-        places: Places,
-        say: impl Fn(&str),
-    ) -> io::Result<()> {
-        let until = Instant::now() + limit;
-        let path = Path::new(NOTES).join(std::process::id().to_string());
-        let mut note = self.note_for(resources.iter().map(String::as_str)).map_err(io::Error::other)?;
-        // From 9.3 on `suspend-io` freezes by itself, and a second freeze around it is never undone.
-        let freezes = self.version().is_some_and(|drbd| drbd < DrbdVersion { major: 9, minor: 3, patch: 0 });
-        note.frozen =
-            places(&note.resources.values().flatten().copied().filter(|_| freezes).collect::<Vec<_>>());
-        fs::create_dir_all(NOTES)?;
-        let (new, text) =
-            (Path::new(NOTES).with_extension(std::process::id().to_string()), serde_json::to_vec(&note)?);
-        let mut file = File::create(&new)?;
-        file.lock().and_then(|()| file.write_all(&text)).and_then(|()| fs::rename(&new, &path))?;
-        // Some file systems cannot be frozen, and one that somebody else has frozen is theirs to thaw.
-        note.frozen.retain(|place| self.fsfreeze("--freeze", place));
-        let late =
-            || format!("it took longer than {} s, so the I/O went on; see snapshot-pause", limit.as_secs());
-        let outcome = self
-            .suspend(&note, until)
-            .map_err(|error| if Instant::now() < until { error.text } else { late() })
-            .and_then(|()| {
-                say(HELD);
-                order.recv_timeout(until.saturating_duration_since(Instant::now())).map_err(|_| late())
-            });
-        // Whoever else resumes I/O ends the hold, too.
-        let outcome = outcome.and(
-            self.release(&note)
-                .then_some(())
-                .ok_or_else(|| "something else resumed the I/O, or a link was lost".to_owned()),
-        );
-        say(&outcome.err().unwrap_or_else(|| BY_ORDER.to_owned()).replace('\n', " "));
-        fs::remove_file(path)
-    }
+/// `holdfast hold`: holds these resources until `order` has a line, or ends, or `limit` is over.
+pub fn hold(
+    programs: Programs,
+    resources: &[String],
+    limit: Duration,
+    order: &mpsc::Receiver<()>,
+    places: Places,
+    say: impl Fn(&str),
+) -> io::Result<()> {
+    let (until, pid) = (Instant::now() + limit, std::process::id().to_string());
+    let (new, path) = (Path::new(NOTES).with_extension(&pid), Path::new(NOTES).join(&pid));
+    fs::create_dir_all(NOTES)?;
+    let file = Arc::new(File::create(&new)?);
+    file.lock()?;
+    // Its commands keep the lock: what they do when it is killed is undone after them.
+    let drbd = Drbd::new(Arc::new(programs.holding(Some(Arc::clone(&file)))));
+    // From 9.3 on `suspend-io` freezes by itself, and a second freeze around it is never undone.
+    let freezes = drbd.version().is_some_and(|drbd| drbd < DrbdVersion { major: 9, minor: 3, patch: 0 });
+    let mut note = drbd
+        .note_for(resources.iter(), if freezes { places } else { |_| Vec::new() })
+        .map_err(io::Error::other)?;
+    (&*file).write_all(&serde_json::to_vec(&note)?)?;
+    fs::rename(&new, &path)?;
+    let late =
+        || format!("it took longer than {} s, so the I/O went on; see snapshot-pause", limit.as_secs());
+    let suspended = each(&mut note, |one| drbd.suspend(one, until).inspect_err(|_| drop(drbd.release(one))));
+    let outcome =
+        suspended.map_err(|error| if Instant::now() < until { error.text } else { late() }).and_then(|()| {
+            say(HELD);
+            order.recv_timeout(until.saturating_duration_since(Instant::now())).map_err(|_| late())
+        });
+    let outcome = outcome.and(each(&mut note, |one| drbd.release(one)).map_err(|error| error.text));
+    say(&outcome.err().unwrap_or_else(|| BY_ORDER.to_owned()).replace('\n', " "));
+    fs::remove_file(path)
+}
 
-    fn note_for<'a>(&self, resources: impl Iterator<Item = &'a str>) -> Result<Note, StepError> {
-        let minors =
-            |name: &str| Ok((name.to_owned(), ResFile(&self.file(name)?).minors().into_values().collect()));
-        Ok(Note { resources: resources.map(minors).collect::<Result<_, StepError>>()?, frozen: Vec::new() })
+impl Drbd {
+    fn note_for<'a>(
+        &self,
+        resources: impl Iterator<Item = &'a String>,
+        places: Places,
+    ) -> Result<Vec<Noted>, StepError> {
+        let noted = |name: &String| {
+            let minors: Vec<_> = ResFile(&self.file(name)?).minors().into_values().collect();
+            Ok(Noted { name: name.clone(), frozen: places(&minors), minors })
+        };
+        resources.map(noted).collect()
     }
 
     fn fsfreeze(&self, how: &str, place: &str) -> bool {
         self.programs.optional("fsfreeze", FOR_EVER).is_some_and(|cmd| run(&cmd.args([how, place])).is_ok())
     }
 
-    fn suspend(&self, note: &Note, until: Instant) -> Result<(), StepError> {
-        each(note.resources.values(), |minors| {
-            let left = || {
-                until
-                    .checked_duration_since(Instant::now())
-                    .ok_or_else(|| refused("writes are still on their way"))
-            };
-            // The flag is the resource's. DRBD 9 returns when the writes of all its devices are done everywhere.
-            let first = minors.iter().take(1).map(u32::to_string);
-            call(&self.programs.cmd(Tool::Drbdsetup, left()?).arg("suspend-io").args(first))?;
-            while !self.is_9() && !is_drained(&self.proc_drbd().unwrap_or_default(), minors) {
-                sleep(left()?.min(DRAINED_EVERY));
-            }
-            Ok(())
-        })
-    }
-
-    /// Whether all of it was held until now. On 8.4 `resume-io` would also lift what fencing has frozen, past
-    /// the votes: so it waits until they have.
-    fn release(&self, note: &Note) -> bool {
-        let resumed = each(&note.resources, |(name, minors)| {
-            let mut was_held = true;
-            loop {
-                match self.look(name) {
-                    Ok(Some(found)) if !found.is_frozen_by("user") => {
-                        return Err(refused("it is not suspended"));
-                    }
-                    Ok(None) => return Err(refused("it is down")),
-                    Ok(Some(found)) if !found.is_frozen_by("fencing") => break,
-                    Err(_) if self.is_9() => break,
-                    Ok(Some(_)) | Err(_) => was_held = false,
-                }
-                sleep(FENCED_EVERY);
-            }
-            call(&self.drbdsetup().arg("resume-io").args(minors.iter().take(1).map(u32::to_string)))?;
-            was_held.then_some(()).ok_or_else(|| refused("it was fenced"))
-        });
-        note.frozen.iter().for_each(|place| _ = self.fsfreeze("--unfreeze", place));
-        resumed.is_ok()
-    }
-
-    fn recover(&self) {
-        for path in fs::read_dir(NOTES).into_iter().flatten().flatten().map(|entry| entry.path()) {
-            let Some(file) = File::open(&path).ok().filter(|file| file.try_lock().is_ok() && path.exists())
-            else {
-                continue;
-            };
-            let note: Note = serde_json::from_reader(&file).unwrap_or_default();
-            log::warn!(
-                "who held the I/O for a snapshot was killed: it goes on for {:?}",
-                note.resources.keys()
-            );
-            self.release(&note);
-            drop(fs::remove_file(path));
+    fn suspend(&self, one: &mut Noted, until: Instant) -> Result<(), StepError> {
+        // Some file systems cannot be frozen, and one that somebody else has frozen is theirs to thaw.
+        one.frozen.retain(|place| self.fsfreeze("--freeze", place));
+        let left = || {
+            until
+                .checked_duration_since(Instant::now())
+                .ok_or_else(|| refused("writes are still on their way"))
+        };
+        // The flag is the resource's. DRBD 9 returns when the writes of all its devices are done everywhere.
+        let first = one.minors.iter().take(1).map(u32::to_string);
+        call(&self.programs.cmd(Tool::Drbdsetup, left()?).arg("suspend-io").args(first))?;
+        while !self.is_9() && !is_drained(&self.proc_drbd().unwrap_or_default(), &one.minors) {
+            sleep(left()?.min(DRAINED_EVERY));
         }
+        Ok(())
+    }
+
+    /// Resumes and thaws. Refused, after that, if it was not held until now.
+    fn release(&self, one: &mut Noted) -> Result<(), StepError> {
+        let resumed = self.resume(one);
+        std::mem::take(&mut one.frozen).iter().for_each(|place| _ = self.fsfreeze("--unfreeze", place));
+        resumed
+    }
+
+    /// On 8.4 `resume-io` would also lift what fencing has frozen, past the votes: so it waits until they have.
+    fn resume(&self, Noted { name, minors, .. }: &Noted) -> Result<(), StepError> {
+        let mut outcome = Ok(());
+        loop {
+            match self.look(name) {
+                Ok(found) if !found.as_ref().is_some_and(|found| found.is_frozen_by("user")) => {
+                    return Err(refused(format!("something else has resumed the I/O of {name}")));
+                }
+                Ok(Some(found)) if !found.is_frozen_by("fencing") => break,
+                Err(_) if self.is_9() => break,
+                Ok(_) | Err(_) => outcome = Err(refused(format!("{name} lost its link"))),
+            }
+            sleep(FENCED_EVERY);
+        }
+        call(&self.drbdsetup().arg("resume-io").args(minors.iter().take(1).map(u32::to_string))).and(outcome)
+    }
+
+    /// Waits for each note until it is removed, or its lock is free.
+    fn recover(&self) {
+        let paths = fs::read_dir(NOTES).into_iter().flatten().flatten().map(|entry| entry.path());
+        drop(each(paths, |path| {
+            let Some(file) = File::open(&path).ok().filter(|file| file.lock().is_ok() && path.exists())
+            else {
+                return Ok(());
+            };
+            let mut note: Vec<Noted> = serde_json::from_reader(&file).unwrap_or_default();
+            note.iter().for_each(|one| {
+                log::warn!("who held the I/O of {} for a snapshot was killed: it goes on", one.name)
+            });
+            drop(each(&mut note, |one| self.release(one)));
+            fs::remove_file(&path).map_err(|error| system_error(NOTES, &error))
+        }));
     }
 }
 

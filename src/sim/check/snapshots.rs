@@ -15,7 +15,7 @@ use crate::{
 
 impl World {
     /// What the LVs of a snapshot hold, on the boxes that are said to have it.
-    fn contents_of(&self, snapshot: &Snapshot) -> BTreeSet<Version> {
+    pub(in crate::sim) fn contents_of(&self, snapshot: &Snapshot) -> BTreeSet<Version> {
         let lvs = snapshot.on.iter().filter_map(|(on, pool)| {
             self.boxes[self.find(on.as_str())?].storage.named(pool, &snapshot.lv_name(0))
         });

@@ -7,7 +7,7 @@ use crate::{
     core::{
         leader::snapshots::is_going_back,
         model::{
-            intent::{Change, Checking, Cluster, DiskWish, Member, Pool, Record, Stamp, Volume},
+            intent::{Change, Checking, Cluster, DiskWish, Member, Pool, PoolKind, Record, Stamp, Volume},
             refusal::{Errno, Refusal},
             wish::{Request, SnapWish, VolumeChange, Wish},
         },
@@ -93,6 +93,7 @@ impl Checker {
                                 == Volume {
                                     id: new.id.clone(),
                                     was: new.was.clone(),
+                                    secret: new.secret.clone(),
                                     back: new.back.clone(),
                                     ..old.clone()
                                 }
@@ -116,8 +117,11 @@ impl Checker {
                 }
                 Some(_) | None => new.wipe.is_none() && new.adopt.is_none() && new.pool.is_some(),
             },
-            // It was there for longer, or one of its copies is gone.
-            Change::Put(Record::Trash(new)) => tip.contains_key(&Record::Trash(new.clone()).key()),
+            // It was there for longer, or one of its copies is gone; or it is what a volume had before it went back.
+            Change::Put(Record::Trash(new)) => {
+                let goes_back = matches!(tip.get(&format!("volume/{}", new.volume.name)), Some(Record::Volume(v)) if is_going_back(v));
+                goes_back || tip.contains_key(&Record::Trash(new.clone()).key())
+            }
             Change::Put(Record::Pool(new)) => {
                 matches!(tip.get(&format!("pool/{}", new.name)), Some(Record::Pool(old)) if *new == Pool { filled: new.filled.clone(), ..old.clone() })
             }
@@ -316,6 +320,7 @@ fn explains(wish: &Wish, id: &str, change: &Change) -> bool {
         (Wish::SetLabels(name, labels), Change::Put(Record::Member(m))) => {
             (&m.name, &m.labels) == (name, labels)
         }
+        (Wish::Bring(..), Change::Put(Record::Pool(p))) if p.kind == PoolKind::Thin => true,
         (Wish::Bring(_, _, records), Change::Put(record)) if records.contains(record) => true,
         (Wish::SetAddress(name, address), Change::Put(Record::Member(m))) => {
             (&m.name, &m.address) == (name, address)

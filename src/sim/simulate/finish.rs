@@ -15,6 +15,7 @@ use crate::{
     },
     sim::{
         check::{assignments, kept, knows_votes},
+        command::Verb,
         drbd::BoxId,
         machine::Machine,
         net::pair,
@@ -44,6 +45,7 @@ pub fn finish(session: &mut Session) {
     if world.check.forked {
         clear_away(world);
     }
+    end_schedules(world);
     let is_quiet = world.run_until_quiet(QUIET_WITHIN_MS);
     if !is_quiet || remove_strange_lvs(world) && !world.run_until_quiet(QUIET_WITHIN_MS) {
         let is_split =
@@ -78,6 +80,18 @@ pub fn finish(session: &mut Session) {
     nothing_is_left(world);
     world.check_snapshots_are_at_rest();
     restarts_change_nothing(world);
+}
+
+/// A cluster that takes a snapshot each minute is never at rest.
+fn end_schedules(world: &mut World) {
+    let intent = Intent::from_records(world.check.durable.under("group/").map(|(_, record)| record.clone()));
+    for group in intent.groups.values().filter(|group| group.schedule.every_s > 0) {
+        let path = format!("groups/{}/snapshot-every", group.name);
+        world.run_until_quiet(QUIET_WITHIN_MS);
+        let Some(leader) = world.leader() else { return };
+        drop(world.ask(leader, &Verb::Write(path, "never".to_owned())));
+        world.run(ANSWERED_WITHIN_MS);
+    }
 }
 
 /// Resources of which a kernel found two copies that each have a generation of their own.
@@ -258,6 +272,9 @@ fn everything_is_there(world: &mut World) {
     for a in assignments(&world.check.durable) {
         if intent.volume_of(a).is_some_and(|volume| intent.options_of(volume) != a.options) {
             wrong.push((11, format!("{} has not the options that were asked for", a.resource)));
+        }
+        if a.from.is_some() && intent.source_of(a).is_none_or(|source| world.contents_of(source).is_empty()) {
+            continue; // its snapshot was lost before a copy was made: `health` says so
         }
         let good: Vec<_> = world
             .replicas(&a.id)

@@ -14,7 +14,7 @@ use crate::core::{
     },
     model::{
         hex,
-        intent::{Assignment, Change, Cluster, Duty, Intent, Member, Record, Txn, Volume},
+        intent::{Assignment, Change, Cluster, Duty, Intent, Member, Pool, PoolKind, Record, Txn, Volume},
         labels::Labels,
         names::BoxName,
         numbers::Numbers,
@@ -443,6 +443,13 @@ pub(super) fn bring(
         };
         if is_new {
             take(&mut tip, record.clone());
+        }
+        // Only a box with a copy in it can tell that a pool is thin; a rebuild has found the names of those.
+        if let Record::Pool(Pool { name, kind: PoolKind::Thin, .. }) = record
+            && let Some(known) = tip.pools.get(name).filter(|known| known.kind == PoolKind::Lvm).cloned()
+            && intent.members.contains_key(&member.name)
+        {
+            take(&mut tip, Record::Pool(Pool { kind: PoolKind::Thin, ..known }));
         }
     }
     let theirs = Intent::from_records(records.iter().cloned());

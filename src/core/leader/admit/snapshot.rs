@@ -10,13 +10,16 @@ use crate::core::{
         snapshots::{Begin, begin, is_going_back, keep, remove},
     },
     model::{
-        date::utc,
-        intent::{Back, Change, Intent, Pool, PoolKind, Record, Round, Snapshot, SnapshotState, Txn, Volume},
+        date::stamp,
+        intent::{
+            Assignment, Back, Change, Intent, Pool, PoolKind, Record, Round, Snapshot, SnapshotState, Txn,
+            Volume,
+        },
         names::{BoxName, PoolName, SnapshotName, VolumeName},
         refusal::{Errno, Refusal},
         wish::{Request, SnapWish, Whose},
     },
-    world::{World, usage::opener},
+    world::{World, snapshots::lvs_on, usage::opener},
 };
 
 /// So many volumes are held at one instant at most: each takes its part of the pause.
@@ -32,6 +35,16 @@ pub(super) fn decide(
     let Some(round) = Round::parse(request.id_digits()) else {
         return refuse(Errno::Invalid, "the request carries no id");
     };
+    // The box where it was written has asked those that it hears; an older one could not read the records.
+    let is_first = intent.snapshots.is_empty() && !intent.pools.keys().any(|pool| intent.is_thin(pool));
+    if let Some(on) = intent.members.keys().find(|on| is_first && !world.reports.contains_key(*on)) {
+        return refuse(
+            Errno::Busy,
+            format!(
+                "whether the holdfast on {on} knows thin pools and snapshots cannot be told: bring {on} back first"
+            ),
+        );
+    }
     match wish {
         SnapWish::SetKind(name, kind) => set_kind(world, name, *kind),
         SnapWish::SetOvercommit(name, percent) => match find_pool(intent, name)? {
@@ -75,10 +88,16 @@ pub(super) fn decide(
         }
         SnapWish::SetFrom(name, Some((of, snapshot))) => {
             let (volume, snapshot) = (find_volume(intent, name)?, find_ready(intent, of, snapshot)?);
-            let is_source = |a| intent.source_of(a) == Some(snapshot);
             let is_aim = matches!(volume.back.as_deref(), Some(Back::Waits { to, .. }) if name == of && *to == snapshot.round);
-            if is_aim || intent.assignments.get(&volume.id).is_some_and(is_source) {
+            let unborn = intent.assignments.get(&volume.id).and_then(|a| Some((a, intent.source_of(a)?)));
+            let goes_on = |a: &Assignment| a.replicas().all(|on| lvs_on(world, snapshot, on).is_some());
+            if is_aim || unborn.is_some_and(|(a, source)| source == snapshot && goes_on(a)) {
                 Ok(Txn::new())
+            } else if unborn.is_some_and(|(_, source)| source.of == snapshot.of) {
+                // It waits for a box or a disk that may never be back, and has nothing that could be lost.
+                let drbd = check_replicas(world, me, intent.replicas_of(volume))?;
+                clones::replace(world, volume, snapshot, &round, request.at_s, drbd)
+                    .map_err(|why| Refusal::new(Errno::Busy, why))
             } else if name == of {
                 go_back(world, me, volume, snapshot, &round, request.at_s)
             } else {
@@ -126,8 +145,11 @@ fn set_kind(world: &World<'_>, name: &PoolName, kind: PoolKind) -> Result<Txn, R
     let legs = all.flat_map(|a| a.legs.values()).chain(intent.removals.values().map(|removal| &removal.leg));
     let mut pools =
         legs.filter_map(|leg| leg.pool.as_ref()).chain(intent.snapshots.values().flat_map(|s| s.on.values()));
-    let mut vgs = world.reports.values().filter_map(|report| report.vgs.known()?.get(name));
-    if old.kind != kind && (pools.any(|pool| pool == name) || vgs.any(|vg| !vg.lvs.is_empty())) {
+    let vgs = world.reports.values().filter_map(|report| report.vgs.known()?.get(name));
+    let vgs: Vec<_> = vgs.filter(|vg| !vg.lvs.is_empty()).collect();
+    // `holdfast rebuild` on a box without a copy in it could not tell.
+    let is_so = kind == PoolKind::Thin && !vgs.is_empty() && vgs.iter().all(|vg| vg.thin.is_some());
+    if old.kind != kind && !is_so && (pools.any(|pool| pool == name) || !vgs.is_empty()) {
         let kind = kind.as_str();
         return refuse(
             Errno::Busy,
@@ -154,10 +176,11 @@ fn check_unused(intent: &Intent, volume: &Volume, snapshot: &Snapshot) -> Result
     }
 }
 
-/// The snapshots that have failed go with their volume; others have to be removed first.
+/// The snapshots that have failed go with their volume, and so does a single one of a schedule, which would
+/// make the next at once. Others have to be removed first.
 pub(super) fn remove_with(intent: &Intent, volume: &Volume) -> Result<Txn, Refusal> {
     let (name, kept) = (&volume.name, intent.snapshots_of(volume).filter(|s| s.is_kept()));
-    if kept.clone().next().is_none() {
+    if kept.clone().count() <= 1 && kept.clone().all(|s| s.scheduled && intent.user_of(volume, s).is_none()) {
         return Ok(intent.snapshots_of(volume).map(remove).collect());
     }
     let some = words(kept.take(3).map(|s| &s.name));
@@ -256,7 +279,7 @@ fn go_back(
         return cannot(Errno::Busy, format!("it is in use on {on}; unmount it there{role}"));
     }
     clones::assignment(world, old, to, Some(a), check_replicas(world, me, intent.replicas_of(old))?)?;
-    let names = (at_s..).map(|at_s| format!("undo-{}", utc(at_s).replace(['-', ':'], "")));
+    let names = (at_s..).map(|at_s| format!("undo-{}", stamp(at_s)));
     let free = names.take(300).find(|name| intent.snapshot(old, name).is_none()).unwrap_or_default();
     let undo = begin(world, old, &Begin { name: &SnapshotName::new(free)?, round, at_s })?;
     let back = Some(Back::Waits { to: to.round.clone(), after: round.clone() }.into());

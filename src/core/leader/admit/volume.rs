@@ -8,7 +8,7 @@ use crate::core::{
     leader::{assign::assign_volume, place::replicas_max, trash},
     model::{
         drbd::DrbdVersion,
-        intent::{Change, Intent, Place, Record, Txn, Volume},
+        intent::{Assignment, Change, Intent, Place, Record, Txn, Volume},
         labels::Spread,
         names::{BoxName, GroupName, VolumeId, VolumeName},
         numbers::DEVICES_MAX,
@@ -203,6 +203,8 @@ pub(super) fn change(
     check_zones(intent, old, &new)?;
     check_place(intent, old, &new, built)?;
     if let Some(a) = built {
+        // A clone grows only once it is made, and needs the room all the same.
+        let a = &Assignment { from: None, ..a.clone() };
         let mut later = a.clone();
         later.grow_to(&new);
         if &later != a {
