@@ -11,10 +11,10 @@ use std::{collections::BTreeMap, sync::Arc};
 use crate::{
     core::{
         model::{
-            disk::Disk,
+            disk::{Disk, PvOf},
             names::{DiskIdent, DiskName, PoolName},
-            report::{Known, Source},
-            step::{LvFrom, SnapStep, Step, StepError},
+            report::{Known, Source, Vg},
+            step::{LvFrom, SnapStep, Step, StepError, Take},
         },
         node::Facts,
     },
@@ -24,7 +24,8 @@ use crate::{
         lvm::Lvm,
         mounts,
         run::Programs,
-        udev::{self, Disks},
+        udev::{self, Disks, PvPools},
+        zfs::{self, Zfs},
     },
 };
 
@@ -40,6 +41,7 @@ pub trait Host: Send + Sync {
 /// This machine.
 pub struct RealHost {
     lvm: Lvm,
+    zfs: Zfs,
     drbd: Drbd,
     holds: Holds,
     disks: Disks,
@@ -50,6 +52,7 @@ impl RealHost {
     pub fn new(programs: Arc<Programs>) -> Self {
         Self {
             lvm: Lvm::new(Arc::clone(&programs)),
+            zfs: Zfs::new(Arc::clone(&programs)),
             drbd: Drbd::new(Arc::clone(&programs)),
             holds: Holds::new(Arc::clone(&programs)),
             disks: Disks::new(programs),
@@ -74,20 +77,80 @@ impl RealHost {
             SnapStep::FitThin(pool) => self.lvm.fit_thin(pool),
             SnapStep::RemoveThin(pool) => self.lvm.remove_thin(pool),
             SnapStep::Prepare { held, takes, .. } => {
-                self.lvm.prepare_snapshots(takes).and_then(|()| self.holds.prepare(held, mounts::places))
+                let (zvols, lvs): (Vec<_>, Vec<_>) = takes.iter().partition(|take| zfs::has(&take.lv.pool));
+                self.lvm.prepare_snapshots(&lvs)?;
+                self.holds.prepare(held, mounts::places)?;
+                zvols.into_iter().try_for_each(|take| self.zfs.prepare_snapshot(take))
             }
             SnapStep::Hold { round, held, limit_s } => self.holds.hold(round, held, *limit_s),
             SnapStep::Take { round, takes, .. } => {
-                self.holds.within(round, || takes.iter().try_for_each(|take| self.lvm.take_snapshot(take)))
+                let take = |take: &Take| match zfs::has(&take.lv.pool) {
+                    true => self.zfs.take_snapshot(take),
+                    false => self.lvm.take_snapshot(take),
+                };
+                self.holds.within(round, || takes.iter().try_for_each(take))
             }
             SnapStep::LetGo { round, all_taken } => self.holds.let_go(round, *all_taken),
+            SnapStep::Activate(lv) if zfs::has(&lv.pool) => self.zfs.activate(&lv.pool, &lv.name),
+            SnapStep::Remove(lv) if zfs::has(&lv.pool) => self.zfs.remove_snapshot(lv),
             SnapStep::Activate(lv) => self.lvm.activate_snapshot(lv),
             SnapStep::Remove(lv) => self.lvm.remove_snapshot(lv),
         }
     }
 
+    /// The steps that are ZFS's on this box.
+    #[allow(clippy::wildcard_enum_match_arm)] // the others are the same for all pools
+    fn on_zfs(&self, step: &Step) -> Option<Result<(), StepError>> {
+        Some(match step {
+            Step::ClaimDisk { pool, device, ident, zpool: true } => {
+                self.zfs.claim(pool, device, || self.disks.must_be_blank(device, ident))
+            }
+            Step::EmptyDisk { pool, device, ident } | Step::ReleaseDisk { pool, device, ident }
+                if zfs::has(pool) =>
+            {
+                let released = self.zfs.release(pool, device, || udev::one(device, ident).map(drop));
+                released.and_then(|released| if released { self.disks.clean(device, ident) } else { Ok(()) })
+            }
+            Step::CreateLv { lv, volume, size, from } if zfs::has(&lv.pool) => {
+                let of = if let LvFrom::Snapshot(of) = from { Some(of) } else { None };
+                self.zfs.create(lv, volume, *size, of)
+            }
+            Step::CreateMd { lv, minor } if zfs::has(&lv.pool) => {
+                self.zfs.make_md(lv, |device| self.drbd.create_md(*minor, device))
+            }
+            Step::GrowLv { lv, size } if zfs::has(&lv.pool) => self.zfs.grow(lv, *size),
+            Step::ActivateLv { lv } | Step::RefreshLv { lv } if zfs::has(&lv.pool) => {
+                self.zfs.activate(&lv.pool, &lv.name)
+            }
+            Step::RelabelLv { lv, name, id } if zfs::has(&lv.pool) => self.zfs.relabel(lv, name, id),
+            Step::RemoveLv { lv } if zfs::has(&lv.pool) => self.zfs.remove(lv),
+            _ => return None,
+        })
+    }
+
+    fn vgs(&self) -> Known<BTreeMap<PoolName, Vg>> {
+        match (self.lvm.vgs(), self.zfs.vgs()) {
+            (Known::Unknown(why), _) | (_, Err(StepError { text: why, .. })) => Known::Unknown(why),
+            (Known::Known(groups), Ok(zpools)) => match zpools.keys().find(|pool| groups.contains_key(*pool))
+            {
+                Some(pool) => Known::Unknown(format!(
+                    "a volume group and a zpool are both called holdfast-{pool}: vgrename the one, or zpool export the other"
+                )),
+                None => Known::Known(groups.into_iter().chain(zpools).collect()),
+            },
+        }
+    }
+
+    fn pools_by_device(&self, some_pv: bool) -> Result<PvPools, StepError> {
+        let mut all = if some_pv { self.lvm.pools_by_device()? } else { PvPools::new() };
+        for (pool, vg) in self.zfs.vgs()? {
+            all.extend(vg.pvs.into_keys().map(|device| (device, PvOf::Pool(pool.clone()))));
+        }
+        Ok(all)
+    }
+
     fn look_at_disks(&self) -> Known<BTreeMap<DiskName, Disk>> {
-        let mut disks = self.disks.look(|| self.lvm.pools_by_device());
+        let mut disks = self.disks.look(|some_pv| self.pools_by_device(some_pv));
         if let Known::Known(disks) = &mut disks {
             let hides = |disk: &Disk| self.lvm.hides(&disk.device, &disk.ident).map_err(|error| error.text);
             disks.values_mut().for_each(|disk| disk.mind_hidden(hides));
@@ -105,7 +168,7 @@ impl Host for RealHost {
     fn observe(&self, source: Source) -> Facts {
         match source {
             Source::Disks => Facts::Disks(self.look_at_disks()),
-            Source::Vgs => Facts::Vgs(self.lvm.vgs()),
+            Source::Vgs => Facts::Vgs(self.vgs()),
             Source::Conf => Facts::Conf(self.drbd.conf()),
             Source::Counters => Facts::Counters(self.drbd.counters()),
             Source::Links => Facts::Links(self.drbd.met()),
@@ -115,8 +178,11 @@ impl Host for RealHost {
     }
 
     fn apply(&self, step: &Step) -> Result<(), StepError> {
+        if let Some(taken) = self.on_zfs(step) {
+            return taken;
+        }
         match step {
-            Step::ClaimDisk { pool, device, ident } => self.claim(pool, device, ident),
+            Step::ClaimDisk { pool, device, ident, .. } => self.claim(pool, device, ident),
             Step::TakeBack { pool, device, ident } => {
                 self.lvm.take_back(pool, device, || self.disks.clean(device, ident))
             }
@@ -132,7 +198,7 @@ impl Host for RealHost {
             }
             Step::RepairVg { pool } => self.lvm.repair(pool),
             Step::WipeDisk { device, ident, foreign } => {
-                self.disks.wipe(device, ident, foreign, || self.lvm.pools_by_device())
+                self.disks.wipe(device, ident, foreign, || self.pools_by_device(true))
             }
             Step::CreateLv { lv, volume, size, from } => match from {
                 LvFrom::Disks(pv) => self.lvm.create(lv, volume, *size, pv.as_deref()),

@@ -35,6 +35,18 @@ fn every_step_keeps_its_promises_alone() {
 }
 
 #[test]
+#[ignore = "needs blank disks in a box"]
+fn a_thin_pool_keeps_its_promises() {
+    contract::thin(&RealBench::new(), false);
+}
+
+#[test]
+#[ignore = "needs blank disks in a box with ZFS"]
+fn a_zpool_keeps_its_promises() {
+    contract::thin(&RealBench::new(), true);
+}
+
+#[test]
 #[ignore = "needs blank disks in two or three boxes"]
 fn every_step_keeps_its_promises_together() {
     contract::together(&RealBench::new());

@@ -259,6 +259,9 @@ fn alone(drbd: DrbdVersion) {
     for zeroes in [false, true] {
         contract::alone(&benches(1, drbd, zeroes)[0]);
     }
+    for zpool in [false, true] {
+        contract::thin(&benches(1, drbd, false)[0], zpool);
+    }
 }
 
 fn together(drbd: DrbdVersion) {

@@ -29,10 +29,10 @@ const FORBIDDEN: [(&str, &str); 18] = [
 ];
 
 /// Edges may use these of each other.
-const SHARED_EDGES: [&str; 2] = ["run", "outcome"];
+const SHARED_EDGES: [&str; 3] = ["run", "outcome", "tags"];
 /// Besides, these edges (first) stand on these others: parts of the same neighbour, and the meta resource,
 /// which is DRBD with a file system on it.
-const EDGES_ON_EDGES: [(&str, &str); 7] = [
+const EDGES_ON_EDGES: [(&str, &str); 8] = [
     ("drbd", "drbd_events"),
     ("lvm", "lvm_report"),
     ("lvm", "zero"),
@@ -40,6 +40,7 @@ const EDGES_ON_EDGES: [(&str, &str); 7] = [
     ("meta", "drbd"),
     ("udev", "blkid"),
     ("udev", "zero"),
+    ("zfs", "blkid"),
 ];
 
 pub fn sources(dir: &Path) -> Vec<PathBuf> {

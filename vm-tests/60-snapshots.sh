@@ -77,4 +77,4 @@ must_fail box 1 "rmdir $V/db"
 must box 1 "rmdir $V/*/snapshots/*"
 for volume in db test copy; do remove_volume 1 $volume; done
 must box 1 "rmdir /cluster/trash/*"
-until_box 2 120 "[ -z \"\$(lvs --noheadings holdfast-fast)\" ]"
+nothing_is_left 2

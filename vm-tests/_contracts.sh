@@ -45,13 +45,14 @@ for ((number = 1; number <= together; number++)); do
     pids+=($!)
 done
 (
-    for test in alone the_stores_place looking_is_not_heard; do contract $alone $test || exit 1; done
+    for test in alone a_thin_pool ${ZFS_MODULES:+a_zpool} the_stores_place looking_is_not_heard; do contract $alone $test || exit 1; done
 ) &
 pids+=($!)
 for pid in "${pids[@]}"; do wait "$pid" || failed=1; done
 [ -z "${failed:-}" ] || fail "a promise was not kept"
 for ((number = 1; number <= together; number++)); do box $number "grep -- '-- .*kept,' /root/together.log"; done
-box $alone "grep -h -- '-- .*kept,' /root/alone.log"
+box $alone "cat /root/alone.log /root/a_*pool.log | grep -- '-- .*kept,'"
+[ -n "${ZFS_MODULES:-}" ] || say "skipped: those of a zpool (ZFS_MODULES=DIR)"
 # What the steps' programs said there, refusals and all.
 contract $alone what_steps_said_is_understood
 

@@ -128,6 +128,7 @@ cluster_fits() {
     [ "$(grep -c '^box[0-9]* *on ' <<<"$status")" = "$boxes" ] || return 1
     grep -q '^nothing is cut' <<<"$status" || return 1
     [ "$(generation)" = "$wanted" ] || return 1
+    [ -z "${ZFS_MODULES:-}" ] || box 1 "[ -e /dev/zfs ]" || return 1
     # Each box begins with one disk; a script before may have plugged in more.
     [ "$(box 1 'grep -lx claimed /cluster/nodes/*/disks/*/state | wc -l')" = "$boxes" ] || return 1
     for ((number = 1; number <= boxes; number++)); do

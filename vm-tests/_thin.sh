@@ -1,11 +1,11 @@
 # Helpers for the scripts about thin pools and snapshots; after _lib.sh.
 # shellcheck shell=bash
 
-# thin_pool SIZE: pool fast is thin, and has a disk of that size in each of three boxes.
+# thin_pool SIZE: pool fast is thin, or of kind KIND, and has a disk of that size in each of three boxes.
 thin_pool() {
     # An emulated box takes seconds for each program.
     must box 1 "echo 60s >/cluster/snapshot-pause && echo none >/cluster/pools/main/claim"
-    must box 1 "mkdir /cluster/pools/fast && cd /cluster/pools/fast && echo thin >kind && echo blank >claim"
+    must box 1 "mkdir /cluster/pools/fast && cd /cluster/pools/fast && echo ${KIND:-thin} >kind && echo blank >claim"
     for number in 1 2 3; do must "$LAB" add-disk box$number "$1" --serial fast$number; done
     until_box 1 90 "[ \$(ls -d /cluster/nodes/*/pools/fast | wc -l) = 3 ]"
 }
@@ -34,5 +34,16 @@ snapshot_sum() {
 
 # mapped N VOLUME: so many percent of its thin copy on box N take room.
 mapped() {
-    box "$1" "lvs --noheadings -o data_percent holdfast-fast/$2.0 | tr -d ' ' | cut -d . -f 1"
+    case ${KIND:-thin} in
+    thin) box "$1" "lvs --noheadings -o data_percent holdfast-fast/$2.0 | tr -d ' ' | cut -d . -f 1" ;;
+    zfs) box "$1" "zpool sync; echo \$((100 * \$(zfs list -Hpo refer,volsize \$(readlink /dev/holdfast-fast/$2.0 | cut -d / -f 4-) | tr '\t' /)))" ;;
+    esac
+}
+
+# nothing_is_left N: in pool fast on that box.
+nothing_is_left() {
+    case ${KIND:-thin} in
+    thin) until_box "$1" 120 "[ -z \"\$(lvs --noheadings holdfast-fast)\" ]" ;;
+    zfs) until_box "$1" 120 "[ \"\$(zfs list -Ht all -o name)\" = holdfast-fast ]" ;;
+    esac
 }

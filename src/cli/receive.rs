@@ -80,7 +80,7 @@ impl Target<'_> {
         let of_group = || read(&self.mount.join("groups").join(read(&self.path("group"))?).join("pool"));
         let pool =
             Some(read(&self.path("pool"))?).filter(|pool| pool != "default").map_or_else(of_group, Ok)?;
-        Ok(read(&self.mount.join("pools").join(pool).join("kind"))? == "thin")
+        Ok(read(&self.mount.join("pools").join(pool).join("kind"))? != "lvm")
     }
 
     /// Takes a snapshot, and waits for it.

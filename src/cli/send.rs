@@ -17,6 +17,7 @@ use crate::{
         lvm::Lvm,
         run::Programs,
         stream::{Head, Named, Writer},
+        zfs::Zfs,
     },
 };
 
@@ -64,7 +65,7 @@ impl Source {
 
     /// Writes a stream of it: whole, or what differs from `old`. How many chunks are in that.
     fn send(&self, old: Option<&Self>, to: impl Write) -> io::Result<u64> {
-        let lvm = Lvm::new(Arc::new(Programs::resolve().map_err(io::Error::other)?));
+        let programs = Arc::new(Programs::resolve().map_err(io::Error::other)?);
         let devices = self.devices.iter().map(|(nr, device)| (*nr, device.length)).collect();
         let head = Head { snapshot: self.named.clone(), since: old.map(|old| old.named.clone()), devices };
         let mut writer = Writer::begin(to, &head)?;
@@ -72,7 +73,7 @@ impl Source {
             let old = old
                 .map(|old| old.devices.get(nr).ok_or_else(|| io::Error::other("the two have other devices")));
             let old = old.transpose()?;
-            for range in new.ranges(&lvm, old) {
+            for range in new.ranges(&programs, old) {
                 writer.changes(*nr, range, &new.file, old.map(|old| (&old.file, old.length)))?;
             }
         }
@@ -89,11 +90,14 @@ impl Source {
 }
 
 impl Device {
-    /// Where it may differ from the one before: by the thin pool's word, or else anywhere.
-    fn ranges(&self, lvm: &Lvm, old: Option<&Self>) -> Vec<Range<u64>> {
+    /// Where it may differ from the one before: by its pool's word, or else anywhere.
+    fn ranges(&self, programs: &Arc<Programs>, old: Option<&Self>) -> Vec<Range<u64>> {
         // From the old one's end on that had DRBD's metadata, or nothing.
         let shared = old.map_or(self.length, |old| old.length.min(self.length)) / CHUNK_BYTES * CHUNK_BYTES;
-        let changed = lvm.changed(&self.path, old.map(|old| old.path.as_path())).unwrap_or_else(|why| {
+        let since = old.map(|old| old.path.as_path());
+        let changed = Zfs::new(Arc::clone(programs)).changed(&self.path, since);
+        let changed = changed.unwrap_or_else(|| Lvm::new(Arc::clone(programs)).changed(&self.path, since));
+        let changed = changed.unwrap_or_else(|why| {
             drop(writeln!(io::stderr(), "holdfast: all of {} is read: {why}", self.path.display()));
             Vec::from_iter(Some(0..shared))
         });

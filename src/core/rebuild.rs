@@ -316,11 +316,8 @@ fn pools_and_disks(seen: &Seen, assignments: &[Assignment]) -> Result<Vec<Record
     let named = legs().filter_map(|leg| leg.pool.clone());
     let pools: BTreeSet<PoolName> = named.chain(seen.vgs.keys().cloned()).collect();
     let pool = |name: &PoolName| {
-        let is_thin = seen.vgs.get(name).is_some_and(|vg| vg.thin.is_some());
-        Record::Pool(Pool {
-            kind: if is_thin { PoolKind::Thin } else { PoolKind::Lvm },
-            ..Pool::new(name.clone())
-        })
+        let kind = seen.vgs.get(name).map_or(PoolKind::Lvm, Vg::kind);
+        Record::Pool(Pool { kind, ..Pool::new(name.clone()) })
     };
     let mut records: Vec<Record> = pools.iter().map(pool).collect();
     if let Some(pool) = default_pool(seen, assignments) {

@@ -29,6 +29,7 @@ use super::{
     lvm_report::{self, Kind, VgReport},
     outcome::{refused, step_error, system_error},
     run::{Cmd, Output, Programs, Tool, run},
+    tags::{self, FRESH, ID, OURS, ZEROED},
     zero,
 };
 use crate::core::model::{
@@ -46,14 +47,6 @@ const DEADLINE: Duration = Duration::from_secs(120);
 const TOGETHER: Duration = Duration::from_millis(100);
 /// For so long an LV that lvcreate has made is not asked about: the next step of its job begins at once.
 const JUST_NOW: Duration = Duration::from_secs(1);
-/// The tag of every volume group of ours.
-const VG_TAG: &str = "holdfast";
-const VOLUME: &str = "holdfast.volume=";
-const ID: &str = "holdfast.id=";
-const DEVICE: &str = "holdfast.device=";
-const GENERATION: &str = "holdfast.generation=";
-const FRESH: &str = "holdfast.fresh";
-const ZEROED: &str = "holdfast.zeroed";
 
 pub(crate) type Report = Result<Arc<VgReport>, StepError>;
 /// By device: the group that it is to be in, and which disk it is.
@@ -173,7 +166,7 @@ impl Lvm {
             None => {
                 check(device, ident)?;
                 self.clear_away(&vg)?;
-                take(&["vgcreate", "--addtag", VG_TAG], &[(device, ident)])
+                take(&["vgcreate", "--addtag", OURS], &[(device, ident)])
             }
             Some(found) if pool_of(found).is_none() => Err(foreign(&vg)),
             Some(found) if found.pvs.iter().any(|pv| pv.device == device) => Ok(()),
@@ -261,7 +254,7 @@ impl Lvm {
         }
         check()?;
         // In this order: a group with the pool's name and without the tag would be in the way.
-        self.lvm("vgchange").args(["--addtag", VG_TAG, group]).run()?;
+        self.lvm("vgchange").args(["--addtag", OURS, group]).run()?;
         self.lvm("vgrename").args([group, &vg]).run()
     }
 
@@ -276,7 +269,7 @@ impl Lvm {
         // Neither zeroing nor wiping by lvcreate: create_md overwrites both ends, and more where that is
         // cheap.
         let mut cmd = self.lvm("lvcreate").args(["-y", "-Wn", "-Zn", "-n", &lv.name, "-L", &size_arg(size)]);
-        for tag in tags(lv).iter().chain([&format!("{VOLUME}{volume}"), &FRESH.to_owned()]) {
+        for tag in &tags::of_new(lv, volume) {
             cmd = cmd.args(["--addtag", tag]);
         }
         let result = cmd.arg(&vg).args(pv.iter().copied()).run();
@@ -624,10 +617,7 @@ fn find_in<'r>(report: &'r VgReport, lv: &LvRef) -> Result<&'r lvm_report::Lv, S
     }
     let found = group.lvs.iter().find(|found| found.name == lv.name);
     let found = found.ok_or_else(|| gone(format!("there is no LV {}", full_name(lv))))?;
-    match tags(lv).iter().find(|tag| !found.tags.contains(*tag)) {
-        Some(tag) => Err(refused(format!("LV {} has no tag {tag}: left alone", full_name(lv)))),
-        None => Ok(found),
-    }
+    tags::check(&found.tags, lv, &format!("LV {}", full_name(lv))).map(|()| found)
 }
 
 fn size_arg(size: Size) -> String {
@@ -639,7 +629,7 @@ fn full_name(lv: &LvRef) -> String {
 }
 
 fn foreign(vg: &str) -> StepError {
-    refused(format!("the volume group {vg} is not there, or has no tag {VG_TAG}: left alone"))
+    refused(format!("the volume group {vg} is not there, or has no tag {OURS}: left alone"))
 }
 
 fn ambiguous(vg: &str) -> StepError {
@@ -653,15 +643,10 @@ fn busy(lv: &LvRef) -> StepError {
     StepError { class: StepClass::Busy, text: format!("LV {} is open", full_name(lv)) }
 }
 
-/// The tags that say whose an LV is.
-fn tags(lv: &LvRef) -> [String; 3] {
-    [format!("{ID}{}", lv.id), format!("{DEVICE}{}", lv.device_nr), format!("{GENERATION}{}", lv.life)]
-}
-
 /// The pool that a group is of, if it is ours.
 fn pool_of(vg: &lvm_report::Vg) -> Option<PoolName> {
     let pool = vg.name.strip_prefix("holdfast-")?;
-    if vg.tags.contains(VG_TAG) { PoolName::new(pool).ok() } else { None }
+    if vg.tags.contains(OURS) { PoolName::new(pool).ok() } else { None }
 }
 
 fn facts(report: &VgReport) -> Known<BTreeMap<PoolName, Vg>> {
@@ -694,23 +679,14 @@ fn vg_facts(vg: &lvm_report::Vg) -> Vg {
         returned: vg.returned.clone(),
         lvs: vg.lvs.iter().filter_map(lv_facts).collect(),
         thin: thin::pool_facts(vg),
+        zpool: false,
         snapshots: thin::snapshot_facts(vg),
     }
 }
 
 /// None: not ours.
 fn lv_facts(lv: &lvm_report::Lv) -> Option<Lv> {
-    let tag = |start: &str| lv.tags.iter().find_map(|tag| tag.strip_prefix(start));
-    Some(Lv {
-        name: lv.name.clone(),
-        id: VolumeId::parse(tag(ID)?)?,
-        device_nr: tag(DEVICE)?.parse().ok()?,
-        life: tag(GENERATION)?.parse().ok()?,
-        size: Size(lv.size_bytes),
-        fresh: lv.tags.contains(FRESH),
-        zeroed: lv.tags.contains(ZEROED),
-        active: lv.active,
-    })
+    tags::copy(&lv.tags, &lv.name, Size(lv.size_bytes), lv.active)
 }
 
 #[cfg(test)]

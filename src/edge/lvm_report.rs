@@ -8,6 +8,8 @@
 use serde::Deserialize;
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::tags;
+
 /// What `lvm fullreport` is asked, so that its standard output is what `VgReport::parse` reads. Its report of
 /// disks' segments is not wanted.
 pub const ARGS: [&str; 23] = [
@@ -273,7 +275,7 @@ fn group(vg: &VgRow, pvs: &[PvRow], lvs: &[LvRow], segs: &[SegRow]) -> Result<Vg
     segs.iter().for_each(|seg| by_lv.entry(&seg.lv_name).or_default().push(seg));
     let mut group = Vg {
         name: vg.vg_name.clone(),
-        tags: tags(&vg.vg_tags),
+        tags: tags::parse(&vg.vg_tags),
         size_bytes: number("vg_size", &vg.vg_size)?,
         free_bytes: number("vg_free", &vg.vg_free)?,
         extent_bytes: number("vg_extent_size", &vg.vg_extent_size)?,
@@ -319,7 +321,7 @@ impl LvRow {
         Ok(Lv {
             name: self.lv_name.clone(),
             size_bytes: number("lv_size", &self.lv_size)?,
-            tags: tags(&self.lv_tags),
+            tags: tags::parse(&self.lv_tags),
             active,
             // LVM also says `unknown` of every volume that is not active, and of such a one nothing can be
             // open.
@@ -347,10 +349,6 @@ impl LvRow {
 
 fn number<T: std::str::FromStr>(field: &str, text: &str) -> Result<T, String> {
     text.parse().map_err(|_| format!("{field} {text:?} is not a number"))
-}
-
-fn tags(text: &str) -> BTreeSet<String> {
-    text.split(',').filter(|tag| !tag.is_empty()).map(str::to_string).collect()
 }
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
 //! The neighbours: one file for each. They carry out and report; what to do is decided in `core`.
 //!
-//! Edges do not know each other, except that all may use `run` and `outcome`, and that a few stand on another
-//! one. Which ones tests/purity.rs says, and keeps it so.
+//! Edges do not know each other, except that all may use `run`, `outcome` and `tags`, and that a few stand on
+//! another one. Which ones tests/purity.rs says, and keeps it so.
 
 pub mod address;
 pub mod blkid;
@@ -20,5 +20,7 @@ pub mod setup;
 pub mod store;
 pub mod stream;
 pub mod systemd;
+pub mod tags;
 pub mod udev;
 pub mod zero;
+pub mod zfs;

@@ -8,8 +8,8 @@ use super::run::RunError;
 use crate::core::model::step::{StepClass, StepError};
 
 /// Somebody has it open. DRBD's state -12 and 8.4's words, and what 9 adds to a refusal of another name
-/// (down, while a Secondary is open for reading: -2); LVM's; the kernel's EBUSY.
-const BUSY: [&str; 9] = [
+/// (down, while a Secondary is open for reading: -2); LVM's; ZFS's; the kernel's EBUSY.
+const BUSY: [&str; 10] = [
     "held open",
     "(-12)",
     " opened by ",
@@ -17,6 +17,7 @@ const BUSY: [&str; 9] = [
     "contains a filesystem in use",
     "in use",
     "is used by another device",
+    "dataset is busy",
     "resource busy",
     "Resource temporarily unavailable",
 ];

@@ -106,15 +106,18 @@ impl Disks {
         Self { late: Some(Arc::new(late)), ..self }
     }
 
-    /// All disks. LVM is asked for `pvs` only if some disk is a PV.
-    pub fn look(&self, pvs: impl FnOnce() -> Result<PvPools, StepError>) -> Known<BTreeMap<DiskName, Disk>> {
+    /// All disks. `pvs` is told whether any is a PV: else LVM need not be asked.
+    pub fn look(
+        &self,
+        pvs: impl FnOnce(bool) -> Result<PvPools, StepError>,
+    ) -> Known<BTreeMap<DiskName, Disk>> {
         let all = || {
             // Checked before the records are read: the last event could end in between.
             let udev_is_done = !Path::new(QUEUE).exists();
             let records = record::all().map_err(|e| format!("udev's devices cannot be listed: {e}"))?;
             let uses = Uses::read().map_err(|e| format!("what is mounted cannot be read: {e}"))?;
             let some_pv = records.iter().any(|record| record.opinion() == Opinion::Found(PV.to_owned()));
-            let pvs = if some_pv { pvs().map_err(|error| error.text)? } else { PvPools::new() };
+            let pvs = pvs(some_pv).map_err(|error| error.text)?;
             lock(&self.answers).retain(|device, _| records.iter().any(|record| record.device == *device));
             let seen: Vec<_> = records.iter().map(|record| (record, evidence(record, &uses, &pvs))).collect();
             // No probe would change the other answers, and a disk that is to be left alone is not read,

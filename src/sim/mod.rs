@@ -24,6 +24,7 @@ mod storage;
 mod store;
 mod thin;
 mod world;
+mod zpool;
 
 pub use command::{Command, Verb};
 pub use host::ModelHost;

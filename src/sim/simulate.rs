@@ -141,7 +141,7 @@ pub fn run(seed: u64, operator: Operator) -> Result<Done, Failure> {
     let mut next = match operator {
         Operator::Calm => Vec::new(),
         Operator::Hurried => hurry::first_volume(major >= 9),
-        Operator::Thin => thin::first_volume(&session.world, major >= 9),
+        Operator::Thin => thin::first_volume(&session.world, major >= 9, &mut rng),
     };
     loop {
         for command in next {

@@ -6,7 +6,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::drbd::{BackingId, Kernels};
+use super::{
+    drbd::{BackingId, Kernels},
+    zpool,
+};
 use crate::core::model::{
     disk::{Disk, Evidence, Opinion, PvOf, Standing, standing},
     intent::Round,
@@ -83,7 +86,7 @@ impl Drive {
         self.works() && !self.hidden
     }
 
-    fn pv_bytes(&self) -> u64 {
+    pub(super) fn pv_bytes(&self) -> u64 {
         self.size.bytes().saturating_sub(PV_HEAD) / EXTENT * EXTENT
     }
 
@@ -164,6 +167,8 @@ pub struct Storage {
     pub drives: Vec<Drive>,
     /// LVs by pool. Which drives belong to a pool, they say themselves.
     pub groups: BTreeMap<PoolName, Vec<LogicalVolume>>,
+    /// Those of them that are zpools.
+    pub zpools: BTreeSet<PoolName>,
     /// The time, as the world last said.
     pub now_ms: u64,
 }
@@ -270,14 +275,15 @@ impl Storage {
         lv.on.iter().all(|(on, _)| self.drives.get(*on).is_some_and(Drive::works))
     }
 
-    fn pvs<'s>(&'s self, pool: &'s PoolName) -> impl Iterator<Item = (usize, &'s Drive)> {
+    pub(super) fn pvs<'s>(&'s self, pool: &'s PoolName) -> impl Iterator<Item = (usize, &'s Drive)> {
         let of_pool = move |d: &Drive| !d.left_behind && matches!(&d.content, Content::Pv(p) if p == pool);
         self.drives.iter().enumerate().filter(move |(_, d)| of_pool(d))
     }
 
     /// The pool's group is there.
     pub fn there(&self, pool: &PoolName) -> bool {
-        self.pvs(pool).any(|(_, d)| d.works())
+        let is_whole = || self.pvs(pool).all(|(_, d)| d.works());
+        self.pvs(pool).any(|(_, d)| d.works()) && (!self.zpools.contains(pool) || is_whole())
     }
 
     fn free_on(&self, drive: usize) -> u64 {
@@ -326,26 +332,23 @@ impl Storage {
             };
             let returned = self.drives.iter().filter(|d| d.left_behind && d.works());
             let returned = returned.filter(|d| d.content == Content::Pv(pool.clone()));
-            found.insert(
-                pool.clone(),
-                Vg {
-                    size: Size(size),
-                    free: Size(pvs.values().map(|free: &Size| free.bytes()).sum()),
-                    extent: Size(EXTENT),
-                    pvs,
-                    used,
-                    lying,
-                    missing_pvs: missing,
-                    partial: all().filter(|lv| !is_shown(lv)).map(|lv| lv.name.clone()).collect(),
-                    returned: returned.map(Drive::device).collect(),
-                    lvs: lvs.collect(),
-                    thin: self.thin(pool),
-                    snapshots: all()
-                        .filter(|lv| matches!(lv.part, Part::Snapshot(..)))
-                        .map(snapshot)
-                        .collect(),
-                },
-            );
+            let vg = Vg {
+                size: Size(size),
+                free: Size(pvs.values().map(|free: &Size| free.bytes()).sum()),
+                extent: Size(EXTENT),
+                pvs,
+                used,
+                lying,
+                missing_pvs: missing,
+                partial: all().filter(|lv| !is_shown(lv)).map(|lv| lv.name.clone()).collect(),
+                returned: returned.map(Drive::device).collect(),
+                lvs: lvs.collect(),
+                thin: self.thin(pool),
+                snapshots: all().filter(|lv| matches!(lv.part, Part::Snapshot(..))).map(snapshot).collect(),
+                zpool: false,
+            };
+            let vg = if self.zpools.contains(pool) { zpool::seen(vg) } else { Some(vg) };
+            found.extend(vg.map(|vg| (pool.clone(), vg)));
         }
         found
     }
@@ -367,7 +370,14 @@ impl Storage {
     /// What the box's udev and probe report of whole disks.
     pub fn look_disks(&self) -> BTreeMap<DiskName, Disk> {
         let plugged = self.drives.iter().filter_map(|drive| Some((drive.slot.clone()?, drive)));
-        plugged.map(|(slot, drive)| (slot, disk(drive))).collect()
+        let is_left = |drive: &Drive| {
+            self.zpools.iter().any(|pool| drive.content == Content::Pv(pool.clone()) && !self.there(pool))
+        };
+        let seen = |drive: &Drive| match is_left(drive) {
+            true => disk(&Drive { content: Content::Foreign("gpt".to_owned()), ..drive.clone() }),
+            false => disk(drive),
+        };
+        plugged.map(|(slot, drive)| (slot, seen(drive))).collect()
     }
 
     /// The LV of that path, as /dev has it.

@@ -36,7 +36,7 @@ impl Storage {
         if let Part::Pool(thin) = self.named(pool, THIN_LV)?.part { Some(thin) } else { None }
     }
 
-    fn lvs(&mut self, pool: &PoolName) -> &mut Vec<LogicalVolume> {
+    pub(super) fn lvs(&mut self, pool: &PoolName) -> &mut Vec<LogicalVolume> {
         self.groups.entry(pool.clone()).or_default()
     }
 
@@ -62,6 +62,9 @@ impl Storage {
         let Some(vg) = self.look_vgs().remove(pool) else {
             return refused(format!("pool {pool} is not there"));
         };
+        if vg.zpool {
+            return Ok(());
+        }
         let (now, mut wanted) = (vg.thin.unwrap_or_default(), vg.thin_wanted(more));
         if wanted.data.bytes() == 0 {
             return refused(format!("insufficient free space in pool {pool}"));

@@ -193,7 +193,10 @@ pub fn set_kind(_: &View, args: &Args<'_>, value: &str) -> Wished {
     let kind = match value.to_ascii_lowercase().as_str() {
         "lvm" | "thick" => PoolKind::Lvm,
         "thin" | "lvmthin" | "lvm-thin" | "lvm_thin" => PoolKind::Thin,
-        _ => return Err(invalid(format!("{} is no kind of pool here: write lvm or thin", quote(value)))),
+        "zfs" | "zfsthin" | "zfs-thin" | "zfs_thin" | "zfspool" => PoolKind::Zfs,
+        _ => {
+            return Err(invalid(format!("{} is no kind of pool here: write lvm, thin or zfs", quote(value))));
+        }
     };
     Ok(Wish::Snap(SnapWish::SetKind(PoolName::new(args.pool)?, kind)))
 }

@@ -327,7 +327,7 @@ pub static TABLE: &[Row] = &[
     ),
     wish(
         "pools/POOL/kind",
-        "how it keeps data: lvm (linear logical volumes), or thin (a thin pool, with snapshots); write it while nothing lies in it",
+        "how it keeps data: lvm (linear logical volumes), thin (a thin pool) or zfs (a zpool); write it before it has disks",
         read::pool_kind,
         snapshots::set_kind,
     ),

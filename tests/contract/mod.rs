@@ -11,6 +11,7 @@ pub mod disks;
 pub mod help;
 pub mod lvs;
 pub mod resources;
+pub mod thin;
 pub mod together;
 pub mod uses;
 
@@ -186,6 +187,18 @@ pub fn alone(bench: &dyn Bench) {
     }
     assert_eq!(stage, Stage::Claimed);
     bench.tidy(&help::pool());
+}
+
+/// Tries those of a thin pool, or of a zpool, on one box, and leaves its disks blank.
+pub fn thin(b: &dyn Bench, zpool: bool) {
+    in_turn("disks_become_the_pools", || thin::disks_become_the_pools(b, zpool));
+    let all: &[Contract] = contracts![
+        Claimed -> Claimed: thin::a_snapshot_outlives_its_copy,
+        Claimed -> Down: thin::a_clone_outlives_its_snapshot,
+        Down -> Claimed: thin::it_grows_gets_another_name_and_goes,
+        Claimed -> Blank: thin::the_disks_of_an_empty_pool_are_blank_again,
+    ];
+    all.iter().for_each(|contract| in_turn(contract.name, || (contract.check)(b)));
 }
 
 /// One promise of boxes to each other.

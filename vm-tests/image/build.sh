@@ -3,7 +3,7 @@
 #
 #   build.sh resolve                 prints the release, the kernel and the kernel package's version
 #   build.sh base OUT KERNEL         OUT/tree (the root file system), OUT/vmlinuz
-#   build.sh root TREE KERNEL OUT [MODULES]   OUT/root.erofs, with the DRBD modules found in MODULES instead of the kernel's own
+#   build.sh root TREE KERNEL OUT [DIR...]    OUT/root.erofs, with the modules and .deb files in each DIR; DRBD's replace the kernel's own
 #   build.sh initrd TREE KERNEL AGENT OUT     OUT, a cpio: busybox, the modules to reach the root, the agent
 #
 # The lab keys its cache with this file and its neighbours, so nothing in here may depend on the time or the place.
@@ -114,24 +114,31 @@ configure() {
 }
 
 root() {
-    base=$1 kernel=$2 out=$3 modules=${4:-}
+    base=$1 kernel=$2 out=$3
+    shift 3
     tree=$base
     mkdir -p "$out"
-    if [ -n "$modules" ]; then
+    if [ $# -gt 0 ]; then
         # Hard links: only the module tree is replaced, never written through.
         tree=$out/tree
         rm -rf "$tree"
         cp -al "$base" "$tree"
         rm -rf "$tree/usr/lib/modules"
         cp -a "$base/usr/lib/modules" "$tree/usr/lib/modules"
-        find "$tree/usr/lib/modules" -name 'drbd*.ko*' -delete
         mkdir "$tree/usr/lib/modules/$kernel/updates"
-        cp "$modules"/*.ko "$tree/usr/lib/modules/$kernel/updates/"
+        for folder; do
+            [ ! -e "$folder/drbd.ko" ] || find "$tree/usr/lib/modules/$kernel/kernel" -name 'drbd*.ko*' -delete
+            cp "$folder"/*.ko "$tree/usr/lib/modules/$kernel/updates/"
+            for package in "$folder"/*.deb; do
+                [ ! -e "$package" ] || dpkg-deb --fsys-tarfile "$package" | tar -x --keep-directory-symlink -C "$tree"
+            done
+            [ ! -e "$folder/zfs.ko" ] || chroot "$tree" systemctl -q enable zfs-load-module zfs-import-cache zfs-import.target zfs.target
+        done
         for module in "$tree/usr/lib/modules/$kernel/updates"/*.ko; do
             magic=$(modinfo -F vermagic "$module")
             case $magic in
             "$kernel "*) ;;
-            *) die "$(basename "$module") in $modules is built for ${magic%% *}, the lab's kernel is $kernel" ;;
+            *) die "$(basename "$module") is built for ${magic%% *}, the lab's kernel is $kernel" ;;
             esac
         done
         depmod -b "$tree" "$kernel"

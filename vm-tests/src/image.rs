@@ -56,8 +56,8 @@ pub fn check_host() -> Result<()> {
     Ok(())
 }
 
-/// Builds what is missing. `modules` holds DRBD modules to use instead of the kernel's own.
-pub fn ensure(paths: &Paths, modules: Option<&Path>) -> Result<Image> {
+/// Builds what is missing. `modules`: folders with more modules, and packages that go with them.
+pub fn ensure(paths: &Paths, modules: &[PathBuf]) -> Result<Image> {
     let script = paths.build_script();
     let folder = script.parent().context("the build script is nowhere")?;
     let resolved = build(paths, &["resolve"], true)?;
@@ -77,9 +77,12 @@ pub fn ensure(paths: &Paths, modules: Option<&Path>) -> Result<Image> {
     }
 
     let (key, folder) = match modules {
-        None => (base_key.clone(), base.join("root")),
-        Some(modules) => {
-            let key = Key::default().add(&base_key).add_path(modules)?.finish();
+        [] => (base_key.clone(), base.join("root")),
+        _ => {
+            let key = modules
+                .iter()
+                .try_fold(Key::default().add(&base_key), |key, folder| key.add_path(folder))?
+                .finish();
             let folder = base.join(format!("root-{key}"));
             (key, folder)
         }
@@ -87,8 +90,8 @@ pub fn ensure(paths: &Paths, modules: Option<&Path>) -> Result<Image> {
     let root = folder.join("root.erofs");
     if !root.exists() {
         let mut words = vec!["root", text(&tree)?, &kernel, text(&folder)?];
-        if let Some(modules) = modules {
-            words.push(text(modules)?);
+        for folder in modules {
+            words.push(text(folder)?);
         }
         build(paths, &words, false)?;
     }

@@ -37,8 +37,8 @@ pub struct Wish {
 pub fn build(paths: &Paths) -> Result<(Image, Machine, PathBuf)> {
     image::check_host()?;
     let _lock = lock(&paths.cache.join("lock"))?;
-    let modules = drbd_modules()?;
-    let image = image::ensure(paths, modules.as_deref())?;
+    let modules: Vec<_> = [modules("drbd")?, modules("zfs")?].into_iter().flatten().collect();
+    let image = image::ensure(paths, &modules)?;
     let initrd = image::ensure_initrd(paths, &image)?;
     let accel = accel::ensure(paths, &image.vmlinuz, &initrd)?;
     let machine = Machine { vmlinuz: image.vmlinuz.clone(), initrd, root: image.root.clone(), accel };
@@ -46,14 +46,15 @@ pub fn build(paths: &Paths) -> Result<(Image, Machine, PathBuf)> {
     Ok((image, machine, template))
 }
 
-fn drbd_modules() -> Result<Option<PathBuf>> {
-    let Some(folder) = env::var_os("DRBD_MODULES").filter(|folder| !folder.is_empty()) else {
+/// The folder that DRBD_MODULES or ZFS_MODULES names.
+fn modules(of: &str) -> Result<Option<PathBuf>> {
+    let name = format!("{}_MODULES", of.to_uppercase());
+    let Some(folder) = env::var_os(&name).filter(|folder| !folder.is_empty()) else {
         return Ok(None);
     };
-    let folder =
-        fs::canonicalize(&folder).with_context(|| format!("DRBD_MODULES={}", folder.to_string_lossy()))?;
-    if !folder.join("drbd.ko").exists() {
-        bail!("DRBD_MODULES={}: there is no drbd.ko in it", folder.display());
+    let folder = fs::canonicalize(&folder).with_context(|| format!("{name}={}", folder.to_string_lossy()))?;
+    if !folder.join(format!("{of}.ko")).exists() {
+        bail!("{name}={}: there is no {of}.ko in it", folder.display());
     }
     Ok(Some(folder))
 }
@@ -71,7 +72,7 @@ pub fn up(paths: &Paths, wish: Wish) -> Result<()> {
     let begin = Instant::now();
     let (image, machine, template) = build(paths)?;
     let daemon = daemon(paths, wish.is_bare)?;
-    let drbd = match drbd_modules()? {
+    let drbd = match modules("drbd")? {
         None => "the kernel's own 8.4 (DRBD_MODULES=DIR for version 9)".to_owned(),
         Some(folder) => format!("the modules in {}", folder.display()),
     };

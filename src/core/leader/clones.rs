@@ -10,6 +10,7 @@ use super::{
     place::Wanted,
     replicas::{add_client, add_replicas, check_tie_breaker, removal, take_leg},
     trash::put_away,
+    tuning,
 };
 use crate::core::{
     model::{
@@ -69,6 +70,7 @@ pub fn assignment(
     }
     let seed = a.replicas().next().cloned();
     a.seed = seed;
+    a.tuned = tuning::for_copies(world, &a);
     while add_client(world, &mut a, &wanted) {}
     check_tie_breaker(world, &mut a, &wanted);
     Ok(a)

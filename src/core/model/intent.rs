@@ -359,7 +359,7 @@ impl Intent {
 
     /// It is a pool of kind `thin`.
     pub fn is_thin(&self, pool: &PoolName) -> bool {
-        self.pools.get(pool).is_some_and(|pool| pool.kind == PoolKind::Thin)
+        self.pools.get(pool).is_some_and(|pool| pool.kind.is_thin())
     }
 
     /// The boxes that are to stay.

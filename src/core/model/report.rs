@@ -15,7 +15,7 @@ use super::{
     disk::Disk,
     drbd::{DrbdVersion, Peer, Resource},
     hold::Hold,
-    intent::{Member, Round},
+    intent::{Member, PoolKind, Round},
     lvs::Lvs,
     mounts::Mounts,
     names::{BoxName, DiskName, PoolName, VolumeId},
@@ -146,12 +146,24 @@ pub struct Vg {
     /// Its thin pool, if it has one: then all our LVs and snapshots lie in that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub thin: Option<Thin>,
+    /// It is a zpool. That is a thin pool with all of the room, and is gone as a whole when a disk is.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub zpool: bool,
     /// Our snapshots in it, by the names of their LVs.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub snapshots: BTreeMap<String, SnapLv>,
 }
 
 impl Vg {
+    /// What it is now. That of a thin pool without copies has no thin pool.
+    pub fn kind(&self) -> PoolKind {
+        match self.thin {
+            _ if self.zpool => PoolKind::Zfs,
+            Some(_) => PoolKind::Thin,
+            None => PoolKind::Lvm,
+        }
+    }
+
     /// What is given to no LV, and in a thin pool not written.
     pub fn unused(&self) -> Size {
         let unwritten = self.thin.map_or(0, |thin| thin.data.bytes().saturating_sub(thin.used.bytes()));

@@ -65,6 +65,8 @@ pub enum Step {
         device: String,
         /// It has to be this disk still.
         ident: DiskIdent,
+        /// The pool is a zpool, and no VG.
+        zpool: bool,
     },
     /// Wipe the signatures off a disk that is somebody else's, as the operator ordered. Looked at again right
     /// before.

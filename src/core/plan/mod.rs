@@ -27,7 +27,7 @@ use super::{
     model::{
         disk::{Disk, Standing},
         drbd::{DrbdVersion, Peer, Resource},
-        intent::{Assignment, Leg, Removal},
+        intent::{Assignment, Leg, PoolKind, Removal},
         names::PoolName,
         report::Vg,
         size::Size,
@@ -208,7 +208,13 @@ pub fn claims(here: &Here<'_>) -> Vec<Job> {
             if here.world.misses_disk(here.me, here.report, pool) {
                 continue;
             }
-            Step::ClaimDisk { pool: pool.clone(), device, ident }
+            let is_zfs = || here.world.intent.pools.get(pool).is_some_and(|pool| pool.kind == PoolKind::Zfs);
+            Step::ClaimDisk {
+                pool: pool.clone(),
+                device,
+                ident,
+                zpool: vg.map_or_else(is_zfs, |vg| vg.zpool),
+            }
         } else if vg.is_some_and(|vg| vg.returned.contains(&device)) {
             Step::TakeBack { pool: pool.clone(), device, ident }
         } else if let Some(foreign) = foreign.filter(|there| wish.wipe.as_ref() == Some(there)) {

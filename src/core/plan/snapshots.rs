@@ -160,7 +160,7 @@ fn is_cleared(here: &Here<'_>, snapshot: &Snapshot) -> bool {
 
 /// What a group's thin pool needs. An empty one goes, since it would keep its disks from being taken out.
 pub(super) fn thin_pool(pool: &PoolName, vg: &Vg) -> Option<Step> {
-    let thin = vg.thin?;
+    let thin = vg.thin.filter(|_| !vg.zpool)?;
     if vg.lvs.is_empty() && vg.snapshots.is_empty() && !thin.has_others {
         return Some(Step::Snap(SnapStep::RemoveThin(pool.clone())));
     }

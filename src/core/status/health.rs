@@ -327,11 +327,12 @@ fn strange_lvs(view: &View) -> Vec<String> {
                 let resource = lv.name.strip_suffix(".0").filter(|name| view.intent.assignment_of(name).is_none());
                 let down = resource.filter(|name| report.resource(name).is_some());
                 let down = down.map_or_else(String::new, |name| format!("drbdsetup down {name}; rm /etc/drbd.d/{name}.res; "));
-                format!(
-                    "{name}: LV {0}/{1} is of no volume of this cluster (id {2}); if nothing on it is needed, {down}lvremove {0}/{1} \
-                     there",
-                    view.intent.vg_name(pool), lv.name, lv.id
-                )
+                let path = format!("{}/{}", view.intent.vg_name(pool), lv.name);
+                let remove = match vg.zpool {
+                    true => format!("find it with `{}` and zfs destroy it", snapshots::ZFS_LIST),
+                    false => format!("lvremove {path}"),
+                };
+                format!("{name}: LV {path} is of no volume of this cluster (id {}); if nothing on it is needed, {down}{remove} there", lv.id)
             }));
         }
     }

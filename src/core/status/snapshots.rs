@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::core::{
     model::{
-        intent::{Back, Pool, Snapshot, SnapshotState, Volume},
+        intent::{Assignment, Back, Pool, Snapshot, SnapshotState, Volume},
         names::BoxName,
         refusal::one_line,
         report::{Report, Vg},
@@ -18,6 +18,8 @@ use crate::core::{
 
 /// How a volume's `error` says that it is as it was before a write into `from`.
 pub const STAYED: &str = "it did not go back: ";
+/// Shows what the cluster calls each zvol and snapshot.
+pub(super) const ZFS_LIST: &str = "zfs list -t all -o name,holdfast:tags";
 /// A pool that will be full within so many days is spoken of.
 const SOON_DAYS: u64 = 14;
 
@@ -87,7 +89,11 @@ fn strange(view: &View) -> Vec<String> {
             let known: BTreeSet<String> = here.flat_map(Snapshot::lv_names).collect();
             let group = view.intent.vg_name(pool);
             lines.extend(vg.snapshots.keys().filter(|name| !known.contains(*name)).map(|name| {
-                format!("{on}: LV {group}/{name} is no snapshot of this cluster; `lvs -o +lv_tags` there says what it was, and if that is not needed: lvremove {group}/{name}")
+                let (look, remove) = match vg.zpool {
+                    true => (ZFS_LIST, "zfs destroy it".to_owned()),
+                    false => ("lvs -o +lv_tags", format!("lvremove {group}/{name}")),
+                };
+                format!("{on}: LV {group}/{name} is no snapshot of this cluster; `{look}` there says what it was, and if that is not needed: {remove}")
             }));
         }
     }
@@ -128,6 +134,12 @@ pub fn of_volume(view: &View, volume: &Volume) -> Vec<String> {
         .pool_of(volume)
         .filter(|pool| is_scheduled && volume.size.is_some() && !view.intent.is_thin(pool));
     let thick = thick.map(|pool| format!("it gets no snapshots by its group's schedule, since pool {pool} is thick: give it a thin pool, or another group"));
-    let lines = view.intent.snapshots_of(volume).filter_map(line).chain(stayed(volume)).chain(thick);
+    let is_lost =
+        |a: &&Assignment| a.from.is_some() && !view.intent.source_of(a).is_some_and(Snapshot::is_kept);
+    let orphan = view.intent.assignments.get(&volume.id).filter(is_lost).map(|_| {
+        format!("the snapshot that it is to be made of is lost: write another into volumes/{name}/from, or rmdir volumes/{name}")
+    });
+    let lines =
+        view.intent.snapshots_of(volume).filter_map(line).chain(stayed(volume)).chain(thick).chain(orphan);
     lines.map(|line| format!("volumes/{name}: {line}")).collect()
 }

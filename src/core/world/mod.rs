@@ -20,7 +20,7 @@ use super::model::{
     addresses::Addresses,
     disk::{Disk, Standing},
     drbd::DrbdVersion,
-    intent::{Assignment, DiskWish, Duty, Intent, Leg, PoolKind, Removal},
+    intent::{Assignment, DiskWish, Duty, Intent, Leg, Removal},
     lv,
     names::{BoxName, PoolName, VolumeId},
     report::{Lv, Report, Vg},
@@ -224,7 +224,7 @@ impl<'a> World<'a> {
     /// Bytes for which LVs can still be made in a group. In a thin pool that is what its overcommit leaves,
     /// and none once it is full.
     pub fn free(&self, pool: &PoolName, vg: &Vg) -> Size {
-        let Some(pool) = self.intent.pools.get(pool).filter(|pool| pool.kind == PoolKind::Thin) else {
+        let Some(pool) = self.intent.pools.get(pool).filter(|pool| pool.kind.is_thin()) else {
             return vg.free;
         };
         if vg.thin.is_some_and(|thin| thin.full) {

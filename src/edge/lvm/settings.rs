@@ -1,8 +1,8 @@
 //! What every call of LVM is told with `--config`, and what the admin's own settings hide from LVM.
 //!
 //! Why: /etc/lvm is the admin's. A disk that it hides from LVM stays hidden from holdfast; and whatever it
-//! has LVM print, what holdfast reads looks the same. DRBD's devices are hidden as well: what lies on them
-//! belongs to the users, and opening one could promote it. What must not go in: what LVM says of groups and
+//! has LVM print, what holdfast reads looks the same. DRBD's devices and zvols are hidden as well: what lies on
+//! them belongs to the users, and opening one could promote it. What must not go in: what LVM says of groups and
 //! volumes (lvm_report.rs).
 
 use std::{
@@ -26,9 +26,10 @@ use crate::{
 const FOLDER: &str = "/etc/lvm";
 
 /// For a list of filters without accepting patterns: there one name of a device is enough to keep it out.
-const NO_DRBD: &str = r#""r|^/dev/drbd|""#;
+const NO_DRBD: &str = r#""r|^/dev/drbd|","r|^/dev/zd|""#;
 /// In front of a list that may accept a device by another of its names: all that DRBD's devices have.
-const NO_DRBD_BY_ANY_NAME: &str = r#""r|^/dev/drbd|","r|^/dev/holdfast/|","r|^/dev/block/147:|""#;
+const NO_DRBD_BY_ANY_NAME: &str =
+    r#""r|^/dev/drbd|","r|^/dev/holdfast/|","r|^/dev/block/147:|","r|^/dev/zd|""#;
 /// LVM's own default, and the same as no filter.
 const EVERYTHING: &str = r#""a|.*|""#;
 

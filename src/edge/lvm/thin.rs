@@ -1,7 +1,7 @@
 //! A group's thin pool, the LVs in it, and snapshots in pools of both kinds.
 //!
-//! Formats and flags: lvmthin(7), LVM 2.03.16. A snapshot has tags of its own and none of a copy's, so that
-//! nothing takes it for one. What must not go in: how large a thin pool is to be (core/model/thin.rs).
+//! Formats and flags: lvmthin(7), LVM 2.03.16. What must not go in: how large a thin pool is to be
+//! (core/model/thin.rs).
 
 use std::{
     collections::BTreeMap,
@@ -12,9 +12,7 @@ use std::{
     sync::PoisonError,
 };
 
-use super::{
-    FRESH, Lvm, VG_TAG, VOLUME, find_in, foreign, full_name, lv_facts, size_arg, tags, thin_tools, vg_facts,
-};
+use super::{Lvm, find_in, foreign, full_name, lv_facts, size_arg, thin_tools, vg_facts};
 use crate::{
     core::model::{
         lv,
@@ -27,20 +25,19 @@ use crate::{
     edge::{
         lvm_report::{self, Kind},
         outcome::{refused, system_error},
+        tags::{self, OURS, ROUND},
     },
 };
 
-const ROUND: &str = "holdfast.round=";
-const SNAPSHOT: &str = "holdfast.snapshot=";
 /// On a copy's LV: the snapshot's that it is made of.
 const FROM: &str = "holdfast.from=";
 
 fn pool_in(vg: &lvm_report::Vg) -> Option<&lvm_report::Lv> {
-    vg.lvs.iter().find(|lv| lv.name == THIN_LV && lv.kind == Kind::ThinPool && lv.tags.contains(VG_TAG))
+    vg.lvs.iter().find(|lv| lv.name == THIN_LV && lv.kind == Kind::ThinPool && lv.tags.contains(OURS))
 }
 
 pub(super) fn is_snapshot(lv: &lvm_report::Lv) -> bool {
-    lv.tags.iter().any(|tag| tag.starts_with(ROUND))
+    tags::value(&lv.tags, ROUND).is_some()
 }
 
 fn part(bytes: u64, hundredths: u16) -> Size {
@@ -106,7 +103,7 @@ impl Lvm {
             }
         } else {
             // With zeroing: else what a removed volume had would show in a new one, and differ between copies.
-            let how = ["-y", "--type", "thin-pool", "-Zy", "--discards", "passdown", "--addtag", VG_TAG];
+            let how = ["-y", "--type", "thin-pool", "-Zy", "--discards", "passdown", "--addtag", OURS];
             let sizes = ["-L", &data, "--poolmetadatasize", &meta, "-c", &size_arg(Size(CHUNK_BYTES))];
             self.lvm("lvcreate").args(how).args(sizes).args(["-n", THIN_LV, &vg.name]).run()?;
         }
@@ -152,10 +149,7 @@ impl Lvm {
             if source.is_none_or(|of| of.kind == Kind::Thin) {
                 self.fit(vg, size)?;
             }
-            let more = [format!("{VOLUME}{volume}"), FRESH.to_owned()]
-                .into_iter()
-                .chain(of.map(|of| format!("{FROM}{}", of.name)));
-            for tag in tags(lv).into_iter().chain(more) {
+            for tag in tags::of_new(lv, volume).into_iter().chain(of.map(|of| format!("{FROM}{}", of.name))) {
                 cmd = cmd.args(["--addtag", &tag]);
             }
             cmd.run()
@@ -165,7 +159,7 @@ impl Lvm {
     /// Whether a fresh LV has what all first copies have without being zeroed. One that is to have what a
     /// thick snapshot has gets that now, however long it takes.
     pub(super) fn fill(&self, lv: &LvRef, found: &lvm_report::Lv) -> Result<bool, StepError> {
-        let from = found.tags.iter().find_map(|tag| tag.strip_prefix(FROM));
+        let from = tags::value(&found.tags, FROM);
         let Some(from) = from.filter(|_| found.kind != Kind::Thin) else {
             return Ok(found.kind == Kind::Thin);
         };
@@ -203,7 +197,7 @@ impl Lvm {
     }
 
     /// Makes room for these snapshots, and sees that each is of a copy of ours.
-    pub fn prepare_snapshots(&self, takes: &[Take]) -> Result<(), StepError> {
+    pub fn prepare_snapshots(&self, takes: &[&Take]) -> Result<(), StepError> {
         let (report, mut more) = (self.report()?, BTreeMap::new());
         for take in takes {
             if find_in(&report, &take.of)?.kind == Kind::Thin {
@@ -221,7 +215,7 @@ impl Lvm {
         if !self.is_ours(&vg)? {
             return Err(foreign(&vg));
         }
-        let (round, called) = (format!("{ROUND}{}", take.lv.round), format!("{SNAPSHOT}{}", take.called));
+        let [round, called] = tags::of_snapshot(take);
         let cmd = self.lvm("lvcreate").args([
             "-s",
             "-pr",

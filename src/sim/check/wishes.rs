@@ -7,7 +7,7 @@ use crate::{
     core::{
         leader::snapshots::is_going_back,
         model::{
-            intent::{Change, Checking, Cluster, DiskWish, Member, Pool, PoolKind, Record, Stamp, Volume},
+            intent::{Change, Checking, Cluster, DiskWish, Member, Pool, Record, Stamp, Volume},
             refusal::{Errno, Refusal},
             wish::{Request, SnapWish, VolumeChange, Wish},
         },
@@ -320,7 +320,7 @@ fn explains(wish: &Wish, id: &str, change: &Change) -> bool {
         (Wish::SetLabels(name, labels), Change::Put(Record::Member(m))) => {
             (&m.name, &m.labels) == (name, labels)
         }
-        (Wish::Bring(..), Change::Put(Record::Pool(p))) if p.kind == PoolKind::Thin => true,
+        (Wish::Bring(..), Change::Put(Record::Pool(p))) if p.kind.is_thin() => true,
         (Wish::Bring(_, _, records), Change::Put(record)) if records.contains(record) => true,
         (Wish::SetAddress(name, address), Change::Put(Record::Member(m))) => {
             (&m.name, &m.address) == (name, address)

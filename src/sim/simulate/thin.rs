@@ -19,10 +19,10 @@ fn write(path: &str, value: &str) -> Verb {
 }
 
 /// A thin pool on all boxes that new volumes go to, and a volume in it that is being written.
-pub(super) fn first_volume(world: &World, nine: bool) -> Vec<Command> {
+pub(super) fn first_volume(world: &World, nine: bool, rng: &mut Rng) -> Vec<Command> {
     let pool = [
         Verb::Mkdir("pools/thin".to_owned()),
-        write("pools/thin/kind", "thin"),
+        write("pools/thin/kind", if rng.percent(25) { "zfs" } else { "thin" }),
         write("groups/default/pool", "thin"),
         write("pools/main/claim", "none"),
         write("pools/thin/claim", "blank"),

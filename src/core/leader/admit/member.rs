@@ -445,11 +445,12 @@ pub(super) fn bring(
             take(&mut tip, record.clone());
         }
         // Only a box with a copy in it can tell that a pool is thin; a rebuild has found the names of those.
-        if let Record::Pool(Pool { name, kind: PoolKind::Thin, .. }) = record
+        if let Record::Pool(Pool { name, kind, .. }) = record
+            && kind.is_thin()
             && let Some(known) = tip.pools.get(name).filter(|known| known.kind == PoolKind::Lvm).cloned()
             && intent.members.contains_key(&member.name)
         {
-            take(&mut tip, Record::Pool(Pool { kind: PoolKind::Thin, ..known }));
+            take(&mut tip, Record::Pool(Pool { kind: *kind, ..known }));
         }
     }
     let theirs = Intent::from_records(records.iter().cloned());

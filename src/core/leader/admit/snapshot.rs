@@ -49,7 +49,7 @@ pub(super) fn decide(
         SnapWish::SetKind(name, kind) => set_kind(world, name, *kind),
         SnapWish::SetOvercommit(name, percent) => match find_pool(intent, name)? {
             pool if pool.overcommit() == *percent => Ok(Txn::new()),
-            pool if pool.kind == PoolKind::Thin => {
+            pool if pool.kind.is_thin() => {
                 Ok(put(Record::Pool(Pool { overcommit_percent: Some(*percent), ..pool.clone() })))
             }
             _ => refuse(
@@ -146,9 +146,10 @@ fn set_kind(world: &World<'_>, name: &PoolName, kind: PoolKind) -> Result<Txn, R
     let mut pools =
         legs.filter_map(|leg| leg.pool.as_ref()).chain(intent.snapshots.values().flat_map(|s| s.on.values()));
     let vgs = world.reports.values().filter_map(|report| report.vgs.known()?.get(name));
+    let has_other_disks = vgs.clone().any(|vg| vg.zpool != (kind == PoolKind::Zfs));
     let vgs: Vec<_> = vgs.filter(|vg| !vg.lvs.is_empty()).collect();
     // `holdfast rebuild` on a box without a copy in it could not tell.
-    let is_so = kind == PoolKind::Thin && !vgs.is_empty() && vgs.iter().all(|vg| vg.thin.is_some());
+    let is_so = kind.is_thin() && !vgs.is_empty() && vgs.iter().all(|vg| vg.kind() == kind);
     if old.kind != kind && !is_so && (pools.any(|pool| pool == name) || !vgs.is_empty()) {
         let kind = kind.as_str();
         return refuse(
@@ -158,6 +159,16 @@ fn set_kind(world: &World<'_>, name: &PoolName, kind: PoolKind) -> Result<Txn, R
                  give that disks, and echo NEW > volumes/VOL/pool"
             ),
         );
+    }
+    let changes_tools = (old.kind == PoolKind::Zfs) != (kind == PoolKind::Zfs) && !is_so;
+    if changes_tools
+        && (has_other_disks || intent.disks.values().any(|disk| disk.pool.as_ref() == Some(name)))
+    {
+        let text = format!(
+            "pool {name} cannot become \"{}\" while it has disks: echo none > nodes/BOX/disks/DISK/pool for each first",
+            kind.as_str()
+        );
+        return refuse(Errno::Busy, text);
     }
     Ok(put_changed(Record::Pool, old, Pool { kind, ..old.clone() }))
 }

@@ -200,14 +200,22 @@ pub enum PoolKind {
     Lvm,
     /// A volume group with a thin pool, in which all LVs lie.
     Thin,
+    /// A zpool, with a sparse zvol for each LV.
+    Zfs,
 }
 
 impl PoolKind {
+    /// A copy takes the room that is written, and snapshots are cheap.
+    pub fn is_thin(self) -> bool {
+        self != Self::Lvm
+    }
+
     /// As it is written and read.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Lvm => "lvm",
             Self::Thin => "thin",
+            Self::Zfs => "zfs",
         }
     }
 }
@@ -254,7 +262,7 @@ impl Pool {
     pub fn overcommit(&self) -> u16 {
         match self.kind {
             PoolKind::Lvm => 100,
-            PoolKind::Thin => self.overcommit_percent.unwrap_or(OVERCOMMIT_PERCENT),
+            PoolKind::Thin | PoolKind::Zfs => self.overcommit_percent.unwrap_or(OVERCOMMIT_PERCENT),
         }
     }
 }

@@ -1,0 +1,73 @@
+//! The tags that say whose an LV or a zvol is. What must not go in: where LVM and ZFS keep them.
+
+use std::collections::BTreeSet;
+
+use super::outcome::refused;
+use crate::core::model::{
+    names::VolumeId,
+    report::Lv,
+    size::Size,
+    step::{LvRef, StepError, Take},
+};
+
+/// All tags of one thing.
+pub type Tags = BTreeSet<String>;
+
+/// On each volume group, thin pool and zpool of ours.
+pub const OURS: &str = "holdfast";
+/// Before a copy's volume's id.
+pub const ID: &str = "holdfast.id=";
+/// A copy has no DRBD metadata yet.
+pub const FRESH: &str = "holdfast.fresh";
+/// See [`Lv::zeroed`].
+pub const ZEROED: &str = "holdfast.zeroed";
+/// Before a snapshot's round.
+pub const ROUND: &str = "holdfast.round=";
+const VOLUME: &str = "holdfast.volume=";
+const DEVICE: &str = "holdfast.device=";
+const GENERATION: &str = "holdfast.generation=";
+const SNAPSHOT: &str = "holdfast.snapshot=";
+
+/// From a list with commas.
+pub fn parse(text: &str) -> Tags {
+    text.split(',').filter(|tag| !tag.is_empty()).map(str::to_owned).collect()
+}
+
+/// What follows `start` in the tag that begins so.
+pub fn value<'t>(tags: &'t Tags, start: &str) -> Option<&'t str> {
+    tags.iter().find_map(|tag| tag.strip_prefix(start))
+}
+
+fn whose(lv: &LvRef) -> [String; 3] {
+    [format!("{ID}{}", lv.id), format!("{DEVICE}{}", lv.device_nr), format!("{GENERATION}{}", lv.life)]
+}
+
+/// Those of a copy that is made now. `volume` is for people.
+pub fn of_new(lv: &LvRef, volume: &str) -> Vec<String> {
+    whose(lv).into_iter().chain([format!("{VOLUME}{volume}"), FRESH.to_owned()]).collect()
+}
+
+/// Those of a snapshot. It has none of a copy's, so that nothing takes it for one.
+pub fn of_snapshot(take: &Take) -> [String; 2] {
+    [format!("{ROUND}{}", take.lv.round), format!("{SNAPSHOT}{}", take.called)]
+}
+
+/// Refuses unless they are this copy's. `what` is its name in the refusal.
+pub fn check(tags: &Tags, lv: &LvRef, what: &str) -> Result<(), StepError> {
+    let lacking = whose(lv).into_iter().find(|tag| !tags.contains(tag));
+    lacking.map_or(Ok(()), |tag| Err(refused(format!("{what} has no tag {tag}: left alone"))))
+}
+
+/// The copy that has them. None: it is no copy of ours.
+pub fn copy(tags: &Tags, name: &str, size: Size, active: bool) -> Option<Lv> {
+    Some(Lv {
+        name: name.to_owned(),
+        id: VolumeId::parse(value(tags, ID)?)?,
+        device_nr: value(tags, DEVICE)?.parse().ok()?,
+        life: value(tags, GENERATION)?.parse().ok()?,
+        size,
+        fresh: tags.contains(FRESH),
+        zeroed: tags.contains(ZEROED),
+        active,
+    })
+}

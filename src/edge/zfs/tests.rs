@@ -1,0 +1,79 @@
+//! What ZFS 2.1.11 said in vm-tests/63-zfs-snapshots.sh.
+
+use super::{
+    changed,
+    listing::{Leaf, Listing, REMOVED, leaves},
+};
+use crate::core::model::size::Size;
+
+const DATASETS: &str = include_str!("../../../tests/fixtures/zfs/zfs-list.txt");
+const DISKS: &str = include_str!("../../../tests/fixtures/zfs/zpool-list.txt");
+const DUMP: &str = include_str!("../../../tests/fixtures/zfs/zstream-dump.txt");
+
+fn listing(text: &str) -> Result<Listing, String> {
+    Listing::parse("holdfast-fast", text)
+}
+
+#[test]
+fn a_zpool_is_a_group_with_a_thin_pool() {
+    let vg = listing(DATASETS).unwrap().facts(&leaves(DISKS), |_| true);
+    let mut names: Vec<_> = vg.lvs.iter().map(|lv| lv.name.as_str()).collect();
+    names.sort_unstable();
+    assert_eq!(names, ["copy.0", "copy.2.0", "db.0", "db.2.0", "db.3.0", "test.0"]);
+    assert!(vg.lvs.iter().all(|lv| lv.size == Size(68 << 20) && lv.zeroed && !lv.fresh));
+    assert_eq!(vg.snapshots.len(), 7);
+    assert_eq!(vg.snapshots["741aa0517bc6fdff+ce1c2d7cb12c3d57.0"].cost, Some(Size(8_232_960)));
+    assert_eq!((vg.size, vg.thin_room(), vg.unused()), (Size(832 << 20), Size(832 << 20), Size(804 << 20)));
+    assert!(vg.pvs.keys().eq(["/dev/vdd1"]) && vg.thin.is_some_and(|thin| !thin.full));
+    let full = listing(&DATASETS.replace("841527296", "0")).unwrap().facts(&[], |_| true);
+    assert!(full.thin.is_some_and(|thin| thin.full));
+}
+
+#[test]
+fn what_was_removed_goes_only_with_its_last_snapshot() {
+    let line = |name: &str, deferred: &str, tags: &str| {
+        format!("holdfast-fast/{name}\t1\t1\t4096\t{deferred}\t{tags}\n")
+    };
+    let more = [
+        line("alone", "-", REMOVED),
+        line("needed", "-", REMOVED),
+        line("needed@cloned", "on", "holdfast.round=1,holdfast.name=a+1.0"),
+        line("snapped", "-", REMOVED),
+        // Somebody's own have the tags of what they lie in.
+        line("snapped@mine", "off", REMOVED),
+        line("db.0:297b84eb@mine", "off", "holdfast.name=db.0"),
+        line("theirs", "-", "holdfast"),
+    ];
+    let listing = listing(&(DATASETS.to_owned() + &more.concat())).unwrap();
+    assert!(listing.waste().map(|one| &one.path).eq(["holdfast-fast/alone"]));
+    let vg = listing.facts(&[], |_| true);
+    assert_eq!((vg.lvs.len(), vg.snapshots.len()), (6, 7));
+}
+
+#[test]
+fn a_listing_that_is_not_whole_or_has_a_name_twice_is_no_answer() {
+    let (root, rest) = DATASETS.split_once('\n').unwrap();
+    let twin = rest.lines().next().unwrap().replace("297b84eb", "copy");
+    for text in ["", rest, &DATASETS.replace("71303168", "68M"), &format!("{DATASETS}{twin}\n")] {
+        assert!(listing(text).is_err(), "{text}");
+    }
+    assert!(!listing(&root.replace("\tholdfast", "\t-")).unwrap().is_ours);
+}
+
+#[test]
+fn the_disks_of_a_mirror_are_those_that_work() {
+    let said = "m\t67108864\t371712\t66737152\t-\t-\t4\t0\t1.00\tDEGRADED\t-
+\tmirror-0\t67108864\t371712\t66737152\t-\t-\t4\t0\t-\tDEGRADED
+\t/dev/vdc1\t83886080\t-\t-\t-\t-\t-\t-\t-\tONLINE
+\t/dev/vdd1\t83886080\t-\t-\t-\t-\t-\t-\t-\tUNAVAIL\n";
+    assert_eq!(leaves(said), [Leaf { device: "/dev/vdc1".into(), allocated: 0, free: 0 }]);
+}
+
+#[test]
+fn what_was_written_or_freed_has_changed() {
+    let parse = |text: &str| changed::parse(text.lines().map(str::to_owned));
+    let ranges = vec![32_768..65_536, 98_304..114_688, 131_072..1_654_784, 1_654_784..u64::MAX];
+    assert_eq!(parse(DUMP), Some(ranges));
+    assert_eq!(parse(DUMP.split("END checksum").next().unwrap()), None);
+    assert_eq!(parse(&DUMP.replace("WRITE object", "WRITE_EMBEDDED object")), None);
+}
