@@ -123,6 +123,7 @@ impl Cluster3 {
             | Output::KeepVote { .. }
             | Output::FenceAnswer { .. }
             | Output::Founded
+            | Output::KeepWentOn { .. }
             | Output::NewKey { .. }
             | Output::Stopped
             | Output::Run(_)

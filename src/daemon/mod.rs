@@ -289,6 +289,11 @@ impl Daemon {
                     self.post(Event::Node(Input::VoteKept { seq, durable: false }));
                 }
             }
+            Output::KeepWentOn { id, went_on } => {
+                if !self.save_ops(Ledger::went_on(&id, went_on.as_ref()), false) {
+                    log::error!("this box's own store does not take which copies of {id} went on without it");
+                }
+            }
             Output::Stopped => self.stopped = true,
             Output::Founded => {
                 log::info!("the cluster is founded");

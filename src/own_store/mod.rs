@@ -8,6 +8,8 @@
 //! what it needs to know. So that the loss of the newest commits is noticed, their count is written beside
 //! the store before a vote is said to be kept.
 //!
+//! Who went on while a copy here had no disk (`went-on/ID`) is in no export either.
+//!
 //! What only this box knows, who it is, is kept once more: in exports beside the store, and, with what it
 //! takes to find the others again, in a folder of its own (`identity`), which is written only when that
 //! changes.
@@ -29,6 +31,7 @@ use crate::{
         names::{BoxName, VolumeId},
         numbers,
         vote::Vote,
+        went_on::WentOn,
     },
     edge::{
         peer,
@@ -47,6 +50,7 @@ const FOUNDING: &str = "founding";
 const REBUILT: &str = "rebuilt";
 const INTENT: &str = "intent/";
 const VOTE: &str = "vote/";
+const WENT_ON: &str = "went-on/";
 /// How many commits there were: an export with more of them says that the store lost some.
 const SAVED: &str = "saved";
 
@@ -199,6 +203,8 @@ pub struct Local {
     pub saved: u64,
     /// What it has granted and asked for.
     pub votes: BTreeMap<VolumeId, Vote>,
+    /// Who went on while copies here were without their disks.
+    pub went_on: BTreeMap<VolumeId, WentOn>,
     /// It made the cluster with this id anew: a store of another one on the meta resource is to be put aside.
     pub rebuilt: Option<String>,
 }
@@ -206,7 +212,15 @@ pub struct Local {
 impl Local {
     /// Of a box that has voted about nothing and did not found its cluster.
     pub fn new(identity: Identity, intent: Intent) -> Self {
-        Self { identity, intent, founding: false, saved: 0, votes: BTreeMap::new(), rebuilt: None }
+        Self {
+            identity,
+            intent,
+            founding: false,
+            saved: 0,
+            votes: BTreeMap::new(),
+            went_on: BTreeMap::new(),
+            rebuilt: None,
+        }
     }
 }
 
@@ -283,13 +297,18 @@ pub fn read(records: &Records) -> Result<Local, LocalError> {
     let kept = records.iter().filter(|(key, _)| key.starts_with(INTENT));
     let intent: Vec<Record> = kept.map(|(key, payload)| parse(key, payload)).collect::<Result<_, _>>()?;
     // One that cannot be understood is one that is not known: see `Vote::known`.
-    let vote = |(key, payload): (&String, &Vec<u8>)| {
-        Some((VolumeId::parse(key.strip_prefix(VOTE)?)?, serde_json::from_slice(payload).ok()?))
-    };
-    let (votes, saved) = (records.iter().filter_map(vote).collect(), saved(records));
+    let (votes, went_on, saved) = (by_volume(records, VOTE), by_volume(records, WENT_ON), saved(records));
     let rebuilt = records.get(REBUILT).map(|payload| parse(REBUILT, payload)).transpose()?;
     let founding = records.contains_key(FOUNDING);
-    Ok(Local { identity, intent: Intent::from_records(intent), founding, saved, votes, rebuilt })
+    Ok(Local { identity, intent: Intent::from_records(intent), founding, saved, votes, went_on, rebuilt })
+}
+
+/// The records under this prefix that can be understood.
+fn by_volume<T: for<'a> Deserialize<'a>>(records: &Records, prefix: &str) -> BTreeMap<VolumeId, T> {
+    let one = |(key, payload): (&String, &Vec<u8>)| {
+        Some((VolumeId::parse(key.strip_prefix(prefix)?)?, serde_json::from_slice(payload).ok()?))
+    };
+    records.iter().filter_map(one).collect()
 }
 
 /// What the daemon starts from: its store, and the key pairs that only the folder beside it has. A store that
@@ -428,6 +447,12 @@ impl Ledger {
     pub fn vote(id: &VolumeId, vote: Option<&Vote>) -> Vec<Op> {
         let key = format!("{VOTE}{id}");
         vec![vote.map_or_else(|| Op::Delete(key.clone()), |vote| Op::Put(key.clone(), json(vote)))]
+    }
+
+    /// Who went on without the copy here, or that nobody did.
+    pub fn went_on(id: &VolumeId, went_on: Option<&WentOn>) -> Vec<Op> {
+        let key = format!("{WENT_ON}{id}");
+        vec![went_on.map_or_else(|| Op::Delete(key.clone()), |went_on| Op::Put(key.clone(), json(went_on)))]
     }
 
     /// This box has other key pairs: they are part of all that it holds, and of the next whole state.
@@ -829,8 +854,11 @@ mod tests {
         let mut keeper = Ledger::new(&nothing(identity));
         applied(&mut records, keeper.ops(false, &vec![pool("main")]));
         applied(&mut records, Ledger::vote(&id, Some(&vote)));
+        let went_on = WentOn { copies: [2].into(), whole: true };
+        applied(&mut records, Ledger::went_on(&id, Some(&went_on)));
         applied(&mut records, keeper.ops(true, &vec![pool("ssd")]));
         let local = read(&records).unwrap();
+        assert_eq!(local.went_on, BTreeMap::from([(id.clone(), went_on)]));
         assert_eq!(local.intent.pools.len(), 1);
         assert_eq!(local.votes, BTreeMap::from([(id.clone(), vote)]));
         records.insert(format!("{VOTE}{id}"), b"{".to_vec());

@@ -16,6 +16,7 @@ use crate::core::{
         res_file,
         shared::Shared,
         vote::Vote,
+        went_on::WentOn,
     },
     node::{Node, Outbox},
 };
@@ -94,6 +95,8 @@ pub struct Machine {
     pub saved: Option<Records>,
     /// The system disk: what it has granted and asked for.
     pub votes: BTreeMap<VolumeId, Vote>,
+    /// And of who went on without its copies.
+    pub went_on: BTreeMap<VolumeId, WentOn>,
     /// The system disk: this box founds the cluster and has not done so yet.
     pub founding: bool,
     /// Written to the box's store and not yet durable.
@@ -133,6 +136,8 @@ pub enum Unsaved {
     Change { whole: bool, txn: Txn },
     /// A vote, or that it is forgotten.
     Vote { seq: u64, id: VolumeId, vote: Option<Vote> },
+    /// Who went on without a copy, or that it is forgotten.
+    WentOn { id: VolumeId, went_on: Option<WentOn> },
     /// The cluster is founded.
     Founded,
     /// These are its pairs now.
@@ -147,7 +152,7 @@ impl Unsaved {
         match self {
             Self::Change { whole, txn } => *whole || txn.iter().any(of_member),
             Self::Keys(_) => true,
-            Self::Vote { .. } | Self::Founded => false,
+            Self::Vote { .. } | Self::WentOn { .. } | Self::Founded => false,
         }
     }
 }
@@ -220,6 +225,7 @@ impl Machine {
             adjusted: BTreeMap::new(),
             saved: None,
             votes: BTreeMap::new(),
+            went_on: BTreeMap::new(),
             founding: false,
             unsaved: VecDeque::new(),
             busy_until_ms: 0,
@@ -285,6 +291,8 @@ impl Machine {
             Unsaved::Founded => self.founding = false,
             Unsaved::Keys(keys) => self.keys = keys,
             Unsaved::Change { whole, txn } => apply(saved, whole, &txn),
+            Unsaved::WentOn { id, went_on: Some(went_on) } => drop(self.went_on.insert(id, went_on)),
+            Unsaved::WentOn { id, went_on: None } => drop(self.went_on.remove(&id)),
             Unsaved::Vote { seq, id, vote } => {
                 match vote {
                     Some(vote) => drop(self.votes.insert(id, vote)),

@@ -469,6 +469,7 @@ impl World {
         machine.adjusted.clear();
         (machine.saved, machine.founding, machine.has_past) = (None, false, true);
         machine.votes.clear();
+        machine.went_on.clear();
         machine.be_new();
         Ok(())
     }
@@ -551,6 +552,7 @@ impl World {
         let node = Node::new(machine.name.clone(), intent, machine.founding, report, self.now_ms);
         let mut node = node;
         node.remember_votes(machine.votes.clone());
+        node.remember_went_on(machine.went_on.clone());
         let machine = &mut self.boxes[at];
         machine.life += 1;
         machine.mind = Some(Mind {

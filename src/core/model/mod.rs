@@ -37,4 +37,5 @@ pub mod thin;
 pub mod token;
 pub mod typed;
 pub mod vote;
+pub mod went_on;
 pub mod wish;

@@ -26,6 +26,7 @@ use super::{
     size::Size,
     thin::Thin,
     vote::Grant,
+    went_on::WentOn,
 };
 
 /// [`Report::level`] of this version.
@@ -288,6 +289,9 @@ pub struct Report {
     /// DRBD resources whose copy here was lost and may be the newest: it was written, as far as is known,
     /// while no other was in step.
     pub alone: BTreeSet<String>,
+    /// Volumes whose copy here lost its disk and has not been in step since, with who went on (DRBD 9).
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub went_on: BTreeMap<VolumeId, WentOn>,
     /// What this box has granted (8.4); some of it may not be durable yet.
     pub votes: BTreeMap<VolumeId, Grant>,
     /// The resources with two copies of which this box does not know whether it has granted them (8.4): it

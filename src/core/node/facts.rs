@@ -238,6 +238,7 @@ impl Node {
         let changed = self.work.planned.facts_change(&self.reports[&self.me].drbd, &drbd);
         if changed {
             self.work.lost.forget();
+            drbd.known().into_iter().flatten().for_each(|(_, resource)| self.note_went_on(None, resource));
             self.change_mine().drbd = drbd;
         }
         changed
@@ -274,6 +275,7 @@ impl Node {
             return false;
         }
         self.work.lost.resource_changes(&name, old, resource.as_ref(), self.now_ms);
+        resource.iter().for_each(|new| self.note_went_on(old, new));
         if &self.mine().alone != self.work.lost.alone() {
             self.change_mine().alone = self.work.lost.alone().clone();
             self.facts_changed = true;

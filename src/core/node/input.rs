@@ -19,6 +19,7 @@ use crate::core::model::{
     setup::Setup,
     step::{Job, Step, StepError},
     vote::Vote,
+    went_on::WentOn,
     wish::Request,
 };
 
@@ -173,6 +174,13 @@ pub enum Output {
         id: VolumeId,
         /// None: forget it.
         vote: Option<Vote>,
+    },
+    /// Keep this in the box's own store under `went-on/ID`. In order with [`Output::Save`].
+    KeepWentOn {
+        /// The volume.
+        id: VolumeId,
+        /// None: forget it.
+        went_on: Option<WentOn>,
     },
     /// The cluster is founded: it never will be again.
     Founded,

@@ -7,7 +7,7 @@ use crate::core::{
         drbd::Role,
         intent::DiskWish,
         report::Source,
-        step::{Step, StepClass, StepError},
+        step::{Only, Step, StepClass, StepError},
     },
     plan::{here::Here, waits::WaitsFor},
     status::state::WEDGED,
@@ -88,7 +88,11 @@ impl Node {
                 && let Some(a) = self.intent.assignments.get(&lv.id)
             {
                 self.work.lost.forget_errors(&a.resource);
+                self.note_new_lv(&lv.id);
             }
+        }
+        if result.is_ok() {
+            self.note_spared(steps);
         }
         self.note_hold(steps, &result);
         self.work.moments.end(steps, self.now_ms);
@@ -105,6 +109,24 @@ impl Node {
             }
         }
         self.facts_changed = true;
+    }
+
+    /// A copy that leaves is compared before it is taken down, unless its LV is gone already.
+    fn note_spared(&mut self, steps: &[Step]) {
+        for step in steps {
+            if let Step::RemoveLv { lv } = step
+                && let Some(a) = self.intent.assignments.get(&lv.id)
+            {
+                self.work.lost.forget_spared(&a.resource);
+            }
+            let Step::Down { resource, only: Only::Spare, .. } = step else { continue };
+            let Some(a) = self.intent.assignment_of(resource) else { continue };
+            let mut own = self.intent.removals_of(&a.id).filter(|(_, removal)| removal.on == self.me);
+            if own.any(|(_, removal)| !self.here().lvs_of(&a.id, removal.leg.life).is_empty()) {
+                drop(own);
+                self.work.lost.spare(resource);
+            }
+        }
     }
 
     /// Counters are looked at only while something grows, or syncs on 8.4.

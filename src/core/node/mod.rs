@@ -39,6 +39,7 @@ mod takeover;
 mod timers;
 mod token;
 mod votes;
+mod went_on;
 mod writes;
 
 pub use input::{Facts, Input, Output};
@@ -218,6 +219,7 @@ impl Node {
         self.check_adrift();
         self.check_offer();
         self.check_lost();
+        self.sweep_went_on();
         self.forget_heir();
         if self.links.report_dirty && self.now_ms >= self.links.report_sent_ms + REPORT_EVERY_MS
             || self.links.report_sent_ms == 0

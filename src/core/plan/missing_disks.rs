@@ -45,6 +45,8 @@ pub struct Lost {
     ahead: BTreeSet<String>,
     /// Those of these whose copy was lost then.
     alone: BTreeSet<String>,
+    /// Those whose copy here leaves, and was taken down once another had all of it.
+    spared: BTreeSet<String>,
     /// Resources whose copy here was cut off, and the disk may be there; with the number of the device that
     /// was worst then.
     cut_off: BTreeMap<String, u16>,
@@ -97,6 +99,9 @@ impl Lost {
         new: Option<&Resource>,
         now_ms: u64,
     ) {
+        if old.is_none() {
+            self.spared.remove(name);
+        }
         if is_cut_off(old, new) {
             let worst = new.and_then(|new| new.devices.get(&0)).map_or(0, |device| device.worst);
             self.cut_off.insert(name.to_owned(), worst);
@@ -147,6 +152,22 @@ impl Lost {
     /// Whether others have what was in lost copies is not known any more.
     pub fn forget(&mut self) {
         self.covered.clear();
+        self.spared.clear();
+    }
+
+    /// The copy that leaves was compared with another, and taken down.
+    pub fn spare(&mut self, resource: &str) {
+        self.spared.insert(resource.to_owned());
+    }
+
+    /// Its LV is removed.
+    pub fn forget_spared(&mut self, resource: &str) {
+        self.spared.remove(resource);
+    }
+
+    /// It was taken down so, and has not been up since.
+    pub fn was_spared(&self, resource: &str) -> bool {
+        self.spared.contains(resource)
     }
 
     /// Errors cut this box's copy of the resource off again and again.

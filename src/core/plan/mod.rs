@@ -14,6 +14,7 @@ mod rules;
 mod running;
 mod snapshots;
 pub mod waits;
+mod went_on;
 
 use std::collections::BTreeMap;
 
@@ -217,6 +218,11 @@ pub fn claims(here: &Here<'_>) -> Vec<Job> {
             }
         } else if vg.is_some_and(|vg| vg.returned.contains(&device)) {
             Step::TakeBack { pool: pool.clone(), device, ident }
+        } else if matches!(&disk.standing, Standing::Claimed(there) if there != pool) {
+            // It was taken for one pool as it was handed to another.
+            let is_free = |step: &Step| matches!(step, Step::ReleaseDisk { .. });
+            let Some(step) = give_back(here, disk).filter(is_free) else { continue };
+            step
         } else if let Some(foreign) = foreign.filter(|there| wish.wipe.as_ref() == Some(there)) {
             Step::WipeDisk { device, ident, foreign }
         } else {

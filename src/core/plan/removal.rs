@@ -196,13 +196,19 @@ fn has_another(here: &Here<'_>, removal: &Removal, up: Option<&Resource>, file: 
     up.devices.values().any(is_stale) || has_same && is_seen(here, a, removal).any(|seen| seen)
 }
 
-/// The leg's disk has been gone for long, and another copy had all of it; or it is gone for so long that the
-/// volume was told to do without.
+/// The leg's disk has been gone for long, and another copy had all of it when it was lost or taken down; or it
+/// is gone for so long that the volume was told to do without.
 pub(super) fn is_lost_for_good(here: &Here<'_>, removal: &Removal) -> bool {
     let Some(pool) = &removal.leg.pool else { return false };
-    let goes_on = || here.world.intent.assignments.contains_key(&removal.id);
-    here.lost.is_given_up(pool) && here.lost.was_covered(&removal.resource)
-        || here.has_waited(&removal.id, pool) && goes_on()
+    let goes_on = here.world.intent.assignments.get(&removal.id);
+    let was_spared = |a| {
+        here.lost.was_spared(&removal.resource)
+            && are_all_good_elsewhere(here, a)
+            && is_outlived(here, a, removal)
+    };
+    here.lost.is_given_up(pool)
+        && (here.lost.was_covered(&removal.resource) || goes_on.is_some_and(was_spared))
+        || here.has_waited(&removal.id, pool) && goes_on.is_some()
 }
 
 /// The box goes on without a copy, and all that stay are good. Once its file and kernel are without the old

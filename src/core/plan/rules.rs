@@ -13,6 +13,7 @@ use super::{
     removal::{is_lost_for_good, release},
     running::{check, differs, grow, link_anew, resize, role, seed, sync, withhold_vote},
     waits::{Next, Unseen, WaitsFor},
+    went_on::awaited,
 };
 use crate::core::{
     model::{
@@ -29,7 +30,7 @@ use crate::core::{
 type Rule = fn(&Own<'_>) -> Option<Next>;
 
 /// The first that answers wins, also where it says to wait.
-const RULES: [(&str, Rule); 19] = [
+const RULES: [(&str, Rule); 20] = [
     ("what DRBD 8.4 has frozen is decided on", thaw),
     ("a box without its disk gives no vote to a copy that was away", withhold_vote),
     (".res files that cannot be read are left alone", see_files),
@@ -45,6 +46,7 @@ const RULES: [(&str, Rule); 19] = [
     ("a DRBD resource of another volume is left alone", leave_others_resource),
     ("a copy on a missing disk is not brought up", stay_without_disk),
     ("what runs is changed only by a leader's word", keep_old_file),
+    ("a copy whose disk was away meets one that went on first", meet_newer),
     ("a copy that may be old gives a new one no vote", keep_voters),
     ("links stay until an old part elsewhere is down", keep_links),
     ("a box that is to vote only lets go of a copy that was given up", drop_given_up_copy),
@@ -122,10 +124,14 @@ fn wait_for_room(own: &Own<'_>) -> Option<Next> {
 /// DRBD 8.4: it was used without its disk, and is not any more.
 fn close_without_lvs(own: &Own<'_>) -> Option<Next> {
     let why = own.lvs.as_ref().err()?;
+    Some(demote(own).unwrap_or_else(|| Next::Wait(why.clone())))
+}
+
+/// It is Primary, and is not to be.
+fn demote(own: &Own<'_>) -> Option<Next> {
     let due = own.here.current && own.here.report.vgs.known().is_some();
     let demotes = |next: &Next| matches!(next, Next::Do(steps) if matches!(steps[..], [Step::Demote { .. }]));
-    let role = own.own_running().filter(|_| due).and_then(|_| role(own)).filter(demotes);
-    Some(role.unwrap_or_else(|| Next::Wait(why.clone())))
+    own.own_running().filter(|_| due).and_then(|_| role(own)).filter(demotes)
 }
 
 /// Another volume had the name: its removal takes it down first.
@@ -147,6 +153,24 @@ fn keep_old_file(own: &Own<'_>) -> Option<Next> {
     }
     let as_it_is = || (own.a.is_meta() && (is_unadjusted(own) || can_attach(own))).then(|| by_old_file(own));
     Some(readdress(own).or_else(as_it_is).map_or(Next::Wait(WaitsFor::Leader), Next::Do))
+}
+
+/// DRBD 9: `adjust` opens all links, and this copy would be a majority with one that is as old. Where it is
+/// needed to reach a copy that went on, the others are closed again at once.
+fn meet_newer(own: &Own<'_>) -> Option<Next> {
+    let awaited = awaited(own)?;
+    if awaited.is_linked {
+        // An old copy that is up meets that one within a moment, unless the link to it only seems to stand.
+        let old = awaited.shut_out.filter(|_| is_detached(own))?;
+        let role = role(own).filter(|next| own.here.current && matches!(next, Next::Do(_)));
+        return Some(role.unwrap_or(Next::Wait(WaitsFor::InStep(old))));
+    }
+    let close = awaited.old.iter().map(|id| Step::Link { resource: own.name(), node_id: *id, on: false });
+    let due = awaited.is_up && (own.resource.is_none() || is_behind(own));
+    Some(match due.then(|| bring_up(own)).flatten() {
+        Some(Next::Do(steps)) => Next::Do(steps.into_iter().chain(close).collect()),
+        Some(Next::Wait(_)) | None => demote(own).unwrap_or(Next::Wait(WaitsFor::WentOn(awaited.on))),
+    })
 }
 
 /// DRBD 9: a copy was added as this box went away, and the box that went on may have been written alone. By

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use super::{
     here::{Here, Own, elsewhere, out_of_step, primary_peer},
     waits::{Next, WaitsFor},
+    went_on::{awaited, has_quorum},
 };
 use crate::core::{
     model::{
@@ -40,10 +41,13 @@ pub(super) fn link_anew(own: &Own<'_>) -> Option<Next> {
 
 /// DRBD 9 counts this box for a quorum though its copy is gone. While the others go on with that vote, a copy
 /// that is away gets old; when it is back it could have the same vote. So its link is closed until it has met
-/// another copy, does not call itself good any more, or knows that there is no copy here.
+/// another copy, does not call itself good any more, or knows that there is no copy here. With the
+/// disk back that goes on until the copy here is in step.
 pub(super) fn withhold_vote(own: &Own<'_>) -> Option<Next> {
     let Own { here, a, .. } = *own;
-    let resource = own.resource.filter(|_| votes_without_disk(own))?;
+    let (awaited, is_diskless) = (awaited(own), votes_without_disk(own));
+    let resource = own.resource.filter(|_| is_diskless || awaited.is_some())?;
+    let is_old = |copy: &Replica<'_>| awaited.as_ref().is_some_and(|it| it.old.contains(&copy.leg.node_id));
     let all = here.world.intent.with_leaving(a);
     let others = || Replica::copies(&here.world, &all).filter(|copy| copy.on != here.me);
     let link = |copy: &Replica<'_>| resource.peers.get(&copy.leg.node_id);
@@ -54,15 +58,23 @@ pub(super) fn withhold_vote(own: &Own<'_>) -> Option<Next> {
         let file = copy.report().and_then(|report| report.conf.known()?.get(&a.resource));
         let knows =
             own.leg.had_copy && file.is_some_and(|file| file.adjusted && !file.has_disk(own.leg.node_id));
-        knows || copy.disk().is_some_and(is_bad) || others().filter(|by| by.on != copy.on).any(has_met)
+        knows
+            || awaited.is_some() && (!is_old(copy) || has_quorum(copy))
+            || is_diskless && copy.disk().is_some_and(is_bad)
+            || others().filter(|by| by.on != copy.on && !is_old(by)).any(has_met)
     };
     let goes_on = others().any(|copy| link(&copy).is_some_and(Peer::has_good_copy));
     let steps = others().filter_map(|copy| {
         let on = is_harmless(&copy);
-        let due = link(&copy)?.is_to_be_switched(on) && (on || goes_on);
+        let due = link(&copy)?.is_to_be_switched(on) && (on || goes_on || is_old(&copy));
         due.then(|| Step::Link { resource: own.name(), node_id: copy.leg.node_id, on })
     });
     Some(steps.collect::<Vec<_>>()).filter(|steps| !steps.is_empty()).map(Next::Do)
+}
+
+/// Links that are closed are left to [`withhold_vote`].
+fn switches_links(own: &Own<'_>) -> bool {
+    votes_without_disk(own) || awaited(own).is_some()
 }
 
 /// DRBD 9: the resource is up without its copy, whose disk is away or which was let go of. The cluster's own
@@ -86,8 +98,8 @@ pub(super) fn differs(own: &Own<'_>) -> bool {
     if mutant::is("adjust at every start") && !here.current {
         return true;
     }
-    let given_up = resource.peers.values().any(|p| p.connection == ConnectionState::StandAlone)
-        && !votes_without_disk(own);
+    let given_up =
+        resource.peers.values().any(|p| p.connection == ConnectionState::StandAlone) && !switches_links(own);
     // Two without a replica have no connection: see `res_file`.
     let linked = |l: &Leg| l.pool.is_some() || leg.pool.is_some();
     let all = here.world.intent.seen_by(here.me, a);
@@ -312,7 +324,7 @@ pub(super) fn role(own: &Own<'_>) -> Option<Next> {
 /// DRBD brings a copy up to date by itself, from one that it can reach.
 pub(super) fn sync(own: &Own<'_>) -> Option<Next> {
     // Its links follow what these say: see `withhold_vote`.
-    if let Some(resource) = own.resource.filter(|_| votes_without_disk(own)) {
+    if let Some(resource) = own.resource.filter(|_| switches_links(own)) {
         let all = own.here.world.intent.with_leaving(own.a);
         let is_apart = |copy: &Replica<'_>| {
             resource.peers.get(&copy.leg.node_id).is_some_and(|peer| !peer.is_connected())

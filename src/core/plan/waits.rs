@@ -52,6 +52,8 @@ pub enum WaitsFor {
     GoodCopy,
     /// Its copy is lost, and may be the newest.
     Newest(BoxName),
+    /// Its copy went on while the one here was without its disk.
+    WentOn(BoxName),
     /// What is in the copy that leaves this box is not known to be in another.
     Replacement,
     /// Its copy leaves the volume, and is compared with the others before that.
@@ -91,6 +93,7 @@ impl WaitsFor {
             | Self::Copy(name)
             | Self::Data(name)
             | Self::Newest(name)
+            | Self::WentOn(name)
             | Self::Compared(name)
             | Self::InStep(name)
             | Self::Larger(name)
@@ -130,6 +133,7 @@ impl fmt::Display for WaitsFor {
             Self::Data(name) => write!(f, "an operator: the copy on {name} has data, and none was ever good"),
             Self::GoodCopy => f.write_str("an UpToDate copy in reach"),
             Self::Newest(name) => write!(f, "{name}: its lost copy may be the newest"),
+            Self::WentOn(name) => write!(f, "{name}: it went on while the copy here had no disk"),
             Self::Replacement => f.write_str("another copy that has all that is in the one here"),
             Self::Compared(name) => write!(f, "{name}: its copy is compared first"),
             Self::InStep(name) => write!(f, "{name}: its copy is to be connected and up to date first"),
@@ -203,7 +207,8 @@ mod tests {
             Some(W::Copy(_)) => W::Data(name()?),
             Some(W::Data(_)) => W::GoodCopy,
             Some(W::GoodCopy) => W::Newest(name()?),
-            Some(W::Newest(_)) => W::Replacement,
+            Some(W::Newest(_)) => W::WentOn(name()?),
+            Some(W::WentOn(_)) => W::Replacement,
             Some(W::Replacement) => W::Compared(name()?),
             Some(W::Compared(_)) => W::InStep(name()?),
             Some(W::InStep(_)) => W::AllCopies,

@@ -379,6 +379,10 @@ fn handed_over(view: &View) -> Vec<String> {
                 when_to_give_up(view, &wish.on, pool),
                 instead(view, &wish.on, pool),
             )),
+            Some(Standing::Claimed(there)) if there != pool => Some(format!(
+                "{place} was handed to pool {pool} as pool {there} took it: to leave it there, echo {there} > {place}/pool; else \
+                 echo none > {place}/pool, and when its state is blank, \"{pool}\" again"
+            )),
             Some(standing) => Some(match disk.and_then(|disk| waits_for(view, &wish.on, pool, disk)) {
                 Some(why) => format!("{place} is not in pool {pool} yet: {why}"),
                 None => {

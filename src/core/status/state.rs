@@ -254,6 +254,10 @@ fn unusable(view: &View, assignment: &Assignment) -> State {
     if let Some((name, resource)) = seen.iter().find(|(_, resource)| resource.is_frozen()) {
         return State::Stopped(frozen_words(name, resource));
     }
+    let mut copies = Replica::copies(&view.world(), assignment);
+    if let Some((held, newer)) = copies.find_map(|copy| Some((copy.on, copy.is_held_back_for()?))) {
+        return State::Stopped(format!("the copy on {newer} went on while {held} had no disk, and is away"));
+    }
     let cut_off = |d: &Device| d.quorum == Some(false) && d.disk == DiskState::UpToDate;
     if seen.iter().any(|(_, r)| r.device().is_some_and(cut_off)) {
         return State::Stopped("no quorum".to_owned());

@@ -20,6 +20,9 @@ impl Replica<'_> {
         if disk.is_some_and(|disk| !matches!(disk, DiskState::Diskless | DiskState::Failed)) {
             return None;
         }
+        if self.is_held_back_for().is_some() {
+            return None;
+        }
         if let Known::Unknown(_) = report.vgs {
             return Some(format!("what {on} has cannot be read: see health"));
         }

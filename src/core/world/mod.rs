@@ -102,8 +102,15 @@ impl<'a> World<'a> {
 
     /// The box's volume group of the pool is not there, and the operator gave it no disk that might bring it
     /// back.
+    /// One that is seen in another pool does not.
     pub fn pool_is_gone(&self, name: &BoxName, report: &Report, pool: &PoolName) -> bool {
-        let expected = self.intent.disks.values().any(|w| &w.on == name && w.pool.as_ref() == Some(pool));
+        let is_elsewhere = |wish: &DiskWish| {
+            let mut disks = report.disks.known().into_iter().flatten().filter(|(_, d)| d.ident == wish.ident);
+            disks.any(|(_, disk)| matches!(&disk.standing, Standing::Claimed(there) if there != pool))
+        };
+        let mut wishes =
+            self.intent.disks.values().filter(|w| &w.on == name && w.pool.as_ref() == Some(pool));
+        let expected = wishes.any(|wish| !is_elsewhere(wish));
         !expected && report.vgs.known().is_some_and(|vgs| !vgs.contains_key(pool))
     }
 

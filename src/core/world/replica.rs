@@ -14,6 +14,7 @@ use crate::core::model::{
     report::{Lv, Report, Vg},
     step::lane,
     vote::majority,
+    went_on::WentOn,
 };
 
 /// No further copy is begun to or from a box on which so many volumes sync.
@@ -203,6 +204,25 @@ impl<'a> Replica<'a> {
         resource.device_of(self.a.minor).is_some_and(ran)
             && resource.peers.values().any(has_failed)
             && !resource.peers.values().any(Peer::has_good_copy)
+    }
+
+    /// DRBD 9: the copy lost its disk, and has not been in step since.
+    pub fn went_on(&self) -> Option<&'a WentOn> {
+        self.report()?.went_on.get(&self.a.id).filter(|_| self.has_copy())
+    }
+
+    /// Its disk is back, and its box keeps it detached for the sake of the copy on this other box: that went
+    /// on meanwhile, and is not there.
+    pub fn is_held_back_for(&self) -> Option<BoxName> {
+        let went_on = self.went_on().filter(|_| self.has_disk())?;
+        let all = self.world.intent.with_leaving(self.a);
+        let others = Replica::copies(&self.world, &all).filter(|copy| copy.on != self.on);
+        let (new, old): (Vec<_>, Vec<_>) =
+            others.partition(|copy| went_on.copies.contains(&copy.leg.node_id));
+        let is_held = !old.is_empty()
+            && !new.iter().any(Replica::is_up_to_date)
+            && matches!(self.disk(), Some(DiskState::Diskless) | None);
+        Some(new.first().filter(|_| is_held)?.on.clone())
     }
 
     /// A majority may be for this copy, whose box is away (8.4).

@@ -1,0 +1,62 @@
+//! DRBD 9: the copies that went on while a box's own was without its disk.
+//!
+//! A kernel without its disk still votes, so writes may be on fewer than half of the copies. The metadata on
+//! that disk knows nothing of it: the copy comes back UpToDate, and is a majority with one that was away. So
+//! the box keeps in its own store who went on. What must not go in: what it does about that (`plan`).
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+
+use super::{
+    drbd::{DiskState, Peer, Resource, Role},
+    intent::Assignment,
+};
+
+/// What a box knows of a volume from when its copy lost its disk until that is in step again.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct WentOn {
+    /// The node ids of the copies that have all that was written with this box's vote.
+    pub copies: BTreeSet<u8>,
+    /// The copy here was whole when it was seen last: an operator may choose it.
+    pub whole: bool,
+}
+
+impl WentOn {
+    /// What is known once the kernel has `new` in the place of `old`. None: the copy here lacks nothing that
+    /// DRBD does not know of.
+    pub fn after(
+        known: Option<&Self>,
+        a: &Assignment,
+        old: Option<&Resource>,
+        new: &Resource,
+    ) -> Option<Self> {
+        let Some(device) = new.device_of(a.minor).filter(|device| !device.client) else {
+            return known.cloned();
+        };
+        let is_lost = matches!(device.disk, DiskState::Failed | DiskState::Detaching | DiskState::Diskless);
+        if device.disk == DiskState::UpToDate && new.peers.values().any(Peer::has_same)
+            || known.is_none() && !is_lost
+        {
+            return None;
+        }
+        let good = new.peers.iter().filter(|(_, peer)| peer.has_good_copy());
+        let mut copies: BTreeSet<u8> = good.map(|(id, _)| *id).collect();
+        if copies.is_empty() || old.is_some() && !may_be_written(a, new) {
+            copies.extend(known.iter().flat_map(|known| &known.copies));
+        }
+        let mut disks = [Some(new), old].into_iter().flatten().filter_map(|r| r.disk_of(a.minor));
+        let seen = disks.find(|disk| disk.has_data() || *disk == DiskState::Inconsistent);
+        let whole = seen.map(|disk| disk != DiskState::Inconsistent);
+        let whole = whole.unwrap_or(known.is_some_and(|known| known.whole));
+        (!copies.is_empty()).then_some(Self { copies, whole })
+    }
+}
+
+/// Somebody is Primary, or a box without a copy may be and is not seen from here.
+fn may_be_written(a: &Assignment, resource: &Resource) -> bool {
+    let is_unseen = |id: u8| !resource.peers.get(&id).is_some_and(Peer::is_connected);
+    resource.peers.values().map(|peer| peer.role).chain([resource.role]).any(|role| role == Role::Primary)
+        || a.legs.values().any(|leg| leg.pool.is_none() && is_unseen(leg.node_id))
+}

@@ -1,0 +1,53 @@
+//! DRBD 9: which copies this box's has to meet first, after it was without its disk: see
+//! [`WentOn`](crate::core::model::went_on::WentOn).
+
+use std::collections::BTreeSet;
+
+use super::here::Own;
+use crate::core::{
+    model::{
+        drbd::{DiskState, Peer},
+        names::BoxName,
+    },
+    world::replica::Replica,
+};
+
+/// Some copies went on without this box's, and there are others, which may be old.
+pub(super) struct Awaited {
+    /// The box of one that went on.
+    pub on: BoxName,
+    /// The kernel here has a link to one of them. It may not have noticed yet that this is gone.
+    pub is_linked: bool,
+    /// Some box says that it has one of them up, or a good copy with a quorum.
+    pub is_up: bool,
+    /// The node ids of the others.
+    pub old: BTreeSet<u8>,
+    /// The box of one of these that calls itself good, and to which the link is closed.
+    pub shut_out: Option<BoxName>,
+}
+
+/// See [`Awaited`]. A copy that the volume has done without, by the leader's word or the operator's, is not
+/// waited for.
+pub(super) fn awaited(own: &Own<'_>) -> Option<Awaited> {
+    let Own { here, a, leg, .. } = *own;
+    let went_on = &here.report.went_on.get(&a.id).filter(|_| leg.pool.is_some())?.copies;
+    let all = here.world.intent.with_leaving(a);
+    let others = || Replica::copies(&here.world, &all).filter(|copy| copy.on != here.me);
+    let (new, old): (Vec<_>, Vec<_>) = others().partition(|copy| went_on.contains(&copy.leg.node_id));
+    let link = |copy: &Replica<'_>| here.report.peer(&a.resource, copy.leg.node_id);
+    let is_shut_out = |copy: &&Replica<'_>| {
+        copy.is_up_to_date() && link(copy).is_some_and(|peer| peer.is_to_be_switched(true))
+    };
+    Some(Awaited {
+        on: new.first().filter(|_| !old.is_empty())?.on.clone(),
+        is_linked: new.iter().filter_map(link).any(Peer::has_good_copy),
+        is_up: new.iter().any(Replica::is_up_to_date) || old.iter().any(has_quorum),
+        old: old.iter().map(|copy| copy.leg.node_id).collect(),
+        shut_out: old.iter().find(is_shut_out).map(|copy| copy.on.clone()),
+    })
+}
+
+/// Its box says that it is good and may be written.
+pub(super) fn has_quorum(copy: &Replica<'_>) -> bool {
+    copy.running().is_some_and(|(_, d)| d.disk == DiskState::UpToDate && d.quorum == Some(true))
+}
