@@ -236,6 +236,7 @@ fn lost_its_end(dir: &Path, age: (u64, u64), care: Care) -> bool {
 /// As [`Store::open`], but there was one before where the last resort has records: then none is made.
 fn open_one_that_was(dir: &Path, care: Care) -> Result<(Store, Records), StoreError> {
     dir::prepare(dir)?;
+    dir::make_room(dir, dir::free_bytes(dir)?)?;
     if !dir.join(DB).exists()
         && let Some((_, Some(kept))) = (care.last_resort)(dir)
     {

@@ -14,7 +14,10 @@ use std::{
     time::{Duration, Instant, SystemTime, UNIX_EPOCH},
 };
 
-use nix::fcntl::{Flock, FlockArg};
+use nix::{
+    fcntl::{Flock, FlockArg},
+    sys::statvfs::statvfs,
+};
 
 use super::types::{StoreError, io_error};
 use crate::core::model::date::utc;
@@ -123,6 +126,26 @@ pub(super) fn broken_copies(dir: &Path) -> Result<Vec<(u64, PathBuf)>, StoreErro
     }
     copies.sort();
     Ok(copies)
+}
+
+/// The bytes that can still be written beside `dir`.
+pub(super) fn free_bytes(dir: &Path) -> Result<u64, StoreError> {
+    let found = statvfs(dir).map_err(|errno| io_error("look at", dir)(errno.into()))?;
+    Ok(found.blocks_available().saturating_mul(found.fragment_size()))
+}
+
+/// Removes stores that were put aside and are larger than what is free, the oldest first: the one in use may
+/// grow to their size.
+pub(super) fn make_room(dir: &Path, mut free_bytes: u64) -> Result<(), StoreError> {
+    for (_, path) in broken_copies(dir)? {
+        let bytes = fs::metadata(path.join(DB)).map_or(0, |data| data.len());
+        if bytes > free_bytes {
+            log::warn!("{} is removed: the store needs its room", path.display());
+            remove_dir(&path)?;
+            free_bytes += bytes;
+        }
+    }
+    Ok(())
 }
 
 /// Waits until nobody holds the lock of the data file any more, for a bounded time.

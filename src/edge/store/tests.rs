@@ -215,6 +215,23 @@ fn a_damaged_store_is_put_aside_and_rebuilt_from_the_newest_good_export() {
 }
 
 #[test]
+fn damaged_stores_make_room_the_oldest_first() {
+    let place = Place::new("room");
+    for name in ["db.broken-1-then", "db.broken-2-now"] {
+        fs::create_dir_all(place.0.join(name)).unwrap();
+        fs::write(place.0.join(name).join("db"), [0; 100]).unwrap();
+    }
+    let kept_with = |free_bytes| {
+        dir::make_room(&place.0, free_bytes).unwrap();
+        dir::broken_copies(&place.0).unwrap().into_iter().map(|(n, _)| n).collect::<Vec<_>>()
+    };
+    assert_eq!(kept_with(dir::free_bytes(&place.0).unwrap()), [1, 2]);
+    assert_eq!(kept_with(100), [1, 2]);
+    assert_eq!(kept_with(99), [2]);
+    assert!(kept_with(0).is_empty());
+}
+
+#[test]
 fn without_a_good_export_a_damaged_store_stays_as_it_is() {
     let place = Place::new("no-export");
     exported(&place);
