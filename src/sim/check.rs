@@ -145,7 +145,29 @@ pub(super) fn assignments(records: &Records) -> impl Iterator<Item = &Assignment
         .filter_map(|(_, r)| if let Record::Assignment(a) = r { Some(a) } else { None })
 }
 
-/// The same of removed volumes that can be restored.
+fn assignment<'r>(records: &'r Records, id: &VolumeId) -> Option<&'r Assignment> {
+    let found = records.get(&["assignment/", id.as_str()].concat())?;
+    if let Record::Assignment(a) = found { Some(a) } else { None }
+}
+
+fn volume_called<'r>(records: &'r Records, name: &str) -> Option<&'r Volume> {
+    if let Record::Volume(v) = records.get(&["volume/", name].concat())? { Some(v) } else { None }
+}
+
+/// The volume with this id. It is searched for only where it has another name than one expects.
+fn volume<'r>(records: &'r Records, id: &VolumeId, likely: &str) -> Option<&'r Volume> {
+    let is_it = |v: &&Volume| &v.id == id;
+    volume_called(records, likely).filter(is_it).or_else(|| volumes(records).find(is_it))
+}
+
+/// The assignment that DRBD knows by this name, likewise.
+fn resource<'r>(records: &'r Records, name: &str) -> Option<&'r Assignment> {
+    let is_it = |a: &&Assignment| a.resource == name;
+    let likely = volume_called(records, name).and_then(|v| assignment(records, &v.id));
+    likely.filter(is_it).or_else(|| assignments(records).find(is_it))
+}
+
+/// The assignments of removed volumes that can be restored.
 pub(super) fn kept(records: &Records) -> impl Iterator<Item = &Assignment> {
     records
         .under("trash/")

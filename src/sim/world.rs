@@ -190,7 +190,8 @@ impl World {
 
     /// The box of that name.
     pub fn find(&self, name: &str) -> Option<BoxId> {
-        self.boxes.iter().position(|m| m.name.as_str() == name)
+        let at = name.strip_prefix("box")?.parse::<usize>().ok()?.checked_sub(1)?;
+        self.boxes.get(at).filter(|m| m.name.as_str() == name).map(|_| at)
     }
 
     pub(super) fn after(&mut self, delay_ms: u64, event: Ev) {

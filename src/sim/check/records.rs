@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Checker, assignments, stamp_of, volumes};
+use super::{Checker, assignment, stamp_of, volume};
 use crate::{
     core::model::{
         intent::{Assignment, Record, Removal, Stamp},
@@ -73,11 +73,11 @@ impl Checker {
         for record in before.changes(after).filter_map(|(_, old, _)| old) {
             let (old, new, what) = match record {
                 Record::Volume(v) => {
-                    let same = volumes(after).find(|n| n.id == v.id);
+                    let same = volume(after, &v.id, v.name.as_str());
                     (v.size, same.map_or(v.size, |n| n.size), v.name.as_str())
                 }
                 Record::Assignment(a) => {
-                    let same = assignments(after).find(|n| n.id == a.id);
+                    let same = assignment(after, &a.id);
                     (Some(a.size), Some(same.map_or(a.size, |n| n.size)), a.resource.as_str())
                 }
                 _ => continue,

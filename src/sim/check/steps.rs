@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{assignments, stamp_of, volumes};
+use super::{assignment, assignments, resource, stamp_of, volume, volumes};
 use crate::{
     core::{
         leader::{
@@ -58,8 +58,8 @@ struct Copies {
 
 /// How many copies the operator asked for.
 fn replicas_wished(records: &Records, id: &VolumeId) -> usize {
-    let Some(volume) = volumes(records).find(|v| &v.id == id) else {
-        let a = assignments(records).find(|a| &a.id == id);
+    let a = assignment(records, id);
+    let Some(volume) = volume(records, id, a.map_or("", Assignment::name)) else {
         return a.map_or(0, |a| a.replicas().count()).min(META_REPLICAS);
     };
     let group = match records.get(&format!("group/{}", volume.group)) {
@@ -136,7 +136,7 @@ impl World {
         if name == META_NAME {
             return Some(VolumeId::meta()).filter(|_| !self.check.forked);
         }
-        let assigned = assignments(&self.check.durable).find(|a| a.resource == name)?;
+        let assigned = resource(&self.check.durable, name)?;
         let matches = step.lv().is_none_or(|lv| lv.id == assigned.id);
         matches.then(|| assigned.id.clone())
     }

@@ -30,6 +30,8 @@ pub struct Kernels {
     pub(super) world: World,
     names: BTreeMap<String, usize>,
     clusters: Vec<Cluster>,
+    /// When time alone changes something, and in which cluster.
+    wakes: BTreeSet<(u64, usize)>,
     /// Clusters with something to tell.
     told: Vec<usize>,
     /// What was so for a moment only, while a step was taken: DRBD tells of that, too.
@@ -60,7 +62,14 @@ impl Kernels {
             calls: Vec::new(),
             ungranted: false,
         };
-        Self { world, names: BTreeMap::new(), clusters: Vec::new(), told: Vec::new(), passing: Vec::new() }
+        Self {
+            world,
+            names: BTreeMap::new(),
+            clusters: Vec::new(),
+            wakes: BTreeSet::new(),
+            told: Vec::new(),
+            passing: Vec::new(),
+        }
     }
 
     /// A new LV: zeroes, no metadata.
@@ -415,7 +424,7 @@ impl Kernels {
     /// have it.
     pub fn write(&mut self, at: BoxId, resource: &str) -> Result<Version, IoError> {
         let index = self.find(resource).ok_or(IoError::Gone)?;
-        self.clusters.get_mut(index).ok_or(IoError::Gone)?.write(at, &mut self.world)
+        self.timed(index, |cluster, world| cluster.write(at, world)).ok_or(IoError::Gone)?
     }
 
     /// One write in whose middle the power of `at` is cut: it reaches only these boxes, and nobody is told.
@@ -427,7 +436,7 @@ impl Kernels {
         reaches: &dyn Fn(BoxId) -> bool,
     ) -> Option<Version> {
         let index = self.find(resource)?;
-        self.clusters.get_mut(index)?.write_torn(at, reaches, &mut self.world)
+        self.timed(index, |cluster, world| cluster.write_torn(at, reaches, world))?
     }
 
     /// One read.
@@ -476,17 +485,16 @@ impl Kernels {
     /// Time goes on: losses are noticed, links are made, resyncs end.
     pub fn tick(&mut self, now_ms: u64) {
         self.set_clock(now_ms);
-        for index in 0..self.clusters.len() {
-            let due = |cluster: &Cluster| cluster.wake.is_some_and(|wake| wake <= self.world.now_ms);
-            if self.clusters.get(index).is_some_and(due) {
-                self.with(index, Cluster::tick);
-            }
+        let due: BTreeSet<usize> =
+            self.wakes.range(..=(self.world.now_ms, usize::MAX)).map(|(_, index)| *index).collect();
+        for index in due {
+            self.with(index, Cluster::tick);
         }
     }
 
     /// When `tick` has something to do.
     pub fn next_wake_ms(&self) -> Option<u64> {
-        self.clusters.iter().filter_map(|cluster| cluster.wake).min()
+        self.wakes.first().map(|(at_ms, _)| *at_ms)
     }
 
     /// When a command that asks all peers would be answered, at the earliest; later than now if a peer is
@@ -588,12 +596,22 @@ impl Kernels {
 
     /// Does something to a cluster and keeps in mind that it may have something to tell.
     fn with<T>(&mut self, index: usize, act: impl FnOnce(&mut Cluster, &mut World) -> T) -> Option<T> {
-        let cluster = self.clusters.get_mut(index)?;
-        let quiet = cluster.changed.is_empty();
-        let result = act(cluster, &mut self.world);
-        if quiet && !cluster.changed.is_empty() {
+        let quiet = self.clusters.get(index)?.changed.is_empty();
+        let result = self.timed(index, act);
+        if quiet && !self.clusters[index].changed.is_empty() {
             self.told.push(index);
         }
+        result
+    }
+
+    /// Does something to a cluster and keeps in mind when it is to be woken.
+    fn timed<T>(&mut self, index: usize, act: impl FnOnce(&mut Cluster, &mut World) -> T) -> Option<T> {
+        let cluster = self.clusters.get_mut(index)?;
+        if let Some(at_ms) = cluster.wake {
+            self.wakes.remove(&(at_ms, index));
+        }
+        let result = act(cluster, &mut self.world);
+        self.wakes.extend(cluster.wake.map(|at_ms| (at_ms, index)));
         Some(result)
     }
 
