@@ -30,6 +30,7 @@ mod sandbox;
 mod simulation;
 mod small_worlds;
 mod store_damage;
+mod store_room;
 mod takeover;
 mod tree_mount;
 mod tree_pure;

@@ -55,6 +55,9 @@ pub fn begin(world: &World<'_>, volume: &Volume, what: &Begin<'_>) -> Result<Sna
     if there.clone().count() >= SNAPSHOTS_MAX {
         return Err(refuse(Errno::NoSpace, format!("it has {SNAPSHOTS_MAX} already; rmdir one of them")));
     }
+    if let Some(why) = world.intent.why_full() {
+        return Err(refuse(Errno::NoSpace, why));
+    }
     if let Some(other) = there.clone().find(|other| other.state == SnapshotState::Taking) {
         let other = &other.name;
         return Err(refuse(

@@ -8,6 +8,7 @@ pub(crate) mod cluster;
 mod snapshot;
 mod tally;
 mod volume;
+mod weight;
 
 use std::{
     borrow::Cow,
@@ -20,7 +21,7 @@ use super::{
     hex, lv,
     memo::Memo,
     names::{BoxName, GroupName, LabelName, PoolName, VolumeId, VolumeName},
-    numbers::Numbers,
+    numbers::{Numbers, RECORDS_MAX},
     options::Options,
     shared::Shared,
 };
@@ -29,6 +30,7 @@ pub use cluster::{Cluster, DiskWish, Duty, Group, Member, Pool, PoolKind};
 pub use snapshot::{Back, Round, Snapshot, SnapshotState, Taken};
 pub use tally::Tally;
 pub use volume::{Assignment, Check, Checking, Leg, Place, Removal, Removed, Volume};
+pub use weight::Weight;
 
 /// The blocks that its file system has: with these a copy can be on any disk.
 pub const META_BLOCK_BYTES: u32 = 4096;
@@ -164,6 +166,8 @@ pub struct Intent {
     pub done: Shared<u16, String>,
     /// Of the assignments, as they were when it was asked last.
     pub tally: Memo<Tally>,
+    /// Of the records, likewise.
+    pub weight: Memo<Weight>,
 }
 
 impl Intent {
@@ -419,6 +423,15 @@ impl Intent {
     pub fn unassigned_numbers(&self) -> impl Iterator<Item = Numbers> {
         let free_from = |place| Some(self.tallied(|tally| tally.free_from(place)));
         std::iter::successors(free_from(0), move |place| free_from(place + 1)).map_while(Numbers::at)
+    }
+
+    /// Why nothing further is made, and what to do about it; None: the cluster's store has room.
+    pub fn why_full(&self) -> Option<String> {
+        (self.weight.with(|weight| weight.of(self)) as u64 >= RECORDS_MAX.bytes()).then(|| {
+            format!(
+                "the cluster's store has its {RECORDS_MAX} of records, and takes no further volume, client or snapshot; rmdir a snapshot or something in trash, or a volume and then that"
+            )
+        })
     }
 
     fn tallied<R>(&self, ask: impl FnOnce(&Tally) -> R) -> R {

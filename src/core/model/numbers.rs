@@ -79,6 +79,11 @@ pub const META_NAME: &str = "holdfast-meta";
 /// The meta resource's size in bytes.
 pub const META_SIZE: Size = Size(128 << 20);
 
+/// From so many bytes of records on, nothing further is made. On the meta resource they take ten times as
+/// much: five in the store, and the rest in four exports. What is left is for records that grow, and for building
+/// a damaged store anew.
+pub const RECORDS_MAX: Size = Size(9 << 20);
+
 /// With fewer boxes in the meta resource there is no majority that could lose one.
 pub(crate) const VOTERS_MIN: usize = 3;
 

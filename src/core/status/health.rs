@@ -65,6 +65,7 @@ pub fn health(view: &View) -> Vec<String> {
     }
     lines.extend(setup::problems(view));
     lines.extend(room::problems(view));
+    lines.extend(view.intent.why_full());
     lines.extend(snapshots::problems(view));
     lines.extend(handed_over(view));
     lines.extend(mixed_drbd(view));

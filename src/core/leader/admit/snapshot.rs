@@ -1,7 +1,8 @@
 //! Thin pools and snapshots: kinds of pools, snapshots made and removed, clones, going back.
 
 use super::{
-    change_cluster, find_group, find_pool, find_volume, put, put_changed, refuse, volume::check_replicas,
+    change_cluster, find_group, find_pool, find_volume, put, put_changed, refuse,
+    volume::{check_replicas, check_store},
     words,
 };
 use crate::core::{
@@ -242,6 +243,7 @@ fn make_clone(world: &World<'_>, me: &BoxName, old: &Volume, snapshot: &Snapshot
         );
         return refuse(Errno::Exists, text);
     }
+    check_store(world.intent, &old.name)?;
     let drbd = check_replicas(world, me, world.intent.replicas_of(old))?;
     let mut new = old.clone();
     new.more = snapshot.resource.devices.iter().map(|(nr, size)| (*nr, Some(*size))).collect();

@@ -37,8 +37,14 @@ pub(super) fn make(intent: &Intent, name: &VolumeName, request: &Request) -> Res
         Some(_) => return refuse(Errno::Exists, format!("volume {name} exists")),
         None => check_name(name)?,
     }
+    check_store(intent, name)?;
     let secret = request.secret_digits().chars().take(32).collect();
     Ok(put(Record::Volume(Volume::new(name.clone(), id, secret, GroupName::new("default")?))))
+}
+
+/// The cluster's store has room for further records.
+pub(super) fn check_store(intent: &Intent, name: &VolumeName) -> Result<(), Refusal> {
+    intent.why_full().map_or(Ok(()), |why| refuse(Errno::NoSpace, format!("\"{name}\" does not fit: {why}")))
 }
 
 fn check_name(name: &VolumeName) -> Result<(), Refusal> {
@@ -200,6 +206,9 @@ pub(super) fn change(
     }
     let drbd = check_replicas_of(world, me, &new)?;
     let built = intent.assignments.get(&new.id);
+    if built.is_none() && new.size.is_some() || new.clients.len() > old.clients.len() {
+        check_store(intent, name)?;
+    }
     check_zones(intent, old, &new)?;
     check_place(intent, old, &new, built)?;
     if let Some(a) = built {
