@@ -115,8 +115,8 @@ impl RealHost {
                 let of = if let LvFrom::Snapshot(of) = from { Some(of) } else { None };
                 self.zfs.create(lv, volume, *size, of)
             }
-            Step::CreateMd { lv, minor } if zfs::has(&lv.pool) => {
-                self.zfs.make_md(lv, |device| self.drbd.create_md(*minor, device))
+            Step::CreateMd { lv, minor, peers } if zfs::has(&lv.pool) => {
+                self.zfs.make_md(lv, |device| self.drbd.create_md(*minor, device, *peers))
             }
             Step::GrowLv { lv, size } if zfs::has(&lv.pool) => self.zfs.grow(lv, *size),
             Step::ActivateLv { lv } | Step::RefreshLv { lv } if zfs::has(&lv.pool) => {
@@ -205,8 +205,8 @@ impl Host for RealHost {
                 LvFrom::Thin => self.lvm.create_thin(lv, volume, *size, None),
                 LvFrom::Snapshot(of) => self.lvm.create_thin(lv, volume, *size, Some(of)),
             },
-            Step::CreateMd { lv, minor } => {
-                self.lvm.make_md(lv, |device| self.drbd.create_md(*minor, device))
+            Step::CreateMd { lv, minor, peers } => {
+                self.lvm.make_md(lv, |device| self.drbd.create_md(*minor, device, *peers))
             }
             Step::GrowLv { lv, size } => self.lvm.grow(lv, *size),
             Step::ActivateLv { lv } => self.lvm.activate(lv),

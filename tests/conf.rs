@@ -16,6 +16,7 @@ use holdfast::core::model::{
     names::{BoxName, PoolName, VolumeId},
     numbers::{META_MINOR, META_NAME, META_PORT, META_SIZE},
     options::{Options, Setting, TABLE, Values},
+    peers::Peers,
     res_file,
     size::Size,
 };
@@ -61,6 +62,7 @@ fn volume(legs: BTreeMap<BoxName, Leg>) -> Assignment {
         block_bytes: 0,
         options: Options::default(),
         tuned: Options::default(),
+        peers: Peers::USUAL,
         two_primaries: false,
         check: None,
         from: None,

@@ -23,6 +23,7 @@ use holdfast::{
         lv,
         names::VolumeId,
         numbers::{META_MINOR, META_NAME, META_PORT, META_SIZE},
+        peers::Peers,
         step::{LvFrom, LvRef, SeedHow, Step, StepClass},
     },
     edge::{meta::Meta, run::Programs, udev::Monitor},
@@ -65,7 +66,7 @@ fn the_stores_place_is_made_once_and_kept() {
     let lv = LvRef { id: VolumeId::meta(), ..lv_ref(&lv::lv_name(META_NAME, 0)) };
     let size = contract::help::lv_size(b, META_SIZE);
     twice(b, Step::CreateLv { lv: lv.clone(), volume: META_NAME.into(), size, from: LvFrom::Disks(None) });
-    twice(b, Step::CreateMd { lv: lv.clone(), minor: META_MINOR });
+    twice(b, Step::CreateMd { lv: lv.clone(), minor: META_MINOR, peers: Peers::USUAL });
     let mut assignment = contract::help::lone(b);
     (assignment.id, assignment.resource, assignment.minor) = (VolumeId::meta(), META_NAME.into(), META_MINOR);
     (assignment.port, assignment.size) = (META_PORT, META_SIZE);

@@ -37,7 +37,7 @@ fn compare(view: &View) -> u64 {
             let copies = all().filter(|a| a.legs.get(on).is_some_and(|leg| leg.pool.is_some()));
             let lacks = copies.map(|a| {
                 let there = vg.lvs.of_leg(&a.id, a.legs[on].life).map_or(0, |lv| lv.size.bytes());
-                lv_size_for(a.size, report.drbd_version.unwrap()).bytes().saturating_sub(there)
+                lv_size_for(a.size, report.drbd_version.unwrap(), a.peers).bytes().saturating_sub(there)
             });
             let lacks: u64 = lacks.sum();
             assert_eq!(world.promised(on, report, pool), lacks, "{on}");

@@ -209,6 +209,7 @@ fn assignment(seen: &Seen, file: &Content, notes: &mut Vec<String>) -> Result<As
         port: file.port,
         size,
         more,
+        peers: file.peers,
         // Whether or not it ever had data: no copy is declared the first any more.
         born: true,
         // What was voted is lost, too: boxes vote again once both copies are UpToDate.
@@ -253,7 +254,7 @@ fn size(
     };
     let lv = tagged(seen, file, device_nr).find(|(pool, life, _)| is_its(pool, *life));
     if let Some((_, _, lv)) = lv {
-        return Ok(lv::size_for_lv(lv, seen.drbd));
+        return Ok(lv::size_for_lv(lv, seen.drbd, file.peers));
     }
     let name = &file.resource;
     if leg.is_some_and(|leg| leg.pool.is_some()) {
@@ -265,7 +266,7 @@ fn size(
             "the size of {name} cannot be known: no LV of it is here, and its device is not up; bring it up \
              (drbdadm up {name}, here and on the other boxes), or put {name}.res elsewhere to leave the volume out"
         )),
-        kib => Ok(lv::size_for_device(Size(kib.saturating_mul(1024)), seen.drbd)),
+        kib => Ok(lv::size_for_device(Size(kib.saturating_mul(1024)), seen.drbd, file.peers)),
     }
 }
 
@@ -352,6 +353,7 @@ fn volume(seen: &Seen, a: &Assignment) -> Result<Volume, String> {
         primary: primary(seen, a),
         options: a.options.clone(),
         clients: clients(a),
+        peers: a.peers,
         ..Volume::new(name, a.id.clone(), a.secret.clone(), group)
     })
 }

@@ -30,8 +30,9 @@ use super::{
 use crate::core::{
     model::{
         drbd::{self, ConnectionState, Counters, DiskState, DrbdVersion, Resource, Role},
-        fence, hex, lv,
+        fence, hex,
         numbers::META_NAME,
+        peers::Peers,
         report::Known,
         res_file::ResFile,
         step::{Only, SeedHow, StepClass, StepError, check_forgotten},
@@ -181,13 +182,13 @@ impl Drbd {
     }
 
     /// Writes metadata for a just created replica on `device`, whatever was there.
-    pub fn create_md(&self, minor: u32, device: &str) -> Result<(), StepError> {
+    pub fn create_md(&self, minor: u32, device: &str, peers: Peers) -> Result<(), StepError> {
         let version = self.version().ok_or_else(|| refused("DRBD's module is not loaded: modprobe drbd"))?;
-        let deadline = patience::for_bytes(patience::bytes_of(device), Some(version));
+        let deadline = patience::for_bytes(patience::bytes_of(device), Some(version), peers);
         let cmd = self.programs.cmd(Tool::Drbdmeta, deadline);
         let cmd = cmd.args(["--force", &minor.to_string()]);
         let cmd = if version.is_9() {
-            cmd.args(["v09", device, "internal", "create-md", &lv::PEER_SLOTS_9.to_string()])
+            cmd.args(["v09", device, "internal", "create-md", &peers.to_string()])
         } else {
             cmd.args(["v08", device, "internal", "create-md"])
         };
@@ -669,7 +670,11 @@ impl Drbd {
     fn patience(&self, resource: &str) -> Duration {
         let text = self.file(resource).unwrap_or_default();
         let bytes = ResFile(&text).disks().into_iter().map(patience::bytes_of);
-        patience::for_bytes(bytes.fold(0, u64::saturating_add), self.version())
+        patience::for_bytes(
+            bytes.fold(0, u64::saturating_add),
+            self.version(),
+            ResFile(&text).peers().unwrap_or_default(),
+        )
     }
 
     fn drbdsetup(&self) -> Cmd {

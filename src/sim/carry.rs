@@ -378,7 +378,7 @@ impl World {
                 LvFrom::Snapshot(of) => machine.storage.create_thin(lv, *size, Some(of), kernels),
             },
             Step::Snap(step) => self.snap_step(at, step),
-            Step::CreateMd { lv, .. } => machine.storage.create_md(lv, zeroes, kernels),
+            Step::CreateMd { lv, peers, .. } => machine.storage.create_md(lv, *peers, zeroes, kernels),
             Step::GrowLv { lv, size } => machine.storage.grow(lv, *size, kernels),
             Step::WriteConf { resource, .. } if machine.has_foreign_conf(resource) => {
                 Err(failed(StepClass::Refused, format!("{resource}.res is not ours: left alone")))

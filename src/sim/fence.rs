@@ -65,6 +65,7 @@ mod tests {
             lv,
             names::{PoolName, VolumeId},
             options::Options,
+            peers::Peers,
             res_file,
             size::Size,
             step::{SeedHow, Step, StepClass},
@@ -100,6 +101,7 @@ mod tests {
             block_bytes: 0,
             options: Options::default(),
             tuned: Options::default(),
+            peers: Peers::USUAL,
             two_primaries: false,
             check: None,
             from: None,
@@ -107,8 +109,8 @@ mod tests {
         let members = (0..3).filter_map(|at| world.member(at)).map(|m| (m.name.clone(), m)).collect();
         let text = res_file::render(&a, &members, EIGHT);
         for at in 0..2 {
-            let backing = world.kernels.new_backing(lv::lv_size_for(a.size, EIGHT));
-            world.kernels.create_md(backing).unwrap();
+            let backing = world.kernels.new_backing(lv::lv_size_for(a.size, EIGHT, a.peers));
+            world.kernels.create_md(backing, Peers::USUAL).unwrap();
             world.boxes[at].conf.insert(DB.to_owned(), text.clone());
             let names = |name: &str| Some(name.strip_prefix("box")?.parse::<BoxId>().ok()? - 1);
             let me = format!("box{}", at + 1);

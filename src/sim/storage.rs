@@ -15,6 +15,7 @@ use crate::core::model::{
     intent::Round,
     lv,
     names::{DiskIdent, DiskName, PoolName, VolumeId},
+    peers::Peers,
     report::{Lv, SnapLv, Vg},
     size::Size,
     step::{LvRef, StepClass, StepError},
@@ -620,7 +621,13 @@ impl Storage {
     }
 
     /// Writes metadata on a fresh LV. `zeroes`: these disks give zeroes cheaply.
-    pub fn create_md(&mut self, lv: &LvRef, zeroes: bool, kernels: &mut Kernels) -> Result<(), StepError> {
+    pub fn create_md(
+        &mut self,
+        lv: &LvRef,
+        peers: Peers,
+        zeroes: bool,
+        kernels: &mut Kernels,
+    ) -> Result<(), StepError> {
         let found = self.find(lv)?;
         if !found.fresh {
             return Ok(());
@@ -632,7 +639,7 @@ impl Storage {
         self.refresh(lv, kernels)?;
         let found = self.find(lv)?;
         found.active = true;
-        kernels.create_md(found.backing)?;
+        kernels.create_md(found.backing, peers)?;
         (found.fresh, found.zeroed) = (false, zeroes || found.zeroed);
         Ok(())
     }

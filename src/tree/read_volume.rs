@@ -56,6 +56,10 @@ pub fn spread(view: &View, args: &Args<'_>) -> Text {
     Some(or_default(args.volume(view)?.spread.as_ref()))
 }
 
+pub fn peers(view: &View, args: &Args<'_>) -> Text {
+    Some(or_default(Some(args.volume(view)?.peers).filter(|peers| !peers.is_usual())))
+}
+
 pub fn hold(view: &View, args: &Args<'_>) -> Text {
     Some(if args.volume(view)?.hold { "1" } else { "0" }.to_owned())
 }
@@ -83,8 +87,9 @@ fn spec_text(volume: &Volume) -> String {
     let further = volume.more.iter().map(|(nr, size)| format!("{nr}:{}", size_text(*size)));
     let further: Vec<_> = further.collect();
     let devices = if further.is_empty() { String::new() } else { format!(" devices={}", further.join(",")) };
+    let peers = if volume.peers.is_usual() { String::new() } else { format!(" peers={}", volume.peers) };
     format!(
-        "size={}{devices} replicas={} place={} pool={} group={} spread={}",
+        "size={}{devices}{peers} replicas={} place={} pool={} group={} spread={}",
         size_text(volume.size),
         or_default(volume.replicas),
         volume.place_text(","),

@@ -138,6 +138,12 @@ pub static TABLE: &[Row] = &[
         write::spread,
     ),
     wish(
+        "volumes/VOL/peers",
+        "how many copies it can ever have on DRBD 9: 7 (default) to 31; written before size; each takes 32M per 1T, on disk and in memory",
+        read_volume::peers,
+        write::peers,
+    ),
+    wish(
         "volumes/VOL/spec",
         "all of the above in one line, and further devices like devices=1:4G; a write changes the keys it names, all or none",
         read_volume::spec,

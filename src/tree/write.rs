@@ -21,6 +21,7 @@ use crate::core::{
         names::{BoxName, ClusterName, DiskName, GroupName, PoolName, UnixGroup, VolumeName},
         numbers::DEVICES_MAX,
         options::Options,
+        peers::Peers,
         refusal::{Errno, Refusal, quote},
         size::Size,
         token::Token,
@@ -33,7 +34,7 @@ use crate::core::{
 
 type Wished = Result<Wish, Refusal>;
 
-const KEYS: &str = "size, devices, replicas, place, pool, group and spread";
+const KEYS: &str = "size, devices, peers, replicas, place, pool, group and spread";
 /// Two boxes that write at once are an exception: a day is enough for any migration.
 const TWO_PRIMARIES_MAX_S: u64 = 86_400;
 /// Copies are compared so often at most.
@@ -101,6 +102,7 @@ fn set(
     match key.to_ascii_lowercase().as_str() {
         "size" => change.size = wished_size(view, args, value)?,
         "devices" => change.devices = devices(value)?,
+        "peers" => change.peers = Some(Peers::parse(value)?),
         "replicas" => change.replicas = Some(or_default(value, parse_replicas)?),
         "place" if value.contains([':', '=']) => {
             let zones = Zones::parse(&words(value).collect::<Vec<_>>())?;
@@ -202,6 +204,10 @@ fn change_device(args: &Args<'_>, nr: u16, change: DeviceChange) -> Wished {
 
 pub fn replicas(view: &View, args: &Args<'_>, value: &str) -> Wished {
     change(view, args, &[("replicas", value)])
+}
+
+pub fn peers(view: &View, args: &Args<'_>, value: &str) -> Wished {
+    change(view, args, &[("peers", value)])
 }
 
 pub fn place(view: &View, args: &Args<'_>, value: &str) -> Wished {

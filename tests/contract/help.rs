@@ -9,6 +9,7 @@ use holdfast::core::{
         lv,
         names::{DiskIdent, PoolName, VolumeId},
         options::Options,
+        peers::Peers,
         report::{Known, Lv, Source, Vg},
         res_file::{self, ConfFile},
         size::Size,
@@ -43,7 +44,7 @@ pub fn db_lv() -> LvRef {
 
 /// How large the LV of a device has to be.
 pub fn lv_size(b: &dyn Bench, device: Size) -> Size {
-    lv::lv_size_for(device, b.drbd())
+    lv::lv_size_for(device, b.drbd(), Peers::USUAL)
 }
 
 /// Legs on the first of the boxes: two diskful ones, and with DRBD 9 a third without a disk.
@@ -71,6 +72,7 @@ pub fn assignment(b: &dyn Bench, resource: &str, minor: u32, boxes: usize) -> As
         block_bytes: 0,
         options: Options::default(),
         tuned: Options::default(),
+        peers: Peers::USUAL,
         two_primaries: false,
         check: None,
         from: None,
@@ -141,7 +143,7 @@ pub fn create(lv: &LvRef, size: Size) -> Step {
 }
 
 pub fn create_md(lv: &LvRef) -> Step {
-    Step::CreateMd { lv: lv.clone(), minor: MINOR }
+    Step::CreateMd { lv: lv.clone(), minor: MINOR, peers: Peers::USUAL }
 }
 
 pub fn grow(lv: &LvRef, size: Size) -> Step {

@@ -12,6 +12,7 @@ use super::{
 use holdfast::core::model::{
     drbd::{ConnectionState, DiskState, Peer, PeerDevice, ReplicationState, Resource, Role},
     intent::Assignment,
+    peers::Peers,
     size::Size,
     step::{LvFrom, LvRef, Only, SeedHow, Step, StepClass},
 };
@@ -117,7 +118,7 @@ impl<'a> Boxes<'a> {
             self.b,
             Step::CreateLv { lv: lv.clone(), volume: resource.into(), size, from: LvFrom::Disks(None) },
         );
-        twice(self.b, Step::CreateMd { lv: lv.clone(), minor });
+        twice(self.b, Step::CreateMd { lv: lv.clone(), minor, peers: Peers::USUAL });
     }
 
     fn bring_up(&self, resource: &str, minor: u32) {

@@ -22,6 +22,7 @@ use holdfast::core::model::{
     mounts::{FstabLine, Mounts, Stopped},
     names::{BoxName, DiskIdent, DiskName, GroupName, PoolName, SnapshotName, VolumeId, VolumeName},
     numbers::META_NAME,
+    peers::Peers,
     refusal::{Errno, Refusal},
     report::{ErrorLine, Known, Lv, Report, SnapLv, Vg, Waits},
     schedule::Schedule,
@@ -191,6 +192,7 @@ pub fn volume(random: &mut Random) -> Volume {
         was: random.one_in(5).then(|| id(random)),
         back: random.one_in(5).then(|| Back::Waits { to: id(random), after: id(random) }.into()),
         growth: Default::default(),
+        peers: Peers::USUAL,
         more: some(random, 2, |random| (1 + random.below(9) as u16, maybe(random, size)))
             .into_iter()
             .collect(),
@@ -235,6 +237,7 @@ pub fn assignment(random: &mut Random) -> Assignment {
         block_bytes: *random.pick(&[0, 512, 4096]),
         options: word(random, &OPTIONS),
         tuned: word(random, &OPTIONS),
+        peers: Peers::USUAL,
         two_primaries: random.one_in(9),
         check: maybe(random, |random| Check {
             what: match random.below(3) {
@@ -292,7 +295,13 @@ fn snapshot(random: &mut Random) -> Snapshot {
         at_s: random.next() >> 30,
         scheduled: random.one_in(2),
         state: random.pick(&states).clone(),
-        resource: Taken { id: id(random), devices, block_bytes: 512, drbd: version(random) },
+        resource: Taken {
+            id: id(random),
+            devices,
+            block_bytes: 512,
+            drbd: version(random),
+            peers: Peers::USUAL,
+        },
         on: some(random, 3, |random| (on(random), pool(random))).into_iter().collect(),
         holders: some(random, 3, on).into_iter().collect(),
     }
@@ -659,6 +668,7 @@ fn wish(random: &mut Random) -> Wish {
                 options: maybe(random, |random| word(random, &OPTIONS)),
                 client: maybe(random, |random| (on(random), random.one_in(2))),
                 spread: maybe(random, |random| or(random, spread)),
+                peers: None,
                 hold: maybe(random, |random| random.one_in(2)),
                 two_primaries_s: maybe(random, Random::next),
                 devices: (0..random.below(3))

@@ -367,7 +367,9 @@ fn lvs_grow_under_an_attached_replica_or_before_their_metadata(case: &Case<'_>) 
         require(now.is_some_and(|now| now < *size), 9, || format!("{step}, which is {now:?}"))?;
         let Some((a, _)) = case.leg() else { return Err(format!("invariant 9: {step} without a leg")) };
         let version = case.report().drbd_version.ok_or("invariant 2: an LV grows for no DRBD")?;
-        require(*size == lv::lv_size_for(a.size, version), 9, || format!("{step}, not as assigned"))?;
+        require(*size == lv::lv_size_for(a.size, version, a.peers), 9, || {
+            format!("{step}, not as assigned")
+        })?;
         if case.lv_named(lv).is_some_and(|l| l.fresh) {
             let made =
                 case.steps().iter().any(|step| matches!(step, Step::CreateMd { lv: of, .. } if of == lv));
@@ -385,7 +387,7 @@ fn a_device_grows_when_all_can(case: &Case<'_>) -> Result<(), String> {
         let Step::Resize { .. } = step else { return Ok(()) };
         let Some((a, leg)) = case.leg() else { return Err(format!("invariant 9: {step} without a leg")) };
         let version = case.report().drbd_version.ok_or("invariant 2: a device grows for no DRBD")?;
-        let wanted = lv::lv_size_for(a.size, version);
+        let wanted = lv::lv_size_for(a.size, version, a.peers);
         let large = |report: &Report, leg: &Leg| {
             let lv = leg.pool.as_ref().and_then(|pool| report.lv(pool, &a.id, leg.life));
             lv.is_some_and(|lv| lv.size >= wanted)
@@ -548,7 +550,7 @@ pub fn is_right(case: &Case<'_>) -> bool {
     };
     let lv_right = leg.pool.as_ref().is_none_or(|pool| {
         let lv = report.lv(pool, &a.id, leg.life);
-        lv.is_some_and(|lv| !lv.fresh && lv.size >= lv::lv_size_for(a.size, version))
+        lv.is_some_and(|lv| !lv.fresh && lv.size >= lv::lv_size_for(a.size, version, a.peers))
     });
     let file = adjusted_to(&res_file::render(a, &case.here.world.intent.members, version));
     let disk = if leg.pool.is_some() { DiskState::UpToDate } else { DiskState::Diskless };

@@ -161,7 +161,7 @@ fn legs_are_where_they_may_be(
         require(before.world().current(on).is_some(), 2, "a leg on a box that is away")?;
         let Some(pool) = &leg.pool else { continue };
         let room = before.world().room(on, pool);
-        let needed = lv::lv_size_for(new.size, version(before.major));
+        let needed = lv::lv_size_for(new.size, version(before.major), new.peers);
         require(
             room.is_some_and(|room| room >= needed),
             2,

@@ -18,6 +18,7 @@ use holdfast::core::{
         names::*,
         numbers::{META_NAME, MINOR_FIRST, PORT_FIRST},
         options::Options,
+        peers::Peers,
         report::{Known, Lv, Report, Vg},
         res_file::{self, ConfFile},
         size::Size,
@@ -270,6 +271,7 @@ fn assignment(nth: Nth, order: &Order) -> Option<Assignment> {
         block_bytes: 512,
         options: Options::default(),
         tuned: Options::default(),
+        peers: Peers::USUAL,
         two_primaries: false,
         check: None,
         from: None,
@@ -303,6 +305,7 @@ fn volume(nth: Nth, order: &Order) -> Option<Record> {
             was: None,
             back: None,
             growth: Default::default(),
+            peers: Peers::USUAL,
             more: BTreeMap::new(),
         })
     })
@@ -390,8 +393,9 @@ pub fn part(here: &Here<'_>, resource: &str, crc: u32) -> Part {
 
 fn vgs(w: &Wanted, is: LvIs, life: u32) -> Known<BTreeMap<PoolName, Vg>> {
     let drbd = version(w.order.major);
-    let wanted = lv::lv_size_for(if w.order.grown { GROWN } else { SMALL }, drbd);
-    let small = Size(lv::lv_size_for(if w.order.grown { SMALL } else { Size(4 << 20) }, drbd).0);
+    let wanted = lv::lv_size_for(if w.order.grown { GROWN } else { SMALL }, drbd, Peers::USUAL);
+    let small =
+        Size(lv::lv_size_for(if w.order.grown { SMALL } else { Size(4 << 20) }, drbd, Peers::USUAL).0);
     let lv = Lv {
         name: lv::lv_name(&w.nth.name(&w.order), 0),
         id: w.nth.id(&w.order),

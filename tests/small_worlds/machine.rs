@@ -199,7 +199,7 @@ impl Machine {
             (Some(pool), None) => {
                 let report = &self.seen.reports[&self.me];
                 let lv = report.lv(pool, &a.id, leg.life).filter(|lv| lv.active && !lv.fresh)?;
-                let large = lv.size >= lv::lv_size_for(a.size, version(self.w.order.major));
+                let large = lv.size >= lv::lv_size_for(a.size, version(self.w.order.major), a.peers);
                 let disk = if a.born && !self.new { DiskState::UpToDate } else { DiskState::Inconsistent };
                 (disk, if large && (self.new || !self.w.order.grown) { full } else { small })
             }

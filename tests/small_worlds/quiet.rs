@@ -120,7 +120,7 @@ fn is_so(case: &Case<'_>, why: &WaitsFor) -> bool {
             name != me && !(linked && far(name).is_some_and(|d| d.replication.is_in_step()))
         }
         WaitsFor::Larger(name) => {
-            let wanted = a.zip(report.drbd_version).map(|(a, drbd)| lv::lv_size_for(a.size, drbd));
+            let wanted = a.zip(report.drbd_version).map(|(a, drbd)| lv::lv_size_for(a.size, drbd, a.peers));
             small && lv_of(name).is_none_or(|lv| Some(lv.size) < wanted)
         }
         WaitsFor::Resize(name) => small && name != me && leg(name).is_some_and(|leg| leg.pool.is_some()),

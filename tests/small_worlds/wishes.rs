@@ -21,6 +21,7 @@ use holdfast::core::{
         names::*,
         numbers::{MINOR_FIRST, PORT_FIRST},
         options::Options,
+        peers::Peers,
         report::{Known, Lv, Report, Vg},
         size::Size,
         wish::{GroupChange, Or, VolumeChange, WipeOrder, Wish},
@@ -119,6 +120,7 @@ fn volume(name: &str, digit: &str, size: Option<Size>) -> Volume {
         was: None,
         back: None,
         growth: Default::default(),
+        peers: Peers::USUAL,
         more: BTreeMap::new(),
     }
 }
@@ -144,6 +146,7 @@ fn assignment(name: &str, digit: &str, minor: u32, legs: Vec<(BoxName, Leg)>) ->
         block_bytes: 512,
         options: Options::default(),
         tuned: Options::default(),
+        peers: Peers::USUAL,
         two_primaries: false,
         check: None,
         from: None,
@@ -338,7 +341,7 @@ fn lv(a: &Assignment, major: u8) -> Lv {
         id: a.id.clone(),
         device_nr: 0,
         life: 1,
-        size: lv::lv_size_for(a.size, version(major)),
+        size: lv::lv_size_for(a.size, version(major), a.peers),
         fresh: false,
         zeroed: true,
         active: true,

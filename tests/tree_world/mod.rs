@@ -20,6 +20,7 @@ use holdfast::{
             },
             names::{DiskIdent, DiskName, GroupName, VolumeId, VolumeName},
             options::Options,
+            peers::Peers,
             report::{ErrorLine, Known, Report, Vg},
             size::Size,
         },
@@ -57,6 +58,7 @@ pub fn volume(name: &str, number: u64, size: Option<u64>) -> Volume {
         was: None,
         back: None,
         growth: Default::default(),
+        peers: Peers::USUAL,
         more: BTreeMap::new(),
     }
 }
@@ -88,6 +90,7 @@ pub fn assignment(name: &str, number: u64, size: u64, legs: &[&str]) -> Assignme
         block_bytes: 0,
         options: Options::default(),
         tuned: Options::default(),
+        peers: Peers::USUAL,
         two_primaries: false,
         check: None,
         from: None,
@@ -168,7 +171,7 @@ pub fn report(name: &str, version: DrbdVersion) -> Report {
     }
     Report {
         setup: Some(Arc::default()),
-        level: 2,
+        level: 3,
         version: "0.1.0".to_owned(),
         kernel: "6.12.57+deb13-amd64".to_owned(),
         drbd_version: Some(version),

@@ -27,6 +27,7 @@ use crate::core::{
         names::{BoxName, PoolName, VolumeId, VolumeName},
         numbers::{META_MINOR, META_NAME, META_PORT, META_SIZE, Numbers},
         options::Options,
+        peers::Peers,
         refusal::{Errno, Refusal},
         report::Report,
         res_file,
@@ -202,7 +203,7 @@ fn is_decided(intent: &Intent, volume: &Volume, drbd: DrbdVersion) -> bool {
     let Some(a) = intent.assignments.get(&volume.id) else { return false };
     let mut grown = a.clone();
     grown.grow_to(volume);
-    let replicas = usize::from(intent.replicas_of(volume)).min(replicas_max(drbd));
+    let replicas = usize::from(intent.replicas_of(volume)).min(replicas_max(drbd, volume.peers));
     let seeded = a.seed.as_ref().is_some_and(|seed| a.legs.contains_key(seed));
     let (pool, spread) = (intent.pool_of(volume), intent.spread_of(volume));
     let is_near = |(at, name)| a.replicas().take(at).any(|other| are_near(intent, spread, name, other));
@@ -330,6 +331,7 @@ pub(super) fn first_assignment(
         port,
         size,
         more: volume.more.iter().filter_map(|(nr, size)| Some((*nr, (*size)?))).collect(),
+        peers: volume.peers,
         born: false,
         asks: false,
         asks_count: 0,
@@ -404,6 +406,7 @@ pub fn found_meta(me: &BoxName, pool: &PoolName, secret: String) -> Assignment {
         minor: META_MINOR,
         port: META_PORT,
         size: META_SIZE,
+        peers: Peers::USUAL,
         more: BTreeMap::new(),
         born: false,
         asks: false,
@@ -425,7 +428,7 @@ pub fn found_meta(me: &BoxName, pool: &PoolName, secret: String) -> Assignment {
 fn assign_meta(world: &World<'_>, drbd: DrbdVersion) -> Txn {
     let Some(old) = world.intent.meta() else { return Txn::new() };
     let Some(pool) = old.legs.values().find_map(|leg| leg.pool.clone()) else { return Txn::new() };
-    let replicas = META_REPLICAS.min(replicas_max(drbd));
+    let replicas = META_REPLICAS.min(replicas_max(drbd, Peers::USUAL));
     let clients = Clients::new();
     let wanted =
         Wanted { replicas, only: None, zones: None, pool: &pool, drbd, spread: None, clients: &clients };
@@ -454,7 +457,7 @@ pub fn meta_has_place(world: &World<'_>, a: &Assignment) -> bool {
     let drbd = a.legs.keys().find_map(|name| world.drbd(name));
     let pool = a.legs.values().find_map(|leg| leg.pool.as_ref());
     drbd.zip(pool).is_some_and(|(drbd, pool)| {
-        let replicas = META_REPLICAS.min(replicas_max(drbd));
+        let replicas = META_REPLICAS.min(replicas_max(drbd, Peers::USUAL));
         let wanted =
             Wanted { replicas, only: None, zones: None, pool, drbd, spread: None, clients: &Clients::new() };
         a.replicas().filter(stays).count() >= replicas || !find_places(world, a, &wanted, 1).0.is_empty()

@@ -43,6 +43,8 @@ pub fn assignment(
     let size = more.remove(&0).unwrap_or_default();
     let mut a = Assignment {
         more,
+        // Larger metadata would lie over the end of its data.
+        peers: snapshot.resource.peers,
         block_bytes: snapshot.resource.block_bytes,
         options: world.intent.options_of(volume),
         from: Some(Snapshot::key(&snapshot.of, &snapshot.round)),

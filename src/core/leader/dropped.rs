@@ -66,6 +66,7 @@ fn as_removed(world: &World<'_>, copy: &Replica<'_>, request: &Request) -> Optio
     let volume = Volume {
         size: Some(copy.a.size),
         more: old.more.clone(),
+        peers: copy.a.peers,
         place: Place::Boxes([copy.on.clone()].into()),
         pool: copy.leg.pool.clone(),
         ..Volume::new(name, id, secret, old.group.clone())

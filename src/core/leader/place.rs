@@ -13,6 +13,7 @@ use crate::core::{
         intent::{Assignment, Duty, Intent, Removal, Volume},
         labels::Zones,
         names::{BoxName, LabelName, PoolName, VolumeId},
+        peers::{NODE_IDS, Peers},
         report::Vg,
         size::Size,
     },
@@ -231,6 +232,7 @@ pub fn may_join(world: &World<'_>, a: &Assignment, name: &BoxName, drbd: DrbdVer
         && clash(world, a, name).is_none()
         && world.drbd(name).is_some_and(|v| v.is_9() == drbd.is_9())
         && !world.intent.removals.values().any(|l| &l.on == name && l.id == a.id && !is_away(l))
+        && has_node_id(world.intent, a)
 }
 
 /// The box that votes without a replica: of those that could, one that is near no replica, and has the fewest
@@ -252,12 +254,20 @@ pub fn place_tie_breaker(world: &World<'_>, a: &Assignment, wanted: &Wanted<'_>)
 /// Replicas under DRBD 8.4 at most.
 const REPLICAS_84: usize = 2;
 
-/// Replicas under DRBD 9 at most: seven peers' bitmaps are reserved in the metadata.
-const REPLICAS_9: usize = 7;
+/// How many replicas a resource may have under this DRBD, with metadata for so many peers.
+pub fn replicas_max(drbd: DrbdVersion, peers: Peers) -> usize {
+    if drbd.is_9() { u8::from(peers).into() } else { REPLICAS_84 }
+}
 
-/// How many replicas a resource may have under this DRBD.
-pub fn replicas_max(drbd: DrbdVersion) -> usize {
-    if drbd.is_9() { REPLICAS_9 } else { REPLICAS_84 }
+/// The node ids of its legs, and of those that leave.
+pub fn node_ids(intent: &Intent, a: &Assignment) -> BTreeSet<u8> {
+    let leaving = intent.removals_of(&a.id).map(|(_, l)| l.leg.node_id);
+    a.legs.values().map(|l| l.node_id).chain(leaving).collect()
+}
+
+/// A node id is left for a further leg.
+pub fn has_node_id(intent: &Intent, a: &Assignment) -> bool {
+    node_ids(intent, a).range(..NODE_IDS).count() < NODE_IDS.into()
 }
 
 /// What is wanted of a resource's replicas.
@@ -285,7 +295,7 @@ pub type Clients = BTreeSet<BoxName>;
 impl<'a> Wanted<'a> {
     /// Of a volume.
     pub fn of(intent: &'a Intent, volume: &'a Volume, pool: &'a PoolName, drbd: DrbdVersion) -> Self {
-        let replicas = usize::from(intent.replicas_of(volume)).min(replicas_max(drbd));
+        let replicas = usize::from(intent.replicas_of(volume)).min(replicas_max(drbd, volume.peers));
         let (only, spread) = (volume.named(), intent.spread_of(volume));
         Self { replicas, only, zones: volume.zones.as_deref(), pool, drbd, spread, clients: &volume.clients }
     }

@@ -7,7 +7,10 @@ use std::{cmp::Reverse, collections::BTreeSet};
 
 use super::{
     passed::Passed,
-    place::{Clients, Want, Wanted, are_near, fits_zone, may_join, place, place_tie_breaker, replicas_max},
+    place::{
+        Clients, Want, Wanted, are_near, fits_zone, has_node_id, may_join, node_ids, place,
+        place_tie_breaker, replicas_max,
+    },
     sync_turns::SyncTurns,
 };
 use crate::core::{
@@ -16,6 +19,7 @@ use crate::core::{
         intent::{Assignment, Change, Duty, Intent, Leg, Record, Removal, Txn},
         lv,
         names::{BoxName, PoolName},
+        peers::NODE_IDS,
     },
     world::{
         World,
@@ -23,9 +27,6 @@ use crate::core::{
         replica::Replica,
     },
 };
-
-/// DRBD 9's node ids go from 0 up to below this.
-const NODE_IDS: u8 = 32;
 
 /// The next change to the legs of a resource that is built, if one is due and can be made now; with the order
 /// for who loses its copy, or without that again. `turns`: counted where they are needed first.
@@ -157,6 +158,7 @@ fn next(
     }
     // A box whose daemon has just started does not say yet which copies it has no place for.
     let sees = |name: &BoxName| world.current(name).is_some_and(|report| report.planned);
+    let most = replicas_max(drbd, a.peers);
     let mut spare = match (strays.is_empty(), fit >= replicas) {
         (false, true) => strays,
         (true, true) if fit > replicas && a.replicas().all(sees) => a.replicas().cloned().collect(),
@@ -164,12 +166,11 @@ fn next(
         (false, false) if all > replicas => strays,
         // DRBD 8.4 has no room for a third one: one of two goes first. Of one volume at a time, since two may
         // count on the same room.
-        (false, false) if all > 1 && all >= replicas_max(drbd) && may_go && !others_lack(world, a, drbd) => {
-            strays
-        }
+        (false, false) if all > 1 && all >= most && may_go && !others_lack(world, a, drbd) => strays,
         (false, false) => Vec::new(),
     };
-    if let Some(name) = place.filter(|_| all < replicas_max(drbd)) {
+    let has_id = |name: &BoxName| a.legs.contains_key(name) || has_node_id(world.intent, a);
+    if let Some(name) = place.filter(|name| all < most && has_id(name)) {
         add_replicas(world.intent, a, &[name], wanted.pool);
         return None;
     }
@@ -328,8 +329,7 @@ pub fn are_compared(world: &World<'_>, a: &Assignment, drbd: DrbdVersion) -> boo
 
 /// The node id and the life of a leg that comes now. DRBD 9 has node ids from 0 to 31.
 fn new_life(intent: &Intent, a: &mut Assignment) -> (u8, u32) {
-    let leaving = intent.removals_of(&a.id).map(|(_, l)| l.leg.node_id);
-    let used: BTreeSet<u8> = a.legs.values().map(|l| l.node_id).chain(leaving).collect();
+    let used = node_ids(intent, a);
     let fresh = (0..NODE_IDS).find(|id| !used.contains(id) && !a.gone.contains(id));
     let node_id = fresh.or_else(|| (0..u8::MAX).find(|id| !used.contains(id))).unwrap_or(u8::MAX);
     a.gone.remove(&node_id);

@@ -111,6 +111,7 @@ pub fn begin(world: &World<'_>, volume: &Volume, what: &Begin<'_>) -> Result<Sna
             id: a.id.clone(),
             devices: a.devices().collect(),
             block_bytes: a.block_bytes,
+            peers: a.peers,
             drbd,
         },
         on: places(volume, &good, drbd).map_err(|(errno, why)| refuse(errno, why))?,
@@ -173,7 +174,7 @@ fn places(
         ));
     }
     let needed = |a: &Assignment| {
-        Size(a.devices().map(|(_, size)| snapshot_room(lv_size_for(size, drbd)).bytes()).sum())
+        Size(a.devices().map(|(_, size)| snapshot_room(lv_size_for(size, drbd, a.peers)).bytes()).sum())
     };
     let fit = all().filter(|(copy, _, vg)| vg.missing_pvs == 0 && vg.free >= needed(copy.a));
     let best = fit.min_by_key(|(copy, ..)| copy.is_in_use());

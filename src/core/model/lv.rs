@@ -8,11 +8,9 @@ use super::{
     intent::Assignment,
     names::{PoolName, VolumeId},
     numbers::META_NAME,
+    peers::Peers,
     size::Size,
 };
-
-/// Peer slots in DRBD 9 metadata; fixed when it is made. LINSTOR's number too, so that metadata fits either.
-pub const PEER_SLOTS_9: u64 = 7;
 
 /// The volume group of a pool.
 pub fn vg_name(pool: &PoolName) -> String {
@@ -33,11 +31,11 @@ pub fn lv_path(pool: &PoolName, lv_name: &str) -> String {
 /// extent).
 ///
 /// drbd_meta_data.h and drbdmeta: a superblock of 4 KiB, an activity log of 32 KiB, and a bitmap with one bit
-/// for each 4 KiB, in words of 8 bytes, once for each peer slot (7 on DRBD 9, one on 8.4), rounded up to 4
-/// KiB. The bitmap is taken for the whole LV, metadata included: a little more than DRBD uses, never less.
-pub fn lv_size_for(size: Size, drbd: DrbdVersion) -> Size {
+/// for each 4 KiB, in words of 8 bytes, once for each peer slot, rounded up to 4 KiB.
+/// The bitmap is taken for the whole LV, metadata included: a little more than DRBD uses, never less.
+pub fn lv_size_for(size: Size, drbd: DrbdVersion, peers: Peers) -> Size {
     const EXTENT: u64 = 4 << 20;
-    let slots = if drbd.is_9() { PEER_SLOTS_9 } else { 1 };
+    let slots = peers.slots(drbd);
     let fixed: u64 = (4 << 10) + (32 << 10);
     let mut gross = size.bytes();
     // The bitmap covers itself: a second round adds what the first one's bitmap needs, the third nothing to
@@ -52,12 +50,12 @@ pub fn lv_size_for(size: Size, drbd: DrbdVersion) -> Size {
 
 /// The same for all devices of a volume.
 pub fn lvs_size_for(a: &Assignment, drbd: DrbdVersion) -> Size {
-    Size(a.devices().map(|(_, size)| lv_size_for(size, drbd).bytes()).fold(0, u64::saturating_add))
+    Size(a.devices().map(|(_, size)| lv_size_for(size, drbd, a.peers).bytes()).fold(0, u64::saturating_add))
 }
 
 /// The size of the device that DRBD makes of an LV: see [`lv_size_for`].
-pub fn data_in(lv: Size, drbd: DrbdVersion) -> Size {
-    let slots = if drbd.is_9() { PEER_SLOTS_9 } else { 1 };
+pub fn data_in(lv: Size, drbd: DrbdVersion, peers: Peers) -> Size {
+    let slots = peers.slots(drbd);
     let bitmap = (lv.bytes().div_ceil(4 << 10).div_ceil(64) * 8 * slots).next_multiple_of(4 << 10);
     Size(lv.bytes().saturating_sub(bitmap + (36 << 10)))
 }
@@ -71,9 +69,9 @@ pub fn snapshot_room(lv: Size) -> Size {
 
 /// The roundest size of a device for which an LV of this size would be made: the reverse of [`lv_size_for`].
 /// It is never more than the LV holds.
-pub fn size_for_lv(lv: Size, drbd: DrbdVersion) -> Size {
+pub fn size_for_lv(lv: Size, drbd: DrbdVersion, peers: Peers) -> Size {
     const STEP: u64 = 4 << 10;
-    let fits = |size: u64| lv_size_for(Size(size), drbd) <= lv;
+    let fits = |size: u64| lv_size_for(Size(size), drbd, peers) <= lv;
     let (mut low, mut high) = (0, lv.bytes() / STEP + 1);
     while high - low > 1 {
         let middle = low + (high - low) / 2;
@@ -81,17 +79,17 @@ pub fn size_for_lv(lv: Size, drbd: DrbdVersion) -> Size {
     }
     let most = low * STEP;
     let units = (12..=50).rev().map(|shift| most >> shift << shift);
-    let same = |size: &u64| lv_size_for(Size(*size), drbd) == lv_size_for(Size(most), drbd);
+    let same = |size: &u64| lv_size_for(Size(*size), drbd, peers) == lv_size_for(Size(most), drbd, peers);
     Size(units.filter(|size| *size > 0).find(same).unwrap_or(most))
 }
 
 /// The same for a device that runs, where its LV is not seen: it has an LV of one of two sizes, since
 /// [`lv_size_for`] makes one that is larger than it has to be by less than an extent.
-pub fn size_for_device(device: Size, drbd: DrbdVersion) -> Size {
+pub fn size_for_device(device: Size, drbd: DrbdVersion, peers: Peers) -> Size {
     const EXTENT: u64 = 4 << 20;
-    let larger = lv_size_for(device, drbd);
+    let larger = lv_size_for(device, drbd, peers);
     let smaller = Size(larger.bytes().saturating_sub(EXTENT));
-    let sizes = [larger, smaller].map(|lv| size_for_lv(lv, drbd));
+    let sizes = [larger, smaller].map(|lv| size_for_lv(lv, drbd, peers));
     sizes.into_iter().find(|size| *size <= device && size.bytes() > 0).unwrap_or(device)
 }
 
@@ -119,19 +117,19 @@ mod tests {
     fn the_lv_holds_device_and_metadata() {
         // Known by LINSTOR's formula, which is DRBD's: 224.1 MiB for 1 TiB and 7 peers, 264 KiB for 1 GiB and
         // 7 peers.
-        let tib = lv_size_for(Size(1 << 40), NINE).bytes() - (1 << 40);
+        let tib = lv_size_for(Size(1 << 40), NINE, Peers::USUAL).bytes() - (1 << 40);
         assert!((224 << 20..=232 << 20).contains(&tib), "{tib}");
-        assert_eq!(lv_size_for(Size(1 << 30), NINE), Size((1 << 30) + (4 << 20)));
-        assert_eq!(lv_size_for(Size(1 << 40), EIGHT), Size((1 << 40) + (36 << 20)));
-        assert_eq!(lv_size_for(Size(1), EIGHT), Size(4 << 20));
-        assert_eq!(lv_size_for(Size(u64::MAX), NINE).bytes() % (4 << 20), 0);
+        assert_eq!(lv_size_for(Size(1 << 30), NINE, Peers::USUAL), Size((1 << 30) + (4 << 20)));
+        assert_eq!(lv_size_for(Size(1 << 40), EIGHT, Peers::USUAL), Size((1 << 40) + (36 << 20)));
+        assert_eq!(lv_size_for(Size(1), EIGHT, Peers::USUAL), Size(4 << 20));
+        assert_eq!(lv_size_for(Size(u64::MAX), NINE, Peers::USUAL).bytes() % (4 << 20), 0);
     }
 
     #[test]
     fn the_lv_is_never_too_small_and_never_much_too_large() {
         for shift in 20..50 {
             for size in [(1 << shift) - 4096, 1 << shift, (1 << shift) + 4096] {
-                let lv = lv_size_for(Size(size), NINE).bytes();
+                let lv = lv_size_for(Size(size), NINE, Peers::USUAL).bytes();
                 let bitmap = (lv.div_ceil(4096).div_ceil(64) * 8 * 7).next_multiple_of(4096);
                 assert!(lv - bitmap - 36 * 1024 >= size, "{size}");
                 assert!(lv - bitmap - 36 * 1024 <= size + (5 << 20), "{size}");
@@ -140,27 +138,44 @@ mod tests {
     }
 
     #[test]
+    fn each_peer_costs_a_bitmap() {
+        let (tib, Ok(most)) = (Size(1 << 40), Peers::parse("31")) else { panic!("a number of peers") };
+        assert_eq!(lv_size_for(tib, NINE, most), Size((1 << 40) + (996 << 20)));
+        assert_eq!(lv_size_for(tib, EIGHT, most), lv_size_for(tib, EIGHT, Peers::USUAL));
+        for size in (22..50).map(|shift| Size(1 << shift)) {
+            let lv = lv_size_for(size, NINE, most);
+            let device = data_in(lv, NINE, most);
+            assert!(device >= size && device.bytes() <= size.bytes() + (5 << 20), "{size}");
+            assert_eq!([size_for_lv(lv, NINE, most), size_for_device(device, NINE, most)], [size; 2]);
+        }
+    }
+
+    #[test]
     fn a_size_is_found_again_in_its_lv() {
         for drbd in [NINE, EIGHT] {
             for size in ["64M", "100M", "1G", "20G", "500G", "1T", "10T"] {
                 let Ok(size) = Size::parse(size) else { panic!("a size") };
-                assert_eq!(size_for_lv(lv_size_for(size, drbd), drbd), size);
+                assert_eq!(size_for_lv(lv_size_for(size, drbd, Peers::USUAL), drbd, Peers::USUAL), size);
             }
             for n in 1..2_000_u64 {
                 let size = Size(n * n * 977 * 4096);
-                let lv = lv_size_for(size, drbd);
-                let found = size_for_lv(lv, drbd);
-                assert_eq!(lv_size_for(found, drbd), lv, "{size:?}: another copy would have another size");
+                let lv = lv_size_for(size, drbd, Peers::USUAL);
+                let found = size_for_lv(lv, drbd, Peers::USUAL);
+                assert_eq!(
+                    lv_size_for(found, drbd, Peers::USUAL),
+                    lv,
+                    "{size:?}: another copy would have another size"
+                );
             }
         }
-        assert_eq!(size_for_lv(Size(0), NINE), Size(0));
+        assert_eq!(size_for_lv(Size(0), NINE, Peers::USUAL), Size(0));
         // What DRBD leaves of the LV: see `the_lv_is_never_too_small_and_never_much_too_large`.
         for (drbd, slots) in [(NINE, 7), (EIGHT, 1)] {
             for mib in (4..4_000).step_by(4).chain([100 << 10, 1 << 20, 3 << 20]) {
                 let size = Size(mib << 20);
-                let lv = lv_size_for(size, drbd).bytes();
+                let lv = lv_size_for(size, drbd, Peers::USUAL).bytes();
                 let bitmap = (lv.div_ceil(4096).div_ceil(64) * 8 * slots).next_multiple_of(4096);
-                assert_eq!(size_for_device(Size(lv - bitmap - 36 * 1024), drbd), size);
+                assert_eq!(size_for_device(Size(lv - bitmap - 36 * 1024), drbd, Peers::USUAL), size);
             }
         }
     }

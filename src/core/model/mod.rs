@@ -23,6 +23,7 @@ pub mod mounts;
 pub mod names;
 pub mod numbers;
 pub mod options;
+pub mod peers;
 pub mod refusal;
 pub mod report;
 pub mod report_changes;

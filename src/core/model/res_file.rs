@@ -11,7 +11,7 @@ pub use write::{fences, may_fence, render, render_without};
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{hex::crc, names::BoxName};
+use super::{hex::crc, names::BoxName, peers::Peers};
 
 /// How every file of ours begins. A file that does not is never replaced or removed.
 pub const MARK: &str = "# Made by holdfast";
@@ -20,6 +20,8 @@ pub const MARK: &str = "# Made by holdfast";
 pub const NOBODY: &str = "holdfast-nobody";
 /// What 8.4's kernel runs to ask; it answers with one of `core::fence`'s codes.
 pub const FENCE_HANDLER: &str = "/usr/sbin/holdfast fence-peer";
+/// Begins the line that says for how many peers the metadata are made, where that is not the usual number.
+const PEERS: &str = "# Peers: ";
 /// With this line the kernel asks for a majority.
 const MAJORITY: &str = "quorum majority;";
 /// With this line 8.4's kernel asks the boxes' daemons.
@@ -44,6 +46,12 @@ impl<'a> ResFile<'a> {
     /// 8.4's kernel asks the boxes' daemons before it goes on without its peer.
     pub fn asks(self) -> bool {
         self.0.contains(FENCING)
+    }
+
+    /// For how many peers its metadata are made. None: the line is not as we write it.
+    pub fn peers(self) -> Option<Peers> {
+        let noted = self.0.lines().find_map(|line| line.trim().strip_prefix(PEERS));
+        noted.map_or(Some(Peers::USUAL), |count| Peers::parse(count).ok())
     }
 
     /// There is no other replica (8.4).

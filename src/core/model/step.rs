@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::{
     drbd::{DiskState, Peer, Resource, Role},
     names::{DiskIdent, PoolName, VolumeId},
+    peers::Peers,
     size::Size,
 };
 
@@ -140,6 +141,8 @@ pub enum Step {
         lv: LvRef,
         /// The minor that it will have.
         minor: u32,
+        /// For so many it gets bitmaps.
+        peers: Peers,
     },
     /// Make an LV larger.
     GrowLv {

@@ -11,6 +11,7 @@ use super::{
     labels::{Labels, Spread, Zones},
     names::{BoxName, DiskName, GroupName, PoolName, SnapshotName, UnixGroup, VolumeName},
     options::Options,
+    peers::Peers,
     schedule::Keep,
     size::Size,
 };
@@ -60,6 +61,9 @@ pub struct VolumeChange {
     pub client: Option<(BoxName, bool)>,
     /// `spread`
     pub spread: Option<Or<Spread>>,
+    /// `peers`
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub peers: Option<Peers>,
     /// `hold`
     pub hold: Option<bool>,
     /// `two-primaries`, in seconds.
@@ -100,6 +104,7 @@ impl VolumeChange {
         } else if lies(to) != before {
             to.aim = None; // the newer word counts
         }
+        to.peers = self.peers.unwrap_or(to.peers);
         to.hold = self.hold.unwrap_or(to.hold);
         to.two_primaries_s = self.two_primaries_s.unwrap_or(to.two_primaries_s);
         for (nr, change) in &self.devices {
@@ -286,6 +291,10 @@ pub enum Wish {
 impl Wish {
     /// The lowest [`Report::level`](super::report::Report::level) of a box that knows it.
     pub fn level(&self) -> u32 {
+        if matches!(self, Self::ChangeVolume(_, change) if change.peers.is_some_and(|peers| !peers.is_usual()))
+        {
+            return 3;
+        }
         if matches!(self, Self::Snap(_)) || matches!(self, Self::ChangeGroup(_, c) if c.is_of_schedule()) {
             return 2;
         }

@@ -20,6 +20,7 @@ use crate::core::{
         lv::lv_size_for,
         names::{BoxName, PoolName, VolumeId},
         numbers::{META_NAME, META_SIZE},
+        peers::Peers,
         refusal::{Errno, Refusal},
         report::Vg,
     },
@@ -248,7 +249,7 @@ impl Node {
             }
             (None, _) => {}
         }
-        let needed = self.mine().drbd_version.map(|drbd| lv_size_for(META_SIZE, drbd));
+        let needed = self.mine().drbd_version.map(|drbd| lv_size_for(META_SIZE, drbd, Peers::USUAL));
         let mut vgs = self.mine().vgs.known().into_iter().flatten();
         let fits = |vg: &Vg| vg.missing_pvs == 0 && needed.is_some_and(|needed| vg.free >= needed);
         match vgs.find(|(_, vg)| fits(vg)) {

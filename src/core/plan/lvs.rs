@@ -165,7 +165,8 @@ pub(super) fn leave_bad_disk(own: &Own<'_>) -> Option<Next> {
 /// The LVs of a replica, by number of their device, and how large they have to be; the first one last: where
 /// it is there, all are.
 fn lvs_wanted(a: &Assignment, drbd: DrbdVersion) -> Vec<(u16, Size)> {
-    let mut devices: Vec<_> = a.devices().map(|(nr, size)| (nr, lv::lv_size_for(size, drbd))).collect();
+    let mut devices: Vec<_> =
+        a.devices().map(|(nr, size)| (nr, lv::lv_size_for(size, drbd, a.peers))).collect();
     devices.reverse();
     devices
 }
@@ -260,7 +261,7 @@ pub(super) fn build_lvs(
                 None => LvFrom::Disks(pv),
             };
             steps.make.push(Step::CreateLv { lv: lv.clone(), volume, size: wanted, from });
-            steps.make.push(Step::CreateMd { lv, minor });
+            steps.make.push(Step::CreateMd { lv, minor, peers: a.peers });
             continue;
         };
         let this = lv_ref(pool, lv);
@@ -271,7 +272,7 @@ pub(super) fn build_lvs(
             // The volume became larger before anything was on this LV: it begins with the size that the
             // others have.
             steps.make.extend((lv.size < wanted).then(|| Step::GrowLv { lv: this.clone(), size: wanted }));
-            steps.make.push(Step::CreateMd { lv: this, minor });
+            steps.make.push(Step::CreateMd { lv: this, minor, peers: a.peers });
         } else if is_small(lv, wanted) {
             let grow = || Next::Do(vec![Step::GrowLv { lv: this, size: wanted }]);
             steps.grow = Some(cannot_grow(here, a).map_or_else(grow, Next::Wait));

@@ -219,7 +219,8 @@ pub(super) fn resize(own: &Own<'_>) -> Option<Next> {
         let Some(pool) = &leg.pool else { continue };
         let lvs = here.world.current(name).into_iter().flat_map(|report| report.lvs(pool, &a.id, leg.life));
         let lvs: BTreeMap<_, _> = lvs.map(|lv| (lv.device_nr, lv.size)).collect();
-        let is_large = |(nr, size)| lvs.get(&nr).is_some_and(|lv| *lv >= lv::lv_size_for(size, drbd));
+        let is_large =
+            |(nr, size)| lvs.get(&nr).is_some_and(|lv| *lv >= lv::lv_size_for(size, drbd, a.peers));
         if !a.devices().all(is_large) {
             return Some(Next::Wait(WaitsFor::Larger(name.clone())));
         }

@@ -23,6 +23,7 @@ use crate::core::{
         intent::{Assignment, DiskWish, Duty, Member, Removal, Volume},
         names::{BoxName, PoolName},
         numbers::PEER_PORT,
+        peers::Peers,
         refusal::one_line,
         report::{Known, Lv, Report},
         step::lane,
@@ -468,7 +469,7 @@ fn meta(view: &View) -> Vec<String> {
     });
     let others: Vec<_> = others.map(|(name, _)| name.to_string()).collect();
     let drbd = view.all_current().find_map(|(_, report)| report.drbd_version);
-    let wanted = drbd.map_or(1, |drbd| META_REPLICAS.min(place::replicas_max(drbd)));
+    let wanted = drbd.map_or(1, |drbd| META_REPLICAS.min(place::replicas_max(drbd, Peers::USUAL)));
     if replicas.len() < wanted && !others.is_empty() {
         lines.push(format!(
             "the cluster's own state has {} of {wanted} copies, and {} can hold another: it is made by itself, one after \

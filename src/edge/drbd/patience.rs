@@ -7,7 +7,7 @@
 
 use std::{fs, time::Duration};
 
-use crate::core::model::{drbd::DrbdVersion, lv::PEER_SLOTS_9};
+use crate::core::model::{drbd::DrbdVersion, peers::Peers};
 
 /// A change of state that all peers have to agree to takes as long as the slowest (twopc-timeout: 30 s), and
 /// adjust is many processes.
@@ -17,8 +17,8 @@ pub(super) const DEADLINE: Duration = Duration::from_secs(60);
 const SLOWEST_BYTES_PER_S: u64 = 1 << 20;
 
 /// For a command that may read or write all metadata of devices that have so many bytes on disk together.
-pub(super) fn for_bytes(bytes: u64, drbd: Option<DrbdVersion>) -> Duration {
-    let slots = if drbd.is_some_and(|drbd| !drbd.is_9()) { 1 } else { PEER_SLOTS_9 };
+pub(super) fn for_bytes(bytes: u64, drbd: Option<DrbdVersion>, peers: Peers) -> Duration {
+    let slots = drbd.map_or(u8::from(peers).into(), |drbd| peers.slots(drbd));
     let bitmap = (bytes / (8 * 4096)).saturating_mul(slots);
     DEADLINE + Duration::from_secs(bitmap / SLOWEST_BYTES_PER_S)
 }

@@ -165,13 +165,14 @@ fn the_tools_version_is_a_number() {
 
 #[test]
 fn metadata_of_any_size_are_written_in_time() {
-    for drbd in ["9.2.18", "8.4.11"] {
+    for (drbd, peers) in [("9.2.18", "7"), ("9.2.18", "31"), ("8.4.11", "7")] {
         let drbd = DrbdVersion::parse_proc_drbd(&format!("version: {drbd}")).unwrap();
+        let peers = Peers::parse(peers).unwrap();
         for shift in 30..50 {
             let device = crate::core::model::size::Size(1 << shift);
-            let lv = lv::lv_size_for(device, drbd).bytes();
+            let lv = crate::core::model::lv::lv_size_for(device, drbd, peers).bytes();
             let mib = (lv - device.bytes()) >> 20;
-            let deadline = patience::for_bytes(lv, Some(drbd));
+            let deadline = patience::for_bytes(lv, Some(drbd), peers);
             assert!(deadline.as_secs() + 8 >= 60 + mib, "{mib} MiB in {deadline:?}, 1 MiB/s");
             assert!(deadline.as_secs() <= 62 + mib, "{mib} MiB in {deadline:?}");
         }

@@ -3,13 +3,12 @@
 //! What must not go in: states of kernels.
 
 use super::types::{BackingId, BoxId, Version};
+use crate::core::model::peers::Peers;
 
 /// The current id of a replica on which nothing ever was.
 pub(super) const JUST_CREATED: u64 = 4;
 /// What a crashed Primary's activity log makes doubtful.
 pub(super) const ACTIVITY_LOG_KIB: u64 = 12 << 10;
-/// Peer slots of DRBD 9's metadata here.
-const SLOTS_9: u64 = crate::core::model::lv::PEER_SLOTS_9;
 
 /// What a replica knows of one peer. On 8.4 the only peer is 0.
 #[derive(Clone, Debug, Default)]
@@ -33,6 +32,8 @@ pub(super) struct Slot {
 #[derive(Clone, Debug)]
 pub(super) struct Md {
     pub(super) current: u64,
+    /// For so many it has bitmaps (9).
+    pub(super) peers: Peers,
     pub(super) slots: Vec<Slot>,
     /// Newest first.
     pub(super) history: Vec<u64>,
@@ -52,8 +53,9 @@ pub(super) struct Md {
 }
 
 impl Md {
-    pub(super) fn new() -> Self {
+    pub(super) fn new(peers: Peers) -> Self {
         Md {
+            peers,
             current: JUST_CREATED,
             slots: Vec::new(),
             history: Vec::new(),
@@ -117,7 +119,8 @@ pub(super) struct Backing {
 impl Backing {
     /// What is left of it beside internal metadata; see `lv::lv_size_for`.
     pub(super) fn usable_kib(&self, nine: bool) -> u64 {
-        let slots = if nine { SLOTS_9 } else { 1 };
+        let peers = self.md.as_ref().map_or(Peers::USUAL, |md| md.peers);
+        let slots = if nine { u8::from(peers).into() } else { 1 };
         let bitmap = self.size_kib.div_ceil(4).div_ceil(64) * 8 * slots;
         self.size_kib.saturating_sub(36 + bitmap.div_ceil(4096) * 4) & !3
     }

@@ -16,6 +16,7 @@ use super::{
 use crate::{
     core::model::{
         drbd::{Counters, DiskState, DrbdVersion, Resource, Role},
+        peers::Peers,
         size::Size,
         step::{SeedHow, StepClass, StepError},
     },
@@ -123,13 +124,13 @@ impl Kernels {
     }
 
     /// `drbdmeta create-md`: metadata as if nothing ever was there.
-    pub fn create_md(&mut self, id: BackingId) -> Result<(), StepError> {
+    pub fn create_md(&mut self, id: BackingId, peers: Peers) -> Result<(), StepError> {
         let words = match self.world.disks.get_mut(id) {
             None => "open failed: No such file or directory",
             Some(backing) if backing.attached.is_some() => "Device is configured!",
             Some(backing) if backing.failed => "md write failed: Input/output error",
             Some(backing) => {
-                backing.md = Some(Md::new());
+                backing.md = Some(Md::new(peers));
                 return Ok(());
             }
         };

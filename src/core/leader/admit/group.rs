@@ -6,6 +6,7 @@ use crate::core::{
     model::{
         intent::{Change, Group, Intent, Record, Removed, Txn, Volume},
         names::{BoxName, GroupName},
+        peers::Peers,
         refusal::{Errno, Refusal},
         typed::check_is_no_word,
         wish::GroupChange,
@@ -42,7 +43,7 @@ pub(super) fn change(
 ) -> Result<Txn, Refusal> {
     let old = find_group(world.intent, name)?;
     if let Some(replicas) = change.replicas {
-        volume::check_replicas(world, me, replicas)?;
+        volume::check_replicas(world, me, replicas, Peers::USUAL)?;
     }
     if let Some(pool) = &change.pool {
         find_pool(world.intent, pool)?;

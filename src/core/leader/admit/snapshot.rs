@@ -96,7 +96,7 @@ pub(super) fn decide(
                 Ok(Txn::new())
             } else if unborn.is_some_and(|(_, source)| source.of == snapshot.of) {
                 // It waits for a box or a disk that may never be back, and has nothing that could be lost.
-                let drbd = check_replicas(world, me, intent.replicas_of(volume))?;
+                let drbd = check_replicas(world, me, intent.replicas_of(volume), volume.peers)?;
                 clones::replace(world, volume, snapshot, &round, request.at_s, drbd)
                     .map_err(|why| Refusal::new(Errno::Busy, why))
             } else if name == of {
@@ -244,8 +244,16 @@ fn make_clone(world: &World<'_>, me: &BoxName, old: &Volume, snapshot: &Snapshot
         return refuse(Errno::Exists, text);
     }
     check_store(world.intent, &old.name)?;
-    let drbd = check_replicas(world, me, world.intent.replicas_of(old))?;
-    let mut new = old.clone();
+    let peers = snapshot.resource.peers;
+    if !old.peers.is_usual() && old.peers != peers {
+        let text = format!(
+            "{0} has \"{1}\" peers, and a clone keeps the {peers} of its snapshot: echo default > volumes/{0}/peers",
+            old.name, old.peers
+        );
+        return refuse(Errno::NotSupported, text);
+    }
+    let drbd = check_replicas(world, me, world.intent.replicas_of(old), peers)?;
+    let mut new = Volume { peers, ..old.clone() };
     new.more = snapshot.resource.devices.iter().map(|(nr, size)| (*nr, Some(*size))).collect();
     new.size = new.more.remove(&0).flatten();
     let a = clones::assignment(world, &new, snapshot, None, drbd)?;
@@ -291,7 +299,13 @@ fn go_back(
         };
         return cannot(Errno::Busy, format!("it is in use on {on}; unmount it there{role}"));
     }
-    clones::assignment(world, old, to, Some(a), check_replicas(world, me, intent.replicas_of(old))?)?;
+    clones::assignment(
+        world,
+        old,
+        to,
+        Some(a),
+        check_replicas(world, me, intent.replicas_of(old), old.peers)?,
+    )?;
     let names = (at_s..).map(|at_s| format!("undo-{}", stamp(at_s)));
     let free = names.take(300).find(|name| intent.snapshot(old, name).is_none()).unwrap_or_default();
     let undo = begin(world, old, &Begin { name: &SnapshotName::new(free)?, round, at_s })?;

@@ -13,6 +13,7 @@ use crate::core::{
         names::{BoxName, GroupName, VolumeId, VolumeName},
         numbers::DEVICES_MAX,
         options::Options,
+        peers::{NODE_IDS, Peers},
         refusal::{Errno, Refusal, quote},
         size::Size,
         typed::check_is_no_word,
@@ -112,14 +113,25 @@ pub(super) fn rename(intent: &Intent, name: &VolumeName, to: &VolumeName) -> Res
     Ok(txn)
 }
 
-pub(super) fn check_replicas(world: &World<'_>, me: &BoxName, replicas: u8) -> Result<DrbdVersion, Refusal> {
+pub(super) fn check_replicas(
+    world: &World<'_>,
+    me: &BoxName,
+    replicas: u8,
+    peers: Peers,
+) -> Result<DrbdVersion, Refusal> {
     let Some(drbd) = world.drbd(me) else {
         return refuse(Errno::NotSupported, "no DRBD module is loaded on the leader: modprobe drbd there");
     };
-    let max = replicas_max(drbd);
+    let max = replicas_max(drbd, peers);
     match replicas {
         0 => refuse(Errno::Invalid, "\"0\" replicas would be no volume; rmdir removes one"),
         n if usize::from(n) <= max => Ok(drbd),
+        n if drbd.is_9() && n < NODE_IDS => refuse(
+            Errno::NotSupported,
+            format!(
+                "\"{n}\" replicas are more than the metadata have room for: at most {max}; for a new volume, echo {n} > volumes/VOL/peers before its size"
+            ),
+        ),
         n => refuse(
             Errno::NotSupported,
             format!("\"{n}\" replicas are more than DRBD {drbd} can do here: at most {max}"),
@@ -130,7 +142,7 @@ pub(super) fn check_replicas(world: &World<'_>, me: &BoxName, replicas: u8) -> R
 /// The same for a volume, whose number of replicas may be nobody's word but that of its place.
 fn check_replicas_of(world: &World<'_>, me: &BoxName, new: &Volume) -> Result<DrbdVersion, Refusal> {
     if let (Place::Boxes(boxes), None, Some(drbd)) = (&new.place, new.replicas, world.drbd(me))
-        && boxes.len() > replicas_max(drbd)
+        && boxes.len() > replicas_max(drbd, new.peers)
     {
         return refuse(
             Errno::NotSupported,
@@ -139,11 +151,46 @@ fn check_replicas_of(world: &World<'_>, me: &BoxName, new: &Volume) -> Result<Dr
                  name {max} or fewer, or write {max} into replicas first",
                 words(boxes.iter()),
                 boxes.len(),
-                max = replicas_max(drbd)
+                max = replicas_max(drbd, new.peers)
             ),
         );
     }
-    check_replicas(world, me, world.intent.replicas_of(new))
+    check_replicas(world, me, world.intent.replicas_of(new), new.peers)
+}
+
+/// Metadata are made once, and only DRBD 9's have room for several peers.
+fn check_peers(world: &World<'_>, me: &BoxName, old: &Volume, peers: Peers) -> Result<(), Refusal> {
+    let name = &old.name;
+    match world.drbd(me) {
+        _ if peers == old.peers => Ok(()),
+        Some(drbd) if !drbd.is_9() && !peers.is_usual() => refuse(
+            Errno::NotSupported,
+            format!("\"{peers}\" peers take DRBD 9, and this is {drbd}; leave it out"),
+        ),
+        _ if old.size.is_some() => refuse(
+            Errno::NotSupported,
+            format!(
+                "\"{peers}\" peers come too late: the metadata of {name} are made for {}; mkdir another volume, and write its peers before its size",
+                old.peers
+            ),
+        ),
+        Some(_) | None => Ok(()),
+    }
+}
+
+/// Copies and clients leave two node ids: for a tie-breaker, and for a copy that moves.
+fn check_legs(intent: &Intent, new: &Volume) -> Result<(), Refusal> {
+    let (replicas, clients, most) = (intent.replicas_of(new), new.clients.len(), NODE_IDS - 2);
+    if clients == 0 || usize::from(replicas) + clients <= most.into() {
+        return Ok(());
+    }
+    refuse(
+        Errno::NotSupported,
+        format!(
+            "{0} would have {replicas} replicas and {clients} clients, and DRBD has node ids for {most} together: write fewer into volumes/{0}/replicas, or rmdir a client",
+            new.name
+        ),
+    )
 }
 
 pub(super) fn change(
@@ -169,6 +216,9 @@ pub(super) fn change(
     }
     if let Some(options) = &change.options {
         check_options(world, me, options)?;
+    }
+    if let Some(peers) = change.peers {
+        check_peers(world, me, old, peers)?;
     }
     if let Some(size) = change.size {
         check_size(name.as_str(), old.size, size)?;
@@ -205,6 +255,7 @@ pub(super) fn change(
         );
     }
     let drbd = check_replicas_of(world, me, &new)?;
+    check_legs(intent, &new)?;
     let built = intent.assignments.get(&new.id);
     if built.is_none() && new.size.is_some() || new.clients.len() > old.clients.len() {
         check_store(intent, name)?;

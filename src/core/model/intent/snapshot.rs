@@ -8,6 +8,7 @@ use crate::core::model::{
     drbd::DrbdVersion,
     lv,
     names::{BoxName, PoolName, SnapshotName, VolumeId},
+    peers::Peers,
     size::Size,
 };
 
@@ -50,12 +51,15 @@ pub struct Taken {
     pub block_bytes: u32,
     /// The DRBD that it ran on: the metadata of 9 are larger.
     pub drbd: DrbdVersion,
+    /// [`Volume::peers`](super::Volume::peers): more of them make the metadata larger, too.
+    #[serde(default, skip_serializing_if = "Peers::is_usual")]
+    pub peers: Peers,
 }
 
 impl Taken {
     /// How much of one of its LVs is the device, and not DRBD's metadata.
     pub fn data_in(&self, lv: Size) -> Size {
-        lv::data_in(lv, self.drbd)
+        lv::data_in(lv, self.drbd, self.peers)
     }
 }
 

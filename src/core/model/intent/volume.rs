@@ -16,6 +16,7 @@ use crate::core::model::{
     names::{BoxName, GroupName, PoolName, VolumeId, VolumeName},
     numbers::{META_NAME, VOTERS_MIN, is_none_s, is_zero},
     options::Options,
+    peers::Peers,
     size::Size,
 };
 
@@ -99,6 +100,9 @@ pub struct Volume {
     /// one's.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub more: BTreeMap<u16, Option<Size>>,
+    /// For so many other copies its metadata have room. It is not changed once it has a size.
+    #[serde(default, skip_serializing_if = "Peers::is_usual")]
+    pub peers: Peers,
     /// What was added to its sizes lately.
     #[serde(default, skip_serializing_if = "Growth::is_none")]
     pub growth: Growth,
@@ -147,6 +151,7 @@ impl Volume {
             two_primaries_s: 0,
             two_primaries_at_s: 0,
             more: BTreeMap::new(),
+            peers: Peers::USUAL,
             growth: Growth::default(),
         }
     }
@@ -208,6 +213,9 @@ pub struct Assignment {
     /// ([`minor_of`](super::drbd::minor_of)).
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub more: BTreeMap<u16, Size>,
+    /// [`Volume::peers`]
+    #[serde(default, skip_serializing_if = "Peers::is_usual")]
+    pub peers: Peers,
     /// Some replica has been UpToDate: from now on data is only ever taken from an UpToDate copy.
     pub born: bool,
     /// Both replicas have been connected and UpToDate, and their files ask for fencing (8.4): not before,

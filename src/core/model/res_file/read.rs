@@ -16,6 +16,7 @@ use crate::core::model::{
     names::{BoxName, PoolName, VolumeId, VolumeName},
     numbers::{DEVICES_MAX, META_NAME},
     options::Options,
+    peers::Peers,
     refusal::quote,
 };
 
@@ -60,6 +61,8 @@ pub struct Content {
     pub options: Options,
     /// What suited its disks and links.
     pub tuned: Options,
+    /// For how many its metadata are made.
+    pub peers: Peers,
     /// By box.
     pub hosts: BTreeMap<BoxName, Host>,
 }
@@ -215,6 +218,7 @@ impl ResFile<'_> {
                 asks: self.asks(),
                 options,
                 tuned,
+                peers: self.peers().ok_or("its line on peers is not as we write it")?,
                 hosts: BTreeMap::new(),
             },
             parts,

@@ -5,7 +5,7 @@
 
 use std::{collections::BTreeMap, fmt::Write, net::IpAddr};
 
-use super::{FENCE_HANDLER, FENCING, MAJORITY, MARK, NOBODY};
+use super::{FENCE_HANDLER, FENCING, MAJORITY, MARK, NOBODY, PEERS};
 use crate::core::{
     model::{
         drbd::{DrbdVersion, minor_of},
@@ -109,11 +109,12 @@ fn head(a: &Assignment, hosts: &[Host<'_>]) -> String {
     let noted =
         [("Options", &a.options), ("Tuned", &a.tuned)].into_iter().filter(|(_, some)| !some.is_none());
     let options: String = noted.map(|(word, some)| format!("# {word}: {some}\n")).collect();
+    let peers = if a.peers.is_usual() { String::new() } else { format!("{PEERS}{}\n", a.peers) };
     format!(
         "{MARK} for {what} (id {}). Do not edit: it is written again.\n\
          # Without holdfast: `drbdadm up {}` brings it up, `drbdadm down {}` takes it down.\n\
          # Legs:{legs} (node id and life of each)\n\
-         {options}\
+         {peers}{options}\
          resource \"{}\" {{\n",
         a.id, a.resource, a.resource, a.resource
     )

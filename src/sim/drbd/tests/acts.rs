@@ -31,7 +31,7 @@ fn adjust_fails_where_the_lv_or_its_metadata_is_missing() {
     lab.up(1).unwrap();
     assert_eq!(lab.disk(1), DiskState::Inconsistent);
     lab.up(1).unwrap();
-    assert!(lab.k.create_md(own).unwrap_err().text.contains("is configured"));
+    assert!(lab.k.create_md(own, Peers::USUAL).unwrap_err().text.contains("is configured"));
     lab.a.minor = 1001;
     assert_eq!(class(lab.up(1)), StepClass::Refused, "the minor never changes");
     assert_eq!(lab.look(1).devices[&0].minor, 1000);
@@ -197,7 +197,7 @@ fn a_device_grows_when_all_replicas_have() {
         lab.primary(1);
         let old = lab.k.counters(1)[&1000].size_kib;
         assert!((GIB >> 10..(GIB >> 10) + 5000).contains(&old), "{old}");
-        let larger = lv::lv_size_for(Size(2 * GIB), version);
+        let larger = lv::lv_size_for(Size(2 * GIB), version, Peers::USUAL);
         lab.k.grow_backing(lab.disks[&1], larger);
         lab.k.resize(1, DB).unwrap();
         assert_eq!(lab.k.counters(1)[&1000].size_kib, old, "rc 0 and no change");
@@ -228,7 +228,7 @@ fn a_device_grows_when_all_replicas_have() {
 fn what_nobody_uses_grows_too_and_is_primary_nowhere_after() {
     for version in [NINE, EIGHT] {
         let mut lab = Lab::ready(version, 2, 0);
-        let larger = lv::lv_size_for(Size(2 * GIB), version);
+        let larger = lv::lv_size_for(Size(2 * GIB), version, Peers::USUAL);
         lab.k.grow_backing(lab.disks[&1], larger);
         lab.k.grow_backing(lab.disks[&2], larger);
         if version == EIGHT {
@@ -252,7 +252,7 @@ fn a_single_replica_of_8_4_grows_without_its_nobody() {
     let mut lab = Lab::ready(EIGHT, 1, 0);
     assert_eq!(lab.look(1).peers[&0].connection, ConnectionState::Connecting);
     lab.primary(1);
-    lab.k.grow_backing(lab.disks[&1], lv::lv_size_for(Size(2 * GIB), EIGHT));
+    lab.k.grow_backing(lab.disks[&1], lv::lv_size_for(Size(2 * GIB), EIGHT, Peers::USUAL));
     lab.k.resize(1, DB).unwrap();
     assert!(lab.k.counters(1)[&1000].size_kib >= 2 * (GIB >> 10));
     lab.k.write(1, DB).unwrap();
@@ -261,7 +261,7 @@ fn a_single_replica_of_8_4_grows_without_its_nobody() {
 #[test]
 fn a_reconnect_with_both_legs_larger_grows_the_device() {
     let mut lab = Lab::ready(NINE, 2, 0);
-    let larger = lv::lv_size_for(Size(2 * GIB), NINE);
+    let larger = lv::lv_size_for(Size(2 * GIB), NINE, Peers::USUAL);
     lab.wire(1, 2, false);
     lab.run(8000);
     lab.k.grow_backing(lab.disks[&1], larger);

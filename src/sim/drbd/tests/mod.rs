@@ -9,6 +9,7 @@ use crate::core::model::{
     lv,
     names::{BoxName, PoolName, VolumeId},
     options::Options,
+    peers::Peers,
     res_file,
     size::Size,
     step::{SeedHow, StepClass, StepError},
@@ -74,6 +75,7 @@ impl Lab {
             block_bytes: 0,
             options: Options::default(),
             tuned: Options::default(),
+            peers: Peers::USUAL,
             two_primaries: false,
             check: None,
             from: None,
@@ -100,8 +102,8 @@ impl Lab {
     }
 
     fn new_disk(&mut self, n: BoxId) {
-        let id = self.k.new_backing(lv::lv_size_for(self.a.size, self.version));
-        self.k.create_md(id).unwrap();
+        let id = self.k.new_backing(lv::lv_size_for(self.a.size, self.version, self.a.peers));
+        self.k.create_md(id, Peers::USUAL).unwrap();
         self.disks.insert(n, id);
     }
 
