@@ -5,6 +5,13 @@
 . "$(dirname "$0")/_thin.sh"
 [ -n "${ZFS_MODULES:-}" ] || skip "these boxes have no ZFS (ZFS_MODULES=DIR)"
 KIND=zfs
+
+# power_on N: a box of the lab goes on from a state that was saved after its boot, before it had a zpool to import.
+power_on() {
+    must "$LAB" power-on "box$1"
+    must box "$1" "systemctl start zfs-import-cache"
+}
+
 need_cluster 3
 thin_pool 384M
 
@@ -31,7 +38,7 @@ healthy 90
 say "a snapshot, and a power cut"
 must box 1 "mkdir $V/db/snapshots/one && holdfast wait db@one --timeout 600"
 must "$LAB" power-off box3
-must "$LAB" power-on box3
+power_on 3
 until_box 3 180 "grep -x ready $V/db/snapshots/one/state && [ -b $V/db/snapshots/one/device ]"
 expect_eq "the snapshot on box3" "$(snapshot_sum 3 db one)" "$(snapshot_sum 2 db one)"
 must box 1 "holdfast wait db --synced --timeout 600"
@@ -49,7 +56,7 @@ until_box 1 120 "grep 'box3.*missing' /cluster/health"
 writer_goes_on 2 db
 must "$LAB" power-off box3
 must "$LAB" add-disk box3 512M --serial more3
-must "$LAB" power-on box3
+power_on 3
 must box 1 "holdfast wait db --synced --timeout 600"
 healthy 120
 must box 1 "rmdir $V/db/snapshots/one"

@@ -213,7 +213,7 @@ pub fn overcommit(view: &View, args: &Args<'_>) -> Text {
 
 pub fn set_overcommit(_: &View, args: &Args<'_>, value: &str) -> Wished {
     let percent = Number::leading(value).and_then(|(number, unit)| match unit {
-        "" | "x" => number.times(100),
+        "" | "x" | "X" => number.times(100),
         "%" => number.times(1),
         _ => None,
     });

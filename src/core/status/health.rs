@@ -20,7 +20,7 @@ use crate::core::{
         disk::{Disk, Standing},
         drbd::{DiskState, Role},
         fence::linked_disk,
-        intent::{Assignment, DiskWish, Duty, Member, Removal, Volume},
+        intent::{Assignment, DiskWish, Duty, Member, PoolKind, Removal, Volume},
         names::{BoxName, PoolName},
         numbers::PEER_PORT,
         peers::Peers,
@@ -362,6 +362,9 @@ fn mixed_drbd(view: &View) -> Option<String> {
 /// Disks that the operator gave to a pool and that are not in it. A disk that is away with its box is not
 /// named again.
 fn handed_over(view: &View) -> Vec<String> {
+    let is_zfs = |pool: &PoolName| view.intent.pools.get(pool).is_some_and(|pool| pool.kind == PoolKind::Zfs);
+    let has =
+        |on: &BoxName, pool: &PoolName| view.current(on).and_then(|r| r.vgs.known()?.get(pool)).is_some();
     let line = |wish: &DiskWish| {
         let (disks, pool) = (view.current(&wish.on)?.disks.known()?, wish.pool.as_ref()?);
         let place = format!("nodes/{}/disks/{}", wish.on, wish.name);
@@ -385,6 +388,14 @@ fn handed_over(view: &View) -> Vec<String> {
                 "{place} was handed to pool {pool} as pool {there} took it: to leave it there, echo {there} > {place}/pool; else \
                  echo none > {place}/pool, and when its state is blank, \"{pool}\" again"
             )),
+            Some(Standing::Foreign(_)) if wish.wipe.is_none() && is_zfs(pool) && !has(&wish.on, pool) => {
+                Some(format!(
+                    "{place} of pool {pool}{} is in no zpool that works: with all its disks plugged in, run there: modprobe zfs; \
+                 zpool import {1} || zpool clear {1}; if the zpool is lost: echo none > {place}/pool",
+                    concerned(view, wish, pool),
+                    view.intent.vg_name(pool),
+                ))
+            }
             Some(standing) => Some(match disk.and_then(|disk| waits_for(view, &wish.on, pool, disk)) {
                 Some(why) => format!("{place} is not in pool {pool} yet: {why}"),
                 None => {

@@ -1,6 +1,6 @@
 //! The disks of a zpool. ZFS puts a partition table on a disk that it gets, and lies in the first partition.
 
-use std::{fs, path::Path};
+use std::{collections::BTreeSet, fs, path::Path};
 
 use super::{
     DEADLINE, Zfs,
@@ -16,11 +16,18 @@ use crate::{
     },
 };
 
-/// The disk that a partition is on; any other device is itself.
+/// The disk of a partition that ZFS has made: number 1, with only number 9 beside it. Any other device is itself,
+/// since the rest of its disk is somebody else's.
 fn whole(device: &str) -> String {
     let sys = Path::new("/sys/class/block").join(device.trim_start_matches("/dev/"));
-    let disk = fs::canonicalize(sys.join("..")).ok().filter(|_| sys.join("partition").exists());
-    disk.and_then(|disk| Some(format!("/dev/{}", disk.file_name()?.to_str()?))).unwrap_or(device.to_owned())
+    let number = |of: &Path| fs::read_to_string(of.join("partition")).ok()?.trim().parse::<u32>().ok();
+    let disk = || {
+        let disk = fs::canonicalize(sys.join("..")).ok().filter(|_| number(&sys) == Some(1))?;
+        let all: BTreeSet<_> =
+            fs::read_dir(&disk).ok()?.flatten().filter_map(|one| number(&one.path())).collect();
+        Some(format!("/dev/{}", disk.file_name()?.to_str()?)).filter(|_| all == [1, 9].into())
+    };
+    disk().unwrap_or_else(|| device.to_owned())
 }
 
 /// A name of the disk that is the same after a boot, if it has one: ZFS keeps it.
@@ -32,11 +39,17 @@ fn lasting(device: &str) -> String {
 
 impl Zfs {
     pub(super) fn disks(&self, pool: &PoolName) -> Result<Vec<Leaf>, StepError> {
-        let said = self.ask("zpool", &listing::DISKS, &lv::vg_name(pool))?;
-        Ok(listing::leaves(&said)
-            .into_iter()
-            .map(|leaf| Leaf { device: whole(&leaf.device), ..leaf })
-            .collect())
+        let mut disks = listing::leaves(&self.ask("zpool", &listing::DISKS, &lv::vg_name(pool))?);
+        // ZFS has seen that it fits, and counts the room for it as taken from then on.
+        let moves = disks.len() > 1 && self.evacuates(pool)?;
+        for disk in &mut disks {
+            (disk.device, disk.allocated) = (whole(&disk.device), if moves { 0 } else { disk.allocated });
+        }
+        Ok(disks)
+    }
+
+    fn evacuates(&self, pool: &PoolName) -> Result<bool, StepError> {
+        Ok(self.ask("zpool", &["status"], &lv::vg_name(pool))?.contains("Evacuation of "))
     }
 
     /// Adds a disk to the pool's zpool, which is made if there is none. Without `-f`: ZFS itself refuses what is
@@ -77,8 +90,7 @@ impl Zfs {
         if !is_in(&disks) {
             return Ok(false);
         } else if disks.len() > 1 {
-            let status = self.ask("zpool", &["status"], &zpool)?;
-            if !status.contains("remove: Evacuation of ") {
+            if !self.evacuates(pool)? {
                 // ZFS finds a disk by the name that it has kept, or by its number.
                 let by = |how| self.ask("zpool", &["list", how], &zpool);
                 let (paths, numbers) = (by("-HvPL")?, by("-Hvg")?);
@@ -87,7 +99,8 @@ impl Zfs {
                 let number = both.find(|(path, _)| whole(path) == device).unwrap_or_default().1;
                 self.tell("zpool", &["remove", &zpool], &number)?;
             }
-            drop(turn);
+            // An empty one is done at once, and its last disk must not take it away before.
+            let _turn = is_empty.then_some(turn);
             match run(&self.cmd("zpool")?.args(["wait", "-t", "remove", &zpool])) {
                 Err(RunError::Deadline { .. }) => return Ok(false),
                 waited => waited.map_err(|error| step_error(&error))?,
@@ -98,7 +111,7 @@ impl Zfs {
         } else if is_empty {
             self.tell("zpool", &["destroy"], &zpool)?;
             // LVM would make no volume group of that name.
-            drop(fs::remove_dir(lv::lv_path(pool, "")));
+            drop(fs::remove_dir_all(lv::lv_path(pool, "")));
         } else {
             return Err(refused(format!("{device} is not empty: it stays in {zpool}")));
         }

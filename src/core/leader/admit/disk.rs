@@ -13,7 +13,7 @@ use crate::core::{
     },
     model::{
         disk::{Disk, Standing, VOLUME_GROUP},
-        intent::{Assignment, Change, DiskWish, Record, Txn},
+        intent::{Assignment, Change, DiskWish, PoolKind, Record, Txn},
         names::{BoxName, DiskName, PoolName},
         refusal::{Errno, Refusal, one_line, quote},
         size::Size,
@@ -155,6 +155,12 @@ fn check_emptying(
             ),
         );
     };
+    if vg.zpool && vg.pvs.len() > 1 && !vg.used.is_empty() && vg.pvs.get(&disk.device) == Some(&Size(0)) {
+        let text = format!(
+            "{path} cannot be emptied: it is full, or part of a mirror or raidz; use zpool detach, replace or remove on {on}"
+        );
+        return refuse(Errno::NotSupported, text);
+    }
     if world.fits_elsewhere(on, report, pool, &disk.device) {
         return Ok(());
     }
@@ -255,7 +261,11 @@ pub(super) fn hand_over(
             );
             return refuse(Errno::Busy, text);
         }
-        Standing::Foreign(_) if order.is_some_and(|order| order.foreign == disk.foreign()) => disk.foreign(),
+        Standing::Foreign(_) if order.is_some_and(|order| order.foreign == disk.foreign()) => {
+            // Those of a zpool that is not imported look like anybody's.
+            there.filter(|wish| wish.wipe.is_none()).map_or(Ok(()), |wish| check_not_last(world, wish))?;
+            disk.foreign()
+        }
         Standing::Foreign(what) if order.is_some() => {
             return refuse(
                 Errno::Busy,
@@ -299,7 +309,13 @@ pub(super) fn adopt(
     group: &str,
 ) -> Result<Txn, Refusal> {
     let (disk, _) = find_disk(world, on, name)?;
-    find_pool(world.intent, pool)?;
+    if find_pool(world.intent, pool)?.kind == PoolKind::Zfs {
+        let text = format!(
+            "pool {pool} is of kind zfs, and adopts no volume group {}: mkdir pools/NAME for it",
+            quote(group)
+        );
+        return refuse(Errno::NotSupported, text);
+    }
     let path = format!("nodes/{on}/disks/{name}");
     if disk.standing == Standing::Claimed(pool.clone()) {
         return Ok(Txn::new());

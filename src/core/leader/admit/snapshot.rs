@@ -124,7 +124,9 @@ fn find_ready<'a>(intent: &'a Intent, of: &VolumeName, name: &SnapshotName) -> R
     let Some(snapshot) = intent.snapshot(volume, name.as_str()) else {
         return refuse(
             Errno::NotFound,
-            format!("{of} has no snapshot \"{name}\": ls volumes/{of}/snapshots"),
+            format!(
+                "{of} has no snapshot \"{name}\": ls volumes/{of}/snapshots; that of another volume is VOLUME@{name}"
+            ),
         );
     };
     match &snapshot.state {
