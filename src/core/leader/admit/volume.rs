@@ -129,7 +129,7 @@ pub(super) fn check_replicas(
         n if drbd.is_9() && n < NODE_IDS => refuse(
             Errno::NotSupported,
             format!(
-                "\"{n}\" replicas are more than the metadata have room for: at most {max}; for a new volume, echo {n} > volumes/VOL/peers before its size"
+                "\"{n}\" replicas are more than DRBD {drbd} can do here: at most {max}; for more in a new volume, echo {n} > volumes/VOL/peers before its size"
             ),
         ),
         n => refuse(
