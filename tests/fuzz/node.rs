@@ -88,7 +88,11 @@ impl Mind {
         let led = self.node.leads();
         let before = Arc::clone(self.node.intent());
         let opened = matches!(input, Input::StoreOpened(Ok(_)));
-        let said = matches!(input, Input::Message(..));
+        // Of two that lead, the one that began earlier gives up; in one epoch, the one that is last by name.
+        let outdoes = |from, message| {
+            led_in(message).is_some_and(|epoch| (epoch, &self.me) > (before.stamp.epoch, from))
+        };
+        let said = matches!(&input, Input::Message(from, message) if !outdoes(from, message));
         for output in self.node.take(self.now_ms, 1_772_366_400, input) {
             match output {
                 Output::Commit { seq, txn } => {
@@ -119,7 +123,7 @@ impl Mind {
             }
         }
         if said && led {
-            assert!(self.node.leads(), "a message cannot take the lead away");
+            assert!(self.node.leads(), "only a later leader takes the lead away");
             assert_eq!(
                 **self.node.intent(),
                 *before,
@@ -127,6 +131,18 @@ impl Mind {
             );
             assert_eq!(self.node.view().leader.as_ref(), Some(&self.me), "the leader follows nobody");
         }
+    }
+}
+
+/// The epoch in which its sender says that it leads.
+fn led_in(message: &Message) -> Option<u64> {
+    let of = |record: &Record| if let Record::Stamp(stamp) = record { Some(stamp.epoch) } else { None };
+    match message {
+        Message::Hello { stamp, leads: true }
+        | Message::Current(stamp)
+        | Message::Commit { from: stamp, .. } => Some(stamp.epoch),
+        Message::State(records) => records.iter().find_map(of),
+        _ => None,
     }
 }
 

@@ -158,8 +158,15 @@ impl Machine {
             Step::Promote { .. } => self.up()?.role = Role::Primary,
             Step::Demote { .. } => self.up()?.role = Role::Secondary,
             Step::Resize { .. } => self.device()?.size_kib = self.a()?.size.0 / 1024,
+            Step::Link { node_id, on, .. } => {
+                let peer = self.up()?.peers.get_mut(node_id)?;
+                if peer.is_to_be_switched(*on) {
+                    peer.connection =
+                        if *on { ConnectionState::Connecting } else { ConnectionState::StandAlone };
+                }
+            }
             // No plan has these yet.
-            Step::Disconnect { .. } | Step::Connect { .. } | Step::LinkAnew { .. } | Step::Link { .. } => {}
+            Step::Disconnect { .. } | Step::Connect { .. } | Step::LinkAnew { .. } => {}
             Step::Verify { .. } | Step::InvalidateRemote { .. } | Step::PauseSync { .. } => {}
             Step::Detach { .. } | Step::DetachByForce { .. } | Step::ResumeIo { .. } => {}
             Step::EmptyDisk { .. }
