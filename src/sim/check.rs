@@ -85,6 +85,8 @@ pub struct Checker {
     /// All that were, in order.
     history: Vec<(Stamp, Records)>,
     asked: BTreeMap<u64, Asked>,
+    /// Their keys, by their seeds.
+    tickets: BTreeMap<String, u64>,
     epochs: BTreeMap<u64, (BoxId, u64)>,
     looked_ms: u64,
     /// When a box last reached too few others to be granted a resource (8.4).

@@ -58,9 +58,8 @@ impl Checker {
             Some(Record::Done(done)) => Some(&done.seed),
             _ => None,
         });
-        let refused =
-            done.filter_map(|seed| self.asked.values().find(|a| a.refused && &a.seed == seed)).last();
-        if let Some(asked) = refused {
+        let asked = done.filter_map(|seed| self.asked.get(self.tickets.get(seed)?));
+        if let Some(asked) = asked.filter(|asked| asked.refused).last() {
             let text = format!("{:?} was refused and is committed after that", asked.wish);
             self.fail(3, text);
         }

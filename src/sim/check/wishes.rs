@@ -39,6 +39,7 @@ impl Checker {
     pub fn asked(&mut self, ticket: u64, at: BoxId, life: u64, request: &Request) {
         let durable = stamp_of(&self.durable);
         let since = self.history.iter().rposition(|(stamp, _)| *stamp <= durable).unwrap_or(0);
+        self.tickets.insert(request.seed.clone(), ticket);
         self.asked.insert(
             ticket,
             Asked {
@@ -153,9 +154,8 @@ impl Checker {
             strange = Some(format!("request {seed} is carried out twice"));
         }
         // Who was told that it may or may not be made is not lied to.
-        let open = |a: &&Asked| !a.granted && !a.refused && Some(a.seed.as_str()) == seed;
-        let asked = self.asked.values().find(open);
-        match asked {
+        let asked = seed.and_then(|seed| self.asked.get(self.tickets.get(seed)?));
+        match asked.filter(|asked| !asked.granted && !asked.refused) {
             None => strange = strange.or(wished.first().map(|c| format!("nobody asked for {c:?}"))),
             Some(asked) => {
                 let other = wished.iter().find(|change| !explains(&asked.wish, id_of(&asked.seed), change));
@@ -208,7 +208,7 @@ impl Checker {
 
 /// The request was carried out, as these records say.
 pub(super) fn was_done(records: &Records, seed: &str) -> bool {
-    records.values().any(|record| matches!(record, Record::Done(done) if done.seed == seed))
+    records.under("done/").any(|(_, record)| matches!(record, Record::Done(done) if done.seed == seed))
 }
 
 fn id_of(seed: &str) -> &str {
