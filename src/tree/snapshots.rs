@@ -78,7 +78,7 @@ pub fn make(args: &Args<'_>) -> Wished {
     let name = SnapshotName::new(args.snapshot)?;
     if name.as_str().eq_ignore_ascii_case("none") {
         return Err(invalid(format!(
-            "{} is no name for a snapshot: from reads so; take another",
+            "{} is no name for a snapshot: in a volume's from it means no snapshot; take another",
             quote(args.snapshot)
         )));
     }
@@ -183,9 +183,9 @@ pub fn pause(view: &View, _: &Args<'_>) -> Text {
 }
 
 pub fn set_pause(_: &View, _: &Args<'_>, value: &str) -> Wished {
-    match span(value)? {
-        pause_s @ 1..=PAUSE_MAX_S => Ok(Wish::Snap(SnapWish::SetPause(pause_s))),
-        _ => Err(invalid(format!("{} is no pause: write 1s to {PAUSE_MAX_S}s", quote(value)))),
+    match span(value) {
+        Ok(pause_s @ 1..=PAUSE_MAX_S) => Ok(Wish::Snap(SnapWish::SetPause(pause_s))),
+        Ok(_) | Err(_) => Err(invalid(format!("{} is no pause: write 1s to {PAUSE_MAX_S}s", quote(value)))),
     }
 }
 
@@ -212,7 +212,8 @@ pub fn overcommit(view: &View, args: &Args<'_>) -> Text {
 }
 
 pub fn set_overcommit(_: &View, args: &Args<'_>, value: &str) -> Wished {
-    let percent = Number::leading(value).and_then(|(number, unit)| match unit {
+    let number = Number::leading(value).filter(|(number, _)| number.as_thousands().is_none());
+    let percent = number.and_then(|(number, unit)| match unit {
         "" | "x" | "X" => number.times(100),
         "%" => number.times(1),
         _ => None,

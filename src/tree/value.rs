@@ -50,7 +50,10 @@ pub fn value(bytes: &[u8], offset: u64) -> Result<String, Refusal> {
         return Err(invalid(format!("{} has more than one line: write one line at a time", lossy())));
     }
     if inner.is_empty() {
-        return Err(invalid(format!("{} is empty: write a value, see README for this file's", lossy())));
+        return Err(invalid(format!(
+            "{} is empty: write a value; README says what each file takes",
+            lossy()
+        )));
     }
     if !inner.bytes().all(|byte| (b' '..=b'~').contains(&byte)) {
         return Err(invalid(format!("{} is not plain ASCII text: write letters, digits and signs", lossy())));

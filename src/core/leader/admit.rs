@@ -207,21 +207,22 @@ fn words<T: ToString>(items: impl Iterator<Item = T>) -> String {
 fn remove_pool(world: &World<'_>, name: &PoolName) -> Result<Txn, Refusal> {
     let intent = world.intent;
     let pool = find_pool(intent, name)?;
-    let group = intent.groups.values().find(|g| &g.pool == name).map(|g| format!("group {}", g.name));
-    let volume =
-        intent.volumes.values().find(|v| v.pool.as_ref() == Some(name)).map(|v| format!("volume {}", v.name));
-    let disk = intent
-        .disks
-        .values()
-        .find(|d| d.pool.as_ref() == Some(name))
-        .map(|d| format!("disk {} of {}", d.name, d.on));
+    let group = intent.groups.values().find(|g| &g.pool == name);
+    let group = group.map(|g| format!("group {0}: write another pool into groups/{0}/pool", g.name));
+    let volume = intent.volumes.values().find(|v| v.pool.as_ref() == Some(name));
+    let volume = volume.map(|v| format!("volume {0}: write another pool into volumes/{0}/pool", v.name));
+    let disk = intent.disks.values().find(|d| d.pool.as_ref() == Some(name));
+    let disk = disk.map(|d| format!("disk {0} of {1}: echo none > nodes/{1}/disks/{0}/pool", d.name, d.on));
     let moves = || {
         let lies = |a: &&Assignment| a.legs.values().any(|leg| leg.pool.as_ref() == Some(name));
-        intent.assignments.values().find(lies).map(|a| format!("volume {}, which still moves away", a.name()))
+        let a = intent.assignments.values().find(lies)?;
+        Some(format!("volume {0}, which still moves away: see volumes/{0}/state", a.name()))
     };
     let mut snapshots = intent.snapshots.values().filter(|s| s.is_kept());
     let snapshot = snapshots.find(|s| s.on.values().any(|pool| pool == name));
-    match group.or(volume).or(disk).or_else(moves).or(snapshot.map(|s| format!("snapshot {}", s.name))) {
+    let snapshot =
+        snapshot.map(|s| format!("snapshot {0}: find it with ls -d volumes/*/snapshots/{0}", s.name));
+    match group.or(volume).or(disk).or_else(moves).or(snapshot) {
         Some(user) => refuse(Errno::Busy, format!("pool {name} is used by {user}")),
         None => Ok(vec![Change::Delete(Record::Pool(pool.clone()).key())]),
     }

@@ -67,7 +67,7 @@ impl Held {
         } else if !self.copies.iter().all(|id| found.peers.get(id).is_some_and(is_same)) {
             Err(format!("another copy of {name} is not connected, or not up to date"))
         } else if found.peers.iter().any(|(id, peer)| peer.is_connected() && !self.peers.contains(id)) {
-            Err(format!("a box that takes no part has connected to {name}"))
+            Err(format!("another box has connected to {name} meanwhile"))
         } else if found.is_frozen() && !(begun && found.suspended == "user") {
             Err(format!("the I/O of {name} is frozen ({})", found.suspended))
         } else {

@@ -64,7 +64,7 @@ impl Keep {
             let count = word[..word.len() - usize::from(unit.is_some())].parse();
             let count = count.map_err(|_| refuse("is no number of snapshots to keep by h, d, w or y"))?;
             if std::mem::replace(unit.map_or(&mut keep.last, |unit| &mut keep.spans[unit]), count) > 0 {
-                return Err(refuse("gives a unit twice"));
+                return Err(refuse(if unit.is_some() { "gives a unit twice" } else { "lacks units" }));
             }
         }
         match keep.spans.iter().chain([&keep.last]).map(|count| usize::from(*count)).sum() {
@@ -104,7 +104,7 @@ mod tests {
         for (typed, read) in [("24h 7d 4w", "24h 7d 4w"), ("4W,24H", "24h 4w"), ("1y 10", "10 1y")] {
             assert_eq!(Keep::parse(typed).unwrap().to_string(), read);
         }
-        for bad in ["", "0", "6m", "h", "1h 2h", "200h 100d", "-1d", "1.5d", "7 days", "é"] {
+        for bad in ["", "0", "6m", "h", "1h 2h", "24 7 4", "200h 100d", "-1d", "1.5d", "7 days", "é"] {
             assert!(Keep::parse(bad).is_err(), "{bad}");
         }
     }

@@ -175,7 +175,7 @@ fn dying(view: &View) -> Vec<String> {
 pub fn volume_status(view: &View, volume: &Volume) -> String {
     let state = volume_state(view, volume);
     let mut lines = vec![
-        format!("volume    {} ({})", volume.name, volume.id),
+        format!("volume    {} ({})", volume.name, volume.first_id()),
         format!("state     {}", state_line(view, volume)),
         format!("size      {}", sizes(volume, "none yet", |size| size.to_string())),
         format!("replicas  {}", view.intent.replicas_of(volume)),

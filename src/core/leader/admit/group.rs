@@ -29,7 +29,10 @@ pub(super) fn remove(intent: &Intent, name: &GroupName) -> Result<Txn, Refusal> 
         return refuse(Errno::Busy, "group default is the one that new volumes are in; it stays");
     }
     match intent.volumes.values().find(|v| &v.group == name) {
-        Some(volume) => refuse(Errno::Busy, format!("group {name} is used by volume {}", volume.name)),
+        Some(volume) => refuse(
+            Errno::Busy,
+            format!("group {name} is used by volume {0}: echo default > volumes/{0}/group", volume.name),
+        ),
         None => Ok(vec![Change::Delete(Record::Group(group.clone()).key())]),
     }
 }
