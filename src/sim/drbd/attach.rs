@@ -170,7 +170,7 @@ impl Cluster {
             (node.client || node.backing.is_some()) && node.links.iter().all(linked)
         };
         let grown = fits.iter().copied().min().filter(|_| world.nine && all.iter().all(there));
-        self.set_size(all.into_iter(), grown.unwrap_or(agreed).max(agreed));
+        self.set_size(all.into_iter(), grown.unwrap_or(agreed).max(agreed), world);
         true
     }
 
@@ -190,9 +190,10 @@ impl Cluster {
     }
 
     /// A replica with data never becomes smaller by whom it meets. A diskless box does (receive_sizes of
-    /// 9.2.18).
-    fn set_size(&mut self, boxes: impl Iterator<Item = BoxId>, size_kib: u64) {
+    /// 9.2.18). None becomes larger than its disk (drbd_new_dev_size).
+    fn set_size(&mut self, boxes: impl Iterator<Item = BoxId>, size_kib: u64, world: &World) {
         for at in boxes {
+            let size_kib = self.usable_kib(at, world).map_or(size_kib, |fits| fits.min(size_kib));
             if let Some(node) = self.nodes.get_mut(&at)
                 && (node.disk < DiskState::Outdated || node.size_kib < size_kib)
             {
@@ -240,7 +241,7 @@ impl Cluster {
         if fits <= old {
             return Ok(());
         }
-        self.set_size(all.iter().copied(), fits);
+        self.set_size(all.iter().copied(), fits, world);
         self.grow_run(at, fits - old, world);
         self.settle(world);
         Ok(())
