@@ -63,8 +63,6 @@ impl Checker {
             let text = format!("{:?} was refused and is committed after that", asked.wish);
             self.fail(3, text);
         }
-        // It may be in a commit of a leader that died before that was answered.
-        self.moved |= self.durable.changes(after).any(|change| matches!(change, (_, Some(Record::Member(old)), Some(Record::Member(new))) if old.address != new.address));
         self.durable = after.clone();
     }
 

@@ -69,6 +69,12 @@ impl Checker {
             return; // the founding one
         }
         let tip = self.tips.entry(at).or_default();
+        self.moved |= txn.iter().any(|change| match change {
+            Change::Put(record @ Record::Member(new)) => {
+                matches!(tip.get(&record.key()), Some(Record::Member(old)) if old.address != new.address)
+            }
+            _ => false,
+        });
         let mut strange = None;
         let joins_or_goes = txn.iter().any(|change| match change {
             Change::Put(record) => matches!(record, Record::Member(_)),
