@@ -283,7 +283,7 @@ impl Node {
         if let Some(device_nr) = self.work.lost.device_with_errors(&name)
             && let Some(disk) = self.disk_below(&name, device_nr)
         {
-            self.work.lost.blame(disk);
+            self.work.lost.blame(&name, disk);
             let disks = self.mine().disks.clone();
             self.disks(disks);
         }

@@ -53,8 +53,8 @@ pub struct Lost {
     /// When copies were attached again after that, by resource: their disk was there all the time, so it was
     /// an error; with the same number.
     errors: BTreeMap<String, Vec<(u64, u16)>>,
-    /// Disks that are there, and below copies with errors again and again.
-    failing: BTreeSet<DiskIdent>,
+    /// Disks that are there, and below copies with errors again and again; with the resources of those.
+    failing: BTreeMap<DiskIdent, BTreeSet<String>>,
 }
 
 impl Lost {
@@ -182,8 +182,8 @@ impl Lost {
     }
 
     /// That is because of this disk.
-    pub fn blame(&mut self, disk: DiskIdent) {
-        self.failing.insert(disk);
+    pub fn blame(&mut self, resource: &str, disk: DiskIdent) {
+        self.failing.entry(disk).or_default().insert(resource.to_owned());
     }
 
     /// Says of each disk whether it gives errors. One that was pulled out has another chance when it is back,
@@ -192,8 +192,12 @@ impl Lost {
         if old.iter().any(|(name, old)| disks.get(name).is_none_or(|disk| disk.ident != old.ident)) {
             self.cut_off.clear();
         }
-        self.failing.retain(|ident| disks.values().any(|disk| &disk.ident == ident));
-        for disk in disks.values_mut().filter(|disk| self.failing.contains(&disk.ident)) {
+        let (there, gone): (BTreeMap<_, _>, _) = std::mem::take(&mut self.failing)
+            .into_iter()
+            .partition(|(ident, _)| disks.values().any(|disk| &disk.ident == ident));
+        self.failing = there;
+        gone.values().flatten().for_each(|resource| self.forget_errors(resource));
+        for disk in disks.values_mut().filter(|disk| self.failing.contains_key(&disk.ident)) {
             disk.ails = Some("it gave errors again and again".to_owned());
         }
     }
@@ -393,7 +397,7 @@ mod tests {
             lost.resource_changes("db", Some(&gone), Some(&good), at_ms);
             assert!(!lost.has_errors("db"));
         }
-        lost.blame(DiskIdent::new("a"));
+        lost.blame("db", DiskIdent::new("a"));
         let mut now = there.clone();
         lost.mark(&there, &mut now);
         assert!(now.values().all(|disk| disk.ails.is_some()));

@@ -474,9 +474,12 @@ fn meta(view: &View) -> Vec<String> {
         let vgs = report.vgs.known();
         let stays = |member: &Member| !member.leaving && member.duty == Duty::Active;
         let stays = view.intent.members.get(*name).is_some_and(stays);
-        stays
-            && !replicas.contains(name)
-            && vgs.is_some_and(|vgs| pools.iter().any(|pool| vgs.contains_key(*pool)))
+        let has_disk = |pool: &&PoolName| {
+            let avoided = view.world().avoided(name, report, pool);
+            let vg = vgs.and_then(|vgs| vgs.get(*pool));
+            vg.is_some_and(|vg| vg.pvs.keys().any(|pv| !avoided.contains(pv.as_str())))
+        };
+        stays && !replicas.contains(name) && pools.iter().any(has_disk)
     });
     let others: Vec<_> = others.map(|(name, _)| name.to_string()).collect();
     let drbd = view.all_current().find_map(|(_, report)| report.drbd_version);
