@@ -166,7 +166,7 @@ fn meet_newer(own: &Own<'_>) -> Option<Next> {
         return Some(role.unwrap_or(Next::Wait(WaitsFor::InStep(old))));
     }
     let close = awaited.old.iter().map(|id| Step::Link { resource: own.name(), node_id: *id, on: false });
-    let due = awaited.is_up && (own.resource.is_none() || is_behind(own));
+    let due = awaited.is_up && (is_behind(own) || differs(own));
     Some(match due.then(|| bring_up(own)).flatten() {
         Some(Next::Do(steps)) => Next::Do(steps.into_iter().chain(close).collect()),
         Some(Next::Wait(_)) | None => demote(own).unwrap_or(Next::Wait(WaitsFor::WentOn(awaited.on))),
