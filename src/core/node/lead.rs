@@ -162,7 +162,18 @@ impl Node {
             HEIR_MS
         };
         let due_ms = again_ms.max(self.leadership.leaderless_ms? + after_ms + unsure_ms);
-        (!elects || self.has_quorum_on(meta)).then_some(due_ms)
+        (!elects || self.has_quorum_on(meta) && (votes || self.is_backed(meta))).then_some(due_ms)
+    }
+
+    /// DRBD 9 gives a copy its quorum back at boot if it had one alone, also from when quorum was off. So it
+    /// counts only with a link to some box, or where all other copies are known to be old.
+    fn is_backed(&self, meta: &Assignment) -> bool {
+        let others = || meta.legs.iter().filter(|(name, _)| *name != &self.me).map(|(_, leg)| leg);
+        let peer = |leg: &Leg| self.mine().peer(&meta.resource, leg.node_id);
+        let old = [DiskState::Outdated, DiskState::Inconsistent, DiskState::Diskless];
+        let is_old = |leg| peer(leg).and_then(Peer::disk).is_some_and(|disk| old.contains(&disk));
+        others().filter_map(peer).any(Peer::is_connected)
+            || others().filter(|leg| leg.pool.is_some()).all(is_old)
     }
 
     /// Promoting may come to something (8.4). A copy that is connected to a box that has none is taken for
