@@ -228,12 +228,9 @@ impl Node {
         if let Known::Known(now) = &mut drbd {
             now.values_mut().for_each(|resource| *resource = std::mem::take(resource).as_one());
             now.iter_mut().for_each(|(name, resource)| self.work.moments.mark(name, resource));
-            let devices = now.values().flat_map(|r| r.devices.values());
-            let there: BTreeSet<u32> = devices.flat_map(Device::minors).collect();
-            self.looks.counters.retain(|minor, _| there.contains(minor));
-            for resource in now.values_mut() {
-                put_counters(resource, &self.looks.counters);
-            }
+            // A copy may have become smaller while no events came.
+            self.looks.counters.clear();
+            self.looks.count_after = self.newest_look;
         }
         let changed = self.work.planned.facts_change(&self.reports[&self.me].drbd, &drbd);
         if changed {
