@@ -356,6 +356,20 @@ fn two_hold_the_store(view: &mut View) {
     });
 }
 
+/// The other boxes have a disk in the pool, and no copy of the cluster's state.
+fn state_on_box1_only(view: &mut View) {
+    change_intent(view, |i| {
+        let meta = i.assignments.get_mut(&holdfast::core::model::names::VolumeId::meta()).unwrap();
+        meta.legs.retain(|name, _| name.as_str() == "box1");
+    });
+    for name in ["box2", "box3"] {
+        change_report(view, name, |r| {
+            let Known::Known(vgs) = &mut r.vgs else { panic!("unknown") };
+            vgs.values_mut().for_each(|vg| vg.pvs = [("/dev/vdb".to_owned(), vg.free)].into());
+        });
+    }
+}
+
 #[test]
 fn each_problem_is_one_line_that_says_what_to_do() {
     let cases: &[(&str, Change)] = &[
@@ -404,10 +418,12 @@ fn each_problem_is_one_line_that_says_what_to_do() {
             }
         }),
         ("box1: volumes/db: lvextend: no room", |v| trouble(v, "box1", "lvextend: no room")),
-        ("the cluster's own state has 1 of 3 copies, and box2 box3 can hold another", |v| {
-            change_intent(v, |i| {
-                let meta = i.assignments.get_mut(&holdfast::core::model::names::VolumeId::meta()).unwrap();
-                meta.legs.retain(|name, _| name.as_str() == "box1");
+        ("the cluster's own state has 1 of 3 copies, and box2 box3 can hold another", state_on_box1_only),
+        ("the cluster's own state has 1 of 3 copies, and box2 can hold another", |v| {
+            state_on_box1_only(v);
+            change_report(v, "box3", |r| {
+                let Known::Known(disks) = &mut r.disks else { panic!("unknown") };
+                disks.values_mut().for_each(|disk| disk.ails = Some("it gave errors".to_owned()));
             });
         }),
         ("volumes/db: split brain: box1 and box2 each have writes", |v| {
