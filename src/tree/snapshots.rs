@@ -93,8 +93,13 @@ pub fn remove(args: &Args<'_>) -> Wished {
 pub fn state(view: &View, args: &Args<'_>) -> Text {
     let line = |(_, snapshot): (_, &Snapshot)| {
         let lvs = || snapshot.on.keys().filter_map(|on| lvs_on(&view.world(), snapshot, on));
+        // As after the daemon's start. Its `device` may not be there.
+        let mine = view.me.as_ref().filter(|me| snapshot.on.contains_key(*me));
+        let is_unseen =
+            mine.is_some_and(|me| view.world().current(me).is_none_or(|r| r.vgs.known().is_none()));
         match &snapshot.state {
             SnapshotState::Failed(why) => (0, format!("failed: {}", one_line(why))),
+            SnapshotState::Ready if is_unseen => (1, "away: this box has not seen its LVs yet".to_owned()),
             SnapshotState::Ready if lvs().next().is_none() => {
                 (1, "away: no box that is heard can read it".to_owned())
             }

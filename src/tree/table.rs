@@ -282,7 +282,7 @@ pub static TABLE: &[Row] = &[
     ),
     fact(
         "volumes/VOL/snapshots/SNAP/state",
-        "taking, ready, away (no box that has it is heard), or failed and why",
+        "taking, ready, away (it cannot be read now) or failed, and why",
         snapshots::state,
     ),
     fact("volumes/VOL/snapshots/SNAP/created", "when it was asked for, UTC", snapshots::created),
