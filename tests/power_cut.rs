@@ -23,7 +23,7 @@ use std::{
 
 use nix::{
     fcntl::OFlag,
-    mount::{MsFlags, mount, umount},
+    mount::{MntFlags, MsFlags, mount, umount2},
 };
 
 use holdfast::{
@@ -175,10 +175,11 @@ impl Disk {
             .map_err(|error| format!("mount: {error}"))
     }
 
-    /// A mount namespace that somebody made meanwhile may keep the file system a little longer; until it is
+    /// A mount namespace that somebody made meanwhile may keep the file system a little longer, and so may a
+    /// child that another test has forked, which has this one's open files until its exec. Until the device is
     /// free, what is mounted is the one that was shut down.
     fn mount_anew(&self) {
-        umount(&self.path()).unwrap();
+        umount2(&self.path(), MntFlags::MNT_DETACH).unwrap();
         let free =
             || File::options().read(true).custom_flags(OFlag::O_EXCL.bits()).open(&self.device).is_ok();
         let deadline = Instant::now() + Duration::from_secs(60);
@@ -196,7 +197,7 @@ impl Disk {
 
 impl Drop for Disk {
     fn drop(&mut self) {
-        let _ = umount(&self.path());
+        let _ = umount2(&self.path(), MntFlags::MNT_DETACH);
         let _ = run("losetup", &["--detach", &self.device]);
         let _ = fs::remove_dir_all(&self.base);
     }
