@@ -473,5 +473,9 @@ fn with_8_4_a_volume_is_open_to_its_primary() {
     world::assign(&mut view, world::assignment("db", 1, G, &["box1", "box2"]), EIGHT);
     assert_eq!(open_here(&view), Vec::<String>::new());
     change_resource(&mut view, "box1", "db", |r| r.role = Role::Primary);
-    assert_eq!(open_here(&view), ["db"]);
+    let used_by = |view: &View| holdfast::tree::read(view, "volumes/db/used-by").unwrap();
+    view.promoting.insert("db".to_owned());
+    assert_eq!((open_here(&view), used_by(&view)), (vec![], b"-\n".to_vec()), "it may be read-only still");
+    view.promoting.clear();
+    assert_eq!((open_here(&view), used_by(&view)), (vec!["db".to_owned()], b"box1\n".to_vec()));
 }

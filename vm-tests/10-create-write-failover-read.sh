@@ -28,6 +28,13 @@ if [ "$GENERATION" = 9 ]; then
     must_fail box 2 "echo primary >$V/db/on/box2/role"
 else
     expect_eq "boxes" "$(box 3 ls $V/db/on | xargs)" "box2 box3"
+    say "with a slow disk DRBD says Primary while the device is still read-only: holdfast does not"
+    lv=$(box 2 "drbdadm sh-ll-dev db")
+    must box 2 "dmsetup suspend $lv && echo primary >$V/db/on/box2/role"
+    until_box 2 30 "grep -q '^ *'\$(drbdadm sh-minor db)': .* ro:Primary/' /proc/drbd"
+    must_fail box 2 "holdfast wait db --here --timeout 3"
+    expect_eq "read-only, and used-by" "$(box 2 "cat /sys/block/drbd\$(drbdadm sh-minor db)/ro $V/db/used-by" | xargs)" "1 -"
+    must box 2 "dmsetup resume $lv && holdfast wait db --here --timeout 60 && dd if=/dev/zero of=$V/db/device count=1"
 fi
 
 say "a file system on it, used on box2"

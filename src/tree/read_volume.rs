@@ -161,8 +161,12 @@ pub fn id(view: &View, args: &Args<'_>) -> Text {
 }
 
 pub fn used_by(view: &View, args: &Args<'_>) -> Text {
-    let primaries = args.assignment(view).map_or(Vec::new(), |a| primaries(&view.world(), a));
-    let names: Vec<_> = primaries.into_iter().map(BoxName::as_str).collect();
+    let users = |a: &Assignment| {
+        let is_through =
+            |on: &&BoxName| Some(*on) != view.me.as_ref() || !view.promoting.contains(&a.resource);
+        primaries(&view.world(), a).into_iter().filter(is_through).map(BoxName::to_string).collect()
+    };
+    let names: Vec<_> = args.assignment(view).map(users).unwrap_or_default();
     Some(if names.is_empty() { "-".to_owned() } else { names.join(" ") })
 }
 

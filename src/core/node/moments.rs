@@ -1,8 +1,9 @@
 //! Promotions of the daemon's own. To make a first copy, and on 8.4 to have a larger size taken over, it
 //! makes the resource Primary for a moment. Nobody uses it then, and nobody can count on it: it is not shown
-//! as used, nor as there before that is over.
+//! as used, nor as there before that is over. One that somebody has asked for is not shown before its command
+//! has ended: 8.4 says Primary, then writes its metadata, and only then makes the device writable.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::core::model::{
     drbd::{Resource, Role},
@@ -21,27 +22,37 @@ struct Moment {
     until_ms: Option<u64>,
 }
 
-/// By resource.
 #[derive(Debug, Default)]
-pub(super) struct Moments(BTreeMap<String, Moment>);
+pub(super) struct Moments {
+    /// By resource.
+    own: BTreeMap<String, Moment>,
+    /// Resources that are being made Primary for somebody.
+    pub(super) asked: BTreeSet<String>,
+}
 
 impl Moments {
     /// This job starts; `is_primary`: somebody uses the resource already.
     pub(super) fn begin(&mut self, job: &Job, is_primary: impl Fn(&str) -> bool) {
         for step in &job.steps {
             if let Step::Promote { resource } = step {
-                self.0.remove(resource); // that one is for who asked for it
+                self.own.remove(resource); // that one is for who asked for it
+                self.asked.insert(resource.clone());
             }
         }
         let promoted = job.steps.iter().filter_map(promoted);
         let promoted = promoted.filter(|resource| *resource != META_NAME && !is_primary(resource));
-        self.0.extend(promoted.map(|resource| (resource.to_owned(), Moment::default())));
+        self.own.extend(promoted.map(|resource| (resource.to_owned(), Moment::default())));
     }
 
     /// These steps have ended, or were not taken.
     pub(super) fn end(&mut self, steps: &[Step], now_ms: u64) {
+        for step in steps {
+            if let Step::Promote { resource } = step {
+                self.asked.remove(resource);
+            }
+        }
         for resource in steps.iter().filter_map(promoted) {
-            if let Some(moment) = self.0.get_mut(resource) {
+            if let Some(moment) = self.own.get_mut(resource) {
                 moment.until_ms = Some(now_ms + EVENT_WITHIN_MS);
             }
         }
@@ -50,11 +61,11 @@ impl Moments {
     /// Marks what DRBD says of a resource. Once it was Primary and is not any more, that is over.
     pub(super) fn mark(&mut self, name: &str, resource: &mut Resource) {
         let is_primary = resource.role == Role::Primary;
-        if let Some(moment) = self.0.get_mut(name) {
+        if let Some(moment) = self.own.get_mut(name) {
             resource.only_by_daemon = is_primary;
             moment.seen |= is_primary;
             if moment.seen && !is_primary {
-                self.0.remove(name);
+                self.own.remove(name);
             }
         }
     }
@@ -62,9 +73,9 @@ impl Moments {
     /// Resources for which the last event has had its time.
     pub(super) fn take_over(&mut self, now_ms: u64) -> Vec<String> {
         let is_over = |moment: &Moment| moment.until_ms.is_some_and(|until_ms| now_ms >= until_ms);
-        let over = self.0.iter().filter(|(_, moment)| is_over(moment)).map(|(name, _)| name.clone());
+        let over = self.own.iter().filter(|(_, moment)| is_over(moment)).map(|(name, _)| name.clone());
         let over: Vec<String> = over.collect();
-        self.0.retain(|_, moment| !is_over(moment));
+        self.own.retain(|_, moment| !is_over(moment));
         over
     }
 }

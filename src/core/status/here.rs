@@ -49,7 +49,8 @@ pub fn open_here(view: &View) -> Vec<String> {
     }
     let opens = |leg: &Replica<'_>| {
         let by_opening = drbd(view).is_some_and(DrbdVersion::is_9);
-        let primary = leg.resource().is_some_and(Resource::is_used);
+        let primary =
+            leg.resource().is_some_and(Resource::is_used) && !view.promoting.contains(&leg.a.resource);
         !leg.a.is_meta() && works_on(&leg.world, leg.a, leg.on) && (by_opening || primary)
     };
     let volume = |leg: Replica<'_>| Some(view.intent.volume_of(leg.a)?.name.to_string());

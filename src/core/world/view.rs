@@ -45,6 +45,8 @@ pub struct View {
     pub is_early: bool,
     /// Copies that were added a moment ago, by resource and node id: that they are not connected is no problem.
     pub joining: BTreeSet<(VolumeId, u8)>,
+    /// Resources that this box is making Primary (8.4). DRBD says so before their devices can be written.
+    pub promoting: BTreeSet<String>,
     /// Its own lines for `health`, each a sentence with what to do.
     pub notes: Vec<String>,
     /// Steps that this box would take or is taking, and then what it waits for, for `debug/plan`.
