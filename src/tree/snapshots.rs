@@ -78,7 +78,7 @@ pub fn make(args: &Args<'_>) -> Wished {
     let name = SnapshotName::new(args.snapshot)?;
     if name.as_str().eq_ignore_ascii_case("none") {
         return Err(invalid(format!(
-            "{} is no name for a snapshot: in a volume's from it means no snapshot; take another",
+            "{} is no name for a snapshot: volumes/VOL/from says that word when it names none; take another name",
             quote(args.snapshot)
         )));
     }
