@@ -13,7 +13,21 @@ power_on() {
 }
 
 need_cluster 3
+say "on box3, zpool create leaves only its partitions and fails, as it does when udev is slow"
+must box 3 "cd /usr/sbin && mv zpool zpool.real && cat >zpool && chmod +x zpool" <<'END'
+#!/bin/sh
+real=/usr/sbin/zpool.real
+case "$*" in
+create*/virtio-fast3)
+    $real "$@" && $real destroy holdfast-fast && $real labelclear -f /dev/disk/by-id/virtio-fast3-part1
+    echo "cannot create 'holdfast-fast': no such pool or dataset" >&2
+    exit 1
+    ;;
+esac
+exec $real "$@"
+END
 thin_pool 384M
+must box 3 "journalctl -u holdfast | grep 'it is tried with' && mv /usr/sbin/zpool.real /usr/sbin/zpool"
 
 make_volume 1 db "size=64M pool=fast place=box2,box3"
 use 2 db

@@ -1,6 +1,10 @@
 //! The disks of a zpool. ZFS puts a partition table on a disk that it gets, and lies in the first partition.
 
-use std::{collections::BTreeSet, fs, path::Path};
+use std::{
+    collections::BTreeMap,
+    fs,
+    path::{Path, PathBuf},
+};
 
 use super::{
     DEADLINE, Zfs,
@@ -8,7 +12,11 @@ use super::{
     state,
 };
 use crate::{
-    core::model::{lv, names::PoolName, step::StepError},
+    core::model::{
+        lv,
+        names::PoolName,
+        step::{StepClass, StepError},
+    },
     edge::{
         outcome::{refused, step_error},
         run::{RunError, Tool, run},
@@ -16,18 +24,26 @@ use crate::{
     },
 };
 
-/// The disk of a partition that ZFS has made: number 1, with only number 9 beside it. Any other device is itself,
-/// since the rest of its disk is somebody else's.
-fn whole(device: &str) -> String {
-    let sys = Path::new("/sys/class/block").join(device.trim_start_matches("/dev/"));
+fn sys(device: &str) -> PathBuf {
+    Path::new("/sys/class/block").join(device.trim_start_matches("/dev/"))
+}
+
+fn named(sys: &Path) -> Option<String> {
+    Some(format!("/dev/{}", sys.file_name()?.to_str()?))
+}
+
+/// The partition that ZFS has made for itself on a disk: number 1, with only number 9 beside it.
+fn partition(disk: &str) -> Option<String> {
     let number = |of: &Path| fs::read_to_string(of.join("partition")).ok()?.trim().parse::<u32>().ok();
-    let disk = || {
-        let disk = fs::canonicalize(sys.join("..")).ok().filter(|_| number(&sys) == Some(1))?;
-        let all: BTreeSet<_> =
-            fs::read_dir(&disk).ok()?.flatten().filter_map(|one| number(&one.path())).collect();
-        Some(format!("/dev/{}", disk.file_name()?.to_str()?)).filter(|_| all == [1, 9].into())
-    };
-    disk().unwrap_or_else(|| device.to_owned())
+    let entries = fs::read_dir(sys(disk)).ok()?.flatten().map(|entry| entry.path());
+    let all: BTreeMap<_, _> = entries.filter_map(|path| Some((number(&path)?, path))).collect();
+    named(all.get(&1).filter(|_| all.keys().eq(&[1, 9]))?)
+}
+
+/// The disk of such a partition. Any other device is itself, since the rest of its disk is somebody else's.
+fn whole(device: &str) -> String {
+    let disk = fs::canonicalize(sys(device).join("..")).ok().and_then(|disk| named(&disk));
+    disk.filter(|disk| partition(disk).is_some_and(|it| it == device)).unwrap_or_else(|| device.to_owned())
 }
 
 /// A name of the disk that is the same after a boot, if it has one: ZFS keeps it.
@@ -66,13 +82,28 @@ impl Zfs {
             let tag = format!("{PROPERTY}={OURS}");
             let how = ["create", "-m", "none", "-o", "ashift=12", "-o", "failmode=continue"];
             let how = [&how[..], &["-O", "compression=on", "-O", &tag, &zpool]].concat();
-            return check().and_then(|()| self.tell("zpool", &how, &lasting(device)));
+            return check().and_then(|()| self.give(&how, device));
         }
         self.list(pool)?;
         if self.disks(pool)?.iter().any(|disk| disk.device == device) {
             return Ok(());
         }
-        check().and_then(|()| self.tell("zpool", &["add", "-o", "ashift=12", &zpool], &lasting(device)))
+        check().and_then(|()| self.give(&["add", "-o", "ashift=12", &zpool], device))
+    }
+
+    /// Runs `zpool` with a blank disk. That makes the partitions, and can fail to open the first one while udev
+    /// has the kernel read them again (OpenZFS issue 3708). The disk is blank no more then, and would never be
+    /// taken: so it gets that partition.
+    fn give(&self, how: &[&str], disk: &str) -> Result<(), StepError> {
+        match self.tell("zpool", how, &lasting(disk)) {
+            Err(error) if error.class != StepClass::Wedged => {
+                drop(self.tell("udevadm", &["settle"], "--timeout=60"));
+                let Some(made) = partition(disk) else { return Err(error) };
+                log::info!("{error}; it is tried with {made}");
+                self.tell("zpool", how, &lasting(&made))
+            }
+            result => result,
+        }
     }
 
     /// Has what lies on a disk moved to the others, and takes ZFS off it; an empty zpool goes with its last
