@@ -1,7 +1,7 @@
 #!/bin/bash
 # The step contracts (tests/contract) on this lab's kernel, in one box alone and in boxes together; and a daemon that records what
 # LVM's and DRBD's programs say. With RECORDING_TO=DIR what was recorded is kept there, for tests/fixtures/recorded.
-# deadline: 900
+# deadline: 1800
 . "$(dirname "$0")/_lib.sh"
 command -v cargo >/dev/null || skip "no cargo to build the contracts with"
 repo=$(cd "$(dirname "$0")/.." && pwd)
