@@ -72,13 +72,12 @@ soak: setup
 soak-large: setup
 	$(CARGO) run --quiet --release --example large
 
-# Ratios: many volumes to few, the tree to the simplest file system, and in boxes holdfast to the same by hand. Hours without KVM;
-# vm-tests/_bench.sh says how to have less.
+# Ratios: many volumes to few, the tree to the simplest file system, and in boxes holdfast to the same by hand, to Ganeti, and with
+# LINSTOR_SERVER=DIR and DRBD_MODULES=DIR to LINSTOR. Hours without KVM; vm-tests/_bench.sh says how to have less.
 bench: release
 	$(CARGO) run --quiet --release --example scale
 	$(CARGO) run --quiet --release --example tree target/release/holdfast
-	bash vm-tests/run _bench
-	@echo "skipped: Ganeti and LINSTOR: the bench cannot set them up; docs/measured.md has LINSTOR's figures"
+	LABS=1 bash vm-tests/run _bench _bench-ganeti _bench-linstor
 
 release: setup
 	$(CARGO) build --release

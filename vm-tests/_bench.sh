@@ -4,50 +4,17 @@
 # each round makes one by one and at once.
 # deadline: 14400
 . "$(dirname "$0")/_lib.sh"
+. "$(dirname "$0")/_figures.sh"
 PARTS=${PARTS:-create many boot leader io}
-ROUNDS=${ROUNDS:-3}
 SINGLE=${SINGLE:-3}
 MANY=${MANY:-100}
 # For each run of fio, in seconds.
 FIO_S=${FIO_S:-5}
 [[ $PARTS != *io* ]] || command -v fio >/dev/null || fail "fio is missing: apt-get install fio"
 need_cluster 3
-figures=$(mktemp -d)
-trap 'rm -r "$figures"' EXIT
 
 wants() {
     [[ " $PARTS " = *" $1 "* ]]
-}
-
-# timed NAME COMMAND...: adds the milliseconds that it takes to the figures of that name.
-timed() {
-    local name=$1 begin
-    shift
-    begin=$(date +%s%3N)
-    "$@"
-    echo $(($(date +%s%3N) - begin)) | tee -a "$figures/$name" | sed "s/.*/$name: & ms/"
-}
-
-median() {
-    sort -n "$figures/$1" | awk '{ all[NR] = $1 } END { print (all[int((NR + 1) / 2)] + all[int(NR / 2) + 1]) / 2 }'
-}
-
-# row WHAT NAME UNIT DIVISOR: a line of the table, if NAME and NAME-by-hand were measured.
-row() {
-    [ -e "$figures/$2" ] || return 0
-    awk -v what="$1" -v ours="$(median "$2")" -v theirs="$(median "$2-by-hand")" -v unit="$3" -v by="$4" \
-        'BEGIN { printf "| %s | %.1f %s | %.1f %s | %.2f |\n", what, ours / by, unit, theirs / by, unit, ours / theirs }'
-}
-
-# together COMMAND NUMBER...: runs it in these boxes at the same time.
-together() {
-    local command=$1 number pids=() pid
-    shift
-    for number; do
-        box "$number" "$command" &
-        pids+=($!)
-    done
-    for pid in "${pids[@]}"; do wait "$pid" || fail "$command"; done
 }
 
 # A script for one box: `by-hand NUMBER` makes its part of the resource handNUMBER, with copies on box2 and box3. LVM is told what
@@ -132,17 +99,17 @@ for ((round = 1; round <= ROUNDS; round++)); do
     fi
     # The daemons would look at what is made by hand, and slow it down.
     together "systemctl stop holdfast" 1 2 3
-    make_some make_by_hand -by-hand
+    make_some make_by_hand -theirs
     if wants leader; then
         make_by_hand $((9000 + round)) $((9000 + round))
         must box 2 "drbdadm primary hand$((9000 + round))"
-        timed leader-by-hand lose 2 "drbdadm primary hand$((9000 + round))" 3
+        timed leader-theirs lose 2 "drbdadm primary hand$((9000 + round))" 3
         together "drbdadm down hand$((9000 + round))" "${hand_boxes[@]}"
         must "$LAB" mend
     fi
     if wants boot; then
         take_down
-        timed boot-by-hand must box 2 "drbdadm up $ours"
+        timed boot-theirs must box 2 "drbdadm up $ours"
         take_down
         timed boot must box 2 "systemctl start holdfast && holdfast wait --here --timeout 3000"
     fi
@@ -169,7 +136,7 @@ if wants io; then
     for ((round = 1; round <= ROUNDS; round++)); do
         for how in "randwrite 4k" "write 1m"; do
             read -r pattern block <<<"$how"
-            speed "$pattern-by-hand" /dev/holdfast-main/bare "$pattern" "$block"
+            speed "$pattern-theirs" /dev/holdfast-main/bare "$pattern" "$block"
             speed "$pattern" /dev/holdfast/io "$pattern" "$block"
         done
     done
@@ -179,7 +146,7 @@ if wants io; then
             box 3 "drbdsetup status io | grep -q SyncTarget" || must box 3 "drbdadm invalidate io"
             speed "sync-$pattern" /dev/holdfast/io "$pattern" "$block"
             box 3 "drbdsetup status io | grep -q SyncTarget" || say "the sync ended before fio did"
-            cp "$figures/$pattern-by-hand" "$figures/sync-$pattern-by-hand"
+            cp "$figures/$pattern-theirs" "$figures/sync-$pattern-theirs"
         done
     done
 fi
@@ -196,8 +163,7 @@ row "the same during a sync" sync-randwrite MiB/s 1024
 row "fio, writes of 1 MiB in a row; the bare LV" write MiB/s 1024
 row "the same during a sync" sync-write MiB/s 1024
 for number in 1 2 3; do
-    box $number "echo \"box$number: \$(ls $V | wc -l) volumes, \$(for pid in \$(pidof holdfast); do cat /proc/\$pid/smaps_rollup; done |
-        awk '/^Pss:/ { sum += \$2 } END { printf \"%.1f\", sum / 1024 }') MiB of memory\$(grep -qx box$number /cluster/leader && echo ', leads')\""
+    echo "box$number: $(box $number "ls $V | wc -l") volumes, $(($(memory $number 'pidof holdfast') / 1024)) MiB of memory$(box $number "! grep -qx box$number /cluster/leader || echo ', leads'")"
 done
 # No other script could use these boxes.
 must "$LAB" down

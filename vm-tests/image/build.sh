@@ -2,7 +2,7 @@
 # Makes what the lab's boxes boot from, out of Debian packages of the host's own release and sources.
 #
 #   build.sh resolve                 prints the release, the kernel and the kernel package's version
-#   build.sh base OUT KERNEL         OUT/tree (the root file system), OUT/vmlinuz
+#   build.sh base OUT KERNEL MORE    OUT/tree (the root file system, with the packages MORE, too), OUT/vmlinuz
 #   build.sh root TREE KERNEL OUT [DIR...]    OUT/root.erofs, with the modules and .deb files in each DIR; DRBD's replace the kernel's own
 #   build.sh initrd TREE KERNEL AGENT OUT     OUT, a cpio: busybox, the modules to reach the root, the agent
 #
@@ -39,7 +39,7 @@ sources() {
 }
 
 base() {
-    out=$1 kernel=$2
+    out=$1 kernel=$2 packages=$packages${3:+,$3}
     suite=$(resolve | cut -d ' ' -f 1)
     scratch=$out/scratch
     mkdir -p "$scratch"
@@ -49,11 +49,12 @@ base() {
 
     keyring=/usr/share/keyrings/debian-archive-keyring.gpg
     if [ -e "$keyring" ]; then set -- --keyring="$keyring"; else set --; fi
+    # Java's package fails without man1.
     SOURCE_DATE_EPOCH=0 mmdebstrap --quiet --mode=root --variant=minbase --include="$packages" "$@" \
         --aptopt='Apt::Install-Recommends "false"' --aptopt="$scratch/apt.conf" \
         --dpkgopt='path-exclude=/usr/share/doc/*' --dpkgopt='path-exclude=/usr/share/man/*' \
         --dpkgopt='path-exclude=/usr/share/locale/*' --dpkgopt='path-exclude=/usr/share/info/*' \
- --format=directory "$suite" "$out/tree" "$scratch/sources.list" >&2
+        --setup-hook='mkdir -p "$1/usr/share/man/man1"' --format=directory "$suite" "$out/tree" "$scratch/sources.list" >&2
     rm -rf "$out/tree/var/cache/apt" "$out/tree/var/lib/apt/lists" "$out/tree/etc/apt/sources.list"
 
     # Unpacked, not installed: its scripts would want an initramfs generator and a boot loader.

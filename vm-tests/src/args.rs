@@ -28,6 +28,8 @@ usage: vm-tests/lab WORD...
   down                                    end everything
 environment: DRBD_MODULES=DIR  DRBD 9 modules for the boxes instead of the kernel's own 8.4
              ZFS_MODULES=DIR   ZFS's modules, and the .deb files of zfsutils-linux and its libraries
+             LAB_PACKAGES=A,B  more of Debian's packages for the boxes
+             LAB_MEMORY=MIB    of each box (512)
              LAB_ACCEL=kvm|tcg, LAB_CACHE=DIR, LAB_DAEMON=FILE (a holdfast built elsewhere)
              LAB_STATE=DIR       another lab beside this clone's own
 ";

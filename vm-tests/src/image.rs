@@ -63,7 +63,9 @@ pub fn ensure(paths: &Paths, modules: &[PathBuf]) -> Result<Image> {
     let resolved = build(paths, &["resolve"], true)?;
     let kernel = resolved.split_whitespace().nth(1).context("build.sh resolve said nonsense")?.to_owned();
 
-    let base_key = Key::default().add(&resolved).add_path(&script)?.add_path(&folder.join("files"))?.finish();
+    let more = env::var("LAB_PACKAGES").unwrap_or_default();
+    let base_key =
+        Key::default().add(&resolved).add(&more).add_path(&script)?.add_path(&folder.join("files"))?.finish();
     let base = paths.cache.join(format!("image-{base_key}"));
     let (tree, vmlinuz) = (base.join("tree"), base.join("vmlinuz"));
     if !base.join("complete").exists() {
@@ -71,7 +73,7 @@ pub fn ensure(paths: &Paths, modules: &[PathBuf]) -> Result<Image> {
         if base.exists() {
             fs::remove_dir_all(&base)?;
         }
-        build(paths, &["base", text(&base)?, &kernel], false)?;
+        build(paths, &["base", text(&base)?, &kernel, &more], false)?;
         fs::write(base.join("complete"), "")?;
         paths.prune_cache("image-", IMAGES_KEPT)?;
     }

@@ -11,7 +11,6 @@ use std::path::{Path, PathBuf};
 
 /// Slots for things that are plugged in: the card, the system disk, data disks.
 pub const SLOTS: usize = 16;
-const MEMORY_MIB: &str = "512";
 /// Measured to shorten an emulated boot by a third. apparmor and selinux go together: without the first the
 /// other starts.
 const KERNEL_ARGUMENTS: &str = "console=ttyS0 quiet net.ifnames=0 mitigations=off random.trust_cpu=on \
@@ -37,6 +36,8 @@ pub struct Machine {
     pub root: PathBuf,
     /// How guests run.
     pub accel: Accel,
+    /// The memory of each, as QEMU's `-m` takes it.
+    pub memory: String,
 }
 
 /// Where one QEMU puts its sockets and logs.
@@ -93,7 +94,7 @@ impl Machine {
         add("-machine", "q35".into());
         add("-cpu", "max".into());
         add("-smp", "1".into());
-        add("-m", MEMORY_MIB.into());
+        add("-m", self.memory.clone().into());
         add("-kernel", self.vmlinuz.clone().into());
         add("-initrd", self.initrd.clone().into());
         add("-append", KERNEL_ARGUMENTS.into());
@@ -142,8 +143,13 @@ mod tests {
 
     #[test]
     fn template_and_box_are_the_same_machine() {
-        let machine =
-            Machine { vmlinuz: "/v".into(), initrd: "/i".into(), root: "/r".into(), accel: Accel::Tcg };
+        let machine = Machine {
+            vmlinuz: "/v".into(),
+            initrd: "/i".into(),
+            root: "/r".into(),
+            accel: Accel::Tcg,
+            memory: "512".into(),
+        };
         let places = Places::new(Path::new("/run"), Path::new("/logs"), "box1");
         let cold = machine.arguments(&places, Start::Cold);
         let restored = machine.arguments(&places, Start::Restored(Path::new("/state")));

@@ -41,7 +41,8 @@ pub fn build(paths: &Paths) -> Result<(Image, Machine, PathBuf)> {
     let image = image::ensure(paths, &modules)?;
     let initrd = image::ensure_initrd(paths, &image)?;
     let accel = accel::ensure(paths, &image.vmlinuz, &initrd)?;
-    let machine = Machine { vmlinuz: image.vmlinuz.clone(), initrd, root: image.root.clone(), accel };
+    let memory = env::var("LAB_MEMORY").unwrap_or_else(|_| "512".to_owned());
+    let machine = Machine { vmlinuz: image.vmlinuz.clone(), initrd, root: image.root.clone(), accel, memory };
     let template = template::ensure(paths, &machine, &image.key)?;
     Ok((image, machine, template))
 }
