@@ -10,6 +10,8 @@ use holdfast::{
             lv::lv_size_for,
             names::{BoxName, VolumeName},
             numbers::{DEVICES_MAX, META_MINOR, META_PORT, Numbers, PEER_PORT},
+            report::{Known, Lv, Report},
+            report_changes::ReportChanges,
         },
         world::view::View,
     },
@@ -111,4 +113,29 @@ fn the_most_volumes_with_the_most_legs_and_the_longest_names_are_one_message() {
     a.legs = boxes.map(|on| (on, Leg::new(31, intent.pool_of(&volume), 1))).collect();
     let each = serde_json::to_vec(&[Record::Volume(volume), Record::Assignment(a)]).unwrap().len();
     assert!(each * (0..).map_while(Numbers::at).count() < MAX_MESSAGE_BYTES, "{each}");
+}
+
+#[test]
+fn a_new_lv_is_told_in_as_many_bytes_among_a_thousand_as_among_a_hundred() {
+    let mut session = Session::new();
+    assert_eq!(tell(&mut session, "cluster 1 9"), Vec::<String>::new());
+    let first = &session.world.view(0).unwrap().reports["box1"];
+    let with = |numbers: &mut dyn Iterator<Item = usize>| {
+        let mut report = Report::clone(first);
+        let Known::Known(vgs) = &mut report.vgs else { panic!("the model sees its groups") };
+        let vg = vgs.values_mut().next().unwrap();
+        for name in numbers.map(|nr| format!("v{nr:04}.0")) {
+            vg.lying.values_mut().next().unwrap().insert(name.clone());
+            let lv = Lv { name, ..vg.lvs[0].clone() };
+            vg.lvs.push(lv);
+        }
+        report
+    };
+    let bytes = [100, 1_000].map(|count| {
+        let (old, new) = (with(&mut (0..count).filter(|nr| *nr != 50)), with(&mut (0..count)));
+        let sent = serde_json::to_vec(&ReportChanges::between(&old, &new).shorter(&old)).unwrap();
+        assert_eq!(serde_json::from_slice::<ReportChanges>(&sent).unwrap().onto(&old).vgs, new.vgs);
+        sent.len()
+    });
+    assert_eq!(bytes[0], bytes[1]);
 }

@@ -591,6 +591,7 @@ pub fn report(random: &mut Random) -> Report {
         .into_iter()
         .collect(),
         takes_changes: false,
+        takes_edits: false,
         version: text(random),
         kernel: text(random),
         drbd_version: maybe(random, version),

@@ -21,8 +21,9 @@ fn a_box_has_each_report_whole_and_only_one_that_reads_changes_is_sent_any() {
             [&from, &to].map(|me| Node::new(me.clone(), Intent::default(), false, Report::default(), 0));
         let mut outbox = Outbox::default();
         // Each link may be to another version.
-        for takes_changes in [true, true, false, true] {
-            let theirs = Message::Report(Arc::new(Report { takes_changes, ..Report::default() }));
+        for (takes_changes, takes_edits) in [(true, true), (true, false), (false, false), (true, true)] {
+            let theirs =
+                Message::Report(Arc::new(Report { takes_changes, takes_edits, ..Report::default() }));
             for input in
                 [Input::LinkDown(to.clone()), Input::LinkUp(to.clone()), Input::Message(to.clone(), theirs)]
             {
@@ -35,6 +36,7 @@ fn a_box_has_each_report_whole_and_only_one_that_reads_changes_is_sent_any() {
                 let whole = Message::Report(Arc::new(make::report(&mut run.random)));
                 sent.push(wired(&outbox.shorten(&sender, &to, whole.clone())));
                 assert_eq!(matches!(sent[nr], Message::Changes(_)), takes_changes && nr > 0);
+                assert!(takes_edits || !serde_json::to_string(&sent[nr]).unwrap().contains(r#""lists":{"#));
                 receiver.take(0, 0, Input::Message(from.clone(), sent[nr].clone()));
                 assert_eq!(Message::Report(Arc::clone(&receiver.view().reports[&from])), wired(&whole));
             }

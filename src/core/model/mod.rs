@@ -8,6 +8,7 @@ pub mod claim_policy;
 pub mod date;
 pub mod disk;
 pub mod drbd;
+mod edits;
 pub mod fence;
 pub mod foreign;
 pub mod growth;

@@ -239,6 +239,9 @@ pub struct Report {
     /// Its version reads what has changed in a report, in place of all of it.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub takes_changes: bool,
+    /// The same of the LVs of a pool.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub takes_edits: bool,
     /// Rises with each version that has wishes or records which those before it would not keep.
     #[serde(skip_serializing_if = "is_zero")]
     pub level: u32,

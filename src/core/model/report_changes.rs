@@ -3,15 +3,16 @@
 //! A link delivers in order and loses nothing while it is up. So the first report on each link is whole, and
 //! changes that come before it are ignored. Only a box that says [`Report::takes_changes`] is sent any.
 
-use std::sync::Arc;
+use std::{collections::BTreeMap, mem::take, sync::Arc};
 
 use serde::{Deserialize, Serialize};
 
 use super::{
     disk::Disk,
     drbd::Resource,
+    edits::Edits,
     names::{DiskName, PoolName, VolumeId},
-    report::{ErrorLine, Known, Report, Vg},
+    report::{ErrorLine, Known, Lv, Report, SnapLv, Vg},
     shared::Shared,
 };
 
@@ -25,6 +26,9 @@ pub struct ReportChanges {
     rest: Report,
     disks: Known<Entries<DiskName, Disk>>,
     vgs: Known<Entries<PoolName, Vg>>,
+    /// Groups in `vgs` that come without their long lists: see [`ReportChanges::shorter`].
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    lists: BTreeMap<PoolName, Lists>,
     drbd: Known<Entries<String, Resource>>,
     fences: Entries<VolumeId, u32>,
     checked: Entries<VolumeId, (u32, u64)>,
@@ -32,14 +36,49 @@ pub struct ReportChanges {
     errors: Option<Arc<Vec<ErrorLine>>>,
 }
 
+/// What has changed in the parts of a [`Vg`] that grow with the number of its LVs.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct Lists {
+    lvs: Edits<Lv>,
+    lying: BTreeMap<String, Edits<String>>,
+    snapshots: Edits<(String, SnapLv)>,
+}
+
+impl Lists {
+    /// Takes them out of `new`.
+    fn take(old: &Vg, new: &mut Vg) -> Self {
+        let lying = take(&mut new.lying).into_iter().map(|(device, names)| {
+            let before: Vec<_> = old.lying.get(&device).into_iter().flatten().cloned().collect();
+            (device, Edits::between(&before, &Vec::from_iter(names), |name| name))
+        });
+        let [before, now] = [old.snapshots.clone(), take(&mut new.snapshots)].map(Vec::from_iter);
+        Self {
+            lvs: Edits::between(&old.lvs, &take(&mut new.lvs), |lv| &lv.name),
+            lying: lying.collect(),
+            snapshots: Edits::between(&before, &now, |(name, _)| name),
+        }
+    }
+
+    /// Puts them back.
+    fn put(self, old: &Vg, new: &mut Vg) {
+        let lying = self.lying.into_iter().map(|(device, edits)| {
+            let names = edits.onto(old.lying.get(&device).into_iter().flatten().cloned());
+            (device, names.into_iter().collect())
+        });
+        new.lying = lying.collect();
+        new.lvs = self.lvs.onto(old.lvs.iter().cloned()).into_iter().collect();
+        new.snapshots = self.snapshots.onto(old.snapshots.clone()).into_iter().collect();
+    }
+}
+
 impl ReportChanges {
     /// What makes `new` of `old`.
     pub fn between(old: &Report, new: &Report) -> Self {
-        use std::mem::take;
         let mut rest = new.clone();
         Self {
             disks: take(&mut rest.disks).map(|new| entries(&or_none(&old.disks), &new)),
             vgs: take(&mut rest.vgs).map(|new| entries(&or_none(&old.vgs), &new)),
+            lists: BTreeMap::new(),
             drbd: take(&mut rest.drbd).map(|new| entries(&or_none(&old.drbd), &new)),
             fences: entries(&old.fences, &take(&mut rest.fences)),
             checked: entries(&old.checked, &take(&mut rest.checked)),
@@ -48,8 +87,19 @@ impl ReportChanges {
         }
     }
 
+    /// The same without the LVs that `old` has, too. Only for a box that says [`Report::takes_edits`].
+    #[must_use]
+    pub fn shorter(mut self, old: &Report) -> Self {
+        let lists = both(&mut self.vgs, old).map(|(pool, old, new)| (pool.clone(), Lists::take(old, new)));
+        self.lists = lists.collect();
+        self
+    }
+
     /// The new report. It shares with `old` what has not changed.
-    pub fn onto(self, old: &Report) -> Report {
+    pub fn onto(mut self, old: &Report) -> Report {
+        for (pool, old, new) in both(&mut self.vgs, old) {
+            self.lists.remove(pool).into_iter().for_each(|lists| lists.put(old, new));
+        }
         Report {
             disks: self.disks.map(|entries| with(or_none(&old.disks), entries)),
             vgs: self.vgs.map(|entries| with(or_none(&old.vgs), entries)),
@@ -60,6 +110,15 @@ impl ReportChanges {
             ..self.rest
         }
     }
+}
+
+/// The groups that have changed, as they were and as they are.
+fn both<'a>(
+    vgs: &'a mut Known<Entries<PoolName, Vg>>,
+    old: &'a Report,
+) -> impl Iterator<Item = (&'a PoolName, &'a Vg, &'a mut Vg)> {
+    let changed = if let Known::Known(changed) = vgs { &mut changed[..] } else { &mut [] };
+    changed.iter_mut().filter_map(|(pool, new)| Some((&*pool, old.vgs.known()?.get(pool)?, new.as_mut()?)))
 }
 
 fn or_none<K, V>(facts: &Known<Shared<K, V>>) -> Shared<K, V> {

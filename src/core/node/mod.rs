@@ -113,8 +113,8 @@ impl Node {
     /// A box that starts with what its own store says.
     pub fn new(me: BoxName, intent: Intent, founding: bool, mine: Report, now_ms: u64) -> Self {
         let now_s = mine.since_s;
-        let reports =
-            BTreeMap::from([(me.clone(), Arc::new(Report { takes_changes: true, level: LEVEL, ..mine }))]);
+        let mine = Report { takes_changes: true, takes_edits: true, level: LEVEL, ..mine };
+        let reports = BTreeMap::from([(me.clone(), Arc::new(mine))]);
         let mut node = Self {
             alive: BTreeSet::from([me.clone()]),
             me,

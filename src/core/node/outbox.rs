@@ -52,9 +52,9 @@ impl Outbox {
     pub fn shorten(&mut self, node: &Node, to: &BoxName, message: Message) -> Message {
         let Message::Report(new) = &message else { return message };
         let old = self.reports.insert(to.clone(), Arc::clone(new));
-        match old.filter(|_| node.world().current(to).is_some_and(|there| there.takes_changes)) {
-            Some(old) => Message::Changes(Box::new(ReportChanges::between(&old, new))),
-            None => message,
-        }
+        let there = node.world().current(to).filter(|there| there.takes_changes);
+        let Some((old, there)) = old.zip(there) else { return message };
+        let changes = ReportChanges::between(&old, new);
+        Message::Changes(Box::new(if there.takes_edits { changes.shorter(&old) } else { changes }))
     }
 }
