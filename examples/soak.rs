@@ -67,7 +67,7 @@ fn main() -> ExitCode {
         seeds as f64 / seconds / threads as f64
     );
     println!(
-        "{} events, {} steps, {} wishes granted, {} refused, {} snapshots; a takeover forked the store in {} runs, {} ended in a split brain, {} needed a takeover in the end",
+        "{} events, {} steps, {} wishes granted, {} refused, {} snapshots; a takeover forked the store in {} runs, {} ended in a split brain, {} needed an operator's order in the end",
         done.events,
         done.steps,
         done.granted,

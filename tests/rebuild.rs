@@ -315,6 +315,7 @@ fn what_is_brought_never_replaces_what_the_cluster_knows() {
         leg,
         keep: false,
         becomes: None,
+        had_node_id: None,
     };
     leaving.apply(&[Change::Put(Record::Removal(removal))]);
     assert!(!bring(&leaving, &|_, _| {}), "what is being removed does not come back");

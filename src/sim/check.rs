@@ -60,7 +60,7 @@ pub struct Checker {
     pub pulled: BTreeSet<String>,
     /// The run has ended so.
     pub split: bool,
-    /// In the end nobody led without the takeover that `health` asked for.
+    /// In the end it took an order that `health` asked for: a takeover, or `only BOX`.
     pub helped: bool,
     /// Boxes of which a disk was pulled or broke: it is there again in the end.
     pub may_return: BTreeSet<BoxId>,

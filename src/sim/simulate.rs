@@ -89,7 +89,7 @@ pub struct Done {
     pub forked: u64,
     /// Runs that ended in a split brain which DRBD 8.4 cannot rule out.
     pub split: u64,
-    /// Runs that needed an operator's takeover when the faults had stopped.
+    /// Runs that needed an operator's order when the faults had stopped.
     pub helped: u64,
     /// Snapshots that became ready.
     pub snapshots: u64,

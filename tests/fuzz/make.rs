@@ -256,6 +256,7 @@ fn removal(random: &mut Random) -> Removal {
     let id = id(random);
     Removal {
         becomes: None,
+        had_node_id: None,
         resource: resource_name(random, &id),
         id,
         minor: 999 + random.below(4) as u32,

@@ -329,6 +329,7 @@ fn removal(nth: Nth, order: &Order) -> Option<Record> {
         leg: Leg::new(u8::try_from(on).unwrap(), pool, 1),
         keep: false,
         becomes: None,
+        had_node_id: None,
     }))
 }
 

@@ -302,6 +302,7 @@ pub fn world() -> View {
         leg: Leg::new(0, Some(pool("main")), 1),
         keep: false,
         becomes: None,
+        had_node_id: None,
     };
     change_intent(&mut view, |intent| intent.removals.insert("leave/9/box2/1".to_owned(), removal));
     view.plan = vec!["adjust web".to_owned(), "remove gone.res".to_owned()];

@@ -498,5 +498,6 @@ pub fn removal(a: &Assignment, on: &BoxName, leg: Leg) -> Removal {
         leg,
         keep: false,
         becomes: None,
+        had_node_id: None,
     }
 }

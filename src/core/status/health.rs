@@ -683,11 +683,15 @@ fn kept(view: &View, assignment: &Assignment, about: &str) -> Vec<String> {
     let has = |removal: &&Removal| Replica::new(&world, assignment, &removal.on, &removal.leg).lv().is_some();
     let others = || assignment.replicas().map(BoxName::as_str).collect::<Vec<_>>().join(", ");
     let line = |removal: &Removal| {
+        let on = &removal.on;
+        let order = world.left_behind(assignment, removal);
+        let order = order
+            .map(|_| format!(", or go on with this one, which may be old: echo only {on} > {about}/check"));
         format!(
-            "{about}: {} keeps the copy that it is to remove, which may be the last: no other is known to be UpToDate; bring \
-             that on {} back",
-            removal.on,
-            others()
+            "{about}: {on} keeps the copy that it is to remove, which may be the last: no other is known to be UpToDate; bring \
+             that on {} back{}",
+            others(),
+            order.unwrap_or_default()
         )
     };
     removals.filter(has).map(line).collect()

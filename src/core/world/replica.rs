@@ -299,6 +299,14 @@ impl<'a> Replica<'a> {
 }
 
 impl<'a> World<'a> {
+    /// The others went on without this copy, and its box has it still: the leg by which it could come up again.
+    pub fn left_behind(&self, a: &Assignment, removal: &Removal) -> Option<Leg> {
+        let leg = Leg { node_id: removal.had_node_id?, ..removal.leg.clone() };
+        let copy = Replica::new(self, a, &removal.on, &leg);
+        let is_there = copy.has_disk() && copy.lv().is_some_and(|(lv, _)| !lv.fresh);
+        (is_there && !a.is_meta() && !a.legs.contains_key(&removal.on)).then_some(leg)
+    }
+
     /// The volume in the trash that this copy is to be removed from, though it is UpToDate and DRBD calls none
     /// of those that are kept so. They were chosen by what boxes had said a moment before.
     pub fn trash_that_needs(&self, removal: &Removal) -> Option<&'a Removed> {

@@ -47,7 +47,8 @@ pub fn finish(session: &mut Session) {
     }
     end_schedules(world);
     let is_quiet = world.run_until_quiet(QUIET_WITHIN_MS);
-    if !is_quiet || remove_strange_lvs(world) && !world.run_until_quiet(QUIET_WITHIN_MS) {
+    let helps = |world: &mut World| remove_strange_lvs(world) | choose_last_copies(world);
+    if !is_quiet || helps(world) && !world.run_until_quiet(QUIET_WITHIN_MS) {
         let is_split =
             split(world).any(|name| world.kernels.is_ungranted() || world.check.pulled.contains(&name));
         if is_split {
@@ -132,6 +133,30 @@ fn remove_strange_lvs(world: &mut World) -> bool {
         }
     }
     any
+}
+
+/// A volume went on without a copy, and then the disk of the one that stayed was wiped. No daemon knows that the
+/// old one has everything: the operator chooses it, if `health` says how. Whether there was one.
+fn choose_last_copies(world: &mut World) -> bool {
+    let Some((leader, view)) = world.leader().and_then(|at| Some((at, world.view(at)?))) else {
+        return false;
+    };
+    let is_wiped =
+        |a: &Assignment| a.replicas().any(|on| world.check.wiped.contains(&(a.id.clone(), on.clone())));
+    let orders = view.intent.removals.values().filter_map(|removal| {
+        let a = view.intent.assignments.get(&removal.id).filter(|a| is_wiped(a))?;
+        let (path, value) = (format!("volumes/{}/check", a.name()), format!("only {}", removal.on));
+        let mut copies = world.replicas(&a.id).filter(|(at, _)| world.boxes[*at].name == removal.on);
+        let is_said = || health(&view).iter().any(|line| line.ends_with(&format!("echo {value} > {path}")));
+        (copies.any(|(_, lv)| world.is_good(&a.id, lv.backing)) && is_said())
+            .then_some(Verb::Write(path, value))
+    });
+    let orders: Vec<_> = orders.collect();
+    for order in &orders {
+        world.check.helped = true;
+        drop(world.ask(leader, order));
+    }
+    !orders.is_empty()
 }
 
 /// 8.4: the cluster's own state lost its other copy for good before the boxes voted about it; 9: one

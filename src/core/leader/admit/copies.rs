@@ -278,7 +278,11 @@ fn go_on_with(
     let Some(a) = world.intent.assignments.get(&volume.id).filter(|a| a.born) else {
         return refuse(Errno::Invalid, format!("{name} has no data yet: there is nothing to go on with"));
     };
-    check_has_copy(a, on)?;
+    let mut own = world.intent.removals_of(&a.id).filter(|(_, removal)| &removal.on == on);
+    let left_behind = own.find_map(|(key, removal)| Some((key, world.left_behind(a, removal)?)));
+    if left_behind.is_none() {
+        check_has_copy(a, on)?;
+    }
     let split = a.replicas().any(|other| other != on && are_split(world, a, on, other));
     let leaving = world.intent.removals_of(&a.id).map(|(_, removal)| removal).filter(|l| l.is_linked());
     let waited_for: Vec<_> =
@@ -319,7 +323,7 @@ fn go_on_with(
         |copy: Replica<'_>| copy.is_held_back_for().is_some() && copy.went_on().is_some_and(|it| it.whole);
     match copy.and_then(|copy| copy.disk()) {
         Some(DiskState::UpToDate | DiskState::Consistent | DiskState::Outdated) => {}
-        Some(DiskState::Diskless) | None if copy.is_some_and(is_held_whole) => {}
+        Some(DiskState::Diskless) | None if copy.is_some_and(is_held_whole) || left_behind.is_some() => {}
         Some(disk) => {
             return refuse(Errno::Invalid, format!("the copy of {name} on {on} is {disk}: it is not whole"));
         }
@@ -330,7 +334,13 @@ fn go_on_with(
             );
         }
     }
-    let (alone, mut txn) = go_on_alone(a, on);
+    let (mut alone, mut txn) = go_on_alone(a, on);
+    if let Some((key, leg)) = left_behind {
+        alone.gone.remove(&leg.node_id);
+        alone.legs.insert(on.clone(), leg);
+        alone.seed = Some(on.clone());
+        txn.push(Change::Delete(key.clone()));
+    }
     txn.extend(waited_for.into_iter().map(|l| Change::Put(Record::Removal(l.clone().unlinked()))));
     if split {
         txn.extend(dropped::keep(world, a, on, request));

@@ -398,6 +398,9 @@ pub struct Removal {
     /// Its LVs are not removed but given to this volume, as long as that is in the trash.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub becomes: Option<VolumeId>,
+    /// The node id in the copy's metadata, where `leg` has none any more. None: it is not known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub had_node_id: Option<u8>,
 }
 
 /// A volume that was removed and can be restored.
@@ -427,7 +430,8 @@ impl Removal {
 
     /// The others need no link to it any more.
     pub fn unlinked(self) -> Self {
-        Self { leg: Leg { node_id: Self::NO_NODE_ID, ..self.leg }, ..self }
+        let had_node_id = self.is_linked().then_some(self.leg.node_id).or(self.had_node_id);
+        Self { leg: Leg { node_id: Self::NO_NODE_ID, ..self.leg }, had_node_id, ..self }
     }
 
     /// It is a replica that others of its resource still have a link with, until it is down in good order.
