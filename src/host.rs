@@ -218,6 +218,7 @@ impl Host for RealHost {
             Step::Demote { resource } => self.drbd.demote(resource),
             Step::Disconnect { resource } => self.drbd.disconnect(resource),
             Step::Connect { resource } => self.drbd.connect(resource),
+            Step::DropQuorum { resource } => self.drbd.drop_quorum(resource),
             Step::LinkAnew { resource, node_id } => self.drbd.link_anew(resource, *node_id),
             Step::Link { resource, node_id, on } => self.drbd.link(resource, *node_id, *on),
             Step::Detach { resource } => self.drbd.detach(resource),

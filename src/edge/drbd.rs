@@ -470,6 +470,18 @@ impl Drbd {
         call(&self.drbdsetup().args([verb, resource, &node_id.to_string()]))
     }
 
+    /// See [`Step::DropQuorum`](crate::core::model::step::Step::DropQuorum). 32 is the most that DRBD takes. It
+    /// counts anew when this option changes, and not for `quorum-minimum-redundancy` (`set_resource_options` in
+    /// drbd_main.c).
+    pub fn drop_quorum(&self, resource: &str) -> Result<(), StepError> {
+        if !self.needed(resource)?.has_quorum_by_lost_disk() {
+            return Ok(());
+        }
+        self.forget_note(resource)
+            .map_err(|error| system_error(&self.notes.display().to_string(), &error))?;
+        call(&self.drbdsetup().args(["resource-options", resource, "--quorum=32"]))
+    }
+
     /// Lets go of a copy on a disk that is gone.
     pub fn detach(&self, resource: &str) -> Result<(), StepError> {
         if !missing_disks::is_to_be_detached(&self.needed(resource)?).map_err(refused)? {

@@ -854,7 +854,7 @@ mod tests {
         let mut keeper = Ledger::new(&nothing(identity));
         applied(&mut records, keeper.ops(false, &vec![pool("main")]));
         applied(&mut records, Ledger::vote(&id, Some(&vote)));
-        let went_on = WentOn { copies: [2].into(), whole: true };
+        let went_on = WentOn { copies: [2].into(), whole: true, unwitnessed: true };
         applied(&mut records, Ledger::went_on(&id, Some(&went_on)));
         applied(&mut records, keeper.ops(true, &vec![pool("ssd")]));
         let local = read(&records).unwrap();

@@ -278,9 +278,12 @@ impl World {
             Some(
                 Step::Disconnect { .. } | Step::Connect { .. } | Step::LinkAnew { .. } | Step::Link { .. },
             ) => self.rng.within(20, 200),
-            Some(Step::Verify { .. } | Step::InvalidateRemote { .. } | Step::PauseSync { .. }) => {
-                self.rng.within(20, 200)
-            }
+            Some(
+                Step::Verify { .. }
+                | Step::InvalidateRemote { .. }
+                | Step::PauseSync { .. }
+                | Step::DropQuorum { .. },
+            ) => self.rng.within(20, 200),
             Some(Step::Detach { .. } | Step::DetachByForce { .. } | Step::ResumeIo { .. }) => {
                 self.rng.within(20, 200)
             }
@@ -421,6 +424,13 @@ impl World {
                 let found = self.found(at, resource)?;
                 let due = found.peers.get(node_id).is_some_and(|peer| peer.is_to_be_switched(*on));
                 if due { self.kernels.link(at, resource, *node_id, *on) } else { Ok(()) }
+            }
+            Step::DropQuorum { resource } => {
+                if !self.found(at, resource)?.has_quorum_by_lost_disk() {
+                    return Ok(());
+                }
+                self.boxes[at].adjusted.remove(resource);
+                self.kernels.drop_quorum(at, resource)
             }
             Step::PauseSync { resource, on } => self.with_file(at, resource)?.pause_sync(at, resource, *on),
             Step::Verify { resource } => self.with_file(at, resource)?.verify(at, resource),

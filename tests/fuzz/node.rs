@@ -169,6 +169,7 @@ fn check_step(step: &Step) {
         | Step::Disconnect { resource }
         | Step::Connect { resource }
         | Step::LinkAnew { resource, .. }
+        | Step::DropQuorum { resource }
         | Step::Link { resource, .. }
         | Step::Verify { resource }
         | Step::PauseSync { resource, .. }

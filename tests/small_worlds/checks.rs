@@ -116,9 +116,10 @@ fn resource_of(step: &Step) -> Option<&str> {
             Some(resource)
         }
         Step::Promote { resource } | Step::Demote { resource } | Step::Resize { resource } => Some(resource),
-        Step::Disconnect { resource } | Step::Connect { resource } | Step::LinkAnew { resource, .. } => {
-            Some(resource)
-        }
+        Step::Disconnect { resource }
+        | Step::Connect { resource }
+        | Step::LinkAnew { resource, .. }
+        | Step::DropQuorum { resource } => Some(resource),
         Step::Verify { resource }
         | Step::Link { resource, .. }
         | Step::InvalidateRemote { resource }
@@ -455,6 +456,7 @@ fn rank(step: &Step) -> u8 {
         Step::Seed { .. } | Step::Promote { .. } | Step::Demote { .. } | Step::Resize { .. } => 9,
         // What is taken apart or released is not built at the same time.
         Step::Disconnect { .. } | Step::Connect { .. } | Step::LinkAnew { .. } | Step::Link { .. } => 9,
+        Step::DropQuorum { .. } => 9,
         Step::Verify { .. } | Step::InvalidateRemote { .. } | Step::PauseSync { .. } => 9,
         Step::Detach { .. } | Step::DetachByForce { .. } | Step::ResumeIo { .. } => 9,
         Step::ClaimDisk { .. }

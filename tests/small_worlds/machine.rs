@@ -166,7 +166,10 @@ impl Machine {
                 }
             }
             // No plan has these yet.
-            Step::Disconnect { .. } | Step::Connect { .. } | Step::LinkAnew { .. } => {}
+            Step::Disconnect { .. }
+            | Step::Connect { .. }
+            | Step::LinkAnew { .. }
+            | Step::DropQuorum { .. } => {}
             Step::Verify { .. } | Step::InvalidateRemote { .. } | Step::PauseSync { .. } => {}
             Step::Detach { .. } | Step::DetachByForce { .. } | Step::ResumeIo { .. } => {}
             Step::EmptyDisk { .. }

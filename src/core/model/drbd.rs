@@ -349,6 +349,19 @@ impl Peer {
         self.is_connected() && self.disk() == Some(DiskState::UpToDate)
     }
 
+    /// The link stands, and the peer has no disk though it should have one. DRBD 9 counts it for a quorum.
+    pub fn has_lost_disk(&self) -> bool {
+        self.is_connected() && self.device().is_some_and(|d| d.disk == DiskState::Diskless && !d.client)
+    }
+
+    /// The link stands, and a sync to the peer's copy goes over it, or is about to.
+    pub fn is_sync_target(&self) -> bool {
+        let is_target = |d: &PeerDevice| {
+            d.disk == DiskState::Inconsistent && d.replication != ReplicationState::Established
+        };
+        self.is_connected() && self.device().is_some_and(is_target)
+    }
+
     /// It has a good copy, and all that is here.
     pub fn has_same(&self) -> bool {
         self.has_good_copy() && self.device().is_some_and(|d| d.replication.is_in_step())
@@ -427,6 +440,27 @@ impl Resource {
     /// Somebody may write here, and for longer than this daemon does something with it.
     pub fn is_used(&self) -> bool {
         self.role == Role::Primary && !self.only_by_daemon
+    }
+
+    /// It is Primary here, or at a peer.
+    pub fn has_primary(&self) -> bool {
+        self.role == Role::Primary || self.peers.values().any(|peer| peer.role == Role::Primary)
+    }
+
+    /// Nobody uses it, and the copy here has a quorum with a peer that has lost its disk and with no good copy.
+    pub fn has_quorum_by_lost_disk(&self) -> bool {
+        self.device().is_some_and(|device| device.disk == DiskState::UpToDate && device.quorum == Some(true))
+            && self.peers.values().any(Peer::has_lost_disk)
+            && !self.peers.values().any(Peer::has_good_copy)
+            && !self.has_primary()
+    }
+
+    /// The copy here is UpToDate, and DRBD calls all peers with these node ids, as bits, worse. 8.4's one peer
+    /// has 0.
+    pub fn is_better_than(&self, node_ids: u32) -> bool {
+        let is_bad = |disk| matches!(disk, DiskState::Outdated | DiskState::Inconsistent);
+        let is_worse = |id: u8| self.peers.get(&id).and_then(Peer::disk).is_some_and(is_bad);
+        self.disk() == Some(DiskState::UpToDate) && (0..32).filter(|id| node_ids >> id & 1 == 1).all(is_worse)
     }
 
     /// I/O is frozen: neither answered nor failed.

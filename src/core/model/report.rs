@@ -292,6 +292,10 @@ pub struct Report {
     /// DRBD resources whose copy here was lost and may be the newest: it was written, as far as is known,
     /// while no other was in step.
     pub alone: BTreeSet<String>,
+    /// DRBD 9: resources that have the vote of a box whose lost copy may be newer than the one here. They are not
+    /// to be used.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub doubted: BTreeSet<String>,
     /// Volumes whose copy here lost its disk and has not been in step since, with who went on (DRBD 9).
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub went_on: BTreeMap<VolumeId, WentOn>,

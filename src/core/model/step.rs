@@ -225,6 +225,12 @@ pub enum Step {
         /// It is to be open.
         on: bool,
     },
+    /// DRBD 9: the kernel asks for more votes than there can be, until it is adjusted. Only if it
+    /// [has its quorum by a lost disk](Resource::has_quorum_by_lost_disk).
+    DropQuorum {
+        /// The resource.
+        resource: String,
+    },
     /// `drbdadm detach`: let go of a copy whose disk is gone, which DRBD has not noticed yet. Refused unless
     /// another has all of it.
     Detach {
@@ -303,8 +309,13 @@ pub enum Step {
 pub enum Only {
     /// Nothing more than that it is not open here.
     Closed,
+    /// No peer is being synced from here, either: a resize begins that with a copy that was good.
+    NoSource,
     /// No peer is Primary, either: this copy would be outdated.
     Unused,
+    /// As `Unused`, and this copy is not [better](Resource::is_better_than) than those that are kept in the
+    /// trash: their node ids, as bits.
+    NoBetterThan(u32),
     /// If this copy is UpToDate, another is connected and in step.
     Spare,
     /// As `Unused`, and the peer with this node id is not connected: the two copies are still apart.
@@ -316,16 +327,31 @@ impl Only {
     pub fn check(self, found: &Resource) -> Result<(), StepError> {
         let mut peers = found.peers.values();
         let why = match self {
-            Self::Unused | Self::ApartFrom(_) if peers.any(|peer| peer.role == Role::Primary) => {
+            Self::Unused | Self::NoBetterThan(_) | Self::ApartFrom(_)
+                if peers.any(|peer| peer.role == Role::Primary) =>
+            {
                 "it is in use on another box"
             }
+            Self::NoSource
+                if found.disk() == Some(DiskState::UpToDate) && peers.any(Peer::is_sync_target) =>
+            {
+                "another copy is being synced from it"
+            }
+            Self::NoBetterThan(kept) if found.is_better_than(kept) => "the copies for the trash are not good",
             Self::ApartFrom(id) if found.peers.get(&id).is_some_and(Peer::is_connected) => {
                 "it has met the copy that it was apart from"
             }
             Self::Spare if found.disk() == Some(DiskState::UpToDate) && !peers.any(Peer::has_same) => {
                 "no other copy is known to have all that is in this one"
             }
-            Self::Closed | Self::Unused | Self::Spare | Self::ApartFrom(_) => return Ok(()),
+            Self::Closed
+            | Self::NoSource
+            | Self::Unused
+            | Self::NoBetterThan(_)
+            | Self::Spare
+            | Self::ApartFrom(_) => {
+                return Ok(());
+            }
         };
         Err(StepError { class: StepClass::Busy, text: format!("{} stays: {why}", found.name) })
     }
@@ -392,7 +418,7 @@ impl Step {
             Step::WriteConf { .. } | Step::Adjust { .. } | Step::Seed { .. } => None,
             Step::Promote { .. } | Step::Demote { .. } | Step::Resize { .. } => None,
             Step::Disconnect { .. } | Step::Connect { .. } | Step::LinkAnew { .. } => None,
-            Step::Link { .. } => None,
+            Step::Link { .. } | Step::DropQuorum { .. } => None,
             Step::Verify { .. } | Step::InvalidateRemote { .. } | Step::PauseSync { .. } => None,
             Step::Detach { .. } | Step::DetachByForce { .. } | Step::ResumeIo { .. } => None,
             Step::Down { .. } | Step::RemoveConf { .. } | Step::Snap(_) => None,
@@ -449,6 +475,7 @@ impl fmt::Display for Step {
             Step::Link { resource, node_id, on } => {
                 write!(f, "{} the link of {resource} to peer {node_id}", if *on { "open" } else { "close" })
             }
+            Step::DropQuorum { resource } => write!(f, "give up the quorum of {resource}"),
             Step::PauseSync { resource, on: true } => {
                 write!(f, "have the resync of {resource} wait for others")
             }

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    drbd::{DiskState, Peer, Resource, Role},
+    drbd::{DiskState, Peer, Resource},
     intent::Assignment,
 };
 
@@ -21,6 +21,9 @@ pub struct WentOn {
     pub copies: BTreeSet<u8>,
     /// The copy here was whole when it was seen last: an operator may choose it.
     pub whole: bool,
+    /// No daemon saw the loss. These copies were linked when it was found, and may have come after it.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub unwitnessed: bool,
 }
 
 impl WentOn {
@@ -50,13 +53,13 @@ impl WentOn {
         let seen = disks.find(|disk| disk.has_data() || *disk == DiskState::Inconsistent);
         let whole = seen.map(|disk| disk != DiskState::Inconsistent);
         let whole = whole.unwrap_or(known.is_some_and(|known| known.whole));
-        (!copies.is_empty()).then_some(Self { copies, whole })
+        let unwitnessed = known.map_or(old.is_none(), |known| known.unwitnessed);
+        (!copies.is_empty()).then_some(Self { copies, whole, unwitnessed })
     }
 }
 
 /// Somebody is Primary, or a box without a copy may be and is not seen from here.
 fn may_be_written(a: &Assignment, resource: &Resource) -> bool {
     let is_unseen = |id: u8| !resource.peers.get(&id).is_some_and(Peer::is_connected);
-    resource.peers.values().map(|peer| peer.role).chain([resource.role]).any(|role| role == Role::Primary)
-        || a.legs.values().any(|leg| leg.pool.is_none() && is_unseen(leg.node_id))
+    resource.has_primary() || a.legs.values().any(|leg| leg.pool.is_none() && is_unseen(leg.node_id))
 }

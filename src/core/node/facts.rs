@@ -9,7 +9,7 @@ use super::{Facts, Node, Output};
 use crate::core::model::{
     disk::{Disk, Standing},
     drbd::{Counters, Device, DiskState, DrbdVersion, Peer, PeerDevice, ReplicationState, Resource},
-    intent::{Checking, DiskWish},
+    intent::{Assignment, Checking, DiskWish},
     names::{DiskIdent, DiskName, PoolName},
     report::{Known, Source, Vg},
     res_file::ConfFile,
@@ -235,10 +235,31 @@ impl Node {
         let changed = self.work.planned.facts_change(&self.reports[&self.me].drbd, &drbd);
         if changed {
             self.work.lost.forget();
-            drbd.known().into_iter().flatten().for_each(|(_, resource)| self.note_went_on(None, resource));
+            drbd.known().into_iter().flatten().for_each(|(_, resource)| self.resource_found(resource));
             self.change_mine().drbd = drbd;
         }
         changed
+    }
+
+    /// What it went through before, no event has told.
+    fn resource_found(&mut self, found: &Resource) {
+        self.note_went_on(None, found);
+        let nine = self.mine().drbd_version.is_some_and(DrbdVersion::is_9);
+        let is_unaccounted = |a: &Assignment| {
+            let has_copy = a.replicas().any(|on| *on == self.me) && found.device_of(a.minor).is_some();
+            nine && a.born && !a.is_meta() && has_copy && !self.mine().went_on.contains_key(&a.id)
+        };
+        self.work
+            .lost
+            .resource_found(found, self.intent.assignment_of(&found.name).is_some_and(is_unaccounted));
+        self.tell_alone();
+    }
+
+    pub(super) fn tell_alone(&mut self) {
+        if &self.mine().alone != self.work.lost.alone() {
+            self.change_mine().alone = self.work.lost.alone().clone();
+            self.facts_changed = true;
+        }
     }
 
     fn resource(&mut self, name: String, resource: Option<Resource>) -> bool {
@@ -273,10 +294,7 @@ impl Node {
         }
         self.work.lost.resource_changes(&name, old, resource.as_ref(), self.now_ms);
         resource.iter().for_each(|new| self.note_went_on(old, new));
-        if &self.mine().alone != self.work.lost.alone() {
-            self.change_mine().alone = self.work.lost.alone().clone();
-            self.facts_changed = true;
-        }
+        self.tell_alone();
         if let Some(device_nr) = self.work.lost.device_with_errors(&name)
             && let Some(disk) = self.disk_below(&name, device_nr)
         {

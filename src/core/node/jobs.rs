@@ -11,6 +11,7 @@ use crate::core::{
     },
     plan::{here::Here, waits::WaitsFor},
     status::state::WEDGED,
+    world::World,
 };
 
 /// Counters are looked at so often while they change.
@@ -135,6 +136,19 @@ impl Node {
             self.looks.counted_ms = self.now_ms;
             let request = self.next_look();
             self.out.push(Output::Observe(Source::Counters, request));
+        }
+    }
+
+    /// Whose votes this box's copies do not take.
+    pub(super) fn check_doubts(&mut self) {
+        let world = World { intent: &self.intent, reports: &self.reports, alive: &self.alive };
+        let doubted = self.work.lost.doubts.left(&world, &self.me);
+        if doubted != self.mine().doubted {
+            (&doubted ^ &self.mine().doubted)
+                .iter()
+                .for_each(|name| self.work.planned.resource_changed(name));
+            self.change_mine().doubted = doubted;
+            self.facts_changed = true;
         }
     }
 

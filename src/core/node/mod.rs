@@ -219,7 +219,9 @@ impl Node {
         self.check_adrift();
         self.check_offer();
         self.check_lost();
+        self.check_doubts();
         self.sweep_went_on();
+        self.ask_witnesses();
         self.forget_heir();
         if self.links.report_dirty && self.now_ms >= self.links.report_sent_ms + REPORT_EVERY_MS
             || self.links.report_sent_ms == 0

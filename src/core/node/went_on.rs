@@ -3,10 +3,13 @@
 use std::collections::BTreeMap;
 
 use super::{Node, Output};
-use crate::core::model::{
-    drbd::{DrbdVersion, Resource},
-    names::VolumeId,
-    went_on::WentOn,
+use crate::core::{
+    model::{
+        drbd::{DiskState, DrbdVersion, Resource},
+        names::VolumeId,
+        went_on::WentOn,
+    },
+    world::replica::Replica,
 };
 
 impl Node {
@@ -41,6 +44,28 @@ impl Node {
             |id: &&VolumeId| !self.intent.assignments.get(*id).is_some_and(|a| a.legs.contains_key(&self.me));
         let gone: Vec<_> = self.mine().went_on.keys().filter(is_gone).cloned().collect();
         gone.into_iter().for_each(|id| self.keep_went_on(id, None));
+    }
+
+    /// Of a loss that no daemon saw here, the linked copies' boxes tell whether they were there.
+    pub(super) fn ask_witnesses(&mut self) {
+        let unwitnessed = self.mine().went_on.iter().filter(|(_, known)| known.unwitnessed);
+        for (id, known) in unwitnessed.map(|(id, known)| (id.clone(), known.clone())).collect::<Vec<_>>() {
+            let Some(a) = self.intent.assignments.get(&id) else { continue };
+            let linked =
+                || Replica::copies(&self.world(), a).filter(|copy| known.copies.contains(&copy.leg.node_id));
+            let has_quorum = |copy: &Replica<'_>| copy.running().is_some_and(|(_, d)| d.quorum == Some(true));
+            let is_diskless =
+                self.mine().resource(&a.resource).and_then(Resource::disk) == Some(DiskState::Diskless);
+            if linked().any(|copy| has_quorum(&copy) && !copy.lacks_votes()) {
+                self.keep_went_on(id, Some(WentOn { unwitnessed: false, ..known }));
+            } else if is_diskless
+                && linked().any(|copy| copy.lacks_votes())
+                && self.work.lost.note_alone(&a.resource)
+            {
+                self.work.planned.resource_changed(&a.resource);
+                self.tell_alone();
+            }
+        }
     }
 
     fn keep_went_on(&mut self, id: VolumeId, went_on: Option<WentOn>) {

@@ -12,7 +12,7 @@ use super::{
 };
 use crate::core::{
     model::{
-        drbd::{Device, DiskState, DrbdVersion, Role, minor_of},
+        drbd::{Device, DiskState, DrbdVersion, minor_of},
         intent::{Assignment, Leg, Removal, Snapshot},
         lv,
         names::{PoolName, VolumeId},
@@ -128,8 +128,7 @@ pub(super) fn stay_down(own: &Own<'_>) -> Option<Next> {
     }
     let Some(resource) = own.resource else { return Some(Next::Wait(WaitsFor::Disk(pool.clone()))) };
     let (_, device) = own.own_running().filter(|(_, device)| device.disk == DiskState::Diskless)?;
-    let mut roles = resource.peers.values().map(|peer| peer.role).chain([resource.role]);
-    let used = roles.any(|role| role == Role::Primary) || device.open == Some(true);
+    let used = resource.has_primary() || device.open == Some(true);
     (!used).then(|| Next::Do(vec![Step::Down { resource: own.name(), minor: a.minor, only: Only::Closed }]))
 }
 

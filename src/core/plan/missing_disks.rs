@@ -7,9 +7,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::doubts::Doubts;
 use crate::core::model::{
     disk::Disk,
-    drbd::{ConnectionState, Device, DiskState, PeerDevice, Resource, Role},
+    drbd::{ConnectionState, Device, DiskState, Peer, PeerDevice, Resource, Role},
     names::{DiskIdent, DiskName, PoolName},
     numbers::META_NAME,
     report::{Known, Vg},
@@ -55,6 +56,8 @@ pub struct Lost {
     errors: BTreeMap<String, Vec<(u64, u16)>>,
     /// Disks that are there, and below copies with errors again and again; with the resources of those.
     failing: BTreeMap<DiskIdent, BTreeSet<String>>,
+    /// The same of other boxes' disks.
+    pub doubts: Doubts,
 }
 
 impl Lost {
@@ -91,7 +94,21 @@ impl Lost {
         changed
     }
 
-    /// The kernel tells of a resource. What it tells of all at once may have left out how it came to that.
+    /// The kernel has this resource, and how it came to that is not known. `unaccounted`: if its copy here is
+    /// lost, nothing tells who has what was in it.
+    pub fn resource_found(&mut self, found: &Resource, unaccounted: bool) {
+        let name = &found.name;
+        self.doubts.resource_found(found);
+        if is_attached(found) && !is_covered(found) {
+            self.ahead.insert(name.clone());
+        }
+        let is_lost = found.device().is_some_and(|device| device.disk == DiskState::Diskless);
+        if is_lost && unaccounted && !found.peers.values().any(Peer::has_good_copy) {
+            self.alone.insert(name.clone());
+        }
+    }
+
+    /// The kernel tells of a resource.
     pub fn resource_changes(
         &mut self,
         name: &str,
@@ -99,6 +116,7 @@ impl Lost {
         new: Option<&Resource>,
         now_ms: u64,
     ) {
+        self.doubts.resource_changes(name, old, new);
         if old.is_none() {
             self.spared.remove(name);
         }
@@ -116,11 +134,10 @@ impl Lost {
             self.errors.remove(name);
         }
         if let Some(new) = new.filter(|new| is_attached(new)) {
-            let mut roles = new.peers.values().map(|peer| peer.role).chain([new.role]);
             if is_covered(new) {
                 self.ahead.remove(name);
                 self.behind.remove(name);
-            } else if old.is_none() || roles.any(|role| role == Role::Primary) {
+            } else if old.is_none() || new.has_primary() {
                 self.ahead.insert(name.to_owned());
             }
         }
@@ -223,6 +240,11 @@ impl Lost {
         self.overdue.contains(pool)
     }
 
+    /// The lost copy here may be the newest; whether that is news.
+    pub fn note_alone(&mut self, resource: &str) -> bool {
+        self.alone.insert(resource.to_owned())
+    }
+
     /// The resources whose lost copy here may be the newest.
     pub fn alone(&self) -> &BTreeSet<String> {
         &self.alone
@@ -295,7 +317,7 @@ pub fn is_to_be_detached(resource: &Resource) -> Result<bool, String> {
 #[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
-    use crate::core::model::drbd::{Device, Peer, ReplicationState};
+    use crate::core::model::drbd::{Device, ReplicationState};
 
     fn resource(mine: DiskState, connection: ConnectionState, theirs: DiskState) -> Resource {
         let device = Device { disk: mine, ..Device::default() };

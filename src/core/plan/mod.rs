@@ -4,6 +4,7 @@
 //! anything.
 
 pub mod cache;
+pub mod doubts;
 pub mod here;
 mod lvs;
 pub mod missing_disks;

@@ -87,10 +87,13 @@ pub(super) fn carry_out(
     }
     if up.is_some() || file && !resources.contains_key(&removal.resource) {
         let only = match here.world.intent.assignments.get(&removal.id) {
-            None => Only::Unused,
+            None => {
+                here.world.kept_instead(removal).map_or(Only::Unused, |(_, kept)| Only::NoBetterThan(kept))
+            }
             Some(a) if a.born && removal.is_linked() && !mutant::is("drop a leg that is needed") => {
                 Only::Spare
             }
+            Some(a) if a.born && !removal.is_linked() => Only::NoSource,
             Some(_) => Only::Closed,
         };
         steps.push(Step::Down { resource: removal.resource.clone(), minor: removal.minor, only });
@@ -150,7 +153,7 @@ fn check_needed(here: &Here<'_>, removal: &Removal, up: Option<&Resource>) -> Op
         };
         return up
             .filter(is_idle)
-            .map(|_| vec![Step::Down { resource: resource(), minor: removal.minor, only: Only::Closed }]);
+            .map(|_| vec![Step::Down { resource: resource(), minor: removal.minor, only: Only::NoSource }]);
     }
     let text = here.conf(a, here.report.drbd_version?);
     let file = here.report.conf.known()?.get(&removal.resource);

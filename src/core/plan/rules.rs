@@ -30,9 +30,10 @@ use crate::core::{
 type Rule = fn(&Own<'_>) -> Option<Next>;
 
 /// The first that answers wins, also where it says to wait.
-const RULES: [(&str, Rule); 20] = [
+const RULES: [(&str, Rule); 22] = [
     ("what DRBD 8.4 has frozen is decided on", thaw),
     ("a box without its disk gives no vote to a copy that was away", withhold_vote),
+    ("a copy that was away takes no such vote where no daemon decides that", refuse_vote),
     (".res files that cannot be read are left alone", see_files),
     ("a copy that leaves stays until others have all of it", keep_copy),
     ("a copy whose volume group is gone is detached", detach_vanished),
@@ -45,6 +46,7 @@ const RULES: [(&str, Rule); 20] = [
     ("without its LVs a leg is only closed", close_without_lvs),
     ("a DRBD resource of another volume is left alone", leave_others_resource),
     ("a copy on a missing disk is not brought up", stay_without_disk),
+    ("a Primary's new copy is filled before its links get other addresses", keep_source),
     ("what runs is changed only by a leader's word", keep_old_file),
     ("a copy whose disk was away meets one that went on first", meet_newer),
     ("a copy that may be old gives a new one no vote", keep_voters),
@@ -97,6 +99,17 @@ fn change(own: &Own<'_>) -> Option<Next> {
     waits
 }
 
+/// See `doubts`. `adjust` gives the quorum back, so it is put off unless more is to be done.
+fn refuse_vote(own: &Own<'_>) -> Option<Next> {
+    let voter = own.here.lost.doubts.voter(&own.here.world, own.here.me, &own.a.resource)?;
+    let (resource, device) = own.own_running()?;
+    if resource.has_quorum_by_lost_disk() {
+        return Some(Next::Do(vec![Step::DropQuorum { resource: own.name() }]));
+    }
+    let is_as_wanted = device.disk == DiskState::UpToDate && !is_stale(own) && !differs(own);
+    is_as_wanted.then(|| Next::Wait(WaitsFor::Newest(voter.clone())))
+}
+
 /// Whatever became of the disk or the file: nothing stays frozen because of that.
 fn thaw(own: &Own<'_>) -> Option<Next> {
     let frozen = own.resource.filter(|_| !own.drbd.is_9())?;
@@ -144,6 +157,24 @@ fn leave_others_resource(own: &Own<'_>) -> Option<Next> {
 fn stay_without_disk(own: &Own<'_>) -> Option<Next> {
     let pool = own.on_missing.filter(|_| own.running().is_none())?;
     Some(Next::Wait(WaitsFor::Disk(pool.clone())))
+}
+
+/// DRBD 9 outdates the copy that leaves a Primary, if that has another good one. A Primary whose own copy is being
+/// filled takes an old copy that has just come back for good: then none would be left.
+fn keep_source(own: &Own<'_>) -> Option<Next> {
+    let Own { here, a, drbd, .. } = *own;
+    let file = own.file.filter(|file| drbd.is_9() && file.majority && is_stale(own))?;
+    let is_filled = |copy: &Replica<'_>| {
+        let is_empty = matches!(copy.disk(), Some(DiskState::Diskless | DiskState::Inconsistent));
+        is_empty && copy.has_disk() && copy.resource().is_some_and(|r| r.role == Role::Primary)
+    };
+    let primary = Replica::copies(&here.world, a).find(is_filled)?;
+    let is_mine = primary.on == here.me;
+    let mut sources = Replica::copies(&here.world, a).filter(|copy| is_mine || copy.on == here.me);
+    let is_fed = sources.any(|copy| primary.peer(&copy).is_some_and(Peer::has_good_copy));
+    let waits = || Next::Wait(WaitsFor::InStep(primary.on.clone()));
+    (is_fed && is_moved(&here.conf(a, drbd), file))
+        .then(|| if can_attach(own) { Next::Do(by_old_file(own)) } else { waits() })
 }
 
 /// What runs may well be newer than what the own disk says: its own file stays.

@@ -173,9 +173,9 @@ impl<'a> Replica<'a> {
     }
 
     /// 8.4: this copy stands alone and is not in use, and too few boxes are there to vote for it: its kernel
-    /// makes it no Primary.
+    /// makes it no Primary. 9: see [`Report::doubted`].
     pub fn lacks_votes(&self) -> bool {
-        self.resource().is_some_and(|resource| lacks_votes(&self.world, self.a, resource))
+        self.resource().is_some_and(|resource| lacks_votes(&self.world, self.a, self.on, resource))
     }
 
     // ---- may it be the newest
@@ -198,11 +198,8 @@ impl<'a> Replica<'a> {
         let said = self.world.reports.get(self.on).and_then(|report| report.resource(&self.a.resource));
         let Some(resource) = said.filter(|_| !self.a.is_meta()) else { return false };
         let ran = |device: &Device| device.disk == DiskState::UpToDate && device.quorum == Some(true);
-        let has_failed = |peer: &Peer| {
-            peer.is_connected() && peer.device().is_some_and(|d| d.disk == DiskState::Diskless && !d.client)
-        };
         resource.device_of(self.a.minor).is_some_and(ran)
-            && resource.peers.values().any(has_failed)
+            && resource.peers.values().any(Peer::has_lost_disk)
             && !resource.peers.values().any(Peer::has_good_copy)
     }
 
@@ -307,22 +304,33 @@ impl<'a> World<'a> {
         (is_there && !a.is_meta() && !a.legs.contains_key(&removal.on)).then_some(leg)
     }
 
-    /// The volume in the trash that this copy is to be removed from, though it is UpToDate and DRBD calls none
-    /// of those that are kept so. They were chosen by what boxes had said a moment before.
-    pub fn trash_that_needs(&self, removal: &Removal) -> Option<&'a Removed> {
+    /// The volume in the trash that this copy is to be removed from, and as bits the node ids under which its
+    /// kernel knows the copies that are kept.
+    pub fn kept_instead(&self, removal: &Removal) -> Option<(&'a Removed, u32)> {
         if removal.keep || !removal.is_linked() || removal.leg.pool.is_none() {
             return None;
         }
         let removed = self.intent.trash.values().find(|removed| removed.assignment.id == removal.id)?;
-        let copy = Replica::new(self, &removed.assignment, &removal.on, &removal.leg);
-        let is_bad = |disk| matches!(disk, DiskState::Outdated | DiskState::Inconsistent);
-        let is_worse = |kept: Replica<'_>| copy.peer(&kept).and_then(Peer::disk).is_some_and(is_bad);
-        (copy.is_up_to_date() && Replica::copies(self, copy.a).all(is_worse)).then_some(removed)
+        let nine = self.drbd(&removal.on).is_some_and(DrbdVersion::is_9);
+        let ids =
+            Replica::copies(self, &removed.assignment).map(|kept| if nine { kept.leg.node_id } else { 0 });
+        Some((removed, ids.filter_map(|id| 1_u32.checked_shl(id.into())).fold(0, |all, one| all | one)))
+    }
+
+    /// The same, if this copy is UpToDate and DRBD calls none of those that are kept so. They were chosen by what
+    /// boxes had said a moment before.
+    pub fn trash_that_needs(&self, removal: &Removal) -> Option<&'a Removed> {
+        let (removed, kept) = self.kept_instead(removal)?;
+        let (resource, _) = Replica::new(self, &removed.assignment, &removal.on, &removal.leg).running()?;
+        resource.is_better_than(kept).then_some(removed)
     }
 }
 
 /// See [`Replica::lacks_votes`].
-pub(super) fn lacks_votes(world: &World<'_>, a: &Assignment, resource: &Resource) -> bool {
+pub(super) fn lacks_votes(world: &World<'_>, a: &Assignment, on: &BoxName, resource: &Resource) -> bool {
+    if world.current(on).is_some_and(|report| report.doubted.contains(&a.resource)) {
+        return true;
+    }
     let members = &world.intent.members;
     let there = members.keys().filter(|name| world.alive.contains(*name)).count();
     a.fenced

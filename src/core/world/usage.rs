@@ -68,7 +68,7 @@ pub fn works_on(world: &World<'_>, a: &Assignment, on: &BoxName) -> bool {
     (near || resource.peers.values().any(Peer::has_good_copy))
         && device.quorum != Some(false)
         && !resource.is_frozen()
-        && !lacks_votes(world, a, resource)
+        && !lacks_votes(world, a, on, resource)
 }
 
 /// A box that has the device open, as far as is known: by its own word, by its peers', or, where it is away,

@@ -101,7 +101,9 @@ fn resource_of(step: &Step) -> Option<&str> {
         Step::Detach { resource } | Step::DetachByForce { resource } | Step::ResumeIo { resource } => {
             Some(resource)
         }
-        Step::Down { resource, .. } | Step::RemoveConf { resource } => Some(resource),
+        Step::Down { resource, .. } | Step::RemoveConf { resource } | Step::DropQuorum { resource } => {
+            Some(resource)
+        }
     }
 }
 

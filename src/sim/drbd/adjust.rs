@@ -64,6 +64,7 @@ impl<'a> Wanted<'a> {
         let options = Options {
             auto_promote: conf.auto_promote && nine,
             majority: conf.majority,
+            out_of_reach: false,
             redundancy: conf.redundancy,
             suspend_io: conf.suspend_io,
             force_secondary: conf.force_secondary,
@@ -361,6 +362,7 @@ fn new_node(wanted: &Wanted<'_>) -> Node {
         members: 1 << wanted.me.node_id,
         bump_due: false,
         exposed: 0,
+        lost_with: 0,
         crashed: false,
         lost_quorum: false,
         unanswered: None,

@@ -99,6 +99,7 @@ impl Cluster {
         if let Some(md) = backing.md.as_mut() {
             md.crashed = node.crashed || primary && !client;
             md.up_to_date &= !(primary && client);
+            node.lost_with = if node.disk == DiskState::UpToDate && !client { md.current } else { 0 };
         }
         node.disk = DiskState::Diskless;
         node.client = client;

@@ -88,6 +88,8 @@ pub(super) struct Options {
     pub(super) auto_promote: bool,
     pub(super) majority: bool,
     pub(super) redundancy: bool,
+    /// `quorum 32`
+    pub(super) out_of_reach: bool,
     pub(super) suspend_io: bool,
     pub(super) force_secondary: bool,
     pub(super) retry_connect: bool,
@@ -172,6 +174,8 @@ pub(super) struct Node {
     pub(super) bump_due: bool,
     /// The generation that a diskless Primary works on.
     pub(super) exposed: u64,
+    /// 9: the generation of the disk that it lost, as long as it has met no good copy since; else 0.
+    pub(super) lost_with: u64,
     pub(super) crashed: bool,
     pub(super) lost_quorum: bool,
     pub(super) unanswered: Option<Version>,

@@ -301,6 +301,16 @@ impl Kernels {
         Ok(())
     }
 
+    /// `drbdsetup resource-options --quorum=32`
+    pub fn drop_quorum(&mut self, at: BoxId, resource: &str) -> Result<(), StepError> {
+        let index = self.needed(at, resource)?;
+        self.with(index, |cluster, world| {
+            cluster.nodes.entry(at).and_modify(|node| node.options.out_of_reach = true);
+            cluster.settle(world);
+        });
+        Ok(())
+    }
+
     /// `drbdadm detach --force`: the replica is let go of, even if it is the last.
     pub fn detach_by_force(&mut self, at: BoxId, resource: &str) -> Result<(), StepError> {
         let index = self.needed(at, resource)?;

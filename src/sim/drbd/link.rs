@@ -4,6 +4,7 @@ use super::{
     cluster::{Cluster, Node, World},
     compare::{Side, Verdict, compare},
     disk::ACTIVITY_LOG_KIB,
+    disk::Md,
     types::BoxId,
 };
 use crate::core::model::drbd::{ConnectionState, DiskState, ReplicationState, Role};
@@ -401,6 +402,9 @@ impl Cluster {
             if two_primaries {
                 return refused(retry);
             }
+            if connecting && (self.declines(a, b, world) || self.declines(b, a, world)) {
+                return Shake::Retry;
+            }
             return if self.foreign(a, b, world) { Shake::GiveUp } else { Shake::NoSync };
         };
         let majority = one.options.majority && other.options.majority;
@@ -423,6 +427,22 @@ impl Cluster {
             return if to.disk > DiskState::Outdated { Shake::Outdate(target) } else { Shake::NoSync };
         }
         Shake::Sync { source, target, full }
+    }
+
+    /// 9: who has lost its disk takes no link from the only other copy, if that is older
+    /// (`diskless_with_peers_different_current_uuids` in drbd_receiver.c). Of a third copy it may have learnt that
+    /// this one is older, and then it takes the link.
+    fn declines(&self, at: BoxId, peer: BoxId, world: &World) -> bool {
+        let (Some(node), Some(other)) = (self.nodes.get(&at), self.nodes.get(&peer)) else { return false };
+        let had = node.lost_with;
+        let lacks = |md: &Md| {
+            md.current != had && !md.history.contains(&had) && md.slots.iter().all(|s| s.bitmap != had)
+        };
+        world.nine
+            && had != 0
+            && (node.disk, other.disk) == (DiskState::Diskless, DiskState::UpToDate)
+            && node.links.iter().filter(|link| !link.client).count() == 1
+            && other.md(&world.disks).is_some_and(lacks)
     }
 
     /// 8.4: a diskless Primary takes no data of another generation than it works on.

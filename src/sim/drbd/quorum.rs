@@ -28,8 +28,8 @@ struct Count {
 impl Cluster {
     /// calc_quorum of drbd_state.c.
     pub(super) fn has_quorum(&self, node: &Node, world: &World) -> bool {
-        if !node.options.majority {
-            return true;
+        if !node.options.majority || node.options.out_of_reach {
+            return !node.options.out_of_reach;
         }
         let mut c = self.count(node, world);
         let voters = c.outdated + c.quorumless + c.unknown + c.up_to_date + c.present;

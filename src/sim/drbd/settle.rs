@@ -105,6 +105,7 @@ impl Cluster {
         let trusted = ids.first().map_or(0, |(_, _, _, id)| *id);
         if let Some(node) = self.nodes.get_mut(&at) {
             node.exposed = trusted;
+            node.lost_with = if trusted == 0 { node.lost_with } else { 0 };
         }
     }
 
