@@ -217,7 +217,9 @@ impl Intent {
             "snapshot" => {
                 [&mut self.snapshots, &mut self.unready].into_iter().for_each(|all| all.remove(key))
             }
-            _ => {} // `cluster`, `stamp` and `done` are never removed
+            // Only where another box's copy of the store is taken over, which lacks that commit.
+            "done" => rest.parse().iter().for_each(|slot| self.done.remove(slot)),
+            _ => {} // `cluster` and `stamp` are never removed
         }
     }
 

@@ -262,7 +262,7 @@ impl World {
         if let (Step::Seed { how, .. }, Ok(())) = (step, result) {
             self.check_seed(&name, step, *how);
         }
-        let Some(id) = &before.resource else { return };
+        let Some(id) = before.resource.as_ref().filter(|id| !self.check.is_disputed(id)) else { return };
         let Before { diskless, copies: before, .. } = before;
         let now = self.count(at, id);
         if before.there > 0 && now.there == 0 {
@@ -353,9 +353,12 @@ impl World {
         }
     }
 
-    /// A volume is to go on with what one box has: what only others had is not missed.
+    /// A volume is removed, or is to go on with what one box has: what only others had is not missed.
     pub(in crate::sim) fn check_given_up(&mut self, txn: &Txn) {
         for change in txn {
+            if let Change::Delete(key) = change {
+                self.check.removed.extend(key.strip_prefix("assignment/").map(str::to_owned));
+            }
             let Change::Put(Record::Assignment(a)) = change else { continue };
             let Some(on) = a.goes_on_with() else { continue };
             let others = self.replicas(&a.id).filter(|(at, _)| &self.boxes[*at].name != on);

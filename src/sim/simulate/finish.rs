@@ -181,12 +181,14 @@ fn take_over(world: &mut World) {
     }
 }
 
-/// A copy of the cluster's own state has lost its disk, or (8.4) a box its votes, and `health` asks for an order.
+/// A copy of the cluster's own state has lost its disk, or (8.4) a box its votes, or the state has forked; and
+/// `health` asks for an order.
 fn end_tie(world: &mut World) {
     let Some(meta) = assignments(&world.check.durable).find(|a| a.is_meta()) else { return };
     let has_copy = |on: &BoxName| world.replicas(&meta.id).any(|(at, _)| world.boxes[at].name == *on);
     let has_votes = |machine: &Machine| machine.mind.is_none() || knows_votes(machine, &meta.id);
-    if meta.replicas().all(has_copy) && (!meta.fenced || world.boxes.iter().all(has_votes)) {
+    let is_whole = meta.replicas().all(has_copy) && (!meta.fenced || world.boxes.iter().all(has_votes));
+    if is_whole && !world.check.forked {
         return;
     }
     let asks = |at: &BoxId| {
@@ -294,7 +296,7 @@ fn same_everywhere(world: &mut World) {
 fn everything_is_there(world: &mut World) {
     let mut wrong: Vec<(u8, String)> = Vec::new();
     let intent = Intent::from_records(world.check.durable.values().cloned());
-    for a in assignments(&world.check.durable) {
+    for a in assignments(&world.check.durable).filter(|a| !world.check.is_disputed(&a.id)) {
         if intent.volume_of(a).is_some_and(|volume| intent.options_of(volume) != a.options) {
             wrong.push((11, format!("{} has not the options that were asked for", a.resource)));
         }
