@@ -23,11 +23,13 @@ BY_HAND=$(
     cat <<'END'
 set -e
 name=hand$1 minor=$((500000 + $1)) port=$((10000 + $1)) me=$(uname -n)
+# From 9000 on it stands for the cluster's own state. Many that notice a cut so soon would starve each other's links.
+[ "$1" -lt 9000 ] || ping='ping-int 1;'
 host() {
     echo "on box$1 { ${nine:+node-id $1;} address 10.77.0.$1:$port; volume 0 { device minor $minor; disk $2; meta-disk internal; } }"
 }
 {
-    echo "resource $name { net { protocol C; cram-hmac-alg sha256; shared-secret bench; ping-int 1; ping-timeout 5; }"
+    echo "resource $name { net { protocol C; cram-hmac-alg sha256; shared-secret bench; $ping }"
     host 2 /dev/holdfast-main/$name
     host 3 /dev/holdfast-main/$name
     [ -z "$nine" ] || { host 1 none; echo "options { quorum majority; } connection-mesh { hosts box1 box2 box3; }"; }
@@ -102,6 +104,8 @@ for ((round = 1; round <= ROUNDS; round++)); do
     make_some make_by_hand -theirs
     if wants leader; then
         make_by_hand $((9000 + round)) $((9000 + round))
+        # The box that votes has to be connected before the loss.
+        together "drbdadm wait-connect hand$((9000 + round))" "${hand_boxes[@]}"
         must box 2 "drbdadm primary hand$((9000 + round))"
         timed leader-theirs lose 2 "drbdadm primary hand$((9000 + round))" 3
         together "drbdadm down hand$((9000 + round))" "${hand_boxes[@]}"
