@@ -18,6 +18,8 @@ resource "db" {
         rr-conflict retry-connect;
         # A busy box may not answer for a moment (by default: half a second); without both peers there is no majority.
         ping-timeout 20;
+        # Each new link would wait as long. This is what it waits by default.
+        socket-check-timeout 5;
     }
     disk {
         on-io-error detach;

@@ -117,13 +117,14 @@ const OPTIONS_9: [&str; 6] = [
     "on-no-data-accessible",
     "on-suspended-primary-outdated",
 ];
-const NET: [&str; 8] = [
+const NET: [&str; 9] = [
     "protocol",
     "cram-hmac-alg",
     "shared-secret",
     "rr-conflict",
     "ping-int",
     "ping-timeout",
+    "socket-check-timeout",
     "timeout",
     "allow-two-primaries",
 ];

@@ -189,6 +189,8 @@ fn net(text: &mut String, a: &Assignment, drbd: DrbdVersion) {
             "        # A busy box may not answer for a moment (by default: half a second); without both peers there is no majority."
         );
         line!(text, "        ping-timeout 20;");
+        line!(text, "        # Each new link would wait as long. This is what it waits by default.");
+        line!(text, "        socket-check-timeout 5;");
     }
     line!(text, "    }}");
 }
