@@ -12,6 +12,9 @@ MANY=${MANY:-100}
 FIO_S=${FIO_S:-5}
 [[ $PARTS != *io* ]] || command -v fio >/dev/null || fail "fio is missing: apt-get install fio"
 need_cluster 3
+# Each volume takes 68M, and is made twice.
+for number in 2 3; do must "$LAB" add-disk box$number $((ROUNDS * (SINGLE + MANY + 1) / 7 + 1))G; done
+until_box 1 60 "[ \$(grep -lx claimed /cluster/nodes/*/disks/*/state | wc -l) = 5 ]"
 
 wants() {
     [[ " $PARTS " = *" $1 "* ]]
@@ -144,6 +147,8 @@ if wants io; then
             speed "$pattern" /dev/holdfast/io "$pattern" "$block"
         done
     done
+    # DRBD 9 syncs zeroes without sending them.
+    must box 2 "yes | dd of=/dev/holdfast/io bs=1M count=512 iflag=fullblock oflag=direct status=none"
     for ((round = 1; round <= ROUNDS; round++)); do
         for how in "randwrite 4k" "write 1m"; do
             read -r pattern block <<<"$how"
