@@ -6,6 +6,11 @@
 need_cluster 3
 [ "$GENERATION" = 9 ] || skip "the quorum of a volume is DRBD 9's; these boxes have 8.4 (DRBD_MODULES=DIR for 9)"
 
+# DRBD's word for a promotion without a quorum; a device that is not there would fail, too.
+is_not_opened() {
+    must box 2 "dd if=/dev/zero of=/dev/holdfast/db count=0 conv=notrunc 2>&1 | grep 'Read-only file system'"
+}
+
 make_volume 1 db "size=64M replicas=3"
 use 1 db
 
@@ -21,12 +26,12 @@ say "box2 comes back, and does not take box3's vote"
 must "$LAB" power-on box2
 until_box 2 90 "drbdsetup status db | grep peer-disk:Diskless"
 until_box 2 30 "drbdsetup show db | grep -E 'quorum\s+32'"
-must_fail box 2 "dd if=/dev/zero of=/dev/holdfast/db bs=4k count=0 conv=notrunc"
+is_not_opened
 
 say "box3's daemon finds the copy lost, and takes the resource down"
 must box 3 "systemctl start holdfast"
 until_box 3 120 "! drbdsetup status db"
-must_fail box 2 "dd if=/dev/zero of=/dev/holdfast/db bs=4k count=0 conv=notrunc"
+is_not_opened
 
 say "box1 and the disk come back"
 must "$LAB" power-on box1

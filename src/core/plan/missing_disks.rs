@@ -56,7 +56,7 @@ pub struct Lost {
     errors: BTreeMap<String, Vec<(u64, u16)>>,
     /// Disks that are there, and below copies with errors again and again; with the resources of those.
     failing: BTreeMap<DiskIdent, BTreeSet<String>>,
-    /// The same of other boxes' disks.
+    /// Peers that vote without their disks, and whose votes the copies here do not take.
     pub doubts: Doubts,
 }
 

@@ -160,7 +160,7 @@ fn stay_without_disk(own: &Own<'_>) -> Option<Next> {
 }
 
 /// DRBD 9 outdates the copy that leaves a Primary, if that has another good one. A Primary whose own copy is being
-/// filled takes an old copy that has just come back for good: then none would be left.
+/// filled believes an old copy that has just come back: then no good one would be left.
 fn keep_source(own: &Own<'_>) -> Option<Next> {
     let Own { here, a, drbd, .. } = *own;
     let file = own.file.filter(|file| drbd.is_9() && file.majority && is_stale(own))?;
