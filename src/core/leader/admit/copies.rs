@@ -199,7 +199,12 @@ pub(super) fn check(
     if a.is_some_and(|a| a.to_check().is_some_and(|(check, _)| &check.what == what)) {
         return Ok(Txn::new());
     }
-    if let Some(on) = a.and_then(Assignment::goes_on_with) {
+    // Whether a copy that was down is whole shows only when it is up. If not, it never goes on.
+    let is_in_vain = |on: &&BoxName| {
+        let disk = a.and_then(|a| Replica::of(world, a, on)?.disk());
+        matches!(what, Checking::Only(_)) && disk == Some(DiskState::Inconsistent)
+    };
+    if let Some(on) = a.and_then(Assignment::goes_on_with).filter(|on| !is_in_vain(on)) {
         return refuse(
             Errno::Busy,
             format!("{name} goes on with what {on} has, and that has begun: wait until check says none"),
