@@ -17,7 +17,7 @@ use super::{
 };
 use crate::core::{
     model::{
-        drbd::{DiskState, Peer, Resource, Role},
+        drbd::{Device, DiskState, Peer, Resource, Role},
         hex,
         intent::{Assignment, Leg, Removal},
         res_file::{self, ConfFile},
@@ -182,7 +182,8 @@ fn keep_old_file(own: &Own<'_>) -> Option<Next> {
     if !is_stale(own) || own.resource.is_none() || own.here.current {
         return None;
     }
-    let as_it_is = || (own.a.is_meta() && (is_unadjusted(own) || can_attach(own))).then(|| by_old_file(own));
+    let is_due = || is_unadjusted(own) && needs_no_leader(own) || own.a.is_meta() && can_attach(own);
+    let as_it_is = || is_due().then(|| by_old_file(own));
     Some(readdress(own).or_else(as_it_is).map_or(Next::Wait(WaitsFor::Leader), Next::Do))
 }
 
@@ -305,9 +306,17 @@ fn is_unadjusted(own: &Own<'_>) -> bool {
     own.file.is_some_and(|file| !file.adjusted) && own.on_missing.is_none()
 }
 
-/// Of the meta resource that is asked without a leader, too: who may be one hangs on it.
 fn is_behind(own: &Own<'_>) -> bool {
-    is_stale(own) || is_unadjusted(own) && (own.here.current || own.a.is_meta())
+    is_stale(own) || is_unadjusted(own) && (own.here.current || needs_no_leader(own))
+}
+
+/// Who may lead hangs on the meta resource. And a copy that gave its quorum up has it back beside a good one.
+fn needs_no_leader(own: &Own<'_>) -> bool {
+    let is_backed = |(resource, device): (&Resource, &Device)| {
+        (device.disk, device.quorum) == (DiskState::UpToDate, Some(false))
+            && resource.peers.values().any(Peer::has_good_copy)
+    };
+    own.a.is_meta() || own.own_running().is_some_and(is_backed)
 }
 
 /// Only addresses have changed since the file was written.
