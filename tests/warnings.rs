@@ -179,6 +179,14 @@ fn what_an_older_box_would_forget_is_refused_until_it_is_upgraded() {
 }
 
 #[test]
+fn a_pool_is_no_zpool_while_a_box_knows_only_thin_pools() {
+    let mut view = cluster();
+    world::change_report(&mut view, "box3", |report| report.level = 2);
+    let refusal = write(&mut view, "pools/main/kind", "zfs", 1).unwrap_err();
+    assert!(refusal.text.contains("box3 runs an older"), "{refusal}");
+}
+
+#[test]
 fn nothing_is_renamed_while_a_box_would_forget_it() {
     let mut view = cluster();
     world::change_report(&mut view, "box3", |report| report.level = 0);

@@ -149,6 +149,18 @@ fn set_preferred_leader(intent: &Intent, name: &BoxName) -> Result<Txn, Refusal>
     change_cluster(intent, |cluster| cluster.preferred = Some(name.clone()))
 }
 
+/// Before the first record that an older holdfast would not understand. The box where it was written has asked
+/// those that it hears.
+fn check_all_know(world: &World<'_>, what: &str) -> Result<(), Refusal> {
+    match world.intent.members.keys().find(|on| !world.reports.contains_key(*on)) {
+        Some(on) => refuse(
+            Errno::Busy,
+            format!("whether the holdfast on {on} knows {what} cannot be told: bring {on} back first"),
+        ),
+        None => Ok(()),
+    }
+}
+
 fn put(record: Record) -> Txn {
     vec![Change::Put(record)]
 }

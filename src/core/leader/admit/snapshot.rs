@@ -1,7 +1,7 @@
 //! Thin pools and snapshots: kinds of pools, snapshots made and removed, clones, going back.
 
 use super::{
-    change_cluster, find_group, find_pool, find_volume, put, put_changed, refuse,
+    change_cluster, check_all_know, find_group, find_pool, find_volume, put, put_changed, refuse,
     volume::{check_replicas, check_store},
     words,
 };
@@ -36,15 +36,12 @@ pub(super) fn decide(
     let Some(round) = Round::parse(request.id_digits()) else {
         return refuse(Errno::Invalid, "the request carries no id");
     };
-    // The box where it was written has asked those that it hears; an older one could not read the records.
-    let is_first = intent.snapshots.is_empty() && !intent.pools.keys().any(|pool| intent.is_thin(pool));
-    if let Some(on) = intent.members.keys().find(|on| is_first && !world.reports.contains_key(*on)) {
-        return refuse(
-            Errno::Busy,
-            format!(
-                "whether the holdfast on {on} knows thin pools and snapshots cannot be told: bring {on} back first"
-            ),
-        );
+    if intent.snapshots.is_empty() && !intent.pools.keys().any(|pool| intent.is_thin(pool)) {
+        check_all_know(world, "thin pools and snapshots")?;
+    }
+    let is_first_zfs = || intent.pools.values().all(|pool| pool.kind != PoolKind::Zfs);
+    if matches!(wish, SnapWish::SetKind(_, PoolKind::Zfs)) && is_first_zfs() {
+        check_all_know(world, "ZFS")?;
     }
     match wish {
         SnapWish::SetKind(name, kind) => set_kind(world, name, *kind),

@@ -1,6 +1,7 @@
 //! Volumes: made, changed, renamed, removed.
 
 use super::{
+    check_all_know,
     copies::{asks_for_places, check_growth, check_place, check_places, check_zones},
     find_group, find_pool, find_staying, find_volume, put, refuse, snapshot, words,
 };
@@ -174,6 +175,9 @@ fn check_peers(world: &World<'_>, me: &BoxName, old: &Volume, peers: Peers) -> R
                 old.peers
             ),
         ),
+        _ if world.intent.volumes.values().all(|volume| volume.peers.is_usual()) => {
+            check_all_know(world, "more than 7 peers")
+        }
         Some(_) | None => Ok(()),
     }
 }
