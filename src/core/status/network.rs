@@ -1,7 +1,12 @@
 //! What `health` says of the boxes' addresses, and of the way between them.
 
 use crate::core::{
-    model::{drbd::ConnectionState, intent::Assignment, names::BoxName, report::Report},
+    model::{
+        drbd::{ConnectionState, DiskState},
+        intent::Assignment,
+        names::BoxName,
+        report::Report,
+    },
     world::{replica::Replica, view::View},
 };
 
@@ -45,7 +50,8 @@ pub fn only_small(view: &View, name: &BoxName, report: &Report) -> Vec<String> {
 
 /// Two boxes are heard, and their kernels look for each other in vain: what to do.
 pub fn closed_port(view: &View, a: &Assignment) -> Option<String> {
-    let copies = || Replica::copies(&view.world(), a);
+    // A kernel that has lost its disk may decline the link by itself.
+    let copies = || Replica::copies(&view.world(), a).filter(|copy| copy.disk() != Some(DiskState::Diskless));
     let seeks = |one: &Replica<'_>, other: &Replica<'_>| {
         one.on != other.on
             && one.peer(other).is_some_and(|peer| peer.connection == ConnectionState::Connecting)
