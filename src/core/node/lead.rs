@@ -135,11 +135,12 @@ impl Node {
         // met theirs.
         let newest = !self.work.lost.is_behind(&meta.resource);
         let named = cluster.leader == self.me && newest;
-        let fit =
-            elects || ordered || only || named && !cluster.named || cluster.named && self.meets_all(meta);
-        let stays = self.intent.members.get(&self.me).is_some_and(|member| !member.leaving);
+        let stays = |name| self.intent.members.get(name).is_some_and(|member| !member.leaving);
+        // Who led last and is leaving never leads again.
+        let is_vacant = cluster.named || !stays(&cluster.leader);
+        let fit = elects || ordered || only || named && !cluster.named || is_vacant && self.meets_all(meta);
         // One that others do not let in was taken out while it was away.
-        if !fit || !stays || self.leadership.stopping || !ordered && self.removed().is_some() {
+        if !fit || !stays(&self.me) || self.leadership.stopping || !ordered && self.removed().is_some() {
             return None;
         }
         // It was Primary until a moment ago, and may see late that it is not any more: it waits for who was

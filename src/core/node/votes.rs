@@ -251,8 +251,7 @@ impl Node {
     fn caught_up(&self) -> Vec<VolumeId> {
         let behind = self.votes.kept.iter().filter(|(_, vote)| vote.behind).map(|(id, _)| id);
         let counts = |copy: &OwnCopy<'_>| {
-            let is_apart = copy.is_alone()
-                || copy.disk() == Some(DiskState::Consistent)
+            let is_apart = matches!(copy.disk(), Some(DiskState::UpToDate | DiskState::Consistent))
                 || copy.resource.is_some_and(|r| !r.split.is_empty());
             self.leads() && copy.disk() == Some(DiskState::UpToDate)
                 || self.adrift && is_apart
