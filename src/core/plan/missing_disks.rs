@@ -99,7 +99,7 @@ impl Lost {
     pub fn resource_found(&mut self, found: &Resource, unaccounted: bool) {
         let name = &found.name;
         self.doubts.resource_found(found);
-        if is_attached(found) && !is_covered(found) {
+        if is_attached(found) && !is_covered(found) && (is_whole(found) || found.has_primary()) {
             self.ahead.insert(name.clone());
         }
         let is_lost = found.device().is_some_and(|device| device.disk == DiskState::Diskless);
@@ -137,7 +137,7 @@ impl Lost {
             if is_covered(new) {
                 self.ahead.remove(name);
                 self.behind.remove(name);
-            } else if old.is_none() || new.has_primary() {
+            } else if old.is_none() && is_whole(new) || new.has_primary() {
                 self.ahead.insert(name.to_owned());
             }
         }
@@ -280,6 +280,11 @@ fn is_cut_off(old: Option<&Resource>, new: Option<&Resource>) -> bool {
 fn is_attached(resource: &Resource) -> bool {
     let attached = [DiskState::UpToDate, DiskState::Inconsistent, DiskState::Outdated, DiskState::Consistent];
     resource.devices.get(&0).is_some_and(|device| attached.contains(&device.disk))
+}
+
+/// What is not cannot be the newest.
+fn is_whole(resource: &Resource) -> bool {
+    resource.disk().is_some_and(DiskState::has_data)
 }
 
 fn linked(resource: &Resource, is: impl Fn(&PeerDevice) -> bool) -> bool {
