@@ -82,7 +82,8 @@ impl Cluster {
 
     /// 9: of peers with different generations a box without a disk trusts one: the one it works on while it
     /// is Primary, else one that no other knows as older, if it can the one that it trusted before, or one
-    /// that has quorum.
+    /// that has quorum. It keeps that while no peer is good, and never goes back to an earlier one
+    /// (`diskless_with_peers_different_current_uuids` in drbd_receiver.c).
     fn trust(&mut self, at: BoxId, world: &World) {
         let Some(node) = self.nodes.get(&at) else { return };
         if !world.nine || node.disk != DiskState::Diskless || node.role == Role::Primary && node.exposed != 0
@@ -102,10 +103,9 @@ impl Cluster {
             .map(|(quorum, md)| (older(md.current), md.current != node.exposed, !quorum, md.current))
             .collect();
         ids.sort();
-        let trusted = ids.first().map_or(0, |(_, _, _, id)| *id);
-        if let Some(node) = self.nodes.get_mut(&at) {
-            node.exposed = trusted;
-            node.lost_with = if trusted == 0 { node.lost_with } else { 0 };
+        let trusted = ids.into_iter().map(|(.., id)| id).find(|id| *id >= node.exposed);
+        if let Some((node, trusted)) = self.nodes.get_mut(&at).zip(trusted) {
+            (node.exposed, node.lost_with) = (trusted, 0);
         }
     }
 

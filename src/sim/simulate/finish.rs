@@ -364,17 +364,21 @@ fn clients_are_there(world: &mut World) {
 /// No LV, no .res file and no resource that nobody wants, and no order to remove one.
 fn nothing_is_left(world: &mut World) {
     let durable = &world.check.durable;
-    let mut wrong = Vec::new();
+    let (mut wrong, mut spare) = (Vec::new(), Vec::new());
+    // Its disk may come back with the LV, as far as anybody said.
+    let is_away = |on: &BoxName, leg: &Leg| {
+        let group = leg.pool.as_ref().zip(world.boxes.iter().find(|machine| &machine.name == on));
+        group.is_some_and(|(pool, machine)| !machine.storage.there(pool))
+    };
     for (key, record) in durable {
         let Record::Removal(removal) = record else { continue };
-        // Its disk may come back with the LV, as far as anybody said.
-        let machine = world.boxes.iter().find(|machine| machine.name == removal.on);
-        let group = removal.leg.pool.as_ref().zip(machine);
-        let away = group.is_some_and(|(pool, machine)| !machine.storage.there(pool));
-        let holds_up = removal.is_linked() && assignments(durable).any(|a| a.id == removal.id);
-        if holds_up || !away {
+        let a = assignments(durable).find(|a| a.id == removal.id);
+        // An old copy stays for as long as one that is wanted has no disk.
+        let is_spare = a.is_some_and(|a| a.legs.iter().any(|(on, leg)| is_away(on, leg)));
+        if removal.is_linked() && a.is_some() || !is_away(&removal.on, &removal.leg) && !is_spare {
             wrong.push(format!("{key} is still there"));
         }
+        spare.extend(is_spare.then_some((&removal.on, &removal.id, removal.leg.life)));
     }
     for (at, machine) in world.boxes.iter().enumerate().filter(|(at, _)| !world.is_stranger(*at)) {
         let leg = |resource: &str| {
@@ -391,7 +395,9 @@ fn nothing_is_left(world: &mut World) {
                 let mut known = all.filter(|a| &a.id == id);
                 let nobody_s = (machine.has_past || gave_up || world.check.forked)
                     && !assignments(durable).any(|a| &a.id == id);
-                nobody_s || known.any(|a| a.legs.get(&machine.name).is_some_and(|leg| leg.life == life))
+                nobody_s
+                    || spare.contains(&(&machine.name, id, life))
+                    || known.any(|a| a.legs.get(&machine.name).is_some_and(|leg| leg.life == life))
             };
             if lv.tags.as_ref().is_some_and(|tags| !wanted(&tags.id, tags.life)) {
                 wrong.push(format!("LV {} is left on {}", lv.name, machine.name));
