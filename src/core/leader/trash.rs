@@ -99,18 +99,6 @@ pub fn bring_back(world: &World<'_>, label: &str, name: &VolumeName) -> Result<T
     // votes.
     let (there, away): (Vec<_>, Vec<_>) =
         removed.assignment.legs.iter().partition(|(on, leg)| is_there(world, removed, on, leg));
-    // Its kernel may run still, and be written: only a copy that is kept could tell.
-    let mut unheard = intent.removals_of(&removed.assignment.id).map(|(_, order)| order);
-    let unheard = unheard.find(|order| !order.keep && order.is_linked() && there.is_empty());
-    if let Some((order, (on, _))) = unheard.zip(away.first()) {
-        return Err(Refusal::new(
-            Errno::Busy,
-            format!(
-                "{label} may still be in use on {}, and its copy on {on} cannot be seen: bring {on} back first",
-                order.on
-            ),
-        ));
-    }
     for (on, leg) in away.into_iter().filter(|_| !there.is_empty()) {
         take_leg(&mut a, on);
         let order = removal(&removed.assignment, on, leg.clone());
