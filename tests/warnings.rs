@@ -187,6 +187,16 @@ fn a_pool_is_no_zpool_while_a_box_knows_only_thin_pools() {
 }
 
 #[test]
+fn the_leader_refuses_more_peers_for_an_older_box_that_the_writer_has_not_heard() {
+    let mut view = cluster();
+    let wish = tree::write(&view, "volumes/db/peers", b"31", 0).unwrap();
+    world::change_report(&mut view, "box3", |report| report.level = 2);
+    let request = Request { at_s: DAY_S, seed: "5".repeat(64), wish };
+    let refusal = admit(&view.world(), &world::on("box1"), &request).unwrap_err();
+    assert!(refusal.text.contains("box3 runs an older"), "{refusal}");
+}
+
+#[test]
 fn nothing_is_renamed_while_a_box_would_forget_it() {
     let mut view = cluster();
     world::change_report(&mut view, "box3", |report| report.level = 0);

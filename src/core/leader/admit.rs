@@ -149,10 +149,15 @@ fn set_preferred_leader(intent: &Intent, name: &BoxName) -> Result<Txn, Refusal>
     change_cluster(intent, |cluster| cluster.preferred = Some(name.clone()))
 }
 
-/// Before the first record that an older holdfast would not understand. The box where it was written has asked
-/// those that it hears.
-fn check_all_know(world: &World<'_>, what: &str) -> Result<(), Refusal> {
-    match world.intent.members.keys().find(|on| !world.reports.contains_key(*on)) {
+/// Before the first record that takes a holdfast of this [level](Wish::level). The box where it was written has
+/// asked only those that it has heard.
+fn check_all_know(world: &World<'_>, level: u32, what: &str) -> Result<(), Refusal> {
+    let lags = |on: &&BoxName| world.reports.get(*on).is_none_or(|report| report.level < level);
+    match world.intent.members.keys().find(lags) {
+        Some(on) if world.reports.contains_key(on) => refuse(
+            Errno::NotSupported,
+            format!("{on} runs an older holdfast, which does not know {what}: upgrade it first"),
+        ),
         Some(on) => refuse(
             Errno::Busy,
             format!("whether the holdfast on {on} knows {what} cannot be told: bring {on} back first"),

@@ -292,8 +292,10 @@ impl Wish {
     /// The lowest [`Report::level`](super::report::Report::level) of a box that knows it.
     pub fn level(&self) -> u32 {
         if matches!(self, Self::ChangeVolume(_, change) if change.peers.is_some_and(|peers| !peers.is_usual()))
-            || matches!(self, Self::Snap(SnapWish::SetKind(_, PoolKind::Zfs)))
         {
+            return Peers::SINCE_LEVEL;
+        }
+        if matches!(self, Self::Snap(SnapWish::SetKind(_, PoolKind::Zfs))) {
             return 3;
         }
         if matches!(self, Self::Snap(_)) || matches!(self, Self::ChangeGroup(_, c) if c.is_of_schedule()) {

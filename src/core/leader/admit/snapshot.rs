@@ -37,11 +37,11 @@ pub(super) fn decide(
         return refuse(Errno::Invalid, "the request carries no id");
     };
     if intent.snapshots.is_empty() && !intent.pools.keys().any(|pool| intent.is_thin(pool)) {
-        check_all_know(world, "thin pools and snapshots")?;
+        check_all_know(world, request.wish.level(), "thin pools and snapshots")?;
     }
     let is_first_zfs = || intent.pools.values().all(|pool| pool.kind != PoolKind::Zfs);
     if matches!(wish, SnapWish::SetKind(_, PoolKind::Zfs)) && is_first_zfs() {
-        check_all_know(world, "ZFS")?;
+        check_all_know(world, request.wish.level(), "ZFS")?;
     }
     match wish {
         SnapWish::SetKind(name, kind) => set_kind(world, name, *kind),

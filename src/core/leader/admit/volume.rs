@@ -176,7 +176,7 @@ fn check_peers(world: &World<'_>, me: &BoxName, old: &Volume, peers: Peers) -> R
             ),
         ),
         _ if world.intent.volumes.values().all(|volume| volume.peers.is_usual()) => {
-            check_all_know(world, "more than 7 peers")
+            check_all_know(world, Peers::SINCE_LEVEL, "more than 7 peers")
         }
         Some(_) | None => Ok(()),
     }
