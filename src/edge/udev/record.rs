@@ -6,6 +6,8 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use nix::libc;
+
 use crate::core::model::{
     disk::{Disk, NvmeIdents, Opinion, Standing},
     names::{DiskIdent, DiskName},
@@ -65,23 +67,29 @@ pub struct Partition {
     pub holders: Vec<String>,
 }
 
-/// All disks, in order of name.
+/// All disks, in order of name. udev's own enumerator would read each LV and each device of DRBD, too.
 pub fn all() -> io::Result<Vec<Record>> {
-    let mut enumerator = udev::Enumerator::new()?;
-    enumerator.match_subsystem("block")?;
-    enumerator.match_property("DEVTYPE", "disk")?;
-    let mut records: Vec<_> = enumerator.scan_devices()?.filter_map(|device| Record::of(&device)).collect();
+    let mut records = Vec::new();
+    for entry in fs::read_dir("/sys/block")? {
+        let entry = entry?;
+        if is_no_disk(&entry.file_name().to_string_lossy()) {
+            continue;
+        }
+        match udev::Device::from_syspath(&entry.path()) {
+            Ok(device) => records.extend(Record::of(&device)),
+            // It is going.
+            Err(error) if matches!(error.raw_os_error(), Some(libc::ENODEV | libc::ENOENT)) => {}
+            Err(error) => return Err(error),
+        }
+    }
     records.sort_by(|a, b| a.name.cmp(&b.name));
     Ok(records)
 }
 
 impl Record {
-    /// None: not a disk, or gone meanwhile.
+    /// None: it has no device node, or is gone meanwhile.
     fn of(device: &udev::Device) -> Option<Self> {
         let name = device.sysname().to_str()?;
-        if is_no_disk(name) {
-            return None;
-        }
         let text = |attribute: &str| {
             let value = device.attribute_value(attribute)?.to_str()?;
             Some(value.trim().to_owned())
