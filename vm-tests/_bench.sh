@@ -11,6 +11,8 @@ MANY=${MANY:-100}
 # For each run of fio, in seconds.
 FIO_S=${FIO_S:-5}
 [[ $PARTS != *io* ]] || command -v fio >/dev/null || fail "fio is missing: apt-get install fio"
+# Hundreds of resources have to fit.
+export LAB_MEMORY=${LAB_MEMORY:-2048}
 need_cluster 3
 # Each volume takes 68M, and is made twice.
 for number in 2 3; do must "$LAB" add-disk box$number $((ROUNDS * (SINGLE + MANY + 1) / 7 + 1))G; done
@@ -65,17 +67,24 @@ make_ours() {
         for nr in \$(seq $1 $2); do holdfast wait --synced --timeout 3000 v\$nr || exit 1; done"
 }
 
-# make_some HOW SUFFIX: the volumes of one round.
-make_some() {
+# one_by_one HOW NAME: the single volumes of one round.
+one_by_one() {
     local nr
-    if wants create; then
-        for nr in $(seq $((made + 1)) $((made + SINGLE))); do
-            timed "create$2" "$1" "$nr" "$nr"
-            # What follows it is not on the next one's clock.
-            sleep 2
-        done
-    fi
-    ! wants many || timed "many$2" "$1" $((made + SINGLE + 1)) $((made + SINGLE + MANY))
+    for nr in $(seq $((made + 1)) $((made + SINGLE))); do
+        timed "$2" "$1" "$nr" "$nr"
+        # What follows it is not on the next one's clock.
+        sleep 2
+    done
+}
+
+# The daemons would look at what is made by hand, and slow it down.
+stop_daemons() {
+    together "systemctl stop holdfast" 1 2 3
+}
+
+start_daemons() {
+    together "systemctl start holdfast" 1 2 3
+    healthy 900
 }
 
 # box2's resources as after a boot; $ours has their names.
@@ -92,9 +101,9 @@ lose() {
 
 made=0
 for ((round = 1; round <= ROUNDS; round++)); do
-    wants create || wants many || wants boot || wants leader || break
-    say "round $round of $ROUNDS"
-    make_some make_ours ''
+    wants create || wants leader || break
+    say "single volumes, round $round of $ROUNDS"
+    ! wants create || one_by_one make_ours create
     healthy 120
     if wants leader; then
         leader=$(box 1 cat /cluster/leader | tr -dc 0-9)
@@ -102,9 +111,8 @@ for ((round = 1; round <= ROUNDS; round++)); do
         must "$LAB" mend
         healthy 120
     fi
-    # The daemons would look at what is made by hand, and slow it down.
-    together "systemctl stop holdfast" 1 2 3
-    make_some make_by_hand -theirs
+    stop_daemons
+    ! wants create || one_by_one make_by_hand create-theirs
     if wants leader; then
         make_by_hand $((9000 + round)) $((9000 + round))
         # The box that votes has to be connected before the loss.
@@ -114,15 +122,8 @@ for ((round = 1; round <= ROUNDS; round++)); do
         together "drbdadm down hand$((9000 + round))" "${hand_boxes[@]}"
         must "$LAB" mend
     fi
-    if wants boot; then
-        take_down
-        timed boot-theirs must box 2 "drbdadm up $ours"
-        take_down
-        timed boot must box 2 "systemctl start holdfast && holdfast wait --here --timeout 3000"
-    fi
-    together "systemctl start holdfast" 1 2 3
-    healthy 300
-    made=$((made + SINGLE + MANY))
+    start_daemons
+    made=$((made + SINGLE))
 done
 
 # speed NAME DEVICE PATTERN BLOCK: adds the KiB a second that fio writes on box2 to the figures of that name.
@@ -158,14 +159,34 @@ if wants io; then
             cp "$figures/$pattern-theirs" "$figures/sync-$pattern-theirs"
         done
     done
+    demote 2 io
+    remove_volume 2 io
 fi
+
+# Last, since emulated boxes are slow at everything with so many resources.
+for ((round = 1; round <= ROUNDS; round++)); do
+    wants many || wants boot || break
+    say "many volumes, round $round of $ROUNDS"
+    timed many make_ours $((made + 1)) $((made + MANY))
+    healthy 900
+    stop_daemons
+    ! wants many || timed many-theirs make_by_hand $((made + 1)) $((made + MANY))
+    if wants boot && [ $round = "$ROUNDS" ]; then
+        take_down
+        timed boot-theirs must box 2 "drbdadm up $ours"
+        take_down
+        timed boot must box 2 "systemctl start holdfast && holdfast wait --here --timeout 3000"
+    fi
+    start_daemons
+    made=$((made + MANY))
+done
 
 echo
 echo "| three boxes, DRBD $(box 1 cat /cluster/nodes/box1/drbd) | holdfast | by hand | ratio |"
 echo "|---|---|---|---|"
 row "a new volume, until both copies are up to date" create s 1000
 row "$MANY at once; by hand one after the other" many s 1000
-row "a box brings its copies up; \`drbdadm up\`" boot s 1000
+row "a box brings $(wc -w <<<"${ours:-}") copies up; \`drbdadm up\`" boot s 1000
 row "the leader is cut off, until the next write; until \`drbdadm primary\`" leader s 1000
 row "fio, random writes of 4 KiB; the bare LV" randwrite MiB/s 1024
 row "the same during a sync" sync-randwrite MiB/s 1024

@@ -19,7 +19,7 @@ median() {
 
 # row WHAT NAME UNIT DIVISOR: a line of the table, if NAME and NAME-theirs were measured.
 row() {
-    [ -e "$figures/$2" ] || return 0
+    [ -e "$figures/$2-theirs" ] || return 0
     awk -v what="$1" -v ours="$(median "$2")" -v theirs="$(median "$2-theirs")" -v unit="$3" -v by="$4" \
         'BEGIN { printf "| %s | %.1f %s | %.1f %s | %.2f |\n", what, ours / by, unit, theirs / by, unit, ours / theirs }'
 }
