@@ -282,7 +282,7 @@ fn is_attached(resource: &Resource) -> bool {
     resource.devices.get(&0).is_some_and(|device| attached.contains(&device.disk))
 }
 
-/// What is not cannot be the newest.
+/// An Inconsistent copy is not whole, and so cannot be the newest.
 fn is_whole(resource: &Resource) -> bool {
     resource.disk().is_some_and(DiskState::has_data)
 }

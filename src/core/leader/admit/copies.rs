@@ -199,7 +199,7 @@ pub(super) fn check(
     if a.is_some_and(|a| a.to_check().is_some_and(|(check, _)| &check.what == what)) {
         return Ok(Txn::new());
     }
-    // Whether a copy that was down is whole shows only when it is up. If not, it never goes on.
+    // Whether a copy that was down is whole shows only when it is up. If it is not, another may be chosen.
     let is_in_vain = |on: &&BoxName| {
         let disk = a.and_then(|a| Replica::of(world, a, on)?.disk());
         matches!(what, Checking::Only(_)) && disk == Some(DiskState::Inconsistent)
