@@ -124,6 +124,7 @@ impl Cluster3 {
             | Output::FenceAnswer { .. }
             | Output::Founded
             | Output::KeepWentOn { .. }
+            | Output::KeepAlone { .. }
             | Output::NewKey { .. }
             | Output::Stopped
             | Output::Run(_)

@@ -100,6 +100,7 @@ pub(super) fn run(args: &Args) -> Outcome {
     let mut node = Node::new(local.identity.name.clone(), local.intent.clone(), local.founding, report, 0);
     node.remember_votes(local.votes.clone());
     node.remember_went_on(local.went_on.clone());
+    node.remember_alone(local.alone.clone());
     note.into_iter().for_each(|line| node.note(line));
     let (edges, _kept) = start_edges(args, &programs, version, store, &local, &node, &events)?;
     let to_loop = events.clone();

@@ -294,6 +294,13 @@ impl Daemon {
                     log::error!("this box's own store does not take which copies of {id} went on without it");
                 }
             }
+            Output::KeepAlone { resource, alone } => {
+                if !self.save_ops(Ledger::alone(&resource, alone), false) {
+                    log::error!(
+                        "this box's own store does not take whether its lost copy of {resource} may be the newest"
+                    );
+                }
+            }
             Output::Stopped => self.stopped = true,
             Output::Founded => {
                 log::info!("the cluster is founded");

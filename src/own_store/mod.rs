@@ -51,6 +51,7 @@ const REBUILT: &str = "rebuilt";
 const INTENT: &str = "intent/";
 const VOTE: &str = "vote/";
 const WENT_ON: &str = "went-on/";
+const ALONE: &str = "alone/";
 /// How many commits there were: an export with more of them says that the store lost some.
 const SAVED: &str = "saved";
 
@@ -205,6 +206,8 @@ pub struct Local {
     pub votes: BTreeMap<VolumeId, Vote>,
     /// Who went on while copies here were without their disks.
     pub went_on: BTreeMap<VolumeId, WentOn>,
+    /// The resources whose copies here were lost, and may be the newest.
+    pub alone: BTreeSet<String>,
     /// It made the cluster with this id anew: a store of another one on the meta resource is to be put aside.
     pub rebuilt: Option<String>,
 }
@@ -219,6 +222,7 @@ impl Local {
             saved: 0,
             votes: BTreeMap::new(),
             went_on: BTreeMap::new(),
+            alone: BTreeSet::new(),
             rebuilt: None,
         }
     }
@@ -300,7 +304,17 @@ pub fn read(records: &Records) -> Result<Local, LocalError> {
     let (votes, went_on, saved) = (by_volume(records, VOTE), by_volume(records, WENT_ON), saved(records));
     let rebuilt = records.get(REBUILT).map(|payload| parse(REBUILT, payload)).transpose()?;
     let founding = records.contains_key(FOUNDING);
-    Ok(Local { identity, intent: Intent::from_records(intent), founding, saved, votes, went_on, rebuilt })
+    let alone = records.keys().filter_map(|key| key.strip_prefix(ALONE)).map(str::to_owned).collect();
+    Ok(Local {
+        identity,
+        intent: Intent::from_records(intent),
+        founding,
+        saved,
+        votes,
+        went_on,
+        alone,
+        rebuilt,
+    })
 }
 
 /// The records under this prefix that can be understood.
@@ -453,6 +467,12 @@ impl Ledger {
     pub fn went_on(id: &VolumeId, went_on: Option<&WentOn>) -> Vec<Op> {
         let key = format!("{WENT_ON}{id}");
         vec![went_on.map_or_else(|| Op::Delete(key.clone()), |went_on| Op::Put(key.clone(), json(went_on)))]
+    }
+
+    /// Whether the lost copy here may be the newest.
+    pub fn alone(resource: &str, alone: bool) -> Vec<Op> {
+        let key = format!("{ALONE}{resource}");
+        vec![if alone { Op::Put(key, json(&true)) } else { Op::Delete(key) }]
     }
 
     /// This box has other key pairs: they are part of all that it holds, and of the next whole state.
@@ -856,8 +876,12 @@ mod tests {
         applied(&mut records, Ledger::vote(&id, Some(&vote)));
         let went_on = WentOn { copies: [2].into(), whole: true, unwitnessed: true };
         applied(&mut records, Ledger::went_on(&id, Some(&went_on)));
+        for (resource, alone) in [("db", true), ("web", true), ("web", false)] {
+            applied(&mut records, Ledger::alone(resource, alone));
+        }
         applied(&mut records, keeper.ops(true, &vec![pool("ssd")]));
         let local = read(&records).unwrap();
+        assert_eq!(local.alone, BTreeSet::from(["db".to_owned()]));
         assert_eq!(local.went_on, BTreeMap::from([(id.clone(), went_on)]));
         assert_eq!(local.intent.pools.len(), 1);
         assert_eq!(local.votes, BTreeMap::from([(id.clone(), vote)]));

@@ -59,6 +59,7 @@ impl World {
             Output::Save { whole, txn } => self.save(at, Unsaved::Change { whole, txn }),
             Output::Founded => self.save(at, Unsaved::Founded),
             Output::KeepVote { seq, id, vote } => self.save(at, Unsaved::Vote { seq, id, vote }),
+            Output::KeepAlone { resource, alone } => self.save(at, Unsaved::Alone { resource, alone }),
             Output::KeepWentOn { id, went_on } => self.save(at, Unsaved::WentOn { id, went_on }),
             Output::Stopped => self.after(1, Ev::End(at, life)),
             Output::Run(job) => self.start_job(at, job),

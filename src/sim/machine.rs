@@ -97,6 +97,8 @@ pub struct Machine {
     pub votes: BTreeMap<VolumeId, Vote>,
     /// And of who went on without its copies.
     pub went_on: BTreeMap<VolumeId, WentOn>,
+    /// The resources whose lost copies may be the newest, as its store has it.
+    pub alone: BTreeSet<String>,
     /// The system disk: this box founds the cluster and has not done so yet.
     pub founding: bool,
     /// Written to the box's store and not yet durable.
@@ -138,6 +140,8 @@ pub enum Unsaved {
     Vote { seq: u64, id: VolumeId, vote: Option<Vote> },
     /// Who went on without a copy, or that it is forgotten.
     WentOn { id: VolumeId, went_on: Option<WentOn> },
+    /// Whether a lost copy may be the newest.
+    Alone { resource: String, alone: bool },
     /// The cluster is founded.
     Founded,
     /// These are its pairs now.
@@ -152,7 +156,7 @@ impl Unsaved {
         match self {
             Self::Change { whole, txn } => *whole || txn.iter().any(of_member),
             Self::Keys(_) => true,
-            Self::Vote { .. } | Self::WentOn { .. } | Self::Founded => false,
+            Self::Vote { .. } | Self::WentOn { .. } | Self::Alone { .. } | Self::Founded => false,
         }
     }
 }
@@ -226,6 +230,7 @@ impl Machine {
             saved: None,
             votes: BTreeMap::new(),
             went_on: BTreeMap::new(),
+            alone: BTreeSet::new(),
             founding: false,
             unsaved: VecDeque::new(),
             busy_until_ms: 0,
@@ -293,6 +298,8 @@ impl Machine {
             Unsaved::Change { whole, txn } => apply(saved, whole, &txn),
             Unsaved::WentOn { id, went_on: Some(went_on) } => drop(self.went_on.insert(id, went_on)),
             Unsaved::WentOn { id, went_on: None } => drop(self.went_on.remove(&id)),
+            Unsaved::Alone { resource, alone: true } => drop(self.alone.insert(resource)),
+            Unsaved::Alone { resource, alone: false } => drop(self.alone.remove(&resource)),
             Unsaved::Vote { seq, id, vote } => {
                 match vote {
                     Some(vote) => drop(self.votes.insert(id, vote)),

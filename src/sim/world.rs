@@ -471,6 +471,7 @@ impl World {
         (machine.saved, machine.founding, machine.has_past) = (None, false, true);
         machine.votes.clear();
         machine.went_on.clear();
+        machine.alone.clear();
         machine.be_new();
         Ok(())
     }
@@ -554,6 +555,7 @@ impl World {
         let mut node = node;
         node.remember_votes(machine.votes.clone());
         node.remember_went_on(machine.went_on.clone());
+        node.remember_alone(machine.alone.clone());
         let machine = &mut self.boxes[at];
         machine.life += 1;
         machine.mind = Some(Mind {

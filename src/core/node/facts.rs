@@ -255,13 +255,6 @@ impl Node {
         self.tell_alone();
     }
 
-    pub(super) fn tell_alone(&mut self) {
-        if &self.mine().alone != self.work.lost.alone() {
-            self.change_mine().alone = self.work.lost.alone().clone();
-            self.facts_changed = true;
-        }
-    }
-
     fn resource(&mut self, name: String, resource: Option<Resource>) -> bool {
         self.work.lanes.observed_drbd();
         let mut resource = resource.map(Resource::as_one);

@@ -182,6 +182,14 @@ pub enum Output {
         /// None: forget it.
         went_on: Option<WentOn>,
     },
+    /// Keep in the box's own store under `alone/RESOURCE` whether its lost copy here may be the newest. In order
+    /// with [`Output::Save`].
+    KeepAlone {
+        /// The DRBD resource.
+        resource: String,
+        /// False: forget it.
+        alone: bool,
+    },
     /// The cluster is founded: it never will be again.
     Founded,
     /// Make another key pair, if the newest is still this one, and tell of it with [`Input::Kept`].

@@ -22,6 +22,7 @@
 //! | `token` | another token when a box is taken out |
 //! | `takeover` | the lead by an operator's order |
 
+mod alone;
 mod facts;
 mod input;
 mod jobs;
@@ -221,6 +222,7 @@ impl Node {
         self.check_lost();
         self.check_doubts();
         self.sweep_went_on();
+        self.sweep_alone();
         self.ask_witnesses();
         self.forget_heir();
         if self.links.report_dirty && self.now_ms >= self.links.report_sent_ms + REPORT_EVERY_MS

@@ -99,6 +99,9 @@ impl Lost {
     pub fn resource_found(&mut self, found: &Resource, unaccounted: bool) {
         let name = &found.name;
         self.doubts.resource_found(found);
+        if is_attached(found) {
+            self.alone.remove(name);
+        }
         if is_attached(found) && !is_covered(found) && (is_whole(found) || found.has_primary()) {
             self.ahead.insert(name.clone());
         }
@@ -243,6 +246,11 @@ impl Lost {
     /// The lost copy here may be the newest; whether that is news.
     pub fn note_alone(&mut self, resource: &str) -> bool {
         self.alone.insert(resource.to_owned())
+    }
+
+    /// That is forgotten but of these.
+    pub fn keep_alone(&mut self, is_kept: impl Fn(&str) -> bool) {
+        self.alone.retain(|resource| is_kept(resource));
     }
 
     /// The resources whose lost copy here may be the newest.
