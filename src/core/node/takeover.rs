@@ -24,7 +24,11 @@ use crate::core::{
         refusal::{Errno, Refusal},
         report::Vg,
     },
-    world::{asleep::asleep, links::may_win, replica::Replica},
+    world::{
+        asleep::asleep,
+        links::{can_win, may_win},
+        replica::Replica,
+    },
 };
 
 /// What this box leads with.
@@ -337,7 +341,7 @@ impl Node {
     }
 
     /// A majority has to elect, and there has been none for a while: too many boxes are away, or (8.4) have
-    /// voted for a copy that is.
+    /// voted for the other copy, or do not know how they have.
     fn has_lost_majority(&self, meta: &Assignment) -> bool {
         self.adrift && self.lacks_majority(meta)
     }
@@ -349,9 +353,11 @@ impl Node {
         // majority.
         let file = self.mine().conf.known().and_then(|files| files.get(&meta.resource));
         let alone = elects && !meta.fenced && file.is_some_and(|file| file.adjusted && !file.majority);
+        // A box that has just started soon knows how it has voted.
+        let wins = if self.adrift { can_win } else { may_win };
         self.meta_quorum() == Some(false)
             || alone
-            || elects && meta.fenced && !may_win(&self.world(), meta, &self.me)
+            || elects && meta.fenced && !wins(&self.world(), meta, &self.me)
     }
 
     /// By order the cluster's store goes on here without what a majority would need, or without a good copy.

@@ -6,6 +6,7 @@ use crate::core::model::{
     fence,
     intent::Assignment,
     names::BoxName,
+    report::Report,
     vote::majority,
 };
 
@@ -101,8 +102,22 @@ pub fn have_parted(world: &World<'_>, a: &Assignment) -> bool {
 
 /// 8.4: most boxes are heard and have not voted for the other copy: asking them may come to something.
 pub fn may_win(world: &World<'_>, a: &Assignment, side: &BoxName) -> bool {
+    are_most_free(world, a, side, |_| true)
+}
+
+/// The same without boxes that do not know how they have voted: these vote only if the other copy lets them.
+pub fn can_win(world: &World<'_>, a: &Assignment, side: &BoxName) -> bool {
+    are_most_free(world, a, side, |report| !report.unsure.contains(&a.id))
+}
+
+fn are_most_free(
+    world: &World<'_>,
+    a: &Assignment,
+    side: &BoxName,
+    counts: impl Fn(&Report) -> bool,
+) -> bool {
     let members = &world.intent.members;
-    let heard = members.keys().filter_map(|name| world.current(name));
+    let heard = members.keys().filter_map(|name| world.current(name)).filter(|report| counts(report));
     let free = heard.filter(|report| report.votes.get(&a.id).is_none_or(|grant| &grant.side == side));
     free.count() >= majority(members.len())
 }
