@@ -507,7 +507,9 @@ fn finished_removals(world: &World<'_>) -> Txn {
         }
         removal.is_linked().then(|| Change::Put(Record::Removal(removal.clone().unlinked())))
     });
-    changes.chain(unlinked).collect()
+    // A leader took over a newer state, in which the box was removed.
+    let strangers = world.intent.removals.iter().filter(|(_, l)| !world.intent.members.contains_key(&l.on));
+    changes.chain(unlinked).chain(strangers.map(|(key, _)| Change::Delete(key.clone()))).collect()
 }
 
 /// What a box has of an earlier life of its leg, though no order to remove it is left: it was taken out of

@@ -84,6 +84,10 @@ impl Node {
                 drop(trouble.insert(lane.to_owned(), text));
             }
         }
+        // What is tried next hangs on which of the two failed last: see `release`.
+        if let Err((Step::Adjust { resource, .. } | Step::Demote { resource }, _)) = &result {
+            self.work.planned.resource_changed(resource);
+        }
         for step in steps {
             if let Step::CreateLv { lv, .. } | Step::RemoveLv { lv } = step
                 && let Some(a) = self.intent.assignments.get(&lv.id)

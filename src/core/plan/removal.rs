@@ -12,7 +12,7 @@ use crate::core::{
         intent::{Assignment, Leg, Removal},
         numbers::META_NAME,
         res_file,
-        step::{Only, Step},
+        step::{Only, Step, lane},
         vote::Verdict,
     },
     mutant,
@@ -36,6 +36,11 @@ pub(super) fn carry_out(
     let all_fresh = lvs.iter().all(|(_, lv)| lv.fresh);
     let up =
         resources.get(&removal.resource).filter(|r| r.devices.values().any(|d| d.minor == removal.minor));
+    // The cluster's own state began anew here before a leader saw this copy go: what is up is the new one.
+    let has_new = |(a, leg): (&Assignment, &Leg)| a.is_meta() && !here.lvs_of(&a.id, leg.life).is_empty();
+    if lvs.is_empty() && own.is_some_and(has_new) {
+        return Some(Next::Do(steps));
+    }
     if let Some((a, leg)) = own.filter(|(a, leg)| a.id == removal.id && leg.pool.is_none()) {
         // The box goes on without a copy. The kernel lets go of it by the file of its leg: see `keeps_copy`.
         let attached = up.is_some_and(|up| up.devices.values().any(|d| !d.is_diskless()));
@@ -275,7 +280,10 @@ pub(super) fn release(here: &Here<'_>, a: &Assignment, leg: &Leg, resource: &Res
         });
     }
     // It lost its copy, and reaches no other: it is of no use to who has it open, and may take its copy back
-    // only once it is no Primary any more.
-    let apart = a.fenced && device.disk == DiskState::Diskless && !linked;
+    // only once it is no Primary any more. Where nobody votes that is tried first: DRBD refuses it only if the
+    // Primary has begun a new generation without the disk.
+    let attach = format!("{}:", Step::Adjust { resource: name(), forget: Vec::new() });
+    let refused = here.report.trouble.get(&lane(&a.resource)).is_some_and(|why| why.starts_with(&attach));
+    let apart = (a.fenced || refused && !a.is_meta()) && device.disk == DiskState::Diskless && !linked;
     apart.then(|| vec![Step::Demote { resource: name() }])
 }
