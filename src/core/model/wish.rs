@@ -288,6 +288,9 @@ pub enum Wish {
     Snap(SnapWish),
 }
 
+/// From this [`level`](super::report::Report::level) on, boxes know ZFS.
+const ZFS_SINCE_LEVEL: u32 = 3;
+
 impl Wish {
     /// The lowest [`Report::level`](super::report::Report::level) of a box that knows it.
     pub fn level(&self) -> u32 {
@@ -296,7 +299,7 @@ impl Wish {
             return Peers::SINCE_LEVEL;
         }
         if matches!(self, Self::Snap(SnapWish::SetKind(_, PoolKind::Zfs))) {
-            return 3;
+            return ZFS_SINCE_LEVEL;
         }
         if matches!(self, Self::Snap(_)) || matches!(self, Self::ChangeGroup(_, c) if c.is_of_schedule()) {
             return 2;
