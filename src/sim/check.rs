@@ -82,6 +82,8 @@ pub struct Checker {
     pub wiped: BTreeSet<(VolumeId, BoxName)>,
     /// Copies that `only BOX` gave up.
     given_up: BTreeSet<(VolumeId, BoxId)>,
+    /// Copies that go to the trash as volumes of their own, and the ids of these.
+    dropped: BTreeMap<(VolumeId, BoxId), VolumeId>,
     /// What each leader decides from: with what is not durable yet.
     tips: BTreeMap<BoxId, Records>,
     /// All that were, in order.

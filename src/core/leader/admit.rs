@@ -10,6 +10,7 @@ mod disk;
 mod group;
 mod member;
 mod rename;
+mod restore;
 mod snapshot;
 mod volume;
 
@@ -57,12 +58,7 @@ fn decide(world: &World<'_>, me: &BoxName, request: &Request) -> Result<Txn, Ref
         Wish::MakeVolume(name) => volume::make(intent, name, request),
         Wish::RemoveVolume(name) => volume::remove(world, name, request.at_s),
         Wish::RenameVolume(name, to) => volume::rename(intent, name, to),
-        Wish::BringBack(label, name) => {
-            if intent.trash.get(label).is_some_and(|removed| &removed.volume.name != name) {
-                volume::check_other_name(name)?;
-            }
-            trash::bring_back(world, label, name)
-        }
+        Wish::BringBack(label, name) => restore::bring_back(world, label, name, request),
         Wish::Purge(label) => trash::purge(intent, label),
         Wish::ChangeVolume(name, change) => volume::change(world, me, name, change, request.at_s),
         Wish::Check(name, what) => copies::check(world, name, what, request),

@@ -1,4 +1,5 @@
-//! PURE: a copy that loses a split brain becomes a volume of its own in the trash.
+//! PURE: a copy that a volume goes on without, and that may have writes of its own, becomes a volume in the
+//! trash: it loses a split brain, or was never seen to go down before the volume was restored.
 //!
 //! From then on it is kept, restored and cleared away like any other there. Its box gives the LVs the new
 //! volume's name and tags in place of removing them: see [`Removal::becomes`].
@@ -10,7 +11,7 @@ use super::{
 use crate::core::{
     model::{
         drbd::DiskState,
-        intent::{Assignment, Change, Check, Checking, Place, Record, Removal, Removed, Txn, Volume},
+        intent::{Assignment, Change, Check, Checking, Intent, Place, Record, Removal, Removed, Txn, Volume},
         lv::lvs_size_for,
         names::{BoxName, VolumeId, VolumeName},
         wish::Request,
@@ -43,35 +44,67 @@ pub fn why_not_kept(copy: &Replica<'_>) -> Option<&'static str> {
 }
 
 /// To follow [`go_on_alone`] in its transaction: the other copies go to the trash, where they can.
-pub(super) fn keep(world: &World<'_>, a: &Assignment, stays: &BoxName, request: &Request) -> Txn {
+pub(super) fn keep(
+    world: &World<'_>,
+    volume: &Volume,
+    a: &Assignment,
+    stays: &BoxName,
+    request: &Request,
+) -> Txn {
+    let lose = Replica::copies(world, a).filter(|copy| copy.on != stays && why_not_kept(copy).is_none());
+    to_trash(world, volume, a, lose.map(|copy| removal(a, copy.on, copy.leg.clone())), request)
+}
+
+/// The orders to remove these copies of `a` become orders to put them into the trash.
+pub(super) fn to_trash(
+    world: &World<'_>,
+    volume: &Volume,
+    a: &Assignment,
+    orders: impl Iterator<Item = Removal>,
+    request: &Request,
+) -> Txn {
     let (mut intent, mut txn) = (world.intent.clone(), Txn::new());
-    for copy in Replica::copies(world, a).filter(|copy| copy.on != stays && why_not_kept(copy).is_none()) {
-        let Some(removed) = as_removed(&World { intent: &intent, ..*world }, &copy, request) else {
+    for order in orders {
+        let world = World { intent: &intent, ..*world };
+        let Some(removed) = as_removed(&world, volume, &a.with_copy_of(&order), &order, request) else {
             continue;
         };
         let becomes = Some(removed.volume.id.clone());
-        let order = Removal { becomes, ..removal(a, copy.on, copy.leg.clone()).unlinked() };
+        let order = Removal { becomes, keep: false, ..order.unlinked() };
         txn.extend([Record::Removal(order), Record::Trash(removed)].map(Change::Put));
         intent.apply(&txn);
     }
     txn
 }
 
+/// The copy of this order will not come to the trash after all.
+pub(super) fn forget(intent: &Intent, order: &Removal) -> Option<Change> {
+    let id = order.becomes.as_ref()?;
+    let removed = intent.trash.values().find(|removed| &removed.volume.id == id)?;
+    Some(Change::Delete(Record::Trash(removed.clone()).key()))
+}
+
 /// With a name, numbers and a secret of its own: restored, it never meets the volume that it came from.
-fn as_removed(world: &World<'_>, copy: &Replica<'_>, request: &Request) -> Option<Removed> {
-    let (old, node_id) = (world.intent.volume_of(copy.a)?, copy.leg.node_id);
+fn as_removed(
+    world: &World<'_>,
+    old: &Volume,
+    a: &Assignment,
+    copy: &Removal,
+    request: &Request,
+) -> Option<Removed> {
+    let node_id = copy.leg.node_id;
     let name = VolumeName::new(format!("{:.40}.dropped", old.name)).ok()?;
     let id = VolumeId::parse(&format!("{:.14}{node_id:02x}", request.id_digits()))?;
     let secret = format!("{:.46}{node_id:02x}", request.secret_digits());
     let volume = Volume {
-        size: Some(copy.a.size),
+        size: Some(a.size),
         more: old.more.clone(),
-        peers: copy.a.peers,
+        peers: a.peers,
         place: Place::Boxes([copy.on.clone()].into()),
         pool: copy.leg.pool.clone(),
         ..Volume::new(name, id, secret, old.group.clone())
     };
-    let (Assignment { legs, gone, lives, seed, block_bytes, .. }, _) = go_on_alone(copy.a, copy.on);
+    let (Assignment { legs, gone, lives, seed, block_bytes, .. }, _) = go_on_alone(a, &copy.on);
     // DRBD may call it Outdated when it comes up again.
     let check = Some(Check {
         what: Checking::Only(copy.on.clone()),
@@ -79,7 +112,7 @@ fn as_removed(world: &World<'_>, copy: &Replica<'_>, request: &Request) -> Optio
         at_s: request.at_s,
         differs_kib: None,
     });
-    let new = first_assignment(world, &volume, copy.a.size).ok()?;
+    let new = first_assignment(world, &volume, a.size).ok()?;
     let assignment = Assignment { born: true, legs, gone, lives, seed, block_bytes, check, ..new };
     let mut removed = Removed { volume, assignment, at_s: request.at_s, kept_s: 0 };
     while world.intent.trash.contains_key(&removed.label()) {

@@ -363,10 +363,7 @@ pub fn go_on_alone(a: &Assignment, on: &BoxName) -> (Assignment, Txn) {
 /// The same for the cluster's own state. A copy of this box that was to leave stays.
 pub fn lead_alone(intent: &Intent, meta: &Assignment, on: &BoxName) -> (Assignment, Txn) {
     let Some((key, order)) = leaving_copy(intent, meta, on) else { return go_on_alone(meta, on) };
-    let mut with_copy = meta.clone();
-    with_copy.gone.remove(&order.leg.node_id);
-    with_copy.legs.insert(on.clone(), order.leg.clone());
-    let (alone, mut txn) = go_on_alone(&with_copy, on);
+    let (alone, mut txn) = go_on_alone(&meta.with_copy_of(order), on);
     txn.push(Change::Delete(key.clone()));
     (alone, txn)
 }

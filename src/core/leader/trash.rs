@@ -2,7 +2,7 @@
 //!
 //! Their good copies stay on the disks, taken down. They go for good when their time is over, when the
 //! operator says so, or when their room is needed. What must not go in: whether a volume may be removed
-//! (`admit`).
+//! or restored (`admit`).
 
 use std::{cmp::Reverse, collections::BTreeMap};
 
@@ -11,7 +11,7 @@ use crate::core::{
     model::{
         drbd::{DiskState, DrbdVersion},
         intent::{Assignment, Change, Intent, Leg, Record, Removal, Removed, Txn, Volume},
-        names::{BoxName, PoolName, VolumeId, VolumeName},
+        names::{BoxName, PoolName, VolumeId},
         refusal::{Errno, Refusal, quote},
         report::Lv,
     },
@@ -63,52 +63,10 @@ fn is_surely_good(copy: &Replica<'_>) -> bool {
     good && !cut_off && (nine || only || have_met(&copy.world, copy.a))
 }
 
-fn find<'a>(intent: &'a Intent, label: &str) -> Result<&'a Removed, Refusal> {
+/// What is in the trash under this label.
+pub(super) fn find<'a>(intent: &'a Intent, label: &str) -> Result<&'a Removed, Refusal> {
     let missing = || Refusal::new(Errno::NotFound, format!("there is no {} in the trash", quote(label)));
     intent.trash.get(label).ok_or_else(missing)
-}
-
-/// Restores a removed volume under this name.
-pub fn bring_back(world: &World<'_>, label: &str, name: &VolumeName) -> Result<Txn, Refusal> {
-    let intent = world.intent;
-    let removed = find(intent, label)?;
-    if intent.volumes.contains_key(name) {
-        return Err(Refusal::new(Errno::Exists, format!("volume {name} exists: take another name")));
-    }
-    // DRBD may be on its way down, under who opens it. One without a node id waits only for a disk.
-    let mut orders = intent.removals_of(&removed.assignment.id).map(|(_, order)| order);
-    let goes = |order: &&Removal| world.alive.contains(&order.on) && order.leg.node_id != Removal::NO_NODE_ID;
-    if let Some(order) = orders.find(goes).or_else(|| intent.removal_into(&removed.assignment.id)) {
-        return Err(Refusal::new(
-            Errno::Busy,
-            format!("{label} is still being taken down on {}: try again in some seconds", order.on),
-        ));
-    }
-    // Who is away and has an old copy to remove must not hold up the others.
-    let still = |(key, order): (&String, &Removal)| match order.keep {
-        true => Change::Delete(key.clone()),
-        false => Change::Put(Record::Removal(order.clone().unlinked())),
-    };
-    let mut txn: Txn = intent.removals_of(&removed.assignment.id).map(still).collect();
-    let (mut volume, mut a) = (removed.volume.clone(), removed.assignment.clone());
-    volume.name = name.clone();
-    a.rename(name);
-    // Boxes have forgotten what they voted of it (8.4): that begins anew when the copies have met.
-    (a.asks, a.fenced) = (false, false);
-    // All copies were good, and those that can be seen do: others would be waited for, by DRBD or by who
-    // votes.
-    let (there, away): (Vec<_>, Vec<_>) =
-        removed.assignment.legs.iter().partition(|(on, leg)| is_there(world, removed, on, leg));
-    for (on, leg) in away.into_iter().filter(|_| !there.is_empty()) {
-        take_leg(&mut a, on);
-        let order = removal(&removed.assignment, on, leg.clone());
-        txn.push(Change::Delete(Record::Removal(Removal { keep: true, ..order.clone() }).key()));
-        txn.push(Change::Put(Record::Removal(order.unlinked())));
-    }
-    txn.push(Change::Delete(Record::Trash(removed.clone()).key()));
-    txn.push(Change::Put(Record::Volume(volume)));
-    txn.push(Change::Put(Record::Assignment(a)));
-    Ok(txn)
 }
 
 /// What is in the trash and has its only copy in that box's part of the pool, on a disk that is missing.
@@ -142,7 +100,7 @@ fn let_go(removed: &Removed, on: &BoxName) -> Txn {
 }
 
 /// The copy on that box can be seen.
-fn is_there(world: &World<'_>, removed: &Removed, on: &BoxName, leg: &Leg) -> bool {
+pub(super) fn is_there(world: &World<'_>, removed: &Removed, on: &BoxName, leg: &Leg) -> bool {
     let vg = leg.pool.as_ref().and_then(|pool| world.current(on)?.vgs.known()?.get(pool));
     vg.is_some_and(|vg| {
         let lv = vg.lvs.of_leg(&removed.assignment.id, leg.life);
@@ -176,9 +134,7 @@ fn keep_better(world: &World<'_>) -> Option<Txn> {
     let mut orders = world.intent.removals.iter();
     let (key, order, removed) =
         orders.find_map(|(key, order)| Some((key, order, world.trash_that_needs(order)?)))?;
-    let mut more = removed.clone();
-    more.assignment.gone.remove(&order.leg.node_id);
-    more.assignment.legs.insert(order.on.clone(), order.leg.clone());
+    let more = Removed { assignment: removed.assignment.with_copy_of(order), ..removed.clone() };
     let kept = Record::Removal(Removal { keep: true, ..order.clone() });
     Some(vec![Change::Delete(key.clone()), Change::Put(kept), Change::Put(Record::Trash(more))])
 }

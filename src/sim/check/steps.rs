@@ -341,6 +341,10 @@ impl World {
     pub(in crate::sim) fn note_written(&mut self, at: BoxId, id: VolumeId, content: Version) {
         let has_leg = |a: &Assignment| a.id == id && a.legs.contains_key(&self.boxes[at].name);
         let a = assignments(&self.check.durable).find(|a| has_leg(a));
+        if let Some(dropped) = self.check.dropped.get(&(id.clone(), at)).filter(|_| a.is_none()) {
+            self.check.written.insert(dropped.clone(), content);
+            return;
+        }
         if a.is_none() && self.check.given_up.contains(&(id.clone(), at)) {
             return;
         }
@@ -353,11 +357,36 @@ impl World {
         }
     }
 
+    /// A copy becomes a volume in the trash: what it has is looked for there, and what it alone has, only there.
+    fn note_dropped(&mut self, order: &Removal) {
+        let Some((to, at)) = order.becomes.clone().zip(self.find(order.on.as_str())) else { return };
+        if self.check.dropped.insert((order.id.clone(), at), to.clone()).as_ref() == Some(&to) {
+            return;
+        }
+        let (own, others): (Vec<_>, Vec<_>) = self.replicas(&order.id).partition(|(on, _)| *on == at);
+        let whole = |(_, lv): &(BoxId, &LogicalVolume)| {
+            self.kernels.replica(lv.backing).filter(|r| r.consistent && !lv.fresh).map(|r| r.content)
+        };
+        let written = self.check.written.get(&order.id).copied().unwrap_or_default();
+        let has_all = |content: Version| self.kernels.descends(content, written);
+        let Some(content) = own.iter().find_map(whole) else {
+            self.check.excused.insert(to);
+            return;
+        };
+        if has_all(content) && !others.iter().filter_map(whole).any(has_all) {
+            self.check.written.remove(&order.id);
+        }
+        self.check.written.insert(to, content);
+    }
+
     /// A volume is removed, or is to go on with what one box has: what only others had is not missed.
     pub(in crate::sim) fn check_given_up(&mut self, txn: &Txn) {
         for change in txn {
             if let Change::Delete(key) = change {
                 self.check.removed.extend(key.strip_prefix("assignment/").map(str::to_owned));
+            }
+            if let Change::Put(Record::Removal(order)) = change {
+                self.note_dropped(order);
             }
             let Change::Put(Record::Assignment(a)) = change else { continue };
             let Some(on) = a.goes_on_with() else { continue };

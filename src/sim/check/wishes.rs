@@ -256,6 +256,9 @@ fn explains(wish: &Wish, id: &str, change: &Change) -> bool {
         (Wish::Check(_, Checking::Only(on)), Change::Put(Record::Trash(r))) => {
             !r.assignment.legs.contains_key(on)
         }
+        (Wish::BringBack(_, name), Change::Put(Record::Trash(r))) => {
+            r.volume.name.as_str() == format!("{name}.dropped")
+        }
         // Who else was to have it Primary is gone for good.
         (Wish::Check(name, Checking::Only(on)), Change::Put(Record::Volume(v))) => {
             &v.name == name && v.primary.as_ref().is_none_or(|primary| primary == on)

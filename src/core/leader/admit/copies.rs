@@ -200,15 +200,22 @@ pub(super) fn check(
         return Ok(Txn::new());
     }
     // Whether a copy that was down is whole shows only when it is up. If it is not, another may be chosen.
-    let is_in_vain = |on: &&BoxName| {
-        let disk = a.and_then(|a| Replica::of(world, a, on)?.disk());
-        matches!(what, Checking::Only(_)) && disk == Some(DiskState::Inconsistent)
-    };
-    if let Some(on) = a.and_then(Assignment::goes_on_with).filter(|on| !is_in_vain(on)) {
-        return refuse(
-            Errno::Busy,
-            format!("{name} goes on with what {on} has, and that has begun: wait until check says none"),
-        );
+    if let Some((a, on)) = a.and_then(|a| Some((a, a.goes_on_with()?))) {
+        if Replica::of(world, a, on).and_then(|copy| copy.disk()) != Some(DiskState::Inconsistent) {
+            return refuse(
+                Errno::Busy,
+                format!("{name} goes on with what {on} has, and that has begun: wait until check says none"),
+            );
+        }
+        if !matches!(what, Checking::Only(_)) {
+            return refuse(
+                Errno::Invalid,
+                format!(
+                    "{name} was to go on with the copy on {on}, which is not whole: choose another with \
+                     echo only BOX > volumes/{name}/check"
+                ),
+            );
+        }
     }
     if *what == Checking::None {
         // When that was is kept: the group may have it done again and again.
@@ -284,7 +291,7 @@ fn go_on_with(
         return refuse(Errno::Invalid, format!("{name} has no data yet: there is nothing to go on with"));
     };
     let mut own = world.intent.removals_of(&a.id).filter(|(_, removal)| &removal.on == on);
-    let left_behind = own.find_map(|(key, removal)| Some((key, world.left_behind(a, removal)?)));
+    let left_behind = own.find_map(|(key, removal)| Some((key, removal, world.left_behind(a, removal)?)));
     if left_behind.is_none() {
         check_has_copy(a, on)?;
     }
@@ -340,7 +347,8 @@ fn go_on_with(
         }
     }
     let (mut alone, mut txn) = go_on_alone(a, on);
-    if let Some((key, leg)) = left_behind {
+    if let Some((key, removal, leg)) = left_behind {
+        txn.extend(dropped::forget(world.intent, removal));
         alone.gone.remove(&leg.node_id);
         alone.legs.insert(on.clone(), leg);
         alone.seed = Some(on.clone());
@@ -348,7 +356,7 @@ fn go_on_with(
     }
     txn.extend(waited_for.into_iter().map(|l| Change::Put(Record::Removal(l.clone().unlinked()))));
     if split {
-        txn.extend(dropped::keep(world, a, on, request));
+        txn.extend(dropped::keep(world, volume, a, on, request));
     }
     txn.push(Change::Put(Record::Assignment(Assignment { check, ..alone })));
     // 8.4: the role may have been given to the other side while this one went on.

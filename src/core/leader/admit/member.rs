@@ -233,7 +233,11 @@ pub(super) fn remove(
     check_legs(world, name)?;
     snapshot::check_none_only_on(intent, name)?;
     let kept = intent.trash.values().filter(|removed| removed.assignment.legs.contains_key(name));
-    let kept: Vec<_> = kept.map(|removed| (removed, trash::without(world, removed, name))).collect();
+    // What a box that is gone has yet to put into the trash goes with it.
+    let (never, kept): (Vec<_>, Vec<_>) =
+        kept.partition(|removed| !heard && intent.removal_into(&removed.volume.id).is_some());
+    let kept: Vec<_> =
+        kept.into_iter().map(|removed| (removed, trash::without(world, removed, name))).collect();
     if let Some((removed, _)) = kept.iter().find(|(_, without)| without.is_none()) {
         return refuse(
             Errno::Busy,
@@ -248,6 +252,7 @@ pub(super) fn remove(
     } else {
         take_out(intent, member, request)
     };
+    txn.extend(never.into_iter().map(|removed| Change::Delete(Record::Trash(removed.clone()).key())));
     let kept = kept.into_iter().filter_map(|(_, without)| without).flatten();
     txn.extend(kept.filter(|change| heard || matches!(change, Change::Put(Record::Trash(_)))));
     if heard && let Some(cluster) = intent.cluster.as_ref().filter(|c| c.preferred.as_ref() == Some(name)) {

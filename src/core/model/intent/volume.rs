@@ -304,6 +304,14 @@ pub(super) fn secret<'de, D: Deserializer<'de>>(from: D) -> Result<String, D::Er
 }
 
 impl Assignment {
+    /// The same with the leg that this order is to remove.
+    pub fn with_copy_of(&self, order: &Removal) -> Self {
+        let mut with = self.clone();
+        with.gone.remove(&order.leg.node_id);
+        with.legs.insert(order.on.clone(), order.leg.clone());
+        with
+    }
+
     /// The meta resource: other options, other rules.
     pub fn is_meta(&self) -> bool {
         self.id.as_str() == VolumeId::META

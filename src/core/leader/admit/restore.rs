@@ -1,0 +1,75 @@
+//! A volume comes back from the trash.
+
+use super::{refuse, volume::check_other_name};
+use crate::core::{
+    leader::{
+        dropped,
+        replicas::{removal, take_leg},
+        trash::{find, is_there},
+    },
+    model::{
+        intent::{Change, Record, Removal, Txn},
+        names::VolumeName,
+        refusal::{Errno, Refusal},
+        wish::Request,
+    },
+    world::World,
+};
+
+/// Restores a removed volume under this name.
+pub(super) fn bring_back(
+    world: &World<'_>,
+    label: &str,
+    name: &VolumeName,
+    request: &Request,
+) -> Result<Txn, Refusal> {
+    let intent = world.intent;
+    let removed = find(intent, label)?;
+    if &removed.volume.name != name {
+        check_other_name(name)?;
+    }
+    if intent.volumes.contains_key(name) {
+        return refuse(Errno::Exists, format!("volume {name} exists: take another name"));
+    }
+    // DRBD may be on its way down, under who opens it. One without a node id waits only for a disk.
+    let mut orders = intent.removals_of(&removed.assignment.id).map(|(_, order)| order);
+    let goes = |order: &&Removal| world.alive.contains(&order.on) && order.leg.node_id != Removal::NO_NODE_ID;
+    if let Some(order) = orders.find(goes).or_else(|| intent.removal_into(&removed.assignment.id)) {
+        let on = &order.on;
+        let next = if world.alive.contains(on) {
+            "try again in some seconds".to_owned()
+        } else {
+            format!("bring {on} back first")
+        };
+        return refuse(Errno::Busy, format!("{label} is still being taken down on {on}: {next}"));
+    }
+    // Who is away and has an old copy to remove must not hold up the others.
+    let still = |(key, order): (&String, &Removal)| match order.keep {
+        true => Change::Delete(key.clone()),
+        false => Change::Put(Record::Removal(order.clone().unlinked())),
+    };
+    let mut txn: Txn = intent.removals_of(&removed.assignment.id).map(still).collect();
+    let (mut volume, mut a) = (removed.volume.clone(), removed.assignment.clone());
+    volume.name = name.clone();
+    a.rename(name);
+    // Boxes have forgotten what they voted of it (8.4): that begins anew when the copies have met.
+    (a.asks, a.fenced) = (false, false);
+    // All copies were good, and those that can be seen do: others would be waited for, by DRBD or by who
+    // votes.
+    let (there, away): (Vec<_>, Vec<_>) =
+        removed.assignment.legs.iter().partition(|(on, leg)| is_there(world, removed, on, leg));
+    for (on, leg) in away.into_iter().filter(|_| !there.is_empty()) {
+        take_leg(&mut a, on);
+        let order = removal(&removed.assignment, on, leg.clone());
+        txn.push(Change::Delete(Record::Removal(Removal { keep: true, ..order.clone() }).key()));
+        txn.push(Change::Put(Record::Removal(order.unlinked())));
+    }
+    // A kernel that nobody saw take its copy down may have been written since, or is now.
+    let orders = intent.removals_of(&a.id).map(|(_, order)| order.clone());
+    let unseen = orders.filter(|order| order.is_linked() && !a.legs.contains_key(&order.on));
+    txn.extend(dropped::to_trash(world, &volume, &a, unseen, request));
+    txn.push(Change::Delete(Record::Trash(removed.clone()).key()));
+    txn.push(Change::Put(Record::Volume(volume)));
+    txn.push(Change::Put(Record::Assignment(a)));
+    Ok(txn)
+}
