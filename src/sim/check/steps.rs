@@ -12,7 +12,7 @@ use crate::{
             place::{are_near, fits_zone},
         },
         model::{
-            drbd::DiskState,
+            drbd::{DiskState, Role},
             intent::{Assignment, Change, Duty, Intent, Record, Removal, Stamp, Txn, Volume},
             names::{BoxName, VolumeId},
             numbers::META_NAME,
@@ -283,11 +283,24 @@ impl World {
         let syncs = matches!(step, Step::Resize { .. } | Step::InvalidateRemote { .. })
             || relinks
             || diskless && matches!(step, Step::Adjust { .. });
-        if !syncs && !frozen && now.reached < before.reached && now.kept < wanted {
+        let lost = before.reached.saturating_sub(now.reached);
+        if !syncs && !frozen && lost > 0 && now.kept < wanted && lost > self.behind_a_cut(at, id, step) {
             let text =
                 format!("{name}: {step}: {} good copies in use became {}", before.reached, now.reached);
             self.check.fail(7, text);
         }
+    }
+
+    /// How many copies on other boxes are being synced, and are cut off from a Primary. They missed a generation
+    /// before their link timed out, whatever step began that.
+    fn behind_a_cut(&self, by: BoxId, id: &VolumeId, step: &Step) -> usize {
+        let look = |at: BoxId| self.kernels.look(at, resource_of(step)?);
+        let is_primary = |at: &BoxId| look(*at).is_some_and(|found| found.role == Role::Primary);
+        let is_cut = |at: &BoxId| {
+            (0..self.boxes.len()).filter(is_primary).any(|p| p != *at && !self.net.whole(p, *at))
+        };
+        let syncs = |at: &BoxId| look(*at).and_then(|found| found.disk()) == Some(DiskState::Inconsistent);
+        self.replicas(id).map(|(at, _)| at).filter(|at| *at != by && syncs(at) && is_cut(at)).count()
     }
 
     fn check_seed(&mut self, name: &BoxName, step: &Step, how: SeedHow) {

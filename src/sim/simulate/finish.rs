@@ -181,14 +181,14 @@ fn take_over(world: &mut World) {
     }
 }
 
-/// A copy of the cluster's own state has lost its disk, or (8.4) a box its votes, or the state has forked; and
-/// `health` asks for an order.
+/// A copy of the cluster's own state has lost its disk, or (8.4) a box its votes, or the state has forked, or its
+/// copies have split; and `health` asks for an order.
 fn end_tie(world: &mut World) {
     let Some(meta) = assignments(&world.check.durable).find(|a| a.is_meta()) else { return };
     let has_copy = |on: &BoxName| world.replicas(&meta.id).any(|(at, _)| world.boxes[at].name == *on);
     let has_votes = |machine: &Machine| machine.mind.is_none() || knows_votes(machine, &meta.id);
     let is_whole = meta.replicas().all(has_copy) && (!meta.fenced || world.boxes.iter().all(has_votes));
-    if is_whole && !world.check.forked {
+    if is_whole && !world.check.forked && !split(world).any(|name| name == META_NAME) {
         return;
     }
     let asks = |at: &BoxId| {
