@@ -1,6 +1,7 @@
 #!/bin/bash
 # A volume gets another name while it is written. It is removed, another one has its name, and it is had back with all that was written.
-# deadline: 600
+# Then again while one of its boxes runs without its daemon.
+# deadline: 900
 . "$(dirname "$0")/_lib.sh"
 need_cluster 3
 
@@ -33,5 +34,24 @@ mount_on 2 db
 has_numbers 2 db "$count"
 unmount 2 db
 remove_volume 1 main
+
+say "removed and had back while box2 runs without its daemon: its copy is kept, with what is written there"
+must box 2 "systemctl stop holdfast"
+until_box 1 60 "grep -q 'box2: away' /cluster/health && ! grep -qx none /cluster/leader"
+until_box 1 60 "rmdir $V/db"
+until_box 1 60 "mv /cluster/trash/db@* $V/db"
+must_fail box 1 "mv /cluster/trash/db.dropped@* $V/old"
+# 8.4 makes nothing Primary without the daemon's votes. 9 does if it still has its quorum.
+late=$(box 2 "mount /dev/holdfast/db /mnt/db 2>/dev/null && echo late | tee /mnt/db/late && umount /mnt/db || true")
+say "written to the old device: ${late:-nothing}"
+must box 2 "systemctl start holdfast"
+must box 1 "holdfast wait db --synced --timeout 600"
+until_box 1 120 "mv /cluster/trash/db.dropped@* $V/old"
+must box 2 "holdfast wait old --timeout 120"
+mount_on 2 old
+has_numbers 2 old "$count"
+expect_eq "what was written late" "$(box 2 'cat /mnt/old/late 2>/dev/null || true')" "$late"
+unmount 2 old
+remove_volume 2 old
 remove_volume 2 db
 for number in 1 2; do must box $number "lvs --noheadings -o lv_name >/run/lvs && ! grep -E 'db|main[.]' /run/lvs"; done
