@@ -270,7 +270,13 @@ fn removal(random: &mut Random) -> Removal {
 fn removed(random: &mut Random) -> Removed {
     let (volume, assignment) = (volume(random), assignment(random));
     // Dates end with the year 9999, which is later than any clock says.
-    Removed { volume, assignment, at_s: random.next() >> 30, kept_s: random.next() >> random.below(64) }
+    Removed {
+        volume,
+        assignment,
+        at_s: random.next() >> 30,
+        kept_s: random.next() >> random.below(64),
+        unseen: false,
+    }
 }
 
 fn kind(random: &mut Random) -> PoolKind {

@@ -52,15 +52,17 @@ pub(super) fn keep(
     request: &Request,
 ) -> Txn {
     let lose = Replica::copies(world, a).filter(|copy| copy.on != stays && why_not_kept(copy).is_none());
-    to_trash(world, volume, a, lose.map(|copy| removal(a, copy.on, copy.leg.clone())), request)
+    to_trash(world, volume, a, lose.map(|copy| removal(a, copy.on, copy.leg.clone())), false, request)
 }
 
-/// The orders to remove these copies of `a` become orders to put them into the trash.
+/// The orders to remove these copies of `a` become orders to put them into the trash. `unseen`: see
+/// [`Removed::unseen`].
 pub(super) fn to_trash(
     world: &World<'_>,
     volume: &Volume,
     a: &Assignment,
     orders: impl Iterator<Item = Removal>,
+    unseen: bool,
     request: &Request,
 ) -> Txn {
     let (mut intent, mut txn) = (world.intent.clone(), Txn::new());
@@ -71,7 +73,7 @@ pub(super) fn to_trash(
         };
         let becomes = Some(removed.volume.id.clone());
         let order = Removal { becomes, keep: false, ..order.unlinked() };
-        txn.extend([Record::Removal(order), Record::Trash(removed)].map(Change::Put));
+        txn.extend([Record::Removal(order), Record::Trash(Removed { unseen, ..removed })].map(Change::Put));
         intent.apply(&txn);
     }
     txn
@@ -114,7 +116,7 @@ fn as_removed(
     });
     let new = first_assignment(world, &volume, a.size).ok()?;
     let assignment = Assignment { born: true, legs, gone, lives, seed, block_bytes, check, ..new };
-    let mut removed = Removed { volume, assignment, at_s: request.at_s, kept_s: 0 };
+    let mut removed = Removed { volume, assignment, at_s: request.at_s, kept_s: 0, unseen: false };
     while world.intent.trash.contains_key(&removed.label()) {
         removed.at_s += 1;
     }

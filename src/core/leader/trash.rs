@@ -45,7 +45,7 @@ pub fn put_away(world: &World<'_>, volume: &Volume, a: &Assignment, at_s: u64) -
         ));
     }
     let volume = Volume { primary: None, back: None, ..volume.clone() };
-    let mut removed = Removed { volume, assignment: kept, at_s, kept_s: 0 };
+    let mut removed = Removed { volume, assignment: kept, at_s, kept_s: 0, unseen: false };
     while world.intent.trash.contains_key(&removed.label()) {
         removed.at_s += 1;
     }
@@ -118,7 +118,7 @@ pub fn without(world: &World<'_>, removed: &Removed, on: &BoxName) -> Option<Txn
     stays.then_some(txn)
 }
 
-/// What is in the trash has been there for so much longer.
+/// What is in the trash has been there for so much longer; not what its box has yet to put there.
 pub fn grow_older(intent: &Intent, by_s: u64) -> Txn {
     let keep_s = intent.cluster.as_ref().map_or(u64::MAX, |cluster| cluster.trash_keep_s);
     let older = |removed: &Removed| {
@@ -126,7 +126,8 @@ pub fn grow_older(intent: &Intent, by_s: u64) -> Txn {
         let stays = || vec![Change::Put(Record::Trash(Removed { kept_s, ..removed.clone() }))];
         if kept_s >= keep_s { clear(removed) } else { stays() }
     };
-    intent.trash.values().flat_map(older).collect()
+    let has_come = |removed: &&Removed| intent.removal_into(&removed.volume.id).is_none();
+    intent.trash.values().filter(has_come).flat_map(older).collect()
 }
 
 /// A copy that was to be removed turns out to be the good one: it is kept, too.
@@ -139,11 +140,24 @@ fn keep_better(world: &World<'_>) -> Option<Txn> {
     Some(vec![Change::Delete(key.clone()), Change::Put(kept), Change::Put(Record::Trash(more))])
 }
 
+/// A box was to put a copy into the trash, and had none.
+fn forget_empty(world: &World<'_>) -> Option<Txn> {
+    let is_empty = |removed: &&Removed| {
+        let mut copies = Replica::copies(world, &removed.assignment);
+        let is_gone = |copy: Replica<'_>| {
+            let sure = |(report, pool)| !world.misses_disk(copy.on, report, pool);
+            copy.has_no_lv() && copy.report().zip(copy.leg.pool.as_ref()).is_some_and(sure)
+        };
+        removed.unseen && world.intent.removal_into(&removed.volume.id).is_none() && copies.all(is_gone)
+    };
+    world.intent.trash.values().find(is_empty).map(clear)
+}
+
 /// What the trash is in the way of: a disk that is gone is not waited for because of it; and where copies
 /// that are to be made or to grow lack room, or a disk is to be emptied, the oldest that lies there goes, if
 /// that helps.
 pub fn tidy(world: &World<'_>) -> Txn {
-    if let Some(txn) = keep_better(world) {
+    if let Some(txn) = keep_better(world).or_else(|| forget_empty(world)) {
         return txn;
     }
     let intent = world.intent;
@@ -175,7 +189,7 @@ pub fn tidy(world: &World<'_>) -> Txn {
                 soon < needed && needed <= there || on_disk.is_some_and(|lvs| lvs.contains(&lv.name))
             };
             let in_the_way = kept().filter(|(lv, _)| is_in_the_way(lv)).map(|(_, removed)| removed);
-            if let Some(oldest) = in_the_way.max_by_key(|removed| (removed.kept_s, Reverse(removed.at_s))) {
+            if let Some(oldest) = in_the_way.max_by_key(|r| (r.unseen, r.kept_s, Reverse(r.at_s))) {
                 return clear(oldest);
             }
         }

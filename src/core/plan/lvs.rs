@@ -32,7 +32,13 @@ pub(super) fn remove_lvs(mut lvs: Vec<(&PoolName, &Lv)>) -> Vec<Step> {
 /// The LVs of a leg that goes are removed, or given to a volume in the trash.
 pub(super) fn dispose(here: &Here<'_>, removal: &Removal, lvs: Vec<(&PoolName, &Lv)>) -> Vec<Step> {
     let mut trash = here.world.intent.trash.values().map(|removed| &removed.assignment);
-    let Some(to) = removal.becomes.as_ref().and_then(|id| trash.find(|a| &a.id == id)) else {
+    // What is left of it would keep its volume group from going on without the disk.
+    let is_lost = |(pool, lv): &(&PoolName, &Lv)| {
+        let vg = here.report.vgs.known().and_then(|vgs| vgs.get(*pool));
+        here.lost.is_given_up(pool) && vg.is_some_and(|vg| vg.partial.contains(&lv.name))
+    };
+    let becomes = removal.becomes.as_ref().filter(|_| !lvs.iter().any(is_lost));
+    let Some(to) = becomes.and_then(|id| trash.find(|a| &a.id == id)) else {
         return remove_lvs(lvs);
     };
     let relabel = |(pool, lv): (&PoolName, &Lv)| {

@@ -234,8 +234,8 @@ pub(super) fn remove(
     snapshot::check_none_only_on(intent, name)?;
     let kept = intent.trash.values().filter(|removed| removed.assignment.legs.contains_key(name));
     // What a box that is gone has yet to put into the trash goes with it.
-    let (never, kept): (Vec<_>, Vec<_>) =
-        kept.partition(|removed| !heard && intent.removal_into(&removed.volume.id).is_some());
+    let (never, kept): (Vec<_>, Vec<_>) = kept
+        .partition(|removed| removed.unseen && !heard && intent.removal_into(&removed.volume.id).is_some());
     let kept: Vec<_> =
         kept.into_iter().map(|removed| (removed, trash::without(world, removed, name))).collect();
     if let Some((removed, _)) = kept.iter().find(|(_, without)| without.is_none()) {

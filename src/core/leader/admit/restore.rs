@@ -67,7 +67,7 @@ pub(super) fn bring_back(
     // A kernel that nobody saw take its copy down may have been written since, or is now.
     let orders = intent.removals_of(&a.id).map(|(_, order)| order.clone());
     let unseen = orders.filter(|order| order.is_linked() && !a.legs.contains_key(&order.on));
-    txn.extend(dropped::to_trash(world, &volume, &a, unseen, request));
+    txn.extend(dropped::to_trash(world, &volume, &a, unseen, true, request));
     txn.push(Change::Delete(Record::Trash(removed.clone()).key()));
     txn.push(Change::Put(Record::Volume(volume)));
     txn.push(Change::Put(Record::Assignment(a)));
