@@ -198,8 +198,9 @@ impl Node {
 
     /// Newer than all of these, in an epoch that no leadership had: not only larger, since this box need not
     /// know of all that there were. Two that begin with the same old store do not begin in the same second.
+    /// The clock may be behind, so the epochs that linked boxes know count, too.
     fn next_epoch(&self, stamps: [Stamp; 2]) -> Stamp {
-        let epoch = stamps.iter().map(|s| s.epoch).max().unwrap_or(0);
+        let epoch = stamps.iter().chain(self.links.known.values()).map(|s| s.epoch).max().unwrap_or(0);
         let revision = stamps.iter().map(|s| s.revision).max().unwrap_or(0);
         let next = epoch.saturating_add(1).max(self.now_s);
         Stamp {
