@@ -60,7 +60,16 @@ fn is_surely_good(copy: &Replica<'_>) -> bool {
     let good = copy.is_up_to_date() || !nine && only && copy.disk() == Some(DiskState::Consistent);
     let mut devices = copy.resource().into_iter().flat_map(|resource| resource.devices.values());
     let cut_off = devices.any(|device| device.quorum == Some(false));
-    good && !cut_off && (nine || only || have_met(&copy.world, copy.a))
+    good && !cut_off && !may_be_old(copy) && (nine || only || have_met(&copy.world, copy.a))
+}
+
+/// Whatever DRBD calls it: another copy went on without it, or may have.
+fn may_be_old(copy: &Replica<'_>) -> bool {
+    let all = copy.world.intent.with_leaving(copy.a);
+    let went_on =
+        |other: &Replica<'_>| copy.went_on().is_some_and(|it| it.copies.contains(&other.leg.node_id));
+    let mut others = Replica::copies(&copy.world, &all).filter(|other| other.on != copy.on);
+    others.any(|other| went_on(&other) || other.went_away_ahead())
 }
 
 /// What is in the trash under this label.
