@@ -20,6 +20,7 @@ use crate::core::{
         drbd::{Device, DiskState, Peer, Resource, Role},
         hex,
         intent::{Assignment, Leg, Removal},
+        names::BoxName,
         res_file::{self, ConfFile},
         step::{Only, Step},
     },
@@ -30,7 +31,7 @@ use crate::core::{
 type Rule = fn(&Own<'_>) -> Option<Next>;
 
 /// The first that answers wins, also where it says to wait.
-const RULES: [(&str, Rule); 22] = [
+const RULES: [(&str, Rule); 23] = [
     ("what DRBD 8.4 has frozen is decided on", thaw),
     ("a box without its disk gives no vote to a copy that was away", withhold_vote),
     ("a copy that was away takes no such vote where no daemon decides that", refuse_vote),
@@ -50,6 +51,7 @@ const RULES: [(&str, Rule); 22] = [
     ("what runs is changed only by a leader's word", keep_old_file),
     ("a copy whose disk was away meets one that went on first", meet_newer),
     ("a copy that may be old gives a new one no vote", keep_voters),
+    ("the cluster's own state asks for a majority first where it is led", follow_leader),
     ("links stay until an old part elsewhere is down", keep_links),
     ("a box that is to vote only lets go of a copy that was given up", drop_given_up_copy),
     ("LVs, .res file and kernel are brought up to what is wanted", bring_up),
@@ -101,6 +103,9 @@ fn change(own: &Own<'_>) -> Option<Next> {
 
 /// See `doubts`. `adjust` gives the quorum back, so it is put off unless more is to be done.
 fn refuse_vote(own: &Own<'_>) -> Option<Next> {
+    if let Some(on) = lost_unheard(own) {
+        return Some(Next::Wait(WaitsFor::Newest(on.clone())));
+    }
     let voter = own.here.lost.doubts.voter(&own.here.world, own.here.me, &own.a.resource)?;
     let (resource, device) = own.own_running()?;
     if resource.has_quorum_by_lost_disk() {
@@ -108,6 +113,18 @@ fn refuse_vote(own: &Own<'_>) -> Option<Next> {
     }
     let is_as_wanted = device.disk == DiskState::UpToDate && !is_stale(own) && !differs(own);
     is_as_wanted.then(|| Next::Wait(WaitsFor::Newest(voter.clone())))
+}
+
+/// DRBD 9: the disk here is back, no good copy is linked, and this box's kernel has lost its disk, too, with no
+/// daemon to say which went last. Attached, the copy here could be written at once.
+fn lost_unheard<'a>(own: &Own<'a>) -> Option<&'a BoxName> {
+    let Own { here, a, drbd, .. } = *own;
+    let (resource, _) =
+        own.own_running().filter(|_| drbd.is_9() && a.born && !a.is_meta() && is_detached(own))?;
+    let has_lost =
+        |copy: &Replica<'_>| resource.peers.get(&copy.leg.node_id).is_some_and(Peer::has_lost_disk);
+    let lost = Replica::copies(&here.world, a).find(|copy| !copy.is_heard() && has_lost(copy))?;
+    (!resource.peers.values().any(Peer::has_good_copy)).then_some(lost.on)
 }
 
 /// Whatever became of the disk or the file: nothing stays frozen because of that.
@@ -221,6 +238,19 @@ fn keep_voters(own: &Own<'_>) -> Option<Next> {
     };
     let is_unsure = device.disk == DiskState::UpToDate && device.quorum == Some(false);
     is_unsure.then(|| Next::Wait(WaitsFor::InStep(other.on.clone())))
+}
+
+/// DRBD 9, as the third box comes: this one and the third would elect a leader beside the old one, whose
+/// kernel asks nobody yet.
+fn follow_leader(own: &Own<'_>) -> Option<Next> {
+    let Own { here, a, drbd, .. } = *own;
+    let due = a.is_meta() && drbd.is_9() && a.elects(&here.world.intent.members, Some(drbd));
+    own.file
+        .filter(|file| due && !file.majority && file.has_disk(own.leg.node_id) && own.resource.is_some())?;
+    let leader = here.report.leader.as_ref().filter(|name| *name != here.me)?;
+    let file = here.world.current(leader).and_then(|report| report.conf.known()?.get(&a.resource));
+    (!file.is_some_and(|file| file.majority && file.adjusted))
+        .then(|| Next::Wait(WaitsFor::InStep(leader.clone())))
 }
 
 /// It may be Primary there.
