@@ -314,7 +314,8 @@ impl World {
 
     /// A disk is blank all of a sudden: what had its last good copy there is lost, and nobody's fault.
     pub(super) fn excuse(&mut self, at: BoxId) {
-        let (all, on) = (assignments(&self.check.durable), &self.boxes[at].name);
+        let (all, on) =
+            (assignments(&self.check.durable).chain(kept(&self.check.durable)), &self.boxes[at].name);
         let gone =
             all.filter(|a| a.legs.contains_key(on) && !self.replicas(&a.id).any(|(holder, _)| holder == at));
         let gone: Vec<_> = gone.map(|a| (a.id.clone(), on.clone())).collect();

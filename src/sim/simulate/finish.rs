@@ -375,6 +375,10 @@ fn nothing_is_left(world: &mut World) {
         let a = assignments(durable).find(|a| a.id == removal.id);
         // An old copy stays for as long as one that is wanted has no disk.
         let is_spare = a.is_some_and(|a| a.legs.iter().any(|(on, leg)| is_away(on, leg)));
+        // The side of a fork that lost had removed the box, which then left: it has to be removed again.
+        if world.check.forked && world.find(removal.on.as_str()).is_some_and(|at| world.is_stranger(at)) {
+            continue;
+        }
         if removal.is_linked() && a.is_some() || !is_away(&removal.on, &removal.leg) && !is_spare {
             wrong.push(format!("{key} is still there"));
         }
