@@ -1,6 +1,6 @@
 # Two commands do everything on a fresh Debian 12 or newer, as root:
 #   make demo    boots three virtual boxes and walks through the main job
-#   make test    checks, the program's tests, and the most telling ones in virtual boxes: 20 minutes
+#   make test    checks, the program's tests, and the most telling ones in virtual boxes: 40 to 50 minutes
 # The others are their parts, and what takes longer.
 
 SHELL := /bin/bash
