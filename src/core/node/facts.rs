@@ -268,7 +268,15 @@ impl Node {
         let is_empty = |r: &Resource| {
             r.disk() == Some(DiskState::Inconsistent) && !r.peers.values().any(Peer::has_good_copy)
         };
-        if old.is_some_and(is_empty) {
+        // So do all when a copy comes back that has missed a growth.
+        let is_back = |(old, new): (&Resource, &Resource)| {
+            let peer_is_back = |(id, peer): (&u8, &Peer)| {
+                peer.has_lost_disk() && new.peers.get(id).is_some_and(|peer| !peer.has_lost_disk())
+            };
+            old.disk() == Some(DiskState::Diskless) && new.disk() != old.disk()
+                || old.peers.iter().any(peer_is_back)
+        };
+        if old.is_some_and(is_empty) || old.zip(resource.as_ref()).is_some_and(is_back) {
             self.looks.counters.retain(|minor, _| !before.contains(minor));
             self.looks.count_after = self.newest_look;
         }
