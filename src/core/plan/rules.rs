@@ -22,7 +22,7 @@ use crate::core::{
         intent::{Assignment, Leg, Removal},
         names::BoxName,
         res_file::{self, ConfFile},
-        step::{Only, Step},
+        step::{Only, Step, lane},
     },
     world::replica::Replica,
 };
@@ -51,7 +51,7 @@ const RULES: [(&str, Rule); 23] = [
     ("what runs is changed only by a leader's word", keep_old_file),
     ("a copy whose disk was away meets one that went on first", meet_newer),
     ("a copy that may be old gives a new one no vote", keep_voters),
-    ("the cluster's own state asks for a majority first where it is led", follow_leader),
+    ("the cluster's own state asks for no majority while its leader cannot", follow_leader),
     ("links stay until an old part elsewhere is down", keep_links),
     ("a box that is to vote only lets go of a copy that was given up", drop_given_up_copy),
     ("LVs, .res file and kernel are brought up to what is wanted", bring_up),
@@ -241,16 +241,22 @@ fn keep_voters(own: &Own<'_>) -> Option<Next> {
 }
 
 /// DRBD 9, as the third box comes: this one and the third would elect a leader beside the old one, whose
-/// kernel asks nobody yet.
+/// kernel asks nobody yet. Unless that box is held up, it is told long before any election.
 fn follow_leader(own: &Own<'_>) -> Option<Next> {
     let Own { here, a, drbd, .. } = *own;
     let due = a.is_meta() && drbd.is_9() && a.elects(&here.world.intent.members, Some(drbd));
     own.file
         .filter(|file| due && !file.majority && file.has_disk(own.leg.node_id) && own.resource.is_some())?;
     let leader = here.report.leader.as_ref().filter(|name| *name != here.me)?;
-    let file = here.world.current(leader).and_then(|report| report.conf.known()?.get(&a.resource));
-    (!file.is_some_and(|file| file.majority && file.adjusted))
-        .then(|| Next::Wait(WaitsFor::InStep(leader.clone())))
+    let there = here.world.current(leader)?;
+    let is_held_up = there.vgs.known().is_none()
+        || there.drbd.known().is_none()
+        || there.trouble.contains_key(&lane(&a.resource));
+    let asks = there
+        .conf
+        .known()
+        .map(|files| files.get(&a.resource).is_some_and(|file| file.majority && file.adjusted));
+    asks.is_none_or(|asks| !asks && is_held_up).then(|| Next::Wait(WaitsFor::InStep(leader.clone())))
 }
 
 /// It may be Primary there.
