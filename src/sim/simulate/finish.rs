@@ -357,7 +357,10 @@ fn clients_are_there(world: &mut World) {
         let mut built = assignments(&world.check.durable).filter(|a| a.born && a.id == v.id);
         built.any(|a| !v.clients.iter().all(|on| a.legs.contains_key(on)))
     };
-    let lacking = volumes.filter(lacks).map(|v| format!("a client of {} has no part of it", v.name));
+    // One that was restored after its group was removed is left as it is: `health` asks for another group.
+    let has_group = |v: &&Volume| world.check.durable.contains_key(&format!("group/{}", v.group));
+    let lacking =
+        volumes.filter(has_group).filter(lacks).map(|v| format!("a client of {} has no part of it", v.name));
     lacking.collect::<Vec<_>>().into_iter().for_each(|text| world.check.fail(11, text));
 }
 
