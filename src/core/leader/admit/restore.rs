@@ -51,6 +51,7 @@ pub(super) fn bring_back(
     let mut txn: Txn = intent.removals_of(&removed.assignment.id).map(still).collect();
     let (mut volume, mut a) = (removed.volume.clone(), removed.assignment.clone());
     volume.name = name.clone();
+    volume.clients.retain(|on| intent.members.get(on).is_some_and(|member| !member.leaving));
     a.rename(name);
     // Boxes have forgotten what they voted of it (8.4): that begins anew when the copies have met.
     (a.asks, a.fenced) = (false, false);
