@@ -35,23 +35,27 @@ has_numbers 2 db "$count"
 unmount 2 db
 remove_volume 1 main
 
-say "removed and had back while box2 runs without its daemon: its copy is kept, with what is written there"
-must box 2 "systemctl stop holdfast"
-until_box 1 60 "grep -q 'box2: away' /cluster/health && ! grep -qx none /cluster/leader"
-until_box 1 60 "rmdir $V/db"
-until_box 1 60 "mv /cluster/trash/db@* $V/db"
-must_fail box 1 "mv /cluster/trash/db.dropped@* $V/old"
-# 8.4 makes nothing Primary without the daemon's votes. 9 does if it still has its quorum.
-late=$(box 2 "mount /dev/holdfast/db /mnt/db 2>/dev/null && echo late | tee /mnt/db/late && umount /mnt/db || true")
-say "written to the old device: ${late:-nothing}"
-must box 2 "systemctl start holdfast"
-must box 1 "holdfast wait db --synced --timeout 600"
-until_box 1 120 "mv /cluster/trash/db.dropped@* $V/old"
-must box 2 "holdfast wait old --timeout 120"
-mount_on 2 old
-has_numbers 2 old "$count"
-expect_eq "what was written late" "$(box 2 'cat /mnt/old/late 2>/dev/null || true')" "$late"
-unmount 2 old
-remove_volume 2 old
+if [ "$GENERATION" = 9 ]; then
+    say "removed and had back while box2 runs without its daemon: its copy is kept, with what is written there"
+    must box 2 "systemctl stop holdfast"
+    until_box 1 60 "grep -q 'box2: away' /cluster/health && grep -q ^box /cluster/leader"
+    until_box 1 60 "rmdir $V/db"
+    until_box 1 60 "mv /cluster/trash/db@* $V/db"
+    must_fail box 1 "mv /cluster/trash/db.dropped@* $V/old"
+    # That works only if the kernel there still has its quorum.
+    late=$(box 2 "mount /dev/holdfast/db /mnt/db 2>/dev/null && echo late | tee /mnt/db/late && umount /mnt/db || true")
+    say "written to the old device: ${late:-nothing}"
+    must box 2 "systemctl start holdfast"
+    must box 1 "holdfast wait db --synced --timeout 600"
+    until_box 1 120 "mv /cluster/trash/db.dropped@* $V/old"
+    must box 2 "holdfast wait old --timeout 120"
+    mount_on 2 old
+    has_numbers 2 old "$count"
+    expect_eq "what was written late" "$(box 2 'cat /mnt/old/late 2>/dev/null || true')" "$late"
+    unmount 2 old
+    remove_volume 2 old
+else
+    say "not tried while a daemon is stopped: on 8.4 rmdir is refused unless both boxes are heard"
+fi
 remove_volume 2 db
 for number in 1 2; do must box $number "lvs --noheadings -o lv_name >/run/lvs && ! grep -E 'db|main[.]' /run/lvs"; done
