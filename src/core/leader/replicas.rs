@@ -83,8 +83,7 @@ fn take_back(world: &World<'_>, a: &mut Assignment) -> Option<Change> {
     let is_needed = |removal: &&Removal| {
         let pool = removal.leg.pool.as_ref().zip(world.current(&removal.on));
         let lv = pool.and_then(|(pool, report)| report.lv(pool, &a.id, removal.leg.life));
-        // Under another node id the others know nothing of what it lacks, and DRBD does not attach it.
-        let had = removal.is_linked().then_some(removal.leg.node_id).or(removal.had_node_id);
+        let had = removal.node_id_of_copy();
         let is_same = |leg: &Leg| leg.pool.is_none() && had.map_or(leg.had_copy, |id| id == leg.node_id);
         let there = lv.is_some_and(|lv| !lv.fresh) && a.legs.get(&removal.on).is_some_and(is_same);
         there

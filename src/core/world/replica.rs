@@ -298,10 +298,15 @@ impl<'a> Replica<'a> {
 impl<'a> World<'a> {
     /// The others went on without this copy, and its box has it still: the leg by which it could come up again.
     pub fn left_behind(&self, a: &Assignment, removal: &Removal) -> Option<Leg> {
-        let leg = Leg { node_id: removal.had_node_id?, ..removal.leg.clone() };
+        let leg = Leg { node_id: removal.node_id_of_copy()?, ..removal.leg.clone() };
         let copy = Replica::new(self, a, &removal.on, &leg);
         let is_there = copy.has_disk() && copy.lv().is_some_and(|(lv, _)| !lv.fresh);
-        (is_there && !a.is_meta() && !a.legs.contains_key(&removal.on)).then_some(leg)
+        let is_out = match a.legs.get(&removal.on) {
+            // The box has stayed for its vote, as the same node.
+            Some(now) => now.pool.is_none() && now.node_id == leg.node_id,
+            None => !removal.is_linked(),
+        };
+        (is_there && is_out && !a.is_meta()).then_some(leg)
     }
 
     /// The volume in the trash that this copy is to be removed from, and as bits the node ids under which its

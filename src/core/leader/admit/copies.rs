@@ -310,7 +310,9 @@ fn go_on_with(
             format!("{name} can be used, and its copy on {good} is good: nothing is to be given up"),
         );
     }
-    let mut others = Replica::all(world, a).filter(|leg| leg.on != on);
+    // What is open without a disk is the others' data: the chosen copy cannot be attached under it.
+    let mut others =
+        Replica::all(world, a).filter(|leg| leg.on != on || leg.disk() == Some(DiskState::Diskless));
     if let Some(Replica { on: user, .. }) = others.find(Replica::is_seen_in_use) {
         let role = volume.primary.as_ref().filter(|primary| *primary == user);
         let role = role.map(|_| format!(", and echo secondary > volumes/{name}/on/{user}/role"));

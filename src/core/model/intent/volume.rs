@@ -442,8 +442,13 @@ impl Removal {
 
     /// The others need no link to it any more.
     pub fn unlinked(self) -> Self {
-        let had_node_id = self.is_linked().then_some(self.leg.node_id).or(self.had_node_id);
+        let had_node_id = self.node_id_of_copy();
         Self { leg: Leg { node_id: Self::NO_NODE_ID, ..self.leg }, had_node_id, ..self }
+    }
+
+    /// The node id in the copy's metadata: DRBD attaches it under no other. None: it is not known.
+    pub fn node_id_of_copy(&self) -> Option<u8> {
+        self.is_linked().then_some(self.leg.node_id).or(self.had_node_id)
     }
 
     /// It is a replica that others of its resource still have a link with, until it is down in good order.
