@@ -52,8 +52,8 @@ const DRAIN_AWAY_S: u64 = 30;
 /// So long before a box is given up the other copies ask for votes (8.4): then all have them, and are healed
 /// in their order.
 const VOTES_MS: u64 = 3_000;
-/// A leader whose meta resource is frozen for so long (8.4) cannot commit, and gives up.
-const FROZEN_MS: u64 = 4_000;
+/// A leader that waits so long for votes (8.4) cannot commit, and gives up.
+const UNVOTED_MS: u64 = 4_000;
 
 impl Node {
     /// This box may lead, and its meta replica is good: open the store.
@@ -249,15 +249,17 @@ impl Node {
     }
 
     /// DRBD says that this box is cut off from the majority: whatever is written to the meta resource now
-    /// fails. Or it is frozen (8.4), and no majority lets it go on.
+    /// fails. Or the other copy is lost (8.4), and no majority lets this one go on.
     pub(super) fn check_quorum(&mut self) {
         let meta = self.intent.meta();
         let resource = meta.and_then(|meta| self.mine().resource(&meta.resource));
         let frozen = resource.is_some_and(|r| r.is_frozen_by("fencing"));
         let gone = resource.is_some_and(lost_all_data);
         let lost = meta.is_some_and(|meta| self.votes.verdicts.get(&meta.id) == Some(&Verdict::Lost));
-        self.leadership.frozen_ms = frozen.then_some(self.leadership.frozen_ms.unwrap_or(self.now_ms));
-        let for_long = self.leadership.frozen_ms.is_some_and(|since_ms| self.now_ms >= since_ms + FROZEN_MS);
+        let waits = frozen || self.awaits_votes();
+        let waited_ms = self.leadership.unvoted_ms;
+        self.leadership.unvoted_ms = waits.then_some(waited_ms.unwrap_or(self.now_ms));
+        let for_long = self.leadership.unvoted_ms.is_some_and(|ms| self.now_ms >= ms + UNVOTED_MS);
         if !matches!(self.lead, Lead::Yes { .. }) {
             return;
         }
@@ -271,9 +273,15 @@ impl Node {
             "the meta resource has no copy in reach"
         } else if frozen && lost {
             "most boxes take the other copy of the meta resource for the one that counts"
-        } else if for_long {
+        } else if frozen && for_long {
             "the meta resource is frozen: the other copy is lost, and too few boxes are reached to go on without it"
+        } else if for_long {
+            "the other copy of the meta resource has lost its disk, and too few boxes are reached to go on without it"
         } else {
+            if waited_ms.is_some() && !waits {
+                self.facts_changed = true;
+                self.grant_backlog();
+            }
             return;
         };
         self.resign(why.to_owned());
@@ -469,7 +477,7 @@ impl Node {
     }
 
     pub(super) fn decide(&mut self) {
-        if self.awaits_copy() {
+        if self.awaits_copy() || self.awaits_votes() {
             return;
         }
         let Lead::Yes { tip, durable: true, heir: None, .. } = &mut self.lead else { return };
@@ -598,6 +606,7 @@ impl Node {
     pub(super) fn has_room(&self) -> bool {
         matches!(&self.lead, Lead::Yes { queue, heir: None, .. } if queue.len() < COMMITS_IN_FLIGHT)
             && !self.awaits_copy()
+            && !self.awaits_votes()
     }
 
     /// Wishes that waited for a leader.

@@ -97,7 +97,7 @@ pub(super) struct Votes {
     pub(super) verdicts: BTreeMap<VolumeId, Verdict>,
     /// Which sides need no older grant of what is not [`Vote::known`] yet.
     pub(super) freed: BTreeMap<VolumeId, BTreeSet<BoxName>>,
-    /// To whom this box, a side, has said so since they are linked.
+    /// To whom this box, a side, has said so since they are linked, of those who still are unsure.
     pub(super) told: BTreeSet<(BoxName, VolumeId)>,
     /// What the newest look found connected and UpToDate on both sides.
     pub(super) met: BTreeSet<String>,
@@ -247,8 +247,8 @@ pub(super) struct Leadership {
     /// The daemon is to end.
     pub(super) stopping: bool,
     pub(super) next_seq: u64,
-    /// Since when the meta resource is frozen here (8.4).
-    pub(super) frozen_ms: Option<u64>,
+    /// Since when the meta resource here has waited for votes (8.4).
+    pub(super) unvoted_ms: Option<u64>,
 }
 
 impl Default for Leadership {
@@ -260,7 +260,7 @@ impl Default for Leadership {
             silent: Default::default(),
             stopping: Default::default(),
             next_seq: 1,
-            frozen_ms: Default::default(),
+            unvoted_ms: Default::default(),
         }
     }
 }

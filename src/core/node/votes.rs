@@ -24,7 +24,7 @@ use crate::core::{
         names::{BoxName, VolumeId},
         numbers::META_NAME,
         step::{Step, lane},
-        vote::{Outcome, Tally, Verdict, Vote, VoteMessage},
+        vote::{Outcome, Tally, Verdict, Vote, VoteMessage, majority},
     },
     mutant,
 };
@@ -78,13 +78,16 @@ impl OwnCopy<'_> {
             return false;
         }
         match self.peer() {
-            Some((ConnectionState::Connected, disk)) => {
-                matches!(disk, DiskState::Diskless | DiskState::Failed | DiskState::Detaching)
-            }
+            Some((ConnectionState::Connected, _)) => self.has_peer_without_disk(),
             Some(_) | None => {
                 self.is_left || self.is_primary() || self.resource.is_some_and(would_lead_unasked)
             }
         }
+    }
+
+    fn has_peer_without_disk(&self) -> bool {
+        use DiskState::{Detaching, Diskless, Failed};
+        matches!(self.peer(), Some((ConnectionState::Connected, Diskless | Failed | Detaching)))
     }
 
     /// As far as DRBD's events have come.
@@ -141,6 +144,17 @@ impl Node {
 
     fn is_voted(&self, id: &VolumeId) -> bool {
         self.intent.assignments.get(id).is_some_and(|a| a.fenced)
+    }
+
+    /// The other copy of the cluster's own state has lost its disk, and the kernel goes on unasked. But most boxes
+    /// have not voted for this one, nor would they hear of a commit: the old copy could come back and win without it.
+    pub(super) fn awaits_votes(&self) -> bool {
+        let is_heard = self.links.linked.len() + 1 >= majority(self.intent.members.len());
+        self.intent.meta().filter(|_| !is_heard).is_some_and(|meta| {
+            self.voted_copy(&meta.id).is_some_and(|copy| copy.is_alone() && copy.has_peer_without_disk())
+                && self.outcome(&meta.id) != Outcome::Won
+                && !self.goes_on_by_order(&meta.id)
+        })
     }
 
     /// This box knows what it has granted of it, and may grant it.
