@@ -33,6 +33,9 @@ const KERNEL_MS: u64 = 50;
 const REFUSED_MS: u64 = 5_000;
 /// What is on a box's disk is known there after so long.
 const KEPT_MS: u64 = 1_000;
+/// Messages are handed over as they are. Those of one event in so many are also written and read as on a real link,
+/// so that no rule counts on something that is never sent.
+const AS_JSON_EVERY: u64 = 256;
 
 impl World {
     pub(super) fn carry(&mut self, at: BoxId, output: Output) {
@@ -524,6 +527,12 @@ impl World {
             Some(mind) => mind.outbox.shorten(&mind.node, to, message),
             None => message,
         };
+        if self.events.is_multiple_of(AS_JSON_EVERY) {
+            let read = serde_json::to_vec(&message).and_then(|bytes| serde_json::from_slice(&bytes));
+            if read.ok().as_ref() != Some(&message) {
+                self.check.fail(11, format!("a message arrives as another over a real link: {message:?}"));
+            }
+        }
         let Some(to) = self.find(to.as_str()) else { return };
         let (now, delay) = (self.now_ms, self.rng.within(1, 15));
         let Some((queue, last, number)) = self.net.queue(from, to) else { return };

@@ -25,6 +25,7 @@ use holdfast::core::model::{
     peers::Peers,
     refusal::{Errno, Refusal},
     report::{ErrorLine, Known, Lv, Report, SnapLv, Vg, Waits},
+    res_file::ConfFile,
     schedule::Schedule,
     size::Size,
     thin::Thin,
@@ -611,8 +612,8 @@ pub fn report(random: &mut Random) -> Report {
         disks: disks(random).shared(),
         vgs: vgs(random).shared(),
         drbd: known(random, resources).shared(),
-        // Not told to others.
-        conf: Known::default(),
+        conf: known(random, |random| some(random, 2, conf_file).into_iter().collect::<BTreeMap<_, _>>())
+            .shared(),
         trouble: some(random, 2, |random| (about(random), text(random))).into_iter().collect(),
         errors: some(random, 2, error_line).into(),
         answered: some(random, 2, |random| (about(random), random.number())).into_iter().collect(),
@@ -782,4 +783,8 @@ pub fn message(random: &mut Random, kind: usize) -> Message {
 pub fn any_message(random: &mut Random) -> Message {
     let kind = random.below(KINDS);
     message(random, kind)
+}
+
+fn conf_file(random: &mut Random) -> (String, ConfFile) {
+    (text(random), ConfFile::of(&text(random), random.one_in(2)))
 }

@@ -266,8 +266,7 @@ pub struct Report {
     pub vgs: Known<Shared<PoolName, Vg>>,
     /// Its DRBD resources, also those of others.
     pub drbd: Known<Shared<String, Resource>>,
-    /// The .res files that are there, by resource; only for the box itself.
-    #[serde(skip)]
+    /// The .res files that are there, by resource. The default: an older version, which does not tell.
     pub conf: Known<Shared<String, ConfFile>>,
     /// What this box tried and failed at, by `volumes/VOL` or `nodes/BOX/...`; an entry goes when it
     /// succeeds.

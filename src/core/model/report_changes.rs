@@ -13,6 +13,7 @@ use super::{
     edits::Edits,
     names::{DiskName, PoolName, VolumeId},
     report::{ErrorLine, Known, Lv, Report, SnapLv, Vg},
+    res_file::ConfFile,
     shared::Shared,
 };
 
@@ -30,6 +31,8 @@ pub struct ReportChanges {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     lists: BTreeMap<PoolName, Lists>,
     drbd: Known<Entries<String, Resource>>,
+    #[serde(default)]
+    conf: Known<Entries<String, ConfFile>>,
     fences: Entries<VolumeId, u32>,
     checked: Entries<VolumeId, (u32, u64)>,
     /// None: as before.
@@ -80,6 +83,7 @@ impl ReportChanges {
             vgs: take(&mut rest.vgs).map(|new| entries(&or_none(&old.vgs), &new)),
             lists: BTreeMap::new(),
             drbd: take(&mut rest.drbd).map(|new| entries(&or_none(&old.drbd), &new)),
+            conf: take(&mut rest.conf).map(|new| entries(&or_none(&old.conf), &new)),
             fences: entries(&old.fences, &take(&mut rest.fences)),
             checked: entries(&old.checked, &take(&mut rest.checked)),
             errors: Some(take(&mut rest.errors)).filter(|errors| *errors != old.errors),
@@ -104,6 +108,7 @@ impl ReportChanges {
             disks: self.disks.map(|entries| with(or_none(&old.disks), entries)),
             vgs: self.vgs.map(|entries| with(or_none(&old.vgs), entries)),
             drbd: self.drbd.map(|entries| with(or_none(&old.drbd), entries)),
+            conf: self.conf.map(|entries| with(or_none(&old.conf), entries)),
             fences: with(old.fences.clone(), self.fences),
             checked: with(old.checked.clone(), self.checked),
             errors: self.errors.unwrap_or_else(|| Arc::clone(&old.errors)),

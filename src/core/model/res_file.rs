@@ -11,6 +11,8 @@ pub use write::{fences, may_fence, render, render_without};
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use serde::{Deserialize, Serialize};
+
 use super::{hex::crc, names::BoxName, peers::Peers};
 
 /// How every file of ours begins. A file that does not is never replaced or removed.
@@ -132,8 +134,8 @@ pub fn crc_but_addresses(text: &str) -> u32 {
     hasher.finalize()
 }
 
-/// What a box keeps of a file's text: enough to tell whether it is as wanted.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// What a box keeps of a file's text: enough to tell whether it is as wanted. It is a part of the box's report.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ConfFile {
     /// CRC-32 of its text.
     pub crc: u32,

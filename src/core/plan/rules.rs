@@ -20,7 +20,7 @@ use crate::core::{
         drbd::{Device, DiskState, Peer, Resource, Role},
         hex,
         intent::{Assignment, Leg, Removal},
-        names::BoxName,
+        report::Known,
         res_file::{self, ConfFile},
         step::{Only, Step, lane},
     },
@@ -31,10 +31,11 @@ use crate::core::{
 type Rule = fn(&Own<'_>) -> Option<Next>;
 
 /// The first that answers wins, also where it says to wait.
-const RULES: [(&str, Rule); 23] = [
+const RULES: [(&str, Rule); 24] = [
     ("what DRBD 8.4 has frozen is decided on", thaw),
     ("a box without its disk gives no vote to a copy that was away", withhold_vote),
-    ("a copy that was away takes no such vote where no daemon decides that", refuse_vote),
+    ("a copy whose disk is back waits for a box that lost its own and is not heard", wait_for_unheard),
+    ("a copy that was away takes no vote of a box without disk and daemon", refuse_vote),
     (".res files that cannot be read are left alone", see_files),
     ("a copy that leaves stays until others have all of it", keep_copy),
     ("a copy whose volume group is gone is detached", detach_vanished),
@@ -103,9 +104,6 @@ fn change(own: &Own<'_>) -> Option<Next> {
 
 /// See `doubts`. `adjust` gives the quorum back, so it is put off unless more is to be done.
 fn refuse_vote(own: &Own<'_>) -> Option<Next> {
-    if let Some(on) = lost_unheard(own) {
-        return Some(Next::Wait(WaitsFor::Newest(on.clone())));
-    }
     let voter = own.here.lost.doubts.voter(&own.here.world, own.here.me, &own.a.resource)?;
     let (resource, device) = own.own_running()?;
     if resource.has_quorum_by_lost_disk() {
@@ -115,16 +113,16 @@ fn refuse_vote(own: &Own<'_>) -> Option<Next> {
     is_as_wanted.then(|| Next::Wait(WaitsFor::Newest(voter.clone())))
 }
 
-/// DRBD 9: the disk here is back, no good copy is linked, and this box's kernel has lost its disk, too, with no
+/// DRBD 9: the disk here is back, no good copy is linked, and another box has lost its disk, too, with no
 /// daemon to say which went last. Attached, the copy here could be written at once.
-fn lost_unheard<'a>(own: &Own<'a>) -> Option<&'a BoxName> {
+fn wait_for_unheard(own: &Own<'_>) -> Option<Next> {
     let Own { here, a, drbd, .. } = *own;
     let (resource, _) =
         own.own_running().filter(|_| drbd.is_9() && a.born && !a.is_meta() && is_detached(own))?;
     let has_lost =
         |copy: &Replica<'_>| resource.peers.get(&copy.leg.node_id).is_some_and(Peer::has_lost_disk);
     let lost = Replica::copies(&here.world, a).find(|copy| !copy.is_heard() && has_lost(copy))?;
-    (!resource.peers.values().any(Peer::has_good_copy)).then_some(lost.on)
+    (!resource.peers.values().any(Peer::has_good_copy)).then(|| Next::Wait(WaitsFor::Newest(lost.on.clone())))
 }
 
 /// Whatever became of the disk or the file: nothing stays frozen because of that.
@@ -251,12 +249,11 @@ fn follow_leader(own: &Own<'_>) -> Option<Next> {
     let there = here.world.current(leader)?;
     let is_held_up = there.vgs.known().is_none()
         || there.drbd.known().is_none()
+        || there.conf.known().is_none() && there.conf != Known::default()
         || there.trouble.contains_key(&lane(&a.resource));
-    let asks = there
-        .conf
-        .known()
-        .map(|files| files.get(&a.resource).is_some_and(|file| file.majority && file.adjusted));
-    asks.is_none_or(|asks| !asks && is_held_up).then(|| Next::Wait(WaitsFor::InStep(leader.clone())))
+    let file = there.conf.known().and_then(|files| files.get(&a.resource));
+    let asks = file.is_some_and(|file| file.majority && file.adjusted);
+    (!asks && is_held_up).then(|| Next::Wait(WaitsFor::InStep(leader.clone())))
 }
 
 /// It may be Primary there.
