@@ -42,16 +42,15 @@ if [ "$GENERATION" = 9 ]; then
     until_box 1 60 "rmdir $V/db"
     until_box 1 60 "mv /cluster/trash/db@* $V/db"
     must_fail box 1 "mv /cluster/trash/db.dropped@* $V/old"
-    # That works only if the kernel there still has its quorum.
-    late=$(box 2 "mount /dev/holdfast/db /mnt/db 2>/dev/null && echo late | tee /mnt/db/late && umount /mnt/db || true")
-    say "written to the old device: ${late:-nothing}"
+    # The others left in good order, so the kernel there has kept its quorum.
+    must box 2 "mount /dev/holdfast/db /mnt/db && echo late >/mnt/db/late && umount /mnt/db"
     must box 2 "systemctl start holdfast"
     must box 1 "holdfast wait db --synced --timeout 600"
     until_box 1 120 "mv /cluster/trash/db.dropped@* $V/old"
     must box 2 "holdfast wait old --timeout 120"
     mount_on 2 old
     has_numbers 2 old "$count"
-    expect_eq "what was written late" "$(box 2 'cat /mnt/old/late 2>/dev/null || true')" "$late"
+    expect_eq "what was written late" "$(box 2 cat /mnt/old/late)" late
     unmount 2 old
     remove_volume 2 old
 else

@@ -7,11 +7,13 @@ use crate::{
             names::{BoxName, VolumeId},
             numbers::META_NAME,
             report::Source,
+            res_file::may_fence,
             step::LvRef,
             wish::Wish,
         },
         plan::waits::WaitsFor,
         status::{NO_MAJORITY, health},
+        world::links::have_met,
     },
     sim::{
         check::{assignments, kept, knows_votes},
@@ -78,6 +80,7 @@ pub fn finish(session: &mut Session) {
     same_everywhere(world);
     everything_is_there(world);
     clients_are_there(world);
+    boxes_vote(world);
     nothing_is_left(world);
     world.check_snapshots_are_at_rest();
     restarts_change_nothing(world);
@@ -362,6 +365,28 @@ fn clients_are_there(world: &mut World) {
     let lacking =
         volumes.filter(has_group).filter(lacks).map(|v| format!("a client of {} has no part of it", v.name));
     lacking.collect::<Vec<_>>().into_iter().for_each(|text| world.check.fail(11, text));
+}
+
+/// 8.4: all boxes can vote about each two copies that have met. Else neither could go on without the other.
+fn boxes_vote(world: &mut World) {
+    // What leads to votes has no steps for seconds, and looks like rest.
+    if without_votes(world).is_some() {
+        world.run(ANSWERED_WITHIN_MS);
+    }
+    if let Some(resource) = without_votes(world) {
+        world.check.fail(11, format!("not all boxes vote about {resource}"));
+    }
+}
+
+fn without_votes(world: &World) -> Option<String> {
+    let view = world.view(world.leader().filter(|_| !world.version.is_9())?)?;
+    let lacks = |a: &&Assignment| {
+        let is_unsure = view.all_current().any(|(_, report)| report.unsure.contains(&a.id));
+        may_fence(a, &view.intent.members, world.version)
+            && have_met(&view.world(), a)
+            && (!a.fenced || is_unsure)
+    };
+    view.intent.assignments.values().find(lacks).map(|a| a.resource.clone())
 }
 
 /// No LV, no .res file and no resource that nobody wants, and no order to remove one.

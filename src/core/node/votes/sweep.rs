@@ -126,6 +126,10 @@ impl Node {
         let intent = Arc::clone(&self.intent);
         let known = |id: &VolumeId| intent.assignments.get(id);
         self.votes.freed.retain(|id, _| intent.assignments.contains_key(id));
+        // A box that has forgotten a volume is unsure again when that comes back from the trash.
+        self.votes.told.retain(|(name, id)| {
+            known(id).is_some() && self.reports.get(name).is_some_and(|report| report.unsure.contains(id))
+        });
         let gone: Vec<VolumeId> = self.votes.kept.keys().filter(|id| known(id).is_none()).cloned().collect();
         for id in gone {
             self.fails(&id, FenceCode::NotKnown);
