@@ -572,7 +572,10 @@ fn vote(random: &mut Random) -> VoteMessage {
     match random.below(5) {
         0 => VoteMessage::Granted { id, round },
         1 => VoteMessage::Denied { id, round, holder: maybe(random, on) },
-        2 => VoteMessage::Release { id, round },
+        2 => {
+            let sides = some(random, 2, on).into_iter().collect();
+            VoteMessage::Release { id, round, sides, stamp: stamp(random) }
+        }
         3 => VoteMessage::Free { id },
         _ => {
             let members = some(random, 4, on).into_iter().collect();

@@ -123,6 +123,12 @@ pub enum VoteMessage {
         id: VolumeId,
         /// The newest that is taken back.
         round: u64,
+        /// The boxes that have a copy, as the sender knows it. It needs no votes against any other.
+        #[serde(default)]
+        sides: BTreeSet<BoxName>,
+        /// Of the commit that says so.
+        #[serde(default)]
+        stamp: Stamp,
     },
 }
 

@@ -248,7 +248,7 @@ impl Node {
     /// to whoever leads next.
     fn left_behind(&self) -> Vec<VolumeId> {
         let alone = self.work.lost.alone().iter().filter(|resource| resource.as_str() == META_NAME);
-        let lost = self.work.lost.covered().chain(alone);
+        let lost = self.work.lost.passed().chain(alone);
         let lost = lost.filter_map(|resource| self.intent.assignment_of(resource));
         let due = lost.map(|a| &a.id).filter(|id| {
             let gone = self.voted_copy(id).is_some_and(|copy| copy.disk() == Some(DiskState::Diskless));
@@ -473,9 +473,16 @@ impl Node {
         let round = self.votes.kept.get(id).map_or(0, |vote| vote.asked);
         self.release(id, &self.me.clone(), round);
         for name in self.links.linked.clone() {
-            self.out.push(Output::Send(name, Message::Vote(VoteMessage::Release { id: id.clone(), round })));
+            self.send_release(name, id, round);
         }
         self.judge(id);
+    }
+
+    fn send_release(&mut self, to: BoxName, id: &VolumeId, round: u64) {
+        let sides =
+            self.intent.assignments.get(id).into_iter().flat_map(|a| self.sides(a)).cloned().collect();
+        let release = VoteMessage::Release { id: id.clone(), round, sides, stamp: self.intent.stamp };
+        self.out.push(Output::Send(to, Message::Vote(release)));
     }
 
     /// The other copy counts from now on: this one asks for no votes before it has met that.

@@ -38,8 +38,8 @@ pub struct Lost {
     overdue: BTreeSet<PoolName>,
     /// Resources whose copy here was lost while another had all that was in it.
     covered: BTreeSet<String>,
-    /// Those of these whose copy is there again, and has not met the others since: what was written meanwhile
-    /// may be missing in it.
+    /// Those of these whose copy is there again, and those that were Primary here on another box's copy, until
+    /// the copies have met: what was written meanwhile may be missing in this one.
     behind: BTreeSet<String>,
     /// Those whose copy here may have been written while no other was in step, or was before this daemon saw
     /// it.
@@ -99,6 +99,7 @@ impl Lost {
     pub fn resource_found(&mut self, found: &Resource, unaccounted: bool) {
         let name = &found.name;
         self.doubts.resource_found(found);
+        self.note_written_elsewhere(found);
         if is_attached(found) {
             self.alone.remove(name);
         }
@@ -111,6 +112,13 @@ impl Lost {
         }
     }
 
+    fn note_written_elsewhere(&mut self, resource: &Resource) {
+        let is_lost = resource.device().is_some_and(|device| device.is_diskless() && !device.client);
+        if is_lost && resource.role == Role::Primary && resource.peers.values().any(Peer::has_good_copy) {
+            self.behind.insert(resource.name.clone());
+        }
+    }
+
     /// The kernel tells of a resource.
     pub fn resource_changes(
         &mut self,
@@ -120,6 +128,7 @@ impl Lost {
         now_ms: u64,
     ) {
         self.doubts.resource_changes(name, old, new);
+        new.into_iter().for_each(|new| self.note_written_elsewhere(new));
         if old.is_none() {
             self.spared.remove(name);
         }
@@ -258,9 +267,9 @@ impl Lost {
         &self.alone
     }
 
-    /// The resources whose lost copies others made good.
-    pub fn covered(&self) -> impl Iterator<Item = &String> {
-        self.covered.iter()
+    /// The resources in which others may have gone on without the copy here.
+    pub fn passed(&self) -> impl Iterator<Item = &String> {
+        self.covered.union(&self.behind)
     }
 
     /// The copy here was lost while others went on, and has not met them since it is back.

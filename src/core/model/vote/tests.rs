@@ -82,7 +82,8 @@ impl Boxes {
         let round = self.votes[side].asked;
         (self.sides[side].tally, self.sides[side].relied) = (None, false);
         self.votes[side].release(&name(side), round);
-        self.send_all(side, &VoteMessage::Release { id: VolumeId::meta(), round });
+        let (sides, stamp) = ([name(0), name(1)].into(), Stamp::default());
+        self.send_all(side, &VoteMessage::Release { id: VolumeId::meta(), round, sides, stamp });
     }
 
     fn deliver(&mut self, (from, to, message): (usize, usize, VoteMessage)) {

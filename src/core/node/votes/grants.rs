@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, sync::Arc};
 use super::Counted;
 use crate::core::model::{
     drbd::{DiskState, Role},
-    intent::{Assignment, cluster},
+    intent::{Assignment, Stamp, cluster},
     message::Message,
     names::{BoxName, VolumeId},
     vote::VoteMessage,
@@ -47,6 +47,12 @@ impl Node {
         counted.stamp < self.intent.stamp && !self.intent.members.keys().eq(&counted.members)
     }
 
+    /// This box has not heard yet that the resource does without one of its copies, and would vote for that one.
+    fn counts_a_dropped_copy(&self, id: &VolumeId, sides: &BTreeSet<BoxName>, stamp: Stamp) -> bool {
+        let a = self.intent.assignments.get(id).filter(|_| self.intent.stamp < stamp);
+        a.is_some_and(|a| self.sides(a).any(|side| !sides.contains(side)))
+    }
+
     pub(in crate::core::node) fn vote_message(&mut self, from: BoxName, message: VoteMessage) {
         // Its link may not be cut yet.
         let stranger = !self.intent.members.contains_key(&from);
@@ -67,7 +73,10 @@ impl Node {
             }
             VoteMessage::Granted { id, round } => self.vote_answered(from, &id, round, Ok(())),
             VoteMessage::Denied { id, round, holder } => self.vote_answered(from, &id, round, Err(holder)),
-            VoteMessage::Release { id, round } => self.release(&id, &from, round),
+            // It comes again for as long as this box reports the grant.
+            VoteMessage::Release { id, sides, stamp, .. }
+                if self.counts_a_dropped_copy(&id, &sides, stamp) => {}
+            VoteMessage::Release { id, round, .. } => self.release(&id, &from, round),
             VoteMessage::Free { id } => self.freed(&id, from),
         }
     }

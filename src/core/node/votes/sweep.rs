@@ -7,10 +7,9 @@ use crate::core::{
     model::{
         drbd::DrbdVersion,
         fence::FenceCode,
-        message::Message,
         names::{BoxName, VolumeId},
         report::Source,
-        vote::{Vote, VoteMessage},
+        vote::Vote,
     },
     world::membership,
 };
@@ -102,8 +101,7 @@ impl Node {
             if name == self.me {
                 self.release(&id, &self.me.clone(), asked);
             } else {
-                let release = VoteMessage::Release { id, round: asked };
-                self.out.push(Output::Send(name, Message::Vote(release)));
+                self.send_release(name, &id, asked);
             }
         }
         self.forget_votes();
