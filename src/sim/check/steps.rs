@@ -12,7 +12,7 @@ use crate::{
             place::{are_near, fits_zone},
         },
         model::{
-            drbd::{DiskState, Role},
+            drbd::{DiskState, Resource, Role},
             intent::{Assignment, Change, Duty, Intent, Record, Removal, Stamp, Txn, Volume},
             names::{BoxName, VolumeId},
             numbers::META_NAME,
@@ -41,6 +41,8 @@ pub(in crate::sim) struct Before {
     foreign: bool,
     /// This box's kernel had no copy of it.
     diskless: bool,
+    /// It was Primary, and these boxes' copies had no link to it.
+    apart: Vec<BoxId>,
 }
 
 /// Good copies of a volume.
@@ -147,8 +149,10 @@ impl World {
         let resource = self.wanted(step);
         let copies = resource.as_ref().map_or(Copies::default(), |id| self.count(at, id));
         let found = resource_of(step).and_then(|name| self.kernels.look(at, name));
+        let primary = found.as_ref().filter(|found| found.role == Role::Primary);
+        let apart = primary.map(|primary| self.apart_from(at, primary)).unwrap_or_default();
         let diskless = found.is_none_or(|found| found.disk() == Some(DiskState::Diskless));
-        Before { resource, copies, diskless, foreign: self.is_foreign(at, step) }
+        Before { resource, copies, diskless, apart, foreign: self.is_foreign(at, step) }
     }
 
     /// The step would write where somebody else's data is, and has been for long.
@@ -263,7 +267,7 @@ impl World {
             self.check_seed(&name, step, *how);
         }
         let Some(id) = before.resource.as_ref().filter(|id| !self.check.is_disputed(id)) else { return };
-        let Before { diskless, copies: before, .. } = before;
+        let Before { diskless, apart, copies: before, .. } = before;
         let now = self.count(at, id);
         if before.there > 0 && now.there == 0 {
             self.check.fail(1, format!("{name}: {step}: that was the last good copy"));
@@ -284,7 +288,12 @@ impl World {
             || relinks
             || diskless && matches!(step, Step::Adjust { .. });
         let lost = before.reached.saturating_sub(now.reached);
-        if !syncs && !frozen && lost > 0 && now.kept < wanted && lost > self.behind_a_cut(at, id, step) {
+        if !syncs
+            && !frozen
+            && lost > 0
+            && now.kept < wanted
+            && lost > self.behind_a_cut(at, id, step, &apart)
+        {
             let text =
                 format!("{name}: {step}: {} good copies in use became {}", before.reached, now.reached);
             self.check.fail(7, text);
@@ -292,15 +301,27 @@ impl World {
     }
 
     /// How many copies on other boxes are being synced, and are cut off from a Primary. They missed a generation
-    /// before their link timed out, whatever step began that.
-    fn behind_a_cut(&self, by: BoxId, id: &VolumeId, step: &Step) -> usize {
+    /// before their link timed out, whatever step began that. And how many of those that were `apart` from it have
+    /// heard of it since, from a third box.
+    fn behind_a_cut(&self, by: BoxId, id: &VolumeId, step: &Step, apart: &[BoxId]) -> usize {
         let look = |at: BoxId| self.kernels.look(at, resource_of(step)?);
         let is_primary = |at: &BoxId| look(*at).is_some_and(|found| found.role == Role::Primary);
         let is_cut = |at: &BoxId| {
             (0..self.boxes.len()).filter(is_primary).any(|p| p != *at && !self.net.whole(p, *at))
         };
-        let syncs = |at: &BoxId| look(*at).and_then(|found| found.disk()) == Some(DiskState::Inconsistent);
-        self.replicas(id).map(|(at, _)| at).filter(|at| *at != by && syncs(at) && is_cut(at)).count()
+        let is_behind = |at: &BoxId| match look(*at).and_then(|found| found.disk()) {
+            Some(DiskState::Inconsistent) => is_cut(at),
+            Some(DiskState::Outdated) => apart.contains(at),
+            _ => false,
+        };
+        self.replicas(id).map(|(at, _)| at).filter(|at| *at != by && is_behind(at)).count()
+    }
+
+    /// The boxes whose copies are UpToDate, and have no link to the Primary, which is this one.
+    fn apart_from(&self, at: BoxId, primary: &Resource) -> Vec<BoxId> {
+        let is_apart = |found: Resource| found.disk() == Some(DiskState::UpToDate) && !found.has_primary();
+        let others = (0..self.boxes.len()).filter(|on| *on != at);
+        others.filter(|on| self.kernels.look(*on, &primary.name).is_some_and(is_apart)).collect()
     }
 
     fn check_seed(&mut self, name: &BoxName, step: &Step, how: SeedHow) {
@@ -361,6 +382,17 @@ impl World {
         if a.is_none() && self.check.given_up.contains(&(id.clone(), at)) {
             return;
         }
+        // It waited for a silent peer, and its writer is told only now that the disk with it is wiped.
+        let holds = |lv: &LogicalVolume| {
+            self.kernels.replica(lv.backing).is_some_and(|r| self.kernels.descends(r.content, content))
+        };
+        if self.check.wiped.iter().any(|(wiped, _)| *wiped == id)
+            && !self.replicas(&id).any(|(_, lv)| holds(lv))
+        {
+            self.check.written.remove(&id);
+            self.check.excused.insert(id);
+            return;
+        }
         // Without a quorum both sides can be written: that ends in a split brain, which is seen.
         let has_quorum = self.version.is_9() && a.is_some_and(|a| a.legs.len() > 2);
         let before = self.check.written.insert(id, content);
@@ -408,7 +440,7 @@ impl World {
             self.check.given_up.extend(others);
             let lv =
                 self.replicas(&a.id).find(|(at, _)| &self.boxes[*at].name == on).map(|(_, lv)| lv.backing);
-            if let Some(replica) = lv.and_then(|lv| self.kernels.replica(lv)) {
+            if let Some(replica) = lv.and_then(|lv| self.kernels.replica(lv)).filter(|r| r.consistent) {
                 self.check.written.insert(a.id.clone(), replica.content);
             }
         }

@@ -161,7 +161,9 @@ impl Checker {
         }
         // Who was told that it may or may not be made is not lied to.
         let asked = seed.and_then(|seed| self.asked.get(self.tickets.get(seed)?));
-        match asked.filter(|asked| !asked.granted && !asked.refused) {
+        // A leader of old may get a request late that the next one has answered; its own commit will fail.
+        let is_deposed = stamp.epoch < stamp_of(&self.durable).epoch;
+        match asked.filter(|asked| is_deposed || !asked.granted && !asked.refused) {
             None => strange = strange.or(wished.first().map(|c| format!("nobody asked for {c:?}"))),
             Some(asked) => {
                 let other = wished.iter().find(|change| !explains(&asked.wish, id_of(&asked.seed), change));

@@ -352,13 +352,20 @@ fn everything_is_there(world: &mut World) {
     wrong.into_iter().for_each(|(invariant, text)| world.check.fail(invariant, text));
 }
 
-/// Whoever is to use a volume can.
+/// The disk of this leg's copy is not there. It may come back with the LV, as far as anybody said.
+fn is_away(world: &World, on: &BoxName, leg: &Leg) -> bool {
+    let group = leg.pool.as_ref().zip(world.boxes.iter().find(|machine| &machine.name == on));
+    group.is_some_and(|(pool, machine)| !machine.storage.there(pool))
+}
+
+/// Whoever is to use a volume can. No leg joins while a copy is missing: it would count for the quorum.
 fn clients_are_there(world: &mut World) {
     let records = world.check.durable.values();
     let volumes = records.filter_map(|r| if let Record::Volume(v) = r { Some(v) } else { None });
     let lacks = |v: &&Volume| {
         let mut built = assignments(&world.check.durable).filter(|a| a.born && a.id == v.id);
-        built.any(|a| !v.clients.iter().all(|on| a.legs.contains_key(on)))
+        let waits = |a: &Assignment| a.legs.iter().any(|(on, leg)| is_away(world, on, leg));
+        built.any(|a| !v.clients.iter().all(|on| a.legs.contains_key(on)) && !waits(a))
     };
     // One that was restored after its group was removed is left as it is: `health` asks for another group.
     let has_group = |v: &&Volume| world.check.durable.contains_key(&format!("group/{}", v.group));
@@ -393,11 +400,7 @@ fn without_votes(world: &World) -> Option<String> {
 fn nothing_is_left(world: &mut World) {
     let durable = &world.check.durable;
     let (mut wrong, mut spare) = (Vec::new(), Vec::new());
-    // Its disk may come back with the LV, as far as anybody said.
-    let is_away = |on: &BoxName, leg: &Leg| {
-        let group = leg.pool.as_ref().zip(world.boxes.iter().find(|machine| &machine.name == on));
-        group.is_some_and(|(pool, machine)| !machine.storage.there(pool))
-    };
+    let is_away = |on: &BoxName, leg: &Leg| is_away(world, on, leg);
     for (key, record) in durable {
         let Record::Removal(removal) = record else { continue };
         let a = assignments(durable).find(|a| a.id == removal.id);
