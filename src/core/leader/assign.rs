@@ -151,13 +151,13 @@ pub fn assign(
         }
         let world = World { intent, reports, alive };
         let back = clones::go_back(&world, volume, drbd);
-        match back.map_or_else(|| assign_volume(&world, volume, drbd, &mut turns), Ok) {
-            Ok(changes) => {
-                intent.apply(&changes);
-                txn.extend(changes);
-            }
-            Err(refusal) => drop(refusals.insert(format!("volumes/{name}"), refusal.text)),
-        }
+        let changes = back.map_or_else(|| assign_volume(&world, volume, drbd, &mut turns), Ok);
+        let changes = changes.unwrap_or_else(|refusal| {
+            refusals.insert(format!("volumes/{name}"), refusal.text);
+            assign_votes(&world, volume, drbd)
+        });
+        intent.apply(&changes);
+        txn.extend(changes);
     }
     let changes = assign_meta(&World { intent, reports, alive }, drbd);
     intent.apply(&changes);
@@ -312,6 +312,14 @@ pub fn assign_volume(
         txn.extend(gone.map(|(leg, name)| Change::Put(Record::Removal(removal(&a, &name, leg)))));
     }
     Ok(changed(old, a, txn))
+}
+
+/// A volume that cannot be changed, since its group is gone, is kept from a split brain all the same (8.4).
+fn assign_votes(world: &World<'_>, volume: &Volume, drbd: DrbdVersion) -> Txn {
+    let Some(old) = world.intent.assignments.get(&volume.id) else { return Txn::new() };
+    let mut a = old.clone();
+    begin_votes(world, &mut a, drbd);
+    changed(Some(old), a, Txn::new())
 }
 
 /// A name, a minor and a port that are free; no legs yet.

@@ -363,9 +363,21 @@ pub fn go_on_alone(a: &Assignment, on: &BoxName) -> (Assignment, Txn) {
 
 /// The same for the cluster's own state. A copy of this box that was to leave stays.
 pub fn lead_alone(intent: &Intent, meta: &Assignment, on: &BoxName) -> (Assignment, Txn) {
-    let Some((key, order)) = leaving_copy(intent, meta, on) else { return go_on_alone(meta, on) };
-    let (alone, mut txn) = go_on_alone(&meta.with_copy_of(order), on);
+    let Some((key, order)) = leaving_copy(intent, meta, on) else {
+        return leave_all_behind(intent, meta, on);
+    };
+    let (alone, mut txn) = leave_all_behind(intent, &meta.with_copy_of(order), on);
     txn.push(Change::Delete(key.clone()));
+    (alone, txn)
+}
+
+/// [`go_on_alone`], and no link is kept for the copies that were leaving other boxes already: they would never
+/// be compared with this one.
+fn leave_all_behind(intent: &Intent, a: &Assignment, on: &BoxName) -> (Assignment, Txn) {
+    let (alone, mut txn) = go_on_alone(a, on);
+    let orders = intent.removals_of(&a.id).map(|(_, order)| order);
+    let leaving = orders.filter(|order| &order.on != on && order.is_linked());
+    txn.extend(leaving.map(|order| Change::Put(Record::Removal(order.clone().unlinked()))));
     (alone, txn)
 }
 
@@ -379,7 +391,7 @@ pub fn leaving_copy<'a>(
     orders.find(|(_, order)| &order.on == on && order.is_linked() && order.leg.pool.is_some())
 }
 
-/// The same as [`go_on_alone`] where this box has no copy: it gets one, which begins empty.
+/// The same as [`lead_alone`] where this box has no copy: it gets one, which begins empty.
 pub fn begin_anew(
     intent: &Intent,
     a: &Assignment,
@@ -387,7 +399,7 @@ pub fn begin_anew(
     pool: &PoolName,
     life: u32,
 ) -> (Assignment, Txn) {
-    let (mut alone, txn) = go_on_alone(a, on);
+    let (mut alone, txn) = leave_all_behind(intent, a, on);
     add_replicas(intent, &mut alone, std::slice::from_ref(on), pool);
     alone.legs.values_mut().for_each(|leg| leg.life = leg.life.max(life));
     (alone.born, alone.seed) = (false, Some(on.clone()));

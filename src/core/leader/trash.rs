@@ -117,11 +117,13 @@ pub(super) fn is_there(world: &World<'_>, removed: &Removed, on: &BoxName, leg: 
     })
 }
 
-/// It goes on without the copy on this box; None: no other can be seen.
+/// It goes on without the copy on this box; None: no other can be seen that may be whole.
 pub fn without(world: &World<'_>, removed: &Removed, on: &BoxName) -> Option<Txn> {
     let mut less = removed.clone();
     take_leg(&mut less.assignment, on);
-    let stays = less.assignment.legs.iter().any(|(other, leg)| is_there(world, removed, other, leg));
+    let stays = Replica::copies(world, &less.assignment).any(|other| {
+        is_there(world, removed, other.on, other.leg) && other.disk() != Some(DiskState::Inconsistent)
+    });
     let mut txn = let_go(removed, on);
     txn.push(Change::Put(Record::Trash(less)));
     stays.then_some(txn)
@@ -149,6 +151,12 @@ fn keep_better(world: &World<'_>) -> Option<Txn> {
     Some(vec![Change::Delete(key.clone()), Change::Put(kept), Change::Put(Record::Trash(more))])
 }
 
+/// A copy that was to be kept turns out not to be whole: it is removed.
+fn spare_worse(world: &World<'_>) -> Option<Txn> {
+    let mut orders = world.intent.removals.values();
+    orders.find_map(|order| without(world, world.trash_that_spares(order)?, &order.on))
+}
+
 /// A box was to put a copy into the trash, and had none.
 fn forget_empty(world: &World<'_>) -> Option<Txn> {
     let is_empty = |removed: &&Removed| {
@@ -166,7 +174,7 @@ fn forget_empty(world: &World<'_>) -> Option<Txn> {
 /// that are to be made or to grow lack room, or a disk is to be emptied, the oldest that lies there goes, if
 /// that helps.
 pub fn tidy(world: &World<'_>) -> Txn {
-    if let Some(txn) = keep_better(world).or_else(|| forget_empty(world)) {
+    if let Some(txn) = keep_better(world).or_else(|| spare_worse(world)).or_else(|| forget_empty(world)) {
         return txn;
     }
     let intent = world.intent;

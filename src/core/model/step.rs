@@ -316,6 +316,8 @@ pub enum Only {
     /// As `Unused`, and this copy is not [better](Resource::is_better_than) than those that are kept in the
     /// trash: their node ids, as bits.
     NoBetterThan(u32),
+    /// As `Unused`, and this copy is not Inconsistent: it is kept in the trash as a good one.
+    Whole,
     /// If this copy is UpToDate, another is connected and in step.
     Spare,
     /// As `Unused`, and the peer with this node id is not connected: the two copies are still apart.
@@ -327,7 +329,7 @@ impl Only {
     pub fn check(self, found: &Resource) -> Result<(), StepError> {
         let mut peers = found.peers.values();
         let why = match self {
-            Self::Unused | Self::NoBetterThan(_) | Self::ApartFrom(_)
+            Self::Unused | Self::NoBetterThan(_) | Self::Whole | Self::ApartFrom(_)
                 if peers.any(|peer| peer.role == Role::Primary) =>
             {
                 "it is in use on another box"
@@ -338,6 +340,9 @@ impl Only {
                 "another copy is being synced from it"
             }
             Self::NoBetterThan(kept) if found.is_better_than(kept) => "the copies for the trash are not good",
+            Self::Whole if found.disk() == Some(DiskState::Inconsistent) => {
+                "the copy for the trash is not whole"
+            }
             Self::ApartFrom(id) if found.peers.get(&id).is_some_and(Peer::is_connected) => {
                 "it has met the copy that it was apart from"
             }
@@ -348,6 +353,7 @@ impl Only {
             | Self::NoSource
             | Self::Unused
             | Self::NoBetterThan(_)
+            | Self::Whole
             | Self::Spare
             | Self::ApartFrom(_) => {
                 return Ok(());

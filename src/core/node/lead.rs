@@ -138,7 +138,9 @@ impl Node {
         let stays = |name| self.intent.members.get(name).is_some_and(|member| !member.leaving);
         // Who led last and is leaving never leads again.
         let is_vacant = cluster.named || !stays(&cluster.leader);
-        let fit = elects || ordered || only || named && !cluster.named || is_vacant && self.meets_all(meta);
+        let succeeds = named && self.succeeds_diskless(meta);
+        let is_next = named && !cluster.named || succeeds || is_vacant && self.meets_all(meta);
+        let fit = elects || ordered || only || is_next;
         // One that others do not let in was taken out while it was away.
         if !fit || !stays(&self.me) || self.leadership.stopping || !ordered && self.removed().is_some() {
             return None;
@@ -157,7 +159,7 @@ impl Node {
         let unsure_ms = if unsure { CONSISTENT_MS } else { 0 };
         // One that was named and cannot lead is not waited for by those whose copies are as good. And one
         // that comes back alone waits, too: an operator may have told another to lead meanwhile.
-        let after_ms = if elects || only || named && self.meets_all(meta) {
+        let after_ms = if elects || only || succeeds || named && self.meets_all(meta) {
             self.turn_ms(meta, resource, cluster)
         } else {
             HEIR_MS
@@ -194,6 +196,16 @@ impl Node {
         let mut links = others.map(|(_, leg)| self.mine().peer(&meta.resource, leg.node_id));
         let has_data = |device: &PeerDevice| device.disk.has_data() || device.disk == DiskState::Inconsistent;
         links.all(|peer| peer.is_some_and(|peer| peer.is_connected() && peer.device().is_some_and(has_data)))
+    }
+
+    /// All other copies are connected and have lost their disks, and their daemons know of no commit that is
+    /// missing here: who led last has handed over because of its disk.
+    fn succeeds_diskless(&self, meta: &Assignment) -> bool {
+        let mut others = meta.legs.iter().filter(|(name, leg)| *name != &self.me && leg.pool.is_some());
+        others.all(|(name, leg)| {
+            self.links.known.get(name).is_some_and(|stamp| *stamp <= self.intent.stamp)
+                && self.mine().peer(&meta.resource, leg.node_id).is_some_and(Peer::has_lost_disk)
+        })
     }
 
     /// Somebody leads, as far as is known here. DRBD finds a dead box sooner than its link does; but a wire

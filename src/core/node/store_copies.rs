@@ -78,8 +78,9 @@ impl Node {
         if !is_empty && cluster_id(&stored) != cluster_id(&own) {
             return Err("the store on the meta resource belongs to another cluster: left alone".to_owned());
         }
-        let takes_own = self.founding && is_empty
-            || known.epoch >= stored.stamp.epoch && known.revision > stored.stamp.revision;
+        // A store that is opened by order may end with commits that nobody was told of, and another has led since.
+        let is_ahead = known.revision > stored.stamp.revision || self.takeover.before_order.is_some();
+        let takes_own = self.founding && is_empty || known > stored.stamp && is_ahead;
         if is_empty && !takes_own {
             // Whoever has a copy answers, and with it the next try succeeds.
             self.tell_others(&Message::Recall);

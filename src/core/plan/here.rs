@@ -166,6 +166,18 @@ pub(super) fn primary_peer(here: &Here<'_>, id: &VolumeId, resource: &Resource) 
     Some(all.find(|(name, leg)| *name != here.me && is_there(leg)).map(|(name, _)| name.clone()))
 }
 
+/// DRBD found that this copy of the cluster's own state and the leader's good one went apart: the node id of
+/// that link.
+pub(super) fn split_from_leader(here: &Here<'_>, a: &Assignment, resource: &Resource) -> Option<u8> {
+    let leader =
+        here.report.leader.as_ref().filter(|name| *name != here.me && a.is_meta() && here.current)?;
+    let nine = here.report.drbd_version?.is_9();
+    let link = a.legs.get(leader).map(|leg| if nine { leg.node_id } else { 0 })?;
+    let is_split = resource.split.contains(&link) && resource.role == Role::Secondary;
+    let its = here.world.current(leader)?.resource(&a.resource)?.disk();
+    (is_split && its == Some(DiskState::UpToDate)).then_some(link)
+}
+
 /// The other boxes' copies, as they say themselves.
 pub(super) fn elsewhere<'a>(here: &'a Here<'_>, a: &'a Assignment) -> impl Iterator<Item = &'a Device> {
     let others = a.replicas().filter(|name| *name != here.me);

@@ -37,7 +37,8 @@ pub(super) fn dispose(here: &Here<'_>, removal: &Removal, lvs: Vec<(&PoolName, &
         let vg = here.report.vgs.known().and_then(|vgs| vgs.get(*pool));
         here.lost.is_given_up(pool) && vg.is_some_and(|vg| vg.partial.contains(&lv.name))
     };
-    let becomes = removal.becomes.as_ref().filter(|_| !lvs.iter().any(is_lost));
+    let has_data = lvs.iter().any(|(_, lv)| !lv.fresh);
+    let becomes = removal.becomes.as_ref().filter(|_| has_data && !lvs.iter().any(is_lost));
     let Some(to) = becomes.and_then(|id| trash.find(|a| &a.id == id)) else {
         return remove_lvs(lvs);
     };

@@ -99,7 +99,13 @@ impl Lost {
     pub fn resource_found(&mut self, found: &Resource, unaccounted: bool) {
         let name = &found.name;
         self.doubts.resource_found(found);
-        self.note_written_elsewhere(found);
+        self.note_written_elsewhere(found, Peer::has_good_copy);
+        // The other copy may have gone after the one here. Had it gone first, 8.4 would have frozen.
+        if name != META_NAME && !found.is_frozen_by("fencing") {
+            self.note_written_elsewhere(found, |peer| {
+                peer.disk().is_none_or(|disk| disk == DiskState::DUnknown)
+            });
+        }
         if is_attached(found) {
             self.alone.remove(name);
         }
@@ -112,9 +118,10 @@ impl Lost {
         }
     }
 
-    fn note_written_elsewhere(&mut self, resource: &Resource) {
+    /// It is Primary without its disk, and writes may have gone to a peer that `served`.
+    fn note_written_elsewhere(&mut self, resource: &Resource, served: fn(&Peer) -> bool) {
         let is_lost = resource.device().is_some_and(|device| device.is_diskless() && !device.client);
-        if is_lost && resource.role == Role::Primary && resource.peers.values().any(Peer::has_good_copy) {
+        if is_lost && resource.role == Role::Primary && resource.peers.values().any(served) {
             self.behind.insert(resource.name.clone());
         }
     }
@@ -128,7 +135,7 @@ impl Lost {
         now_ms: u64,
     ) {
         self.doubts.resource_changes(name, old, new);
-        new.into_iter().for_each(|new| self.note_written_elsewhere(new));
+        new.into_iter().for_each(|new| self.note_written_elsewhere(new, Peer::has_good_copy));
         if old.is_none() {
             self.spared.remove(name);
         }
@@ -272,7 +279,7 @@ impl Lost {
         self.covered.union(&self.behind)
     }
 
-    /// The copy here was lost while others went on, and has not met them since it is back.
+    /// Others were written while the copy here was lost, or may have been, and it has not met them since.
     pub fn is_behind(&self, resource: &str) -> bool {
         self.behind.contains(resource)
     }

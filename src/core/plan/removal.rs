@@ -1,7 +1,7 @@
 //! Copies that are to go: when others have what is on them, and how they are let go of.
 
 use super::{
-    here::{Here, are_all_good_elsewhere, has_good_elsewhere, primary_peer},
+    here::{Here, are_all_good_elsewhere, has_good_elsewhere, primary_peer, split_from_leader},
     lvs::{dispose, refresh_lvs},
     waits::{Next, WaitsFor},
 };
@@ -82,16 +82,23 @@ pub(super) fn carry_out(
     if here.world.trash_that_needs(removal).is_some() {
         return Some(Next::Wait(WaitsFor::Replacement));
     }
+    if here.world.trash_that_spares(removal).is_some() {
+        return Some(Next::Wait(WaitsFor::GoodCopy));
+    }
     // While there is its file it may have come up since it was looked at.
     let file = conf.contains_key(&removal.resource) && own.is_none();
-    if !all_fresh && !has_another(here, removal, up, file) {
+    // The two will never be compared. What was in this one the box has shown to the leader, out of its own store.
+    let a = here.world.intent.assignments.get(&removal.id);
+    let split = a.zip(up).and_then(|(a, up)| split_from_leader(here, a, up));
+    if !all_fresh && split.is_none() && !has_another(here, removal, up, file) {
         let known = up.is_some() || !resources.contains_key(&removal.resource);
         // Without its file it was taken down already, and the others have failed since.
         let steps = if own.is_none() && known { check_needed(here, removal, up) } else { None };
         return Some(steps.map_or(Next::Wait(WaitsFor::Replacement), Next::Do));
     }
     if up.is_some() || file && !resources.contains_key(&removal.resource) {
-        let only = match here.world.intent.assignments.get(&removal.id) {
+        let only = match a {
+            None if here.world.kept_beside(removal).is_some() => Only::Whole,
             None => {
                 here.world.kept_instead(removal).map_or(Only::Unused, |(_, kept)| Only::NoBetterThan(kept))
             }
@@ -101,12 +108,13 @@ pub(super) fn carry_out(
             Some(a) if a.born && !removal.is_linked() => Only::NoSource,
             Some(_) => Only::Closed,
         };
+        let only = split.map_or(only, Only::ApartFrom);
         steps.push(Step::Down { resource: removal.resource.clone(), minor: removal.minor, only });
     }
     if file && !mutant::is("leave the file behind") {
         steps.push(Step::RemoveConf { resource: removal.resource.clone() });
     }
-    let goes_on = here.world.intent.assignments.get(&removal.id).filter(|a| a.born && !all_fresh);
+    let goes_on = a.filter(|a| a.born && !all_fresh);
     if goes_on.is_some_and(|a| removal.is_linked() && !steps.is_empty() || !is_outlived(here, a, removal)) {
         return Some(if steps.is_empty() { Next::Wait(WaitsFor::Replacement) } else { Next::Do(steps) });
     }
@@ -130,8 +138,9 @@ fn is_seen<'a>(here: &'a Here<'a>, a: &'a Assignment, removal: &'a Removal) -> i
     whole.map(move |copy| copy.peer(&mine).is_some_and(Peer::has_good_copy))
 }
 
-/// Without a leader, a copy of the cluster's own state that is to go comes up again: the others may have to
-/// meet it before one of them can lead. One that they have no link for goes down: they wait for that.
+/// Without a leader, a copy of the cluster's own state that is to go comes up again, or gets the others' new
+/// addresses: they may have to meet it before one of them can lead. One that they have no link for goes down:
+/// they wait for that.
 pub(super) fn help_to_lead(here: &Here<'_>, removal: &Removal) -> Option<Vec<Step>> {
     if !here.adrift || removal.resource != META_NAME {
         return None;
@@ -141,9 +150,11 @@ pub(super) fn help_to_lead(here: &Here<'_>, removal: &Removal) -> Option<Vec<Ste
         let (resource, minor) = (removal.resource.clone(), removal.minor);
         return Some(vec![Step::Down { resource, minor, only: Only::Closed }]);
     }
-    let is_down = !here.report.drbd.known()?.contains_key(&removal.resource);
+    let up = here.report.drbd.known()?.get(&removal.resource);
+    let is_apart =
+        up.is_none_or(|up| up.role == Role::Secondary && !up.peers.values().any(Peer::is_connected));
     let is_there = || here.lvs_of(&removal.id, removal.leg.life).iter().any(|(_, lv)| !lv.fresh);
-    (is_down && is_there()).then(|| check_needed(here, removal, None))?
+    (is_apart && is_there()).then(|| check_needed(here, removal, up))?
 }
 
 /// A copy that is to go, and may be the only one with all of it, has its LV. Those who have a link for it are

@@ -5,7 +5,7 @@
 //! (`queue`).
 
 use super::{
-    here::{Here, Own, has_good_elsewhere, is_up_there, removals_elsewhere},
+    here::{Here, Own, has_good_elsewhere, is_up_there, removals_elsewhere, split_from_leader},
     lvs::{
         build_lvs, give_up_missing, leave_bad_disk, lv_of, lv_ref, pool_with_missing, refresh_lvs, stay_down,
     },
@@ -437,14 +437,8 @@ fn detach_vanished(own: &Own<'_>) -> Option<Next> {
 /// beside it.
 fn begin_again(own: &Own<'_>) -> Option<Next> {
     let Own { here, a, leg, .. } = *own;
-    let resource = own.resource?;
-    let leader =
-        here.report.leader.as_ref().filter(|name| *name != here.me && a.is_meta() && here.current)?;
-    let link = a.legs.get(leader).map(|leg| if own.drbd.is_9() { leg.node_id } else { 0 })?;
-    let is_split = resource.split.contains(&link) && resource.role == Role::Secondary;
-    let its = here.world.current(leader).and_then(|report| report.resource(&a.resource)?.devices.get(&0));
-    let is_good = its.is_some_and(|device| device.disk == DiskState::UpToDate);
-    let (pool, lv) = lv_of(here, a, leg, 0).filter(|_| is_split && is_good)?;
+    let link = split_from_leader(here, a, own.resource?)?;
+    let (pool, lv) = lv_of(here, a, leg, 0)?;
     // Not if it has reached the leader by then.
     let down = Step::Down { resource: own.name(), minor: a.minor, only: Only::ApartFrom(link) };
     Some(Next::Do(vec![down, Step::RemoveLv { lv: lv_ref(pool, lv) }]))

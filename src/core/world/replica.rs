@@ -322,12 +322,30 @@ impl<'a> World<'a> {
         Some((removed, ids.filter_map(|id| 1_u32.checked_shl(id.into())).fold(0, |all, one| all | one)))
     }
 
-    /// The same, if this copy is UpToDate and DRBD calls none of those that are kept so. They were chosen by what
-    /// boxes had said a moment before.
+    /// The same, if this copy is UpToDate and DRBD calls none of those that are kept so, or (9) it has a majority.
+    /// They were chosen by what boxes had said a moment before, and this one may not have been heard.
     pub fn trash_that_needs(&self, removal: &Removal) -> Option<&'a Removed> {
         let (removed, kept) = self.kept_instead(removal)?;
-        let (resource, _) = Replica::new(self, &removed.assignment, &removal.on, &removal.leg).running()?;
-        resource.is_better_than(kept).then_some(removed)
+        let copy = Replica::new(self, &removed.assignment, &removal.on, &removal.leg);
+        let (resource, device) = copy.running()?;
+        let file = copy.report()?.conf.known().and_then(|files| files.get(&removal.resource));
+        let has_majority = device.quorum == Some(true) && file.is_some_and(|file| file.majority);
+        let stays = self.intent.members.get(&removal.on).is_some_and(|member| !member.leaving);
+        (resource.is_better_than(kept) || copy.is_up_to_date() && has_majority && stays).then_some(removed)
+    }
+
+    /// The volume in the trash that is to keep this copy, and another one.
+    pub fn kept_beside(&self, removal: &Removal) -> Option<&'a Removed> {
+        let mut trash = self.intent.trash.values().filter(|_| removal.keep);
+        trash.find(|removed| removed.assignment.id == removal.id && removed.assignment.legs.len() > 1)
+    }
+
+    /// The same, if this copy has become Inconsistent since it was chosen: the volume was growing. Once it is
+    /// down, nothing tells it from a good one.
+    pub fn trash_that_spares(&self, removal: &Removal) -> Option<&'a Removed> {
+        let removed = self.kept_beside(removal)?;
+        let disk = Replica::new(self, &removed.assignment, &removal.on, &removal.leg).disk();
+        (disk == Some(DiskState::Inconsistent)).then_some(removed)
     }
 }
 

@@ -8,12 +8,12 @@ use crate::core::{
         trash::{find, is_there},
     },
     model::{
-        intent::{Change, Record, Removal, Txn},
+        intent::{Assignment, Change, Record, Removal, Txn},
         names::VolumeName,
         refusal::{Errno, Refusal},
         wish::Request,
     },
-    world::World,
+    world::{World, replica::Replica},
 };
 
 /// Restores a removed volume under this name.
@@ -32,14 +32,17 @@ pub(super) fn bring_back(
         return refuse(Errno::Exists, format!("volume {name} exists: take another name"));
     }
     // DRBD may be on its way down, under who opens it. One without a node id waits only for a disk.
-    let mut orders = intent.removals_of(&removed.assignment.id).map(|(_, order)| order);
+    let open = || {
+        let orders = intent.removals_of(&removed.assignment.id).map(|(_, order)| order);
+        orders.filter(|order| !awaits_only_disk(world, &removed.assignment, order))
+    };
     let goes = |order: &&Removal| world.alive.contains(&order.on) && order.leg.node_id != Removal::NO_NODE_ID;
-    if let Some(order) = orders.find(goes).or_else(|| intent.removal_into(&removed.assignment.id)) {
+    if let Some(order) = open().find(goes).or_else(|| intent.removal_into(&removed.assignment.id)) {
         let on = &order.on;
-        let next = if world.alive.contains(on) {
-            "try again in some seconds".to_owned()
-        } else {
-            format!("bring {on} back first")
+        let others = world.trash_that_spares(order).into_iter().flat_map(|it| it.assignment.legs.keys());
+        let next = match others.chain([on]).find(|name| !world.alive.contains(*name)) {
+            Some(away) => format!("bring {away} back first"),
+            None => "try again in some seconds".to_owned(),
         };
         return refuse(Errno::Busy, format!("{label} is still being taken down on {on}: {next}"));
     }
@@ -66,11 +69,20 @@ pub(super) fn bring_back(
         txn.push(Change::Put(Record::Removal(order.unlinked())));
     }
     // A kernel that nobody saw take its copy down may have been written since, or is now.
-    let orders = intent.removals_of(&a.id).map(|(_, order)| order.clone());
-    let unseen = orders.filter(|order| order.is_linked() && !a.legs.contains_key(&order.on));
+    let unseen = open().cloned().filter(|order| order.is_linked() && !a.legs.contains_key(&order.on));
     txn.extend(dropped::to_trash(world, &volume, &a, unseen, true, request));
     txn.push(Change::Delete(Record::Trash(removed.clone()).key()));
     txn.push(Change::Put(Record::Volume(volume)));
     txn.push(Change::Put(Record::Assignment(a)));
     Ok(txn)
+}
+
+/// The copy is down and without its file, and its LV cannot be removed: the disk is missing.
+fn awaits_only_disk(world: &World<'_>, a: &Assignment, order: &Removal) -> bool {
+    let copy = Replica::new(world, a, &order.on, &order.leg);
+    let is_down = copy.report().is_some_and(|report| {
+        report.drbd.known().is_some_and(|all| !all.contains_key(&a.resource))
+            && report.conf.known().is_some_and(|all| !all.contains_key(&a.resource))
+    });
+    is_down && !order.keep && !copy.has_disk()
 }

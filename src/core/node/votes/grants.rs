@@ -48,7 +48,7 @@ impl Node {
     }
 
     /// This box has not heard yet that the resource does without one of its copies, and would vote for that one.
-    fn counts_a_dropped_copy(&self, id: &VolumeId, sides: &BTreeSet<BoxName>, stamp: Stamp) -> bool {
+    fn counts_a_former_side(&self, id: &VolumeId, sides: &BTreeSet<BoxName>, stamp: Stamp) -> bool {
         let a = self.intent.assignments.get(id).filter(|_| self.intent.stamp < stamp);
         a.is_some_and(|a| self.sides(a).any(|side| !sides.contains(side)))
     }
@@ -75,7 +75,7 @@ impl Node {
             VoteMessage::Denied { id, round, holder } => self.vote_answered(from, &id, round, Err(holder)),
             // It comes again for as long as this box reports the grant.
             VoteMessage::Release { id, sides, stamp, .. }
-                if self.counts_a_dropped_copy(&id, &sides, stamp) => {}
+                if self.counts_a_former_side(&id, &sides, stamp) => {}
             VoteMessage::Release { id, round, .. } => self.release(&id, &from, round),
             VoteMessage::Free { id } => self.freed(&id, from),
         }
