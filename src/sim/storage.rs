@@ -408,7 +408,7 @@ impl Storage {
             self.must_be_whole(pool)?;
         }
         let blocks: BTreeSet<u32> = self.pvs(pool).map(|(_, drive)| drive.block_bytes).collect();
-        if blocks.len() == 1 && !blocks.contains(&seen.block_bytes) {
+        if self.there(pool) && blocks.len() == 1 && !blocks.contains(&seen.block_bytes) {
             return refused("Devices have inconsistent logical block sizes");
         }
         let now_ms = self.now_ms;

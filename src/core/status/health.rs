@@ -328,13 +328,15 @@ fn strange_lvs(view: &View) -> Vec<String> {
             lines.extend(vg.lvs.iter().filter(|lv| !known(lv)).map(|lv| {
                 let resource = lv.name.strip_suffix(".0").filter(|name| view.intent.assignment_of(name).is_none());
                 let down = resource.filter(|name| report.resource(name).is_some());
-                let down = down.map_or_else(String::new, |name| format!("drbdsetup down {name}; rm /etc/drbd.d/{name}.res; "));
+                let down = down.map_or_else(String::new, |name| format!("drbdsetup down {name}; "));
+                let file = resource.filter(|name| report.conf.known().is_some_and(|files| files.contains_key(*name)));
+                let rm = file.map_or_else(String::new, |name| format!("rm /etc/drbd.d/{name}.res; "));
                 let path = format!("{}/{}", view.intent.vg_name(pool), lv.name);
                 let remove = match vg.zpool {
                     true => format!("find it with `{}` and zfs destroy it", snapshots::ZFS_LIST),
                     false => format!("lvremove {path}"),
                 };
-                format!("{name}: LV {path} is of no volume of this cluster (id {}); if nothing on it is needed, {down}{remove} there", lv.id)
+                format!("{name}: LV {path} is of no volume of this cluster (id {}); if nothing on it is needed, {down}{rm}{remove} there", lv.id)
             }));
         }
     }

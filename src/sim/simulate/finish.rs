@@ -1,5 +1,7 @@
 //! The end of a run: the faults stop, and the cluster has to come to rest with all that it acknowledged.
 
+use std::collections::BTreeSet;
+
 use crate::{
     core::{
         model::{
@@ -104,13 +106,16 @@ fn split(world: &World) -> impl Iterator<Item = String> {
     all.filter(|(_, r)| !r.split.is_empty()).map(|(name, _)| name)
 }
 
-/// After a fork: volumes that only the side which lost knew of are taken down, as `health` says.
+/// After a fork: volumes that only the side which lost knew of are taken down and lose their files, as
+/// `health` says.
 fn clear_away(world: &mut World) {
     for at in 0..world.boxes.len() {
-        for (name, found) in world.kernels.look_all(at) {
+        let up = world.kernels.look_all(at);
+        let names: BTreeSet<String> = up.keys().chain(world.boxes[at].conf.keys()).cloned().collect();
+        for name in names {
             let is_known = assignments(&world.check.durable).any(|a| a.resource == name);
-            let minor = found.device().map_or(0, |device| device.minor);
-            if !is_known && world.kernels.down(at, &name, minor).is_ok() {
+            let minor = up.get(&name).map(|found| found.device().map_or(0, |device| device.minor));
+            if !is_known && minor.is_none_or(|minor| world.kernels.down(at, &name, minor).is_ok()) {
                 world.boxes[at].conf.remove(&name);
             }
         }
@@ -185,13 +190,16 @@ fn take_over(world: &mut World) {
 }
 
 /// A copy of the cluster's own state has lost its disk, or (8.4) a box its votes, or the state has forked, or its
-/// copies have split; and `health` asks for an order.
+/// copies have split, or were all outdated when a disk came back; and `health` asks for an order.
 fn end_tie(world: &mut World) {
     let Some(meta) = assignments(&world.check.durable).find(|a| a.is_meta()) else { return };
     let has_copy = |on: &BoxName| world.replicas(&meta.id).any(|(at, _)| world.boxes[at].name == *on);
     let has_votes = |machine: &Machine| machine.mind.is_none() || knows_votes(machine, &meta.id);
     let is_whole = meta.replicas().all(has_copy) && (!meta.fenced || world.boxes.iter().all(has_votes));
-    if is_whole && !world.check.forked && !split(world).any(|name| name == META_NAME) {
+    let copies = || world.replicas(&meta.id);
+    let is_outdated = copies().any(|(at, _)| world.check.may_return.contains(&at))
+        && copies().filter_map(|(_, lv)| world.kernels.replica(lv.backing)).all(|r| !r.up_to_date);
+    if is_whole && !is_outdated && !world.check.forked && !split(world).any(|name| name == META_NAME) {
         return;
     }
     let asks = |at: &BoxId| {
