@@ -534,7 +534,7 @@ fn replication(view: &View, volume: &Volume) -> Vec<String> {
         lines.extend(kept(view, assignment, &about));
         lines.extend(frozen(view, assignment, &about));
         lines.extend(unsure(view, assignment, &about));
-        lines.extend(split(view, assignment, &about));
+        lines.extend(split(view, &view.intent.with_leaving(assignment), &about));
         lines.extend(mounts::stopped(view, assignment, &about));
     }
     lines

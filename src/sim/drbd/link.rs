@@ -357,7 +357,21 @@ impl Cluster {
                 Shake::NoSync => {}
             }
         }
-        any | self.attached(world)
+        any | self.refuse_attached(world) | self.attached(world)
+    }
+
+    /// See [`Cluster::foreign`]: also where that is attached at the other end of a link that stands (`receive_uuids`,
+    /// since Linux 5.0).
+    fn refuse_attached(&mut self, world: &mut World) -> bool {
+        let attaching = self.nodes.iter().filter(|(_, node)| node.disk == DiskState::Negotiating);
+        let pairs =
+            attaching.flat_map(|(at, _)| self.live_peers(*at, world).into_iter().map(|peer| (*at, peer)));
+        let pairs: Vec<_> = pairs.filter(|(at, peer)| self.foreign(*at, *peer, world)).collect();
+        for &(at, peer) in &pairs {
+            self.drop_end(peer, at, ConnectionState::StandAlone, world);
+            self.drop_end(at, peer, ConnectionState::Connecting, world);
+        }
+        !pairs.is_empty()
     }
 
     /// Attaching ends when all connected peers were compared with.

@@ -52,13 +52,18 @@ pub fn finish(session: &mut Session) {
     end_schedules(world);
     let is_quiet = world.run_until_quiet(QUIET_WITHIN_MS);
     let helps = |world: &mut World| remove_strange_lvs(world) | choose_last_copies(world);
-    if !is_quiet || helps(world) && !world.run_until_quiet(QUIET_WITHIN_MS) {
-        let is_split =
-            split(world).any(|name| world.kernels.is_ungranted() || world.check.pulled.contains(&name));
-        if is_split {
-            world.check.split = true;
-            return; // see `simulate`
-        }
+    let is_quiet = is_quiet && (!helps(world) || world.run_until_quiet(QUIET_WITHIN_MS));
+    let is_split =
+        split(world).any(|name| world.kernels.is_ungranted() || world.check.pulled.contains(&name));
+    let is_said = || {
+        let view = world.leader().and_then(|at| world.view(at));
+        view.is_some_and(|view| health(&view).iter().any(|line| line.contains("split brain")))
+    };
+    if is_split && (!is_quiet || is_said()) {
+        world.check.split = true;
+        return; // see `simulate`
+    }
+    if !is_quiet {
         let plans = world.plans();
         let what = if plans.is_empty() {
             "work goes on".to_owned()

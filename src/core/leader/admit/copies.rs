@@ -6,7 +6,7 @@ use crate::core::{
         dropped,
         passed::{reasons, remedies},
         place::Wanted,
-        replicas::{find_places, find_places_later, go_on_alone, staying},
+        replicas::{find_places, find_places_later, go_on_alone, leaving_copy, staying},
         split::{are_split, split_pair},
     },
     model::{
@@ -290,12 +290,16 @@ fn go_on_with(
     let Some(a) = world.intent.assignments.get(&volume.id).filter(|a| a.born) else {
         return refuse(Errno::Invalid, format!("{name} has no data yet: there is nothing to go on with"));
     };
+    // A copy that is to leave may be a side of a split brain, and may be chosen.
+    let all = world.intent.with_leaving(a);
+    let split = all.replicas().any(|other| other != on && are_split(world, &all, on, other));
+    let stays = leaving_copy(world.intent, a, on).filter(|_| split);
+    let a = if split { &*all } else { a };
     let mut own = world.intent.removals_of(&a.id).filter(|(_, removal)| &removal.on == on);
     let left_behind = own.find_map(|(key, removal)| Some((key, removal, world.left_behind(a, removal)?)));
     if left_behind.is_none() {
         check_has_copy(a, on)?;
     }
-    let split = a.replicas().any(|other| other != on && are_split(world, a, on, other));
     let leaving = world.intent.removals_of(&a.id).map(|(_, removal)| removal).filter(|l| l.is_linked());
     let waited_for: Vec<_> =
         leaving.filter(|l| Replica::new(world, a, &l.on, &l.leg).went_away_ahead()).collect();
@@ -349,6 +353,10 @@ fn go_on_with(
         }
     }
     let (mut alone, mut txn) = go_on_alone(a, on);
+    if let Some((key, order)) = stays {
+        alone.gone.remove(&order.leg.node_id);
+        txn.push(Change::Delete(key.clone()));
+    }
     if let Some((key, removal, leg)) = left_behind {
         txn.extend(dropped::forget(world.intent, removal));
         alone.gone.remove(&leg.node_id);

@@ -69,7 +69,7 @@ pub(super) fn bring_back(
         txn.push(Change::Put(Record::Removal(order.unlinked())));
     }
     // A kernel that nobody saw take its copy down may have been written since, or is now.
-    let unseen = open().cloned().filter(|order| order.is_linked() && !a.legs.contains_key(&order.on));
+    let unseen = open().filter(|order| order.is_linked() && !a.legs.contains_key(&order.on)).cloned();
     txn.extend(dropped::to_trash(world, &volume, &a, unseen, true, request));
     txn.push(Change::Delete(Record::Trash(removed.clone()).key()));
     txn.push(Change::Put(Record::Volume(volume)));
