@@ -115,7 +115,8 @@ pub(super) fn carry_out(
         steps.push(Step::RemoveConf { resource: removal.resource.clone() });
     }
     let goes_on = a.filter(|a| a.born && !all_fresh);
-    if goes_on.is_some_and(|a| removal.is_linked() && !steps.is_empty() || !is_outlived(here, a, removal)) {
+    let may_be_last = |a| removal.is_linked() && !steps.is_empty() || !is_outlived(here, a, removal);
+    if goes_on.is_some_and(may_be_last) || here.world.trash_out_of_sight(removal).is_some() {
         return Some(if steps.is_empty() { Next::Wait(WaitsFor::Replacement) } else { Next::Do(steps) });
     }
     steps.extend(if removal.keep { Vec::new() } else { dispose(here, removal, lvs) });

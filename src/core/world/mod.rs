@@ -8,6 +8,7 @@ pub mod membership;
 pub mod replica;
 pub mod shown;
 pub mod snapshots;
+mod trash;
 pub mod usage;
 pub mod view;
 

@@ -9,7 +9,7 @@ use super::World;
 use crate::core::model::{
     drbd::{Device, DiskState, DrbdVersion, Peer, Resource, Role},
     fence::linked_disk,
-    intent::{Assignment, Leg, Removal, Removed},
+    intent::{Assignment, Leg, Removal},
     names::BoxName,
     report::{Lv, Report, Vg},
     step::lane,
@@ -109,6 +109,12 @@ impl<'a> Replica<'a> {
     /// Its box sees its LVs, and none is this copy's.
     pub fn has_no_lv(&self) -> bool {
         self.report().is_some_and(|report| report.vgs.known().is_some()) && self.lv().is_none()
+    }
+
+    /// The same, and no disk is missing that could bring it back.
+    pub fn is_gone(&self) -> bool {
+        let is_sure = |(report, pool)| !self.world.misses_disk(self.on, report, pool);
+        self.has_no_lv() && self.report().zip(self.leg.pool.as_ref()).is_some_and(is_sure)
     }
 
     /// Its LV is there, and so are the disks that it lies on.
@@ -307,45 +313,6 @@ impl<'a> World<'a> {
             None => !removal.is_linked(),
         };
         (is_there && is_out && !a.is_meta()).then_some(leg)
-    }
-
-    /// The volume in the trash that this copy is to be removed from, and as bits the node ids under which its
-    /// kernel knows the copies that are kept.
-    pub fn kept_instead(&self, removal: &Removal) -> Option<(&'a Removed, u32)> {
-        if removal.keep || !removal.is_linked() || removal.leg.pool.is_none() {
-            return None;
-        }
-        let removed = self.intent.trash.values().find(|removed| removed.assignment.id == removal.id)?;
-        let nine = self.drbd(&removal.on).is_some_and(DrbdVersion::is_9);
-        let ids =
-            Replica::copies(self, &removed.assignment).map(|kept| if nine { kept.leg.node_id } else { 0 });
-        Some((removed, ids.filter_map(|id| 1_u32.checked_shl(id.into())).fold(0, |all, one| all | one)))
-    }
-
-    /// The same, if this copy is UpToDate and DRBD calls none of those that are kept so, or (9) it has a majority.
-    /// They were chosen by what boxes had said a moment before, and this one may not have been heard.
-    pub fn trash_that_needs(&self, removal: &Removal) -> Option<&'a Removed> {
-        let (removed, kept) = self.kept_instead(removal)?;
-        let copy = Replica::new(self, &removed.assignment, &removal.on, &removal.leg);
-        let (resource, device) = copy.running()?;
-        let file = copy.report()?.conf.known().and_then(|files| files.get(&removal.resource));
-        let has_majority = device.quorum == Some(true) && file.is_some_and(|file| file.majority);
-        let stays = self.intent.members.get(&removal.on).is_some_and(|member| !member.leaving);
-        (resource.is_better_than(kept) || copy.is_up_to_date() && has_majority && stays).then_some(removed)
-    }
-
-    /// The volume in the trash that is to keep this copy, and another one.
-    pub fn kept_beside(&self, removal: &Removal) -> Option<&'a Removed> {
-        let mut trash = self.intent.trash.values().filter(|_| removal.keep);
-        trash.find(|removed| removed.assignment.id == removal.id && removed.assignment.legs.len() > 1)
-    }
-
-    /// The same, if this copy has become Inconsistent since it was chosen: the volume was growing. Once it is
-    /// down, nothing tells it from a good one.
-    pub fn trash_that_spares(&self, removal: &Removal) -> Option<&'a Removed> {
-        let removed = self.kept_beside(removal)?;
-        let disk = Replica::new(self, &removed.assignment, &removal.on, &removal.leg).disk();
-        (disk == Some(DiskState::Inconsistent)).then_some(removed)
     }
 }
 

@@ -34,7 +34,7 @@ pub(super) fn bring_back(
     // DRBD may be on its way down, under who opens it. One without a node id waits only for a disk.
     let open = || {
         let orders = intent.removals_of(&removed.assignment.id).map(|(_, order)| order);
-        orders.filter(|order| !awaits_only_disk(world, &removed.assignment, order))
+        orders.filter(|order| !only_lies_there(world, &removed.assignment, order))
     };
     let goes = |order: &&Removal| world.alive.contains(&order.on) && order.leg.node_id != Removal::NO_NODE_ID;
     if let Some(order) = open().find(goes).or_else(|| intent.removal_into(&removed.assignment.id)) {
@@ -77,12 +77,12 @@ pub(super) fn bring_back(
     Ok(txn)
 }
 
-/// The copy is down and without its file, and its LV cannot be removed: the disk is missing.
-fn awaits_only_disk(world: &World<'_>, a: &Assignment, order: &Removal) -> bool {
+/// The copy is down and without its file, and its LV is not removed for now: its disk is missing, or the others are.
+fn only_lies_there(world: &World<'_>, a: &Assignment, order: &Removal) -> bool {
     let copy = Replica::new(world, a, &order.on, &order.leg);
     let is_down = copy.report().is_some_and(|report| {
         report.drbd.known().is_some_and(|all| !all.contains_key(&a.resource))
             && report.conf.known().is_some_and(|all| !all.contains_key(&a.resource))
     });
-    is_down && !order.keep && !copy.has_disk()
+    is_down && !order.keep && (!copy.has_disk() || world.trash_out_of_sight(order).is_some())
 }
