@@ -82,6 +82,8 @@ pub(crate) fn emptied_boxes(world: &World<'_>) -> Txn {
         let others: BTreeSet<&BoxName> = intent.members.keys().filter(|name| *name != &m.name).collect();
         m.leaving
             && !intent.removals.values().any(|l| l.on == m.name)
+            // An operator may have chosen the copy that was to go.
+            && !intent.assignments.values().any(|a| a.legs.contains_key(&m.name))
             && behind(world, &m.name).is_empty()
             && left_to_vote(world, &m.name).is_none()
             && outvoted(world, &others).is_none()

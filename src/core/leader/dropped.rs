@@ -33,6 +33,8 @@ pub fn why_not_kept(copy: &Replica<'_>) -> Option<&'static str> {
         Some("trash-keep is 0s")
     } else if world.reports.values().any(|report| report.level < SINCE_LEVEL) {
         Some("a box runs an older holdfast")
+    } else if world.is_leaving(on) {
+        Some("that box is being removed")
     } else if !copy.disk().is_some_and(DiskState::has_data) {
         Some("that copy is not seen whole")
     } else if has_room() != Some(true) {

@@ -199,8 +199,8 @@ fn others_lack(world: &World<'_>, a: &Assignment, drbd: DrbdVersion) -> bool {
     })
 }
 
-/// The replica there is to go: the operator named other boxes or another pool, or empties the box, or it has
-/// no place for one, or is given up; or another one is too near.
+/// The replica there is to go: the operator named other boxes or another pool, or empties or removes the box, or it
+/// has no place for one, or is given up; or another one is too near.
 fn is_stray(copy: &Replica<'_>, wanted: &Wanted<'_>) -> bool {
     let Replica { world, a, .. } = copy;
     let stays = |one: &Replica<'_>| {
@@ -208,6 +208,7 @@ fn is_stray(copy: &Replica<'_>, wanted: &Wanted<'_>) -> bool {
             && fits_zone(world.intent, wanted.zones, one.on, std::iter::empty())
             && one.leg.pool.as_ref() == Some(wanted.pool)
             && world.duty(one.on) != Duty::Drain
+            && !world.is_leaving(one.on)
             && !world.is_given_up(one.on)
             && !one.is_homeless()
     };

@@ -161,9 +161,11 @@ fn spare_worse(world: &World<'_>) -> Option<Txn> {
 fn forget_empty(world: &World<'_>) -> Option<Txn> {
     let is_empty = |removed: &&Removed| {
         let mut copies = Replica::copies(world, &removed.assignment);
-        removed.unseen
-            && world.intent.removal_into(&removed.volume.id).is_none()
-            && copies.all(|copy| copy.is_gone())
+        let is_gone = |copy: Replica<'_>| {
+            let sure = |(report, pool)| !world.misses_disk(copy.on, report, pool);
+            copy.has_no_lv() && copy.report().zip(copy.leg.pool.as_ref()).is_some_and(sure)
+        };
+        removed.unseen && world.intent.removal_into(&removed.volume.id).is_none() && copies.all(is_gone)
     };
     world.intent.trash.values().find(is_empty).map(clear)
 }

@@ -143,6 +143,8 @@ impl PlanCache {
 
     /// `txn` will be applied to `intent`.
     pub fn intent_changes(&mut self, intent: &Intent, txn: &[Change]) {
+        // A copy that waits for the trash's sake goes when other copies are chosen, or its room is wanted.
+        self.stale.others |= !intent.trash.is_empty() && !intent.removals.is_empty();
         for change in txn {
             match change {
                 Change::Put(Record::Assignment(a)) => self.assignment_changes(a),

@@ -62,6 +62,11 @@ impl<'a> World<'a> {
         self.intent.members.get(name).map(|member| member.duty).unwrap_or_default()
     }
 
+    /// The operator removes it from the cluster.
+    pub fn is_leaving(&self, name: &BoxName) -> bool {
+        self.intent.members.get(name).is_some_and(|member| member.leaving)
+    }
+
     /// It has been away for so long that the others do without it.
     pub fn is_given_up(&self, name: &BoxName) -> bool {
         !self.alive.contains(name) && self.intent.members.get(name).is_some_and(|member| member.given_up)

@@ -111,12 +111,6 @@ impl<'a> Replica<'a> {
         self.report().is_some_and(|report| report.vgs.known().is_some()) && self.lv().is_none()
     }
 
-    /// The same, and no disk is missing that could bring it back.
-    pub fn is_gone(&self) -> bool {
-        let is_sure = |(report, pool)| !self.world.misses_disk(self.on, report, pool);
-        self.has_no_lv() && self.report().zip(self.leg.pool.as_ref()).is_some_and(is_sure)
-    }
-
     /// Its LV is there, and so are the disks that it lies on.
     pub fn has_disk(&self) -> bool {
         self.lv().is_some_and(|(lv, vg)| !vg.partial.contains(&lv.name))

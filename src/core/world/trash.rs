@@ -6,7 +6,7 @@
 use super::{World, replica::Replica};
 use crate::core::model::{
     drbd::{DiskState, DrbdVersion},
-    intent::{Removal, Removed},
+    intent::{Duty, Removal, Removed},
 };
 
 impl<'a> World<'a> {
@@ -23,33 +23,32 @@ impl<'a> World<'a> {
         Some((removed, ids.filter_map(|id| 1_u32.checked_shl(id.into())).fold(0, |all, one| all | one)))
     }
 
-    /// The same, if none of the copies that are kept can be seen, and this one can.
+    /// The same, if none of the copies that are kept can be seen, and this one can, and is in nobody's way. It may be
+    /// old, so only an operator goes on with it.
     pub fn trash_out_of_sight(&self, removal: &Removal) -> Option<&'a Removed> {
-        let (removed, _) = self.kept_instead(removal).filter(|_| self.stays(removal))?;
-        let copy = Replica::new(self, &removed.assignment, &removal.on, &removal.leg);
-        let is_there = copy.has_disk() && copy.lv().is_some_and(|(lv, _)| !lv.fresh);
-        (is_there && !Replica::copies(self, &removed.assignment).any(|kept| kept.has_disk()))
-            .then_some(removed)
+        let (removed, _) = self.kept_instead(removal)?;
+        let (on, pool) = (&removal.on, removal.leg.pool.as_ref()?);
+        let copy = Replica::new(self, &removed.assignment, on, &removal.leg);
+        let (report, (lv, vg)) = copy.report().zip(copy.lv())?;
+        let is_in_the_way = || {
+            self.is_leaving(on)
+                || self.duty(on) == Duty::Drain
+                || !self.given_back(on, report, pool).is_empty()
+                || self.promised(on, report, pool) > self.free(pool, vg).bytes()
+        };
+        let is_other_seen = Replica::copies(self, &removed.assignment).any(|kept| kept.has_disk());
+        (copy.has_disk() && !lv.fresh && !is_other_seen && !is_in_the_way()).then_some(removed)
     }
 
-    /// The same, if this copy is to be kept, too: those that were chosen are gone; or it is UpToDate, and DRBD calls
-    /// none of them so or (9) gives it a majority.
+    /// The same, if this copy is UpToDate, and DRBD calls none of those that are kept so or (9) gives it a majority.
     pub fn trash_that_needs(&self, removal: &Removal) -> Option<&'a Removed> {
         let (removed, kept) = self.kept_instead(removal)?;
         let copy = Replica::new(self, &removed.assignment, &removal.on, &removal.leg);
-        let is_last = self.trash_out_of_sight(removal).is_some()
-            && Replica::copies(self, &removed.assignment).all(|kept| kept.is_gone());
+        let (resource, device) = copy.running()?;
         let file = copy.report()?.conf.known().and_then(|files| files.get(&removal.resource));
-        let is_good = copy.running().is_some_and(|(resource, device)| {
-            let has_majority = device.quorum == Some(true) && file.is_some_and(|file| file.majority);
-            resource.is_better_than(kept) || copy.is_up_to_date() && has_majority && self.stays(removal)
-        });
-        (is_last || is_good).then_some(removed)
-    }
-
-    /// A box that is being removed keeps nothing more.
-    fn stays(&self, removal: &Removal) -> bool {
-        self.intent.members.get(&removal.on).is_some_and(|member| !member.leaving)
+        let has_majority = device.quorum == Some(true) && file.is_some_and(|file| file.majority);
+        let is_good = copy.is_up_to_date() && has_majority && !self.is_leaving(&removal.on);
+        (resource.is_better_than(kept) || is_good).then_some(removed)
     }
 
     /// The volume in the trash that is to keep this copy, and another one.

@@ -419,6 +419,13 @@ fn nothing_is_left(world: &mut World) {
         let a = assignments(durable).find(|a| a.id == removal.id);
         // An old copy stays for as long as one that is wanted has no disk.
         let is_spare = a.is_some_and(|a| a.legs.iter().any(|(on, leg)| is_away(on, leg)));
+        // And for as long as those that were chosen for the trash have none.
+        let is_lost = |a: &Assignment| {
+            a.legs
+                .iter()
+                .all(|(on, leg)| is_away(on, leg) || world.check.wiped.contains(&(a.id.clone(), on.clone())))
+        };
+        let is_spare = is_spare || kept(durable).any(|a| a.id == removal.id && is_lost(a));
         // The side of a fork that lost had removed the box, which then left: it has to be removed again.
         if world.check.forked && world.find(removal.on.as_str()).is_some_and(|at| world.is_stranger(at)) {
             continue;
