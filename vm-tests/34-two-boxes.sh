@@ -1,7 +1,7 @@
 #!/bin/bash
 # Two boxes: the one that leads goes, nobody takes over by himself, and the other leads when it is told to. The old one comes back and
-# follows. No wish is lost.
-# deadline: 600
+# follows. No wish is lost. A leader that loses only its disk hands over.
+# deadline: 900
 . "$(dirname "$0")/_lib.sh"
 need_cluster 2
 
@@ -32,6 +32,11 @@ must "$LAB" power-on box1
 for number in 1 2; do until_box $number 240 "grep -x box2 /cluster/leader && grep -x ok /cluster/health"; done
 must box 1 "[ -d $V/before ] && [ -d $V/new ]"
 must_fail box 1 "holdfast takeover --yes=box1"
-must box 1 "rmdir $V/before $V/new"
-must_fail box 2 "ls $V/new"
-hand_to_box1
+
+say "the leader's disk is pulled: it hands over, and the other leads without an order"
+must "$LAB" pull-disk box2 box2-d1
+until_box 1 90 "grep -x box1 /cluster/leader"
+must box 2 "rmdir $V/before $V/new"
+must_fail box 1 "ls $V/new"
+must "$LAB" add-disk box2 4G --serial box2-d1
+healthy 240

@@ -35,11 +35,24 @@ has_numbers 2 db "$count"
 unmount 2 db
 remove_volume 1 main
 
-if [ "$GENERATION" = 9 ]; then
-    say "removed and had back while box2 runs without its daemon: its copy is kept, with what is written there"
+# remove_without_box2: db goes to the trash while no daemon runs there.
+remove_without_box2() {
     must box 2 "systemctl stop holdfast"
     until_box 1 60 "grep -q 'box2: away' /cluster/health && grep -q ^box /cluster/leader"
     until_box 1 60 "rmdir $V/db"
+}
+
+if [ "$GENERATION" = 9 ]; then
+    say "removed while box2 runs without its daemon: that copy has its quorum, and is kept when the daemon is back"
+    remove_without_box2
+    must box 2 "systemctl start holdfast"
+    until_box 2 90 "[ ! -e /dev/holdfast/db ] && grep -qx ok /cluster/health && ! grep -q dying /cluster/status"
+    must box 2 "lvs holdfast-main/db.0"
+    until_box 1 60 "mv /cluster/trash/db@* $V/db"
+    must box 1 "holdfast wait db --synced --timeout 600"
+
+    say "removed and had back while box2 runs without its daemon: its copy is kept, with what is written there"
+    remove_without_box2
     until_box 1 60 "mv /cluster/trash/db@* $V/db"
     must_fail box 1 "mv /cluster/trash/db.dropped@* $V/old"
     # The others left in good order, so the kernel there has kept its quorum.
