@@ -84,7 +84,7 @@ impl Cluster {
     /// is Primary, else one that no other knows as older, if it can the one that it trusted before, or one
     /// that has quorum. It keeps that while no peer is good, and never goes back to an earlier one
     /// (`diskless_with_peers_different_current_uuids` in drbd_receiver.c).
-    fn trust(&mut self, at: BoxId, world: &World) {
+    pub(super) fn trust(&mut self, at: BoxId, world: &World) {
         let Some(node) = self.nodes.get(&at) else { return };
         if !world.nine || node.disk != DiskState::Diskless || node.role == Role::Primary && node.exposed != 0
         {

@@ -346,6 +346,8 @@ impl Cluster {
         if let Some(node) = self.nodes.get_mut(&at) {
             node.exposed = new;
         }
+        // A Secondary without a disk is told at once (`__receive_uuids`).
+        self.live_peers(at, world).into_iter().for_each(|peer| self.trust(peer, world));
     }
 
     fn bump_84(&mut self, at: BoxId, world: &mut World) {
