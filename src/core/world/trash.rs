@@ -23,8 +23,8 @@ impl<'a> World<'a> {
         Some((removed, ids.filter_map(|id| 1_u32.checked_shl(id.into())).fold(0, |all, one| all | one)))
     }
 
-    /// The same, if none of the copies that are kept can be seen, and this one can, and is in nobody's way. It may be
-    /// old, so only an operator goes on with it.
+    /// The volume in the trash for whose sake this copy is not deleted yet: none of the kept ones can be seen, and
+    /// this one is in nobody's way. It may be old, so only an operator goes on with it.
     pub fn trash_out_of_sight(&self, removal: &Removal) -> Option<&'a Removed> {
         let (removed, _) = self.kept_instead(removal)?;
         let (on, pool) = (&removal.on, removal.leg.pool.as_ref()?);
@@ -40,7 +40,8 @@ impl<'a> World<'a> {
         (copy.has_disk() && !lv.fresh && !is_other_seen && !is_in_the_way()).then_some(removed)
     }
 
-    /// The same, if this copy is UpToDate, and DRBD calls none of those that are kept so or (9) gives it a majority.
+    /// The volume in the trash that is to keep this copy after all. The copy is UpToDate, and either DRBD calls all
+    /// kept ones worse, or (9) it has a majority.
     pub fn trash_that_needs(&self, removal: &Removal) -> Option<&'a Removed> {
         let (removed, kept) = self.kept_instead(removal)?;
         let copy = Replica::new(self, &removed.assignment, &removal.on, &removal.leg);
@@ -57,8 +58,8 @@ impl<'a> World<'a> {
         trash.find(|removed| removed.assignment.id == removal.id && removed.assignment.legs.len() > 1)
     }
 
-    /// The same, if this copy has become Inconsistent since it was chosen: the volume was growing. Once it is
-    /// down, nothing tells it from a good one.
+    /// The volume in the trash that is to do without this copy: it has become Inconsistent since it was chosen, as
+    /// when the volume was growing. Once it is down, nothing tells it from a good one.
     pub fn trash_that_spares(&self, removal: &Removal) -> Option<&'a Removed> {
         let removed = self.kept_beside(removal)?;
         let disk = Replica::new(self, &removed.assignment, &removal.on, &removal.leg).disk();

@@ -77,7 +77,7 @@ pub(super) fn bring_back(
     Ok(txn)
 }
 
-/// The copy is down and without its file, and its LV is not removed for now: its disk is missing, or the others are.
+/// The copy is down and without its file, and its LV is not removed for now: it cannot be seen, or no kept copy can.
 fn only_lies_there(world: &World<'_>, a: &Assignment, order: &Removal) -> bool {
     let copy = Replica::new(world, a, &order.on, &order.leg);
     let is_down = copy.report().is_some_and(|report| {
