@@ -68,6 +68,7 @@ fn cluster(random: &mut Random, drbd: DrbdVersion) -> Intent {
             life: u32::try_from(1 + at * nr).unwrap(),
             had_copy: false,
             silent: false,
+            joins: false,
         };
         let legs: BTreeMap<BoxName, Leg> =
             (0..all).map(|at| (b(1 + (first + at) % boxes), leg(at))).collect();

@@ -207,6 +207,7 @@ fn leg(random: &mut Random) -> Leg {
         life: if random.one_in(9) { u32::MAX } else { 1 },
         had_copy: random.one_in(9),
         silent: random.one_in(9),
+        joins: random.one_in(9),
     }
 }
 

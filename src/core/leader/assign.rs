@@ -217,7 +217,7 @@ fn is_decided(intent: &Intent, volume: &Volume, drbd: DrbdVersion) -> bool {
         && a.options == intent.options_of(volume)
         && !a.two_primaries
         && a.to_check().is_none()
-        && !a.legs.values().any(|leg| leg.had_copy)
+        && !a.legs.values().any(|leg| leg.had_copy || leg.joins)
         && seeded
         && placed
         && a.legs.keys().all(|name| intent.members.get(name).is_none_or(Member::is_in_service))

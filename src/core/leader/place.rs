@@ -47,7 +47,7 @@ pub struct Want<'a> {
 type Filter = fn(&World<'_>, &BoxName, &Want<'_>) -> Result<(), String>;
 
 /// In this order: the first that refuses is the reason given.
-const FILTERS: [(Filter, Cause); 13] = [
+const FILTERS: [(Filter, Cause); 14] = [
     (stays, Cause::Leaves),
     (is_named, Cause::Place),
     (is_in_a_zone, Cause::Place),
@@ -58,6 +58,7 @@ const FILTERS: [(Filter, Cause); 13] = [
     (has_same_drbd, Cause::Unwell),
     (has_free_numbers, Cause::Foreign),
     (has_all_disks, Cause::Unwell),
+    (sees_disks, Cause::Unwell),
     (has_pool, Cause::NoDisk),
     (has_small_blocks, Cause::Blocks),
     (has_room, Cause::Room),
@@ -126,6 +127,13 @@ fn has_all_disks(world: &World<'_>, name: &BoxName, want: &Want<'_>) -> Result<(
         )),
         Some(_) => Ok(()),
     }
+}
+
+/// Its room may be on a disk that is being emptied.
+fn sees_disks(world: &World<'_>, name: &BoxName, _: &Want<'_>) -> Result<(), String> {
+    let sees = world.current(name).is_some_and(|report| report.disks.known().is_some())
+        || !world.intent.disks.values().any(|wish| &wish.on == name && wish.pool.is_none());
+    sees.then_some(()).ok_or_else(|| format!("{name}'s disks could not be read"))
 }
 
 fn has_pool(world: &World<'_>, name: &BoxName, want: &Want<'_>) -> Result<(), String> {

@@ -23,7 +23,7 @@ use crate::core::{
     },
     world::{
         World,
-        links::{has_no_strangers, is_connected, is_linked, is_whole},
+        links::{has_no_strangers, have_joined, is_connected, is_linked, is_whole, see_each_other},
         replica::Replica,
     },
 };
@@ -38,6 +38,9 @@ pub fn change(
 ) -> Option<Change> {
     if !a.born {
         return begin_elsewhere(world, a, wanted).map(|removal| Change::Put(Record::Removal(removal)));
+    }
+    if a.legs.values().any(|leg| leg.joins) && have_joined(world, a) {
+        a.legs.values_mut().for_each(|leg| leg.joins = false);
     }
     let before: Vec<BoxName> = a.replicas().cloned().collect();
     let change =
@@ -172,7 +175,12 @@ fn next(
     };
     let has_id = |name: &BoxName| a.legs.contains_key(name) || has_node_id(world.intent, a);
     if let Some(name) = place.filter(|name| all < most && has_id(name)) {
-        add_replicas(world.intent, a, &[name], wanted.pool);
+        let joins = drbd.is_9() && !a.is_meta() && all.is_multiple_of(2) && a.legs.len() > 2;
+        add_replicas(world.intent, a, std::slice::from_ref(&name), wanted.pool);
+        a.legs.get_mut(&name)?.joins = joins;
+        return None;
+    }
+    if drbd.is_9() && !spare.is_empty() && !see_each_other(world, a) {
         return None;
     }
     // From one pool to another: whose box takes the next one has to let go first.

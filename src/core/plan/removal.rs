@@ -136,7 +136,7 @@ fn is_seen<'a>(here: &'a Here<'a>, a: &'a Assignment, removal: &'a Removal) -> i
     let whole = Replica::copies(&here.world, a).filter(|copy| {
         copy.on != here.me && matches!(copy.disk(), Some(DiskState::UpToDate | DiskState::Consistent))
     });
-    whole.map(move |copy| copy.peer(&mine).is_some_and(Peer::has_good_copy))
+    whole.map(move |copy| copy.sees_good(&mine))
 }
 
 /// Without a leader, a copy of the cluster's own state that is to go comes up again, or gets the others' new

@@ -10,6 +10,7 @@ use super::{
         build_lvs, give_up_missing, leave_bad_disk, lv_of, lv_ref, pool_with_missing, refresh_lvs, stay_down,
     },
     missing_disks::is_covered,
+    newcomer::{self, refuse_new_vote},
     removal::{is_lost_for_good, release},
     running::{check, differs, grow, link_anew, resize, role, seed, sync, withhold_vote},
     waits::{Next, Unseen, WaitsFor},
@@ -31,11 +32,12 @@ use crate::core::{
 type Rule = fn(&Own<'_>) -> Option<Next>;
 
 /// The first that answers wins, also where it says to wait.
-const RULES: [(&str, Rule); 24] = [
+const RULES: [(&str, Rule); 25] = [
     ("what DRBD 8.4 has frozen is decided on", thaw),
     ("a box without its disk gives no vote to a copy that was away", withhold_vote),
     ("a copy whose disk is back waits for a box that lost its own and is not heard", wait_for_unheard),
     ("a copy that was away takes no vote of a box without disk and daemon", refuse_vote),
+    ("a copy that was away takes no vote of a new one before it has met an old one", refuse_new_vote),
     (".res files that cannot be read are left alone", see_files),
     ("a copy that leaves stays until others have all of it", keep_copy),
     ("a copy whose volume group is gone is detached", detach_vanished),
@@ -186,7 +188,7 @@ fn keep_source(own: &Own<'_>) -> Option<Next> {
     let primary = Replica::copies(&here.world, a).find(is_filled)?;
     let is_mine = primary.on == here.me;
     let mut sources = Replica::copies(&here.world, a).filter(|copy| is_mine || copy.on == here.me);
-    let is_fed = sources.any(|copy| primary.peer(&copy).is_some_and(Peer::has_good_copy));
+    let is_fed = sources.any(|copy| primary.sees_good(&copy));
     let waits = || Next::Wait(WaitsFor::InStep(primary.on.clone()));
     (is_fed && is_moved(&here.conf(a, drbd), file))
         .then(|| if can_attach(own) { Next::Do(by_old_file(own)) } else { waits() })
@@ -305,6 +307,7 @@ fn bring_up(own: &Own<'_>) -> Option<Next> {
     }
     if is_behind(own) || is_detached(own) || differs(own) {
         steps.push(Step::Adjust { resource: own.name(), forget: forgotten(own) });
+        steps.extend(newcomer::close(own, newcomer::closed(own)));
     }
     (!steps.is_empty()).then_some(Next::Do(steps))
 }

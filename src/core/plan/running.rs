@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 
 use super::{
     here::{Here, Own, elsewhere, out_of_step, primary_peer},
+    newcomer,
     waits::{Next, WaitsFor},
-    went_on::{awaited, has_quorum},
+    went_on::awaited,
 };
 use crate::core::{
     model::{
@@ -53,13 +54,13 @@ pub(super) fn withhold_vote(own: &Own<'_>) -> Option<Next> {
     let link = |copy: &Replica<'_>| resource.peers.get(&copy.leg.node_id);
     let is_harmless = |copy: &Replica<'_>| {
         let is_open = |by: &Replica<'_>| link(by).is_some_and(|peer| !peer.is_to_be_switched(true));
-        let has_met = |by: Replica<'_>| copy.peer(&by).is_some_and(Peer::has_good_copy) && is_open(&by);
+        let has_met = |by: Replica<'_>| copy.sees_good(&by) && is_open(&by);
         let is_bad = |disk| matches!(disk, DiskState::Outdated | DiskState::Inconsistent);
         let file = copy.report().and_then(|report| report.conf.known()?.get(&a.resource));
         let knows =
             own.leg.had_copy && file.is_some_and(|file| file.adjusted && !file.has_disk(own.leg.node_id));
         knows
-            || awaited.is_some() && (!is_old(copy) || has_quorum(copy))
+            || awaited.is_some() && (!is_old(copy) || copy.has_quorum())
             || is_diskless && copy.disk().is_some_and(is_bad)
             || others().filter(|by| by.on != copy.on && !is_old(by)).any(has_met)
     };
@@ -98,8 +99,9 @@ pub(super) fn differs(own: &Own<'_>) -> bool {
     if mutant::is("adjust at every start") && !here.current {
         return true;
     }
-    let given_up =
-        resource.peers.values().any(|p| p.connection == ConnectionState::StandAlone) && !switches_links(own);
+    let closed = newcomer::closed(own);
+    let mut open = resource.peers.iter().filter(|(id, _)| !closed.contains(id));
+    let given_up = open.any(|(_, p)| p.connection == ConnectionState::StandAlone) && !switches_links(own);
     // Two without a replica have no connection: see `res_file`.
     let linked = |l: &Leg| l.pool.is_some() || leg.pool.is_some();
     let all = here.world.intent.seen_by(here.me, a);
@@ -157,7 +159,8 @@ pub(super) fn seed(own: &Own<'_>) -> Option<Next> {
         let at = report.zip(leg.pool.as_ref());
         let is_made = at
             .is_some_and(|(r, pool)| r.lvs(pool, &a.id, leg.life).filter(|lv| !lv.fresh).count() == devices);
-        let told = report.and_then(|r| r.resource(&a.resource)?.devices.get(&0));
+        // Also by its last word: the box may have gone away before a leader heard that.
+        let told = here.world.reports.get(name).and_then(|r| r.resource(&a.resource)?.devices.get(&0));
         if told.is_some_and(|d| d.minor == a.minor && d.disk.has_data()) {
             return has_data(name); // the same, and not linked
         }
@@ -340,5 +343,5 @@ pub(super) fn sync(own: &Own<'_>) -> Option<Next> {
             && peer.devices.get(&0).is_some_and(|d| d.disk == DiskState::UpToDate)
     };
     let waits = device.disk != DiskState::UpToDate && !resource.peers.values().any(good);
-    waits.then_some(Next::Wait(WaitsFor::GoodCopy))
+    waits.then_some(Next::Wait(WaitsFor::GoodCopy)).or_else(|| newcomer::waits(own))
 }

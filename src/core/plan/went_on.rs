@@ -5,10 +5,7 @@ use std::collections::BTreeSet;
 
 use super::here::Own;
 use crate::core::{
-    model::{
-        drbd::{DiskState, Peer},
-        names::BoxName,
-    },
+    model::{drbd::Peer, names::BoxName},
     world::replica::Replica,
 };
 
@@ -41,13 +38,8 @@ pub(super) fn awaited(own: &Own<'_>) -> Option<Awaited> {
     Some(Awaited {
         on: new.first().filter(|_| !old.is_empty())?.on.clone(),
         is_linked: new.iter().filter_map(link).any(Peer::has_good_copy),
-        is_up: new.iter().any(Replica::is_up_to_date) || old.iter().any(has_quorum),
+        is_up: new.iter().any(Replica::is_up_to_date) || old.iter().any(Replica::has_quorum),
         old: old.iter().map(|copy| copy.leg.node_id).collect(),
         shut_out: old.iter().find(is_shut_out).map(|copy| copy.on.clone()),
     })
-}
-
-/// Its box says that it is good and may be written.
-pub(super) fn has_quorum(copy: &Replica<'_>) -> bool {
-    copy.running().is_some_and(|(_, d)| d.disk == DiskState::UpToDate && d.quorum == Some(true))
 }

@@ -1,16 +1,16 @@
-//! What `health` says of `place` and `spread`: copies that do not lie as they ask, and copies that they keep
-//! from being made anew.
+//! What `health` says of where copies lie: not as `place` and `spread` ask, or without a place to go to.
 
 use crate::core::{
     leader::{
-        passed::Cause,
-        place::{are_near, fits_zone, labels_forbid},
+        passed::{Cause, reasons, remedies},
+        place::{Wanted, are_near, fits_zone, labels_forbid},
+        replicas::{find_places, staying},
     },
     model::{
         intent::{Assignment, Duty, Volume},
         names::BoxName,
     },
-    world::view::View,
+    world::{replica::Replica, view::View},
 };
 
 /// The lines about one volume.
@@ -20,7 +20,8 @@ pub fn problems(
     a: &Assignment,
     about: &str,
 ) -> impl Iterator<Item = String> + use<> {
-    [kept, outside, near].map(|line| line(view, volume, a, about)).into_iter().flatten()
+    let stays = kept(view, volume, a, about).or_else(|| cannot_leave(view, volume, a, about));
+    stays.into_iter().chain(outside(view, volume, a, about)).chain(near(view, volume, a, about))
 }
 
 /// Neither `place` nor `spread` keeps the copy on this box from being made anew on another.
@@ -71,6 +72,22 @@ fn kept(view: &View, volume: &Volume, a: &Assignment, about: &str) -> Option<Str
         }
     };
     Some(format!("{about}: {what}, and {rule}: to have it made on another box: {remedy}"))
+}
+
+/// A disk is being emptied, and the place that there was for a copy on it is gone.
+fn cannot_leave(view: &View, volume: &Volume, a: &Assignment, about: &str) -> Option<String> {
+    let world = view.world();
+    let on = Replica::copies(&world, a).find(|copy| copy.is_homeless() && copy.has_disk())?.on;
+    let pool = view.intent.pool_of(volume)?;
+    world.given_back(on, view.current(on)?, &pool).first()?;
+    let wanted = Wanted::of(&view.intent, volume, &pool, world.drbd(on)?);
+    let stay = staying(&world, a, &wanted).len();
+    let (places, why) = find_places(&world, a, &wanted, 1);
+    let is_stuck = places.is_empty() && why.iter().all(|passed| passed.cause != Cause::Busy);
+    (is_stuck && stay < wanted.replicas).then(|| {
+        let (why, next) = (reasons(&why), remedies(&view.intent, volume, &why, stay));
+        format!("{about}: its copy on {on} cannot leave the disk that is being emptied: {why}; {next}")
+    })
 }
 
 /// A label has changed under a copy, and no box may take it over.

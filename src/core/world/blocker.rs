@@ -57,14 +57,15 @@ impl Replica<'_> {
 
     /// What is on a box that is given up cannot be newer than the others' copies: without it there was a
     /// majority, or there were votes. And all others are told now: a kernel that is not could make a majority
-    /// of the old legs with this one when it is back.
+    /// of the old legs with this one when it is back. A copy that has just joined makes no such majority.
     pub fn is_dispensable(&self) -> bool {
         let mut rest = self.a.clone();
         rest.legs.remove(self.on);
         let Some(drbd) = rest.legs.keys().find_map(|other| self.world.current(other)?.drbd_version) else {
             return false;
         };
-        let elected = if drbd.is_9() { rest.legs.len() > 1 } else { self.a.fenced };
+        let is_known = self.is_heard() || !rest.legs.values().any(|leg| leg.joins);
+        let elected = if drbd.is_9() { rest.legs.len() > 1 && is_known } else { self.a.fenced };
         let sure = !self.has_copy() || elected;
         sure && is_linked(&self.world, &rest, drbd) && self.blocker().is_none()
     }

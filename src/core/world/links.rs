@@ -70,6 +70,26 @@ fn may_miss(leg: &Replica<'_>) -> bool {
     !leg.has_copy() && leg.a.replicas().count() > 1 && off() && is_client()
 }
 
+/// DRBD 9: each copy says that all others are good. One that saw another Inconsistent last has it as outdated in
+/// its metadata, and needs no vote of it when it comes up again.
+pub(crate) fn see_each_other(world: &World<'_>, a: &Assignment) -> bool {
+    let copies = || Replica::copies(world, a);
+    copies().all(|one| copies().all(|other| other.on == one.on || one.sees_good(&other)))
+}
+
+/// Each copy that [joins](crate::core::model::intent::Leg::joins) is good and has a quorum. Every other copy sees
+/// that, or cannot have a quorum of its own: it is connected to nobody, and half of those that break a tie are on
+/// this side.
+pub(crate) fn have_joined(world: &World<'_>, a: &Assignment) -> bool {
+    let voters = || Replica::all(world, a).filter(|leg| leg.leg.only_votes());
+    Replica::copies(world, a).filter(|copy| copy.leg.joins).all(|new| {
+        let is_held = voters().filter(|voter| voter.sees_good(&new)).count() * 2 >= voters().count();
+        let is_out = |old: &Replica<'_>| is_held && !old.runs_on() && !old.has_quorum();
+        let mut old = Replica::copies(world, a).filter(|old| old.on != new.on);
+        new.has_quorum() && old.all(|old| old.sees_good(&new) || is_out(&old))
+    })
+}
+
 /// The box whose copy is lost and may be the newest, if no other box uses the resource.
 pub fn newest_is_lost<'a>(world: &World<'a>, a: &'a Assignment) -> Option<&'a BoxName> {
     let is_primary = |leg: &Replica<'_>| leg.running().is_some_and(|(r, _)| r.role == Role::Primary);

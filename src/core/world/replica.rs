@@ -89,6 +89,11 @@ impl<'a> Replica<'a> {
         self.report()?.peer(&self.a.resource, other.leg.node_id)
     }
 
+    /// Its kernel is connected to another copy, and calls that UpToDate (9).
+    pub fn sees_good(&self, other: &Replica<'_>) -> bool {
+        self.peer(other).is_some_and(Peer::has_good_copy)
+    }
+
     /// What DRBD says of the copy.
     pub fn disk(&self) -> Option<DiskState> {
         self.resource()?.disk_of(self.a.minor)
@@ -160,6 +165,11 @@ impl<'a> Replica<'a> {
         self.disk() == Some(DiskState::UpToDate)
     }
 
+    /// DRBD 9: its box says that it is good and may be written.
+    pub fn has_quorum(&self) -> bool {
+        self.running().is_some_and(|(_, d)| d.disk == DiskState::UpToDate && d.quorum == Some(true))
+    }
+
     /// The resource can be used with this copy, as its box says, or one that is connected to it.
     pub fn can_be_used(&self) -> bool {
         Self::all(&self.world, self.a).any(|by| {
@@ -167,7 +177,7 @@ impl<'a> Replica<'a> {
             let own = by.running().filter(runs).filter(|_| !by.lacks_votes());
             own.is_some_and(|(_, device)| match by.on == self.on {
                 true => device.disk == DiskState::UpToDate,
-                false => by.peer(self).is_some_and(Peer::has_good_copy),
+                false => by.sees_good(self),
             })
         })
     }

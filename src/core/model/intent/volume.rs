@@ -175,6 +175,10 @@ pub struct Leg {
     /// A client that does not vote (DRBD 9.3.1): another box breaks ties.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub silent: bool,
+    /// DRBD 9: this copy was added to an even number of them, and is not filled yet, or one of these may not
+    /// know of it. That one and the tie-breaker are a majority, and so are this and the others.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub joins: bool,
 }
 
 impl Leg {
@@ -185,7 +189,7 @@ impl Leg {
 
     /// The first life of one.
     pub fn new(node_id: u8, pool: Option<PoolName>, life: u32) -> Self {
-        Self { node_id, pool, life, had_copy: false, silent: false }
+        Self { node_id, pool, life, had_copy: false, silent: false, joins: false }
     }
 }
 
