@@ -65,6 +65,7 @@ stock-up: release
 	PARTS=by_hand bash vm-tests/_stock-debian.sh
 
 # Simulated clusters under faults, as many as asked for, on all cores. HURRY=yes: with an operator in a hurry. THIN=yes: with snapshots.
+# MOVES=yes: with one volume that moves all the time.
 soak: setup
 	SEEDS=$(SEEDS) FROM=$(FROM) $(CARGO) run --quiet --release --example soak
 

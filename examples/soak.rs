@@ -1,8 +1,8 @@
 //! `make soak SEEDS=N`: that many simulated clusters under faults, on all cores. It goes on after a failure
 //! and ends with a table: which invariant broke, on which DRBD, how often. The first `SCRIPTS` failures of
 //! each kind become short scripts for `holdfast replay`. `HURRY=yes`: the operator is in a hurry.
-//! `THIN=yes`: has a thin pool, and takes snapshots. The exit
-//! code is 1 if any broke.
+//! `THIN=yes`: has a thin pool, and takes snapshots. `MOVES=yes`: moves one volume all the time.
+//! The exit code is 1 if any broke.
 
 use std::{
     collections::BTreeMap,
@@ -46,8 +46,8 @@ fn main() -> ExitCode {
     let threads = number("THREADS", std::thread::available_parallelism().map_or(1, |n| n.get() as u64));
     let (failed, all) = (Mutex::<Vec<Failure>>::default(), Mutex::<Done>::default());
     let is_asked = |(name, _): &(&str, Operator)| std::env::var(name).is_ok_and(|word| word == "yes");
-    let asked = [("HURRY", Operator::Hurried), ("THIN", Operator::Thin)].into_iter().find(is_asked);
-    let operator = asked.map_or(Operator::Calm, |(_, operator)| operator);
+    let asked = [("HURRY", Operator::Hurried), ("THIN", Operator::Thin), ("MOVES", Operator::Moving)];
+    let operator = asked.into_iter().find(is_asked).map_or(Operator::Calm, |(_, operator)| operator);
     let started = Instant::now();
     spread(threads, seeds, |at| match simulate::run(from + at, operator) {
         Ok(done) => all.lock().unwrap_or_else(PoisonError::into_inner).add(done),

@@ -13,6 +13,7 @@ fn no_invariant_breaks_under_any_of_the_seeds() {
         let operator = match seed % 6 {
             0 | 3 => simulate::Operator::Hurried,
             _ if seed % 5 == 0 => simulate::Operator::Thin,
+            _ if seed % 7 == 0 => simulate::Operator::Moving,
             _ => simulate::Operator::Calm,
         };
         match simulate::run(seed, operator) {

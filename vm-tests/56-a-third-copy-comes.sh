@@ -27,7 +27,9 @@ must box 3 "echo newest >/mnt/db/letter && umount /mnt/db"
 
 say "box4 comes back, and the old data can be opened nowhere"
 must "$LAB" power-on box4
-until_box 4 120 "grep 'box4 waits for box3' $V/db/state"
+until_box 4 120 "drbdsetup status db | grep 'box3 connection:Connecting'"
+until_box 1 120 "grep -x up /cluster/nodes/box4/state"
+sleep 10 # a link would stand by now
 for number in 1 2 4; do
     must box "$number" "dd if=/dev/zero of=/dev/holdfast/db count=0 conv=notrunc 2>&1 | grep 'Read-only file system'"
 done

@@ -37,6 +37,7 @@
 mod finish;
 mod generate;
 mod hurry;
+mod moves;
 mod thin;
 
 pub use finish::finish;
@@ -123,6 +124,8 @@ pub enum Operator {
     Hurried,
     /// Is calm, and also does what is in `thin`.
     Thin,
+    /// Does only what is in `moves`.
+    Moving,
 }
 
 /// One whole run of [`LENGTH`] generated commands.
@@ -140,7 +143,7 @@ pub fn run(seed: u64, operator: Operator) -> Result<Done, Failure> {
     let hurried = operator == Operator::Hurried;
     let mut next = match operator {
         Operator::Calm => Vec::new(),
-        Operator::Hurried => hurry::first_volume(major >= 9),
+        Operator::Hurried | Operator::Moving => hurry::first_volume(major >= 9),
         Operator::Thin => thin::first_volume(&session.world, major >= 9, &mut rng),
     };
     loop {
@@ -154,7 +157,8 @@ pub fn run(seed: u64, operator: Operator) -> Result<Done, Failure> {
         let hasty = (hurried && rng.percent(8)).then(|| hurry::hurry(&session.world, &mut rng, &commands));
         let thin =
             (operator == Operator::Thin && rng.percent(15)).then(|| thin::next(&session.world, &mut rng));
-        next = hasty.or(thin).flatten().unwrap_or_else(|| {
+        let moved = (operator == Operator::Moving).then(|| moves::next(&session.world, &mut rng));
+        next = hasty.or(thin).flatten().or(moved).unwrap_or_else(|| {
             let command = generate::generate(&session.world, &mut rng, major);
             let disk = matches!(command, Command::BreakDisk(..) | Command::Pull(..) | Command::Wipe(..));
             [command]

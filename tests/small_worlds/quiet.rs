@@ -78,6 +78,7 @@ fn is_so(case: &Case<'_>, why: &WaitsFor) -> bool {
         WaitsFor::Sight(Unseen::Drbd) => report.drbd.known().is_none() || report.drbd_version.is_none(),
         WaitsFor::Sight(Unseen::Lvm) => report.vgs.known().is_none(),
         WaitsFor::Sight(Unseen::Files) => report.conf.known().is_none(),
+        WaitsFor::Sight(Unseen::Disks) => report.disks.known().is_none(),
         WaitsFor::Disk(pool) => vg(pool).is_none_or(|vg| vg.missing_pvs > 0),
         WaitsFor::Room(pool, size) => vg(pool).is_some_and(|vg| vg.free < *size),
         WaitsFor::Full(pool) => vg(pool).and_then(|vg| vg.thin).is_some_and(|thin| thin.full),

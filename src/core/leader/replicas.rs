@@ -45,10 +45,27 @@ pub fn change(
     let before: Vec<BoxName> = a.replicas().cloned().collect();
     let change =
         take_back(world, a).or_else(|| Some(Change::Put(Record::Removal(next(world, a, wanted, turns)?))));
+    let is_at_work = |order: &Removal| order.is_linked() || world.alive.contains(&order.on);
+    if !matches!(&change, Some(Change::Put(Record::Removal(order))) if is_at_work(order)) {
+        keep_quorum(world, a, wanted);
+    }
     if let Some(turns) = turns.as_mut().filter(|_| !a.replicas().eq(&before)) {
         turns.take(world, a);
     }
     change
+}
+
+/// DRBD 9: two copies alone ask for no majority, and could both be written when they part. So their tie-breaker
+/// comes in the very commit in which the third leg is gone, whether or not they are connected.
+fn keep_quorum(world: &World<'_>, a: &mut Assignment, wanted: &Wanted<'_>) {
+    let has_quorum = |name: &BoxName| {
+        let files = world.reports.get(name).and_then(|report| report.conf.known());
+        files.and_then(|files| files.get(&a.resource)).is_some_and(|file| file.majority)
+    };
+    let is_pair = a.replicas().count() == 2 && world.intent.with_leaving(a).legs.len() == 2;
+    if wanted.drbd.is_9() && !a.is_meta() && is_pair && a.replicas().any(has_quorum) {
+        add_tie_breaker(world, a, wanted);
+    }
 }
 
 /// The pools of all boxes that were to have the first copies are gone for good: another box takes the place
@@ -175,7 +192,7 @@ fn next(
     };
     let has_id = |name: &BoxName| a.legs.contains_key(name) || has_node_id(world.intent, a);
     if let Some(name) = place.filter(|name| all < most && has_id(name)) {
-        let joins = drbd.is_9() && !a.is_meta() && all.is_multiple_of(2) && a.legs.len() > 2;
+        let joins = drbd.is_9() && !a.is_meta() && all.is_multiple_of(2);
         add_replicas(world.intent, a, std::slice::from_ref(&name), wanted.pool);
         a.legs.get_mut(&name)?.joins = joins;
         return None;

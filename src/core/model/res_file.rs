@@ -123,6 +123,15 @@ pub fn with_host_name(text: &str, on: &BoxName, host: &BoxName) -> String {
     text.replacen(&format!(" on \"{on}\" "), &format!(" on \"{on}\" \"{host}\" "), 1)
 }
 
+/// The same file (DRBD 9) without the links to these boxes. Links are the last thing in it.
+pub fn without_links(text: &str, to: &[&BoxName]) -> String {
+    const BEGIN: &str = "    connection {";
+    let mut parts = text.strip_suffix("}\n").unwrap_or(text).split(BEGIN);
+    let head = parts.next().unwrap_or_default().to_owned();
+    let kept = parts.filter(|link| !to.iter().any(|name| link.contains(&format!("host \"{name}\""))));
+    kept.fold(head, |text, link| text + BEGIN + link) + "}\n"
+}
+
 /// CRC-32 of a file's text without what says where boxes are reached, and under which host names.
 pub fn crc_but_addresses(text: &str) -> u32 {
     let mut hasher = crc32fast::Hasher::new();

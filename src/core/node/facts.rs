@@ -152,7 +152,7 @@ impl Node {
                 let used =
                     all.filter(|disk| matches!(disk.standing, Standing::Claimed(_)) || disk.ails.is_some());
                 let used = used.map(|disk| (disk.ident.clone(), disk.device.clone(), disk.ails.is_some()));
-                used.collect::<Vec<_>>()
+                disks.known().map(|_| used.collect::<Vec<_>>())
             };
             if used(&self.mine().disks) != used(&disks) {
                 self.work.planned.all_changed();

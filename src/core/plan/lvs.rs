@@ -212,6 +212,8 @@ fn cannot_make(
         && here.world.intent.source_of(a).and_then(|s| lvs_on(&here.world, s, here.me)).is_none()
     {
         Some(WaitsFor::Snapshot)
+    } else if a.born && here.report.disks.known().is_none() {
+        Some(WaitsFor::Sight(Unseen::Disks))
     } else if here.world.too_large_blocks(here.me, pool, a.block_bytes).is_some() {
         Some(WaitsFor::Blocks(pool.clone()))
     } else {

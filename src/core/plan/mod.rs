@@ -8,7 +8,6 @@ pub mod doubts;
 pub mod here;
 mod lvs;
 pub mod missing_disks;
-mod newcomer;
 pub mod queue;
 mod removal;
 pub mod resyncs;

@@ -10,7 +10,6 @@ use super::{
         build_lvs, give_up_missing, leave_bad_disk, lv_of, lv_ref, pool_with_missing, refresh_lvs, stay_down,
     },
     missing_disks::is_covered,
-    newcomer::{self, refuse_new_vote},
     removal::{is_lost_for_good, release},
     running::{check, differs, grow, link_anew, resize, role, seed, sync, withhold_vote},
     waits::{Next, Unseen, WaitsFor},
@@ -37,7 +36,6 @@ const RULES: [(&str, Rule); 25] = [
     ("a box without its disk gives no vote to a copy that was away", withhold_vote),
     ("a copy whose disk is back waits for a box that lost its own and is not heard", wait_for_unheard),
     ("a copy that was away takes no vote of a box without disk and daemon", refuse_vote),
-    ("a copy that was away takes no vote of a new one before it has met an old one", refuse_new_vote),
     (".res files that cannot be read are left alone", see_files),
     ("a copy that leaves stays until others have all of it", keep_copy),
     ("a copy whose volume group is gone is detached", detach_vanished),
@@ -54,6 +52,7 @@ const RULES: [(&str, Rule); 25] = [
     ("what runs is changed only by a leader's word", keep_old_file),
     ("a copy whose disk was away meets one that went on first", meet_newer),
     ("a copy that may be old gives a new one no vote", keep_voters),
+    ("while a third copy joins, one that was away meets the other old one first", meet_old),
     ("the cluster's own state asks for no majority while its leader cannot", follow_leader),
     ("links stay until an old part elsewhere is down", keep_links),
     ("a box that is to vote only lets go of a copy that was given up", drop_given_up_copy),
@@ -240,6 +239,33 @@ fn keep_voters(own: &Own<'_>) -> Option<Next> {
     is_unsure.then(|| Next::Wait(WaitsFor::InStep(other.on.clone())))
 }
 
+/// DRBD 9: another old copy may not know of the one that [joins](Leg::joins), and may have gone on with the
+/// tie-breaker, or after that alone. So a copy without any link and without a quorum gets a file with links to
+/// old copies only; none to clients either, which count the copies that they reach. To close links after
+/// `adjust` would be too late: the first ones stand before it ends.
+fn meet_old(own: &Own<'_>) -> Option<Next> {
+    let Own { here, a, leg, drbd, .. } = *own;
+    let is_old = |leg: &Leg| leg.pool.is_some() && !leg.joins;
+    let is_alone = |(resource, device): (&Resource, &Device)| {
+        device.quorum == Some(false) && !resource.peers.values().any(Peer::is_connected)
+    };
+    if !is_old(leg) || !a.legs.values().any(|leg| leg.joins) || !own.running().is_none_or(is_alone) {
+        return None;
+    }
+    let (old, _) = a.legs.iter().find(|(on, leg)| *on != here.me && is_old(leg))?;
+    let others: Vec<_> = a.legs.iter().filter(|(_, leg)| !is_old(leg)).map(|(on, _)| on).collect();
+    let text = res_file::without_links(&here.conf(a, drbd), &others);
+    let is_open = |resource: &Resource| !resource.peers.values().any(|peer| peer.is_to_be_switched(true));
+    let mut steps = lv_steps(own);
+    let is_written = own.file.is_some_and(|file| file.crc == hex::crc(&text) && file.adjusted);
+    if steps.is_empty() && is_written && own.resource.is_some_and(is_open) {
+        return Some(Next::Wait(WaitsFor::InStep(old.clone())));
+    }
+    steps.extend((!is_written).then(|| Step::WriteConf { resource: own.name(), text }));
+    steps.push(Step::Adjust { resource: own.name(), forget: forgotten(own) });
+    Some(Next::Do(steps))
+}
+
 /// DRBD 9, as the third box comes: this one and the third would elect a leader beside the old one, whose
 /// kernel asks nobody yet. Unless that box is held up, it is told long before any election.
 fn follow_leader(own: &Own<'_>) -> Option<Next> {
@@ -258,14 +284,20 @@ fn follow_leader(own: &Own<'_>) -> Option<Next> {
     (!asks && is_held_up).then(|| Next::Wait(WaitsFor::InStep(leader.clone())))
 }
 
-/// It may be Primary there.
+/// It may be Primary there. And two copies keep their quorum until a tie-breaker that leaves can come again.
 fn keep_links(own: &Own<'_>) -> Option<Next> {
     let Own { here, a, .. } = *own;
     if !is_behind(own) || own.resource.is_none() || stands_alone(here, a) {
         return None;
     }
     let mut removals = removals_elsewhere(here, a);
-    let up = removals.find(|removal| !removal.is_linked() && is_up_there(here, removal))?;
+    let is_pair =
+        a.legs.len() == 2 && !a.is_meta() && own.drbd.is_9() && own.file.is_some_and(|file| file.majority);
+    let comes_again = |removal: &Removal| {
+        is_pair && removal.leg.pool.is_none() && here.world.current(&removal.on).is_some()
+    };
+    let up = removals
+        .find(|removal| !removal.is_linked() && (is_up_there(here, removal) || comes_again(removal)))?;
     // DRBD keeps that one up for a Primary without a disk: this copy is attached first, by the file as it is.
     let is_primary = own.resource.is_some_and(|r| r.role == Role::Primary);
     let attaches = is_primary && is_stale(own) && can_attach(own);
@@ -290,13 +322,19 @@ fn is_detached(own: &Own<'_>) -> bool {
     own.leg.pool.is_some() && is_diskless && own.on_missing.is_none()
 }
 
+/// What its LVs need before the copy can be attached.
+fn lv_steps(own: &Own<'_>) -> Vec<Step> {
+    let mut steps = own.lvs.as_ref().map_or_else(|_| Vec::new(), |lvs| lvs.make.clone());
+    if steps.is_empty() && is_detached(own) {
+        steps.extend(refresh_lvs(own.here, &own.a.id, own.leg));
+    }
+    steps
+}
+
 /// The LVs, the .res file, and the kernel by that.
 fn bring_up(own: &Own<'_>) -> Option<Next> {
     let Own { here, a, drbd, .. } = *own;
-    let mut steps = own.lvs.as_ref().map_or_else(|_| Vec::new(), |lvs| lvs.make.clone());
-    if steps.is_empty() && is_detached(own) {
-        steps.extend(refresh_lvs(here, &a.id, own.leg));
-    }
+    let mut steps = lv_steps(own);
     if is_stale(own) {
         steps.push(Step::WriteConf { resource: own.name(), text: here.conf(a, drbd) });
     }
@@ -307,7 +345,6 @@ fn bring_up(own: &Own<'_>) -> Option<Next> {
     }
     if is_behind(own) || is_detached(own) || differs(own) {
         steps.push(Step::Adjust { resource: own.name(), forget: forgotten(own) });
-        steps.extend(newcomer::close(own, newcomer::closed(own)));
     }
     (!steps.is_empty()).then_some(Next::Do(steps))
 }

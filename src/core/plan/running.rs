@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use super::{
     here::{Here, Own, elsewhere, out_of_step, primary_peer},
-    newcomer,
     waits::{Next, WaitsFor},
     went_on::awaited,
 };
@@ -99,9 +98,8 @@ pub(super) fn differs(own: &Own<'_>) -> bool {
     if mutant::is("adjust at every start") && !here.current {
         return true;
     }
-    let closed = newcomer::closed(own);
-    let mut open = resource.peers.iter().filter(|(id, _)| !closed.contains(id));
-    let given_up = open.any(|(_, p)| p.connection == ConnectionState::StandAlone) && !switches_links(own);
+    let given_up =
+        resource.peers.values().any(|p| p.connection == ConnectionState::StandAlone) && !switches_links(own);
     // Two without a replica have no connection: see `res_file`.
     let linked = |l: &Leg| l.pool.is_some() || leg.pool.is_some();
     let all = here.world.intent.seen_by(here.me, a);
@@ -343,5 +341,5 @@ pub(super) fn sync(own: &Own<'_>) -> Option<Next> {
             && peer.devices.get(&0).is_some_and(|d| d.disk == DiskState::UpToDate)
     };
     let waits = device.disk != DiskState::UpToDate && !resource.peers.values().any(good);
-    waits.then_some(Next::Wait(WaitsFor::GoodCopy)).or_else(|| newcomer::waits(own))
+    waits.then_some(Next::Wait(WaitsFor::GoodCopy))
 }

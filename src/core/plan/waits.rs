@@ -83,6 +83,8 @@ pub enum Unseen {
     Lvm,
     /// The .res files.
     Files,
+    /// The disks: how large their blocks are, and which one is being emptied.
+    Disks,
 }
 
 impl WaitsFor {
@@ -119,6 +121,7 @@ impl fmt::Display for WaitsFor {
             Self::Sight(Unseen::Drbd) => f.write_str("DRBD: what it has here is not known"),
             Self::Sight(Unseen::Lvm) => f.write_str("LVM: what it has here is not known"),
             Self::Sight(Unseen::Files) => f.write_str("the .res files: they cannot be read"),
+            Self::Sight(Unseen::Disks) => f.write_str("udev: which disks are here is not known"),
             Self::Disk(pool) => write!(f, "a missing disk of pool {pool}"),
             Self::Room(pool, size) => write!(f, "{size} of room in pool {pool}"),
             Self::Full(pool) => write!(f, "room in pool {pool}, which is full"),
@@ -195,7 +198,8 @@ mod tests {
             Some(W::Leader) => W::Sight(Unseen::Drbd),
             Some(W::Sight(Unseen::Drbd)) => W::Sight(Unseen::Lvm),
             Some(W::Sight(Unseen::Lvm)) => W::Sight(Unseen::Files),
-            Some(W::Sight(Unseen::Files)) => W::Disk(pool()?),
+            Some(W::Sight(Unseen::Files)) => W::Sight(Unseen::Disks),
+            Some(W::Sight(Unseen::Disks)) => W::Disk(pool()?),
             Some(W::Disk(_)) => W::Room(pool()?, Size(68 << 20)),
             Some(W::Room(..)) => W::Full(pool()?),
             Some(W::Full(_)) => W::Snapshot,

@@ -197,12 +197,16 @@ impl<'a> World<'a> {
     /// Bytes in a logical block of the disks that a box has in a pool, by what it said last: LVM does not mix
     /// them. A zvol has 512 on any disk. 0: not told.
     pub fn block_bytes(&self, name: &BoxName, pool: &PoolName) -> u32 {
-        if self.reports.get(name).and_then(|report| report.vgs.known()?.get(pool)).is_some_and(|vg| vg.zpool)
-        {
+        let vg = self.reports.get(name).and_then(|report| report.vgs.known()?.get(pool));
+        if vg.is_some_and(|vg| vg.zpool) {
             return 512;
         }
         let disks = self.reports.get(name).and_then(|report| report.disks.known()).into_iter().flatten();
-        let of_pool = disks.filter(|(_, disk)| matches!(&disk.standing, Standing::Claimed(p) if p == pool));
+        // LVM may tell of a disk that was just taken before udev does.
+        let of_pool = disks.filter(|(_, disk)| {
+            matches!(&disk.standing, Standing::Claimed(p) if p == pool)
+                || disk.standing == Standing::Blank && vg.is_some_and(|vg| vg.pvs.contains_key(&disk.device))
+        });
         of_pool.map(|(_, disk)| disk.block_bytes).max().unwrap_or_default()
     }
 

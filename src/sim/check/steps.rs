@@ -382,7 +382,11 @@ impl World {
         if a.is_none() && self.check.given_up.contains(&(id.clone(), at)) {
             return;
         }
-        // It waited for a silent peer, and its writer is told only now that the disk with it is wiped.
+        // It waited for a silent peer, and its writer is told only now that later ones are on top of it.
+        if self.check.written.get(&id).is_some_and(|last| self.kernels.descends(*last, content)) {
+            return;
+        }
+        // Or that the disk with it is wiped.
         let holds = |lv: &LogicalVolume| {
             self.kernels.replica(lv.backing).is_some_and(|r| self.kernels.descends(r.content, content))
         };
