@@ -6,6 +6,7 @@
 pub mod cache;
 pub mod doubts;
 pub mod here;
+mod joining;
 mod lvs;
 pub mod missing_disks;
 pub mod queue;

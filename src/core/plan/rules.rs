@@ -6,6 +6,7 @@
 
 use super::{
     here::{Here, Own, has_good_elsewhere, is_up_there, removals_elsewhere, split_from_leader},
+    joining::meet_old,
     lvs::{
         build_lvs, give_up_missing, leave_bad_disk, lv_of, lv_ref, pool_with_missing, refresh_lvs, stay_down,
     },
@@ -239,33 +240,6 @@ fn keep_voters(own: &Own<'_>) -> Option<Next> {
     is_unsure.then(|| Next::Wait(WaitsFor::InStep(other.on.clone())))
 }
 
-/// DRBD 9: another old copy may not know of the one that [joins](Leg::joins), and may have gone on with the
-/// tie-breaker, or after that alone. So a copy without any link and without a quorum gets a file with links to
-/// old copies only; none to clients either, which count the copies that they reach. To close links after
-/// `adjust` would be too late: the first ones stand before it ends.
-fn meet_old(own: &Own<'_>) -> Option<Next> {
-    let Own { here, a, leg, drbd, .. } = *own;
-    let is_old = |leg: &Leg| leg.pool.is_some() && !leg.joins;
-    let is_alone = |(resource, device): (&Resource, &Device)| {
-        device.quorum == Some(false) && !resource.peers.values().any(Peer::is_connected)
-    };
-    if !is_old(leg) || !a.legs.values().any(|leg| leg.joins) || !own.running().is_none_or(is_alone) {
-        return None;
-    }
-    let (old, _) = a.legs.iter().find(|(on, leg)| *on != here.me && is_old(leg))?;
-    let others: Vec<_> = a.legs.iter().filter(|(_, leg)| !is_old(leg)).map(|(on, _)| on).collect();
-    let text = res_file::without_links(&here.conf(a, drbd), &others);
-    let is_open = |resource: &Resource| !resource.peers.values().any(|peer| peer.is_to_be_switched(true));
-    let mut steps = lv_steps(own);
-    let is_written = own.file.is_some_and(|file| file.crc == hex::crc(&text) && file.adjusted);
-    if steps.is_empty() && is_written && own.resource.is_some_and(is_open) {
-        return Some(Next::Wait(WaitsFor::InStep(old.clone())));
-    }
-    steps.extend((!is_written).then(|| Step::WriteConf { resource: own.name(), text }));
-    steps.push(Step::Adjust { resource: own.name(), forget: forgotten(own) });
-    Some(Next::Do(steps))
-}
-
 /// DRBD 9, as the third box comes: this one and the third would elect a leader beside the old one, whose
 /// kernel asks nobody yet. Unless that box is held up, it is told long before any election.
 fn follow_leader(own: &Own<'_>) -> Option<Next> {
@@ -298,6 +272,13 @@ fn keep_links(own: &Own<'_>) -> Option<Next> {
     };
     let up = removals
         .find(|removal| !removal.is_linked() && (is_up_there(here, removal) || comes_again(removal)))?;
+    // DRBD keeps that one up for as long as this copy is filled from it.
+    let is_filled = |r: &Resource| r.disk() == Some(DiskState::Inconsistent) && r.role == Role::Secondary;
+    let is_idle = Replica::new(&here.world, a, &up.on, &up.leg).is_idle();
+    if is_idle && up.leg.pool.is_some() && own.resource.is_some_and(is_filled) && has_good_elsewhere(here, a)
+    {
+        return None;
+    }
     // DRBD keeps that one up for a Primary without a disk: this copy is attached first, by the file as it is.
     let is_primary = own.resource.is_some_and(|r| r.role == Role::Primary);
     let attaches = is_primary && is_stale(own) && can_attach(own);
@@ -323,7 +304,7 @@ fn is_detached(own: &Own<'_>) -> bool {
 }
 
 /// What its LVs need before the copy can be attached.
-fn lv_steps(own: &Own<'_>) -> Vec<Step> {
+pub(super) fn lv_steps(own: &Own<'_>) -> Vec<Step> {
     let mut steps = own.lvs.as_ref().map_or_else(|_| Vec::new(), |lvs| lvs.make.clone());
     if steps.is_empty() && is_detached(own) {
         steps.extend(refresh_lvs(own.here, &own.a.id, own.leg));
@@ -364,13 +345,13 @@ fn drop_given_up_copy(own: &Own<'_>) -> Option<Next> {
 }
 
 /// DRBD 9: node ids of legs that are gone. A copy that leaves is still linked.
-fn forgotten(own: &Own<'_>) -> Vec<u8> {
+pub(super) fn forgotten(own: &Own<'_>) -> Vec<u8> {
     let linked = |id: &u8| removals_elsewhere(own.here, own.a).any(|l| l.is_linked() && l.leg.node_id == *id);
     own.a.gone.iter().copied().filter(|id| own.drbd.is_9() && !linked(id)).collect()
 }
 
 /// There is no .res file, or one that says something else than it should.
-fn is_stale(own: &Own<'_>) -> bool {
+pub(super) fn is_stale(own: &Own<'_>) -> bool {
     own.file.is_none_or(|file| file.crc != own.crc)
 }
 

@@ -1,0 +1,64 @@
+//! DRBD 9: while a third copy [joins](Leg::joins), one that was away links to nobody but the other old copy.
+//!
+//! That one may not know of the third, and may have gone on with the tie-breaker, or after that alone. Links to
+//! clients wait, too: these count the copies that they reach.
+
+use super::{
+    here::Own,
+    rules::{forgotten, is_stale, lv_steps},
+    waits::{Next, WaitsFor},
+};
+use crate::core::model::{
+    drbd::{Peer, Resource},
+    hex,
+    intent::Leg,
+    res_file,
+    step::Step,
+};
+
+fn is_old(leg: &Leg) -> bool {
+    leg.pool.is_some() && !leg.joins
+}
+
+/// Open links are closed. Where `adjust` is due, it gets a file without them: to close them afterwards would be
+/// too late, since the first ones stand before it ends.
+pub(super) fn meet_old(own: &Own<'_>) -> Option<Next> {
+    let Own { here, a, leg, drbd, .. } = *own;
+    let new = a.legs.values().find(|new| new.joins && is_old(leg))?;
+    let (old, _) = a.legs.iter().find(|(on, leg)| *on != here.me && is_old(leg))?;
+    if own.resource.is_some_and(|resource| !was_away(own, resource, new)) {
+        return None;
+    }
+    let link = |leg: &Leg| own.resource?.peers.get(&leg.node_id);
+    let others = || a.legs.iter().filter(|(_, leg)| !is_old(leg));
+    let open = others().filter(|(_, leg)| link(leg).is_some_and(|peer| peer.is_to_be_switched(false)));
+    let close = open.map(|(_, leg)| Step::Link { resource: own.name(), node_id: leg.node_id, on: false });
+    if let Some(steps) = Some(close.collect::<Vec<_>>()).filter(|steps| !steps.is_empty()) {
+        return Some(Next::Do(steps));
+    }
+    let text = res_file::without_links(&here.conf(a, drbd), &others().map(|(on, _)| on).collect::<Vec<_>>());
+    let is_written =
+        own.file.is_some_and(|file| file.adjusted && (file.crc == hex::crc(&text) || !is_stale(own)));
+    let mut to_old = a.legs.iter().filter(|(on, leg)| *on != here.me && is_old(leg));
+    let seeks = to_old.all(|(_, leg)| link(leg).is_some_and(|peer| !peer.is_to_be_switched(true)));
+    // To end a link of a Primary would outdate a copy.
+    let is_used = own.resource.is_some_and(|r| r.has_primary() && r.peers.values().any(Peer::is_connected));
+    let mut steps = lv_steps(own);
+    if steps.is_empty() && is_written && seeks || is_used {
+        return Some(Next::Wait(WaitsFor::InStep(old.clone())));
+    }
+    steps.push(Step::WriteConf { resource: own.name(), text });
+    steps.push(Step::Adjust { resource: own.name(), forget: forgotten(own) });
+    Some(Next::Do(steps))
+}
+
+/// It has no quorum, and meets no old copy. Only one that has counted the new copy, and has kept some link all
+/// the time, may have lost its quorum for no other reason than that the new copy is not there yet.
+fn was_away(own: &Own<'_>, resource: &Resource, new: &Leg) -> bool {
+    let link = |leg: &Leg| resource.peers.get(&leg.node_id);
+    let counts_new = own.file.is_some_and(|file| file.has_disk(new.node_id))
+        && link(new).is_some_and(|peer| !peer.is_to_be_switched(true));
+    let mut witnesses = own.a.legs.values().filter(|leg| counts_new || is_old(leg));
+    resource.device().is_some_and(|device| device.quorum == Some(false))
+        && !witnesses.any(|leg| link(leg).is_some_and(Peer::is_connected))
+}
