@@ -197,7 +197,10 @@ fn next(
         a.legs.get_mut(&name)?.joins = joins;
         return None;
     }
-    if drbd.is_9() && !spare.is_empty() && !see_each_other(world, a) {
+    if drbd.is_9()
+        && !spare.is_empty()
+        && (!see_each_other(world, a) || add_early_tie_breaker(world, a, wanted))
+    {
         return None;
     }
     // From one pool to another: whose box takes the next one has to let go first.
@@ -496,6 +499,16 @@ fn add_tie_breaker(world: &World<'_>, a: &mut Assignment, wanted: &Wanted<'_>) {
     {
         add_diskless(world, a, name);
     }
+}
+
+/// One of three copies is to go: another box gets the tie-breaker first, so that the volume never depends on both
+/// that stay. Not where labels count, for which the box that is left may be the better one. Whether it did.
+fn add_early_tie_breaker(world: &World<'_>, a: &mut Assignment, wanted: &Wanted<'_>) -> bool {
+    let is_due = !a.is_meta() && a.legs.len() == 3 && a.replicas().count() == 3;
+    let is_free = wanted.zones.is_none() && wanted.spread.is_none() && wanted.clients.is_empty();
+    let on =
+        (is_due && is_free && wanted.replicas == 2).then(|| place_tie_breaker(world, a, wanted)).flatten();
+    on.filter(|on| world.duty(on) == Duty::Active).map(|on| add_diskless(world, a, on)).is_some()
 }
 
 fn add_diskless(world: &World<'_>, a: &mut Assignment, name: BoxName) {

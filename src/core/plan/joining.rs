@@ -20,25 +20,37 @@ fn is_old(leg: &Leg) -> bool {
     leg.pool.is_some() && !leg.joins
 }
 
+/// The .res file with links to old copies only.
+fn short_file(own: &Own<'_>) -> String {
+    let others = own.a.legs.iter().filter(|(_, leg)| !is_old(leg)).map(|(on, _)| on);
+    res_file::without_links(&own.here.conf(own.a, own.drbd), &others.collect::<Vec<_>>())
+}
+
+/// That is the one here. It came from this box's own intent, so it needs no leader to get its links back.
+pub(super) fn has_short_file(own: &Own<'_>) -> bool {
+    own.a.legs.values().any(|leg| leg.joins)
+        && own.file.is_some_and(|file| file.crc == hex::crc(&short_file(own)))
+}
+
 /// Open links are closed. Where `adjust` is due, it gets a file without them: to close them afterwards would be
 /// too late, since the first ones stand before it ends.
 pub(super) fn meet_old(own: &Own<'_>) -> Option<Next> {
-    let Own { here, a, leg, drbd, .. } = *own;
+    let Own { here, a, leg, .. } = *own;
     let new = a.legs.values().find(|new| new.joins && is_old(leg))?;
     let (old, _) = a.legs.iter().find(|(on, leg)| *on != here.me && is_old(leg))?;
     if own.resource.is_some_and(|resource| !was_away(own, resource, new)) {
         return None;
     }
     let link = |leg: &Leg| own.resource?.peers.get(&leg.node_id);
-    let others = || a.legs.iter().filter(|(_, leg)| !is_old(leg));
-    let open = others().filter(|(_, leg)| link(leg).is_some_and(|peer| peer.is_to_be_switched(false)));
-    let close = open.map(|(_, leg)| Step::Link { resource: own.name(), node_id: leg.node_id, on: false });
+    let open = a
+        .legs
+        .values()
+        .filter(|leg| !is_old(leg) && link(leg).is_some_and(|peer| peer.is_to_be_switched(false)));
+    let close = open.map(|leg| Step::Link { resource: own.name(), node_id: leg.node_id, on: false });
     if let Some(steps) = Some(close.collect::<Vec<_>>()).filter(|steps| !steps.is_empty()) {
         return Some(Next::Do(steps));
     }
-    let text = res_file::without_links(&here.conf(a, drbd), &others().map(|(on, _)| on).collect::<Vec<_>>());
-    let is_written =
-        own.file.is_some_and(|file| file.adjusted && (file.crc == hex::crc(&text) || !is_stale(own)));
+    let is_written = own.file.is_some_and(|file| file.adjusted) && (!is_stale(own) || has_short_file(own));
     let mut to_old = a.legs.iter().filter(|(on, leg)| *on != here.me && is_old(leg));
     let seeks = to_old.all(|(_, leg)| link(leg).is_some_and(|peer| !peer.is_to_be_switched(true)));
     // To end a link of a Primary would outdate a copy.
@@ -47,7 +59,7 @@ pub(super) fn meet_old(own: &Own<'_>) -> Option<Next> {
     if steps.is_empty() && is_written && seeks || is_used {
         return Some(Next::Wait(WaitsFor::InStep(old.clone())));
     }
-    steps.push(Step::WriteConf { resource: own.name(), text });
+    steps.push(Step::WriteConf { resource: own.name(), text: short_file(own) });
     steps.push(Step::Adjust { resource: own.name(), forget: forgotten(own) });
     Some(Next::Do(steps))
 }

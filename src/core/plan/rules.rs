@@ -6,7 +6,7 @@
 
 use super::{
     here::{Here, Own, has_good_elsewhere, is_up_there, removals_elsewhere, split_from_leader},
-    joining::meet_old,
+    joining::{has_short_file, meet_old},
     lvs::{
         build_lvs, give_up_missing, leave_bad_disk, lv_of, lv_ref, pool_with_missing, refresh_lvs, stay_down,
     },
@@ -196,7 +196,7 @@ fn keep_source(own: &Own<'_>) -> Option<Next> {
 
 /// What runs may well be newer than what the own disk says: its own file stays.
 fn keep_old_file(own: &Own<'_>) -> Option<Next> {
-    if !is_stale(own) || own.resource.is_none() || own.here.current {
+    if !is_stale(own) || own.resource.is_none() || own.here.current || has_short_file(own) {
         return None;
     }
     let is_due = || is_unadjusted(own) && needs_no_leader(own) || own.a.is_meta() && can_attach(own);
