@@ -21,6 +21,7 @@ use holdfast::core::{
         peers::Peers,
         report::{Known, Lv, Report, Vg},
         res_file::{self, ConfFile},
+        shared::Shared,
         size::Size,
     },
     plan::{Part, here::Here, missing_disks::Lost, plan},
@@ -362,6 +363,7 @@ impl Seen {
             vgs: vgs(w, facts.lv, w.order.life).shared(),
             drbd: kernel(w, facts).shared(),
             conf: conf_files(w, facts.conf).shared(),
+            disks: Known::Known(Shared::new()),
             ..Report::default()
         };
         seen.reports.insert(me, Arc::new(report));

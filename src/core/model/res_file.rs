@@ -188,6 +188,16 @@ mod tests {
     }
 
     #[test]
+    fn links_of_one_path_and_of_two_are_left_out() {
+        let kept = "    connection { host \"a\"; host \"bc\"; }\n";
+        let short = "    connection { host \"a\"; host \"b\"; }\n";
+        let long = "    connection {\n        path { host \"b\" address x; host \"bc\" address y; }\n    }\n";
+        let file = |links: &str| format!("resource {{\n    on \"b\" {{\n    }}\n{links}}}\n");
+        let left = BoxName::new("b").map(|b| without_links(&file(&[short, kept, long].concat()), &[&b]));
+        assert_eq!(left.ok(), Some(file(kept)));
+    }
+
+    #[test]
     fn it_is_told_who_has_a_disk() {
         let text = "on \"a\" {\n node-id 0;\n disk none;\n}\n on \"b\" {\n node-id 5;\n disk \"/dev/x\";\n}\n disk {\n";
         assert_eq!(ResFile(text).ids_with_disk(), 1 << 5);

@@ -42,12 +42,10 @@ pub(super) fn meet_old(own: &Own<'_>) -> Option<Next> {
         return None;
     }
     let link = |leg: &Leg| own.resource?.peers.get(&leg.node_id);
-    let open = a
-        .legs
-        .values()
-        .filter(|leg| !is_old(leg) && link(leg).is_some_and(|peer| peer.is_to_be_switched(false)));
-    let close = open.map(|leg| Step::Link { resource: own.name(), node_id: leg.node_id, on: false });
-    if let Some(steps) = Some(close.collect::<Vec<_>>()).filter(|steps| !steps.is_empty()) {
+    let is_open = |leg: &&Leg| link(leg).is_some_and(|peer| peer.is_to_be_switched(false));
+    let close = |leg: &Leg| Step::Link { resource: own.name(), node_id: leg.node_id, on: false };
+    let steps: Vec<_> = a.legs.values().filter(|leg| !is_old(leg)).filter(is_open).map(close).collect();
+    if !steps.is_empty() {
         return Some(Next::Do(steps));
     }
     let is_written = own.file.is_some_and(|file| file.adjusted) && (!is_stale(own) || has_short_file(own));
@@ -64,8 +62,8 @@ pub(super) fn meet_old(own: &Own<'_>) -> Option<Next> {
     Some(Next::Do(steps))
 }
 
-/// It has no quorum, and meets no old copy. Only one that has counted the new copy, and has kept some link all
-/// the time, may have lost its quorum for no other reason than that the new copy is not there yet.
+/// It has no quorum, and meets no old copy. Not so one that counts the new copy and has kept some link: that only
+/// waits for the new copy to come up.
 fn was_away(own: &Own<'_>, resource: &Resource, new: &Leg) -> bool {
     let link = |leg: &Leg| resource.peers.get(&leg.node_id);
     let counts_new = own.file.is_some_and(|file| file.has_disk(new.node_id))

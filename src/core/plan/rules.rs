@@ -260,18 +260,22 @@ fn follow_leader(own: &Own<'_>) -> Option<Next> {
 
 /// It may be Primary there. And two copies keep their quorum until a tie-breaker that leaves can come again.
 fn keep_links(own: &Own<'_>) -> Option<Next> {
-    let Own { here, a, .. } = *own;
-    if !is_behind(own) || own.resource.is_none() || stands_alone(here, a) {
+    let Own { here, a, leg, drbd, .. } = *own;
+    if !is_behind(own) || stands_alone(here, a) {
         return None;
     }
+    let has_quorum = own.file.is_some_and(|file| file.majority && file.has_disk(leg.node_id));
+    let is_pair = a.legs.len() == 2 && !a.is_meta() && drbd.is_9() && has_quorum;
+    let comes_again = |removal: &Removal| is_pair && removal.leg.pool.is_none();
     let mut removals = removals_elsewhere(here, a);
-    let is_pair =
-        a.legs.len() == 2 && !a.is_meta() && own.drbd.is_9() && own.file.is_some_and(|file| file.majority);
-    let comes_again = |removal: &Removal| {
-        is_pair && removal.leg.pool.is_none() && here.world.current(&removal.on).is_some()
+    if own.resource.is_none() {
+        let is_made = own.lvs.as_ref().is_ok_and(|lvs| lvs.make.is_empty());
+        return (is_made && removals.any(comes_again)).then(|| Next::Do(by_old_file(own)));
+    }
+    let is_awaited = |removal: &Removal| {
+        is_up_there(here, removal) || comes_again(removal) && here.world.current(&removal.on).is_some()
     };
-    let up = removals
-        .find(|removal| !removal.is_linked() && (is_up_there(here, removal) || comes_again(removal)))?;
+    let up = removals.find(|removal| !removal.is_linked() && is_awaited(removal))?;
     // DRBD keeps that one up for as long as this copy is filled from it.
     let is_filled = |r: &Resource| r.disk() == Some(DiskState::Inconsistent) && r.role == Role::Secondary;
     let is_idle = Replica::new(&here.world, a, &up.on, &up.leg).is_idle();

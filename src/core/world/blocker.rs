@@ -57,7 +57,7 @@ impl Replica<'_> {
 
     /// What is on a box that is given up cannot be newer than the others' copies: without it there was a
     /// majority, or there were votes. And all others are told now: a kernel that is not could make a majority
-    /// of the old legs with this one when it is back. A copy that has just joined makes no such majority.
+    /// of the old legs with this one when it is back. Nor was there a majority that it knew of, if a copy joins.
     pub fn is_dispensable(&self) -> bool {
         let mut rest = self.a.clone();
         rest.legs.remove(self.on);

@@ -156,7 +156,9 @@ impl Cluster {
                 let Some(b) = link.peer.filter(|b| a < *b && world.wired(a, *b)) else { continue };
                 let Some(other) = self.nodes.get(&b).and_then(|node| node.link_to(a)) else { continue };
                 let same = link.mine == other.theirs && link.theirs == other.mine;
-                if same && other.state == ConnectionState::Connecting {
+                // "Peer presented a node_id of ..." (`drbd_do_features` in drbd_receiver.c).
+                let is_meant = !world.nine || (link.id, other.id) == (self.nodes[&b].me, node.me);
+                if same && is_meant && other.state == ConnectionState::Connecting {
                     found.push((a, b, link.retry_at.max(other.retry_at)));
                 }
             }
