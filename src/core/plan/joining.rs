@@ -6,6 +6,7 @@
 use super::{
     here::Own,
     rules::{forgotten, is_stale, lv_steps},
+    running::grow,
     waits::{Next, WaitsFor},
 };
 use crate::core::model::{
@@ -56,6 +57,10 @@ pub(super) fn meet_old(own: &Own<'_>) -> Option<Next> {
     let mut steps = lv_steps(own);
     if steps.is_empty() && is_written && seeks || is_used {
         return Some(Next::Wait(WaitsFor::InStep(old.clone())));
+    }
+    // DRBD gives up each link to a copy that is smaller than the others have become.
+    if let Some(larger @ Next::Do(_)) = grow(own).filter(|_| steps.is_empty() && is_written) {
+        return Some(larger);
     }
     steps.push(Step::WriteConf { resource: own.name(), text: short_file(own) });
     steps.push(Step::Adjust { resource: own.name(), forget: forgotten(own) });
