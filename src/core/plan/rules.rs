@@ -230,7 +230,8 @@ fn keep_voters(own: &Own<'_>) -> Option<Next> {
     let copies = || Replica::copies(&here.world, a).filter(|copy| copy.on != here.me);
     copies().find(|copy| !file.has_disk(copy.leg.node_id))?;
     let other = copies().find(|copy| file.has_disk(copy.leg.node_id))?;
-    if !a.born || has_good_elsewhere(here, a) {
+    // `meet_old` does the same, and opens a link to the other old copy again.
+    if !a.born || has_good_elsewhere(here, a) || a.legs.values().any(|leg| leg.joins) {
         return None;
     }
     let Some((_, device)) = own.running() else {
