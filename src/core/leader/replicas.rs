@@ -502,7 +502,8 @@ fn add_tie_breaker(world: &World<'_>, a: &mut Assignment, wanted: &Wanted<'_>) {
 }
 
 /// One of three copies is to go: another box gets the tie-breaker first, so that the volume never depends on both
-/// that stay. Not where labels count, for which the box that is left may be the better one. Whether it did.
+/// that stay. Not with clients, which may break the tie, nor with labels, by which the box that loses its copy may
+/// be the better place. Whether one was added.
 fn add_early_tie_breaker(world: &World<'_>, a: &mut Assignment, wanted: &Wanted<'_>) -> bool {
     let is_due = !a.is_meta() && a.legs.len() == 3 && a.replicas().count() == 3;
     let is_free = wanted.zones.is_none() && wanted.spread.is_none() && wanted.clients.is_empty();

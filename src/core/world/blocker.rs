@@ -57,7 +57,8 @@ impl Replica<'_> {
 
     /// What is on a box that is given up cannot be newer than the others' copies: without it there was a
     /// majority, or there were votes. And all others are told now: a kernel that is not could make a majority
-    /// of the old legs with this one when it is back. Nor was there a majority that it knew of, if a copy joins.
+    /// of the old legs with this one when it is back. While a copy joins, a box that is not heard may have a
+    /// majority of its own.
     pub fn is_dispensable(&self) -> bool {
         let mut rest = self.a.clone();
         rest.legs.remove(self.on);
