@@ -55,7 +55,7 @@ pub struct Checker {
     /// That order gave up commits, or a store that was not gone: what `holdfast takeover` warns of. There is
     /// no one order of commits any more, so invariants 3 and 4 are void. Those about volumes still hold.
     pub forked: bool,
-    /// The ids of volumes that some leader has removed: see [`Checker::is_disputed`].
+    /// The ids of volumes that some leader has removed.
     removed: BTreeSet<String>,
     /// 8.4: resources whose disk was pulled below their Primary. No kernel asks for votes then, so if the
     /// daemons are away, too, they may end in a split brain, which an operator has to decide.
@@ -114,7 +114,12 @@ impl Checker {
 
     /// An operator removed the volume on one side of a fork. The other side may have its record, without data.
     pub fn is_disputed(&self, id: &VolumeId) -> bool {
-        self.forked && self.removed.contains(id.as_str())
+        self.forked && self.was_removed(id)
+    }
+
+    /// Some leader has removed the volume. It may have been restored since.
+    pub fn was_removed(&self, id: &VolumeId) -> bool {
+        self.removed.contains(id.as_str())
     }
 
     /// What was acknowledged is lost with all stores; what volumes hold is not.

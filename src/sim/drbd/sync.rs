@@ -2,7 +2,7 @@
 
 use super::{
     acts::Answer,
-    cluster::{Cluster, Run, World},
+    cluster::{Cluster, Link, Node, Run, World},
     disk::JUST_CREATED,
     types::BoxId,
 };
@@ -211,6 +211,11 @@ impl Cluster {
         };
         let (from_backing, to_backing, disk) = (from.backing, to.backing, from.disk);
         let (Some(from_id), Some(to_id)) = (from_backing, to_backing) else { return };
+        let current = |node: &Node| node.md(&world.disks).map(|md| md.current);
+        let is_in_step = |link: &&Link| {
+            link.is_up() && link.peer.and_then(|at| current(self.nodes.get(&at)?)) == current(from)
+        };
+        let in_step: Vec<u8> = to.links.iter().filter(is_in_step).map(|link| link.id).collect();
         let Some(md) = world.disks.md_mut(from_backing) else { return };
         md.clear_slot(target_id);
         md.crashed &= from.role == Role::Primary;
@@ -232,6 +237,8 @@ impl Cluster {
                 let slot = md.slot_mut(other.id);
                 (slot.bitmap, slot.dirty_kib) = (other.bitmap, other.dirty_kib);
             }
+            // Whatever the source believes of them (`drbd_uuid_resync_finished`).
+            in_step.into_iter().for_each(|id| md.clear_slot(id));
         } else {
             md.slot_mut(source_id).bitmap = 0;
         }

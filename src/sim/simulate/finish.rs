@@ -148,8 +148,9 @@ fn remove_strange_lvs(world: &mut World) -> bool {
     any
 }
 
-/// A volume went on without a copy, and then the disk of the one that stayed was wiped. No daemon knows that the
-/// old one has everything: the operator chooses it, if `health` says how. Whether there was one.
+/// A volume went on without a copy, and then the disk of the one that stayed was wiped. Or it was restored without
+/// a box that had gone on using it. No daemon knows that this copy has everything: the operator chooses it, if
+/// `health` says how. Whether there was one.
 fn choose_last_copies(world: &mut World) -> bool {
     let Some((leader, view)) = world.leader().and_then(|at| Some((at, world.view(at)?))) else {
         return false;
@@ -157,7 +158,8 @@ fn choose_last_copies(world: &mut World) -> bool {
     let is_wiped =
         |a: &Assignment| a.replicas().any(|on| world.check.wiped.contains(&(a.id.clone(), on.clone())));
     let orders = view.intent.removals.values().filter_map(|removal| {
-        let a = view.intent.assignments.get(&removal.id).filter(|a| is_wiped(a))?;
+        let is_left_out = removal.becomes.is_some() && world.check.was_removed(&removal.id);
+        let a = view.intent.assignments.get(&removal.id).filter(|a| is_wiped(a) || is_left_out)?;
         let (path, value) = (format!("volumes/{}/check", a.name()), format!("only {}", removal.on));
         let mut copies = world.replicas(&a.id).filter(|(at, _)| world.boxes[*at].name == removal.on);
         let is_said = || health(&view).iter().any(|line| line.ends_with(&format!("echo {value} > {path}")));
