@@ -78,13 +78,16 @@ pub(crate) fn see_each_other(world: &World<'_>, a: &Assignment) -> bool {
 }
 
 /// Each copy that [joins](crate::core::model::intent::Leg::joins) is good and has a quorum. Every other copy sees
-/// that, or cannot have a quorum of its own: it is connected to nobody, and half of those that break a tie are on
-/// this side.
+/// that, or cannot have a quorum of its own: it is connected to nobody, half of those that break a tie are on this
+/// side, and its box is heard or knew of the new copy. One that did not may have kept its quorum by the tie-breaker
+/// before that came back, and keeps it alone.
 pub(crate) fn have_joined(world: &World<'_>, a: &Assignment) -> bool {
     let voters = || Replica::all(world, a).filter(|leg| leg.leg.only_votes());
     Replica::copies(world, a).filter(|copy| copy.leg.joins).all(|new| {
         let is_held = voters().filter(|voter| voter.sees_good(&new)).count() * 2 >= voters().count();
-        let is_out = |old: &Replica<'_>| is_held && !old.runs_on() && !old.has_quorum();
+        let is_out = |old: &Replica<'_>| {
+            is_held && !old.runs_on() && !old.has_quorum() && (old.is_heard() || old.knew_of(&new))
+        };
         let mut old = Replica::copies(world, a).filter(|old| old.on != new.on);
         new.has_quorum() && old.all(|old| old.sees_good(&new) || is_out(&old))
     })
