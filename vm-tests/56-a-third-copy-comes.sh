@@ -29,7 +29,7 @@ say "box4 comes back, and the old data can be opened nowhere"
 must "$LAB" power-on box4
 until_box 4 120 "drbdsetup status db | grep 'box3 connection:Connecting'"
 until_box 1 120 "grep -x up /cluster/nodes/box4/state"
-sleep 10 # a link would stand by now
+until_box 4 120 "[ \$(drbdsetup status db | grep -c connection:Connecting) = 1 ] && ! drbdsetup status db | grep -E '^  box.* role:'"
 for number in 1 2 4; do
     must box "$number" "dd if=/dev/zero of=/dev/holdfast/db count=0 conv=notrunc 2>&1 | grep 'Read-only file system'"
 done

@@ -226,3 +226,20 @@ pub(super) fn out_of_step(here: &Here<'_>, a: &Assignment) -> Option<WaitsFor> {
     let mut others = a.legs.iter().filter(|(name, leg)| *name != here.me && leg.pool.is_some());
     others.find(|(_, leg)| !is_in_step(leg)).map(|(name, _)| WaitsFor::InStep(name.clone()))
 }
+
+/// There is no .res file, or one that says something else than it should.
+pub(super) fn is_stale(own: &Own<'_>) -> bool {
+    own.file.is_none_or(|file| file.crc != own.crc)
+}
+
+/// The kernel has let go of the copy, and its disk is there.
+pub(super) fn is_detached(own: &Own<'_>) -> bool {
+    let is_diskless = own.running().is_some_and(|(_, d)| d.disk == DiskState::Diskless);
+    own.leg.pool.is_some() && is_diskless && own.on_missing.is_none()
+}
+
+/// DRBD 9: node ids of legs that are gone. A copy that leaves is still linked.
+pub(super) fn forgotten(own: &Own<'_>) -> Vec<u8> {
+    let linked = |id: &u8| removals_elsewhere(own.here, own.a).any(|l| l.is_linked() && l.leg.node_id == *id);
+    own.a.gone.iter().copied().filter(|id| own.drbd.is_9() && !linked(id)).collect()
+}

@@ -4,17 +4,21 @@
 //! clients wait, too: these count the copies that they reach.
 
 use super::{
-    here::Own,
-    rules::{forgotten, is_stale, lv_steps},
+    here::{Own, forgotten, has_good_elsewhere, is_stale},
+    lvs::{by_old_file, lv_steps},
     running::grow,
     waits::{Next, WaitsFor},
 };
-use crate::core::model::{
-    drbd::{Peer, Resource},
-    hex,
-    intent::Leg,
-    res_file,
-    step::Step,
+use crate::core::{
+    model::{
+        drbd::{DiskState, Peer, Resource},
+        hex,
+        intent::Leg,
+        names::BoxName,
+        res_file,
+        step::Step,
+    },
+    world::replica::Replica,
 };
 
 fn is_old(leg: &Leg) -> bool {
@@ -33,6 +37,25 @@ pub(super) fn has_short_file(own: &Own<'_>) -> bool {
         && own.file.is_some_and(|file| file.crc == hex::crc(&short_file(own)))
 }
 
+/// DRBD 9: a copy was added as this box went away, and the box that went on may have been written alone. By
+/// the new file this copy and the empty one would be a majority: first it needs one by the old file.
+pub(super) fn keep_voters(own: &Own<'_>) -> Option<Next> {
+    let Own { here, a, .. } = *own;
+    let file = own.file.filter(|file| own.drbd.is_9() && !a.is_meta() && file.has_disk(own.leg.node_id))?;
+    let copies = || Replica::copies(&here.world, a).filter(|copy| copy.on != here.me);
+    copies().find(|copy| !file.has_disk(copy.leg.node_id))?;
+    let other = copies().find(|copy| file.has_disk(copy.leg.node_id))?;
+    // `meet_old` does the same, and opens a link to the other old copy again.
+    if !a.born || has_good_elsewhere(here, a) || a.legs.values().any(|leg| leg.joins) {
+        return None;
+    }
+    let Some((_, device)) = own.running() else {
+        return own.lvs.as_ref().is_ok_and(|lvs| lvs.make.is_empty()).then(|| Next::Do(by_old_file(own)));
+    };
+    let is_unsure = device.disk == DiskState::UpToDate && device.quorum == Some(false);
+    is_unsure.then(|| Next::Wait(WaitsFor::InStep(other.on.clone())))
+}
+
 /// Open links are closed. Where `adjust` is due, it gets a file without them: to close them afterwards would be
 /// too late, since the first ones stand before it ends.
 pub(super) fn meet_old(own: &Own<'_>) -> Option<Next> {
@@ -40,7 +63,7 @@ pub(super) fn meet_old(own: &Own<'_>) -> Option<Next> {
     let new = a.legs.values().find(|new| new.joins && is_old(leg))?;
     let (old, _) = a.legs.iter().find(|(on, leg)| *on != here.me && is_old(leg))?;
     if own.resource.is_some_and(|resource| !was_away(own, resource, new)) {
-        return None;
+        return has_not_noticed(own, old).then(|| Next::Wait(WaitsFor::InStep(old.clone())));
     }
     let link = |leg: &Leg| own.resource?.peers.get(&leg.node_id);
     let is_open = |leg: &&Leg| link(leg).is_some_and(|peer| peer.is_to_be_switched(false));
@@ -62,8 +85,11 @@ pub(super) fn meet_old(own: &Own<'_>) -> Option<Next> {
     if let Some(larger @ Next::Do(_)) = grow(own).filter(|_| steps.is_empty() && is_written) {
         return Some(larger);
     }
-    steps.push(Step::WriteConf { resource: own.name(), text: short_file(own) });
-    steps.push(Step::Adjust { resource: own.name(), forget: forgotten(own) });
+    // One at a time: links may have come up meanwhile, and `adjust` would end them.
+    steps.push(match has_short_file(own) {
+        false => Step::WriteConf { resource: own.name(), text: short_file(own) },
+        true => Step::Adjust { resource: own.name(), forget: forgotten(own) },
+    });
     Some(Next::Do(steps))
 }
 
@@ -76,4 +102,20 @@ fn was_away(own: &Own<'_>, resource: &Resource, new: &Leg) -> bool {
     let mut witnesses = own.a.legs.values().filter(|leg| counts_new || is_old(leg));
     resource.device().is_some_and(|device| device.quorum == Some(false))
         && !witnesses.any(|leg| link(leg).is_some_and(Peer::is_connected))
+}
+
+/// An old copy is up here, and its kernel does not count the one that joins yet.
+pub(super) fn is_new_to_kernel(own: &Own<'_>) -> bool {
+    let is_known = |new: &Leg| own.file.is_some_and(|file| file.adjusted && file.has_disk(new.node_id));
+    is_old(own.leg) && own.resource.is_some() && own.a.legs.values().any(|leg| leg.joins && !is_known(leg))
+}
+
+/// That is so, and its link to the other old copy only seems to stand: that box says that it is down.
+fn has_not_noticed(own: &Own<'_>, old: &BoxName) -> bool {
+    let Own { here, a, leg, .. } = *own;
+    let me = Replica::new(&here.world, a, here.me, leg);
+    let is_one_sided = |old: Replica<'_>| {
+        me.peer(&old).is_some_and(Peer::is_connected) && old.peer(&me).is_some_and(|it| !it.is_connected())
+    };
+    is_new_to_kernel(own) && Replica::of(&here.world, a, old).is_some_and(is_one_sided)
 }

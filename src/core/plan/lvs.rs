@@ -6,7 +6,7 @@ use std::{
 };
 
 use super::{
-    here::{Here, LvSteps, Own, elsewhere, has_good_elsewhere, out_of_step},
+    here::{Here, LvSteps, Own, elsewhere, has_good_elsewhere, is_detached, out_of_step},
     missing_disks::is_covered,
     waits::{Next, Unseen, WaitsFor},
 };
@@ -317,4 +317,19 @@ fn one_disk(pvs: &BTreeMap<String, Size>, back: &BTreeSet<&str>, size: Size) -> 
     fitting
         .max_by_key(|(device, free)| (**free, Reverse((*device).clone())))
         .map(|(device, _)| device.clone())
+}
+
+/// What its LVs need before the copy can be attached.
+pub(super) fn lv_steps(own: &Own<'_>) -> Vec<Step> {
+    let mut steps = own.lvs.as_ref().map_or_else(|_| Vec::new(), |lvs| lvs.make.clone());
+    if steps.is_empty() && is_detached(own) {
+        steps.extend(refresh_lvs(own.here, &own.a.id, own.leg));
+    }
+    steps
+}
+
+/// Brings the kernel to the file as it is.
+pub(super) fn by_old_file(own: &Own<'_>) -> Vec<Step> {
+    let refresh = refresh_lvs(own.here, &own.a.id, own.leg).filter(|_| is_detached(own));
+    refresh.chain([Step::Adjust { resource: own.name(), forget: Vec::new() }]).collect()
 }

@@ -5,10 +5,14 @@
 //! (`queue`).
 
 use super::{
-    here::{Here, Own, has_good_elsewhere, is_up_there, removals_elsewhere, split_from_leader},
-    joining::{has_short_file, meet_old},
+    here::{
+        Here, Own, forgotten, has_good_elsewhere, is_detached, is_stale, is_up_there, removals_elsewhere,
+        split_from_leader,
+    },
+    joining::{has_short_file, is_new_to_kernel, keep_voters, meet_old},
     lvs::{
-        build_lvs, give_up_missing, leave_bad_disk, lv_of, lv_ref, pool_with_missing, refresh_lvs, stay_down,
+        build_lvs, by_old_file, give_up_missing, leave_bad_disk, lv_of, lv_ref, lv_steps, pool_with_missing,
+        refresh_lvs, stay_down,
     },
     missing_disks::is_covered,
     removal::{is_lost_for_good, release},
@@ -55,7 +59,7 @@ const RULES: [(&str, Rule); 25] = [
     ("a copy that may be old gives a new one no vote", keep_voters),
     ("while a third copy joins, one that was away meets the other old one first", meet_old),
     ("the cluster's own state asks for no majority while its leader cannot", follow_leader),
-    ("links stay until an old part elsewhere is down", keep_links),
+    ("links and quorum stay until an old part elsewhere is down", keep_links),
     ("a box that is to vote only lets go of a copy that was given up", drop_given_up_copy),
     ("LVs, .res file and kernel are brought up to what is wanted", bring_up),
 ];
@@ -222,25 +226,6 @@ fn meet_newer(own: &Own<'_>) -> Option<Next> {
     })
 }
 
-/// DRBD 9: a copy was added as this box went away, and the box that went on may have been written alone. By
-/// the new file this copy and the empty one would be a majority: first it needs one by the old file.
-fn keep_voters(own: &Own<'_>) -> Option<Next> {
-    let Own { here, a, .. } = *own;
-    let file = own.file.filter(|file| own.drbd.is_9() && !a.is_meta() && file.has_disk(own.leg.node_id))?;
-    let copies = || Replica::copies(&here.world, a).filter(|copy| copy.on != here.me);
-    copies().find(|copy| !file.has_disk(copy.leg.node_id))?;
-    let other = copies().find(|copy| file.has_disk(copy.leg.node_id))?;
-    // `meet_old` does the same, and opens a link to the other old copy again.
-    if !a.born || has_good_elsewhere(here, a) || a.legs.values().any(|leg| leg.joins) {
-        return None;
-    }
-    let Some((_, device)) = own.running() else {
-        return own.lvs.as_ref().is_ok_and(|lvs| lvs.make.is_empty()).then(|| Next::Do(by_old_file(own)));
-    };
-    let is_unsure = device.disk == DiskState::UpToDate && device.quorum == Some(false);
-    is_unsure.then(|| Next::Wait(WaitsFor::InStep(other.on.clone())))
-}
-
 /// DRBD 9, as the third box comes: this one and the third would elect a leader beside the old one, whose
 /// kernel asks nobody yet. Unless that box is held up, it is told long before any election.
 fn follow_leader(own: &Own<'_>) -> Option<Next> {
@@ -296,33 +281,16 @@ fn can_attach(own: &Own<'_>) -> bool {
     is_detached(own) && is_named && own.lvs.as_ref().is_ok_and(|lvs| lvs.make.is_empty())
 }
 
-/// Brings the kernel to the file as it is.
-fn by_old_file(own: &Own<'_>) -> Vec<Step> {
-    let refresh = refresh_lvs(own.here, &own.a.id, own.leg).filter(|_| is_detached(own));
-    refresh.chain([Step::Adjust { resource: own.name(), forget: Vec::new() }]).collect()
-}
-
-/// The kernel has let go of the copy, and its disk is there.
-fn is_detached(own: &Own<'_>) -> bool {
-    let is_diskless = own.running().is_some_and(|(_, d)| d.disk == DiskState::Diskless);
-    own.leg.pool.is_some() && is_diskless && own.on_missing.is_none()
-}
-
-/// What its LVs need before the copy can be attached.
-pub(super) fn lv_steps(own: &Own<'_>) -> Vec<Step> {
-    let mut steps = own.lvs.as_ref().map_or_else(|_| Vec::new(), |lvs| lvs.make.clone());
-    if steps.is_empty() && is_detached(own) {
-        steps.extend(refresh_lvs(own.here, &own.a.id, own.leg));
-    }
-    steps
-}
-
 /// The LVs, the .res file, and the kernel by that.
 fn bring_up(own: &Own<'_>) -> Option<Next> {
     let Own { here, a, drbd, .. } = *own;
     let mut steps = lv_steps(own);
     if is_stale(own) {
         steps.push(Step::WriteConf { resource: own.name(), text: here.conf(a, drbd) });
+        // A box that comes back hears the leader first, and only then what the others say of its links.
+        if is_new_to_kernel(own) {
+            return Some(Next::Do(steps));
+        }
     }
     // DRBD gives up each link to a copy that is smaller than the others have become.
     let larger = grow(own).filter(|next| matches!(next, Next::Do(_)) && steps.is_empty());
@@ -347,17 +315,6 @@ fn drop_given_up_copy(own: &Own<'_>) -> Option<Next> {
         && removals.any(|(_, removal)| &removal.on == here.me && !removal.is_linked())
         && has_good_elsewhere(here, a);
     due.then(|| Next::Do(vec![Step::Down { resource: own.name(), minor: a.minor, only: Only::Closed }]))
-}
-
-/// DRBD 9: node ids of legs that are gone. A copy that leaves is still linked.
-pub(super) fn forgotten(own: &Own<'_>) -> Vec<u8> {
-    let linked = |id: &u8| removals_elsewhere(own.here, own.a).any(|l| l.is_linked() && l.leg.node_id == *id);
-    own.a.gone.iter().copied().filter(|id| own.drbd.is_9() && !linked(id)).collect()
-}
-
-/// There is no .res file, or one that says something else than it should.
-pub(super) fn is_stale(own: &Own<'_>) -> bool {
-    own.file.is_none_or(|file| file.crc != own.crc)
 }
 
 /// The kernel may know nothing of what the file says: adjust failed, or was never begun.
