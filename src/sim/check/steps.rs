@@ -188,7 +188,7 @@ impl World {
             // A leader took over another box's newer copy of the store: the order was checked when it was given.
             let key = Record::Removal(l.clone()).key();
             let had_it = |(stamp, records): &(Stamp, Records)| {
-                *stamp < stamp_of(before) && records.get(&key).is_some()
+                stamp.epoch != stamp_of(after).epoch && records.get(&key).is_some()
             };
             if stamp_of(after).epoch != stamp_of(before).epoch && self.check.history.iter().any(had_it) {
                 continue;

@@ -29,6 +29,9 @@ impl Cluster {
         md.slot_mut(of_source).dirty_kib = 0;
         let Some(md) = world.disks.md_mut(from_backing) else { return };
         let bitmap = if goal == md.current { 0 } else { goal };
+        if world.nine && md.bitmap(of_target) != bitmap {
+            md.clear_slot(of_target); // DRBD does not forget that generation (`drbd_uuid_set_bitmap`)
+        }
         let slot = md.slot_mut(of_target);
         (slot.bitmap, slot.dirty_kib) = (bitmap, left_kib);
         let since_ms = world.now_ms;
