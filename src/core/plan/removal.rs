@@ -183,9 +183,14 @@ fn check_needed(here: &Here<'_>, removal: &Removal, up: Option<&Resource>) -> Op
     if file.is_none_or(|file| file.crc != hex::crc(&text)) {
         steps.push(Step::WriteConf { resource: resource(), text });
     }
-    let due = !steps.is_empty() || up.is_none() || file.is_some_and(|file| !file.adjusted);
+    let due = !steps.is_empty() || up.is_none_or(has_given_up) || file.is_some_and(|file| !file.adjusted);
     steps.push(Step::Adjust { resource: resource(), forget: Vec::new() });
     due.then_some(steps)
+}
+
+/// The copy is attached, and DRBD looks for no other any more: so it is never compared.
+fn has_given_up(up: &Resource) -> bool {
+    up.disk().is_some_and(|disk| disk != DiskState::Diskless) && fence::stands_alone(up)
 }
 
 /// What is on a replica that leaves a volume is on another, too: it may have been written to after it was to
