@@ -64,14 +64,16 @@ leads() {
     all_is_well
 }
 
-# wishes A B: what box A and box B ask for is done: a volume is made, grows and is removed.
+# wishes A B: what box A and box B ask for is done: a volume is made, grows, moves and is removed.
 wishes() {
-    say "box$1 makes a volume, box$2 grows it, box$1 removes it"
+    say "box$1 makes a volume, box$2 grows and moves it, box$1 removes it"
     make_volume "$1" new "size=32M place=box1,box$other"
     must box "$2" "echo 64M >$V/new/size"
     must box "$1" "holdfast wait new --synced --timeout 600"
     # In blocks of 512 bytes.
     must box 1 "[ \$(cat /sys/class/block/\$(basename \$(readlink $V/new/device))/size) -ge $((64 << 11)) ]"
+    must box "$2" "mv $V/new/on/box$other $V/new/on/box$third"
+    until_box "$1" 240 "grep -x UpToDate $V/new/on/box$third/disk && ! grep -x replica $V/new/on/box$other/kind && grep -x ready $V/new/state"
     remove_volume "$1" new
 }
 
