@@ -69,6 +69,7 @@ fn cluster(random: &mut Random, drbd: DrbdVersion) -> Intent {
             had_copy: false,
             silent: false,
             joins: false,
+            counted: false,
         };
         let legs: BTreeMap<BoxName, Leg> =
             (0..all).map(|at| (b(1 + (first + at) % boxes), leg(at))).collect();

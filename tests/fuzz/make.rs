@@ -208,6 +208,7 @@ fn leg(random: &mut Random) -> Leg {
         had_copy: random.one_in(9),
         silent: random.one_in(9),
         joins: random.one_in(9),
+        counted: random.one_in(9),
     }
 }
 

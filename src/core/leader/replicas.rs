@@ -23,7 +23,10 @@ use crate::core::{
     },
     world::{
         World,
-        links::{has_no_strangers, have_joined, is_connected, is_linked, is_whole, see_each_other},
+        links::{
+            count_new, has_no_strangers, have_joined, is_connected, is_linked, is_whole, newest_is_lost,
+            see_each_other,
+        },
         replica::Replica,
     },
 };
@@ -39,8 +42,8 @@ pub fn change(
     if !a.born {
         return begin_elsewhere(world, a, wanted).map(|removal| Change::Put(Record::Removal(removal)));
     }
-    if a.legs.values().any(|leg| leg.joins) && have_joined(world, a) {
-        a.legs.values_mut().for_each(|leg| leg.joins = false);
+    if a.legs.values().any(|leg| leg.joins) {
+        note_joining(world, a);
     }
     let before: Vec<BoxName> = a.replicas().cloned().collect();
     let change =
@@ -53,6 +56,14 @@ pub fn change(
         turns.take(world, a);
     }
     change
+}
+
+/// How far a copy that joins has come. It is written down, since the next leader may not hear all boxes.
+fn note_joining(world: &World<'_>, a: &mut Assignment) {
+    let (counted, joined) = (count_new(world, a), have_joined(world, a));
+    for leg in a.legs.values_mut().filter(|leg| leg.joins) {
+        (leg.joins, leg.counted) = (!joined, !joined && (leg.counted || counted));
+    }
 }
 
 /// DRBD 9: two copies alone ask for no majority, and could both be written when they part. So their tie-breaker
@@ -89,7 +100,7 @@ fn begin_elsewhere(world: &World<'_>, a: &mut Assignment, wanted: &Wanted<'_>) -
 
 /// The others went before they had all of it: the copy that was to go is needed. One that is still in use is
 /// as good as any. Another only where DRBD's quorum says who may be written, or where nobody can have written
-/// since. Copies that are not good count for that quorum, too: an empty one goes first.
+/// since; and not for a copy that was lost and may be newer. Copies that are not good count for that quorum, too: an empty one goes first.
 fn take_back(world: &World<'_>, a: &mut Assignment) -> Option<Change> {
     let heard = |name: &BoxName| world.current(name).is_some_and(|report| report.drbd.known().is_some());
     let good = |copy: Replica<'_>| copy.is_up_to_date();
@@ -109,7 +120,7 @@ fn take_back(world: &World<'_>, a: &mut Assignment) -> Option<Change> {
         there
             && match Replica::of(world, a, &removal.on).and_then(|leg| leg.disk()) {
                 Some(DiskState::UpToDate) => !all,
-                Some(DiskState::Diskless) => none && sure,
+                Some(DiskState::Diskless) => none && sure && newest_is_lost(world, a).is_none(),
                 Some(_) | None => false,
             }
     };

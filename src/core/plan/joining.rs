@@ -110,7 +110,7 @@ pub(super) fn is_new_to_kernel(own: &Own<'_>) -> bool {
     is_old(own.leg) && own.resource.is_some() && own.a.legs.values().any(|leg| leg.joins && !is_known(leg))
 }
 
-/// That is so, and its link to the other old copy only seems to stand: that box says that it is down.
+/// The kernel does not count the new copy yet, and calls a link to the other old one connected that is down there.
 fn has_not_noticed(own: &Own<'_>, old: &BoxName) -> bool {
     let Own { here, a, leg, .. } = *own;
     let me = Replica::new(&here.world, a, here.me, leg);

@@ -287,7 +287,7 @@ fn bring_up(own: &Own<'_>) -> Option<Next> {
     let mut steps = lv_steps(own);
     if is_stale(own) {
         steps.push(Step::WriteConf { resource: own.name(), text: here.conf(a, drbd) });
-        // A box that comes back hears the leader first, and only then what the others say of its links.
+        // A box that comes back may hear the leader before it knows that its links are dead: `meet_old` looks again.
         if is_new_to_kernel(own) {
             return Some(Next::Do(steps));
         }

@@ -77,17 +77,26 @@ pub(crate) fn see_each_other(world: &World<'_>, a: &Assignment) -> bool {
     copies().all(|one| copies().all(|other| other.on == one.on || one.sees_good(&other)))
 }
 
-/// Each copy that [joins](crate::core::model::intent::Leg::joins) is good and has a quorum. Every other copy sees
-/// that, or cannot have a quorum of its own: it is connected to nobody, half of those that break a tie are on this
-/// side, and its box is heard or knew of the new copy. One that did not may have kept its quorum by the tie-breaker
-/// before that came back, and keeps it alone.
+/// By their boxes' last words, the kernels of all other copies have a link for the one that
+/// [joins](crate::core::model::intent::Leg::joins), and know that it has a disk.
+pub(crate) fn count_new(world: &World<'_>, a: &Assignment) -> bool {
+    let counts = |old: &Replica<'_>, id: u8| {
+        let report = world.reports.get(old.on)?;
+        let file = report.conf.known()?.get(&a.resource)?;
+        Some(file.adjusted && file.has_disk(id) && report.peer(&a.resource, id).is_some())
+    };
+    let (new, old): (Vec<_>, Vec<_>) = Replica::copies(world, a).partition(|copy| copy.leg.joins);
+    new.iter().all(|new| old.iter().all(|old| counts(old, new.leg.node_id) == Some(true)))
+}
+
+/// Each copy that joins is good and has a quorum. Every other copy sees that, or cannot have a quorum of its own:
+/// it has counted the new copy, it is connected to nobody, and half of those that break a tie are on this side. One
+/// that never counted it may have kept its quorum by the tie-breaker before that came back, and keeps it alone.
 pub(crate) fn have_joined(world: &World<'_>, a: &Assignment) -> bool {
     let voters = || Replica::all(world, a).filter(|leg| leg.leg.only_votes());
     Replica::copies(world, a).filter(|copy| copy.leg.joins).all(|new| {
         let is_held = voters().filter(|voter| voter.sees_good(&new)).count() * 2 >= voters().count();
-        let is_out = |old: &Replica<'_>| {
-            is_held && !old.runs_on() && !old.has_quorum() && (old.is_heard() || old.knew_of(&new))
-        };
+        let is_out = |old: &Replica<'_>| new.leg.counted && is_held && !old.runs_on() && !old.has_quorum();
         let mut old = Replica::copies(world, a).filter(|old| old.on != new.on);
         new.has_quorum() && old.all(|old| old.sees_good(&new) || is_out(&old))
     })

@@ -158,13 +158,6 @@ impl<'a> Replica<'a> {
         })
     }
 
-    /// By its box's last word, its kernel counts that other copy for the quorum.
-    pub(super) fn knew_of(&self, other: &Replica<'_>) -> bool {
-        let files = self.world.reports.get(self.on).and_then(|report| report.conf.known());
-        let file = files.and_then(|files| files.get(&self.a.resource));
-        file.is_some_and(|file| file.adjusted && file.has_disk(other.leg.node_id))
-    }
-
     // ---- is the copy good
 
     /// DRBD calls the copy UpToDate. Whether another is newer can be known only while they are connected.

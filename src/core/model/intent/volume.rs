@@ -179,6 +179,9 @@ pub struct Leg {
     /// know of it. That one and the tie-breaker are a majority, and so are this and the others.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub joins: bool,
+    /// It [joins](Leg::joins), and the kernels of all other copies have counted it for their quorum.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub counted: bool,
 }
 
 impl Leg {
@@ -189,7 +192,7 @@ impl Leg {
 
     /// The first life of one.
     pub fn new(node_id: u8, pool: Option<PoolName>, life: u32) -> Self {
-        Self { node_id, pool, life, had_copy: false, silent: false, joins: false }
+        Self { node_id, pool, life, had_copy: false, silent: false, joins: false, counted: false }
     }
 }
 
