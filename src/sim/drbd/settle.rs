@@ -166,13 +166,16 @@ impl Cluster {
     }
 
     /// Some Primary is in reach only by way of others, so its writes do not come here: no resync makes this
-    /// one good now.
+    /// one good now. A peer goes by its own link to the Primary, also if that is silent (`drbd_device_stable`).
     pub(super) fn is_weak(&self, at: BoxId, world: &World) -> bool {
         let Some(node) = self.nodes.get(&at) else { return false };
         let away = |other: BoxId| other != at && node.link_to(other).is_none_or(|link| !link.is_up());
         let primary =
             |other: &BoxId| self.nodes.get(other).is_some_and(|n| n.role == Role::Primary && n.quorum);
-        self.component(at, world).into_iter().any(|other| primary(&other) && away(other))
+        let links = self.live_peers(at, world).into_iter().flat_map(|peer| &self.nodes[&peer].links);
+        let seen =
+            links.filter(|link| link.is_up() && link.role == Role::Primary).filter_map(|link| link.peer);
+        self.component(at, world).into_iter().chain(seen).any(|other| primary(&other) && away(other))
     }
 
     /// An outdated replica that turns out to be equal to a good one is good.
