@@ -45,15 +45,20 @@ pub(super) fn keep_voters(own: &Own<'_>) -> Option<Next> {
     let copies = || Replica::copies(&here.world, a).filter(|copy| copy.on != here.me);
     copies().find(|copy| !file.has_disk(copy.leg.node_id))?;
     let other = copies().find(|copy| file.has_disk(copy.leg.node_id))?;
-    // `meet_old` does the same, and opens a link to the other old copy again.
+    // While a copy joins, `meet_old` sees to that.
     if !a.born || has_good_elsewhere(here, a) || a.legs.values().any(|leg| leg.joins) {
         return None;
     }
-    let Some((_, device)) = own.running() else {
+    let Some((resource, device)) = own.running() else {
         return own.lvs.as_ref().is_ok_and(|lvs| lvs.make.is_empty()).then(|| Next::Do(by_old_file(own)));
     };
     let is_unsure = device.disk == DiskState::UpToDate && device.quorum == Some(false);
-    is_unsure.then(|| Next::Wait(WaitsFor::InStep(other.on.clone())))
+    // An `adjust` that DRBD refused leaves links closed.
+    let is_closed = resource.peers.values().any(|peer| peer.is_to_be_switched(true));
+    is_unsure.then(|| match is_closed {
+        true => Next::Do(by_old_file(own)),
+        false => Next::Wait(WaitsFor::InStep(other.on.clone())),
+    })
 }
 
 /// Open links are closed. Where `adjust` is due, it gets a file without them: to close them afterwards would be
@@ -62,6 +67,9 @@ pub(super) fn meet_old(own: &Own<'_>) -> Option<Next> {
     let Own { here, a, leg, .. } = *own;
     let new = a.legs.values().find(|new| new.joins && is_old(leg))?;
     let (old, _) = a.legs.iter().find(|(on, leg)| *on != here.me && is_old(leg))?;
+    if is_outlived(own, old) {
+        return None;
+    }
     if own.resource.is_some_and(|resource| !was_away(own, resource, new)) {
         return has_not_noticed(own, old).then(|| Next::Wait(WaitsFor::InStep(old.clone())));
     }
@@ -91,6 +99,14 @@ pub(super) fn meet_old(own: &Own<'_>) -> Option<Next> {
         true => Step::Adjust { resource: own.name(), forget: forgotten(own) },
     });
     Some(Next::Do(steps))
+}
+
+/// The other old copy has lost its disk, and its box sees that the new one is good: only that is left to meet.
+fn is_outlived(own: &Own<'_>, old: &BoxName) -> bool {
+    let Own { here, a, .. } = *own;
+    let mut new = Replica::copies(&here.world, a).filter(|copy| copy.leg.joins);
+    let old = Replica::of(&here.world, a, old).filter(|old| old.disk() == Some(DiskState::Diskless));
+    old.is_some_and(|old| new.all(|new| new.has_quorum() && old.sees_good(&new)))
 }
 
 /// It has no quorum, and meets no old copy. Not so one that counts the new copy and has kept some link: that only
