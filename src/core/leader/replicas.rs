@@ -100,7 +100,8 @@ fn begin_elsewhere(world: &World<'_>, a: &mut Assignment, wanted: &Wanted<'_>) -
 
 /// The others went before they had all of it: the copy that was to go is needed. One that is still in use is
 /// as good as any. Another only where DRBD's quorum says who may be written, or where nobody can have written
-/// since; and not for a copy that was lost and may be newer. Copies that are not good count for that quorum, too: an empty one goes first.
+/// since; never in place of a lost copy that may be newer. Copies that are not good count for that quorum, too:
+/// an empty one goes first.
 fn take_back(world: &World<'_>, a: &mut Assignment) -> Option<Change> {
     let heard = |name: &BoxName| world.current(name).is_some_and(|report| report.drbd.known().is_some());
     let good = |copy: Replica<'_>| copy.is_up_to_date();

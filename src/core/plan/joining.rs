@@ -45,7 +45,7 @@ pub(super) fn keep_voters(own: &Own<'_>) -> Option<Next> {
     let copies = || Replica::copies(&here.world, a).filter(|copy| copy.on != here.me);
     copies().find(|copy| !file.has_disk(copy.leg.node_id))?;
     let other = copies().find(|copy| file.has_disk(copy.leg.node_id))?;
-    // While a copy joins, `meet_old` sees to that.
+    // While a copy joins, `meet_old` holds this one back instead.
     if !a.born || has_good_elsewhere(here, a) || a.legs.values().any(|leg| leg.joins) {
         return None;
     }
@@ -67,7 +67,7 @@ pub(super) fn meet_old(own: &Own<'_>) -> Option<Next> {
     let Own { here, a, leg, .. } = *own;
     let new = a.legs.values().find(|new| new.joins && is_old(leg))?;
     let (old, _) = a.legs.iter().find(|(on, leg)| *on != here.me && is_old(leg))?;
-    if is_outlived(own, old) {
+    if is_only_new_left(own, old) {
         return None;
     }
     if own.resource.is_some_and(|resource| !was_away(own, resource, new)) {
@@ -102,7 +102,7 @@ pub(super) fn meet_old(own: &Own<'_>) -> Option<Next> {
 }
 
 /// The other old copy has lost its disk, and its box sees that the new one is good: only that is left to meet.
-fn is_outlived(own: &Own<'_>, old: &BoxName) -> bool {
+fn is_only_new_left(own: &Own<'_>, old: &BoxName) -> bool {
     let Own { here, a, .. } = *own;
     let mut new = Replica::copies(&here.world, a).filter(|copy| copy.leg.joins);
     let old = Replica::of(&here.world, a, old).filter(|old| old.disk() == Some(DiskState::Diskless));
