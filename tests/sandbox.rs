@@ -6,9 +6,12 @@ use std::{
     io::{BufRead, BufReader, Write},
     os::unix::fs::PermissionsExt,
     path::{Path, PathBuf},
-    process::{Child, ChildStdout, Command, ExitStatus, Output, Stdio},
-    sync::atomic::{AtomicU32, Ordering},
-    thread::sleep,
+    process::{Child, Command, ExitStatus, Output, Stdio},
+    sync::{
+        atomic::{AtomicU32, Ordering},
+        mpsc::{Receiver, channel},
+    },
+    thread::{self, sleep},
     time::{Duration, Instant},
 };
 
@@ -53,7 +56,8 @@ fn mounts_below(dir: &Path) -> Vec<String> {
 struct Sandbox {
     dir: PathBuf,
     child: Child,
-    out: BufReader<ChildStdout>,
+    /// The lines that it prints.
+    out: Receiver<String>,
 }
 
 impl Sandbox {
@@ -66,7 +70,9 @@ impl Sandbox {
 
     fn spawn(dir: PathBuf, mut command: Command, stdin: Stdio) -> Self {
         let mut child = command.stdin(stdin).stdout(Stdio::piped()).spawn().unwrap();
-        let out = BufReader::new(child.stdout.take().unwrap());
+        let lines = BufReader::new(child.stdout.take().unwrap()).lines();
+        let (printed, out) = channel();
+        thread::spawn(move || lines.map_while(Result::ok).try_for_each(|line| printed.send(line)));
         let mut sandbox = Self { dir, child, out };
         sandbox.read_to("commands  ");
         sandbox
@@ -76,8 +82,8 @@ impl Sandbox {
     fn read_to(&mut self, begins: &str) -> String {
         let mut text = String::new();
         loop {
-            let mut line = String::new();
-            assert_ne!(self.out.read_line(&mut line).unwrap(), 0, "it ended before {begins:?}: {text}");
+            let line = self.out.recv_timeout(WITHIN);
+            let line = line.unwrap_or_else(|why| panic!("no line {begins:?} ({why}) after: {text}")) + "\n";
             text.push_str(&line);
             if line.starts_with(begins) {
                 return text;
@@ -198,7 +204,8 @@ fn what_happens_to_boxes_is_said_in_the_control_file() {
     until("the leader is missed", || sandbox.reads("box2/leader") == "-\n");
     assert!(sandbox.bad("mkdir box2/volumes/web").contains("Read-only file system"));
     sandbox.control("start box1");
-    until("it leads again", || sandbox.reads("box2/leader") == "box1\n");
+    // Each box finds the leader in its own time.
+    until("it leads again", || (1..=4).all(|n| sandbox.reads(&format!("box{n}/leader")) == "box1\n"));
     sandbox.good("mkdir box2/volumes/web");
 
     sandbox.control("show boxes");
