@@ -65,9 +65,9 @@ stock-up: release
 	PARTS=by_hand bash vm-tests/_stock-debian.sh
 
 # Simulated clusters under faults, as many as asked for, on all cores. HURRY=yes: with an operator in a hurry. THIN=yes: with snapshots.
-# MOVES=yes: with one volume that moves all the time.
+# MOVES=yes: with one volume that moves all the time. AGAIN='tests/seeds/*': these scripts, with other delays.
 soak: setup
-	SEEDS=$(SEEDS) FROM=$(FROM) $(CARGO) run --quiet --release --example soak
+	SEEDS=$(SEEDS) FROM=$(FROM) AGAIN="$$(echo $(AGAIN))" $(CARGO) run --quiet --release --example soak
 
 # One simulated cluster of BOXES (100) boxes with VOLUMES (10000) volumes, whose leader loses power.
 soak-large: setup

@@ -2,6 +2,7 @@
 //! and ends with a table: which invariant broke, on which DRBD, how often. The first `SCRIPTS` failures of
 //! each kind become short scripts for `holdfast replay`. `HURRY=yes`: the operator is in a hurry.
 //! `THIN=yes`: has a thin pool, and takes snapshots. `MOVES=yes`: moves one volume all the time.
+//! `AGAIN="FILE..."`: these scripts in turn instead of generated ones, with the delays of each seed.
 //! The exit code is 1 if any broke.
 
 use std::{
@@ -14,7 +15,10 @@ use std::{
     time::Instant,
 };
 
-use holdfast::sim::simulate::{self, Done, Failure, LENGTH, Operator};
+use holdfast::sim::{
+    Command, script,
+    simulate::{self, Done, Failure, Operator},
+};
 
 /// An invariant's number, and DRBD's.
 type Kind = (u8, &'static str);
@@ -24,7 +28,7 @@ fn number(name: &str, default: u64) -> u64 {
 }
 
 fn kind(failure: &Failure) -> Kind {
-    (failure.broken.invariant, simulate::drbd_of(failure.seed))
+    (failure.broken.invariant, failure.drbd())
 }
 
 /// Calls `each` with all numbers below `count`, on so many threads.
@@ -41,19 +45,39 @@ fn spread(threads: u64, count: u64, each: impl Fn(u64) + Sync) {
     });
 }
 
+/// The scripts that `AGAIN` names, with their paths. The error is a sentence.
+fn scripts() -> Result<Vec<(String, Vec<Command>)>, String> {
+    let read = |path: &str| {
+        let text = std::fs::read_to_string(path).map_err(|error| error.to_string());
+        match text.and_then(|text| script::commands(&text)) {
+            Ok(commands) if !commands.is_empty() => Ok((path.to_owned(), commands)),
+            Ok(_) => Err(format!("{path} has no command")),
+            Err(why) => Err(format!("{path} cannot be replayed: {why}")),
+        }
+    };
+    std::env::var("AGAIN").unwrap_or_default().split_whitespace().map(read).collect()
+}
+
 fn main() -> ExitCode {
+    let Ok(scripts) = scripts().inspect_err(|why| eprintln!("{why}")) else { return ExitCode::from(2) };
+    let script = |seed: u64| scripts.get((seed as usize).checked_rem(scripts.len())?);
     let (seeds, from) = (number("SEEDS", 1_000), number("FROM", 0));
     let threads = number("THREADS", std::thread::available_parallelism().map_or(1, |n| n.get() as u64));
     let (failed, all) = (Mutex::<Vec<Failure>>::default(), Mutex::<Done>::default());
     let is_asked = |(name, _): &(&str, Operator)| std::env::var(name).is_ok_and(|word| word == "yes");
     let asked = [("HURRY", Operator::Hurried), ("THIN", Operator::Thin), ("MOVES", Operator::Moving)];
     let operator = asked.into_iter().find(is_asked).map_or(Operator::Calm, |(_, operator)| operator);
+    let run = |seed| match script(seed) {
+        Some((_, commands)) => simulate::retime(commands, seed),
+        None => simulate::run(seed, operator),
+    };
     let started = Instant::now();
-    spread(threads, seeds, |at| match simulate::run(from + at, operator) {
+    spread(threads, seeds, |at| match run(from + at) {
         Ok(done) => all.lock().unwrap_or_else(PoisonError::into_inner).add(done),
         Err(failure) => {
+            let of = script(failure.seed).map_or_else(String::new, |(path, _)| format!(" of {path}"));
             println!(
-                "seed {}: invariant {}: {}",
+                "seed {}{of}: invariant {}: {}",
                 failure.seed, failure.broken.invariant, failure.broken.text
             );
             failed.lock().unwrap_or_else(PoisonError::into_inner).push(failure);
@@ -62,7 +86,7 @@ fn main() -> ExitCode {
     let seconds = started.elapsed().as_secs_f64();
     let done = all.into_inner().unwrap_or_else(PoisonError::into_inner);
     println!(
-        "{seeds} runs of {LENGTH} commands in {seconds:.1} s on {threads} threads: {:.1} a second, {:.1} on each",
+        "{seeds} runs in {seconds:.1} s on {threads} threads: {:.1} a second, {:.1} on each",
         seeds as f64 / seconds,
         seeds as f64 / seconds / threads as f64
     );

@@ -42,7 +42,13 @@ mod thin;
 
 pub use finish::finish;
 
-use super::{check::Broken, command::Command, rng::Rng, session::Session, world::World};
+use super::{
+    check::Broken,
+    command::{Command, Verb},
+    rng::Rng,
+    session::Session,
+    world::World,
+};
 use crate::core::model::size::Size;
 
 /// Commands of a run: a seed names a run only together with it.
@@ -65,6 +71,13 @@ pub struct Failure {
 }
 
 impl Failure {
+    /// The DRBD that its boxes have.
+    pub fn drbd(&self) -> &'static str {
+        let is_9 =
+            matches!(self.commands.first(), Some(Command::Cluster(_, 9, ..) | Command::Boxes(_, 9, _)));
+        if is_9 { "9" } else { "8.4" }
+    }
+
     /// As a file that `holdfast replay` takes.
     pub fn script(&self) -> String {
         let head = format!(
@@ -110,11 +123,6 @@ impl Done {
     }
 }
 
-/// The DRBD that a seed's boxes have: half of the seeds have either.
-pub fn drbd_of(seed: u64) -> &'static str {
-    if seed.is_multiple_of(2) { "9" } else { "8.4" }
-}
-
 /// Who works on the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Operator {
@@ -128,11 +136,11 @@ pub enum Operator {
     Moving,
 }
 
-/// One whole run of [`LENGTH`] generated commands.
+/// One whole run of [`LENGTH`] generated commands. Even seeds have DRBD 9, odd ones 8.4.
 pub fn run(seed: u64, operator: Operator) -> Result<Done, Failure> {
     let mut rng = Rng::new(seed);
     let boxes = rng.within(3, 7);
-    let major = if drbd_of(seed) == "9" { 9 } else { 8 };
+    let major = if seed.is_multiple_of(2) { 9 } else { 8 };
     let size = Size(rng.within(1, 4) << 30);
     let first = Command::Cluster(usize::try_from(boxes).unwrap_or(3), major, size, seed);
     let mut session = Session::new();
@@ -168,9 +176,13 @@ pub fn run(seed: u64, operator: Operator) -> Result<Done, Failure> {
         });
     }
     finish(&mut session);
-    match session.world.check.broken.take() {
+    outcome(seed, commands, session.world)
+}
+
+fn outcome(seed: u64, commands: Vec<Command>, mut world: World) -> Result<Done, Failure> {
+    match world.check.broken.take() {
         Some(broken) => Err(Failure { seed, broken, commands }),
-        None => Ok(done(&session.world)),
+        None => Ok(done(&world)),
     }
 }
 
@@ -194,6 +206,17 @@ pub fn repeat(commands: &[Command]) -> Option<Broken> {
     play(commands, false).1.check.broken
 }
 
+/// A script once more, with the delays of another seed. What broke once is near what still can, and a script that
+/// hangs on milliseconds tests little after any change of timing.
+pub fn retime(commands: &[Command], seed: u64) -> Result<Done, Failure> {
+    let mut commands = commands.to_vec();
+    if let Some(Command::Cluster(.., own) | Command::Boxes(.., own)) = commands.first_mut() {
+        *own = seed;
+    }
+    let (commands, world) = play(&commands, true);
+    outcome(seed, commands, world)
+}
+
 /// Carries out those that may be, `in_model`: that the fault model has; with the world after them.
 fn play(commands: &[Command], in_model: bool) -> (Vec<Command>, World) {
     let mut session = Session::new();
@@ -203,8 +226,9 @@ fn play(commands: &[Command], in_model: bool) -> (Vec<Command>, World) {
         if !is_told(&session.world, command) || in_model && !is_in_model(&session.world, command) {
             continue;
         }
-        session.command(command);
-        played.push(command.clone());
+        let command = with_label_of_now(&session.world, command.clone());
+        session.command(&command);
+        played.push(command);
         session.world.verbose = false;
         if session.world.check.broken.is_some() || session.world.kernels.is_ungranted() {
             break;
@@ -212,6 +236,18 @@ fn play(commands: &[Command], in_model: bool) -> (Vec<Command>, World) {
     }
     finish(&mut session);
     (played, session.world)
+}
+
+/// A label in the trash has the second of the `rmdir` in it, which other delays change.
+fn with_label_of_now(world: &World, mut command: Command) -> Command {
+    if let Command::Do(_, verb) | Command::Ask(_, verb) = &mut command
+        && let Verb::Mv(path, _) | Verb::Rmdir(path) = verb
+        && let Some(at) = path.find('@').filter(|_| !world.check.durable.contains_key(&*path))
+        && let Some(now) = world.check.durable.keys().find(|key| key.starts_with(&path[..=at]))
+    {
+        path.clone_from(now);
+    }
+    command
 }
 
 /// What an operator is told not to do is not done where a run was made shorter, either: only a box that was
@@ -224,8 +260,12 @@ fn is_told(world: &World, command: &Command) -> bool {
     world.find(at).is_none_or(|at| world.is_stranger(at))
 }
 
-/// A disk is lost only where the fault model has that. One that is pulled comes back.
+/// A disk is lost only where the fault model has that. One that is pulled comes back. A volume is read only
+/// where it may be opened.
 fn is_in_model(world: &World, command: &Command) -> bool {
+    if let Command::Get(volume, at) = command {
+        return is_told(world, &Command::Use(volume.clone(), at.clone()));
+    }
     let (Command::Weaken(at, slot) | Command::BreakDisk(at, slot) | Command::Wipe(at, slot)) = command else {
         return true;
     };
