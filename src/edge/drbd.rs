@@ -8,6 +8,7 @@
 
 mod files;
 mod hold;
+mod paths;
 mod patience;
 
 use std::{
@@ -251,6 +252,12 @@ impl Drbd {
                 call(&self.drbdsetup().args(["forget-peer", resource, &node_id.to_string()]))?;
             }
         }
+        if adjusted.is_err()
+            && self.is_9()
+            && let Err(error) = self.renew_paths(resource, &text)
+        {
+            log::warn!("{resource} has a link that did not get its new addresses: {error}");
+        }
         adjusted?;
         if is_written {
             log::info!("{resource} is being written: its disk's settings are tried again in some minutes");
@@ -330,27 +337,6 @@ impl Drbd {
             sleep(LOOK_PAUSE);
         }
         linked.and(self.adjust(resource, &[]))
-    }
-
-    /// DRBD 9 refuses to take away the path that is in use while there is another, and 9.2.18 has a bug by
-    /// which its receiver dies when a path goes at which it waits for a peer: such links are taken down
-    /// first. Adjusting brings them up.
-    fn leave_paths(&self, resource: &str, text: &str, found: &Resource) -> Result<(), StepError> {
-        let seen = run(&self.drbdsetup().args(["events2", "--now", resource])).map_err(|e| step_error(&e))?;
-        for (node_id, in_use) in strayed(&seen.stdout, text) {
-            let connected =
-                found.peers.get(&node_id).is_some_and(|p| p.connection == ConnectionState::Connected);
-            if connected && !in_use {
-                continue;
-            }
-            // Refused to a Primary that would lose its quorum by that: it is this link's turn when another is
-            // back.
-            let cut = self.drbdsetup().args(["disconnect", resource, &node_id.to_string()]);
-            if let Err(error) = call(&cut) {
-                log::info!("{resource} keeps a path that it is not to have: {error}");
-            }
-        }
-        Ok(())
     }
 
     /// Makes the first copy UpToDate, if no copy is known that counts more.
@@ -692,23 +678,6 @@ impl Drbd {
     fn drbdsetup(&self) -> Cmd {
         self.programs.cmd(Tool::Drbdsetup, DEADLINE)
     }
-}
-
-/// The peers, by node id, to which there are several paths and one that `text`, a .res file, does not have,
-/// and whether that is in use; from `drbdsetup events2 --now`. An only path is not among them: drbdadm takes
-/// that link down itself.
-fn strayed(events: &str, text: &str) -> Vec<(u8, bool)> {
-    let paths = events.lines().filter(|line| line.contains(" path ")).filter_map(|line| {
-        let value = |key| line.split(' ').find_map(|word| word.strip_prefix(key));
-        let ends = [value("local:")?, value("peer:")?];
-        let has = |end: &&str| ResFile(text).has_end(end);
-        let peer: u8 = value("peer-node-id:")?.parse().ok()?;
-        Some((peer, line.ends_with(" established:yes"), ends.iter().all(has)))
-    });
-    let paths: Vec<_> = paths.collect();
-    let several = |peer| paths.iter().filter(|path| path.0 == peer).count() > 1;
-    let stray = paths.iter().filter(|(peer, _, wanted)| !wanted && several(*peer));
-    stray.map(|(peer, in_use, _)| (*peer, *in_use)).collect()
 }
 
 fn call(cmd: &Cmd) -> Result<(), StepError> {

@@ -1,6 +1,6 @@
 use std::os::unix::fs::PermissionsExt;
 
-use super::*;
+use super::{paths::strayed, *};
 use crate::core::model::res_file;
 use crate::core::model::res_file::ConfFile;
 

@@ -1,0 +1,89 @@
+//! DRBD 9: what `drbdadm adjust` needs help with when the addresses of a link change.
+
+use super::{Drbd, call};
+use crate::{
+    core::model::{
+        drbd::{ConnectionState, Resource},
+        res_file::ResFile,
+        step::StepError,
+    },
+    edge::{outcome::step_error, run::run},
+};
+
+impl Drbd {
+    /// DRBD 9 refuses to take away the path that is in use while there is another, and 9.2.18 has a bug by
+    /// which its receiver dies when a path goes at which it waits for a peer: such links are taken down
+    /// first. Adjusting brings them up.
+    pub(super) fn leave_paths(&self, resource: &str, text: &str, found: &Resource) -> Result<(), StepError> {
+        let seen = run(&self.drbdsetup().args(["events2", "--now", resource])).map_err(|e| step_error(&e))?;
+        for (node_id, in_use) in strayed(&seen.stdout, text) {
+            let connected =
+                found.peers.get(&node_id).is_some_and(|p| p.connection == ConnectionState::Connected);
+            if connected && !in_use {
+                continue;
+            }
+            // Refused to a Primary that would lose its quorum by that: it is this link's turn when another is
+            // back.
+            let cut = self.drbdsetup().args(["disconnect", resource, &node_id.to_string()]);
+            if let Err(error) = call(&cut) {
+                log::info!("{resource} keeps a path that it is not to have: {error}");
+            }
+        }
+        Ok(())
+    }
+
+    /// drbdadm ends all links that change before it makes one anew, and stops if one is refused. DRBD always refuses
+    /// the last link of a Primary without a disk. So those that were ended get their new paths here, and the next
+    /// `adjust` can end the last.
+    pub(super) fn renew_paths(&self, resource: &str, text: &str) -> Result<(), StepError> {
+        let Some(found) = self.look(resource)? else { return Ok(()) };
+        let seen = run(&self.drbdsetup().args(["events2", "--now", resource])).map_err(|e| step_error(&e))?;
+        for (node_id, peer) in found.peers.iter().filter(|(_, peer)| peer.is_to_be_switched(true)) {
+            let old: Vec<_> = paths(&seen.stdout).filter(|path| path.peer == *node_id).collect();
+            let is_due = old.is_empty() || old.iter().any(|path| !path.is_in(text));
+            let Some(name) = peer.name.as_ref().filter(|_| is_due) else { continue };
+            let (id, link) = (node_id.to_string(), format!("{resource}:{name}"));
+            for Path { ends: [local, remote], .. } in old {
+                call(&self.drbdsetup().args(["del-path", resource, &id, local, remote]))?;
+            }
+            // The file may have no link to that peer any more.
+            match call(&self.drbdadm(resource).args(["new-path", &link])) {
+                Ok(()) => call(&self.drbdsetup().args(["connect", resource, &id]))?,
+                Err(error) => log::info!("{link} stays without a path: {error}"),
+            }
+        }
+        Ok(())
+    }
+}
+
+/// A line about a path, of `drbdsetup events2 --now`.
+struct Path<'a> {
+    peer: u8,
+    /// Here, and there.
+    ends: [&'a str; 2],
+    in_use: bool,
+}
+
+impl Path<'_> {
+    /// This .res file has both of its ends.
+    fn is_in(&self, text: &str) -> bool {
+        self.ends.iter().all(|end| ResFile(text).has_end(end))
+    }
+}
+
+fn paths(events: &str) -> impl Iterator<Item = Path<'_>> {
+    events.lines().filter(|line| line.contains(" path ")).filter_map(|line| {
+        let value = |key| line.split(' ').find_map(|word| word.strip_prefix(key));
+        let (peer, ends) = (value("peer-node-id:")?.parse().ok()?, [value("local:")?, value("peer:")?]);
+        Some(Path { peer, ends, in_use: line.ends_with(" established:yes") })
+    })
+}
+
+/// The peers, by node id, to which there are several paths and one that `text`, a .res file, does not have,
+/// and whether that is in use; from `drbdsetup events2 --now`. An only path is not among them: drbdadm takes
+/// that link down itself.
+pub(super) fn strayed(events: &str, text: &str) -> Vec<(u8, bool)> {
+    let several = |peer| paths(events).filter(|path| path.peer == peer).count() > 1;
+    let stray = paths(events).filter(|path| !path.is_in(text) && several(path.peer));
+    stray.map(|path| (path.peer, path.in_use)).collect()
+}
