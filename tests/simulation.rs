@@ -1,7 +1,7 @@
 //! Whole clusters under generated operators and faults (src/sim/simulate.rs says which), and the failures of
 //! former times. `HOLDFAST_SEEDS=N` runs more; `make soak SEEDS=N` runs many, in parallel, in release.
 
-use std::{fs, path::Path};
+use std::{collections::BTreeSet, fs, path::Path};
 
 use holdfast::sim::{script, simulate};
 
@@ -43,5 +43,22 @@ fn what_once_broke_does_not_break_again() {
     for path in scripts {
         let commands = script::commands(&fs::read_to_string(&path).unwrap()).unwrap();
         assert_eq!(simulate::repeat(&commands), None, "{}", path.display());
+    }
+}
+
+/// Each broke with only some of the delays.
+#[test]
+fn races_are_not_lost_with_other_delays() {
+    for text in [
+        include_str!("seeds/9-an-old-copy-and-an-empty-one-are-no-majority.txt"),
+        include_str!("seeds/a-disk-is-back-as-the-newest-copy-goes.txt"),
+        include_str!("seeds/9-a-fork-ends-with-all-copies-outdated.txt"),
+        include_str!("seeds/two-copies-are-given-up-in-turn.txt"),
+    ] {
+        let commands = script::commands(text).unwrap();
+        let run =
+            |seed| simulate::retime(&commands, seed).unwrap_or_else(|failure| panic!("{}", failure.script()));
+        let lengths: BTreeSet<_> = (0..60).map(|seed| run(seed).events).collect();
+        assert!(lengths.len() > 10, "the seeds change little: {lengths:?}");
     }
 }

@@ -80,7 +80,11 @@ fn doubted<'a>(world: &World<'a>, me: &BoxName, resource: &str, node_id: u8) -> 
     let mine = Replica::of(world, a, me).filter(Replica::has_copy)?.report()?;
     let file = mine.conf.known().and_then(|files| files.get(resource));
     let votes = mine.drbd_version.is_some_and(DrbdVersion::is_9) && file.is_none_or(|file| file.majority);
-    let copy = Replica::copies(world, a).find(|copy| votes && copy.leg.node_id == node_id)?;
+    let copy = Replica::all(world, a).find(|copy| votes && copy.leg.node_id == node_id)?;
+    if !copy.has_copy() {
+        // See `former_copy`.
+        return (copy.leg.had_copy && a.replicas().count() > 1).then_some(copy.on);
+    }
     let is_silent = copy.report().is_none_or(|report| report.drbd.known().is_none());
     (is_silent || copy.may_be_newest() || copy.went_on().is_some_and(|known| known.unwitnessed))
         .then_some(copy.on)

@@ -243,3 +243,9 @@ pub(super) fn forgotten(own: &Own<'_>) -> Vec<u8> {
     let linked = |id: &u8| removals_elsewhere(own.here, own.a).any(|l| l.is_linked() && l.leg.node_id == *id);
     own.a.gone.iter().copied().filter(|id| own.drbd.is_9() && !linked(id)).collect()
 }
+
+/// The copy is detached, and its LVs and a file that names them are there.
+pub(super) fn can_attach(own: &Own<'_>) -> bool {
+    let is_named = own.file.is_some_and(|file| !own.drbd.is_9() || file.has_disk(own.leg.node_id));
+    is_detached(own) && is_named && own.lvs.as_ref().is_ok_and(|lvs| lvs.make.is_empty())
+}

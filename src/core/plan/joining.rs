@@ -15,7 +15,7 @@ use crate::core::{
         hex,
         intent::Leg,
         names::BoxName,
-        res_file,
+        res_file::{self, ConfFile},
         step::Step,
     },
     world::replica::Replica,
@@ -113,11 +113,19 @@ fn is_only_new_left(own: &Own<'_>, old: &BoxName) -> bool {
 /// waits for the new copy to come up.
 fn was_away(own: &Own<'_>, resource: &Resource, new: &Leg) -> bool {
     let link = |leg: &Leg| resource.peers.get(&leg.node_id);
-    let counts_new = own.file.is_some_and(|file| file.has_disk(new.node_id))
-        && link(new).is_some_and(|peer| !peer.is_to_be_switched(true));
+    let counts_new = own.file.is_some_and(|file| is_counted(new, file, link(new)));
     let mut witnesses = own.a.legs.values().filter(|leg| counts_new || is_old(leg));
     resource.device().is_some_and(|device| device.quorum == Some(false))
         && !witnesses.any(|leg| link(leg).is_some_and(Peer::is_connected))
+}
+
+/// A kernel with this file and this link counts the leg as what it is. The file may be ahead of the kernel, which
+/// then takes a new copy for the tie-breaker that was on its box.
+pub(super) fn is_counted(leg: &Leg, file: &ConfFile, link: Option<&Peer>) -> bool {
+    let has_copy = leg.pool.is_some();
+    let knows = |peer: &Peer| file.adjusted || peer.device().is_some_and(|device| device.client != has_copy);
+    file.has_disk(leg.node_id) == has_copy
+        && link.is_some_and(|peer| !peer.is_to_be_switched(true) && knows(peer))
 }
 
 /// An old copy is up here, and its kernel does not count the one that joins yet.

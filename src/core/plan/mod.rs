@@ -3,8 +3,10 @@
 //! Unknown facts and orders that are not current never lead to a step that makes, promotes or removes
 //! anything.
 
+mod addresses;
 pub mod cache;
 pub mod doubts;
+mod former_copy;
 pub mod here;
 mod joining;
 mod lvs;
@@ -121,6 +123,9 @@ pub fn plan(
         activate_first(here, &a.id, &mut part.job.steps);
         let facts = here.report.resource(resource);
         part.minds_others |= !a.born
+            // `former_copy`, `follow_leader` and `follow_copies` may come to wait.
+            || a.legs.values().any(|leg| leg.had_copy)
+            || !part.job.steps.is_empty() && (a.is_meta() || facts.is_some_and(Resource::has_primary))
             || a.to_check().is_some()
             || removals_elsewhere(here, a).next().is_some()
             || facts.is_some_and(|r| waits_for_role(here, a, r) || r.peers.values().any(Peer::lacks_bitmap))

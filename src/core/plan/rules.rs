@@ -5,11 +5,13 @@
 //! (`queue`).
 
 use super::{
+    addresses::{follow_copies, is_moved, keep_source},
+    former_copy::{come_up_last, shun_former_copy},
     here::{
-        Here, Own, forgotten, has_good_elsewhere, is_detached, is_stale, is_up_there, removals_elsewhere,
-        split_from_leader,
+        Here, Own, can_attach, forgotten, has_good_elsewhere, is_detached, is_stale, is_up_there,
+        removals_elsewhere, split_from_leader,
     },
-    joining::{has_short_file, is_new_to_kernel, keep_voters, meet_old},
+    joining::{has_short_file, is_counted, is_new_to_kernel, keep_voters, meet_old},
     lvs::{
         build_lvs, by_old_file, give_up_missing, leave_bad_disk, lv_of, lv_ref, lv_steps, pool_with_missing,
         refresh_lvs, stay_down,
@@ -27,7 +29,7 @@ use crate::core::{
         intent::{Assignment, Leg, Removal},
         report::Known,
         res_file::{self, ConfFile},
-        step::{Only, Step, lane},
+        step::{Only, Step},
     },
     world::replica::Replica,
 };
@@ -36,7 +38,7 @@ use crate::core::{
 type Rule = fn(&Own<'_>) -> Option<Next>;
 
 /// The first that answers wins, also where it says to wait.
-const RULES: [(&str, Rule); 25] = [
+const RULES: [(&str, Rule); 28] = [
     ("what DRBD 8.4 has frozen is decided on", thaw),
     ("a box without its disk gives no vote to a copy that was away", withhold_vote),
     ("a copy whose disk is back waits for a box that lost its own and is not heard", wait_for_unheard),
@@ -54,11 +56,14 @@ const RULES: [(&str, Rule); 25] = [
     ("a DRBD resource of another volume is left alone", leave_others_resource),
     ("a copy on a missing disk is not brought up", stay_without_disk),
     ("a Primary's new copy is filled before its links get other addresses", keep_source),
+    ("a Primary without a disk gives its links other addresses last", follow_copies),
+    ("a box that gave its copy up comes up only beside a copy that has a quorum", come_up_last),
+    ("a copy without a quorum takes no vote of a box that gave its copy up", shun_former_copy),
     ("what runs is changed only by a leader's word", keep_old_file),
     ("a copy whose disk was away meets one that went on first", meet_newer),
     ("a copy that may be old gives a new one no vote", keep_voters),
     ("while a third copy joins, one that was away meets the other old one first", meet_old),
-    ("the cluster's own state asks for no majority while its leader cannot", follow_leader),
+    ("a third part of the cluster's own state waits until the leader's kernel counts it", follow_leader),
     ("links and quorum stay until an old part elsewhere is down", keep_links),
     ("a box that is to vote only lets go of a copy that was given up", drop_given_up_copy),
     ("LVs, .res file and kernel are brought up to what is wanted", bring_up),
@@ -180,24 +185,6 @@ fn stay_without_disk(own: &Own<'_>) -> Option<Next> {
     Some(Next::Wait(WaitsFor::Disk(pool.clone())))
 }
 
-/// DRBD 9 outdates the copy that leaves a Primary, if that has another good one. A Primary whose own copy is being
-/// filled believes an old copy that has just come back: then no good one would be left.
-fn keep_source(own: &Own<'_>) -> Option<Next> {
-    let Own { here, a, drbd, .. } = *own;
-    let file = own.file.filter(|file| drbd.is_9() && file.majority && is_stale(own))?;
-    let is_filled = |copy: &Replica<'_>| {
-        let is_empty = matches!(copy.disk(), Some(DiskState::Diskless | DiskState::Inconsistent));
-        is_empty && copy.has_disk() && copy.resource().is_some_and(|r| r.role == Role::Primary)
-    };
-    let primary = Replica::copies(&here.world, a).find(is_filled)?;
-    let is_mine = primary.on == here.me;
-    let mut sources = Replica::copies(&here.world, a).filter(|copy| is_mine || copy.on == here.me);
-    let is_fed = sources.any(|copy| primary.sees_good(&copy));
-    let waits = || Next::Wait(WaitsFor::InStep(primary.on.clone()));
-    (is_fed && is_moved(&here.conf(a, drbd), file))
-        .then(|| if can_attach(own) { Next::Do(by_old_file(own)) } else { waits() })
-}
-
 /// What runs may well be newer than what the own disk says: its own file stays.
 fn keep_old_file(own: &Own<'_>) -> Option<Next> {
     if !is_stale(own) || own.resource.is_none() || own.here.current || has_short_file(own) {
@@ -216,7 +203,8 @@ fn meet_newer(own: &Own<'_>) -> Option<Next> {
         // An old copy that is up meets that one within a moment, unless the link to it only seems to stand.
         let old = awaited.shut_out.filter(|_| is_detached(own))?;
         let role = role(own).filter(|next| own.here.current && matches!(next, Next::Do(_)));
-        return Some(role.unwrap_or(Next::Wait(WaitsFor::InStep(old))));
+        let why = if awaited.is_heard { WaitsFor::InStep(old) } else { WaitsFor::WentOn(awaited.on) };
+        return Some(role.unwrap_or(Next::Wait(why)));
     }
     let close = awaited.old.iter().map(|id| Step::Link { resource: own.name(), node_id: *id, on: false });
     let due = awaited.is_up && (is_behind(own) || differs(own));
@@ -226,22 +214,21 @@ fn meet_newer(own: &Own<'_>) -> Option<Next> {
     })
 }
 
-/// DRBD 9, as the third box comes: this one and the third would elect a leader beside the old one, whose
-/// kernel asks nobody yet. Unless that box is held up, it is told long before any election.
+/// DRBD 9: a third part of the cluster's own state and the second would elect a leader beside the old one, as long
+/// as that one's kernel does not count the third. From three on, old and new majorities overlap.
 fn follow_leader(own: &Own<'_>) -> Option<Next> {
-    let Own { here, a, drbd, .. } = *own;
-    let due = a.is_meta() && drbd.is_9() && a.elects(&here.world.intent.members, Some(drbd));
-    own.file
-        .filter(|file| due && !file.majority && file.has_disk(own.leg.node_id) && own.resource.is_some())?;
+    let Own { here, a, leg, drbd, .. } = *own;
+    let is_mine = |file: &ConfFile| file.has_disk(leg.node_id) == leg.pool.is_some();
+    if !a.is_meta() || !drbd.is_9() || a.legs.len() != 3 || own.file.is_some_and(is_mine) || leg.had_copy {
+        return None;
+    }
     let leader = here.report.leader.as_ref().filter(|name| *name != here.me)?;
-    let there = here.world.current(leader)?;
-    let is_held_up = there.vgs.known().is_none()
-        || there.drbd.known().is_none()
-        || there.conf.known().is_none() && there.conf != Known::default()
-        || there.trouble.contains_key(&lane(&a.resource));
+    // The released version tells nothing of its files.
+    let there = here.world.reports.get(leader).filter(|there| there.conf != Known::default())?;
     let file = there.conf.known().and_then(|files| files.get(&a.resource));
-    let asks = file.is_some_and(|file| file.majority && file.adjusted);
-    (!asks && is_held_up).then(|| Next::Wait(WaitsFor::InStep(leader.clone())))
+    let link = there.peer(&a.resource, leg.node_id);
+    let counts = file.is_some_and(|file| file.majority && is_counted(leg, file, link));
+    (!counts).then(|| Next::Wait(WaitsFor::InStep(leader.clone())))
 }
 
 /// It may be Primary there. And two copies keep their quorum until a tie-breaker that leaves can come again.
@@ -273,12 +260,6 @@ fn keep_links(own: &Own<'_>) -> Option<Next> {
     let is_primary = own.resource.is_some_and(|r| r.role == Role::Primary);
     let attaches = is_primary && is_stale(own) && can_attach(own);
     Some(if attaches { Next::Do(by_old_file(own)) } else { Next::Wait(WaitsFor::Down(up.on.clone())) })
-}
-
-/// The copy is detached, and its LVs and a file that names them are there.
-fn can_attach(own: &Own<'_>) -> bool {
-    let is_named = own.file.is_some_and(|file| !own.drbd.is_9() || file.has_disk(own.leg.node_id));
-    is_detached(own) && is_named && own.lvs.as_ref().is_ok_and(|lvs| lvs.make.is_empty())
 }
 
 /// The LVs, the .res file, and the kernel by that.
@@ -333,11 +314,6 @@ fn needs_no_leader(own: &Own<'_>) -> bool {
             && resource.peers.values().any(Peer::has_good_copy)
     };
     own.a.is_meta() || own.own_running().is_some_and(is_backed)
-}
-
-/// Only addresses have changed since the file was written.
-fn is_moved(text: &str, file: &ConfFile) -> bool {
-    hex::crc(text) != file.crc && res_file::crc_but_addresses(text) == file.crc_but_addresses
 }
 
 /// What is due where the box is to go on without its copy, as long as its own file or kernel has that. None: all

@@ -13,13 +13,15 @@ use crate::core::{
 pub(super) struct Awaited {
     /// The box of one that went on.
     pub on: BoxName,
+    /// The daemon beside one of them is heard.
+    pub is_heard: bool,
     /// The kernel here has a link to one of them. It may not have noticed yet that this is gone.
     pub is_linked: bool,
     /// Some box says that it has one of them up, or a good copy with a quorum.
     pub is_up: bool,
     /// The node ids of the others.
     pub old: BTreeSet<u8>,
-    /// The box of one of these that calls itself good, and to which the link is closed.
+    /// The box of one of these to which the link is closed, if it calls itself good, or no box that went on is heard.
     pub shut_out: Option<BoxName>,
 }
 
@@ -32,13 +34,15 @@ pub(super) fn awaited(own: &Own<'_>) -> Option<Awaited> {
     let others = || Replica::copies(&here.world, &all).filter(|copy| copy.on != here.me);
     let (new, old): (Vec<_>, Vec<_>) = others().partition(|copy| went_on.contains(&copy.leg.node_id));
     let link = |copy: &Replica<'_>| here.report.peer(&a.resource, copy.leg.node_id);
+    let is_heard = new.iter().any(Replica::is_heard);
     let is_shut_out = |copy: &&Replica<'_>| {
-        copy.is_up_to_date() && link(copy).is_some_and(|peer| peer.is_to_be_switched(true))
+        (copy.is_up_to_date() || !is_heard) && link(copy).is_some_and(|peer| peer.is_to_be_switched(true))
     };
     Some(Awaited {
         on: new.first().filter(|_| !old.is_empty())?.on.clone(),
+        is_heard,
         is_linked: new.iter().filter_map(link).any(Peer::has_good_copy),
-        is_up: new.iter().any(Replica::is_up_to_date) || old.iter().any(Replica::has_quorum),
+        is_up: new.iter().any(Replica::has_data) || old.iter().any(Replica::has_quorum),
         old: old.iter().map(|copy| copy.leg.node_id).collect(),
         shut_out: old.iter().find(is_shut_out).map(|copy| copy.on.clone()),
     })

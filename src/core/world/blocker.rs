@@ -65,9 +65,23 @@ impl Replica<'_> {
         let Some(drbd) = rest.legs.keys().find_map(|other| self.world.current(other)?.drbd_version) else {
             return false;
         };
-        let is_known = self.is_heard() || !rest.legs.values().any(|leg| leg.joins);
+        let is_known =
+            self.is_heard() || !rest.legs.values().any(|leg| leg.joins) && !self.may_count_given_up();
         let elected = if drbd.is_9() { rest.legs.len() > 1 && is_known } else { self.a.fenced };
         let sure = !self.has_copy() || elected;
         sure && is_linked(&self.world, &rest, drbd) && self.blocker().is_none()
+    }
+
+    /// DRBD 9: another copy was given up and is not removed yet, and this box has not said that its kernel knows.
+    /// The two may have met and been written.
+    fn may_count_given_up(&self) -> bool {
+        let last = self.world.reports.get(self.on).and_then(|report| report.resource(&self.a.resource));
+        let orders = self.world.intent.removals_of(&self.a.id).map(|(_, order)| order);
+        let mut given_up = orders.filter(|order| !order.is_linked() && order.leg.pool.is_some());
+        given_up.any(|order| {
+            order
+                .node_id_of_copy()
+                .is_some_and(|id| last.is_none_or(|resource| resource.peers.contains_key(&id)))
+        })
     }
 }

@@ -165,6 +165,11 @@ impl<'a> Replica<'a> {
         self.disk() == Some(DiskState::UpToDate)
     }
 
+    /// The copy is attached and whole, if perhaps old.
+    pub fn has_data(&self) -> bool {
+        self.disk().is_some_and(DiskState::has_data)
+    }
+
     /// DRBD 9: its box says that it is good and may be written.
     pub fn has_quorum(&self) -> bool {
         self.running().is_some_and(|(_, d)| d.disk == DiskState::UpToDate && d.quorum == Some(true))
@@ -227,7 +232,7 @@ impl<'a> Replica<'a> {
         let (new, old): (Vec<_>, Vec<_>) =
             others.partition(|copy| went_on.copies.contains(&copy.leg.node_id));
         let is_held = !old.is_empty()
-            && !new.iter().any(Replica::is_up_to_date)
+            && !new.iter().any(Replica::has_data)
             && matches!(self.disk(), Some(DiskState::Diskless) | None);
         Some(new.first().filter(|_| is_held)?.on.clone())
     }

@@ -259,6 +259,12 @@ impl Cluster {
     ) -> Result<(), String> {
         let outdates = self.outdated_by(at, peer, world);
         if let Some((primary, secondary)) = outdates {
+            // 9: the Primary is asked again once it has noticed a silent peer. It does not ask itself again.
+            if world.nine && at == secondary && self.waits(primary) {
+                self.hurry(primary, world);
+                self.settle(world);
+                return Err("State change failed: (-23) Timeout in operation".to_owned());
+            }
             let mut after = self.clone();
             after.outdate(primary, secondary);
             after.drop_quietly(primary, secondary);
