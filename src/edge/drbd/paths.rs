@@ -7,7 +7,10 @@ use crate::{
         res_file::ResFile,
         step::StepError,
     },
-    edge::{outcome::step_error, run::run},
+    edge::{
+        outcome::{refused, step_error},
+        run::run,
+    },
 };
 
 impl Drbd {
@@ -38,10 +41,14 @@ impl Drbd {
     pub(super) fn renew_paths(&self, resource: &str, text: &str) -> Result<(), StepError> {
         let Some(found) = self.look(resource)? else { return Ok(()) };
         let seen = run(&self.drbdsetup().args(["events2", "--now", resource])).map_err(|e| step_error(&e))?;
-        for (node_id, peer) in found.peers.iter().filter(|(_, peer)| peer.is_to_be_switched(true)) {
-            let old: Vec<_> = paths(&seen.stdout).filter(|path| path.peer == *node_id).collect();
-            let is_due = old.is_empty() || old.iter().any(|path| !path.is_in(text));
-            let Some(name) = peer.name.as_ref().filter(|_| is_due) else { continue };
+        // Names are the file's: the kernel's is `OLD_NEW` for a renamed box, which drbdadm does not take.
+        for (name, host) in ResFile(text).content(resource).map_err(refused)?.hosts {
+            let is_ended = |id: &u8| found.peers.get(id).is_some_and(|peer| peer.is_to_be_switched(true));
+            let Some(node_id) = host.node_id.filter(is_ended) else { continue };
+            let old: Vec<_> = paths(&seen.stdout).filter(|path| path.peer == node_id).collect();
+            if !old.is_empty() && old.iter().all(|path| path.is_in(text)) {
+                continue;
+            }
             let (id, link) = (node_id.to_string(), format!("{resource}:{name}"));
             for Path { ends: [local, remote], .. } in old {
                 call(&self.drbdsetup().args(["del-path", resource, &id, local, remote]))?;
