@@ -188,9 +188,11 @@ fn check_needed(here: &Here<'_>, removal: &Removal, up: Option<&Resource>) -> Op
     due.then_some(steps)
 }
 
-/// The copy is attached, and DRBD looks for no other any more: so it is never compared.
+/// The copy is attached, and a link is closed, by DRBD or by a `down` that failed: so it is never compared.
 fn has_given_up(up: &Resource) -> bool {
-    up.disk().is_some_and(|disk| disk != DiskState::Diskless) && fence::stands_alone(up)
+    let is_apart = up.peers.values().any(|peer| peer.is_to_be_switched(true))
+        && !up.peers.values().any(Peer::has_good_copy);
+    up.disk().is_some_and(|disk| disk != DiskState::Diskless) && (is_apart || fence::stands_alone(up))
 }
 
 /// What is on a replica that leaves a volume is on another, too: it may have been written to after it was to
