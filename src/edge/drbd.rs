@@ -230,7 +230,7 @@ impl Drbd {
                 }
             }
             if self.is_9() {
-                self.leave_paths(resource, &text, &found)?;
+                self.leave_paths(resource, &text)?;
             }
         }
         self.name_devices(&text);

@@ -1,12 +1,10 @@
 //! DRBD 9: what `drbdadm adjust` needs help with when the addresses of a link change.
 
+use std::collections::BTreeSet;
+
 use super::{Drbd, call};
 use crate::{
-    core::model::{
-        drbd::{ConnectionState, Resource},
-        res_file::ResFile,
-        step::StepError,
-    },
+    core::model::{res_file::ResFile, step::StepError},
     edge::{
         outcome::{refused, step_error},
         run::run,
@@ -17,14 +15,9 @@ impl Drbd {
     /// DRBD 9 refuses to take away the path that is in use while there is another, and 9.2.18 has a bug by
     /// which its receiver dies when a path goes at which it waits for a peer: such links are taken down
     /// first. Adjusting brings them up.
-    pub(super) fn leave_paths(&self, resource: &str, text: &str, found: &Resource) -> Result<(), StepError> {
+    pub(super) fn leave_paths(&self, resource: &str, text: &str) -> Result<(), StepError> {
         let seen = run(&self.drbdsetup().args(["events2", "--now", resource])).map_err(|e| step_error(&e))?;
-        for (node_id, in_use) in strayed(&seen.stdout, text) {
-            let connected =
-                found.peers.get(&node_id).is_some_and(|p| p.connection == ConnectionState::Connected);
-            if connected && !in_use {
-                continue;
-            }
+        for node_id in strayed(&seen.stdout, text) {
             // Refused to a Primary that would lose its quorum by that: it is this link's turn when another is
             // back.
             let cut = self.drbdsetup().args(["disconnect", resource, &node_id.to_string()]);
@@ -86,11 +79,11 @@ fn paths(events: &str) -> impl Iterator<Item = Path<'_>> {
     })
 }
 
-/// The peers, by node id, to which there are several paths and one that `text`, a .res file, does not have,
-/// and whether that is in use; from `drbdsetup events2 --now`. An only path is not among them: drbdadm takes
-/// that link down itself.
-pub(super) fn strayed(events: &str, text: &str) -> Vec<(u8, bool)> {
-    let several = |peer| paths(events).filter(|path| path.peer == peer).count() > 1;
-    let stray = paths(events).filter(|path| !path.is_in(text) && several(path.peer));
-    stray.map(|path| (path.peer, path.in_use)).collect()
+/// The peers, by node id, whose link loses one of several paths by `text`, a .res file, and does not run over one
+/// that stays; from `drbdsetup events2 --now`. Both are taken from one look, since the peer ends the link at about
+/// the same time. drbdadm takes a link with a single path down itself.
+pub(super) fn strayed(events: &str, text: &str) -> BTreeSet<u8> {
+    let to = |peer| paths(events).filter(move |path| path.peer == peer);
+    let is_due = |peer: &u8| to(*peer).count() > 1 && !to(*peer).any(|path| path.in_use && path.is_in(text));
+    paths(events).filter(|path| !path.is_in(text)).map(|path| path.peer).filter(is_due).collect()
 }

@@ -146,10 +146,12 @@ fn paths_that_the_file_has_no_more_are_found() {
     assert!(strayed(events, text).is_empty() && strayed(events, "").is_empty(), "there is one path to each");
     let idle = events.replace("10.77.", "10.78.").replace("established:yes", "established:no");
     let both = format!("{events}{idle}");
-    assert_eq!(strayed(&both, text), [(2, false), (1, false)]);
-    assert_eq!(strayed(&both, &text.replace("10.77.", "10.78.")), [(2, true), (1, true)]);
+    assert!(strayed(&both, text).is_empty(), "the paths in use stay");
+    let ended = both.replace("established:yes", "established:no");
+    assert_eq!(strayed(&ended, text), [1, 2].into(), "the peers have ended the links");
+    assert_eq!(strayed(&both, &text.replace("10.77.", "10.78.")), [1, 2].into());
     let one = text.replace("0.3:", "0.4:") + &text.replace("10.77.", "10.78.");
-    assert_eq!(strayed(&both, &one), [(1, true)], "one end is enough");
+    assert_eq!(strayed(&both, &one), [1].into(), "one end is enough");
     assert!(strayed(&both, &(text.to_owned() + &text.replace("10.77.", "10.78."))).is_empty());
 }
 
