@@ -123,7 +123,7 @@ impl Node {
                     let same = stamp == self.intent.stamp;
                     let answer = if same { Message::Current(stamp) } else { self.state() };
                     self.out.push(Output::Send(from, answer));
-                } else if leads && stamp == self.intent.stamp {
+                } else if leads && self.has_commit_of(&from, stamp) {
                     self.follow(from);
                 } else if stamp < self.intent.stamp
                     && (self.adrift || self.names(&self.intent, &from) || self.lacks_keys(&from))
@@ -135,8 +135,9 @@ impl Node {
                 }
             }
             // Two lead: the one that began earlier gives up when it hears of the other.
+            Message::State(_) if self.leads() => self.out.push(Output::Send(from, self.hello())),
             Message::Current(_) | Message::Commit { .. } if self.has_begun() => {}
-            Message::Current(stamp) if stamp == self.intent.stamp => self.follow(from),
+            Message::Current(stamp) if self.has_commit_of(&from, stamp) => self.follow(from),
             Message::Current(_) => self.out.push(Output::Send(from, Message::Behind)),
             Message::Named(records) => {
                 let new = Intent::from_records(Arc::unwrap_or_clone(records));
@@ -195,6 +196,13 @@ impl Node {
         }
     }
 
+    /// The newest commit here is that one of this leader's. Two sides of a takeover that began in the same second
+    /// have the same stamps.
+    fn has_commit_of(&self, leader: &BoxName, stamp: Stamp) -> bool {
+        let is_named = self.intent.cluster.as_ref().is_some_and(|cluster| &cluster.leader == leader);
+        stamp == self.intent.stamp && (is_named || self.leader.as_ref() == Some(leader))
+    }
+
     fn follow(&mut self, leader: BoxName) {
         self.facts_changed = true;
         self.set_leader(Some(leader));
@@ -236,7 +244,7 @@ impl Node {
     }
 
     fn take_commit(&mut self, from: BoxName, base: Stamp, txn: &Txn) {
-        if base != self.intent.stamp {
+        if !self.has_commit_of(&from, base) {
             if base.epoch >= self.intent.stamp.epoch {
                 self.out.push(Output::Send(from, Message::Behind));
             }

@@ -61,6 +61,22 @@ fn is_about_meta(change: &Change) -> bool {
     matches!(key.split('/').collect::<Vec<_>>()[..], ["assignment" | "leave", VolumeId::META, ..])
 }
 
+/// `own` orders a copy of the store to be removed that `other` goes on with, as after a takeover. Its box may be at
+/// that already, so the order stands.
+fn has_given_up_copy(own: &Intent, other: &Intent) -> bool {
+    other.meta().is_some_and(|meta| {
+        let mut orders = own.removals_of(&meta.id).map(|(_, order)| order).filter(|order| !order.is_linked());
+        orders.any(|order| meta.legs.get(&order.on).is_some_and(|leg| leg.life == order.leg.life))
+    })
+}
+
+/// The others keep no link for this member's copy of the store: what it committed there would be a fork.
+fn is_left_behind(intent: &Intent, me: &BoxName) -> bool {
+    intent.meta().filter(|meta| !meta.legs.contains_key(me)).is_some_and(|meta| {
+        intent.removals_of(&meta.id).any(|(_, order)| &order.on == me && !order.is_linked())
+    })
+}
+
 fn cluster_id(intent: &Intent) -> Option<&str> {
     intent.cluster.as_ref().map(|cluster| cluster.id.as_str())
 }
@@ -111,6 +127,10 @@ impl Node {
         let stamp = self.next_epoch([tip.stamp, known]);
         tip.apply(&txn);
         tip.stamp = base;
+        if is_left_behind(&tip, &self.me) {
+            self.take_over(tip);
+            return Err("the store that it opened says that another box went on without this copy".to_owned());
+        }
         self.replace_intent(tip.clone());
         // Without a majority to ask it is who led last that leads.
         let other = tip.cluster.as_ref().filter(|cluster| cluster.leader != self.me || cluster.named);
@@ -162,7 +182,8 @@ impl Node {
             Lead::Yes { tip, begun, durable: true, .. } if lacks => {
                 let (base, granted) = (begun.base, begun.granted);
                 let mut txn = if granted { Txn::new() } else { difference(&tip.intent, &copy) };
-                txn.retain(|change| !begun.by_order || !is_about_meta(change));
+                let keeps_meta = begun.by_order || has_given_up_copy(&tip.intent, &copy);
+                txn.retain(|change| !keeps_meta || !is_about_meta(change));
                 txn.extend(leads.filter(|_| !granted));
                 txn.push(Change::Put(Record::Stamp(stamp)));
                 begun.base = base.max(copy.stamp);
@@ -186,6 +207,10 @@ impl Node {
                 }
             }
             Lead::Yes { durable: true, .. } => {
+                // It may have followed this box since it said what it knows: that is awaited no longer.
+                self.links.known.insert(from.clone(), copy.stamp);
+                self.facts_changed = true;
+                self.grant_backlog();
                 let state = self.state();
                 self.out.push(Output::Send(from, state));
             }
