@@ -96,7 +96,7 @@ pub struct Checker {
     /// When a box last reached too few others to be granted a resource (8.4).
     alone_ms: BTreeMap<(BoxId, String), u64>,
     /// Orders for a box to remove its copy that a leader gave while it did not hear that box.
-    unheard: BTreeSet<String>,
+    pub unheard: BTreeSet<String>,
     /// When a leader last took such an order back, by its key: the box may be carrying it out.
     recalled: BTreeMap<String, (u64, Record)>,
     /// A box got another address: then links are made anew, and DRBD 9 outdates a Secondary for that moment.

@@ -66,6 +66,13 @@ impl Session {
 
     /// Carries it out; what there is to be seen.
     pub fn command(&mut self, command: &Command) -> Lines {
+        // DRBD tells in which order disks went, and whether a volume was in use then.
+        if matches!(
+            command,
+            Command::Unuse(..) | Command::Weaken(..) | Command::BreakDisk(..) | Command::Pull(..)
+        ) {
+            self.world.spread_drbd();
+        }
         match command {
             Command::Boxes(n, major, seed) => {
                 if !(1..=16).contains(n) {

@@ -176,6 +176,8 @@ impl World {
             for (_, txn) in &done {
                 let mut after = before.clone();
                 apply(&mut after, false, txn);
+                // Once more: the other copies may have been written while the order was on its way to the disk.
+                self.check_given_up(txn);
                 self.check_leaves(&before, &after);
                 self.note_recalled(&before, &after);
                 self.check_snapshots(&before, &after);

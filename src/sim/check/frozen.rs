@@ -73,10 +73,10 @@ impl World {
         self.check_holds();
         let now = self.now_ms;
         let before = std::mem::replace(&mut self.check.looked_ms, now);
-        // Where nothing happens nobody looks, and all is as it was.
-        self.check.alone_ms.values_mut().filter(|ms| **ms == before).for_each(|ms| *ms = now);
+        // A daemon wakes each second. Without any event for longer, none has run.
+        let none_ran = now > before + 2_000;
         let frozen = self.kernels.uses().filter(|(_, _, used)| used.suspended_since_ms.is_some());
-        let hopeless = frozen.filter(|(at, resource, _)| !self.may_be_granted(*at, resource));
+        let hopeless = frozen.filter(|(at, resource, _)| none_ran || !self.may_be_granted(*at, resource));
         let hopeless: Vec<_> = hopeless.map(|(at, resource, _)| ((at, resource.to_owned()), now)).collect();
         self.check.alone_ms.extend(hopeless);
         let alone = &self.check.alone_ms;

@@ -278,6 +278,16 @@ impl World {
         // One that is to leave may be taken down when the others went a moment ago. It stays on its disk.
         let stays = before.kept == before.attached;
         let relinks = self.check.moved && matches!(step, Step::Adjust { .. });
+        // No box can know that nothing was written on a copy that went on, and whose disk has failed since.
+        let is_wiped = |other: &Machine| {
+            !other.alone.is_empty() && self.check.wiped.contains(&(id.clone(), other.name.clone()))
+        };
+        if matches!(step, Step::Down { .. })
+            && self.boxes[at].went_on.contains_key(id)
+            && (before.there > before.attached || self.boxes.iter().any(is_wiped))
+        {
+            return;
+        }
         if stays && !frozen && !relinks && before.attached > 0 && now.attached == 0 {
             self.check.fail(1, format!("{name}: {step}: that was the last good copy in use"));
         }
@@ -288,22 +298,17 @@ impl World {
             || relinks
             || diskless && matches!(step, Step::Adjust { .. });
         let lost = before.reached.saturating_sub(now.reached);
-        if !syncs
-            && !frozen
-            && lost > 0
-            && now.kept < wanted
-            && lost > self.behind_a_cut(at, id, step, &apart)
-        {
+        if !syncs && !frozen && lost > 0 && now.kept < wanted && lost > self.behind_a_cut(id, step, &apart) {
             let text =
                 format!("{name}: {step}: {} good copies in use became {}", before.reached, now.reached);
             self.check.fail(7, text);
         }
     }
 
-    /// How many copies on other boxes are being synced, and are cut off from a Primary. They missed a generation
+    /// How many copies are being synced, and are cut off from a Primary. They missed a generation
     /// before their link timed out, whatever step began that. And how many of those that were `apart` from it have
     /// heard of it since, from a third box.
-    fn behind_a_cut(&self, by: BoxId, id: &VolumeId, step: &Step, apart: &[BoxId]) -> usize {
+    fn behind_a_cut(&self, id: &VolumeId, step: &Step, apart: &[BoxId]) -> usize {
         let look = |at: BoxId| self.kernels.look(at, resource_of(step)?);
         let is_primary = |at: &BoxId| look(*at).is_some_and(|found| found.role == Role::Primary);
         let is_cut = |at: &BoxId| {
@@ -314,7 +319,7 @@ impl World {
             Some(DiskState::Outdated) => apart.contains(at),
             _ => false,
         };
-        self.replicas(id).map(|(at, _)| at).filter(|at| *at != by && is_behind(at)).count()
+        self.replicas(id).map(|(at, _)| at).filter(is_behind).count()
     }
 
     /// The boxes whose copies are UpToDate, and have no link to the Primary, which is this one.

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use crate::{
     core::{
         model::{
+            drbd::DiskState,
             intent::{Assignment, Intent, Leg, Record, Volume},
             names::{BoxName, VolumeId},
             numbers::META_NAME,
@@ -15,13 +16,13 @@ use crate::{
         },
         plan::waits::WaitsFor,
         status::{NO_MAJORITY, health},
-        world::links::have_met,
+        world::{links::have_met, replica::Replica},
     },
     sim::{
         check::{assignments, kept, knows_votes},
         command::Verb,
         drbd::BoxId,
-        machine::Machine,
+        machine::{Machine, MetaStore, Mind, Records},
         net::pair,
         session::Session,
         world::World,
@@ -114,11 +115,22 @@ fn split(world: &World) -> impl Iterator<Item = String> {
 /// After a fork: volumes that only the side which lost knew of are taken down and lose their files, as
 /// `health` says.
 fn clear_away(world: &mut World) {
+    let leader = world.leader();
+    let lines = leader.and_then(|at| world.view(at)).as_ref().map(health).unwrap_or_default();
+    // The side with the newest stamp has lost if no daemon ever kept that commit.
+    if let Some(Mind { store: MetaStore::Open { records, .. }, .. }) =
+        leader.and_then(|at| world.boxes[at].mind.as_ref())
+    {
+        world.check.durable = records.clone();
+    }
     for at in 0..world.boxes.len() {
+        let here = format!("{}: ", world.boxes[at].name);
         let up = world.kernels.look_all(at);
         let names: BTreeSet<String> = up.keys().chain(world.boxes[at].conf.keys()).cloned().collect();
         for name in names {
-            let is_known = assignments(&world.check.durable).any(|a| a.resource == name);
+            let rm = format!("rm /etc/drbd.d/{name}.res");
+            let is_said = lines.iter().any(|line| line.starts_with(&here) && line.contains(&rm));
+            let is_known = assignments(&world.check.durable).any(|a| a.resource == name) && !is_said;
             let minor = up.get(&name).map(|found| found.device().map_or(0, |device| device.minor));
             if !is_known && minor.is_none_or(|minor| world.kernels.down(at, &name, minor).is_ok()) {
                 world.boxes[at].conf.remove(&name);
@@ -149,8 +161,8 @@ fn remove_strange_lvs(world: &mut World) -> bool {
 }
 
 /// A volume went on without a copy, and then the disk of the one that stayed was wiped. Or it was restored without
-/// a box that had gone on using it. No daemon knows that this copy has everything: the operator chooses it, if
-/// `health` says how. Whether there was one.
+/// a box that had gone on using it. Or a Primary came back as it was given up, and outdated the others. No daemon
+/// knows that this copy has everything: the operator chooses it, if `health` says how. Whether there was one.
 fn choose_last_copies(world: &mut World) -> bool {
     let Some((leader, view)) = world.leader().and_then(|at| Some((at, world.view(at)?))) else {
         return false;
@@ -159,7 +171,15 @@ fn choose_last_copies(world: &mut World) -> bool {
         |a: &Assignment| a.replicas().any(|on| world.check.wiped.contains(&(a.id.clone(), on.clone())));
     let orders = view.intent.removals.values().filter_map(|removal| {
         let is_left_out = removal.becomes.is_some() && world.check.was_removed(&removal.id);
-        let a = view.intent.assignments.get(&removal.id).filter(|a| is_wiped(a) || is_left_out)?;
+        let came_back = |a: &Assignment| {
+            world.check.unheard.contains(&Record::Removal(removal.clone()).key())
+                && Replica::copies(&view.world(), a).all(|copy| copy.disk() == Some(DiskState::Outdated))
+        };
+        let a = view
+            .intent
+            .assignments
+            .get(&removal.id)
+            .filter(|a| is_wiped(a) || is_left_out || came_back(a))?;
         let (path, value) = (format!("volumes/{}/check", a.name()), format!("only {}", removal.on));
         let mut copies = world.replicas(&a.id).filter(|(at, _)| world.boxes[*at].name == removal.on);
         let is_said = || health(&view).iter().any(|line| line.ends_with(&format!("echo {value} > {path}")));
@@ -206,11 +226,14 @@ fn end_tie(world: &mut World) {
     let copies = || world.replicas(&meta.id);
     let is_outdated = copies().any(|(at, _)| world.check.may_return.contains(&at))
         && copies().filter_map(|(_, lv)| world.kernels.replica(lv.backing)).all(|r| !r.up_to_date);
-    if is_whole && !is_outdated && !world.check.forked && !split(world).any(|name| name == META_NAME) {
+    let is_split = split(world).any(|name| name == META_NAME);
+    if is_whole && !is_outdated && !world.check.forked && !is_split {
         return;
     }
     let asks = |at: &BoxId| {
-        world.view(*at).is_some_and(|view| health(&view).iter().any(|line| line.ends_with(NO_MAJORITY)))
+        let is_asked =
+            |line: &String| line.ends_with(NO_MAJORITY) || is_split && line.contains("`holdfast takeover`");
+        world.view(*at).is_some_and(|view| health(&view).iter().any(is_asked))
     };
     if let Some(at) = (0..world.boxes.len()).filter(|_| world.leader().is_none()).find(asks) {
         order_takeover(world, at);
@@ -483,6 +506,16 @@ fn nothing_is_left(world: &mut World) {
     lost.into_iter().for_each(|text| world.check.fail(1, text));
 }
 
+/// Since `before`, the time of a volume in the trash has run out, or a copy whose disk is away was given up.
+fn has_wait_ended(world: &World, before: &Records) -> bool {
+    let Some(Record::Cluster(cluster)) = before.get("cluster") else { return false };
+    before.changes(&world.check.durable).any(|(_, old, new)| match (old, new) {
+        (Some(Record::Trash(_)), None) => cluster.trash_keep_s * 1_000 < QUIET_WITHIN_MS,
+        (None, Some(Record::Removal(order))) => is_away(world, &order.on, &order.leg),
+        _ => false,
+    })
+}
+
 /// A restart of every daemon interrupts nothing: no step, no change in any kernel.
 fn restarts_change_nothing(world: &mut World) {
     if world.check.broken.is_some() {
@@ -490,7 +523,7 @@ fn restarts_change_nothing(world: &mut World) {
     }
     let look =
         |world: &World| -> Vec<_> { (0..world.boxes.len()).map(|at| world.kernels.look_all(at)).collect() };
-    let before = look(world);
+    let (before, records) = (look(world), world.check.durable.clone());
     let steps = world.steps_taken;
     for at in 0..world.boxes.len() {
         world.crash(at);
@@ -498,6 +531,9 @@ fn restarts_change_nothing(world: &mut World) {
     }
     if !world.run_until_quiet(QUIET_WITHIN_MS) {
         world.check.fail(11, "not quiet after all daemons were restarted".to_owned());
+    }
+    if has_wait_ended(world, &records) {
+        return;
     }
     if world.steps_taken != steps {
         let taken = world.steps_taken - steps;
