@@ -17,6 +17,7 @@ mod setup;
 pub mod snapshots;
 pub mod state;
 mod stop;
+mod strange;
 mod table;
 
 pub use health::{NO_MAJORITY, advice, health, volume_health, waits_for};

@@ -367,6 +367,7 @@ impl Node {
                 && self.reports.len() == 1
                 && self.intent.members.len() > 1,
             joining: self.recent.joining(),
+            linking: self.recent.linking.clone(),
             promoting: self.work.moments.asked.clone(),
             notes,
             plan: steps.chain(waits).collect(),

@@ -1,11 +1,12 @@
 //! What began so short a time ago that `health` has patience with it. Nothing is decided by this.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use crate::core::{
     model::{
         intent::{Change, Intent, Record},
         names::VolumeId,
+        shared::Shared,
     },
     world::{World, links::is_whole},
 };
@@ -20,20 +21,34 @@ const NEXT_MS: u64 = 2_000;
 #[derive(Debug)]
 pub(super) struct Recent {
     started_ms: u64,
+    /// Until when resources that got other legs may still be making their links.
+    pub(super) linking: Shared<VolumeId, u64>,
+    /// The same, the earliest first.
+    linked: VecDeque<(u64, VolumeId)>,
     /// Until when copies that were added count as joining, by resource and node id.
     until_ms: BTreeMap<(VolumeId, u8), u64>,
 }
 
 impl Recent {
     pub(super) fn new(now_ms: u64) -> Self {
-        Self { started_ms: now_ms, until_ms: BTreeMap::new() }
+        Self {
+            started_ms: now_ms,
+            linking: Shared::new(),
+            linked: VecDeque::new(),
+            until_ms: BTreeMap::new(),
+        }
     }
 
     /// `txn` will be applied to `intent`.
     pub(super) fn note(&mut self, intent: &Intent, txn: &[Change], now_ms: u64) {
         for change in txn {
             let Change::Put(Record::Assignment(new)) = change else { continue };
-            let Some(old) = intent.assignments.get(&new.id).filter(|old| old.born) else { continue };
+            let old = intent.assignments.get(&new.id);
+            if old.is_none_or(|old| old.legs != new.legs) {
+                self.linking.insert(new.id.clone(), now_ms + JOINS_MS);
+                self.linked.push_back((now_ms + JOINS_MS, new.id.clone()));
+            }
+            let Some(old) = old.filter(|old| old.born) else { continue };
             let added = new
                 .legs
                 .iter()
@@ -44,6 +59,12 @@ impl Recent {
 
     /// A copy has joined when its resource was seen whole and no other is to follow, or its time is over.
     pub(super) fn forget(&mut self, world: &World<'_>, now_ms: u64) {
+        let over = self.linked.partition_point(|(until_ms, _)| *until_ms <= now_ms);
+        for (until_ms, id) in self.linked.drain(..over) {
+            if self.linking.get(&id) == Some(&until_ms) {
+                self.linking.remove(&id);
+            }
+        }
         self.until_ms.retain(|(id, _), until_ms| {
             let Some(a) = world.intent.assignments.get(id) else { return false };
             let Some(drbd) = a.replicas().find_map(|on| world.drbd(on)) else { return false };

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use super::{
     mounts, network, placing, room, setup, snapshots,
     state::{State, resource_state, spare, trouble_line, volume_state},
+    strange,
 };
 use crate::core::{
     leader::{
@@ -25,7 +26,7 @@ use crate::core::{
         numbers::PEER_PORT,
         peers::Peers,
         refusal::one_line,
-        report::{Known, Lv, Report},
+        report::{Known, Report},
         step::lane,
         vote::majority,
     },
@@ -70,7 +71,7 @@ pub fn health(view: &View) -> Vec<String> {
     lines.extend(snapshots::problems(view));
     lines.extend(handed_over(view));
     lines.extend(mixed_drbd(view));
-    lines.extend(strange_lvs(view));
+    lines.extend(strange::lvs(view));
     lines.extend(meta(view));
     lines.extend(view.intent.volumes.values().flat_map(|volume| replication(view, volume)));
     lines.extend(view.intent.volumes.values().flat_map(|volume| snapshots::of_volume(view, volume)));
@@ -313,36 +314,6 @@ fn lying_on(view: &View, report: &Report, device: &str) -> String {
     if names.is_empty() { String::new() } else { format!(" (on it: {})", names.join(", ")) }
 }
 
-/// LVs that holdfast made for a volume that this cluster does not know: of another cluster, or of a volume
-/// that was removed while the box was no member. Nothing removes them, and they keep their names.
-fn strange_lvs(view: &View) -> Vec<String> {
-    let known = |lv: &Lv| {
-        let removals = || view.intent.removals_of(&lv.id).next().is_some();
-        let kept = || view.intent.trash.values().any(|removed| removed.assignment.id == lv.id);
-        view.intent.assignments.contains_key(&lv.id) || removals() || kept()
-    };
-    let mut lines = Vec::new();
-    // A box that is not up to date knows less than what it sees.
-    for (name, report) in view.all_current().filter(|_| view.leader.is_some()) {
-        for (pool, vg) in report.vgs.known().into_iter().flatten() {
-            lines.extend(vg.lvs.iter().filter(|lv| !known(lv)).map(|lv| {
-                let resource = lv.name.strip_suffix(".0").filter(|name| view.intent.assignment_of(name).is_none());
-                let down = resource.filter(|name| report.resource(name).is_some());
-                let down = down.map_or_else(String::new, |name| format!("drbdsetup down {name}; "));
-                let file = resource.filter(|name| report.conf.known().is_some_and(|files| files.contains_key(*name)));
-                let rm = file.map_or_else(String::new, |name| format!("rm /etc/drbd.d/{name}.res; "));
-                let path = format!("{}/{}", view.intent.vg_name(pool), lv.name);
-                let remove = match vg.zpool {
-                    true => format!("find it with `{}` and zfs destroy it", snapshots::ZFS_LIST),
-                    false => format!("lvremove {path}"),
-                };
-                format!("{name}: LV {path} is of no volume of this cluster (id {}); if nothing on it is needed, {down}{rm}{remove} there", lv.id)
-            }));
-        }
-    }
-    lines
-}
-
 /// 8.4 and 9 understand each other for two replicas at best, and promise different things.
 fn mixed_drbd(view: &View) -> Option<String> {
     let has = |nine: bool| {
@@ -511,6 +482,7 @@ fn meta(view: &View) -> Vec<String> {
         | State::Wedged(_)
         | State::Failed(_)) => sentence(view, Some(meta), "the cluster's own state", &state),
     });
+    lines.extend(network::without_link(view, meta, "the cluster's own state"));
     lines.extend(kept(view, meta, "the cluster's own state"));
     lines.extend(frozen(view, meta, "the cluster's own state"));
     lines.extend(unsure(view, meta, "the cluster's own state"));
@@ -528,6 +500,7 @@ fn replication(view: &View, volume: &Volume) -> Vec<String> {
         lines.extend(placing::problems(view, volume, assignment, &about));
         lines.extend(held_by_away(view, volume, &about));
         lines.extend(unborn(view, assignment, &about));
+        lines.extend(network::without_link(view, assignment, &about));
         lines.extend(perhaps_old(view, assignment, &about));
         lines.extend(differ(assignment, &about));
         lines.extend(waited_for(view, assignment, &about));

@@ -61,3 +61,20 @@ pub fn closed_port(view: &View, a: &Assignment) -> Option<String> {
     })?;
     Some(format!("if this stays, see that TCP port {} is open between {one} and {other}", a.port))
 }
+
+/// DRBD 9: a tie-breaker or a client runs, and is not connected to a good copy that runs, too. The volume's state
+/// is only about its copies.
+pub fn without_link(view: &View, a: &Assignment, about: &str) -> Option<String> {
+    let world = view.world();
+    let mut diskless =
+        Replica::all(&world, a).filter(|leg| !leg.has_copy() && a.born && !view.linking.contains_key(&a.id));
+    diskless.find_map(|leg| {
+        let is_apart = |copy: &Replica<'_>| leg.peer(copy).is_some_and(|peer| !peer.is_connected());
+        let copy = Replica::copies(&world, a).find(|copy| is_apart(copy) && copy.is_up_to_date())?;
+        Some(format!(
+            "{about}: {}, which has no copy, is not connected to {}, so one more fault may stop it; if this stays, see that TCP \
+             port {} is open between them, and `dmesg` on both",
+            leg.on, copy.on, a.port
+        ))
+    })
+}

@@ -13,6 +13,7 @@ use crate::core::model::{
     names::{BoxName, VolumeId},
     numbers::PEER_PORT,
     report::Report,
+    shared::Shared,
     token::Token,
 };
 
@@ -43,6 +44,9 @@ pub struct View {
     pub takeover: Vec<String>,
     /// Its daemon has just started and has heard no other box yet: nothing is to be given up by what it knows.
     pub is_early: bool,
+    /// Resources that got other legs in the last minute: not all links have to stand yet. The values are
+    /// milliseconds on the daemon's own clock.
+    pub linking: Shared<VolumeId, u64>,
     /// Copies that were added a moment ago, by resource and node id: that they are not connected is no problem.
     pub joining: BTreeSet<(VolumeId, u8)>,
     /// Resources that this box is making Primary (8.4). DRBD says so before their devices can be written.
