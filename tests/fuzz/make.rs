@@ -260,6 +260,7 @@ fn removal(random: &mut Random) -> Removal {
     Removal {
         becomes: None,
         had_node_id: None,
+        reserve: false,
         resource: resource_name(random, &id),
         id,
         minor: 999 + random.below(4) as u32,

@@ -331,6 +331,7 @@ fn removal(nth: Nth, order: &Order) -> Option<Record> {
         keep: false,
         becomes: None,
         had_node_id: None,
+        reserve: false,
     }))
 }
 

@@ -45,6 +45,9 @@ pub fn change(
     if a.legs.values().any(|leg| leg.joins) {
         note_joining(world, a);
     }
+    if let Some(order) = end_reserve(world, a, wanted) {
+        return Some(Change::Put(Record::Removal(order)));
+    }
     let before: Vec<BoxName> = a.replicas().cloned().collect();
     let change =
         take_back(world, a).or_else(|| Some(Change::Put(Record::Removal(next(world, a, wanted, turns)?))));
@@ -56,6 +59,14 @@ pub fn change(
         turns.take(world, a);
     }
     change
+}
+
+/// See [`Removal::reserve`]: no new copy is wanted any more, or no other box has a place for it.
+fn end_reserve(world: &World<'_>, a: &Assignment, wanted: &Wanted<'_>) -> Option<Removal> {
+    let mut orders = world.intent.removals_of(&a.id).map(|(_, order)| order);
+    let order = orders.find(|order| order.is_reserve_of(a) && world.alive.contains(&order.on))?;
+    let is_coming = wanted.replicas > 1 && !find_places(world, a, wanted, 1).0.is_empty();
+    (!is_coming).then(|| Removal { reserve: false, ..order.clone() })
 }
 
 /// How far a copy that joins has come. It is written down, since the next leader may not hear all boxes.
@@ -175,7 +186,8 @@ fn next(
             if tie_breaker {
                 add_tie_breaker(world, a, wanted);
             }
-            return removal;
+            let reserve = !tie_breaker && !a.is_meta() && all == 2 && replicas > 1;
+            return removal.map(|removal| Removal { reserve, ..removal });
         }
     }
     // A sync that goes on does not matter to who has no copy.
@@ -561,5 +573,6 @@ pub fn removal(a: &Assignment, on: &BoxName, leg: Leg) -> Removal {
         keep: false,
         becomes: None,
         had_node_id: None,
+        reserve: false,
     }
 }

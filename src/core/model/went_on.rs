@@ -24,6 +24,9 @@ pub struct WentOn {
     /// No daemon saw the loss. These copies were linked when it was found, and may have come after it.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub unwitnessed: bool,
+    /// The volume may have been in use since.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub used: bool,
 }
 
 impl WentOn {
@@ -54,7 +57,8 @@ impl WentOn {
         let whole = seen.map(|disk| disk != DiskState::Inconsistent);
         let whole = whole.unwrap_or(known.is_some_and(|known| known.whole));
         let unwitnessed = known.map_or(old.is_none(), |known| known.unwitnessed);
-        (!copies.is_empty()).then_some(Self { copies, whole, unwitnessed })
+        let used = known.is_some_and(|known| known.used) || is_lost && may_be_written(a, new);
+        (!copies.is_empty()).then_some(Self { copies, whole, unwitnessed, used })
     }
 }
 

@@ -44,6 +44,9 @@ impl Doubts {
             self.unmet.remove(name);
             return;
         };
+        let has_data = |r: &Resource| r.disk().is_some_and(DiskState::has_data);
+        // A copy whose disk is back has met nobody yet.
+        let old = old.filter(|old| has_data(old) || !has_data(new));
         if old.is_none() || lacks_quorum(new) {
             self.unmet.insert(name.to_owned());
         }

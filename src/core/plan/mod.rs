@@ -126,6 +126,7 @@ pub fn plan(
             // `former_copy`, `follow_leader` and `follow_copies` may come to wait.
             || a.legs.values().any(|leg| leg.had_copy)
             || !part.job.steps.is_empty() && (a.is_meta() || facts.is_some_and(Resource::has_primary))
+            || here.report.went_on.contains_key(&a.id)
             || a.to_check().is_some()
             || removals_elsewhere(here, a).next().is_some()
             || facts.is_some_and(|r| waits_for_role(here, a, r) || r.peers.values().any(Peer::lacks_bitmap))

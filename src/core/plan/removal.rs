@@ -116,7 +116,10 @@ pub(super) fn carry_out(
     }
     let goes_on = a.filter(|a| a.born && !all_fresh);
     let may_be_last = |a| removal.is_linked() && !steps.is_empty() || !is_outlived(here, a, removal);
-    if goes_on.is_some_and(may_be_last) || here.world.trash_out_of_sight(removal).is_some() {
+    // The copies that the trash keeps are looked at again once this one is down.
+    let may_be_needed = !steps.is_empty() && here.world.kept_instead(removal).is_some()
+        || here.world.trash_out_of_sight(removal).is_some();
+    if goes_on.is_some_and(may_be_last) || may_be_needed {
         return Some(if steps.is_empty() { Next::Wait(WaitsFor::Replacement) } else { Next::Do(steps) });
     }
     steps.extend(if removal.keep { Vec::new() } else { dispose(here, removal, lvs) });
@@ -205,7 +208,7 @@ fn has_another(here: &Here<'_>, removal: &Removal, up: Option<&Resource>, file: 
     let good_elsewhere = || has_good_elsewhere(here, a);
     let nine = here.report.drbd_version.is_some_and(DrbdVersion::is_9);
     if !removal.is_linked() {
-        return are_all_good_elsewhere(here, a);
+        return are_all_good_elsewhere(here, a) && !removal.is_reserve_of(a);
     }
     // DRBD had compared them when the file was removed. The other may lack its quorum until this one is forgotten.
     let Some(up) = up else { return !file && is_seen(here, a, removal).next().is_some() };

@@ -20,7 +20,7 @@ use super::{
     removal::{is_lost_for_good, release},
     running::{check, differs, grow, link_anew, resize, role, seed, sync, withhold_vote},
     waits::{Next, Unseen, WaitsFor},
-    went_on::awaited,
+    went_on::{awaited, stay_detached},
 };
 use crate::core::{
     model::{
@@ -198,7 +198,9 @@ fn keep_old_file(own: &Own<'_>) -> Option<Next> {
 /// DRBD 9: `adjust` opens all links, and this copy would be a majority with one that is as old. Where it is
 /// needed to reach a copy that went on, the others are closed again at once.
 fn meet_newer(own: &Own<'_>) -> Option<Next> {
-    let awaited = awaited(own)?;
+    let Some(awaited) = awaited(own) else {
+        return stay_detached(own).map(|wait| demote(own).unwrap_or(wait));
+    };
     if awaited.is_linked {
         // An old copy that is up meets that one within a moment, unless the link to it only seems to stand.
         let old = awaited.shut_out.filter(|_| is_detached(own))?;
@@ -245,8 +247,11 @@ fn keep_links(own: &Own<'_>) -> Option<Next> {
         let is_made = own.lvs.as_ref().is_ok_and(|lvs| lvs.make.is_empty());
         return (is_made && removals.any(comes_again)).then(|| Next::Do(by_old_file(own)));
     }
+    // A copy without its quorum may be old, and could be opened once it needs none.
+    let may_be_old = own.running().is_some_and(|(_, device)| device.quorum == Some(false));
     let is_awaited = |removal: &Removal| {
-        is_up_there(here, removal) || comes_again(removal) && here.world.current(&removal.on).is_some()
+        is_up_there(here, removal)
+            || comes_again(removal) && (may_be_old || here.world.current(&removal.on).is_some())
     };
     let up = removals.find(|removal| !removal.is_linked() && is_awaited(removal))?;
     // DRBD keeps that one up for as long as this copy is filled from it.

@@ -3,10 +3,17 @@
 
 use std::collections::BTreeSet;
 
-use super::here::Own;
+use super::{
+    here::Own,
+    waits::{Next, WaitsFor},
+};
 use crate::core::{
-    model::{drbd::Peer, names::BoxName},
-    world::replica::Replica,
+    model::{
+        drbd::Peer,
+        names::BoxName,
+        step::{Only, Step},
+    },
+    world::{links::newest_is_lost, replica::Replica},
 };
 
 /// Some copies went on without this box's, and there are others, which may be old.
@@ -46,4 +53,21 @@ pub(super) fn awaited(own: &Own<'_>) -> Option<Awaited> {
         old: old.iter().map(|copy| copy.leg.node_id).collect(),
         shut_out: old.iter().find(is_shut_out).map(|copy| copy.on.clone()),
     })
+}
+
+/// All other copies went on, so none is old. The one here is UpToDate by its metadata all the same, and could be
+/// opened: it stays detached until one of them is there. If that lost its disk while this one was being attached,
+/// the resource goes down.
+pub(super) fn stay_detached(own: &Own<'_>) -> Option<Next> {
+    let Own { here, a, leg, .. } = *own;
+    let copy = Replica::new(&here.world, a, here.me, leg);
+    let on = copy.has_to_meet()?;
+    if own.resource.is_some_and(|resource| resource.peers.values().any(Peer::has_good_copy)) {
+        return None;
+    }
+    if copy.is_held_back_for().is_some() {
+        return Some(Next::Wait(WaitsFor::WentOn(on)));
+    }
+    let is_due = copy.is_up_to_date() && newest_is_lost(&here.world, a) == Some(&on);
+    is_due.then(|| Next::Do(vec![Step::Down { resource: own.name(), minor: a.minor, only: Only::Closed }]))
 }

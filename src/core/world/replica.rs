@@ -226,14 +226,25 @@ impl<'a> Replica<'a> {
     /// Its disk is back, and its box keeps it detached for the sake of the copy on this other box: that went
     /// on meanwhile, and is not there.
     pub fn is_held_back_for(&self) -> Option<BoxName> {
+        self.has_to_meet().filter(|_| matches!(self.disk(), Some(DiskState::Diskless) | None))
+    }
+
+    /// The same, whether or not it is attached already.
+    pub fn has_to_meet(&self) -> Option<BoxName> {
         let went_on = self.went_on().filter(|_| self.has_disk())?;
         let all = self.world.intent.with_leaving(self.a);
         let others = Replica::copies(&self.world, &all).filter(|copy| copy.on != self.on);
         let (new, old): (Vec<_>, Vec<_>) =
             others.partition(|copy| went_on.copies.contains(&copy.leg.node_id));
-        let is_held = !old.is_empty()
-            && !new.iter().any(Replica::has_data)
-            && matches!(self.disk(), Some(DiskState::Diskless) | None);
+        // That one waits, too, since both disks went at once; or it was made anew. DRBD compares them.
+        let is_back = |copy: &Replica<'_>| {
+            copy.has_disk() && (copy.went_on().is_some() || copy.disk() == Some(DiskState::Inconsistent))
+        };
+        // Its kernel may run without a daemon, which only a link would show.
+        let may_run = |copy: &Replica<'_>| self.disk().is_none() && !copy.is_heard() && !copy.was_alone();
+        let is_behind =
+            went_on.used && went_on.whole && !new.iter().any(|copy| is_back(copy) || may_run(copy));
+        let is_held = (is_behind || !old.is_empty()) && !new.iter().any(Replica::has_data);
         Some(new.first().filter(|_| is_held)?.on.clone())
     }
 

@@ -416,6 +416,10 @@ pub struct Removal {
     /// The node id in the copy's metadata, where `leg` has none any more. None: it is not known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub had_node_id: Option<u8>,
+    /// The copy was given up beside a single other one, and a new one is about to be placed. Until then it is not
+    /// deleted.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub reserve: bool,
 }
 
 /// A volume that was removed and can be restored.
@@ -446,6 +450,11 @@ impl Removed {
 impl Removal {
     /// The node id of a leg of which only its LV was found.
     pub const NO_NODE_ID: u8 = u8::MAX;
+
+    /// It is a [`reserve`](Self::reserve), and the volume has no new copy yet.
+    pub fn is_reserve_of(&self, a: &Assignment) -> bool {
+        self.reserve && a.replicas().count() == 1
+    }
 
     /// The others need no link to it any more.
     pub fn unlinked(self) -> Self {
