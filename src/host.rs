@@ -212,7 +212,9 @@ impl Host for RealHost {
             Step::ActivateLv { lv } => self.lvm.activate(lv),
             Step::RefreshLv { lv } => self.lvm.refresh(lv),
             Step::WriteConf { resource, text } => self.drbd.write_conf(resource, text),
-            Step::Adjust { resource, forget } => self.drbd.adjust(resource, forget),
+            Step::Adjust { resource, forget, needs_source } => {
+                self.drbd.adjust(resource, forget, *needs_source)
+            }
             Step::Seed { resource, how } => self.drbd.seed(resource, *how),
             Step::Promote { resource } => self.drbd.promote(resource),
             Step::Demote { resource } => self.drbd.demote(resource),

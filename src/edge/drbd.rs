@@ -36,7 +36,7 @@ use crate::core::{
         peers::Peers,
         report::Known,
         res_file::ResFile,
-        step::{Only, SeedHow, StepClass, StepError, check_forgotten},
+        step::{Only, SeedHow, StepClass, StepError, check_forgotten, check_source},
     },
     plan::missing_disks,
 };
@@ -199,8 +199,8 @@ impl Drbd {
     /// Brings the kernel to what the file says.
     ///
     /// Then what its metadata keeps about the peers `forget` is given up. Where no disk is attached that
-    /// cannot be done, and is when one is: attaching is adjusting.
-    pub fn adjust(&self, resource: &str, forget: &[u8]) -> Result<(), StepError> {
+    /// cannot be done, and is when one is: attaching is adjusting. `needs_source`: see [`check_source`].
+    pub fn adjust(&self, resource: &str, forget: &[u8], needs_source: bool) -> Result<(), StepError> {
         let text = self.file(resource)?;
         let wanted = ResFile(&text)
             .minors()
@@ -222,6 +222,9 @@ impl Drbd {
                 Only::Spare.check(&found)?;
             }
             check_forgotten(&found, forget)?;
+            if needs_source {
+                check_source(&found)?;
+            }
             for node_id in late_at_attach(&each).into_iter().filter(|_| attaches) {
                 // Refused to a Primary that would lose its quorum by that; then it is tried as it is.
                 let cut = self.drbdsetup().args(["disconnect", resource, &node_id.to_string()]);
@@ -336,7 +339,7 @@ impl Drbd {
             }
             sleep(LOOK_PAUSE);
         }
-        linked.and(self.adjust(resource, &[]))
+        linked.and(self.adjust(resource, &[], false))
     }
 
     /// Makes the first copy UpToDate, if no copy is known that counts more.

@@ -21,7 +21,7 @@ use crate::core::{
         names::BoxName,
         report::{Known, Source},
         res_file::{self, ConfFile},
-        step::{Job, LvFrom, Only, Step, StepClass, StepError, check_forgotten},
+        step::{Job, LvFrom, Only, Step, StepClass, StepError, check_forgotten, check_source},
     },
     node::{Facts, Input, Output},
     plan::missing_disks,
@@ -416,7 +416,13 @@ impl World {
                 kernels.look(at, resource).map_or(Ok(()), |found| only.check(&found.as_one()))?;
                 kernels.down(at, resource, *minor)
             }
-            Step::Adjust { resource, forget } => self.adjust(at, resource, forget),
+            Step::Adjust { resource, forget, needs_source } => {
+                kernels
+                    .look(at, resource)
+                    .filter(|_| *needs_source)
+                    .map_or(Ok(()), |found| check_source(&found.as_one()))?;
+                self.adjust(at, resource, forget)
+            }
             Step::Seed { resource, how } => self.with_file(at, resource)?.seed(at, resource, *how),
             Step::Promote { resource } => self.with_file(at, resource)?.promote(at, resource),
             Step::Demote { resource } => self.with_file(at, resource)?.demote(at, resource),

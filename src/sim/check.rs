@@ -48,6 +48,8 @@ pub struct Checker {
     pub off: bool,
     /// The content of the meta resource's newest durable commit.
     pub head: Version,
+    /// The newest commit that a daemon has known to be durable. Nobody was told of a later one.
+    told: Stamp,
     /// Leaders whose store lacks commits that a daemon knows: they take them over.
     behind: BTreeSet<BoxId>,
     /// The box that last opened the store by an operator's order.
@@ -339,7 +341,7 @@ impl World {
     /// The leader's store begins from what holds every durable commit; or a daemon that runs has all of them
     /// in its own store, and shows them to whoever leads.
     pub(super) fn check_meta_read(&mut self, at: BoxId, content: Version) {
-        let newest = self.contents.get(&self.check.head).map(stamp_of);
+        let newest = self.contents.get(&self.check.head).map(|head| stamp_of(head).min(self.check.told));
         let knows =
             |by: &BoxId| self.boxes[*by].node().is_some_and(|node| Some(node.intent().stamp) >= newest);
         let knowing: Vec<BoxId> = (0..self.boxes.len()).filter(knows).collect();

@@ -163,7 +163,7 @@ pub fn remove_conf(resource: &str) -> Step {
 }
 
 pub fn adjust(resource: &str) -> Step {
-    Step::Adjust { resource: resource.into(), forget: Vec::new() }
+    Step::adjust(resource.into(), Vec::new())
 }
 
 pub fn promote(resource: &str) -> Step {

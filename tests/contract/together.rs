@@ -185,7 +185,7 @@ pub fn only_one_at_a_time_is_primary(all: &Boxes<'_>) {
         });
         refused(b, promote(DB), StepClass::Refused);
         refused(b, Step::Down { resource: DB.into(), minor: MINOR, only: Only::Unused }, StepClass::Busy);
-        refused(b, Step::Adjust { resource: DB.into(), forget: vec![0] }, StepClass::Busy);
+        refused(b, Step::adjust(DB.into(), vec![0]), StepClass::Busy);
         assert!(b.open(MINOR, true).is_err());
         twice(b, demote(DB));
         assert_eq!(found(b, DB).role, Role::Secondary);

@@ -178,6 +178,8 @@ pub enum Step {
         resource: String,
         /// DRBD 9's node ids of peers that are in the file no more; of some it may never have heard.
         forget: Vec<u8>,
+        /// It attaches a copy that lacks writes: see [`check_source`].
+        needs_source: bool,
     },
     /// Make the first copy UpToDate.
     Seed {
@@ -373,6 +375,15 @@ pub fn check_forgotten(found: &Resource, forget: &[u8]) -> Result<(), StepError>
     Err(StepError { class: StepClass::Busy, text })
 }
 
+/// Busy, if no good copy is connected any more. The old one here would be attached as UpToDate, and could be opened.
+pub fn check_source(found: &Resource) -> Result<(), StepError> {
+    if found.peers.values().any(Peer::has_good_copy) {
+        return Ok(());
+    }
+    let text = format!("{} stays detached: no newer copy is connected", found.name);
+    Err(StepError { class: StepClass::Busy, text })
+}
+
 /// What happens next after a step failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StepClass {
@@ -404,6 +415,11 @@ impl fmt::Display for StepError {
 impl std::error::Error for StepError {}
 
 impl Step {
+    /// An [`Adjust`](Self::Adjust) that needs no other copy.
+    pub fn adjust(resource: String, forget: Vec<u8>) -> Self {
+        Self::Adjust { resource, forget, needs_source: false }
+    }
+
     /// The LV that it is about.
     pub fn lv(&self) -> Option<&LvRef> {
         match self {

@@ -32,7 +32,7 @@ pub(super) fn come_up_last(own: &Own<'_>) -> Option<Next> {
         return unsure.any(|copy| may_be_good(&copy)).then_some(Next::Wait(WaitsFor::GoodCopy));
     }
     let write = is_stale(own).then(|| Step::WriteConf { resource: own.name(), text: here.conf(a, drbd) });
-    let adjust = Step::Adjust { resource: own.name(), forget: Vec::new() };
+    let adjust = Step::adjust(own.name(), Vec::new());
     let close = unsure.map(|copy| Step::Link { resource: own.name(), node_id: copy.leg.node_id, on: false });
     Some(Next::Do(write.into_iter().chain([adjust]).chain(close).collect()))
 }

@@ -96,7 +96,7 @@ pub(super) fn meet_old(own: &Own<'_>) -> Option<Next> {
     // One at a time: links may have come up meanwhile, and `adjust` would end them.
     steps.push(match has_short_file(own) {
         false => Step::WriteConf { resource: own.name(), text: short_file(own) },
-        true => Step::Adjust { resource: own.name(), forget: forgotten(own) },
+        true => Step::adjust(own.name(), forgotten(own)),
     });
     Some(Next::Do(steps))
 }

@@ -331,5 +331,5 @@ pub(super) fn lv_steps(own: &Own<'_>) -> Vec<Step> {
 /// Brings the kernel to the file as it is.
 pub(super) fn by_old_file(own: &Own<'_>) -> Vec<Step> {
     let refresh = refresh_lvs(own.here, &own.a.id, own.leg).filter(|_| is_detached(own));
-    refresh.chain([Step::Adjust { resource: own.name(), forget: Vec::new() }]).collect()
+    refresh.chain([Step::adjust(own.name(), Vec::new())]).collect()
 }

@@ -187,7 +187,7 @@ fn check_needed(here: &Here<'_>, removal: &Removal, up: Option<&Resource>) -> Op
         steps.push(Step::WriteConf { resource: resource(), text });
     }
     let due = !steps.is_empty() || up.is_none_or(has_given_up) || file.is_some_and(|file| !file.adjusted);
-    steps.push(Step::Adjust { resource: resource(), forget: Vec::new() });
+    steps.push(Step::adjust(resource(), Vec::new()));
     due.then_some(steps)
 }
 
@@ -304,7 +304,7 @@ pub(super) fn release(here: &Here<'_>, a: &Assignment, leg: &Leg, resource: &Res
     // It lost its copy, and reaches no other: it is of no use to who has it open, and may take its copy back
     // only once it is no Primary any more. Where nobody votes that is tried first: DRBD refuses it only if the
     // Primary has begun a new generation without the disk.
-    let attach = format!("{}:", Step::Adjust { resource: name(), forget: Vec::new() });
+    let attach = format!("{}:", Step::adjust(name(), Vec::new()));
     let refused = here.report.trouble.get(&lane(&a.resource)).is_some_and(|why| why.starts_with(&attach));
     let apart = (a.fenced || refused && !a.is_meta()) && device.disk == DiskState::Diskless && !linked;
     apart.then(|| vec![Step::Demote { resource: name() }])

@@ -20,7 +20,7 @@ use super::{
     removal::{is_lost_for_good, release},
     running::{check, differs, grow, link_anew, resize, role, seed, sync, withhold_vote},
     waits::{Next, Unseen, WaitsFor},
-    went_on::{awaited, stay_detached},
+    went_on::{awaited, needs_source, stay_detached},
 };
 use crate::core::{
     model::{
@@ -284,7 +284,11 @@ fn bring_up(own: &Own<'_>) -> Option<Next> {
         return larger;
     }
     if is_behind(own) || is_detached(own) || differs(own) {
-        steps.push(Step::Adjust { resource: own.name(), forget: forgotten(own) });
+        steps.push(Step::Adjust {
+            resource: own.name(),
+            forget: forgotten(own),
+            needs_source: needs_source(own),
+        });
     }
     (!steps.is_empty()).then_some(Next::Do(steps))
 }
@@ -343,7 +347,7 @@ fn keep_copy(own: &Own<'_>) -> Option<Next> {
         return (!gone).then(missing);
     };
     let (_, lv) = here.lvs_of(&removal.id, removal.leg.life).into_iter().find(|(_, lv)| !lv.fresh)?;
-    let adjust = Step::Adjust { resource: a.resource.clone(), forget: Vec::new() };
+    let adjust = Step::adjust(a.resource.clone(), Vec::new());
     let Some(resource) = own.resource else { return Some(Next::Do(vec![adjust])) };
     let all = || {
         let others = a.legs.iter().filter(|(name, l)| *name != here.me && l.pool.is_some());
@@ -381,7 +385,7 @@ fn readdress_copy(own: &Own<'_>, removal: &Removal, file: &ConfFile) -> Option<V
     let is_old = own.here.current && (hex::crc(&text) != file.crc || is_unadjusted(own));
     let is_cut_off = is_old && Replica::copies(&own.here.world, own.a).any(is_apart);
     (!file.has_disk(own.leg.node_id) || is_moved(&text, file) || is_cut_off).then(|| {
-        let adjust = Step::Adjust { resource: own.name(), forget: Vec::new() };
+        let adjust = Step::adjust(own.name(), Vec::new());
         vec![Step::WriteConf { resource: own.name(), text }, adjust]
     })
 }
@@ -419,9 +423,8 @@ fn readdress(own: &Own<'_>) -> Option<Vec<Step>> {
     let are_heard = a.legs.len() > 1 && a.legs.keys().all(|on| here.world.alive.contains(on));
     let is_known = stands_alone(here, a) || is_idle && are_heard;
     let forget = if is_known { forgotten(own) } else { Vec::new() };
-    (is_known || res_file::crc_but_addresses(&text) == file.crc_but_addresses).then(|| {
-        vec![Step::WriteConf { resource: own.name(), text }, Step::Adjust { resource: own.name(), forget }]
-    })
+    (is_known || res_file::crc_but_addresses(&text) == file.crc_but_addresses)
+        .then(|| vec![Step::WriteConf { resource: own.name(), text }, Step::adjust(own.name(), forget)])
 }
 
 /// The cluster's own state goes on with this box's copy alone, maybe by the operator's order: see

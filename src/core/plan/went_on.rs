@@ -4,16 +4,12 @@
 use std::collections::BTreeSet;
 
 use super::{
-    here::Own,
+    here::{Own, is_detached},
     waits::{Next, WaitsFor},
 };
 use crate::core::{
-    model::{
-        drbd::Peer,
-        names::BoxName,
-        step::{Only, Step},
-    },
-    world::{links::newest_is_lost, replica::Replica},
+    model::{drbd::Peer, names::BoxName},
+    world::replica::Replica,
 };
 
 /// Some copies went on without this box's, and there are others, which may be old.
@@ -56,18 +52,20 @@ pub(super) fn awaited(own: &Own<'_>) -> Option<Awaited> {
 }
 
 /// All other copies went on, so none is old. The one here is UpToDate by its metadata all the same, and could be
-/// opened: it stays detached until one of them is there. If that lost its disk while this one was being attached,
-/// the resource goes down.
+/// opened: it stays detached until one of them is there.
 pub(super) fn stay_detached(own: &Own<'_>) -> Option<Next> {
     let Own { here, a, leg, .. } = *own;
-    let copy = Replica::new(&here.world, a, here.me, leg);
-    let on = copy.has_to_meet()?;
-    if own.resource.is_some_and(|resource| resource.peers.values().any(Peer::has_good_copy)) {
-        return None;
-    }
-    if copy.is_held_back_for().is_some() {
-        return Some(Next::Wait(WaitsFor::WentOn(on)));
-    }
-    let is_due = copy.is_up_to_date() && newest_is_lost(&here.world, a) == Some(&on);
-    is_due.then(|| Next::Do(vec![Step::Down { resource: own.name(), minor: a.minor, only: Only::Closed }]))
+    let on = Replica::new(&here.world, a, here.me, leg).is_held_back_for()?;
+    (!is_beside_good(own)).then_some(Next::Wait(WaitsFor::WentOn(on)))
+}
+
+/// The copy here lacks writes, and is attached because a good one is connected. That has to be so still when it is
+/// done.
+pub(super) fn needs_source(own: &Own<'_>) -> bool {
+    let is_behind = own.here.report.went_on.get(&own.a.id).is_some_and(|known| known.used);
+    is_behind && is_detached(own) && is_beside_good(own)
+}
+
+fn is_beside_good(own: &Own<'_>) -> bool {
+    own.resource.is_some_and(|resource| resource.peers.values().any(Peer::has_good_copy))
 }

@@ -226,11 +226,6 @@ impl<'a> Replica<'a> {
     /// Its disk is back, and its box keeps it detached for the sake of the copy on this other box: that went
     /// on meanwhile, and is not there.
     pub fn is_held_back_for(&self) -> Option<BoxName> {
-        self.has_to_meet().filter(|_| matches!(self.disk(), Some(DiskState::Diskless) | None))
-    }
-
-    /// The same, whether or not it is attached already.
-    pub fn has_to_meet(&self) -> Option<BoxName> {
         let went_on = self.went_on().filter(|_| self.has_disk())?;
         let all = self.world.intent.with_leaving(self.a);
         let others = Replica::copies(&self.world, &all).filter(|copy| copy.on != self.on);
@@ -244,7 +239,12 @@ impl<'a> Replica<'a> {
         let may_run = |copy: &Replica<'_>| self.disk().is_none() && !copy.is_heard() && !copy.was_alone();
         let is_behind =
             went_on.used && went_on.whole && !new.iter().any(|copy| is_back(copy) || may_run(copy));
-        let is_held = (is_behind || !old.is_empty()) && !new.iter().any(Replica::has_data);
+        // The link knows of a lost disk before that box's report does.
+        let is_there =
+            |copy: &Replica<'_>| copy.has_data() && !self.peer(copy).is_some_and(Peer::has_lost_disk);
+        let is_held = (is_behind || !old.is_empty())
+            && !new.iter().any(is_there)
+            && matches!(self.disk(), Some(DiskState::Diskless) | None);
         Some(new.first().filter(|_| is_held)?.on.clone())
     }
 

@@ -89,7 +89,7 @@ fn a_file_of_someone_else_is_neither_listed_nor_replaced_nor_removed_nor_adjuste
     drbd.remove_conf("web").unwrap();
     assert_eq!(fs::read_to_string(drbd.path("web")).unwrap(), "resource web {}\n");
     assert_eq!(drbd.conf(), Known::Known(BTreeMap::new()));
-    assert_eq!(drbd.adjust("web", &[]).unwrap_err().class, StepClass::Gone);
+    assert_eq!(drbd.adjust("web", &[], false).unwrap_err().class, StepClass::Gone);
     fs::remove_dir_all(&drbd.folder).unwrap();
 }
 

@@ -16,6 +16,7 @@ use crate::{
 impl Checker {
     /// What a daemon takes for current never goes back while it lives.
     pub fn stamp(&mut self, name: &BoxName, before: Stamp, after: Stamp) {
+        self.told = self.told.max(after);
         if after < before {
             let text = format!("{name} went back from commit {before:?} to {after:?}");
             self.fail(4, text);

@@ -278,16 +278,6 @@ impl World {
         // One that is to leave may be taken down when the others went a moment ago. It stays on its disk.
         let stays = before.kept == before.attached;
         let relinks = self.check.moved && matches!(step, Step::Adjust { .. });
-        // No box can know that nothing was written on a copy that went on, and whose disk has failed since.
-        let is_wiped = |other: &Machine| {
-            !other.alone.is_empty() && self.check.wiped.contains(&(id.clone(), other.name.clone()))
-        };
-        if matches!(step, Step::Down { .. })
-            && self.boxes[at].went_on.contains_key(id)
-            && (before.there > before.attached || self.boxes.iter().any(is_wiped))
-        {
-            return;
-        }
         if stays && !frozen && !relinks && before.attached > 0 && now.attached == 0 {
             self.check.fail(1, format!("{name}: {step}: that was the last good copy in use"));
         }
