@@ -226,7 +226,10 @@ impl World {
             |on: BoxId, lv: &LogicalVolume| on == at && lv.on.iter().any(|(number, _)| *number == drive);
         let good = |id: &VolumeId, on: BoxId, lv: &LogicalVolume| {
             let there = self.boxes[on].on && self.boxes[on].storage.usable(lv);
-            there && !lv.fresh && self.is_good(id, lv.backing)
+            // A box that is removed takes its copies along.
+            let member = self.check.durable.get(&format!("member/{}", self.boxes[on].name));
+            let stays = matches!(member, Some(Record::Member(member)) if !member.leaving);
+            there && stays && !lv.fresh && self.is_good(id, lv.backing)
         };
         let linked = |r: &Record| matches!(r, Record::Removal(removal) if removal.is_linked());
         let leaving = self.check.durable.values().any(linked);
