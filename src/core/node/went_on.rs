@@ -21,7 +21,7 @@ impl Node {
     /// The kernel has `new`. Without `old` it is not known how it came to that.
     pub(super) fn note_went_on(&mut self, old: Option<&Resource>, new: &Resource) {
         let nine = self.mine().drbd_version.is_some_and(DrbdVersion::is_9);
-        let Some(a) = self.intent.assignment_of(&new.name).filter(|a| nine && a.born && !a.is_meta()) else {
+        let Some(a) = self.intent.assignment_of(&new.name).filter(|a| nine && !a.is_meta()) else {
             return;
         };
         let known = self.mine().went_on.get(&a.id);

@@ -82,7 +82,9 @@ fn switches_links(own: &Own<'_>) -> bool {
 fn votes_without_disk(own: &Own<'_>) -> bool {
     let is_diskless = own.own_running().is_some_and(|(_, device)| device.disk == DiskState::Diskless);
     let is_gone = own.leg.had_copy || own.pool_away().is_some();
-    is_diskless && is_gone && own.drbd.is_9() && own.a.born && !own.a.is_meta()
+    // A volume can be written before a leader has noted its first copy.
+    let has_data = own.a.born || own.here.report.went_on.contains_key(&own.a.id);
+    is_diskless && is_gone && own.drbd.is_9() && has_data && !own.a.is_meta()
 }
 
 /// What the kernel has is not what the .res file says: something is missing, left over, or was given up.
