@@ -227,13 +227,17 @@ fn end_tie(world: &mut World) {
     let is_outdated = copies().any(|(at, _)| world.check.may_return.contains(&at))
         && copies().filter_map(|(_, lv)| world.kernels.replica(lv.backing)).all(|r| !r.up_to_date);
     let is_split = split(world).any(|name| name == META_NAME);
-    if is_whole && !is_outdated && !world.check.forked && !is_split {
+    let is_wiped = meta.replicas().any(|on| world.check.wiped.contains(&(meta.id.clone(), on.clone())));
+    let is_lost = is_split || is_wiped && meta.replicas().count() == 1;
+    if is_whole && !is_outdated && !world.check.forked && !is_lost {
         return;
     }
     let asks = |at: &BoxId| {
         let is_asked =
-            |line: &String| line.ends_with(NO_MAJORITY) || is_split && line.contains("`holdfast takeover`");
-        world.view(*at).is_some_and(|view| health(&view).iter().any(is_asked))
+            |line: &String| line.ends_with(NO_MAJORITY) || is_lost && line.contains("`holdfast takeover`");
+        world.view(*at).is_some_and(|view| {
+            !view.takeover.iter().any(|line| line.starts_with("no: ")) && health(&view).iter().any(is_asked)
+        })
     };
     if let Some(at) = (0..world.boxes.len()).filter(|_| world.leader().is_none()).find(asks) {
         order_takeover(world, at);
