@@ -110,13 +110,15 @@ impl Cluster {
         self.settle(world);
     }
 
-    /// The disk below failed: DRBD lets go of it, and a Primary begins a new generation elsewhere at once.
+    /// The disk below failed: DRBD lets go of it, and a Primary that hears of it begins a new generation
+    /// elsewhere at once.
     pub(super) fn disk_failed(&mut self, at: BoxId, world: &mut World) {
         self.detach(at, false, world);
+        let told = self.live_peers(at, world);
         let primaries: Vec<BoxId> = self
             .nodes
             .iter()
-            .filter(|(_, n)| n.role == Role::Primary && n.bump_due)
+            .filter(|(on, n)| n.role == Role::Primary && n.bump_due && (**on == at || told.contains(on)))
             .map(|(at, _)| *at)
             .collect();
         for primary in primaries {

@@ -127,8 +127,7 @@ fn different(first: &Side<'_>, second: &Side<'_>) -> Verdict {
         return Verdict::SplitBrain;
     }
     // A generation that one still has in a bitmap is history at the other once it was resynced from a third.
-    let known =
-        |md: &Md, id: u64| id != 0 && (md.history.contains(&id) || md.slots.iter().any(|s| s.bitmap == id));
+    let known = |md: &Md, id: u64| id != 0 && md.has_passed(id);
     let common =
         one.slots.iter().any(|s| known(two, s.bitmap)) || two.slots.iter().any(|s| known(one, s.bitmap));
     if common { Verdict::SplitBrain } else { Verdict::Unrelated }

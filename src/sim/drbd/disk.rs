@@ -88,6 +88,11 @@ impl Md {
         self.slot(id).map_or(0, |slot| slot.bitmap)
     }
 
+    /// This generation came before the current one.
+    pub(super) fn has_passed(&self, id: u64) -> bool {
+        self.history.contains(&id) || self.slots.iter().any(|slot| slot.bitmap == id)
+    }
+
     pub(super) fn remember(&mut self, id: u64) {
         if id != 0 && id != JUST_CREATED && !self.history.contains(&id) {
             self.history.insert(0, id);

@@ -139,10 +139,13 @@ impl Cluster {
         }
     }
 
-    /// Connected again: frozen I/O goes on in the generation that it was in.
-    pub(super) fn thaw_connected(&mut self, at: BoxId) {
+    /// Connected again: frozen I/O goes on in the generation that it was in, unless the peer has lost its disk
+    /// (`lost_contact_to_peer_data` in drbd_state.c).
+    pub(super) fn thaw_connected(&mut self, at: BoxId, world: &mut World) {
         let Some(node) = self.nodes.get_mut(&at) else { return };
-        if node.suspended_since.take().is_some() {
+        if node.only_link().is_some_and(|link| link.disk == DiskState::Diskless) {
+            self.thaw(at, world);
+        } else if node.suspended_since.take().is_some() {
             node.bump_due = false;
         }
     }

@@ -228,7 +228,7 @@ impl Cluster {
                 md.slot_mut(id).exists = true;
             }
             if !world.nine {
-                self.thaw_connected(at);
+                self.thaw_connected(at, world);
             }
         }
         self.apply(shake, a, b, world);
@@ -451,9 +451,7 @@ impl Cluster {
     fn declines(&self, at: BoxId, peer: BoxId, world: &World) -> bool {
         let (Some(node), Some(other)) = (self.nodes.get(&at), self.nodes.get(&peer)) else { return false };
         let had = node.lost_with;
-        let lacks = |md: &Md| {
-            md.current != had && !md.history.contains(&had) && md.slots.iter().all(|s| s.bitmap != had)
-        };
+        let lacks = |md: &Md| md.current != had && !md.has_passed(had);
         world.nine
             && had != 0
             && (node.disk, other.disk) == (DiskState::Diskless, DiskState::UpToDate)

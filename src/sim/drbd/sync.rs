@@ -279,14 +279,21 @@ impl Cluster {
         }
     }
 
-    /// Resyncs of the same target that waited have nothing left to send, if they have the same generation.
+    /// Resyncs of the same target that waited have nothing left to send, if they have the same generation or
+    /// an older one (`__cancel_other_resyncs` in drbd_sender.c).
     fn satisfied(&mut self, target: BoxId, current: u64, world: &mut World) {
         for run in self.runs.clone().into_iter().filter(|run| run.target == target) {
             let Some(node) = self.nodes.get(&run.source) else { continue };
             let content =
                 |at| self.nodes.get(&at)?.backing.and_then(|id| world.disks.get(id)).map(|b| b.content);
-            let same = node.md(&world.disks).map(|md| md.current) == Some(current);
-            if !same || content(run.source) != content(target) {
+            let its = node.md(&world.disks).map(|md| md.current);
+            let md = self.nodes.get(&target).and_then(|node| node.md(&world.disks));
+            let is_spare = match its.zip(md) {
+                Some((its, _)) if its == current => content(run.source) == content(target),
+                Some((its, md)) => md.has_passed(its),
+                None => false,
+            };
+            if !is_spare {
                 if let Some(node) = self.nodes.get_mut(&target) {
                     node.disk = DiskState::Inconsistent;
                 }

@@ -184,3 +184,21 @@ fn of_two_sources_one_waits() {
     lab.run(3000);
     lab.all_equal(&[1, 2, 3]);
 }
+
+#[test]
+fn a_sync_that_waited_is_dropped_if_its_source_is_older() {
+    let mut lab = Lab::ready(NINE, 3, 0);
+    lab.cut_off(3, false);
+    lab.run(7000);
+    let written = lab.primary(1);
+    lab.k.close(1, DB);
+    lab.k.power_off(2);
+    lab.run(7000);
+    lab.new_disk(2);
+    lab.wire(2, 3, true);
+    lab.up(2).unwrap();
+    lab.run(1000);
+    assert_eq!(lab.volume(2, 3).replication, ReplicationState::PausedSyncT);
+    lab.run(30_000);
+    assert_eq!([1, 2, 3].map(|n| lab.content(n)), [written; 3]);
+}
