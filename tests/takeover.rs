@@ -116,9 +116,9 @@ fn the_box_that_is_left_leads_when_it_is_told_to_and_not_before() {
 
 #[test]
 fn no_copy_but_an_up_to_date_one_is_taken() {
-    use DiskState::{Attaching, Consistent, Diskless, Failed, Inconsistent, Negotiating};
+    use DiskState::{Attaching, Consistent, Diskless, Failed, Negotiating};
     for version in [EIGHT, NINE] {
-        for disk in [Inconsistent, Consistent, Diskless, Failed, Negotiating, Attaching] {
+        for disk in [Consistent, Diskless, Failed, Negotiating, Attaching] {
             let mut node = box2(version, two(), Known::Known(alone(disk)));
             let done = order(&mut node, 60_000, "box2");
             assert_eq!(refused(&done), Some(Errno::NotPermitted), "{disk}: {done:?}");
@@ -131,6 +131,19 @@ fn no_copy_but_an_up_to_date_one_is_taken() {
             // What was refused does not count when the disk is good.
             assert!(!opens(&seen(&mut node, 61_000, Known::Known(alone(DiskState::UpToDate)))));
         }
+    }
+}
+
+#[test]
+fn an_inconsistent_copy_is_made_anew_once_no_good_one_has_come_for_a_while() {
+    for version in [EIGHT, NINE] {
+        let mut node = box2(version, two(), Known::Known(alone(DiskState::Inconsistent)));
+        assert_eq!(refused(&order(&mut node, 10_000, "box2")), Some(Errno::NotPermitted));
+        node.take(59_000, 1_059, Input::Tick);
+        let done = order(&mut node, 60_000, "box2");
+        assert!(refused(&done).is_none() && !opens(&done), "{done:?}");
+        let meta = node.intent().meta().unwrap();
+        assert!(!meta.born && node.intent().removals_of(&meta.id).any(|(_, old)| old.on == on("box2")));
     }
 }
 

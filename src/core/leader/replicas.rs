@@ -444,7 +444,7 @@ pub fn leaving_copy<'a>(
     orders.find(|(_, order)| &order.on == on && order.is_linked() && order.leg.pool.is_some())
 }
 
-/// The same as [`lead_alone`] where this box has no copy: it gets one, which begins empty.
+/// The same as [`lead_alone`] where this box has no copy, or one that is not whole: it gets one, which begins empty.
 pub fn begin_anew(
     intent: &Intent,
     a: &Assignment,
@@ -452,7 +452,10 @@ pub fn begin_anew(
     pool: &PoolName,
     life: u32,
 ) -> (Assignment, Txn) {
-    let (mut alone, txn) = leave_all_behind(intent, a, on);
+    let (mut alone, mut txn) = leave_all_behind(intent, a, on);
+    if a.born && a.replicas().any(|name| name == on) {
+        txn.extend(take_leg(&mut alone, on).map(|order| Change::Put(Record::Removal(order.unlinked()))));
+    }
     add_replicas(intent, &mut alone, std::slice::from_ref(on), pool);
     alone.legs.values_mut().for_each(|leg| leg.life = leg.life.max(life));
     (alone.born, alone.seed) = (false, Some(on.clone()));

@@ -232,9 +232,16 @@ impl Node {
             );
         }
         let own = meta.legs.get(me).and_then(|leg| leg.pool.as_ref());
+        let mut peers = self.mine().resource(&meta.resource).into_iter().flat_map(|r| r.peers.values());
+        let has_source =
+            peers.any(|peer| peer.is_connected() && peer.disk().is_some_and(DiskState::has_data));
         match (own, self.meta_disk(meta)) {
             (Some(pool), _) if !meta.born => return Ok(Means::NewCopy(pool.clone())),
             (Some(_), Some(DiskState::Outdated)) => return Ok(Means::OldCopy),
+            // It is as good as none.
+            (Some(pool), Some(DiskState::Inconsistent)) if !has_source => {
+                return Ok(Means::NewCopy(pool.clone()));
+            }
             (Some(_), disk) => {
                 return no(
                     Errno::NotPermitted,
