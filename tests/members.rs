@@ -344,7 +344,7 @@ fn removals(disk: DiskState, other: Option<DiskState>) -> (usize, Vec<String>) {
     (there.drbd, there.vgs) = (mine.shared(), Known::Known(vgs).shared());
     there.conf = Known::Known(From::from([(
         META_NAME.to_owned(),
-        ConfFile { crc: 1, crc_but_addresses: 1, adjusted: true, majority: true, disks: 0 },
+        ConfFile { crc: 1, crc_but_addresses: 1, adjusted: true, majority: true, disks: 0, strict: false },
     )]));
     match theirs {
         Some(drbd) => seen.report(1).drbd = drbd.shared(),

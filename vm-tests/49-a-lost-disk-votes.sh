@@ -6,6 +6,8 @@
 need_cluster 3
 [ "$GENERATION" = 9 ] || skip "the quorum of a volume is DRBD 9's; these boxes have 8.4 (DRBD_MODULES=DIR for 9)"
 
+IS_STRICT="drbdsetup show db | grep -E 'quorum-minimum-redundancy\s+majority'"
+
 # DRBD's word for a promotion without a quorum; a device that is not there would fail, too.
 is_not_opened() {
     must box 2 "dd if=/dev/zero of=/dev/holdfast/db count=0 conv=notrunc 2>&1 | grep 'Read-only file system'"
@@ -25,6 +27,11 @@ must "$LAB" power-off box1
 say "box2 comes back, and does not take box3's vote"
 must "$LAB" power-on box2
 until_box 2 90 "drbdsetup status db | grep peer-disk:Diskless"
+must box 2 "$IS_STRICT"
+is_not_opened
+
+say "where its kernel has counted that vote, it gives the quorum up"
+must box 2 "drbdsetup resource-options db --quorum=2 --quorum-minimum-redundancy=off"
 until_box 2 30 "drbdsetup show db | grep -E 'quorum\s+32'"
 is_not_opened
 
@@ -39,6 +46,21 @@ must "$LAB" add-disk box3 4G --serial box3-d1
 must box 2 "holdfast wait db --synced --timeout 600"
 mount_on 2 db
 expect_eq "what box2 reads" "$(box 2 cat /mnt/db/letter)" newest
+
+say "with box3's daemon running, the copy that went on gets that vote back after a cut"
+must "$LAB" power-off box1
+must "$LAB" pull-disk box3 box3-d1
+until_box 2 60 "echo later >/mnt/db/letter && sync /mnt/db/letter && drbdsetup status db | grep peer-disk:Diskless"
 unmount 2 db
+must "$LAB" cut box2 box3
+until_box 2 60 "$IS_STRICT"
+must "$LAB" mend
+until_box 2 120 "mount /dev/holdfast/db /mnt/db"
+until_box 2 30 "! $IS_STRICT && drbdsetup show db | grep -E 'on-no-quorum\s+io-error'"
+expect_eq "what box2 reads" "$(box 2 cat /mnt/db/letter)" later
+unmount 2 db
+must "$LAB" power-on box1
+must "$LAB" add-disk box3 4G --serial box3-d1
+must box 2 "holdfast wait db --synced --timeout 600"
 remove_volume 2 db
 healthy 240

@@ -10,11 +10,12 @@ mod files;
 mod hold;
 mod paths;
 mod patience;
+mod quorum;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
     fs,
-    path::PathBuf,
+    path::{Path, PathBuf},
     sync::{Arc, Mutex},
     thread::sleep,
     time::{Duration, Instant},
@@ -238,11 +239,12 @@ impl Drbd {
         }
         self.name_devices(&text);
         self.bound_discards(&text);
-        let adjusted = call(&self.drbdadm(resource).args(["adjust", resource]));
+        let file = self.path_to_adjust(resource, &text)?;
+        let adjusted = call(&self.drbdadm_by(resource, &file).args(["adjust", resource]));
         // Links come after disks, and were not made then.
         let is_written = adjusted.as_ref().is_err_and(is_written);
         let adjusted = if is_written {
-            call(&self.drbdadm(resource).args(["adjust", "--skip-disk", resource]))
+            call(&self.drbdadm_by(resource, &file).args(["adjust", "--skip-disk", resource]))
         } else {
             adjusted
         };
@@ -327,8 +329,7 @@ impl Drbd {
             "{resource}: DRBD of peer {node_id} missed an answer when its disk was attached: linked anew"
         );
         // Whatever comes between: the kernel has not what the file says before it is adjusted.
-        self.forget_note(resource)
-            .map_err(|error| system_error(&self.notes.display().to_string(), &error))?;
+        self.unadjust(resource)?;
         call(&self.drbdsetup().args(["resource-options", resource, "--on-no-quorum=suspend-io"]))?;
         let id = node_id.to_string();
         let cut = call(&self.drbdsetup().args(["disconnect", "--force", resource, &id]));
@@ -457,18 +458,6 @@ impl Drbd {
         }
         let verb = if on { "connect" } else { "disconnect" };
         call(&self.drbdsetup().args([verb, resource, &node_id.to_string()]))
-    }
-
-    /// See [`Step::DropQuorum`](crate::core::model::step::Step::DropQuorum). 32 is the most that DRBD takes. It
-    /// counts anew when this option changes, and not for `quorum-minimum-redundancy` (`set_resource_options` in
-    /// drbd_main.c).
-    pub fn drop_quorum(&self, resource: &str) -> Result<(), StepError> {
-        if !self.needed(resource)?.has_quorum_by_lost_disk() {
-            return Ok(());
-        }
-        self.forget_note(resource)
-            .map_err(|error| system_error(&self.notes.display().to_string(), &error))?;
-        call(&self.drbdsetup().args(["resource-options", resource, "--quorum=32"]))
     }
 
     /// Lets go of a copy on a disk that is gone.
@@ -663,8 +652,11 @@ impl Drbd {
     }
 
     fn drbdadm(&self, resource: &str) -> Cmd {
-        let path = self.path(resource).display().to_string();
-        self.programs.cmd(Tool::Drbdadm, self.patience(resource)).args(["-c", &path])
+        self.drbdadm_by(resource, &self.path(resource))
+    }
+
+    fn drbdadm_by(&self, resource: &str, file: &Path) -> Cmd {
+        self.programs.cmd(Tool::Drbdadm, self.patience(resource)).args(["-c", &file.display().to_string()])
     }
 
     /// As long as a command about all of this resource may take.

@@ -181,7 +181,10 @@ impl World {
                 let ours = machine.conf.iter().filter(|(_, text)| ResFile(text).is_ours());
                 let file = |(name, text): (&String, &String)| {
                     let adjusted = machine.adjusted.get(name) == Some(&hex::crc(text));
-                    (name.clone(), ConfFile::of(text, adjusted))
+                    (
+                        name.clone(),
+                        ConfFile { strict: machine.strict.contains(name), ..ConfFile::of(text, adjusted) },
+                    )
                 };
                 Facts::Conf(Known::Known(ours.map(file).collect()))
             }
@@ -286,6 +289,7 @@ impl World {
                 Step::Verify { .. }
                 | Step::InvalidateRemote { .. }
                 | Step::PauseSync { .. }
+                | Step::StrictQuorum { .. }
                 | Step::DropQuorum { .. },
             ) => self.rng.within(20, 200),
             Some(Step::Detach { .. } | Step::DetachByForce { .. } | Step::ResumeIo { .. }) => {
@@ -400,6 +404,7 @@ impl World {
             Step::RemoveConf { resource } => {
                 if !machine.has_foreign_conf(resource) {
                     machine.conf.remove(resource);
+                    machine.strict.remove(resource);
                     machine.adjusted.remove(resource);
                 }
                 Ok(())
@@ -442,6 +447,7 @@ impl World {
                 self.boxes[at].adjusted.remove(resource);
                 self.kernels.drop_quorum(at, resource)
             }
+            Step::StrictQuorum { resource, on } => self.strict_quorum(at, resource, *on),
             Step::PauseSync { resource, on } => self.with_file(at, resource)?.pause_sync(at, resource, *on),
             Step::Verify { resource } => self.with_file(at, resource)?.verify(at, resource),
             Step::InvalidateRemote { resource } => {
@@ -506,6 +512,23 @@ impl World {
         }
     }
 
+    /// As edge/drbd/quorum.rs does.
+    fn strict_quorum(&mut self, at: BoxId, resource: &str, on: bool) -> Result<(), StepError> {
+        if let Some(found) = self.with_file(at, resource)?.look(at, resource) {
+            if on && !found.as_one().lacks_quorum() {
+                return Ok(());
+            }
+            self.kernels.strict_quorum(at, resource, on)?;
+        }
+        let strict = &mut self.boxes[at].strict;
+        if on {
+            strict.insert(resource.to_owned())
+        } else {
+            strict.remove(resource)
+        };
+        Ok(())
+    }
+
     fn adjust(&mut self, at: BoxId, resource: &str, forget: &[u8]) -> Result<(), StepError> {
         self.with_file(at, resource)?;
         let (boxes, kernels) = (&self.boxes, &mut self.kernels);
@@ -517,7 +540,9 @@ impl World {
         kernels.look(at, resource).map_or(Ok(()), |found| check_forgotten(&found, forget))?;
         let named = |name: &str| boxes.iter().position(|m| m.name.as_str() == name);
         let backing = |path: &str| machine.storage.by_path(path);
-        let adjusted = kernels.adjust(at, text, &named, machine.name.as_str(), &backing);
+        let strict = machine.strict.contains(resource).then(|| res_file::with_strict_quorum(text));
+        let adjusted =
+            kernels.adjust(at, strict.as_ref().unwrap_or(text), &named, machine.name.as_str(), &backing);
         kernels.forget(at, resource, forget);
         adjusted?;
         let crc = hex::crc(text);

@@ -83,7 +83,7 @@ pub struct Checker {
     /// Copies that were lost with a disk.
     pub wiped: BTreeSet<(VolumeId, BoxName)>,
     /// Copies that `only BOX` gave up.
-    given_up: BTreeSet<(VolumeId, BoxId)>,
+    pub given_up: BTreeSet<(VolumeId, BoxId)>,
     /// Copies that go to the trash as volumes of their own, and the ids of these.
     dropped: BTreeMap<(VolumeId, BoxId), VolumeId>,
     /// What each leader decides from: with what is not durable yet.

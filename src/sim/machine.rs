@@ -91,6 +91,8 @@ pub struct Machine {
     pub conf: BTreeMap<String, String>,
     /// To which texts (their checksums) the kernel was adjusted since the box has power.
     pub adjusted: BTreeMap<String, u32>,
+    /// The resources whose quorum was made strict since then.
+    pub strict: BTreeSet<String>,
     /// The system disk: the box's store; None before init or join.
     pub saved: Option<Records>,
     /// The system disk: what it has granted and asked for.
@@ -227,6 +229,7 @@ impl Machine {
             storage: Storage::default(),
             conf: BTreeMap::new(),
             adjusted: BTreeMap::new(),
+            strict: BTreeSet::new(),
             saved: None,
             votes: BTreeMap::new(),
             went_on: BTreeMap::new(),

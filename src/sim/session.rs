@@ -553,8 +553,11 @@ impl World {
         let volume = resource.as_str();
         // A removed volume's device may still have the name.
         let minor = self.kernels.look(at, volume).and_then(|r| r.devices.get(&0).map(|d| d.minor));
+        // And its minor, on a box that was removed, too.
+        let file = self.boxes[at].conf.get(volume);
+        let is_of_other = |id| file.is_some_and(|text| !text.contains(&format!("(id {id})")));
         let id = super::check::assignments(&self.check.durable)
-            .find(|a| a.resource == volume && Some(a.minor) == minor)
+            .find(|a| a.resource == volume && Some(a.minor) == minor && !is_of_other(&a.id))
             .map(|a| a.id.clone());
         let Some(id) = id else { return Err(format!("there is no device of {volume}")) };
         match command {

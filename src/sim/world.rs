@@ -468,6 +468,7 @@ impl World {
         let machine = &mut self.boxes[at];
         machine.conf.retain(|_, text| !ResFile(text).is_ours());
         machine.adjusted.clear();
+        machine.strict.clear();
         (machine.saved, machine.founding, machine.has_past) = (None, false, true);
         machine.votes.clear();
         machine.went_on.clear();
@@ -657,6 +658,7 @@ impl World {
         self.boxes[at].readers.clear();
         self.boxes[at].mounts.stopped.clear();
         self.boxes[at].adjusted.clear();
+        self.boxes[at].strict.clear();
         self.boxes[at].busy_until_ms = 0;
         self.boots[at] += 1;
         self.kernels.power_off(at);

@@ -170,6 +170,7 @@ fn check_step(step: &Step) {
         | Step::Connect { resource }
         | Step::LinkAnew { resource, .. }
         | Step::DropQuorum { resource }
+        | Step::StrictQuorum { resource, .. }
         | Step::Link { resource, .. }
         | Step::Verify { resource }
         | Step::PauseSync { resource, .. }
@@ -236,6 +237,7 @@ fn facts(random: &mut Random, mind: &Mind) -> Facts {
                 adjusted: random.below(2) == 0,
                 majority: random.below(2) == 0,
                 disks: 0,
+                strict: false,
             };
             Facts::Conf(Known::Known(make::resources(random).into_keys().map(|name| (name, file)).collect()))
         }

@@ -119,6 +119,7 @@ fn resource_of(step: &Step) -> Option<&str> {
         Step::Disconnect { resource }
         | Step::Connect { resource }
         | Step::LinkAnew { resource, .. }
+        | Step::StrictQuorum { resource, .. }
         | Step::DropQuorum { resource } => Some(resource),
         Step::Verify { resource }
         | Step::Link { resource, .. }
@@ -152,6 +153,7 @@ fn orders_that_may_be_old_only_bring_up(case: &Case<'_>) -> Result<(), String> {
     case.each(|step| {
         let brings_up = match step {
             Step::Adjust { .. } | Step::ActivateLv { .. } | Step::RefreshLv { .. } => true,
+            Step::StrictQuorum { .. } => true,
             Step::WriteConf { .. } => !runs,
             Step::Down { .. } => lost_its_copy(case),
             _ => false,
@@ -169,8 +171,10 @@ fn what_is_unknown_is_left_alone(case: &Case<'_>) -> Result<(), String> {
         let brings_up = matches!(step, Step::WriteConf { .. } | Step::Adjust { .. });
         let version =
             report.drbd_version.is_some() || !(brings_up || step.lv().is_some()) || is_removal(step);
-        let known =
-            rest && version && (vgs || brings_up && !diskful || is_about_the_kernel(step) && !diskful);
+        let needs_no_lv = matches!(step, Step::StrictQuorum { .. });
+        let known = rest
+            && version
+            && (vgs || needs_no_lv || brings_up && !diskful || is_about_the_kernel(step) && !diskful);
         require(known, 2, || format!("{step}, from facts that are not known"))
     })
 }
@@ -452,13 +456,14 @@ fn rank(step: &Step) -> u8 {
         Step::GrowLv { .. } => 5,
         Step::CreateMd { .. } | Step::ActivateLv { .. } | Step::RefreshLv { .. } => 6,
         Step::WriteConf { .. } => 7,
-        Step::Adjust { .. } => 8,
-        Step::Seed { .. } | Step::Promote { .. } | Step::Demote { .. } | Step::Resize { .. } => 9,
+        Step::StrictQuorum { .. } => 8,
+        Step::Adjust { .. } => 9,
+        Step::Seed { .. } | Step::Promote { .. } | Step::Demote { .. } | Step::Resize { .. } => 10,
         // What is taken apart or released is not built at the same time.
-        Step::Disconnect { .. } | Step::Connect { .. } | Step::LinkAnew { .. } | Step::Link { .. } => 9,
-        Step::DropQuorum { .. } => 9,
-        Step::Verify { .. } | Step::InvalidateRemote { .. } | Step::PauseSync { .. } => 9,
-        Step::Detach { .. } | Step::DetachByForce { .. } | Step::ResumeIo { .. } => 9,
+        Step::Disconnect { .. } | Step::Connect { .. } | Step::LinkAnew { .. } | Step::Link { .. } => 10,
+        Step::DropQuorum { .. } => 10,
+        Step::Verify { .. } | Step::InvalidateRemote { .. } | Step::PauseSync { .. } => 10,
+        Step::Detach { .. } | Step::DetachByForce { .. } | Step::ResumeIo { .. } => 10,
         Step::ClaimDisk { .. }
         | Step::WipeDisk { .. }
         | Step::TakeBack { .. }
@@ -466,16 +471,17 @@ fn rank(step: &Step) -> u8 {
         | Step::ReleaseDisk { .. }
         | Step::AdoptVg { .. }
         | Step::Snap(_)
-        | Step::RepairVg { .. } => 10,
+        | Step::RepairVg { .. } => 11,
     }
 }
 
 /// Removals first, what lies below before what lies above, and no step twice.
 fn steps_come_in_an_order_that_works(case: &Case<'_>) -> Result<(), String> {
-    let sorted = case.steps().windows(2).all(|two| rank(&two[0]) < rank(&two[1]));
+    let ordered = case.steps().iter().skip_while(|step| matches!(step, Step::StrictQuorum { on: false, .. }));
+    let sorted = ordered.map(rank).is_sorted_by(|one, next| one < next);
     require(sorted, 0, || "steps in an order that cannot work".to_owned())?;
     let writes = case.steps().iter().any(|s| rank(s) == 7);
-    let adjusts = case.steps().iter().any(|s| rank(s) == 8);
+    let adjusts = case.steps().iter().any(|s| rank(s) == 9);
     require(!writes || adjusts, 0, || "a file is written and not taken over".to_owned())
 }
 

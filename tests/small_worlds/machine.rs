@@ -148,6 +148,7 @@ impl Machine {
                 let file = ConfFile::of(text, false);
                 self.conf()?.insert(resource.clone(), file);
             }
+            Step::StrictQuorum { resource, on } => self.conf()?.get_mut(resource)?.strict = *on,
             Step::Adjust { .. } => self.adjust()?,
             Step::Seed { how, .. } => {
                 self.device()?.disk = DiskState::UpToDate;

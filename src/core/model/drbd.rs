@@ -455,6 +455,11 @@ impl Resource {
             && !self.has_primary()
     }
 
+    /// DRBD 9 says that it has no quorum here.
+    pub fn lacks_quorum(&self) -> bool {
+        self.device().is_some_and(|device| device.quorum == Some(false))
+    }
+
     /// The copy here is UpToDate, and DRBD calls all peers with these node ids, as bits, worse. 8.4's one peer
     /// has 0.
     pub fn is_better_than(&self, node_ids: u32) -> bool {

@@ -26,6 +26,8 @@ pub const FENCE_HANDLER: &str = "/usr/sbin/holdfast fence-peer";
 const PEERS: &str = "# Peers: ";
 /// With this line the kernel asks for a majority.
 const MAJORITY: &str = "quorum majority;";
+/// With this line, too, only UpToDate copies make that majority.
+const STRICT: &str = "quorum-minimum-redundancy majority;";
 /// With this line 8.4's kernel asks the boxes' daemons.
 const FENCING: &str = "fencing resource-and-stonith;";
 
@@ -48,6 +50,11 @@ impl<'a> ResFile<'a> {
     /// 8.4's kernel asks the boxes' daemons before it goes on without its peer.
     pub fn asks(self) -> bool {
         self.0.contains(FENCING)
+    }
+
+    /// Without a quorum I/O waits, and does not fail.
+    pub fn suspends(self) -> bool {
+        self.0.contains("on-no-quorum suspend-io;")
     }
 
     /// For how many peers its metadata are made. None: the line is not as we write it.
@@ -132,6 +139,11 @@ pub fn without_links(text: &str, to: &[&BoxName]) -> String {
     kept.fold(head, |text, link| text + BEGIN + link) + "}\n"
 }
 
+/// The same file of a volume (DRBD 9), in which only UpToDate copies make a quorum.
+pub fn with_strict_quorum(text: &str) -> String {
+    text.replacen(MAJORITY, &format!("{MAJORITY}\n        {STRICT}"), 1)
+}
+
 /// CRC-32 of a file's text without what says where boxes are reached, and under which host names.
 pub fn crc_but_addresses(text: &str) -> u32 {
     let mut hasher = crc32fast::Hasher::new();
@@ -157,6 +169,9 @@ pub struct ConfFile {
     pub majority: bool,
     /// DRBD 9's node ids of the hosts that have a disk in it, as bits.
     pub disks: u32,
+    /// See [`Step::StrictQuorum`](super::step::Step::StrictQuorum).
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub strict: bool,
 }
 
 impl ConfFile {
@@ -164,7 +179,14 @@ impl ConfFile {
     pub fn of(text: &str, adjusted: bool) -> Self {
         let majority = text.contains(MAJORITY) || ResFile(text).asks();
         let (crc, crc_but_addresses) = (crc(text), crc_but_addresses(text));
-        Self { crc, crc_but_addresses, adjusted, majority, disks: ResFile(text).ids_with_disk() }
+        Self {
+            crc,
+            crc_but_addresses,
+            adjusted,
+            majority,
+            disks: ResFile(text).ids_with_disk(),
+            strict: false,
+        }
     }
 
     /// The host with this node id has a disk in it.

@@ -233,6 +233,14 @@ pub enum Step {
         /// The resource.
         resource: String,
     },
+    /// DRBD 9: only UpToDate copies make a quorum, also after `adjust`; or all votes count again. It ends with a
+    /// reboot, and does not begin where there is a quorum.
+    StrictQuorum {
+        /// The resource.
+        resource: String,
+        /// It is to be strict.
+        on: bool,
+    },
     /// `drbdadm detach`: let go of a copy whose disk is gone, which DRBD has not noticed yet. Refused unless
     /// another has all of it.
     Detach {
@@ -440,7 +448,7 @@ impl Step {
             Step::WriteConf { .. } | Step::Adjust { .. } | Step::Seed { .. } => None,
             Step::Promote { .. } | Step::Demote { .. } | Step::Resize { .. } => None,
             Step::Disconnect { .. } | Step::Connect { .. } | Step::LinkAnew { .. } => None,
-            Step::Link { .. } | Step::DropQuorum { .. } => None,
+            Step::Link { .. } | Step::DropQuorum { .. } | Step::StrictQuorum { .. } => None,
             Step::Verify { .. } | Step::InvalidateRemote { .. } | Step::PauseSync { .. } => None,
             Step::Detach { .. } | Step::DetachByForce { .. } | Step::ResumeIo { .. } => None,
             Step::Down { .. } | Step::RemoveConf { .. } | Step::Snap(_) => None,
@@ -496,6 +504,13 @@ impl fmt::Display for Step {
             Step::LinkAnew { resource, node_id } => write!(f, "link {resource} with peer {node_id} anew"),
             Step::Link { resource, node_id, on } => {
                 write!(f, "{} the link of {resource} to peer {node_id}", if *on { "open" } else { "close" })
+            }
+            Step::StrictQuorum { resource, on } => {
+                write!(
+                    f,
+                    "count {} for the quorum of {resource}",
+                    if *on { "only good copies" } else { "all votes" }
+                )
             }
             Step::DropQuorum { resource } => write!(f, "give up the quorum of {resource}"),
             Step::PauseSync { resource, on: true } => {

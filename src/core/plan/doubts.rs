@@ -24,14 +24,10 @@ pub struct Doubts {
     voters: BTreeMap<String, BTreeSet<u8>>,
 }
 
-fn lacks_quorum(resource: &Resource) -> bool {
-    resource.device().is_some_and(|device| device.quorum == Some(false))
-}
-
 impl Doubts {
     /// The kernel had this before the daemon saw it. What has its quorum keeps it.
     pub fn resource_found(&mut self, found: &Resource) {
-        self.resource_changes(&found.name, Some(found).filter(|found| !lacks_quorum(found)), Some(found));
+        self.resource_changes(&found.name, Some(found).filter(|found| !found.lacks_quorum()), Some(found));
     }
 
     /// The kernel has `new` in the place of `old`.
@@ -39,7 +35,7 @@ impl Doubts {
         let known = self.voters.remove(name).unwrap_or_default();
         // A Primary is served already, and DRBD compares what it has written with what it meets.
         let is_settled =
-            |r: &Resource| r.peers.values().any(Peer::has_good_copy) || r.has_primary() && !lacks_quorum(r);
+            |r: &Resource| r.peers.values().any(Peer::has_good_copy) || r.has_primary() && !r.lacks_quorum();
         let Some(new) = new.filter(|new| !is_settled(new)) else {
             self.unmet.remove(name);
             return;
@@ -47,7 +43,7 @@ impl Doubts {
         let has_data = |r: &Resource| r.disk().is_some_and(DiskState::has_data);
         // A copy whose disk is back has met nobody yet.
         let old = old.filter(|old| has_data(old) || !has_data(new));
-        if old.is_none() || lacks_quorum(new) {
+        if old.is_none() || new.lacks_quorum() {
             self.unmet.insert(name.to_owned());
         }
         let was_seen = |id: &u8| {
@@ -78,7 +74,12 @@ impl Doubts {
 }
 
 /// The box with this node id, if there is reason to doubt its vote for the copy on `me`.
-fn doubted<'a>(world: &World<'a>, me: &BoxName, resource: &str, node_id: u8) -> Option<&'a BoxName> {
+pub(super) fn doubted<'a>(
+    world: &World<'a>,
+    me: &BoxName,
+    resource: &str,
+    node_id: u8,
+) -> Option<&'a BoxName> {
     let a = world.intent.assignment_of(resource).filter(|a| a.born && !a.is_meta())?;
     let mine = Replica::of(world, a, me).filter(Replica::has_copy)?.report()?;
     let file = mine.conf.known().and_then(|files| files.get(resource));

@@ -6,7 +6,7 @@
 use super::{
     here::{Own, forgotten, has_good_elsewhere, is_stale},
     lvs::{by_old_file, lv_steps},
-    running::grow,
+    running::grow_to_meet,
     waits::{Next, WaitsFor},
 };
 use crate::core::{
@@ -89,8 +89,7 @@ pub(super) fn meet_old(own: &Own<'_>) -> Option<Next> {
     if steps.is_empty() && is_written && seeks || is_used {
         return Some(Next::Wait(WaitsFor::InStep(old.clone())));
     }
-    // DRBD gives up each link to a copy that is smaller than the others have become.
-    if let Some(larger @ Next::Do(_)) = grow(own).filter(|_| steps.is_empty() && is_written) {
+    if let Some(larger) = grow_to_meet(own).filter(|_| is_written) {
         return Some(larger);
     }
     // One at a time: links may have come up meanwhile, and `adjust` would end them.
@@ -115,8 +114,7 @@ fn was_away(own: &Own<'_>, resource: &Resource, new: &Leg) -> bool {
     let link = |leg: &Leg| resource.peers.get(&leg.node_id);
     let counts_new = own.file.is_some_and(|file| is_counted(new, file, link(new)));
     let mut witnesses = own.a.legs.values().filter(|leg| counts_new || is_old(leg));
-    resource.device().is_some_and(|device| device.quorum == Some(false))
-        && !witnesses.any(|leg| link(leg).is_some_and(Peer::is_connected))
+    resource.lacks_quorum() && !witnesses.any(|leg| link(leg).is_some_and(Peer::is_connected))
 }
 
 /// A kernel with this file and this link counts the leg as what it is. The file may be ahead of the kernel, which

@@ -17,6 +17,7 @@ pub mod resyncs;
 mod rules;
 mod running;
 mod snapshots;
+mod strict;
 pub mod waits;
 mod went_on;
 
@@ -24,7 +25,7 @@ use std::collections::BTreeMap;
 
 use here::{Here, removals_elsewhere};
 use lvs::{activate_first, has_room_beside_bad_disk, lacking, lv_of, total};
-use removal::{carry_out, help_to_lead, is_lost_for_good, was_let_go};
+use removal::{carry_out, is_lost_for_good, was_let_go, without_leader};
 use running::waits_for_role;
 use waits::{Next, WaitsFor};
 
@@ -105,9 +106,9 @@ pub fn plan(
         }
     }
     if let (None, [(_, removal), ..]) = (a, removals) {
-        part.job
-            .steps
-            .extend(removals.iter().find_map(|(_, removal)| help_to_lead(here, removal)).unwrap_or_default());
+        part.job.steps.extend(
+            removals.iter().find_map(|(_, removal)| without_leader(here, removal)).unwrap_or_default(),
+        );
         activate_first(here, &removal.id, &mut part.job.steps);
     }
     let goes_on = |removal: &Removal| here.world.intent.assignments.contains_key(&removal.id);
@@ -127,6 +128,7 @@ pub fn plan(
             || a.legs.values().any(|leg| leg.had_copy)
             || !part.job.steps.is_empty() && (a.is_meta() || facts.is_some_and(Resource::has_primary))
             || here.report.went_on.contains_key(&a.id)
+            || facts.is_some_and(|r| r.lacks_quorum() && r.peers.values().any(Peer::has_lost_disk))
             || a.to_check().is_some()
             || removals_elsewhere(here, a).next().is_some()
             || facts.is_some_and(|r| waits_for_role(here, a, r) || r.peers.values().any(Peer::lacks_bitmap))
@@ -134,8 +136,9 @@ pub fn plan(
         part.counts = facts.is_some_and(|r| counts(here, a, r));
         part.homeless = is_homeless(here, a, leg);
     }
+    part.minds_others |= part.waits.is_some() && part.job.steps.is_empty();
+    strict::switch(here, resource, a, &mut part.job.steps);
     part.waits = part.waits.filter(|_| part.job.steps.is_empty());
-    part.minds_others |= part.waits.is_some();
     part
 }
 

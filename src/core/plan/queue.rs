@@ -42,8 +42,12 @@ struct Lane {
 }
 
 impl Lane {
-    /// What ran last was tried once more: its pause doubles.
-    fn remember(&mut self, now_ms: u64) {
+    /// What ran last was tried once more: its pause doubles. Not so for a strict quorum, which follows a link
+    /// however often that comes and goes.
+    fn remember(&mut self, failed: bool, now_ms: u64) {
+        if !failed && matches!(self.last[..], [Step::StrictQuorum { .. }]) {
+            self.tried.retain(|t| t.steps != self.last);
+        }
         let at = self.tried.iter().position(|t| t.steps == self.last);
         let repeats = at.map_or(0, |at| self.tried.remove(at).repeats.saturating_add(1));
         let pause_ms = PAUSE_FIRST_MS.saturating_mul(1 << repeats.min(10)).min(PAUSE_MAX_MS);
@@ -102,7 +106,7 @@ impl JobQueues {
         if failed.is_some() && matches!(steps, [Step::Snap(_)]) {
             lane.awaits.insert(Source::Vgs, request); // the hold is over, and a part may have been taken
         }
-        lane.remember(now_ms);
+        lane.remember(failed.is_some(), now_ms);
         if steps.iter().any(|step| touched(step).1) {
             lane.drbd_until_ms = now_ms + DRBD_WITHIN_MS;
         }
@@ -203,7 +207,9 @@ fn touched(step: &Step) -> (&'static [Source], bool) {
         Step::CreateLv { .. } | Step::CreateMd { .. } | Step::GrowLv { .. } | Step::RemoveLv { .. } => {
             (&[Source::Vgs], false)
         }
-        Step::WriteConf { .. } | Step::RemoveConf { .. } => (&[Source::Conf], false),
+        Step::WriteConf { .. } | Step::RemoveConf { .. } | Step::StrictQuorum { .. } => {
+            (&[Source::Conf], false)
+        }
         Step::Adjust { .. } => (&[Source::Conf], true),
         Step::Resize { .. } => (&[Source::Counters], false),
         Step::Seed { .. } | Step::Promote { .. } | Step::Demote { .. } | Step::Down { .. } => (&[], true),

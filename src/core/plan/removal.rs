@@ -60,23 +60,7 @@ pub(super) fn carry_out(
         // Somebody opened it before it went: all replicas stay until it is closed.
         return Some(Next::Wait(WaitsFor::Closed(by)));
     }
-    // The volume is gone, or the others do without this copy, so nobody is asked any more: what is frozen
-    // fails, and can be closed.
-    let spared = || {
-        let a = here.world.intent.assignments.get(&removal.id);
-        !removal.is_linked() && a.is_some_and(|a| has_good_elsewhere(here, a))
-    };
-    if (removed || spared())
-        && let Some(up) = up.filter(|up| up.role == Role::Primary && up.is_frozen_by("fencing"))
-    {
-        let name = || removal.resource.clone();
-        steps.extend(
-            up.devices
-                .values()
-                .filter(|d| !d.is_diskless())
-                .map(|_| Step::DetachByForce { resource: name() }),
-        );
-        steps.push(Step::ResumeIo { resource: name() });
+    if let Some(steps) = fail_frozen(here, removal) {
         return Some(Next::Do(steps));
     }
     if here.world.trash_that_needs(removal).is_some() {
@@ -126,6 +110,20 @@ pub(super) fn carry_out(
     Some(Next::Do(steps))
 }
 
+/// 8.4: the volume is gone, or the others do without this copy, so nobody is asked any more: what is frozen fails,
+/// and can be closed. Only a leader knows that a removed volume is not restored.
+fn fail_frozen(here: &Here<'_>, removal: &Removal) -> Option<Vec<Step>> {
+    let is_frozen = |up: &&Resource| up.role == Role::Primary && up.is_frozen_by("fencing");
+    let device = here.report.resource(&removal.resource).filter(is_frozen)?.device_of(removal.minor)?;
+    let is_spare = match here.world.intent.assignments.get(&removal.id) {
+        Some(a) => !removal.is_linked() && has_good_elsewhere(here, a),
+        None => here.current,
+    };
+    let name = || removal.resource.clone();
+    let detach = (!device.is_diskless()).then(|| Step::DetachByForce { resource: name() });
+    is_spare.then(|| detach.into_iter().chain([Step::ResumeIo { resource: name() }]).collect())
+}
+
 /// Another box has seen this copy go, and has its own still. Whatever it said before that may be old: a link
 /// is cut for seconds before either end knows, and its disk may have died meanwhile.
 fn is_outlived(here: &Here<'_>, a: &Assignment, removal: &Removal) -> bool {
@@ -142,11 +140,16 @@ fn is_seen<'a>(here: &'a Here<'a>, a: &'a Assignment, removal: &'a Removal) -> i
     whole.map(move |copy| copy.sees_good(&mine))
 }
 
+/// What is due for a copy that is to go, on a box that has had no leader for long.
+pub(super) fn without_leader(here: &Here<'_>, removal: &Removal) -> Option<Vec<Step>> {
+    here.adrift.then(|| fail_frozen(here, removal).or_else(|| help_to_lead(here, removal)))?
+}
+
 /// Without a leader, a copy of the cluster's own state that is to go comes up again, or gets the others' new
 /// addresses: they may have to meet it before one of them can lead. One that they have no link for goes down:
 /// they wait for that.
-pub(super) fn help_to_lead(here: &Here<'_>, removal: &Removal) -> Option<Vec<Step>> {
-    if !here.adrift || removal.resource != META_NAME {
+fn help_to_lead(here: &Here<'_>, removal: &Removal) -> Option<Vec<Step>> {
+    if removal.resource != META_NAME {
         return None;
     }
     if !removal.is_linked() {

@@ -18,7 +18,7 @@ use super::{
     },
     missing_disks::is_covered,
     removal::{is_lost_for_good, release},
-    running::{check, differs, grow, link_anew, resize, role, seed, sync, withhold_vote},
+    running::{check, differs, grow, grow_to_meet, link_anew, resize, role, seed, sync, withhold_vote},
     waits::{Next, Unseen, WaitsFor},
     went_on::{awaited, needs_source, stay_detached},
 };
@@ -212,7 +212,9 @@ fn meet_newer(own: &Own<'_>) -> Option<Next> {
     let due = awaited.is_up && (is_behind(own) || differs(own));
     Some(match due.then(|| bring_up(own)).flatten() {
         Some(Next::Do(steps)) => Next::Do(steps.into_iter().chain(close).collect()),
-        Some(Next::Wait(_)) | None => demote(own).unwrap_or(Next::Wait(WaitsFor::WentOn(awaited.on))),
+        Some(Next::Wait(_)) | None => {
+            demote(own).or_else(|| grow_to_meet(own)).unwrap_or(Next::Wait(WaitsFor::WentOn(awaited.on)))
+        }
     })
 }
 
@@ -248,7 +250,7 @@ fn keep_links(own: &Own<'_>) -> Option<Next> {
         return (is_made && removals.any(comes_again)).then(|| Next::Do(by_old_file(own)));
     }
     // A copy without its quorum may be old, and could be opened once it needs none.
-    let may_be_old = own.running().is_some_and(|(_, device)| device.quorum == Some(false));
+    let may_be_old = own.resource.is_some_and(Resource::lacks_quorum);
     let is_awaited = |removal: &Removal| {
         is_up_there(here, removal)
             || comes_again(removal) && (may_be_old || here.world.current(&removal.on).is_some())
@@ -278,8 +280,7 @@ fn bring_up(own: &Own<'_>) -> Option<Next> {
             return Some(Next::Do(steps));
         }
     }
-    // DRBD gives up each link to a copy that is smaller than the others have become.
-    let larger = grow(own).filter(|next| matches!(next, Next::Do(_)) && steps.is_empty());
+    let larger = grow_to_meet(own);
     if larger.is_some() && !is_behind(own) && differs(own) {
         return larger;
     }

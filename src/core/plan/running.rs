@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use super::{
     here::{Here, Own, elsewhere, out_of_step, primary_peer},
+    lvs::lv_steps,
     waits::{Next, WaitsFor},
     went_on::awaited,
 };
@@ -189,6 +190,12 @@ fn is_left_alone(own: &Own<'_>, device: &Device) -> bool {
 /// What build_lvs has found: see there.
 pub(super) fn grow(own: &Own<'_>) -> Option<Next> {
     own.lvs.as_ref().ok()?.grow.clone()
+}
+
+/// DRBD gives up each link to a copy that is smaller than the others have become. So who waits for a link grows
+/// first.
+pub(super) fn grow_to_meet(own: &Own<'_>) -> Option<Next> {
+    grow(own).filter(|next| matches!(next, Next::Do(_)) && lv_steps(own).is_empty())
 }
 
 /// One box makes DRBD take the larger LVs: where it is Primary, else the first with a replica.

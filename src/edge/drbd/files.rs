@@ -28,7 +28,8 @@ impl Drbd {
     pub fn conf(&self) -> Known<BTreeMap<String, ConfFile>> {
         let known = |(resource, text): (String, String)| {
             let adjusted = self.adjusted(&resource, hex::crc(&text));
-            (resource, ConfFile::of(&text, adjusted))
+            let strict = self.strict_path(&resource).exists();
+            (resource, ConfFile { strict, ..ConfFile::of(&text, adjusted) })
         };
         let all = || self.files().map(|files| files.into_iter().map(known).collect());
         all().map_or_else(|e| Known::Unknown(format!("{}: {e}", self.folder.display())), Known::Known)
@@ -88,6 +89,7 @@ impl Drbd {
         let failed = |error: io::Error| system_error(&path.display().to_string(), &error);
         let Some(text) = ours(&path).map_err(failed)? else { return Ok(()) };
         self.forget_note(resource).map_err(failed)?;
+        self.forget_strict(resource)?;
         // Its link is gone with the device; the next one of that minor may be somebody else's.
         ResFile(&text)
             .minors()
@@ -98,11 +100,19 @@ impl Drbd {
 
     /// What adjust noted: it brought the kernel to the text with this checksum, in this life of the kernel.
     fn adjusted(&self, resource: &str, crc: u32) -> bool {
-        let noted = fs::read_to_string(self.notes.join(resource));
         let kept = self.kept.lock().unwrap_or_else(PoisonError::into_inner).get(resource).copied();
         let holds = |until: Option<Instant>| until.is_none_or(|until| Instant::now() < until);
-        kept.is_some_and(|(of, until)| of == crc && holds(until))
-            || noted.is_ok_and(|text| text == crc.to_string())
+        kept.is_some_and(|(of, until)| of == crc && holds(until)) || self.is_noted(resource, crc)
+    }
+
+    /// The same, and no setting is left to be tried again.
+    pub(super) fn is_noted(&self, resource: &str, crc: u32) -> bool {
+        fs::read_to_string(self.notes.join(resource)).is_ok_and(|text| text == crc.to_string())
+    }
+
+    /// The kernel is about to differ from the file.
+    pub(super) fn unadjust(&self, resource: &str) -> Result<(), StepError> {
+        self.forget_note(resource).map_err(|error| system_error(&self.notes.display().to_string(), &error))
     }
 
     pub(super) fn note(&self, resource: &str, crc: u32) {
@@ -119,7 +129,7 @@ impl Drbd {
         kept.insert(resource.to_owned(), (crc, until));
     }
 
-    pub(super) fn forget_note(&self, resource: &str) -> io::Result<()> {
+    fn forget_note(&self, resource: &str) -> io::Result<()> {
         self.kept.lock().unwrap_or_else(PoisonError::into_inner).remove(resource);
         match fs::remove_file(self.notes.join(resource)) {
             Err(error) if error.kind() != ErrorKind::NotFound => Err(error),

@@ -95,6 +95,7 @@ fn resource_of(step: &Step) -> Option<&str> {
         Step::Promote { resource } | Step::Demote { resource } | Step::Resize { resource } => Some(resource),
         Step::Verify { resource }
         | Step::Link { resource, .. }
+        | Step::StrictQuorum { resource, .. }
         | Step::InvalidateRemote { resource }
         | Step::PauseSync { resource, .. } => Some(resource),
         Step::Disconnect { resource } | Step::Connect { resource } | Step::LinkAnew { resource, .. } => {
@@ -281,11 +282,15 @@ impl World {
         if stays && !frozen && !relinks && before.attached > 0 && now.attached == 0 {
             self.check.fail(1, format!("{name}: {step}: that was the last good copy in use"));
         }
+        let has_primary = || {
+            resource_of(step).and_then(|name| self.kernels.look(at, name)).is_some_and(|r| r.has_primary())
+        };
         // The new part of a device that grew is synced, and DRBD calls all of the target Inconsistent
         // meanwhile. So it does when copies that differ are made alike. And a disk that is attached shows others that they
-        // are cut off from the Primary.
+        // are cut off from the Primary. So does a quorum that the Primary gets back.
         let syncs = matches!(step, Step::Resize { .. } | Step::InvalidateRemote { .. })
             || relinks
+            || matches!(step, Step::StrictQuorum { on: false, .. }) && has_primary()
             || diskless && matches!(step, Step::Adjust { .. });
         let lost = before.reached.saturating_sub(now.reached);
         if !syncs && !frozen && lost > 0 && now.kept < wanted && lost > self.behind_a_cut(id, step, &apart) {

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{
     acts::Answer,
     adjust::Wanted,
-    cluster::{Cluster, World},
+    cluster::{Cluster, Options, World},
     disk::{Disks, Md},
     res,
     types::{BackingId, BoxId, HelperCall, IoError, OpenError, ReplicaView, UseView, Version},
@@ -303,9 +303,23 @@ impl Kernels {
 
     /// `drbdsetup resource-options --quorum=32`
     pub fn drop_quorum(&mut self, at: BoxId, resource: &str) -> Result<(), StepError> {
+        self.set_options(at, resource, |options| options.out_of_reach = true)
+    }
+
+    /// `drbdsetup resource-options --quorum-minimum-redundancy=majority`, or `off`
+    pub fn strict_quorum(&mut self, at: BoxId, resource: &str, on: bool) -> Result<(), StepError> {
+        self.set_options(at, resource, |options| options.redundancy = on)
+    }
+
+    fn set_options(
+        &mut self,
+        at: BoxId,
+        resource: &str,
+        set: impl Fn(&mut Options),
+    ) -> Result<(), StepError> {
         let index = self.needed(at, resource)?;
         self.with(index, |cluster, world| {
-            cluster.nodes.entry(at).and_modify(|node| node.options.out_of_reach = true);
+            cluster.nodes.entry(at).and_modify(|node| set(&mut node.options));
             cluster.settle(world);
         });
         Ok(())

@@ -54,8 +54,9 @@ pub fn finish(session: &mut Session) {
     let is_quiet = world.run_until_quiet(QUIET_WITHIN_MS);
     let helps = |world: &mut World| remove_strange_lvs(world) | choose_last_copies(world);
     let is_quiet = is_quiet && (!helps(world) || world.run_until_quiet(QUIET_WITHIN_MS));
-    let is_split =
-        split(world).any(|name| world.kernels.is_ungranted() || world.check.pulled.contains(&name));
+    let is_split = split(world).any(|name| {
+        world.kernels.is_ungranted() || world.check.pulled.contains(&name) || is_chosen_apart(world, &name)
+    });
     let is_said = || {
         let view = world.leader().and_then(|at| world.view(at));
         view.is_some_and(|view| health(&view).iter().any(|line| line.contains("split brain")))
@@ -110,6 +111,12 @@ fn end_schedules(world: &mut World) {
 fn split(world: &World) -> impl Iterator<Item = String> {
     let all = (0..world.boxes.len()).flat_map(|at| world.kernels.look_all(at));
     all.filter(|(_, r)| !r.split.is_empty()).map(|(name, _)| name)
+}
+
+/// On one side of a fork the operator chose a copy, while the other side could use another.
+fn is_chosen_apart(world: &World, name: &str) -> bool {
+    let was_chosen = |a: &Assignment| world.check.given_up.iter().any(|(id, _)| *id == a.id);
+    world.check.forked && assignments(&world.check.durable).any(|a| a.resource == name && was_chosen(a))
 }
 
 /// After a fork: volumes that only the side which lost knew of are taken down and lose their files, as
@@ -228,7 +235,9 @@ fn end_tie(world: &mut World) {
         && copies().filter_map(|(_, lv)| world.kernels.replica(lv.backing)).all(|r| !r.up_to_date);
     let is_split = split(world).any(|name| name == META_NAME);
     let is_wiped = meta.replicas().any(|on| world.check.wiped.contains(&(meta.id.clone(), on.clone())));
-    let is_lost = is_split || is_wiped && meta.replicas().count() == 1;
+    let of_members = copies().filter(|(at, _)| !world.is_stranger(*at));
+    let is_empty = of_members.filter_map(|(_, lv)| world.kernels.replica(lv.backing)).all(|r| !r.consistent);
+    let is_lost = is_split || is_wiped && (meta.replicas().count() == 1 || is_empty);
     if is_whole && !is_outdated && !world.check.forked && !is_lost {
         return;
     }
@@ -357,7 +366,9 @@ fn everything_is_there(world: &mut World) {
             wrong.push((8, format!("two UpToDate copies of {} differ", a.resource)));
         }
         let written = world.check.written.get(&a.id).copied();
+        // The side of a fork that loses may have been the last to commit.
         if let (Some(written), Some(one)) = (written, good.first())
+            && !(a.is_meta() && world.check.forked)
             && !world.kernels.descends(one.content, written)
         {
             wrong.push((8, format!("{} lacks what was written", a.resource)));
@@ -487,6 +498,9 @@ fn nothing_is_left(world: &mut World) {
                 wrong.push(format!("LV {} is left on {}", lv.name, machine.name));
             }
         }
+        let is_strict = |name: &&String| world.kernels.look(at, name).is_some_and(|r| !r.lacks_quorum());
+        let strict = machine.strict.iter().filter(is_strict);
+        wrong.extend(strict.map(|r| format!("the quorum of {r} stays strict on {}", machine.name)));
         let in_kernel = world.kernels.look_all(at).into_keys().filter(|r| !leg(r));
         wrong.extend(in_kernel.map(|r| format!("{r} is left in the kernel of {}", machine.name)));
         wrong.extend(

@@ -5,7 +5,7 @@
 
 use std::{collections::BTreeMap, fmt::Write, net::IpAddr};
 
-use super::{FENCE_HANDLER, FENCING, MAJORITY, MARK, NOBODY, PEERS};
+use super::{FENCE_HANDLER, FENCING, MAJORITY, MARK, NOBODY, PEERS, STRICT};
 use crate::core::{
     model::{
         drbd::{DrbdVersion, minor_of},
@@ -137,7 +137,7 @@ fn options_9(text: &mut String, a: &Assignment, hosts: &[Host<'_>], drbd: DrbdVe
         // Of two copies a majority is both: then the loss of one would stop the third box's vote, too.
         if a.is_meta() && hosts.iter().filter(|host| host.leg.pool.is_some()).count() > 2 {
             line!(text, "        # What is acknowledged is on a majority: whoever leads next has it.");
-            line!(text, "        quorum-minimum-redundancy majority;");
+            line!(text, "        {STRICT}");
         }
     }
     line!(

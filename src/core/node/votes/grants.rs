@@ -47,6 +47,12 @@ impl Node {
         counted.stamp < self.intent.stamp && !self.intent.members.keys().eq(&counted.members)
     }
 
+    /// That box has not heard yet that the resource does without its copy.
+    fn is_former_side(&self, id: &VolumeId, on: &BoxName, stamp: Stamp) -> bool {
+        let a = self.intent.assignments.get(id).filter(|_| stamp < self.intent.stamp);
+        a.is_some_and(|a| !self.sides(a).any(|side| side == on))
+    }
+
     /// This box has not heard yet that the resource does without one of its copies, and would vote for that one.
     fn counts_a_former_side(&self, id: &VolumeId, sides: &BTreeSet<BoxName>, stamp: Stamp) -> bool {
         let a = self.intent.assignments.get(id).filter(|_| self.intent.stamp < stamp);
@@ -65,7 +71,7 @@ impl Node {
             VoteMessage::Ask { id, round, members, stamp, primary } => {
                 let counted = Counted { members, stamp };
                 // Whoever leads may not reach it. If one does, it listens to that one.
-                if self.is_behind(&counted) {
+                if self.is_behind(&counted) || self.is_former_side(&id, &from, stamp) {
                     let records = Arc::new(self.known_intent().records());
                     self.out.push(Output::Send(from.clone(), Message::Named(records)));
                 }

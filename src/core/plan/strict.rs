@@ -1,0 +1,59 @@
+//! DRBD 9: one of three or more copies that has no quorum gets it back only from UpToDate copies.
+//!
+//! `doubts` can refuse the vote of a lost disk only after the kernel has counted it. In that moment a program can
+//! open the old copy. So the kernel is told beforehand, and counts other votes when the daemon has seen whose
+//! they are. Beside enough good copies it needs no daemon.
+
+use super::{doubts::doubted, here::Here};
+use crate::core::model::{
+    drbd::{DiskState, Peer, Resource},
+    intent::{Assignment, Leg},
+    res_file::ConfFile,
+    step::Step,
+};
+
+/// Adds the step that begins or ends it, where one is due. `own`: this box's leg, unless that leaves.
+pub(super) fn switch(here: &Here<'_>, name: &str, own: Option<(&Assignment, &Leg)>, steps: &mut Vec<Step>) {
+    let file = here.report.conf.known().and_then(|files| files.get(name));
+    let (Some(file), Some(resources)) = (file, here.report.drbd.known()) else { return };
+    let resource = resources.get(name);
+    let is_one_of_three = |(a, leg): (&Assignment, &Leg)| {
+        a.born
+            && !a.is_meta()
+            && leg.pool.is_some()
+            && file.has_disk(leg.node_id)
+            && file.disks.count_ones() > 2
+            && resource
+                .is_none_or(|it| it.disk_of(a.minor).is_some_and(|disk| disk != DiskState::Inconsistent))
+    };
+    let on = own.is_some_and(is_one_of_three)
+        && resource.is_none_or(|it| it.lacks_quorum() && !may_count_all(here, file, it));
+    let place = match resource {
+        _ if on == file.strict => None,
+        None => steps.iter().position(|step| matches!(step, Step::Adjust { .. })),
+        Some(_) => (!on || steps.is_empty()).then_some(0),
+    };
+    if let Some(place) = place {
+        steps.insert(place, Step::StrictQuorum { resource: name.to_owned(), on });
+    }
+}
+
+/// A link stands over which more than good copies could make a quorum, and no vote is in doubt.
+fn may_count_all(here: &Here<'_>, file: &ConfFile, resource: &Resource) -> bool {
+    let adds = |disk| match disk {
+        DiskState::UpToDate => resource.disk() != Some(DiskState::UpToDate),
+        DiskState::Consistent | DiskState::Outdated | DiskState::Inconsistent | DiskState::Diskless => true,
+        DiskState::Attaching | DiskState::Negotiating | DiskState::Detaching | DiskState::Failed => false,
+        DiskState::DUnknown | DiskState::Other => false,
+    };
+    let mut voters = resource.peers.iter().filter(|(id, peer)| file.has_disk(**id) && peer.is_connected());
+    let is_doubted = |(id, peer): (&u8, &Peer)| {
+        peer.has_lost_disk() && doubted(&here.world, here.me, &resource.name, *id).is_some()
+    };
+    // Of more than three copies two can be old together. `Doubts` ends where they meet.
+    let is_in_doubt = match file.disks.count_ones() {
+        ..=3 => here.lost.doubts.voter(&here.world, here.me, &resource.name).is_some(),
+        _ => voters.clone().any(is_doubted),
+    };
+    !is_in_doubt && voters.any(|(_, peer)| peer.disk().is_some_and(adds))
+}

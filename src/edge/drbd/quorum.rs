@@ -1,0 +1,112 @@
+//! DRBD 9: the quorum of a resource, where it is stricter for a time than the .res file says.
+//!
+//! The kernel counts anew when `quorum` or `on-no-quorum` changes, and not for `quorum-minimum-redundancy`
+//! (`set_resource_options` in drbd_main.c).
+
+use std::{fs, io::ErrorKind, path::PathBuf};
+
+use super::{Drbd, call, files::replace};
+use crate::{
+    core::model::{
+        drbd::Resource,
+        hex,
+        res_file::{self, ResFile},
+        step::StepError,
+    },
+    edge::outcome::system_error,
+};
+
+impl Drbd {
+    /// See [`Step::DropQuorum`](crate::core::model::step::Step::DropQuorum). 32 is the most that DRBD takes.
+    pub fn drop_quorum(&self, resource: &str) -> Result<(), StepError> {
+        if !self.needed(resource)?.has_quorum_by_lost_disk() {
+            return Ok(());
+        }
+        self.unadjust(resource)?;
+        self.set_options(resource, &["--quorum=32"])
+    }
+
+    /// See [`Step::StrictQuorum`](crate::core::model::step::Step::StrictQuorum).
+    ///
+    /// # Errors
+    /// What drbdsetup says, or the system of the note.
+    pub fn strict_quorum(&self, resource: &str, on: bool) -> Result<(), StepError> {
+        let text = self.file(resource)?;
+        let Some(found) = self.look(resource)? else {
+            if !on {
+                return self.forget_strict(resource);
+            }
+            // A full /run keeps no volume down.
+            if let Err(error) = self.note_strict(resource, &text) {
+                log::warn!("{resource} comes up with its usual quorum: {error}");
+            }
+            return Ok(());
+        };
+        // If this ends half-way, `adjust` sets the options.
+        let crc = hex::crc(&text);
+        let was_adjusted = self.is_noted(resource, crc);
+        self.unadjust(resource)?;
+        if !on {
+            self.count_all(&found, ResFile(&text))?;
+            self.forget_strict(resource)?;
+        } else if found.lacks_quorum() {
+            self.note_strict(resource, &text)?;
+            self.set_options(resource, &["--quorum-minimum-redundancy=majority"])?;
+        }
+        if was_adjusted {
+            self.note(resource, crc);
+        }
+        Ok(())
+    }
+
+    /// To have the kernel count anew, another option changes for a moment: one that fails no I/O.
+    fn count_all(&self, found: &Resource, file: ResFile<'_>) -> Result<(), StepError> {
+        const OFF: &str = "--quorum-minimum-redundancy=off";
+        if !found.lacks_quorum() {
+            return self.set_options(&found.name, &[OFF]);
+        }
+        let (other, usual) = match file.suspends() {
+            true => ("--quorum=32", "--quorum=majority"),
+            false => ("--on-no-quorum=suspend-io", "--on-no-quorum=io-error"),
+        };
+        self.set_options(&found.name, &[OFF, other])?;
+        self.set_options(&found.name, &[usual])
+    }
+
+    fn set_options(&self, resource: &str, options: &[&str]) -> Result<(), StepError> {
+        call(&self.drbdsetup().args(["resource-options", resource]).args(options.iter().copied()))
+    }
+
+    /// It is there while the quorum is strict.
+    pub(super) fn strict_path(&self, resource: &str) -> PathBuf {
+        self.notes.with_file_name("strict").join(format!("{resource}.res"))
+    }
+
+    /// The file that `adjust` goes by. `text`: that of the .res file.
+    pub(super) fn path_to_adjust(&self, resource: &str, text: &str) -> Result<PathBuf, StepError> {
+        let strict = self.strict_path(resource);
+        if strict.exists() {
+            self.note_strict(resource, text).map(|()| strict)
+        } else {
+            Ok(self.path(resource))
+        }
+    }
+
+    fn note_strict(&self, resource: &str, text: &str) -> Result<(), StepError> {
+        let path = self.strict_path(resource);
+        let folder = path.parent().map_or(Ok(()), fs::create_dir_all);
+        folder
+            .and_then(|()| replace(&path, &res_file::with_strict_quorum(text)))
+            .map_err(|error| system_error(&path.display().to_string(), &error))
+    }
+
+    pub(super) fn forget_strict(&self, resource: &str) -> Result<(), StepError> {
+        let path = self.strict_path(resource);
+        match fs::remove_file(&path) {
+            Err(error) if error.kind() != ErrorKind::NotFound => {
+                Err(system_error(&path.display().to_string(), &error))
+            }
+            Ok(()) | Err(_) => Ok(()),
+        }
+    }
+}
