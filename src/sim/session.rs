@@ -440,7 +440,13 @@ impl World {
         Ok(Lines::new())
     }
 
-    fn plug(&mut self, at: BoxId, slot: &DiskName, size: Size, content: Content) -> Result<Lines, String> {
+    pub(super) fn plug(
+        &mut self,
+        at: BoxId,
+        slot: &DiskName,
+        size: Size,
+        content: Content,
+    ) -> Result<Lines, String> {
         self.drives_made += 1;
         let ident = DiskIdent::new(&format!("disk{}", self.drives_made));
         let now = self.now_ms;

@@ -34,6 +34,7 @@
 //! When the faults stop, everything is mended, and then the cluster has to come to rest, be the same on every
 //! box, and hold everything that was acknowledged.
 
+mod advice;
 mod finish;
 mod generate;
 mod hurry;

@@ -283,7 +283,7 @@ pub(super) fn build_lvs(
             steps.make.push(Step::CreateMd { lv: this, minor, peers: a.peers });
         } else if is_small(lv, wanted) {
             let grow = || Next::Do(vec![Step::GrowLv { lv: this, size: wanted }]);
-            steps.grow = Some(cannot_grow(here, a).map_or_else(grow, Next::Wait));
+            steps.grow = Some(cannot_grow(here, a, drbd).map_or_else(grow, Next::Wait));
         }
     }
     Ok(steps)
@@ -292,7 +292,7 @@ pub(super) fn build_lvs(
 /// An LV with metadata is made larger only under an attached replica, and right before the resize: what is at
 /// its end then moves with that; else it is not found when the box starts again. And only of a resource that
 /// is born: replicas are declared equal by what was zeroed, and the new part is not.
-fn cannot_grow(here: &Here<'_>, a: &Assignment) -> Option<WaitsFor> {
+fn cannot_grow(here: &Here<'_>, a: &Assignment, drbd: DrbdVersion) -> Option<WaitsFor> {
     let device = here.report.resource(&a.resource).and_then(|r| r.devices.get(&0));
     let attached = |device: &&Device| {
         matches!(
@@ -307,7 +307,20 @@ fn cannot_grow(here: &Here<'_>, a: &Assignment) -> Option<WaitsFor> {
     // DRBD connects none that is smaller than the others have become.
     let is_behind = elsewhere(here, a)
         .any(|other| a.devices().any(|(nr, _)| other.size_kib_of(nr) > device.size_kib_of(nr)));
-    out_of_step(here, a).filter(|_| !is_behind)
+    out_of_step(here, a).or_else(|| short_elsewhere(here, a, drbd)).filter(|_| !is_behind)
+}
+
+/// Another box has no room to grow its copy, so no resize would follow. Where this one has none, LVM says so.
+fn short_elsewhere(here: &Here<'_>, a: &Assignment, drbd: DrbdVersion) -> Option<WaitsFor> {
+    let is_short = |copy: &Replica<'_>| {
+        copy.lv().filter(|(_, vg)| vg.thin.is_none()).is_some_and(|(_, vg)| {
+            let lvs = vg.lvs.of(&a.id).filter(|lv| lv.life == copy.leg.life);
+            lvs.map(|lv| lv.size.bytes()).fold(vg.free.bytes(), u64::saturating_add)
+                < lv::lvs_size_for(a, drbd).bytes()
+        })
+    };
+    let short: Vec<_> = Replica::copies(&here.world, a).filter(is_short).map(|copy| copy.on).collect();
+    short.first().filter(|_| !short.contains(&here.me)).map(|on| WaitsFor::Larger((*on).clone()))
 }
 
 /// The PV with the most room, if the LV fits on it: a dead disk then takes the fewest volumes along.

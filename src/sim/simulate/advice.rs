@@ -1,0 +1,196 @@
+//! At the end of a run the operator does what `health` asks for, in the cases that no daemon can decide.
+
+use std::collections::BTreeSet;
+
+use super::finish::{ANSWERED_WITHIN_MS, split};
+use crate::{
+    core::{
+        model::{
+            drbd::DiskState,
+            intent::{Assignment, Record},
+            names::{BoxName, DiskName},
+            numbers::META_NAME,
+            report::Source,
+            size::Size,
+            step::{LvRef, lane},
+            wish::Wish,
+        },
+        plan::waits::WaitsFor,
+        status::{NO_MAJORITY, health},
+        world::replica::Replica,
+    },
+    sim::{
+        check::{assignments, knows_votes},
+        command::Verb,
+        drbd::BoxId,
+        machine::{Machine, MetaStore, Mind},
+        storage::Content,
+        world::World,
+    },
+};
+
+/// After a fork: volumes that only the side which lost knew of are taken down and lose their files, as
+/// `health` says.
+pub(super) fn clear_away(world: &mut World) {
+    let leader = world.leader();
+    let lines = leader.and_then(|at| world.view(at)).as_ref().map(health).unwrap_or_default();
+    // The side with the newest stamp has lost if no daemon ever kept that commit.
+    if let Some(Mind { store: MetaStore::Open { records, .. }, .. }) =
+        leader.and_then(|at| world.boxes[at].mind.as_ref())
+    {
+        world.check.durable = records.clone();
+    }
+    for at in 0..world.boxes.len() {
+        let here = format!("{}: ", world.boxes[at].name);
+        let up = world.kernels.look_all(at);
+        let names: BTreeSet<String> = up.keys().chain(world.boxes[at].conf.keys()).cloned().collect();
+        for name in names {
+            let rm = format!("rm /etc/drbd.d/{name}.res");
+            let is_said = lines.iter().any(|line| line.starts_with(&here) && line.contains(&rm));
+            let is_known = assignments(&world.check.durable).any(|a| a.resource == name) && !is_said;
+            let minor = up.get(&name).map(|found| found.device().map_or(0, |device| device.minor));
+            if !is_known && minor.is_none_or(|minor| world.kernels.down(at, &name, minor).is_ok()) {
+                world.boxes[at].conf.remove(&name);
+            }
+        }
+    }
+}
+
+/// A box joined again with the LV of a volume that is gone, and a new copy waits for its name. holdfast never
+/// deletes such an LV: the operator does, if `health` says so. Whether there was one.
+pub(super) fn remove_strange_lvs(world: &mut World) -> bool {
+    let mut any = false;
+    for at in (0..world.boxes.len()).filter(|at| world.boxes[*at].has_past).collect::<Vec<_>>() {
+        let Some(view) = world.view(at) else { continue };
+        let (lines, machine) = (health(&view), &world.boxes[at]);
+        let is_in_the_way = |lv: &LvRef| {
+            let waits = format!("waits for {}", WaitsFor::LvName(lv.name.clone()));
+            let is_named = |line: &String| line.contains(lv.id.as_str()) && line.contains("lvremove");
+            view.plan.iter().any(|line| line.ends_with(&waits)) && lines.iter().any(is_named)
+        };
+        let lvs = machine.storage.groups.values().flatten().filter_map(|lv| lv.tags.clone());
+        for lv in lvs.filter(is_in_the_way).collect::<Vec<_>>() {
+            any |= world.boxes[at].storage.remove(&lv, &mut world.kernels).is_ok();
+            world.ask_to_look(at, Source::Vgs, 0);
+        }
+    }
+    any
+}
+
+/// A volume went on without a copy, and then the disk of the one that stayed was wiped. Or it was restored without
+/// a box that had gone on using it. Or a Primary came back as it was given up, and outdated the others. No daemon
+/// knows that this copy has everything: the operator chooses it, if `health` says how. Whether there was one.
+pub(super) fn choose_last_copies(world: &mut World) -> bool {
+    let Some((leader, view)) = world.leader().and_then(|at| Some((at, world.view(at)?))) else {
+        return false;
+    };
+    let is_wiped =
+        |a: &Assignment| a.replicas().any(|on| world.check.wiped.contains(&(a.id.clone(), on.clone())));
+    let orders = view.intent.removals.values().filter_map(|removal| {
+        let is_left_out = removal.becomes.is_some() && world.check.was_removed(&removal.id);
+        let came_back = |a: &Assignment| {
+            world.check.unheard.contains(&Record::Removal(removal.clone()).key())
+                && Replica::copies(&view.world(), a).all(|copy| copy.disk() == Some(DiskState::Outdated))
+        };
+        let a = view
+            .intent
+            .assignments
+            .get(&removal.id)
+            .filter(|a| is_wiped(a) || is_left_out || came_back(a))?;
+        let (path, value) = (format!("volumes/{}/check", a.name()), format!("only {}", removal.on));
+        let mut copies = world.replicas(&a.id).filter(|(at, _)| world.boxes[*at].name == removal.on);
+        let is_said = || health(&view).iter().any(|line| line.ends_with(&format!("echo {value} > {path}")));
+        (copies.any(|(_, lv)| world.is_good(&a.id, lv.backing)) && is_said())
+            .then_some(Verb::Write(path, value))
+    });
+    let orders: Vec<_> = orders.collect();
+    for order in &orders {
+        world.check.helped = true;
+        drop(world.ask(leader, order));
+    }
+    !orders.is_empty()
+}
+
+/// 8.4: the cluster's own state lost its other copy for good before the boxes voted about it; 9: one
+/// of its two, and then its quorum; or it has forked.
+/// No majority can say which copy counts, so `health` asks for an order, and gets it.
+pub(super) fn take_over(world: &mut World) {
+    let needs =
+        |a: &&Assignment| a.is_meta() && (a.asks && !a.fenced || world.version.is_9() || world.check.forked);
+    let meta = assignments(&world.check.durable).find(needs);
+    let Some(meta) = meta.filter(|_| world.leader().is_none()) else { return };
+    let is_leg = |at: &BoxId| meta.replicas().any(|on| *on == world.boxes[*at].name);
+    let is_whole = |lv| !world.check.forked || world.kernels.replica(lv).is_some_and(|r| r.up_to_date);
+    let left: Vec<_> = world
+        .replicas(&meta.id)
+        .filter(|(_, lv)| !lv.fresh && is_whole(lv.backing))
+        .map(|(at, _)| at)
+        .filter(is_leg)
+        .collect();
+    if let [at] = left[..] {
+        world.run(ANSWERED_WITHIN_MS);
+        order_takeover(world, at);
+    }
+}
+
+/// A copy of the cluster's own state has lost its disk, or (8.4) a box its votes, or the state has forked, or its
+/// copies have split, or were all outdated when a disk came back; and `health` asks for an order.
+pub(super) fn end_tie(world: &mut World) {
+    let Some(meta) = assignments(&world.check.durable).find(|a| a.is_meta()) else { return };
+    let has_copy = |on: &BoxName| world.replicas(&meta.id).any(|(at, _)| world.boxes[at].name == *on);
+    let has_votes = |machine: &Machine| machine.mind.is_none() || knows_votes(machine, &meta.id);
+    let is_whole = meta.replicas().all(has_copy) && (!meta.fenced || world.boxes.iter().all(has_votes));
+    let copies = || world.replicas(&meta.id);
+    let is_outdated = copies().any(|(at, _)| world.check.may_return.contains(&at))
+        && copies().filter_map(|(_, lv)| world.kernels.replica(lv.backing)).all(|r| !r.up_to_date);
+    let is_split = split(world).any(|name| name == META_NAME);
+    let is_wiped = meta.replicas().any(|on| world.check.wiped.contains(&(meta.id.clone(), on.clone())));
+    let of_members = copies().filter(|(at, _)| !world.is_stranger(*at));
+    let is_empty = of_members.filter_map(|(_, lv)| world.kernels.replica(lv.backing)).all(|r| !r.consistent);
+    let is_lost = is_split || is_wiped && (meta.replicas().count() == 1 || is_empty);
+    if is_whole && !is_outdated && !world.check.forked && !is_lost {
+        return;
+    }
+    let asks = |at: &BoxId| {
+        let is_asked =
+            |line: &String| line.ends_with(NO_MAJORITY) || is_lost && line.contains("`holdfast takeover`");
+        world.view(*at).is_some_and(|view| {
+            !view.takeover.iter().any(|line| line.starts_with("no: ")) && health(&view).iter().any(is_asked)
+        })
+    };
+    if let Some(at) = (0..world.boxes.len()).filter(|_| world.leader().is_none()).find(asks) {
+        order_takeover(world, at);
+    }
+}
+
+fn order_takeover(world: &mut World, at: BoxId) {
+    world.check.helped = true;
+    world.wish(at, "takeover", Wish::TakeOver(world.boxes[at].name.clone()));
+    world.run(ANSWERED_WITHIN_MS);
+}
+
+/// A volume was removed before it had grown, and restored when others had that room. Its boxes get another disk, if
+/// `health` says that they lack one. Whether there was one.
+pub(super) fn add_disks(world: &mut World) -> bool {
+    let Some((leader, view)) = world.leader().and_then(|at| Some((at, world.view(at)?))) else {
+        return false;
+    };
+    let lines = health(&view);
+    let restored = view.intent.assignments.values().filter(|a| world.check.was_removed(&a.id));
+    let copies =
+        restored.flat_map(|a| a.legs.iter().filter_map(move |(on, leg)| Some((a, on, leg.pool.as_ref()?))));
+    let full = copies.filter(|(a, on, pool)| {
+        let grows = format!("{on}: {}: grow LV {pool}/", lane(&a.resource));
+        lines.iter().any(|line| line.contains(&grows) && line.contains("insufficient free space"))
+    });
+    let full: BTreeSet<_> =
+        full.filter_map(|(_, on, pool)| Some((world.find(on.as_str())?, on, pool))).collect();
+    let Ok(slot) = DiskName::new("sdz") else { return false };
+    for (at, on, pool) in &full {
+        world.check.helped = true;
+        drop(world.plug(*at, &slot, Size(2 << 30), Content::Blank));
+        world.run(ANSWERED_WITHIN_MS);
+        drop(world.ask(leader, &Verb::Write(format!("nodes/{on}/disks/{slot}/pool"), pool.to_string())));
+    }
+    !full.is_empty()
+}
