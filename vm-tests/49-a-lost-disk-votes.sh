@@ -1,6 +1,7 @@
 #!/bin/bash
 # DRBD 9: of three copies one is away, and one loses its disk on a box whose daemon does not run. The third is written with that kernel's
 # vote, and goes away. The old copy comes back and gets the same vote: it is not opened by that. With the third back nothing is missing.
+# Where that box's daemon runs, the copy that went on has its vote again after a cut.
 # deadline: 900
 . "$(dirname "$0")/_lib.sh"
 need_cluster 3

@@ -512,7 +512,7 @@ impl World {
         }
     }
 
-    /// As edge/drbd/quorum.rs does.
+    /// As edge/drbd/quorum.rs does, but the model's DRBD counts anew by itself.
     fn strict_quorum(&mut self, at: BoxId, resource: &str, on: bool) -> Result<(), StepError> {
         if let Some(found) = self.with_file(at, resource)?.look(at, resource) {
             if on && !found.as_one().lacks_quorum() {

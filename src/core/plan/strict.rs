@@ -38,7 +38,7 @@ pub(super) fn switch(here: &Here<'_>, name: &str, own: Option<(&Assignment, &Leg
     }
 }
 
-/// A link stands over which more than good copies could make a quorum, and no vote is in doubt.
+/// A link stands whose vote would count only without the strict quorum, and no vote is in doubt.
 fn may_count_all(here: &Here<'_>, file: &ConfFile, resource: &Resource) -> bool {
     let adds = |disk| match disk {
         DiskState::UpToDate => resource.disk() != Some(DiskState::UpToDate),

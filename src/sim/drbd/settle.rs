@@ -95,9 +95,7 @@ impl Cluster {
             Some((peer.quorum, peer.md(&world.disks)?))
         });
         let good: Vec<(bool, &Md)> = good.collect();
-        let older = |id: u64| {
-            good.iter().any(|(_, md)| md.history.contains(&id) || md.slots.iter().any(|s| s.bitmap == id))
-        };
+        let older = |id: u64| good.iter().any(|(_, md)| md.has_passed(id));
         let mut ids: Vec<(bool, bool, bool, u64)> = good
             .iter()
             .map(|(quorum, md)| (older(md.current), md.current != node.exposed, !quorum, md.current))
