@@ -25,6 +25,7 @@ use super::{
 use crate::core::{
     leader::replicas::lead_alone,
     model::{
+        drbd::DrbdVersion,
         intent::{Change, Cluster, Intent, Record, Stamp, Txn},
         message::Message,
         names::{BoxName, VolumeId},
@@ -131,6 +132,10 @@ impl Node {
             self.take_over(tip);
             return Err("the store that it opened says that another box went on without this copy".to_owned());
         }
+        if let Some(leader) = self.leads_unelected(&tip).filter(|_| !by_order).cloned() {
+            self.take_over(tip);
+            return Err(format!("the store that it opened says that {leader} leads without an election"));
+        }
         self.replace_intent(tip.clone());
         // Without a majority to ask it is who led last that leads.
         let other = tip.cluster.as_ref().filter(|cluster| cluster.leader != self.me || cluster.named);
@@ -138,6 +143,15 @@ impl Node {
         txn.push(Change::Put(Record::Stamp(stamp)));
         tip.apply(&txn);
         Ok((tip, txn, Begun { base, epochs: BTreeSet::from([stamp.epoch]), granted: false, by_order }))
+    }
+
+    /// DRBD 9: this box was elected, and the store is on too few boxes for that by now. The vote was that of a box
+    /// that is out, and the one that the store names goes on without a quorum: that one.
+    fn leads_unelected<'a>(&self, stored: &'a Intent) -> Option<&'a BoxName> {
+        let nine = self.mine().drbd_version.is_some_and(DrbdVersion::is_9);
+        let (meta, leader) = (stored.meta()?, &stored.cluster.as_ref()?.leader);
+        let has_ended = nine && self.may_succeed() && !self.elects(&stored.with_leaving(meta));
+        (has_ended && leader != &self.me && meta.replicas().any(|on| on == leader)).then_some(leader)
     }
 
     fn leads_in(&self, cluster: &Cluster) -> Change {
