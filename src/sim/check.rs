@@ -228,7 +228,8 @@ impl World {
             let there = self.boxes[on].on && self.boxes[on].storage.usable(lv);
             // A box that is removed takes its copies along.
             let member = self.check.durable.get(&format!("member/{}", self.boxes[on].name));
-            let stays = matches!(member, Some(Record::Member(member)) if !member.leaving);
+            let stays = matches!(member, Some(Record::Member(member)) if !member.leaving)
+                && !self.is_being_removed(on);
             there && stays && !lv.fresh && self.is_good(id, lv.backing)
         };
         let linked = |r: &Record| matches!(r, Record::Removal(removal) if removal.is_linked());
@@ -262,6 +263,14 @@ impl World {
                 let heard = left().all(|on| self.reaches_majority_of(on, |m| knows_votes(m, &a.id)));
                 fine >= a.replicas().count() && spared && safe && heard
             })
+    }
+
+    /// Somebody waits for its `rmdir`, or a leader has granted that and the commit is on its way.
+    fn is_being_removed(&self, at: BoxId) -> bool {
+        let (name, waits) = (&self.boxes[at].name, |a: &&Asked| !a.answered && a.life == self.life(a.at));
+        let is_out = |tip: &Records| !tip.contains_key(&format!("member/{name}"));
+        self.check.asked.values().filter(waits).any(|a| matches!(&a.wish, Wish::RemoveBox(on) if on == name))
+            || self.leader().and_then(|leader| self.check.tips.get(&leader)).is_some_and(is_out)
     }
 
     /// DRBD 9 has no quorum on two boxes: whoever opens such a volume while they are apart may split it.

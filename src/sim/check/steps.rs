@@ -117,8 +117,12 @@ impl World {
             let attached = self.kernels.replica(lv.backing).is_some_and(|r| r.attached.is_some());
             let member = self.check.durable.get(&format!("member/{}", self.boxes[at].name));
             let ordered = |record: &Record| matches!(record, Record::Removal(l) if &l.id == id && l.on == self.boxes[at].name);
+            // A copy of the store may hold its own order in a commit that a power cut left, and that nobody was told of.
+            let own = self.kernels.replica(lv.backing).filter(|_| id.as_str() == VolumeId::META);
+            let stores =
+                own.and_then(|r| self.contents.get(&r.content)).into_iter().chain([&self.check.durable]);
             let removals = matches!(member, Some(Record::Member(m)) if m.leaving)
-                || self.check.durable.under("leave/").any(|(_, record)| ordered(record))
+                || stores.flat_map(|records| records.under("leave/")).any(|(_, record)| ordered(record))
                 || self.was_recalled(at, id)
                 || self.is_stranger(at);
             copies.there += 1;
