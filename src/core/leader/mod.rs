@@ -6,6 +6,7 @@ mod clones;
 pub mod disks;
 pub mod dropped;
 mod moves;
+mod pairs;
 pub mod passed;
 pub mod place;
 pub mod replicas;

@@ -239,7 +239,7 @@ pub fn may_join(world: &World<'_>, a: &Assignment, name: &BoxName, drbd: DrbdVer
         && world.alive.contains(name)
         && clash(world, a, name).is_none()
         && world.drbd(name).is_some_and(|v| v.is_9() == drbd.is_9())
-        && !world.intent.removals.values().any(|l| &l.on == name && l.id == a.id && !is_away(l))
+        && !world.intent.removals_of(&a.id).any(|(_, l)| &l.on == name && !is_away(l))
         && has_node_id(world.intent, a)
 }
 

@@ -6,6 +6,7 @@
 use std::{cmp::Reverse, collections::BTreeSet};
 
 use super::{
+    pairs::keep_quorum,
     passed::Passed,
     place::{
         Clients, Want, Wanted, are_near, fits_zone, has_node_id, may_join, node_ids, place,
@@ -74,19 +75,6 @@ fn note_joining(world: &World<'_>, a: &mut Assignment) {
     let (counted, joined) = (count_new(world, a), have_joined(world, a));
     for leg in a.legs.values_mut().filter(|leg| leg.joins) {
         (leg.joins, leg.counted) = (!joined, !joined && (leg.counted || counted));
-    }
-}
-
-/// DRBD 9: two copies alone ask for no majority, and could both be written when they part. So their tie-breaker
-/// comes in the very commit in which the third leg is gone, whether or not they are connected.
-fn keep_quorum(world: &World<'_>, a: &mut Assignment, wanted: &Wanted<'_>) {
-    let has_quorum = |name: &BoxName| {
-        let files = world.reports.get(name).and_then(|report| report.conf.known());
-        files.and_then(|files| files.get(&a.resource)).is_some_and(|file| file.majority)
-    };
-    let is_pair = a.replicas().count() == 2 && world.intent.with_leaving(a).legs.len() == 2;
-    if wanted.drbd.is_9() && !a.is_meta() && is_pair && a.replicas().any(has_quorum) {
-        add_tie_breaker(world, a, wanted);
     }
 }
 
@@ -519,7 +507,7 @@ pub fn tie_breakers<'a>(a: &'a Assignment, clients: &Clients, silent: bool) -> (
     (tie_breakers, usize::from(even))
 }
 
-fn add_tie_breaker(world: &World<'_>, a: &mut Assignment, wanted: &Wanted<'_>) {
+pub(super) fn add_tie_breaker(world: &World<'_>, a: &mut Assignment, wanted: &Wanted<'_>) {
     let (tie_breakers, needed) = tie_breakers(a, wanted.clients, can_silence(world, a, wanted));
     if tie_breakers.len() < needed
         && let Some(name) = place_tie_breaker(world, a, wanted)

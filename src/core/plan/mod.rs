@@ -9,6 +9,7 @@ pub mod doubts;
 mod former_copy;
 pub mod here;
 mod joining;
+mod left_out;
 mod lvs;
 pub mod missing_disks;
 pub mod queue;

@@ -12,6 +12,7 @@ use super::{
         removals_elsewhere, split_from_leader,
     },
     joining::{has_short_file, is_counted, is_new_to_kernel, keep_voters, meet_old},
+    left_out::vote_last,
     lvs::{
         build_lvs, by_old_file, give_up_missing, leave_bad_disk, lv_of, lv_ref, lv_steps, pool_with_missing,
         refresh_lvs, stay_down,
@@ -38,7 +39,7 @@ use crate::core::{
 type Rule = fn(&Own<'_>) -> Option<Next>;
 
 /// The first that answers wins, also where it says to wait.
-const RULES: [(&str, Rule); 28] = [
+const RULES: [(&str, Rule); 29] = [
     ("what DRBD 8.4 has frozen is decided on", thaw),
     ("a box without its disk gives no vote to a copy that was away", withhold_vote),
     ("a copy whose disk is back waits for a box that lost its own and is not heard", wait_for_unheard),
@@ -64,6 +65,7 @@ const RULES: [(&str, Rule); 28] = [
     ("a copy that may be old gives a new one no vote", keep_voters),
     ("while a third copy joins, one that was away meets the other old one first", meet_old),
     ("a third part of the cluster's own state waits until the leader's kernel counts it", follow_leader),
+    ("a new tie-breaker waits until no copy counts a box that was left out", vote_last),
     ("links and quorum stay until an old part elsewhere is down", keep_links),
     ("a box that is to vote only lets go of a copy that was given up", drop_given_up_copy),
     ("LVs, .res file and kernel are brought up to what is wanted", bring_up),

@@ -70,6 +70,8 @@ pub enum WaitsFor {
     Closed(Option<BoxName>),
     /// It has a part of the volume that is to go, and that may be in use.
     Down(BoxName),
+    /// Its kernel still counts a box that was removed or given up, or nobody knows.
+    Told(BoxName),
     /// DRBD 8.4: which copy counts.
     Votes,
 }
@@ -100,7 +102,8 @@ impl WaitsFor {
             | Self::InStep(name)
             | Self::Larger(name)
             | Self::Resize(name)
-            | Self::Down(name) => Some(name),
+            | Self::Down(name)
+            | Self::Told(name) => Some(name),
             Self::Closed(name) => name.as_ref(),
             Self::Leader | Self::Sight(_) | Self::Disk(_) | Self::Room(..) | Self::Blocks(_) => None,
             Self::LvName(_) | Self::ResourceName(_) | Self::GoodCopy | Self::Replacement => None,
@@ -146,6 +149,7 @@ impl fmt::Display for WaitsFor {
             Self::Closed(Some(name)) => write!(f, "{name}: it is in use there"),
             Self::Closed(None) => f.write_str("another box: it is in use there"),
             Self::Down(name) => write!(f, "{name}: it takes its old part down first"),
+            Self::Told(name) => write!(f, "{name}: its DRBD may still count a box that is out"),
             Self::Votes => f.write_str("the other boxes' votes"),
         }
     }
@@ -221,7 +225,8 @@ mod tests {
             Some(W::Resize(_)) => W::Closed(name()),
             Some(W::Closed(Some(_))) => W::Closed(None),
             Some(W::Closed(None)) => W::Down(name()?),
-            Some(W::Down(_)) => W::Votes,
+            Some(W::Down(_)) => W::Told(name()?),
+            Some(W::Told(_)) => W::Votes,
             Some(W::Votes) => return None,
         })
     }

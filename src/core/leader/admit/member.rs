@@ -6,6 +6,7 @@ use super::{
 };
 use crate::core::{
     leader::{
+        pairs::give_quorum,
         passed::{reasons, remedies},
         place::Wanted,
         replicas::{add_replicas, find_places, take_leg},
@@ -214,7 +215,8 @@ pub(super) fn remove(
             });
             let lost: Vec<_> = lost.collect();
             check_members(world, name)?;
-            return refuse_held(world, name, &lost).map(|()| take_out(intent, member, request));
+            refuse_held(world, name, &lost)?;
+            return Ok(take_legs(world, name, take_out(intent, member, request)));
         }
         (false, _) => {}
     }
@@ -265,13 +267,30 @@ pub(super) fn remove(
         volume.clients.remove(name);
         txn.push(Change::Put(Record::Volume(volume)));
     }
-    for a in intent.assignments.values() {
-        let mut a = a.clone();
-        let Some(removal) = take_leg(&mut a, name) else { continue };
-        txn.extend(heard.then_some(Change::Put(Record::Removal(removal))));
-        txn.push(Change::Put(Record::Assignment(a)));
+    Ok(take_legs(world, name, txn))
+}
+
+/// `txn`, and each resource without the box. One that is heard is ordered to take its legs down, and votes until then.
+/// For one that is not, tie-breakers come at once.
+fn take_legs(world: &World<'_>, name: &BoxName, mut txn: Txn) -> Txn {
+    let heard = world.alive.contains(name);
+    let mut intent = world.intent.clone();
+    intent.apply(&txn);
+    let has_part = |a: &&Assignment| world.intent.with_leaving(a).legs.contains_key(name);
+    for old in world.intent.assignments.values().filter(has_part) {
+        let mut a = old.clone();
+        let removal = take_leg(&mut a, name).filter(|_| heard);
+        txn.extend(removal.map(|removal| Change::Put(Record::Removal(removal))));
+        if let Some(volume) = intent.volume_of(old).filter(|_| !heard) {
+            give_quorum(&World { intent: &intent, ..*world }, &mut a, volume);
+        }
+        if &a != old {
+            let change = put(Record::Assignment(a));
+            intent.apply(&change);
+            txn.extend(change);
+        }
     }
-    Ok(txn)
+    txn
 }
 
 /// The member's record, the orders for it, and what it could join with again. One that is heard goes later,

@@ -4,6 +4,7 @@ use super::{refuse, volume::check_other_name};
 use crate::core::{
     leader::{
         dropped,
+        pairs::give_quorum,
         replicas::{removal, take_leg},
         trash::{find, is_there},
     },
@@ -72,6 +73,9 @@ pub(super) fn bring_back(
     let unseen = open().filter(|order| order.is_linked() && !a.legs.contains_key(&order.on)).cloned();
     txn.extend(dropped::to_trash(world, &volume, &a, unseen, true, request));
     txn.push(Change::Delete(Record::Trash(removed.clone()).key()));
+    let mut after = intent.clone();
+    after.apply(&txn);
+    give_quorum(&World { intent: &after, ..*world }, &mut a, &volume);
     txn.push(Change::Put(Record::Volume(volume)));
     txn.push(Change::Put(Record::Assignment(a)));
     Ok(txn)
