@@ -65,7 +65,8 @@ stock-up: release
 	PARTS=by_hand bash vm-tests/_stock-debian.sh
 
 # Simulated clusters under faults, as many as asked for, on all cores. HURRY=yes: with an operator in a hurry. THIN=yes: with snapshots.
-# MOVES=yes: with one volume that moves all the time. AGAIN='tests/seeds/*': these scripts, with other delays.
+# MOVES=yes: with one volume that moves all the time. REMOVALS=yes: with boxes that are removed and come back.
+# AGAIN='tests/seeds/*': these scripts, with other delays.
 soak: setup
 	SEEDS=$(SEEDS) FROM=$(FROM) AGAIN="$$(echo $(AGAIN))" $(CARGO) run --quiet --release --example soak
 

@@ -2,6 +2,7 @@
 //! and ends with a table: which invariant broke, on which DRBD, how often. The first `SCRIPTS` failures of
 //! each kind become short scripts for `holdfast replay`. `HURRY=yes`: the operator is in a hurry.
 //! `THIN=yes`: has a thin pool, and takes snapshots. `MOVES=yes`: moves one volume all the time.
+//! `REMOVALS=yes`: removes boxes, which come back.
 //! `AGAIN="FILE..."`: these scripts in turn instead of generated ones, with the delays of each seed.
 //! The exit code is 1 if any broke.
 
@@ -65,7 +66,12 @@ fn main() -> ExitCode {
     let threads = number("THREADS", std::thread::available_parallelism().map_or(1, |n| n.get() as u64));
     let (failed, all) = (Mutex::<Vec<Failure>>::default(), Mutex::<Done>::default());
     let is_asked = |(name, _): &(&str, Operator)| std::env::var(name).is_ok_and(|word| word == "yes");
-    let asked = [("HURRY", Operator::Hurried), ("THIN", Operator::Thin), ("MOVES", Operator::Moving)];
+    let asked = [
+        ("HURRY", Operator::Hurried),
+        ("THIN", Operator::Thin),
+        ("MOVES", Operator::Moving),
+        ("REMOVALS", Operator::Removing),
+    ];
     let operator = asked.into_iter().find(is_asked).map_or(Operator::Calm, |(_, operator)| operator);
     let run = |seed| match script(seed) {
         Some((_, commands)) => simulate::retime(commands, seed),

@@ -14,6 +14,7 @@ fn no_invariant_breaks_under_any_of_the_seeds() {
             0 | 3 => simulate::Operator::Hurried,
             _ if seed % 5 == 0 => simulate::Operator::Thin,
             _ if seed % 7 == 0 => simulate::Operator::Moving,
+            _ if seed % 11 == 0 => simulate::Operator::Removing,
             _ => simulate::Operator::Calm,
         };
         match simulate::run(seed, operator) {
@@ -54,6 +55,7 @@ fn races_are_not_lost_with_other_delays() {
         include_str!("seeds/a-disk-is-back-as-the-newest-copy-goes.txt"),
         include_str!("seeds/9-a-fork-ends-with-all-copies-outdated.txt"),
         include_str!("seeds/two-copies-are-given-up-in-turn.txt"),
+        include_str!("plan/a-dead-tie-breaker-is-removed-while-the-copies-are-apart.txt"),
     ] {
         let commands = script::commands(text).unwrap();
         let run =

@@ -39,6 +39,7 @@ mod finish;
 mod generate;
 mod hurry;
 mod moves;
+mod removals;
 mod thin;
 
 pub use finish::finish;
@@ -135,6 +136,8 @@ pub enum Operator {
     Thin,
     /// Does only what is in `moves`.
     Moving,
+    /// Does only what is in `removals`.
+    Removing,
 }
 
 /// One whole run of [`LENGTH`] generated commands. Even seeds have DRBD 9, odd ones 8.4.
@@ -149,10 +152,9 @@ pub fn run(seed: u64, operator: Operator) -> Result<Done, Failure> {
     session.command(&first);
     session.world.verbose = false;
     let over = |world: &World| world.check.broken.is_some() || world.kernels.is_ungranted();
-    let hurried = operator == Operator::Hurried;
     let mut next = match operator {
         Operator::Calm => Vec::new(),
-        Operator::Hurried | Operator::Moving => hurry::first_volume(major >= 9),
+        Operator::Hurried | Operator::Moving | Operator::Removing => hurry::first_volume(major >= 9),
         Operator::Thin => thin::first_volume(&session.world, major >= 9, &mut rng),
     };
     loop {
@@ -163,12 +165,16 @@ pub fn run(seed: u64, operator: Operator) -> Result<Done, Failure> {
         if commands.len() > LENGTH || over(&session.world) {
             break;
         }
-        let hasty = (hurried && rng.percent(8)).then(|| hurry::hurry(&session.world, &mut rng, &commands));
-        let thin =
-            (operator == Operator::Thin && rng.percent(15)).then(|| thin::next(&session.world, &mut rng));
-        let moved = (operator == Operator::Moving).then(|| moves::next(&session.world, &mut rng));
-        next = hasty.or(thin).flatten().or(moved).unwrap_or_else(|| {
-            let command = generate::generate(&session.world, &mut rng, major);
+        let world = &session.world;
+        let own = match operator {
+            Operator::Hurried if rng.percent(8) => hurry::hurry(world, &mut rng, &commands),
+            Operator::Thin if rng.percent(15) => thin::next(world, &mut rng),
+            Operator::Moving => Some(moves::next(world, &mut rng)),
+            Operator::Removing => Some(removals::next(world, &mut rng)),
+            Operator::Calm | Operator::Hurried | Operator::Thin => None,
+        };
+        next = own.unwrap_or_else(|| {
+            let command = generate::generate(world, &mut rng, major);
             let disk = matches!(command, Command::BreakDisk(..) | Command::Pull(..) | Command::Wipe(..));
             [command]
                 .into_iter()

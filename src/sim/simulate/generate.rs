@@ -265,7 +265,7 @@ fn repair(world: &World, rng: &mut Rng) -> Command {
 }
 
 /// What becomes of a box that was removed: it is replaced, or its past is cleared, and it joins again.
-fn stranger(world: &World, rng: &mut Rng, at: BoxId) -> Command {
+pub(super) fn stranger(world: &World, rng: &mut Rng, at: BoxId) -> Command {
     let name = world.boxes[at].name.to_string();
     if !world.boxes[at].on {
         return Command::PowerOn(name);

@@ -13,7 +13,7 @@ use crate::{
 };
 
 /// The one of [`first_volume`](super::hurry::first_volume).
-const VOLUME: &str = "v1";
+pub(super) const VOLUME: &str = "v1";
 /// So many boxes have a fault at a time, at most.
 const FAULTS: usize = 2;
 
@@ -61,8 +61,9 @@ fn fault(world: &World, rng: &mut Rng, a: &Assignment) -> Option<Vec<Command>> {
 }
 
 /// Where the device is open it is written, and perhaps closed. Another box tries to get it.
-fn write(world: &World, rng: &mut Rng, a: &Assignment) -> Option<Vec<Command>> {
-    let used = |name: &str| world.kernels.used(world.find(name)?, &a.resource);
+pub(super) fn write(world: &World, rng: &mut Rng, a: &Assignment) -> Option<Vec<Command>> {
+    let member = |name: &str| world.find(name).filter(|at| !world.is_stranger(*at));
+    let used = |name: &str| world.kernels.used(member(name)?, &a.resource);
     let names: Vec<_> =
         world.boxes.iter().map(|m| m.name.to_string()).filter(|on| used(on).is_some()).collect();
     let on = rng.pick(&names)?.clone();
@@ -84,7 +85,7 @@ fn write(world: &World, rng: &mut Rng, a: &Assignment) -> Option<Vec<Command>> {
 }
 
 /// One box at a time, so that any of two may be the first to come back.
-fn repair(world: &World, rng: &mut Rng) -> Vec<Command> {
+pub(super) fn repair(world: &World, rng: &mut Rng) -> Vec<Command> {
     let dead = world.boxes.iter().filter(|m| m.mind.is_none());
     let back = dead.map(|m| if m.on { Command::Start } else { Command::PowerOn }(m.name.to_string()));
     let all: Vec<_> = back.chain((!world.net.cut.is_empty()).then_some(Command::Mend)).collect();
