@@ -82,11 +82,15 @@ pub(super) fn bring_back(
 }
 
 /// The copy is down and without its file, and its LV is not removed for now: it cannot be seen, or no kept copy can.
+/// An order for a leg without a copy ends in a moment, and until then its box cannot break the tie.
 fn only_lies_there(world: &World<'_>, a: &Assignment, order: &Removal) -> bool {
     let copy = Replica::new(world, a, &order.on, &order.leg);
     let is_down = copy.report().is_some_and(|report| {
         report.drbd.known().is_some_and(|all| !all.contains_key(&a.resource))
             && report.conf.known().is_some_and(|all| !all.contains_key(&a.resource))
     });
-    is_down && !order.keep && (!copy.has_disk() || world.trash_out_of_sight(order).is_some())
+    is_down
+        && copy.has_copy()
+        && !order.keep
+        && (!copy.has_disk() || world.trash_out_of_sight(order).is_some())
 }
