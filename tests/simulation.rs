@@ -64,3 +64,25 @@ fn races_are_not_lost_with_other_delays() {
         assert!(lengths.len() > 10, "the seeds change little: {lengths:?}");
     }
 }
+
+/// Of seed 39029777. No daemon can know of the second loss in time, so the fault model does not have it.
+#[test]
+fn no_disk_is_wiped_while_the_box_of_the_other_copy_is_being_removed() {
+    let text = "> cluster 5 8 1G 39029777
+> power-off box2
+> ask box5 mkdir volumes/v3
+> run 4582ms
+> ask box5 write volumes/v3/size 160M
+> run 3801ms
+> spoil box3
+> start box3
+> run 100ms
+> ask box1 rmdir nodes/box3
+> wipe box5 sdb
+";
+    let commands = script::commands(text).unwrap();
+    assert!(simulate::repeat(&commands).is_some(), "done all the same, it leaves no copy");
+    for seed in (0..60).chain([39_029_777]) {
+        simulate::retime(&commands, seed).unwrap_or_else(|failure| panic!("{}", failure.script()));
+    }
+}
