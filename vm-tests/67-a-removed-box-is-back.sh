@@ -25,7 +25,7 @@ must "$LAB" cut box2 box3
 must "$LAB" power-on box4
 until_box 2 60 "drbdsetup status db | grep quorum:no"
 must box 2 "dd if=/dev/zero of=/dev/holdfast/db count=0 conv=notrunc 2>&1 | grep 'Read-only file system'"
-until_box 3 180 "mkdir -p /mnt/db && mount /dev/holdfast/db /mnt/db"
+until_box 3 180 "mkdir -p /mnt/db && mount --read-write /dev/holdfast/db /mnt/db"
 must box 3 "echo newest >/mnt/db/letter && umount /mnt/db"
 
 say "box3 is told, and nothing is missing"
