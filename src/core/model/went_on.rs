@@ -21,7 +21,7 @@ pub struct WentOn {
     pub copies: BTreeSet<u8>,
     /// The copy here was whole when it was seen last: an operator may choose it.
     pub whole: bool,
-    /// No daemon saw the loss. These copies were linked when it was found, and may have come after it.
+    /// No daemon saw the loss, or all that came after it: some of these copies may have been away.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub unwitnessed: bool,
     /// The volume may have been in use since.

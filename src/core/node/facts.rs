@@ -243,6 +243,7 @@ impl Node {
 
     /// What it went through before, no event has told.
     fn resource_found(&mut self, found: &Resource) {
+        self.doubt_went_on(found);
         self.note_went_on(None, found);
         let nine = self.mine().drbd_version.is_some_and(DrbdVersion::is_9);
         let is_unaccounted = |a: &Assignment| {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::{Node, Output};
 use crate::core::{
     model::{
-        drbd::{DiskState, DrbdVersion, Resource},
+        drbd::{DiskState, DrbdVersion, Peer, Resource},
         names::VolumeId,
         went_on::WentOn,
     },
@@ -28,6 +28,20 @@ impl Node {
         let now = WentOn::after(known, a, old, new);
         if now.as_ref() != known && a.legs.contains_key(&self.me) {
             self.keep_went_on(a.id.clone(), now);
+        }
+    }
+
+    /// The kernel has voted without its disk while no daemon looked. Of several copies that went on, one may have been
+    /// away and another written meanwhile, unless all are linked now.
+    pub(super) fn doubt_went_on(&mut self, found: &Resource) {
+        let Some(a) = self.intent.assignment_of(&found.name) else { return };
+        let is_linked = |id: &u8| found.peers.get(id).is_some_and(Peer::has_good_copy);
+        if let Some(known) = self.mine().went_on.get(&a.id)
+            && found.disk_of(a.minor) == Some(DiskState::Diskless)
+            && known.copies.len() > 1
+            && !known.copies.iter().all(is_linked)
+        {
+            self.keep_went_on(a.id.clone(), Some(WentOn { unwitnessed: true, ..known.clone() }));
         }
     }
 
