@@ -189,7 +189,9 @@ impl World {
     /// before another comes.
     pub(in crate::sim) fn check_leaves(&mut self, before: &Records, after: &Records) {
         let new = before.changes(after).filter_map(|(_, old, new)| new.filter(|_| old.is_none()));
-        for l in new.filter_map(|r| if let Record::Removal(l) = r { Some(l) } else { None }) {
+        let new = new.filter_map(|r| if let Record::Removal(l) = r { Some(l) } else { None });
+        // A leg without a copy takes none along, also where an earlier one still lies on its box.
+        for l in new.filter(|l| l.leg.pool.is_some()) {
             // A leader took over another box's newer copy of the store: the order was checked when it was given.
             let key = Record::Removal(l.clone()).key();
             let had_it = |(stamp, records): &(Stamp, Records)| {
