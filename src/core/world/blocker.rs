@@ -1,6 +1,9 @@
 //! Whether a resource can do without its leg on one box.
 
-use super::{links::is_linked, replica::Replica};
+use super::{
+    links::{has_no_strangers, is_linked},
+    replica::Replica,
+};
 
 /// What keeps a leg where it is, in the order in which it is said.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -45,7 +48,10 @@ impl Replica<'_> {
         // A kernel whose daemon is stopped cannot be told, and could make a majority of the old legs with
         // this one when that is back.
         let untold = Replica::all(world, &rest).any(|other| !other.is_heard() && other.runs_on());
-        (untold || heard && !is_linked(world, &rest, drbd)).then_some(Blocker::Broken)
+        // The cluster's own state needs a majority of good copies among all in its files: two that leave would count.
+        let is_second =
+            || self.a.is_meta() && has_copy && drbd.is_9() && !has_no_strangers(world, self.a, drbd);
+        (untold || heard && (!is_linked(world, &rest, drbd) || is_second())).then_some(Blocker::Broken)
     }
 
     /// The others go on without this leg now. 8.4: boxes that are not told yet could still let its copy go

@@ -419,7 +419,7 @@ fn refuse_held(world: &World<'_>, name: &BoxName, held: &[(Blocker, &Assignment)
         ),
         Blocker::Broken => format!(
             "the other boxes of a volume are not all there, UpToDate and connected, and without this one it might stop: \
-             {what}; bring them back first"
+             {what}; bring them back first, or wait if a copy is on its way"
         ),
     };
     refuse(Errno::Busy, format!("{name} cannot be removed: {why}"))
