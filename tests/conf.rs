@@ -58,6 +58,7 @@ fn volume(legs: BTreeMap<BoxName, Leg>) -> Assignment {
         seed: Some(box_name(1)),
         legs,
         gone: BTreeSet::new(),
+        left_out: BTreeMap::new(),
         lives: 0,
         block_bytes: 0,
         options: Options::default(),

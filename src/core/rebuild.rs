@@ -85,7 +85,8 @@ pub fn rebuild(seen: &Seen, found: bool) -> Result<Found, String> {
     let mut assignments = Vec::new();
     for (file, text) in files {
         let a = assignment(seen, &file, &mut notes)?;
-        if res_file::render(&a, &members, seen.drbd) != *text {
+        let usual = res_file::render(&a, &members, seen.drbd);
+        if usual != *text && res_file::with_inherited_quorum(&usual) != *text {
             notes.push(format!(
                 "{}.res is not just as this version writes it: it will be written again, and adjusted to",
                 a.resource
@@ -219,6 +220,7 @@ fn assignment(seen: &Seen, file: &Content, notes: &mut Vec<String>) -> Result<As
         seed: legs.iter().find(|(_, leg)| leg.pool.is_some()).map(|(name, _)| name.clone()),
         legs,
         gone: BTreeSet::new(),
+        left_out: BTreeMap::new(),
         lives: 0,
         block_bytes: 0,
         options: file.options.clone(),

@@ -97,6 +97,7 @@ mod tests {
             seed: None,
             legs: (0..2).map(|at| (world.boxes[at].name.clone(), leg(at))).collect(),
             gone: BTreeSet::new(),
+            left_out: std::collections::BTreeMap::new(),
             lives: 0,
             block_bytes: 0,
             options: Options::default(),

@@ -68,6 +68,7 @@ pub fn assignment(b: &dyn Bench, resource: &str, minor: u32, boxes: usize) -> As
         seed: b.members().into_keys().next(),
         legs,
         gone: std::collections::BTreeSet::new(),
+        left_out: std::collections::BTreeMap::new(),
         lives: 0,
         block_bytes: 0,
         options: Options::default(),

@@ -236,6 +236,7 @@ pub fn assignment(random: &mut Random) -> Assignment {
         seed: maybe(random, on),
         legs: some(random, 4, |random| (on(random), leg(random))).into_iter().collect(),
         gone: (0..random.below(3)).map(|_| random.next() as u8).collect(),
+        left_out: (0..random.below(2)).map(|_| (on(random), random.next() as u8)).collect(),
         lives: random.below(3) as u32,
         block_bytes: *random.pick(&[0, 512, 4096]),
         options: word(random, &OPTIONS),

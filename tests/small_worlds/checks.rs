@@ -8,11 +8,13 @@ use holdfast::core::{
         lv,
         names::VolumeId,
         report::{Lv, Report},
-        res_file::{self, ConfFile},
+        res_file::ConfFile,
         step::{LvRef, SeedHow, Step},
     },
     plan::{Part, here::Here},
 };
+
+use super::ground::own_file;
 
 /// A plan and all that it was made from.
 pub struct Case<'a> {
@@ -259,7 +261,7 @@ fn files_go_only_with_their_leg(case: &Case<'_>) -> Result<(), String> {
             };
             let version = case.report().drbd_version.ok_or("invariant 2: a file for no DRBD")?;
             let intent = case.here.world.intent;
-            let right = *text == res_file::render(&intent.seen_by(case.here.me, a), &intent.members, version);
+            let right = *text == own_file(intent, &intent.seen_by(case.here.me, a), version);
             require(right, 0, || format!("{step} with another text"))?;
             let runs = case.report().resource(case.resource).is_some();
             let mut leaving =
@@ -560,7 +562,7 @@ pub fn is_right(case: &Case<'_>) -> bool {
         let lv = report.lv(pool, &a.id, leg.life);
         lv.is_some_and(|lv| !lv.fresh && lv.size >= lv::lv_size_for(a.size, version, a.peers))
     });
-    let file = adjusted_to(&res_file::render(a, &case.here.world.intent.members, version));
+    let file = adjusted_to(&own_file(case.here.world.intent, a, version));
     let disk = if leg.pool.is_some() { DiskState::UpToDate } else { DiskState::Diskless };
     let mut legs =
         a.legs.iter().filter(|(name, l)| *name != case.here.me && (l.pool.is_some() || leg.pool.is_some()));

@@ -234,11 +234,16 @@ impl Wanted {
         let records =
             a.iter().cloned().map(Record::Assignment).chain(volume(nth, &order)).chain(removal(nth, &order));
         intent.apply(&records.map(Change::Put).collect::<Vec<_>>());
-        let text =
-            a.map_or_else(String::new, |a| res_file::render(&a, &intent.members, version(order.major)));
+        let text = a.map_or_else(String::new, |a| own_file(&intent, &a, version(order.major)));
         let file = ConfFile::of(&text, true);
         Self { nth, order, intent, file }
     }
+}
+
+/// The text that this box is to have of `a`.
+pub fn own_file(intent: &Intent, a: &Assignment, drbd: DrbdVersion) -> String {
+    let text = res_file::render(a, &intent.members, drbd);
+    if intent.inherits_quorum(&boxes()[ME], a, drbd) { res_file::with_inherited_quorum(&text) } else { text }
 }
 
 fn assignment(nth: Nth, order: &Order) -> Option<Assignment> {
@@ -268,6 +273,7 @@ fn assignment(nth: Nth, order: &Order) -> Option<Assignment> {
         seed: Some(names[order.seed].clone()),
         legs: order.seats?.into_iter().enumerate().filter_map(leg).collect(),
         gone: BTreeSet::new(),
+        left_out: BTreeMap::new(),
         lives: 0,
         block_bytes: 512,
         options: Options::default(),

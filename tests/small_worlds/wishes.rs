@@ -142,6 +142,7 @@ fn assignment(name: &str, digit: &str, minor: u32, legs: Vec<(BoxName, Leg)>) ->
         seed: Some(legs[0].0.clone()),
         legs: legs.into_iter().collect(),
         gone: BTreeSet::new(),
+        left_out: BTreeMap::new(),
         lives: 0,
         block_bytes: 512,
         options: Options::default(),

@@ -86,6 +86,7 @@ pub fn assignment(name: &str, number: u64, size: u64, legs: &[&str]) -> Assignme
         seed: Some(on("box1")),
         legs: legs.iter().enumerate().map(leg).collect(),
         gone: BTreeSet::new(),
+        left_out: BTreeMap::new(),
         lives: 0,
         block_bytes: 0,
         options: Options::default(),

@@ -347,6 +347,7 @@ pub(super) fn first_assignment(
         seed: None,
         legs: BTreeMap::new(),
         gone: BTreeSet::new(),
+        left_out: BTreeMap::new(),
         lives: 0,
         block_bytes: 0,
         options: Options::default(),
@@ -423,6 +424,7 @@ pub fn found_meta(me: &BoxName, pool: &PoolName, secret: String) -> Assignment {
         seed: Some(me.clone()),
         legs: BTreeMap::from([(me.clone(), leg)]),
         gone: BTreeSet::new(),
+        left_out: BTreeMap::new(),
         lives: 0,
         block_bytes: META_BLOCK_BYTES,
         options: Options::default(),
@@ -536,9 +538,9 @@ fn leftovers(world: &World<'_>, touched: &BTreeSet<VolumeId>) -> Txn {
                 if wanted {
                     continue;
                 }
-                // Its node id is not known any more; whichever it was, it is among those that are gone.
                 let leg = Leg::new(Removal::NO_NODE_ID, Some(pool.clone()), lv.life);
-                let order = Record::Removal(removal(a, name, leg));
+                let had_node_id = a.left_out().find(|(on, _)| *on == name).map(|(_, id)| id);
+                let order = Record::Removal(Removal { had_node_id, ..removal(a, name, leg) });
                 if !world.intent.removals.contains_key(&order.key()) {
                     txn.push(Change::Put(order));
                 }

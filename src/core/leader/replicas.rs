@@ -170,12 +170,12 @@ fn next(
         let needed = usize::from(all.is_multiple_of(2));
         let spare = a.legs.len() - all > needed || place_tie_breaker(world, a, wanted).is_some();
         if spare || !tie_breaker {
-            let removal = take_leg(a, &name).map(Removal::unlinked);
+            let removal = take_leg(a, &name).inspect(|order| leave_out(world, a, &name, &order.leg));
             if tie_breaker {
                 add_tie_breaker(world, a, wanted);
             }
             let reserve = !tie_breaker && !a.is_meta() && all == 2 && replicas > 1;
-            return removal.map(|removal| Removal { reserve, ..removal });
+            return removal.map(|removal| Removal { reserve, ..removal.unlinked() });
         }
     }
     // A sync that goes on does not matter to who has no copy.
@@ -383,11 +383,20 @@ fn new_life(intent: &Intent, a: &mut Assignment) -> (u8, u32) {
 pub fn take_leg(a: &mut Assignment, on: &BoxName) -> Option<Removal> {
     let leg = a.legs.remove(on)?;
     a.gone.insert(leg.node_id);
+    a.left_out.retain(|_, id| *id != leg.node_id);
     a.lives = a.lives.max(leg.life);
     // 8.4: as long as nobody votes, a kernel that asks when this one goes would stay frozen.
     a.asks &= a.fenced;
     move_seed(a, on);
     Some(removal(a, on, leg))
+}
+
+/// The leg was taken away from a box that could not be asked: see [`Assignment::left_out`].
+pub fn leave_out(world: &World<'_>, a: &mut Assignment, on: &BoxName, leg: &Leg) {
+    let is_9 = a.replicas().any(|other| world.drbd(other).is_some_and(DrbdVersion::is_9));
+    if is_9 && leg.pool.is_some() && !a.is_meta() {
+        a.left_out.insert(on.clone(), leg.node_id);
+    }
 }
 
 /// The resource goes on with the copy on this box alone; with the orders to remove what the others have of
@@ -456,6 +465,9 @@ pub fn check_tie_breaker(world: &World<'_>, a: &mut Assignment, wanted: &Wanted<
     if !wanted.drbd.is_9() || a.legs.is_empty() {
         return None;
     }
+    if a.legs.values().any(|leg| leg.had_copy && is_half_of_majority(world, a, leg)) {
+        return None;
+    }
     let had_copy = a.legs.iter().filter(|(_, leg)| leg.had_copy).map(|(name, _)| name.clone());
     if let Some(name) = had_copy.collect::<Vec<_>>().iter().find(|name| is_idle(world, a, name)) {
         return take_leg(a, name);
@@ -465,6 +477,14 @@ pub fn check_tie_breaker(world: &World<'_>, a: &mut Assignment, wanted: &Wanted<
     add_tie_breaker(world, a, wanted);
     let idle = tie_breakers.iter().find(|name| tie_breakers.len() > needed && is_idle(world, a, name))?;
     take_leg(a, idle)
+}
+
+/// The only copy still counts this leg as a second one, and could lose its quorum when that goes down.
+fn is_half_of_majority(world: &World<'_>, a: &Assignment, leg: &Leg) -> bool {
+    let mut files =
+        Replica::copies(world, a).filter_map(|copy| copy.report()?.conf.known()?.get(&a.resource));
+    a.replicas().count() == 1
+        && files.any(|file| file.majority && (file.has_disk(leg.node_id) || !file.adjusted))
 }
 
 /// This box can leave clients out of the vote. One that was not heard yet can, where that has begun.

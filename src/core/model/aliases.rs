@@ -193,6 +193,7 @@ impl Aliases {
 
     fn assignment(&self, a: &mut Assignment) {
         a.legs = self.keys(&a.legs);
+        a.left_out = self.keys(&a.left_out);
         self.pools(a.legs.values_mut().flat_map(|leg| &mut leg.pool));
         self.boxes(&mut a.seed);
         a.check.iter_mut().for_each(|check| self.checking(&mut check.what));

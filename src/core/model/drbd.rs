@@ -199,6 +199,11 @@ impl DrbdVersion {
         self.major >= 9
     }
 
+    /// A box without a disk has a quorum beside an UpToDate copy that has one (from 9.1.12 on).
+    pub fn passes_quorum_on(self) -> bool {
+        (self.major, self.minor, self.patch) >= (9, 1, 12)
+    }
+
     /// It can be told which box without a replica breaks ties, and which does not (LINBIT's, from 9.3.1 on).
     pub fn knows_tie_breakers(self) -> bool {
         (self.major, self.minor, self.patch) >= (9, 3, 1)

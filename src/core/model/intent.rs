@@ -18,6 +18,7 @@ use std::{
 use serde::{Deserialize, Serialize};
 
 use super::{
+    drbd::DrbdVersion,
     hex, lv,
     memo::Memo,
     names::{BoxName, GroupName, LabelName, PoolName, VolumeId, VolumeName},
@@ -313,6 +314,19 @@ impl Intent {
             all.to_mut().legs.insert(me.clone(), leg.clone());
         }
         all
+    }
+
+    /// This box has no copy, and is to have a quorum only beside a copy that has one. If it counted votes itself, any
+    /// one of two copies would do: also one that has lost the tie, or was given up.
+    pub fn inherits_quorum(&self, me: &BoxName, a: &Assignment, drbd: DrbdVersion) -> bool {
+        let Some(leg) = a.legs.get(me).filter(|leg| leg.pool.is_none()) else { return false };
+        // `adjust` sets the option before it detaches. And where no other box breaks a tie, this one's count does.
+        let counts = leg.had_copy
+            && (self.removals_of(&a.id).any(|(_, order)| &order.on == me)
+                || !a.legs.values().any(|other| other.only_votes() && !other.had_copy));
+        // Two boxes have no quorum, but a copy may still ask for one after another was left out.
+        let has_quorum = self.with_leaving(a).legs.len() > 2 || a.left_out().next().is_some();
+        drbd.passes_quorum_on() && !a.is_meta() && has_quorum && !counts
     }
 
     /// A checksum over whom links are made with under which keys: two boxes with the same one know the same

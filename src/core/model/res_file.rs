@@ -28,6 +28,11 @@ const PEERS: &str = "# Peers: ";
 const MAJORITY: &str = "quorum majority;";
 /// With this line, too, only UpToDate copies make that majority.
 const STRICT: &str = "quorum-minimum-redundancy majority;";
+/// With this line it asks for nothing.
+const NO_QUORUM: &str = "quorum off;";
+/// With this line it asks for more votes than there can be. A box without a disk then has a quorum only beside a copy
+/// that has one (`quorate_peers` in drbd_state.c).
+const INHERITED: &str = "quorum 32;";
 /// With this line 8.4's kernel asks the boxes' daemons.
 const FENCING: &str = "fencing resource-and-stonith;";
 
@@ -144,6 +149,13 @@ pub fn with_strict_quorum(text: &str) -> String {
     text.replacen(MAJORITY, &format!("{MAJORITY}\n        {STRICT}"), 1)
 }
 
+/// The same file of a volume (DRBD 9), for a box that [inherits](super::intent::Intent::inherits_quorum) its quorum.
+pub fn with_inherited_quorum(text: &str) -> String {
+    let why = "# No count of its own: this box has a quorum while it reaches a copy that has one.";
+    let line = if text.contains(MAJORITY) { MAJORITY } else { NO_QUORUM };
+    text.replacen(line, &format!("{why}\n        {INHERITED}"), 1)
+}
+
 /// CRC-32 of a file's text without what says where boxes are reached, and under which host names.
 pub fn crc_but_addresses(text: &str) -> u32 {
     let mut hasher = crc32fast::Hasher::new();
@@ -177,7 +189,7 @@ pub struct ConfFile {
 impl ConfFile {
     /// What counts of a file with this text.
     pub fn of(text: &str, adjusted: bool) -> Self {
-        let majority = text.contains(MAJORITY) || ResFile(text).asks();
+        let majority = text.contains(MAJORITY) || text.contains(INHERITED) || ResFile(text).asks();
         let (crc, crc_but_addresses) = (crc(text), crc_but_addresses(text));
         Self {
             crc,

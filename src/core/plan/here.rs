@@ -61,6 +61,8 @@ impl<'a> Here<'a> {
         let lacks = members.get(self.me).map(|member| self.report.lacks(member));
         let text =
             res_file::render_without(&intent.seen_by(self.me, a), &members, drbd, &lacks.unwrap_or_default());
+        let inherits = intent.inherits_quorum(self.me, a, drbd);
+        let text = if inherits { res_file::with_inherited_quorum(&text) } else { text };
         let is_thin =
             a.legs.get(self.me).and_then(|leg| leg.pool.as_ref()).is_some_and(|pool| intent.is_thin(pool));
         let text = if is_thin { thin::with_discards(&text) } else { text };

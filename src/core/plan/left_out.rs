@@ -4,11 +4,18 @@
 //! Old and new majorities have a copy in common only as long as no other vote is added.
 
 use super::{
-    here::Own,
+    here::{Here, Own, can_attach, has_good_elsewhere},
+    lvs::by_old_file,
     waits::{Next, WaitsFor},
 };
 use crate::core::{
-    model::{drbd::Peer, names::BoxName},
+    model::{
+        drbd::{DiskState, Peer, Resource},
+        intent::{Assignment, Removal},
+        names::BoxName,
+        res_file::ConfFile,
+        step::Step,
+    },
     world::replica::Replica,
 };
 
@@ -33,4 +40,104 @@ pub(super) fn vote_last(own: &Own<'_>) -> Option<Next> {
         resources.is_none_or(|all| all.get(&a.resource).is_some_and(|it| it.peers.iter().any(may_vote)))
     };
     Replica::copies(world, a).find(may_count).map(|copy| Next::Wait(WaitsFor::Told(copy.on.clone())))
+}
+
+/// Of an even number of copies, half can go on with the tie-breakers. So the copy here drops one that was
+/// [left out](Assignment::left_out) only after these have, and only if it still has its quorum then.
+pub(super) fn drop_last(own: &Own<'_>) -> Option<Next> {
+    let Own { here, a, leg, .. } = *own;
+    let file = own.file.filter(|file| can_tie(file))?;
+    let (on, id) = a.left_out().find(|(_, id)| file.has_disk(*id))?;
+    let is_made = own.lvs.as_ref().is_ok_and(|lvs| lvs.make.is_empty());
+    if leg.pool.is_none() || !file.has_disk(leg.node_id) || !is_made || a.goes_on_with().is_some() {
+        return None;
+    }
+    let me = Replica::new(&here.world, a, here.me, leg);
+    if !me.has_quorum() && !has_good_elsewhere(here, a) {
+        let is_due = own.resource.is_none_or(|it| it.peers.values().any(is_closed)) || can_attach(own);
+        return Some(if is_due {
+            Next::Do(by_old_file(own))
+        } else {
+            Next::Wait(WaitsFor::Newest(on.clone()))
+        });
+    }
+    // A tie-breaker that was given up meanwhile is not waited for below, and may be on the other side.
+    let there = here.world.current(on).and_then(|report| report.resource(&a.resource));
+    if depends_on(&me, id) && there.is_none_or(|it| most_voters(it, |peer| !is_closed(peer))) {
+        return Some(Next::Wait(WaitsFor::Down(on.clone())));
+    }
+    let voters = Replica::all(&here.world, a).filter(|it| it.leg.only_votes() && me.peer(it).is_some());
+    let (untold, told): (Vec<_>, Vec<_>) = voters.partition(|voter| may_count(voter, id));
+    let voter = untold.first().filter(|_| me.has_quorum() && untold.len() > told.len())?;
+    Some(Next::Wait(WaitsFor::Told(voter.on.clone())))
+}
+
+/// This box's copy was left out: those that stay, and have not dropped it yet. See [`drop_last`].
+pub(super) fn still_counting<'a>(
+    here: &Here<'a>,
+    a: &'a Assignment,
+    removal: &Removal,
+) -> impl Iterator<Item = Replica<'a>> + use<'a> {
+    let is_left_out = |id: &u8| a.goes_on_with().is_none() && a.left_out().any(|(_, left)| left == *id);
+    let id = removal.had_node_id.filter(is_left_out);
+    Replica::copies(&here.world, a).filter(move |copy| id.is_some_and(|id| may_count(copy, id)))
+}
+
+/// One of them has lost its quorum, or would without the copy here: they meet by the old files.
+pub(super) fn is_awaited(here: &Here<'_>, a: &Assignment, removal: &Removal) -> bool {
+    let file = here.report.conf.known().and_then(|files| files.get(&removal.resource));
+    let is_attached = |copy: Replica<'_>| copy.has_data() || copy.disk() == Some(DiskState::Inconsistent);
+    let is_missed = || still_counting(here, a, removal).any(is_attached) && !has_good_elsewhere(here, a);
+    file.zip(removal.had_node_id).is_some_and(|(file, id)| can_tie(file) && file.has_disk(id))
+        && Replica::new(&here.world, a, here.me, &removal.leg).has_disk()
+        && (is_missed() || holds_quorum(here, a, removal))
+}
+
+/// What is due for a copy that [`is_awaited`]. It links to copies only: with a tie-breaker it could go on alone.
+pub(super) fn meet(name: &str, up: Option<&Resource>) -> Option<Vec<Step>> {
+    let Some(up) = up.filter(|up| up.peers.values().all(|peer| is_client(peer) || !is_closed(peer))) else {
+        return Some(vec![Step::adjust(name.to_owned(), Vec::new())]);
+    };
+    let open = up.peers.iter().filter(|(_, peer)| is_client(peer) && peer.is_to_be_switched(false));
+    let close = open.map(|(id, _)| Step::Link { resource: name.to_owned(), node_id: *id, on: false });
+    Some(close.collect::<Vec<_>>()).filter(|steps| !steps.is_empty())
+}
+
+/// Of an even number of copies, one that stays has its quorum only with the one that was left out. That is then
+/// dropped while it is up.
+pub(super) fn holds_quorum(here: &Here<'_>, a: &Assignment, removal: &Removal) -> bool {
+    still_counting(here, a, removal).any(|copy| removal.had_node_id.is_some_and(|id| depends_on(&copy, id)))
+}
+
+/// The copy has a quorum. Without the one that has this node id it would have half of the votes, and lose the tie.
+fn depends_on(copy: &Replica<'_>, id: u8) -> bool {
+    let Some(resource) = copy.resource().filter(|_| copy.has_quorum()) else { return false };
+    let others = resource.peers.iter().filter(|(other, peer)| **other != id && !is_client(peer));
+    let there = others.clone().filter(|(_, peer)| peer.is_connected()).count() + 1;
+    there * 2 == others.count() + 2 && !most_voters(resource, Peer::is_connected)
+}
+
+/// That is so of most links to boxes without a copy.
+fn most_voters(resource: &Resource, is: impl Fn(&Peer) -> bool) -> bool {
+    let voters = resource.peers.values().filter(|peer| is_client(peer));
+    voters.clone().filter(|peer| is(peer)).count() * 2 > voters.count()
+}
+
+fn is_client(peer: &Peer) -> bool {
+    peer.device().is_some_and(|device| device.client)
+}
+
+/// Half of the copies in it can have a quorum.
+fn can_tie(file: &ConfFile) -> bool {
+    file.majority && file.disks.count_ones().is_multiple_of(2)
+}
+
+fn is_closed(peer: &Peer) -> bool {
+    peer.is_to_be_switched(true)
+}
+
+/// By its box's last word, the leg's kernel has a link for this node id, or it is not up.
+fn may_count(leg: &Replica<'_>, id: u8) -> bool {
+    let resource = leg.world.reports.get(leg.on).and_then(|report| report.resource(&leg.a.resource));
+    resource.is_none_or(|resource| resource.peers.contains_key(&id))
 }

@@ -2,6 +2,7 @@
 
 use super::{
     here::{Here, are_all_good_elsewhere, has_good_elsewhere, primary_peer, split_from_leader},
+    left_out::{is_awaited, meet, still_counting},
     lvs::{dispose, refresh_lvs},
     waits::{Next, WaitsFor},
 };
@@ -169,6 +170,9 @@ fn help_to_lead(here: &Here<'_>, removal: &Removal) -> Option<Vec<Step>> {
 fn check_needed(here: &Here<'_>, removal: &Removal, up: Option<&Resource>) -> Option<Vec<Step>> {
     let resource = || removal.resource.clone();
     let a = here.world.intent.assignments.get(&removal.id)?;
+    if is_awaited(here, a, removal) {
+        return meet(&removal.resource, up);
+    }
     if !removal.is_linked() {
         let is_idle = |up: &&Resource| {
             (up.role != Role::Primary || has_good_elsewhere(here, a))
@@ -211,7 +215,9 @@ fn has_another(here: &Here<'_>, removal: &Removal, up: Option<&Resource>, file: 
     let good_elsewhere = || has_good_elsewhere(here, a);
     let nine = here.report.drbd_version.is_some_and(DrbdVersion::is_9);
     if !removal.is_linked() {
-        return are_all_good_elsewhere(here, a) && !removal.is_reserve_of(a);
+        return are_all_good_elsewhere(here, a)
+            && !removal.is_reserve_of(a)
+            && still_counting(here, a, removal).next().is_none();
     }
     // DRBD had compared them when the file was removed. The other may lack its quorum until this one is forgotten.
     let Some(up) = up else { return !file && is_seen(here, a, removal).next().is_some() };

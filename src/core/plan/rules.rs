@@ -12,7 +12,7 @@ use super::{
         removals_elsewhere, split_from_leader,
     },
     joining::{has_short_file, is_counted, is_new_to_kernel, keep_voters, meet_old},
-    left_out::vote_last,
+    left_out::{drop_last, holds_quorum, vote_last},
     lvs::{
         build_lvs, by_old_file, give_up_missing, leave_bad_disk, lv_of, lv_ref, lv_steps, pool_with_missing,
         refresh_lvs, stay_down,
@@ -39,7 +39,7 @@ use crate::core::{
 type Rule = fn(&Own<'_>) -> Option<Next>;
 
 /// The first that answers wins, also where it says to wait.
-const RULES: [(&str, Rule); 29] = [
+const RULES: [(&str, Rule); 30] = [
     ("what DRBD 8.4 has frozen is decided on", thaw),
     ("a box without its disk gives no vote to a copy that was away", withhold_vote),
     ("a copy whose disk is back waits for a box that lost its own and is not heard", wait_for_unheard),
@@ -66,6 +66,7 @@ const RULES: [(&str, Rule); 29] = [
     ("while a third copy joins, one that was away meets the other old one first", meet_old),
     ("a third part of the cluster's own state waits until the leader's kernel counts it", follow_leader),
     ("a new tie-breaker waits until no copy counts a box that was left out", vote_last),
+    ("a copy drops one that was left out after the tie-breakers have, and only with a quorum", drop_last),
     ("links and quorum stay until an old part elsewhere is down", keep_links),
     ("a box that is to vote only lets go of a copy that was given up", drop_given_up_copy),
     ("LVs, .res file and kernel are brought up to what is wanted", bring_up),
@@ -254,7 +255,7 @@ fn keep_links(own: &Own<'_>) -> Option<Next> {
     // A copy without its quorum may be old, and could be opened once it needs none.
     let may_be_old = own.resource.is_some_and(Resource::lacks_quorum);
     let is_awaited = |removal: &Removal| {
-        is_up_there(here, removal)
+        is_up_there(here, removal) && !holds_quorum(here, a, removal)
             || comes_again(removal) && (may_be_old || here.world.current(&removal.on).is_some())
     };
     let up = removals.find(|removal| !removal.is_linked() && is_awaited(removal))?;

@@ -258,6 +258,12 @@ fn unusable(view: &View, assignment: &Assignment) -> State {
     if let Some((held, newer)) = copies.find_map(|copy| Some((copy.on, copy.is_held_back_for()?))) {
         return State::Stopped(format!("the copy on {newer} went on while {held} had no disk, and is away"));
     }
+    let is_counted = |id: u8| seen.iter().any(|(_, it)| it.lacks_quorum() && it.peers.contains_key(&id));
+    if let Some((on, _)) = assignment.left_out().find(|(_, id)| is_counted(*id)) {
+        return State::Stopped(format!(
+            "no quorum: the copy on {on} was just given up, and may be the newest"
+        ));
+    }
     let cut_off = |d: &Device| d.quorum == Some(false) && d.disk == DiskState::UpToDate;
     if seen.iter().any(|(_, r)| r.device().is_some_and(cut_off)) {
         return State::Stopped("no quorum".to_owned());

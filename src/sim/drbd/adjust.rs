@@ -64,7 +64,7 @@ impl<'a> Wanted<'a> {
         let options = Options {
             auto_promote: conf.auto_promote && nine,
             majority: conf.majority,
-            out_of_reach: false,
+            out_of_reach: conf.out_of_reach,
             redundancy: conf.redundancy,
             suspend_io: conf.suspend_io,
             force_secondary: conf.force_secondary,

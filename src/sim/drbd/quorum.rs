@@ -28,10 +28,13 @@ struct Count {
 impl Cluster {
     /// calc_quorum of drbd_state.c.
     pub(super) fn has_quorum(&self, node: &Node, world: &World) -> bool {
-        if !node.options.majority || node.options.out_of_reach {
-            return !node.options.out_of_reach;
+        if !node.options.majority && !node.options.out_of_reach {
+            return true;
         }
         let mut c = self.count(node, world);
+        if node.options.out_of_reach {
+            return c.quorate_peers > 0;
+        }
         let voters = c.outdated + c.quorumless + c.unknown + c.up_to_date + c.present;
         if c.outdated + c.quorumless + c.unknown >= majority(voters) {
             c.unknown += std::mem::take(&mut c.quorumless);

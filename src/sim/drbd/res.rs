@@ -28,6 +28,8 @@ pub(super) struct Conf {
     pub(super) resource: String,
     pub(super) auto_promote: bool,
     pub(super) majority: bool,
+    /// `quorum 32`
+    pub(super) out_of_reach: bool,
     /// `quorum-minimum-redundancy majority`
     pub(super) redundancy: bool,
     pub(super) suspend_io: bool,
@@ -153,6 +155,7 @@ pub(super) fn parse(text: &str, nine: bool) -> Result<Conf, String> {
         resource: resource.value().to_owned(),
         auto_promote: nine,
         majority: false,
+        out_of_reach: false,
         redundancy: false,
         suspend_io: false,
         force_secondary: false,
@@ -200,7 +203,7 @@ fn options(conf: &mut Conf, section: &Statement) {
     for option in section.inner() {
         match (option.head(), option.value()) {
             ("auto-promote", value) => conf.auto_promote = value == "yes",
-            ("quorum", value) => conf.majority = value == "majority",
+            ("quorum", value) => (conf.majority, conf.out_of_reach) = (value != "off", value == "32"),
             ("quorum-minimum-redundancy", value) => conf.redundancy = value == "majority",
             ("on-no-quorum", value) => conf.suspend_io = value == "suspend-io",
             ("on-suspended-primary-outdated", value) => conf.force_secondary = value == "force-secondary",

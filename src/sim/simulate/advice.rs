@@ -111,6 +111,46 @@ pub(super) fn choose_last_copies(world: &mut World) -> bool {
     !orders.is_empty()
 }
 
+/// A copy lost its quorum just as the other one's box was removed, and `health` says that this may have the newest. The
+/// operator switches that box on; if that does not help, chooses a copy, a good one if there is any. Whether there was
+/// such a volume.
+pub(super) fn meet_left_out(world: &mut World) -> bool {
+    let stopped = |world: &World| {
+        let view = world.view(world.leader()?)?;
+        let lines = health(&view);
+        view.intent.assignments.values().find_map(|a| {
+            let says = |on: &BoxName| format!("volumes/{}: stopped: no quorum: the copy on {on} ", a.name());
+            let (on, _) =
+                a.left_out().find(|(on, _)| lines.iter().any(|line| line.starts_with(&says(on))))?;
+            Some((a.clone(), world.find(on.as_str())?))
+        })
+    };
+    let mut helped = BTreeSet::new();
+    while let Some((a, at)) = stopped(world).filter(|(a, _)| helped.insert(a.id.clone())) {
+        world.check.helped = true;
+        world.power_on(at);
+        world.run(2 * ANSWERED_WITHIN_MS);
+        let is_good = world.replicas(&a.id).any(|(on, lv)| on == at && world.is_good(&a.id, lv.backing));
+        let is_member = !world.is_stranger(at);
+        let on = if is_good && is_member {
+            Some(world.boxes[at].name.clone())
+        } else {
+            a.replicas().next().cloned()
+        };
+        if !is_member {
+            world.power_off(at);
+        }
+        let is_stopped = stopped(world).is_some_and(|(still, _)| still.id == a.id);
+        if let Some((leader, on)) = world.leader().zip(on).filter(|_| is_stopped) {
+            drop(
+                world.ask(leader, &Verb::Write(format!("volumes/{}/check", a.name()), format!("only {on}"))),
+            );
+            world.run(ANSWERED_WITHIN_MS);
+        }
+    }
+    !helped.is_empty()
+}
+
 /// 8.4: the cluster's own state lost its other copy for good before the boxes voted about it; 9: one
 /// of its two, and then its quorum; or it has forked.
 /// No majority can say which copy counts, so `health` asks for an order, and gets it.

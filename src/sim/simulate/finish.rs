@@ -1,6 +1,8 @@
 //! The end of a run: the faults stop, and the cluster has to come to rest with all that it acknowledged.
 
-use super::advice::{add_disks, choose_last_copies, clear_away, end_tie, remove_strange_lvs, take_over};
+use super::advice::{
+    add_disks, choose_last_copies, clear_away, end_tie, meet_left_out, remove_strange_lvs, take_over,
+};
 use crate::{
     core::{
         model::{
@@ -47,7 +49,8 @@ pub fn finish(session: &mut Session) {
     end_schedules(world);
     let is_quiet =
         world.run_until_quiet(QUIET_WITHIN_MS) || add_disks(world) && world.run_until_quiet(QUIET_WITHIN_MS);
-    let helps = |world: &mut World| remove_strange_lvs(world) | choose_last_copies(world);
+    let helps =
+        |world: &mut World| remove_strange_lvs(world) | meet_left_out(world) | choose_last_copies(world);
     let is_quiet = is_quiet && (!helps(world) || world.run_until_quiet(QUIET_WITHIN_MS));
     let is_split = split(world).any(|name| {
         world.kernels.is_ungranted() || world.check.pulled.contains(&name) || is_chosen_apart(world, &name)

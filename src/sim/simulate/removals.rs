@@ -39,7 +39,8 @@ fn change(world: &World, rng: &mut Rng) -> Option<Command> {
     let verb = match rng.below(10) {
         0 => Verb::Write("heal-after".to_owned(), (*rng.pick(&["5s", "never"])?).to_owned()),
         1 => Verb::Write(format!("volumes/{VOLUME}/replicas"), rng.within(2, 3).to_string()),
-        2..8 if members.len() > MEMBERS => {
+        2 => Verb::Mkdir(format!("volumes/{VOLUME}/on/{}", some_box(world, rng))),
+        3..8 if members.len() > MEMBERS => {
             let boxes = if rng.percent(90) { &away } else { &members };
             Verb::Rmdir(format!("nodes/{}", world.boxes[*rng.pick(boxes)?].name))
         }

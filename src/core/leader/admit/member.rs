@@ -9,7 +9,7 @@ use crate::core::{
         pairs::give_quorum,
         passed::{reasons, remedies},
         place::Wanted,
-        replicas::{add_replicas, find_places, take_leg},
+        replicas::{add_replicas, find_places, leave_out, take_leg},
         trash,
         voting::{left_to_vote, outvoted},
     },
@@ -282,6 +282,7 @@ fn take_legs(world: &World<'_>, name: &BoxName, mut txn: Txn) -> Txn {
         let removal = take_leg(&mut a, name).filter(|_| heard);
         txn.extend(removal.map(|removal| Change::Put(Record::Removal(removal))));
         if let Some(volume) = intent.volume_of(old).filter(|_| !heard) {
+            world.intent.with_leaving(old).legs.get(name).inspect(|leg| leave_out(world, &mut a, name, leg));
             give_quorum(&World { intent: &intent, ..*world }, &mut a, volume);
         }
         if &a != old {

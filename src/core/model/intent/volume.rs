@@ -244,6 +244,10 @@ pub struct Assignment {
     /// ones.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub gone: BTreeSet<u8>,
+    /// DRBD 9: the node id of each box's last copy that was given up or removed while the box was away. It may have
+    /// come back, and have been written, before the others heard of that. See [`Assignment::left_out`].
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub left_out: BTreeMap<BoxName, u8>,
     /// The highest life of a leg that was taken away: later ones have higher ones.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub lives: u32,
@@ -317,6 +321,11 @@ impl Assignment {
         with.gone.remove(&order.leg.node_id);
         with.legs.insert(order.on.clone(), order.leg.clone());
         with
+    }
+
+    /// The copies that were left out, unless a leg has that node id again.
+    pub fn left_out(&self) -> impl Iterator<Item = (&BoxName, u8)> {
+        self.left_out.iter().filter(|(_, id)| self.gone.contains(id)).map(|(on, id)| (on, *id))
     }
 
     /// The meta resource: other options, other rules.

@@ -5,7 +5,7 @@
 
 use std::{collections::BTreeMap, fmt::Write, net::IpAddr};
 
-use super::{FENCE_HANDLER, FENCING, MAJORITY, MARK, NOBODY, PEERS, STRICT};
+use super::{FENCE_HANDLER, FENCING, MAJORITY, MARK, NO_QUORUM, NOBODY, PEERS, STRICT};
 use crate::core::{
     model::{
         drbd::{DrbdVersion, minor_of},
@@ -46,7 +46,7 @@ fn has_two(a: &Assignment, members: &BTreeMap<BoxName, Member>, drbd: DrbdVersio
     !drbd.is_9() && a.replicas().filter(|name| members.contains_key(*name)).count() == 2
 }
 
-/// The whole file for `a`, the same on every box. Legs on boxes that are no members are left out; so are
+/// The whole file for `a`, as most boxes have it. Legs on boxes that are no members are left out; so are
 /// diskless ones on 8.4, which knows none. With fencing where it is of use ([`fences`]).
 ///
 /// There is no `unfence-peer`: the kernel calls that after a resync only, and a reconnect without one would
@@ -131,7 +131,7 @@ fn options_9(text: &mut String, a: &Assignment, hosts: &[Host<'_>], drbd: DrbdVe
             );
         }
         // Of one, too: 9.2.18 does not count anew when it is told to forget those that were missing.
-        line!(text, "        quorum off;");
+        line!(text, "        {NO_QUORUM}");
     } else {
         line!(text, "        {MAJORITY}");
         // Of two copies a majority is both: then the loss of one would stop the third box's vote, too.

@@ -71,6 +71,7 @@ impl Lab {
             seed: None,
             legs,
             gone: std::collections::BTreeSet::new(),
+            left_out: BTreeMap::new(),
             lives: 0,
             block_bytes: 0,
             options: Options::default(),
