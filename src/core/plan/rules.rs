@@ -425,7 +425,10 @@ fn readdress(own: &Own<'_>) -> Option<Vec<Step>> {
     let text = here.conf(a, drbd);
     let is_idle = own.resource.is_some_and(|r| r.role == Role::Secondary || r.is_frozen_by("fencing"));
     let are_heard = a.legs.len() > 1 && a.legs.keys().all(|on| here.world.alive.contains(on));
-    let is_known = stands_alone(here, a) || is_idle && are_heard;
+    // 8.4: the file is ahead of the own store, and without fencing no copy leads where boxes vote. A reboot would
+    // write it anew as well.
+    let lacks_fencing = a.fenced && !file.majority;
+    let is_known = stands_alone(here, a) || is_idle && (are_heard || lacks_fencing);
     let forget = if is_known { forgotten(own) } else { Vec::new() };
     (is_known || res_file::crc_but_addresses(&text) == file.crc_but_addresses)
         .then(|| vec![Step::WriteConf { resource: own.name(), text }, Step::adjust(own.name(), forget)])
