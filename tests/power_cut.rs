@@ -308,7 +308,7 @@ fn a_store_whose_disk_is_frozen_keeps_no_other_from_its_own() {
     };
     let next = || answers.recv_timeout(Duration::from_secs(20)).ok();
     let holdfast = env!("CARGO_BIN_EXE_holdfast").into();
-    let meta = StoreThread::start_apart(holdfast, disk.path().join("store"), open("meta")).unwrap();
+    let meta = StoreThread::start_apart(holdfast, disk.path().join("store"), || (), open("meta")).unwrap();
     assert!(matches!(next(), Some(("meta", StoreEvent::Opened(Ok(_))))));
     let own = StoreThread::start(disk.base.join("own"), OWN_CARE, open("own")).unwrap();
     assert!(matches!(next(), Some(("own", StoreEvent::Opened(Ok(_))))));

@@ -17,8 +17,9 @@ use std::{
 
 use super::event::Event;
 use crate::{
-    core::node::Input,
+    core::{model::numbers::META_MINOR, node::Input},
     edge::{
+        drbd::is_written_alone,
         meta::Meta,
         run::OWN,
         store::{
@@ -136,9 +137,14 @@ fn open(
     if let Some(cluster) = rebuilt {
         make_way(&dir, cluster).map_err(|e| e.to_string())?;
     }
-    let events = events.clone();
+    let (events, alone) = (events.clone(), events.clone());
+    let look = move || {
+        if is_written_alone(META_MINOR) {
+            drop(alone.send(Event::Node(Input::WrittenAlone)));
+        }
+    };
     let tell = move |event: StoreEvent| drop(events.send(Event::Meta(event)));
-    let thread = StoreThread::start_apart(OWN.into(), dir, tell).map_err(|e| e.to_string())?;
+    let thread = StoreThread::start_apart(OWN.into(), dir, look, tell).map_err(|e| e.to_string())?;
     *lock(store) = Some(thread);
     Ok(())
 }

@@ -68,6 +68,13 @@ pub fn module_version() -> Option<DrbdVersion> {
     DrbdVersion::parse_proc_drbd(&fs::read_to_string("/proc/drbd").ok()?)
 }
 
+/// 8.4: whether the other copy of `minor` may lack what was just written to it. True if that cannot be told.
+pub fn is_written_alone(minor: u32) -> bool {
+    let said = fs::read_to_string("/proc/drbd").unwrap_or_default();
+    !DrbdVersion::parse_proc_drbd(&said).is_some_and(DrbdVersion::is_9)
+        && fence::may_miss_write(fence::parse_peer_disk(&said, minor))
+}
+
 /// Whether this module and its tools (drbd-utils 9.34) know clients that do not vote.
 pub fn knows_silent_clients(programs: &Programs, version: DrbdVersion) -> bool {
     version.knows_tie_breakers()

@@ -11,6 +11,7 @@ use super::{
 use crate::core::{
     model::{
         disk::Standing,
+        fence::may_miss_write,
         intent::{Change, Record, Txn},
         numbers::META_NAME,
     },
@@ -187,6 +188,10 @@ impl World {
         let next_ms = again.then(|| self.rng.within(3, 30));
         // The store answers in order.
         let mut delay = self.boxes[at].answers_ms.saturating_sub(self.now_ms).max(1);
+        let other = || self.kernels.look(at, META_NAME)?.peers.values().next()?.disk();
+        if result.is_ok() && !self.version.is_9() && may_miss_write(other()) {
+            self.after(delay, Ev::Tell(at, life, Box::new(Input::WrittenAlone)));
+        }
         for (seq, _) in done {
             delay += self.rng.below(3);
             let input = Input::Committed { seq, result: result.clone() };

@@ -298,6 +298,7 @@ fn happen(run: &mut Run, mind: &mut Mind) {
             let result = if random.one_in(12) { Err("no space".to_owned()) } else { Ok(()) };
             Input::Committed { seq: mind.commits.pop_front().unwrap(), result }
         }
+        9 if random.one_in(2) => Input::WrittenAlone,
         9 => Input::Committed { seq: random.number(), result: Ok(()) },
         10 if mind.opening => {
             mind.opening = false;

@@ -20,6 +20,19 @@ pub fn linked_disk(resource: &Resource) -> Option<DiskState> {
     Some(linked.disk().unwrap_or_default())
 }
 
+/// The other copy's disk by the `ds:` of `minor` in 8.4's `/proc/drbd`. None if that is not there.
+pub fn parse_peer_disk(proc_drbd: &str, minor: u32) -> Option<DiskState> {
+    let start = format!("{minor}: ");
+    let line = proc_drbd.lines().find(|line| line.trim_start().starts_with(&start))?;
+    let (_, peer) = line.split(' ').find_map(|word| word.strip_prefix("ds:"))?.split_once('/')?;
+    peer.parse().ok()
+}
+
+/// Whether a copy with this disk may lack what its Primary has just written, and not know it.
+pub fn may_miss_write(disk: Option<DiskState>) -> bool {
+    !matches!(disk, Some(DiskState::UpToDate | DiskState::Inconsistent | DiskState::Outdated))
+}
+
 /// Whether both copies are UpToDate and connected: then neither is older than the other, whatever was granted
 /// before.
 pub fn has_met(resource: &Resource) -> bool {
@@ -120,6 +133,19 @@ mod tests {
             devices,
             ..Resource::default()
         }
+    }
+
+    #[test]
+    fn a_write_is_on_the_other_copy_only_if_the_kernel_shows_its_disk() {
+        let text = "version: 8.4.11 (api:1/proto:86-101)\n\n\
+            999: cs:Connected ro:Primary/Secondary ds:UpToDate/Diskless C r-----\n    ns:32780 oos:0\n\
+            1000: cs:Connected ro:Secondary/Primary ds:Diskless/UpToDate C r-----\n    ns:0 oos:0\n\
+            1001: cs:Unconfigured\n";
+        let misses = |minor| may_miss_write(parse_peer_disk(text, minor));
+        assert_eq!(parse_peer_disk(text, 999), Some(DiskState::Diskless));
+        assert_eq!([999, 1000, 1001, 100].map(misses), [true, false, true, true]);
+        let whole = text.find("/UpToDate").unwrap_or_default() + "/UpToDate".len();
+        assert!((0..whole).all(|cut| may_miss_write(parse_peer_disk(&text[..cut], 1000))));
     }
 
     #[test]

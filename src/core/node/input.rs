@@ -97,6 +97,9 @@ pub enum Input {
     Message(BoxName, Message),
     /// The store on the meta resource was opened: all its records. Or it could not be.
     StoreOpened(Result<Vec<Record>, String>),
+    /// 8.4: after the store was written, the kernel did not show the other copy's disk. This comes before the
+    /// commits of that write.
+    WrittenAlone,
     /// A commit is durable, or the store failed.
     Committed {
         /// As given with [`Output::Commit`].

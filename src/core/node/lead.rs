@@ -268,7 +268,8 @@ impl Node {
         let frozen = resource.is_some_and(|r| r.is_frozen_by("fencing"));
         let gone = resource.is_some_and(lost_all_data);
         let lost = meta.is_some_and(|meta| self.votes.verdicts.get(&meta.id) == Some(&Verdict::Lost));
-        let waits = frozen || self.awaits_votes();
+        let is_unvoted = self.awaits_votes();
+        let waits = frozen || is_unvoted;
         let waited_ms = self.leadership.unvoted_ms;
         self.leadership.unvoted_ms = waits.then_some(waited_ms.unwrap_or(self.now_ms));
         let for_long = self.leadership.unvoted_ms.is_some_and(|ms| self.now_ms >= ms + UNVOTED_MS);
@@ -288,8 +289,11 @@ impl Node {
         } else if frozen && for_long {
             "the meta resource is frozen: the other copy is lost, and too few boxes are reached to go on without it"
         } else if for_long {
-            "the other copy of the meta resource has lost its disk, and too few boxes are reached to go on without it"
+            "the other copy of the meta resource has lost its disk, and too few boxes have voted to go on without it"
         } else {
+            for seq in self.leadership.held.take_if(|_| !is_unvoted).into_iter().flatten() {
+                self.committed(seq, Ok(()));
+            }
             if waited_ms.is_some() && !waits {
                 self.facts_changed = true;
                 self.grant_backlog();
@@ -392,6 +396,7 @@ impl Node {
         let again_ms = self.now_ms + REOPEN_AFTER_MS;
         let old = std::mem::replace(&mut self.lead, Lead::Failed { why, again_ms });
         self.writes.backlog.clear();
+        self.leadership.held = None;
         self.out.push(Output::CloseStore);
         if self.leader.as_ref() == Some(&self.me) {
             self.set_leader(None);
@@ -583,6 +588,9 @@ impl Node {
         }
         if let Err(why) = result {
             return self.resign(why);
+        }
+        if let Some(held) = &mut self.leadership.held {
+            return held.push(seq);
         }
         if queue.front().is_none_or(|p| p.seq != seq) {
             return;

@@ -198,6 +198,7 @@ impl Node {
             }
             Input::Message(from, message) => self.message(from, message),
             Input::StoreOpened(result) => self.store_opened(result),
+            Input::WrittenAlone => self.written_alone(),
             Input::Committed { seq, result } => self.committed(seq, result),
             Input::FencePeer { ticket, resource } => self.fence_peer(ticket, &resource),
             Input::VoteKept { seq, durable } => self.vote_kept(seq, durable),

@@ -69,6 +69,8 @@ pub(super) struct Campaign {
     /// A kernel may have been told that the peer is outdated, or the only good copy is protected by it: only
     /// a look ends it.
     pub(super) relied: bool,
+    /// This daemon has seen a majority for what is relied on. Boxes that join later change nothing about that.
+    pub(super) won: bool,
     /// The kernels that wait for an answer, and until when.
     pub(super) calls: Vec<(u64, u64)>,
     /// Looks up to this one began before the newest question.
@@ -249,6 +251,8 @@ pub(super) struct Leadership {
     pub(super) next_seq: u64,
     /// Since when the meta resource here has waited for votes (8.4).
     pub(super) unvoted_ms: Option<u64>,
+    /// The other copy may lack a commit (8.4): the numbers of those that are written, and count with the votes.
+    pub(super) held: Option<Vec<u64>>,
 }
 
 impl Default for Leadership {
@@ -261,6 +265,7 @@ impl Default for Leadership {
             stopping: Default::default(),
             next_seq: 1,
             unvoted_ms: Default::default(),
+            held: Default::default(),
         }
     }
 }

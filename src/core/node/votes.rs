@@ -24,7 +24,7 @@ use crate::core::{
         names::{BoxName, VolumeId},
         numbers::META_NAME,
         step::{Step, lane},
-        vote::{Outcome, Tally, Verdict, Vote, VoteMessage, majority},
+        vote::{Outcome, Tally, Verdict, Vote, VoteMessage},
     },
     mutant,
 };
@@ -50,6 +50,8 @@ struct OwnCopy<'a> {
     resource: Option<&'a Resource>,
     /// The other's box is given up, or about to be. Its copy is made elsewhere once it cannot win the votes any more.
     is_left: bool,
+    /// It has commits that wait for the votes.
+    is_ahead: bool,
 }
 
 impl OwnCopy<'_> {
@@ -78,6 +80,7 @@ impl OwnCopy<'_> {
             return false;
         }
         match self.peer() {
+            _ if self.is_ahead => true,
             Some((ConnectionState::Connected, _)) => self.has_peer_without_disk(),
             Some(_) | None => {
                 self.is_left || self.is_primary() || self.resource.is_some_and(would_lead_unasked)
@@ -134,7 +137,8 @@ impl Node {
         let other = self.sides(a).find(|name| *name != &self.me)?;
         let resource = self.mine().resource(&a.resource);
         let resource = resource.filter(|r| r.device().is_none_or(|d| d.minor == a.minor));
-        Some(OwnCopy { other, resource, is_left: self.is_about_given_up(other) })
+        let is_ahead = a.is_meta() && self.leadership.held.is_some();
+        Some(OwnCopy { other, resource, is_left: self.is_about_given_up(other), is_ahead })
     }
 
     /// The same, if boxes vote about it.
@@ -147,14 +151,24 @@ impl Node {
     }
 
     /// The other copy of the cluster's own state has lost its disk, and the kernel goes on unasked. But most boxes
-    /// have not voted for this one, nor would they hear of a commit: the old copy could come back and win without it.
+    /// have not voted for this one: the old copy could come back and win without what is committed now.
     pub(super) fn awaits_votes(&self) -> bool {
-        let is_heard = self.links.linked.len() + 1 >= majority(self.intent.members.len());
-        self.intent.meta().filter(|_| !is_heard).is_some_and(|meta| {
-            self.voted_copy(&meta.id).is_some_and(|copy| copy.is_alone() && copy.has_peer_without_disk())
-                && self.outcome(&meta.id) != Outcome::Won
+        let is_ahead = |copy: OwnCopy<'_>| copy.is_ahead || copy.is_alone() && copy.has_peer_without_disk();
+        self.intent.meta().is_some_and(|meta| {
+            self.voted_copy(&meta.id).is_some_and(is_ahead)
+                && !self.votes.campaigns.get(&meta.id).is_some_and(|campaign| campaign.won)
                 && !self.goes_on_by_order(&meta.id)
         })
+    }
+
+    /// The commits that are answered next may be on this copy only. DRBD's events tell of that too late.
+    pub(super) fn written_alone(&mut self) {
+        let id = VolumeId::meta();
+        if self.has_begun() && self.voted_copy(&id).is_some() {
+            self.votes.campaigns.entry(id).or_default().after_look = self.newest_look;
+            self.leadership.held.get_or_insert_default();
+            self.votes.sweep_ms = self.now_ms;
+        }
     }
 
     /// This box knows what it has granted of it, and may grant it.
@@ -423,6 +437,7 @@ impl Node {
             Outcome::Won if apart => self.fails(id, FenceCode::NotKnown),
             Outcome::Won => {
                 campaign.relied |= alone || !campaign.calls.is_empty();
+                campaign.won = campaign.relied;
                 let calls = std::mem::take(&mut campaign.calls);
                 if !calls.is_empty() {
                     campaign.told_ms = self.now_ms;
@@ -466,7 +481,7 @@ impl Node {
     /// Nothing of what was asked for is needed any more.
     fn give_votes_back(&mut self, id: &VolumeId) {
         let Some(campaign) = self.votes.campaigns.get_mut(id) else { return };
-        (campaign.tally, campaign.relied, campaign.begun) = (None, false, false);
+        (campaign.tally, campaign.relied, campaign.won, campaign.begun) = (None, false, false, false);
         if !self.is_known(id) {
             self.freed(id, self.me.clone());
         }

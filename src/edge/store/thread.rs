@@ -101,26 +101,29 @@ impl StoreThread {
         on_event: impl Fn(StoreEvent) + Send + 'static,
     ) -> Result<StoreThread, StoreError> {
         let there = dir.clone();
-        Self::start_with(dir, move || Store::open_or_rebuild(&there, care), on_event)
+        Self::start_with(dir, move || Store::open_or_rebuild(&there, care), || (), on_event)
     }
 
     /// The same with the store in a process of its own: its hanging keeps no other store from its disk.
-    /// `holdfast` is this program's file.
+    /// `holdfast` is this program's file. `on_written` is called after each write to the disk, before the events
+    /// of the commits in it.
     ///
     /// # Errors
     /// `Io` if no thread can be started.
     pub fn start_apart(
         holdfast: PathBuf,
         dir: PathBuf,
+        on_written: impl Fn() + Send + 'static,
         on_event: impl Fn(StoreEvent) + Send + 'static,
     ) -> Result<StoreThread, StoreError> {
         let there = dir.clone();
-        Self::start_with(dir, move || Apart::open(&holdfast, &there), on_event)
+        Self::start_with(dir, move || Apart::open(&holdfast, &there), on_written, on_event)
     }
 
     fn start_with<S: Commits>(
         dir: PathBuf,
         open: impl FnOnce() -> Result<Opened<S>, StoreError> + Send + 'static,
+        on_written: impl Fn() + Send + 'static,
         on_event: impl Fn(StoreEvent) + Send + 'static,
     ) -> Result<StoreThread, StoreError> {
         let (requests, queue) = mpsc::sync_channel(COMMIT_QUEUE);
@@ -133,7 +136,7 @@ impl StoreThread {
             .spawn(move || {
                 // Dropped last, also by a panic in `on_event`: `stop` waits for it.
                 let _ending = ending;
-                run(&dir, open, &queue, &seen, &on_event)
+                run(&dir, open, &queue, &seen, &on_written, &on_event)
             })
             .map_err(super::types::io_error("start a thread for", &path))?;
         Ok(StoreThread { requests: Some(requests), ended, stopping, thread: Some(thread) })
@@ -201,6 +204,7 @@ fn run<S: Commits>(
     open: impl FnOnce() -> Result<Opened<S>, StoreError>,
     queue: &Receiver<Request>,
     stopping: &AtomicBool,
+    on_written: &impl Fn(),
     on_event: &impl Fn(StoreEvent),
 ) -> Result<(), StoreError> {
     let mut store = match open() {
@@ -215,7 +219,7 @@ fn run<S: Commits>(
     };
     let mut commit = |ops: &[Op]| match &mut store {
         _ if stopping.load(Ordering::SeqCst) => Err(StoreError::Stopped),
-        Ok(store) => store.commit(ops),
+        Ok(store) => store.commit(ops).inspect(|()| on_written()),
         Err(dead) => Err(dead.clone()),
     };
     let mut next = queue.recv().ok();
