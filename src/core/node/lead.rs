@@ -136,8 +136,8 @@ impl Node {
         let newest = !self.work.lost.is_behind(&meta.resource);
         let named = cluster.leader == self.me && newest;
         let stays = |name| self.intent.members.get(name).is_some_and(|member| !member.leaving);
-        // Who led last and is leaving never leads again.
-        let is_vacant = cluster.named || !stays(&cluster.leader);
+        // Who led last and is leaving, or has no part of the store any more, never leads again.
+        let is_vacant = cluster.named || !stays(&cluster.leader) || !meta.legs.contains_key(&cluster.leader);
         let succeeds = named && self.succeeds_diskless(meta);
         let is_next = named && !cluster.named || succeeds || is_vacant && self.meets_all(meta);
         let fit = elects || ordered || only || is_next;
