@@ -149,8 +149,8 @@ impl Node {
         // named.
         let gave =
             self.leadership.handed_over.as_ref().is_some_and(|(_, at_ms)| self.now_ms < at_ms + HEIR_TURN_MS);
-        // Else a daemon before this one led, or its end was not clean.
-        if ordered || resource.role == Role::Primary && !gave {
+        // Else a daemon before this one led, or its end was not clean. It may have held a commit back for the votes.
+        if ordered || resource.role == Role::Primary && !gave && !self.awaits_votes() {
             return Some(again_ms);
         }
         if votes && !self.may_ask(meta, resource) {
