@@ -1,33 +1,22 @@
-//! Leadership: when this box opens the store on the meta resource, what it commits there, and when it gives
-//! up.
+//! Leadership: when this box opens the store on the meta resource, when it hands over, and when it gives up.
 
-use std::{
-    collections::{BTreeMap, VecDeque},
-    sync::Arc,
-};
+use std::{collections::VecDeque, sync::Arc};
 
-use super::{
-    Lead, Node, Output,
-    state::{Asker, Pending},
-    votes::would_lead_unasked,
-};
+use super::{Lead, Node, Output, state::Pending, votes::would_lead_unasked};
 use crate::core::{
     leader::assign::{Tip, assign},
     model::{
         drbd::{ConnectionState, DiskState, Peer, PeerDevice, Resource, Role},
         fence::linked_disk,
-        intent::{Assignment, Change, Cluster, Duty, Intent, Leg, Member, Record, Stamp, Txn},
+        intent::{Assignment, Change, Cluster, Duty, Intent, Leg, Record, Stamp},
         message::Message,
         names::BoxName,
         report::Report,
         vote::Verdict,
     },
-    mutant,
     world::{links::may_win, replica::Replica},
 };
 
-/// Commits that may be on their way to the disk at once; the store's thread takes them together.
-const COMMITS_IN_FLIGHT: usize = 128;
 /// A store that did not open, or was given up, is tried again after so long.
 const REOPEN_AFTER_MS: u64 = 3_000;
 /// The same by who was named to be the next, where a majority elects: who led may still be giving it back.
@@ -47,11 +36,6 @@ const PRIMARY_MS: u64 = 1_000;
 const CONSISTENT_MS: u64 = 2_000;
 /// Without a leader for so long, none may come before boxes know what they lack of each other.
 const ADRIFT_MS: u64 = 15_000;
-/// A box that is to be emptied and goes away is given up after that.
-const DRAIN_AWAY_S: u64 = 30;
-/// So long before a box is given up the other copies ask for votes (8.4): then all have them, and are healed
-/// in their order.
-const VOTES_MS: u64 = 3_000;
 /// A leader that waits so long for votes (8.4) cannot commit, and gives up.
 const UNVOTED_MS: u64 = 4_000;
 
@@ -268,8 +252,7 @@ impl Node {
         let frozen = resource.is_some_and(|r| r.is_frozen_by("fencing"));
         let gone = resource.is_some_and(lost_all_data);
         let lost = meta.is_some_and(|meta| self.votes.verdicts.get(&meta.id) == Some(&Verdict::Lost));
-        let is_unvoted = self.awaits_votes();
-        let waits = frozen || is_unvoted;
+        let waits = frozen || self.awaits_votes();
         let waited_ms = self.leadership.unvoted_ms;
         self.leadership.unvoted_ms = waits.then_some(waited_ms.unwrap_or(self.now_ms));
         let for_long = self.leadership.unvoted_ms.is_some_and(|ms| self.now_ms >= ms + UNVOTED_MS);
@@ -291,9 +274,7 @@ impl Node {
         } else if for_long {
             "the other copy of the meta resource has lost its disk, and too few boxes have voted to go on without it"
         } else {
-            for seq in self.leadership.held.take_if(|_| !is_unvoted).into_iter().flatten() {
-                self.committed(seq, Ok(()));
-            }
+            self.release_held();
             if waited_ms.is_some() && !waits {
                 self.facts_changed = true;
                 self.grant_backlog();
@@ -377,18 +358,6 @@ impl Node {
             VecDeque::from([Pending { seq, txn: Arc::new(txn.clone()), askers: Vec::new(), note: None }]);
         self.lead = Lead::Yes { tip: Tip::new(tip), queue, durable: false, begun, heir: None };
         self.out.push(Output::Commit { seq, txn });
-    }
-
-    fn became_leader(&mut self) {
-        if std::mem::replace(&mut self.founding, false) {
-            self.out.push(Output::Founded);
-        }
-        // Before they are told what would take its place.
-        let more = self.links.known.iter().filter(|(_, stamp)| self.lacks(**stamp));
-        let asks: Vec<_> = more.map(|(name, _)| Output::Send(name.clone(), Message::Recall)).collect();
-        self.out.extend(asks);
-        self.tell_state();
-        self.set_leader(Some(self.me.clone()));
     }
 
     /// Gives up all rights first, then the store. Who waits here or elsewhere asks the next leader again.
@@ -505,146 +474,6 @@ impl Node {
             self.commit(txn, Vec::new());
         }
         self.hand_over();
-    }
-
-    /// Members that have been away for long are given up, and are back when they are heard.
-    pub(super) fn check_silent(&mut self) {
-        let (alive, now) = (&self.alive, (self.now_ms, self.now_s));
-        let members = &self.intent.members;
-        self.leadership.silent.retain(|name, _| !alive.contains(name) && members.contains_key(name));
-        for member in members.values().filter(|member| !alive.contains(&member.name)) {
-            let since = self.leadership.silent.entry(member.name.clone()).or_insert(now);
-            // An announced absence does not count.
-            *since = if member.duty == Duty::Away { now } else { *since };
-        }
-        let Lead::Yes { tip, durable: true, heir: None, .. } = &self.lead else { return };
-        let is_over = |member: &Member| {
-            let after_s = given_up_after_s(&tip.intent, member)?;
-            let (since_ms, _) = self.leadership.silent.get(&member.name)?;
-            let due_ms = since_ms.saturating_add(after_s.saturating_mul(1_000));
-            (member.given_up || self.now_ms >= due_ms).then_some(())
-        };
-        let members = tip.intent.members.values().map(|member| (member, is_over(member).is_some()));
-        let changed = members.filter(|(member, given_up)| member.given_up != *given_up);
-        let put = |(member, given_up): (&Member, bool)| {
-            Change::Put(Record::Member(Member { given_up, ..member.clone() }))
-        };
-        let txn: Txn = changed.map(put).collect();
-        if !txn.is_empty() {
-            self.commit(txn, Vec::new());
-        }
-    }
-
-    /// That box is given up, or will be in a moment.
-    pub(super) fn is_about_given_up(&self, name: &BoxName) -> bool {
-        let due_ms = || {
-            let (since_ms, _) = self.leadership.silent.get(name)?;
-            let after_s = given_up_after_s(&self.intent, self.intent.members.get(name)?)?;
-            Some(since_ms.saturating_add(after_s.saturating_mul(1_000)))
-        };
-        self.world().is_given_up(name) || due_ms().is_some_and(|due_ms| self.now_ms + VOTES_MS >= due_ms)
-    }
-
-    /// For who looks at it: when that will be, as this box counts.
-    pub(super) fn gives_up_s(&self) -> BTreeMap<BoxName, u64> {
-        let due = self.leadership.silent.iter().filter_map(|(name, (_, since_s))| {
-            let after_s = given_up_after_s(&self.intent, self.intent.members.get(name)?)?;
-            Some((name.clone(), since_s.saturating_add(after_s)))
-        });
-        due.collect()
-    }
-
-    /// Queues a commit. An empty one waits for the last before it, or is one with a mere stamp: only who can
-    /// still commit may say that it is so already.
-    pub(super) fn commit(&mut self, mut txn: Txn, askers: Vec<Asker>) {
-        let Lead::Yes { tip, queue, .. } = &mut self.lead else { return };
-        if txn.is_empty()
-            && let Some(last) = queue.back_mut()
-        {
-            return last.askers.extend(askers);
-        }
-        let Stamp { epoch, revision } = tip.intent.stamp;
-        txn.push(Change::Put(Record::Stamp(Stamp { epoch, revision: revision.saturating_add(1) })));
-        self.push_commit(txn, askers);
-    }
-
-    /// Queues a commit that has its stamp.
-    pub(super) fn push_commit(&mut self, txn: Txn, askers: Vec<Asker>) {
-        let Lead::Yes { tip, queue, .. } = &mut self.lead else { return };
-        tip.apply(&txn);
-        let seq = self.leadership.next_seq;
-        self.leadership.next_seq += 1;
-        let early = if mutant::is("answer before the commit") { askers.clone() } else { Vec::new() };
-        queue.push_back(Pending { seq, txn: Arc::new(txn.clone()), askers, note: None });
-        self.out.push(Output::Commit { seq, txn });
-        early.into_iter().for_each(|asker| self.answer(asker, Ok(())));
-    }
-
-    pub(super) fn committed(&mut self, seq: u64, result: Result<(), String>) {
-        let Lead::Yes { queue, durable, .. } = &mut self.lead else { return };
-        // One of a store that was given up says nothing of the one that is open now.
-        if !queue.iter().any(|p| p.seq == seq) {
-            return;
-        }
-        if let Err(why) = result {
-            return self.resign(why);
-        }
-        if let Some(held) = &mut self.leadership.held {
-            return held.push(seq);
-        }
-        if queue.front().is_none_or(|p| p.seq != seq) {
-            return;
-        }
-        let Some(done) = queue.pop_front() else { return };
-        let first = !std::mem::replace(durable, true);
-        let from = self.intent.stamp;
-        self.apply(&done.txn);
-        // An epoch that began within a leadership took another box's copy over.
-        let newly = first || self.intent.stamp.epoch != from.epoch;
-        let txn = if newly { self.intent.whole() } else { Txn::clone(&done.txn) };
-        self.out.push(Output::Save { whole: newly, txn });
-        if newly {
-            self.became_leader();
-        } else {
-            self.tell_commit(from, &done.txn);
-        }
-        done.askers.into_iter().for_each(|asker| self.answer(asker, Ok(())));
-        done.note.into_iter().for_each(|text| self.note(text));
-        self.facts_changed = true;
-        self.publish_members();
-        self.forward();
-        // A refused one leaves no commit behind that would call for the next.
-        self.grant_backlog();
-        if let Lead::Yes { heir: Some(heir), queue, .. } = &self.lead
-            && queue.is_empty()
-        {
-            let why = format!("it handed over to {heir}");
-            self.resign(why);
-        }
-    }
-
-    pub(super) fn has_room(&self) -> bool {
-        matches!(&self.lead, Lead::Yes { queue, heir: None, .. } if queue.len() < COMMITS_IN_FLIGHT)
-            && !self.awaits_copy()
-            && !self.awaits_votes()
-    }
-
-    /// Wishes that waited for a leader.
-    pub(super) fn grant_backlog(&mut self) {
-        while self.has_room()
-            && let Some((asker, request, since)) = self.writes.backlog.pop_front()
-        {
-            self.grant(asker, &request, since);
-        }
-    }
-}
-
-/// For how long a member is waited for that is not heard; None: it is not given up.
-fn given_up_after_s(intent: &Intent, member: &Member) -> Option<u64> {
-    match member.duty {
-        Duty::Active => intent.cluster.as_ref()?.heal_after_s,
-        Duty::Drain => Some(DRAIN_AWAY_S),
-        Duty::Away => None,
     }
 }
 

@@ -8,7 +8,9 @@
 //! |---|---|
 //! | `input` | what goes in and comes out |
 //! | `writes` | a write's way to the leader and its answer |
-//! | `lead` | being the leader: the store, commits, decisions |
+//! | `lead` | being the leader: the store, decisions, handing over |
+//! | `commits` | the leader's commits, until they count |
+//! | `silence` | members that are not heard |
 //! | `peers` | the other boxes |
 //! | `seek` | new addresses while nobody leads |
 //! | `recent` | what is too new to be a problem |
@@ -23,6 +25,7 @@
 //! | `takeover` | the lead by an operator's order |
 
 mod alone;
+mod commits;
 mod facts;
 mod input;
 mod jobs;
@@ -33,6 +36,7 @@ mod outbox;
 mod peers;
 mod recent;
 mod seek;
+mod silence;
 mod snapshots;
 mod state;
 mod store_copies;

@@ -153,7 +153,8 @@ impl Node {
     /// The other copy of the cluster's own state has lost its disk, and the kernel goes on unasked. But most boxes
     /// have not voted for this one: the old copy could come back and win without what is committed now.
     pub(super) fn awaits_votes(&self) -> bool {
-        let needs_votes = |copy: OwnCopy<'_>| copy.is_ahead || copy.is_alone() && copy.has_peer_without_disk();
+        let needs_votes =
+            |copy: OwnCopy<'_>| copy.is_ahead || copy.is_alone() && copy.has_peer_without_disk();
         self.intent.meta().is_some_and(|meta| {
             self.voted_copy(&meta.id).is_some_and(needs_votes)
                 && !self.votes.campaigns.get(&meta.id).is_some_and(|campaign| campaign.won)
