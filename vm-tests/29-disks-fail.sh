@@ -12,12 +12,10 @@ disk_of_lv() {
         done"
 }
 
-# What is below db's copy on box2 gives an error for whatever is read or written, until LVM maps it anew.
+# db's copy on box2 fails once more.
 give_errors() {
-    box 2 "dmesg | grep -c -- '-> Failed' >/run/errors
-        map=\$(dmsetup info -c --noheadings -o name /dev/holdfast-main/db.0)
-        size=\$(blockdev --getsz /dev/mapper/\$map)
-        dmsetup suspend --noflush \$map && echo \"0 \$size error\" | dmsetup load \$map && dmsetup resume \$map"
+    box 2 "dmesg | grep -c -- '-> Failed' >/run/errors"
+    fail_lv 2 db.0
     until_box 2 60 "[ \$(dmesg | grep -c -- '-> Failed') -gt \$(cat /run/errors) ]"
 }
 

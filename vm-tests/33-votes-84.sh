@@ -94,13 +94,15 @@ remove_volume 1 db
 hand_to_box1
 healthy 60
 
-say "the other copy of the cluster's own state is detached, and the leader's is the only daemon: it writes again once it has votes"
+say "the other copy of the cluster's own state fails at a write, and the leader's is the only daemon: that write needs votes"
 other=$(box 2 "drbdsetup status holdfast-meta >/dev/null 2>&1 && echo 2 || echo 3")
 for number in 2 3; do must box $number "systemctl stop holdfast"; done
-must box "$other" "drbdadm detach holdfast-meta"
-until_box 1 60 "grep 'has lost its disk, and too few boxes' /cluster/health"
 keep=$(box 1 cat /cluster/trash-keep)
+must box 1 "echo $keep >/cluster/trash-keep"
+fail_lv "$other" holdfast-meta
+must box 1 "drbdadm dstate holdfast-meta | grep -x UpToDate/UpToDate"
 must_fail box 1 "echo $keep >/cluster/trash-keep"
+until_box 1 60 "grep 'has lost its disk, and too few boxes' /cluster/health"
 must box $((5 - other)) "systemctl start holdfast"
 until_box 1 120 "echo $keep >/cluster/trash-keep"
 must box "$other" "systemctl start holdfast"

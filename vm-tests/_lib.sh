@@ -213,6 +213,13 @@ remove_volume() {
     until_box "$1" 120 "! grep -q dying /cluster/status"
 }
 
+# fail_lv N LV: on box N it gives an error for whatever is read or written, until LVM maps it anew.
+fail_lv() {
+    must box "$1" "map=\$(dmsetup info -c --noheadings -o name /dev/holdfast-main/$2)
+        size=\$(blockdev --getsz /dev/mapper/\$map)
+        dmsetup suspend --noflush \$map && echo \"0 \$size error\" | dmsetup load \$map && dmsetup resume \$map"
+}
+
 # Appends 1, 2, 3, ... to a file, each with fsync, and then to NAME.acked, until there is NAME.stop. It ends at the first error, which it
 # keeps in NAME.error. One process: starting a program for each number would be all that an emulated box does.
 WRITER='use IO::Handle;
