@@ -91,6 +91,13 @@ pub(super) fn leg_state(view: &View, assignment: &Assignment, name: &BoxName) ->
     if device.disk == DiskState::Diskless && is_awaited() {
         return LegState::Syncing(name.clone(), 0);
     }
+    // Two boxes tell of one change one after the other.
+    let is_seen_good = |leg: Replica<'_>| {
+        Replica::copies(&world, assignment).any(|other| other.peer(&leg).is_some_and(Peer::has_good_copy))
+    };
+    if device.disk == DiskState::Inconsistent && leg.is_some_and(is_seen_good) {
+        return LegState::Syncing(name.clone(), 9_999);
+    }
     if device.disk != DiskState::UpToDate {
         return LegState::Bad(format!("the copy on {name} is {}", device.disk));
     }
