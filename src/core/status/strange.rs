@@ -43,7 +43,10 @@ fn what_it_is(view: &View, on: &BoxName, lv: &Lv) -> Option<String> {
     };
     let is_known = a.is_meta() || lv.life <= a.lives || a.legs.get(on).is_some_and(|leg| leg.life == lv.life);
     (!is_known && !orders.any(|order| &order.on == on)).then(|| {
-        format!("a copy of volumes/{} that this cluster has no record of, and may be the newest", a.name())
+        format!(
+            "a copy of volumes/{} that this cluster has no record of, and may be the newest: dd can copy it to a new volume",
+            a.name()
+        )
     })
 }
 
