@@ -2,7 +2,7 @@
 //! and ends with a table: which invariant broke, on which DRBD, how often. The first `SCRIPTS` failures of
 //! each kind become short scripts for `holdfast replay`. `HURRY=yes`: the operator is in a hurry.
 //! `THIN=yes`: has a thin pool, and takes snapshots. `MOVES=yes`: moves one volume all the time.
-//! `REMOVALS=yes`: removes boxes, which come back.
+//! `REMOVALS=yes`: removes boxes, which come back. `DISKS=yes`: pulls disks out while boxes are off.
 //! `AGAIN="FILE..."`: these scripts in turn instead of generated ones, with the delays of each seed.
 //! The exit code is 1 if any broke.
 
@@ -71,6 +71,7 @@ fn main() -> ExitCode {
         ("THIN", Operator::Thin),
         ("MOVES", Operator::Moving),
         ("REMOVALS", Operator::Removing),
+        ("DISKS", Operator::Pulling),
     ];
     let operator = asked.into_iter().find(is_asked).map_or(Operator::Calm, |(_, operator)| operator);
     let run = |seed| match script(seed) {

@@ -15,6 +15,7 @@ fn no_invariant_breaks_under_any_of_the_seeds() {
             _ if seed % 5 == 0 => simulate::Operator::Thin,
             _ if seed % 7 == 0 => simulate::Operator::Moving,
             _ if seed % 11 == 0 => simulate::Operator::Removing,
+            _ if seed % 13 == 0 => simulate::Operator::Pulling,
             _ => simulate::Operator::Calm,
         };
         match simulate::run(seed, operator) {

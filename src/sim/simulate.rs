@@ -35,6 +35,7 @@
 //! box, and hold everything that was acknowledged.
 
 mod advice;
+mod disks;
 mod finish;
 mod generate;
 mod hurry;
@@ -138,6 +139,8 @@ pub enum Operator {
     Moving,
     /// Does only what is in `removals`.
     Removing,
+    /// Does only what is in `disks`.
+    Pulling,
 }
 
 /// One whole run of [`LENGTH`] generated commands. Even seeds have DRBD 9, odd ones 8.4.
@@ -154,7 +157,9 @@ pub fn run(seed: u64, operator: Operator) -> Result<Done, Failure> {
     let over = |world: &World| world.check.broken.is_some() || world.kernels.is_ungranted();
     let mut next = match operator {
         Operator::Calm => Vec::new(),
-        Operator::Hurried | Operator::Moving | Operator::Removing => hurry::first_volume(major >= 9),
+        Operator::Hurried | Operator::Moving | Operator::Removing | Operator::Pulling => {
+            hurry::first_volume(major >= 9)
+        }
         Operator::Thin => thin::first_volume(&session.world, major >= 9, &mut rng),
     };
     loop {
@@ -171,6 +176,7 @@ pub fn run(seed: u64, operator: Operator) -> Result<Done, Failure> {
             Operator::Thin if rng.percent(15) => thin::next(world, &mut rng),
             Operator::Moving => Some(moves::next(world, &mut rng)),
             Operator::Removing => Some(removals::next(world, &mut rng)),
+            Operator::Pulling => Some(disks::next(world, &mut rng)),
             Operator::Calm | Operator::Hurried | Operator::Thin => None,
         };
         next = own.unwrap_or_else(|| {
