@@ -452,12 +452,13 @@ impl Resource {
         self.role == Role::Primary || self.peers.values().any(|peer| peer.role == Role::Primary)
     }
 
-    /// Nobody uses it, and the copy here has a quorum with a peer that has lost its disk and with no good copy.
+    /// Nobody uses the copy here, and it has a quorum with a peer that has lost its disk and with no good copy.
     pub fn has_quorum_by_lost_disk(&self) -> bool {
-        self.device().is_some_and(|device| device.disk == DiskState::UpToDate && device.quorum == Some(true))
+        let is_idle = self.disk() == Some(DiskState::UpToDate) && !self.has_primary();
+        (is_idle || self.disk() == Some(DiskState::Consistent) && self.role != Role::Primary)
+            && self.device().is_some_and(|device| device.quorum == Some(true))
             && self.peers.values().any(Peer::has_lost_disk)
             && !self.peers.values().any(Peer::has_good_copy)
-            && !self.has_primary()
     }
 
     /// DRBD 9 says that it has no quorum here.

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    drbd::{DiskState, Peer, Resource},
+    drbd::{DiskState, Peer, Resource, Role},
     intent::Assignment,
 };
 
@@ -21,7 +21,8 @@ pub struct WentOn {
     pub copies: BTreeSet<u8>,
     /// The copy here was whole when it was seen last: an operator may choose it.
     pub whole: bool,
-    /// No daemon saw the loss, or all that came after it: some of these copies may have been away.
+    /// Some of these copies may have been away: no daemon saw the loss and all that came after it, or a box without
+    /// a copy was writing then.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub unwitnessed: bool,
     /// The volume may have been in use since.
@@ -56,10 +57,16 @@ impl WentOn {
         let seen = disks.find(|disk| disk.has_data() || *disk == DiskState::Inconsistent);
         let whole = seen.map(|disk| disk != DiskState::Inconsistent);
         let whole = whole.unwrap_or(known.is_some_and(|known| known.whole));
-        let unwitnessed = known.map_or(old.is_none(), |known| known.unwitnessed);
+        let unwitnessed = known
+            .map_or(old.is_none() || new.peers.values().any(writes_without_copy), |known| known.unwitnessed);
         let used = known.is_some_and(|known| known.used) || is_lost && may_be_written(a, new);
         (!copies.is_empty()).then_some(Self { copies, whole, unwitnessed, used })
     }
+}
+
+/// Such a peer may have dropped a dead copy, and written here alone, before this kernel notices the same.
+fn writes_without_copy(peer: &Peer) -> bool {
+    peer.is_connected() && peer.role == Role::Primary && !peer.has_good_copy()
 }
 
 /// Somebody is Primary, or a box without a copy may be and is not seen from here.

@@ -60,7 +60,7 @@ impl Node {
         gone.into_iter().for_each(|id| self.keep_went_on(id, None));
     }
 
-    /// Of a loss that no daemon saw here, the linked copies' boxes tell whether they were there.
+    /// Of a loss that is [unwitnessed](WentOn::unwitnessed), the linked copies' boxes tell whether they were there.
     pub(super) fn ask_witnesses(&mut self) {
         let unwitnessed = self.mine().went_on.iter().filter(|(_, known)| known.unwitnessed);
         for (id, known) in unwitnessed.map(|(id, known)| (id.clone(), known.clone())).collect::<Vec<_>>() {
@@ -70,7 +70,12 @@ impl Node {
             let has_quorum = |copy: &Replica<'_>| copy.running().is_some_and(|(_, d)| d.quorum == Some(true));
             let is_diskless =
                 self.mine().resource(&a.resource).and_then(Resource::disk) == Some(DiskState::Diskless);
-            if linked().any(|copy| has_quorum(&copy) && !copy.lacks_votes()) {
+            // Else its box may have died before the loss.
+            let has_noticed = |copy: &Replica<'_>| {
+                !Replica::of(&self.world(), a, &self.me)
+                    .is_some_and(|own| is_diskless && copy.sees_good(&own))
+            };
+            if linked().any(|copy| has_quorum(&copy) && !copy.lacks_votes() && has_noticed(&copy)) {
                 self.keep_went_on(id, Some(WentOn { unwitnessed: false, ..known }));
             } else if is_diskless
                 && linked().any(|copy| copy.lacks_votes())

@@ -34,15 +34,17 @@ impl Doubts {
     pub fn resource_changes(&mut self, name: &str, old: Option<&Resource>, new: Option<&Resource>) {
         let known = self.voters.remove(name).unwrap_or_default();
         // A Primary is served already, and DRBD compares what it has written with what it meets.
-        let is_settled =
-            |r: &Resource| r.peers.values().any(Peer::has_good_copy) || r.has_primary() && !r.lacks_quorum();
+        // Unless it has no disk, and has left the copy here Consistent: DRBD does not keep in mind that this is old.
+        let is_refused = |r: &Resource| r.has_primary() && r.disk() == Some(DiskState::Consistent);
+        let is_served = |r: &Resource| r.has_primary() && !r.lacks_quorum() && !is_refused(r);
+        let is_settled = |r: &Resource| r.peers.values().any(Peer::has_good_copy) || is_served(r);
         let Some(new) = new.filter(|new| !is_settled(new)) else {
             self.unmet.remove(name);
             return;
         };
         let has_data = |r: &Resource| r.disk().is_some_and(DiskState::has_data);
         // A copy whose disk is back has met nobody yet.
-        let old = old.filter(|old| has_data(old) || !has_data(new));
+        let old = old.filter(|old| (has_data(old) || !has_data(new)) && !is_refused(new));
         if old.is_none() || new.lacks_quorum() {
             self.unmet.insert(name.to_owned());
         }
@@ -89,7 +91,8 @@ pub(super) fn doubted<'a>(
         // See `former_copy`.
         return (copy.leg.had_copy && a.replicas().count() > 1).then_some(copy.on);
     }
-    let is_silent = copy.report().is_none_or(|report| report.drbd.known().is_none());
+    // The link knows of a lost disk before that box's report does.
+    let is_silent = copy.report().is_none_or(|report| report.drbd.known().is_none()) || copy.has_data();
     (is_silent || copy.may_be_newest() || copy.went_on().is_some_and(|known| known.unwitnessed))
         .then_some(copy.on)
 }

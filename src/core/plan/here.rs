@@ -83,7 +83,8 @@ impl<'a> Here<'a> {
         let nine = self.report.drbd_version.is_some_and(DrbdVersion::is_9);
         let counts = nine && !a.is_meta() && self.report.resource(&a.resource).is_some();
         let overdue = || !counts && leg.pool.as_ref().is_some_and(|pool| self.has_waited(&a.id, pool));
-        self.lost.was_covered(&a.resource)
+        let is_unwitnessed = self.report.went_on.get(&a.id).is_some_and(|known| known.unwitnessed);
+        self.lost.was_covered(&a.resource) && !is_unwitnessed
             || overdue() && Replica::new(&self.world, a, self.me, leg).is_done_without()
     }
 

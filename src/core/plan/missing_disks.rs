@@ -261,6 +261,7 @@ impl Lost {
 
     /// The lost copy here may be the newest; whether that is news.
     pub fn note_alone(&mut self, resource: &str) -> bool {
+        self.covered.remove(resource);
         self.alone.insert(resource.to_owned())
     }
 

@@ -123,7 +123,8 @@ fn refuse_vote(own: &Own<'_>) -> Option<Next> {
     if resource.has_quorum_by_lost_disk() {
         return Some(Next::Do(vec![Step::DropQuorum { resource: own.name() }]));
     }
-    let is_as_wanted = device.disk == DiskState::UpToDate && !is_stale(own) && !differs(own);
+    let is_whole = matches!(device.disk, DiskState::UpToDate | DiskState::Consistent);
+    let is_as_wanted = is_whole && !is_stale(own) && !differs(own);
     is_as_wanted.then(|| Next::Wait(WaitsFor::Newest(voter.clone())))
 }
 
