@@ -375,7 +375,9 @@ fn keep_copy(own: &Own<'_>) -> Option<Next> {
         Some(DiskState::Consistent | DiskState::DUnknown | DiskState::Other) | None => false,
     };
     let waits = || if vg.partial.contains(&lv.name) { missing() } else { Next::Wait(WaitsFor::Replacement) };
-    (!spare).then(|| readdress_copy(own, removal, file).map_or_else(waits, Next::Do))
+    // `adjust` may have ended the links and failed, and there may be no leader until they are back.
+    let again = || (!here.current && a.is_meta() && is_unadjusted(own)).then(|| by_old_file(own));
+    (!spare).then(|| readdress_copy(own, removal, file).or_else(again).map_or_else(waits, Next::Do))
 }
 
 /// The others may have another address since this box's copy was to leave. Where more than that has changed,
