@@ -75,7 +75,9 @@ impl Node {
                 !Replica::of(&self.world(), a, &self.me)
                     .is_some_and(|own| is_diskless && copy.sees_good(&own))
             };
-            if linked().any(|copy| has_quorum(&copy) && !copy.lacks_votes() && has_noticed(&copy)) {
+            if linked().any(|copy| has_quorum(&copy) && !copy.lacks_votes() && has_noticed(&copy))
+                || self.work.lost.is_surely_covered(&a.resource, self.now_ms)
+            {
                 self.keep_went_on(id, Some(WentOn { unwitnessed: false, ..known }));
             } else if is_diskless
                 && linked().any(|copy| copy.lacks_votes())

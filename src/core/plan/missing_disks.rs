@@ -19,6 +19,8 @@ use crate::core::model::{
 
 /// How long a disk that is gone is waited for.
 pub const WAIT_MS: u64 = 30_000;
+/// DRBD has noticed a dead peer by then: in holdfast's files `ping-int` is 10 s at most, and `ping-timeout` 2 s.
+const NOTICED_MS: u64 = 30_000;
 /// A disk fails when errors cut off a copy on it so many times within [`ERRORS_MS`]. The next time it is made
 /// anew elsewhere.
 const ERRORS: usize = 3;
@@ -38,6 +40,8 @@ pub struct Lost {
     overdue: BTreeSet<PoolName>,
     /// Resources whose copy here was lost while another had all that was in it.
     covered: BTreeSet<String>,
+    /// When that was, as long as a good copy has been linked ever since.
+    covered_ms: BTreeMap<String, u64>,
     /// Those of these whose copy is there again, and those that were Primary here on another box's copy, until
     /// the copies have met: what was written meanwhile may be missing in this one.
     behind: BTreeSet<String>,
@@ -136,6 +140,9 @@ impl Lost {
     ) {
         self.doubts.resource_changes(name, old, new);
         new.into_iter().for_each(|new| self.note_written_elsewhere(new, Peer::has_good_copy));
+        if !new.is_some_and(|new| new.peers.values().any(Peer::has_good_copy)) {
+            self.covered_ms.remove(name);
+        }
         if old.is_none() {
             self.spared.remove(name);
         }
@@ -170,6 +177,7 @@ impl Lost {
                 }
                 if old.is_some_and(|old| is_attached(old) && is_covered(old)) && linked(new, good) {
                     self.covered.insert(name.to_owned());
+                    self.covered_ms.insert(name.to_owned(), now_ms);
                 } else if old.is_some_and(is_attached) && (self.ahead.contains(name) || name == META_NAME) {
                     self.alone.insert(name.to_owned());
                 }
@@ -288,6 +296,12 @@ impl Lost {
     /// What the lost copy of this resource had, another has.
     pub fn was_covered(&self, resource: &str) -> bool {
         self.covered.contains(resource)
+    }
+
+    /// The link to that other copy has stood for so long since that it was not dead at the loss.
+    pub fn is_surely_covered(&self, resource: &str, now_ms: u64) -> bool {
+        self.was_covered(resource)
+            && self.covered_ms.get(resource).is_some_and(|ms| now_ms >= ms + NOTICED_MS)
     }
 }
 

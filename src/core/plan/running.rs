@@ -65,9 +65,10 @@ pub(super) fn withhold_vote(own: &Own<'_>) -> Option<Next> {
             || others().filter(|by| by.on != copy.on && !is_old(by)).any(has_met)
     };
     let goes_on = others().any(|copy| link(&copy).is_some_and(Peer::has_good_copy));
+    let is_newest = here.lost.alone().contains(&a.resource);
     let steps = others().filter_map(|copy| {
         let on = is_harmless(&copy);
-        let due = link(&copy)?.is_to_be_switched(on) && (on || goes_on || is_old(&copy));
+        let due = link(&copy)?.is_to_be_switched(on) && (on || goes_on || is_newest || is_old(&copy));
         due.then(|| Step::Link { resource: own.name(), node_id: copy.leg.node_id, on })
     });
     Some(steps.collect::<Vec<_>>()).filter(|steps| !steps.is_empty()).map(Next::Do)
