@@ -49,7 +49,8 @@ writer_goes_on 1 db
 
 say "one that says itself that it fails (SMART) is named before it gives an error"
 good=$(disk_of_lv)
-must box 2 "printf '#!/bin/sh\ncase \"\$*\" in *%s) exit 8 ;; esac\n' \$(readlink -f /dev/disk/by-id/virtio-$good) >/usr/sbin/smartctl
+must box 2 "echo '{\"smart_status\":{\"passed\":false}}' >/run/smart
+    printf '#!/bin/sh\ncase \"\$*\" in *%s) cat /run/smart; exit 8 ;; esac\n' \$(readlink -f /dev/disk/by-id/virtio-$good) >/usr/sbin/smartctl
     chmod +x /usr/sbin/smartctl && systemctl restart holdfast"
 until_box 1 90 "grep '$good.* is about to fail: it says itself that it fails (SMART) (on it: .*db' /cluster/health"
 must box 2 "rm /usr/sbin/smartctl && systemctl restart holdfast"
