@@ -14,7 +14,7 @@ disk_of_lv() {
 
 # db's copy on box2 fails once more.
 give_errors() {
-    box 2 "dmesg | grep -c -- '-> Failed' >/run/errors"
+    box 2 "dmesg | grep -- '-> Failed' | wc -l >/run/errors"
     fail_lv 2 db.0
     until_box 2 60 "[ \$(dmesg | grep -c -- '-> Failed') -gt \$(cat /run/errors) ]"
 }
