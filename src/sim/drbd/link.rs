@@ -309,10 +309,24 @@ impl Cluster {
         if let Some(backing) = world.disks.get_mut(to) {
             backing.content = from;
         }
-        for (backing, at, peer) in [(mine, a, b), (theirs, b, a)] {
-            let id = self.nodes.get(&at).and_then(|node| node.link_to(peer)).map_or(0, |link| link.id);
-            if let Some(md) = world.disks.md_mut(Some(backing)) {
-                md.clear_slot(id);
+        self.clear_slots(a, b, world);
+    }
+
+    /// Two of one generation keep no bitmap for each other (`drbd_uuid_detect_finished_resyncs`).
+    fn clear_slots(&self, a: BoxId, b: BoxId, world: &mut World) {
+        let (Some(one), Some(other)) = (self.nodes.get(&a), self.nodes.get(&b)) else { return };
+        let current = |node: &Node| {
+            let md = node.md(&world.disks)?;
+            let is_whole =
+                node.disk >= DiskState::Outdated || node.disk == DiskState::Negotiating && md.consistent;
+            is_whole.then_some(md.current)
+        };
+        if current(one).is_none() || current(one) != current(other) {
+            return;
+        }
+        for (node, peer) in [(one, b), (other, a)] {
+            if let Some(md) = world.disks.md_mut(node.backing) {
+                md.clear_slot(node.link_to(peer).map_or(0, |link| link.id));
             }
         }
     }
@@ -356,6 +370,7 @@ impl Cluster {
                     self.drop_end(b, a, to, world);
                     self.try_later(a, b, world);
                 }
+                Shake::NoSync if world.nine => self.clear_slots(a, b, world),
                 Shake::NoSync => {}
             }
         }
