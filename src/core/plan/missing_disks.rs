@@ -231,9 +231,11 @@ impl Lost {
     }
 
     /// Says of each disk whether it gives errors. One that was pulled out has another chance when it is back,
-    /// and copies that were cut off since then may have been on it.
+    /// and copies that were cut off before that may have been on it.
     pub fn mark(&mut self, old: &Shared<DiskName, Disk>, disks: &mut Shared<DiskName, Disk>) {
-        if old.iter().any(|(name, old)| disks.get(name).is_none_or(|disk| disk.ident != old.ident)) {
+        let is_gone =
+            |(name, old): (&DiskName, &Disk)| disks.get(name).is_none_or(|disk| disk.ident != old.ident);
+        if old.iter().any(is_gone) || disks.len() > old.len() {
             self.cut_off.clear();
         }
         let (there, gone): (BTreeMap<_, _>, _) = std::mem::take(&mut self.failing)
@@ -462,6 +464,13 @@ mod tests {
             lost.mark(&there, &mut Shared::new());
             lost.resource_changes("db", Some(&gone), Some(&good), at_ms);
             assert!(!lost.has_errors("db"));
+        }
+        for at_ms in 5..10 {
+            lost.mark(&there, &mut Shared::new());
+            lost.resource_changes("db", Some(&good), Some(&gone), at_ms);
+            lost.mark(&Shared::new(), &mut there.clone());
+            lost.resource_changes("db", Some(&gone), Some(&good), at_ms);
+            assert!(!lost.has_errors("db"), "DRBD noticed it after udev");
         }
         lost.blame("db", DiskIdent::new("a"));
         let mut now = there.clone();
