@@ -295,7 +295,10 @@ impl Node {
             return false;
         }
         self.work.lost.resource_changes(&name, old, resource.as_ref(), self.now_ms);
-        resource.iter().for_each(|new| self.note_went_on(old, new));
+        if let Some(new) = &resource {
+            self.note_went_on(old, new);
+            self.note_met(new);
+        }
         self.tell_alone();
         if let Some(device_nr) = self.work.lost.device_with_errors(&name)
             && let Some(disk) = self.disk_below(&name, device_nr)

@@ -27,6 +27,7 @@ use crate::core::{
         vote::{Outcome, Tally, Verdict, Vote, VoteMessage},
     },
     mutant,
+    world::replica::Replica,
 };
 
 /// A kernel is answered within that; `edge::fence` gives up half a second later.
@@ -57,6 +58,10 @@ struct OwnCopy<'a> {
 impl OwnCopy<'_> {
     fn is_primary(&self) -> bool {
         self.resource.is_some_and(|r| r.role == Role::Primary)
+    }
+
+    fn is_frozen(&self) -> bool {
+        self.is_primary() && self.resource.is_some_and(|r| r.is_frozen_by("fencing"))
     }
 
     fn disk(&self) -> Option<DiskState> {
@@ -258,6 +263,19 @@ impl Node {
         self.votes.kept.get(id).is_some_and(|vote| vote.behind)
     }
 
+    /// The copies may part again before the next sweep.
+    pub(super) fn note_met(&mut self, resource: &Resource) {
+        let a = self.intent.assignment_of(&resource.name).filter(|a| resource.device_of(a.minor).is_some());
+        if let Some(a) = a.filter(|a| self.is_copy_behind(&a.id) && fence::has_met(resource)) {
+            self.catch_up(&a.id.clone());
+        }
+    }
+
+    fn catch_up(&mut self, id: &VolumeId) {
+        self.votes.kept.entry(id.clone()).or_default().behind = false;
+        self.keep(id, None);
+    }
+
     /// Resources whose copy here was lost while the other one went on, if that is not kept yet, or votes are
     /// held for it still. Of the cluster's own state each box has a copy in its own store, too, and shows it
     /// to whoever leads next.
@@ -396,16 +414,22 @@ impl Node {
         let outcome = campaign.tally.as_ref().map_or(Outcome::Failed, |tally| {
             tally.outcome(self.intent.members.keys(), may_answer, copy.other)
         });
-        if outcome != Outcome::Won && self.runs_elsewhere(id, &copy) { Outcome::Lost } else { outcome }
+        let is_lost = || self.runs_elsewhere(id, &copy) || self.is_outvoted_unasked(id, &copy);
+        if outcome != Outcome::Won && is_lost() { Outcome::Lost } else { outcome }
+    }
+
+    /// A copy that is behind asks nobody, so no answer would end its freeze.
+    fn is_outvoted_unasked(&self, id: &VolumeId, copy: &OwnCopy<'_>) -> bool {
+        let own = || Replica::of(&self.world(), self.intent.assignments.get(id)?, &self.me);
+        copy.is_frozen() && self.is_copy_behind(id) && own().is_some_and(|own| own.is_outvoted())
     }
 
     /// This copy is frozen under a Primary, and the other one is in use: it became Primary after the two had
     /// parted, which takes a majority, even if not all of that can be asked any more. Of the cluster's
     /// own state it is enough that the other led last, once nobody has for long.
     fn runs_elsewhere(&self, id: &VolumeId, copy: &OwnCopy<'_>) -> bool {
-        let frozen = copy.is_primary() && copy.resource.is_some_and(|r| r.is_frozen_by("fencing"));
-        let Some(there) = self.reports.get(copy.other).filter(|_| frozen && self.alive.contains(copy.other))
-        else {
+        let is_heard = self.alive.contains(copy.other);
+        let Some(there) = self.reports.get(copy.other).filter(|_| copy.is_frozen() && is_heard) else {
             return false;
         };
         let Some(a) = self.intent.assignments.get(id) else { return false };

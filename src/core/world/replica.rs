@@ -261,7 +261,7 @@ impl<'a> Replica<'a> {
     }
 
     /// Most boxes say that they have voted for the other copy (8.4).
-    pub(super) fn is_outvoted(&self) -> bool {
+    pub fn is_outvoted(&self) -> bool {
         let members = &self.world.intent.members;
         let votes = members.keys().filter_map(|voter| self.world.current(voter)?.votes.get(&self.a.id));
         votes.filter(|grant| &grant.side != self.on).count() >= majority(members.len())

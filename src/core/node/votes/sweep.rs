@@ -39,8 +39,7 @@ impl Node {
             return;
         }
         for id in self.caught_up() {
-            self.votes.kept.entry(id.clone()).or_default().behind = false;
-            self.keep(&id, None);
+            self.catch_up(&id);
         }
         for id in self.left_behind() {
             self.stay_behind(&id);
