@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     drbd::{DiskState, Peer, Resource, Role},
-    intent::Assignment,
+    intent::{Assignment, Leg},
 };
 
 /// What a box knows of a volume from when its copy lost its disk until that is in step again.
@@ -28,6 +28,9 @@ pub struct WentOn {
     /// The volume may have been in use since.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub used: bool,
+    /// No good copy was linked at the loss, which is then unwitnessed. Some other had all that was here.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub apart: bool,
 }
 
 impl WentOn {
@@ -42,15 +45,25 @@ impl WentOn {
         let Some(device) = new.device_of(a.minor).filter(|device| !device.client) else {
             return known.cloned();
         };
-        let is_lost = matches!(device.disk, DiskState::Failed | DiskState::Detaching | DiskState::Diskless);
-        if device.disk == DiskState::UpToDate && new.peers.values().any(Peer::has_same)
+        let is_lost = is_gone(device.disk);
+        let is_served = new.has_primary() && !new.lacks_quorum();
+        let has_missed_none = is_served && known.is_some_and(|known| !known.used);
+        if device.disk == DiskState::UpToDate && (has_missed_none || new.peers.values().any(Peer::has_same))
             || known.is_none() && !is_lost
         {
             return None;
         }
         let good = new.peers.iter().filter(|(_, peer)| peer.has_good_copy());
         let mut copies: BTreeSet<u8> = good.map(|(id, _)| *id).collect();
-        if copies.is_empty() || old.is_some() && !may_be_written(a, new) {
+        // A copy that was away calls itself UpToDate, too.
+        match (known, old) {
+            (Some(known), _) if copies.is_disjoint(&known.copies) && !is_served => copies.clear(),
+            (None, Some(old)) if new.lacks_quorum() => copies.retain(|id| was_as_new(old, *id)),
+            (Some(_) | None, _) => {}
+        }
+        let apart = known.is_some_and(|known| known.apart);
+        let is_written = may_be_written(a, new) && !(apart && new.lacks_quorum());
+        if copies.is_empty() || old.is_some() && !is_written {
             copies.extend(known.iter().flat_map(|known| &known.copies));
         }
         let mut disks = [Some(new), old].into_iter().flatten().filter_map(|r| r.disk_of(a.minor));
@@ -59,9 +72,31 @@ impl WentOn {
         let whole = whole.unwrap_or(known.is_some_and(|known| known.whole));
         let unwitnessed = known
             .map_or(old.is_none() || new.peers.values().any(writes_without_copy), |known| known.unwitnessed);
-        let used = known.is_some_and(|known| known.used) || is_lost && may_be_written(a, new);
-        (!copies.is_empty()).then_some(Self { copies, whole, unwitnessed, used })
+        let used = known.is_some_and(|known| known.used) || is_lost && is_written;
+        (!copies.is_empty()).then_some(Self { copies, whole, unwitnessed, used, apart })
     }
+
+    /// The disk goes while no good copy is linked. Some other copy has all that was on it; of several, it is not
+    /// known which. None: there is one at most, or no disk goes.
+    pub fn apart(a: &Assignment, own: &Leg, old: &Resource, new: &Resource) -> Option<Self> {
+        let had = old.disk_of(a.minor).filter(|disk| disk.has_data() || *disk == DiskState::Inconsistent)?;
+        let others = a.legs.values().filter(|leg| leg.pool.is_some() && leg.node_id != own.node_id);
+        let copies: BTreeSet<u8> = others.map(|leg| leg.node_id).collect();
+        let is_lost = new.device_of(a.minor).is_some_and(|device| !device.client && is_gone(device.disk));
+        let is_due = a.born && is_lost && copies.len() > 1;
+        is_due.then_some(Self { copies, whole: had.has_data(), unwitnessed: true, used: false, apart: true })
+    }
+}
+
+/// This peer had all that the copy here had.
+fn was_as_new(old: &Resource, node_id: u8) -> bool {
+    let is_as_new =
+        if old.disk() == Some(DiskState::UpToDate) { Peer::has_same } else { Peer::has_good_copy };
+    !old.disk().is_some_and(is_gone) && old.peers.get(&node_id).is_some_and(is_as_new)
+}
+
+fn is_gone(disk: DiskState) -> bool {
+    matches!(disk, DiskState::Failed | DiskState::Detaching | DiskState::Diskless)
 }
 
 /// Such a peer may have dropped a dead copy, and written here alone, before this kernel notices the same.

@@ -229,6 +229,7 @@ impl Node {
         self.sweep_went_on();
         self.sweep_alone();
         self.ask_witnesses();
+        self.follow_went_on();
         self.forget_heir();
         if self.links.report_dirty && self.now_ms >= self.links.report_sent_ms + REPORT_EVERY_MS
             || self.links.report_sent_ms == 0

@@ -24,9 +24,11 @@ impl Node {
         let Some(a) = self.intent.assignment_of(&new.name).filter(|a| nine && !a.is_meta()) else {
             return;
         };
+        let Some(own) = a.legs.get(&self.me) else { return };
         let known = self.mine().went_on.get(&a.id);
-        let now = WentOn::after(known, a, old, new);
-        if now.as_ref() != known && a.legs.contains_key(&self.me) {
+        let covered = old.filter(|_| !self.work.lost.alone().contains(&a.resource));
+        let now = WentOn::after(known, a, old, new).or_else(|| WentOn::apart(a, own, covered?, new));
+        if now.as_ref() != known {
             self.keep_went_on(a.id.clone(), now);
         }
     }
@@ -80,12 +82,37 @@ impl Node {
             {
                 self.keep_went_on(id, Some(WentOn { unwitnessed: false, ..known }));
             } else if is_diskless
+                && !known.apart
                 && linked().any(|copy| copy.lacks_votes())
                 && self.work.lost.note_alone(&a.resource)
             {
                 self.work.planned.resource_changed(&a.resource);
                 self.tell_alone();
             }
+        }
+    }
+
+    /// A copy that went on has lost its disk, too. Those that went on without it have all that it had.
+    pub(super) fn follow_went_on(&mut self) {
+        if self.reports.iter().all(|(on, report)| *on == self.me || report.went_on.is_empty()) {
+            return;
+        }
+        let grown = |(id, known): (&VolumeId, &WentOn)| {
+            let a = self.intent.assignments.get(id)?;
+            let (all, own) = (self.intent.with_leaving(a), a.legs.get(&self.me)?.node_id);
+            let is_lost = |copy: &Replica<'_>| {
+                known.copies.contains(&copy.leg.node_id) && copy.disk() == Some(DiskState::Diskless)
+            };
+            let theirs =
+                Replica::copies(&self.world(), &all).filter(is_lost).filter_map(|copy| copy.went_on());
+            let mut next = theirs.filter(|theirs| !theirs.unwitnessed).flat_map(|theirs| &theirs.copies);
+            let next = next.find(|next| **next != own && !known.copies.contains(next))?;
+            let copies = known.copies.iter().chain([next]).copied().collect();
+            Some((id.clone(), a.resource.clone(), WentOn { copies, ..known.clone() }))
+        };
+        for (id, resource, known) in self.mine().went_on.iter().filter_map(grown).collect::<Vec<_>>() {
+            self.work.planned.resource_changed(&resource);
+            self.keep_went_on(id, Some(known));
         }
     }
 

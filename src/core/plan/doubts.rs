@@ -11,6 +11,7 @@ use crate::core::{
     model::{
         drbd::{DiskState, DrbdVersion, Peer, Resource},
         names::BoxName,
+        went_on::WentOn,
     },
     world::{World, replica::Replica},
 };
@@ -83,7 +84,8 @@ pub(super) fn doubted<'a>(
     node_id: u8,
 ) -> Option<&'a BoxName> {
     let a = world.intent.assignment_of(resource).filter(|a| a.born && !a.is_meta())?;
-    let mine = Replica::of(world, a, me).filter(Replica::has_copy)?.report()?;
+    let own = Replica::of(world, a, me).filter(Replica::has_copy)?;
+    let mine = own.report()?;
     let file = mine.conf.known().and_then(|files| files.get(resource));
     let votes = mine.drbd_version.is_some_and(DrbdVersion::is_9) && file.is_none_or(|file| file.majority);
     let copy = Replica::all(world, a).find(|copy| votes && copy.leg.node_id == node_id)?;
@@ -93,6 +95,11 @@ pub(super) fn doubted<'a>(
     }
     // The link knows of a lost disk before that box's report does.
     let is_silent = copy.report().is_none_or(|report| report.drbd.known().is_none()) || copy.has_data();
-    (is_silent || copy.may_be_newest() || copy.went_on().is_some_and(|known| known.unwitnessed))
-        .then_some(copy.on)
+    let is_for_others = |known: &WentOn| {
+        let all = world.intent.with_leaving(a);
+        !known.copies.contains(&own.leg.node_id)
+            && Replica::copies(world, &all).any(|other| known.copies.contains(&other.leg.node_id))
+    };
+    let is_unsure = copy.went_on().is_some_and(|known| known.unwitnessed || is_for_others(known));
+    (is_silent || copy.may_be_newest() || is_unsure).then_some(copy.on)
 }

@@ -1,4 +1,5 @@
-//! DRBD 9: one of three or more copies that has no quorum gets it back only from UpToDate copies.
+//! DRBD 9: a copy that may be old and has no quorum gets it back only from UpToDate copies. That is one of three or
+//! more, or one of two that was used without its disk.
 //!
 //! `doubts` can refuse the vote of a lost disk only after the kernel has counted it. In that moment a program can
 //! open the old copy. So the kernel is told beforehand, and counts other votes when the daemon has seen whose
@@ -17,21 +18,25 @@ pub(super) fn switch(here: &Here<'_>, name: &str, own: Option<(&Assignment, &Leg
     let file = here.report.conf.known().and_then(|files| files.get(name));
     let (Some(file), Some(resources)) = (file, here.report.drbd.known()) else { return };
     let resource = resources.get(name);
-    let is_one_of_three = |(a, leg): (&Assignment, &Leg)| {
+    let may_be_old = |(a, leg): (&Assignment, &Leg)| {
+        let is_behind = here.report.went_on.get(&a.id).is_some_and(|known| known.used);
+        // It was one of three a moment ago.
+        let doubts = || file.strict && here.lost.doubts.voter(&here.world, here.me, name).is_some();
+        let copies = file.disks.count_ones();
         a.born
             && !a.is_meta()
             && leg.pool.is_some()
             && file.has_disk(leg.node_id)
-            && file.disks.count_ones() > 2
+            && (copies > 2 || copies == 2 && file.majority && (is_behind || doubts()))
             && resource
                 .is_none_or(|it| it.disk_of(a.minor).is_some_and(|disk| disk != DiskState::Inconsistent))
     };
-    let on = own.is_some_and(is_one_of_three)
+    let on = own.is_some_and(may_be_old)
         && resource.is_none_or(|it| it.lacks_quorum() && !may_count_all(here, file, it));
     let place = match resource {
         _ if on == file.strict => None,
-        None => steps.iter().position(|step| matches!(step, Step::Adjust { .. })),
-        Some(_) => (!on || steps.is_empty()).then_some(0),
+        Some(_) if !on || steps.is_empty() => Some(0),
+        Some(_) | None => steps.iter().position(|step| matches!(step, Step::Adjust { .. })),
     };
     if let Some(place) = place {
         steps.insert(place, Step::StrictQuorum { resource: name.to_owned(), on });
@@ -42,7 +47,9 @@ pub(super) fn switch(here: &Here<'_>, name: &str, own: Option<(&Assignment, &Leg
 fn may_count_all(here: &Here<'_>, file: &ConfFile, resource: &Resource) -> bool {
     let adds = |disk| match disk {
         DiskState::UpToDate => resource.disk() != Some(DiskState::UpToDate),
-        DiskState::Consistent | DiskState::Outdated | DiskState::Inconsistent | DiskState::Diskless => true,
+        DiskState::Consistent | DiskState::Outdated | DiskState::Inconsistent => true,
+        // Doubts begin when the copy here is attached.
+        DiskState::Diskless => resource.disk() != Some(DiskState::Diskless),
         DiskState::Attaching | DiskState::Negotiating | DiskState::Detaching | DiskState::Failed => false,
         DiskState::DUnknown | DiskState::Other => false,
     };

@@ -20,7 +20,7 @@ pub(super) struct Awaited {
     pub is_heard: bool,
     /// The kernel here has a link to one of them. It may not have noticed yet that this is gone.
     pub is_linked: bool,
-    /// Some box says that it has one of them up, or a good copy with a quorum.
+    /// One of them waits for the copy here; or some box says that it has one of them up, or a good copy with a quorum.
     pub is_up: bool,
     /// The node ids of the others.
     pub old: BTreeSet<u8>,
@@ -38,6 +38,8 @@ pub(super) fn awaited(own: &Own<'_>) -> Option<Awaited> {
     let (new, old): (Vec<_>, Vec<_>) = others().partition(|copy| went_on.contains(&copy.leg.node_id));
     let link = |copy: &Replica<'_>| here.report.peer(&a.resource, copy.leg.node_id);
     let is_heard = new.iter().any(Replica::is_heard);
+    let me = Replica::new(&here.world, a, here.me, leg);
+    let is_mutual = new.iter().any(|copy| copy.is_back_for(&me));
     let is_shut_out = |copy: &&Replica<'_>| {
         (copy.is_up_to_date() || !is_heard) && link(copy).is_some_and(|peer| peer.is_to_be_switched(true))
     };
@@ -45,9 +47,11 @@ pub(super) fn awaited(own: &Own<'_>) -> Option<Awaited> {
         on: new.first().filter(|_| !old.is_empty())?.on.clone(),
         is_heard,
         is_linked: new.iter().filter_map(link).any(Peer::has_good_copy),
-        is_up: new.iter().any(Replica::has_data) || old.iter().any(Replica::has_quorum),
+        is_up: is_mutual
+            || new.iter().any(|copy| copy.is_there_for(&me))
+            || old.iter().any(Replica::has_quorum),
         old: old.iter().map(|copy| copy.leg.node_id).collect(),
-        shut_out: old.iter().find(is_shut_out).map(|copy| copy.on.clone()),
+        shut_out: old.iter().find(is_shut_out).filter(|_| !is_mutual).map(|copy| copy.on.clone()),
     })
 }
 
@@ -59,11 +63,10 @@ pub(super) fn stay_detached(own: &Own<'_>) -> Option<Next> {
     (!is_beside_good(own)).then_some(Next::Wait(WaitsFor::WentOn(on)))
 }
 
-/// The copy here lacks writes, and is attached because a good one is connected. That has to be so still when it is
+/// The copy here may lack writes, and is attached because a good one is connected. That has to be so still when it is
 /// done.
 pub(super) fn needs_source(own: &Own<'_>) -> bool {
-    let is_behind = own.here.report.went_on.get(&own.a.id).is_some_and(|known| known.used);
-    is_behind && is_detached(own) && is_beside_good(own)
+    own.here.report.went_on.contains_key(&own.a.id) && is_detached(own) && is_beside_good(own)
 }
 
 fn is_beside_good(own: &Own<'_>) -> bool {

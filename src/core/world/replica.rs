@@ -223,6 +223,24 @@ impl<'a> Replica<'a> {
         self.report()?.went_on.get(&self.a.id).filter(|_| self.has_copy())
     }
 
+    /// Its box says that it has the copy up, and the link from `other` agrees. That knows of a lost disk or a dead
+    /// box sooner.
+    pub fn is_there_for(&self, other: &Replica<'_>) -> bool {
+        let link = other.peer(self);
+        let is_one_sided =
+            self.peer(other).is_some_and(Peer::is_connected) && !link.is_some_and(Peer::is_connected);
+        self.has_data() && !is_one_sided && !link.is_some_and(Peer::has_lost_disk)
+    }
+
+    /// Its disk is back, and its box takes `other` for a copy that went on. Where that says the same of this one, both
+    /// disks went at once: neither waits, and DRBD compares them. If only one missed a use, that one waits.
+    pub fn is_back_for(&self, other: &Replica<'_>) -> bool {
+        let is_behind = other.went_on().is_some_and(|known| known.used);
+        let names_it =
+            |known: &WentOn| known.copies.contains(&other.leg.node_id) && (known.used || !is_behind);
+        self.has_disk() && self.went_on().is_some_and(names_it)
+    }
+
     /// Its disk is back, and its box keeps it detached for the sake of the copy on this other box: that went
     /// on meanwhile, and is not there.
     pub fn is_held_back_for(&self) -> Option<BoxName> {
@@ -231,19 +249,14 @@ impl<'a> Replica<'a> {
         let others = Replica::copies(&self.world, &all).filter(|copy| copy.on != self.on);
         let (new, old): (Vec<_>, Vec<_>) =
             others.partition(|copy| went_on.copies.contains(&copy.leg.node_id));
-        // That one waits, too, since both disks went at once; or it was made anew. DRBD compares them.
-        let is_back = |copy: &Replica<'_>| {
-            copy.has_disk() && (copy.went_on().is_some() || copy.disk() == Some(DiskState::Inconsistent))
-        };
+        let is_made_anew =
+            |copy: &Replica<'_>| copy.has_disk() && copy.disk() == Some(DiskState::Inconsistent);
         // Its kernel may run without a daemon, which only a link would show.
         let may_run = |copy: &Replica<'_>| self.disk().is_none() && !copy.is_heard() && !copy.was_alone();
         let is_behind =
-            went_on.used && went_on.whole && !new.iter().any(|copy| is_back(copy) || may_run(copy));
-        // The link knows of a lost disk before that box's report does.
-        let is_there =
-            |copy: &Replica<'_>| copy.has_data() && !self.peer(copy).is_some_and(Peer::has_lost_disk);
+            went_on.used && went_on.whole && !new.iter().any(|copy| is_made_anew(copy) || may_run(copy));
         let is_held = (is_behind || !old.is_empty())
-            && !new.iter().any(is_there)
+            && !new.iter().any(|copy| copy.is_there_for(self) || copy.is_back_for(self))
             && matches!(self.disk(), Some(DiskState::Diskless) | None);
         Some(new.first().filter(|_| is_held)?.on.clone())
     }
