@@ -123,7 +123,9 @@ impl Node {
         // Who led last and is leaving, or has no part of the store any more, never leads again.
         let is_vacant = cluster.named || !stays(&cluster.leader) || !meta.legs.contains_key(&cluster.leader);
         let succeeds = named && self.succeeds_diskless(meta);
-        let is_next = named && !cluster.named || succeeds || is_vacant && self.meets_all(meta);
+        // Who was named has lost its disk before it led.
+        let takes_back = cluster.named && newest && self.succeeds_diskless(meta);
+        let is_next = named && !cluster.named || succeeds || takes_back || is_vacant && self.meets_all(meta);
         let fit = elects || ordered || only || is_next;
         // One that others do not let in was taken out while it was away.
         if !fit || !stays(&self.me) || self.leadership.stopping || !ordered && self.removed().is_some() {
@@ -183,7 +185,7 @@ impl Node {
     }
 
     /// All other copies are connected and have lost their disks, and their daemons know of no commit that is
-    /// missing here: who led last has handed over because of its disk.
+    /// missing here.
     fn succeeds_diskless(&self, meta: &Assignment) -> bool {
         let mut others = meta.legs.iter().filter(|(name, leg)| *name != &self.me && leg.pool.is_some());
         others.all(|(name, leg)| {
