@@ -377,7 +377,18 @@ fn keep_copy(own: &Own<'_>) -> Option<Next> {
     let waits = || if vg.partial.contains(&lv.name) { missing() } else { Next::Wait(WaitsFor::Replacement) };
     // `adjust` may have ended the links and failed, and there may be no leader until they are back.
     let again = || (!here.current && a.is_meta() && is_unadjusted(own)).then(|| by_old_file(own));
-    (!spare).then(|| readdress_copy(own, removal, file).or_else(again).map_or_else(waits, Next::Do))
+    let steps = || readdress_copy(own, removal, file).or_else(again).or_else(|| open_links(own, resource));
+    (!spare).then(|| steps().map_or_else(waits, Next::Do))
+}
+
+/// DRBD 9: links that were closed while the disk here was away. The copy is in step again, and has to meet all others.
+fn open_links(own: &Own<'_>, resource: &Resource) -> Option<Vec<Step>> {
+    let is_closed = |id: &u8| resource.peers.get(id).is_some_and(|peer| peer.is_to_be_switched(true));
+    let copies = own.a.legs.values().filter(|leg| leg.pool.is_some()).map(|leg| leg.node_id);
+    let open = |node_id| Step::Link { resource: own.name(), node_id, on: true };
+    let steps: Vec<_> = copies.filter(is_closed).map(open).collect();
+    let is_due = own.drbd.is_9() && resource.split.is_empty() && is_covered(resource);
+    (is_due && !steps.is_empty()).then_some(steps)
 }
 
 /// The others may have another address since this box's copy was to leave. Where more than that has changed,
