@@ -264,6 +264,11 @@ fn unusable(view: &View, assignment: &Assignment) -> State {
             "no quorum: the copy on {on} was just given up, and may be the newest"
         ));
     }
+    let is_doubted =
+        |copy: &Replica<'_>| copy.report().is_some_and(|it| it.doubted.contains(&assignment.resource));
+    if let Some(Replica { on, .. }) = Replica::copies(&view.world(), assignment).find(is_doubted) {
+        return State::Stopped(format!("no quorum: {on} may lack writes that are on a lost disk"));
+    }
     let cut_off = |d: &Device| d.quorum == Some(false) && d.disk == DiskState::UpToDate;
     if seen.iter().any(|(_, r)| r.device().is_some_and(cut_off)) {
         return State::Stopped("no quorum".to_owned());
