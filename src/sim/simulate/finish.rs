@@ -6,6 +6,7 @@ use super::advice::{
 use crate::{
     core::{
         model::{
+            drbd::Resource,
             intent::{Assignment, Intent, Leg, Record, Volume},
             names::{BoxName, VolumeId},
             numbers::META_NAME,
@@ -401,6 +402,10 @@ fn restarts_change_nothing(world: &mut World) {
         |world: &World| -> Vec<_> { (0..world.boxes.len()).map(|at| world.kernels.look_all(at)).collect() };
     let (before, records) = (look(world), world.check.durable.clone());
     let steps = world.steps_taken;
+    // A box without its disk closes a link that waits, until it has heard that the copy there is not old.
+    let waits = |resource: &Resource| resource.peers.values().any(|peer| peer.is_to_be_switched(false));
+    let may_close =
+        world.boxes.iter().zip(&before).any(|(m, all)| !m.went_on.is_empty() && all.values().any(waits));
     for at in 0..world.boxes.len() {
         world.crash(at);
         world.start(at);
@@ -411,7 +416,7 @@ fn restarts_change_nothing(world: &mut World) {
     if has_wait_ended(world, &records) {
         return;
     }
-    if world.steps_taken != steps {
+    if world.steps_taken != steps && !may_close {
         let taken = world.steps_taken - steps;
         world.check.fail(5, format!("{taken} steps were taken after a mere restart"));
     }
