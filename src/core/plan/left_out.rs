@@ -63,7 +63,10 @@ pub(super) fn drop_last(own: &Own<'_>) -> Option<Next> {
     }
     // A tie-breaker that was given up meanwhile is not waited for below, and may be on the other side.
     let there = here.world.current(on).and_then(|report| report.resource(&a.resource));
-    if depends_on(&me, id) && there.is_none_or(|it| most_voters(it, |peer| !is_closed(peer))) {
+    // A box that missed its disk has removed its file, and will never come up again.
+    let files = here.world.current(on).and_then(|report| report.drbd.known().and(report.conf.known()));
+    let may_come_up = files.is_none_or(|files| files.contains_key(&a.resource));
+    if depends_on(&me, id) && there.map_or(may_come_up, |it| most_voters(it, |peer| !is_closed(peer))) {
         return Some(Next::Wait(WaitsFor::Down(on.clone())));
     }
     let voters = Replica::all(&here.world, a).filter(|it| it.leg.only_votes() && me.peer(it).is_some());
