@@ -59,8 +59,8 @@ pub struct Checker {
     pub forked: bool,
     /// The ids of volumes that some leader has removed.
     removed: BTreeSet<String>,
-    /// 8.4: resources whose disk was pulled below their Primary. No kernel asks for votes then, so if the
-    /// daemons are away, too, they may end in a split brain, which an operator has to decide.
+    /// 8.4: resources whose disk was pulled, or gave an error, below their Primary. No kernel asks for votes
+    /// then, so if the daemons are away, too, they may end in a split brain, which an operator has to decide.
     pub pulled: BTreeSet<String>,
     /// The run has ended so.
     pub split: bool,

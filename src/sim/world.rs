@@ -641,6 +641,7 @@ impl World {
             return;
         }
         if self.boxes[at].on && !self.leads_alone(at) && self.can_spare(at, drive) {
+            self.note_pulled(at);
             self.boxes[at].storage.give_error(drive, &mut self.kernels);
         }
         self.after(ERROR_EVERY_MS, Ev::Error(at, drive));
