@@ -42,7 +42,8 @@ impl WentOn {
         old: Option<&Resource>,
         new: &Resource,
     ) -> Option<Self> {
-        let Some(device) = new.device_of(a.minor).filter(|device| !device.client) else {
+        // A box that has given its lost copy up votes until the others know, and may get that copy back.
+        let Some(device) = new.device_of(a.minor).filter(|device| !device.client || known.is_some()) else {
             return known.cloned();
         };
         let is_lost = is_gone(device.disk);
