@@ -12,7 +12,7 @@ use super::{
 };
 use crate::core::{
     model::{
-        drbd::{Device, DiskState, DrbdVersion, minor_of},
+        drbd::{Device, DiskState, DrbdVersion, Peer, Role, minor_of},
         intent::{Assignment, Leg, Removal, Snapshot},
         lv,
         names::{PoolName, VolumeId},
@@ -137,6 +137,23 @@ pub(super) fn stay_down(own: &Own<'_>) -> Option<Next> {
     let (_, device) = own.own_running().filter(|(_, device)| device.disk == DiskState::Diskless)?;
     let used = resource.has_primary() || device.open == Some(true);
     (!used).then(|| Next::Do(vec![Step::Down { resource: own.name(), minor: a.minor, only: Only::Closed }]))
+}
+
+/// DRBD 9: without its LV this kernel cannot be adjusted. As long as it takes a box for one without a disk, it refuses
+/// the copy that this is to get.
+pub(super) fn make_way(own: &Own<'_>) -> Option<Next> {
+    let Own { here, a, .. } = *own;
+    own.pool_away().filter(|_| here.current && own.lvs.is_err())?;
+    let (resource, device) = own.own_running().filter(|(_, device)| device.disk == DiskState::Diskless)?;
+    let is_refused = |new: Replica<'_>| {
+        let link = resource.peers.get(&new.leg.node_id).and_then(Peer::device);
+        let all = here.world.intent.with_leaving(a);
+        link.is_some_and(|link| link.client)
+            && Replica::copies(&here.world, &all).any(|source| new.sees_good(&source))
+    };
+    let is_idle = resource.role == Role::Secondary && device.open != Some(true);
+    let due = is_idle && Replica::copies(&here.world, a).any(is_refused);
+    due.then(|| Next::Do(vec![Step::Down { resource: own.name(), minor: a.minor, only: Only::Closed }]))
 }
 
 /// Whether another disk of this box has room for a new copy; None: this one is not cut off by errors again

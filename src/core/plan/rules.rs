@@ -14,8 +14,8 @@ use super::{
     joining::{has_short_file, is_counted, is_new_to_kernel, keep_voters, meet_old},
     left_out::{drop_last, holds_quorum, vote_last},
     lvs::{
-        build_lvs, by_old_file, give_up_missing, leave_bad_disk, lv_of, lv_ref, lv_steps, pool_with_missing,
-        refresh_lvs, stay_down,
+        build_lvs, by_old_file, give_up_missing, leave_bad_disk, lv_of, lv_ref, lv_steps, make_way,
+        pool_with_missing, refresh_lvs, stay_down,
     },
     missing_disks::is_covered,
     removal::{is_lost_for_good, release},
@@ -39,7 +39,7 @@ use crate::core::{
 type Rule = fn(&Own<'_>) -> Option<Next>;
 
 /// The first that answers wins, also where it says to wait.
-const RULES: [(&str, Rule); 30] = [
+const RULES: [(&str, Rule); 31] = [
     ("what DRBD 8.4 has frozen is decided on", thaw),
     ("a box without its disk gives no vote to a copy that was away", withhold_vote),
     ("a copy whose disk is back waits for a box that lost its own and is not heard", wait_for_unheard),
@@ -51,6 +51,7 @@ const RULES: [(&str, Rule); 30] = [
     ("a link that waits for an answer of before is made anew", link_anew),
     ("a copy on a missing disk is given up where another has all of it", give_up_missing),
     ("a resource whose lost copy may be the newest stays down", stay_down),
+    ("a box without its LV goes down if its kernel refuses a new copy", make_way),
     ("a copy on a disk with errors moves to another disk", leave_bad_disk),
     ("a copy in a full thin pool stays detached while another is good", wait_for_room),
     ("without its LVs a leg is only closed", close_without_lvs),
@@ -203,7 +204,7 @@ fn keep_old_file(own: &Own<'_>) -> Option<Next> {
 /// needed to reach a copy that went on, the others are closed again at once.
 fn meet_newer(own: &Own<'_>) -> Option<Next> {
     let Some(awaited) = awaited(own) else {
-        return stay_detached(own).map(|wait| demote(own).unwrap_or(wait));
+        return stay_detached(own, own.leg).map(|wait| demote(own).unwrap_or(wait));
     };
     if awaited.is_linked {
         // An old copy that is up meets that one within a moment, unless the link to it only seems to stand.
@@ -292,7 +293,7 @@ fn bring_up(own: &Own<'_>) -> Option<Next> {
         steps.push(Step::Adjust {
             resource: own.name(),
             forget: forgotten(own),
-            needs_source: needs_source(own),
+            needs_source: is_detached(own) && needs_source(own),
         });
     }
     (!steps.is_empty()).then_some(Next::Do(steps))
@@ -352,8 +353,12 @@ fn keep_copy(own: &Own<'_>) -> Option<Next> {
         return (!gone).then(missing);
     };
     let (_, lv) = here.lvs_of(&removal.id, removal.leg.life).into_iter().find(|(_, lv)| !lv.fresh)?;
-    let adjust = Step::adjust(a.resource.clone(), Vec::new());
-    let Some(resource) = own.resource else { return Some(Next::Do(vec![adjust])) };
+    let attach = |refresh: Vec<Step>| {
+        let needs_source = needs_source(own);
+        let adjust = Step::Adjust { resource: own.name(), forget: Vec::new(), needs_source };
+        stay_detached(own, &removal.leg).or_else(|| Some(Next::Do([refresh, vec![adjust]].concat())))
+    };
+    let Some(resource) = own.resource else { return attach(Vec::new()) };
     let all = || {
         let others = a.legs.iter().filter(|(name, l)| *name != here.me && l.pool.is_some());
         others.map(|(_, l)| l).all(|l| resource.peers.get(&l.node_id).is_some_and(Peer::has_same))
@@ -361,7 +366,7 @@ fn keep_copy(own: &Own<'_>) -> Option<Next> {
     let spare = match resource.devices.get(&0).map(|device| device.disk) {
         // Its disk may have been away.
         Some(DiskState::Diskless) if !vg.partial.contains(&lv.name) => {
-            return Some(Next::Do(refresh_lvs(here, &a.id, &removal.leg).chain([adjust]).collect()));
+            return attach(refresh_lvs(here, &a.id, &removal.leg).collect());
         }
         // Without the disk nothing can be compared; unless the operator said that it is gone for good.
         Some(DiskState::Diskless) => {

@@ -4,11 +4,11 @@
 use std::collections::BTreeSet;
 
 use super::{
-    here::{Own, is_detached},
+    here::Own,
     waits::{Next, WaitsFor},
 };
 use crate::core::{
-    model::{drbd::Peer, names::BoxName},
+    model::{drbd::Peer, intent::Leg, names::BoxName},
     world::replica::Replica,
 };
 
@@ -56,9 +56,9 @@ pub(super) fn awaited(own: &Own<'_>) -> Option<Awaited> {
 }
 
 /// All other copies went on, so none is old. The one here is UpToDate by its metadata all the same, and could be
-/// opened: it stays detached until one of them is there.
-pub(super) fn stay_detached(own: &Own<'_>) -> Option<Next> {
-    let Own { here, a, leg, .. } = *own;
+/// opened: it stays detached until one of them is there. `leg`: that of the copy, which may be one that leaves.
+pub(super) fn stay_detached(own: &Own<'_>, leg: &Leg) -> Option<Next> {
+    let Own { here, a, .. } = *own;
     let on = Replica::new(&here.world, a, here.me, leg).is_held_back_for()?;
     (!is_beside_good(own)).then_some(Next::Wait(WaitsFor::WentOn(on)))
 }
@@ -66,7 +66,7 @@ pub(super) fn stay_detached(own: &Own<'_>) -> Option<Next> {
 /// The copy here may lack writes, and is attached because a good one is connected. That has to be so still when it is
 /// done.
 pub(super) fn needs_source(own: &Own<'_>) -> bool {
-    own.here.report.went_on.contains_key(&own.a.id) && is_detached(own) && is_beside_good(own)
+    own.here.report.went_on.contains_key(&own.a.id) && is_beside_good(own)
 }
 
 fn is_beside_good(own: &Own<'_>) -> bool {
