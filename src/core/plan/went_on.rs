@@ -8,7 +8,11 @@ use super::{
     waits::{Next, WaitsFor},
 };
 use crate::core::{
-    model::{drbd::Peer, intent::Leg, names::BoxName},
+    model::{
+        drbd::{DiskState, Peer},
+        intent::Leg,
+        names::BoxName,
+    },
     world::replica::Replica,
 };
 
@@ -43,10 +47,15 @@ pub(super) fn awaited(own: &Own<'_>) -> Option<Awaited> {
     let is_shut_out = |copy: &&Replica<'_>| {
         (copy.is_up_to_date() || !is_heard) && link(copy).is_some_and(|peer| peer.is_to_be_switched(true))
     };
+    // A Primary that lost its disk may have begun a generation that no copy got. It calls all of them Consistent.
+    let is_good = |copy: &Replica<'_>| {
+        let is_mistaken = |peer: &Peer| peer.is_connected() && peer.disk() == Some(DiskState::Consistent);
+        link(copy).is_some_and(|peer| peer.has_good_copy() || is_mistaken(peer) && copy.has_quorum())
+    };
     Some(Awaited {
         on: new.first().filter(|_| !old.is_empty())?.on.clone(),
         is_heard,
-        is_linked: new.iter().filter_map(link).any(Peer::has_good_copy),
+        is_linked: new.iter().any(is_good),
         is_up: is_mutual
             || new.iter().any(|copy| copy.is_there_for(&me))
             || old.iter().any(Replica::has_quorum),
