@@ -5,6 +5,7 @@
 //! same. A state is decided from the assignment and the reports of boxes that are alive; what is not known
 //! never says `ready`. What must not go in: deciding what to do about a state (plan), or reading anything.
 
+mod copies;
 mod health;
 mod here;
 mod leg;

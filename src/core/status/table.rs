@@ -218,9 +218,13 @@ fn votes(view: &View, assignment: &Assignment) -> Option<String> {
     let left = (0..=with.len()).flat_map(|with| (0..=without.len()).map(move |without| (with, without)));
     let stopped = left.filter(|(with, without)| !is_quorate(assignment, *with, *without));
     let most = stopped.map(|(with, without)| with + without).max().unwrap_or_default();
+    let good = with.iter().filter(|copy| copy.is_up_to_date()).count();
     let spare = match with.len() + without.len() - most {
         0 => "which is no majority now".to_owned(),
         1 => "none can be lost now".to_owned(),
+        n if (1..n).contains(&good) => {
+            format!("any {} can be lost now, but not the last UpToDate copy", n - 1)
+        }
         n => format!("any {} can be lost now", n - 1),
     };
     Some(format!("{}, {spare}", if copies.is_multiple_of(2) { all } else { copies }))

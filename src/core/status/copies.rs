@@ -1,0 +1,378 @@
+//! The lines of `health` about one resource's copies: a volume's, or those of the cluster's own state.
+
+use std::collections::BTreeSet;
+
+use super::{
+    mounts, network, placing,
+    state::{State, resource_state, spare, volume_state},
+};
+use crate::core::{
+    leader::{
+        assign::META_REPLICAS,
+        dropped::why_not_kept,
+        place,
+        split::{are_split, split_pair},
+    },
+    model::{
+        date::span_text,
+        drbd::{DiskState, Role},
+        fence::linked_disk,
+        intent::{Assignment, Duty, Member, Removal, Volume},
+        names::{BoxName, PoolName},
+        peers::Peers,
+        report::Report,
+        step::lane,
+        vote::majority,
+    },
+    world::{asleep::asleep, blocker::Blocker, replica::Replica, view::View},
+};
+
+/// In place of any advice to go on without other boxes.
+pub(super) const EARLY: &str =
+    "holdfast has just started here and has heard no other box yet: look again in 20 seconds";
+
+/// The resource that the wishes lie on: its copies are the cluster's memory.
+pub(super) fn meta(view: &View) -> Vec<String> {
+    let Some(meta) = view.intent.meta() else { return Vec::new() };
+    let mut lines = Vec::new();
+    let replicas: BTreeSet<_> = meta.replicas().collect();
+    let pools: BTreeSet<_> = meta.legs.values().filter_map(|leg| leg.pool.as_ref()).collect();
+    let others = view.all_current().filter(|(name, report)| {
+        let vgs = report.vgs.known();
+        let stays = |member: &Member| !member.leaving && member.duty == Duty::Active;
+        let stays = view.intent.members.get(*name).is_some_and(stays);
+        let has_disk = |pool: &&PoolName| {
+            let avoided = view.world().avoided(name, report, pool);
+            let vg = vgs.and_then(|vgs| vgs.get(*pool));
+            vg.is_some_and(|vg| vg.pvs.keys().any(|pv| !avoided.contains(pv.as_str())))
+        };
+        stays && !replicas.contains(name) && pools.iter().any(has_disk)
+    });
+    let others: Vec<_> = others.map(|(name, _)| name.to_string()).collect();
+    let drbd = view.all_current().find_map(|(_, report)| report.drbd_version);
+    let wanted = drbd.map_or(1, |drbd| META_REPLICAS.min(place::replicas_max(drbd, Peers::USUAL)));
+    if replicas.len() < wanted && !others.is_empty() {
+        lines.push(format!(
+            "the cluster's own state has {} of {wanted} copies, and {} can hold another: it is made by itself, one after \
+             the other; if this stays, see `errors`",
+            replicas.len(),
+            others.join(" ")
+        ));
+    }
+    lines.extend(match resource_state(view, meta, &lane(&meta.resource)) {
+        // Whether it can be used is said by the line about the leader.
+        State::Degraded(why) => Some(format!(
+            "the cluster's own state: degraded: {why}; it has fewer copies than asked: {}",
+            network::closed_port(view, meta).as_deref().unwrap_or("bring what is missing back")
+        )),
+        state @ (State::Unsized
+        | State::Creating
+        | State::Ready
+        | State::Syncing(_)
+        | State::Moving(_)
+        | State::Waiting
+        | State::Growing
+        | State::Stopped(_)
+        | State::Wedged(_)
+        | State::Failed(_)) => sentence(view, Some(meta), "the cluster's own state", &state),
+    });
+    lines.extend(network::without_link(view, meta, "the cluster's own state"));
+    lines.extend(kept(view, meta, "the cluster's own state"));
+    lines.extend(frozen(view, meta, "the cluster's own state"));
+    lines.extend(unsure(view, meta, "the cluster's own state"));
+    lines.extend(split_meta(view, meta).or_else(|| split(view, meta, "the cluster's own state")));
+    lines
+}
+
+pub(super) fn replication(view: &View, volume: &Volume) -> Vec<String> {
+    let about = lane(volume.name.as_str());
+    let assignment = view.intent.assignments.get(&volume.id);
+    let state = volume_state(view, volume);
+    let mut lines: Vec<_> = sentence(view, assignment, &about, &state).into_iter().collect();
+    if let Some(assignment) = assignment {
+        lines.extend(waits_for_close(view, volume, assignment, &about));
+        lines.extend(placing::problems(view, volume, assignment, &about));
+        lines.extend(held_by_away(view, volume, &about));
+        lines.extend(unborn(view, assignment, &about));
+        lines.extend(network::without_link(view, assignment, &about));
+        lines.extend(perhaps_old(view, assignment, &about));
+        lines.extend(differ(assignment, &about));
+        lines.extend(waited_for(view, assignment, &about));
+        lines.extend(kept(view, assignment, &about));
+        lines.extend(frozen(view, assignment, &about));
+        lines.extend(unsure(view, assignment, &about));
+        lines.extend(split(view, &view.intent.with_leaving(assignment), &about));
+        lines.extend(mounts::stopped(view, assignment, &about));
+    }
+    lines
+}
+
+/// 8.4: the role is where nobody can be asked.
+fn held_by_away(view: &View, volume: &Volume, about: &str) -> Option<String> {
+    let on = volume.primary.as_ref().filter(|on| !view.alive.contains(*on))?;
+    Some(format!(
+        "{about}: {on}, which is away, was made Primary: to use it on another box, see that {on} is off, then echo secondary > \
+         {about}/on/{on}/role"
+    ))
+}
+
+/// It is being made, and a box that is to have a copy has gone or is not reached.
+fn unborn(view: &View, assignment: &Assignment, about: &str) -> Option<String> {
+    let stands = || view.all_current().any(|(_, report)| report.waits.contains_key(&assignment.resource));
+    if !assignment.born
+        && stands()
+        && let Some(how) = network::closed_port(view, assignment)
+    {
+        return Some(format!("{about}: is not made yet, since its copies do not connect: {how}"));
+    }
+    let on = assignment.replicas().find(|on| !assignment.born && !view.alive.contains(*on))?;
+    Some(format!(
+        "{about}: is not made yet, since {on} went away: bring {on} back, or rmdir {about} and make it again"
+    ))
+}
+
+/// Nobody decides which of two copies counts, and this box has not seen the other since it started.
+fn perhaps_old(view: &View, assignment: &Assignment, about: &str) -> Option<String> {
+    let me = view.me.as_ref().filter(|me| assignment.replicas().any(|name| name == *me))?;
+    let nine = view.current(me)?.drbd_version?.is_9();
+    let decided = if nine { assignment.legs.len() != 2 } else { assignment.fenced };
+    let other = assignment.replicas().find(|name| *name != me && !view.reports.contains_key(*name))?;
+    (!decided && assignment.born).then(|| {
+        format!(
+            "{about}: {other} was not heard since holdfast started on {me}: if it was used on {other} after {me} went off, the copy \
+             here is OLD, and must not be used before {other} is back"
+        )
+    })
+}
+
+/// A comparison found that copies differ which DRBD took for equal: a disk has changed, or lost, what it was
+/// given.
+fn differ(assignment: &Assignment, about: &str) -> Option<String> {
+    let check = assignment.check.as_ref()?;
+    let differs_kib = check.differs_kib.filter(|differs_kib| *differs_kib > 0)?;
+    let names: Vec<_> = assignment.replicas().map(BoxName::as_str).collect();
+    Some(format!(
+        "{about}: {differs_kib}K differ between the copies on {}, though each was written without an error: look for a disk that \
+         fails; the others get what differs from the box that you write into {about}/check",
+        names.join(" ")
+    ))
+}
+
+/// A box is given up, and its copy is not made anew all the same.
+fn waited_for(view: &View, assignment: &Assignment, about: &str) -> Option<String> {
+    let world = view.world();
+    let mut given_up = Replica::copies(&world, assignment).filter(|copy| world.is_given_up(copy.on));
+    given_up.find_map(|copy| {
+        let name = copy.on;
+        let undecided = assignment.legs.len() == 2 && !assignment.fenced && view.intent.members.len() > 2;
+        if undecided && copy.blocker().is_none() {
+            return Some(format!(
+                "{about}: its copy on {name} is not made anew: no third box had a vote, so it may have been used there; bring \
+                 {name} back; if it is gone for good: rmdir nodes/{name}"
+            ));
+        }
+        let why = match copy.blocker()? {
+            Blocker::InUse => format!(
+                "it counts as used there; if {name} is off for good: echo secondary > {about}/on/{name}/role"
+            ),
+            Blocker::Last | Blocker::Voted => format!("the others may lack what is in it; bring {name} back"),
+            Blocker::RunsOn | Blocker::Unborn | Blocker::Broken => return None,
+        };
+        Some(format!("{about}: its copy on {name} is not made anew: {why}"))
+    })
+}
+
+/// 8.4: nobody can use the device without a copy on the same box.
+fn waits_for_close(view: &View, volume: &Volume, assignment: &Assignment, about: &str) -> Option<String> {
+    let on = volume.primary.as_ref()?;
+    if Replica::of(&view.world(), assignment, on)
+        .is_some_and(|copy| copy.is_homeless() && !copy.has_disk() && copy.has_another())
+    {
+        return Some(format!(
+            "{about}: its lost copy is made anew on {on} only, since it is in use there: plug a blank disk into {on}; or unmount it, \
+             then echo secondary > {about}/on/{on}/role"
+        ));
+    }
+    let waits = assignment.replicas().count() > 1 && spare(view, volume, assignment).all(|name| name == on);
+    let waits = waits && spare(view, volume, assignment).next().is_some();
+    waits.then(|| {
+        format!(
+            "{about}: its copy on {on} is to go, and is in use there: unmount it, then echo secondary > {about}/on/{on}/role"
+        )
+    })
+}
+
+/// Failed and wedged ones are shown by the boxes' own lines; work that goes on is no problem.
+fn sentence(view: &View, assignment: Option<&Assignment>, about: &str, state: &State) -> Option<String> {
+    match state {
+        State::Unsized | State::Creating | State::Ready | State::Syncing(_) => None,
+        State::Moving(_) | State::Waiting | State::Growing => None,
+        State::Wedged(_) | State::Failed(_) => None,
+        State::Degraded(why) if assignment.is_some_and(|a| split_pair(&view.world(), a).is_some()) => {
+            Some(format!("{about}: degraded: {why}; it can be used, and is not mirrored between them"))
+        }
+        State::Degraded(why) => Some(format!(
+            "{about}: degraded: {why}; it can be used, with fewer copies than asked: {}",
+            assignment
+                .and_then(|a| network::closed_port(view, a))
+                .as_deref()
+                .unwrap_or("bring back what is missing, or see that another box has room for it")
+        )),
+        State::Stopped(why) => {
+            if let Some(asleep) = assignment.and_then(|assignment| sleeping(view, assignment)) {
+                return Some(format!(
+                    "{about}: stopped: {why}; a copy is there, and is to be brought up: {asleep}"
+                ));
+            }
+            if view.is_early {
+                return Some(format!("{about}: stopped: {why}; {EARLY}"));
+            }
+            let way_out = if about.starts_with("volumes/") {
+                format!(
+                    "echo only BOX > {about}/check goes on with what BOX has, and gives up newer writes; if no box has any of it, rmdir \
+                     {about} says what to do"
+                )
+            } else {
+                "holdfast takeover on a box that is left".to_owned()
+            };
+            Some(format!(
+                "{about}: stopped: {why}; it cannot be used before what is missing is back; if that is gone for good: {way_out}"
+            ))
+        }
+    }
+}
+
+/// A box keeps what it is to remove, since no other copy is known to be good: see
+/// [`plan`](crate::core::plan::plan).
+fn kept(view: &View, assignment: &Assignment, about: &str) -> Vec<String> {
+    let world = view.world();
+    if !assignment.born || Replica::copies(&world, assignment).any(|copy| copy.is_up_to_date()) {
+        return Vec::new();
+    }
+    let removals = view.intent.removals_of(&assignment.id).map(|(_, removal)| removal);
+    let has = |removal: &&Removal| Replica::new(&world, assignment, &removal.on, &removal.leg).lv().is_some();
+    let others = || assignment.replicas().map(BoxName::as_str).collect::<Vec<_>>().join(", ");
+    let line = |removal: &Removal| {
+        let on = &removal.on;
+        let order = world.left_behind(assignment, removal);
+        let order = order
+            .map(|_| format!(", or go on with this one, which may be old: echo only {on} > {about}/check"));
+        format!(
+            "{about}: {on} keeps the copy that it is to remove, which may be the last: no other is known to be UpToDate; bring \
+             that on {} back{}",
+            others(),
+            order.unwrap_or_default()
+        )
+    };
+    removals.filter(has).map(line).collect()
+}
+
+/// 8.4: a Primary that lost its peer waits for the boxes' votes, or has lost them.
+fn frozen(view: &View, assignment: &Assignment, about: &str) -> Vec<String> {
+    let members = view.intent.members.len();
+    let line = |(name, report): (&BoxName, &Report)| {
+        let other = assignment.replicas().find(|other| *other != name)?;
+        let resource = report.resource(&assignment.resource).filter(|r| r.role == Role::Primary)?;
+        let device = resource.device_of(assignment.minor)?;
+        let for_other = |report: &Report| report.votes.get(&assignment.id).is_some_and(|g| &g.side == other);
+        let lost = view.all_current().filter(|(_, report)| for_other(report)).count() >= majority(members);
+        if resource.is_frozen_by("fencing") && lost {
+            return Some(format!(
+                "{about}: frozen on {name}: most boxes take the copy on {other} for the one that counts; what was on its way \
+                 on {name} fails"
+            ));
+        }
+        if resource.is_frozen_by("fencing") && !assignment.fenced {
+            let how = match assignment.is_meta() {
+                true if view.alive.contains(other) => format!("the copy on {other} is up again"),
+                true => format!("{other} is back; if it is gone for good: holdfast takeover on {name}"),
+                false => format!("{name} hears of a leader, or {other} is back"),
+            };
+            return Some(format!(
+                "{about}: frozen on {name}, since {other} is lost and the boxes do not vote about it yet: it goes on as soon as \
+                 {how}"
+            ));
+        }
+        if resource.is_frozen_by("fencing") {
+            let order = match assignment.is_meta() && !view.alive.contains(other) {
+                true => format!("; if it is gone for good: holdfast takeover on {name}"),
+                false => String::new(),
+            };
+            return Some(format!(
+                "{about}: frozen on {name}, since {other} is lost: it goes on as soon as {} of the {members} boxes are there \
+                 and agree, or {other} is back{order}",
+                majority(members)
+            ));
+        }
+        let apart =
+            assignment.fenced && device.disk == DiskState::Diskless && linked_disk(resource).is_none();
+        apart.then(|| {
+            format!(
+                "{about}: {name} has let go of its copy, which may lack what was written on {other}: whoever has the device \
+                 open on {name} gets errors; close it there (unmount it), then the copy comes back by itself"
+            )
+        })
+    };
+    view.all_current().filter_map(line).collect()
+}
+
+/// The same of the wishes, where one of the two leads: whose writes count is decided.
+fn split_meta(view: &View, meta: &Assignment) -> Option<String> {
+    let leader = view.leader.as_ref()?;
+    let mut others = meta.replicas().filter(|name| *name != leader);
+    let other = others.find(|other| are_split(&view.world(), meta, leader, other))?;
+    Some(format!(
+        "the cluster's own state: split brain: {leader} leads, and {other} was told things that {leader} may not have; its copy is made \
+         anew: if this stays, see `errors`"
+    ))
+}
+
+/// 8.4: boxes that do not know what they have voted, while it is needed.
+fn unsure(view: &View, assignment: &Assignment, about: &str) -> Option<String> {
+    let is_there = |name: &BoxName| view.all_current().any(|(there, _)| there == name);
+    let away = assignment.fenced && assignment.replicas().any(|name| !is_there(name));
+    let unsure = view.all_current().filter(|(_, report)| away && report.unsure.contains(&assignment.id));
+    let unsure: Vec<_> = unsure.map(|(name, _)| name.as_str()).collect();
+    (!unsure.is_empty()).then(|| {
+        format!(
+            "{about}: whom these boxes have voted for is not known, since their own store is new: {}; they vote again when both \
+             copies are there and connected",
+            unsure.join(", ")
+        )
+    })
+}
+
+/// Two copies that each have writes that the other lacks. It stays while DRBD connects and gives up again and
+/// again.
+fn split(view: &View, assignment: &Assignment, about: &str) -> Option<String> {
+    let (one, other) = split_pair(&view.world(), assignment)?;
+    if !assignment.is_meta() {
+        let keep = span_text(view.intent.cluster.as_ref()?.trash_keep_s);
+        let drops = |on| match Replica::of(&view.world(), assignment, on).and_then(|copy| why_not_kept(&copy))
+        {
+            Some(why) => format!("drops for good what was written on {on} ({why})"),
+            None => format!("puts the copy on {on} into the trash for {keep}"),
+        };
+        let nine = view.world().drbd(one).is_some_and(|drbd| drbd.is_9());
+        let role =
+            if nine { String::new() } else { format!(", and echo secondary > {about}/on/BOX/role for it") };
+        return Some(format!(
+            "{about}: split brain: {one} and {other} each have writes that the other lacks; choose whose to drop, save what you \
+             need from there and unmount it{role}: `echo only {one} > {about}/check` {}, `echo only {other} > {about}/check` {}",
+            drops(other),
+            drops(one)
+        ));
+    }
+    Some(format!(
+        "{about}: split brain: {one} and {other} each have writes that the other lacks; choose whose to drop, and there run \
+         `systemctl stop holdfast; drbdadm disconnect {res}; drbdadm secondary {res}; drbdadm connect --discard-my-data {res}`, \
+         on the other `drbdadm connect {res}`, and start holdfast again when it is connected; docs/troubleshooting.md has it step by step",
+        res = assignment.resource
+    ))
+}
+
+/// Why copies are not up whose disks are there, with what mends that.
+pub(super) fn sleeping(view: &View, assignment: &Assignment) -> Option<String> {
+    let all: Vec<_> = asleep(&view.world(), assignment, None).into_iter().map(|(_, why)| why).collect();
+    (!all.is_empty()).then(|| all.join("; "))
+}
