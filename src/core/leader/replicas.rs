@@ -98,9 +98,8 @@ fn begin_elsewhere(world: &World<'_>, a: &mut Assignment, wanted: &Wanted<'_>) -
 }
 
 /// The others went before they had all of it: the copy that was to go is needed. One that is still in use is
-/// as good as any. Another only where DRBD's quorum says who may be written, or where nobody can have written
-/// since; never in place of a lost copy that may be newer. Copies that are not good count for that quorum, too:
-/// an empty one goes first.
+/// as good as any. One that was let go of is needed only where all other copies are seen, and none may be newer.
+/// DRBD 9 notes no writes for a linked box without a disk, so it could take this copy for equal or newer.
 fn take_back(world: &World<'_>, a: &mut Assignment) -> Option<Change> {
     let heard = |name: &BoxName| world.current(name).is_some_and(|report| report.drbd.known().is_some());
     let good = |copy: Replica<'_>| copy.is_up_to_date();
@@ -109,8 +108,7 @@ fn take_back(world: &World<'_>, a: &mut Assignment) -> Option<Change> {
         !Replica::copies(world, a)
             .any(|copy| good(copy) || copy.can_be_used() || copy.why_asleep().is_some()),
     );
-    let (there, away): (Vec<_>, Vec<_>) = Replica::copies(world, a).partition(|copy| heard(copy.on));
-    let sure = a.legs.len() > 2 || away.is_empty();
+    let sure = a.replicas().all(heard);
     let is_needed = |removal: &&Removal| {
         let pool = removal.leg.pool.as_ref().zip(world.current(&removal.on));
         let lv = pool.and_then(|(pool, report)| report.lv(pool, &a.id, removal.leg.life));
@@ -125,11 +123,6 @@ fn take_back(world: &World<'_>, a: &mut Assignment) -> Option<Change> {
             }
     };
     let (key, removal) = world.intent.removals_of(&a.id).find(|(_, removal)| is_needed(removal))?;
-    let is_old = !Replica::of(world, a, &removal.on).is_some_and(good);
-    if is_old && !a.is_meta() && !away.is_empty() && there.len() >= away.len() {
-        let empty = there.iter().find(|copy| copy.disk() == Some(DiskState::Inconsistent))?.on.clone();
-        return take_leg(a, &empty).map(|order| Change::Put(Record::Removal(order.unlinked())));
-    }
     let leg = a.legs.get_mut(&removal.on)?;
     *leg = Leg { node_id: leg.node_id, ..removal.leg.clone() };
     Some(Change::Delete(key.clone()))

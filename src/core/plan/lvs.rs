@@ -136,24 +136,35 @@ pub(super) fn stay_down(own: &Own<'_>) -> Option<Next> {
     let Some(resource) = own.resource else { return Some(Next::Wait(WaitsFor::Disk(pool.clone()))) };
     let (_, device) = own.own_running().filter(|(_, device)| device.disk == DiskState::Diskless)?;
     let used = resource.has_primary() || device.open == Some(true);
-    (!used).then(|| Next::Do(vec![Step::Down { resource: own.name(), minor: a.minor, only: Only::Closed }]))
+    (!used).then(|| down(own))
 }
 
 /// DRBD 9: without its LV this kernel cannot be adjusted. As long as it takes a box for one without a disk, it refuses
-/// the copy that this is to get.
+/// the copy that this is to get. Its vote goes with it, so beside a Primary it goes down only for the sake of a single
+/// good copy, and while no other box is missing.
 pub(super) fn make_way(own: &Own<'_>) -> Option<Next> {
     let Own { here, a, .. } = *own;
-    own.pool_away().filter(|_| here.current && own.lvs.is_err())?;
+    own.pool_away().filter(|_| here.current && own.drbd.is_9() && own.lvs.is_err())?;
     let (resource, device) = own.own_running().filter(|(_, device)| device.disk == DiskState::Diskless)?;
+    let all = here.world.intent.with_leaving(a);
     let is_refused = |new: Replica<'_>| {
         let link = resource.peers.get(&new.leg.node_id).and_then(Peer::device);
-        let all = here.world.intent.with_leaving(a);
         link.is_some_and(|link| link.client)
+            && new.has_disk()
             && Replica::copies(&here.world, &all).any(|source| new.sees_good(&source))
     };
+    let links = || resource.peers.values();
+    let is_urgent =
+        links().filter(|peer| peer.has_good_copy()).count() == 1 && links().all(Peer::is_connected);
     let is_idle = resource.role == Role::Secondary && device.open != Some(true);
-    let due = is_idle && Replica::copies(&here.world, a).any(is_refused);
-    due.then(|| Next::Do(vec![Step::Down { resource: own.name(), minor: a.minor, only: Only::Closed }]))
+    let due =
+        is_idle && (is_urgent || !resource.has_primary()) && Replica::copies(&here.world, a).any(is_refused);
+    due.then(|| down(own))
+}
+
+/// Takes the resource down, unless somebody has it open by then.
+pub(super) fn down(own: &Own<'_>) -> Next {
+    Next::Do(vec![Step::Down { resource: own.name(), minor: own.a.minor, only: Only::Closed }])
 }
 
 /// Whether another disk of this box has room for a new copy; None: this one is not cut off by errors again

@@ -14,7 +14,7 @@ use super::{
     joining::{has_short_file, is_counted, is_new_to_kernel, keep_voters, meet_old},
     left_out::{drop_last, holds_quorum, vote_last},
     lvs::{
-        build_lvs, by_old_file, give_up_missing, leave_bad_disk, lv_of, lv_ref, lv_steps, make_way,
+        build_lvs, by_old_file, down, give_up_missing, leave_bad_disk, lv_of, lv_ref, lv_steps, make_way,
         pool_with_missing, refresh_lvs, stay_down,
     },
     missing_disks::is_covered,
@@ -310,7 +310,7 @@ fn drop_given_up_copy(own: &Own<'_>) -> Option<Next> {
         && own.resource.is_some_and(is_idle)
         && removals.any(|(_, removal)| &removal.on == here.me && !removal.is_linked())
         && has_good_elsewhere(here, a);
-    due.then(|| Next::Do(vec![Step::Down { resource: own.name(), minor: a.minor, only: Only::Closed }]))
+    due.then(|| down(own))
 }
 
 /// The kernel may know nothing of what the file says: adjust failed, or was never begun.
