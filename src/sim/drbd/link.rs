@@ -312,6 +312,24 @@ impl Cluster {
         self.clear_slots(a, b, world);
     }
 
+    /// 9: two are of one generation, and only one has an older bitmap for the other, with something in it. That is
+    /// sent (`RS_SOURCE_MISSED_END` in drbd_main.c).
+    fn missed_end(&self, a: BoxId, b: BoxId, world: &World) -> Option<Shake> {
+        let keeps = |at: BoxId, peer: BoxId| {
+            let node = self.nodes.get(&at)?;
+            let md = node.md(&world.disks)?;
+            Some((md.current, ![0, md.current].contains(&md.bitmap(node.link_to(peer)?.id))))
+        };
+        let (source, target) = match (keeps(a, b)?, keeps(b, a)?) {
+            ((one, true), (other, false)) if one == other => (a, b),
+            ((one, false), (other, true)) if one == other => (b, a),
+            _ => return None,
+        };
+        let is_good = self.nodes.get(&source).is_some_and(|node| node.disk == DiskState::UpToDate);
+        let is_due = world.nine && is_good && self.dirty_kib(source, target, world) > 0;
+        is_due.then_some(Shake::Sync { source, target, full: false })
+    }
+
     /// Two of one generation keep no bitmap for each other (`drbd_uuid_detect_finished_resyncs`).
     fn clear_slots(&self, a: BoxId, b: BoxId, world: &mut World) {
         let (Some(one), Some(other)) = (self.nodes.get(&a), self.nodes.get(&b)) else { return };
@@ -353,7 +371,10 @@ impl Cluster {
         let mut any = false;
         pairs.retain(|(a, b)| !self.is_weak(*a, world) && !self.is_weak(*b, world));
         for (a, b) in pairs {
-            let shake = self.shake(a, b, false, world);
+            let shake = match self.shake(a, b, false, world) {
+                Shake::NoSync => self.missed_end(a, b, world).unwrap_or(Shake::NoSync),
+                shake @ (Shake::Sync { .. } | Shake::Outdate(_) | Shake::GiveUp | Shake::Retry) => shake,
+            };
             match shake {
                 Shake::Sync { .. } | Shake::Outdate(_) => {
                     any = true;
