@@ -98,17 +98,11 @@ fn begin_elsewhere(world: &World<'_>, a: &mut Assignment, wanted: &Wanted<'_>) -
 }
 
 /// The others went before they had all of it: the copy that was to go is needed. One that is still in use is
-/// as good as any. One that was let go of is needed only where all other copies are seen, and none may be newer.
+/// as good as any. One that was let go of is needed only where all other copies are seen to have no data.
 /// DRBD 9 notes no writes for a linked box without a disk, so it could take this copy for equal or newer.
 fn take_back(world: &World<'_>, a: &mut Assignment) -> Option<Change> {
-    let heard = |name: &BoxName| world.current(name).is_some_and(|report| report.drbd.known().is_some());
     let good = |copy: Replica<'_>| copy.is_up_to_date();
-    let (all, none) = (
-        Replica::copies(world, a).all(good),
-        !Replica::copies(world, a)
-            .any(|copy| good(copy) || copy.can_be_used() || copy.why_asleep().is_some()),
-    );
-    let sure = a.replicas().all(heard);
+    let is_empty = |copy: Replica<'_>| !copy.is_out_of_sight() && !copy.has_data() && !copy.can_be_used();
     let is_needed = |removal: &&Removal| {
         let pool = removal.leg.pool.as_ref().zip(world.current(&removal.on));
         let lv = pool.and_then(|(pool, report)| report.lv(pool, &a.id, removal.leg.life));
@@ -117,8 +111,10 @@ fn take_back(world: &World<'_>, a: &mut Assignment) -> Option<Change> {
         let there = lv.is_some_and(|lv| !lv.fresh) && a.legs.get(&removal.on).is_some_and(is_same);
         there
             && match Replica::of(world, a, &removal.on).and_then(|leg| leg.disk()) {
-                Some(DiskState::UpToDate) => !all,
-                Some(DiskState::Diskless) => none && sure && newest_is_lost(world, a).is_none(),
+                Some(DiskState::UpToDate) => !Replica::copies(world, a).all(good),
+                Some(DiskState::Diskless) => {
+                    Replica::copies(world, a).all(is_empty) && newest_is_lost(world, a).is_none()
+                }
                 Some(_) | None => false,
             }
     };

@@ -63,7 +63,8 @@ impl WentOn {
             (Some(_) | None, _) => {}
         }
         let apart = known.is_some_and(|known| known.apart);
-        let is_written = may_be_written(a, new) && !(apart && new.lacks_quorum());
+        let is_unsure = apart || known.is_some_and(|known| known.unwitnessed);
+        let is_written = may_be_written(a, new) && !(is_unsure && new.lacks_quorum());
         if copies.is_empty() || old.is_some() && !is_written {
             copies.extend(known.iter().flat_map(|known| &known.copies));
         }

@@ -235,6 +235,9 @@ impl Node {
         let changed = self.work.planned.facts_change(&self.reports[&self.me].drbd, &drbd);
         if changed {
             self.work.lost.forget();
+            if let (None, Some(up)) = (self.mine().drbd.known(), drbd.known()) {
+                self.doubt_all_but(|name| up.contains_key(name));
+            }
             drbd.known().into_iter().flatten().for_each(|(_, resource)| self.resource_found(resource));
             self.change_mine().drbd = drbd;
         }
@@ -250,9 +253,11 @@ impl Node {
             let has_copy = a.replicas().any(|on| *on == self.me) && found.device_of(a.minor).is_some();
             nine && a.born && !a.is_meta() && has_copy && !self.mine().went_on.contains_key(&a.id)
         };
-        self.work
-            .lost
-            .resource_found(found, self.intent.assignment_of(&found.name).is_some_and(is_unaccounted));
+        let unaccounted = self.intent.assignment_of(&found.name).is_some_and(is_unaccounted);
+        self.work.lost.resource_found(found, unaccounted);
+        if unaccounted {
+            self.suspect_all(found);
+        }
         self.tell_alone();
     }
 

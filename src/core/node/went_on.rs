@@ -1,6 +1,6 @@
 //! DRBD 9: keeps [`WentOn`] as the kernel changes, also in the box's own store.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Node, Output};
 use crate::core::{
@@ -47,6 +47,27 @@ impl Node {
         }
     }
 
+    /// The same where a new daemon finds the resource down: the box may have gone off before it had noted a write.
+    pub(super) fn doubt_all_but(&mut self, is_up: impl Fn(&str) -> bool) {
+        let is_down = |id: &VolumeId| self.intent.assignments.get(id).is_some_and(|a| !is_up(&a.resource));
+        let wide = self.mine().went_on.iter().filter(|(id, known)| known.copies.len() > 1 && is_down(id));
+        for (id, known) in wide.map(|(id, known)| (id.clone(), known.clone())).collect::<Vec<_>>() {
+            self.keep_went_on(id, Some(WentOn { unwitnessed: true, ..known }));
+        }
+    }
+
+    /// The disk went while no daemon looked, and no good copy is linked: any other may have been written since.
+    pub(super) fn suspect_all(&mut self, found: &Resource) {
+        let Some(a) = self.intent.assignment_of(&found.name) else { return };
+        let all = self.intent.with_leaving(a);
+        let others = all.legs.iter().filter(|(on, leg)| **on != self.me && leg.pool.is_some());
+        let copies: BTreeSet<u8> = others.map(|(_, leg)| leg.node_id).collect();
+        if copies.len() > 1 && found.disk_of(a.minor) == Some(DiskState::Diskless) {
+            let known = WentOn { copies, whole: true, unwitnessed: true, ..WentOn::default() };
+            self.keep_went_on(a.id.clone(), Some(known));
+        }
+    }
+
     /// The copy here is another than the one that was lost. An old copy is not to have its vote, either.
     pub(super) fn note_new_lv(&mut self, id: &VolumeId) {
         if let Some(known) = self.mine().went_on.get(id).filter(|known| known.whole) {
@@ -69,7 +90,6 @@ impl Node {
             let Some(a) = self.intent.assignments.get(&id) else { continue };
             let linked =
                 || Replica::copies(&self.world(), a).filter(|copy| known.copies.contains(&copy.leg.node_id));
-            let has_quorum = |copy: &Replica<'_>| copy.running().is_some_and(|(_, d)| d.quorum == Some(true));
             let is_diskless =
                 self.mine().resource(&a.resource).and_then(Resource::disk) == Some(DiskState::Diskless);
             // Else its box may have died before the loss.
@@ -77,7 +97,7 @@ impl Node {
                 !Replica::of(&self.world(), a, &self.me)
                     .is_some_and(|own| is_diskless && copy.sees_good(&own))
             };
-            if linked().any(|copy| has_quorum(&copy) && !copy.lacks_votes() && has_noticed(&copy))
+            if linked().any(|copy| copy.has_quorum() && !copy.lacks_votes() && has_noticed(&copy))
                 || self.work.lost.is_surely_covered(&a.resource, self.now_ms)
             {
                 self.keep_went_on(id, Some(WentOn { unwitnessed: false, ..known }));

@@ -203,7 +203,8 @@ fn keep_old_file(own: &Own<'_>) -> Option<Next> {
 /// DRBD 9: `adjust` opens all links, and this copy would be a majority with one that is as old. Where it is
 /// needed to reach a copy that went on, the others are closed again at once.
 fn meet_newer(own: &Own<'_>) -> Option<Next> {
-    let Some(awaited) = awaited(own) else {
+    let is_sure = Replica::new(&own.here.world, own.a, own.here.me, own.leg).waits_to_see().is_none();
+    let Some(awaited) = awaited(own).filter(|_| is_sure) else {
         return stay_detached(own, own.leg).map(|wait| demote(own).unwrap_or(wait));
     };
     if awaited.is_linked {

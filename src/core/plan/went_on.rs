@@ -68,8 +68,9 @@ pub(super) fn awaited(own: &Own<'_>) -> Option<Awaited> {
 /// opened: it stays detached until one of them is there. `leg`: that of the copy, which may be one that leaves.
 pub(super) fn stay_detached(own: &Own<'_>, leg: &Leg) -> Option<Next> {
     let Own { here, a, .. } = *own;
-    let on = Replica::new(&here.world, a, here.me, leg).is_held_back_for()?;
-    (!is_beside_good(own)).then_some(Next::Wait(WaitsFor::WentOn(on)))
+    let copy = Replica::new(&here.world, a, here.me, leg);
+    let on = if is_beside_good(own) { copy.waits_to_see() } else { copy.is_held_back_for() };
+    on.map(|on| Next::Wait(WaitsFor::WentOn(on)))
 }
 
 /// The copy here may lack writes, and is attached because a good one is connected. That has to be so still when it is

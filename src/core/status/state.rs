@@ -193,7 +193,9 @@ pub fn resource_state(view: &View, assignment: &Assignment, about: &str) -> Stat
         return failed().unwrap_or(State::Creating);
     }
     let world = view.world();
-    if let Some(name) = newest_is_lost(&world, assignment) {
+    let is_away =
+        |name: &&BoxName| Replica::of(&world, assignment, name).is_none_or(|it| it.waits_to_see().is_none());
+    if let Some(name) = newest_is_lost(&world, assignment).filter(is_away) {
         return State::Stopped(format!("the copy on {name} may be the newest, and its disk is away"));
     }
     if !assignment.legs.keys().any(|name| works_on(&world, assignment, name)) {

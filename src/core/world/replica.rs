@@ -241,9 +241,39 @@ impl<'a> Replica<'a> {
         self.has_disk() && self.went_on().is_some_and(names_it)
     }
 
+    /// Nobody can tell what is in it: its box is away, waits for its disk, or has not attached it.
+    pub fn is_out_of_sight(&self) -> bool {
+        let Some((report, pool)) = self.report().zip(self.leg.pool.as_ref()) else { return true };
+        match self.disk() {
+            Some(disk) if disk.has_data() || disk == DiskState::Inconsistent => false,
+            // A disk that is back is seen before its volume group is.
+            Some(_) | None => match report.vgs.known().and_then(|vgs| vgs.get(pool)) {
+                Some(_) => self.lv().is_some_and(|(lv, _)| !lv.fresh),
+                None => !self.world.pool_is_gone(self.on, report, pool),
+            },
+        }
+    }
+
+    /// Its disk is back, and no daemon saw which of several copies was written last with its box's vote. This is the
+    /// box of one that is out of sight. With any other of them, the copy here could be a majority that is old.
+    pub fn waits_to_see(&self) -> Option<BoxName> {
+        let went_on = self.went_on().filter(|known| known.unwitnessed && !known.apart && self.has_disk())?;
+        let all = self.world.intent.with_leaving(self.a);
+        let listed =
+            || Replica::copies(&self.world, &all).filter(|copy| went_on.copies.contains(&copy.leg.node_id));
+        // One whose disk is back, too, may wait for this one.
+        let unseen =
+            listed().find(|copy| copy.is_out_of_sight() && !(copy.has_disk() && copy.went_on().is_some()))?;
+        (listed().count() > 1 && matches!(self.disk(), Some(DiskState::Diskless) | None))
+            .then(|| unseen.on.clone())
+    }
+
     /// Its disk is back, and its box keeps it detached for the sake of the copy on this other box: that went
     /// on meanwhile, and is not there.
     pub fn is_held_back_for(&self) -> Option<BoxName> {
+        if let Some(on) = self.waits_to_see() {
+            return Some(on);
+        }
         let went_on = self.went_on().filter(|_| self.has_disk())?;
         let all = self.world.intent.with_leaving(self.a);
         let others = Replica::copies(&self.world, &all).filter(|copy| copy.on != self.on);

@@ -6,7 +6,7 @@ use super::advice::{
 use crate::{
     core::{
         model::{
-            drbd::Resource,
+            drbd::{DiskState, Resource},
             intent::{Assignment, Intent, Leg, Record, Volume},
             names::{BoxName, VolumeId},
             numbers::META_NAME,
@@ -403,7 +403,10 @@ fn restarts_change_nothing(world: &mut World) {
     let (before, records) = (look(world), world.check.durable.clone());
     let steps = world.steps_taken;
     // A box without its disk closes a link that waits, until it has heard that the copy there is not old.
-    let waits = |resource: &Resource| resource.peers.values().any(|peer| peer.is_to_be_switched(false));
+    let waits = |resource: &Resource| {
+        resource.disk() == Some(DiskState::Diskless)
+            && resource.peers.values().any(|peer| peer.is_to_be_switched(false))
+    };
     let may_close =
         world.boxes.iter().zip(&before).any(|(m, all)| !m.went_on.is_empty() && all.values().any(waits));
     for at in 0..world.boxes.len() {
