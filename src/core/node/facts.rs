@@ -235,9 +235,6 @@ impl Node {
         let changed = self.work.planned.facts_change(&self.reports[&self.me].drbd, &drbd);
         if changed {
             self.work.lost.forget();
-            if let (None, Some(up)) = (self.mine().drbd.known(), drbd.known()) {
-                self.doubt_all_but(|name| up.contains_key(name));
-            }
             drbd.known().into_iter().flatten().for_each(|(_, resource)| self.resource_found(resource));
             self.change_mine().drbd = drbd;
         }

@@ -47,15 +47,6 @@ impl Node {
         }
     }
 
-    /// The same where a new daemon finds the resource down: the box may have gone off before it had noted a write.
-    pub(super) fn doubt_all_but(&mut self, is_up: impl Fn(&str) -> bool) {
-        let is_down = |id: &VolumeId| self.intent.assignments.get(id).is_some_and(|a| !is_up(&a.resource));
-        let wide = self.mine().went_on.iter().filter(|(id, known)| known.copies.len() > 1 && is_down(id));
-        for (id, known) in wide.map(|(id, known)| (id.clone(), known.clone())).collect::<Vec<_>>() {
-            self.keep_went_on(id, Some(WentOn { unwitnessed: true, ..known }));
-        }
-    }
-
     /// The disk went while no daemon looked, and no good copy is linked: any other may have been written since.
     pub(super) fn suspect_all(&mut self, found: &Resource) {
         let Some(a) = self.intent.assignment_of(&found.name) else { return };

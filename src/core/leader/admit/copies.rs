@@ -337,9 +337,8 @@ fn go_on_with(
         );
     }
     let copy = Replica::of(world, a, on);
-    let is_held_whole = |copy: Replica<'_>| {
-        copy.is_held_back_for().is_some() && copy.went_on().is_some_and(|it| it.whole || it.unwitnessed)
-    };
+    let is_held_whole =
+        |copy: Replica<'_>| copy.is_held_back_for().is_some() && copy.went_on().is_some_and(|it| it.whole);
     match copy.and_then(|copy| copy.disk()) {
         Some(DiskState::UpToDate | DiskState::Consistent | DiskState::Outdated) => {}
         Some(DiskState::Diskless) | None if copy.is_some_and(is_held_whole) || left_behind.is_some() => {}
