@@ -21,7 +21,7 @@ use super::{
     removal::{is_lost_for_good, release},
     running::{check, differs, grow, grow_to_meet, link_anew, resize, role, seed, sync, withhold_vote},
     waits::{Next, Unseen, WaitsFor},
-    went_on::{awaited, needs_source, stay_detached},
+    went_on::{awaited, distrust_outdated, needs_source, stay_detached},
 };
 use crate::core::{
     model::{
@@ -39,7 +39,7 @@ use crate::core::{
 type Rule = fn(&Own<'_>) -> Option<Next>;
 
 /// The first that answers wins, also where it says to wait.
-const RULES: [(&str, Rule); 31] = [
+const RULES: [(&str, Rule); 32] = [
     ("what DRBD 8.4 has frozen is decided on", thaw),
     ("a box without its disk gives no vote to a copy that was away", withhold_vote),
     ("a copy whose disk is back waits for a box that lost its own and is not heard", wait_for_unheard),
@@ -63,6 +63,10 @@ const RULES: [(&str, Rule); 31] = [
     ("a copy without a quorum takes no vote of a box that gave its copy up", shun_former_copy),
     ("what runs is changed only by a leader's word", keep_old_file),
     ("a copy whose disk was away meets one that went on first", meet_newer),
+    (
+        "a copy whose disk is back keeps its file until it meets one that was filled meanwhile",
+        distrust_outdated,
+    ),
     ("a copy that may be old gives a new one no vote", keep_voters),
     ("while a third copy joins, one that was away meets the other old one first", meet_old),
     ("a third part of the cluster's own state waits until the leader's kernel counts it", follow_leader),

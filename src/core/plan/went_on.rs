@@ -73,6 +73,20 @@ pub(super) fn stay_detached(own: &Own<'_>, leg: &Leg) -> Option<Next> {
     on.map(|on| Next::Wait(WaitsFor::WentOn(on)))
 }
 
+/// The disk here went while another copy was filled, and its metadata still calls that one outdated. It has gone on
+/// since. With fewer copies in its file, the one here would have a quorum without it.
+pub(super) fn distrust_outdated(own: &Own<'_>) -> Option<Next> {
+    let Own { here, a, .. } = *own;
+    let went_on = &here.report.went_on.get(&a.id).filter(|_| !is_beside_good(own))?.copies;
+    let (resource, _) =
+        own.own_running().filter(|(it, device)| device.disk == DiskState::UpToDate && it.lacks_quorum())?;
+    let is_wronged = |peer: &Peer| peer.is_to_be_switched(false) && peer.disk() == Some(DiskState::Outdated);
+    let newer = Replica::copies(&here.world, a).find(|copy| {
+        went_on.contains(&copy.leg.node_id) && resource.peers.get(&copy.leg.node_id).is_some_and(is_wronged)
+    })?;
+    Some(Next::Wait(WaitsFor::WentOn(newer.on.clone())))
+}
+
 /// The copy here may lack writes, and is attached because a good one is connected. That has to be so still when it is
 /// done.
 pub(super) fn needs_source(own: &Own<'_>) -> bool {
