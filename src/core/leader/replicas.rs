@@ -97,12 +97,16 @@ fn begin_elsewhere(world: &World<'_>, a: &mut Assignment, wanted: &Wanted<'_>) -
     Some(removal)
 }
 
-/// The others went before they had all of it: the copy that was to go is needed. One that is still in use is
-/// as good as any. One that was let go of is needed only where all other copies are seen to have no data.
-/// DRBD 9 notes no writes for a linked box without a disk, so it could take this copy for equal or newer.
+/// The others went before they had all of it: the copy that was to go is needed. One that is still in use is as
+/// good as any. One that was let go of is needed only where each other copy is seen to have no data, or its box
+/// knows that this one went on without it. DRBD 9 notes no writes for a linked box without a disk, so it could
+/// take this copy for equal or newer.
 fn take_back(world: &World<'_>, a: &mut Assignment) -> Option<Change> {
     let good = |copy: Replica<'_>| copy.is_up_to_date();
-    let is_empty = |copy: Replica<'_>| !copy.is_out_of_sight() && !copy.has_data() && !copy.can_be_used();
+    let is_worse = |copy: Replica<'_>, than: &Leg| {
+        let is_behind = copy.went_on().is_some_and(|it| !it.unwitnessed && it.copies.contains(&than.node_id));
+        (is_behind || !copy.is_out_of_sight()) && !copy.has_data() && !copy.can_be_used()
+    };
     let is_needed = |removal: &&Removal| {
         let pool = removal.leg.pool.as_ref().zip(world.current(&removal.on));
         let lv = pool.and_then(|(pool, report)| report.lv(pool, &a.id, removal.leg.life));
@@ -113,7 +117,8 @@ fn take_back(world: &World<'_>, a: &mut Assignment) -> Option<Change> {
             && match Replica::of(world, a, &removal.on).and_then(|leg| leg.disk()) {
                 Some(DiskState::UpToDate) => !Replica::copies(world, a).all(good),
                 Some(DiskState::Diskless) => {
-                    Replica::copies(world, a).all(is_empty) && newest_is_lost(world, a).is_none()
+                    Replica::copies(world, a).all(|copy| is_worse(copy, &removal.leg))
+                        && newest_is_lost(world, a).is_none()
                 }
                 Some(_) | None => false,
             }
