@@ -111,13 +111,15 @@ pub(super) fn carry_out(
     Some(Next::Do(steps))
 }
 
-/// 8.4: the volume is gone, or the others do without this copy, so nobody is asked any more: what is frozen fails,
+/// 8.4: the volume is gone, or the others do without this copy, or have voted against it: what is frozen fails,
 /// and can be closed. Only a leader knows that a removed volume is not restored.
 fn fail_frozen(here: &Here<'_>, removal: &Removal) -> Option<Vec<Step>> {
     let is_frozen = |up: &&Resource| up.role == Role::Primary && up.is_frozen_by("fencing");
     let device = here.report.resource(&removal.resource).filter(is_frozen)?.device_of(removal.minor)?;
+    // One that has lost the votes is never compared: two Primaries do not connect.
+    let has_lost = here.verdicts.get(&removal.id) == Some(&Verdict::Lost);
     let is_spare = match here.world.intent.assignments.get(&removal.id) {
-        Some(a) => !removal.is_linked() && has_good_elsewhere(here, a),
+        Some(a) => (!removal.is_linked() || has_lost) && has_good_elsewhere(here, a),
         None => here.current,
     };
     let name = || removal.resource.clone();
