@@ -98,9 +98,9 @@ fn begin_elsewhere(world: &World<'_>, a: &mut Assignment, wanted: &Wanted<'_>) -
 }
 
 /// The others went before they had all of it: the copy that was to go is needed. One that is still in use is as
-/// good as any. One that was let go of is needed only where each other copy is seen to have no data, or its box
-/// knows that this one went on without it. DRBD 9 notes no writes for a linked box without a disk, so it could
-/// take this copy for equal or newer.
+/// good as any. One that was let go of is taken only if each other copy is empty, or is older by its own box's
+/// [`WentOn`](crate::core::model::went_on::WentOn). DRBD 9 notes no writes for a linked box without a disk,
+/// so it could take this copy for equal or newer.
 fn take_back(world: &World<'_>, a: &mut Assignment) -> Option<Change> {
     let good = |copy: Replica<'_>| copy.is_up_to_date();
     let is_worse = |copy: Replica<'_>, than: &Leg| {

@@ -65,7 +65,8 @@ pub(super) fn awaited(own: &Own<'_>) -> Option<Awaited> {
 }
 
 /// All other copies went on, so none is old. The one here is UpToDate by its metadata all the same, and could be
-/// opened: it stays detached until one of them is there. `leg`: that of the copy, which may be one that leaves.
+/// opened: it stays detached until one of them is there, or all are if no daemon saw which was written last.
+/// `leg`: that of the copy, which may be one that leaves.
 pub(super) fn stay_detached(own: &Own<'_>, leg: &Leg) -> Option<Next> {
     let Own { here, a, .. } = *own;
     let copy = Replica::new(&here.world, a, here.me, leg);
