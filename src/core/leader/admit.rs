@@ -56,7 +56,7 @@ fn decide(world: &World<'_>, me: &BoxName, request: &Request) -> Result<Txn, Ref
     }
     match &request.wish {
         Wish::MakeVolume(name) => volume::make(intent, name, request),
-        Wish::RemoveVolume(name) => volume::remove(world, name, request.at_s),
+        Wish::RemoveVolume(name) => volume::remove(world, name, request),
         Wish::RenameVolume(name, to) => volume::rename(intent, name, to),
         Wish::BringBack(label, name) => restore::bring_back(world, label, name, request),
         Wish::Purge(label) => trash::purge(intent, label),

@@ -1,5 +1,6 @@
 //! PURE: a copy that a volume goes on without, and that may have writes of its own, becomes a volume in the
-//! trash: it loses a split brain, or was never seen to go down before the volume was restored.
+//! trash: it loses a split brain, is out of sight and needs no quorum as the volume is removed, or was never seen to
+//! go down before the volume was restored.
 //!
 //! From then on it is kept, restored and cleared away like any other there. Its box gives the LVs the new
 //! volume's name and tags in place of removing them: see [`Removal::becomes`].
@@ -55,6 +56,14 @@ pub(super) fn keep(
 ) -> Txn {
     let lose = Replica::copies(world, a).filter(|copy| copy.on != stays && why_not_kept(copy).is_none());
     to_trash(world, volume, a, lose.map(|copy| removal(a, copy.on, copy.leg.clone())), false, request)
+}
+
+/// To follow the removal of a volume in its transaction: a copy that may have been written out of sight goes to
+/// the trash by itself. Beside the copies that are kept it would be taken for as good as those.
+pub fn keep_apart(world: &World<'_>, volume: &Volume, a: &Assignment, request: &Request) -> Txn {
+    let keeps = a.born && world.intent.cluster.as_ref().is_some_and(|cluster| cluster.trash_keep_s > 0);
+    let apart = Replica::copies(world, a).filter(|copy| keeps && copy.may_go_on_unseen());
+    to_trash(world, volume, a, apart.map(|copy| removal(a, copy.on, copy.leg.clone())), true, request)
 }
 
 /// The orders to remove these copies of `a` become orders to put them into the trash. `unseen`: see

@@ -218,6 +218,21 @@ impl<'a> Replica<'a> {
             && !resource.peers.values().any(Peer::has_good_copy)
     }
 
+    /// DRBD 9: its box is away, its kernel may need no quorum, and no other knows the copy to be in step or old.
+    pub fn may_go_on_unseen(&self) -> bool {
+        let files = self.world.reports.get(self.on).and_then(|report| report.conf.known());
+        let file = files.and_then(|files| files.get(&self.a.resource));
+        let is_nine = |by: &Self| self.world.drbd(by.on).is_some_and(DrbdVersion::is_9);
+        let is_known = |peer: &Peer| {
+            peer.is_connected() || matches!(peer.disk(), Some(DiskState::Outdated | DiskState::Inconsistent))
+        };
+        let legs = || Self::all(&self.world, self.a);
+        !self.is_heard()
+            && (self.a.legs.len() < 3 || file.is_some_and(|file| !file.majority || !file.adjusted))
+            && legs().any(|by| is_nine(&by))
+            && !legs().any(|by| by.peer(self).is_some_and(is_known))
+    }
+
     /// DRBD 9: the copy lost its disk, and has not been in step since.
     pub fn went_on(&self) -> Option<&'a WentOn> {
         self.report()?.went_on.get(&self.a.id).filter(|_| self.has_copy())

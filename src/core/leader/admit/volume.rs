@@ -6,7 +6,7 @@ use super::{
     find_group, find_pool, find_staying, find_volume, put, refuse, snapshot, words,
 };
 use crate::core::{
-    leader::{assign::assign_volume, place::replicas_max, trash},
+    leader::{assign::assign_volume, dropped, place::replicas_max, trash},
     model::{
         drbd::DrbdVersion,
         intent::{Assignment, Change, Intent, Place, Record, Txn, Volume},
@@ -58,7 +58,7 @@ pub(super) fn check_other_name(name: &VolumeName) -> Result<(), Refusal> {
     check_name(name).map_err(|refusal| Refusal::new(Errno::NotPermitted, refusal.text))
 }
 
-pub(super) fn remove(world: &World<'_>, name: &VolumeName, at_s: u64) -> Result<Txn, Refusal> {
+pub(super) fn remove(world: &World<'_>, name: &VolumeName, request: &Request) -> Result<Txn, Refusal> {
     let volume = find_volume(world.intent, name)?;
     if volume.hold {
         return refuse(
@@ -92,7 +92,8 @@ pub(super) fn remove(world: &World<'_>, name: &VolumeName, at_s: u64) -> Result<
             return refuse(Errno::Busy, text);
         }
         txn.push(Change::Delete(Record::Assignment(a.clone()).key()));
-        txn.extend(trash::put_away(world, volume, a, at_s)?);
+        txn.extend(trash::put_away(world, volume, a, request.at_s)?);
+        txn.extend(dropped::keep_apart(world, volume, a, request));
     }
     Ok(txn)
 }
