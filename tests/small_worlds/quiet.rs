@@ -134,7 +134,7 @@ fn is_so(case: &Case<'_>, why: &WaitsFor) -> bool {
         }
         // Nothing here could be the reason.
         WaitsFor::Blocks(_) | WaitsFor::Newest(_) | WaitsFor::AllCopies | WaitsFor::Votes => false,
-        WaitsFor::WentOn(_) | WaitsFor::Told(_) => false,
+        WaitsFor::WentOn(_) | WaitsFor::Told(_) | WaitsFor::StillOpen(_) => false,
     }
 }
 

@@ -295,6 +295,10 @@ pub struct Report {
     /// to be used.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub doubted: BTreeSet<String>,
+    /// DRBD 8.4: resources that are to be Primary here, while this other box lived on as their Primary. So the
+    /// operator's word did not mean that it is off.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub contested: BTreeMap<String, BoxName>,
     /// Volumes whose copy here lost its disk and has not been in step since, with who went on (DRBD 9).
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub went_on: BTreeMap<VolumeId, WentOn>,

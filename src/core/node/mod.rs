@@ -20,12 +20,14 @@
 //! | `votes` | what is granted and asked for, and what 8.4's kernel is told about a lost peer |
 //! | `jobs` | what it does |
 //! | `moments` | what it makes Primary for a moment, to do it |
+//! | `contested` | roles that were moved here from a box that keeps them |
 //! | `keys` | another key for this box |
 //! | `token` | another token when a box is taken out |
 //! | `takeover` | the lead by an operator's order |
 
 mod alone;
 mod commits;
+mod contested;
 mod facts;
 mod input;
 mod jobs;
@@ -228,6 +230,7 @@ impl Node {
         self.check_doubts();
         self.sweep_went_on();
         self.sweep_alone();
+        self.sweep_contested();
         self.ask_witnesses();
         self.follow_went_on();
         self.forget_heir();

@@ -172,6 +172,7 @@ impl Node {
                 if self.links.linked.contains(&from) {
                     self.alive.insert(from.clone());
                 }
+                self.note_contested(&from, &report);
                 self.reports.insert(from, report);
                 self.work.planned.others_changed();
                 self.facts_changed = true;

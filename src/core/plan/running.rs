@@ -319,6 +319,8 @@ pub(super) fn role(own: &Own<'_>) -> Option<Next> {
     Some(if let Some(by) = primary_peer(here, &a.id, resource) {
         // DRBD refuses a second one: the other has to be Secondary first.
         Next::Wait(WaitsFor::Closed(by))
+    } else if let Some(by) = here.report.contested.get(&a.resource).filter(|_| !a.fenced) {
+        Next::Wait(WaitsFor::StillOpen(by.clone()))
     } else if !good {
         return None; // `sync` says why
     } else if !voted && a.fenced {

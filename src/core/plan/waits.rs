@@ -68,6 +68,8 @@ pub enum WaitsFor {
     Resize(BoxName),
     /// The volume is Primary there; None: on a box that has no part of it by what is known here.
     Closed(Option<BoxName>),
+    /// DRBD 8.4 without votes: it kept the Primary role after that was moved, and then went out of reach.
+    StillOpen(BoxName),
     /// It has a part of the volume that is to go, and that may be in use.
     Down(BoxName),
     /// Its kernel still counts a box that was removed or given up, or nobody knows.
@@ -102,6 +104,7 @@ impl WaitsFor {
             | Self::InStep(name)
             | Self::Larger(name)
             | Self::Resize(name)
+            | Self::StillOpen(name)
             | Self::Down(name)
             | Self::Told(name) => Some(name),
             Self::Closed(name) => name.as_ref(),
@@ -148,6 +151,7 @@ impl fmt::Display for WaitsFor {
             Self::Resize(name) => write!(f, "{name}: it tells DRBD the new size"),
             Self::Closed(Some(name)) => write!(f, "{name}: it is in use there"),
             Self::Closed(None) => f.write_str("another box: it is in use there"),
+            Self::StillOpen(name) => write!(f, "{name}: it may still be in use there"),
             Self::Down(name) => write!(f, "{name}: it takes its old part down first"),
             Self::Told(name) => write!(f, "{name}: its DRBD may still count a box that is out"),
             Self::Votes => f.write_str("the other boxes' votes"),
@@ -224,7 +228,8 @@ mod tests {
             Some(W::Larger(_)) => W::Resize(name()?),
             Some(W::Resize(_)) => W::Closed(name()),
             Some(W::Closed(Some(_))) => W::Closed(None),
-            Some(W::Closed(None)) => W::Down(name()?),
+            Some(W::Closed(None)) => W::StillOpen(name()?),
+            Some(W::StillOpen(_)) => W::Down(name()?),
             Some(W::Down(_)) => W::Told(name()?),
             Some(W::Told(_)) => W::Votes,
             Some(W::Votes) => return None,
