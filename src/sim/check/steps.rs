@@ -285,19 +285,21 @@ impl World {
         // One that is to leave may be taken down when the others went a moment ago. It stays on its disk.
         let stays = before.kept == before.attached;
         let relinks = self.check.moved && matches!(step, Step::Adjust { .. });
-        if stays && !frozen && !relinks && before.attached > 0 && now.attached == 0 {
+        let found = resource_of(step).and_then(|name| self.kernels.look(at, name));
+        let has_primary = found.is_some_and(|found| found.has_primary());
+        let attaches = diskless && matches!(step, Step::Adjust { .. });
+        // DRBD may find a later generation on that disk, in which nothing was written, and sync an idle copy from it.
+        let compares = attaches && !has_primary;
+        if stays && !frozen && !relinks && !compares && before.attached > 0 && now.attached == 0 {
             self.check.fail(1, format!("{name}: {step}: that was the last good copy in use"));
         }
-        let has_primary = || {
-            resource_of(step).and_then(|name| self.kernels.look(at, name)).is_some_and(|r| r.has_primary())
-        };
         // The new part of a device that grew is synced, and DRBD calls all of the target Inconsistent
         // meanwhile. So it does when copies that differ are made alike. And a disk that is attached shows others that they
         // are cut off from the Primary. So does a quorum that the Primary gets back.
         let syncs = matches!(step, Step::Resize { .. } | Step::InvalidateRemote { .. })
             || relinks
-            || matches!(step, Step::StrictQuorum { on: false, .. }) && has_primary()
-            || diskless && matches!(step, Step::Adjust { .. });
+            || matches!(step, Step::StrictQuorum { on: false, .. }) && has_primary
+            || attaches;
         let lost = before.reached.saturating_sub(now.reached);
         if !syncs && !frozen && lost > 0 && now.kept < wanted && lost > self.behind_a_cut(id, step, &apart) {
             let text =

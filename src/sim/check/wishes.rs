@@ -149,7 +149,9 @@ impl Checker {
                 self.history.windows(2).any(gone)
             }
         };
-        let is_so = |change: &Change| is_so(change) || self.behind.contains(&at) && was_so(change);
+        // What it is shown may be some commits old by then.
+        let is_behind = self.behind.contains(&at) || stamp_of(tip).epoch < stamp_of(&self.durable).epoch;
+        let is_so = |change: &Change| is_so(change) || is_behind && was_so(change);
         let wished: Vec<_> = txn.iter().filter(|c| is_wish(c) && !by_itself(c) && !is_so(c)).collect();
         let seed = txn.iter().find_map(|change| match change {
             Change::Put(Record::Done(done)) => Some(done.seed.as_str()),
@@ -268,7 +270,9 @@ fn explains(wish: &Wish, id: &str, change: &Change) -> bool {
         (Wish::RemoveVolume(name) | Wish::RenameVolume(name, _), Change::Delete(key)) => {
             key.strip_prefix("volume/") == Some(name.as_str())
         }
-        (Wish::RemoveVolume(name), Change::Put(Record::Trash(r))) => &r.volume.name == name,
+        (Wish::RemoveVolume(name), Change::Put(Record::Trash(r))) => {
+            &r.volume.name == name || r.volume.name.as_str() == format!("{name}.dropped")
+        }
         (Wish::RenameVolume(_, name) | Wish::BringBack(_, name), Change::Put(Record::Volume(v))) => {
             &v.name == name
         }
