@@ -104,10 +104,11 @@ impl WaitsFor {
             | Self::InStep(name)
             | Self::Larger(name)
             | Self::Resize(name)
-            | Self::StillOpen(name)
             | Self::Down(name)
             | Self::Told(name) => Some(name),
             Self::Closed(name) => name.as_ref(),
+            // It is the operator's turn.
+            Self::StillOpen(_) => None,
             Self::Leader | Self::Sight(_) | Self::Disk(_) | Self::Room(..) | Self::Blocks(_) => None,
             Self::LvName(_) | Self::ResourceName(_) | Self::GoodCopy | Self::Replacement => None,
             Self::AllCopies | Self::Votes | Self::Full(_) | Self::Snapshot => None,
