@@ -3,7 +3,11 @@
 
 use super::Node;
 use crate::core::{
-    model::{drbd::Role, names::BoxName, report::Report},
+    model::{
+        drbd::{Peer, Role},
+        names::BoxName,
+        report::Report,
+    },
     plan::waits::WaitsFor,
 };
 
@@ -20,11 +24,15 @@ impl Node {
         }
     }
 
-    /// It ends when that box has let go or has no copy any more, or when the role is taken from this one.
+    /// It ends when that box has let go or has no copy any more, when the role is taken from this one, and with a
+    /// takeover, which says that the other is off.
     pub(super) fn sweep_contested(&mut self) {
         let stands = |name: &str, by: &BoxName| {
             let may_use = |report: &Report| report.drbd.known().is_none() || is_primary(report, name);
+            let has_let_go = |peer: &Peer| peer.is_connected() && peer.role == Role::Secondary;
             self.is_wanted(name)
+                && !self.is_ordered()
+                && !self.mine().resource(name).is_some_and(|found| found.peers.values().any(has_let_go))
                 && !is_primary(self.mine(), name)
                 && self
                     .intent

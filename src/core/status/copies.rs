@@ -93,6 +93,7 @@ pub(super) fn replication(view: &View, volume: &Volume) -> Vec<String> {
         lines.extend(waits_for_close(view, volume, assignment, &about));
         lines.extend(placing::problems(view, volume, assignment, &about));
         lines.extend(held_by_away(view, volume, &about));
+        lines.extend(contested(view, volume, assignment, &about));
         lines.extend(unborn(view, assignment, &about));
         lines.extend(network::without_link(view, assignment, &about));
         lines.extend(perhaps_old(view, assignment, &about));
@@ -113,6 +114,16 @@ fn held_by_away(view: &View, volume: &Volume, about: &str) -> Option<String> {
     Some(format!(
         "{about}: {on}, which is away, was made Primary: to use it on another box, see that {on} is off, then echo secondary > \
          {about}/on/{on}/role"
+    ))
+}
+
+/// 8.4: the role was moved from a box that kept it, and is away now.
+fn contested(view: &View, volume: &Volume, assignment: &Assignment, about: &str) -> Option<String> {
+    let on = volume.primary.as_ref().filter(|_| !assignment.fenced)?;
+    let by = view.current(on)?.contested.get(&assignment.resource).filter(|by| !view.alive.contains(*by))?;
+    Some(format!(
+        "{about}: {on} is not made Primary, since {by} still used it and is away: bring {by} back; or see that it is off, then \
+         write secondary, and then primary, into {about}/on/{on}/role"
     ))
 }
 

@@ -12,7 +12,7 @@ use crate::{
             place::{are_near, fits_zone},
         },
         model::{
-            drbd::{DiskState, Resource, Role},
+            drbd::{DiskState, Peer, Resource, Role},
             intent::{Assignment, Change, Duty, Intent, Record, Removal, Stamp, Txn, Volume},
             names::{BoxName, VolumeId},
             numbers::META_NAME,
@@ -286,10 +286,11 @@ impl World {
         let stays = before.kept == before.attached;
         let relinks = self.check.moved && matches!(step, Step::Adjust { .. });
         let found = resource_of(step).and_then(|name| self.kernels.look(at, name));
-        let has_primary = found.is_some_and(|found| found.has_primary());
+        let has_primary = found.as_ref().is_some_and(Resource::has_primary);
         let attaches = diskless && matches!(step, Step::Adjust { .. });
         // DRBD may find a later generation on that disk, in which nothing was written, and sync an idle copy from it.
-        let compares = attaches && !has_primary;
+        let is_source = found.is_some_and(|found| found.peers.values().any(Peer::is_sync_target));
+        let compares = attaches && is_source && !has_primary;
         if stays && !frozen && !relinks && !compares && before.attached > 0 && now.attached == 0 {
             self.check.fail(1, format!("{name}: {step}: that was the last good copy in use"));
         }

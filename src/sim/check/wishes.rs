@@ -8,6 +8,7 @@ use crate::{
         leader::snapshots::is_going_back,
         model::{
             intent::{Change, Checking, Cluster, DiskWish, Member, Pool, Record, Stamp, Volume},
+            names::VolumeName,
             refusal::{Errno, Refusal},
             wish::{Request, SnapWish, VolumeChange, Wish},
         },
@@ -260,9 +261,7 @@ fn explains(wish: &Wish, id: &str, change: &Change) -> bool {
         (Wish::Check(_, Checking::Only(on)), Change::Put(Record::Trash(r))) => {
             !r.assignment.legs.contains_key(on)
         }
-        (Wish::BringBack(_, name), Change::Put(Record::Trash(r))) => {
-            r.volume.name.as_str() == format!("{name}.dropped")
-        }
+        (Wish::BringBack(_, name), Change::Put(Record::Trash(r))) => is_dropped(&r.volume, name),
         // Who else was to have it Primary is gone for good.
         (Wish::Check(name, Checking::Only(on)), Change::Put(Record::Volume(v))) => {
             &v.name == name && v.primary.as_ref().is_none_or(|primary| primary == on)
@@ -271,7 +270,7 @@ fn explains(wish: &Wish, id: &str, change: &Change) -> bool {
             key.strip_prefix("volume/") == Some(name.as_str())
         }
         (Wish::RemoveVolume(name), Change::Put(Record::Trash(r))) => {
-            &r.volume.name == name || r.volume.name.as_str() == format!("{name}.dropped")
+            &r.volume.name == name || is_dropped(&r.volume, name)
         }
         (Wish::RenameVolume(_, name) | Wish::BringBack(_, name), Change::Put(Record::Volume(v))) => {
             &v.name == name
@@ -368,6 +367,11 @@ fn explains(wish: &Wish, id: &str, change: &Change) -> bool {
         }
         _ => false,
     }
+}
+
+/// It is made of a copy that the volume of this name goes on without.
+fn is_dropped(volume: &Volume, name: &VolumeName) -> bool {
+    volume.name.as_str() == format!("{:.40}.dropped", name.as_str())
 }
 
 fn agrees(change: &VolumeChange, volume: &Volume) -> bool {
