@@ -12,7 +12,12 @@ use crate::core::{
         refusal::one_line,
         step::lane,
     },
-    world::{links::newest_is_lost, replica::Replica, usage::works_on, view::View},
+    world::{
+        links::newest_is_lost,
+        replica::Replica,
+        usage::{primaries, works_on},
+        view::View,
+    },
 };
 
 /// A text in `Report::trouble` that begins like this says that a command cannot be ended.
@@ -198,7 +203,11 @@ pub fn resource_state(view: &View, assignment: &Assignment, about: &str) -> Stat
     if let Some(name) = newest_is_lost(&world, assignment).filter(is_away) {
         return State::Stopped(format!("the copy on {name} may be the newest, and its disk is away"));
     }
-    if !assignment.legs.keys().any(|name| works_on(&world, assignment, name)) {
+    // A box without a copy may have turned its quorum off already. No other can use it, and that does not pass.
+    let is_held = left_out_and_counted(view, assignment).is_some()
+        && !Replica::copies(&world, assignment).any(|copy| copy.can_be_used())
+        && primaries(&world, assignment).is_empty();
+    if is_held || !assignment.legs.keys().any(|name| works_on(&world, assignment, name)) {
         return unusable(view, assignment);
     }
     if let Some(state) = frozen_in_use(view, assignment) {
@@ -260,8 +269,7 @@ fn unusable(view: &View, assignment: &Assignment) -> State {
     if let Some((held, newer)) = copies.find_map(|copy| Some((copy.on, copy.is_held_back_for()?))) {
         return State::Stopped(format!("the copy on {newer} went on while {held} had no disk, and is away"));
     }
-    let is_counted = |id: u8| seen.iter().any(|(_, it)| it.lacks_quorum() && it.peers.contains_key(&id));
-    if let Some((on, _)) = assignment.left_out().find(|(_, id)| is_counted(*id)) {
+    if let Some(on) = left_out_and_counted(view, assignment) {
         return State::Stopped(format!(
             "no quorum: the copy on {on} was just given up, and may be the newest"
         ));
@@ -284,6 +292,13 @@ fn unusable(view: &View, assignment: &Assignment) -> State {
         return State::Degraded(describe(&legs));
     }
     State::Stopped(format!("no UpToDate copy in reach: {}", describe(&legs)))
+}
+
+/// The box whose copy was given up, and is still counted by a kernel that has no quorum.
+fn left_out_and_counted<'a>(view: &View, assignment: &'a Assignment) -> Option<&'a BoxName> {
+    let seen = || Replica::all(&view.world(), assignment).filter_map(|leg| leg.resource());
+    let is_counted = |id: u8| seen().any(|it| it.lacks_quorum() && it.peers.contains_key(&id));
+    assignment.left_out().find(|(_, id)| is_counted(*id)).map(|(on, _)| on)
 }
 
 fn describe(legs: &[LegState]) -> String {

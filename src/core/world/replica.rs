@@ -175,14 +175,16 @@ impl<'a> Replica<'a> {
         self.running().is_some_and(|(_, d)| d.disk == DiskState::UpToDate && d.quorum == Some(true))
     }
 
-    /// The resource can be used with this copy, as its box says, or one that is connected to it.
+    /// The resource can be used with this copy, as its box says, or one that is connected to it. A box without a
+    /// copy may have turned its quorum off sooner, and says nothing of one that has none.
     pub fn can_be_used(&self) -> bool {
+        let lacks_quorum = self.running().is_some_and(|(resource, _)| resource.lacks_quorum());
         Self::all(&self.world, self.a).any(|by| {
             let runs = |(r, d): &(&Resource, &Device)| d.quorum != Some(false) && !r.is_frozen();
             let own = by.running().filter(runs).filter(|_| !by.lacks_votes());
             own.is_some_and(|(_, device)| match by.on == self.on {
                 true => device.disk == DiskState::UpToDate,
-                false => by.sees_good(self),
+                false => by.sees_good(self) && (by.has_copy() || !lacks_quorum),
             })
         })
     }
