@@ -100,12 +100,14 @@ pub(super) fn meet_old(own: &Own<'_>) -> Option<Next> {
     Some(Next::Do(steps))
 }
 
-/// The other old copy has lost its disk, and its box sees that the new one is good: only that is left to meet.
+/// The other old copy has lost its disk, and its box sees that the new one is good: only that is left to meet. Once
+/// all have counted the new one it needs no quorum for that, since the lost disk was not written alone.
 fn is_only_new_left(own: &Own<'_>, old: &BoxName) -> bool {
     let Own { here, a, .. } = *own;
     let mut new = Replica::copies(&here.world, a).filter(|copy| copy.leg.joins);
     let old = Replica::of(&here.world, a, old).filter(|old| old.disk() == Some(DiskState::Diskless));
-    old.is_some_and(|old| new.all(|new| new.has_quorum() && old.sees_good(&new)))
+    let is_good = |new: &Replica<'_>| new.has_quorum() || new.leg.counted && new.is_up_to_date();
+    old.is_some_and(|old| new.all(|new| is_good(&new) && old.sees_good(&new)))
 }
 
 /// It has no quorum, and meets no old copy. Not so one that counts the new copy and has kept some link: that only
