@@ -31,6 +31,10 @@ pub struct WentOn {
     /// No good copy was linked at the loss, which is then unwitnessed. Some other had all that was here.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub apart: bool,
+    /// The kernel votes, and not all of these copies are linked. It may allow a write a moment before the daemon
+    /// hears of that, so after a restart the loss is unwitnessed.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub exposed: bool,
 }
 
 impl WentOn {
@@ -75,7 +79,9 @@ impl WentOn {
         let unwitnessed = known
             .map_or(old.is_none() || new.peers.values().any(writes_without_copy), |known| known.unwitnessed);
         let used = known.is_some_and(|known| known.used) || is_lost && is_written;
-        (!copies.is_empty()).then_some(Self { copies, whole, unwitnessed, used, apart })
+        let is_linked = |id: &u8| new.peers.get(id).is_some_and(Peer::has_good_copy);
+        let exposed = is_lost && !new.lacks_quorum() && copies.len() > 1 && !copies.iter().all(is_linked);
+        (!copies.is_empty()).then_some(Self { copies, whole, unwitnessed, used, apart, exposed })
     }
 
     /// The disk goes while no good copy is linked. Some other copy has all that was on it; of several, it is not
@@ -86,7 +92,13 @@ impl WentOn {
         let copies: BTreeSet<u8> = others.map(|leg| leg.node_id).collect();
         let is_lost = new.device_of(a.minor).is_some_and(|device| !device.client && is_gone(device.disk));
         let is_due = a.born && is_lost && copies.len() > 1;
-        is_due.then_some(Self { copies, whole: had.has_data(), unwitnessed: true, used: false, apart: true })
+        is_due.then_some(Self {
+            copies,
+            whole: had.has_data(),
+            unwitnessed: true,
+            apart: true,
+            ..Self::default()
+        })
     }
 }
 

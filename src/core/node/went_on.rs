@@ -14,7 +14,8 @@ use crate::core::{
 
 impl Node {
     /// What the box's own store says at start.
-    pub fn remember_went_on(&mut self, all: BTreeMap<VolumeId, WentOn>) {
+    pub fn remember_went_on(&mut self, mut all: BTreeMap<VolumeId, WentOn>) {
+        all.values_mut().for_each(|known| known.unwitnessed |= known.exposed);
         self.change_mine().went_on = all;
     }
 
