@@ -259,7 +259,14 @@ fn votes_are_kept_beside_the_intent_and_outlast_a_whole_new_one() {
     let mut keeper = Ledger::new(&nothing(identity));
     applied(&mut records, keeper.ops(false, &vec![pool("main")]));
     applied(&mut records, Ledger::vote(&id, Some(&vote)));
-    let went_on = WentOn { copies: [2].into(), whole: true, unwitnessed: true, used: true, apart: true, exposed: true };
+    let went_on = WentOn {
+        copies: [2].into(),
+        whole: true,
+        unwitnessed: true,
+        used: true,
+        apart: true,
+        voted_for: [2].into(),
+    };
     applied(&mut records, Ledger::went_on(&id, Some(&went_on)));
     for (resource, alone) in [("db", true), ("web", true), ("web", false)] {
         applied(&mut records, Ledger::alone(resource, alone));

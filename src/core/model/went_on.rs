@@ -31,10 +31,10 @@ pub struct WentOn {
     /// No good copy was linked at the loss, which is then unwitnessed. Some other had all that was here.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub apart: bool,
-    /// The kernel votes, and not all of these copies are linked. It may allow a write a moment before the daemon
-    /// hears of that, so after a restart the loss is unwitnessed.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub exposed: bool,
+    /// Those of `copies` that have the kernel's vote now, if another is away. They may be written a moment before the
+    /// daemon hears of that, so after a boot only they count.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub voted_for: BTreeSet<u8>,
 }
 
 impl WentOn {
@@ -79,9 +79,12 @@ impl WentOn {
         let unwitnessed = known
             .map_or(old.is_none() || new.peers.values().any(writes_without_copy), |known| known.unwitnessed);
         let used = known.is_some_and(|known| known.used) || is_lost && is_written;
-        let is_linked = |id: &u8| new.peers.get(id).is_some_and(Peer::has_good_copy);
-        let exposed = is_lost && !new.lacks_quorum() && copies.len() > 1 && !copies.iter().all(is_linked);
-        (!copies.is_empty()).then_some(Self { copies, whole, unwitnessed, used, apart, exposed })
+        let is_linked = |id: &&u8| new.peers.get(id).is_some_and(Peer::has_good_copy);
+        let mut voted_for: BTreeSet<u8> = copies.iter().filter(is_linked).copied().collect();
+        if !is_lost || new.lacks_quorum() || voted_for == copies {
+            voted_for.clear();
+        }
+        (!copies.is_empty()).then_some(Self { copies, whole, unwitnessed, used, apart, voted_for })
     }
 
     /// The disk goes while no good copy is linked. Some other copy has all that was on it; of several, it is not

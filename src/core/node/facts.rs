@@ -237,6 +237,7 @@ impl Node {
             self.work.lost.forget();
             drbd.known().into_iter().flatten().for_each(|(_, resource)| self.resource_found(resource));
             self.change_mine().drbd = drbd;
+            self.narrow_went_on();
         }
         changed
     }

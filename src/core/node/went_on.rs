@@ -14,8 +14,7 @@ use crate::core::{
 
 impl Node {
     /// What the box's own store says at start.
-    pub fn remember_went_on(&mut self, mut all: BTreeMap<VolumeId, WentOn>) {
-        all.values_mut().for_each(|known| known.unwitnessed |= known.exposed);
+    pub fn remember_went_on(&mut self, all: BTreeMap<VolumeId, WentOn>) {
         self.change_mine().went_on = all;
     }
 
@@ -45,6 +44,20 @@ impl Node {
             && !known.copies.iter().all(is_linked)
         {
             self.keep_went_on(a.id.clone(), Some(WentOn { unwitnessed: true, ..known.clone() }));
+        }
+    }
+
+    /// A kernel that [voted for some copies](WentOn::voted_for) has ended unseen, as by a loss of power.
+    pub(super) fn narrow_went_on(&mut self) {
+        let Some(up) = self.mine().drbd.known() else { return };
+        let narrowed = |(id, known): (&VolumeId, &WentOn)| {
+            let a = self.intent.assignments.get(id)?;
+            let is_due = !known.voted_for.is_empty() && !known.unwitnessed && !up.contains_key(&a.resource);
+            let (copies, voted_for) = (known.voted_for.clone(), BTreeSet::new());
+            is_due.then(|| (id.clone(), WentOn { copies, voted_for, ..known.clone() }))
+        };
+        for (id, known) in self.mine().went_on.iter().filter_map(narrowed).collect::<Vec<_>>() {
+            self.keep_went_on(id, Some(known));
         }
     }
 
