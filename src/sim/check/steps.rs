@@ -437,6 +437,19 @@ impl World {
         self.check.written.insert(to, content);
     }
 
+    /// DRBD 9 on two boxes: the one that is removed runs on, cut off, and only the operator could have known. The
+    /// box that stays.
+    fn left_of_two<'a>(&self, a: &'a Assignment, txn: &Txn) -> Option<&'a BoxName> {
+        let removed = txn.iter().find_map(|change| match change {
+            Change::Delete(key) => self.find(key.strip_prefix("member/")?),
+            Change::Put(_) => None,
+        })?;
+        let found =
+            self.kernels.look(removed, &a.resource).filter(|_| self.version.is_9() && !a.is_meta())?;
+        let is_apart = found.peers.len() == 1 && !found.peers.values().any(Peer::is_connected);
+        a.replicas().next().filter(|_| is_apart && a.replicas().count() == 1)
+    }
+
     /// A volume is removed, or is to go on with what one box has: what only others had is not missed.
     pub(in crate::sim) fn check_given_up(&mut self, txn: &Txn) {
         for change in txn {
@@ -447,7 +460,7 @@ impl World {
                 self.note_dropped(order);
             }
             let Change::Put(Record::Assignment(a)) = change else { continue };
-            let Some(on) = a.goes_on_with() else { continue };
+            let Some(on) = a.goes_on_with().or_else(|| self.left_of_two(a, txn)) else { continue };
             let others = self.replicas(&a.id).filter(|(at, _)| &self.boxes[*at].name != on);
             let others: Vec<_> = others.map(|(at, _)| (a.id.clone(), at)).collect();
             self.check.given_up.extend(others);
