@@ -7,7 +7,8 @@ need_cluster 4
 [ "$GENERATION" = 9 ] || skip "only with DRBD 9 does a box stay without its copy; these boxes have 8.4 (DRBD_MODULES=DIR for 9)"
 
 make_volume 1 db "size=1G place=box3,box4"
-must box 1 "echo auto >$V/db/place"
+# The new copy is not to be whole before box3 goes.
+must box 1 "echo auto >$V/db/place && echo 'c-max-rate=2M resync-rate=2M' >$V/db/options"
 use 3 db
 must box 3 "echo old >/mnt/db/letter"
 unmount 3 db
@@ -15,8 +16,6 @@ unmount 3 db
 say "box4's disk is pulled out, and its copy is given up"
 must "$LAB" pull-disk box4 box4-d1
 until_box 3 120 "drbdsetup status db | grep replication:SyncSource"
-# The new copy is not to be whole before box3 goes.
-must box 3 "drbdadm pause-sync db"
 
 say "box3 is written, and loses power; the disk comes back"
 mount_on 3 db
@@ -26,6 +25,7 @@ must "$LAB" add-disk box4 4G --serial box4-d1
 until_box 1 120 "grep 'box4 keeps the copy that it is to remove' /cluster/health"
 
 say "box3 comes back"
+must box 1 "echo none >$V/db/options"
 must "$LAB" power-on box3
 until_box 3 120 "[ -d $V/db ]"
 must box 3 "holdfast wait db --synced --timeout 900"
