@@ -351,9 +351,10 @@ fn handed_over(view: &View) -> Vec<String> {
             }
             Some(standing) => Some(match disk.and_then(|disk| waits_for(view, &wish.on, pool, disk)) {
                 Some(why) => format!("{place} is not in pool {pool} yet: {why}"),
-                None => {
-                    format!("{place} was handed to pool {pool} and is not in it yet: {standing}")
-                }
+                None if matches!(standing, Standing::Foreign(_)) && wish.wipe.is_none() => format!(
+                    "{place} was handed to pool {pool} and is not in it yet: {standing}; to do without it: echo none > {place}/pool"
+                ),
+                None => format!("{place} was handed to pool {pool} and is not in it yet: {standing}"),
             }),
             None => Some(format!(
                 "{place} ({}) of pool {pool} is missing{}: plug it in again; if it is gone for good: echo none > {place}/pool{}",

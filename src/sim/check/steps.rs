@@ -39,8 +39,8 @@ pub(in crate::sim) struct Before {
     resource: Option<VolumeId>,
     copies: Copies,
     foreign: bool,
-    /// This box's kernel had no copy of it.
-    diskless: bool,
+    /// What this box's kernel said of its copy; Diskless also if it was down.
+    disk: Option<DiskState>,
     /// It was Primary, and these boxes' copies had no link to it.
     apart: Vec<BoxId>,
 }
@@ -156,8 +156,8 @@ impl World {
         let found = resource_of(step).and_then(|name| self.kernels.look(at, name));
         let primary = found.as_ref().filter(|found| found.role == Role::Primary);
         let apart = primary.map(|primary| self.apart_from(at, primary)).unwrap_or_default();
-        let diskless = found.is_none_or(|found| found.disk() == Some(DiskState::Diskless));
-        Before { resource, copies, diskless, apart, foreign: self.is_foreign(at, step) }
+        let disk = found.map_or(Some(DiskState::Diskless), |found| found.disk());
+        Before { resource, copies, disk, apart, foreign: self.is_foreign(at, step) }
     }
 
     /// The step would write where somebody else's data is, and has been for long.
@@ -270,11 +270,14 @@ impl World {
                 self.check.fail(9, format!("{name}: {step}: it is smaller"));
             }
         }
-        if let (Step::Seed { how, .. }, Ok(())) = (step, result) {
+        // On a copy that is UpToDate by now it does nothing.
+        if let (Step::Seed { how, .. }, Ok(())) = (step, result)
+            && before.disk != Some(DiskState::UpToDate)
+        {
             self.check_seed(&name, step, *how);
         }
         let Some(id) = before.resource.as_ref().filter(|id| !self.check.is_disputed(id)) else { return };
-        let Before { diskless, apart, copies: before, .. } = before;
+        let Before { disk, apart, copies: before, .. } = before;
         let now = self.count(at, id);
         if before.there > 0 && now.there == 0 {
             self.check.fail(1, format!("{name}: {step}: that was the last good copy"));
@@ -287,7 +290,7 @@ impl World {
         let relinks = self.check.moved && matches!(step, Step::Adjust { .. });
         let found = resource_of(step).and_then(|name| self.kernels.look(at, name));
         let has_primary = found.as_ref().is_some_and(Resource::has_primary);
-        let attaches = diskless && matches!(step, Step::Adjust { .. });
+        let attaches = disk == Some(DiskState::Diskless) && matches!(step, Step::Adjust { .. });
         // DRBD may find a later generation on that disk, in which nothing was written, and sync an idle copy from it.
         let is_source = found.is_some_and(|found| found.peers.values().any(Peer::is_sync_target));
         let compares = attaches && is_source && !has_primary;

@@ -77,6 +77,24 @@ pub(super) fn remove_strange_lvs(world: &mut World) -> bool {
     any
 }
 
+/// The box that is to make a first copy has lost its disk to other data. No daemon knows that the copy was not made
+/// and used: the operator does without the disk, if `health` says how. Whether there was one.
+pub(super) fn give_up_taken_disks(world: &mut World) -> bool {
+    let Some((leader, view)) = world.leader().and_then(|at| Some((at, world.view(at)?))) else {
+        return false;
+    };
+    let seeds = || view.intent.assignments.values().filter(|a| !a.born).filter_map(|a| a.seed.as_ref());
+    let lines = health(&view);
+    let paths = lines.iter().filter_map(|line| Some(line.split_once("to do without it: echo none > ")?.1));
+    let paths: Vec<_> =
+        paths.filter(|path| seeds().any(|on| path.starts_with(&format!("nodes/{on}/")))).collect();
+    for path in &paths {
+        world.check.helped = true;
+        drop(world.ask(leader, &Verb::Write((*path).to_owned(), "none".to_owned())));
+    }
+    !paths.is_empty()
+}
+
 /// A volume went on without a copy, and then the disk of the one that stayed was wiped. Or it was restored without
 /// a box that had gone on using it. Or a Primary came back as it was given up, and outdated the others. Or a
 /// third copy joined, and the old one that was to be met first was wiped. No daemon knows that this copy has everything:

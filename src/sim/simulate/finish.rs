@@ -1,7 +1,8 @@
 //! The end of a run: the faults stop, and the cluster has to come to rest with all that it acknowledged.
 
 use super::advice::{
-    add_disks, choose_last_copies, clear_away, end_tie, meet_left_out, remove_strange_lvs, take_over,
+    add_disks, choose_last_copies, clear_away, end_tie, give_up_taken_disks, meet_left_out,
+    remove_strange_lvs, take_over,
 };
 use crate::{
     core::{
@@ -50,8 +51,12 @@ pub fn finish(session: &mut Session) {
     end_schedules(world);
     let is_quiet =
         world.run_until_quiet(QUIET_WITHIN_MS) || add_disks(world) && world.run_until_quiet(QUIET_WITHIN_MS);
-    let helps =
-        |world: &mut World| remove_strange_lvs(world) | meet_left_out(world) | choose_last_copies(world);
+    let helps = |world: &mut World| {
+        remove_strange_lvs(world)
+            | give_up_taken_disks(world)
+            | meet_left_out(world)
+            | choose_last_copies(world)
+    };
     let is_quiet = is_quiet && (!helps(world) || world.run_until_quiet(QUIET_WITHIN_MS));
     let is_split = split(world).any(|name| {
         world.kernels.is_ungranted() || world.check.pulled.contains(&name) || is_chosen_apart(world, &name)
