@@ -205,18 +205,22 @@ impl<'a> Replica<'a> {
     }
 
     /// Its box is away, and by its last word the copy may have writes that no other has. It was lost so; or
-    /// (DRBD 9) no other was good, and it had its quorum from a box whose disk had failed. That box may have
-    /// given the same quorum to an older copy since.
+    /// (DRBD 9) no other was good, and it had its quorum from a box whose disk had failed, or was in use with that of
+    /// a tie-breaker. That box may have given the same quorum to an older copy since: a tie-breaker does so if the
+    /// older one never noticed that it was cut off.
     pub fn went_away_ahead(&self) -> bool {
-        !self.is_heard() && (self.was_alone() || self.had_quorum_from_a_failed_disk())
+        !self.is_heard() && (self.was_alone() || self.had_quorum_without_copies())
     }
 
-    fn had_quorum_from_a_failed_disk(&self) -> bool {
+    fn had_quorum_without_copies(&self) -> bool {
         let said = self.world.reports.get(self.on).and_then(|report| report.resource(&self.a.resource));
         let Some(resource) = said.filter(|_| !self.a.is_meta()) else { return false };
         let ran = |device: &Device| device.disk == DiskState::UpToDate && device.quorum == Some(true);
+        let is_linked = |leg: &&Leg| resource.peers.get(&leg.node_id).is_some_and(Peer::is_connected);
+        let linked = || self.a.legs.values().filter(is_linked);
+        let by_tie = resource.has_primary() && linked().count() > 0 && linked().all(|leg| leg.pool.is_none());
         resource.device_of(self.a.minor).is_some_and(ran)
-            && resource.peers.values().any(Peer::has_lost_disk)
+            && (by_tie || resource.peers.values().any(Peer::has_lost_disk))
             && !resource.peers.values().any(Peer::has_good_copy)
     }
 
