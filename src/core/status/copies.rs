@@ -186,6 +186,9 @@ fn waited_for(view: &View, assignment: &Assignment, about: &str) -> Option<Strin
             Blocker::InUse => format!(
                 "it counts as used there; if {name} is off for good: echo secondary > {about}/on/{name}/role"
             ),
+            Blocker::Last if copy.went_away_ahead() => format!(
+                "the others may lack what is in it; bring {name} back; if it is gone for good: echo only BOX > {about}/check"
+            ),
             Blocker::Last | Blocker::Voted => format!("the others may lack what is in it; bring {name} back"),
             Blocker::RunsOn | Blocker::Unborn | Blocker::Broken => return None,
         };

@@ -218,7 +218,8 @@ impl<'a> Replica<'a> {
         let ran = |device: &Device| device.disk == DiskState::UpToDate && device.quorum == Some(true);
         let is_linked = |leg: &&Leg| resource.peers.get(&leg.node_id).is_some_and(Peer::is_connected);
         let linked = || self.a.legs.values().filter(is_linked);
-        let by_tie = resource.has_primary() && linked().count() > 0 && linked().all(|leg| leg.pool.is_none());
+        let by_tie =
+            resource.role == Role::Primary && linked().count() > 0 && linked().all(|leg| leg.pool.is_none());
         resource.device_of(self.a.minor).is_some_and(ran)
             && (by_tie || resource.peers.values().any(Peer::has_lost_disk))
             && !resource.peers.values().any(Peer::has_good_copy)
