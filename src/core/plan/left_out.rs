@@ -66,11 +66,21 @@ pub(super) fn drop_last(own: &Own<'_>) -> Option<Next> {
     // A box that missed its disk has removed its file, and will never come up again.
     let files = here.world.current(on).and_then(|report| report.drbd.known().and(report.conf.known()));
     let may_come_up = files.is_none_or(|files| files.contains_key(&a.resource));
-    if depends_on(&me, id) && there.map_or(may_come_up, |it| most_voters(it, |peer| !is_closed(peer))) {
+    // One that is Outdated cannot go on, whoever votes for it.
+    let is_outdated = here.report.peer(&a.resource, id).and_then(Peer::disk) == Some(DiskState::Outdated);
+    if !is_outdated
+        && depends_on(&me, id)
+        && there.map_or(may_come_up, |it| most_voters(it, |peer| !is_closed(peer)))
+    {
         return Some(Next::Wait(WaitsFor::Down(on.clone())));
     }
     let voters = Replica::all(&here.world, a).filter(|it| it.leg.only_votes() && me.peer(it).is_some());
-    let (untold, told): (Vec<_>, Vec<_>) = voters.partition(|voter| may_count(voter, id));
+    // One that has never come up waits for this copy: see `vote_last`.
+    let is_new = |voter: &Replica<'_>| {
+        let files = voter.report().and_then(|report| report.drbd.known().and(report.conf.known()));
+        voter.resource().is_none() && files.is_some_and(|files| !files.contains_key(&a.resource))
+    };
+    let (untold, told): (Vec<_>, Vec<_>) = voters.partition(|voter| may_count(voter, id) && !is_new(voter));
     let voter = untold.first().filter(|_| me.has_quorum() && untold.len() > told.len())?;
     Some(Next::Wait(WaitsFor::Told(voter.on.clone())))
 }
