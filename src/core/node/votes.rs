@@ -424,7 +424,7 @@ impl Node {
         copy.is_frozen() && self.is_copy_behind(id) && own().is_some_and(|own| own.is_outvoted())
     }
 
-    /// This copy is frozen under a Primary, and the other one is in use: it became Primary after the two had
+    /// This copy is frozen under a Primary, and the other one is or was in use: it became Primary after the two had
     /// parted, which takes a majority, even if not all of that can be asked any more. Of the cluster's
     /// own state it is enough that the other led last, once nobody has for long.
     fn runs_elsewhere(&self, id: &VolumeId, copy: &OwnCopy<'_>) -> bool {
@@ -446,7 +446,9 @@ impl Node {
         let for_itself = for_itself || there.unsure.contains(id) || a.is_meta() && led_last;
         let good = |r: &Resource| r.disk_of(a.minor) == Some(DiskState::UpToDate);
         let parted = |r: &Resource| !r.peers.values().any(Peer::is_connected);
-        let runs = |r: &Resource| r.role == Role::Primary && !r.is_frozen() && good(r) && parted(r);
+        let outdates = |r: &Resource| r.peers.values().any(|peer| peer.disk() == Some(DiskState::Outdated));
+        let runs =
+            |r: &Resource| (r.role == Role::Primary || outdates(r)) && !r.is_frozen() && good(r) && parted(r);
         for_itself && there.resource(&a.resource).is_some_and(runs)
     }
 
