@@ -31,7 +31,9 @@ must "$LAB" power-off box3
 must "$LAB" mend
 until_box 2 180 "drbdsetup status db | grep 'box3 connection:Connecting' && grep '^box1 .*box3:Connecting' $V/db/status"
 must box 2 "drbdsetup events2 --now db | grep ' disk:UpToDate.* quorum:yes'"
-until_box 1 120 "! rmdir /cluster/nodes/box3 && grep 'last one that is known to be good of: db' /cluster/errors"
+until_box 1 120 "grep -x 'box[12]' /cluster/leader"
+must_fail box 1 "rmdir /cluster/nodes/box3"
+must box 1 "grep 'last one that is known to be good of: db' /cluster/errors"
 
 say "box3 comes back"
 must "$LAB" power-on box3

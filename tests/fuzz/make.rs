@@ -629,6 +629,7 @@ pub fn report(random: &mut Random) -> Report {
         homeless: some(random, 2, id).into_iter().collect(),
         alone: some(random, 2, text).into_iter().collect(),
         doubted: Default::default(),
+        ahead: Default::default(),
         contested: Default::default(),
         went_on: Default::default(),
         votes: some(random, 2, |random| (id(random), grant(random))).into_iter().collect(),

@@ -295,6 +295,10 @@ pub struct Report {
     /// to be used.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub doubted: BTreeSet<String>,
+    /// DRBD 9: volumes for which this box breaks the tie, and the box that was Primary with this vote alone when it
+    /// was last heard here.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub ahead: BTreeMap<VolumeId, BoxName>,
     /// DRBD 8.4: resources that are to be Primary here, while this other box lived on as their Primary. So the
     /// operator's word did not mean that it is off.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]

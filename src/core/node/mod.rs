@@ -20,11 +20,13 @@
 //! | `votes` | what is granted and asked for, and what 8.4's kernel is told about a lost peer |
 //! | `jobs` | what it does |
 //! | `moments` | what it makes Primary for a moment, to do it |
+//! | `ahead` | Primaries that went away with this box's vote alone |
 //! | `contested` | roles that were moved here from a box that keeps them |
 //! | `keys` | another key for this box |
 //! | `token` | another token when a box is taken out |
 //! | `takeover` | the lead by an operator's order |
 
+mod ahead;
 mod alone;
 mod commits;
 mod contested;

@@ -86,7 +86,9 @@ impl Node {
         self.links.linked.remove(name);
         self.change_mine().hears.remove(name);
         self.links.known.remove(name);
-        self.alive.remove(name);
+        if self.alive.remove(name) {
+            self.note_ahead(name);
+        }
         self.takeover.gone_s.insert(name.clone(), self.now_s);
         self.work.planned.others_changed();
         if self.leader.as_ref() == Some(name) {
@@ -169,8 +171,8 @@ impl Node {
                 }
             }
             Message::Report(report) => {
-                if self.links.linked.contains(&from) {
-                    self.alive.insert(from.clone());
+                if self.links.linked.contains(&from) && self.alive.insert(from.clone()) {
+                    self.forget_ahead(&from);
                 }
                 self.note_contested(&from, &report);
                 self.reports.insert(from, report);

@@ -205,24 +205,31 @@ impl<'a> Replica<'a> {
     }
 
     /// Its box is away, and by its last word the copy may have writes that no other has. It was lost so; or
-    /// (DRBD 9) no other was good, and it had its quorum from a box whose disk had failed, or was in use with that of
-    /// a tie-breaker. That box may have given the same quorum to an older copy since: a tie-breaker does so if the
-    /// older one never noticed that it was cut off.
+    /// (DRBD 9) no other was good, and it had its quorum from a box whose disk had failed, or from a tie-breaker. That
+    /// box may have given the same quorum to an older copy since. The last word may have reached the tie-breaker only.
     pub fn went_away_ahead(&self) -> bool {
-        !self.is_heard() && (self.was_alone() || self.had_quorum_without_copies())
+        let by_lost_disk = || self.last_alone().is_some_and(|it| it.peers.values().any(Peer::has_lost_disk));
+        let says_so = |leg: Self| leg.report().is_some_and(|it| it.ahead.get(&self.a.id) == Some(self.on));
+        let by_tie = || self.was_primary_by_tie() || Self::all(&self.world, self.a).any(says_so);
+        !self.is_heard() && (self.was_alone() || by_lost_disk() || by_tie())
     }
 
-    fn had_quorum_without_copies(&self) -> bool {
-        let said = self.world.reports.get(self.on).and_then(|report| report.resource(&self.a.resource));
-        let Some(resource) = said.filter(|_| !self.a.is_meta()) else { return false };
+    /// DRBD 9: by its box's last word it was Primary with a tie-breaker alone. The other copy keeps its quorum by
+    /// the same vote if it never noticed that it was cut off.
+    pub fn was_primary_by_tie(&self) -> bool {
+        self.last_alone().filter(|it| it.role == Role::Primary).is_some_and(|resource| {
+            let is_linked = |leg: &&Leg| resource.peers.get(&leg.node_id).is_some_and(Peer::is_connected);
+            let linked = || self.a.legs.values().filter(is_linked);
+            linked().count() > 0 && linked().all(|leg| leg.pool.is_none())
+        })
+    }
+
+    /// What its box said last, if the copy was good then and had a quorum without another good one.
+    fn last_alone(&self) -> Option<&'a Resource> {
+        let resource = self.world.reports.get(self.on)?.resource(&self.a.resource)?;
         let ran = |device: &Device| device.disk == DiskState::UpToDate && device.quorum == Some(true);
-        let is_linked = |leg: &&Leg| resource.peers.get(&leg.node_id).is_some_and(Peer::is_connected);
-        let linked = || self.a.legs.values().filter(is_linked);
-        let by_tie =
-            resource.role == Role::Primary && linked().count() > 0 && linked().all(|leg| leg.pool.is_none());
-        resource.device_of(self.a.minor).is_some_and(ran)
-            && (by_tie || resource.peers.values().any(Peer::has_lost_disk))
-            && !resource.peers.values().any(Peer::has_good_copy)
+        let is_alone = !self.a.is_meta() && !resource.peers.values().any(Peer::has_good_copy);
+        (is_alone && resource.device_of(self.a.minor).is_some_and(ran)).then_some(resource)
     }
 
     /// DRBD 9: its box is away, its kernel may need no quorum, and no other knows the copy to be in step or old.

@@ -1,0 +1,24 @@
+//! DRBD 9: keeps [`Report::ahead`](crate::core::model::report::Report::ahead). Who leads next may be the box that
+//! was cut off, and has not heard the Primary's last word.
+
+use super::Node;
+use crate::core::{model::names::BoxName, world::replica::Replica};
+
+impl Node {
+    /// That box is not heard any more.
+    pub(super) fn note_ahead(&mut self, gone: &BoxName) {
+        let all = self.intent.assignments.values();
+        let voted = all.filter(|a| a.legs.get(&self.me).is_some_and(|leg| leg.pool.is_none()));
+        let ahead =
+            voted.filter(|a| Replica::of(&self.world(), a, gone).is_some_and(|it| it.was_primary_by_tie()));
+        let ahead: Vec<_> = ahead.map(|a| (a.id.clone(), gone.clone())).collect();
+        self.change_mine().ahead.extend(ahead);
+    }
+
+    /// That box speaks for itself again.
+    pub(super) fn forget_ahead(&mut self, back: &BoxName) {
+        if self.mine().ahead.values().any(|on| on == back) {
+            self.change_mine().ahead.retain(|_, on| on != back);
+        }
+    }
+}
