@@ -203,7 +203,7 @@ pub fn resource_state(view: &View, assignment: &Assignment, about: &str) -> Stat
     if let Some(name) = newest_is_lost(&world, assignment).filter(is_away) {
         return State::Stopped(format!("the copy on {name} may be the newest, and its disk is away"));
     }
-    // A box without a copy may have turned its quorum off already. No other can use it, and that does not pass.
+    // A box without a copy may have turned its quorum off already. Only there can the volume be opened, for good.
     let is_held = left_out_and_counted(view, assignment).is_some()
         && !Replica::copies(&world, assignment).any(|copy| copy.can_be_used())
         && primaries(&world, assignment).is_empty();
