@@ -68,6 +68,8 @@ pub struct Checker {
     pub helped: bool,
     /// Boxes of which a disk was pulled or broke: it is there again in the end.
     pub may_return: BTreeSet<BoxId>,
+    /// Boxes of which a disk gave errors.
+    pub weakened: BTreeSet<BoxId>,
     /// The newest durable wishes and assignments.
     pub durable: Records,
     /// The newest write to each volume that its writer was told of.

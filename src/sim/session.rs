@@ -369,6 +369,7 @@ impl World {
             }
             Command::Weaken(at, slot) => {
                 let at = self.named(at)?;
+                self.check.weakened.insert(at);
                 let storage = &mut self.boxes[at].storage;
                 let drive = storage.in_slot(slot).ok_or_else(|| format!("there is no disk {slot}"))?;
                 if !std::mem::replace(&mut storage.drives[drive].weak, true) {

@@ -201,14 +201,15 @@ pub(super) fn take_over(world: &mut World) {
 }
 
 /// A copy of the cluster's own state has lost its disk, or (8.4) a box its votes, or the state has forked, or its
-/// copies have split, or were all outdated when a disk came back; and `health` asks for an order.
+/// copies have split, or were all outdated after a disk went or gave errors; and `health` asks for an order.
 pub(super) fn end_tie(world: &mut World) {
     let Some(meta) = assignments(&world.check.durable).find(|a| a.is_meta()) else { return };
     let has_copy = |on: &BoxName| world.replicas(&meta.id).any(|(at, _)| world.boxes[at].name == *on);
     let has_votes = |machine: &Machine| machine.mind.is_none() || knows_votes(machine, &meta.id);
     let is_whole = meta.replicas().all(has_copy) && (!meta.fenced || world.boxes.iter().all(has_votes));
     let copies = || world.replicas(&meta.id);
-    let is_outdated = copies().any(|(at, _)| world.check.may_return.contains(&at))
+    let was_detached = |at: BoxId| world.check.may_return.contains(&at) || world.check.weakened.contains(&at);
+    let is_outdated = copies().any(|(at, _)| was_detached(at))
         && copies().filter_map(|(_, lv)| world.kernels.replica(lv.backing)).all(|r| !r.up_to_date);
     let is_split = split(world).any(|name| name == META_NAME);
     let is_wiped = meta.replicas().any(|on| world.check.wiped.contains(&(meta.id.clone(), on.clone())));
