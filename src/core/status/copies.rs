@@ -187,7 +187,8 @@ fn waited_for(view: &View, assignment: &Assignment, about: &str) -> Option<Strin
                 "it counts as used there; if {name} is off for good: echo secondary > {about}/on/{name}/role"
             ),
             Blocker::Last if copy.went_away_ahead() => format!(
-                "the others may lack what is in it; bring {name} back; if it is gone for good: echo only BOX > {about}/check"
+                "the others may lack what is in it; bring {name} back; if it is gone for good, to give that up: \
+                 echo only BOX > {about}/check"
             ),
             Blocker::Last | Blocker::Voted => format!("the others may lack what is in it; bring {name} back"),
             Blocker::RunsOn | Blocker::Unborn | Blocker::Broken => return None,
