@@ -52,9 +52,4 @@ must box 2 "dd if=/dev/zero of=/dev/holdfast/db count=0 conv=notrunc 2>&1 | grep
 say "box1 comes back, and nothing is missing"
 must "$LAB" power-on box1
 must box 2 "umount /etc/drbd.d/db.res && systemctl start holdfast"
-must box 2 "holdfast wait db --synced --timeout 600"
-mount_on 2 db
-expect_eq "what box2 reads" "$(box 2 cat /mnt/db/letter)" newest
-unmount 2 db
-remove_volume 2 db
-healthy 240
+ends_with_newest 2 db

@@ -24,9 +24,4 @@ must box 2 "drbdsetup status db | grep ' disk:Diskless'"
 
 say "box1 comes back"
 must "$LAB" power-on box1
-must box 2 "holdfast wait db --synced --timeout 600"
-mount_on 2 db
-expect_eq "what box2 reads" "$(box 2 cat /mnt/db/letter)" newest
-unmount 2 db
-remove_volume 2 db
-healthy 240
+ends_with_newest 2 db

@@ -31,9 +31,4 @@ must box 3 "systemctl start holdfast"
 
 say "the disk comes back"
 must "$LAB" add-disk box3 4G --serial box3-d1
-must box 2 "holdfast wait db --synced --timeout 600"
-mount_on 2 db
-expect_eq "what box2 reads" "$(box 2 cat /mnt/db/letter)" newest
-unmount 2 db
-remove_volume 2 db
-healthy 240
+ends_with_newest 2 db

@@ -1,6 +1,7 @@
 #!/bin/bash
 # DRBD 9: a copy is cut off, and only the Primary notices. That writes and loses power, and the cut ends. DRBD calls the old copy
-# UpToDate and lets it keep its quorum. The Primary's box cannot be removed, and when it is back nothing is missing.
+# UpToDate and lets it keep its quorum; its daemon gives that up. The Primary's box cannot be removed, and when it is back
+# nothing is missing.
 # deadline: 900
 . "$(dirname "$0")/_lib.sh"
 need_cluster 3
@@ -30,16 +31,14 @@ until_box 1 60 "grep '^box3 .*box2:Connecting' $V/db/status"
 must "$LAB" power-off box3
 must "$LAB" mend
 until_box 2 180 "drbdsetup status db | grep 'box3 connection:Connecting' && grep '^box1 .*box3:Connecting' $V/db/status"
-must box 2 "drbdsetup events2 --now db | grep ' disk:UpToDate.* quorum:yes'"
+until_box 2 60 "journalctl -u holdfast | grep 'give up the quorum of db'"
+until_box 2 60 "drbdsetup show db | grep 'quorum.*majority' && grep '^stopped.*no quorum' $V/db/state"
+must box 2 "drbdsetup events2 --now db | grep ' disk:UpToDate.* quorum:no'"
+must_fail box 2 "dd if=/dev/zero of=/dev/holdfast/db count=0 conv=notrunc"
 until_box 1 120 "grep -x 'box[12]' /cluster/leader"
 must_fail box 1 "rmdir /cluster/nodes/box3"
 must box 1 "grep 'last one that is known to be good of: db' /cluster/errors"
 
 say "box3 comes back"
 must "$LAB" power-on box3
-must box 2 "holdfast wait db --synced --timeout 600"
-mount_on 2 db
-expect_eq "what box2 reads" "$(box 2 cat /mnt/db/letter)" newest
-unmount 2 db
-remove_volume 2 db
-healthy 240
+ends_with_newest 2 db

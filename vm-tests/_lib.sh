@@ -289,6 +289,16 @@ ends_whole() {
     remove_volume "$2" "$3"
 }
 
+# ends_with_newest N VOLUME: when the copies are in step, box N reads "newest" in the file "letter". The volume goes.
+ends_with_newest() {
+    must box "$1" "holdfast wait $2 --synced --timeout 600"
+    mount_on "$1" "$2"
+    expect_eq "what box$1 reads" "$(box "$1" cat "/mnt/$2/letter")" newest
+    unmount "$1" "$2"
+    remove_volume "$1" "$2"
+    healthy 240
+}
+
 # checksum N VOLUME: of all of the device as box N reads it; it must be able to open it.
 checksum() {
     box "$1" "md5sum <$V/$2/device | cut -d ' ' -f 1"

@@ -441,7 +441,7 @@ impl World {
                 if due { self.kernels.link(at, resource, *node_id, *on) } else { Ok(()) }
             }
             Step::DropQuorum { resource } => {
-                if !self.found(at, resource)?.has_quorum_by_lost_disk() {
+                if !self.found(at, resource)?.has_quorum_alone() {
                     return Ok(());
                 }
                 self.boxes[at].adjusted.remove(resource);

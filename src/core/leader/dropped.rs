@@ -8,6 +8,7 @@
 use super::{
     assign::first_assignment,
     replicas::{go_on_alone, removal},
+    trash::is_kept,
 };
 use crate::core::{
     model::{
@@ -61,8 +62,7 @@ pub(super) fn keep(
 /// To follow the removal of a volume in its transaction: a copy that may have been written out of sight goes to
 /// the trash by itself. Beside the copies that are kept it would be taken for as good as those.
 pub fn keep_apart(world: &World<'_>, volume: &Volume, a: &Assignment, request: &Request) -> Txn {
-    let keeps = a.born && world.intent.cluster.as_ref().is_some_and(|cluster| cluster.trash_keep_s > 0);
-    let apart = Replica::copies(world, a).filter(|copy| keeps && copy.may_go_on_unseen());
+    let apart = Replica::copies(world, a).filter(|copy| is_kept(world.intent, a) && copy.may_go_on_unseen());
     to_trash(world, volume, a, apart.map(|copy| removal(a, copy.on, copy.leg.clone())), true, request)
 }
 

@@ -21,7 +21,7 @@ use crate::core::{
 /// The orders to take a volume down everywhere, and what is kept of it: the copies that are known to be good.
 /// Another could be taken for a good one when the volume is restored.
 pub fn put_away(world: &World<'_>, volume: &Volume, a: &Assignment, at_s: u64) -> Result<Txn, Refusal> {
-    let keeps = a.born && world.intent.cluster.as_ref().is_some_and(|cluster| cluster.trash_keep_s > 0);
+    let keeps = is_kept(world.intent, a);
     let mut kept = a.clone();
     let mut txn = Txn::new();
     for (on, leg) in &a.legs {
@@ -51,6 +51,11 @@ pub fn put_away(world: &World<'_>, volume: &Volume, a: &Assignment, at_s: u64) -
     }
     txn.push(Change::Put(Record::Trash(removed)));
     Ok(txn)
+}
+
+/// If it is removed, it goes to the trash.
+pub(super) fn is_kept(intent: &Intent, a: &Assignment) -> bool {
+    a.born && intent.cluster.as_ref().is_some_and(|cluster| cluster.trash_keep_s > 0)
 }
 
 /// With 8.4 one of two copies calls itself UpToDate while the other, which was written without it, is away.

@@ -452,12 +452,11 @@ impl Resource {
         self.role == Role::Primary || self.peers.values().any(|peer| peer.role == Role::Primary)
     }
 
-    /// Nobody uses the copy here, and it has a quorum with a peer that has lost its disk and with no good copy.
-    pub fn has_quorum_by_lost_disk(&self) -> bool {
+    /// Nobody uses the copy here, and it has a quorum with no other good copy.
+    pub fn has_quorum_alone(&self) -> bool {
         let is_idle = self.disk() == Some(DiskState::UpToDate) && !self.has_primary();
         (is_idle || self.disk() == Some(DiskState::Consistent) && self.role != Role::Primary)
             && self.device().is_some_and(|device| device.quorum == Some(true))
-            && self.peers.values().any(Peer::has_lost_disk)
             && !self.peers.values().any(Peer::has_good_copy)
     }
 

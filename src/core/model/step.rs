@@ -228,7 +228,7 @@ pub enum Step {
         on: bool,
     },
     /// DRBD 9: the kernel asks for more votes than there can be, until it is adjusted. Only if it
-    /// [has its quorum by a lost disk](Resource::has_quorum_by_lost_disk).
+    /// [has its quorum alone](Resource::has_quorum_alone).
     DropQuorum {
         /// The resource.
         resource: String,

@@ -2,7 +2,10 @@
 //! was cut off, and has not heard the Primary's last word.
 
 use super::Node;
-use crate::core::{model::names::BoxName, world::replica::Replica};
+use crate::core::{
+    model::{names::BoxName, report::Report},
+    world::{World, replica::Replica},
+};
 
 impl Node {
     /// That box is not heard any more.
@@ -13,6 +16,17 @@ impl Node {
             voted.filter(|a| Replica::of(&self.world(), a, gone).is_some_and(|it| it.was_primary_by_tie()));
         let ahead: Vec<_> = ahead.map(|a| (a.id.clone(), gone.clone())).collect();
         self.change_mine().ahead.extend(ahead);
+        let world = World { intent: &self.intent, reports: &self.reports, alive: &self.alive };
+        self.work.lost.last_links.box_goes(&world, &self.me, gone);
+    }
+
+    /// Another box has just said this. A copy here may have to give up its quorum for it.
+    pub(super) fn hear_ahead(&mut self, from: &BoxName, report: &Report) {
+        let old = self.reports.get(from).map(|old| &old.ahead);
+        let news = report.ahead.iter().filter(|(id, on)| old.is_none_or(|old| old.get(*id) != Some(on)));
+        for a in news.filter_map(|(id, _)| self.intent.assignments.get(id)) {
+            self.work.planned.resource_changed(&a.resource);
+        }
     }
 
     /// That box speaks for itself again.

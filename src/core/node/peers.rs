@@ -175,6 +175,7 @@ impl Node {
                     self.forget_ahead(&from);
                 }
                 self.note_contested(&from, &report);
+                self.hear_ahead(&from, &report);
                 self.reports.insert(from, report);
                 self.work.planned.others_changed();
                 self.facts_changed = true;

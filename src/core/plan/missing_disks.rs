@@ -7,7 +7,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::doubts::Doubts;
+use super::{doubts::Doubts, short_cut::LastLinks};
 use crate::core::model::{
     disk::Disk,
     drbd::{ConnectionState, Device, DiskState, Peer, PeerDevice, Resource, Role},
@@ -62,6 +62,8 @@ pub struct Lost {
     failing: BTreeMap<DiskIdent, BTreeSet<String>>,
     /// Peers that vote without their disks, and whose votes the copies here do not take.
     pub doubts: Doubts,
+    /// Boxes that may have gone on without the copies here, unnoticed.
+    pub last_links: LastLinks,
 }
 
 impl Lost {
@@ -139,6 +141,7 @@ impl Lost {
         now_ms: u64,
     ) {
         self.doubts.resource_changes(name, old, new);
+        self.last_links.resource_changes(name, old, new);
         new.into_iter().for_each(|new| self.note_written_elsewhere(new, Peer::has_good_copy));
         if !new.is_some_and(|new| new.peers.values().any(Peer::has_good_copy)) {
             self.covered_ms.remove(name);

@@ -17,6 +17,7 @@ mod removal;
 pub mod resyncs;
 mod rules;
 mod running;
+pub mod short_cut;
 mod snapshots;
 mod strict;
 pub mod waits;

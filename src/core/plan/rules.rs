@@ -20,6 +20,7 @@ use super::{
     missing_disks::is_covered,
     removal::{is_lost_for_good, release},
     running::{check, differs, grow, grow_to_meet, link_anew, resize, role, seed, sync, withhold_vote},
+    short_cut::give_up_tie,
     waits::{Next, Unseen, WaitsFor},
     went_on::{awaited, distrust_outdated, needs_source, stay_detached},
 };
@@ -39,11 +40,12 @@ use crate::core::{
 type Rule = fn(&Own<'_>) -> Option<Next>;
 
 /// The first that answers wins, also where it says to wait.
-const RULES: [(&str, Rule); 32] = [
+const RULES: [(&str, Rule); 33] = [
     ("what DRBD 8.4 has frozen is decided on", thaw),
     ("a box without its disk gives no vote to a copy that was away", withhold_vote),
     ("a copy whose disk is back waits for a box that lost its own and is not heard", wait_for_unheard),
     ("a copy that was away takes no vote of a box without disk and daemon", refuse_vote),
+    ("a copy that a Primary went on without gives up the tie-breaker's vote", give_up_tie),
     (".res files that cannot be read are left alone", see_files),
     ("a copy that leaves stays until others have all of it", keep_copy),
     ("a copy whose volume group is gone is detached", detach_vanished),
@@ -125,7 +127,7 @@ fn change(own: &Own<'_>) -> Option<Next> {
 fn refuse_vote(own: &Own<'_>) -> Option<Next> {
     let voter = own.here.lost.doubts.voter(&own.here.world, own.here.me, &own.a.resource)?;
     let (resource, device) = own.own_running()?;
-    if resource.has_quorum_by_lost_disk() {
+    if resource.has_quorum_alone() && resource.peers.values().any(Peer::has_lost_disk) {
         return Some(Next::Do(vec![Step::DropQuorum { resource: own.name() }]));
     }
     let is_whole = matches!(device.disk, DiskState::UpToDate | DiskState::Consistent);

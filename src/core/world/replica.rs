@@ -12,6 +12,7 @@ use crate::core::model::{
     intent::{Assignment, Leg, Removal},
     names::BoxName,
     report::{Lv, Report, Vg},
+    res_file::ConfFile,
     step::lane,
     vote::majority,
     went_on::WentOn,
@@ -209,9 +210,14 @@ impl<'a> Replica<'a> {
     /// box may have given the same quorum to an older copy since. The last word may have reached the tie-breaker only.
     pub fn went_away_ahead(&self) -> bool {
         let by_lost_disk = || self.last_alone().is_some_and(|it| it.peers.values().any(Peer::has_lost_disk));
+        !self.is_heard()
+            && (self.was_alone() || by_lost_disk() || self.was_primary_by_tie() || self.is_called_ahead())
+    }
+
+    /// A tie-breaker names its box in [`Report::ahead`].
+    pub fn is_called_ahead(&self) -> bool {
         let says_so = |leg: Self| leg.report().is_some_and(|it| it.ahead.get(&self.a.id) == Some(self.on));
-        let by_tie = || self.was_primary_by_tie() || Self::all(&self.world, self.a).any(says_so);
-        !self.is_heard() && (self.was_alone() || by_lost_disk() || by_tie())
+        Self::all(&self.world, self.a).any(says_so)
     }
 
     /// DRBD 9: by its box's last word it was Primary with a tie-breaker alone. The other copy keeps its quorum by
@@ -235,14 +241,17 @@ impl<'a> Replica<'a> {
     /// DRBD 9: its box is away, its kernel may need no quorum, and no other knows the copy to be in step or old.
     pub fn may_go_on_unseen(&self) -> bool {
         let files = self.world.reports.get(self.on).and_then(|report| report.conf.known());
-        let file = files.and_then(|files| files.get(&self.a.resource));
+        let is_loose = |file: &ConfFile| !file.majority || !file.adjusted;
+        // It may not have learned of the tie-breaker.
+        let may_be_loose = files
+            .map_or(self.a.replicas().count() < 3, |all| all.get(&self.a.resource).is_some_and(is_loose));
         let is_nine = |by: &Self| self.world.drbd(by.on).is_some_and(DrbdVersion::is_9);
         let is_known = |peer: &Peer| {
             peer.is_connected() || matches!(peer.disk(), Some(DiskState::Outdated | DiskState::Inconsistent))
         };
         let legs = || Self::all(&self.world, self.a);
         !self.is_heard()
-            && (self.a.legs.len() < 3 || file.is_some_and(|file| !file.majority || !file.adjusted))
+            && (self.a.legs.len() < 3 || may_be_loose)
             && legs().any(|by| is_nine(&by))
             && !legs().any(|by| by.peer(self).is_some_and(is_known))
     }

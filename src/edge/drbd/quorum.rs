@@ -19,7 +19,7 @@ use crate::{
 impl Drbd {
     /// See [`Step::DropQuorum`](crate::core::model::step::Step::DropQuorum). 32 is the most that DRBD takes.
     pub fn drop_quorum(&self, resource: &str) -> Result<(), StepError> {
-        if !self.needed(resource)?.has_quorum_by_lost_disk() {
+        if !self.needed(resource)?.has_quorum_alone() {
             return Ok(());
         }
         self.unadjust(resource)?;
