@@ -258,7 +258,11 @@ pub(super) fn build_lvs(
     leg: &Leg,
     drbd: DrbdVersion,
 ) -> Result<LvSteps, WaitsFor> {
-    let Some(pool) = &leg.pool else { return Ok(LvSteps::default()) };
+    let Some(pool) = &leg.pool else {
+        // This box may have said that nothing is left of the leg, and stopped before its own store knew of the removal.
+        let has_file = here.report.conf.known().is_none_or(|files| files.contains_key(&a.resource));
+        return (has_file || here.current || a.is_meta()).then(LvSteps::default).ok_or(WaitsFor::Leader);
+    };
     let vgs = here.report.vgs.known().ok_or(WaitsFor::Sight(Unseen::Lvm))?;
     let vg = vgs.get(pool).ok_or_else(|| WaitsFor::Disk(pool.clone()))?;
     let there = here.lvs_of(&a.id, leg.life);
