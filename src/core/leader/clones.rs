@@ -53,9 +53,7 @@ pub fn assignment(
     let old_pool = |on: &BoxName| old.and_then(|old| old.legs.get(on)?.pool.as_ref());
     let can = |(on, pool): &(&BoxName, &PoolName)| {
         let has_room = |room| old_pool(on) == Some(pool) || room >= lvs_size_for(&a, drbd);
-        world.intent.staying().any(|member| &member.name == *on)
-            && lvs_on(world, snapshot, on).is_some()
-            && world.room(on, pool).is_some_and(has_room)
+        can_begin(world, snapshot, on) && world.room(on, pool).is_some_and(has_room)
     };
     let mut places: Vec<_> = snapshot.on.iter().filter(can).collect();
     // Where the volume is to be elsewhere, its copies move afterwards.
@@ -78,11 +76,21 @@ pub fn assignment(
     Ok(a)
 }
 
-/// A box lost the snapshot before it made its first copy of it: the others begin without that one.
+/// The box stays, and says that it has the snapshot.
+fn can_begin(world: &World<'_>, snapshot: &Snapshot, on: &BoxName) -> bool {
+    world.intent.staying().any(|member| &member.name == on) && lvs_on(world, snapshot, on).is_some()
+}
+
+/// A box lost the snapshot before it made its first copy of it: the others begin without that one. If there is no
+/// other, a box that has the snapshot takes its place.
 pub(super) fn drop_lacking(world: &World<'_>, a: &mut Assignment) -> Option<Change> {
-    let source = world.intent.source_of(a).filter(|_| a.replicas().count() > 1)?;
+    let source = world.intent.source_of(a)?;
     let lacks = |copy: &Replica<'_>| !source.on.contains_key(copy.on) && copy.has_no_lv();
     let on = Replica::copies(world, a).find(lacks)?.on.clone();
+    if a.replicas().count() == 1 {
+        let (other, pool) = source.on.iter().find(|(other, _)| can_begin(world, source, other))?;
+        add_replicas(world.intent, a, std::slice::from_ref(other), pool);
+    }
     take_leg(a, &on).map(|removal| Change::Put(Record::Removal(removal.unlinked())))
 }
 

@@ -13,6 +13,7 @@ use crate::{
             numbers::META_NAME,
             res_file::may_fence,
         },
+        plan::waits::WaitsFor,
         status::health,
         world::links::have_met,
     },
@@ -29,6 +30,8 @@ use crate::{
 
 /// Everything has to be quiet so soon after the faults stopped.
 const QUIET_WITHIN_MS: u64 = 300_000;
+/// The leader takes a box's snapshot for lost after two looks, which are a minute apart.
+const LOST_SNAPSHOT_MS: u64 = 125_000;
 /// Joins that were cut off are tried again so often.
 const REJOIN_TRIES: usize = 3;
 /// Everybody who asked is answered so soon.
@@ -49,6 +52,9 @@ pub fn finish(session: &mut Session) {
         clear_away(world);
     }
     end_schedules(world);
+    if world.plans().iter().any(|line| line.ends_with(&WaitsFor::Snapshot.to_string())) {
+        world.run(LOST_SNAPSHOT_MS);
+    }
     let is_quiet =
         world.run_until_quiet(QUIET_WITHIN_MS) || add_disks(world) && world.run_until_quiet(QUIET_WITHIN_MS);
     let helps = |world: &mut World| {
