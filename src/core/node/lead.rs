@@ -49,7 +49,7 @@ impl Node {
         }
         self.give_back();
         if self.lead_due_ms().is_some_and(|due| self.now_ms >= due) {
-            self.lead = Lead::Opening;
+            (self.lead, self.leadership.by_order) = (Lead::Opening, self.is_ordered());
             self.out.push(Output::OpenStore { found: self.founding });
         }
     }
@@ -345,9 +345,10 @@ impl Node {
             }
         };
         // It came to lead while the store was being opened; nothing else keeps two from it where nobody
-        // elects, or where others go on without this box's copy by an operator's order.
+        // elects, or where one of them goes on without the other's copy by an operator's order.
         let has_part = self.intent.meta().is_some_and(|meta| meta.legs.contains_key(&self.me));
-        if let Some(leader) = self.leader.clone().filter(|_| self.nobody_elects() || !has_part) {
+        let is_apart = self.leadership.by_order || !has_part;
+        if let Some(leader) = self.leader.clone().filter(|_| self.nobody_elects() || is_apart) {
             return self.resign(format!("{leader} leads already"));
         }
         let (tip, txn, begun) = match self.begin_with(Intent::from_records(records)) {

@@ -248,6 +248,8 @@ pub(super) struct Leadership {
     pub(super) silent: BTreeMap<BoxName, (u64, u64)>,
     /// The daemon is to end.
     pub(super) stopping: bool,
+    /// The store was last opened for a takeover.
+    pub(super) by_order: bool,
     pub(super) next_seq: u64,
     /// Since when the meta resource here has waited for votes (8.4).
     pub(super) unvoted_ms: Option<u64>,
@@ -260,6 +262,7 @@ impl Default for Leadership {
         Self {
             leaderless_ms: Default::default(),
             give_back_ms: Default::default(),
+            by_order: Default::default(),
             handed_over: Default::default(),
             silent: Default::default(),
             stopping: Default::default(),
