@@ -156,10 +156,19 @@ fn keep_better(world: &World<'_>) -> Option<Txn> {
     Some(vec![Change::Delete(key.clone()), Change::Put(kept), Change::Put(Record::Trash(more))])
 }
 
-/// A copy that was to be kept turns out not to be whole: it is removed.
+/// A copy that was to be kept turns out not to be whole: it is removed. That waits until another box has put its copy
+/// away: one that is kept by [`keep_better`] may be deleted before its box hears of that.
 fn spare_worse(world: &World<'_>) -> Option<Txn> {
-    let mut orders = world.intent.removals.values();
-    orders.find_map(|order| without(world, world.trash_that_spares(order)?, &order.on))
+    world.intent.removals.values().find_map(|order| {
+        let removed = world.trash_that_spares(order)?;
+        let is_put_away = |copy: Replica<'_>| {
+            !world.intent.removals_of(&order.id).any(|(_, other)| other.keep && &other.on == copy.on)
+                && is_there(world, removed, copy.on, copy.leg)
+        };
+        Replica::copies(world, &removed.assignment)
+            .any(is_put_away)
+            .then(|| without(world, removed, &order.on))?
+    })
 }
 
 /// A box was to put a copy into the trash, and had none.
