@@ -20,7 +20,6 @@ use super::{
     missing_disks::is_covered,
     removal::{is_lost_for_good, release},
     running::{check, differs, grow, grow_to_meet, link_anew, resize, role, seed, sync, withhold_vote},
-    short_cut::give_up_tie,
     waits::{Next, Unseen, WaitsFor},
     went_on::{awaited, distrust_outdated, needs_source, stay_detached},
 };
@@ -133,6 +132,14 @@ fn refuse_vote(own: &Own<'_>) -> Option<Next> {
     let is_whole = matches!(device.disk, DiskState::UpToDate | DiskState::Consistent);
     let is_as_wanted = is_whole && !is_stale(own) && !differs(own);
     is_as_wanted.then(|| Next::Wait(WaitsFor::Newest(voter.clone())))
+}
+
+/// See `short_cut`. `adjust` follows, and sets the quorum that the file asks for.
+fn give_up_tie(own: &Own<'_>) -> Option<Next> {
+    let (resource, _) = own.own_running()?;
+    let is_old = own.here.lost.last_links.is_left_behind(&own.here.world, own.a);
+    (is_old && own.file?.majority && resource.has_quorum_alone())
+        .then(|| Next::Do(vec![Step::DropQuorum { resource: own.name() }]))
 }
 
 /// DRBD 9: the disk here is back, no good copy is linked, and another box has lost its disk, too, with no

@@ -6,12 +6,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{here::Own, waits::Next};
 use crate::core::{
     model::{
         drbd::{Peer, Resource, Role},
+        intent::Assignment,
         names::BoxName,
-        step::Step,
     },
     world::{World, replica::Replica},
 };
@@ -48,14 +47,11 @@ impl LastLinks {
             self.0.remove(name);
         }
     }
-}
 
-/// See the module. `adjust` follows, and sets the quorum that the file asks for.
-pub(super) fn give_up_tie(own: &Own<'_>) -> Option<Next> {
-    let Own { here, a, .. } = *own;
-    let boxes = here.lost.last_links.0.get(&a.resource)?;
-    let went_on = |copy: Replica<'_>| boxes.contains(copy.on) && !copy.is_heard() && copy.is_called_ahead();
-    let (resource, _) = own.own_running()?;
-    (own.file?.majority && resource.has_quorum_alone() && Replica::copies(&here.world, a).any(went_on))
-        .then(|| Next::Do(vec![Step::DropQuorum { resource: own.name() }]))
+    /// By a newer word than was heard here, a Primary went on without the copy here, and is away.
+    pub fn is_left_behind(&self, world: &World<'_>, a: &Assignment) -> bool {
+        let Some(boxes) = self.0.get(&a.resource) else { return false };
+        Replica::copies(world, a)
+            .any(|copy| boxes.contains(copy.on) && !copy.is_heard() && copy.is_called_ahead())
+    }
 }
