@@ -36,6 +36,11 @@ pub trait Host: Send + Sync {
 
     /// Takes a step. Blocks. Ok also if it was taken before.
     fn apply(&self, step: &Step) -> Result<(), StepError>;
+
+    /// See [`Output::Recount`](crate::core::node::Output::Recount). Blocks. Only a real kernel needs it.
+    fn have_peers_count(&self, _resource: &str) -> Result<(), StepError> {
+        Ok(())
+    }
 }
 
 /// This machine.
@@ -165,6 +170,10 @@ impl RealHost {
 }
 
 impl Host for RealHost {
+    fn have_peers_count(&self, resource: &str) -> Result<(), StepError> {
+        self.drbd.have_peers_count(resource)
+    }
+
     fn observe(&self, source: Source) -> Facts {
         match source {
             Source::Disks => Facts::Disks(self.look_at_disks()),

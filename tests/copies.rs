@@ -128,6 +128,7 @@ impl Cluster3 {
             | Output::NewKey { .. }
             | Output::Stopped
             | Output::Run(_)
+            | Output::Recount(_)
             | Output::Observe(..)
             | Output::Members(_)
             | Output::JoinSecrets(_) => {}

@@ -1,7 +1,7 @@
 #!/bin/bash
 # DRBD 9: a copy is cut off, and only the Primary notices. That writes and loses power, and the cut ends. DRBD calls the old copy
-# UpToDate and lets it keep its quorum; its daemon gives that up. The Primary's box cannot be removed, and when it is back
-# nothing is missing.
+# UpToDate and lets it keep its quorum; its daemon gives that up, and so the tie-breaker loses its own. The Primary's box cannot
+# be removed, and when it is back nothing is missing.
 # deadline: 900
 . "$(dirname "$0")/_lib.sh"
 need_cluster 3
@@ -35,6 +35,8 @@ until_box 2 60 "journalctl -u holdfast | grep 'give up the quorum of db'"
 until_box 2 60 "drbdsetup show db | grep 'quorum.*majority' && grep '^stopped.*no quorum' $V/db/state"
 must box 2 "drbdsetup events2 --now db | grep ' disk:UpToDate.* quorum:no'"
 must_fail box 2 "dd if=/dev/zero of=/dev/holdfast/db count=0 conv=notrunc"
+until_box 1 30 "drbdsetup events2 --now db | grep 'device .* quorum:no'"
+must_fail box 1 "dd if=/dev/holdfast/db of=/dev/null count=1"
 until_box 1 120 "grep -x 'box[12]' /cluster/leader"
 must_fail box 1 "rmdir /cluster/nodes/box3"
 must box 1 "grep 'last one that is known to be good of: db' /cluster/errors"

@@ -30,7 +30,7 @@ use crate::{
         node::{Facts, Input, Node},
         world::shown::Shown,
     },
-    daemon::{Daemon, Edges, cluster_store::ClusterStore, event::Event, observers::Observers},
+    daemon::{Daemon, Edges, cluster_store::ClusterStore, event::Event, observers::Observers, recounts},
     edge::{
         drbd,
         drbd_events::{EventStream, StreamEvent},
@@ -197,7 +197,8 @@ fn start_edges(
     let host: Arc<dyn Host> = Arc::new(host);
     let observers = Observers::start(&host, events)?;
     let fence = listen_to_kernel(events)?;
-    let edges = Edges { host, observers, links, tree, meta, local: store, events: events.clone() };
+    let recounts = recounts::start(Arc::clone(&host))?;
+    let edges = Edges { host, observers, recounts, links, tree, meta, local: store, events: events.clone() };
     Ok((edges, (drbd, monitor, fence)))
 }
 

@@ -7,6 +7,7 @@ pub mod cluster_store;
 mod echoes;
 pub mod event;
 pub mod observers;
+pub mod recounts;
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -15,7 +16,7 @@ use std::{
     path::{Path, PathBuf},
     sync::{
         Arc,
-        mpsc::{Receiver, RecvTimeoutError, SyncSender},
+        mpsc::{Receiver, RecvTimeoutError, Sender, SyncSender},
     },
     time::{Duration, Instant, SystemTime, UNIX_EPOCH},
 };
@@ -80,6 +81,8 @@ pub struct Edges {
     pub host: Arc<dyn Host>,
     /// Looks at it.
     pub observers: Observers,
+    /// See [`recounts::start`].
+    pub recounts: Sender<String>,
     /// Other boxes.
     pub links: Links,
     /// The tree.
@@ -314,6 +317,7 @@ impl Daemon {
                 self.jobs.push_back(job);
                 self.start_jobs();
             }
+            Output::Recount(resource) => drop(self.edges.recounts.send(resource)),
             Output::Observe(source, request) => self.edges.observers.look(source, request),
             Output::Members(members) => {
                 self.show_keys();

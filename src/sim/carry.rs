@@ -66,6 +66,8 @@ impl World {
             Output::KeepWentOn { id, went_on } => self.save(at, Unsaved::WentOn { id, went_on }),
             Output::Stopped => self.after(1, Ev::End(at, life)),
             Output::Run(job) => self.start_job(at, job),
+            // The model's kernels count at once.
+            Output::Recount(_) => {}
             Output::Observe(source, request) => self.ask_to_look(at, source, request),
             Output::Members(members) => {
                 self.set_members(at, members.into_iter().map(|m| (m.name, m.public_key)).collect());

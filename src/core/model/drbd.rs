@@ -460,6 +460,13 @@ impl Resource {
             && !self.peers.values().any(Peer::has_good_copy)
     }
 
+    /// The connected peers that have no disk, with their node ids.
+    pub fn diskless_peers(&self) -> impl Iterator<Item = (&u8, &PeerDevice)> {
+        let linked = self.peers.iter().filter(|(_, peer)| peer.is_connected());
+        let devices = linked.filter_map(|(id, peer)| Some((id, peer.device()?)));
+        devices.filter(|(_, device)| device.disk == DiskState::Diskless)
+    }
+
     /// DRBD 9 says that it has no quorum here.
     pub fn lacks_quorum(&self) -> bool {
         self.device().is_some_and(|device| device.quorum == Some(false))

@@ -244,6 +244,7 @@ impl Node {
 
     /// What it went through before, no event has told.
     fn resource_found(&mut self, found: &Resource) {
+        self.have_peers_count(None, found);
         self.doubt_went_on(found);
         self.note_went_on(None, found);
         let nine = self.mine().drbd_version.is_some_and(DrbdVersion::is_9);
@@ -299,6 +300,7 @@ impl Node {
         }
         self.work.lost.resource_changes(&name, old, resource.as_ref(), self.now_ms);
         if let Some(new) = &resource {
+            self.have_peers_count(old, new);
             self.note_went_on(old, new);
             self.note_met(new);
         }

@@ -206,6 +206,9 @@ pub enum Output {
     Stopped,
     /// Take these steps.
     Run(Job),
+    /// DRBD 9: have the peers of this resource that have no disk count their quorum anew. It changes no data and no
+    /// link, so it waits for no job.
+    Recount(String),
     /// Look at this again. The number is larger than in any request before.
     Observe(Source, u64),
     /// The members, whole.

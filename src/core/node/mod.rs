@@ -21,6 +21,7 @@
 //! | `jobs` | what it does |
 //! | `moments` | what it makes Primary for a moment, to do it |
 //! | `ahead` | Primaries that went away with this box's vote alone |
+//! | `recount` | clients whose kernel has to count its quorum anew |
 //! | `contested` | roles that were moved here from a box that keeps them |
 //! | `keys` | another key for this box |
 //! | `token` | another token when a box is taken out |
@@ -39,6 +40,7 @@ mod moments;
 mod outbox;
 mod peers;
 mod recent;
+mod recount;
 mod seek;
 mod silence;
 mod snapshots;

@@ -17,8 +17,9 @@ fn peer_devices(resource: &Resource) -> impl Iterator<Item = &PeerDevice> {
     resource.peers.values().flat_map(|peer| peer.devices.values())
 }
 
+/// A peer without a disk has no resync. It is paused for a moment to have it count its quorum anew.
 fn is_held(resource: &Resource) -> bool {
-    peer_devices(resource).any(PeerDevice::is_held)
+    peer_devices(resource).any(|device| device.is_held() && device.disk != DiskState::Diskless)
 }
 
 /// Whether other resources' resyncs may have to wait for this one, or it for them: much of this box's copy is

@@ -8,7 +8,7 @@ use std::{fs, io::ErrorKind, path::PathBuf};
 use super::{Drbd, call, files::replace};
 use crate::{
     core::model::{
-        drbd::Resource,
+        drbd::{PeerDevice, Resource},
         hex,
         res_file::{self, ResFile},
         step::StepError,
@@ -24,6 +24,23 @@ impl Drbd {
         }
         self.unadjust(resource)?;
         self.set_options(resource, &["--quorum=32"])
+    }
+
+    /// Has the peers without a disk count their quorum anew. They do that when their resync is paused or resumed, and
+    /// have none that would wait.
+    ///
+    /// # Errors
+    /// The first thing that drbdsetup says. The other peers are told all the same.
+    pub fn have_peers_count(&self, resource: &str) -> Result<(), StepError> {
+        let Some(found) = self.look(resource)? else { return Ok(()) };
+        let tell = |(id, device): (&u8, &PeerDevice)| {
+            let sync = |verb| call(&self.drbdsetup().args([verb, resource, &id.to_string(), "0"]));
+            if !device.is_held() {
+                sync("pause-sync")?;
+            }
+            sync("resume-sync")
+        };
+        found.diskless_peers().map(tell).fold(Ok(()), Result::and)
     }
 
     /// See [`Step::StrictQuorum`](crate::core::model::step::Step::StrictQuorum).

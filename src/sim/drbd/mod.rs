@@ -57,6 +57,7 @@
 //!   collide for 15 s.
 //! - Volumes other than 0, pause-sync, invalidate, discard-my-data, what two Primaries write, protocols A and
 //!   B, DRBD's own proxies, opening for reading, udev's short openers, device minors that change.
+//! - That a box without a disk keeps its quorum, or the lack of it, until its copy's daemon has it count anew.
 //! - States that last milliseconds: NetworkFailure, WFBitMap, Negotiating, the Consistent between the loss of
 //!   a Primary and the agreement of the survivors, promotion scores.
 //! - Internal metadata that is lost when an LV grew and the device was down before it did; full bitmap slots;

@@ -1,0 +1,25 @@
+//! The thread that carries out [`Output::Recount`](crate::core::node::Output::Recount), one resource after the other: a cut
+//! takes the quorum of many at once.
+
+use std::sync::{
+    Arc,
+    mpsc::{Sender, channel},
+};
+
+use crate::host::Host;
+
+/// Starts the thread. It takes names of resources, and ends when the sender is dropped.
+///
+/// # Errors
+/// The system has no thread left.
+pub fn start(host: Arc<dyn Host>) -> std::io::Result<Sender<String>> {
+    let (sender, resources) = channel::<String>();
+    std::thread::Builder::new().name("recounts".to_owned()).spawn(move || {
+        for resource in resources {
+            if let Err(error) = host.have_peers_count(&resource) {
+                log::warn!("the clients of {resource} may not know whether they have a quorum: {error}");
+            }
+        }
+    })?;
+    Ok(sender)
+}
