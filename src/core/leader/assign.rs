@@ -34,7 +34,12 @@ use crate::core::{
         size::Size,
     },
     mutant,
-    world::{World, links::has_up_to_date, replica::Replica, usage::are_two_primary},
+    world::{
+        World,
+        links::{has_lost_first_copy, has_up_to_date},
+        replica::Replica,
+        usage::are_two_primary,
+    },
 };
 
 /// Replicas of the meta resource at most (DRBD 9); with 8.4 it is what 8.4 can do.
@@ -274,7 +279,7 @@ pub fn assign_volume(
         a.two_primaries =
             drbd.is_9() && (volume.two_primaries_s > 0 || a.two_primaries && are_two_primary(world, &a));
     }
-    a.born = a.born || has_up_to_date(world, &a);
+    a.born = a.born || has_up_to_date(world, &a) || has_lost_first_copy(world, &a);
     if a.born && a.from.take().is_some() {
         a.grow_to(volume);
     }

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use super::{Node, Output};
-use crate::core::model::numbers::META_NAME;
+use crate::core::{model::numbers::META_NAME, world::links::has_namesake};
 
 impl Node {
     /// The resources of which the box's own store says so at start.
@@ -28,12 +28,14 @@ impl Node {
         self.facts_changed = true;
     }
 
-    /// Forgets it of resources that this box has no part of any more: another volume may get the name.
+    /// Forgets it of resources that this box has no part of any more: another volume may get the name, or is just being
+    /// made under it.
     pub(super) fn sweep_alone(&mut self) {
         let (intent, me) = (&self.intent, &self.me);
         self.work.lost.keep_alone(|resource| {
             let Some(a) = intent.assignment_of(resource) else { return false };
-            a.legs.contains_key(me) || intent.removals_of(&a.id).any(|(_, order)| &order.on == me)
+            (a.legs.contains_key(me) || intent.removals_of(&a.id).any(|(_, order)| &order.on == me))
+                && (a.born || !has_namesake(intent, a, me))
         });
         self.tell_alone();
     }

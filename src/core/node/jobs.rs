@@ -93,6 +93,9 @@ impl Node {
                 && let Some(a) = self.intent.assignments.get(&lv.id)
             {
                 self.work.lost.forget_errors(&a.resource);
+                if !a.born {
+                    self.work.lost.copy_is_new(&a.resource);
+                }
                 self.note_new_lv(&lv.id);
             }
         }

@@ -257,6 +257,11 @@ impl Lost {
         self.errors.remove(resource);
     }
 
+    /// Its LV was just made: what was written here before is not in it.
+    pub fn copy_is_new(&mut self, resource: &str) {
+        self.ahead.remove(resource);
+    }
+
     /// Some pool misses a disk.
     pub fn misses_any(&self) -> bool {
         !self.since_ms.is_empty()

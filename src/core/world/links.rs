@@ -4,7 +4,7 @@ use super::{World, replica::Replica};
 use crate::core::model::{
     drbd::{DiskState, DrbdVersion, Peer, Role},
     fence,
-    intent::Assignment,
+    intent::{Assignment, Intent},
     names::BoxName,
     report::Report,
     vote::majority,
@@ -14,6 +14,17 @@ use crate::core::model::{
 pub(crate) fn has_up_to_date(world: &World<'_>, a: &Assignment) -> bool {
     let is_made = |copy: &Replica<'_>| copy.resource().is_some_and(|resource| !resource.only_by_daemon);
     Replica::copies(world, a).any(|copy| copy.is_up_to_date() && is_made(&copy))
+}
+
+/// The first copy was made, and lost its disk before a leader heard of it. It may have been written.
+pub(crate) fn has_lost_first_copy(world: &World<'_>, a: &Assignment) -> bool {
+    let is_lost = |copy: &Replica<'_>| copy.was_alone() && !copy.has_disk();
+    Replica::copies(world, a).any(|copy| is_lost(&copy) && !has_namesake(world.intent, a, copy.on))
+}
+
+/// That box has yet to remove another volume of this name. What it keeps by the name may be of that one.
+pub(crate) fn has_namesake(intent: &Intent, a: &Assignment, on: &BoxName) -> bool {
+    intent.removals.values().any(|order| &order.on == on && order.resource == a.resource && order.id != a.id)
 }
 
 /// All legs are there, UpToDate and connected to each other, and to nobody else. Only then may another join:
