@@ -11,7 +11,7 @@ use crate::core::{
     },
     plan::{here::Here, waits::WaitsFor},
     status::state::WEDGED,
-    world::World,
+    world::{World, replica::Replica},
 };
 
 /// Counters are looked at so often while they change.
@@ -106,7 +106,11 @@ impl Node {
         self.work.moments.end(steps, self.now_ms);
         let class = result.as_ref().err().map(|(_, e)| e.class);
         let request = self.next_look();
-        let sources = self.work.lanes.done(lane, steps, class, self.now_ms, request);
+        let mut sources = self.work.lanes.done(lane, steps, class, self.now_ms, request);
+        if result.is_ok() && steps.iter().any(|step| self.may_find_disk(step)) && sources.insert(Source::Vgs)
+        {
+            self.work.lanes.await_look(lane, Source::Vgs, request);
+        }
         self.out.extend(sources.into_iter().map(|source| Output::Observe(source, request)));
         for step in steps {
             // The comparison may have ended before the command did.
@@ -117,6 +121,13 @@ impl Node {
             }
         }
         self.facts_changed = true;
+    }
+
+    /// The step attaches a copy whose disk is missing, if that is back. By the last look at LVM it could be detached again.
+    fn may_find_disk(&self, step: &Step) -> bool {
+        let Step::Adjust { resource, .. } = step else { return false };
+        let own = self.intent.assignment_of(resource).and_then(|a| Replica::of(&self.world(), a, &self.me));
+        self.work.lost.misses_any() && own.is_some_and(|own| own.has_copy() && !own.has_disk())
     }
 
     /// A copy that leaves is compared before it is taken down, unless its LV is gone already.

@@ -113,6 +113,11 @@ impl JobQueues {
         lane.awaits.keys().copied().collect()
     }
 
+    /// The lane's next plan counts only after this was looked at, too, in the request with this number.
+    pub fn await_look(&mut self, name: &str, source: Source, request: u64) {
+        self.lanes.entry(name.to_owned()).or_default().awaits.insert(source, request);
+    }
+
     /// It was looked at, after all requests up to this number.
     pub fn looked(&mut self, source: Source, upto: u64) {
         for lane in self.lanes.values_mut() {
