@@ -49,7 +49,7 @@ impl Node {
         }
         self.give_back();
         if self.lead_due_ms().is_some_and(|due| self.now_ms >= due) {
-            (self.lead, self.leadership.by_order) = (Lead::Opening, self.is_ordered());
+            self.lead = Lead::Opening { by_order: self.is_ordered() };
             self.out.push(Output::OpenStore { found: self.founding });
         }
     }
@@ -90,13 +90,17 @@ impl Node {
         let again_ms = match &self.lead {
             Lead::No => 0,
             Lead::Failed { again_ms, .. } => *again_ms,
-            Lead::Opening | Lead::Yes { .. } => return None,
+            Lead::Opening { .. } | Lead::Yes { .. } => return None,
         };
         let cluster = self.intent.cluster.as_ref()?;
         // What is left here of a copy that others do without is nothing to lead with.
         let meta = self.intent.meta().filter(|meta| meta.legs.contains_key(&self.me))?;
         let resource = self.mine().resource(&meta.resource)?;
         if self.leadership.leaderless_ms.is_none() && resource.role != Role::Primary && !self.is_ordered() {
+            return None;
+        }
+        // A takeover that was refused half-way leaves a Primary that stands alone.
+        if self.has_leader() && !resource.peers.values().any(Peer::is_connected) {
             return None;
         }
         let device = resource.device()?;
@@ -347,7 +351,7 @@ impl Node {
         // It came to lead while the store was being opened; nothing else keeps two from it where nobody
         // elects, or where one of them goes on without the other's copy by an operator's order.
         let has_part = self.intent.meta().is_some_and(|meta| meta.legs.contains_key(&self.me));
-        let is_apart = self.leadership.by_order || !has_part;
+        let is_apart = matches!(self.lead, Lead::Opening { by_order: true }) || !has_part;
         if let Some(leader) = self.leader.clone().filter(|_| self.nobody_elects() || is_apart) {
             return self.resign(format!("{leader} leads already"));
         }
@@ -391,7 +395,7 @@ impl Node {
             Lead::Yes { durable: true, heir: None, .. } => self.successor().is_some(),
             // One that was named is waited for, in case that it was not told.
             Lead::Failed { .. } => self.leadership.handed_over.is_some() && self.leader.is_none(),
-            Lead::Yes { .. } | Lead::No | Lead::Opening => false,
+            Lead::Yes { .. } | Lead::No | Lead::Opening { .. } => false,
         };
         if self.leadership.stopping && !hands_over && self.writes.waiting.iter().all(|w| w.seeks) {
             self.out.push(Output::Stopped);

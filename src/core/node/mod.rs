@@ -397,7 +397,7 @@ impl Node {
     pub fn is_right(&self) -> bool {
         let decided = match &self.lead {
             Lead::Yes { tip, .. } => assign::is_right(tip, &self.reports, &self.alive, &self.me),
-            Lead::No | Lead::Opening | Lead::Failed { .. } => true,
+            Lead::No | Lead::Opening { .. } | Lead::Failed { .. } => true,
         };
         decided && self.work.planned.is_right(self.here())
     }

@@ -35,8 +35,8 @@ pub(super) struct Pending {
 pub(super) enum Lead {
     /// Another box leads, or none.
     No,
-    /// The store is being opened.
-    Opening,
+    /// The store is being opened. `by_order`: for a takeover.
+    Opening { by_order: bool },
     /// It did not open: why, and when it is tried again.
     Failed { why: String, again_ms: u64 },
     /// This box leads, once the epoch's first commit is durable.
@@ -248,8 +248,6 @@ pub(super) struct Leadership {
     pub(super) silent: BTreeMap<BoxName, (u64, u64)>,
     /// The daemon is to end.
     pub(super) stopping: bool,
-    /// The store was last opened for a takeover.
-    pub(super) by_order: bool,
     pub(super) next_seq: u64,
     /// Since when the meta resource here has waited for votes (8.4).
     pub(super) unvoted_ms: Option<u64>,
@@ -262,7 +260,6 @@ impl Default for Leadership {
         Self {
             leaderless_ms: Default::default(),
             give_back_ms: Default::default(),
-            by_order: Default::default(),
             handed_over: Default::default(),
             silent: Default::default(),
             stopping: Default::default(),

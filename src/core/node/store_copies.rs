@@ -96,7 +96,8 @@ impl Node {
             return Err("the store on the meta resource belongs to another cluster: left alone".to_owned());
         }
         // A store that is opened by order may end with commits that nobody was told of, and another has led since.
-        let is_ahead = known.revision > stored.stamp.revision || self.takeover.before_order.is_some();
+        let is_takeover = self.takeover.before_order.is_some() || self.is_ordered();
+        let is_ahead = known.revision > stored.stamp.revision || is_takeover;
         let takes_own = self.founding && is_empty || known > stored.stamp && is_ahead;
         if is_empty && !takes_own {
             // Whoever has a copy answers, and with it the next try succeeds.
@@ -165,7 +166,7 @@ impl Node {
             // Another may have begun to lead in the same second, and have come further.
             Lead::Yes { begun, tip, durable: true, .. } => begun.lacks(stamp) || stamp > tip.intent.stamp,
             Lead::Failed { .. } => self.intent.stamp == Stamp::default() && stamp > Stamp::default(),
-            Lead::Yes { .. } | Lead::Opening | Lead::No => false,
+            Lead::Yes { .. } | Lead::Opening { .. } | Lead::No => false,
         }
     }
 
@@ -189,7 +190,7 @@ impl Node {
         let lacks = self.lacks(copy.stamp);
         let stamp = match &self.lead {
             Lead::Yes { tip, .. } => self.next_epoch([tip.intent.stamp, copy.stamp]),
-            Lead::No | Lead::Opening | Lead::Failed { .. } => Stamp::default(),
+            Lead::No | Lead::Opening { .. } | Lead::Failed { .. } => Stamp::default(),
         };
         let leads = copy.cluster.as_ref().map(|cluster| self.leads_in(cluster));
         match &mut self.lead {
@@ -229,10 +230,12 @@ impl Node {
                 self.out.push(Output::Send(from, state));
             }
             // Without a stamp: it knows who it is and no more.
-            Lead::No | Lead::Opening | Lead::Failed { .. } if self.intent.stamp == Stamp::default() => {
+            Lead::No | Lead::Opening { .. } | Lead::Failed { .. }
+                if self.intent.stamp == Stamp::default() =>
+            {
                 self.take_over(copy);
             }
-            Lead::No | Lead::Opening | Lead::Failed { .. } | Lead::Yes { .. } => {}
+            Lead::No | Lead::Opening { .. } | Lead::Failed { .. } | Lead::Yes { .. } => {}
         }
     }
 

@@ -465,7 +465,7 @@ impl Node {
                 Refusal::new(Errno::Failed, format!("{} tried to take over and could not: {why}", self.me))
             }
             (Lead::No, Err(refusal)) => refusal,
-            (Lead::No | Lead::Opening | Lead::Yes { .. }, _) => Refusal::new(
+            (Lead::No | Lead::Opening { .. } | Lead::Yes { .. }, _) => Refusal::new(
                 Errno::TimedOut,
                 format!(
                     "{} does not lead yet, and may still; look at `leader` before you repeat it",

@@ -16,7 +16,8 @@ use crate::{
             intent::{Assignment, Change, Duty, Intent, Record, Removal, Stamp, Txn, Volume},
             names::{BoxName, VolumeId},
             numbers::META_NAME,
-            step::{SeedHow, Step, StepError},
+            step::{Only, SeedHow, Step, StepError},
+            wish::Wish,
         },
     },
     sim::{
@@ -150,8 +151,16 @@ impl World {
         matches.then(|| assigned.id.clone())
     }
 
+    /// The copy of the store went on alone for a takeover, just as the old leader came back. DRBD has found the split
+    /// brain, and the box lets go of its own side. That no granted wish goes with it is invariant 3.
+    fn ends_own_fork(&self, at: BoxId, step: &Step) -> bool {
+        let order = || Wish::TakeOver(self.boxes[at].name.clone());
+        matches!(step, Step::Down { resource, only: Only::ApartFrom(_), .. } if resource == META_NAME)
+            && self.check.asked.values().any(|asked| asked.at == at && asked.wish == order())
+    }
+
     pub(in crate::sim) fn before_step(&self, at: BoxId, step: &Step) -> Before {
-        let resource = self.wanted(step);
+        let resource = self.wanted(step).filter(|_| !self.ends_own_fork(at, step));
         let copies = resource.as_ref().map_or(Copies::default(), |id| self.count(at, id));
         let found = resource_of(step).and_then(|name| self.kernels.look(at, name));
         let primary = found.as_ref().filter(|found| found.role == Role::Primary);
