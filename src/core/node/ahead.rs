@@ -35,4 +35,11 @@ impl Node {
             self.change_mine().ahead.retain(|_, on| on != back);
         }
     }
+
+    /// A box that was removed never will.
+    pub(super) fn sweep_ahead(&mut self) {
+        if let Some(removed) = self.mine().ahead.values().find(|on| !self.intent.members.contains_key(*on)) {
+            self.forget_ahead(&removed.clone());
+        }
+    }
 }

@@ -55,6 +55,7 @@ mod writes;
 
 pub use input::{Facts, Input, Output};
 pub use outbox::Outbox;
+pub(crate) use snapshots::TIDY_EVERY_MS;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -234,6 +235,7 @@ impl Node {
         self.check_doubts();
         self.sweep_went_on();
         self.sweep_alone();
+        self.sweep_ahead();
         self.sweep_contested();
         self.ask_witnesses();
         self.follow_went_on();

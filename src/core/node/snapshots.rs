@@ -18,7 +18,7 @@ use crate::core::{
 /// The leader looks at schedules so often.
 const LOOK_EVERY_MS: u64 = 2_000;
 /// And so often at what needs a new look at LVM to have changed.
-const TIDY_EVERY_MS: u64 = 60_000;
+pub(crate) const TIDY_EVERY_MS: u64 = 60_000;
 /// A round may take so long beside its pause: dirty pages are written before it.
 const ROUND_MS: u64 = 120_000;
 

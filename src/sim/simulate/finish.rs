@@ -13,6 +13,7 @@ use crate::{
             numbers::META_NAME,
             res_file::may_fence,
         },
+        node::TIDY_EVERY_MS,
         plan::waits::WaitsFor,
         status::health,
         world::links::have_met,
@@ -30,8 +31,8 @@ use crate::{
 
 /// Everything has to be quiet so soon after the faults stopped.
 const QUIET_WITHIN_MS: u64 = 300_000;
-/// The leader takes a box's snapshot for lost after two looks, which are a minute apart.
-const LOST_SNAPSHOT_MS: u64 = 125_000;
+/// The leader takes a box's snapshot for lost after two looks.
+const LOST_SNAPSHOT_MS: u64 = 2 * TIDY_EVERY_MS + 5_000;
 /// Joins that were cut off are tried again so often.
 const REJOIN_TRIES: usize = 3;
 /// Everybody who asked is answered so soon.
