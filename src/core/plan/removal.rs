@@ -119,6 +119,8 @@ fn fail_frozen(here: &Here<'_>, removal: &Removal) -> Option<Vec<Step>> {
     // One that has lost the votes is never compared: two Primaries do not connect.
     let has_lost = here.verdicts.get(&removal.id) == Some(&Verdict::Lost);
     let is_spare = match here.world.intent.assignments.get(&removal.id) {
+        // The commit that gave this copy up is on another, whether or not that box is heard.
+        Some(a) if a.is_meta() && !removal.is_linked() => true,
         Some(a) => (!removal.is_linked() || has_lost) && has_good_elsewhere(here, a),
         None => here.current,
     };
