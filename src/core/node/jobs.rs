@@ -123,7 +123,8 @@ impl Node {
         self.facts_changed = true;
     }
 
-    /// The step attaches a copy whose disk is missing, if that is back. By the last look at LVM it could be detached again.
+    /// LVM last showed this copy's disk as missing, and the step may have attached it all the same. Without a new look
+    /// it would be detached again.
     fn may_find_disk(&self, step: &Step) -> bool {
         let Step::Adjust { resource, .. } = step else { return false };
         let own = self.intent.assignment_of(resource).and_then(|a| Replica::of(&self.world(), a, &self.me));

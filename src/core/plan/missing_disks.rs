@@ -257,7 +257,7 @@ impl Lost {
         self.errors.remove(resource);
     }
 
-    /// Its LV was just made: what was written here before is not in it.
+    /// The LV of a new volume was made or removed: what was written here under that name before is not in it.
     pub fn copy_is_new(&mut self, resource: &str) {
         self.ahead.remove(resource);
     }

@@ -17,7 +17,7 @@ fn peer_devices(resource: &Resource) -> impl Iterator<Item = &PeerDevice> {
     resource.peers.values().flat_map(|peer| peer.devices.values())
 }
 
-/// A peer without a disk has no resync. It is paused for a moment to have it count its quorum anew.
+/// A resync was told to wait. A pause towards a peer without a disk is none: it only has that peer count its quorum anew.
 fn is_held(resource: &Resource) -> bool {
     peer_devices(resource).any(|device| device.is_held() && device.disk != DiskState::Diskless)
 }
