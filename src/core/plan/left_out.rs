@@ -10,7 +10,7 @@ use super::{
 };
 use crate::core::{
     model::{
-        drbd::{DiskState, Peer, Resource},
+        drbd::{ConnectionState, DiskState, Peer, Resource},
         intent::{Assignment, Removal},
         names::BoxName,
         res_file::ConfFile,
@@ -61,28 +61,62 @@ pub(super) fn drop_last(own: &Own<'_>) -> Option<Next> {
             Next::Wait(WaitsFor::Newest(on.clone()))
         });
     }
-    // A tie-breaker that was given up meanwhile is not waited for below, and may be on the other side.
-    let there = here.world.current(on).and_then(|report| report.resource(&a.resource));
-    // A box that missed its disk has removed its file, and will never come up again.
-    let files = here.world.current(on).and_then(|report| report.drbd.known().and(report.conf.known()));
-    let may_come_up = files.is_none_or(|files| files.contains_key(&a.resource));
-    // One that is Outdated cannot go on, whoever votes for it.
-    let is_outdated = here.report.peer(&a.resource, id).and_then(Peer::disk) == Some(DiskState::Outdated);
-    if !is_outdated
-        && depends_on(&me, id)
-        && there.map_or(may_come_up, |it| most_voters(it, |peer| !is_closed(peer)))
+    if depends_on(&me, id)
+        && may_go_on(&me, on, id)
+        && let Some(next) = shut_out(own, on, id)
     {
-        return Some(Next::Wait(WaitsFor::Down(on.clone())));
+        return Some(next);
     }
-    let voters = Replica::all(&here.world, a).filter(|it| it.leg.only_votes() && me.peer(it).is_some());
     // One that has never come up waits for this copy: see `vote_last`.
     let is_new = |voter: &Replica<'_>| {
         let files = voter.report().and_then(|report| report.drbd.known().and(report.conf.known()));
         voter.resource().is_none() && files.is_some_and(|files| !files.contains_key(&a.resource))
     };
-    let (untold, told): (Vec<_>, Vec<_>) = voters.partition(|voter| may_count(voter, id) && !is_new(voter));
+    let (untold, told): (Vec<_>, Vec<_>) =
+        voters(&me).partition(|voter| may_count(voter, id) && !is_new(voter));
     let voter = untold.first().filter(|_| me.has_quorum() && untold.len() > told.len())?;
     Some(Next::Wait(WaitsFor::Told(voter.on.clone())))
+}
+
+/// The copy that was left out on that box, with this node id, could keep a quorum when `me` drops it. For that it needs
+/// most of its tie-breakers, among which may be one that was given up or removed.
+fn may_go_on(me: &Replica<'_>, on: &BoxName, id: u8) -> bool {
+    let (a, Some(mine)) = (me.a, me.resource()) else { return true };
+    // One that is Outdated cannot go on, whoever votes for it.
+    if mine.peers.get(&id).and_then(Peer::disk) == Some(DiskState::Outdated) {
+        return false;
+    }
+    let report = me.world.current(on);
+    if let Some(there) = report.and_then(|report| report.resource(&a.resource)) {
+        return most_voters(there, |peer| !is_closed(peer));
+    }
+    // A box that missed its disk has removed its file, and will never come up again.
+    let files = report.and_then(|report| report.drbd.known().and(report.conf.known()));
+    // If no other leg has ever gone, its tie-breakers are those of `me`.
+    let have_dropped = voters(me).filter(|voter| !may_count(voter, id)).count();
+    let lacks_voters =
+        a.gone.len() == 1 && have_dropped * 2 > mine.peers.values().filter(|it| is_client(it)).count();
+    files.is_none_or(|files| files.contains_key(&a.resource)) && !lacks_voters
+}
+
+/// What is due before such a copy is dropped. A quorum beside a peer that is away means that DRBD knows it to have none
+/// (`calc_quorum` in drbd_state.c). It would get one by connecting, so the link is closed first. A link that is just
+/// breaking says nothing: DRBD tells of the quorum in a later line.
+fn shut_out(own: &Own<'_>, on: &BoxName, node_id: u8) -> Option<Next> {
+    let link =
+        own.here.report.peer(&own.a.resource, node_id).filter(|_| own.here.world.current(on).is_none());
+    match link.map(|peer| peer.connection) {
+        Some(ConnectionState::StandAlone) => None,
+        Some(ConnectionState::Connecting) => {
+            Some(Next::Do(vec![Step::Link { resource: own.name(), node_id, on: false }]))
+        }
+        Some(_) | None => Some(Next::Wait(WaitsFor::Down(on.clone()))),
+    }
+}
+
+/// The legs that only vote, and that the kernel of this copy has a link for.
+fn voters<'a>(me: &Replica<'a>) -> impl Iterator<Item = Replica<'a>> {
+    Replica::all(&me.world, me.a).filter(|it| it.leg.only_votes() && me.peer(it).is_some())
 }
 
 /// This box's copy was left out: those that stay, and have not dropped it yet. See [`drop_last`].
