@@ -37,10 +37,17 @@ pub(super) fn carry_out(
     let all_fresh = lvs.iter().all(|(_, lv)| lv.fresh);
     let up =
         resources.get(&removal.resource).filter(|r| r.devices.values().any(|d| d.minor == removal.minor));
+    let dispose_if = |spare, lvs| match spare {
+        true => Next::Do(dispose(here, removal, lvs)),
+        false => Next::Wait(WaitsFor::Replacement),
+    };
     // The cluster's own state began anew here before a leader saw this copy go: what is up is the new one.
+    // So is a Primary when the old disk comes back: only the LV on that goes.
     let has_new = |(a, leg): (&Assignment, &Leg)| a.is_meta() && !here.lvs_of(&a.id, leg.life).is_empty();
-    if lvs.is_empty() && own.is_some_and(has_new) {
-        return Some(Next::Do(steps));
+    let leads = !removal.is_linked() && up.is_some_and(|up| up.role == Role::Primary);
+    if let Some((a, _)) = own.filter(|own| has_new(*own) && (lvs.is_empty() || leads)) {
+        let spare = all_fresh || are_all_good_elsewhere(here, a);
+        return Some(dispose_if(spare, lvs));
     }
     if let Some((a, leg)) = own.filter(|(a, leg)| a.id == removal.id && leg.pool.is_none()) {
         // The box goes on without a copy. The kernel lets go of it by the file of its leg: see `keeps_copy`.
@@ -50,11 +57,7 @@ pub(super) fn carry_out(
             return None;
         }
         let spare = all_fresh || are_all_good_elsewhere(here, a) && is_outlived(here, a, removal);
-        return Some(if spare {
-            Next::Do(dispose(here, removal, lvs))
-        } else {
-            Next::Wait(WaitsFor::Replacement)
-        });
+        return Some(dispose_if(spare, lvs));
     }
     let removed = !here.world.intent.assignments.contains_key(&removal.id);
     if let Some(by) = up.filter(|_| removed).and_then(|up| primary_peer(here, &removal.id, up)) {
