@@ -397,12 +397,16 @@ fn end_check(world: &World<'_>, a: &mut Assignment) {
 }
 
 /// What DRBD and LVM are to call a new volume. Its name may still be that of a volume that was renamed, or is
-/// in the trash, or be somebody else's.
+/// in the trash, or was removed while its disk is missing; or be somebody else's.
 fn free_name(world: &World<'_>, name: &VolumeName) -> String {
     let intent = world.intent;
+    let awaits_disk = |order: &Removal| {
+        world.current(&order.on).is_some_and(|report| world.may_return(&order.on, report, order))
+    };
     let is_ours = |name: &str| {
         intent.assignment_of(name).is_some()
             || intent.trash.values().any(|kept| kept.assignment.resource == name)
+            || intent.removals.values().any(|order| order.resource == name && awaits_disk(order))
     };
     let with = |number: usize| format!("{:.40}.{number}", name.as_str());
     let mut names = std::iter::once(name.to_string()).chain((2..).map(with));

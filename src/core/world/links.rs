@@ -16,9 +16,10 @@ pub(crate) fn has_up_to_date(world: &World<'_>, a: &Assignment) -> bool {
     Replica::copies(world, a).any(|copy| copy.is_up_to_date() && is_made(&copy))
 }
 
-/// The first copy was made, and lost its disk before a leader heard of it. It may have been written.
+/// The first copy was made, and lost its disk before a leader heard of it. It may have been written. The last word of
+/// a box that is not heard may be of an earlier volume with this name.
 pub(crate) fn has_lost_first_copy(world: &World<'_>, a: &Assignment) -> bool {
-    let is_lost = |copy: &Replica<'_>| copy.was_alone() && !copy.has_disk();
+    let is_lost = |copy: &Replica<'_>| copy.is_heard() && copy.was_alone() && !copy.has_disk();
     Replica::copies(world, a).any(|copy| is_lost(&copy) && !has_namesake(world.intent, a, copy.on))
 }
 
