@@ -22,6 +22,7 @@ mod purity;
 mod rebuild;
 mod recorded;
 mod recording;
+mod recount;
 mod released;
 mod renamed;
 mod replay;
