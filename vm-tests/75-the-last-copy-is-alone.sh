@@ -1,6 +1,6 @@
 #!/bin/bash
 # DRBD 9: box2 dies, and then box3 loses its tie-breaker. DRBD knows that box2 has no quorum, so box3 keeps its own. box2 is
-# removed: box3 closes the link and drops it, while the volume is written. Then a second copy is made.
+# removed: box3 closes the link and drops it, while the volume is mounted. Then a second copy is made.
 # deadline: 900
 . "$(dirname "$0")/_lib.sh"
 need_cluster 3
