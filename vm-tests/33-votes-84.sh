@@ -98,8 +98,9 @@ say "the other copy of the cluster's own state fails at a write, and the leader'
 other=$(box 2 "drbdsetup status holdfast-meta >/dev/null 2>&1 && echo 2 || echo 3")
 for number in 2 3; do must box $number "systemctl stop holdfast"; done
 keep=$(box 1 cat /cluster/trash-keep)
-must box 1 "echo 4321s >/cluster/trash-keep"
-# The export follows a commit by up to 5 seconds, and ext4 writes back later still. Neither is to find the error first.
+# After more than the 5 seconds between two exports: a change that comes alone has to be in the next, too.
+must box 1 "sleep 12 && echo 4321s >/cluster/trash-keep"
+# Neither the export nor what ext4 writes back later is to find the error first.
 until_box 1 30 "grep -q '\"trash_keep_s\":4321' /run/holdfast/meta/store/export.txt"
 must box 1 "sync -f /run/holdfast/meta"
 fail_lv "$other" holdfast-meta

@@ -273,7 +273,6 @@ impl Daemon {
             },
             Output::Send(name, message) => self.send(&name, message),
             Output::Commit { seq, txn } => {
-                self.export_due = true;
                 if !self.edges.meta.commit(seq, own_store::ops(&txn)) {
                     self.post(Event::Node(Input::Committed {
                         seq,
@@ -283,7 +282,11 @@ impl Daemon {
             }
             Output::OpenStore { found } => self.edges.meta.open(found),
             Output::CloseStore => self.edges.meta.close(),
-            Output::Save { whole, txn } => self.save(whole, &txn),
+            Output::Save { whole, txn } => {
+                // Not at `Commit`: what is exported has a commit only once that counts.
+                self.export_due = true;
+                self.save(whole, &txn);
+            }
             Output::KeepVote { seq, id, vote } => {
                 if self.save_ops(Ledger::vote(&id, vote.as_ref()), true) {
                     self.votes.insert(self.next_local, seq);
@@ -515,7 +518,8 @@ impl Daemon {
             }
             StoreEvent::Exported(Ok(())) => {}
             StoreEvent::Exported(Err(error)) => {
-                log::warn!("the export on the meta resource was not written: {error}")
+                self.export_due = true;
+                log::warn!("the export on the meta resource was not written: {error}");
             }
         }
     }
