@@ -63,6 +63,16 @@ fn who_missed_an_answer_is_linked_anew_by_a_primary() {
     assert_eq!(missed(Role::Secondary, DiskState::Negotiating), [""; 0]);
 }
 
+/// A disk came back, and DRBD missed an answer as it was attached. The kernel had all that the .res file says, so
+/// nothing was planned, and the copy stayed Negotiating.
+#[test]
+fn who_missed_an_answer_is_adjusted_again() {
+    let order = Order { seats: Some([DISK, DISK, DISK]), ..PLAIN };
+    let (minor, role) = (Whose::Own, Role::Secondary);
+    let kernel = KernelIs::Up { minor, disk: DiskState::Negotiating, role, full: true };
+    assert_eq!(planned(order, Facts { kernel, ..GOOD }), ["adjust db"]);
+}
+
 /// A volume that was open on the box of its tie-breaker did not grow until it was closed: the tie-breaker cannot resize,
 /// and the replicas left it to the Primary.
 #[test]

@@ -99,6 +99,10 @@ pub(super) fn differs(own: &Own<'_>) -> bool {
     if leg.pool.is_none() && device.disk != DiskState::Diskless {
         return true;
     }
+    // No job runs, so an attach waits for an answer that DRBD has missed. `adjust` ends that.
+    if own.drbd.is_9() && device.disk == DiskState::Negotiating {
+        return true;
+    }
     if mutant::is("adjust at every start") && !here.current {
         return true;
     }
