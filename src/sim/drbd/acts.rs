@@ -116,9 +116,24 @@ impl Cluster {
         if (node.openers > 0 || waits) && !force {
             return Err(HELD_OPEN);
         }
+        if !force {
+            self.ask_to_step_down(at, world);
+        }
         self.step_down(at, force);
         self.settle(world);
         Ok(())
+    }
+
+    /// 9: a Primary asks its peers, and changes last (`change_role` in drbd_state.c). So it loses a silent one
+    /// while it is still Primary. A kernel blocks the caller for `ping-timeout`; here that takes no time.
+    pub(super) fn ask_to_step_down(&mut self, at: BoxId, world: &mut World) {
+        if !world.nine || !self.waits(at) {
+            return;
+        }
+        for link in self.nodes.get_mut(&at).into_iter().flat_map(|node| &mut node.links) {
+            link.lost_at = link.lost_at.map(|_| world.now_ms);
+        }
+        self.settle(world);
     }
 
     /// What the state change does; `settle` is to follow.

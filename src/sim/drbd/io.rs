@@ -36,6 +36,7 @@ impl Cluster {
         let demote = node.auto_promoted && node.role == Role::Primary;
         let was_forced = std::mem::take(&mut node.fail_io);
         if demote {
+            self.ask_to_step_down(at, world);
             self.step_down(at, false);
         }
         if demote || was_forced {

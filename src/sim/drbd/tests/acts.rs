@@ -137,6 +137,23 @@ fn only_one_is_primary_and_only_while_it_is_open() {
     assert_eq!(lab.k.primaries(DB).count(), 0);
 }
 
+/// As seen with 9.2.18.
+#[test]
+fn a_primary_notices_a_cut_before_it_steps_down() {
+    for by_command in [false, true] {
+        let mut lab = Lab::ready(NINE, 3, 0);
+        if by_command {
+            lab.k.promote(1, DB).unwrap();
+        }
+        lab.primary(1);
+        lab.wire(1, 2, false);
+        assert_eq!(lab.link(1, 2), ConnectionState::Connected);
+        lab.k.close(1, DB);
+        lab.k.demote(1, DB).unwrap();
+        assert_eq!((lab.link(1, 2), lab.disk(2)), (ConnectionState::Connecting, DiskState::Outdated));
+    }
+}
+
 #[test]
 fn eight_four_and_the_meta_resource_are_promoted_by_command_only() {
     let mut eight = Lab::ready(EIGHT, 2, 0);
