@@ -267,7 +267,9 @@ fn unusable(view: &View, assignment: &Assignment) -> State {
     }
     let mut copies = Replica::copies(&view.world(), assignment);
     if let Some((held, newer)) = copies.find_map(|copy| Some((copy.on, copy.is_held_back_for()?))) {
-        return State::Stopped(format!("the copy on {newer} went on while {held} had no disk, and is away"));
+        let disk = Replica::of(&view.world(), assignment, &newer).and_then(|copy| copy.disk());
+        let now = if disk == Some(DiskState::Inconsistent) { "Inconsistent now" } else { "away" };
+        return State::Stopped(format!("the copy on {newer} went on while {held} had no disk, and is {now}"));
     }
     if let Some(on) = left_out_and_counted(view, assignment) {
         return State::Stopped(format!(

@@ -97,8 +97,8 @@ pub(super) fn give_up_taken_disks(world: &mut World) -> bool {
 
 /// A volume went on without a copy, and then the disk of the one that stayed was wiped. Or it was restored without
 /// a box that had gone on using it. Or a Primary came back as it was given up, and outdated the others. Or a
-/// third copy joined, and the old one that was to be met first was wiped. No daemon knows that this copy has everything:
-/// the operator chooses it, if `health` says how. Whether there was one.
+/// third copy joined or a disk came back, and the copy that was to be met first was wiped. No daemon knows that this
+/// copy has everything: the operator chooses it, if `health` says how. Whether there was one.
 pub(super) fn choose_last_copies(world: &mut World) -> bool {
     let Some((leader, view)) = world.leader().and_then(|at| Some((at, world.view(at)?))) else {
         return false;
@@ -122,11 +122,14 @@ pub(super) fn choose_last_copies(world: &mut World) -> bool {
         (copies.any(|(_, lv)| world.is_good(&a.id, lv.backing)) && is_said())
             .then_some(Verb::Write(path, value))
     });
-    let joining =
-        view.intent.assignments.values().filter(|a| is_wiped(a) && a.legs.values().any(|leg| leg.joins));
-    let others = joining.filter_map(|a| {
-        let stopped = format!("volumes/{}: stopped: no quorum; ", a.name());
-        health(&view).iter().find(|line| line.starts_with(&stopped) && line.contains("echo only BOX"))?;
+    let others = view.intent.assignments.values().filter(|a| is_wiped(a)).filter_map(|a| {
+        let (lines, stopped) = (health(&view), format!("volumes/{}: stopped: ", a.name()));
+        let why = lines.iter().find_map(|line| line.strip_prefix(&stopped))?;
+        let awaits_wiped = why.starts_with("no quorum; ") && a.legs.values().any(|leg| leg.joins)
+            || why.contains("had no disk, and is Inconsistent now");
+        if !awaits_wiped || !why.contains("echo only BOX") {
+            return None;
+        }
         let (at, _) = world.replicas(&a.id).find(|(_, lv)| world.is_good(&a.id, lv.backing))?;
         Some(Verb::Write(format!("volumes/{}/check", a.name()), format!("only {}", world.boxes[at].name)))
     });
