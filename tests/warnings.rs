@@ -7,6 +7,7 @@ use holdfast::{
     core::{
         leader::admit::admit,
         model::{
+            drbd::DrbdVersion,
             refusal::{Errno, Refusal},
             report::Known,
             res_file::{self, ResFile},
@@ -93,6 +94,23 @@ fn a_hypervisor_is_told_the_filter_that_it_lacks() {
     tell(&mut view, "box2", |setup| setup.lvm_sees_guests = true);
     let health = read(&view, "health");
     assert!(health.starts_with("ok\nadvice: box2: ") && health.contains("\"r|^/dev/drbd|\""), "{health}");
+}
+
+#[test]
+fn a_drbd_that_takes_old_copies_for_good_is_named() {
+    for (minor, patch, is_faulty) in
+        [(2, 17, false), (2, 18, true), (2, 19, false), (3, 2, true), (3, 3, false)]
+    {
+        let mut view = cluster();
+        let drbd = DrbdVersion { major: 9, minor, patch };
+        world::change_report(&mut view, "box2", |report| report.drbd_version = Some(drbd));
+        let health = read(&view, "health");
+        assert_eq!(
+            health.starts_with(&format!("ok\nadvice: box2 runs DRBD {drbd}, ")),
+            is_faulty,
+            "{health}"
+        );
+    }
 }
 
 #[test]

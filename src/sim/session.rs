@@ -48,7 +48,7 @@ type Lines = Vec<String>;
 /// A version of each of the two generations.
 pub fn version(major: u8) -> DrbdVersion {
     if major >= 9 {
-        DrbdVersion { major: 9, minor: 2, patch: 18 }
+        DrbdVersion { major: 9, minor: 2, patch: 19 }
     } else {
         DrbdVersion { major: 8, minor: 4, patch: 11 }
     }

@@ -209,6 +209,12 @@ impl DrbdVersion {
         (self.major, self.minor, self.patch) >= (9, 3, 1)
     }
 
+    /// A Primary without a disk begins no new generation if a copy is away for which one was begun before
+    /// (`diskless_primary_needs_uuid_bump` in drbd_main.c). A copy that misses its writes is then taken for equal.
+    pub fn misses_generations(self) -> bool {
+        matches!((self.major, self.minor, self.patch), (9, 2, 18) | (9, 3, 2))
+    }
+
     /// Reads the first line of `/proc/drbd`: `version: 9.2.18 (api:2/proto:118-124)`. None is anything else.
     pub fn parse_proc_drbd(text: &str) -> Option<DrbdVersion> {
         let line = text.lines().find_map(|line| line.strip_prefix("version:"))?;

@@ -29,7 +29,7 @@ pub fn advice(view: &View) -> impl Iterator<Item = String> {
     // Also of a box that is away: without its module no daemon runs there that could say so.
     let kernels = view.reports.iter().map(|(name, report)| kernel(view, name, report.setup.as_ref()?));
     let each = kernels.chain(all(view).map(|(name, setup)| guests(name, setup)));
-    each.chain([clocks(view), large_packets(view)]).flatten()
+    each.chain([faulty_drbd(view), clocks(view), large_packets(view)]).flatten()
 }
 
 /// What is to be put right before this box reboots.
@@ -85,6 +85,16 @@ fn kernel(view: &View, name: &BoxName, setup: &Setup) -> Option<String> {
     };
     let when = if view.alive.contains(name) { "before it reboots" } else { "if that is why it is away" };
     Some(format!("{name}: its newest kernel {release} has {has}; {when}, {how}"))
+}
+
+fn faulty_drbd(view: &View) -> Option<String> {
+    let (name, drbd) = view.all_current().find_map(|(name, report)| {
+        Some((name, report.drbd_version.filter(|drbd| drbd.misses_generations())?))
+    })?;
+    Some(format!(
+        "{name} runs DRBD {drbd}, which can take an old copy for a good one in volumes with three copies or more: install \
+         9.2.19, or 9.3.3 or newer, on each box that has it"
+    ))
 }
 
 fn guests(name: &BoxName, setup: &Setup) -> Option<String> {
