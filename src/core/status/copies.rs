@@ -297,6 +297,12 @@ fn frozen(view: &View, assignment: &Assignment, about: &str) -> Vec<String> {
                  on {name} fails"
             ));
         }
+        if resource.is_frozen_by("fencing") && !view.intent.with_leaving(assignment).legs.contains_key(name) {
+            return Some(format!(
+                "{about}: frozen on {name}, whose copy was given up: what is on its way there fails as soon as another copy \
+                 is good"
+            ));
+        }
         if resource.is_frozen_by("fencing") && !assignment.fenced {
             let how = match assignment.is_meta() {
                 true if view.alive.contains(other) => format!("the copy on {other} is up again"),

@@ -4,7 +4,7 @@
 
 use super::{assignments, knows_votes};
 use crate::{
-    core::model::vote::majority,
+    core::model::{intent::Record, names::BoxName, vote::majority},
     sim::{
         drbd::BoxId,
         machine::{Eye, Machine},
@@ -24,6 +24,17 @@ impl World {
             // Nobody votes about a removed volume, and only a leader knows that it is not restored.
             return self.hears_a_leader(at);
         };
+        let is_wiped = |on: &BoxName| self.check.wiped.contains(&(a.id.clone(), on.clone()));
+        let is_last = || self.replicas(&a.id).all(|(on, lv)| on == at || !self.is_good(&a.id, lv.backing));
+        let is_given_up = |(_, record): (_, &Record)| matches!(record, Record::Removal(it) if it.id == a.id && it.on == self.boxes[at].name && !it.is_linked());
+        if !a.is_meta()
+            && a.replicas().any(is_wiped)
+            && self.check.durable.iter().any(is_given_up)
+            && is_last()
+        {
+            // It was given up, and then the copy that stayed was wiped. Only an operator takes it back.
+            return false;
+        }
         if !a.fenced && a.replicas().count() == 2 {
             // Nobody votes yet: a leader that hears of it lets it go on. Without one, for the lead itself, an
             // operator does.
