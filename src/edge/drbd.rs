@@ -6,6 +6,7 @@
 //! that cannot be parsed, or another resource's fault, does not stop this one. What must not go in: which act
 //! is due (core), LVs (edge/lvm.rs), the stream of events (edge/drbd_events.rs).
 
+mod answers;
 mod files;
 mod hold;
 mod paths;
@@ -53,10 +54,6 @@ const DEVICES: &str = "/run/holdfast/devices";
 /// udev looks at a device that was just Primary, or just unmounted; then `secondary` is refused for a moment.
 const DEMOTE_TRIES: u32 = 10;
 const DEMOTE_PAUSE: Duration = Duration::from_millis(300);
-/// A peer's answer is there in less than a second, or is waited for so often.
-const ANSWER_LOOKS: u32 = 20;
-/// A link comes up when all agree: as long as a third box may be dead without being noticed.
-const LINK_LOOKS: u32 = 120;
 /// A link that comes up or goes down is through with it after so many pauses.
 const DOWN_TRIES: u32 = 40;
 const LOOK_PAUSE: Duration = Duration::from_millis(250);
@@ -215,7 +212,7 @@ impl Drbd {
             .remove(&0)
             .ok_or_else(|| refused(format!("{resource}.res names no minor")))?;
         if let Some(each) = self.look_at_each(resource)? {
-            let each = self.negotiate_anew(resource, each)?;
+            let each = self.end_half_made_links(resource, each)?;
             let found = each.clone().as_one();
             // adjust would take the old minor away from under its users, who get I/O errors.
             let other = found.devices.values().find(|device| device.minor != wanted);
@@ -295,59 +292,6 @@ impl Drbd {
                 log::warn!("a sync may fill all of {}: {}: {error}", device.display(), limit.display());
             }
         }
-    }
-
-    /// A disk that was attached by an earlier job waits for its peers' answer. 9.2.18 misses one that comes
-    /// while it is still attaching (`receive_state` in drbd_receiver.c), and waits for ever; once the links
-    /// to those peers are gone it knows by itself what it has.
-    fn negotiate_anew(&self, resource: &str, mut found: Resource) -> Result<Resource, StepError> {
-        let waits = |found: &Resource| found.devices.values().any(|d| d.disk == DiskState::Negotiating);
-        let linked = found.peers.iter().filter(|(_, peer)| peer.connection == ConnectionState::Connected);
-        let linked: Vec<u8> = linked.map(|(id, _)| *id).filter(|_| self.is_9()).collect();
-        for node_id in linked {
-            if !waits(&found) {
-                return Ok(found);
-            }
-            log::warn!(
-                "{resource}: DRBD missed what peer {node_id} answered when its disk was attached: linked anew"
-            );
-            call(&self.drbdsetup().args(["disconnect", resource, &node_id.to_string()]))?;
-            found = self.needed_each(resource)?;
-        }
-        if waits(&found) {
-            let text = format!("{resource} waits for an answer of its peers since its disk was attached");
-            return Err(StepError { class: StepClass::Busy, text });
-        }
-        Ok(found)
-    }
-
-    /// The other end of [`Self::negotiate_anew`], for a Primary that needs the peer for its majority and so
-    /// does not let it go: what is written meanwhile waits, and does not fail. As a rule the answer is only
-    /// late, and nothing is done.
-    pub fn link_anew(&self, resource: &str, node_id: u8) -> Result<(), StepError> {
-        let peer = |found: Resource| found.peers.get(&node_id).cloned().unwrap_or_default();
-        for _ in 0..ANSWER_LOOKS {
-            if !peer(self.needed_each(resource)?).lacks_bitmap() {
-                return Ok(());
-            }
-            sleep(LOOK_PAUSE);
-        }
-        log::warn!(
-            "{resource}: DRBD of peer {node_id} missed an answer when its disk was attached: linked anew"
-        );
-        // Whatever comes between: the kernel has not what the file says before it is adjusted.
-        self.unadjust(resource)?;
-        call(&self.drbdsetup().args(["resource-options", resource, "--on-no-quorum=suspend-io"]))?;
-        let id = node_id.to_string();
-        let cut = call(&self.drbdsetup().args(["disconnect", "--force", resource, &id]));
-        let linked = cut.and_then(|()| call(&self.drbdsetup().args(["connect", resource, &id])));
-        for _ in 0..LINK_LOOKS {
-            if peer(self.needed_each(resource)?).connection == ConnectionState::Connected {
-                break;
-            }
-            sleep(LOOK_PAUSE);
-        }
-        linked.and(self.adjust(resource, &[], false))
     }
 
     /// Makes the first copy UpToDate, if no copy is known that counts more.

@@ -294,9 +294,12 @@ impl World {
                 | Step::StrictQuorum { .. }
                 | Step::DropQuorum { .. },
             ) => self.rng.within(20, 200),
-            Some(Step::Detach { .. } | Step::DetachByForce { .. } | Step::ResumeIo { .. }) => {
-                self.rng.within(20, 200)
-            }
+            Some(
+                Step::Detach { .. }
+                | Step::DetachByForce { .. }
+                | Step::ResumeIo { .. }
+                | Step::EndAttach { .. },
+            ) => self.rng.within(20, 200),
             Some(Step::ActivateLv { .. } | Step::WipeDisk { .. }) => self.rng.within(50, 500),
             Some(Step::ClaimDisk { .. } | Step::CreateLv { .. } | Step::CreateMd { .. }) => {
                 self.rng.within(50, 500)
@@ -436,7 +439,7 @@ impl World {
             Step::Resize { resource } => self.with_file(at, resource)?.resize(at, resource),
             Step::Disconnect { .. } | Step::Connect { .. } => self.link_step(at, step),
             // The model's DRBD misses no answer.
-            Step::LinkAnew { .. } => Ok(()),
+            Step::EndAttach { .. } | Step::LinkAnew { .. } => Ok(()),
             Step::Link { resource, node_id, on } => {
                 let found = self.found(at, resource)?;
                 let due = found.peers.get(node_id).is_some_and(|peer| peer.is_to_be_switched(*on));

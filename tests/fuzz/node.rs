@@ -168,6 +168,7 @@ fn check_step(step: &Step) {
         | Step::Demote { resource }
         | Step::Disconnect { resource }
         | Step::Connect { resource }
+        | Step::EndAttach { resource }
         | Step::LinkAnew { resource, .. }
         | Step::DropQuorum { resource }
         | Step::StrictQuorum { resource, .. }

@@ -127,9 +127,10 @@ fn resource_of(step: &Step) -> Option<&str> {
         | Step::Link { resource, .. }
         | Step::InvalidateRemote { resource }
         | Step::PauseSync { resource, .. } => Some(resource),
-        Step::Detach { resource } | Step::DetachByForce { resource } | Step::ResumeIo { resource } => {
-            Some(resource)
-        }
+        Step::Detach { resource }
+        | Step::DetachByForce { resource }
+        | Step::ResumeIo { resource }
+        | Step::EndAttach { resource } => Some(resource),
         Step::EmptyDisk { .. }
         | Step::ReleaseDisk { .. }
         | Step::AdoptVg { .. }
@@ -156,6 +157,10 @@ fn orders_that_may_be_old_only_bring_up(case: &Case<'_>) -> Result<(), String> {
         let brings_up = match step {
             Step::Adjust { .. } | Step::ActivateLv { .. } | Step::RefreshLv { .. } => true,
             Step::StrictQuorum { .. } => true,
+            // It follows no order, and the copy comes up only after it.
+            Step::EndAttach { .. } => {
+                case.report().resource(case.resource).and_then(|up| up.disk()) == Some(DiskState::Negotiating)
+            }
             Step::WriteConf { .. } => !runs,
             Step::Down { .. } => lost_its_copy(case),
             _ => false,
@@ -463,7 +468,7 @@ fn rank(step: &Step) -> u8 {
         Step::Seed { .. } | Step::Promote { .. } | Step::Demote { .. } | Step::Resize { .. } => 10,
         // What is taken apart or released is not built at the same time.
         Step::Disconnect { .. } | Step::Connect { .. } | Step::LinkAnew { .. } | Step::Link { .. } => 10,
-        Step::DropQuorum { .. } => 10,
+        Step::DropQuorum { .. } | Step::EndAttach { .. } => 10,
         Step::Verify { .. } | Step::InvalidateRemote { .. } | Step::PauseSync { .. } => 10,
         Step::Detach { .. } | Step::DetachByForce { .. } | Step::ResumeIo { .. } => 10,
         Step::ClaimDisk { .. }

@@ -169,6 +169,7 @@ impl Machine {
             // No plan has these yet.
             Step::Disconnect { .. }
             | Step::Connect { .. }
+            | Step::EndAttach { .. }
             | Step::LinkAnew { .. }
             | Step::DropQuorum { .. } => {}
             Step::Verify { .. } | Step::InvalidateRemote { .. } | Step::PauseSync { .. } => {}

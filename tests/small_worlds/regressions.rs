@@ -64,13 +64,19 @@ fn who_missed_an_answer_is_linked_anew_by_a_primary() {
 }
 
 /// A disk came back, and DRBD missed an answer as it was attached. The kernel had all that the .res file says, so
-/// nothing was planned, and the copy stayed Negotiating.
+/// nothing was planned, and the copy stayed Negotiating. A link that came up meanwhile never carried a write.
 #[test]
-fn who_missed_an_answer_is_adjusted_again() {
+fn who_missed_an_answer_is_detached_and_a_half_made_link_is_made_anew() {
     let order = Order { seats: Some([DISK, DISK, DISK]), ..PLAIN };
     let (minor, role) = (Whose::Own, Role::Secondary);
     let kernel = KernelIs::Up { minor, disk: DiskState::Negotiating, role, full: true };
-    assert_eq!(planned(order, Facts { kernel, ..GOOD }), ["adjust db"]);
+    for conf in [ConfIs::Right, ConfIs::Stale] {
+        let facts = Facts { kernel, conf, current: false, ..GOOD };
+        assert_eq!(planned(order, facts), ["detach the copy of db if it stays Negotiating"]);
+    }
+    let links = [link(DiskState::DUnknown), GOOD.links[1]];
+    assert_eq!(planned(order, Facts { links, ..GOOD }), ["adjust db"]);
+    assert_eq!(planned(order, GOOD), [""; 0]);
 }
 
 /// A volume that was open on the box of its tie-breaker did not grow until it was closed: the tie-breaker cannot resize,

@@ -378,6 +378,14 @@ impl Peer {
         self.has_good_copy() && self.device().is_some_and(|d| d.replication.is_in_step())
     }
 
+    /// DRBD 9: the link was made while the disk here was Negotiating, and the state of the peer's was never taken
+    /// in. No write goes over it (`drbd_should_do_remote` in drbd_req.c).
+    pub fn is_half_made(&self) -> bool {
+        let is_unknown =
+            |d: &PeerDevice| d.replication == ReplicationState::Established && d.disk == DiskState::DUnknown;
+        self.is_connected() && self.devices.values().any(is_unknown)
+    }
+
     /// This box waits for the peer's bitmap of some volume, as it does for a moment before each resync.
     pub fn lacks_bitmap(&self) -> bool {
         self.devices.values().any(|d| d.replication == ReplicationState::WFBitMapS)

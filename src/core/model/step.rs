@@ -209,6 +209,11 @@ pub enum Step {
         /// The resource.
         resource: String,
     },
+    /// DRBD 9: detach a copy that stays Negotiating. Its links and its data stay, and it can be attached again.
+    EndAttach {
+        /// The resource.
+        resource: String,
+    },
     /// DRBD 9: take down the link to a peer that waits for ever for what this box answered when its disk was
     /// attached, and have it come up again. I/O that has no majority meanwhile waits, and does not fail.
     LinkAnew {
@@ -451,7 +456,7 @@ impl Step {
             Step::Link { .. } | Step::DropQuorum { .. } | Step::StrictQuorum { .. } => None,
             Step::Verify { .. } | Step::InvalidateRemote { .. } | Step::PauseSync { .. } => None,
             Step::Detach { .. } | Step::DetachByForce { .. } | Step::ResumeIo { .. } => None,
-            Step::Down { .. } | Step::RemoveConf { .. } | Step::Snap(_) => None,
+            Step::EndAttach { .. } | Step::Down { .. } | Step::RemoveConf { .. } | Step::Snap(_) => None,
         }
     }
 }
@@ -501,6 +506,9 @@ impl fmt::Display for Step {
             Step::DetachByForce { resource } => write!(f, "detach the frozen copy of {resource} by force"),
             Step::ResumeIo { resource } => write!(f, "let the frozen I/O of {resource} end"),
             Step::Resize { resource } => write!(f, "resize {resource}"),
+            Step::EndAttach { resource } => {
+                write!(f, "detach the copy of {resource} if it stays Negotiating")
+            }
             Step::LinkAnew { resource, node_id } => write!(f, "link {resource} with peer {node_id} anew"),
             Step::Link { resource, node_id, on } => {
                 write!(f, "{} the link of {resource} to peer {node_id}", if *on { "open" } else { "close" })

@@ -185,6 +185,8 @@ impl Lost {
                     self.alone.insert(name.to_owned());
                 }
             }
+            // It may be detached again before it is compared.
+            Some((_, DiskState::Attaching | DiskState::Negotiating)) => {}
             Some((new, _)) => {
                 if self.covered.remove(name) && !is_covered(new) {
                     self.behind.insert(name.to_owned());
@@ -457,6 +459,19 @@ mod tests {
             !fails(&[Some(with(Diskless)), None], ERRORS_MS),
             "it was taken down: another may have the name"
         );
+    }
+
+    #[test]
+    fn a_copy_that_may_be_the_newest_stays_so_when_its_attach_is_given_up() {
+        use DiskState::{Attaching, DUnknown, Detaching, Diskless, Negotiating, UpToDate};
+        let all = [UpToDate, Diskless, Attaching, Negotiating, Detaching, Diskless, UpToDate]
+            .map(|mine| resource(mine, ConnectionState::Connecting, DUnknown));
+        let mut lost = Lost::default();
+        let alone = all.windows(2).map(|two| {
+            lost.resource_changes(META_NAME, Some(&two[0]), Some(&two[1]), 0);
+            lost.alone().contains(META_NAME)
+        });
+        assert_eq!(alone.collect::<Vec<_>>(), [true, true, true, true, true, false]);
     }
 
     #[test]

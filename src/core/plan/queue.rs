@@ -218,7 +218,9 @@ fn touched(step: &Step) -> (&'static [Source], bool) {
         Step::Adjust { .. } => (&[Source::Conf], true),
         Step::Resize { .. } => (&[Source::Counters], false),
         Step::Seed { .. } | Step::Promote { .. } | Step::Demote { .. } | Step::Down { .. } => (&[], true),
-        Step::Disconnect { .. } | Step::Connect { .. } | Step::Link { .. } => (&[], true),
+        Step::Disconnect { .. } | Step::Connect { .. } | Step::Link { .. } | Step::EndAttach { .. } => {
+            (&[], true)
+        }
         Step::LinkAnew { .. } | Step::DropQuorum { .. } => (&[Source::Conf], true),
         Step::Verify { .. } | Step::InvalidateRemote { .. } | Step::PauseSync { .. } => (&[], true),
         Step::Detach { .. } | Step::DetachByForce { .. } | Step::ResumeIo { .. } => (&[], true),

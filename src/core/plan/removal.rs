@@ -177,6 +177,9 @@ fn help_to_lead(here: &Here<'_>, removal: &Removal) -> Option<Vec<Step>> {
 fn check_needed(here: &Here<'_>, removal: &Removal, up: Option<&Resource>) -> Option<Vec<Step>> {
     let resource = || removal.resource.clone();
     let a = here.world.intent.assignments.get(&removal.id)?;
+    if up.and_then(Resource::disk) == Some(DiskState::Negotiating) && here.report.drbd_version?.is_9() {
+        return Some(vec![Step::EndAttach { resource: resource() }]);
+    }
     if is_awaited(here, a, removal) {
         return meet(&removal.resource, up);
     }

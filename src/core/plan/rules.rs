@@ -19,7 +19,9 @@ use super::{
     },
     missing_disks::is_covered,
     removal::{is_lost_for_good, release},
-    running::{check, differs, grow, grow_to_meet, link_anew, resize, role, seed, sync, withhold_vote},
+    running::{
+        check, differs, end_attach, grow, grow_to_meet, link_anew, resize, role, seed, sync, withhold_vote,
+    },
     waits::{Next, Unseen, WaitsFor},
     went_on::{awaited, distrust_outdated, needs_source, stay_detached},
 };
@@ -39,9 +41,10 @@ use crate::core::{
 type Rule = fn(&Own<'_>) -> Option<Next>;
 
 /// The first that answers wins, also where it says to wait.
-const RULES: [(&str, Rule); 33] = [
+const RULES: [(&str, Rule); 34] = [
     ("what DRBD 8.4 has frozen is decided on", thaw),
     ("a box without its disk gives no vote to a copy that was away", withhold_vote),
+    ("a copy that stays Negotiating is detached again", end_attach),
     ("a copy whose disk is back waits for a box that lost its own and is not heard", wait_for_unheard),
     ("a copy that was away takes no vote of a box without disk and daemon", refuse_vote),
     ("a copy that a Primary went on without gives up the tie-breaker's vote", give_up_tie),

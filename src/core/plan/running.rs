@@ -26,6 +26,13 @@ use crate::core::{
     },
 };
 
+/// DRBD 9: where Negotiating outlasts the job that attached the disk, the kernel has missed a peer's answer. Once the copy is
+/// detached, the other rules say when it is attached again.
+pub(super) fn end_attach(own: &Own<'_>) -> Option<Next> {
+    let (_, device) = own.own_running().filter(|_| own.drbd.is_9())?;
+    (device.disk == DiskState::Negotiating).then(|| Next::Do(vec![Step::EndAttach { resource: own.name() }]))
+}
+
 /// DRBD 9: a peer still waits for what this Primary answered when its disk was attached.
 pub(super) fn link_anew(own: &Own<'_>) -> Option<Next> {
     let Own { here, a, .. } = *own;
@@ -99,8 +106,7 @@ pub(super) fn differs(own: &Own<'_>) -> bool {
     if leg.pool.is_none() && device.disk != DiskState::Diskless {
         return true;
     }
-    // No job runs, so an attach waits for an answer that DRBD has missed. `adjust` ends that.
-    if own.drbd.is_9() && device.disk == DiskState::Negotiating {
+    if own.drbd.is_9() && resource.peers.values().any(Peer::is_half_made) {
         return true;
     }
     if mutant::is("adjust at every start") && !here.current {

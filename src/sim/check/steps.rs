@@ -102,9 +102,10 @@ fn resource_of(step: &Step) -> Option<&str> {
         Step::Disconnect { resource } | Step::Connect { resource } | Step::LinkAnew { resource, .. } => {
             Some(resource)
         }
-        Step::Detach { resource } | Step::DetachByForce { resource } | Step::ResumeIo { resource } => {
-            Some(resource)
-        }
+        Step::Detach { resource }
+        | Step::DetachByForce { resource }
+        | Step::ResumeIo { resource }
+        | Step::EndAttach { resource } => Some(resource),
         Step::Down { resource, .. } | Step::RemoveConf { resource } | Step::DropQuorum { resource } => {
             Some(resource)
         }

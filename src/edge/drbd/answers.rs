@@ -1,0 +1,107 @@
+//! DRBD 9: what is left when the kernel misses a peer's answer as a disk is attached.
+//!
+//! 9.2.18 misses one that comes while it is still attaching (`receive_state` in drbd_receiver.c). The disk then
+//! stays Negotiating, and `drbdsetup attach` never returns.
+
+use std::{fs, io::ErrorKind, thread::sleep};
+
+use super::{Drbd, LOOK_PAUSE, call};
+use crate::{
+    core::model::{
+        drbd::{ConnectionState, DiskState, Resource},
+        step::{StepClass, StepError},
+    },
+    edge::outcome::system_error,
+};
+
+/// A peer's answer is there in less than a second, or is waited for so often.
+const ANSWER_LOOKS: u32 = 20;
+/// A link comes up when all agree: as long as a third box may be dead without being noticed.
+const LINK_LOOKS: u32 = 120;
+/// With the minor: what drbdsetup locks while it works on a device (`dt_lock_drbd` in drbd-utils).
+const LOCK: &str = "/var/lock/drbd-147-";
+
+impl Drbd {
+    /// See [`Step::EndAttach`](crate::core::model::step::Step::EndAttach). As a rule the answer is only late, and
+    /// nothing is done. To end a link would end the wait, too; but the copy would then believe its metadata, however
+    /// old it is.
+    ///
+    /// # Errors
+    /// What drbdsetup says, or that its lock file cannot be removed.
+    pub fn end_attach(&self, resource: &str) -> Result<(), StepError> {
+        for _ in 0..ANSWER_LOOKS {
+            if negotiating(&self.needed_each(resource)?).is_empty() {
+                return Ok(());
+            }
+            sleep(LOOK_PAUSE);
+        }
+        for minor in negotiating(&self.needed_each(resource)?) {
+            log::warn!("{resource}: DRBD missed an answer when its disk was attached: detached again");
+            // The attach that waits cannot be killed, and keeps its lock. It touches the disk no more.
+            if let Err(error) = fs::remove_file(format!("{LOCK}{minor}"))
+                && error.kind() != ErrorKind::NotFound
+            {
+                return Err(system_error(&format!("remove {LOCK}{minor}"), &error));
+            }
+            call(&self.drbdsetup().args(["detach", &minor.to_string(), "--force"]))?;
+        }
+        Ok(())
+    }
+
+    /// Before `adjust`, which opens them again: ends the links that are
+    /// [half made](crate::core::model::drbd::Peer::is_half_made). Busy if a disk was Negotiating: what was planned
+    /// may not hold any more.
+    pub(super) fn end_half_made_links(&self, resource: &str, found: Resource) -> Result<Resource, StepError> {
+        if !negotiating(&found).is_empty() {
+            // The plan sees only the worst of a volume's devices, which may be a Diskless one.
+            if self.is_9() {
+                self.end_attach(resource)?;
+            }
+            let text = format!("{resource} waits for an answer of its peers since its disk was attached");
+            return Err(StepError { class: StepClass::Busy, text });
+        }
+        let half_made = found.peers.iter().filter(|(_, peer)| peer.is_half_made() && self.is_9());
+        let half_made: Vec<String> = half_made.map(|(id, _)| id.to_string()).collect();
+        for node_id in &half_made {
+            log::warn!("{resource}: DRBD missed the state of peer {node_id}'s disk: linked anew");
+            // Refused while a Primary needs that vote. It may have another once `adjust` has opened the links.
+            if let Err(error) = call(&self.drbdsetup().args(["disconnect", resource, node_id])) {
+                log::info!("{resource} keeps that link for now: {error}");
+            }
+        }
+        if half_made.is_empty() { Ok(found) } else { self.needed_each(resource) }
+    }
+
+    /// See [`Step::LinkAnew`](crate::core::model::step::Step::LinkAnew). As a rule the answer is only late, and
+    /// nothing is done.
+    pub fn link_anew(&self, resource: &str, node_id: u8) -> Result<(), StepError> {
+        let peer = |found: Resource| found.peers.get(&node_id).cloned().unwrap_or_default();
+        for _ in 0..ANSWER_LOOKS {
+            if !peer(self.needed_each(resource)?).lacks_bitmap() {
+                return Ok(());
+            }
+            sleep(LOOK_PAUSE);
+        }
+        log::warn!(
+            "{resource}: DRBD of peer {node_id} missed an answer when its disk was attached: linked anew"
+        );
+        // Whatever comes between: the kernel has not what the file says before it is adjusted.
+        self.unadjust(resource)?;
+        call(&self.drbdsetup().args(["resource-options", resource, "--on-no-quorum=suspend-io"]))?;
+        let id = node_id.to_string();
+        let cut = call(&self.drbdsetup().args(["disconnect", "--force", resource, &id]));
+        let linked = cut.and_then(|()| call(&self.drbdsetup().args(["connect", resource, &id])));
+        for _ in 0..LINK_LOOKS {
+            if peer(self.needed_each(resource)?).connection == ConnectionState::Connected {
+                break;
+            }
+            sleep(LOOK_PAUSE);
+        }
+        linked.and(self.adjust(resource, &[], false))
+    }
+}
+
+/// The minors of the devices that wait for an answer.
+fn negotiating(found: &Resource) -> Vec<u32> {
+    found.devices.values().filter(|d| d.disk == DiskState::Negotiating).map(|d| d.minor).collect()
+}
