@@ -141,7 +141,7 @@ fn only_one_is_primary_and_only_while_it_is_open() {
 #[test]
 fn a_primary_notices_a_cut_before_it_steps_down() {
     for by_command in [false, true] {
-        let mut lab = Lab::ready(NINE, 3, 0);
+        let mut lab = Lab::ready(NINE, 2, 1);
         if by_command {
             lab.k.promote(1, DB).unwrap();
         }
