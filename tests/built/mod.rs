@@ -11,7 +11,7 @@ use holdfast::core::{
     },
 };
 
-pub const NINE: DrbdVersion = DrbdVersion { major: 9, minor: 2, patch: 18 };
+pub const NINE: DrbdVersion = DrbdVersion { major: 9, minor: 2, patch: 19 };
 pub const EIGHT: DrbdVersion = DrbdVersion { major: 8, minor: 4, patch: 11 };
 
 pub fn on(name: &str) -> BoxName {

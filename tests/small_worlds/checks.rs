@@ -572,7 +572,9 @@ pub fn is_right(case: &Case<'_>) -> bool {
     let mut legs =
         a.legs.iter().filter(|(name, l)| *name != case.here.me && (l.pool.is_some() || leg.pool.is_some()));
     let linked = |p: Option<&Peer>| {
-        p.is_some_and(|p| p.connection != ConnectionState::StandAlone && !p.lacks_bitmap())
+        p.is_some_and(|p| {
+            p.connection != ConnectionState::StandAlone && !p.lacks_bitmap() && !p.is_half_made()
+        })
     };
     let links = if version.is_9() {
         let count = legs.clone().count();
