@@ -209,7 +209,8 @@ pub enum Step {
         /// The resource.
         resource: String,
     },
-    /// DRBD 9: detach a copy that stays Negotiating. Its links and its data stay, and it can be attached again.
+    /// DRBD 9: detach a copy that stays Negotiating. Its data stay, and it can be attached again. The link to
+    /// a peer with newer data can end for some seconds.
     EndAttach {
         /// The resource.
         resource: String,

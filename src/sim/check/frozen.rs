@@ -26,7 +26,10 @@ impl World {
         };
         let is_wiped = |on: &BoxName| self.check.wiped.contains(&(a.id.clone(), on.clone()));
         let is_last = || self.replicas(&a.id).all(|(on, lv)| on == at || !self.is_good(&a.id, lv.backing));
-        let is_given_up = |(_, record): (_, &Record)| matches!(record, Record::Removal(it) if it.id == a.id && it.on == self.boxes[at].name && !it.is_linked());
+        let is_given_up = |(_, record): (_, &Record)| {
+            let Record::Removal(it) = record else { return false };
+            it.id == a.id && it.on == self.boxes[at].name && !it.is_linked()
+        };
         if !a.is_meta()
             && a.replicas().any(is_wiped)
             && self.check.durable.iter().any(is_given_up)
