@@ -100,6 +100,10 @@ impl Cluster {
             md.crashed = node.crashed || primary && !client;
             md.up_to_date &= !(primary && client);
             node.lost_with = if node.disk == DiskState::UpToDate && !client { md.current } else { 0 };
+            // `exposed_data_uuid` follows the metadata, and outlives the disk (`__drbd_uuid_set_current`).
+            if world.nine && node.lost_with != 0 {
+                node.exposed = node.lost_with;
+            }
         }
         node.disk = DiskState::Diskless;
         node.client = client;
