@@ -19,6 +19,8 @@ resource "db" {
         ping-timeout 20;
         # Each new link would wait as long. This is what it waits by default.
         socket-check-timeout 5;
+        # Copies notice a cut before a box without one does, and tell it who has the quorum.
+        ping-int 3;
     }
     disk {
         on-io-error detach;

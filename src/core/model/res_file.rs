@@ -33,6 +33,13 @@ const NO_QUORUM: &str = "quorum off;";
 /// With this line it asks for more votes than there can be. A box without a disk then has a quorum only beside a copy
 /// that has one (`quorate_peers` in drbd_state.c).
 const INHERITED: &str = "quorum 32;";
+/// A link of a volume is given up when a ping is not answered within 2 s.
+const PING_TIMEOUT: &str = "ping-timeout 20;";
+/// With this line, too, a copy notices a silent peer within 5 s.
+const PING_OFTEN: &str = "ping-int 3;";
+/// With this line a box without a copy notices one after 8 s at the earliest. By then the copies that it still reaches
+/// have said whether they have a quorum.
+const NOTICE_LAST: &str = "ping-timeout 80;";
 /// With this line 8.4's kernel asks the boxes' daemons.
 const FENCING: &str = "fencing resource-and-stonith;";
 
@@ -150,10 +157,12 @@ pub fn with_strict_quorum(text: &str) -> String {
 }
 
 /// The same file of a volume (DRBD 9), for a box that [inherits](super::intent::Intent::inherits_quorum) its quorum.
+/// Where a copy in reach can lose that, the box also notices a cut later than the copies do.
 pub fn with_inherited_quorum(text: &str) -> String {
     let why = "# No count of its own: this box has a quorum while it reaches a copy that has one.";
     let line = if text.contains(MAJORITY) { MAJORITY } else { NO_QUORUM };
-    text.replacen(line, &format!("{why}\n        {INHERITED}"), 1)
+    let text = text.replacen(line, &format!("{why}\n        {INHERITED}"), 1);
+    if text.contains(PING_OFTEN) { text.replacen(PING_TIMEOUT, NOTICE_LAST, 1) } else { text }
 }
 
 /// CRC-32 of a file's text without what says where boxes are reached, and under which host names.

@@ -19,7 +19,7 @@ use crate::core::model::{
 
 /// How long a disk that is gone is waited for.
 pub const WAIT_MS: u64 = 30_000;
-/// DRBD has noticed a dead peer by then: in holdfast's files `ping-int` is 10 s at most, and `ping-timeout` 2 s.
+/// DRBD has noticed a dead peer by then: in holdfast's files `ping-int` and `ping-timeout` add up to 12 s at most.
 const NOTICED_MS: u64 = 30_000;
 /// A disk fails when errors cut off a copy on it so many times within [`ERRORS_MS`]. The next time it is made
 /// anew elsewhere.

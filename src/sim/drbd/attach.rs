@@ -3,7 +3,6 @@
 use super::{
     cluster::{Cluster, Link, World},
     disk::JUST_CREATED,
-    link::HURRY_MS,
     types::{BackingId, BoxId},
 };
 use crate::core::model::drbd::{DiskState, ReplicationState, Role};
@@ -273,8 +272,9 @@ impl Cluster {
 
     /// How long a command that asks all peers takes at least: until the silent ones are noticed.
     pub(super) fn answers_ms(&self, at: BoxId, world: &World) -> Option<u64> {
-        let silent = self.nodes.get(&at)?.links.iter().filter_map(|link| link.lost_at);
-        Some(silent.map(|when| when.min(world.now_ms + HURRY_MS)).max().unwrap_or(world.now_ms))
+        let node = self.nodes.get(&at)?;
+        let silent = node.links.iter().filter_map(|link| link.lost_at);
+        Some(silent.map(|when| when.min(world.now_ms + node.options.hurry_ms)).max().unwrap_or(world.now_ms))
     }
 }
 

@@ -95,6 +95,8 @@ pub(super) struct Options {
     pub(super) retry_connect: bool,
     /// A silent peer is noticed after that.
     pub(super) notice_ms: u64,
+    /// The same when all peers are asked, as by an attempt to promote.
+    pub(super) hurry_ms: u64,
     pub(super) secret: String,
     /// `allow-two-primaries`
     pub(super) two_primaries: bool,

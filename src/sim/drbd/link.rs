@@ -12,8 +12,6 @@ use crate::core::model::drbd::{ConnectionState, DiskState, ReplicationState, Rol
 /// How soon the next attempt follows one that failed, and how soon the first one comes.
 const RETRY_MS: u64 = 1000;
 const FIRST_MS: u64 = 200;
-/// An attempt to promote asks all peers: who does not answer in time is lost.
-pub(super) const HURRY_MS: u64 = 500;
 
 /// What the handshake comes to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -71,7 +69,7 @@ impl Cluster {
     pub(super) fn hurry(&mut self, at: BoxId, world: &World) {
         let Some(node) = self.nodes.get_mut(&at) else { return };
         for link in node.links.iter_mut() {
-            link.lost_at = link.lost_at.map(|when| when.min(world.now_ms + HURRY_MS));
+            link.lost_at = link.lost_at.map(|when| when.min(world.now_ms + node.options.hurry_ms));
         }
     }
 

@@ -34,7 +34,8 @@
 //!   acknowledged or fails (`IoError::Frozen`, and then the answer to the next call).
 //! - **Silence.** A peer that is cut off or without power is noticed after 500 ms times ping-int and a second
 //!   (1.5 s, or 6 s by default), within 500 ms where all are asked for something, at once where its kernel
-//!   answers but knows nothing. Links come back half a second after the network.
+//!   answers but knows nothing. Half of what ping-timeout has above 2 s is added to both times. Links come back
+//!   half a second after the network.
 //! - **Fencing on 8.4.** I/O freezes with the loss of the peer, the handler is called and answers when it
 //!   likes, a lone Secondary asks before it is promoted, exit codes do what they were seen to do, a replica
 //!   that comes back alone is Consistent, and a frozen Primary is released or taken apart by commands. All of

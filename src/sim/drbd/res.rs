@@ -39,6 +39,7 @@ pub(super) struct Conf {
     /// `protocol`, `verify-alg` and `allow-two-primaries`
     pub(super) same: [String; 3],
     pub(super) ping_int_s: u64,
+    pub(super) ping_timeout_ms: u64,
     /// `fencing resource-and-stonith`
     pub(super) fencing: bool,
     pub(super) hosts: Vec<Host>,
@@ -163,6 +164,7 @@ pub(super) fn parse(text: &str, nine: bool) -> Result<Conf, String> {
         secret: String::new(),
         same: Default::default(),
         ping_int_s: 10,
+        ping_timeout_ms: 500,
         fencing: false,
         hosts: Vec::new(),
         connections: Vec::new(),
@@ -221,6 +223,7 @@ fn net(conf: &mut Conf, section: &Statement) {
             ("allow-two-primaries", value) => value.clone_into(&mut conf.same[2]),
             ("rr-conflict", value) => conf.retry_connect = value == "retry-connect",
             ("ping-int", value) => conf.ping_int_s = value.parse().unwrap_or(10),
+            ("ping-timeout", value) => conf.ping_timeout_ms = 100 * value.parse().unwrap_or(5),
             _ => {}
         }
     }

@@ -5,7 +5,9 @@
 
 use std::{collections::BTreeMap, fmt::Write, net::IpAddr};
 
-use super::{FENCE_HANDLER, FENCING, MAJORITY, MARK, NO_QUORUM, NOBODY, PEERS, STRICT};
+use super::{
+    FENCE_HANDLER, FENCING, MAJORITY, MARK, NO_QUORUM, NOBODY, PEERS, PING_OFTEN, PING_TIMEOUT, STRICT,
+};
 use crate::core::{
     model::{
         drbd::{DrbdVersion, minor_of},
@@ -188,11 +190,23 @@ fn net(text: &mut String, a: &Assignment, drbd: DrbdVersion) {
             text,
             "        # A busy box may not answer for a moment (by default: half a second); without both peers there is no majority."
         );
-        line!(text, "        ping-timeout 20;");
+        line!(text, "        {PING_TIMEOUT}");
         line!(text, "        # Each new link would wait as long. This is what it waits by default.");
         line!(text, "        socket-check-timeout 5;");
+        if drbd.passes_quorum_on() && can_strand_client(a) {
+            line!(
+                text,
+                "        # Copies notice a cut before a box without one does, and tell it who has the quorum."
+            );
+            line!(text, "        {PING_OFTEN}");
+        }
     }
     line!(text, "    }}");
+}
+
+/// A box without a copy can be cut off together with a copy that then loses its quorum. Of three boxes, two keep it.
+fn can_strand_client(a: &Assignment) -> bool {
+    a.legs.len() > 3 && (2..a.legs.len()).contains(&a.replicas().count())
 }
 
 /// drbd.conf(5): the default of c-max-rate, 100 MiB/s, is the speed of a 1 Gbit/s link; the controller
