@@ -296,6 +296,9 @@ fn bring_up(own: &Own<'_>) -> Option<Next> {
     let Own { here, a, drbd, .. } = *own;
     let mut steps = lv_steps(own);
     if is_stale(own) {
+        if gets_quorum_apart(own) {
+            steps.push(Step::DropQuorum { resource: own.name() });
+        }
         steps.push(Step::WriteConf { resource: own.name(), text: here.conf(a, drbd) });
         // A box that comes back may hear the leader before it knows that its links are dead: `meet_old` looks again.
         if is_new_to_kernel(own) {
@@ -314,6 +317,19 @@ fn bring_up(own: &Own<'_>) -> Option<Next> {
         });
     }
     (!steps.is_empty()).then_some(Next::Do(steps))
+}
+
+/// DRBD 9: two copies get a third box while they are apart. With `quorum off` each kernel says that it has a quorum, and
+/// each would keep that as the last one standing (`calc_quorum` in drbd_state.c).
+fn gets_quorum_apart(own: &Own<'_>) -> bool {
+    let Own { here, a, drbd, .. } = *own;
+    let Some(((resource, _), file)) = own.own_running().zip(own.file) else { return false };
+    let may_go_on = |copy: Replica<'_>| {
+        let id = copy.leg.node_id;
+        file.has_disk(id) && resource.peers.get(&id).and_then(Peer::disk) == Some(DiskState::DUnknown)
+    };
+    let begins = drbd.is_9() && !a.is_meta() && !file.majority && a.legs.len() > 2;
+    begins && resource.has_quorum_alone() && Replica::copies(&here.world, a).any(may_go_on)
 }
 
 /// The box is to vote only, and its kernel has the copy that was given up. That is compared with no other, so
