@@ -72,7 +72,7 @@ impl Node {
         } else {
             self.tell_commit(from, &done.txn);
         }
-        done.askers.into_iter().for_each(|asker| self.answer(asker, Ok(())));
+        self.acknowledge(done.askers);
         done.note.into_iter().for_each(|text| self.note(text));
         self.facts_changed = true;
         self.publish_members();

@@ -57,6 +57,8 @@ pub(super) enum Due {
     Send(BoxName, VoteMessage),
     /// The round may be used; and this box's own vote counts, if that is among what is durable then.
     Own { id: VolumeId, round: u64, mine: bool },
+    /// Writers are told that their commit is made. The box's own store has taken it before this vote.
+    Answer(Vec<Asker>),
 }
 
 /// What this box asks for, for one resource.

@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
     Node, Output,
-    state::{Campaign, Due},
+    state::{Asker, Campaign, Due},
 };
 use crate::core::{
     model::{
@@ -177,6 +177,17 @@ impl Node {
         }
     }
 
+    /// Answers those who wait for a commit that counts. A copy that holds the votes [returns them](Self::left_behind) if
+    /// its disk goes, and the old copy leads. So they wait until the box's own store has the commit, too.
+    pub(super) fn acknowledge(&mut self, askers: Vec<Asker>) {
+        let id = VolumeId::meta();
+        if !askers.is_empty() && self.votes.campaigns.get(&id).is_some_and(|campaign| campaign.relied) {
+            self.keep(&id, Some(Due::Answer(askers)));
+        } else {
+            askers.into_iter().for_each(|asker| self.answer(asker, Ok(())));
+        }
+    }
+
     /// This box knows what it has granted of it, and may grant it.
     fn is_known(&self, id: &VolumeId) -> bool {
         self.votes.kept.get(id).is_some_and(|vote| vote.known) || mutant::is("grant what is not known")
@@ -214,6 +225,8 @@ impl Node {
             && let Some((at, due)) = self.votes.due.pop_front()
         {
             match due {
+                // The commit is on the meta resource, whatever the box's own store says.
+                Due::Answer(askers) => askers.into_iter().for_each(|asker| self.answer(asker, Ok(()))),
                 _ if !durable || at < seq => {
                     if let Due::Own { id, round, .. } = due {
                         self.fails(&id, FenceCode::NotKnown);
