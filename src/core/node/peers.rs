@@ -86,6 +86,7 @@ impl Node {
         self.links.linked.remove(name);
         self.change_mine().hears.remove(name);
         self.links.known.remove(name);
+        self.links.out.remove(name);
         if self.alive.remove(name) {
             self.note_ahead(name);
         }
@@ -148,8 +149,9 @@ impl Node {
                 let other = self.leader.is_none() && (self.adrift || new.members != self.intent.members);
                 let minds = other || self.names(&new, &self.me);
                 // A box that was taken out was not told all of that commit.
-                let is_whole = new.members.contains_key(&from);
-                if new.stamp > self.intent.stamp && minds && is_whole && !self.has_begun() {
+                if !new.members.contains_key(&from) {
+                    self.links.out.insert(from, new.stamp);
+                } else if new.stamp > self.intent.stamp && minds && !self.has_begun() {
                     self.take_over(new);
                 }
             }

@@ -303,6 +303,8 @@ pub(super) struct Links {
     pub(super) unwelcome: BTreeMap<BoxName, String>,
     /// The newest commit that each linked box said it knew when it was linked.
     pub(super) known: BTreeMap<BoxName, Stamp>,
+    /// Linked members that know a commit which removes them, with its stamp. Until a newer one, they do not lead.
+    pub(super) out: BTreeMap<BoxName, Stamp>,
     pub(super) report_dirty: bool,
     pub(super) report_sent_ms: u64,
     /// What [`Output::Members`] and [`Output::JoinSecrets`] said last.
@@ -318,6 +320,7 @@ impl Default for Links {
             linked: Default::default(),
             unwelcome: Default::default(),
             known: Default::default(),
+            out: Default::default(),
             report_dirty: true,
             report_sent_ms: Default::default(),
             sought: Default::default(),

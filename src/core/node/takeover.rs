@@ -184,11 +184,12 @@ impl Node {
         Ok((means, lines))
     }
 
-    /// Nobody has led for a while, and no box that is there has a good copy of the cluster's store.
+    /// Nobody has led for a while, and no box that is there and would lead has a good copy of the cluster's store.
     fn has_lost_copies(&self, meta: &Assignment) -> bool {
         use DiskState::{Diskless, Failed, Inconsistent, Outdated};
         let is_lost = |(name, leg): (&BoxName, &Leg)| {
-            let Some(report) = self.world().current(name) else { return true };
+            let is_out = self.links.out.get(name).is_some_and(|stamp| *stamp > self.intent.stamp);
+            let Some(report) = self.world().current(name).filter(|_| !is_out) else { return true };
             let Some(drbd) = report.drbd.known() else { return false };
             if let Some(resource) = drbd.get(&meta.resource) {
                 let lost = |disk| matches!(disk, Outdated | Inconsistent | Diskless | Failed);
