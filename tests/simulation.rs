@@ -56,6 +56,10 @@ fn races_are_not_lost_with_other_delays() {
         include_str!("seeds/a-disk-is-back-as-the-newest-copy-goes.txt"),
         include_str!("seeds/9-a-fork-ends-with-all-copies-outdated.txt"),
         include_str!("seeds/two-copies-are-given-up-in-turn.txt"),
+        include_str!("seeds/9-a-client-drops-two-dead-copies-first.txt"),
+        include_str!("seeds/9-a-lost-disk-has-a-newer-generation.txt"),
+        include_str!("seeds/9-quorum-begins-while-the-copies-are-apart.txt"),
+        include_str!("seeds/9-two-disks-fail-and-the-first-is-back.txt"),
         include_str!("plan/a-dead-tie-breaker-is-removed-while-the-copies-are-apart.txt"),
     ] {
         let commands = script::commands(text).unwrap();

@@ -62,12 +62,20 @@ impl Node {
     }
 
     /// The disk went while no daemon looked, and no good copy is linked: any other may have been written since.
+    /// It comes before [`Node::tell_alone`], which would hide what the box's own store said.
     pub(super) fn suspect_all(&mut self, found: &Resource) {
         let Some(a) = self.intent.assignment_of(&found.name) else { return };
         let all = self.intent.with_leaving(a);
         let others = all.legs.iter().filter(|(on, leg)| **on != self.me && leg.pool.is_some());
         let copies: BTreeSet<u8> = others.map(|(_, leg)| leg.node_id).collect();
-        if copies.len() > 1 && found.disk_of(a.minor) == Some(DiskState::Diskless) {
+        // Of two copies, the box's own store or its kernel may know that this one went last.
+        let went_before = |id: &u8| {
+            let disk = found.peers.get(id).and_then(Peer::disk);
+            self.mine().alone.contains(&found.name)
+                || matches!(disk, Some(DiskState::Inconsistent | DiskState::Outdated))
+        };
+        let is_open = copies.len() > 1 || !copies.iter().all(went_before);
+        if is_open && found.disk_of(a.minor) == Some(DiskState::Diskless) {
             let known = WentOn { copies, whole: true, unwitnessed: true, ..WentOn::default() };
             self.keep_went_on(a.id.clone(), Some(known));
         }

@@ -52,7 +52,7 @@ pub enum WaitsFor {
     GoodCopy,
     /// Its copy is lost, and may be the newest.
     Newest(BoxName),
-    /// Its copy went on while the one here was without its disk.
+    /// Its copy went on while the one here was without its disk, or may have.
     WentOn(BoxName),
     /// What is in the copy that leaves this box is not known to be in another.
     Replacement,
@@ -143,7 +143,9 @@ impl fmt::Display for WaitsFor {
             Self::Data(name) => write!(f, "an operator: the copy on {name} has data, and none was ever good"),
             Self::GoodCopy => f.write_str("an UpToDate copy in reach"),
             Self::Newest(name) => write!(f, "{name}: its lost copy may be the newest"),
-            Self::WentOn(name) => write!(f, "{name}: it went on while the copy here had no disk"),
+            Self::WentOn(name) => {
+                write!(f, "{name}: it went on while the copy here had no disk, or may have")
+            }
             Self::Replacement => f.write_str("another copy that has all that is in the one here"),
             Self::Compared(name) => write!(f, "{name}: its copy is compared first"),
             Self::InStep(name) => write!(f, "{name}: its copy is to be connected and up to date first"),

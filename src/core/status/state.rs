@@ -266,10 +266,14 @@ fn unusable(view: &View, assignment: &Assignment) -> State {
         return State::Stopped(frozen_words(name, resource));
     }
     let mut copies = Replica::copies(&view.world(), assignment);
-    if let Some((held, newer)) = copies.find_map(|copy| Some((copy.on, copy.is_held_back_for()?))) {
+    if let Some((held, newer)) = copies.find_map(|copy| Some((copy, copy.is_held_back_for()?))) {
         let disk = Replica::of(&view.world(), assignment, &newer).and_then(|copy| copy.disk());
         let now = if disk == Some(DiskState::Inconsistent) { "Inconsistent now" } else { "away" };
-        return State::Stopped(format!("the copy on {newer} went on while {held} had no disk, and is {now}"));
+        let went = if held.waits_to_see().is_some() { "may have gone" } else { "went" };
+        let held = held.on;
+        return State::Stopped(format!(
+            "the copy on {newer} {went} on while {held} had no disk, and is {now}"
+        ));
     }
     if let Some(on) = left_out_and_counted(view, assignment) {
         return State::Stopped(format!(

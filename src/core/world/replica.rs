@@ -294,6 +294,7 @@ impl<'a> Replica<'a> {
 
     /// Its disk is back, and no daemon saw which of several copies was written last with its box's vote. This is the
     /// box of one that is out of sight. With any other of them, the copy here could be a majority that is old.
+    /// Of two copies: no daemon saw which went last.
     pub fn waits_to_see(&self) -> Option<BoxName> {
         let went_on = self.went_on().filter(|known| known.unwitnessed && !known.apart && self.has_disk())?;
         let all = self.world.intent.with_leaving(self.a);
@@ -302,8 +303,9 @@ impl<'a> Replica<'a> {
         // One whose disk is back, too, may wait for this one.
         let unseen =
             listed().find(|copy| copy.is_out_of_sight() && !(copy.has_disk() && copy.went_on().is_some()))?;
-        (listed().count() > 1 && matches!(self.disk(), Some(DiskState::Diskless) | None))
-            .then(|| unseen.on.clone())
+        let went_first = |known: &WentOn| !known.unwitnessed && known.copies.contains(&self.leg.node_id);
+        let is_open = listed().count() > 1 || self.was_alone() && !unseen.went_on().is_some_and(went_first);
+        (is_open && matches!(self.disk(), Some(DiskState::Diskless) | None)).then(|| unseen.on.clone())
     }
 
     /// Its disk is back, and its box keeps it detached for the sake of the copy on this other box: that went
