@@ -26,6 +26,8 @@ say "box2 comes back, and does not take box3's vote"
 must "$LAB" power-on box2
 until_box 2 120 "drbdsetup status db | grep peer-disk:Diskless"
 until_box 2 90 "grep 'volumes/db: waits for box3' /cluster/debug/plan && ! grep 'box3: away' /cluster/health"
+# Its kernel still knows the generation of the lost disk. The model counts on that.
+must box 3 "drbdsetup status db | grep -E 'peer-disk:(Consistent|Outdated)'"
 must box 2 "for try in 1 2 3 4 5; do sleep 2; dd if=/dev/zero of=/dev/holdfast/db count=0 conv=notrunc 2>&1 | grep 'Read-only file system' || exit; done"
 
 say "box1 comes back, and then the disk"
