@@ -153,9 +153,10 @@ fn next(
     let without = |name: &BoxName| world.is_given_up(name) || ordered(name);
     // The box would come up without a disk from then on, and a copy that is not told would count it as one.
     let are_told = a.replicas().all(|name| world.alive.contains(name) || without(name));
-    // Of the cluster's own state also where there is no place for another: a copy that is lost counts for its
-    // quorum.
-    if let Some(name) = strays.iter().find(lost).filter(|_| may_go && are_told || a.is_meta()) {
+    // One too many goes also where there is no place for another. So does any of the cluster's own state: a copy
+    // that is lost counts for its quorum.
+    let is_due = (may_go || all > replicas) && are_told || a.is_meta();
+    if let Some(name) = strays.iter().find(lost).filter(|_| is_due) {
         return let_go(world, a, name, drbd);
     }
     let given_up = Replica::all(world, a)
