@@ -143,21 +143,20 @@ fn next(
     let place = if fit < replicas { place_now(world, a, wanted, turns) } else { None };
     // Nothing is taken away for a copy that would have to wait.
     let may_go = fit >= replicas || place.is_some();
-    let lost = |name: &&BoxName| {
-        let copy = Replica::of(world, a, name);
-        copy.is_some_and(|copy| copy.is_homeless() && copy.has_no_lv() && copy.has_another())
-    };
+    let lost = |copy: &Replica<'_>| copy.is_homeless() && copy.has_no_lv() && copy.has_another();
     // Where the operator wants it elsewhere, one that is away is not waited for. With 8.4 it is: a Primary
     // there may be frozen.
     let ordered = |name: &BoxName| drbd.is_9() && strays.contains(name) && !world.alive.contains(name);
     let without = |name: &BoxName| world.is_given_up(name) || ordered(name);
     // The box would come up without a disk from then on, and a copy that is not told would count it as one.
     let are_told = a.replicas().all(|name| world.alive.contains(name) || without(name));
-    // One too many goes also where there is no place for another. So does any of the cluster's own state: a copy
-    // that is lost counts for its quorum.
-    let is_due = (may_go || all > replicas) && are_told || a.is_meta();
-    if let Some(name) = strays.iter().find(lost).filter(|_| is_due) {
-        return let_go(world, a, name, drbd);
+    // Without a place for another, one too many goes only if its disk cannot come back. A lost copy of the
+    // cluster's own state always goes: it counts for the quorum.
+    let is_due =
+        |copy: &Replica<'_>| (may_go || all > replicas && copy.is_gone_for_good()) && are_told || a.is_meta();
+    let due = Replica::copies(world, a).filter(lost).find(is_due).map(|copy| copy.on.clone());
+    if let Some(name) = due {
+        return let_go(world, a, &name, drbd);
     }
     let given_up = Replica::all(world, a)
         .find(|leg| without(leg.on) && (!leg.has_copy() || may_go) && leg.is_done_without());

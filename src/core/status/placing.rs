@@ -2,7 +2,7 @@
 
 use crate::core::{
     leader::{
-        passed::{Cause, reasons, remedies},
+        passed::{Cause, Passed, reasons, remedies},
         place::{Wanted, are_near, fits_zone, labels_forbid},
         replicas::{find_places, staying},
     },
@@ -82,12 +82,22 @@ fn cannot_leave(view: &View, volume: &Volume, a: &Assignment, about: &str) -> Op
     world.given_back(on, view.current(on)?, &pool).first()?;
     let wanted = Wanted::of(&view.intent, volume, &pool, world.drbd(on)?);
     let stay = staying(&world, a, &wanted).len();
-    let (places, why) = find_places(&world, a, &wanted, 1);
-    let is_stuck = places.is_empty() && why.iter().all(|passed| passed.cause != Cause::Busy);
-    (is_stuck && stay < wanted.replicas).then(|| {
+    all_passed(view, a, &wanted).filter(|_| stay < wanted.replicas).map(|why| {
         let (why, next) = (reasons(&why), remedies(&view.intent, volume, &why, stay));
         format!("{about}: its copy on {on} cannot leave the disk that is being emptied: {why}; {next}")
     })
+}
+
+/// Why no box can take a copy that is to move. None: one can, or will soon.
+pub fn no_place(view: &View, volume: &Volume, a: &Assignment) -> Option<String> {
+    let (world, pool) = (view.world(), view.intent.pool_of(volume)?);
+    let wanted = Wanted::of(&view.intent, volume, &pool, a.replicas().find_map(|on| world.drbd(on))?);
+    all_passed(view, a, &wanted).map(|why| format!("no box can take the copy: {}", reasons(&why)))
+}
+
+fn all_passed(view: &View, a: &Assignment, wanted: &Wanted<'_>) -> Option<Vec<Passed>> {
+    let (places, why) = find_places(&view.world(), a, wanted, 1);
+    (places.is_empty() && why.iter().all(|passed| passed.cause != Cause::Busy)).then_some(why)
 }
 
 /// A label has changed under a copy, and no box may take it over.

@@ -2,7 +2,10 @@
 
 use std::fmt;
 
-use super::leg::{LegState, leg_state};
+use super::{
+    leg::{LegState, leg_state},
+    placing::no_place,
+};
 use crate::core::{
     leader::{place::misplaced, split::split_pair},
     model::{
@@ -136,9 +139,10 @@ pub fn state_line(view: &View, volume: &Volume) -> String {
             return state.to_string();
         }
     }
-    let resource = view.intent.assignments.get(&volume.id).map(|a| a.resource.as_str());
+    let assignment = view.intent.assignments.get(&volume.id);
+    let stuck = assignment.filter(|_| state == State::Waiting).and_then(|a| no_place(view, volume, a));
     let text = state.to_string();
-    match (resource.and_then(|name| waits(view, name)), text.strip_suffix(')')) {
+    match (stuck.or_else(|| waits(view, &assignment?.resource)), text.strip_suffix(')')) {
         (None, _) => text,
         (Some(why), Some(open)) => format!("{open}; {why})"),
         (Some(why), None) => format!("{text} ({why})"),

@@ -85,7 +85,21 @@ impl<'a> World<'a> {
     /// The operator gave the box a disk of the pool that may hold data of it and cannot be used now: it is
     /// not plugged in, or cannot be read, or LVM does not show it.
     pub fn waits_for_disk(&self, name: &BoxName, report: &Report, pool: &PoolName) -> bool {
-        report.disks.known().is_none() || self.awaited_disk(name, report, pool).is_some()
+        let Some(disks) = report.disks.known() else { return true };
+        let vg = report.vgs.known().and_then(|vgs| vgs.get(pool));
+        // Disks and groups are looked at apart. One that has just come back must not pass for one that is given up.
+        let is_just_back = |disk: &Disk| {
+            let lacks = |vg: &Vg| {
+                vg.missing_pvs > 0
+                    && !vg.pvs.contains_key(&disk.device)
+                    && !vg.returned.contains(&disk.device)
+            };
+            let wish = || self.intent.disks.get(&DiskWish::key(name, &disk.ident));
+            matches!(&disk.standing, Standing::Claimed(there) if there == pool)
+                && vg.is_none_or(lacks)
+                && wish().is_some_and(|wish| wish.pool.as_ref() == Some(pool))
+        };
+        disks.values().any(is_just_back) || self.awaited_disk(name, report, pool).is_some()
     }
 
     /// That disk.

@@ -117,6 +117,12 @@ impl<'a> Replica<'a> {
         self.report().is_some_and(|report| report.vgs.known().is_some()) && self.lv().is_none()
     }
 
+    /// It has no LV, and no disk is awaited that could bring one back.
+    pub fn is_gone_for_good(&self) -> bool {
+        let is_gone = |(report, pool)| !self.world.waits_for_disk(self.on, report, pool) && self.has_no_lv();
+        self.report().zip(self.leg.pool.as_ref()).is_some_and(is_gone)
+    }
+
     /// Its LV is there, and so are the disks that it lies on.
     pub fn has_disk(&self) -> bool {
         self.lv().is_some_and(|(lv, vg)| !vg.partial.contains(&lv.name))
@@ -355,15 +361,14 @@ impl<'a> Replica<'a> {
         self.was_alone() && !self.is_written_off() || self.may_have_votes()
     }
 
-    /// The copy's LV is gone, no disk is awaited that could bring it back, and the volume is in use with
-    /// another good copy: nothing is left to wait for, nor to choose.
+    /// The copy is gone for good, and the volume is in use with another good copy: nothing is left to wait for,
+    /// nor to choose.
     fn is_written_off(&self) -> bool {
-        let is_gone = |(report, pool)| !self.world.waits_for_disk(self.on, report, pool) && self.has_no_lv();
         let goes_on = |(resource, device): (&Resource, &Device)| {
             let is_good = device.disk == DiskState::UpToDate && device.quorum != Some(false);
             is_good && resource.role == Role::Primary && !resource.is_frozen()
         };
-        self.report().zip(self.leg.pool.as_ref()).is_some_and(is_gone)
+        self.is_gone_for_good()
             && Self::copies(&self.world, self.a).any(|other| other.running().is_some_and(goes_on))
     }
 

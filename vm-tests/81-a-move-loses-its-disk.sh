@@ -1,0 +1,31 @@
+#!/bin/bash
+# DRBD 9: the disk that a copy moves to is pulled, and `place` allows no other box. The new copy is kept while that disk
+# may come back, and goes when the disk is given up. The writer notices nothing.
+# deadline: 1200
+. "$(dirname "$0")/_lib.sh"
+need_cluster 3
+[ "$GENERATION" = 9 ] || skip "only DRBD 9 has a third copy during a move; these boxes have 8.4 (DRBD_MODULES=DIR for 9)"
+
+make_volume 1 db "size=64M place=box1,box2"
+use 2 db
+PACE=0.5 start_writer 2 db
+must box 1 "echo 'c-max-rate=250k' >$V/db/options && echo box2 box3 >$V/db/place"
+until_box 3 120 "drbdsetup status db | grep SyncTarget"
+
+say "box3's disk is pulled"
+must "$LAB" pull-disk box3 box3-d1
+until_box 1 120 "grep 'box3 has no disk for its copy' /cluster/health"
+sleep 10
+expect_eq "box3's part" "$(box 1 cat $V/db/on/box3/kind)" replica
+
+say "and is given up"
+must box 1 "echo none >\$(grep -lx main /cluster/nodes/box3/disks/*/pool)"
+until_box 1 180 "grep -x tie-breaker $V/db/on/box3/kind"
+writer_goes_on 2 db
+
+say "the move ends on a new disk"
+must box 1 "echo 'c-max-rate=100M' >$V/db/options"
+must "$LAB" add-disk box3 4G --serial box3-d2
+must box 1 "holdfast wait db --synced --timeout 600"
+expect_eq "box3's part" "$(box 1 cat $V/db/on/box3/kind)" replica
+ends_whole 2 3 db
