@@ -88,7 +88,7 @@ pub enum Command {
     Rot(String, String),
     /// `weaken BOX SLOT`: every 12 s something on it fails.
     Weaken(String, DiskName),
-    /// `overflow BOX POOL`: its thin pool there runs full.
+    /// `overflow BOX POOL`: its thin pool there runs full, or its thick snapshots do.
     Overflow(String, String),
     /// `pull BOX SLOT`
     Pull(String, DiskName),

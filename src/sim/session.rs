@@ -364,8 +364,10 @@ impl World {
             Command::Overflow(at, pool) => {
                 let (at, pool) =
                     (self.named(at)?, PoolName::new(pool.as_str()).map_err(|refusal| refusal.text)?);
-                let filled = self.boxes[at].storage.fill_thin(&pool, &mut self.kernels);
-                filled.ok_or_else(|| format!("there is no thin pool in {pool}"))?;
+                let storage = &mut self.boxes[at].storage;
+                let filled =
+                    storage.fill_thin(&pool, &mut self.kernels).or_else(|| storage.fill_snapshots(&pool));
+                filled.ok_or_else(|| format!("there is no thin pool in {pool}, and no snapshot"))?;
             }
             Command::Weaken(at, slot) => {
                 let at = self.named(at)?;

@@ -136,6 +136,8 @@ pub struct LogicalVolume {
     pub since_ms: u64,
     /// A disk of it was pulled out: to the kernel, what comes back is another device.
     pub stale: bool,
+    /// A thick snapshot that ran out of room. It cannot be read any more.
+    pub invalid: bool,
     /// What it has to do with a thin pool or a snapshot.
     pub part: Part,
 }
@@ -156,6 +158,7 @@ impl LogicalVolume {
             backing,
             since_ms,
             stale: false,
+            invalid: false,
             part,
         }
     }
@@ -328,7 +331,7 @@ impl Storage {
                 let cost = Some(Size(lv.on.iter().map(|(_, bytes)| bytes).sum()));
                 (
                     lv.name.clone(),
-                    SnapLv { size: lv.size, cost, active: lv.active && self.usable(lv), invalid: false },
+                    SnapLv { size: lv.size, cost, active: lv.active && self.usable(lv), invalid: lv.invalid },
                 )
             };
             let returned = self.drives.iter().filter(|d| d.left_behind && d.works());

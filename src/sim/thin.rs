@@ -123,7 +123,9 @@ impl Storage {
     fn snapshot(&self, lv: &SnapRef) -> Result<&LogicalVolume, StepError> {
         let is_it =
             |found: &&LogicalVolume| matches!(&found.part, Part::Snapshot(round, _) if *round == lv.round);
-        let found = self.named(&lv.pool, &lv.name).filter(|found| is_it(found) && self.usable(found));
+        let found = self
+            .named(&lv.pool, &lv.name)
+            .filter(|found| is_it(found) && self.usable(found) && !found.invalid);
         found.ok_or_else(|| failed(StepClass::Gone, format!("there is no LV {}", lv.name)))
     }
 
@@ -154,6 +156,14 @@ impl Storage {
             kernels.fail_backing(lv.backing);
             kernels.mend_backing(lv.backing);
         }
+        Some(())
+    }
+
+    /// More is overwritten than the group's thick snapshots have room for. Their origins go on. None: it has none.
+    pub(super) fn fill_snapshots(&mut self, pool: &PoolName) -> Option<()> {
+        let is_thick = |lv: &LogicalVolume| matches!(lv.part, Part::Snapshot(_, Some(_)));
+        let lvs = self.groups.get_mut(pool).filter(|lvs| lvs.iter().any(is_thick))?;
+        lvs.iter_mut().for_each(|lv| lv.invalid = is_thick(lv));
         Some(())
     }
 

@@ -36,7 +36,7 @@ const ROWS: [(&str, &str); 50] = [
     ("pull box1 sdc", "take it out"),
     ("replug box1 disk4 sdc", "put one back in, by its serial (show disks)"),
     ("break-disk box1 sdc", "everything on it fails"),
-    ("overflow box1 fast", "its part of the thin pool fast runs full"),
+    ("overflow box1 fast", "its part of the thin pool fast runs full; in a thick pool, its snapshots do"),
     ("weaken box1 sdc", "every 12 s something on it fails"),
     ("wipe box1 sdc", "make it blank"),
     ("fill box1 sdc ext4", "somebody else puts this on it"),

@@ -1,5 +1,5 @@
 //! An operator whose volumes lie in a thin pool: takes snapshots in use, clones them, goes back, lets the
-//! pool run full.
+//! pool run full. Now and then the pool is a thick one, where the snapshots run full.
 
 use super::{
     generate::{some_box, some_volume},
@@ -18,11 +18,16 @@ fn write(path: &str, value: &str) -> Verb {
     Verb::Write(path.to_owned(), value.to_owned())
 }
 
-/// A thin pool on all boxes that new volumes go to, and a volume in it that is being written.
+/// A pool on all boxes that new volumes go to, and a volume in it that is being written.
 pub(super) fn first_volume(world: &World, nine: bool, rng: &mut Rng) -> Vec<Command> {
+    let kind = match rng.below(100) {
+        0..25 => "zfs",
+        25..45 => "thick",
+        _ => "thin",
+    };
     let pool = [
         Verb::Mkdir("pools/thin".to_owned()),
-        write("pools/thin/kind", if rng.percent(25) { "zfs" } else { "thin" }),
+        write("pools/thin/kind", kind),
         write("groups/default/pool", "thin"),
         write("pools/main/claim", "none"),
         write("pools/thin/claim", "blank"),
