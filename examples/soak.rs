@@ -4,7 +4,7 @@
 //! `THIN=yes`: has a thin pool, and takes snapshots. `MOVES=yes`: moves one volume all the time.
 //! `REMOVALS=yes`: removes boxes, which come back. `DISKS=yes`: pulls disks out while boxes are off.
 //! `AGAIN="FILE..."`: these scripts in turn instead of generated ones, with the delays of each seed.
-//! The exit code is 1 if any broke.
+//! The exit code is 1 if any broke, and 2 for a setting that cannot be read.
 
 use std::{
     collections::BTreeMap,
@@ -25,7 +25,41 @@ use holdfast::sim::{
 type Kind = (u8, &'static str);
 
 fn number(name: &str, default: u64) -> u64 {
-    std::env::var(name).ok().and_then(|text| text.parse().ok()).unwrap_or(default)
+    let Some(text) = setting(name) else { return default };
+    text.parse().unwrap_or_else(|_| refuse(&format!("{name}={text:?} is no number: write digits only")))
+}
+
+fn setting(name: &str) -> Option<String> {
+    std::env::var(name).ok().map(|text| text.trim().to_lowercase()).filter(|text| !text.is_empty())
+}
+
+/// A run with other settings than were meant would pass for a mend.
+fn refuse(why: &str) -> ! {
+    eprintln!("{why}");
+    std::process::exit(2)
+}
+
+/// The one that a switch asks for.
+fn operator() -> Operator {
+    let is_asked = |(name, _): &(&str, Operator)| match setting(name).as_deref() {
+        Some("yes") => true,
+        Some("no") | None => false,
+        Some(word) => refuse(&format!("{name}={word:?} is not known: write {name}=yes")),
+    };
+    let all = [
+        ("HURRY", Operator::Hurried),
+        ("THIN", Operator::Thin),
+        ("MOVES", Operator::Moving),
+        ("REMOVALS", Operator::Removing),
+        ("DISKS", Operator::Pulling),
+    ];
+    match all.into_iter().filter(is_asked).collect::<Vec<_>>()[..] {
+        [] => Operator::Calm,
+        [(_, operator)] => operator,
+        [(one, _), (other, _), ..] => {
+            refuse(&format!("{one} and {other} do not go together: run one at a time"))
+        }
+    }
 }
 
 fn kind(failure: &Failure) -> Kind {
@@ -60,20 +94,13 @@ fn scripts() -> Result<Vec<(String, Vec<Command>)>, String> {
 }
 
 fn main() -> ExitCode {
-    let Ok(scripts) = scripts().inspect_err(|why| eprintln!("{why}")) else { return ExitCode::from(2) };
+    let scripts = scripts().unwrap_or_else(|why| refuse(&why));
     let script = |seed: u64| scripts.get((seed as usize).checked_rem(scripts.len())?);
     let (seeds, from) = (number("SEEDS", 1_000), number("FROM", 0));
-    let threads = number("THREADS", std::thread::available_parallelism().map_or(1, |n| n.get() as u64));
+    let threads =
+        number("THREADS", std::thread::available_parallelism().map_or(1, |n| n.get() as u64)).max(1);
     let (failed, all) = (Mutex::<Vec<Failure>>::default(), Mutex::<Done>::default());
-    let is_asked = |(name, _): &(&str, Operator)| std::env::var(name).is_ok_and(|word| word == "yes");
-    let asked = [
-        ("HURRY", Operator::Hurried),
-        ("THIN", Operator::Thin),
-        ("MOVES", Operator::Moving),
-        ("REMOVALS", Operator::Removing),
-        ("DISKS", Operator::Pulling),
-    ];
-    let operator = asked.into_iter().find(is_asked).map_or(Operator::Calm, |(_, operator)| operator);
+    let (operator, each) = (operator(), number("SCRIPTS", 3) as usize);
     let run = |seed| match script(seed) {
         Some((_, commands)) => simulate::retime(commands, seed),
         None => simulate::run(seed, operator),
@@ -116,13 +143,12 @@ fn main() -> ExitCode {
         println!("no invariant broke");
         return ExitCode::SUCCESS;
     }
-    report(threads, &kinds);
+    report(threads, each, &kinds);
     ExitCode::FAILURE
 }
 
-/// The table, a line a kind, with its shortest script.
-fn report(threads: u64, kinds: &BTreeMap<Kind, Vec<Failure>>) {
-    let each = number("SCRIPTS", 3) as usize;
+/// The table, a line a kind, with the shortest script of its first `each` failures.
+fn report(threads: u64, each: usize, kinds: &BTreeMap<Kind, Vec<Failure>>) {
     let chosen: Vec<_> = kinds.values().flat_map(|failures| failures.iter().take(each)).collect();
     let scripts = Mutex::<Vec<(Kind, usize, String)>>::default();
     spread(threads, chosen.len() as u64, |at| {

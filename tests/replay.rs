@@ -43,6 +43,7 @@ fn what_is_no_script_is_refused_in_one_sentence() {
         (missing.to_str().unwrap().to_owned(), "No such file"),
         (file("empty", ""), "no line in it begins with \"> \""),
         (file("prose", "# a comment\nand a line\n"), "no line in it begins with \"> \""),
+        (file("bare", "> mkdir volumes/db\n"), "it makes no cluster"),
         (file("other", "> boxes 3 9\n> dance box1\n"), "line 2: \"dance box1\" is no command"),
     ];
     for (at, sentence) in cases {

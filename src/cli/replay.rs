@@ -20,6 +20,12 @@ pub(super) fn run(args: &Args) -> Outcome {
     if commands.is_empty() {
         return Err(unfit("no line in it begins with \"> \" and a command".to_owned()));
     }
+    if !commands
+        .iter()
+        .any(|command| matches!(command, Command::Boxes(..) | Command::Cluster(..) | Command::Init(..)))
+    {
+        return Err(unfit("it makes no cluster: begin it with the line \"> cluster 3 9\"".to_owned()));
+    }
     text.lines().take_while(|line| line.starts_with('#')).for_each(say);
     match walk(&commands, &mut |line| say(line)) {
         None => Ok(()),
