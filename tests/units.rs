@@ -230,3 +230,17 @@ fn the_hook_takes_modules_and_leaves_volume_groups_to_lvm() {
     assert!(!dir.join("made").exists(), "it puts in nothing but modules");
     fs::remove_dir_all(dir).unwrap();
 }
+
+/// A core would have the keys in it.
+#[test]
+fn the_daemon_leaves_no_core_and_no_readable_files_and_can_load_no_module() {
+    let unit = fs::read_to_string(repo().join("systemd/holdfast.service")).unwrap();
+    let value =
+        |key: &str| unit.lines().rev().find_map(|line| line.strip_prefix(key)?.strip_prefix('=')).unwrap();
+    let keys = ["LimitCORE", "UMask", "RuntimeDirectoryMode", "RestrictNamespaces"];
+    assert_eq!(keys.map(value), ["0", "0077", "0700", "yes"]);
+    assert!(value("SystemCallFilter").starts_with("~@reboot @swap @debug"));
+    for capability in ["~", "SYS_MODULE", "SYS_PTRACE", "KILL", "IPC_OWNER", "CHOWN", "FSETID"] {
+        assert!(!value("CapabilityBoundingSet").contains(capability), "{capability}");
+    }
+}

@@ -274,7 +274,7 @@ fn peer_event(event: PeerEvent, refused: &Seldom) -> Option<Event> {
         PeerEvent::Message(name, bytes) => match serde_json::from_slice(&bytes) {
             Ok(message) => Input::Message(named(name)?, message),
             Err(error) => {
-                log::warn!("{name} sent what cannot be understood: {error}");
+                refused.warn(&format!("{name} sent what cannot be understood: {error}"));
                 return None;
             }
         },
@@ -300,4 +300,20 @@ fn stop_on_signals(events: SyncSender<Event>) -> Outcome {
         }
     })?;
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::edge::peer::types::JoinRequest;
+
+    #[test]
+    fn a_newcomers_nonsense_never_reaches_the_loop() {
+        let (answer, answered) = sync_channel(1);
+        let (message, address) =
+            (vec![b' '; 1 << 20], SocketAddr::new(Ipv4Addr::LOCALHOST.into(), PEER_PORT));
+        let request = JoinRequest { message, public_key: [1; 32], secret: [2; 32], address, answer };
+        assert!(peer_event(PeerEvent::Join(request), &Seldom::default()).is_none());
+        assert!(answered.recv().is_err(), "it is sent away");
+    }
 }
