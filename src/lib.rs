@@ -31,3 +31,12 @@ pub mod own_store;
 pub mod random;
 pub mod sim;
 pub mod tree;
+
+/// The random runs of `tests/fuzz`, for parsers that are not public.
+#[cfg(test)]
+#[path = "../tests/fuzz"]
+#[allow(dead_code, clippy::unwrap_used, clippy::panic)]
+mod fuzz {
+    mod random;
+    pub mod runs;
+}

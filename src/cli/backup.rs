@@ -218,6 +218,7 @@ fn no_smaller(spec: &str, now: &str) -> Option<(Size, String)> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::fuzz::runs::{damaged, is_sentence};
 
     #[test]
     fn a_file_is_read_as_people_save_it() {
@@ -257,5 +258,16 @@ mod tests {
         ] {
             assert!(parse(text).is_err_and(|said| said.starts_with(why)), "{text:?}");
         }
+    }
+
+    #[test]
+    fn a_damaged_file_leads_nowhere_out_of_the_tree() {
+        let whole =
+            "# holdfast backup\nname:lab\nvolumes/db/spec:size=1G\nvolumes/db/on/box1/kind:client\n# end\n";
+        let is_inside = |file: &str| file.split('/').all(|part| !["", ".", ".."].contains(&part));
+        damaged(&[whole], |text| match parse(text) {
+            Ok(settings) => assert!(settings.iter().all(|(file, _)| is_inside(file))),
+            Err(why) => assert!(is_sentence(&why), "{why}"),
+        });
     }
 }

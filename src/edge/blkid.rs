@@ -137,4 +137,12 @@ mod tests {
         fs::remove_file(&path).unwrap();
         assert!(matches!(probe(&programs, name), Opinion::Unsure(_)));
     }
+
+    #[test]
+    fn a_damaged_answer_names_only_what_is_in_it() {
+        crate::fuzz::runs::damaged(&["DEVNAME=/dev/vdb\nTYPE=ext4\nPTTYPE=gpt\n"], |text| {
+            let is_said = |what: &str| what == "something unknown" || text.contains(&format!("TYPE={what}"));
+            assert!(matches!(found(text), Opinion::Found(what) if is_said(&what)));
+        });
+    }
 }

@@ -213,3 +213,20 @@ fn ask_unbounded(path: &Path, line: &str) -> Result<FenceCode, String> {
     let code = said.strip_suffix('\n').and_then(|word| word.parse().ok()).and_then(FenceCode::from_exit_code);
     code.ok_or_else(|| format!("the daemon answered {said:?}, which is no answer"))
 }
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_damaged_question_is_refused_or_is_one_whole_name() {
+        crate::fuzz::runs::damaged(&["db\n", "holdfast-meta\n"], |text| {
+            let (mut asks, hears) = UnixStream::pair().unwrap();
+            asks.write_all(text.as_bytes()).unwrap();
+            asks.shutdown(std::net::Shutdown::Write).unwrap();
+            let Ok(name) = read_resource(&hears) else { return };
+            assert!(text.starts_with(&format!("{name}\n")) && !name.contains([' ', '/', '"', '\0']));
+        });
+    }
+}

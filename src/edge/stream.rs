@@ -245,4 +245,15 @@ mod tests {
         }
         assert!(receive(&stream.repeat(2), vec![0; 600]).is_err());
     }
+
+    #[test]
+    fn a_damaged_stream_is_refused() {
+        let all = [send(&[7; 600], None), send(&[0; 600], Some(&[7; 600]))];
+        crate::fuzz::runs::runs(5_000, |run| {
+            let whole = run.random.pick(&all);
+            let stream = run.random.damage(whole, &all);
+            run.note(&stream);
+            assert_eq!(receive(&stream, vec![0; 600]).is_ok(), all.contains(&stream));
+        });
+    }
 }

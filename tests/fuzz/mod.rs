@@ -18,6 +18,7 @@ mod peer;
 mod random;
 mod report_changes;
 mod runs;
+mod system;
 mod values;
 mod words;
 

@@ -43,6 +43,17 @@ pub fn runs(count: u64, mut one: impl FnMut(&mut Run)) {
     }
 }
 
+/// Gives `one` thousands of texts, each one of the `samples` with some damage.
+pub fn damaged(samples: &[&str], mut one: impl FnMut(&str)) {
+    let all: Vec<_> = samples.iter().map(|sample| sample.as_bytes().to_vec()).collect();
+    runs(5_000, |run| {
+        let sample = run.random.pick(&all);
+        let bytes = run.random.damage(sample, &all);
+        run.note(&bytes);
+        one(&String::from_utf8_lossy(&bytes));
+    });
+}
+
 /// A sentence for people, on one line of their terminal, of a bounded length.
 pub fn is_sentence(text: &str) -> bool {
     !text.is_empty() && text.len() < 4_096 && text.chars().all(is_printable)

@@ -29,6 +29,11 @@ pub fn boot_units(fstab: &str) -> Vec<UnitFile> {
 
 fn unit_file(text: &str) -> Option<UnitFile> {
     let line = FstabLine::parse(text)?;
+    // In a unit these would end a line, or join the next one to it.
+    let is_unfit = |field: String| field.contains(['\n', '\r', '\0']) || field.ends_with('\\');
+    if text.split_ascii_whitespace().take(4).flat_map(|field| field.split(',')).map(unquoted).any(is_unfit) {
+        return None;
+    }
     let kind = text.split_ascii_whitespace().nth(2).unwrap_or("auto");
     let unit = format!("{}.mount", escaped(&unquoted(&line.place)));
     let volume = volume_in(&line.device).map(|(name, _)| name);

@@ -66,7 +66,7 @@ pub(super) fn changed(
 /// None for anything that is not known: a range that is left out would be lost without a word.
 fn parse_delta(xml: &str, with_same: bool) -> Option<Vec<Range<u64>>> {
     let (mut chunk, mut ranges) = (None, Vec::new());
-    for line in xml.lines().map(str::trim) {
+    for line in xml.lines().map(str::trim).filter(|line| !line.is_empty()) {
         let number =
             |key: &str| line.split_once(&format!(" {key}=\""))?.1.split('"').next()?.parse::<u64>().ok();
         match line.split([' ', '>']).next()? {
@@ -76,7 +76,7 @@ fn parse_delta(xml: &str, with_same: bool) -> Option<Vec<Range<u64>>> {
                 let (begin, length) = (number("begin")?, number("length")?);
                 ranges.push(begin.checked_mul(chunk?)?..begin.checked_add(length)?.checked_mul(chunk?)?);
             }
-            "<diff" | "</diff" | "" => {}
+            "<diff" | "</diff" => {}
             "</superblock" => return Some(ranges),
             _ => return None,
         }
@@ -110,5 +110,18 @@ mod tests {
         assert_eq!(parse_delta(&DELTA[..DELTA.len() - 15], false), None);
         assert_eq!(parse_delta(&DELTA.replace("right_only", "moved"), false), None);
         assert_eq!(parse_delta(&DELTA.replace("begin=\"8\"", ""), false), None);
+    }
+
+    #[test]
+    fn no_range_of_a_damaged_answer_is_left_out() {
+        crate::fuzz::runs::damaged(&[DELTA], |text| {
+            let Some(ranges) = parse_delta(text, true) else { return };
+            let lines = text.lines().map(str::trim).take_while(|line| !line.starts_with("</superblock"));
+            let is_frame = |line: &&str| {
+                ["<superblock", "<diff ", "<diff>", "</diff"].iter().any(|tag| line.starts_with(tag))
+            };
+            let named = lines.filter(|line| !is_frame(line) && line.contains(" begin="));
+            assert_eq!(ranges.len(), named.count());
+        });
     }
 }

@@ -161,4 +161,10 @@ mod tests {
             .map(|answer| (verdict.take(answer), verdict.fails));
         assert_eq!(said, [(true, true), (false, true), (false, true), (true, false), (false, false)]);
     }
+
+    #[test]
+    fn a_damaged_answer_of_a_good_disk_is_no_failure() {
+        let good = r#"{"device":{"name":"/dev/sdb"},"smart_status":{"passed":true}}"#;
+        crate::fuzz::runs::damaged(&[good], |text| assert_ne!(says_failing(text), Some(true)));
+    }
 }

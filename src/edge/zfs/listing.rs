@@ -174,7 +174,9 @@ impl Listing {
             size,
             extent: Size(EXTENT_BYTES),
             pvs: disks.iter().map(|disk| (disk.device.clone(), round(share(disk) as u64))).collect(),
-            used: taken().map(|disk| (disk.device.clone(), round(disk.allocated + EXTENT_BYTES))).collect(),
+            used: taken()
+                .map(|disk| (disk.device.clone(), round(disk.allocated.saturating_add(EXTENT_BYTES))))
+                .collect(),
             lying: taken().map(|disk| (disk.device.clone(), names.clone())).collect(),
             lvs: lvs.into_iter().collect(),
             // Also what is overwritten needs room. A little comes free after the write that found none.

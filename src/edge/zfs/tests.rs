@@ -4,7 +4,7 @@ use super::{
     changed,
     listing::{Leaf, Listing, REMOVED, leaves},
 };
-use crate::core::model::size::Size;
+use crate::{core::model::size::Size, fuzz::runs::damaged};
 
 const DATASETS: &str = include_str!("../../../tests/fixtures/zfs/zfs-list.txt");
 const DISKS: &str = include_str!("../../../tests/fixtures/zfs/zpool-list.txt");
@@ -76,4 +76,35 @@ fn what_was_written_or_freed_has_changed() {
     assert_eq!(parse(DUMP), Some(ranges));
     assert_eq!(parse(DUMP.split("END checksum").next().unwrap()), None);
     assert_eq!(parse(&DUMP.replace("WRITE object", "WRITE_EMBEDDED object")), None);
+}
+
+#[test]
+fn a_damaged_listing_is_read_whole_or_not_at_all() {
+    damaged(&[DATASETS], |text| {
+        let Ok(read) = Listing::parse("holdfast-fast", text) else { return };
+        assert_eq!(read.all.len(), text.lines().filter(|line| !line.starts_with("holdfast-fast\t")).count());
+        assert!(read.waste().all(|one| !text.contains(&format!("\n{}@", one.path))));
+        assert!(read.facts(&leaves(DISKS), |_| true).lvs.iter().all(|lv| text.contains(&lv.name)));
+    });
+}
+
+#[test]
+fn a_damaged_list_of_disks_gives_no_more_room_than_the_zpool_has() {
+    let read = Listing::parse("holdfast-fast", DATASETS).unwrap();
+    damaged(&[DISKS, &DISKS.replace("31223808", &u64::MAX.to_string())], |text| {
+        let vg = read.facts(&leaves(text), |_| true);
+        assert!(vg.pvs.values().map(|free| free.bytes()).sum::<u64>() <= vg.size.bytes());
+    });
+}
+
+#[test]
+fn a_damaged_dump_has_ranges_only_if_it_has_an_end() {
+    damaged(&[DUMP], |text| {
+        let Some(ranges) = changed::parse(text.lines().map(str::to_owned)) else { return };
+        assert!(text.lines().any(|line| line.starts_with("END")));
+        assert!(
+            ranges.is_sorted_by_key(|range| range.start)
+                && ranges.iter().all(|range| range.start <= range.end)
+        );
+    });
 }
