@@ -14,18 +14,19 @@ until_box 3 120 "drbdsetup status db | grep SyncTarget"
 
 say "box3's disk is pulled"
 must "$LAB" pull-disk box3 box3-d1
-until_box 1 120 "grep 'box3 has no disk for its copy' /cluster/health"
-sleep 10
-expect_eq "box3's part" "$(box 1 cat $V/db/on/box3/kind)" replica
+until_box 1 120 "grep 'the copy on box3 is Diskless' $V/db/state"
+# Longer than a missing disk is waited for where another box has room.
+sleep 60
+must box 1 "grep 'the copy on box3 is Diskless' $V/db/state"
 
 say "and is given up"
 must box 1 "echo none >\$(grep -lx main /cluster/nodes/box3/disks/*/pool)"
-until_box 1 180 "grep -x tie-breaker $V/db/on/box3/kind"
+until_box 1 180 "grep 'no box can take the copy' $V/db/state"
 writer_goes_on 2 db
 
 say "the move ends on a new disk"
 must box 1 "echo 'c-max-rate=100M' >$V/db/options"
 must "$LAB" add-disk box3 4G --serial box3-d2
 must box 1 "holdfast wait db --synced --timeout 600"
-expect_eq "box3's part" "$(box 1 cat $V/db/on/box3/kind)" replica
+must box 3 "drbdsetup status db | grep ' disk:UpToDate'"
 ends_whole 2 3 db

@@ -92,7 +92,9 @@ fn cannot_leave(view: &View, volume: &Volume, a: &Assignment, about: &str) -> Op
 pub fn no_place(view: &View, volume: &Volume, a: &Assignment) -> Option<String> {
     let (world, pool) = (view.world(), view.intent.pool_of(volume)?);
     let wanted = Wanted::of(&view.intent, volume, &pool, a.replicas().find_map(|on| world.drbd(on))?);
-    all_passed(view, a, &wanted).map(|why| format!("no box can take the copy: {}", reasons(&why)))
+    let mut why = all_passed(view, a, &wanted)?;
+    why.sort_by_key(|passed| passed.cause == Cause::Place);
+    Some(format!("no box can take the copy: {}", reasons(&why)))
 }
 
 fn all_passed(view: &View, a: &Assignment, wanted: &Wanted<'_>) -> Option<Vec<Passed>> {

@@ -70,6 +70,7 @@ fn parse_delta(xml: &str, with_same: bool) -> Option<Vec<Range<u64>>> {
         let number =
             |key: &str| line.split_once(&format!(" {key}=\""))?.1.split('"').next()?.parse::<u64>().ok();
         match line.split([' ', '>']).next()? {
+            _ if line.matches('<').count() > 1 => return None,
             "<superblock" => chunk = number("data_block_size")?.checked_mul(512),
             "<same" if !with_same => {}
             "<same" | "<different" | "<left_only" | "<right_only" => {
@@ -109,11 +110,12 @@ mod tests {
     fn what_is_cut_off_or_not_known_is_no_answer() {
         assert_eq!(parse_delta(&DELTA[..DELTA.len() - 15], false), None);
         assert_eq!(parse_delta(&DELTA.replace("right_only", "moved"), false), None);
+        assert_eq!(parse_delta(&DELTA.replacen("/>\n", "/>", 1), false), None);
         assert_eq!(parse_delta(&DELTA.replace("begin=\"8\"", ""), false), None);
     }
 
     #[test]
-    fn no_range_of_a_damaged_answer_is_left_out() {
+    fn no_line_of_a_damaged_answer_is_left_out() {
         crate::fuzz::runs::damaged(&[DELTA], |text| {
             let Some(ranges) = parse_delta(text, true) else { return };
             let lines = text.lines().map(str::trim).take_while(|line| !line.starts_with("</superblock"));

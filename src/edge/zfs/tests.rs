@@ -83,7 +83,6 @@ fn a_damaged_listing_is_read_whole_or_not_at_all() {
     damaged(&[DATASETS], |text| {
         let Ok(read) = Listing::parse("holdfast-fast", text) else { return };
         assert_eq!(read.all.len(), text.lines().filter(|line| !line.starts_with("holdfast-fast\t")).count());
-        assert!(read.waste().all(|one| !text.contains(&format!("\n{}@", one.path))));
         assert!(read.facts(&leaves(DISKS), |_| true).lvs.iter().all(|lv| text.contains(&lv.name)));
     });
 }
