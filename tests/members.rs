@@ -15,7 +15,7 @@ use holdfast::core::{
     },
     model::{
         drbd::{ConnectionState, Device, DiskState, Peer, PeerDevice, ReplicationState, Resource, Role},
-        intent::{Change, Intent, Record, Stamp, Txn},
+        intent::{Change, Intent, Record, Removed, Stamp, Txn},
         message::Message,
         names::{BoxName, PoolName, VolumeId},
         numbers::META_NAME,
@@ -32,7 +32,10 @@ use holdfast::core::{
     world::{World, view::View},
 };
 
-use super::built::{self, EIGHT, nth as on};
+use super::{
+    built::{self, EIGHT, nth as on},
+    tree_world,
+};
 
 /// What a leader, box1, decides from.
 struct Seen {
@@ -390,4 +393,25 @@ fn a_stale_copy_that_may_be_the_last_is_kept_and_health_says_so() {
             assert!(kept(&lines), "{disk} while the other is {other:?}: {lines:#?}");
         }
     }
+}
+
+#[test]
+fn a_box_is_not_out_while_the_trash_has_a_copy_on_it() {
+    let mut view = tree_world::empty(EIGHT);
+    let (volume, assignment) =
+        (tree_world::volume("db", 1, Some(1 << 30)), tree_world::assignment("db", 1, 1 << 30, &["box3"]));
+    let trash = Record::Trash(Removed { volume, assignment, at_s: 0, kept_s: 0, unseen: false });
+    let mut seen = Seen::new(4, &[1, 2]);
+    seen.intent.members.get_mut("box3").unwrap().leaving = true;
+    seen.intent.apply(&[Change::Put(trash.clone())]);
+    seen.learn(1..=4);
+    seen.decide();
+    assert!(seen.has(3));
+    tree_world::change_intent(&mut view, |intent| *intent = seen.intent.clone());
+    let lines = health(&view).join("\n");
+    assert!(lines.contains("box3: is being removed, and has the good copy of trash/db@"), "{lines}");
+
+    seen.intent.apply(&[Change::Delete(trash.key())]);
+    seen.decide();
+    assert!(!seen.has(3));
 }

@@ -66,8 +66,8 @@ pub fn keep_apart(world: &World<'_>, volume: &Volume, a: &Assignment, request: &
     to_trash(world, volume, a, apart.map(|copy| removal(a, copy.on, copy.leg.clone())), true, request)
 }
 
-/// The orders to remove these copies of `a` become orders to put them into the trash. `unseen`: see
-/// [`Removed::unseen`].
+/// The orders to remove these copies of `a` become orders to put them into the trash, except on a box that is
+/// being removed. `unseen`: see [`Removed::unseen`].
 pub(super) fn to_trash(
     world: &World<'_>,
     volume: &Volume,
@@ -77,7 +77,7 @@ pub(super) fn to_trash(
     request: &Request,
 ) -> Txn {
     let (mut intent, mut txn) = (world.intent.clone(), Txn::new());
-    for order in orders {
+    for order in orders.filter(|order| !world.is_leaving(&order.on)) {
         let world = World { intent: &intent, ..*world };
         let Some(removed) = as_removed(&world, volume, &a.with_copy_of(&order), &order, request) else {
             continue;

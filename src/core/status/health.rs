@@ -46,7 +46,7 @@ pub fn health(view: &View) -> Vec<String> {
     } else {
         lines.extend(leader(view));
     }
-    lines.extend(away(view));
+    lines.extend(away(view).chain(held_by_trash(view)));
     for (name, report) in view.all_current() {
         box_problems(view, name, report, &mut lines);
         lines.extend(mounts::never_mounted(view, name, report));
@@ -93,6 +93,15 @@ fn without_vote(view: &View) -> impl Iterator<Item = String> {
             leg.a.name(),
             leg.on
         )
+    })
+}
+
+fn held_by_trash(view: &View) -> impl Iterator<Item = String> {
+    view.intent.members.values().filter(|member| member.leaving).filter_map(|Member { name, .. }| {
+        let (label, _) = view.intent.trash.iter().find(|(_, it)| it.assignment.legs.contains_key(name))?;
+        Some(format!(
+            "{name}: is being removed, and has the good copy of trash/{label}: restore that, or rmdir trash/{label}"
+        ))
     })
 }
 
