@@ -12,8 +12,8 @@ use 2 db
 must box 1 "mkdir $V/db/snapshots/backup && holdfast wait db@backup --timeout 300"
 expect_eq "its box" "$(box 1 cat $V/db/snapshots/backup/on)" box3
 
-say "more than a fifth is overwritten"
-must box 2 "dd if=/dev/zero of=/mnt/db/file bs=1M count=160 conv=fsync status=none && echo newest >/mnt/db/letter"
+say "more than its 260M are overwritten"
+must box 2 "dd if=/dev/zero of=/mnt/db/file bs=1M count=280 conv=fsync status=none && echo newest >/mnt/db/letter"
 must box 3 "dmesg | grep 'Invalidating snapshot'"
 until_box 1 180 "grep ^failed $V/db/snapshots/backup/state"
 until_box 3 60 "! lvs --noheadings -o origin | grep db"
