@@ -55,8 +55,12 @@ impl Target {
         Self { links, events }
     }
 
+    /// What it tells of a caller. After a while without a link it dials `a` itself, in vain: that is left out.
     fn event(&self) -> PeerEvent {
-        self.events.recv_timeout(LIMIT).expect("something is told")
+        match self.events.recv_timeout(LIMIT).expect("something is told") {
+            PeerEvent::Refused(why) if why.starts_with("no link with a:") => self.event(),
+            event => event,
+        }
     }
 
     fn is_refused(&self) {
@@ -251,6 +255,10 @@ fn a_handshake_that_was_changed_anywhere_lets_nobody_in() {
             if run.random.one_in(2) {
                 damaged.clone_from(&bytes);
                 damaged[run.random.below(bytes.len())] ^= 1 << run.random.below(8);
+            }
+            // A probe is closed without a word.
+            if number == 0 && damaged.starts_with(b"P") {
+                damaged.clear();
             }
             // What comes after a whole handshake is not part of it.
             changed = damaged != bytes && (number < 2 || !damaged.starts_with(&bytes));
