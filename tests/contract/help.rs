@@ -101,7 +101,13 @@ pub fn text(b: &dyn Bench, assignment: &Assignment) -> String {
 /// Its outcome is shown, with the time that it took.
 pub fn take(b: &dyn Bench, step: &Step) -> Result<(), StepError> {
     let started = std::time::Instant::now();
-    let result = b.host().apply(step);
+    let mut result = b.host().apply(step);
+    // drbdadm gives some of its commands 5 s, too little for an emulated box on a busy machine. The daemon
+    // takes such a step again, too.
+    if let Some(late) = result.as_ref().err().filter(|e| e.text.contains("did not terminate within 5 ")) {
+        println!("   {step}: once more, after {late}");
+        result = b.host().apply(step);
+    }
     let said = result.as_ref().map_or_else(|e| format!("{:?}: {e}", e.class), |()| "done".to_owned());
     println!("   {step}: {said} ({:.2} s)", started.elapsed().as_secs_f32());
     result
