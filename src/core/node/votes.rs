@@ -199,10 +199,6 @@ impl Node {
     fn keep(&mut self, id: &VolumeId, due: Option<Due>) {
         self.votes.next_seq += 1;
         let seq = self.votes.next_seq;
-        if let (Some(Due::Send(to, message)), true) = (&due, mutant::is("answer before the grant is durable"))
-        {
-            self.out.push(Output::Send(to.clone(), Message::Vote(message.clone())));
-        }
         self.votes.due.extend(due.map(|due| (seq, due)));
         let vote = self.votes.kept.get(id).cloned();
         self.out.push(Output::KeepVote { seq, id: id.clone(), vote });
