@@ -409,7 +409,7 @@ fn a_box_is_not_out_while_the_trash_has_a_copy_on_it() {
     assert!(seen.has(3));
     tree_world::change_intent(&mut view, |intent| *intent = seen.intent.clone());
     let lines = health(&view).join("\n");
-    assert!(lines.contains("box3: is being removed, and has the good copy of trash/db@"), "{lines}");
+    assert!(lines.contains("box3: is being removed, and has a copy of trash/db@"), "{lines}");
 
     seen.intent.apply(&[Change::Delete(trash.key())]);
     seen.decide();

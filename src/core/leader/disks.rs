@@ -84,7 +84,7 @@ pub(crate) fn emptied_boxes(world: &World<'_>) -> Txn {
             && !intent.removals.values().any(|l| l.on == m.name)
             // An operator may have chosen the copy that was to go.
             && !intent.assignments.values().any(|a| a.legs.contains_key(&m.name))
-            // Or that copy has proved to be the good one of a volume in the trash.
+            // Or that copy came to the trash: it is the good one, or may have writes of its own.
             && !intent.trash.values().any(|removed| removed.assignment.legs.contains_key(&m.name))
             && behind(world, &m.name).is_empty()
             && left_to_vote(world, &m.name).is_none()

@@ -62,12 +62,16 @@ pub(super) fn keep(
 /// To follow the removal of a volume in its transaction: a copy that may have been written out of sight goes to
 /// the trash by itself. Beside the copies that are kept it would be taken for as good as those.
 pub fn keep_apart(world: &World<'_>, volume: &Volume, a: &Assignment, request: &Request) -> Txn {
-    let apart = Replica::copies(world, a).filter(|copy| is_kept(world.intent, a) && copy.may_go_on_unseen());
+    // Also one that was to be removed: its box may not know of that.
+    let all = world.intent.with_leaving(a);
+    let leaving = Replica::copies(world, &all).filter(|copy| a.legs.get(copy.on) != Some(copy.leg));
+    let copies = Replica::copies(world, a).chain(leaving);
+    let apart = copies.filter(|copy| is_kept(world.intent, a) && copy.may_go_on_unseen());
     to_trash(world, volume, a, apart.map(|copy| removal(a, copy.on, copy.leg.clone())), true, request)
 }
 
-/// The orders to remove these copies of `a` become orders to put them into the trash, except on a box that is
-/// being removed. `unseen`: see [`Removed::unseen`].
+/// The orders to remove these copies of `a` become orders to put them into the trash. `unseen`: see
+/// [`Removed::unseen`].
 pub(super) fn to_trash(
     world: &World<'_>,
     volume: &Volume,
@@ -77,7 +81,7 @@ pub(super) fn to_trash(
     request: &Request,
 ) -> Txn {
     let (mut intent, mut txn) = (world.intent.clone(), Txn::new());
-    for order in orders.filter(|order| !world.is_leaving(&order.on)) {
+    for order in orders {
         let world = World { intent: &intent, ..*world };
         let Some(removed) = as_removed(&world, volume, &a.with_copy_of(&order), &order, request) else {
             continue;
@@ -109,11 +113,17 @@ fn as_removed(
     let name = VolumeName::new(format!("{:.40}.dropped", old.name)).ok()?;
     let id = VolumeId::parse(&format!("{:.14}{node_id:02x}", request.id_digits()))?;
     let secret = format!("{:.46}{node_id:02x}", request.secret_digits());
+    // Restored, it has to be free to move off a box that is being removed.
+    let (place, replicas) = match world.is_leaving(&copy.on) {
+        true => (Place::Auto, Some(1)),
+        false => (Place::Boxes([copy.on.clone()].into()), None),
+    };
     let volume = Volume {
         size: Some(a.size),
         more: old.more.clone(),
         peers: a.peers,
-        place: Place::Boxes([copy.on.clone()].into()),
+        place,
+        replicas,
         pool: copy.leg.pool.clone(),
         ..Volume::new(name, id, secret, old.group.clone())
     };

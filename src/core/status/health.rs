@@ -46,7 +46,7 @@ pub fn health(view: &View) -> Vec<String> {
     } else {
         lines.extend(leader(view));
     }
-    lines.extend(away(view).chain(held_by_trash(view)));
+    lines.extend(away(view).chain(not_emptied(view)));
     for (name, report) in view.all_current() {
         box_problems(view, name, report, &mut lines);
         lines.extend(mounts::never_mounted(view, name, report));
@@ -96,12 +96,20 @@ fn without_vote(view: &View) -> impl Iterator<Item = String> {
     })
 }
 
-fn held_by_trash(view: &View) -> impl Iterator<Item = String> {
-    view.intent.members.values().filter(|member| member.leaving).filter_map(|Member { name, .. }| {
-        let (label, _) = view.intent.trash.iter().find(|(_, it)| it.assignment.legs.contains_key(name))?;
-        Some(format!(
-            "{name}: is being removed, and has the good copy of trash/{label}: restore that, or rmdir trash/{label}"
-        ))
+/// What keeps a box that is being removed, and may need the operator.
+fn not_emptied(view: &View) -> impl Iterator<Item = String> {
+    let intent = &view.intent;
+    let leaving = intent.members.values().filter(|it| it.leaving && view.alive.contains(&it.name));
+    leaving.filter_map(move |Member { name, .. }| {
+        let what = match intent.trash.iter().find(|(_, it)| it.assignment.legs.contains_key(name)) {
+            Some((label, _)) => format!("trash/{label}: restore that, or rmdir trash/{label}"),
+            None => {
+                let mut there = intent.assignments.values().filter(|a| a.legs.contains_key(name));
+                let volume = &there.find_map(|a| intent.volume_of(a))?.name;
+                format!("volumes/{volume}: if this stays, unmount it there, or make room on another box")
+            }
+        };
+        Some(format!("{name}: is being removed, and has a copy of {what}"))
     })
 }
 

@@ -202,36 +202,26 @@ pub(super) fn remove(
         );
     }
     let heard = world.alive.contains(name);
-    match (member.leaving, heard) {
-        (true, true) => return Ok(Txn::new()),
-        (true, false) => {
-            let of = intent.removals.values().filter(|l| &l.on == name && l.is_linked());
-            let left =
-                of.filter_map(|l| Some(Replica::new(world, intent.assignments.get(&l.id)?, name, &l.leg)));
-            let lost = left.filter_map(|copy| match copy.a.born && !copy.has_another() {
-                _ if copy.runs_on() => Some((Blocker::RunsOn, copy.a)),
-                true => Some((Blocker::Last, copy.a)),
-                false => copy.may_have_votes().then_some((Blocker::Voted, copy.a)),
-            });
-            let lost: Vec<_> = lost.collect();
-            check_members(world, name)?;
-            refuse_held(world, name, &lost)?;
-            return Ok(take_legs(world, name, take_out(intent, member, request)));
-        }
-        (false, _) => {}
+    if member.leaving && heard {
+        return Ok(Txn::new());
     }
     // One that is gone for good may be what the other waits for.
     let waits = |m: &&Member| heard || left_to_vote(world, &m.name).is_none();
-    if let Some(other) = intent.members.values().filter(|m| m.leaving).find(waits) {
+    if !member.leaving
+        && let Some(other) = intent.members.values().filter(|m| m.leaving).find(waits)
+    {
         return refuse(
             Errno::Busy,
             format!(
-                "{name} cannot be removed while {0} is: wait until there is no nodes/{0} any more",
+                "{name} cannot be removed while {0} is: wait until there is no nodes/{0} any more, or see health",
                 other.name
             ),
         );
     }
     check_members(world, name)?;
+    if member.leaving {
+        check_orders(world, name)?;
+    }
     check_legs(world, name)?;
     snapshot::check_none_only_on(intent, name)?;
     let kept = intent.trash.values().filter(|removed| removed.assignment.legs.contains_key(name));
@@ -376,6 +366,19 @@ fn check_met(world: &World<'_>, name: &BoxName) -> Result<(), Refusal> {
             words(a.replicas())
         ),
     )
+}
+
+/// The copies that a box was to remove when it went away.
+fn check_orders(world: &World<'_>, name: &BoxName) -> Result<(), Refusal> {
+    let intent = world.intent;
+    let of = intent.removals.values().filter(|l| &l.on == name && l.is_linked());
+    let left = of.filter_map(|l| Some(Replica::new(world, intent.assignments.get(&l.id)?, name, &l.leg)));
+    let lost = left.filter_map(|copy| match copy.a.born && !copy.has_another() {
+        _ if copy.runs_on() => Some((Blocker::RunsOn, copy.a)),
+        true => Some((Blocker::Last, copy.a)),
+        false => copy.may_have_votes().then_some((Blocker::Voted, copy.a)),
+    });
+    refuse_held(world, name, &lost.collect::<Vec<_>>())
 }
 
 fn check_legs(world: &World<'_>, name: &BoxName) -> Result<(), Refusal> {
