@@ -5,7 +5,8 @@
 use super::snapshots::ZFS_LIST;
 use crate::core::{
     model::{
-        names::BoxName,
+        intent::Assignment,
+        names::{BoxName, PoolName},
         report::{Lv, Report},
     },
     world::view::View,
@@ -18,7 +19,8 @@ pub fn lvs(view: &View) -> Vec<String> {
     for (name, report) in view.all_current().filter(|_| view.leader.is_some()) {
         for (pool, vg) in report.vgs.known().into_iter().flatten() {
             lines.extend(vg.lvs.iter().filter_map(|lv| {
-                let (what, first) = (what_it_is(view, name, lv)?, before_removal(view, name, report, lv));
+                let (what, first) =
+                    (what_it_is(view, name, lv)?, before_removal(view, name, report, pool, lv));
                 let path = format!("{}/{}", view.intent.vg_name(pool), lv.name);
                 let remove = match vg.zpool {
                     true => format!("find it with `{ZFS_LIST}` and zfs destroy it"),
@@ -50,9 +52,12 @@ fn what_it_is(view: &View, on: &BoxName, lv: &Lv) -> Option<String> {
     })
 }
 
-/// The commands for its resource and file, unless this box has a part of a volume of that name.
-fn before_removal(view: &View, on: &BoxName, report: &Report, lv: &Lv) -> String {
-    let is_free = |name: &&str| view.intent.assignment_of(name).is_none_or(|a| !a.legs.contains_key(on));
+/// The commands for its resource and file, unless this box has a part of a volume of that name that does
+/// not lie on this LV.
+fn before_removal(view: &View, on: &BoxName, report: &Report, pool: &PoolName, lv: &Lv) -> String {
+    let lies_elsewhere =
+        |a: &Assignment| a.legs.get(on).is_some_and(|leg| a.id != lv.id || leg.pool.as_ref() != Some(pool));
+    let is_free = |name: &&str| !view.intent.assignment_of(name).is_some_and(lies_elsewhere);
     let Some(name) = lv.name.strip_suffix(".0").filter(is_free) else { return String::new() };
     let down = report.resource(name).map(|_| format!("drbdsetup down {name}; "));
     let file = report.conf.known().and_then(|files| files.get(name));

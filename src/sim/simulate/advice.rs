@@ -56,11 +56,15 @@ pub(super) fn clear_away(world: &mut World) {
     }
 }
 
-/// A box joined again with the LV of a volume that is gone, and a new copy waits for its name. holdfast never
-/// deletes such an LV: the operator does, if `health` says so. Whether there was one.
+/// A box joined again with the LV of a volume that is gone, or the side of a fork that lost made one. A new copy
+/// waits for its name. holdfast never deletes such an LV: the operator does, if `health` says so. Whether there
+/// was one.
 pub(super) fn remove_strange_lvs(world: &mut World) -> bool {
     let mut any = false;
-    for at in (0..world.boxes.len()).filter(|at| world.boxes[*at].has_past).collect::<Vec<_>>() {
+    for at in (0..world.boxes.len())
+        .filter(|at| world.boxes[*at].has_past || world.check.forked)
+        .collect::<Vec<_>>()
+    {
         let Some(view) = world.view(at) else { continue };
         let (lines, machine) = (health(&view), &world.boxes[at]);
         let is_in_the_way = |lv: &LvRef| {
