@@ -56,9 +56,8 @@ pub(super) fn clear_away(world: &mut World) {
     }
 }
 
-/// A box joined again with the LV of a volume that is gone, or the side of a fork that lost made one. A new copy
-/// waits for its name. holdfast never deletes such an LV: the operator does, if `health` says so. Whether there
-/// was one.
+/// A box joined again with the LV of a volume that is gone, and a new copy waits for its name. Or the side of a fork
+/// that lost made a copy. holdfast never deletes such an LV: the operator does, if `health` says so. Whether there was one.
 pub(super) fn remove_strange_lvs(world: &mut World) -> bool {
     let mut any = false;
     for at in (0..world.boxes.len())
@@ -67,13 +66,15 @@ pub(super) fn remove_strange_lvs(world: &mut World) -> bool {
     {
         let Some(view) = world.view(at) else { continue };
         let (lines, machine) = (health(&view), &world.boxes[at]);
-        let is_in_the_way = |lv: &LvRef| {
+        let is_to_go = |lv: &LvRef| {
             let waits = format!("waits for {}", WaitsFor::LvName(lv.name.clone()));
-            let is_named = |line: &String| line.contains(lv.id.as_str()) && line.contains("lvremove");
-            view.plan.iter().any(|line| line.ends_with(&waits)) && lines.iter().any(is_named)
+            let is_awaited = view.plan.iter().any(|line| line.ends_with(&waits));
+            let here = lines.iter().filter(|line| line.starts_with(&format!("{}: ", machine.name)));
+            here.filter(|line| line.contains(lv.id.as_str()) && line.contains("lvremove"))
+                .any(|line| is_awaited || world.check.forked && line.contains("has no record of"))
         };
         let lvs = machine.storage.groups.values().flatten().filter_map(|lv| lv.tags.clone());
-        for lv in lvs.filter(is_in_the_way).collect::<Vec<_>>() {
+        for lv in lvs.filter(is_to_go).collect::<Vec<_>>() {
             any |= world.boxes[at].storage.remove(&lv, &mut world.kernels).is_ok();
             world.ask_to_look(at, Source::Vgs, 0);
         }
