@@ -1,6 +1,8 @@
 //! `holdfast sandbox`, as a person uses it: the built program, real mounts. Where nothing can be mounted it
 //! prints SKIPPED.
 
+mod backup;
+
 use std::{
     fs::{self, File},
     io::{BufRead, BufReader, Write},
@@ -405,7 +407,7 @@ fn settings_are_restored_in_another_cluster() {
     let holdfast = env!("CARGO_BIN_EXE_holdfast");
     old.bad(&format!("{holdfast} backup --mount nowhere {file}"));
 
-    let (code, said, _) =
+    let (code, _, said) =
         new.shell(&format!("sed s/group=one/group=two/ {file} | {holdfast} restore --mount box1 -"));
     assert!(code == 1 && said.contains("volumes/db/spec is refused: there is no group two"), "{said}");
     new.holdfast(&format!("restore --mount box1 {file}"));

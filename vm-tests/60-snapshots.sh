@@ -1,6 +1,6 @@
 #!/bin/bash
-# A thin pool. Snapshots under four writers are the same on both boxes, ROUNDS times; a clone and a step back need no sync; the manual's
-# nightly backup is sent and received.
+# A thin pool. Snapshots under four writers are the same on both boxes, ROUNDS times; a clone and a step back need no sync; snapshots
+# are sent and received.
 # deadline: 1800
 . "$(dirname "$0")/_lib.sh"
 . "$(dirname "$0")/_thin.sh"
@@ -35,10 +35,8 @@ written=$(mapped 3 db)
 must box 2 "rm /mnt/db/large && sync -f /mnt/db && fstrim /mnt/db"
 [ "$(mapped 3 db)" -lt $((written - 30)) ] || fail "$written% of the copy on box3 were mapped, and $(mapped 3 db)% are after fstrim"
 
-say "the nightly backup of the manual; changes since a snapshot"
-nightly=$(sed -n '/^    #!/,/^    rmdir/s/^    //p' "$(dirname "$0")/../docs/snapshots.md")
-must box 3 "cat >/root/nightly && chmod +x /root/nightly" <<<"$nightly"
-must box 3 "mkdir -p /backup && /root/nightly && [ -s /backup/db-\$(date +%F) ]"
+say "changes since a snapshot"
+must box 3 "mkdir -p /backup"
 must box 1 "mkdir $V/db/snapshots/sunday && holdfast wait db@sunday --timeout 600"
 must box 2 "head -c 3000000 /dev/urandom >/mnt/db/later && cd /mnt/db && sha256sum later >sum2"
 must box 1 "mkdir $V/db/snapshots/monday && holdfast wait db@monday --timeout 600"

@@ -2,13 +2,18 @@
 //! `grep -H .` prints them.
 
 use std::{
+    collections::BTreeSet,
     fs::{self, File},
     io::{self, Read, Write},
+    os::unix::fs::FileTypeExt,
     path::Path,
 };
 
-use super::{Args, Failure, Outcome, fail, say, unreadable};
-use crate::core::model::{refusal::quote, size::Size, typed::pairs};
+use super::{Args, Failure, Outcome, fail, say, spec::Spec, unreadable, warn};
+use crate::{
+    core::model::{refusal::quote, size::Size},
+    edge::stream::is_stream,
+};
 
 /// What is saved, in an order in which it can be written. Addresses, keys, disks and roles are left out: they
 /// belong to the machines.
@@ -55,11 +60,36 @@ pub(super) fn backup(args: &Args) -> Outcome {
     let text = format!("{}\n{LAST}", lines.join("\n"));
     match args.words.first().filter(|file| *file != "-") {
         Some(file) => {
+            check_is_no_data(args.mount(), file)?;
             save(file, &text).or_else(|error| fail(format!("{file:?} cannot be written: {error}")))?
         }
         None => say(text),
     }
     Ok(())
+}
+
+/// Refuses a name that was meant for `holdfast send`, and a file whose data the settings would destroy.
+fn check_is_no_data(tree: &Path, file: &str) -> Outcome {
+    let kind = fs::metadata(file).map(|about| about.file_type()).ok();
+    let mut start = Vec::new();
+    if kind.is_some_and(|kind| kind.is_file()) {
+        let read = File::open(file).and_then(|file| file.take(4096).read_to_end(&mut start));
+        read.or_else(|error| fail(format!("{file:?} cannot be written: {error}")))?;
+    }
+    let volume = file.split_once('@').map(|(volume, _)| volume).filter(|name| !name.contains('/'));
+    let what = if is_stream(&start) {
+        "has a stream of holdfast send"
+    } else if volume.is_some_and(|volume| tree.join("volumes").join(volume).join("spec").exists()) {
+        "names a snapshot"
+    } else if start.contains(&0) || kind.is_some_and(|kind| kind.is_block_device()) {
+        "has binary data"
+    } else {
+        return Ok(());
+    };
+    fail(format!(
+        "{file:?} {what}, and holdfast backup saves only settings: name another file; to save data: holdfast send \
+         VOLUME@SNAPSHOT > FILE"
+    ))
 }
 
 fn collect(tree: &Path, pattern: &str, lines: &mut Vec<String>) -> io::Result<()> {
@@ -114,9 +144,24 @@ pub(super) fn restore(args: &Args) -> Outcome {
     }
     let errors = || fs::read_to_string(tree.join("errors")).unwrap_or_default();
     let (mut written, mut refused) = (0, 0);
+    let with_spec: BTreeSet<_> = settings
+        .iter()
+        .filter(|(file, _)| file.ends_with("/spec"))
+        .filter_map(|(file, _)| volume_of(file))
+        .collect();
+    let mut left_out = BTreeSet::new();
     for (file, value) in settings {
+        if let Some(volume) = volume_of(file)
+            && let Some(why) = why_not_create(tree, volume, with_spec.contains(volume))?
+        {
+            if left_out.insert(volume) {
+                warn(format_args!("{file} is refused: {why}"));
+                refused += 1;
+            }
+            continue;
+        }
         let before = errors();
-        match set(tree, file, value) {
+        match set(tree, file, value, args.dry_run) {
             Ok(None) => {}
             Ok(Some(value)) => {
                 say(format_args!("{file}:{value}"));
@@ -125,7 +170,7 @@ pub(super) fn restore(args: &Args) -> Outcome {
             Err(error) => {
                 let now = errors();
                 let why = now.lines().last().filter(|_| now != before).and_then(|line| line.split_once(": "));
-                say(format_args!(
+                warn(format_args!(
                     "{file} is refused: {}",
                     why.map_or(error.to_string(), |(_, why)| why.to_owned())
                 ));
@@ -133,19 +178,45 @@ pub(super) fn restore(args: &Args) -> Outcome {
             }
         }
     }
+    let written = format!("{written} {}", if args.dry_run { "would be written" } else { "written" });
     if refused > 0 {
-        return fail(format!(
-            "{written} written, {refused} refused: mend that, and run holdfast restore again"
-        ));
+        return fail(format!("{written}, {refused} refused: fix that, and run holdfast restore again"));
     }
-    say(format_args!("{written} written"));
+    say(written);
     Ok(())
+}
+
+fn volume_of(file: &str) -> Option<&str> {
+    file.strip_prefix("volumes/")?.split('/').next()
+}
+
+/// Why a missing volume is left out. An empty one could push the real one out of the trash.
+fn why_not_create(tree: &Path, volume: &str, has_spec: bool) -> io::Result<Option<String>> {
+    let dir = tree.join("volumes").join(volume);
+    if dir.try_exists()? {
+        return Ok(None);
+    }
+    let trash = fs::read_dir(tree.join("trash"))?.collect::<io::Result<Vec<_>>>()?;
+    let removed =
+        trash.iter().filter(|entry| entry.file_name().to_string_lossy().starts_with(&format!("{volume}@")));
+    Ok(match removed.map(fs::DirEntry::path).max() {
+        Some(newest) => Some(format!(
+            "{volume} is in the trash; to get it back with its data: mv {} {}",
+            newest.display(),
+            dir.display()
+        )),
+        None => (!has_spec)
+            .then(|| format!("there is no volume {volume}, and no line volumes/{volume}/spec to create it")),
+    })
 }
 
 fn load(file: &str) -> Result<String, String> {
     let mut bytes = Vec::new();
     let opened = File::open(if file == "-" { "/dev/stdin" } else { file });
     opened.and_then(|file| file.take(BYTES_MAX + 1).read_to_end(&mut bytes)).map_err(|e| e.to_string())?;
+    if is_stream(&bytes) {
+        return Err("it is a stream of holdfast send: holdfast receive VOLUME < FILE".to_owned());
+    }
     if bytes.len() as u64 > BYTES_MAX {
         return Err(format!("it has more than {} MiB", BYTES_MAX >> 20));
     }
@@ -184,35 +255,40 @@ fn rank(file: &str) -> Option<usize> {
     SETTINGS.iter().position(|pattern| pattern.split('/').eq(shape()))
 }
 
-/// What was written, if anything. A box that has a copy by now does not lose it to become a client.
-fn set(tree: &Path, file: &str, value: &str) -> io::Result<Option<String>> {
+/// What was written or would be, if anything. A box that has a copy by now does not lose it to become a client.
+fn set(tree: &Path, file: &str, value: &str, dry_run: bool) -> io::Result<Option<String>> {
     let path = tree.join(file);
     let missing = path.parent().filter(|dir| !dir.exists());
+    if dry_run && missing.is_some() {
+        return Ok(Some(value.to_owned()));
+    }
     missing.map_or(Ok(()), fs::create_dir)?;
     let now = fs::read_to_string(&path)?;
     let larger = no_smaller(value, &now).filter(|_| file.ends_with("/spec"));
-    if let Some((size, _)) = &larger {
-        say(format_args!("{file} keeps its size of {size}: no volume shrinks"));
+    for (nr, size) in larger.iter().flat_map(|(grown, _)| grown) {
+        let device = if *nr == 0 { String::new() } else { format!(" for device {nr}") };
+        say(format_args!("{file} keeps its size of {size}{device}: no volume shrinks"));
     }
     let value = larger.map_or_else(|| value.to_owned(), |(_, spec)| spec);
     if now.trim() == value || file.ends_with("/kind") && now.trim() == "replica" {
         return Ok(missing.map(|_| value));
+    }
+    if dry_run {
+        return Ok(Some(value));
     }
     fs::write(&path, &value)?;
     // It may have been the same in other words.
     Ok((missing.is_some() || fs::read_to_string(&path)? != now).then_some(value))
 }
 
-/// The size of a volume that has grown since, and the spec with that.
-fn no_smaller(spec: &str, now: &str) -> Option<(Size, String)> {
-    let is_size = |name: &str| name.eq_ignore_ascii_case("size");
-    let (_, has) = pairs(now.trim()).ok()?.into_iter().find(|(name, _)| is_size(name))?;
-    let (saved, size) = (pairs(spec).ok()?, Size::parse(has).ok()?);
-    let is_smaller = |value: &str| value == "none" || Size::parse(value).is_ok_and(|saved| saved < size);
-    saved.iter().find(|(name, value)| is_size(name) && is_smaller(value))?;
-    let words =
-        saved.iter().map(|(name, value)| format!("{name}={}", if is_size(name) { has } else { value }));
-    Some((size, words.collect::<Vec<_>>().join(" ")))
+/// The devices that have grown since, and the spec with their sizes. None if none has.
+fn no_smaller(spec: &str, now: &str) -> Option<(Vec<(u16, Size)>, String)> {
+    let saved = Spec::parse(spec).ok()?;
+    let (mut sizes, now) = (saved.sizes().ok()?, Spec::parse(now).ok()?.sizes().ok()?);
+    let grown: Vec<_> =
+        now.into_iter().filter(|(nr, size)| sizes.get(nr).is_some_and(|saved| saved < size)).collect();
+    sizes.extend(grown.iter().copied());
+    (!grown.is_empty()).then(|| (grown, saved.with_sizes(&sizes).to_string()))
 }
 
 #[cfg(test)]

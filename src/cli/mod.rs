@@ -17,6 +17,7 @@ mod receive;
 mod replay;
 mod sandbox;
 mod send;
+mod spec;
 mod status;
 mod takeover;
 mod wait;
@@ -79,14 +80,15 @@ holdfast turns a few Linux boxes with disks into one pool of replicated block de
         boxes and volumes as a table; the same as cat /cluster/status
   holdfast backup [FILE]
         save or print the settings of the cluster, its pools, groups and volumes; no data and no secrets
-  holdfast restore FILE
-        write these settings back; volumes that are missing are made, empty
+  holdfast restore FILE [--dry-run]
+        write these settings back; volumes that are missing are made, empty, unless they are in the trash; --dry-run only
+        shows what differs
   holdfast send VOLUME@SNAPSHOT [--since SNAPSHOT]
         on a box that has the snapshot: write it to standard output, without its zeroes and with checksums; with --since only
         what differs from that one
   holdfast receive VOLUME [KEY=VALUE...]
-        make VOLUME of such a stream on standard input, with these words of its spec, or bring it up to date by the changes;
-        in a thin pool it keeps a snapshot for the next changes, and prints its name
+        make VOLUME of such a stream on standard input, with these words of its spec; or fill an empty VOLUME; or bring it up
+        to date by the changes. In a thin pool it keeps a snapshot for the next changes, and prints its name
   holdfast sandbox [DIR] [--boxes N] [--drbd 8|9]
         a cluster of model boxes to play with: nothing is real but the trees, DIR/box1, DIR/box2 and so on; no root
         needed; `help` at its prompt lists what can be done to boxes
@@ -170,6 +172,11 @@ fn say(text: impl fmt::Display) {
     }
 }
 
+/// A line on standard error.
+fn warn(text: impl fmt::Display) {
+    drop(writeln!(std::io::stderr().lock(), "holdfast: {text}"));
+}
+
 /// The last step of a new member: its daemon. It is started where its unit is enabled, as the Debian package
 /// leaves it; elsewhere `how` is said.
 fn start(args: &Args, how: &str) -> Outcome {
@@ -210,6 +217,7 @@ pub(crate) struct Args {
     primary: bool,
     here: bool,
     shutdown: bool,
+    dry_run: bool,
     detach: bool,
     debug: bool,
     yes: bool,
@@ -249,7 +257,7 @@ const COMMANDS: [(&str, Run, &[&str]); 20] = [
     ("wait", wait::run, &["synced", "primary", "here", "shutdown", "timeout", "mount"]),
     ("status", status::run, &["mount"]),
     ("backup", backup::backup, &["mount"]),
-    ("restore", backup::restore, &["mount"]),
+    ("restore", backup::restore, &["dry-run", "mount"]),
     ("send", send::run, &["since", "mount"]),
     ("receive", receive::run, &["mount"]),
     ("meta-store", meta_store::run, &[]),
@@ -268,7 +276,7 @@ pub fn main() -> ExitCode {
     match dispatch(lexopt::Parser::from_env()).and_then(said) {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) => {
-            drop(writeln!(std::io::stderr().lock(), "holdfast: {}", failure.text));
+            warn(failure.text);
             ExitCode::from(failure.code)
         }
     }
@@ -353,6 +361,7 @@ fn parse(parser: &mut lexopt::Parser, command: &str, allowed: &[&str]) -> Result
             "primary" => args.primary = true,
             "here" => args.here = true,
             "shutdown" => args.shutdown = true,
+            "dry-run" => args.dry_run = true,
             "detach" => args.detach = true,
             "debug" => args.debug = true,
             "yes" if command == "takeover" => args.sure = Some(text()?),

@@ -4,22 +4,30 @@ use std::{
     collections::BTreeMap,
     fs::{self, File},
     io::{self, BufWriter, IsTerminal, Write},
-    ops::Range,
     os::fd::AsFd,
     path::{Path, PathBuf},
     sync::Arc,
+    thread::sleep,
+    time::{Duration, Instant},
 };
 
-use super::{Args, Failure, Outcome, fail, unreadable, wait::snapshot::Snapshot};
+use super::{Args, Failure, Outcome, fail, unreadable, wait::snapshot::Snapshot, warn};
 use crate::{
-    core::model::{names::SnapshotName, thin::CHUNK_BYTES},
+    core::model::{
+        extent::{self, Extent},
+        names::SnapshotName,
+    },
     edge::{
         lvm::Lvm,
         run::Programs,
-        stream::{Head, Named, Writer},
+        stream::{Head, Named, Writer, are_equal, length_of},
         zfs::Zfs,
     },
 };
+
+/// A snapshot on this box is `away` for no longer after the daemon has started.
+const AWAY_FOR: Duration = Duration::from_secs(60);
+const CHECK_EVERY: Duration = Duration::from_millis(200);
 
 /// A snapshot whose devices are open: nothing removes them meanwhile.
 pub(super) struct Source {
@@ -44,12 +52,23 @@ impl Source {
     pub(super) fn open(args: &Args, word: &str) -> Result<Self, Failure> {
         let unlike = || Err(Failure::used_wrongly(format_args!("{word:?} is not like VOLUME@SNAPSHOT")));
         let snapshot = Snapshot::find(args.mount(), word).unwrap_or_else(unlike)?;
-        snapshot.wait(None)?;
         let (name, dir) = (&snapshot.name, &snapshot.dir);
+        if dir.starts_with(args.mount().join("groups")) {
+            let volumes = read(&dir.join("volumes"))?;
+            return fail(format!(
+                "{word:?} belongs to a group: name one volume, as VOLUME@SNAPSHOT; its volumes are {volumes}"
+            ));
+        }
+        let is_decided =
+            |state: String| ["ready", "away", "failed"].iter().any(|word| state.starts_with(word));
+        while !is_decided(read(&dir.join("state"))?) {
+            sleep(CHECK_EVERY);
+        }
         let (on, me) = (read(&dir.join("on"))?, read(&args.mount().join("debug/box"))?);
-        if !on.split(' ').any(|on| on == me) {
+        if on != "-" && !on.split(' ').any(|on| on == me) {
             return fail(format!("{name} is not on {me}: run this on one of its boxes, {on}"));
         }
+        snapshot.wait(Some(Instant::now() + AWAY_FOR))?;
         let mut devices = BTreeMap::new();
         for entry in fs::read_dir(dir.join("devices"))? {
             let entry = entry?;
@@ -63,49 +82,63 @@ impl Source {
         Ok(Self { named: Named { name, id: read(&dir.join("id"))? }, devices })
     }
 
-    /// Writes a stream of it: whole, or what differs from `old`. How many chunks are in that.
-    fn send(&self, old: Option<&Self>, to: impl Write) -> io::Result<u64> {
-        let programs = Arc::new(Programs::resolve().map_err(io::Error::other)?);
+    /// Writes a stream of it: whole, or what differs from `old`.
+    fn send(&self, old: Option<&Self>, to: impl Write) -> io::Result<()> {
         let devices = self.devices.iter().map(|(nr, device)| (*nr, device.length)).collect();
         let head = Head { snapshot: self.named.clone(), since: old.map(|old| old.named.clone()), devices };
         let mut writer = Writer::begin(to, &head)?;
         for (nr, new) in &self.devices {
-            let old = old
-                .map(|old| old.devices.get(nr).ok_or_else(|| io::Error::other("the two have other devices")));
-            let old = old.transpose()?;
-            for range in new.ranges(&programs, old) {
-                writer.changes(*nr, range, &new.file, old.map(|old| (&old.file, old.length)))?;
+            let old = old.map(|old| old.device(*nr)).transpose()?;
+            let changed = new.changed(old);
+            let extents = match old {
+                Some(old) => extent::incremental(&changed, new.length, old.length..length_of(&old.file)?),
+                None => extent::within(&changed, 0..new.length).filter(|extent| !extent.is_hole).collect(),
+            };
+            for Extent { range, is_hole } in extents {
+                if is_hole {
+                    writer.zeroes(*nr, range)?;
+                } else {
+                    writer.changes(*nr, range, &new.file, old.map(|old| (&old.file, old.length)))?;
+                }
             }
         }
         writer.end()
     }
 
+    fn device(&self, nr: u16) -> io::Result<&Device> {
+        self.devices.get(&nr).ok_or_else(|| io::Error::other("the two have other devices"))
+    }
+
     /// Whether it has anything else than `old`, as far as that goes.
-    pub(super) fn differs_from(mut self, old: &Self) -> Result<bool, Failure> {
-        for (new, old) in self.devices.values_mut().zip(old.devices.values()) {
-            new.length = new.length.min(old.length);
+    pub(super) fn differs_from(&self, old: &Self) -> Result<bool, Failure> {
+        for (nr, new) in &self.devices {
+            let old = old.device(*nr)?;
+            for Extent { range, is_hole } in
+                extent::within(&new.changed(Some(old)), 0..new.length.min(old.length))
+            {
+                if !are_equal(&old.file, (!is_hole).then_some(&new.file), range)? {
+                    return Ok(true);
+                }
+            }
         }
-        Ok(self.send(Some(old), io::sink())? > 0)
+        Ok(false)
     }
 }
 
 impl Device {
-    /// Where it may differ from the one before: by its pool's word, or else anywhere.
-    fn ranges(&self, programs: &Arc<Programs>, old: Option<&Self>) -> Vec<Range<u64>> {
-        // From the old one's end on that had DRBD's metadata, or nothing.
-        let shared = old.map_or(self.length, |old| old.length.min(self.length)) / CHUNK_BYTES * CHUNK_BYTES;
+    /// Where it may differ from the one before, or from zeroes: as its pool reports, or else anywhere.
+    fn changed(&self, old: Option<&Self>) -> Vec<Extent> {
         let since = old.map(|old| old.path.as_path());
-        let changed = Zfs::new(Arc::clone(programs)).changed(&self.path, since);
-        let changed = changed.unwrap_or_else(|| Lvm::new(Arc::clone(programs)).changed(&self.path, since));
-        let changed = changed.unwrap_or_else(|why| {
-            drop(writeln!(io::stderr(), "holdfast: all of {} is read: {why}", self.path.display()));
-            Vec::from_iter(Some(0..shared))
-        });
-        changed
-            .into_iter()
-            .map(|range| range.start..range.end.min(shared))
-            .chain(Some(shared..self.length))
-            .collect()
+        let ask = |programs: Arc<Programs>| {
+            let in_zpool = Zfs::new(Arc::clone(&programs)).changed(&self.path, since);
+            in_zpool.unwrap_or_else(|| Lvm::new(programs).changed(&self.path, since))
+        };
+        Programs::resolve().map(Arc::new).map_err(|error| error.to_string()).and_then(ask).unwrap_or_else(
+            |why| {
+                warn(format_args!("all of {} is read: {why}", self.path.display()));
+                Extent::everything()
+            },
+        )
     }
 }
 
@@ -124,5 +157,5 @@ pub(super) fn run(args: &Args) -> Outcome {
     let old = args.since.as_ref().map(|since| Source::open(args, &in_full(since))).transpose()?;
     // Not by lines, as standard output would.
     let out = BufWriter::with_capacity(1 << 20, File::from(io::stdout().as_fd().try_clone_to_owned()?));
-    new.send(old.as_ref(), out).map(drop).or_else(|error| fail(format!("{word} was not sent whole: {error}")))
+    new.send(old.as_ref(), out).or_else(|error| fail(format!("{word} was not sent whole: {error}")))
 }

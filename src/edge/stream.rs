@@ -5,10 +5,12 @@
 //! all of the stream up to there. So a frame is checked before anything is done with it, and one that is
 //! missing or out of place is found, too. The first frame has the [`Head`] as JSON, the last is the end.
 
+pub mod apply;
+
 use std::{
     collections::BTreeMap,
     fs::File,
-    io::{self, ErrorKind, Read, Write},
+    io::{self, ErrorKind, Read, Seek, SeekFrom, Write},
     ops::Range,
     os::unix::fs::FileExt,
 };
@@ -24,6 +26,47 @@ const ZEROES: u8 = b'Z';
 const END: u8 = b'E';
 /// No frame has more bytes.
 const FRAME_BYTES: u64 = 1 << 20;
+
+static ZERO_CHUNK: [u8; CHUNK_BYTES as usize] = [0; CHUNK_BYTES as usize];
+
+/// Whether a file that starts with these bytes is a stream, of any format.
+pub fn is_stream(start: &[u8]) -> bool {
+    start.starts_with(b"holdfast stream ")
+}
+
+/// A device's size in bytes. Fails with its error.
+pub fn length_of(mut device: &File) -> io::Result<u64> {
+    device.seek(SeekFrom::End(0))
+}
+
+/// A range, split at each multiple of `step`.
+fn parts(range: Range<u64>, step: u64) -> impl Iterator<Item = Range<u64>> {
+    let from = move |start: u64| {
+        (start < range.end).then(|| start..range.end.min((start - start % step).saturating_add(step)))
+    };
+    std::iter::successors(from(range.start), move |part| from(part.end))
+}
+
+/// None reads as zeroes.
+fn read_chunk(device: Option<&File>, chunk: &Range<u64>) -> io::Result<Vec<u8>> {
+    let mut bytes = vec![0; (chunk.end - chunk.start) as usize];
+    device.map_or(Ok(()), |device| device.read_exact_at(&mut bytes, chunk.start)).map(|()| bytes)
+}
+
+/// Whether two devices are equal in these bytes; None has zeroes. Fails with a device's error.
+pub fn are_equal(one: &File, other: Option<&File>, range: Range<u64>) -> io::Result<bool> {
+    for chunk in parts(range, CHUNK_BYTES) {
+        if read_chunk(Some(one), &chunk)? != read_chunk(other, &chunk)? {
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}
+
+/// Whether these bytes of a device are all zero. Fails with its error.
+pub fn reads_as_zeroes(device: &File, range: Range<u64>) -> io::Result<bool> {
+    are_equal(device, None, range)
+}
 
 /// What a stream is of.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -60,15 +103,13 @@ pub struct Frame {
 pub struct Writer<W> {
     to: W,
     crc: crc32fast::Hasher,
-    frames: u64,
 }
 
 impl<W: Write> Writer<W> {
     /// Writes its beginning.
     pub fn begin(mut to: W, head: &Head) -> io::Result<Self> {
         to.write_all(FIRST)?;
-        let (mut writer, json) =
-            (Self { to, crc: crc32fast::Hasher::new(), frames: 0 }, serde_json::to_vec(head)?);
+        let (mut writer, json) = (Self { to, crc: crc32fast::Hasher::new() }, serde_json::to_vec(head)?);
         writer.frame(HEAD, 0, 0..json.len() as u64, &json).map(|()| writer)
     }
 
@@ -80,7 +121,6 @@ impl<W: Write> Writer<W> {
             &(range.end - range.start).to_be_bytes(),
         ]
         .concat();
-        self.frames += u64::from([DATA, ZEROES].contains(&kind));
         for part in [&start, data] {
             self.crc.update(part);
             self.to.write_all(part)?;
@@ -97,14 +137,12 @@ impl<W: Write> Writer<W> {
         new: &File,
         old: Option<(&File, u64)>,
     ) -> io::Result<()> {
-        for start in range.clone().step_by(CHUNK_BYTES as usize) {
-            let chunk = start..range.end.min(start + CHUNK_BYTES);
-            let [mut is, mut was] = [(); 2].map(|()| vec![0; (chunk.end - start) as usize]);
-            new.read_exact_at(&mut is, start)?;
+        for chunk in parts(range, CHUNK_BYTES) {
+            let is = read_chunk(Some(new), &chunk)?;
             // What lies behind the old one's end is not known at the other end.
             let is_known = old.is_none_or(|(_, length)| chunk.end <= length);
-            old.filter(|_| is_known).map_or(Ok(()), |(old, _)| old.read_exact_at(&mut was, start))?;
-            match (is_known && is == was, is.iter().all(|byte| *byte == 0)) {
+            let is_same = is_known && is == read_chunk(old.map(|(old, _)| old), &chunk)?;
+            match (is_same, ZERO_CHUNK.starts_with(&is)) {
                 (true, _) => {}
                 (false, true) => self.frame(ZEROES, device, chunk, &[])?,
                 (false, false) => self.frame(DATA, device, chunk, &is)?,
@@ -113,9 +151,14 @@ impl<W: Write> Writer<W> {
         Ok(())
     }
 
-    /// Writes its end: without that it is not whole. How many chunks are in it.
-    pub fn end(mut self) -> io::Result<u64> {
-        self.frame(END, 0, 0..0, &[]).and_then(|()| self.to.flush()).map(|()| self.frames)
+    /// Says that these bytes are zeroes, whatever they were.
+    pub fn zeroes(&mut self, device: u16, range: Range<u64>) -> io::Result<()> {
+        parts(range, FRAME_BYTES).try_for_each(|part| self.frame(ZEROES, device, part, &[]))
+    }
+
+    /// Writes its end: without that it is not whole.
+    pub fn end(mut self) -> io::Result<()> {
+        self.frame(END, 0, 0..0, &[]).and_then(|()| self.to.flush())
     }
 }
 
@@ -134,10 +177,17 @@ impl<R: Read> Reader<R> {
     /// Reads its beginning.
     pub fn begin(from: R) -> io::Result<(Self, Head)> {
         let mut reader = Self { from, crc: crc32fast::Hasher::new(), devices: BTreeMap::new() };
-        if reader.bytes(FIRST.len()).ok().as_deref() != Some(FIRST) {
-            return Err(wrong(
-                "it is not what this version of holdfast send writes; unpack it if it is packed",
-            ));
+        let mut first = Vec::new();
+        reader.from.by_ref().take(FIRST.len() as u64).read_to_end(&mut first)?;
+        if first != FIRST {
+            return Err(wrong(match &first[..] {
+                [] => "it is empty; see whether holdfast send failed",
+                first if FIRST.starts_with(first) => "it is cut off",
+                first if first.starts_with(b"# holdfast backup") => {
+                    "it has settings: give it to holdfast restore"
+                }
+                _ => "it is not what this version of holdfast send writes; unpack it if it is packed",
+            }));
         }
         let json = reader.frame()?.1.data.unwrap_or_default();
         let head: Head =
@@ -191,15 +241,19 @@ impl<R: Read> Reader<R> {
 mod tests {
     use super::*;
 
-    const CHUNK: usize = CHUNK_BYTES as usize;
+    pub(super) const CHUNK: usize = CHUNK_BYTES as usize;
 
-    fn file(bytes: &[u8]) -> File {
+    pub(super) fn file(bytes: &[u8]) -> File {
         let file =
             File::from(nix::sys::memfd::memfd_create(c"device", nix::sys::memfd::MFdFlags::empty()).unwrap());
         file.write_all_at(bytes, 0).map(|()| file).unwrap()
     }
 
-    fn send(new: &[u8], old: Option<&[u8]>) -> Vec<u8> {
+    pub(super) fn content(file: &File) -> Vec<u8> {
+        read_chunk(Some(file), &(0..length_of(file).unwrap())).unwrap()
+    }
+
+    pub(super) fn send(new: &[u8], old: Option<&[u8]>) -> Vec<u8> {
         let snapshot = Named { name: SnapshotName::new("new").unwrap(), id: "1".to_owned() };
         let (mut stream, length) = (Vec::new(), new.len() as u64);
         let mut writer =
@@ -211,13 +265,22 @@ mod tests {
         stream
     }
 
-    fn receive(stream: &[u8], mut device: Vec<u8>) -> io::Result<Vec<u8>> {
-        let (mut reader, _) = Reader::begin(stream)?;
-        while let Some(Frame { range, data, .. }) = reader.next_frame()? {
-            let part = &mut device[range.start as usize..range.end as usize];
-            part.copy_from_slice(&data.unwrap_or_else(|| vec![0; part.len()]));
-        }
-        Ok(device)
+    fn receive(stream: &[u8], device: Vec<u8>) -> io::Result<Vec<u8>> {
+        let devices = [(0, file(&device))].into();
+        apply::Sink::new(&devices, &|| apply::Zeroing::Compare)
+            .apply(&mut Reader::begin(stream)?.0, false)?;
+        Ok(content(&devices[&0]))
+    }
+
+    #[test]
+    fn a_long_hole_is_split_into_frames_that_format_1_allows() {
+        let (_, head) = Reader::begin(&send(&vec![0; 40 * CHUNK], None)[..]).unwrap();
+        let (mut stream, mut device) = (Vec::new(), vec![9; 40 * CHUNK]);
+        let mut writer = Writer::begin(&mut stream, &head).unwrap();
+        writer.zeroes(0, 512..39 * CHUNK_BYTES).and_then(|()| writer.end()).unwrap();
+        let received = receive(&stream, device.clone()).unwrap();
+        device[512..39 * CHUNK].fill(0);
+        assert!(received == device);
     }
 
     #[test]

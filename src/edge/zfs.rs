@@ -13,7 +13,6 @@ mod listing;
 use std::{
     collections::BTreeMap,
     fs,
-    ops::Range,
     os::unix::fs::{PermissionsExt, symlink},
     path::{Path, PathBuf},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
@@ -277,18 +276,6 @@ impl Zfs {
         }
         drop(fs::remove_file(lv::lv_path(&lv.pool, &lv.name)));
         self.sweep(&lv.pool).map(drop)
-    }
-
-    /// The bytes in which the snapshot with this device may differ from another, or from zeroes; None: it is not
-    /// in a zpool. The error says why ZFS cannot tell.
-    pub fn changed(&self, device: &Path, since: Option<&Path>) -> Option<Result<Vec<Range<u64>>, String>> {
-        let new = dataset_of(device)?;
-        Some(match since.map(dataset_of) {
-            // What was never written is read without a disk.
-            None => Ok(Vec::from_iter(Some(0..u64::MAX))),
-            Some(Some(old)) => self.between(&old, &new),
-            Some(None) => Err("the two are not in one pool".to_owned()),
-        })
     }
 
     /// Destroys what was removed and is needed no more; one that is busy is left for the next time. What is

@@ -9,6 +9,7 @@ pub mod date;
 pub mod disk;
 pub mod drbd;
 mod edits;
+pub mod extent;
 pub mod fence;
 pub mod foreign;
 pub mod growth;

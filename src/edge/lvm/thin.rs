@@ -7,7 +7,6 @@ use std::{
     collections::BTreeMap,
     fs::{File, OpenOptions},
     io::{self, Read},
-    ops::Range,
     path::Path,
     sync::PoisonError,
 };
@@ -15,6 +14,7 @@ use std::{
 use super::{Lvm, find_in, foreign, full_name, lv_facts, size_arg, thin_tools, vg_facts};
 use crate::{
     core::model::{
+        extent::Extent,
         lv,
         names::PoolName,
         report::SnapLv,
@@ -258,13 +258,13 @@ impl Lvm {
 
     /// The bytes in which the snapshot with this device may differ from another, or from zeroes. The error says
     /// why its pool cannot tell.
-    pub fn changed(&self, device: &Path, since: Option<&Path>) -> Result<Vec<Range<u64>>, String> {
+    pub fn changed(&self, device: &Path, since: Option<&Path>) -> Result<Vec<Extent>, String> {
         let report = self.report().map_err(|error| error.text)?;
         let find = |device: &Path| {
             let vg = report.vgs.get(device.parent()?.file_name()?.to_str()?)?;
             Some((&vg.name, vg.lvs.iter().find(|lv| device.ends_with(&lv.name))?.thin_id?))
         };
-        let (vg, id) = find(device).ok_or("it is not in a thin pool")?;
+        let Some((vg, id)) = find(device) else { return Ok(Extent::everything()) };
         let since = since
             .map(|old| find(old).filter(|(other, _)| *other == vg).ok_or("the two are not in one thin pool"));
         thin_tools::changed(&self.programs, vg, since.transpose()?.map(|(_, id)| id), id)

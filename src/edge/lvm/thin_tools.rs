@@ -2,31 +2,104 @@
 //!
 //! They are read while the pool is in use, from a snapshot of the metadata (the kernel's
 //! thin-provisioning.rst), of which there is only one: a lock file makes daemon and commands take turns.
+//! The daemon only reads statistics, so it gives up its turn as soon as a command waits.
 //! Formats: thin_ls(8) and thin_delta(8) of thin-provisioning-tools 0.9.
 
 use std::{
     collections::BTreeMap,
-    fs::{self, File},
-    ops::Range,
-    time::Duration,
+    fs::{self, File, TryLockError},
+    io::{self, BufRead, BufReader},
+    path::Path,
+    sync::mpsc::{RecvTimeoutError, channel},
+    thread,
+    time::{Duration, Instant},
 };
 
 use crate::{
-    core::model::{size::Size, thin::THIN_LV},
-    edge::run::{Programs, Tool, run},
+    core::model::{extent::Extent, size::Size, thin::THIN_LV},
+    edge::run::{Cmd, Programs, Tool, run},
 };
 
 const LOCKS: &str = "/run/holdfast";
 /// They read all metadata, of which there may be 15 GiB.
 const DEADLINE: Duration = Duration::from_secs(1_800);
+/// How often a running tool is checked for having to stop.
+const CHECK_EVERY: Duration = Duration::from_millis(200);
 
-/// What `tool` prints of the thin pool in a volume group. The error is a sentence.
-fn ask(programs: &Programs, vg: &str, tool: &str, args: &[&str]) -> Result<String, String> {
+type Lines<'a> = &'a mut dyn Iterator<Item = String>;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Priority {
+    Background,
+    Command,
+}
+
+/// The right to a pool's metadata snapshot, until it is dropped.
+struct Turn {
+    _lock: File,
+    /// Commands hold a shared lock on it while they wait or read.
+    wanted: File,
+    priority: Priority,
+}
+
+impl Turn {
+    fn take(dir: &Path, vg: &str, priority: Priority) -> io::Result<Self> {
+        fs::create_dir_all(dir)?;
+        let wanted = File::create(dir.join(format!("{vg}.wanted")))?;
+        if priority == Priority::Command {
+            wanted.lock_shared()?;
+        }
+        let lock = File::create(dir.join(format!("{vg}.thin")))?;
+        lock.lock().map(|()| Self { _lock: lock, wanted, priority })
+    }
+
+    fn must_yield(&self) -> bool {
+        self.priority == Priority::Background
+            && matches!(self.wanted.try_lock().map(|()| self.wanted.unlock()), Err(TryLockError::WouldBlock))
+    }
+
+    /// Parses a tool's output as it comes: thin_delta prints a line for each range, which may be millions.
+    fn read<T: Send>(
+        &self,
+        cmd: &Cmd,
+        parse: impl FnOnce(Lines<'_>) -> Option<T> + Send,
+    ) -> Result<T, String> {
+        let (mut child, _, output) = cmd.start().map_err(|error| error.to_string())?;
+        let (started, (sender, parsed)) = (Instant::now(), channel());
+        let result = thread::scope(|scope| {
+            scope.spawn(move || {
+                let mut lines = BufReader::new(output).lines().map_while(Result::ok);
+                drop(sender.send(parse(&mut lines).inspect(|_| lines.for_each(drop))));
+            });
+            let why = loop {
+                match parsed.recv_timeout(CHECK_EVERY) {
+                    Ok(Some(answer)) => return Ok(answer),
+                    Ok(None) | Err(RecvTimeoutError::Disconnected) => break "its output cannot be read",
+                    Err(_) if self.must_yield() => break "interrupted for holdfast send or receive",
+                    Err(_) if started.elapsed() > DEADLINE => break "not done in time, killed",
+                    Err(RecvTimeoutError::Timeout) => {}
+                }
+            };
+            drop(child.kill());
+            Err(why.to_owned())
+        });
+        let status = child.wait().map_err(|error| error.to_string())?;
+        result.and_then(|answer| if status.success() { Ok(answer) } else { Err(status.to_string()) })
+    }
+}
+
+/// What `tool` prints of the thin pool in a volume group, parsed. The error is a sentence.
+fn ask<T: Send>(
+    programs: &Programs,
+    vg: &str,
+    priority: Priority,
+    tool: &str,
+    args: &[&str],
+    parse: impl FnOnce(Lines<'_>) -> Option<T> + Send,
+) -> Result<T, String> {
     let missing = || format!("{tool} is not there: install the package thin-provisioning-tools");
     let cmd = programs.optional(tool, DEADLINE).ok_or_else(missing)?.holding(None);
-    let lock = fs::create_dir_all(LOCKS).and_then(|()| File::create(format!("{LOCKS}/{vg}.thin")));
-    let _turn =
-        lock.and_then(|file| file.lock().map(|()| file)).map_err(|error| format!("{LOCKS}: {error}"))?;
+    let turn = Turn::take(Path::new(LOCKS), vg, priority).map_err(|error| format!("{LOCKS}: {error}"))?;
     let mapped = format!("{}-{}", vg.replace('-', "--"), THIN_LV.replace('-', "--"));
     let tell = |word: &str| {
         let cmd =
@@ -36,19 +109,20 @@ fn ask(programs: &Programs, vg: &str, tool: &str, args: &[&str]) -> Result<Strin
     // One that was killed may have left its own.
     tell("reserve_metadata_snap")
         .or_else(|_| tell("release_metadata_snap").and_then(|()| tell("reserve_metadata_snap")))?;
-    let said = run(&cmd.arg("-m").args(args.iter().copied()).arg(format!("/dev/mapper/{mapped}_tmeta")));
+    let cmd = cmd.arg("-m").args(args.iter().copied()).arg(format!("/dev/mapper/{mapped}_tmeta"));
+    let answer = turn.read(&cmd, parse);
     tell("release_metadata_snap")?;
-    said.map(|output| output.stdout).map_err(|error| error.to_string())
+    answer.map_err(|why| format!("{}: {why}", cmd.text()))
 }
 
 /// The room that each thin LV shares with no other, by its `thin_id`. The error is a sentence.
 pub(super) fn exclusive(programs: &Programs, vg: &str) -> Result<BTreeMap<u32, Size>, String> {
-    let said = ask(programs, vg, "thin_ls", &["--no-headers", "-o", "DEV,EXCLUSIVE_BYTES"])?;
-    let row = |line: &str| {
+    let row = |line: String| {
         let mut words = line.split_whitespace();
         Some((words.next()?.parse().ok()?, Size(words.next()?.parse().ok()?)))
     };
-    Ok(said.lines().filter_map(row).collect())
+    let args = ["--no-headers", "-o", "DEV,EXCLUSIVE_BYTES"];
+    ask(programs, vg, Priority::Background, "thin_ls", &args, |lines| Some(lines.filter_map(row).collect()))
 }
 
 /// The bytes in which a thin LV may differ from another, or from zeroes, in order. The error is a sentence.
@@ -57,25 +131,27 @@ pub(super) fn changed(
     vg: &str,
     since: Option<u32>,
     id: u32,
-) -> Result<Vec<Range<u64>>, String> {
+) -> Result<Vec<Extent>, String> {
     let (old, new) = (since.unwrap_or(id).to_string(), id.to_string());
-    let said = ask(programs, vg, "thin_delta", &["--snap1", &old, "--snap2", &new])?;
-    parse_delta(&said, since.is_none()).ok_or_else(|| "what thin_delta prints cannot be read".to_owned())
+    let args = ["--snap1", &old, "--snap2", &new];
+    ask(programs, vg, Priority::Command, "thin_delta", &args, |lines| read_delta(lines, since.is_none()))
 }
 
 /// None for anything that is not known: a range that is left out would be lost without a word.
-fn parse_delta(xml: &str, with_same: bool) -> Option<Vec<Range<u64>>> {
+fn read_delta(xml: Lines<'_>, with_same: bool) -> Option<Vec<Extent>> {
     let (mut chunk, mut ranges) = (None, Vec::new());
-    for line in xml.lines().map(str::trim).filter(|line| !line.is_empty()) {
+    for line in xml.filter(|line| !line.trim().is_empty()) {
+        let line = line.trim();
         let number =
             |key: &str| line.split_once(&format!(" {key}=\""))?.1.split('"').next()?.parse::<u64>().ok();
         match line.split([' ', '>']).next()? {
             _ if line.matches('<').count() > 1 => return None,
             "<superblock" => chunk = number("data_block_size")?.checked_mul(512),
             "<same" if !with_same => {}
-            "<same" | "<different" | "<left_only" | "<right_only" => {
+            tag @ ("<same" | "<different" | "<left_only" | "<right_only") => {
                 let (begin, length) = (number("begin")?, number("length")?);
-                ranges.push(begin.checked_mul(chunk?)?..begin.checked_add(length)?.checked_mul(chunk?)?);
+                let range = begin.checked_mul(chunk?)?..begin.checked_add(length)?.checked_mul(chunk?)?;
+                ranges.push(Extent { range, is_hole: tag == "<left_only" });
             }
             "<diff" | "</diff" => {}
             "</superblock" => return Some(ranges),
@@ -86,6 +162,7 @@ fn parse_delta(xml: &str, with_same: bool) -> Option<Vec<Range<u64>>> {
 }
 
 #[cfg(test)]
+#[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
 
@@ -99,10 +176,55 @@ mod tests {
 </superblock>
 "#;
 
+    fn parse_delta(xml: &str, with_same: bool) -> Option<Vec<Extent>> {
+        read_delta(&mut xml.lines().map(str::to_owned), with_same)
+    }
+
+    fn with_locks(name: &str, test: impl FnOnce(&Path)) {
+        let dir = std::env::temp_dir().join(format!("holdfast-thin-{name}-{}", std::process::id()));
+        test(&dir);
+        fs::remove_dir_all(dir).unwrap();
+    }
+
+    fn shell(script: &str) -> Cmd {
+        Cmd::new("/bin/sh", DEADLINE).args(["-c", script])
+    }
+
+    #[test]
+    fn a_delta_of_many_megabytes_is_read_unless_the_tool_fails() {
+        with_locks("long", |dir| {
+            let turn = Turn::take(dir, "vg", Priority::Command).unwrap();
+            let count =
+                |script: &str| turn.read(&shell(script), |lines| Some(read_delta(lines, false)?.len()));
+            let long = r#"echo '<superblock data_block_size="128">'
+                seq -f '    <different begin="%.0f" length="1"/>' 2 2 240000; echo '</superblock>'"#;
+            assert_eq!(count(long), Ok(120_000));
+            assert!(count(&format!("echo '{DELTA}'; exit 1")).is_err());
+        });
+    }
+
+    #[test]
+    fn statistics_yield_to_a_command() {
+        with_locks("yield", |dir| {
+            let background = Turn::take(dir, "vg", Priority::Background).unwrap();
+            assert!(!background.must_yield());
+            thread::scope(|scope| {
+                let command = scope.spawn(|| Turn::take(dir, "vg", Priority::Command).unwrap());
+                let read = background.read(&shell("exec sleep 600"), |lines| Some(lines.count()));
+                drop(background);
+                assert!(read.is_err_and(|why| why.starts_with("interrupted")));
+                assert!(!command.join().unwrap().must_yield());
+            });
+        });
+    }
+
     #[test]
     fn all_but_what_is_the_same_has_changed() {
         let chunks = |begin: u64, end: u64| begin << 16..end << 16;
-        assert_eq!(parse_delta(DELTA, false), Some(vec![chunks(2, 3), chunks(8, 10), chunks(16, 17)]));
+        assert_eq!(
+            parse_delta(DELTA, false),
+            Some(vec![Extent::data(chunks(2, 3)), Extent::data(chunks(8, 10)), Extent::hole(chunks(16, 17))])
+        );
         assert_eq!(parse_delta(DELTA, true).map(|all| all.len()), Some(4));
     }
 

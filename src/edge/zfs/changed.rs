@@ -4,21 +4,43 @@
 
 use std::{
     io::{self, BufRead, BufReader},
-    ops::Range,
+    path::Path,
     thread,
 };
 
-use super::Zfs;
+use super::{Zfs, dataset_of};
+use crate::core::model::extent::Extent;
+
+/// `zfs send` reads all data to list it. That is faster than reading the holes, which takes no disk, only for a
+/// zvol that is so many times as large as its data.
+const SPARSE: u64 = 10;
 
 impl Zfs {
-    /// In bytes, in order. The error says why ZFS cannot tell.
-    pub(super) fn between(&self, old: &str, new: &str) -> Result<Vec<Range<u64>>, String> {
+    /// Where the snapshot with this device may differ from another, or from zeroes, in order; None: it is not in
+    /// a zpool. The error says why ZFS cannot tell.
+    pub fn changed(&self, device: &Path, since: Option<&Path>) -> Option<Result<Vec<Extent>, String>> {
+        let new = dataset_of(device)?;
+        Some(match since.map(dataset_of) {
+            None if self.is_sparse(&new) == Some(true) => self.extents(&["send", &new]),
+            None => Ok(Extent::everything()),
+            Some(Some(old)) => self.extents(&["send", "-i", &old, &new]),
+            Some(None) => Err("the two are not in one pool".to_owned()),
+        })
+    }
+
+    fn is_sparse(&self, snapshot: &str) -> Option<bool> {
+        let said = self.ask("zfs", &["list", "-Hpo", "logicalreferenced,volsize"], snapshot).ok()?;
+        let (data, size) = said.trim().split_once('\t')?;
+        Some(data.parse::<u64>().ok()? < size.parse::<u64>().ok()? / SPARSE)
+    }
+
+    fn extents(&self, send: &[&str]) -> Result<Vec<Extent>, String> {
         let start = |program, args: &[&str]| {
             let cmd = self.cmd(program).map_err(|error| error.text)?.args(args.iter().copied());
             cmd.start().map_err(|error| format!("{program}: {error}"))
         };
         let (mut dump, mut to, said) = start("zstream", &["dump", "-v"])?;
-        let (mut send, _, mut from) = start("zfs", &["send", "-i", old, new])?;
+        let (mut send, _, mut from) = start("zfs", send)?;
         let ranges = thread::scope(|scope| {
             scope.spawn(move || io::copy(&mut from, &mut to));
             parse(BufReader::new(said).lines().map_while(Result::ok))
@@ -29,8 +51,10 @@ impl Zfs {
 }
 
 /// None for a record that is not known, or a stream without an end: a range would be lost without a word.
-pub(super) fn parse(lines: impl Iterator<Item = String>) -> Option<Vec<Range<u64>>> {
-    let (mut ranges, mut ended) = (Vec::<Range<u64>>::new(), false);
+/// Also for a range that is both written and freed. FREE includes holes that always were holes
+/// (`send_holes_without_birth_time` in zfs(4)).
+pub(super) fn parse(lines: impl Iterator<Item = String>) -> Option<Vec<Extent>> {
+    let (mut ranges, mut ended) = (Vec::<Extent>::new(), false);
     for line in lines {
         let field = |key: &str| line.split_once(&format!(" {key} = "))?.1.split(' ').next();
         let length = match line.split(' ').next()? {
@@ -47,11 +71,19 @@ pub(super) fn parse(lines: impl Iterator<Item = String>) -> Option<Vec<Range<u64
         };
         let begin: u64 = field("offset")?.parse().ok()?;
         let end = if length == "-1" { u64::MAX } else { begin.checked_add(length.parse().ok()?)? };
+        let is_hole = line.starts_with("FREE");
         match ranges.last_mut() {
-            Some(last) if last.end == begin => last.end = end,
-            _ => ranges.push(begin..end),
+            Some(last) if (last.range.end, last.is_hole) == (begin, is_hole) => last.range.end = end,
+            _ => ranges.push(Extent { range: begin..end, is_hole }),
         }
     }
-    ranges.sort_by_key(|range| range.start);
-    ended.then_some(ranges)
+    ranges.sort_by_key(|extent| extent.range.start);
+    ranges.dedup_by(|next, last| {
+        let joins = next.is_hole == last.is_hole && next.range.start <= last.range.end;
+        if joins {
+            last.range.end = last.range.end.max(next.range.end);
+        }
+        joins
+    });
+    (ended && ranges.is_sorted_by(|one, next| one.range.end <= next.range.start)).then_some(ranges)
 }

@@ -4,6 +4,7 @@ use super::{
     changed,
     listing::{Leaf, Listing, REMOVED, leaves},
 };
+use crate::core::model::extent::Extent;
 use crate::{core::model::size::Size, fuzz::runs::damaged};
 
 const DATASETS: &str = include_str!("../../../tests/fixtures/zfs/zfs-list.txt");
@@ -72,8 +73,15 @@ fn the_disks_of_a_mirror_are_those_that_work() {
 #[test]
 fn what_was_written_or_freed_has_changed() {
     let parse = |text: &str| changed::parse(text.lines().map(str::to_owned));
-    let ranges = vec![32_768..65_536, 98_304..114_688, 131_072..1_654_784, 1_654_784..u64::MAX];
+    let ranges = vec![
+        Extent::data(32_768..65_536),
+        Extent::hole(98_304..114_688),
+        Extent::hole(131_072..1_638_400),
+        Extent::data(1_638_400..1_654_784),
+        Extent::hole(1_654_784..u64::MAX),
+    ];
     assert_eq!(parse(DUMP), Some(ranges));
+    assert_eq!(parse(&DUMP.replace("offset = 98304", "offset = 49152")), None);
     assert_eq!(parse(DUMP.split("END checksum").next().unwrap()), None);
     assert_eq!(parse(&DUMP.replace("WRITE object", "WRITE_EMBEDDED object")), None);
 }
@@ -102,8 +110,8 @@ fn a_damaged_dump_has_ranges_only_if_it_has_an_end() {
         let Some(ranges) = changed::parse(text.lines().map(str::to_owned)) else { return };
         assert!(text.lines().any(|line| line.starts_with("END")));
         assert!(
-            ranges.is_sorted_by_key(|range| range.start)
-                && ranges.iter().all(|range| range.start <= range.end)
+            ranges.is_sorted_by_key(|extent| extent.range.start)
+                && ranges.iter().all(|extent| extent.range.start <= extent.range.end)
         );
     });
 }

@@ -1,0 +1,182 @@
+//! The volume that a stream is received into, as its directory in the tree. What must not go in: the stream.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fs::{self, File},
+    io::{self, ErrorKind},
+    os::unix::fs::OpenOptionsExt,
+    path::{Path, PathBuf},
+    thread::sleep,
+    time::Duration,
+};
+
+use nix::fcntl::OFlag;
+
+use crate::{
+    cli::{
+        Failure, Outcome, fail,
+        send::read,
+        spec::Spec,
+        wait::{snapshot::Snapshot, volume::Volume},
+    },
+    core::model::size::Size,
+    edge::stream::apply::Zeroing,
+};
+
+/// DRBD takes a moment to report that a device is closed: a request is tried so often, with this pause.
+const TRIES: (u32, Duration) = (240, Duration::from_millis(250));
+
+/// One volume's directory.
+pub(super) struct Target<'a> {
+    pub(super) mount: &'a Path,
+    pub(super) name: String,
+}
+
+/// The last result, after trying again for as long as it is EBUSY.
+fn retry(request: impl Fn() -> io::Result<()>) -> io::Result<()> {
+    for _ in 0..TRIES.0 {
+        match request() {
+            Err(error) if error.kind() == ErrorKind::ResourceBusy => sleep(TRIES.1),
+            result => return result,
+        }
+    }
+    request()
+}
+
+impl Target<'_> {
+    pub(super) fn path(&self, file: &str) -> PathBuf {
+        self.mount.join("volumes").join(&self.name).join(file)
+    }
+
+    pub(super) fn read(&self, file: &str) -> Result<String, Failure> {
+        read(&self.path(file))
+    }
+
+    pub(super) fn spec(&self) -> Result<Spec, Failure> {
+        Spec::parse(&self.read("spec")?)
+            .or_else(|word| fail(format!("{word:?} in the spec of {} cannot be read", self.name)))
+    }
+
+    fn list(&self, dir: &str) -> io::Result<BTreeSet<String>> {
+        fs::read_dir(self.path(dir))?
+            .map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned()))
+            .collect()
+    }
+
+    /// A request in the tree; the failure has the cluster's own sentence.
+    pub(super) fn ask(&self, request: impl Fn() -> io::Result<()>) -> Outcome {
+        retry(request).or_else(|error| {
+            let errors = read(&self.mount.join("errors"))?;
+            let last = errors.lines().last().and_then(|line| line.split_once(": "));
+            match last.filter(|(about, _)| about.ends_with(&self.name)) {
+                Some((_, why)) => fail(why),
+                None => fail(format!("{}: {error}", self.path("").display())),
+            }
+        })
+    }
+
+    pub(super) fn write(&self, file: &str, value: &str) -> Outcome {
+        self.ask(|| fs::write(self.path(file), value))
+    }
+
+    pub(super) fn wait(&self, synced: bool) -> Outcome {
+        Volume::find(self.mount, &self.name)?.wait(synced, None)
+    }
+
+    /// Grows the devices that are smaller than this, and waits for that.
+    pub(super) fn grow_to(&self, sizes: &BTreeMap<u16, Size>) -> Outcome {
+        let now = self.spec()?.sizes().or_else(fail)?;
+        let mut larger = sizes.clone();
+        larger.retain(|nr, size| now.get(nr) < Some(size));
+        if !larger.is_empty() {
+            self.write("spec", &Spec::default().with_sizes(&larger).to_string())?;
+        }
+        self.wait(false)
+    }
+
+    pub(super) fn is_thin(&self) -> Result<bool, Failure> {
+        let of_group = || read(&self.mount.join("groups").join(self.read("group")?).join("pool"));
+        let pool = Some(self.read("pool")?).filter(|pool| pool != "default").map_or_else(of_group, Ok)?;
+        Ok(read(&self.mount.join("pools").join(pool).join("kind"))? != "lvm")
+    }
+
+    /// Whether a copy may lie in another pool than the volume's. `pending` hides moves while a box is drained.
+    fn may_move(&self) -> Result<bool, Failure> {
+        for on in self.list("on")? {
+            let node = self.mount.join("nodes").join(on);
+            if read(&node.join("duty"))? == "drain" || read(&node.join("state"))?.starts_with("leaving") {
+                return Ok(true);
+            }
+        }
+        Ok(self.read("pending")?.contains("move") || self.read("state")?.starts_with("moving"))
+    }
+
+    /// What is safe for the copies that it has now.
+    pub(super) fn zeroing(&self) -> Zeroing {
+        match self.is_thin() {
+            Ok(false) => Zeroing::Write,
+            Ok(true) if self.may_move().is_ok_and(|moves| !moves) => Zeroing::Discard,
+            Ok(true) | Err(_) => Zeroing::Compare,
+        }
+    }
+
+    /// Takes a snapshot, and waits for it.
+    pub(super) fn snapshot(&self, name: &str) -> Outcome {
+        self.ask(|| fs::create_dir(self.path("snapshots").join(name)))?;
+        let made = Snapshot::find(self.mount, &format!("{}@{name}", self.name)).transpose()?;
+        made.map_or(Ok(()), |made| made.wait(None))
+    }
+
+    /// Succeeds also if there is none of that name.
+    pub(super) fn remove_snapshot(&self, name: &str) -> Outcome {
+        let dir = self.path("snapshots").join(name);
+        self.ask(|| fs::remove_dir(&dir).or_else(|error| if dir.try_exists()? { Err(error) } else { Ok(()) }))
+    }
+
+    /// The snapshots that a schedule took.
+    pub(super) fn scheduled(&self) -> io::Result<BTreeSet<String>> {
+        Ok(self.list("snapshots")?.into_iter().filter(|name| name.starts_with("auto-")).collect())
+    }
+
+    /// Removes all others that a schedule took.
+    pub(super) fn keep_scheduled(&self, kept: &BTreeSet<String>) -> Outcome {
+        self.scheduled()?.difference(kept).try_for_each(|name| self.remove_snapshot(name))
+    }
+
+    /// Removes what an interrupted run left, which on DRBD 8.4 may still be Primary.
+    pub(super) fn remove(&self) -> Outcome {
+        self.list("on")?.iter().try_for_each(|on| self.demote(on))?;
+        self.keep_scheduled(&BTreeSet::new())?;
+        self.ask(|| fs::remove_dir(self.path("")))
+    }
+
+    fn demote(&self, on: &str) -> Outcome {
+        let is_manual = read(&self.mount.join(format!("nodes/{on}/drbd")))?.starts_with('8');
+        if is_manual { self.write(&format!("on/{on}/role"), "secondary") } else { Ok(()) }
+    }
+
+    /// Runs `work` with all devices open exclusively, by number. This box has its previous role afterwards.
+    pub(super) fn with_devices(&self, work: impl FnOnce(&BTreeMap<u16, File>) -> Outcome) -> Outcome {
+        let (volume, me) = (Volume::find(self.mount, &self.name)?, read(&self.mount.join("debug/box"))?);
+        let was_primary = self.read(&format!("on/{me}/role")).is_ok_and(|role| role == "primary");
+        let open = |nr: String| {
+            let path = self.path(&format!("devices/{nr}/device"));
+            match File::options().read(true).write(true).custom_flags(OFlag::O_EXCL.bits()).open(&path) {
+                Ok(file) => Ok((nr.parse()?, file)),
+                Err(error) => fail(format!("{} cannot be opened: {error}", path.display())),
+            }
+        };
+        volume.promote()?;
+        let worked = volume
+            .openable(false, None)
+            .and_then(|()| work(&self.list("devices")?.into_iter().map(open).collect::<Result<_, _>>()?));
+        if was_primary {
+            return worked;
+        }
+        let demoted = self.demote(&me);
+        // The next command is to find it unused.
+        let is_used = || self.read("used-by").is_ok_and(|users| users.split(' ').any(|on| on == me));
+        (0..TRIES.0).take_while(|_| demoted.is_ok() && is_used()).for_each(|_| sleep(TRIES.1));
+        worked.and(demoted)
+    }
+}

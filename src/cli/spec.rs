@@ -1,0 +1,69 @@
+//! The words of a volume's `spec`, for the commands that write one. The tree validates them.
+
+use std::{collections::BTreeMap, fmt};
+
+use crate::core::model::{size::Size, typed::pairs};
+
+/// Keys in lower case with their values, in the order given.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Spec(Vec<(String, String)>);
+
+impl Spec {
+    /// The keys that give the devices' sizes.
+    pub(super) const SIZES: [&str; 2] = ["size", "devices"];
+
+    /// An empty text has no keys. The error is the part that is not like KEY=VALUE.
+    pub(super) fn parse(text: &str) -> Result<Self, &str> {
+        let pairs = if text.trim().is_empty() { Vec::new() } else { pairs(text.trim())? };
+        Ok(Self(pairs.into_iter().map(|(key, value)| (key.to_ascii_lowercase(), value.to_owned())).collect()))
+    }
+
+    /// The words with these keys, and the others.
+    pub(super) fn split(&self, keys: &[&str]) -> (Self, Self) {
+        let (named, others) = self.0.iter().cloned().partition(|(key, _)| keys.contains(&key.as_str()));
+        (Self(named), Self(others))
+    }
+
+    /// Whether `other` has each of its words.
+    pub(super) fn is_part_of(&self, other: &Self) -> bool {
+        self.0.iter().all(|word| other.0.contains(word))
+    }
+
+    /// The size of each device that it names, by number; 0 for `none`. The error says which cannot be read.
+    pub(super) fn sizes(&self) -> Result<BTreeMap<u16, Size>, String> {
+        let mut sizes = BTreeMap::new();
+        for (key, value) in &self.split(&Self::SIZES).0.0 {
+            let further = value.split([',', ';']).map(|word| {
+                let (nr, size) = word.trim().split_once(':')?;
+                Some((nr.parse().ok().filter(|nr| *nr > 0)?, size))
+            });
+            let named = if key == "size" { Some(vec![(0, value.as_str())]) } else { further.collect() };
+            for (nr, size) in named.ok_or_else(|| format!("{value:?} is not like 1:4G,2:512M"))? {
+                let size = if size.eq_ignore_ascii_case("none") {
+                    Size(0)
+                } else {
+                    Size::parse(size).map_err(|why| why.text)?
+                };
+                if sizes.insert(nr, size).is_some() {
+                    return Err(format!("\"{key}={value}\" gives a size twice"));
+                }
+            }
+        }
+        Ok(sizes)
+    }
+
+    /// The same with these sizes in place of its own.
+    pub(super) fn with_sizes(&self, sizes: &BTreeMap<u16, Size>) -> Self {
+        let text = |size: &Size| if *size == Size(0) { "none".to_owned() } else { size.to_string() };
+        let further: Vec<_> = sizes.range(1..).map(|(nr, size)| format!("{nr}:{}", text(size))).collect();
+        let first = sizes.get(&0).map(|size| ("size".to_owned(), text(size)));
+        let further = (!further.is_empty()).then(|| ("devices".to_owned(), further.join(",")));
+        Self(first.into_iter().chain(further).chain(self.split(&Self::SIZES).1.0).collect())
+    }
+}
+
+impl fmt::Display for Spec {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0.iter().map(|(key, value)| format!("{key}={value}")).collect::<Vec<_>>().join(" "))
+    }
+}
