@@ -42,6 +42,7 @@ base() {
     out=$1 kernel=$2 packages=$packages${3:+,$3}
     suite=$(resolve | cut -d ' ' -f 1)
     scratch=$out/scratch
+    trap 'rm -rf --one-file-system "$out"' EXIT
     mkdir -p "$scratch"
     sources >"$scratch/sources.list"
     [ -s "$scratch/sources.list" ] || die "apt has no Debian package lists: run apt-get update"
@@ -49,8 +50,9 @@ base() {
 
     keyring=/usr/share/keyrings/debian-archive-keyring.gpg
     if [ -e "$keyring" ]; then set -- --keyring="$keyring"; else set --; fi
+    # mmdebstrap mounts /proc, /sys and /dev in the tree. In a private namespace no other process can keep them busy, and they end with it.
     # Java's package fails without man1.
-    SOURCE_DATE_EPOCH=0 mmdebstrap --quiet --mode=root --variant=minbase --include="$packages" "$@" \
+    SOURCE_DATE_EPOCH=0 unshare --mount --propagation private mmdebstrap --quiet --mode=root --variant=minbase --include="$packages" "$@" \
         --aptopt='Apt::Install-Recommends "false"' --aptopt="$scratch/apt.conf" \
         --dpkgopt='path-exclude=/usr/share/doc/*' --dpkgopt='path-exclude=/usr/share/man/*' \
         --dpkgopt='path-exclude=/usr/share/locale/*' --dpkgopt='path-exclude=/usr/share/info/*' \
@@ -69,6 +71,7 @@ base() {
     rm -rf "$scratch"
 
     configure "$out/tree"
+    trap - EXIT
 }
 
 # Turns a Debian tree into a box: the agent starts first, slow things that no test relies on do not start at all.
