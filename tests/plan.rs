@@ -1,45 +1,12 @@
-//! Plan scripts: what an operator does, and what then is to be seen, as text. `HOLDFAST_RENEW=1` writes what
-//! is seen now; `HOLDFAST_PLANS=move,grow` runs only those with one of these words in their names.
-
-use std::{fs, path::Path};
+//! Properties of the plan that must hold at every instant, which a transcript (tests/scripts.rs) cannot show.
 
 use holdfast::{
     core::model::{
         drbd::{DiskState, ReplicationState, Resource, Role},
         numbers::META_NAME,
     },
-    sim::{Command, Session, script},
+    sim::{Command, Session},
 };
-
-/// At least so many: the directory was found and is whole.
-const AT_LEAST: usize = 30;
-
-#[test]
-fn every_script_shows_what_it_says() {
-    let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/plan");
-    let mut scripts: Vec<_> = fs::read_dir(&dir).unwrap().map(|entry| entry.unwrap().path()).collect();
-    scripts.sort();
-    assert!(scripts.len() >= AT_LEAST, "{} scripts in {}", scripts.len(), dir.display());
-    if let Ok(words) = std::env::var("HOLDFAST_PLANS") {
-        scripts.retain(|path| {
-            words.split(',').any(|word| path.file_name().unwrap().to_string_lossy().contains(word))
-        });
-        assert!(!scripts.is_empty(), "no script has {words} in its name");
-    }
-    let renew = std::env::var_os("HOLDFAST_RENEW").is_some();
-    let mut differ = Vec::new();
-    for path in scripts {
-        let said = fs::read_to_string(&path).unwrap();
-        let seen = script::transcript(&said).unwrap_or_else(|why| panic!("{}: {why}", path.display()));
-        if said != seen {
-            if renew {
-                fs::write(&path, &seen).unwrap();
-            }
-            differ.push(format!("{}:\n{}", path.display(), difference(&said, &seen)));
-        }
-    }
-    assert!(renew || differ.is_empty(), "{}", differ.join("\n"));
-}
 
 /// A box is emptied, looked at all the time.
 #[test]
@@ -258,14 +225,4 @@ fn a_copy_that_joins_is_no_problem() {
         }
         assert_eq!(ask("cat volumes/db/state"), ["ready"]);
     }
-}
-
-/// The first line that differs, with what is around it.
-fn difference(said: &str, seen: &str) -> String {
-    let (said, seen): (Vec<_>, Vec<_>) = (said.lines().collect(), seen.lines().collect());
-    let at = said.iter().zip(&seen).take_while(|(a, b)| a == b).count();
-    let part = |lines: &[&str]| {
-        lines[at.saturating_sub(3).min(lines.len())..(at + 6).min(lines.len())].join("\n    ")
-    };
-    format!("  line {} said:\n    {}\n  and now is:\n    {}", at + 1, part(&said), part(&seen))
 }

@@ -1,7 +1,7 @@
-//! Whole clusters under generated operators and faults (src/sim/simulate.rs says which), and the failures of
-//! former times. `HOLDFAST_SEEDS=N` runs more; `make soak SEEDS=N` runs many, in parallel, in release.
+//! Whole clusters under generated operators and faults (src/sim/simulate.rs says which).
+//! `HOLDFAST_SEEDS=N` runs more; `make soak SEEDS=N` runs many, in parallel, in release.
 
-use std::{collections::BTreeSet, fs, path::Path};
+use std::collections::BTreeSet;
 
 use holdfast::sim::{script, simulate};
 
@@ -34,18 +34,6 @@ fn no_invariant_breaks_under_any_of_the_seeds() {
             && done.snapshots > seeds / 10,
         "the runs do little: {done:?}"
     );
-}
-
-#[test]
-fn what_once_broke_does_not_break_again() {
-    let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/seeds");
-    let mut scripts: Vec<_> = fs::read_dir(&dir).unwrap().map(|entry| entry.unwrap().path()).collect();
-    scripts.sort();
-    assert!(!scripts.is_empty());
-    for path in scripts {
-        let commands = script::commands(&fs::read_to_string(&path).unwrap()).unwrap();
-        assert_eq!(simulate::repeat(&commands), None, "{}", path.display());
-    }
 }
 
 /// Each broke with only some of the delays.
