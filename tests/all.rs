@@ -30,6 +30,7 @@ mod rooms;
 mod sandbox;
 mod simulation;
 mod small_worlds;
+mod snapshots;
 mod store_damage;
 mod store_room;
 mod takeover;

@@ -364,6 +364,31 @@ fn wait_ends_when_what_was_asked_is_so() {
 }
 
 #[test]
+fn wait_ends_with_the_new_device_after_a_rollback() {
+    if skipped("wait_rollback") {
+        return;
+    }
+    for (drbd, option) in [("8", "--primary"), ("9", "--primary"), ("9", "--here")] {
+        let sandbox = Sandbox::start(&["--drbd", drbd], Stdio::null());
+        let wait = format!("{} wait --timeout 60 --mount ../..", env!("CARGO_BIN_EXE_holdfast"));
+        sandbox.good("cd box2/pools; echo none > main/claim; mkdir fast; echo thin > fast/kind; echo blank > fast/claim");
+        for on in ["box2", "box3"] {
+            sandbox.control(&format!("plug {on} sdc 1G"));
+            until("the disk is claimed", || {
+                sandbox.shell(&format!("grep '^[1-9]' box1/nodes/{on}/pools/fast/room")).0 == 0
+            });
+        }
+        let devices = sandbox.good(&format!(
+            "mkdir box2/volumes/db && cd box2/volumes/db && echo size=64M pool=fast > spec && {wait} --synced db && \
+             mkdir snapshots/s && {wait} db@s && readlink device && echo s > from && {wait} {option} db && readlink device"
+        ));
+        assert_eq!(devices, "/nonexistent/drbd1000\n/nonexistent/drbd1001\n", "DRBD {drbd} {option}");
+        sandbox.control("quit");
+        sandbox.ends();
+    }
+}
+
+#[test]
 fn wait_says_what_can_never_end_well_and_shows_progress_on_a_terminal() {
     if skipped("wait_says") {
         return;
@@ -373,6 +398,7 @@ fn wait_says_what_can_never_end_well_and_shows_progress_on_a_terminal() {
     sandbox.good("cd box1/volumes; mkdir a db; echo 64M > db/size");
     for (script, why) in [
         (format!("{wait} --synced db a"), "a has no size yet: echo 20G > "),
+        (format!("{wait} bd@s"), "there is no volume \"bd\""),
         (format!("{wait} bd"), "the volumes are: db a"),
         (format!("echo 9T > db/size; {wait} db"), "was refused: db cannot grow to \"9T\""),
     ] {

@@ -36,6 +36,18 @@ fn no_invariant_breaks_under_any_of_the_seeds() {
     );
 }
 
+#[test]
+fn requests_back_to_back_all_succeed_without_faults() {
+    let mut done = simulate::Done::default();
+    for seed in 0..40 {
+        done.add(
+            simulate::run(seed, simulate::Operator::Scripted)
+                .unwrap_or_else(|failure| panic!("{}", failure.script())),
+        );
+    }
+    assert!(done.granted > 1_000 && done.snapshots > 200, "the runs do little: {done:?}");
+}
+
 /// Each broke with only some of the delays.
 #[test]
 fn races_are_not_lost_with_other_delays() {

@@ -59,8 +59,7 @@ expect_eq "resyncs of the clone" "$(synced 3 test)" 0
 say "back, and forward again"
 must_fail box 1 "echo s1 >$V/db/from"
 unmount 2 db
-must box 1 "echo s1 >$V/db/from && holdfast wait db --synced --timeout 600"
-mount_on 3 db
+must box 3 "mkdir -p /mnt/db && echo s1 >$V/db/from && holdfast wait --primary db --timeout 600 && mount $V/db/device /mnt/db"
 must box 3 "cd /mnt/db && sha256sum -c sum && [ ! -e later ]"
 unmount 3 db
 expect_eq "resyncs after going back" "$(synced 3 db)" 0

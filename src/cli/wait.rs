@@ -47,7 +47,9 @@ pub(super) fn run(args: &Args) -> Outcome {
     }
     snapshots.iter().try_for_each(|snapshot| snapshot.wait(until))?;
     if args.here {
-        return volumes.iter().try_for_each(|volume| volume.openable(true, until));
+        return volumes
+            .iter()
+            .try_for_each(|volume| volume.rolled_back(until).and_then(|()| volume.openable(true, until)));
     }
     volumes.iter().try_for_each(Volume::check_not_refused)?;
     for volume in &volumes {
@@ -56,6 +58,8 @@ pub(super) fn run(args: &Args) -> Outcome {
             volume.wait(args.synced, until)?;
         }
         if args.primary {
+            volume.rolled_back(until)?;
+            volume.arrived(until)?;
             volume.promote()?;
             volume.openable(false, until)?;
         }

@@ -24,6 +24,19 @@ pub enum Verb {
     Ls(String),
 }
 
+/// An option of `holdfast wait`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Until {
+    /// None.
+    Usable,
+    /// `--synced`
+    Synced,
+    /// `--here`
+    Here,
+    /// `--primary`
+    Primary,
+}
+
 /// One line.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Command {
@@ -122,6 +135,9 @@ pub enum Command {
     Spoil(String),
     /// `usurp BOX`: it takes itself for the leader.
     Usurp(String),
+    /// `wait BOX [--synced|--here|--primary] WHAT`: `holdfast wait` there, for a volume, `VOL@SNAP` or the path of
+    /// a snapshot.
+    Wait(String, Until, String),
     /// `run MS`
     Run(u64),
     /// `quiet`: until nothing is done any more.
@@ -244,6 +260,10 @@ impl Command {
             ["clock", at, seconds] => Self::Clock(owned(at), seconds.parse().ok()?),
             ["spoil", at] => Self::Spoil(owned(at)),
             ["usurp", at] => Self::Usurp(owned(at)),
+            ["wait", at, what] => Self::Wait(owned(at), Until::Usable, owned(what)),
+            ["wait", at, "--synced", what] => Self::Wait(owned(at), Until::Synced, owned(what)),
+            ["wait", at, "--here", what] => Self::Wait(owned(at), Until::Here, owned(what)),
+            ["wait", at, "--primary", what] => Self::Wait(owned(at), Until::Primary, owned(what)),
             ["run", ms] => Self::Run(time(ms)?),
             ["quiet"] => Self::Quiet,
             ["show"] => Self::Show("volumes".to_owned()),
@@ -323,6 +343,10 @@ impl fmt::Display for Command {
             Self::Clock(at, seconds) => write!(f, "clock {at} {seconds}"),
             Self::Spoil(at) => write!(f, "spoil {at}"),
             Self::Usurp(at) => write!(f, "usurp {at}"),
+            Self::Wait(at, Until::Usable, what) => write!(f, "wait {at} {what}"),
+            Self::Wait(at, Until::Synced, what) => write!(f, "wait {at} --synced {what}"),
+            Self::Wait(at, Until::Here, what) => write!(f, "wait {at} --here {what}"),
+            Self::Wait(at, Until::Primary, what) => write!(f, "wait {at} --primary {what}"),
             Self::Run(ms) => write!(f, "run {ms}ms"),
             Self::Quiet => write!(f, "quiet"),
             Self::Show(what) => write!(f, "show {what}"),

@@ -23,10 +23,11 @@ pub mod simulate;
 mod storage;
 mod store;
 mod thin;
+mod wait;
 mod world;
 mod zpool;
 
-pub use command::{Command, Verb};
+pub use command::{Command, Until, Verb};
 pub use host::ModelHost;
 pub use machine::{Eye, Machine, Records, StepFault};
 pub use rng::Rng;

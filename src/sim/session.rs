@@ -432,6 +432,7 @@ impl World {
                 self.crash(at);
                 self.boxes[at].votes.clear();
             }
+            Command::Wait(at, until, what) => self.wait(self.named(at)?, *until, what)?,
             Command::Usurp(at) => self.usurp(self.named(at)?),
             Command::Boxes(..)
             | Command::Cluster(..)

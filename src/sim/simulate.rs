@@ -41,6 +41,7 @@ mod generate;
 mod hurry;
 mod moves;
 mod removals;
+mod scripted;
 mod thin;
 
 pub use finish::finish;
@@ -141,6 +142,8 @@ pub enum Operator {
     Removing,
     /// Does only what is in `disks`.
     Pulling,
+    /// Meets no fault, and never sleeps: see `scripted`.
+    Scripted,
 }
 
 /// One whole run of [`LENGTH`] generated commands. Even seeds have DRBD 9, odd ones 8.4.
@@ -157,6 +160,11 @@ pub fn run(seed: u64, operator: Operator) -> Result<Done, Failure> {
     let over = |world: &World| world.check.broken.is_some() || world.kernels.is_ungranted();
     let mut next = match operator {
         Operator::Calm => Vec::new(),
+        Operator::Scripted => {
+            commands.extend(scripted::run(&mut session, rng, major >= 9));
+            finish(&mut session);
+            return outcome(seed, commands, session.world);
+        }
         Operator::Hurried | Operator::Moving | Operator::Removing | Operator::Pulling => {
             hurry::first_volume(major >= 9)
         }
@@ -177,7 +185,7 @@ pub fn run(seed: u64, operator: Operator) -> Result<Done, Failure> {
             Operator::Moving => Some(moves::next(world, &mut rng)),
             Operator::Removing => Some(removals::next(world, &mut rng)),
             Operator::Pulling => Some(disks::next(world, &mut rng)),
-            Operator::Calm | Operator::Hurried | Operator::Thin => None,
+            Operator::Calm | Operator::Hurried | Operator::Thin | Operator::Scripted => None,
         };
         next = own.unwrap_or_else(|| {
             let command = generate::generate(world, &mut rng, major);
@@ -293,6 +301,9 @@ fn words(broken: &Broken) -> impl Iterator<Item = &str> {
 
 /// Takes away what is not needed to break the same thing.
 pub fn shrink(mut failure: Failure) -> Failure {
+    if failure.broken.invariant == scripted::INVARIANT {
+        return failure; // without the requests before it, one is not valid any more
+    }
     let mut events = 0;
     let mut chunk = failure.commands.len() / 2;
     while chunk > 0 && events < SHRINK_EVENTS {

@@ -24,6 +24,7 @@ mod table;
 mod text;
 mod value;
 mod verbs;
+pub mod wait;
 mod write;
 
 pub use docs::{manual, tree_text};

@@ -110,6 +110,21 @@ pub fn state(view: &View, args: &Args<'_>) -> Text {
     named(view, args).into_iter().map(line).min().map(|(_, line)| line)
 }
 
+/// The same for a group, unless the snapshots only share their name. Volumes that came later do not count.
+pub fn group_state(view: &View, args: &Args<'_>) -> Text {
+    let all = named(view, args);
+    let (_, first) = all.first()?;
+    if all.iter().any(|(_, s)| s.round != first.round) {
+        return Some("partial: its volumes were not taken at one instant".to_owned());
+    }
+    let is_whole = first.group_size.map_or(all.len() > 1, |size| size == all.len());
+    let lacks = |v: &&Volume| v.size.is_some() && view.intent.snapshot(v, args.snapshot).is_none();
+    match volumes(view, args).into_iter().find(lacks).filter(|_| !is_whole) {
+        Some(volume) => Some(format!("partial: {} has no snapshot of this name", volume.name)),
+        None => state(view, args),
+    }
+}
+
 pub fn of_volumes(view: &View, args: &Args<'_>) -> Text {
     Some(named(view, args).iter().map(|(volume, _)| volume.name.as_str()).collect::<Vec<_>>().join(" "))
 }
@@ -124,7 +139,12 @@ pub fn id(view: &View, args: &Args<'_>) -> Text {
 
 pub fn on(view: &View, args: &Args<'_>) -> Text {
     let snapshot = one(view, args)?;
-    let boxes: Vec<_> = snapshot.on.keys().filter(|_| snapshot.is_kept()).map(BoxName::as_str).collect();
+    let boxes: Vec<_> = snapshot
+        .on
+        .keys()
+        .filter(|on| snapshot.is_kept() && view.intent.members.contains_key(*on))
+        .map(BoxName::as_str)
+        .collect();
     Some(if boxes.is_empty() { "-".to_owned() } else { boxes.join(" ") })
 }
 
@@ -174,13 +194,33 @@ pub fn set_from(view: &View, args: &Args<'_>, value: &str) -> Wished {
             "\"none\" comes too late: {name} is being made of its snapshot; holdfast wait {name}"
         )));
     }
+    let (value, has_undo) = without_option(value)?;
     // As a shell completes it.
     let path = value.trim_end_matches('/').rsplit_once("/snapshots/");
     let path = path.map(|(of, snapshot)| (of.rsplit('/').next().unwrap_or(of), snapshot));
     let (of, snapshot) = path.or(value.split_once('@')).unwrap_or((args.volume, value));
     let source =
         if value == "none" { None } else { Some((VolumeName::new(of)?, SnapshotName::new(snapshot)?)) };
-    Ok(Wish::Snap(SnapWish::SetFrom(name, source)))
+    match source {
+        _ if has_undo => Ok(Wish::Snap(SnapWish::SetFrom(name, source))),
+        Some((of, to)) if of == name => Ok(Wish::Snap(SnapWish::RollBackWithoutUndo(name, to))),
+        Some(_) | None => Err(invalid(format!(
+            "{} is no snapshot of {name}, and undo=no is only for a rollback: leave it out",
+            quote(value)
+        ))),
+    }
+}
+
+/// What stands before `undo=`, and whether an undo snapshot is wanted.
+fn without_option(value: &str) -> Result<(&str, bool), Refusal> {
+    let Some((source, option)) = value.rsplit_once([' ', '\t']).filter(|(_, last)| !last.contains('/'))
+    else {
+        return Ok((value, true));
+    };
+    let has_undo = option.to_ascii_lowercase().strip_prefix("undo=").and_then(flag);
+    has_undo.map(|has_undo| (source.trim_end(), has_undo)).ok_or_else(|| {
+        invalid(format!("{} is not like SNAP, SNAP undo=no or VOLUME@SNAP: write one of these", quote(value)))
+    })
 }
 
 pub fn pause(view: &View, _: &Args<'_>) -> Text {

@@ -157,7 +157,7 @@ pub static TABLE: &[Row] = &[
     ),
     wish(
         "volumes/VOL/from",
-        "OTHER@SNAP makes a new volume a clone of that snapshot; SNAP has this one go back to its own, after a snapshot undo-TIME; \
+        "OTHER@SNAP makes a new volume a clone of that snapshot; SNAP has this one go back to its own, after a snapshot undo-TIME (SNAP undo=no: without); \
          none once that is done",
         snapshots::from,
         snapshots::set_from,
@@ -176,7 +176,7 @@ pub static TABLE: &[Row] = &[
     ),
     fact(
         "volumes/VOL/pending",
-        "what is not so yet: size (a device is still smaller), move, vote (no third box decides between its copies yet), from (it is not made of its snapshot yet); - if nothing",
+        "what is not so yet: size (a device is still smaller), move, vote (no third box decides between its copies yet), from (it is not made of its snapshot yet), link (its boxes are still connecting); - if nothing",
         read_volume::pending,
     ),
     wish(
@@ -425,8 +425,8 @@ pub static TABLE: &[Row] = &[
     ),
     fact(
         "groups/GROUP/snapshots/SNAP/state",
-        "that of the one which is furthest from ready",
-        snapshots::state,
+        "that of the one which is furthest from ready; partial: they are not of all its volumes, or not of one instant",
+        snapshots::group_state,
     ),
     fact("groups/GROUP/snapshots/SNAP/volumes", "the volumes that have one", snapshots::of_volumes),
     wish(

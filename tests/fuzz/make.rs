@@ -306,6 +306,7 @@ fn snapshot(random: &mut Random) -> Snapshot {
         name: snapshot_name(random),
         at_s: random.next() >> 30,
         scheduled: random.one_in(2),
+        group_size: None,
         state: random.pick(&states).clone(),
         resource: Taken {
             id: id(random),

@@ -9,6 +9,7 @@ use super::watch::watch;
 use crate::{
     cli::{Failure, Outcome, fail, unreadable},
     core::model::names::{GroupName, SnapshotName},
+    tree::wait,
 };
 
 /// A snapshot's directory in the tree.
@@ -29,6 +30,10 @@ impl Snapshot {
             let kind = mount.join(if above.ends_with("groups") { "groups" } else { "volumes" });
             kind.metadata().map_err(|error| unreadable(&kind, &error))?;
             let all = kind.join(GroupName::new(whose)?.as_str()).join("snapshots");
+            if !all.exists() {
+                let what = if kind.ends_with("groups") { "group" } else { "volume" };
+                return fail(format!("there is no {what} \"{whose}\": ls {}", kind.display()));
+            }
             let dir = all.join(SnapshotName::new(name)?.as_str());
             if !dir.exists() {
                 return fail(format!("there is no snapshot \"{whose}@{name}\": ls {}", all.display()));
@@ -41,10 +46,6 @@ impl Snapshot {
     /// Until it can be read.
     pub(in crate::cli) fn wait(&self, until: Option<Instant>) -> Outcome {
         let name = &self.name;
-        watch(&[self.dir.join("state")], until, |texts| match texts[0].as_str() {
-            "ready" => Ok(None),
-            failed if failed.starts_with("failed") => fail(format!("{name} has {failed}")),
-            state => Ok(Some(format!("{name} is still {state}"))),
-        })
+        watch(&[self.dir.join("state")], until, |texts| wait::snapshot(name, &texts[0]).or_else(fail))
     }
 }

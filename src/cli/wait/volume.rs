@@ -10,7 +10,8 @@ use std::{
 use super::watch::watch;
 use crate::{
     cli::{Failure, Outcome, fail, unreadable},
-    core::{model::names::VolumeName, status::snapshots::STAYED},
+    core::model::names::VolumeName,
+    tree::wait,
 };
 
 /// What failed is tried again, after half a second at first: what is failed for so long was tried six times.
@@ -85,29 +86,41 @@ impl<'a> Volume<'a> {
         let mut failed = Lasting::default();
         watch(&paths, until, |texts| {
             let state = &texts[0];
-            let is_pending = |word| texts[1..].iter().any(|text| text.split(' ').any(|one| one == word));
-            let word = state.split([' ', ':']).next().unwrap_or_default();
-            if failed.has_lasted(matches!(word, "failed" | "wedged")) {
+            if failed.has_lasted(matches!(wait::first_word(state), "failed" | "wedged")) {
                 return fail(format!("{name} is {state}; see {}/error", self.dir.display()));
             }
-            synced |= is_pending("move");
-            let usable = word == "ready" || !synced && matches!(word, "syncing" | "moving" | "degraded");
-            Ok(if !usable {
-                Some(format!("{name} is still {state}"))
-            } else if is_pending("from") {
-                Some(format!("{name} is still being made of its snapshot"))
-            } else if is_pending("size") {
-                Some(format!("{name} is still smaller than asked, and {state}"))
-            } else if is_pending("move") {
-                Some(format!("{name} is still moving"))
-            } else {
-                (synced && is_pending("vote")).then(|| format!("{name} is still without its third vote"))
-            })
+            Ok(wait::volume(name.as_str(), state, texts.get(1).map_or("", String::as_str), &mut synced))
         })?;
-        match self.error().split_once(STAYED) {
-            Some((_, why)) => fail(format!("{name}{}{why}", STAYED.trim_start_matches("it"))),
-            None => Ok(()),
+        wait::check_rolled_back(name.as_str(), &self.error()).or_else(fail)
+    }
+
+    /// Until a rollback that is under way is done; fails if it fails. One that failed earlier stops no boot and
+    /// no failover.
+    pub(super) fn rolled_back(&self, until: Option<Instant>) -> Outcome {
+        if self.watch_pending(wait::rollback, until)? {
+            return wait::check_rolled_back(self.name.as_str(), &self.error()).or_else(fail);
         }
+        Ok(())
+    }
+
+    /// Until this box has its leg, if it was just made a client.
+    pub(super) fn arrived(&self, until: Option<Instant>) -> Outcome {
+        let here = self.dir.join("on").join(read(&self.mount.join("debug/box")));
+        self.watch_pending(|name, pending| wait::links(name, pending).filter(|_| !here.exists()), until)
+            .map(drop)
+    }
+
+    /// Until nothing is `missing` by the name and `pending`. False: nothing was.
+    fn watch_pending(
+        &self,
+        missing: impl Fn(&str, &str) -> Option<String>,
+        until: Option<Instant>,
+    ) -> Result<bool, Failure> {
+        let (name, path) = (self.name.as_str(), self.dir.join("pending"));
+        if missing(name, &read(&path)).is_none() {
+            return Ok(false);
+        }
+        watch(&[path], until, |texts| Ok(missing(name, &texts[0]))).map(|()| true)
     }
 
     /// Until it can be opened on this box. `patient`: also while a box keeps failing at it.
@@ -115,13 +128,11 @@ impl<'a> Volume<'a> {
         let name = &self.name;
         let mut failed = Lasting::default();
         watch(&[self.mount.join("debug/usable")], until, |texts| {
-            if texts[0].split(' ').any(|word| word == name.as_str()) {
-                return Ok(None);
-            }
+            let Some(why) = wait::device(name.as_str(), &texts[0]) else { return Ok(None) };
             if failed.has_lasted(!patient && !self.error().is_empty()) {
-                return fail(format!("{name} cannot be opened on this box: {}", self.error()));
+                return fail(format!("{why}: {}", self.error()));
             }
-            Ok(Some(format!("{name} cannot be opened on this box; see {}/status", self.dir.display())))
+            Ok(Some(format!("{why}; see {}/status", self.dir.display())))
         })
     }
 

@@ -9,6 +9,7 @@ mod copies;
 mod disk;
 mod group;
 mod member;
+mod order;
 mod rename;
 mod restore;
 mod snapshot;
@@ -35,19 +36,29 @@ fn refuse<T>(errno: Errno, text: impl Into<String>) -> Result<T, Refusal> {
 
 /// What granting `request` changes, decided by the leader `me`. An empty transaction: it is so already.
 pub fn admit(world: &World<'_>, me: &BoxName, request: &Request) -> Result<Txn, Refusal> {
-    decide(world, me, request).map_err(|refusal| as_shown(world, me, request).unwrap_or(refusal))
+    admit_from(world, me, me, request)
+}
+
+/// The same for a request that was written on the box `by`.
+pub fn admit_from(world: &World<'_>, me: &BoxName, by: &BoxName, request: &Request) -> Result<Txn, Refusal> {
+    decide(world, me, by, request).map_err(|refusal| as_shown(world, me, by, request).unwrap_or(refusal))
 }
 
 /// The same refusal with boxes and pools under the names that people see; None where these are the same.
-fn as_shown(world: &World<'_>, me: &BoxName, request: &Request) -> Option<Refusal> {
+fn as_shown(world: &World<'_>, me: &BoxName, by: &BoxName, request: &Request) -> Option<Refusal> {
     let aliases = Some(Aliases::of(world.intent)).filter(|aliases| !aliases.is_empty())?;
     let (intent, reports, alive) = (world.intent.clone().into(), world.reports.clone(), world.alive.clone());
     let view = Shown::default().of(View { intent, reports, alive, ..View::default() });
     let request = Request { wish: aliases.wish(request.wish.clone()), ..request.clone() };
-    decide(&view.world(), &aliases.of_box(me), &request).err()
+    decide(&view.world(), &aliases.of_box(me), &aliases.of_box(by), &request).err()
 }
 
-fn decide(world: &World<'_>, me: &BoxName, request: &Request) -> Result<Txn, Refusal> {
+fn decide(world: &World<'_>, me: &BoxName, by: &BoxName, request: &Request) -> Result<Txn, Refusal> {
+    let txn = changes(world, me, by, request)?;
+    order::check(world, &request.wish, &txn).map(|()| txn)
+}
+
+fn changes(world: &World<'_>, me: &BoxName, by: &BoxName, request: &Request) -> Result<Txn, Refusal> {
     let intent = world.intent;
     // Ids and secrets are taken from it, and secrets are written into .res files; another box may have sent
     // it.
@@ -126,7 +137,7 @@ fn decide(world: &World<'_>, me: &BoxName, request: &Request) -> Result<Txn, Ref
         Wish::RemoveBox(name) => member::remove(world, me, name, request),
         Wish::Join(newcomer, shown) => member::join(intent, newcomer, shown, request),
         Wish::Bring(newcomer, shown, records) => member::bring(intent, newcomer, shown, records, request),
-        Wish::Snap(wish) => snapshot::decide(world, me, wish, request),
+        Wish::Snap(wish) => snapshot::decide(world, me, by, wish, request),
     }
 }
 

@@ -268,13 +268,18 @@ pub fn assign_volume(
         Some(a) => a.clone(),
         None => first_assignment(world, volume, size)?,
     };
-    a.grow_to(volume);
+    let is_pinned = snapshots::is_under_way(world.intent, volume);
+    if !is_pinned {
+        a.grow_to(volume);
+    }
     // The file of a copy that leaves is not written any more, and some options have to be the same at both
     // ends of its links.
     if !world.intent.removals_of(&a.id).any(|(_, removal)| removal.is_linked()) {
         let options = world.intent.options_of(volume);
         let compared = replicas::are_compared(world, &a, drbd);
-        a.options = if compared { options.while_compared(&a.options) } else { options };
+        if !is_pinned {
+            a.options = if compared { options.while_compared(&a.options) } else { options };
+        }
         // DRBD takes it back only when one of them has closed it.
         a.two_primaries =
             drbd.is_9() && (volume.two_primaries_s > 0 || a.two_primaries && are_two_primary(world, &a));
@@ -284,6 +289,9 @@ pub fn assign_volume(
         a.grow_to(volume);
     }
     begin_votes(world, &mut a, drbd);
+    if is_pinned {
+        return Ok(changed(old, a, Txn::new()));
+    }
     let wanted = Wanted::of(world.intent, volume, &pool, drbd);
     let replicas = wanted.replicas;
     let mut txn = Txn::new();

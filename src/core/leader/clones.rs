@@ -9,6 +9,7 @@ use super::{
     assign::first_assignment,
     place::Wanted,
     replicas::{add_client, add_replicas, check_tie_breaker, removal, take_leg},
+    snapshots::is_going_back,
     trash::put_away,
     tuning,
 };
@@ -19,9 +20,15 @@ use crate::core::{
         lv::lvs_size_for,
         names::{BoxName, PoolName},
         refusal::{Errno, Refusal},
+        size::Size,
     },
     mutant,
-    world::{World, replica::Replica, snapshots::lvs_on, usage::opener},
+    world::{
+        World,
+        replica::Replica,
+        snapshots::{lvs_on, vg_of},
+        usage::opener,
+    },
 };
 
 /// The resource of a volume that begins as this snapshot. `old`: the one that it replaces, whose room it gets.
@@ -51,17 +58,30 @@ pub fn assignment(
         ..first_assignment(world, volume, size)?
     };
     let old_pool = |on: &BoxName| old.and_then(|old| old.legs.get(on)?.pool.as_ref());
-    let can = |(on, pool): &(&BoxName, &PoolName)| {
-        let has_room = |room| old_pool(on) == Some(pool) || room >= lvs_size_for(&a, drbd);
-        can_begin(world, snapshot, on) && world.room(on, pool).is_some_and(has_room)
+    // A rollback was promised its room when it was accepted.
+    let is_accepted = old.and_then(|old| world.intent.volume_of(old)).is_some_and(is_going_back);
+    let needed = lvs_size_for(&a, drbd);
+    let why_not = |on: &BoxName, pool: &PoolName| {
+        why_not_on(world, snapshot, on, pool, if old_pool(on) == Some(pool) { Size(0) } else { needed })
     };
-    let mut places: Vec<_> = snapshot.on.iter().filter(can).collect();
+    let mut places: Vec<_> = snapshot.on.iter().filter(|(on, pool)| why_not(on, pool).is_none()).collect();
+    if places.is_empty() && is_accepted {
+        places.extend(
+            snapshot.on.iter().find(|(on, pool)| why_not_on(world, snapshot, on, pool, Size(0)).is_none()),
+        );
+    }
     // Where the volume is to be elsewhere, its copies move afterwards.
     let is_unnamed = |on: &BoxName| volume.named().is_some_and(|named| !named.contains(on));
     places.sort_by_key(|(on, _)| (is_unnamed(on), world.duty(on) != Duty::Active, old_pool(on).is_none()));
     let Some((_, pool)) = places.first().copied() else {
-        let boxes = snapshot.on.keys().map(BoxName::as_str).collect::<Vec<_>>().join(" ");
-        let why = format!("its boxes ({boxes}) are away or lack {} of room; see health", size.about());
+        let (causes, mut ways): (Vec<_>, Vec<_>) =
+            snapshot.on.iter().filter_map(|(on, pool)| why_not(on, pool)).unzip();
+        ways.dedup();
+        let why = format!(
+            "it starts on a box that has the snapshot, and {}; {}",
+            causes.join(", and "),
+            ways.join(", or ")
+        );
         return Err(refuse(Errno::NoSpace, why));
     };
     let wanted = Wanted::of(world.intent, volume, pool, drbd);
@@ -74,6 +94,38 @@ pub fn assignment(
     while add_client(world, &mut a, &wanted) {}
     check_tie_breaker(world, &mut a, &wanted);
     Ok(a)
+}
+
+/// Why a box cannot make a first copy that takes `needed` of the snapshot's pool, and the way out.
+fn why_not_on(
+    world: &World<'_>,
+    snapshot: &Snapshot,
+    on: &BoxName,
+    pool: &PoolName,
+    needed: Size,
+) -> Option<(String, String)> {
+    if !world.alive.contains(on) {
+        return Some((format!("{on} is away"), format!("bring {on} back")));
+    }
+    let Some(room) = world.room(on, pool).filter(|_| can_begin(world, snapshot, on)) else {
+        let why = if world.is_leaving(on) { "is being removed" } else { "cannot read it" };
+        return Some((format!("{on} {why}"), "see health".to_owned()));
+    };
+    if vg_of(world, snapshot, on).and_then(|vg| vg.thin).is_some_and(|thin| thin.full) {
+        return Some((
+            format!("pool {pool} is full on {on}"),
+            "plug a disk in there, or rmdir a snapshot".to_owned(),
+        ));
+    }
+    let promise = if world.intent.is_thin(pool) {
+        format!("raise pools/{pool}/overcommit, or ")
+    } else {
+        String::new()
+    };
+    (room < needed).then(|| (
+        format!("{on} has {} of room in pool {pool}, {} wanted", room.beside(needed), needed.beside(room)),
+        format!("{promise}move other volumes away (mv volumes/VOL/on/BOX volumes/VOL/on/OTHER), or hand over more disks"),
+    ))
 }
 
 /// The box stays, and says that it has the snapshot.
@@ -94,9 +146,12 @@ pub(super) fn drop_lacking(world: &World<'_>, a: &mut Assignment) -> Option<Chan
     take_leg(a, &on).map(|removal| Change::Put(Record::Removal(removal.unlinked())))
 }
 
-/// The next step of a volume that goes back; None: it does not, or waits for its snapshot.
+/// The next step of a volume that goes back; None: it does not, or waits for its snapshots.
 pub(super) fn go_back(world: &World<'_>, volume: &Volume, drbd: DrbdVersion) -> Option<Txn> {
     let Some(Back::Waits { to, after }) = volume.back.as_deref() else { return None };
+    if world.intent.taking().any(|s| s.resource.id == volume.id) {
+        return None;
+    }
     let find = |round| world.intent.snapshots.get(&Snapshot::key(volume.first_id(), round));
     let to = find(to).filter(|snapshot| snapshot.state == SnapshotState::Ready).ok_or("its snapshot is gone");
     let at_s = find(after).map_or(0, |undo| undo.at_s);

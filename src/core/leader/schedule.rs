@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use super::snapshots::{Begin, begin, keep, remove};
+use super::snapshots::{Begin, begin, in_turn, remove};
 use crate::core::{
     model::{
         date::stamp,
@@ -29,7 +29,7 @@ fn scheduled<'a>(world: &World<'a>) -> impl Iterator<Item = (&'a Volume, &'a Sch
 
 /// The next snapshot that is due at this time, in seconds since 1970, and can be taken: one in each span,
 /// and never two at once in a pool. One that has failed is tried again after `AGAIN_S`.
-pub fn next(world: &World<'_>, now_s: u64, round: &Round) -> Option<Change> {
+pub fn next(world: &World<'_>, now_s: u64, round: &Round) -> Option<Txn> {
     const AGAIN_S: u64 = 300;
     let intent = world.intent;
     let busy: BTreeSet<&PoolName> = intent.taking().flat_map(|s| s.on.values()).collect();
@@ -42,10 +42,37 @@ pub fn next(world: &World<'_>, now_s: u64, round: &Round) -> Option<Change> {
         schedule.every_s > 0 && !intent.snapshots_of(volume).filter(|s| s.scheduled).any(serves)
     };
     let is_free = |s: &Snapshot| s.on.values().all(|pool| intent.is_thin(pool) && !busy.contains(pool));
-    let what = Begin { name: &name, round, at_s: now_s };
+    let what = Begin { name: &name, round, at_s: now_s, near: None };
     let mut could =
         scheduled(world).filter(is_due).filter_map(|(volume, _)| begin(world, volume, &what).ok());
-    could.find(is_free).map(|snapshot| keep(Snapshot { scheduled: true, ..snapshot }))
+    could.find(is_free).map(|snapshot| in_turn(world, vec![Snapshot { scheduled: true, ..snapshot }]))
+}
+
+/// The volumes that have no ready snapshot of their schedule's present span: each with its schedule, and the time
+/// of its newest one. Times are seconds since 1970.
+pub fn due<'a>(
+    world: &World<'a>,
+    now_s: u64,
+) -> impl Iterator<Item = (&'a Volume, &'a Schedule, Option<u64>)> + use<'a> {
+    let intent = world.intent;
+    let active = scheduled(world).filter(|(volume, schedule)| schedule.every_s > 0 && volume.size.is_some());
+    active.filter_map(move |(volume, schedule)| {
+        let own = intent.snapshots_of(volume).filter(|s| s.scheduled && s.state == SnapshotState::Ready);
+        let is_served = own.clone().any(|s| s.at_s / schedule.every_s == now_s / schedule.every_s);
+        (!is_served).then(|| (volume, schedule, own.map(|s| s.at_s).max()))
+    })
+}
+
+/// What keeps the schedule from taking a snapshot of this volume now, with what to do.
+pub fn obstacle(world: &World<'_>, volume: &Volume) -> Option<String> {
+    let name = SnapshotName::new(format!("auto-{}", stamp(0))).ok()?;
+    match begin(world, volume, &Begin { name: &name, round: volume.first_id(), at_s: 0, near: None }) {
+        Ok(snapshot) => {
+            let thick = snapshot.on.values().find(|pool| !world.intent.is_thin(pool))?;
+            Some(format!("its copies are still in the thick pool {thick}; see volumes/{}/state", volume.name))
+        }
+        Err((_, why)) => Some(why.trim_end_matches(", then try again").to_owned()),
+    }
 }
 
 /// Those of a schedule that it does not keep; and failed ones, once there is a newer one. Nothing goes of a

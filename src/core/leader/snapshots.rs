@@ -4,23 +4,28 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::{place::Wanted, replicas::staying};
 use crate::core::{
     model::{
         drbd::{DiskState, DrbdVersion, Peer},
         hold::Hold,
-        intent::{Assignment, Back, Change, Record, Round, Snapshot, SnapshotState, Taken, Txn, Volume},
+        intent::{
+            Assignment, Back, Change, Intent, Record, Round, Snapshot, SnapshotState, Taken, Txn, Volume,
+        },
         lv::{lv_size_for, snapshot_room},
-        names::{BoxName, PoolName, SnapshotName},
+        names::{BoxName, PoolName, SnapshotName, VolumeName},
         options::Section,
-        refusal::{Errno, Refusal},
+        refusal::Errno,
+        report::Report,
         schedule::SNAPSHOTS_MAX,
         size::Size,
+        step::lane,
     },
     mutant,
     world::{
         World,
         replica::Replica,
-        snapshots::{fullness, held_by, lvs_on},
+        snapshots::{fullness, held_by, lacks_link, lvs_on},
         usage::opener,
     },
 };
@@ -36,51 +41,64 @@ pub struct Begin<'a> {
     pub round: &'a Round,
     /// Seconds since 1970.
     pub at_s: u64,
+    /// The box that is to have it in a thick pool, if it can: only there can it be read.
+    pub near: Option<&'a BoxName>,
 }
 
-/// A snapshot of this volume that the boxes can take now, or the sentence why there is none.
-pub fn begin(world: &World<'_>, volume: &Volume, what: &Begin<'_>) -> Result<Snapshot, Refusal> {
-    let name = &volume.name;
-    let refuse =
-        |errno, why: String| Refusal::new(errno, format!("{name} gets no snapshot \"{}\": {why}", what.name));
-    let busy =
-        |why: &str| refuse(Errno::Busy, format!("{why}; holdfast wait --synced {name}, then try again"));
-    let there = world.intent.snapshots_of(volume);
+/// Why a volume gets no snapshot: the errno, and the cause with what to do.
+pub type Obstacle = (Errno, String);
+
+/// A new snapshot of this volume, as the boxes would take it now. See [`in_turn`] for when they do.
+pub fn begin(world: &World<'_>, volume: &Volume, what: &Begin<'_>) -> Result<Snapshot, Obstacle> {
+    let (name, there) = (&volume.name, world.intent.snapshots_of(volume));
     if there.clone().any(|other| &other.name == what.name) {
-        return Err(refuse(
-            Errno::Exists,
-            "it has one of that name; take another, or rmdir that one".to_owned(),
-        ));
+        return Err((Errno::Exists, "it has one of that name; take another, or rmdir that one".to_owned()));
     }
-    if there.clone().count() >= SNAPSHOTS_MAX {
-        return Err(refuse(Errno::NoSpace, format!("it has {SNAPSHOTS_MAX} already; rmdir one of them")));
+    if there.count() >= SNAPSHOTS_MAX {
+        return Err((Errno::NoSpace, format!("it has {SNAPSHOTS_MAX} already; rmdir one of them")));
     }
     if let Some(why) = world.intent.why_full() {
-        return Err(refuse(Errno::NoSpace, why));
+        return Err((Errno::NoSpace, why));
     }
-    if let Some(other) = there.clone().find(|other| other.state == SnapshotState::Taking) {
-        let other = &other.name;
-        return Err(refuse(
-            Errno::Busy,
-            format!("{other} is being taken; holdfast wait {name}@{other}, then try again"),
-        ));
+    if is_going_back(volume) {
+        return Err(busy(name, "it is being rolled back"));
     }
+    let snapshot = lay_out(world, volume, what)?;
+    if world.intent.assignments.get(&volume.id).is_some_and(|a| is_to_grow(a, volume)) {
+        return Err(busy(name, "it grows"));
+    }
+    Ok(snapshot)
+}
+
+fn busy(name: &VolumeName, why: &str) -> Obstacle {
+    (Errno::Busy, format!("{why}; holdfast wait --synced {name}, then try again"))
+}
+
+/// A larger size is accepted, and the boxes have not been told yet.
+pub fn is_to_grow(a: &Assignment, volume: &Volume) -> bool {
+    volume.size > Some(a.size) || a.more.iter().any(|(nr, size)| volume.more.get(nr) > Some(&Some(*size)))
+}
+
+/// Which boxes would take it, and which would hold their I/O.
+fn lay_out(world: &World<'_>, volume: &Volume, what: &Begin<'_>) -> Result<Snapshot, Obstacle> {
+    let name = &volume.name;
+    let busy = |why: &str| busy(name, why);
     if volume.size.is_none() {
-        return Err(refuse(Errno::Invalid, format!("it has no size yet; echo 20G > volumes/{name}/size")));
+        return Err((Errno::Invalid, format!("it has no size yet; echo 20G > volumes/{name}/size")));
     }
-    let a = world.intent.assignments.get(&volume.id).filter(|a| a.born && !is_going_back(volume));
+    let a = world.intent.assignments.get(&volume.id).filter(|a| a.born);
     let a = a.ok_or_else(|| busy("it is being made"))?;
     if let Some(why) = why_not_now(world, a) {
         return Err(busy(why));
     }
     let good: Vec<_> = Replica::copies(world, a).filter(|c| c.is_up_to_date() && c.can_be_used()).collect();
     let Some(drbd) = good.first().and_then(|copy| world.drbd(copy.on)) else {
-        return Err(refuse(Errno::Busy, format!("it is stopped; see volumes/{name}/health")));
+        return Err((Errno::Busy, format!("it is stopped; see volumes/{name}/health")));
     };
     // 8.4 tells that a write has arrived only with C.
     if !drbd.is_9() && a.options.of(Section::Net, drbd).any(|(key, value)| key == "protocol" && value != "C")
     {
-        return Err(refuse(
+        return Err((
             Errno::NotSupported,
             format!("DRBD {drbd} needs protocol C for that; see volumes/{name}/options"),
         ));
@@ -91,14 +109,11 @@ pub fn begin(world: &World<'_>, volume: &Volume, what: &Begin<'_>) -> Result<Sna
     let holders: BTreeSet<_> = Replica::all(world, a).filter(is_linked).map(|leg| leg.on.clone()).collect();
     let silent = holders.iter().find(|on| !world.alive.contains(*on));
     if let Some(on) = silent.or(opener(world, a, volume).filter(|on| !holders.contains(*on))) {
-        return Err(refuse(Errno::Busy, format!("{on} may write to it, and does not answer; see health")));
+        return Err((Errno::Busy, format!("{on} may write to it, and does not answer; see health")));
     }
     let is_ahead = |copy: &Replica<'_>| copy.may_be_newest() || copy.went_away_ahead();
     if let Some(copy) = Replica::copies(world, a).find(|copy| !holders.contains(copy.on) && is_ahead(copy)) {
-        return Err(refuse(
-            Errno::Busy,
-            format!("the copy on {} may be newer, and is away; see health", copy.on),
-        ));
+        return Err((Errno::Busy, format!("the copy on {} may be newer, and is away; see health", copy.on)));
     }
     let snapshot = Snapshot {
         of: volume.first_id().clone(),
@@ -106,6 +121,7 @@ pub fn begin(world: &World<'_>, volume: &Volume, what: &Begin<'_>) -> Result<Sna
         name: what.name.clone(),
         at_s: what.at_s,
         scheduled: false,
+        group_size: None,
         state: SnapshotState::Taking,
         resource: Taken {
             id: a.id.clone(),
@@ -114,7 +130,7 @@ pub fn begin(world: &World<'_>, volume: &Volume, what: &Begin<'_>) -> Result<Sna
             peers: a.peers,
             drbd,
         },
-        on: places(volume, &good, drbd).map_err(|(errno, why)| refuse(errno, why))?,
+        on: places(volume, &good, what, drbd)?,
         holders,
     };
     for on in &snapshot.holders {
@@ -132,9 +148,76 @@ pub fn is_going_back(volume: &Volume) -> bool {
     matches!(volume.back.as_deref(), Some(Back::Waits { .. }))
 }
 
+/// A snapshot or a rollback of the volume is accepted and not done. Until then its size, legs and options stay.
+pub fn is_under_way(intent: &Intent, volume: &Volume) -> bool {
+    is_going_back(volume) || intent.taking().any(|s| s.resource.id == volume.id)
+}
+
+/// The records of a new round. It is queued unless it can start now.
+pub fn in_turn(world: &World<'_>, mut round: Vec<Snapshot>) -> Txn {
+    if round.iter().any(|s| world.intent.taking().any(|other| other.of == s.of) || is_unsettled(world, s)) {
+        round.iter_mut().for_each(|s| s.holders.clear());
+    }
+    round.into_iter().map(keep).collect()
+}
+
+/// A link is about to be made, or a box may still hold I/O for a snapshot that was called off.
+fn is_unsettled(world: &World<'_>, snapshot: &Snapshot) -> bool {
+    let is_going = |s: &Snapshot| !s.is_kept() && s.on.keys().any(|on| world.alive.contains(on));
+    world.intent.assignments.get(&snapshot.resource.id).is_some_and(|a| lacks_link(world, a))
+        || world.intent.unready.values().any(|s| s.of == snapshot.of && is_going(s))
+}
+
+/// The queued rounds that wait for no other round. No two of them share a volume.
+pub fn next_rounds(intent: &Intent) -> BTreeSet<&Round> {
+    let mut all: Vec<_> = intent.taking().collect();
+    all.sort_by_key(|s| (s.is_queued(), s.at_s, &s.round));
+    let mut volumes = BTreeSet::new();
+    let behind: BTreeSet<_> = all.iter().filter(|s| !volumes.insert(&s.of)).map(|s| &s.round).collect();
+    all.iter().filter(|s| s.is_queued() && !behind.contains(&s.round)).map(|s| &s.round).collect()
+}
+
+/// Starts one of the [`next_rounds`] if all is in order. `is_late`: it has waited long enough, so it starts with
+/// the boxes that are connected, or fails.
+pub fn start(world: &World<'_>, round: &Round, is_late: bool) -> Txn {
+    let queued = || world.intent.taking().filter(|s| &s.round == round);
+    let started = |s: &Snapshot| -> Result<Change, String> {
+        let volume = world.intent.assignments.get(&s.resource.id).and_then(|a| world.intent.volume_of(a));
+        let what = Begin { name: &s.name, round, at_s: s.at_s, near: s.on.keys().next() };
+        let now = lay_out(world, volume.ok_or("its volume is gone")?, &what).map_err(|(_, why)| why)?;
+        Ok(keep(Snapshot { scheduled: s.scheduled, group_size: s.group_size, ..now }))
+    };
+    match queued().map(started).collect::<Result<Txn, _>>() {
+        Ok(txn) if is_late || !queued().any(|s| is_unsettled(world, s)) => txn,
+        Err(why) if is_late => {
+            queued().map(|s| keep(s.in_state(SnapshotState::Failed(why.clone())))).collect()
+        }
+        Ok(_) | Err(_) => Txn::new(),
+    }
+}
+
+/// The copy on this box may be removed to give the volume the places and the number of copies that it asks for.
+pub fn may_leave(world: &World<'_>, volume: &Volume, on: &BoxName, drbd: DrbdVersion) -> bool {
+    let built = world.intent.assignments.get(&volume.id).zip(world.intent.pool_of(volume));
+    built.is_some_and(|(a, pool)| {
+        let wanted = Wanted::of(world.intent, volume, &pool, drbd);
+        let stay = staying(world, a, &wanted);
+        !stay.contains(on) || stay.len() > wanted.replicas
+    })
+}
+
+/// The copy is being created or attached, and nothing is in its way: a sync follows.
+fn is_coming(copy: &Replica<'_>) -> bool {
+    let resource = &copy.a.resource;
+    let is_hindered = |r: &Report| r.trouble.contains_key(&lane(resource)) || r.waits.contains_key(resource);
+    let is_full = copy.lv().is_some_and(|(_, vg)| vg.thin.is_some_and(|thin| thin.full));
+    !copy.has_data() && copy.has_place() && !is_full && !copy.report().is_some_and(is_hindered)
+}
+
 fn why_not_now(world: &World<'_>, a: &Assignment) -> Option<&'static str> {
     let is_small = |leg: Replica<'_>| leg.running().is_some_and(|(_, device)| a.is_larger_than(device));
-    if Replica::copies(world, a).any(|copy| copy.disk() == Some(DiskState::Inconsistent)) {
+    if Replica::copies(world, a).any(|copy| copy.disk() == Some(DiskState::Inconsistent) || is_coming(&copy))
+    {
         Some("a copy syncs")
     } else if world.intent.removals_of(&a.id).any(|(_, removal)| removal.is_linked()) {
         Some("a copy moves")
@@ -143,13 +226,14 @@ fn why_not_now(world: &World<'_>, a: &Assignment) -> Option<&'static str> {
     }
 }
 
-/// All good copies that are thin. Of thick ones only one, if it can be one that nobody uses: it slows its
-/// copy down.
+/// All good copies that are thin. Of thick ones only one that stays: that of [`Begin::near`], or else one that
+/// nobody uses, since a snapshot slows its copy down.
 fn places(
     volume: &Volume,
     good: &[Replica<'_>],
+    what: &Begin<'_>,
     drbd: DrbdVersion,
-) -> Result<BTreeMap<BoxName, PoolName>, (Errno, String)> {
+) -> Result<BTreeMap<BoxName, PoolName>, Obstacle> {
     let name = &volume.name;
     let all = || good.iter().filter_map(|copy| Some((copy, copy.leg.pool.as_ref()?, copy.lv()?.1)));
     let thin = || all().filter(|(copy, pool, _)| copy.world.intent.is_thin(pool));
@@ -165,8 +249,10 @@ fn places(
         return Ok(thin().map(|(copy, pool, _)| (copy.on.clone(), pool.clone())).collect());
     }
     let to_thin = format!("or move it to a pool of kind thin: echo POOL > volumes/{name}/pool");
-    if let Some(other) =
-        good.iter().flat_map(|copy| copy.world.intent.snapshots_of(volume)).find(|s| s.is_kept())
+    if let Some(other) = good
+        .iter()
+        .flat_map(|copy| copy.world.intent.snapshots_of(volume))
+        .find(|s| s.is_kept() && &s.round != what.round)
     {
         return Err((
             Errno::NotSupported,
@@ -177,7 +263,9 @@ fn places(
         Size(a.devices().map(|(_, size)| snapshot_room(lv_size_for(size, drbd, a.peers)).bytes()).sum())
     };
     let fit = all().filter(|(copy, _, vg)| vg.missing_pvs == 0 && vg.free >= needed(copy.a));
-    let best = fit.min_by_key(|(copy, ..)| copy.is_in_use());
+    let best = fit.min_by_key(|(copy, ..)| {
+        (may_leave(&copy.world, volume, copy.on, drbd), Some(copy.on) != what.near, copy.is_in_use())
+    });
     best.map(|(copy, pool, _)| [(copy.on.clone(), pool.clone())].into()).ok_or_else(|| {
         let needed = good.first().map(|copy| needed(copy.a)).unwrap_or_default().about();
         (Errno::NoSpace, format!("in a thick pool it takes {needed} beside a copy, and no box has that free; plug a disk in, {to_thin}"))
@@ -197,7 +285,7 @@ pub fn keep(snapshot: Snapshot) -> Change {
     Change::Put(Record::Snapshot(snapshot))
 }
 
-/// Rounds that have ended, and boxes that have nothing left of what was removed or has failed.
+/// Rounds that start or have ended, and boxes that have nothing left of what was removed or has failed.
 pub fn decide(world: &World<'_>) -> Txn {
     let mut txn = Txn::new();
     let mut rounds: BTreeMap<&Round, Vec<&Snapshot>> = BTreeMap::new();
@@ -205,6 +293,9 @@ pub fn decide(world: &World<'_>) -> Txn {
         let has_left = |on: &BoxName| {
             !world.intent.members.contains_key(on) || world.current(on).is_some_and(|r| r.left.contains(key))
         };
+        if snapshot.is_queued() {
+            continue;
+        }
         if snapshot.state == SnapshotState::Taking {
             rounds.entry(&snapshot.round).or_default().push(snapshot);
         } else if snapshot.on.keys().any(has_left) {
@@ -213,6 +304,7 @@ pub fn decide(world: &World<'_>) -> Txn {
             txn.push(keep(less));
         }
     }
+    txn.extend(next_rounds(world.intent).into_iter().flat_map(|round| start(world, round, false)));
     for (round, snapshots) in rounds {
         let end = outcome(world, round, &snapshots);
         txn.extend(end.iter().flat_map(|state| snapshots.iter().map(|s| keep(s.in_state(state.clone())))));

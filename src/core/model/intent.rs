@@ -369,9 +369,10 @@ impl Intent {
         self.snapshots.get(a.from.as_ref()?)
     }
 
-    /// The volume that is still to be made of this snapshot of `of`, or to go back to it.
+    /// The volume that is still to be made of this snapshot of `of`, or needs it for a rollback.
     pub fn user_of<'a>(&'a self, of: &'a Volume, snapshot: &Snapshot) -> Option<&'a str> {
-        if matches!(of.back.as_deref(), Some(Back::Waits { to, .. }) if *to == snapshot.round) {
+        if matches!(of.back.as_deref(), Some(Back::Waits { to, after }) if [to, after].contains(&&snapshot.round))
+        {
             return Some(of.name.as_str());
         }
         self.assignments.values().find(|a| self.source_of(a) == Some(snapshot)).map(Assignment::name)

@@ -30,7 +30,7 @@ use super::{
 };
 
 /// [`Report::level`] of this version.
-pub const LEVEL: u32 = 3;
+pub const LEVEL: u32 = 4;
 
 /// A fact, or why it could not be had.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -34,6 +34,13 @@ impl Schedule {
     pub fn is_none(&self) -> bool {
         *self == Self::default()
     }
+
+    /// The shortest span of which one snapshot is kept, in seconds, if several are taken in it: each then replaces
+    /// the one before.
+    pub fn replaces_within_s(&self) -> Option<u64> {
+        let ((_, span_s), _) = UNITS.iter().zip(self.keep.spans).find(|(_, count)| *count > 0)?;
+        (self.keep.last == 0 && (1..*span_s).contains(&self.every_s)).then_some(*span_s)
+    }
 }
 
 /// The newest `last` snapshots, and the newest of each of so many hours, days, weeks and years.

@@ -189,6 +189,8 @@ pub enum SnapWish {
     Remove(Whose, SnapshotName),
     /// `echo VOLUME@SNAP > volumes/VOL/from`, or `none`.
     SetFrom(VolumeName, Option<(VolumeName, SnapshotName)>),
+    /// `echo SNAP undo=no > volumes/VOL/from`
+    RollBackWithoutUndo(VolumeName, SnapshotName),
 }
 
 /// What is to be wiped: nothing that came there after it was written.
@@ -290,6 +292,8 @@ pub enum Wish {
 
 /// From this [`level`](super::report::Report::level) on, boxes know ZFS.
 const ZFS_SINCE_LEVEL: u32 = 3;
+/// From this one on, they know `undo=no`.
+const NO_UNDO_SINCE_LEVEL: u32 = 4;
 
 impl Wish {
     /// The lowest [`Report::level`](super::report::Report::level) of a box that knows it.
@@ -297,6 +301,9 @@ impl Wish {
         if matches!(self, Self::ChangeVolume(_, change) if change.peers.is_some_and(|peers| !peers.is_usual()))
         {
             return Peers::SINCE_LEVEL;
+        }
+        if matches!(self, Self::Snap(SnapWish::RollBackWithoutUndo(..))) {
+            return NO_UNDO_SINCE_LEVEL;
         }
         if matches!(self, Self::Snap(SnapWish::SetKind(_, PoolKind::Zfs))) {
             return ZFS_SINCE_LEVEL;

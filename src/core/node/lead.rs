@@ -372,6 +372,7 @@ impl Node {
         let again_ms = self.now_ms + REOPEN_AFTER_MS;
         let old = std::mem::replace(&mut self.lead, Lead::Failed { why, again_ms });
         self.writes.backlog.clear();
+        self.writes.retried.clear();
         self.leadership.held = None;
         self.out.push(Output::CloseStore);
         if self.leader.as_ref() == Some(&self.me) {

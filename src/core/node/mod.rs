@@ -36,6 +36,7 @@ mod input;
 mod jobs;
 mod keys;
 mod lead;
+mod missed;
 mod moments;
 mod outbox;
 mod peers;
@@ -248,6 +249,7 @@ impl Node {
         if std::mem::take(&mut self.facts_changed) {
             self.decide();
         }
+        self.retry();
         self.check_silent();
         self.check_trash();
         self.check_two_primaries();
@@ -383,6 +385,7 @@ impl Node {
                 && self.intent.members.len() > 1,
             joining: self.recent.joining(),
             linking: self.recent.linking.clone(),
+            missed: self.timers.missed.volumes.clone(),
             promoting: self.work.moments.asked.clone(),
             notes,
             plan: steps.chain(waits).collect(),

@@ -2,7 +2,10 @@
 
 use super::{Lead, Node, state::SnapshotLooks};
 use crate::core::{
-    leader::{schedule, snapshots::keep},
+    leader::{
+        schedule,
+        snapshots::{keep, next_rounds, start},
+    },
     model::{
         drbd::Resource,
         hex,
@@ -21,6 +24,8 @@ const LOOK_EVERY_MS: u64 = 2_000;
 pub(crate) const TIDY_EVERY_MS: u64 = 60_000;
 /// A round may take so long beside its pause: dirty pages are written before it.
 const ROUND_MS: u64 = 120_000;
+/// A round whose turn it is waits so long for links that are being made.
+const SETTLE_MS: u64 = 20_000;
 
 impl Node {
     /// What a job has made of this box's part in a round. The others wait for it, so they are told at once.
@@ -62,6 +67,8 @@ impl Node {
 
     /// Forgets the rounds that are over, and as leader does what is due.
     pub(super) fn check_snapshots(&mut self) {
+        let world = World { intent: &self.intent, reports: &self.reports, alive: &self.alive };
+        self.timers.missed.look(&world, self.now_ms, self.now_s);
         let goes_on = |round: &Round| self.intent.taking().any(|s| &s.round == round);
         let over = self.mine().holds.iter().find(|(round, hold)| !hold.is_on() && !goes_on(round));
         if let Some(round) = over.map(|(round, _)| round.clone()) {
@@ -94,7 +101,11 @@ impl Node {
                 stamp.revision % (1 << 32)
             );
             txn = schedule::expired(&world, self.now_s);
-            txn.extend(Round::parse(&round).and_then(|round| schedule::next(&world, self.now_s, &round)));
+            txn.extend(
+                Round::parse(&round)
+                    .and_then(|round| schedule::next(&world, self.now_s, &round))
+                    .unwrap_or_default(),
+            );
         }
         if !txn.is_empty() {
             self.commit(txn, Vec::new());
@@ -103,9 +114,12 @@ impl Node {
 }
 
 impl SnapshotLooks {
-    /// Rounds that do not end have failed.
+    /// Rounds that do not end have failed, and those that do not start stop waiting.
     fn overdue(&mut self, world: &World<'_>, now_ms: u64) -> Txn {
-        let taking = || world.intent.taking();
+        let since = |round: &Round| (round.clone(), self.next.get(round).copied().unwrap_or(now_ms));
+        self.next = next_rounds(world.intent).into_iter().map(since).collect();
+        let waited = self.next.iter().filter(|(_, ms)| now_ms >= *ms + SETTLE_MS);
+        let taking = || world.intent.taking().filter(|s| !s.is_queued());
         let since = |round: &Round| (round.clone(), self.rounds.get(round).copied().unwrap_or(now_ms));
         self.rounds = taking().map(|s| since(&s.round)).collect();
         let limit_ms =
@@ -114,6 +128,7 @@ impl SnapshotLooks {
         late.map(|s| {
             keep(s.in_state(SnapshotState::Failed("its boxes did not get through with it".to_owned())))
         })
+        .chain(waited.flat_map(|(round, _)| start(world, round, true)))
         .collect()
     }
 

@@ -6,7 +6,7 @@ use std::{
     sync::Arc,
 };
 
-use super::moments::Moments;
+use super::{missed::Missed, moments::Moments};
 use crate::core::{
     leader::assign::Tip,
     model::{
@@ -160,6 +160,7 @@ pub(super) struct Timers {
     /// When it is looked at next which volumes are to be compared.
     pub(super) checks_ms: u64,
     pub(super) snapshots: SnapshotLooks,
+    pub(super) missed: Missed,
 }
 
 impl Timers {
@@ -169,6 +170,7 @@ impl Timers {
             two_primaries: Default::default(),
             checks_ms: Default::default(),
             snapshots: Default::default(),
+            missed: Default::default(),
         }
     }
 }
@@ -180,6 +182,8 @@ pub(super) struct SnapshotLooks {
     pub(super) tidy_ms: u64,
     /// Since when each round has been seen to go on.
     pub(super) rounds: BTreeMap<Round, u64>,
+    /// Since when each queued round has had no other before it.
+    pub(super) next: BTreeMap<Round, u64>,
     /// Snapshots, by key, that a box lacked at the last look: a report can be older than a snapshot.
     pub(super) lacking: BTreeSet<(String, BoxName)>,
     /// The most that was seen in each thin pool since its growth was noted last, and when that was.
@@ -226,6 +230,8 @@ impl Default for Looks {
 pub(super) struct Writes {
     /// Requests that wait for room among the commits in flight.
     pub(super) backlog: VecDeque<(Asker, Request, Option<u64>)>,
+    /// Requests that the leader tries again before it refuses them, each with the time of the last try.
+    pub(super) retried: Vec<(Asker, Request, u64)>,
     pub(super) waiting: Vec<Waiting>,
     /// No write has waited too long before then.
     pub(super) expire_ms: u64,
@@ -233,7 +239,12 @@ pub(super) struct Writes {
 
 impl Default for Writes {
     fn default() -> Self {
-        Self { backlog: Default::default(), waiting: Default::default(), expire_ms: u64::MAX }
+        Self {
+            backlog: Default::default(),
+            retried: Vec::new(),
+            waiting: Default::default(),
+            expire_ms: u64::MAX,
+        }
     }
 }
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::{Asker, Lead, Node, Output, Waiting};
 use crate::core::{
-    leader::{admit::admit, voting::voted_for_away},
+    leader::{admit::admit_from, voting::voted_for_away},
     model::{
         addresses::SEEK_FOR_S,
         aliases::Aliases,
@@ -14,7 +14,7 @@ use crate::core::{
         refusal::{Errno, Refusal},
         report::{ErrorLine, Report},
         shared::Shared,
-        wish::{Request, Wish},
+        wish::{Request, SnapWish, Wish},
     },
     world::World,
 };
@@ -25,6 +25,9 @@ const ANSWER_WITHIN_MS: u64 = 10_000;
 const LEADER_WITHIN_MS: u64 = 2_000;
 /// So long where another takes over when one is gone: found within two seconds, and a store is to be opened.
 const SUCCESSOR_WITHIN_MS: u64 = 6_000;
+/// A snapshot or rollback is tried for so long before it is refused as busy. The writer may know of an unmount or
+/// of the end of a sync before the leader has every box's report of it.
+const RETRY_MS: u64 = 2_000;
 /// Refusals that are kept for `errors`.
 const ERRORS_KEPT: usize = 32;
 
@@ -102,6 +105,22 @@ impl Node {
 
     /// The leader's answer to one request: refused now, or committed first. `since`: it was asked before.
     pub(super) fn grant(&mut self, asker: Asker, request: &Request, since: Option<u64>) {
+        self.writes.retried.retain(|(_, other, _)| other.seed != request.seed);
+        let is_retried = matches!(
+            request.wish,
+            Wish::Snap(SnapWish::Make(..) | SnapWish::SetFrom(..) | SnapWish::RollBackWithoutUndo(..))
+        );
+        self.try_to_grant(asker, request, since, if is_retried { self.now_ms + RETRY_MS } else { 0 });
+    }
+
+    /// See [`RETRY_MS`].
+    pub(super) fn retry(&mut self) {
+        for (asker, request, until_ms) in std::mem::take(&mut self.writes.retried) {
+            self.try_to_grant(asker, &request, None, until_ms);
+        }
+    }
+
+    fn try_to_grant(&mut self, asker: Asker, request: &Request, since: Option<u64>, until_ms: u64) {
         let Lead::Yes { tip, .. } = &self.lead else { return };
         if !self.has_room() {
             self.writes.backlog.push_back((asker, request.clone(), since));
@@ -118,7 +137,11 @@ impl Node {
             return self.answer(asker, Err(Refusal::new(Errno::TimedOut, text)));
         }
         let world = World { intent, reports: &self.reports, alive: &self.alive };
-        match admit(&world, &self.me, request) {
+        let by = if let Asker::There { name, .. } = &asker { name } else { &self.me };
+        match admit_from(&world, &self.me, by, request) {
+            Err(refusal) if refusal.errno == Errno::Busy && self.now_ms < until_ms => {
+                self.writes.retried.push((asker, request.clone(), until_ms));
+            }
             Err(refusal) => self.answer(asker, Err(refusal)),
             Ok(mut txn) => {
                 // Who was ordered to lead has granted nothing by that.

@@ -1,7 +1,10 @@
 //! What of this box can be used now, for those who wait for it while the box boots. Other boxes are not
 //! waited for.
 
-use super::leg::{Sight, sight};
+use super::{
+    leg::{Sight, sight},
+    pending::is_replaced,
+};
 use crate::core::{
     model::{
         drbd::{DiskState, DrbdVersion, Resource},
@@ -51,7 +54,10 @@ pub fn open_here(view: &View) -> Vec<String> {
         let by_opening = drbd(view).is_some_and(DrbdVersion::is_9);
         let primary =
             leg.resource().is_some_and(Resource::is_used) && !view.promoting.contains(&leg.a.resource);
-        !leg.a.is_meta() && works_on(&leg.world, leg.a, leg.on) && (by_opening || primary)
+        !is_replaced(view, leg)
+            && !leg.a.is_meta()
+            && works_on(&leg.world, leg.a, leg.on)
+            && (by_opening || primary)
     };
     let volume = |leg: Replica<'_>| Some(view.intent.volume_of(leg.a)?.name.to_string());
     let mut names: Vec<_> = own(view).filter(opens).filter_map(volume).collect();

@@ -1,35 +1,112 @@
 //! What was asked of a volume and is not so yet, whatever its state is called: `pending`, for `holdfast wait`.
 
-use super::{state::is_moving, stop::is_there};
+use super::{
+    state::{State, is_moving, volume_state},
+    stop::is_there,
+};
 use crate::core::{
-    leader::{snapshots::is_going_back, taken::clash},
+    leader::{
+        place::Wanted,
+        replicas::check_tie_breaker,
+        snapshots::{is_going_back, is_to_grow, is_under_way},
+        taken::clash,
+    },
     model::{
-        drbd::DrbdVersion,
+        drbd::{DrbdVersion, Peer},
         intent::{Assignment, Duty, Volume},
         names::BoxName,
         res_file::may_fence,
+        step::lane,
         vote::majority,
     },
-    world::{replica::Replica, view::View},
+    world::{World, links::is_whole, replica::Replica, snapshots::lacks_link, view::View},
 };
 
-/// Some of the words `size`, `move`, `vote` and `from`, in this order.
+/// Some of the words `size`, `move`, `vote`, `from` and `link`, in this order.
 pub fn pending(view: &View, volume: &Volume) -> Vec<&'static str> {
     let Some(a) = view.intent.assignments.get(&volume.id) else { return Vec::new() };
     let world = view.world();
     // Also where there is no copy: the device may be used there.
     let mut devices = Replica::all(&world, a).filter_map(|leg| leg.running());
-    let size = devices.any(|(_, device)| device.size_kib > 0 && a.is_larger_than(device));
+    let size =
+        is_to_grow(a, volume) || devices.any(|(_, device)| device.size_kib > 0 && a.is_larger_than(device));
     // To empty a box may take days, and was not asked of this volume.
     let mut boxes = a.replicas().chain(view.intent.removals_of(&a.id).map(|(_, removal)| &removal.on));
     let drains = boxes.any(|on| world.duty(on) == Duty::Drain);
-    let moves = volume.aim.is_some() || !drains && is_moving(view, volume, a);
+    let moves =
+        volume.aim.is_some() || !drains && (is_moving(view, volume, a) || is_clearing(view, volume, a));
     let drbd = a.replicas().find_map(|on| world.drbd(on));
     let vote = drbd.is_some_and(|drbd| lacks_vote(view, a, drbd));
-    [("size", size), ("move", moves), ("vote", vote), ("from", a.from.is_some() || is_going_back(volume))]
-        .into_iter()
-        .filter_map(|(word, is)| is.then_some(word))
-        .collect()
+    [
+        ("size", size),
+        ("move", moves),
+        ("vote", vote),
+        ("from", a.from.is_some() || is_going_back(volume)),
+        ("link", is_linking(view, volume, a)),
+    ]
+    .into_iter()
+    .filter_map(|(word, is)| is.then_some(word))
+    .collect()
+}
+
+/// All copies are there, and a box is still removing its old one: until then none can move back to that box.
+fn is_clearing(view: &View, volume: &Volume, a: &Assignment) -> bool {
+    let is_at_work = view.intent.removals_of(&a.id).any(|(_, order)| {
+        view.current(&order.on).is_some_and(|report| {
+            let is_stuck = report.trouble.contains_key(&lane(&order.resource))
+                || report.waits.contains_key(&order.resource);
+            !is_stuck && !view.world().may_return(&order.on, report, order)
+        })
+    });
+    is_at_work && volume_state(view, volume) == State::Ready
+}
+
+/// The leader is about to add or remove a tie-breaker.
+fn changes_tie_breaker(world: &World<'_>, volume: &Volume, a: &Assignment) -> bool {
+    let drbd = a.replicas().find_map(|on| world.drbd(on)).filter(|drbd| is_whole(world, a, *drbd));
+    drbd.zip(world.intent.pool_of(volume)).is_some_and(|(drbd, pool)| {
+        let mut next = a.clone();
+        check_tie_breaker(world, &mut next, &Wanted::of(world.intent, volume, &pool, drbd));
+        next.legs != a.legs
+    })
+}
+
+/// Its boxes are still connecting after its legs changed, or a new client waits for its leg. A link that does not
+/// come is a fault, and is waited for no longer than [`View::linking`] lasts.
+fn is_linking(view: &View, volume: &Volume, a: &Assignment) -> bool {
+    let world = view.world();
+    let awaits_leg = volume.clients.iter().any(|on| !a.legs.contains_key(on));
+    let heard = || Replica::all(&world, a).filter(Replica::is_heard);
+    let is_misjudged = |copy: Replica<'_>| {
+        let peers = heard().filter(|by| by.on != copy.on).filter_map(|by| by.peer(&copy));
+        peers.map(Peer::has_good_copy).any(|is_good| is_good != copy.is_up_to_date())
+    };
+    if view.linking.contains_key(&a.id) {
+        awaits_leg
+            || lacks_link(&world, a)
+            || changes_tie_breaker(&world, volume, a)
+            || heard().any(|leg| is_misjudged(leg) || has_old_device(view, volume, leg.on))
+    } else {
+        awaits_leg && is_under_way(&view.intent, volume)
+    }
+}
+
+/// Whoever opens the volume on this box may get the data from before a rollback.
+pub(super) fn is_replaced(view: &View, leg: &Replica<'_>) -> bool {
+    view.intent.volume_of(leg.a).is_some_and(|volume| {
+        is_going_back(volume)
+            || leg.running().is_none()
+            || view.linking.contains_key(&volume.id) && has_old_device(view, volume, leg.on)
+    })
+}
+
+/// The device from before a rollback is still up on this box, and has a claim to `/dev/holdfast/VOLUME`.
+fn has_old_device(view: &View, volume: &Volume, on: &BoxName) -> bool {
+    let earlier = view.intent.snapshots_of(volume).map(|s| &s.resource.id).filter(|id| **id != volume.id);
+    let mut orders = earlier.flat_map(|id| view.intent.removals_of(id)).map(|(_, order)| order);
+    orders.any(|order| {
+        view.current(on).and_then(|report| report.resource(&order.resource)?.device_of(order.minor)).is_some()
+    })
 }
 
 /// The boxes that are there can give it a vote that decides between its copies, and have not yet.

@@ -3,11 +3,14 @@
 use std::collections::BTreeSet;
 
 use crate::core::{
+    leader::schedule::obstacle,
     model::{
+        date::span_text,
         intent::{Assignment, Back, Pool, Snapshot, SnapshotState, Volume},
         names::BoxName,
         refusal::one_line,
         report::{Report, Vg},
+        schedule::Keep,
         size::Size,
     },
     world::{
@@ -65,8 +68,67 @@ pub fn problems(view: &View) -> Vec<String> {
     parts(view).filter_map(line).chain(strange(view)).collect()
 }
 
-/// Thin pools that will be full soon.
+/// Thin pools that will be full soon, forgotten thick snapshots, and schedules that keep fewer snapshots than they seem to.
 pub fn advice(view: &View) -> impl Iterator<Item = String> {
+    full_soon(view).chain(left_behind(view)).chain(view.intent.groups.values().filter_map(|group| {
+        let (name, schedule, span_s) = (&group.name, &group.schedule, group.schedule.replaces_within_s()?);
+        let keep = Keep::parse(&format!("{} {}", span_s.div_ceil(schedule.every_s).min(60), schedule.keep)).ok()?;
+        Some(format!(
+            "groups/{name}: a snapshot is taken every {}, and within {} each replaces the one before; to keep the newest too: echo {keep} > groups/{name}/snapshot-keep",
+            span_text(schedule.every_s), span_text(span_s)))
+    }))
+}
+
+/// The snapshots that can be read on no other box than this one: a line for each volume.
+pub(super) fn only_on<'a>(view: &'a View, on: &'a BoxName) -> impl Iterator<Item = String> {
+    view.intent.volumes.values().filter_map(move |volume| {
+        let is_only = |s: &&Snapshot| {
+            s.state == SnapshotState::Ready
+                && s.on.keys().filter(|on| lvs_on(&view.world(), s, on).is_some()).eq([on])
+        };
+        let mut only = view.intent.snapshots_of(volume).filter(is_only);
+        let first = &only.next()?.name;
+        let more = match only.count() {
+            0 => String::new(),
+            count => format!(" and {count} more"),
+        };
+        Some(format!("volumes/{}: no other box in reach than {on} has snapshot {first}{more}", volume.name))
+    })
+}
+
+/// That a volume misses its schedule, and why.
+fn missed(view: &View, volume: &Volume) -> Option<String> {
+    view.missed.get(volume.first_id())?;
+    let has_failed = |s: &Snapshot| s.scheduled && matches!(s.state, SnapshotState::Failed(_));
+    let why = match obstacle(&view.world(), volume) {
+        _ if view.leader.is_none() => "there is no leader; see health".to_owned(),
+        Some(why) => why,
+        None if view.intent.snapshots_of(volume).any(has_failed) => {
+            "the last attempt has failed, and is repeated".to_owned()
+        }
+        None => format!(
+            "the volumes of a pool take turns, and its turn has not come; if this stays, write a longer time into groups/{}/snapshot-every",
+            volume.group
+        ),
+    };
+    Some(format!("it misses its snapshot schedule: {why}"))
+}
+
+/// Snapshots in a thick pool that have outlasted a backup.
+fn left_behind(view: &View) -> impl Iterator<Item = String> {
+    const OLD_S: u64 = 86_400;
+    let is_old = |s: &&Snapshot| {
+        let thick = s.on.iter().find(|(_, pool)| s.is_kept() && !view.intent.is_thin(pool));
+        let setup = thick.and_then(|(on, _)| view.current(on)?.setup.as_ref());
+        setup.is_some_and(|setup| setup.at_s.saturating_sub(s.at_s) >= OLD_S)
+    };
+    view.intent.volumes.values().filter_map(move |volume| {
+        let (name, old) = (&volume.name, &view.intent.snapshots_of(volume).find(is_old)?.name);
+        Some(format!("volumes/{name}: snapshot {old} in a thick pool is over a day old, slows writes, and blocks growth, moves and the next snapshot: rmdir volumes/{name}/snapshots/{old}"))
+    })
+}
+
+fn full_soon(view: &View) -> impl Iterator<Item = String> {
     let quiet = parts(view).filter(|(_, _, pool, vg)| pool.warn_percent != Some(0) && !is_crowded(pool, vg));
     quiet.filter_map(|(on, report, pool, vg)| {
         let (left, days) = lasts(on, report, pool, vg);
@@ -134,12 +196,13 @@ pub fn of_volume(view: &View, volume: &Volume) -> Vec<String> {
         .pool_of(volume)
         .filter(|pool| is_scheduled && volume.size.is_some() && !view.intent.is_thin(pool));
     let thick = thick.map(|pool| format!("it gets no snapshots by its group's schedule, since pool {pool} is thick: give it a thin pool, or another group"));
+    let missed = thick.or_else(|| missed(view, volume).filter(|_| is_scheduled));
     let is_lost =
         |a: &&Assignment| a.from.is_some() && !view.intent.source_of(a).is_some_and(Snapshot::is_kept);
     let orphan = view.intent.assignments.get(&volume.id).filter(is_lost).map(|_| {
         format!("the snapshot that it is to be made of is lost: write another into volumes/{name}/from, or rmdir volumes/{name}")
     });
     let lines =
-        view.intent.snapshots_of(volume).filter_map(line).chain(stayed(volume)).chain(thick).chain(orphan);
+        view.intent.snapshots_of(volume).filter_map(line).chain(stayed(volume)).chain(missed).chain(orphan);
     lines.map(|line| format!("volumes/{name}: {line}")).collect()
 }

@@ -24,7 +24,7 @@ pub fn stopping_costs(view: &View, name: &BoxName) -> Vec<String> {
     let (world, born) = (view.world(), view.intent.assignments.values().filter(|a| a.born));
     let costs = born.filter_map(|a| Replica::of(&world, a, name)).flat_map(|leg| costs(view, &leg));
     let mounts = view.current(name).into_iter().flat_map(|report| never_mounted(view, name, report));
-    costs.chain(mounts).chain(after_reboot(view, name)).collect()
+    costs.chain(super::snapshots::only_on(view, name)).chain(mounts).chain(after_reboot(view, name)).collect()
 }
 
 /// The volumes that have their only good copy on this box while another one is made: what a moment's patience

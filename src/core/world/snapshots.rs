@@ -2,9 +2,9 @@
 
 use super::{World, replica::Replica};
 use crate::core::model::{
-    drbd::DrbdVersion,
+    drbd::{DrbdVersion, Peer},
     hold::Held,
-    intent::{Pool, Snapshot},
+    intent::{Assignment, Pool, Snapshot},
     names::BoxName,
     report::{SnapLv, Vg},
     thin::Thin,
@@ -33,6 +33,15 @@ pub fn is_lost_on(world: &World<'_>, snapshot: &Snapshot, on: &BoxName) -> bool 
     !world.intent.members.contains_key(on)
         || vg_of(world, snapshot, on).is_some_and(is_gone)
         || at.is_some_and(|(report, pool)| world.pool_is_gone(on, report, pool))
+}
+
+/// Two legs on boxes that are heard have no connection. One that is made during a snapshot would fail it.
+pub fn lacks_link(world: &World<'_>, a: &Assignment) -> bool {
+    let heard = || Replica::all(world, a).filter(Replica::is_heard);
+    heard().any(|one| {
+        let mut others = heard().filter(|other| other.on != one.on && (one.has_copy() || other.has_copy()));
+        one.running().is_none() || others.any(|other| !one.peer(&other).is_some_and(Peer::is_connected))
+    })
 }
 
 /// What a box holds while the snapshot is taken. None: it has no leg of the resource.

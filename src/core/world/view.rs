@@ -51,6 +51,8 @@ pub struct View {
     pub joining: BTreeSet<(VolumeId, u8)>,
     /// Resources that this box is making Primary (8.4). DRBD says so before their devices can be written.
     pub promoting: BTreeSet<String>,
+    /// The volumes that miss their snapshot schedule.
+    pub missed: Arc<BTreeSet<VolumeId>>,
     /// Its own lines for `health`, each a sentence with what to do.
     pub notes: Vec<String>,
     /// Steps that this box would take or is taking, and then what it waits for, for `debug/plan`.

@@ -292,7 +292,9 @@ fn explains(wish: &Wish, id: &str, change: &Change) -> bool {
                 &p.name == name && p.overcommit() == *percent
             }
             (SnapWish::SetPause(pause_s), Record::Cluster(c)) => c.pause_s() == *pause_s,
-            (SnapWish::SetFrom(name, _), Record::Volume(v)) => &v.name == name,
+            (SnapWish::SetFrom(name, _) | SnapWish::RollBackWithoutUndo(name, _), Record::Volume(v)) => {
+                &v.name == name
+            }
             (SnapWish::Make(_, name), Record::Snapshot(s)) => &s.name == name && s.round.as_str() == id,
             _ => false,
         },

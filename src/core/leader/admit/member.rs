@@ -223,7 +223,7 @@ pub(super) fn remove(
         check_orders(world, name)?;
     }
     check_legs(world, name)?;
-    snapshot::check_none_only_on(intent, name)?;
+    snapshot::check_none_only_on(world, name)?;
     let kept = intent.trash.values().filter(|removed| removed.assignment.legs.contains_key(name));
     // What a box that is gone has yet to put into the trash goes with it.
     let (never, kept): (Vec<_>, Vec<_>) = kept

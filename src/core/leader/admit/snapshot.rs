@@ -1,26 +1,33 @@
 //! Thin pools and snapshots: kinds of pools, snapshots made and removed, clones, going back.
 
 use super::{
-    change_cluster, check_all_know, find_group, find_pool, find_volume, put, put_changed, refuse,
-    volume::{check_replicas, check_store},
+    change_cluster, check_all_know,
+    copies::check_places,
+    find_group, find_pool, find_volume, put, put_changed, refuse,
+    volume::{check_legs, check_replicas, check_store},
     words,
 };
 use crate::core::{
     leader::{
         clones,
-        snapshots::{Begin, begin, is_going_back, keep, remove},
+        snapshots::{Begin, begin, in_turn, is_going_back, is_under_way, remove},
     },
     model::{
         date::stamp,
+        drbd::DrbdVersion,
         intent::{
             Assignment, Back, Change, Intent, Pool, PoolKind, Record, Round, Snapshot, SnapshotState, Txn,
             Volume,
         },
         names::{BoxName, PoolName, SnapshotName, VolumeName},
         refusal::{Errno, Refusal},
-        wish::{Request, SnapWish, Whose},
+        wish::{Request, SnapWish, Whose, Wish},
     },
-    world::{World, snapshots::lvs_on, usage::opener},
+    world::{
+        World,
+        snapshots::{is_lost_on, lvs_on},
+        usage::opener,
+    },
 };
 
 /// So many volumes are held at one instant at most: each takes its part of the pause.
@@ -29,6 +36,7 @@ const TOGETHER_MAX: usize = 16;
 pub(super) fn decide(
     world: &World<'_>,
     me: &BoxName,
+    by: &BoxName,
     wish: &SnapWish,
     request: &Request,
 ) -> Result<Txn, Refusal> {
@@ -62,7 +70,7 @@ pub(super) fn decide(
                 Some(*pause_s).filter(|s| *s != cluster.pause_s()).or(cluster.snapshot_pause_s);
         }),
         SnapWish::Make(whose, name) => {
-            let what = Begin { name, round: &round, at_s: request.at_s };
+            let what = Begin { name, round: &round, at_s: request.at_s, near: Some(by) };
             let volumes = volumes_of(intent, whose)?;
             if let (Whose::Group(group), false) = (whose, (1..=TOGETHER_MAX).contains(&volumes.len())) {
                 let text = format!(
@@ -71,7 +79,14 @@ pub(super) fn decide(
                 );
                 return refuse(Errno::NotSupported, text);
             }
-            volumes.into_iter().map(|volume| begin(world, volume, &what).map(keep)).collect()
+            let group_size = matches!(whose, Whose::Group(_)).then_some(volumes.len());
+            let of = |volume: &Volume| match begin(world, volume, &what) {
+                Ok(snapshot) => Ok(Snapshot { group_size, ..snapshot }),
+                Err((errno, why)) => {
+                    refuse(errno, format!("{} gets no snapshot \"{name}\": {why}", volume.name))
+                }
+            };
+            Ok(in_turn(world, volumes.into_iter().map(of).collect::<Result<_, _>>()?))
         }
         SnapWish::Remove(whose, name) => {
             let volumes = volumes_of(intent, whose)?.into_iter();
@@ -85,23 +100,37 @@ pub(super) fn decide(
             Ok(put_changed(Record::Volume, old, Volume { back: None, ..old.clone() }))
         }
         SnapWish::SetFrom(name, Some((of, snapshot))) => {
-            let (volume, snapshot) = (find_volume(intent, name)?, find_ready(intent, of, snapshot)?);
-            let is_aim = matches!(volume.back.as_deref(), Some(Back::Waits { to, .. }) if name == of && *to == snapshot.round);
-            let unborn = intent.assignments.get(&volume.id).and_then(|a| Some((a, intent.source_of(a)?)));
-            let goes_on = |a: &Assignment| a.replicas().all(|on| lvs_on(world, snapshot, on).is_some());
-            if is_aim || unborn.is_some_and(|(a, source)| source == snapshot && goes_on(a)) {
-                Ok(Txn::new())
-            } else if unborn.is_some_and(|(_, source)| source.of == snapshot.of) {
-                // It waits for a box or a disk that may never be back, and has nothing that could be lost.
-                let drbd = check_replicas(world, me, intent.replicas_of(volume), volume.peers)?;
-                clones::replace(world, volume, snapshot, &round, request.at_s, drbd)
-                    .map_err(|why| Refusal::new(Errno::Busy, why))
-            } else if name == of {
-                go_back(world, me, volume, snapshot, &round, request.at_s)
-            } else {
-                make_clone(world, me, volume, snapshot)
-            }
+            set_from(world, me, name, (of, snapshot), &round, request)
         }
+        SnapWish::RollBackWithoutUndo(name, to) => set_from(world, me, name, (name, to), &round, request),
+    }
+}
+
+fn set_from(
+    world: &World<'_>,
+    me: &BoxName,
+    name: &VolumeName,
+    (of, snapshot): (&VolumeName, &SnapshotName),
+    round: &Round,
+    request: &Request,
+) -> Result<Txn, Refusal> {
+    let intent = world.intent;
+    let (volume, snapshot) = (find_volume(intent, name)?, find_ready(intent, of, snapshot)?);
+    let is_aim =
+        matches!(volume.back.as_deref(), Some(Back::Waits { to, .. }) if name == of && *to == snapshot.round);
+    let unborn = intent.assignments.get(&volume.id).and_then(|a| Some((a, intent.source_of(a)?)));
+    let goes_on = |a: &Assignment| a.replicas().all(|on| lvs_on(world, snapshot, on).is_some());
+    if is_aim || unborn.is_some_and(|(a, source)| source == snapshot && goes_on(a)) {
+        Ok(Txn::new())
+    } else if unborn.is_some_and(|(_, source)| source.of == snapshot.of) {
+        // It waits for a box or a disk that may never be back, and has nothing that could be lost.
+        let drbd = check_replicas(world, me, intent.replicas_of(volume), volume.peers)?;
+        clones::replace(world, volume, snapshot, round, request.at_s, drbd)
+            .map_err(|why| Refusal::new(Errno::Busy, why))
+    } else if name == of {
+        go_back(world, me, volume, snapshot, round, request)
+    } else {
+        make_clone(world, me, volume, snapshot)
     }
 }
 
@@ -119,12 +148,13 @@ fn volumes_of<'a>(intent: &'a Intent, whose: &Whose) -> Result<Vec<&'a Volume>, 
 fn find_ready<'a>(intent: &'a Intent, of: &VolumeName, name: &SnapshotName) -> Result<&'a Snapshot, Refusal> {
     let volume = find_volume(intent, of)?;
     let Some(snapshot) = intent.snapshot(volume, name.as_str()) else {
-        return refuse(
-            Errno::NotFound,
-            format!(
-                "{of} has no snapshot \"{name}\": ls volumes/{of}/snapshots; that of another volume is VOLUME@{name}"
-            ),
-        );
+        let next = match intent.volumes.keys().any(|other| other.as_str() == name.as_str()) {
+            true => {
+                format!("{name} is a volume; write {name}@SNAPSHOT, with one of: ls volumes/{name}/snapshots")
+            }
+            false => format!("ls volumes/{of}/snapshots; that of another volume is VOLUME@{name}"),
+        };
+        return refuse(Errno::NotFound, format!("{of} has no snapshot \"{name}\": {next}"));
     };
     match &snapshot.state {
         SnapshotState::Ready => Ok(snapshot),
@@ -202,10 +232,15 @@ pub(super) fn remove_with(intent: &Intent, volume: &Volume) -> Result<Txn, Refus
 }
 
 /// Snapshots do not move: a box that goes would take the last copy of one along.
-pub(super) fn check_none_only_on(intent: &Intent, on: &BoxName) -> Result<(), Refusal> {
+pub(super) fn check_none_only_on(world: &World<'_>, on: &BoxName) -> Result<(), Refusal> {
+    let intent = world.intent;
+    // The record still names a box for some time after that was removed or has lost the snapshot.
+    let is_elsewhere = |s: &Snapshot| {
+        s.on.keys().any(|other| other != on && !world.is_leaving(other) && !is_lost_on(world, s, other))
+    };
     let mut all =
         intent.volumes.values().flat_map(|volume| intent.snapshots_of(volume).map(move |s| (volume, s)));
-    match all.find(|(_, s)| s.is_kept() && s.on.keys().eq([on])) {
+    match all.find(|(_, s)| s.is_kept() && s.on.contains_key(on) && !is_elsewhere(s)) {
         Some((Volume { name, .. }, s)) => refuse(
             Errno::Busy,
             format!(
@@ -261,7 +296,31 @@ fn make_clone(world: &World<'_>, me: &BoxName, old: &Volume, snapshot: &Snapshot
     if new.pool.is_none() && world.intent.pool_of(&new) != there {
         new.pool = there;
     }
+    check_legs(world.intent, &new)?;
+    check_clone_places(world, &a, &new, drbd).map_err(|Refusal { errno, text }| {
+        Refusal::new(errno, format!("{} cannot be made of \"{}\": {text}", new.name, snapshot.name))
+    })?;
     Ok([Record::Volume(new), Record::Assignment(a)].map(Change::Put).into())
+}
+
+/// All copies find a place, as those of a new volume must. But a clone is a way to recover: while a box is away it
+/// may start with fewer, and is degraded like any other volume.
+fn check_clone_places(
+    world: &World<'_>,
+    a: &Assignment,
+    new: &Volume,
+    drbd: DrbdVersion,
+) -> Result<(), Refusal> {
+    let Err(refusal) = check_places(world, a, new, drbd, false) else { return Ok(()) };
+    let mut text = refusal.text.replace("it has one on", "it would start on");
+    let first = u8::try_from(a.replicas().count()).unwrap_or(u8::MAX);
+    if check_places(world, a, &Volume { replicas: Some(first), ..new.clone() }, drbd, false).is_ok() {
+        if world.intent.members.keys().any(|on| !world.alive.contains(on)) {
+            return Ok(());
+        }
+        text += &format!(", or ask for fewer copies (echo {first} > volumes/{}/replicas)", new.name);
+    }
+    refuse(refusal.errno, text)
 }
 
 fn go_back(
@@ -270,9 +329,9 @@ fn go_back(
     old: &Volume,
     to: &Snapshot,
     round: &Round,
-    at_s: u64,
+    request: &Request,
 ) -> Result<Txn, Refusal> {
-    let (intent, name) = (world.intent, &old.name);
+    let (intent, name, at_s) = (world.intent, &old.name, request.at_s);
     let cannot =
         |errno, why: String| refuse(errno, format!("{name} cannot go back to \"{}\": {why}", to.name));
     let a = intent.assignments.get(&old.id).filter(|_| !is_going_back(old));
@@ -290,7 +349,7 @@ fn go_back(
     if old.hold {
         return cannot(Errno::Busy, format!("it is held; echo 0 > volumes/{name}/hold"));
     }
-    if let Some(on) = opener(world, a, old) {
+    if let Some(on) = opener(world, a, old).or(old.primary.as_ref()) {
         let role = if old.primary.is_some() {
             format!(", and echo secondary > volumes/{name}/on/{on}/role")
         } else {
@@ -298,16 +357,31 @@ fn go_back(
         };
         return cannot(Errno::Busy, format!("it is in use on {on}; unmount it there{role}"));
     }
-    clones::assignment(
-        world,
-        old,
-        to,
-        Some(a),
-        check_replicas(world, me, intent.replicas_of(old), old.peers)?,
-    )?;
+    let drbd = check_replicas(world, me, intent.replicas_of(old), old.peers)?;
+    clones::assignment(world, old, to, Some(a), drbd)?;
+    if matches!(request.wish, Wish::Snap(SnapWish::RollBackWithoutUndo(..))) {
+        if is_under_way(intent, old) {
+            return cannot(
+                Errno::Busy,
+                "a snapshot of it is being taken; try again in some seconds".to_owned(),
+            );
+        }
+        return clones::replace(world, old, to, round, at_s, drbd).or_else(|why| cannot(Errno::Busy, why));
+    }
     let names = (at_s..).map(|at_s| format!("undo-{}", stamp(at_s)));
     let free = names.take(300).find(|name| intent.snapshot(old, name).is_none()).unwrap_or_default();
-    let undo = begin(world, old, &Begin { name: &SnapshotName::new(free)?, round, at_s })?;
-    let back = Some(Back::Waits { to: to.round.clone(), after: round.clone() }.into());
-    Ok(vec![keep(undo), Change::Put(Record::Volume(Volume { back, ..old.clone() }))])
+    match begin(world, old, &Begin { name: &SnapshotName::new(free)?, round, at_s, near: None }) {
+        Ok(undo) => {
+            let back = Some(Back::Waits { to: to.round.clone(), after: round.clone() }.into());
+            Ok([in_turn(world, vec![undo]), put(Record::Volume(Volume { back, ..old.clone() }))].concat())
+        }
+        Err((errno, why)) => cannot(
+            errno,
+            format!(
+                "it gets no undo snapshot ({why}); to discard what it has now: echo {0} undo=no > volumes/{name}/from; to keep \
+             that, clone it: mkdir volumes/NEW, echo {name}@{0} > volumes/NEW/from",
+                to.name
+            ),
+        ),
+    }
 }

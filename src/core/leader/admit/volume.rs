@@ -184,7 +184,7 @@ fn check_peers(world: &World<'_>, me: &BoxName, old: &Volume, peers: Peers) -> R
 }
 
 /// Copies and clients leave two node ids: for a tie-breaker, and for a copy that moves.
-fn check_legs(intent: &Intent, new: &Volume) -> Result<(), Refusal> {
+pub(super) fn check_legs(intent: &Intent, new: &Volume) -> Result<(), Refusal> {
     let (replicas, clients, most) = (intent.replicas_of(new), new.clients.len(), NODE_IDS - 2);
     if clients == 0 || usize::from(replicas) + clients <= most.into() {
         return Ok(());

@@ -29,13 +29,16 @@ pub struct Snapshot {
     /// A schedule made it, and may remove it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub scheduled: bool,
+    /// It was asked of a group, which had so many volumes then. Older versions do not record this.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub group_size: Option<usize>,
     /// What has become of it.
     pub state: SnapshotState,
     /// The resource as it was then. Its sizes say where DRBD's metadata lie in the LVs.
     pub resource: Taken,
     /// The boxes that have it, and in which pool.
     pub on: BTreeMap<BoxName, PoolName>,
-    /// The boxes that hold the I/O while it is taken: all that could write.
+    /// The boxes that hold the I/O while it is taken: all that could write. None while it is queued.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub holders: BTreeSet<BoxName>,
 }
@@ -86,6 +89,11 @@ impl Snapshot {
     /// It is there, or is being made.
     pub fn is_kept(&self) -> bool {
         matches!(self.state, SnapshotState::Taking | SnapshotState::Ready)
+    }
+
+    /// It is accepted, and waits for its turn. Boxes of every version do nothing about it meanwhile.
+    pub fn is_queued(&self) -> bool {
+        self.state == SnapshotState::Taking && self.holders.is_empty()
     }
 
     /// The LV of one of its devices. No volume's name has a `+`.

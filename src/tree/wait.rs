@@ -1,0 +1,66 @@
+//! When `holdfast wait` ends, by the texts of the tree's files. The command and the simulation both go by this.
+//!
+//! Each function returns what is still missing, as a sentence; None ends the wait.
+
+use crate::core::status::snapshots::STAYED;
+
+fn has(words: &str, word: &str) -> bool {
+    words.split(' ').any(|one| one == word)
+}
+
+/// The word that a `state` begins with.
+pub fn first_word(state: &str) -> &str {
+    state.split([' ', ':']).next().unwrap_or_default()
+}
+
+/// `wait VOLUME`, by its `state` and `pending`. `synced` is the option, and is set once the volume is seen to move.
+pub fn volume(name: &str, state: &str, pending: &str, synced: &mut bool) -> Option<String> {
+    *synced |= has(pending, "move");
+    let word = first_word(state);
+    let usable = word == "ready" || !*synced && matches!(word, "syncing" | "moving" | "degraded");
+    if !usable {
+        Some(format!("{name} is still {state}"))
+    } else if let Some(why) = rollback(name, pending) {
+        Some(why)
+    } else if has(pending, "size") {
+        Some(format!("{name} is still smaller than asked, and {state}"))
+    } else if has(pending, "move") {
+        Some(format!("{name} is still moving"))
+    } else if *synced && has(pending, "vote") {
+        Some(format!("{name} is still without its third vote"))
+    } else {
+        links(name, pending)
+    }
+}
+
+/// What `--here` and `--primary` wait for first, by `pending`: until then the device is the old one.
+pub fn rollback(name: &str, pending: &str) -> Option<String> {
+    has(pending, "from").then(|| format!("{name} is still being made of its snapshot"))
+}
+
+/// What `--primary` waits for on a box that is not in the volume's `on`, by `pending`.
+pub fn links(name: &str, pending: &str) -> Option<String> {
+    has(pending, "link").then(|| format!("{name} is still connecting its boxes"))
+}
+
+/// What `--here` and `--primary` wait for last, by `debug/usable`.
+pub fn device(name: &str, usable: &str) -> Option<String> {
+    (!has(usable, name)).then(|| format!("{name} cannot be opened on this box"))
+}
+
+/// Fails with a sentence if the volume's `error` says that its rollback has failed.
+pub fn check_rolled_back(name: &str, error: &str) -> Result<(), String> {
+    error
+        .split_once(STAYED)
+        .map_or(Ok(()), |(_, why)| Err(format!("{name}{}{why}", STAYED.trim_start_matches("it"))))
+}
+
+/// `wait VOLUME@SNAPSHOT`, by its `state`. Fails with a sentence if it will never be ready.
+pub fn snapshot(name: &str, state: &str) -> Result<Option<String>, String> {
+    match first_word(state) {
+        "ready" => Ok(None),
+        "failed" => Err(format!("{name} has {state}")),
+        "partial" => Err(format!("{name} is {state}; mkdir one with a new name in the group's snapshots")),
+        _ => Ok(Some(format!("{name} is still {state}"))),
+    }
+}
