@@ -1,5 +1,6 @@
 //! The lab's words, from argv to a closed list. No files and no processes here.
 
+use crate::disk::Lacks;
 use crate::identity::{BOXES_MAX, number};
 use anyhow::{Context, Result, bail};
 use lexopt::prelude::*;
@@ -13,6 +14,8 @@ usage: vm-tests/lab WORD...
   up --bare N [--disks K] [--disk-size S] the same without a cluster
   sh BOX [COMMAND...]                     run a command there as root; without one, an interactive shell
   add-disk BOX SIZE [--serial S] [--from FILE]   plug a disk in; prints its serial; a pulled one comes back with its data
+           [--no-discard] [--no-write-zeroes]    a hard disk lacks both commands, a SATA SSD the second
+  throttle BOX SERIAL SIZE|off            limit what is written to a disk in a second
   pull-disk BOX SERIAL                    pull a disk out
   power-off BOX                           pull the plug
   power-on BOX [--cold]                   boot again: from the saved template, or (--cold) from the kernel up
@@ -48,7 +51,9 @@ pub enum Word {
     /// Run a command in a box, or a shell.
     Sh { at: usize, command: Option<String> },
     /// Plug a disk in.
-    AddDisk { at: usize, bytes: u64, serial: Option<String>, from: Option<PathBuf> },
+    AddDisk { at: usize, bytes: u64, serial: Option<String>, from: Option<PathBuf>, lacks: Lacks },
+    /// Limit the writes to a disk; 0 ends the limit.
+    Throttle { at: usize, serial: String, bytes_per_s: u64 },
     /// Pull a disk out.
     PullDisk { at: usize, serial: String },
     /// Take the power away.
@@ -100,6 +105,7 @@ pub fn parse(arguments: impl IntoIterator<Item = impl Into<OsString>>) -> Result
         "up" => rest.up(),
         "sh" => rest.sh(),
         "add-disk" => rest.add_disk(),
+        "throttle" => rest.throttle(),
         "pull-disk" => Ok(Word::PullDisk { at: rest.a_box()?, serial: rest.text("a serial")? }),
         "power-off" => Ok(Word::PowerOff { at: rest.a_box()? }),
         "power-on" => rest.power_on(),
@@ -188,15 +194,22 @@ impl Rest<'_> {
     fn add_disk(&mut self) -> Result<Word> {
         let at = self.a_box()?;
         let bytes = size(&self.text("a size")?)?;
-        let (mut serial, mut from) = (None, None);
+        let (mut serial, mut from, mut lacks) = (None, None, Lacks::default());
         while let Some(argument) = self.parser.next()? {
             match argument {
                 Long("serial") => serial = Some(checked_serial(self.parser.value()?.string()?)?),
+                Long("no-discard") => lacks.discard = true,
+                Long("no-write-zeroes") => lacks.write_zeroes = true,
                 Long("from") => from = Some(PathBuf::from(self.parser.value()?)),
                 other @ (Short(_) | Long(_) | Value(_)) => return Err(other.unexpected().into()),
             }
         }
-        Ok(Word::AddDisk { at, bytes, serial, from })
+        Ok(Word::AddDisk { at, bytes, serial, from, lacks })
+    }
+
+    fn throttle(&mut self) -> Result<Word> {
+        let (at, serial, rate) = (self.a_box()?, self.text("a serial")?, self.text("a size, or off")?);
+        Ok(Word::Throttle { at, serial, bytes_per_s: if rate == "off" { 0 } else { size(&rate)? } })
     }
 
     fn power_on(&mut self) -> Result<Word> {
@@ -235,7 +248,7 @@ pub fn size(text: &str) -> Result<u64> {
     };
     let bytes = digits.parse::<u64>().ok().and_then(|count| count.checked_mul(1 << shift));
     match bytes {
-        Some(bytes) if bytes > 0 && bytes % 512 == 0 && bytes <= 1 << 44 => Ok(bytes),
+        Some(bytes) if bytes > 0 && bytes % 512 == 0 && bytes <= 1 << 50 => Ok(bytes),
         Some(_) | None => bail!("{text:?} is no size: for example 4G, 512M, or a multiple of 512 bytes"),
     }
 }
@@ -286,9 +299,10 @@ mod tests {
 
     #[test]
     fn disks_have_sane_serials_and_sizes() {
-        let word = parsed("add-disk box1 1G --serial d9 --from f").unwrap();
+        let word = parsed("add-disk box1 1G --serial d9 --from f --no-discard").unwrap();
+        let lacks = Lacks { discard: true, write_zeroes: false };
         let expected =
-            Word::AddDisk { at: 1, bytes: 1 << 30, serial: Some("d9".into()), from: Some("f".into()) };
+            Word::AddDisk { at: 1, bytes: 1 << 30, serial: Some("d9".into()), from: Some("f".into()), lacks };
         assert_eq!(word, expected);
         for refused in ["a/b", "SYSTEM", "ROOT", "x23456789012345678901"] {
             assert!(parsed(&format!("add-disk box1 1G --serial {refused}")).is_err(), "{refused}");

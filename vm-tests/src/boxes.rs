@@ -1,5 +1,6 @@
 //! The boxes of a running lab: which have power, which disks they have, and how they get and lose both.
 
+use crate::disk::{self, Lacks, prepare_file};
 use crate::frame::Kind;
 use crate::identity::{SYSTEM_SERIAL, Setup, address, name};
 use crate::link::Link;
@@ -11,7 +12,7 @@ use crate::vm::Vm;
 use anyhow::{Context, Result, bail};
 use std::fs::{self, File};
 use std::io::Read;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -30,6 +31,7 @@ struct Disk {
     serial: String,
     bytes: u64,
     slot: usize,
+    lacks: Lacks,
 }
 
 /// One box, with or without power.
@@ -59,7 +61,7 @@ impl Boxes {
             for (index, slot) in DATA_SLOTS.take(config.disks).enumerate() {
                 let serial = format!("{}-d{}", name(number), index + 1);
                 prepare_file(&paths.disk(&serial), config.disk_bytes, None)?;
-                disks.push(Disk { serial, bytes: config.disk_bytes, slot });
+                disks.push(Disk { serial, bytes: config.disk_bytes, slot, lacks: Lacks::default() });
             }
             fs::create_dir_all(paths.of_box(&name(number)))?;
             boxes.push(Mutex::new(State { vm: None, is_frozen: false, disks }));
@@ -106,7 +108,7 @@ impl Boxes {
         let start = if is_cold { Start::Cold } else { Start::Restored(&self.config.template) };
         let mut vm = Vm::start(&self.config.machine, &places, start)?;
         vm.plug_card(CARD_SLOT, number, &self.config.run)?;
-        vm.plug_disk(SYSTEM_SLOT, SYSTEM_SERIAL, &system)?;
+        vm.plug_disk(SYSTEM_SLOT, SYSTEM_SERIAL, &system, "raw", Lacks::default())?;
         if is_cold {
             self.plug_all(&mut vm, &state.disks)?;
         }
@@ -126,9 +128,15 @@ impl Boxes {
     }
 
     fn plug_all(&self, vm: &mut Vm, disks: &[Disk]) -> Result<()> {
-        disks
-            .iter()
-            .try_for_each(|disk| vm.plug_disk(disk.slot, &disk.serial, &self.paths.disk(&disk.serial)))
+        disks.iter().try_for_each(|disk| {
+            vm.plug_disk(
+                disk.slot,
+                &disk.serial,
+                &self.paths.disk(&disk.serial),
+                disk::format(disk.bytes),
+                disk.lacks,
+            )
+        })
     }
 
     /// Pulls the plug.
@@ -169,6 +177,7 @@ impl Boxes {
         bytes: u64,
         serial: Option<String>,
         from: Option<&Path>,
+        lacks: Lacks,
     ) -> Result<String> {
         if let Some(serial) = &serial
             && let Some(other) = self.owner(serial)?
@@ -187,7 +196,7 @@ impl Boxes {
         prepare_file(&file, bytes, from)?;
         let plugged = match state.vm {
             Some(_) => awake(&mut state, number).and_then(|vm| {
-                vm.plug_disk(slot, &serial, &file)?;
+                vm.plug_disk(slot, &serial, &file, disk::format(bytes), lacks)?;
                 wait_for_disk(&vm.link, &serial)
             }),
             None => Ok(()),
@@ -198,7 +207,7 @@ impl Boxes {
             }
             return Err(error);
         }
-        state.disks.push(Disk { serial: serial.clone(), bytes, slot });
+        state.disks.push(Disk { serial: serial.clone(), bytes, slot, lacks });
         Ok(serial)
     }
 
@@ -213,6 +222,14 @@ impl Boxes {
         }
         state.disks.remove(position);
         Ok(())
+    }
+
+    /// Limits the writes to a disk until it is pulled or its box loses power. 0 ends the limit.
+    pub fn throttle(&self, number: usize, serial: &str, bytes_per_s: u64) -> Result<()> {
+        let mut state = self.state(number)?;
+        let disk = state.disks.iter().find(|disk| disk.serial == serial);
+        let slot = disk.with_context(|| format!("{} has no disk {serial}", name(number)))?.slot;
+        awake(&mut state, number)?.throttle(slot, bytes_per_s)
     }
 
     fn owner(&self, serial: &str) -> Result<Option<usize>> {
@@ -271,31 +288,6 @@ pub fn copy_disks(from: &Path, to: &Path) -> Result<()> {
     if !copied.status.success() {
         bail!("{}", String::from_utf8_lossy(&copied.stderr).trim());
     }
-    Ok(())
-}
-
-/// Makes the file of a disk as large as asked; what is in it stays.
-fn prepare_file(file: &PathBuf, bytes: u64, from: Option<&Path>) -> Result<()> {
-    let known = fs::metadata(file).ok();
-    if let Some(from) = from {
-        if known.is_some() {
-            bail!(
-                "a disk with this serial was pulled and keeps its data: choose another serial, or leave --from out"
-            );
-        }
-        let copied = Command::new("cp").arg("--sparse=always").arg(from).arg(file).output()?;
-        if !copied.status.success() {
-            bail!("{}", String::from_utf8_lossy(&copied.stderr).trim());
-        }
-    }
-    let has = fs::metadata(file).map_or(0, |metadata| metadata.len());
-    if has > bytes {
-        if known.is_none() {
-            fs::remove_file(file)?;
-        }
-        bail!("a disk of {bytes} bytes cannot hold the {has} bytes that are to be on it");
-    }
-    File::options().create(true).append(true).open(file)?.set_len(bytes)?;
     Ok(())
 }
 

@@ -21,6 +21,7 @@ mod args;
 mod boxes;
 mod client;
 mod cluster;
+mod disk;
 mod frame;
 mod identity;
 mod image;
@@ -91,9 +92,10 @@ fn act(word: Word) -> Result<i32> {
         Word::Log { at, arguments } => {
             Request::Sh { at, command: format!("journalctl --no-pager -u holdfast {}", arguments.join(" ")) }
         }
-        Word::AddDisk { at, bytes, serial, from } => {
-            Request::AddDisk { at, bytes, serial, from: from.map(absolute).transpose()? }
+        Word::AddDisk { at, bytes, serial, from, lacks } => {
+            Request::AddDisk { at, bytes, serial, from: from.map(absolute).transpose()?, lacks }
         }
+        Word::Throttle { at, serial, bytes_per_s } => Request::Throttle { at, serial, bytes_per_s },
         Word::PullDisk { at, serial } => Request::PullDisk { at, serial },
         Word::PowerOff { at } => Request::PowerOff { at },
         Word::PowerOn { at, cold } => Request::PowerOn { at, cold },

@@ -1,5 +1,6 @@
 //! What a word asks of the lab's server, and what the server was started with.
 
+use crate::disk::Lacks;
 use crate::machine::Machine;
 use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
@@ -12,7 +13,9 @@ pub enum Request {
     /// Run a command in a box; input and output follow as frames.
     Sh { at: usize, command: String },
     /// Plug a disk in.
-    AddDisk { at: usize, bytes: u64, serial: Option<String>, from: Option<PathBuf> },
+    AddDisk { at: usize, bytes: u64, serial: Option<String>, from: Option<PathBuf>, lacks: Lacks },
+    /// Limit the writes to a disk; 0 ends the limit.
+    Throttle { at: usize, serial: String, bytes_per_s: u64 },
     /// Pull a disk out.
     PullDisk { at: usize, serial: String },
     /// Take the power away.

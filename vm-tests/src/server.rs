@@ -86,10 +86,11 @@ impl Server {
         match request {
             Request::Boot => self.boot()?,
             Request::Sh { at, command } => return self.sh(at, command, stream),
-            Request::AddDisk { at, bytes, serial, from } => {
-                let serial = self.boxes.add_disk(at, bytes, serial, from.as_deref())?;
+            Request::AddDisk { at, bytes, serial, from, lacks } => {
+                let serial = self.boxes.add_disk(at, bytes, serial, from.as_deref(), lacks)?;
                 say(stream, &format!("{serial}\n"))?;
             }
+            Request::Throttle { at, serial, bytes_per_s } => self.boxes.throttle(at, &serial, bytes_per_s)?,
             Request::PullDisk { at, serial } => self.boxes.pull_disk(at, &serial)?,
             Request::PowerOff { at } => self.boxes.power_off(at)?,
             Request::PowerOn { at, cold } => self.boxes.power_on(at, cold)?,

@@ -1,5 +1,6 @@
 //! One QEMU process: started, plugged, stopped, and killed with whoever started it.
 
+use crate::disk::Lacks;
 use crate::identity::{mac, mac_text};
 use crate::link::Link;
 use crate::machine::{Machine, Places, Start};
@@ -81,22 +82,37 @@ impl Vm {
 
     /// Puts a disk into `slot`. A killed QEMU loses nothing that the guest had written, so flushes are for
     /// nothing; errors are the guest's to see.
-    pub fn plug_disk(&mut self, slot: usize, serial: &str, file: &Path) -> Result<()> {
+    pub fn plug_disk(
+        &mut self,
+        slot: usize,
+        serial: &str,
+        file: &Path,
+        format: &str,
+        lacks: Lacks,
+    ) -> Result<()> {
         self.qmp.execute(
             "blockdev-add",
-            json!({ "driver": "raw", "node-name": node_name(slot), "discard": "unmap", "detect-zeroes": "off",
+            json!({ "driver": format, "node-name": node_name(slot), "discard": "unmap", "detect-zeroes": "off",
                 "cache": { "no-flush": true },
                 "file": { "driver": "file", "filename": file, "discard": "unmap", "cache": { "no-flush": true } } }),
         )?;
         let plugged = self.qmp.execute(
             "device_add",
             json!({ "driver": "virtio-blk-pci", "id": device_name(slot), "drive": node_name(slot),
-                "bus": slot_name(slot), "serial": serial, "werror": "report", "rerror": "report" }),
+                "bus": slot_name(slot), "serial": serial, "werror": "report", "rerror": "report",
+                "discard": !lacks.discard, "write-zeroes": !lacks.write_zeroes }),
         );
         if plugged.is_err() {
             self.qmp.execute("blockdev-del", json!({ "node-name": node_name(slot) }))?;
         }
         plugged.map(drop)
+    }
+
+    /// Limits the writes to the disk in `slot`. 0 ends the limit.
+    pub fn throttle(&mut self, slot: usize, bytes_per_s: u64) -> Result<()> {
+        let limits = json!({ "id": format!("{}/virtio-backend", device_name(slot)),
+            "bps": 0, "bps_rd": 0, "bps_wr": bytes_per_s, "iops": 0, "iops_rd": 0, "iops_wr": 0 });
+        self.qmp.execute("block_set_io_throttle", limits).map(drop)
     }
 
     /// Takes the disk in `slot` out, whatever the guest does with it.
