@@ -93,7 +93,7 @@ impl RealHost {
                     true => self.zfs.take_snapshot(take),
                     false => self.lvm.take_snapshot(take),
                 };
-                self.holds.within(round, || takes.iter().try_for_each(take))
+                self.holds.within(round, takes, take)
             }
             SnapStep::LetGo { round, all_taken } => self.holds.let_go(round, *all_taken),
             SnapStep::Activate(lv) if zfs::has(&lv.pool) => self.zfs.activate(&lv.pool, &lv.name),

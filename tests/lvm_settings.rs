@@ -251,3 +251,33 @@ fn what_lvm_cannot_read_is_said_in_its_own_words() {
     let Known::Unknown(why) = lvm().vgs() else { panic!("it reports nonetheless") };
     assert!(why.contains("Parse error"), "{why}");
 }
+
+#[test]
+fn a_small_metadata_area_is_reported_and_grows_when_its_disk_is_added_again() {
+    if !inside("a_small_metadata_area_is_reported_and_grows_when_its_disk_is_added_again") {
+        return;
+    }
+    let [first, second, third] = disks();
+    settings("");
+    let (lvm, main) = (lvm(), PoolName::new("main").unwrap());
+    let claim = |pool: &PoolName, disk: &str| {
+        lvm.claim(pool, disk, &DiskIdent::new(disk), |_, _| Ok(()), |_, _| Ok(())).unwrap()
+    };
+    // These tags take as much room as 1,000 snapshots.
+    let fill =
+        |vg: &str, prefix: &str| sh(&format!("vgchange $(seq -f '--addtag {prefix}%01000g' 440) {vg}"));
+    sh(&format!("vgcreate --addtag holdfast holdfast-main {first}")).unwrap();
+    fill("holdfast-main", "a").unwrap();
+    claim(&main, &second);
+    assert!(matches!(group(&lvm).metadata_percent, Some(84..=86)), "{:?}", group(&lvm));
+    fill("holdfast-main", "b").unwrap_err();
+
+    assert!(lvm.release(&main, &first, || Ok(())).unwrap());
+    claim(&main, &first);
+    assert_eq!(group(&lvm).metadata_percent, Some(5));
+    fill("holdfast-main", "b").unwrap();
+
+    claim(&PoolName::new("new").unwrap(), &third);
+    fill("holdfast-new", "a").and_then(|_| fill("holdfast-new", "b")).unwrap();
+    assert_eq!(sh(&format!("pvs --noheadings -o pe_start {third}")).unwrap(), "16.00m");
+}

@@ -309,3 +309,33 @@ fn what_somebody_set_goes_over_defaults_and_a_volume_that_is_there_keeps_its_own
         assert_eq!(text.contains(line), is_there, "{line} {text}");
     }
 }
+
+#[test]
+fn drbd_84_gets_enough_buffers_to_resync_at_the_speed_of_the_link() {
+    for (mbit, rotational, buffers) in
+        [(0, true, 8000), (1_000, false, 8000), (10_000, true, 52000), (25_000, false, 52000)]
+    {
+        let mut view = with_hardware([mbit; 2], rotational);
+        for on in ["box1", "box2", "box3"] {
+            world::change_report(&mut view, on, |report| report.drbd_version = Some(version(8)));
+        }
+        write(&mut view, "volumes/db/spec", "size=1G place=box1,box2", 1).unwrap();
+        assert!(file_of_db(&view, 8).contains(&format!("max-buffers {buffers};")), "{mbit}");
+    }
+}
+
+#[test]
+fn a_metadata_area_that_fills_is_advice_first_and_then_a_problem() {
+    let mut view = cluster();
+    let mut health_at = |percent| {
+        world::change_report(&mut view, "box2", |report| {
+            let Known::Known(vgs) = &mut report.vgs else { panic!("they are seen") };
+            vgs.values_mut().for_each(|vg| vg.metadata_percent = Some(percent));
+        });
+        read(&view, "health")
+    };
+    assert_eq!(health_at(49), "ok\n");
+    assert!(health_at(50).starts_with("ok\nadvice: box2: LVM's metadata area of pool main is 50% used"));
+    assert!(health_at(80).starts_with("box2: LVM's metadata area of pool main is 80% used"));
+    assert_eq!(health_at(100).lines().count(), 1);
+}

@@ -5,7 +5,7 @@
 . "$(dirname "$0")/_lib.sh"
 . "$(dirname "$0")/_thin.sh"
 need_cluster 3
-thin_pool 256M
+thin_pool 268M
 
 make_volume 1 db "size=64M place=box1,box2"
 use 2 db
@@ -45,7 +45,7 @@ for number in 3 2; do
     must box 2 "fstrim /mnt/db && dd if=/dev/zero of=/mnt/db/zeroes bs=1M count=40 conv=fsync status=none"
     until_box 1 90 "grep 'box$number: pool fast is full' /cluster/health"
     writer_goes_on 2 db
-    must "$LAB" add-disk box$number 256M --serial more$number
+    must "$LAB" add-disk box$number 268M --serial more$number
     must box 1 "holdfast wait db --synced --timeout 600"
     must box 2 "rm /mnt/db/zeroes && sync -f /mnt/db && fstrim /mnt/db"
     demote $number ballast
@@ -64,7 +64,7 @@ must box 1 "holdfast wait db --synced --timeout 600"
 say "the disk with the thin pool's metadata is pulled, and comes back"
 must "$LAB" pull-disk box3 fast3
 until_box 1 90 "grep -x Diskless $V/db/on/box3/disk"
-must "$LAB" add-disk box3 256M --serial fast3
+must "$LAB" add-disk box3 268M --serial fast3
 until_box 1 120 "grep -x UpToDate $V/db/on/box3/disk"
 healthy 90
 

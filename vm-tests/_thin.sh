@@ -47,3 +47,15 @@ nothing_is_left() {
     zfs) until_box "$1" 120 "[ \"\$(zfs list -Ht all -o name)\" = holdfast-fast ]" ;;
     esac
 }
+
+# new_pool NAME KIND: a pool that gets its disks from plug_into alone.
+new_pool() {
+    must box 1 "cd /cluster && echo none >pools/main/claim && mkdir pools/$1 && echo $2 >pools/$1/kind"
+}
+
+# plug_into POOL N SIZE [OPTION...]: box N gets a disk for the pool, with the serial POOLN. The options are those of `lab add-disk`.
+plug_into() {
+    must "$LAB" add-disk "box$2" "${@:3}" --serial "$1$2"
+    until_box "$2" 30 "echo $1 >/cluster/nodes/box$2/disks/\$(basename \$(readlink /dev/disk/by-id/virtio-$1$2))/pool"
+    until_box "$2" 60 "[ -d /cluster/nodes/box$2/pools/$1 ]"
+}

@@ -28,7 +28,7 @@ use settings::Settings;
 use super::{
     lvm_report::{self, Kind, VgReport},
     outcome::{refused, step_error, system_error},
-    run::{Cmd, Output, Programs, Tool, run},
+    run::{Cmd, NO_DEADLINE, Output, Programs, Tool, run},
     tags::{self, FRESH, ID, OURS, ZEROED},
     zero,
 };
@@ -43,6 +43,9 @@ use crate::core::model::{
 
 /// LVM scans all disks; on an emulated machine under load it takes 20 s, and a dying disk takes longer.
 const DEADLINE: Duration = Duration::from_secs(120);
+/// For each new PV: the smallest metadata area limits the whole group, and LVM's default holds about 1,100 LVs. This
+/// one holds 18,000. LVM extends it to the end of the first 16 MiB, which are wiped when a disk is released.
+const METADATA_AREA: [&str; 2] = ["--metadatasize", "15m"];
 /// Disks that are plugged in together are claimed together: the first waits so long for the others.
 const TOGETHER: Duration = Duration::from_millis(100);
 /// For so long an LV that lvcreate has made is not asked about: the next step of its job begins at once.
@@ -149,16 +152,20 @@ impl Lvm {
         // more.
         let take = |how: &[&str], disks: &[(&str, &DiskIdent)]| {
             let devices = disks.iter().map(|(device, _)| *device);
-            self.lvm(how[0]).args(how[1..].iter().copied()).arg(&vg).args(devices).run().inspect_err(
-                |error| {
+            self.lvm(how[0])
+                .args(how[1..].iter().copied())
+                .args(METADATA_AREA)
+                .arg(&vg)
+                .args(devices)
+                .run()
+                .inspect_err(|error| {
                     for (device, ident) in disks.iter().filter(|_| error.class != StepClass::Wedged) {
                         // Refused for one that is a PV in a group, or is none.
                         let cleaned =
                             self.lvm("pvremove").arg(device).run().and_then(|()| clean(device, ident));
                         log::debug!("{device} was not taken; PV removed: {cleaned:?}");
                     }
-                },
-            )
+                })
         };
         let report = self.report()?;
         match report.vgs.get(&vg) {
@@ -289,16 +296,16 @@ impl Lvm {
             return Ok(());
         }
         let report = self.report()?;
-        find_in(&report, lv)?;
+        let kind = find_in(&report, lv)?.kind;
         let lvs = report.vgs.get(&vg).into_iter().flat_map(|group| &group.lvs);
         let idle = lvs.filter(|l| l.name == lv.name || !l.active && !l.partial && lv_facts(l).is_some());
         let names: Vec<_> = idle.map(|idle| format!("{vg}/{}", idle.name)).collect();
-        self.lvm("lvchange").arg("-ay").args(names.iter().map(String::as_str)).run()
+        self.lvm_on(kind, "lvchange").arg("-ay").args(names.iter().map(String::as_str)).run()
     }
 
     fn reuse(&self, lv: &LvRef) -> Result<(), StepError> {
         let found = self.find(lv)?;
-        if found.active { Ok(()) } else { self.switch_on(lv) }
+        if found.active { Ok(()) } else { self.switch_on(lv, found.kind) }
     }
 
     /// Has the kernel look for the LV's disks again: one that was pulled out and is back is another device to
@@ -341,7 +348,7 @@ impl Lvm {
                 )));
             }
             wipe()?;
-            self.lvm("vgextend").args([&vg.name, device]).run()
+            self.lvm("vgextend").args(METADATA_AREA).args([&vg.name, device]).run()
         })
     }
 
@@ -407,8 +414,8 @@ impl Lvm {
         act(report.vgs.get(&vg).filter(|vg| pool_of(vg).is_some()).ok_or_else(|| foreign(&vg))?)
     }
 
-    fn switch_on(&self, lv: &LvRef) -> Result<(), StepError> {
-        self.lvm("lvchange").args(["-ay", &full_name(lv)]).run()
+    fn switch_on(&self, lv: &LvRef, kind: Kind) -> Result<(), StepError> {
+        self.lvm_on(kind, "lvchange").args(["-ay", &full_name(lv)]).run()
     }
 
     /// Refuses any LV but a fresh one; then zeroes it if that is cheap, lets `make` write metadata, and takes
@@ -430,7 +437,7 @@ impl Lvm {
                 return Err(busy(lv));
             }
             if !found.active {
-                self.switch_on(lv)?;
+                self.switch_on(lv, found.kind)?;
             }
             if self.fill(lv, &found)? {
                 return make(&device).and_then(|()| self.finish(lv, true));
@@ -519,7 +526,7 @@ impl Lvm {
         // What a thin one had reads as zeroes in the next.
         if !found.partial && found.kind != Kind::Thin {
             if !found.active {
-                self.switch_on(lv)?;
+                self.switch_on(lv, found.kind)?;
             }
             let device = lv::lv_path(&lv.pool, &lv.name);
             // A stale DRBD signature in reused space would be taken for a replica's.
@@ -576,7 +583,14 @@ impl Lvm {
     }
 
     fn lvm(&self, command: &str) -> Call<'_> {
-        Call(self.programs.cmd(Tool::Lvm, DEADLINE).arg(command), &self.settings)
+        self.lvm_on(Kind::Thick, command)
+    }
+
+    /// A command that may activate or deactivate an LV of this kind. LVM runs thin_check on a thin pool then, and
+    /// version 0.9 needs minutes for each TiB with snapshots. If it were killed it would start over for ever.
+    fn lvm_on(&self, kind: Kind, command: &str) -> Call<'_> {
+        let deadline = if kind == Kind::Thick { DEADLINE } else { NO_DEADLINE };
+        Call(self.programs.cmd(Tool::Lvm, deadline).arg(command), &self.settings)
     }
 }
 
@@ -680,6 +694,7 @@ fn vg_facts(vg: &lvm_report::Vg) -> Vg {
         lvs: vg.lvs.iter().filter_map(lv_facts).collect(),
         thin: thin::pool_facts(vg),
         zpool: false,
+        metadata_percent: vg.metadata_percent,
         snapshots: thin::snapshot_facts(vg),
     }
 }
@@ -708,6 +723,7 @@ mod tests {
             free_bytes: 80,
             extent_bytes: 4,
             missing_pvs: 1,
+            metadata_percent: None,
             pvs: vec![pv("/dev/vdb", false), pv("[unknown]", true)],
             lvs,
             returned: BTreeSet::new(),

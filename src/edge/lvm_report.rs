@@ -21,7 +21,7 @@ pub const ARGS: [&str; 23] = [
     "--configreport",
     "vg",
     "-o",
-    "vg_name,vg_tags,vg_size,vg_free,vg_extent_size,vg_missing_pv_count",
+    "vg_name,vg_tags,vg_size,vg_free,vg_extent_size,vg_missing_pv_count,vg_mda_size,vg_mda_free",
     "--configreport",
     "pv",
     "-o",
@@ -65,6 +65,8 @@ pub struct Vg {
     pub extent_bytes: u64,
     /// How many of its disks are not there.
     pub missing_pvs: u32,
+    /// How full its smallest metadata area is, in percent. None: LVM does not say.
+    pub metadata_percent: Option<u8>,
     /// Its disks, the missing ones too.
     pub pvs: Vec<Pv>,
     /// Its volumes, without LVM's hidden ones.
@@ -208,6 +210,8 @@ struct VgRow {
     vg_free: String,
     vg_extent_size: String,
     vg_missing_pv_count: String,
+    vg_mda_size: Option<String>,
+    vg_mda_free: Option<String>,
 }
 
 #[derive(Deserialize)]
@@ -280,6 +284,7 @@ fn group(vg: &VgRow, pvs: &[PvRow], lvs: &[LvRow], segs: &[SegRow]) -> Result<Vg
         free_bytes: number("vg_free", &vg.vg_free)?,
         extent_bytes: number("vg_extent_size", &vg.vg_extent_size)?,
         missing_pvs: number("vg_missing_pv_count", &vg.vg_missing_pv_count)?,
+        metadata_percent: vg.metadata_percent(),
         pvs: pvs.iter().map(PvRow::read).collect::<Result<_, _>>()?,
         lvs: lvs
             .iter()
@@ -296,6 +301,16 @@ fn group(vg: &VgRow, pvs: &[PvRow], lvs: &[LvRow], segs: &[SegRow]) -> Result<Vg
         lv.partial |= partial.contains(&lv.pool);
     }
     Ok(group)
+}
+
+impl VgRow {
+    /// An area has to hold the old and the new metadata, so `vg_mda_free` starts at half its size.
+    fn metadata_percent(&self) -> Option<u8> {
+        let bytes = |field: &Option<String>| field.as_ref()?.parse::<u64>().ok();
+        let usable = bytes(&self.vg_mda_size)? / 2;
+        let used = usable.saturating_sub(bytes(&self.vg_mda_free)?);
+        used.checked_mul(100)?.checked_div(usable)?.try_into().ok()
+    }
 }
 
 impl PvRow {

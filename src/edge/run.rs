@@ -32,6 +32,8 @@ pub use held::wait_for_commands;
 pub use programs::{MissingProgram, OWN, Programs, Tool};
 pub use record::{Call, EVENTS_FILE, LIMIT_BYTES, RecordError, Recorder, Recording};
 
+/// The deadline of a command that must never be killed.
+pub const NO_DEADLINE: Duration = Duration::from_secs(365 * 86_400);
 /// How long a killed process may take to be gone before it counts as wedged.
 const REAP_LIMIT: Duration = Duration::from_secs(2);
 

@@ -2,8 +2,8 @@
 //! a device by itself.
 //!
 //! Why: a replica whose fresh LV reads as zeroes need not be synced, and stale signatures on reused space
-//! mislead everyone who probes. A punched hole is free on disks that discard (and in files below virtual
-//! ones); where the disk cannot do it the kernel says so and nothing is written, since zeroing by writing
+//! mislead everyone who probes. A punched hole is free on disks with discard and write-zeroes (and in files
+//! below virtual ones); where the disk cannot do it the kernel says so and nothing is written, since zeroing by writing
 //! would take as long as a sync. What must not go in: deciding what may be written. Callers have checked the
 //! LV's tags, or the disk, right before.
 

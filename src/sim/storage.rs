@@ -350,6 +350,7 @@ impl Storage {
                 thin: self.thin(pool),
                 snapshots: all().filter(|lv| matches!(lv.part, Part::Snapshot(..))).map(snapshot).collect(),
                 zpool: false,
+                metadata_percent: None,
             };
             let vg = if self.zpools.contains(pool) { zpool::seen(vg) } else { Some(vg) };
             found.extend(vg.map(|vg| (pool.clone(), vg)));

@@ -5,6 +5,7 @@ resource "db" {
     net {
         protocol C;
         verify-alg crc32c;
+        max-buffers 8000;
         cram-hmac-alg sha256;
         shared-secret "00112233445566778899aabbccddeeff";
         # A busy box may not answer for a moment (by default: half a second); without both peers there is no majority.

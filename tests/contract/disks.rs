@@ -48,7 +48,11 @@ pub fn a_blank_disk_becomes_the_pools_once(b: &dyn Bench) {
     assert_eq!(vg.pvs.keys().collect::<Vec<_>>(), [&disk.device]);
     assert_eq!((vg.free, vg.missing_pvs, vg.lvs.len()), (vg.size, 0, 0));
     // The first MiB and what is less than an extent are LVM's.
-    assert!(vg.size < disk.size && vg.size.bytes() + 2 * vg.extent.bytes() >= disk.size.bytes(), "{vg:?}");
+    let metadata_area = 16 << 20;
+    assert!(
+        vg.size < disk.size && vg.size.bytes() + metadata_area + vg.extent.bytes() >= disk.size.bytes(),
+        "{vg:?}"
+    );
     // By now whatever its name stands for is not looked at: it is in the group.
     twice(b, claim(&disk.device, disk.ident));
     assert_eq!(super::help::vg(b), vg);

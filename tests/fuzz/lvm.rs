@@ -47,6 +47,7 @@ fn vg(random: &mut Random) -> Vg {
         size_bytes: random.number(),
         free_bytes: random.number(),
         extent_bytes: 4 << 20,
+        metadata_percent: None,
         missing_pvs: random.below(3) as u32,
         pvs: (0..=random.below(3)).map(|_| pv(random)).collect(),
         lvs: (0..random.below(4)).map(|_| lv(random)).collect(),

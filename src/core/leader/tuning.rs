@@ -15,13 +15,18 @@ const TABLE: [(u32, bool, &str); 3] = [
     (10_000, false, "al-extents=6433 c-fill-target=1M max-buffers=8000 max-epoch-size=8000"),
     (10_000, true, "al-extents=3389"),
 ];
+/// Goes over each row on DRBD 8.4, whose resync gets 20 KiB/s for each buffer: enough for 1 GiB/s.
+const BUFFERS_84: &str = "max-buffers=52000";
 
 /// By the slowest link and the slowest disk of the boxes with a copy. None where one of them is not known.
 pub(super) fn for_copies(world: &World<'_>, a: &Assignment) -> Options {
     let slowest_mbit = a.replicas().map(|on| link_mbit(world, on)).min().flatten().unwrap_or_default();
     let rotates = Replica::copies(world, a).any(|copy| may_rotate(&copy));
     let row = TABLE.iter().find(|(mbit, rotating, _)| slowest_mbit >= *mbit && (*rotating || !rotates));
-    row.map(|(.., words)| Options::from((*words).to_owned())).unwrap_or_default()
+    let Some((.., words)) = row else { return Options::default() };
+    let options = Options::from((*words).to_owned());
+    let is_84 = a.replicas().filter_map(|on| world.drbd(on)).any(|drbd| !drbd.is_9());
+    if is_84 { Options::from(BUFFERS_84.to_owned()).over(&options) } else { options }
 }
 
 fn link_mbit(world: &World<'_>, on: &BoxName) -> Option<u32> {

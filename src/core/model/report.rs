@@ -150,6 +150,9 @@ pub struct Vg {
     /// It is a zpool. That is a thin pool with all of the room, and is gone as a whole when a disk is.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub zpool: bool,
+    /// How full the area is in which LVM lists the group's LVs, in percent. None: unknown, or a zpool.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub metadata_percent: Option<u8>,
     /// Our snapshots in it, by the names of their LVs.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub snapshots: BTreeMap<String, SnapLv>,

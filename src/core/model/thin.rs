@@ -1,7 +1,7 @@
 //! The thin pool in a pool's volume group: what LVM says of it, and how large it is to be.
 //!
 //! It grows when room is promised, not when it is written: by as much as its LVs and snapshots could ever
-//! take, as far as the group goes. So it is full only when the group is, whether a daemon runs or not.
+//! take, as far as the group and its metadata go. So it is full only when it cannot grow, whether a daemon runs or not.
 
 use serde::{Deserialize, Serialize};
 
@@ -39,13 +39,18 @@ pub struct Thin {
 impl Thin {
     /// Bytes of metadata at most: the kernel uses no more than 15.8 GiB.
     pub const META_MOST: u64 = 15 << 30;
+    /// The most data that this metadata maps: 15 TiB. `lvcreate` refuses much more; `lvextend` does not check.
+    pub const DATA_MOST: Size = Size(Self::META_MOST * DATA_PER_META);
 
     /// How large its data can become in a group of `size` that has `free` left. A 128th of the group stays
-    /// free, so that the metadata can grow on the day when both are full.
+    /// free, so that the metadata can grow on the day when both are full. It does not grow past
+    /// [`Thin::DATA_MOST`]; one that is larger already, like a zpool, keeps its size.
     pub fn room(&self, size: Size, free: Size) -> Size {
         let for_meta = META_LEAST.saturating_sub(self.meta.bytes()) * 2;
         let kept = (size.bytes() / 128).max(2 * META_LEAST) + for_meta;
         Size(self.data.bytes().saturating_add(free.bytes().saturating_sub(kept)))
+            .min(Self::DATA_MOST)
+            .max(self.data)
     }
 
     /// What it is to grow to, where its LVs and snapshots have `promised` between them. Both sizes are whole
@@ -88,10 +93,20 @@ mod tests {
                 let new = thin.fitted(Size(size), Size(free), EXTENT, Size(promised));
                 let taken = new.data.0 - thin.data.0 + 2 * (new.meta.0 - thin.meta.0);
                 assert!(taken <= free && new.meta.0 >= META_LEAST, "{new:?} of {free}");
-                assert!(new.data.0 >= promised.min(size / 2), "{new:?} for {promised}");
+                assert!(new.data.0 >= promised.min(size / 2).min(15 << 40), "{new:?} for {promised}");
                 (thin, free) = (new, free - taken);
                 assert_eq!(thin.fitted(Size(size), Size(free), EXTENT, Size(promised)), thin);
             }
+        }
+    }
+
+    #[test]
+    fn it_grows_no_further_than_its_metadata_maps() {
+        let size = Size(40 << 40);
+        for (now_tib, most_tib) in [(0, 15), (14, 15), (18, 18)] {
+            let thin = Thin { data: Size(now_tib << 40), ..Thin::default() };
+            let (free, most) = (Size(size.0 - thin.data.0), Size(most_tib << 40));
+            assert_eq!((thin.room(size, free), thin.fitted(size, free, EXTENT, size).data), (most, most));
         }
     }
 

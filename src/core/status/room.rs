@@ -1,6 +1,9 @@
 //! What `health` says of room before a write is refused for the lack of it.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::RangeBounds,
+};
 
 use crate::core::{
     leader::place::labels_forbid,
@@ -8,7 +11,9 @@ use crate::core::{
         intent::{Duty, Pool, PoolKind},
         lv::lvs_size_for,
         names::{BoxName, PoolName},
+        report::Vg,
         size::Size,
+        thin::Thin,
     },
     world::view::View,
 };
@@ -17,6 +22,10 @@ use crate::core::{
 const FULL_PERCENT: u8 = 90;
 /// What will be full within so many days is said.
 const SOON_DAYS: u64 = 14;
+/// LVM's metadata area is advice from this many percent on: emptying a disk needs room in it, too.
+const METADATA_ADVICE_PERCENT: u8 = 50;
+/// From this many percent on it is a problem.
+const METADATA_PROBLEM_PERCENT: u8 = 80;
 /// So many volumes are named in a line.
 const NAMED: usize = 5;
 
@@ -24,7 +33,7 @@ const NAMED: usize = 5;
 struct Part<'a> {
     on: &'a BoxName,
     pool: &'a Pool,
-    size: Size,
+    vg: &'a Vg,
     /// Free on disks that fail or are to go: neither used nor room.
     idle: Size,
     /// What the trash has counts as room.
@@ -37,16 +46,18 @@ fn parts<'a>(view: &'a View, pools: impl Iterator<Item = &'a Pool>) -> impl Iter
             let vg = report.vgs.known()?.get(&pool.name)?;
             let avoided = view.world().avoided(on, report, &pool.name);
             let idle = avoided.iter().filter_map(|device| vg.pvs.get(*device)).map(|free| free.bytes());
-            let (size, idle) = (vg.size, Size(idle.fold(0, u64::saturating_add)));
-            Some(Part { on, pool, size, idle, room: view.world().room(on, &pool.name)? })
+            let idle = Size(idle.fold(0, u64::saturating_add));
+            Some(Part { on, pool, vg, idle, room: view.world().room(on, &pool.name)? })
         })
     })
 }
 
-/// Pools that are fuller than their operator wrote into `warn`.
+/// Pools that are fuller than their operator wrote into `warn`, or can soon take no more LVs.
 pub fn problems(view: &View) -> impl Iterator<Item = String> {
     let watched = view.intent.pools.values().filter(|pool| pool.warn_percent.is_some());
-    parts(view, watched).filter_map(|part| full(&part))
+    parts(view, watched)
+        .filter_map(|part| full(&part))
+        .chain(metadata_areas(view, METADATA_PROBLEM_PERCENT..))
 }
 
 /// Other pools that are full or will be, and boxes whose copies would find no room elsewhere.
@@ -59,15 +70,47 @@ pub fn advice(view: &View) -> Vec<String> {
     };
     let heals = view.intent.cluster.as_ref().is_some_and(|cluster| cluster.heal_after_s.is_some());
     let lost = view.alive.iter().filter(|_| heals).filter_map(|on| unhealed(view, &parts, on));
-    parts.iter().filter_map(line).chain(lost).collect()
+    parts
+        .iter()
+        .filter_map(line)
+        .chain(parts.iter().filter_map(oversized))
+        .chain(metadata_areas(view, METADATA_ADVICE_PERCENT..METADATA_PROBLEM_PERCENT))
+        .chain(lost)
+        .collect()
 }
 
-fn full(Part { on, pool, size, idle, room }: &Part<'_>) -> Option<String> {
+/// Volume groups whose metadata area is this many percent full.
+fn metadata_areas(view: &View, percents: impl RangeBounds<u8>) -> impl Iterator<Item = String> {
+    let vgs = view
+        .all_current()
+        .flat_map(|(on, report)| report.vgs.known().into_iter().flatten().map(move |vg| (on, vg)));
+    vgs.filter_map(move |(on, (pool, vg))| {
+        let percent = vg.metadata_percent.filter(|percent| percents.contains(percent))?;
+        Some(format!(
+            "{on}: LVM's metadata area of pool {pool} is {percent}% used, and at 100% no copy or snapshot can be created: \
+             remove snapshots, or take each disk for which `pvs -o +pv_mda_size` shows 1020k out of the pool and add it again"
+        ))
+    })
+}
+
+/// A thin pool that cannot use all of its disks.
+fn oversized(Part { on, pool, vg, .. }: &Part<'_>) -> Option<String> {
+    let is_capped = pool.kind == PoolKind::Thin && vg.thin_room() >= Thin::DATA_MOST;
+    (is_capped && pool.warn_percent != Some(0)).then(|| {
+        format!(
+            "{on}: pool {} can use only {} of its {}, the limit of a thin pool: put further disks into another pool",
+            pool.name, vg.thin_room().about(), vg.size.about()
+        )
+    })
+}
+
+fn full(Part { on, pool, vg, idle, room }: &Part<'_>) -> Option<String> {
     // A thin one is as full as it is written: see `snapshots`.
     let limit = Some(pool.warn_percent.unwrap_or(FULL_PERCENT))
         .filter(|limit| *limit > 0 && pool.kind == PoolKind::Lvm)?;
-    let used = u128::from(size.bytes().saturating_sub(room.bytes()).saturating_sub(idle.bytes()));
-    let percent = (used * 100).checked_div(size.bytes().into()).filter(|percent| *percent >= limit.into())?;
+    let used = u128::from(vg.size.bytes().saturating_sub(room.bytes()).saturating_sub(idle.bytes()));
+    let percent =
+        (used * 100).checked_div(vg.size.bytes().into()).filter(|percent| *percent >= limit.into())?;
     Some(format!(
         "{on}: pool {0} is {percent}% full, {1} are left: plug another disk in, or move a copy away; pools/{0}/warn sets the limit",
         pool.name,

@@ -24,15 +24,13 @@ use crate::{
     core::model::{drbd::DrbdVersion, hold::Held, intent::Round, res_file::ResFile, step::StepError},
     edge::{
         outcome::{refused, system_error},
-        run::{Programs, Tool, run},
+        run::{NO_DEADLINE, Programs, Tool, run},
     },
 };
 
 const NOTES: &str = "/run/holdfast/holds";
 const HELD: &str = "held";
 const BY_ORDER: &str = "by order";
-/// A freeze that has begun cannot be killed, and has to be waited for before it is undone.
-const FOR_EVER: Duration = Duration::from_secs(365 * 86_400);
 const DRAINED_EVERY: Duration = Duration::from_millis(5);
 const FENCED_EVERY: Duration = Duration::from_millis(250);
 
@@ -107,18 +105,20 @@ impl Holds {
         Ok(())
     }
 
-    /// Does something that needs the hold, and lets go if it fails.
-    pub fn within(
+    /// Runs `act` on all items during the hold, and ends the hold if one fails. They run in parallel: each ZFS
+    /// snapshot waits for a transaction group, and so they share one.
+    pub fn within<T: Sync>(
         &self,
         round: &Round,
-        act: impl FnOnce() -> Result<(), StepError>,
+        items: &[T],
+        act: impl Fn(&T) -> Result<(), StepError> + Sync,
     ) -> Result<(), StepError> {
         let ended = self
             .holders()
             .get(round)
             .map_or(Ok("nothing is held".to_owned()), |holder| holder.said.try_recv());
         ended
-            .map_or_else(|_| act(), |why| Err(refused(why)))
+            .map_or_else(|_| each(items, act), |why| Err(refused(why)))
             .inspect_err(|_| drop(self.holders().remove(round)))
     }
 
@@ -192,8 +192,8 @@ pub fn hold(
     file.lock()?;
     // Its commands keep the lock: what they do when it is killed is undone after them.
     let drbd = Drbd::new(Arc::new(programs.holding(Some(Arc::clone(&file)))));
-    // From 9.3 on `suspend-io` freezes by itself, and a second freeze around it is never undone.
-    let freezes = drbd.version().is_some_and(|drbd| drbd < DrbdVersion { major: 9, minor: 3, patch: 0 });
+    // A second freeze around DRBD's own is never undone.
+    let freezes = drbd.freezes_by_itself() == Some(false);
     let mut note = drbd
         .note_for(resources.iter(), if freezes { places } else { |_| Vec::new() })
         .map_err(io::Error::other)?;
@@ -225,8 +225,16 @@ impl Drbd {
         resources.map(noted).collect()
     }
 
+    /// From 9.3 on `suspend-io` freezes file systems by itself. None: the version is unknown.
+    fn freezes_by_itself(&self) -> Option<bool> {
+        self.version().map(|drbd| drbd >= DrbdVersion { major: 9, minor: 3, patch: 0 })
+    }
+
+    /// A freeze that has begun cannot be killed, and has to be waited for before it is undone.
     fn fsfreeze(&self, how: &str, place: &str) -> bool {
-        self.programs.optional("fsfreeze", FOR_EVER).is_some_and(|cmd| run(&cmd.args([how, place])).is_ok())
+        self.programs
+            .optional("fsfreeze", NO_DEADLINE)
+            .is_some_and(|cmd| run(&cmd.args([how, place])).is_ok())
     }
 
     fn suspend(&self, one: &mut Noted, until: Instant) -> Result<(), StepError> {
@@ -254,12 +262,19 @@ impl Drbd {
     }
 
     /// On 8.4 `resume-io` would also lift what fencing has frozen, past the votes: so it waits until they have.
+    ///
+    /// 9.3 freezes first and suspends afterwards, even if `suspend-io` was killed in between (`drbd_adm_suspend_io`
+    /// in drbd_nl.c). So there `resume-io` also runs if nothing is suspended yet: it queues behind the freeze.
     fn resume(&self, Noted { name, minors, .. }: &Noted) -> Result<(), StepError> {
         let mut outcome = Ok(());
         loop {
             match self.look(name) {
                 Ok(found) if !found.as_ref().is_some_and(|found| found.is_frozen_by("user")) => {
-                    return Err(refused(format!("something else has resumed the I/O of {name}")));
+                    outcome = Err(refused(format!("something else has resumed the I/O of {name}")));
+                    if found.is_some() && self.freezes_by_itself() == Some(true) {
+                        break;
+                    }
+                    return outcome;
                 }
                 Ok(Some(found)) if !found.is_frozen_by("fencing") => break,
                 Err(_) if self.is_9() => break,
@@ -267,7 +282,8 @@ impl Drbd {
             }
             sleep(FENCED_EVERY);
         }
-        call(&self.drbdsetup().arg("resume-io").args(minors.iter().take(1).map(u32::to_string))).and(outcome)
+        let resume = self.programs.cmd(Tool::Drbdsetup, NO_DEADLINE).arg("resume-io");
+        call(&resume.args(minors.iter().take(1).map(u32::to_string))).and(outcome)
     }
 
     /// Waits for each note until it is removed, or its lock is free.

@@ -51,14 +51,17 @@ impl Costs {
         let read = move || {
             let begun = Instant::now();
             let by_id = thin_tools::exclusive(&programs, &vg);
-            let by_id = by_id
-                .inspect_err(|why| log::debug!("what snapshots cost is not known: {why}"))
-                .unwrap_or_default();
-            let costs = ids.into_iter().filter_map(|(name, id)| Some((name, *by_id.get(&id)?))).collect();
-            let not_before = Some(Instant::now() + REST.max(begun.elapsed() * RESTS));
-            all.lock()
-                .unwrap_or_else(PoisonError::into_inner)
-                .insert(vg, Found { costs, reads: false, not_before });
+            let mut all = all.lock().unwrap_or_else(PoisonError::into_inner);
+            let found = all.entry(vg).or_default();
+            found.reads = false;
+            found.not_before = Some(Instant::now() + REST.max(begun.elapsed() * RESTS));
+            match by_id {
+                Ok(by_id) => {
+                    found.costs =
+                        ids.into_iter().filter_map(|(name, id)| Some((name, *by_id.get(&id)?))).collect()
+                }
+                Err(why) => log::debug!("the costs of snapshots were not updated: {why}"),
+            }
         };
         found.reads = thread::Builder::new().name("costs".to_owned()).spawn(read).is_ok();
     }

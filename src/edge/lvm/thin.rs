@@ -31,6 +31,9 @@ use crate::{
 
 /// On a copy's LV: the snapshot's that it is made of.
 const FROM: &str = "holdfast.from=";
+/// A thin pool is created with this much data at most, and then extended. `lvcreate` writes zeroes over all metadata
+/// and its spare, 2 GiB for each TiB; `lvextend` writes none.
+const FIRST_DATA: Size = Size(8 << 30);
 
 fn pool_in(vg: &lvm_report::Vg) -> Option<&lvm_report::Lv> {
     vg.lvs.iter().find(|lv| lv.name == THIN_LV && lv.kind == Kind::ThinPool && lv.tags.contains(OURS))
@@ -93,25 +96,40 @@ impl Lvm {
     pub(super) fn fit(&self, vg: &lvm_report::Vg, more: Size) -> Result<(), StepError> {
         let facts = vg_facts(vg);
         let (wanted, name) = (facts.thin_wanted(more), format!("{}/{THIN_LV}", vg.name));
-        let (data, meta) = (size_arg(wanted.data), size_arg(wanted.meta));
-        if let Some(now) = facts.thin {
-            if wanted.meta > now.meta {
-                self.lvm("lvextend").args(["--poolmetadatasize", &meta, &name]).run()?;
+        let now = match facts.thin {
+            Some(now) => now,
+            None => self.create_pool(
+                vg,
+                Thin::default().fitted(facts.size, facts.free, facts.extent, wanted.data.min(FIRST_DATA)),
+            )?,
+        };
+        for (option, wanted, now) in
+            [("--poolmetadatasize", wanted.meta, now.meta), ("-L", wanted.data, now.data)]
+        {
+            if wanted > now {
+                self.lvm_on(Kind::ThinPool, "lvextend").args([option, &size_arg(wanted), &name]).run()?;
             }
-            if wanted.data > now.data {
-                self.lvm("lvextend").args(["-L", &data, &name]).run()?;
-            }
-        } else {
-            // With zeroing: else what a removed volume had would show in a new one, and differ between copies.
-            let how = ["-y", "--type", "thin-pool", "-Zy", "--discards", "passdown", "--addtag", OURS];
-            let sizes = ["-L", &data, "--poolmetadatasize", &meta, "-c", &size_arg(Size(CHUNK_BYTES))];
-            self.lvm("lvcreate").args(how).args(sizes).args(["-n", THIN_LV, &vg.name]).run()?;
         }
         if pool_in(vg).is_some_and(|pool| pool.errors_when_full) {
             return Ok(());
         }
         // Else writes wait for a minute when it is full, and with them the writer on another box.
         self.lvm("lvchange").args(["--errorwhenfull", "y", &name]).run()
+    }
+
+    /// Creates the thin pool with these sizes, and returns them.
+    fn create_pool(&self, vg: &lvm_report::Vg, thin: Thin) -> Result<Thin, StepError> {
+        // An interrupted lvcreate leaves the empty metadata as a plain LV with the pool's name and tag.
+        let is_unfinished =
+            |lv: &&lvm_report::Lv| lv.name == THIN_LV && lv.kind == Kind::Thick && lv.tags.contains(OURS);
+        if let Some(unfinished) = vg.lvs.iter().find(is_unfinished) {
+            self.remove_lv(&vg.name, unfinished)?;
+        }
+        // With zeroing: else what a removed volume had would show in a new one, and differ between copies.
+        let how = ["-y", "--type", "thin-pool", "-Zy", "--discards", "passdown", "--addtag", OURS];
+        let [data, meta, chunk] = [thin.data, thin.meta, Size(CHUNK_BYTES)].map(size_arg);
+        let sizes = ["-L", &data, "--poolmetadatasize", &meta, "-c", &chunk];
+        self.lvm("lvcreate").args(how).args(sizes).args(["-n", THIN_LV, &vg.name]).run().map(|()| thin)
     }
 
     /// Removes the group's thin pool if nothing lies in it.
@@ -138,7 +156,8 @@ impl Lvm {
                 return self.reuse(lv);
             }
             let source = of.map(|of| find_snapshot(vg, of)).transpose()?;
-            let cmd = self.lvm("lvcreate").args(["-y", "-n", &lv.name]);
+            let cmd =
+                self.lvm_on(source.map_or(Kind::Thin, |of| of.kind), "lvcreate").args(["-y", "-n", &lv.name]);
             let mut cmd = match source {
                 None => cmd.args(["-Wn", "-V", &size_arg(size), "--thinpool", THIN_LV, &vg.name]),
                 Some(of) if of.kind == Kind::Thin => {
@@ -191,8 +210,13 @@ impl Lvm {
             let active: Vec<_> =
                 vg.lvs.iter().filter(|lv| lv.pool == THIN_LV && lv.active).map(name).collect();
             let (names, pool) = (|| active.iter().map(String::as_str), format!("{}/{THIN_LV}", vg.name));
-            self.lvm("lvchange").arg("-an").args(names()).arg(&pool).run()?;
-            self.lvm("lvchange").arg("-ay").args(names()).arg(&full_name(lv)).run().map(|()| true)
+            self.lvm_on(Kind::Thin, "lvchange").arg("-an").args(names()).arg(&pool).run()?;
+            self.lvm_on(Kind::Thin, "lvchange")
+                .arg("-ay")
+                .args(names())
+                .arg(&full_name(lv))
+                .run()
+                .map(|()| true)
         })
     }
 
@@ -240,7 +264,7 @@ impl Lvm {
             let found = find_snapshot(vg, lv)?;
             // A thick one is active together with its copy.
             let name = if found.kind == Kind::Thin { &found.name } else { &found.origin };
-            self.lvm("lvchange").args(["-ay", &format!("{}/{name}", vg.name)]).run()
+            self.lvm_on(found.kind, "lvchange").args(["-ay", &format!("{}/{name}", vg.name)]).run()
         })
     }
 
@@ -274,6 +298,6 @@ impl Lvm {
     /// on without.
     pub(super) fn remove_lv(&self, vg: &str, lv: &lvm_report::Lv) -> Result<(), StepError> {
         let force = (lv.kind == Kind::Thin && lv.partial).then_some("-ff");
-        self.lvm("lvremove").arg("-y").args(force).arg(&format!("{vg}/{}", lv.name)).run()
+        self.lvm_on(lv.kind, "lvremove").arg("-y").args(force).arg(&format!("{vg}/{}", lv.name)).run()
     }
 }

@@ -9,8 +9,9 @@ use std::os::fd::AsFd;
 use std::process::{Child, ChildStderr, ChildStdout, ExitStatus};
 use std::time::{Duration, Instant};
 
-/// A longer standard output is an error: half a report must not be mistaken for a whole one.
-pub(super) const STDOUT_LIMIT_BYTES: usize = 4 << 20;
+/// A longer standard output is an error: half a report must not be mistaken for a whole one. The longest is
+/// LVM's: about 10 MiB for each volume group whose metadata area is full.
+pub(super) const STDOUT_LIMIT_BYTES: usize = 64 << 20;
 /// Of standard error only the beginning is kept.
 pub(super) const STDERR_LIMIT_BYTES: usize = 64 << 10;
 /// How long output is awaited after the program has ended, should a child of it hold the pipe.

@@ -80,8 +80,8 @@ fn a_program_that_closed_its_output_still_has_a_deadline() {
 
 #[test]
 fn large_output_within_the_limit_is_whole() {
-    let output = run(&shell("head -c 3000000 /dev/zero; head -c 3000000 /dev/zero >&2")).unwrap();
-    assert_eq!((output.stdout.len(), output.stderr.len()), (3_000_000, STDERR_LIMIT_BYTES));
+    let output = run(&shell("head -c 30000000 /dev/zero; head -c 3000000 /dev/zero >&2")).unwrap();
+    assert_eq!((output.stdout.len(), output.stderr.len()), (30_000_000, STDERR_LIMIT_BYTES));
 }
 
 #[test]

@@ -170,7 +170,11 @@ fn chosen(text: &mut String, a: &Assignment, drbd: DrbdVersion, section: Section
 
 fn net(text: &mut String, a: &Assignment, drbd: DrbdVersion) {
     line!(text, "    net {{");
-    chosen(text, a, drbd, Section::Net, &[("protocol", "C"), ("verify-alg", "crc32c")]);
+    // A resync on 8.4 requests half of max-buffers pages ten times a second (drbd_rs_number_requests): 40 MiB/s by
+    // default, 156 MiB/s with this. DRBD 9 requests more as soon as they have arrived.
+    let defaults = [("protocol", "C"), ("verify-alg", "crc32c"), ("max-buffers", "8000")];
+    let defaults = if drbd.is_9() || a.is_meta() { &defaults[..2] } else { &defaults };
+    chosen(text, a, drbd, Section::Net, defaults);
     line!(text, "        cram-hmac-alg sha256;");
     line!(text, "        shared-secret \"{}\";", a.secret);
     if drbd.is_9() {
