@@ -11,6 +11,7 @@ mod fence_peer;
 mod frozen;
 mod fuzz;
 mod lvm_settings;
+mod manual;
 mod many;
 mod matrix;
 mod members;

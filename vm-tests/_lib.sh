@@ -314,3 +314,10 @@ all_boxes() {
 healthy() {
     until_box "${2:-1}" "$1" 'grep -qx ok /cluster/health'
 }
+
+# block N NAME [OLD=NEW...]: box N runs that block of the manual as printed, in /cluster. See tests/manual/blocks.
+block() {
+    local script
+    script=$("$(dirname "$LAB")/../tests/manual/blocks" "${@:2}") || fail "block $2 cannot be read"
+    box "$1" "cd ${IN:-/cluster}; $script" || fail "block $2 on box$1"
+}

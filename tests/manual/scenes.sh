@@ -1,0 +1,224 @@
+# The blocks of the manual that need no real device. Each scene has a sandbox of its own. It sets up what the text around a block
+# assumes, runs the block, and checks the result. sandbox.sh has the functions, vm-tests/86-manual.sh the other blocks.
+# shellcheck shell=bash
+
+scene_readme() {
+    block README#try-it-without-disks/2
+    ends_with volumes/db/state ready
+}
+
+scene_try() {
+    block try#the-sandbox/2
+    cd /tmp/lab/box2/volumes || exit
+    block try#the-sandbox/3
+    ends_with . 'db web'
+}
+
+scene_monitoring() {
+    block install#look-at-it/1
+    block boxes#reboot/1
+    block troubleshooting#where-to-look/2
+}
+
+scene_settings() {
+    volume db
+    BETWEEN='cat heal-after >>/tmp/seen; echo 5m >heal-after' block backup#settings/1
+    ends_with /tmp/seen '1h 5m 1h'
+}
+
+scene_box_removal() {
+    volume db place=box1,box3
+    echo auto >volumes/db/place
+    block boxes#empty-a-box/1
+    block boxes#take-a-box-out/1
+    ends_with nodes 'box1 box2'
+}
+
+scene_dropped_copy() {
+    local alternative
+    for alternative in 1 2; do
+        cluster 4
+        volume db place=box2,box3
+        echo auto >volumes/db/place
+        model 'ask box1 rmdir nodes/box3' 'stop box3' 'run 10s' 'rmdir volumes/db' 'run 10s'
+        mv trash/db@* volumes/db
+        model 'run 10s' 'start box3' quiet
+        ONLY=$alternative block boxes#take-a-box-out/2 'TIME=*'
+        ends_with nodes 'box1 box2 box4'
+    done
+}
+
+scene_addresses() {
+    volume db
+    ip link add eth0 type bridge
+    ip address add 10.0.0.2/24 dev eth0
+    block boxes#change-an-address/1
+    ends_with nodes/box2/address 10.0.0.9
+    ip address show eth0 | grep -F 10.0.0.9 || fail "eth0 has lost its new address"
+    block boxes#all-boxes-are-in-another-network/1
+    ends_with nodes/box3/address 10.5.0.3
+    block boxes#a-second-network/1
+    ends_with nodes/box3/second-address 10.1.0.3
+    cluster 3
+    block boxes#from-ipv4-to-ipv6/1
+    ends_with nodes/box2/address '*fd00::2*'
+}
+
+scene_access() {
+    local key
+    useradd anna
+    groupadd webteam
+    mkdir groups/web
+    block boxes#operators-who-are-not-root/1
+    ends_with groups/web/operators webteam
+    key=$(cat nodes/box3/key)
+    block boxes#a-new-key-for-a-box/1
+    ends_with nodes/box3/key "!($key|new)"
+}
+
+scene_disks() {
+    local disk=nodes/box2/disks/sdc
+    model 'plug box2 sdc 4G ext4' quiet
+    block disks#keep-a-disk-for-yourself/1
+    model 'wipe box2 sdc' 'run 10s'
+    ends_with $disk/state blank
+    model 'fill box2 sdc ext4' quiet
+    block disks#a-disk-that-is-not-blank/1 "WD-WX41A=$(cat $disk/serial)"
+    ends_with $disk/state claimed
+    block disks#take-a-disk-out/1
+    ends_with $disk/state blank
+    model 'fill box2 sdc vg=vg0' quiet
+    block disks#keep-what-is-in-a-volume-group/1
+    ends_with nodes/box2/pools 'main old'
+    block disks#pools/1
+    ends_with pools/ssd/claim '*size>=100G*'
+}
+
+scene_metadata_area() {
+    model 'plug box2 sdc 4G' 'run 10s' quiet
+    volume db place=box1,box2
+    block disks#lvms-metadata-area/1
+    ends_with nodes/box2/disks/sdb/state claimed
+    ends_with health 'ok *'
+}
+
+scene_snapshots() {
+    volume db
+    ONLY=1,2 block snapshots#make-a-thin-pool/1
+    for box in box1 box2 box3; do
+        model "plug $box sdc 4G" quiet
+        ONLY=3,4 block snapshots#make-a-thin-pool/1 box1=$box
+    done
+    ONLY='5,$' block snapshots#make-a-thin-pool/1
+    ends_with volumes/db/state ready
+    block snapshots#take-a-snapshot/1
+    ends_with volumes/db/snapshots ''
+    mkdir groups/shop
+    volume cart group=shop pool=fast
+    block snapshots#take-a-snapshot/2
+    ends_with volumes/cart/snapshots nightly
+    ONLY=1,2 block snapshots#take-a-snapshot/1
+    block snapshots#clone-and-go-back/1
+    ends_with volumes/test/state ready
+    mount --mkdir -t tmpfs none /srv/db
+    block snapshots#clone-and-go-back/2
+    ends_with volumes/db/snapshots 'before-upgrade undo-*'
+    block snapshots#schedules/1
+    model 'run 120s'
+    ends_with volumes/db/snapshots 'auto-*'
+}
+
+scene_zfs() {
+    mkdir pools/fast
+    block snapshots#zfs/1
+    ends_with pools/fast/kind zfs
+}
+
+scene_lost_boxes() {
+    cluster 5
+    volume db replicas=3 place=box2,box4,box5
+    model 'power-off box4' 'power-off box5' 'run 60s'
+    block troubleshooting#what-a-volume-waits-for-is-gone-for-good/1
+    ends_with volumes/db/state 'degraded*'
+    cluster 2
+    on box2
+    model 'power-off box1' 'run 60s'
+    # It asks on a terminal.
+    export -f block fail
+    script -qec 'block troubleshooting#the-leader-of-two-boxes-is-gone/1' /dev/null <<<yes
+    ends_with leader box2
+}
+
+scene_trash() {
+    volume db
+    BETWEEN="model 'run 5s'" block volumes#remove-and-undo/1 '20260301T120000Z=*'
+    ends_with volumes db
+}
+
+scene_copies() {
+    volume db place=box1,box2
+    block volumes#copies/1
+    ends_with volumes/db/on box2
+    cluster 4
+    volume db place=box1,box2
+    model 'mkdir volumes/db/on/box3' 'write volumes/db/on/box3/kind client' quiet
+    block volumes#a-box-without-a-copy/1
+    ends_with volumes/db/state ready
+}
+
+scene_many_copies() {
+    cluster 10 9 2T
+    mkdir volumes/db
+    block volumes#more-than-7-copies/1
+    grep -x 31 volumes/db/peers
+}
+
+scene_labels() {
+    volume db place=box1,box2
+    echo auto >volumes/db/place
+    echo rack=r1 >nodes/box2/labels
+    echo rack=r2 >nodes/box3/labels
+    block volumes#not-two-copies-in-one-rack/1
+    ends_with volumes/db/on/box3/kind replica
+    cluster 3
+    volume db
+    echo zone=a >nodes/box2/labels
+    echo zone=b >nodes/box3/labels
+    block volumes#copies-by-label/1
+    ends_with volumes/db/replicas 3
+}
+
+scene_pools_and_groups() {
+    volume db
+    pool ssd box1 box2 box3
+    block volumes#another-pool/1
+    ends_with pools/ssd/promised '[1-9]*'
+    block volumes#defaults-for-many-volumes/1
+    ends_with volumes/db/group quick
+    mkdir groups/far
+    block volumes#drbd-options/1
+    ends_with groups/far/options 'protocol=A*'
+}
+
+scene_devices() {
+    cluster 3
+    block volumes#several-devices-in-one-volume/1
+    ends_with volumes/db/devices/1/size 4G
+}
+
+scene_verify() {
+    volume db place=box1,box2
+    model 'rot db box2'
+    block volumes#compare-the-copies/1
+    ends_with volumes/db/checked '* differ *'
+    block volumes#compare-the-copies/2
+    ends_with health 'ok *'
+}
+
+scene_migration() {
+    volume vm1 place=box1,box2
+    ONLY=1 block volumes#migrate-a-virtual-machine/1
+    model 'run 2s' 'use vm1 box1' 'use vm1 box2' 'run 1s' 'unuse vm1 box1'
+    ONLY='3,$' block volumes#migrate-a-virtual-machine/1
+    ends_with volumes/vm1/used-by box2
+}
