@@ -12,7 +12,9 @@ PLACES=(0 $(((2 << 20) + 1)) $(((4 << 20) - 1)))
 export LAB_MEMORY=1024
 [ -z "${DRBD_MODULES:-}" ] || LAB_MEMORY=3072
 must "$LAB" down
-need_cluster 2
+must "$LAB" up 2
+GENERATION=$(generation)
+whole_store 2
 
 write_at() {
     must box 1 "dd if=/dev/urandom of=$V/big/device bs=1M seek=$1 count=1 oflag=direct conv=fsync status=none"
