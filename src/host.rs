@@ -124,6 +124,7 @@ impl RealHost {
                 self.zfs.make_md(lv, |device| self.drbd.create_md(*minor, device, *peers))
             }
             Step::GrowLv { lv, size } if zfs::has(&lv.pool) => self.zfs.grow(lv, *size),
+            Step::Tail { lv, act } if zfs::has(&lv.pool) => self.zfs.on_tail(lv, *act),
             Step::ActivateLv { lv } | Step::RefreshLv { lv } if zfs::has(&lv.pool) => {
                 self.zfs.activate(&lv.pool, &lv.name)
             }
@@ -218,6 +219,7 @@ impl Host for RealHost {
                 self.lvm.make_md(lv, |device| self.drbd.create_md(*minor, device, *peers))
             }
             Step::GrowLv { lv, size } => self.lvm.grow(lv, *size),
+            Step::Tail { lv, act } => self.lvm.on_tail(lv, *act),
             Step::ActivateLv { lv } => self.lvm.activate(lv),
             Step::RefreshLv { lv } => self.lvm.refresh(lv),
             Step::WriteConf { resource, text } => self.drbd.write_conf(resource, text),
@@ -237,7 +239,7 @@ impl Host for RealHost {
             Step::Detach { resource } => self.drbd.detach(resource),
             Step::DetachByForce { resource } => self.drbd.detach_by_force(resource),
             Step::ResumeIo { resource } => self.drbd.resume_io(resource),
-            Step::Resize { resource } => self.drbd.resize(resource),
+            Step::Resize { resource, sizes } => self.drbd.resize(resource, sizes),
             Step::PauseSync { resource, on } => self.drbd.pause_sync(resource, *on),
             Step::Verify { resource } => self.drbd.verify(resource),
             Step::InvalidateRemote { resource } => self.drbd.invalidate_remote(resource),

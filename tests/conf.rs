@@ -63,6 +63,7 @@ fn volume(legs: BTreeMap<BoxName, Leg>) -> Assignment {
         block_bytes: 0,
         options: Options::default(),
         tuned: Options::default(),
+        pins: Default::default(),
         peers: Peers::USUAL,
         two_primaries: false,
         check: None,

@@ -340,6 +340,7 @@ fn removals(disk: DiskState, other: Option<DiskState>) -> (usize, Vec<String>) {
         size: meta.size,
         fresh: false,
         zeroed: false,
+        tail: Default::default(),
         active: true,
     };
     let vgs = BTreeMap::from([(pool, Vg { lvs: [lv].into_iter().collect(), ..Vg::default() })]);
@@ -347,7 +348,15 @@ fn removals(disk: DiskState, other: Option<DiskState>) -> (usize, Vec<String>) {
     (there.drbd, there.vgs) = (mine.shared(), Known::Known(vgs).shared());
     there.conf = Known::Known(From::from([(
         META_NAME.to_owned(),
-        ConfFile { crc: 1, crc_but_addresses: 1, adjusted: true, majority: true, disks: 0, strict: false },
+        ConfFile {
+            crc: 1,
+            crc_but_addresses: 1,
+            adjusted: true,
+            majority: true,
+            disks: 0,
+            pinned: None,
+            strict: false,
+        },
     )]));
     match theirs {
         Some(drbd) => seen.report(1).drbd = drbd.shared(),

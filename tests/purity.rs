@@ -29,7 +29,7 @@ const FORBIDDEN: [(&str, &str); 18] = [
 ];
 
 /// Edges may use these of each other.
-const SHARED_EDGES: [&str; 3] = ["run", "outcome", "tags"];
+const SHARED_EDGES: [&str; 4] = ["run", "outcome", "tags", "tail"];
 /// Besides, these edges (first) stand on these others: parts of the same neighbour, and the meta resource,
 /// which is DRBD with a file system on it.
 const EDGES_ON_EDGES: [(&str, &str); 8] = [

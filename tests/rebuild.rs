@@ -100,6 +100,7 @@ fn cluster(random: &mut Random, drbd: DrbdVersion) -> Intent {
             block_bytes: 0,
             options: Options::default(),
             tuned: Options::default(),
+            pins: Default::default(),
             peers: Peers::USUAL,
             two_primaries: false,
             check: None,
@@ -142,6 +143,7 @@ fn seen(intent: &Intent, me: &BoxName, drbd: DrbdVersion) -> Seen {
             size: lv::lv_size_for(size, drbd, Peers::USUAL),
             fresh: false,
             zeroed: false,
+            tail: Default::default(),
             active: true,
         });
         seen.vgs.entry(in_pool.clone()).or_default().lvs.extend(lvs);
@@ -267,6 +269,7 @@ fn three(drbd: DrbdVersion) -> Intent {
             block_bytes: 0,
             options: Options::default(),
             tuned: Options::default(),
+            pins: Default::default(),
             peers: Peers::USUAL,
             two_primaries: false,
             check: None,

@@ -96,6 +96,7 @@ fn each_kind_of_trouble_has_its_word() {
                 size: a.size,
                 fresh: false,
                 zeroed: false,
+                tail: Default::default(),
                 active: true,
             };
             change_report(v, "box2", |r| {
@@ -235,6 +236,7 @@ fn asleep(active: bool) -> View {
             size: a.size,
             fresh: false,
             zeroed: false,
+            tail: Default::default(),
             active,
         };
         change_report(&mut view, name, |r| {

@@ -198,7 +198,14 @@ fn assignment(seen: &Seen, file: &Content, notes: &mut Vec<String>) -> Result<As
             file.resource
         ));
     }
-    let size_of = |nr, notes: &mut _| size(seen, file, &legs, nr, notes);
+    // The file of a box without a copy may be older than its kernel.
+    let running = seen.kernel.get(&file.resource).and_then(|r| r.device_of(file.minor));
+    let now = |nr| Size(running.and_then(|device| device.size_kib_of(nr)).unwrap_or(0).saturating_mul(1024));
+    let pins: BTreeMap<_, _> = file.pins.iter().map(|(nr, pin)| (*nr, now(*nr).max(*pin))).collect();
+    let size_of = |nr, notes: &mut _| {
+        let estimate = size(seen, file, &legs, nr, notes);
+        estimate.map(|size| pins.get(&nr).copied().unwrap_or(size))
+    };
     let size = if file.resource == META_NAME { META_SIZE } else { size_of(0, notes)? };
     let more = file.more.iter().map(|nr| Ok((*nr, size_of(*nr, notes)?))).collect::<Result<_, String>>()?;
     Ok(Assignment {
@@ -210,6 +217,7 @@ fn assignment(seen: &Seen, file: &Content, notes: &mut Vec<String>) -> Result<As
         port: file.port,
         size,
         more,
+        pins,
         peers: file.peers,
         // Whether or not it ever had data: no copy is declared the first any more.
         born: true,

@@ -12,6 +12,7 @@ mod hold;
 mod paths;
 mod patience;
 mod quorum;
+mod resize;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -27,17 +28,17 @@ use patience::DEADLINE;
 
 use super::{
     drbd_events::{Model, parse_line},
-    outcome::{is_in_transit, is_written, needs_primary, refused, step_error, system_error, too_early},
+    outcome::{is_in_transit, is_written, refused, step_error, system_error},
     run::{Cmd, Programs, RunError, Tool, run},
 };
 use crate::core::{
     model::{
         drbd::{self, ConnectionState, Counters, DiskState, DrbdVersion, Resource, Role},
-        fence, hex,
+        fence,
         numbers::META_NAME,
         peers::Peers,
         report::Known,
-        res_file::ResFile,
+        res_file::{self, ResFile},
         step::{Only, SeedHow, StepClass, StepError, check_forgotten, check_source},
     },
     plan::missing_disks,
@@ -211,7 +212,8 @@ impl Drbd {
             .minors()
             .remove(&0)
             .ok_or_else(|| refused(format!("{resource}.res names no minor")))?;
-        if let Some(each) = self.look_at_each(resource)? {
+        let running = self.look_at_each(resource)?;
+        if let Some(each) = running.clone() {
             let each = self.end_half_made_links(resource, each)?;
             let found = each.clone().as_one();
             // adjust would take the old minor away from under its users, who get I/O errors.
@@ -244,7 +246,7 @@ impl Drbd {
         self.name_devices(&text);
         self.bound_discards(&text);
         let file = self.path_to_adjust(resource, &text)?;
-        let adjusted = call(&self.drbdadm_by(resource, &file).args(["adjust", resource]));
+        let adjusted = self.adjust_but_size(resource, &file, &text, running.as_ref());
         // Links come after disks, and were not made then.
         let is_written = adjusted.as_ref().is_err_and(is_written);
         let adjusted = if is_written {
@@ -270,9 +272,9 @@ impl Drbd {
         adjusted?;
         if is_written {
             log::info!("{resource} is being written: its disk's settings are tried again in some minutes");
-            self.keep_note(resource, hex::crc(&text), Some(Instant::now() + DISK_AGAIN));
+            self.keep_note(resource, res_file::crc(&text), Some(Instant::now() + DISK_AGAIN));
         } else {
-            self.note(resource, hex::crc(&text));
+            self.note(resource, res_file::crc(&text));
         }
         Ok(())
     }
@@ -470,44 +472,6 @@ impl Drbd {
         }
         let cmd = self.drbdadm(resource).args(["invalidate-remote", resource]);
         call(&if self.is_9() { cmd.arg("--reset-bitmap=no") } else { cmd })
-    }
-
-    /// Takes over larger LVs. DRBD does so only when all of them are larger and no resync runs; the size that
-    /// is observed then tells.
-    pub fn resize(&self, resource: &str) -> Result<(), StepError> {
-        self.resize_now(resource).or_else(|error| if too_early(&error) { Ok(()) } else { Err(error) })
-    }
-
-    fn resize_now(&self, resource: &str) -> Result<(), StepError> {
-        let text = self.file(resource)?;
-        let cmd = self.drbdadm(resource);
-        let cmd = if ResFile(&text).is_alone() {
-            // 8.4 keeps the old size while it has not heard the other replica's; here there is none to hear
-            // of.
-            cmd.args(["--", "--assume-peer-has-space", "resize", resource])
-        } else {
-            cmd.args(["resize", resource])
-        };
-        match call(&cmd) {
-            Err(error) if needs_primary(&error) => self.resize_as_primary(resource, &cmd),
-            result => result,
-        }
-    }
-
-    /// 8.4 resizes nothing that is Primary nowhere: here it is for that moment, if all replicas can be asked.
-    fn resize_as_primary(&self, resource: &str, cmd: &Cmd) -> Result<(), StepError> {
-        let found = self.needed(resource)?;
-        if found.role == Role::Primary {
-            return call(cmd); // somebody made it so meanwhile, and wants it so
-        }
-        if found.peers.values().any(|peer| peer.connection != ConnectionState::Connected) {
-            return Err(refused(format!(
-                "{resource} is Primary nowhere and not connected: it is not resized"
-            )));
-        }
-        call(&self.drbdadm(resource).args(["primary", resource]))?;
-        let resized = call(cmd);
-        self.step_down(resource).and(resized)
     }
 
     /// Takes it out of the kernel, if it has this minor and nothing has it open.

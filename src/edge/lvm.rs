@@ -10,6 +10,7 @@
 
 mod costs;
 mod settings;
+mod tail;
 mod thin;
 mod thin_tools;
 

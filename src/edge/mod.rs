@@ -1,6 +1,6 @@
 //! The neighbours: one file for each. They carry out and report; what to do is decided in `core`.
 //!
-//! Edges do not know each other, except that all may use `run`, `outcome` and `tags`, and that a few stand on
+//! Edges do not know each other, except that all may use `run`, `outcome`, `tags` and `tail`, and that a few stand on
 //! another one. Which ones tests/purity.rs says, and keeps it so.
 
 pub mod address;
@@ -21,6 +21,7 @@ pub mod store;
 pub mod stream;
 pub mod systemd;
 pub mod tags;
+pub mod tail;
 pub mod udev;
 pub mod zero;
 pub mod zfs;

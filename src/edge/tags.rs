@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::outcome::refused;
 use crate::core::model::{
     names::VolumeId,
-    report::Lv,
+    report::{Lv, Tail},
     size::Size,
     step::{LvRef, StepError, Take},
 };
@@ -23,6 +23,8 @@ pub const FRESH: &str = "holdfast.fresh";
 pub const ZEROED: &str = "holdfast.zeroed";
 /// Before a snapshot's round.
 pub const ROUND: &str = "holdfast.round=";
+/// Before the three offsets of a [`Tail`], in bytes: `ZEROED/OLD_LV/OLD_DEVICE`.
+pub const TAIL: &str = "holdfast.tail=";
 const VOLUME: &str = "holdfast.volume=";
 const DEVICE: &str = "holdfast.device=";
 const GENERATION: &str = "holdfast.generation=";
@@ -69,5 +71,20 @@ pub fn copy(tags: &Tags, name: &str, size: Size, active: bool) -> Option<Lv> {
         fresh: tags.contains(FRESH),
         zeroed: tags.contains(ZEROED),
         active,
+        tail: tail(tags),
     })
+}
+
+/// The tag that says this.
+pub fn of_tail(tail: Tail) -> String {
+    format!("{TAIL}{}/{}/{}", tail.zeroed.0, tail.old_lv.0, tail.old_device.0)
+}
+
+/// What they say of the LV's tail; nothing if that tag is missing or damaged.
+pub fn tail(tags: &Tags) -> Tail {
+    let read = |text: &str| {
+        let mut sizes = text.split('/').map(|bytes| bytes.parse().ok().map(Size));
+        Some(Tail { zeroed: sizes.next()??, old_lv: sizes.next()??, old_device: sizes.next()?? })
+    };
+    value(tags, TAIL).and_then(read).unwrap_or_default()
 }

@@ -1,5 +1,4 @@
-//! Writing zeroes on an LV of ours, or on parts of a disk that was to be wiped: the only place that writes to
-//! a device by itself.
+//! Writing zeroes on an LV of ours, or on parts of a disk that was to be wiped.
 //!
 //! Why: a replica whose fresh LV reads as zeroes need not be synced, and stale signatures on reused space
 //! mislead everyone who probes. A punched hole is free on disks with discard and write-zeroes (and in files

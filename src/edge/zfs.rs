@@ -27,6 +27,7 @@ use super::{
     outcome::{refused, step_error, system_error},
     run::{Cmd, Programs, run},
     tags::{self, FRESH, ID, OURS, ROUND, Tags, ZEROED},
+    tail::Backing,
 };
 use crate::{
     core::model::{
@@ -34,7 +35,7 @@ use crate::{
         names::{PoolName, VolumeId},
         report::Vg,
         size::Size,
-        step::{LvRef, SnapRef, StepClass, StepError, Take},
+        step::{LvRef, SnapRef, StepClass, StepError, TailStep, Take},
     },
     random,
 };
@@ -221,6 +222,23 @@ impl Zfs {
         }
         let volsize = format!("volsize={}", size.bytes().next_multiple_of(EXTENT_BYTES));
         self.tell("zfs", &["set", &volsize], &found.path)
+    }
+
+    /// See [`TailStep`].
+    ///
+    /// # Errors
+    /// That the zvol is not this one, or what ZFS says.
+    pub fn on_tail(&self, lv: &LvRef, step: TailStep) -> Result<(), StepError> {
+        let listing = self.list(&lv.pool)?;
+        let found = find(&listing, lv)?;
+        let (path, size) = (&lv::lv_path(&lv.pool, &lv.name), found.size.ok_or_else(|| gone(&lv.name))?);
+        let old = tags::tail(&found.tags);
+        let new = Backing { path, size, tail: old, is_sparse: true }.apply(step)?;
+        if new == old {
+            Ok(())
+        } else {
+            self.retag(found, |tag| !tag.starts_with(tags::TAIL), [tags::of_tail(new)])
+        }
     }
 
     /// Gives it to another volume, if it is not open.

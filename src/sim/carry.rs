@@ -16,7 +16,7 @@ use super::{
 use crate::core::{
     model::{
         drbd::Resource,
-        fence, hex,
+        fence,
         message::Message,
         names::BoxName,
         report::{Known, Source},
@@ -182,7 +182,7 @@ impl World {
             Source::Conf => {
                 let ours = machine.conf.iter().filter(|(_, text)| ResFile(text).is_ours());
                 let file = |(name, text): (&String, &String)| {
-                    let adjusted = machine.adjusted.get(name) == Some(&hex::crc(text));
+                    let adjusted = machine.adjusted.get(name) == Some(&res_file::crc(text));
                     (
                         name.clone(),
                         ConfFile { strict: machine.strict.contains(name), ..ConfFile::of(text, adjusted) },
@@ -259,7 +259,7 @@ impl World {
         {
             self.check.fail(5, format!("two jobs at once in lane {}", job.lane));
         }
-        let delay = self.duration(&job, 0);
+        let delay = self.duration(at, &job, 0);
         self.begin_step(at, delay, Ev::Step { at, life, boot, job, index: 0 });
     }
 
@@ -277,8 +277,9 @@ impl World {
     }
 
     /// As long as on a real machine, roughly.
-    fn duration(&mut self, job: &Job, index: usize) -> u64 {
+    fn duration(&mut self, at: BoxId, job: &Job, index: usize) -> u64 {
         match job.steps.get(index) {
+            Some(Step::Tail { lv, act }) => self.zeroing_ms(at, lv, *act) + self.rng.within(20, 200),
             Some(Step::WriteConf { .. } | Step::RemoveConf { .. }) | None => self.rng.within(1, 10),
             Some(Step::Adjust { .. } | Step::Seed { .. } | Step::Down { .. }) => self.rng.within(50, 400),
             Some(Step::Promote { .. } | Step::Demote { .. } | Step::Resize { .. }) => {
@@ -338,7 +339,7 @@ impl World {
         };
         let more = result.is_ok() && index + 1 < job.steps.len();
         if more {
-            let delay = self.duration(job, index + 1);
+            let delay = self.duration(at, job, index + 1);
             let next = Ev::Step { at, life, boot, job: Arc::clone(job), index: index + 1 };
             return self.begin_step(at, delay, next);
         }
@@ -396,12 +397,14 @@ impl World {
             Step::Snap(step) => self.snap_step(at, step),
             Step::CreateMd { lv, peers, .. } => machine.storage.create_md(lv, *peers, zeroes, kernels),
             Step::GrowLv { lv, size } => machine.storage.grow(lv, *size, kernels),
+            Step::Tail { lv, act } => self.tail_step(at, lv, *act),
             Step::WriteConf { resource, .. } if machine.has_foreign_conf(resource) => {
                 Err(failed(StepClass::Refused, format!("{resource}.res is not ours: left alone")))
             }
             Step::WriteConf { resource, text } => {
-                let old = machine.conf.insert(resource.clone(), text.clone());
-                if old.as_ref() != Some(text) {
+                let old = machine.conf.remove(resource).unwrap_or_default();
+                machine.conf.insert(resource.clone(), res_file::keep_pins(&old, text));
+                if res_file::crc(&old) != res_file::crc(text) {
                     machine.adjusted.remove(resource);
                 }
                 Ok(())
@@ -436,7 +439,10 @@ impl World {
             Step::Seed { resource, how } => self.with_file(at, resource)?.seed(at, resource, *how),
             Step::Promote { resource } => self.with_file(at, resource)?.promote(at, resource),
             Step::Demote { resource } => self.with_file(at, resource)?.demote(at, resource),
-            Step::Resize { resource } => self.with_file(at, resource)?.resize(at, resource),
+            Step::Resize { resource, sizes } => {
+                let kernels = self.with_file(at, resource)?;
+                sizes.iter().try_for_each(|size| kernels.resize(at, resource, *size))
+            }
             Step::Disconnect { .. } | Step::Connect { .. } => self.link_step(at, step),
             // The model's DRBD misses no answer.
             Step::EndAttach { .. } | Step::LinkAnew { .. } => Ok(()),
@@ -550,7 +556,7 @@ impl World {
             kernels.adjust(at, strict.as_ref().unwrap_or(text), &named, machine.name.as_str(), &backing);
         kernels.forget(at, resource, forget);
         adjusted?;
-        let crc = hex::crc(text);
+        let crc = res_file::crc(text);
         self.boxes[at].adjusted.insert(resource.to_owned(), crc);
         Ok(())
     }

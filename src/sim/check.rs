@@ -23,7 +23,6 @@ use super::{
 };
 use crate::core::model::{
     drbd::{ConnectionState, Peer, Resource, Role},
-    hex,
     intent::{Assignment, Intent, Record, Stamp, Volume},
     names::{BoxName, DiskIdent, VolumeId},
     res_file,
@@ -288,7 +287,7 @@ impl World {
         let intent = Intent::from_records(self.check.durable.values().cloned());
         let Some(meta) = intent.meta().filter(|_| self.version.is_9()) else { return true };
         let crc = |me: &BoxName| {
-            hex::crc(&res_file::render(&intent.seen_by(me, meta), &intent.members, self.version))
+            res_file::crc(&res_file::render(&intent.seen_by(me, meta), &intent.members, self.version))
         };
         let told = |m: &Machine| m.adjusted.get(&meta.resource) == Some(&crc(&m.name));
         meta.legs.keys().all(|name| self.find(name.as_str()).is_some_and(|at| told(&self.boxes[at])))

@@ -140,6 +140,8 @@ pub enum Command {
     Wait(String, Until, String),
     /// `run MS`
     Run(u64),
+    /// `level N`: all daemons report this level of an older version.
+    Level(u32),
     /// `quiet`: until nothing is done any more.
     Quiet,
     /// `show [volumes|boxes|health|plan|steps|disks]`
@@ -265,6 +267,7 @@ impl Command {
             ["wait", at, "--here", what] => Self::Wait(owned(at), Until::Here, owned(what)),
             ["wait", at, "--primary", what] => Self::Wait(owned(at), Until::Primary, owned(what)),
             ["run", ms] => Self::Run(time(ms)?),
+            ["level", level] => Self::Level(level.parse().ok()?),
             ["quiet"] => Self::Quiet,
             ["show"] => Self::Show("volumes".to_owned()),
             ["show", what] => Self::Show(owned(what)),
@@ -348,6 +351,7 @@ impl fmt::Display for Command {
             Self::Wait(at, Until::Here, what) => write!(f, "wait {at} --here {what}"),
             Self::Wait(at, Until::Primary, what) => write!(f, "wait {at} --primary {what}"),
             Self::Run(ms) => write!(f, "run {ms}ms"),
+            Self::Level(level) => write!(f, "level {level}"),
             Self::Quiet => write!(f, "quiet"),
             Self::Show(what) => write!(f, "show {what}"),
         }

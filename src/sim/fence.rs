@@ -89,6 +89,7 @@ mod tests {
             minor: 1000,
             port: 7000,
             size: Size(1 << 30),
+            pins: Default::default(),
             more: [].into(),
             born: true,
             asks: true,

@@ -12,7 +12,7 @@ use crate::core::{
         intent::{Change, Intent, Record, Round, Txn},
         mounts::Mounts,
         names::{BoxName, VolumeId},
-        report::Source,
+        report::{LEVEL, Source},
         res_file,
         shared::Shared,
         vote::Vote,
@@ -123,6 +123,8 @@ pub struct Machine {
     pub lingers: bool,
     /// These disks give zeroes where holes are punched.
     pub zeroes: bool,
+    /// The level that its daemon reports from its next start on.
+    pub level: u32,
     /// Done to the next step.
     pub fault: Option<StepFault>,
     /// Sources that cannot be looked at now.
@@ -245,6 +247,7 @@ impl Machine {
             mounted: false,
             lingers: false,
             zeroes,
+            level: LEVEL,
             fault: None,
             blind: BTreeSet::new(),
             stale_ms: 0,

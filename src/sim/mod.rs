@@ -22,6 +22,7 @@ mod session;
 pub mod simulate;
 mod storage;
 mod store;
+mod tail;
 mod thin;
 mod wait;
 mod world;

@@ -13,7 +13,7 @@ use crate::core::mutant;
 const SEEDS: u64 = 500;
 
 /// The broken rule, and the invariants that it breaks.
-const MUTANTS: [(&str, &[u8]); 12] = [
+const MUTANTS: [(&str, &[u8]); 13] = [
     ("grant both sides", &[4]),
     // Of a volume with one replica that is the last copy, of one with two it is one too few.
     ("drop a leg that is needed", &[1, 7]),
@@ -23,6 +23,7 @@ const MUTANTS: [(&str, &[u8]); 12] = [
     ("adjust at every start", &[5]),
     ("give away minors that leave", &[6]),
     ("call equal what was not zeroed", &[8]),
+    ("grow without zeroing", &[7]),
     ("never resize", &[9]),
     ("shrink", &[9]),
     ("freeze without quorum", &[10]),

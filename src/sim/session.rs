@@ -433,6 +433,12 @@ impl World {
                 self.boxes[at].votes.clear();
             }
             Command::Wait(at, until, what) => self.wait(self.named(at)?, *until, what)?,
+            Command::Level(level) => {
+                for machine in &mut self.boxes {
+                    machine.level = *level;
+                    machine.mind.iter_mut().for_each(|mind| mind.node.pose_as(*level));
+                }
+            }
             Command::Usurp(at) => self.usurp(self.named(at)?),
             Command::Boxes(..)
             | Command::Cluster(..)

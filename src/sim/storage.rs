@@ -16,7 +16,7 @@ use crate::core::model::{
     lv,
     names::{DiskIdent, DiskName, PoolName, VolumeId},
     peers::Peers,
-    report::{Lv, SnapLv, Vg},
+    report::{Lv, SnapLv, Tail, Vg},
     size::Size,
     step::{LvRef, StepClass, StepError},
     thin::Thin,
@@ -124,6 +124,8 @@ pub struct LogicalVolume {
     pub fresh: bool,
     /// Read as zeroes when its metadata was made.
     pub zeroed: bool,
+    /// What its tag says of the part behind its device.
+    pub tail: Tail,
     /// Which drives it lies on, by number, and how many bytes on each.
     pub on: Vec<(usize, u64)>,
     /// It has a device node.
@@ -152,6 +154,7 @@ impl LogicalVolume {
             size,
             fresh: false,
             zeroed: false,
+            tail: Tail::default(),
             on,
             active: true,
             held: false,
@@ -368,6 +371,7 @@ impl Storage {
             size: lv.size,
             fresh: lv.fresh,
             zeroed: lv.zeroed,
+            tail: lv.tail,
             active: lv.active && self.usable(lv),
         })
     }
@@ -610,7 +614,7 @@ impl Storage {
         if left > 0 { refused(format!("insufficient free space in pool {pool}")) } else { Ok(on) }
     }
 
-    fn find(&mut self, lv: &LvRef) -> Result<&mut LogicalVolume, StepError> {
+    pub(super) fn find(&mut self, lv: &LvRef) -> Result<&mut LogicalVolume, StepError> {
         if !self.there(&lv.pool) {
             return refused(format!("there is no volume group of pool {}: its disks may be away", lv.pool));
         }
@@ -645,6 +649,9 @@ impl Storage {
         found.active = true;
         kernels.create_md(found.backing, peers)?;
         (found.fresh, found.zeroed) = (false, zeroes || found.zeroed);
+        if !found.zeroed {
+            kernels.soil(found.backing, Size(0)..found.size);
+        }
         Ok(())
     }
 
@@ -672,6 +679,9 @@ impl Storage {
         found.size = size;
         found.on.extend(on);
         kernels.grow_backing(found.backing, size);
+        if !is_thin {
+            kernels.soil(found.backing, there..size);
+        }
         Ok(())
     }
 

@@ -554,6 +554,7 @@ impl World {
         };
         let node = Node::new(machine.name.clone(), intent, machine.founding, report, self.now_ms);
         let mut node = node;
+        node.pose_as(machine.level);
         node.remember_votes(machine.votes.clone());
         node.remember_went_on(machine.went_on.clone());
         node.remember_alone(machine.alone.clone());

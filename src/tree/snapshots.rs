@@ -157,12 +157,13 @@ pub fn cost(view: &View, args: &Args<'_>) -> Text {
     Some(costs.max().map_or_else(|| "-".to_owned(), |bytes| Size(bytes).to_string()))
 }
 
-/// What DRBD gave of its LV: a little more than was asked.
+/// The size of the device, in bytes. Its LV is larger.
 pub fn length(view: &View, args: &Args<'_>) -> Text {
     let snapshot = one(view, args)?;
-    let name = snapshot.lv_name(args.device_nr().unwrap_or(0));
+    let nr = args.device_nr().unwrap_or(0);
+    let name = snapshot.lv_name(nr);
     let lvs = snapshot.on.keys().filter_map(|on| vg_of(&view.world(), snapshot, on)?.snapshots.get(&name));
-    let least = lvs.map(|lv| snapshot.resource.data_in(lv.size).bytes()).min();
+    let least = lvs.map(|lv| snapshot.resource.data_in(nr, lv.size).bytes()).min();
     Some(least.map_or_else(|| "-".to_owned(), |bytes| bytes.to_string()))
 }
 

@@ -73,6 +73,7 @@ pub fn assignment(b: &dyn Bench, resource: &str, minor: u32, boxes: usize) -> As
         block_bytes: 0,
         options: Options::default(),
         tuned: Options::default(),
+        pins: Default::default(),
         peers: Peers::USUAL,
         two_primaries: false,
         check: None,
@@ -198,7 +199,7 @@ pub fn resume_io(resource: &str) -> Step {
 }
 
 pub fn resize(resource: &str) -> Step {
-    Step::Resize { resource: resource.into() }
+    Step::Resize { resource: resource.into(), sizes: vec![Default::default()] }
 }
 
 pub fn down(resource: &str, minor: u32) -> Step {

@@ -83,6 +83,7 @@ pub fn an_lv_is_made_once_and_is_fresh(b: &dyn Bench) {
         size: lv_size(b, SIZE),
         fresh: true,
         zeroed: false,
+        tail: Default::default(),
         active: true,
     };
     assert_eq!(*after.lvs, [wanted]);

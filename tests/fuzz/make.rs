@@ -241,6 +241,7 @@ pub fn assignment(random: &mut Random) -> Assignment {
         block_bytes: *random.pick(&[0, 512, 4096]),
         options: word(random, &OPTIONS),
         tuned: word(random, &OPTIONS),
+        pins: Default::default(),
         peers: Peers::USUAL,
         two_primaries: random.one_in(9),
         check: maybe(random, |random| Check {
@@ -313,6 +314,7 @@ fn snapshot(random: &mut Random) -> Snapshot {
             devices,
             block_bytes: 512,
             drbd: version(random),
+            pins: Default::default(),
             peers: Peers::USUAL,
         },
         on: some(random, 3, |random| (on(random), pool(random))).into_iter().collect(),
@@ -451,6 +453,7 @@ fn lv(random: &mut Random) -> Lv {
         size: size(random),
         fresh: random.one_in(3),
         zeroed: random.one_in(2),
+        tail: Default::default(),
         active: random.one_in(2),
     }
 }

@@ -179,7 +179,7 @@ fn check_step(step: &Step) {
         | Step::Detach { resource }
         | Step::DetachByForce { resource }
         | Step::ResumeIo { resource }
-        | Step::Resize { resource }
+        | Step::Resize { resource, .. }
         | Step::Down { resource, .. }
         | Step::RemoveConf { resource } => assert!(is_name(resource), "{step:?}"),
         Step::CreateLv { lv, volume, .. } => assert!(is_name(&lv.name) && is_name(volume), "{step:?}"),
@@ -194,6 +194,7 @@ fn check_step(step: &Step) {
         Step::ClaimDisk { .. }
         | Step::CreateMd { .. }
         | Step::GrowLv { .. }
+        | Step::Tail { .. }
         | Step::RemoveLv { .. }
         | Step::RelabelLv { .. } => {}
         Step::WipeDisk { .. } => {}
@@ -238,6 +239,7 @@ fn facts(random: &mut Random, mind: &Mind) -> Facts {
                 adjusted: random.below(2) == 0,
                 majority: random.below(2) == 0,
                 disks: 0,
+                pinned: None,
                 strict: false,
             };
             Facts::Conf(Known::Known(make::resources(random).into_keys().map(|name| (name, file)).collect()))

@@ -117,7 +117,9 @@ fn resource_of(step: &Step) -> Option<&str> {
         Step::WriteConf { resource, .. } | Step::Adjust { resource, .. } | Step::Seed { resource, .. } => {
             Some(resource)
         }
-        Step::Promote { resource } | Step::Demote { resource } | Step::Resize { resource } => Some(resource),
+        Step::Promote { resource } | Step::Demote { resource } | Step::Resize { resource, .. } => {
+            Some(resource)
+        }
         Step::Disconnect { resource }
         | Step::Connect { resource }
         | Step::LinkAnew { resource, .. }
@@ -143,7 +145,7 @@ fn resource_of(step: &Step) -> Option<&str> {
         Step::ClaimDisk { .. } | Step::WipeDisk { .. } | Step::CreateLv { .. } | Step::CreateMd { .. } => {
             None
         }
-        Step::GrowLv { .. } | Step::RemoveLv { .. } | Step::RelabelLv { .. } => None,
+        Step::GrowLv { .. } | Step::Tail { .. } | Step::RemoveLv { .. } | Step::RelabelLv { .. } => None,
     }
 }
 
@@ -460,7 +462,7 @@ fn rank(step: &Step) -> u8 {
         Step::RemoveConf { .. } => 2,
         Step::RemoveLv { .. } | Step::RelabelLv { .. } => 3,
         Step::CreateLv { .. } => 4,
-        Step::GrowLv { .. } => 5,
+        Step::GrowLv { .. } | Step::Tail { .. } => 5,
         Step::CreateMd { .. } | Step::ActivateLv { .. } | Step::RefreshLv { .. } => 6,
         Step::WriteConf { .. } => 7,
         Step::StrictQuorum { .. } => 8,

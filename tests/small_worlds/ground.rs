@@ -278,6 +278,7 @@ fn assignment(nth: Nth, order: &Order) -> Option<Assignment> {
         block_bytes: 512,
         options: Options::default(),
         tuned: Options::default(),
+        pins: Default::default(),
         peers: Peers::USUAL,
         two_primaries: false,
         check: None,
@@ -414,6 +415,7 @@ fn vgs(w: &Wanted, is: LvIs, life: u32) -> Known<BTreeMap<PoolName, Vg>> {
         size: wanted,
         fresh: false,
         zeroed: true,
+        tail: Default::default(),
         active: true,
     };
     let mut vg = Vg { size: Size(8 << 30), free: Size(4 << 30), extent: Size(4 << 20), ..Vg::default() };

@@ -134,6 +134,7 @@ impl Machine {
                     size: *size,
                     fresh: true,
                     zeroed: false,
+                    tail: Default::default(),
                     active: true,
                 };
                 self.vg(&lv.pool)?.lvs.push(made);

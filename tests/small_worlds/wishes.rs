@@ -147,6 +147,7 @@ fn assignment(name: &str, digit: &str, minor: u32, legs: Vec<(BoxName, Leg)>) ->
         block_bytes: 512,
         options: Options::default(),
         tuned: Options::default(),
+        pins: Default::default(),
         peers: Peers::USUAL,
         two_primaries: false,
         check: None,
@@ -345,6 +346,7 @@ fn lv(a: &Assignment, major: u8) -> Lv {
         size: lv::lv_size_for(a.size, version(major), a.peers),
         fresh: false,
         zeroed: true,
+        tail: Default::default(),
         active: true,
     }
 }

@@ -91,6 +91,7 @@ pub fn assignment(name: &str, number: u64, size: u64, legs: &[&str]) -> Assignme
         block_bytes: 0,
         options: Options::default(),
         tuned: Options::default(),
+        pins: Default::default(),
         peers: Peers::USUAL,
         two_primaries: false,
         check: None,

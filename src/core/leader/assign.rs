@@ -7,7 +7,7 @@ use std::{
 };
 
 use super::{
-    clones, disks, moves,
+    clones, disks, growth, moves,
     passed::{reasons, remedies},
     place::{Clients, Wanted, are_near, misplaced, replicas_max},
     replicas::{self, add_client, add_replicas, check_tie_breaker, find_places, removal, tie_breakers},
@@ -133,6 +133,9 @@ pub fn assign(
     let moved = moves::ended(&World { intent, reports, alive }, open.iter(), drbd);
     intent.apply(&moved);
     txn.extend(moved);
+    let unpinned = growth::unpin_for_older(&World { intent, reports, alive });
+    intent.apply(&unpinned);
+    txn.extend(unpinned);
     let taken = snapshots::decide(&World { intent, reports, alive });
     intent.apply(&taken);
     txn.extend(taken);
@@ -218,6 +221,7 @@ fn is_decided(intent: &Intent, volume: &Volume, drbd: DrbdVersion) -> bool {
         && a.legs.values().all(|leg| leg.pool.is_none() || leg.pool == pool)
         && !a.replicas().enumerate().any(is_near);
     a == &grown
+        && !a.is_growing()
         && a.block_bytes > 0
         && a.options == intent.options_of(volume)
         && !a.two_primaries
@@ -268,16 +272,16 @@ pub fn assign_volume(
         Some(a) => a.clone(),
         None => first_assignment(world, volume, size)?,
     };
-    let is_pinned = snapshots::is_under_way(world.intent, volume);
-    if !is_pinned {
-        a.grow_to(volume);
+    let awaits_snapshot = snapshots::is_under_way(world.intent, volume);
+    if !awaits_snapshot {
+        growth::take_sizes(world, &mut a, volume);
     }
     // The file of a copy that leaves is not written any more, and some options have to be the same at both
     // ends of its links.
     if !world.intent.removals_of(&a.id).any(|(_, removal)| removal.is_linked()) {
         let options = world.intent.options_of(volume);
         let compared = replicas::are_compared(world, &a, drbd);
-        if !is_pinned {
+        if !awaits_snapshot {
             a.options = if compared { options.while_compared(&a.options) } else { options };
         }
         // DRBD takes it back only when one of them has closed it.
@@ -286,10 +290,10 @@ pub fn assign_volume(
     }
     a.born = a.born || has_up_to_date(world, &a) || has_lost_first_copy(world, &a);
     if a.born && a.from.take().is_some() {
-        a.grow_to(volume);
+        growth::take_sizes(world, &mut a, volume);
     }
     begin_votes(world, &mut a, drbd);
-    if is_pinned {
+    if awaits_snapshot {
         return Ok(changed(old, a, Txn::new()));
     }
     let wanted = Wanted::of(world.intent, volume, &pool, drbd);
@@ -298,7 +302,12 @@ pub fn assign_volume(
     if a.from.is_some() {
         txn.extend(clones::drop_lacking(world, &mut a));
     } else if old.is_some() {
-        txn.extend(replicas::change(world, &mut a, &wanted, turns));
+        if !growth::is_resizing(world, &a, drbd) {
+            txn.extend(replicas::change(world, &mut a, &wanted, turns));
+        }
+        if txn.is_empty() {
+            growth::raise_pins(world, &mut a, drbd);
+        }
     } else {
         let (boxes, why) = find_places(world, &a, &wanted, replicas);
         if boxes.len() < replicas {
@@ -343,6 +352,8 @@ pub(super) fn first_assignment(
 ) -> Result<Assignment, Refusal> {
     let Numbers { minor, port } = taken::free_numbers(world, volume)?;
     let resource = free_name(world, &volume.name);
+    let more: BTreeMap<_, _> = volume.more.iter().filter_map(|(nr, size)| Some((*nr, (*size)?))).collect();
+    let pinned = more.iter().chain([(&0, &size)]).filter(|_| growth::can_pin(world));
     Ok(Assignment {
         id: volume.id.clone(),
         called: (resource != volume.name.as_str()).then(|| volume.name.clone()),
@@ -351,7 +362,8 @@ pub(super) fn first_assignment(
         minor,
         port,
         size,
-        more: volume.more.iter().filter_map(|(nr, size)| Some((*nr, (*size)?))).collect(),
+        pins: pinned.map(|(nr, size)| (*nr, size.in_pages())).collect(),
+        more,
         peers: volume.peers,
         born: false,
         asks: false,
@@ -434,6 +446,7 @@ pub fn found_meta(me: &BoxName, pool: &PoolName, secret: String) -> Assignment {
         size: META_SIZE,
         peers: Peers::USUAL,
         more: BTreeMap::new(),
+        pins: BTreeMap::new(),
         born: false,
         asks: false,
         asks_count: 0,

@@ -50,6 +50,7 @@ pub fn assignment(
     let size = more.remove(&0).unwrap_or_default();
     let mut a = Assignment {
         more,
+        pins: snapshot.resource.pins.clone(),
         // Larger metadata would lie over the end of its data.
         peers: snapshot.resource.peers,
         block_bytes: snapshot.resource.block_bytes,

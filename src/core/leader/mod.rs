@@ -5,6 +5,7 @@ pub mod assign;
 mod clones;
 pub mod disks;
 pub mod dropped;
+mod growth;
 mod moves;
 mod pairs;
 pub mod passed;

@@ -126,6 +126,7 @@ fn lay_out(world: &World<'_>, volume: &Volume, what: &Begin<'_>) -> Result<Snaps
         resource: Taken {
             id: a.id.clone(),
             devices: a.devices().collect(),
+            pins: a.pins.clone(),
             block_bytes: a.block_bytes,
             peers: a.peers,
             drbd,

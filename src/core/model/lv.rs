@@ -48,9 +48,17 @@ pub fn lv_size_for(size: Size, drbd: DrbdVersion, peers: Peers) -> Size {
     Size(gross.checked_next_multiple_of(EXTENT).unwrap_or(u64::MAX / EXTENT * EXTENT))
 }
 
-/// The same for all devices of a volume.
+/// The same for each device of a volume, by number. A pinned one has a spare page, with which its next growth begins.
+pub fn lv_sizes(a: &Assignment, drbd: DrbdVersion) -> impl Iterator<Item = (u16, Size)> {
+    a.devices().map(move |(nr, size)| {
+        let size = if a.pins.contains_key(&nr) { size.in_pages().plus(Size::PAGE) } else { size };
+        (nr, lv_size_for(size, drbd, a.peers))
+    })
+}
+
+/// The sum of those.
 pub fn lvs_size_for(a: &Assignment, drbd: DrbdVersion) -> Size {
-    Size(a.devices().map(|(_, size)| lv_size_for(size, drbd, a.peers).bytes()).fold(0, u64::saturating_add))
+    lv_sizes(a, drbd).map(|(_, size)| size).fold(Size(0), Size::plus)
 }
 
 /// The size of the device that DRBD makes of an LV: see [`lv_size_for`].

@@ -35,6 +35,7 @@ pub mod setup;
 pub mod shared;
 pub mod size;
 pub mod step;
+pub mod tail;
 mod text;
 pub mod thin;
 pub mod token;

@@ -101,6 +101,31 @@ pub struct Lv {
     pub zeroed: bool,
     /// Its device node exists.
     pub active: bool,
+    /// What is behind the end of its device.
+    #[serde(default, skip_serializing_if = "Tail::is_unknown")]
+    pub tail: Tail,
+}
+
+/// What a tag says of an LV's [tail](super::tail). All is 0 until the volume first grows.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Tail {
+    /// The LV reads as zeroes from the end of the device to this offset.
+    pub zeroed: Size,
+    /// The size of the LV before it was last extended.
+    pub old_lv: Size,
+    /// The size of the device at that time.
+    pub old_device: Size,
+}
+
+impl Tail {
+    fn is_unknown(&self) -> bool {
+        *self == Self::default()
+    }
+
+    /// DRBD's metadata may still be at the old end of this LV, which has the size `lv` now.
+    pub fn may_hide_metadata(&self, lv: Size) -> bool {
+        self.zeroed < self.old_lv && self.old_lv < lv
+    }
 }
 
 /// The LV of a snapshot.

@@ -3,9 +3,11 @@
 //! The file is all that DRBD's own tools need, so that `drbdadm up all` works without holdfast and a person
 //! can read what was built. What must not go in: files on disk (edge/drbd.rs); deciding where a replica lies.
 
+mod pins;
 mod read;
 mod write;
 
+pub use pins::{crc, keep_pins, pins};
 pub use read::{Content, Host};
 pub use write::{fences, may_fence, render, render_without};
 
@@ -13,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use super::{hex::crc, names::BoxName, peers::Peers};
+use super::{names::BoxName, peers::Peers, size::Size};
 
 /// How every file of ours begins. A file that does not is never replaced or removed.
 pub const MARK: &str = "# Made by holdfast";
@@ -172,14 +174,14 @@ pub fn crc_but_addresses(text: &str) -> u32 {
     let where_reached = ["on ", "address ", "connection ", "path ", "}"];
     let lines =
         text.lines().filter(|line| !where_reached.iter().any(|word| line.trim_start().starts_with(word)));
-    lines.for_each(|line| hasher.update(line.as_bytes()));
+    lines.for_each(|line| hasher.update(pins::without_value(line).as_bytes()));
     hasher.finalize()
 }
 
 /// What a box keeps of a file's text: enough to tell whether it is as wanted. It is a part of the box's report.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ConfFile {
-    /// CRC-32 of its text.
+    /// The [checksum](crc) of its text.
     pub crc: u32,
     /// The same without the boxes' addresses.
     pub crc_but_addresses: u32,
@@ -193,6 +195,9 @@ pub struct ConfFile {
     /// See [`Step::StrictQuorum`](super::step::Step::StrictQuorum).
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub strict: bool,
+    /// The sum of its [pins](pins()), if it has any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pinned: Option<Size>,
 }
 
 impl ConfFile {
@@ -207,6 +212,7 @@ impl ConfFile {
             majority,
             disks: ResFile(text).ids_with_disk(),
             strict: false,
+            pinned: pins(text).into_values().reduce(Size::plus),
         }
     }
 

@@ -18,6 +18,9 @@ const FINEST: u32 = 19;
 const UNITS: [(char, u32); 6] = [('E', 60), ('P', 50), ('T', 40), ('G', 30), ('M', 20), ('K', 10)];
 
 impl Size {
+    /// DRBD tracks a device in pages of 4 KiB.
+    pub const PAGE: Self = Self(4 << 10);
+
     /// Takes `20G`, `20GiB`, `20Gi` or `20 g` (binary: 20 times 2^30), `1.5T`, or a number of bytes. A fraction
     /// that is no whole number of bytes is rounded up to the next M (of M: to the next K). EINVAL for anything
     /// else; where two things can be meant, like `20GB`, it says how each is written.
@@ -56,6 +59,21 @@ impl Size {
     /// The number of bytes.
     pub fn bytes(self) -> u64 {
         self.0
+    }
+
+    /// The sum, saturating.
+    pub fn plus(self, other: Self) -> Self {
+        Self(self.0.saturating_add(other.0))
+    }
+
+    /// The difference, or 0.
+    pub fn minus(self, other: Self) -> Self {
+        Self(self.0.saturating_sub(other.0))
+    }
+
+    /// Rounded up to whole [pages](Self::PAGE).
+    pub fn in_pages(self) -> Self {
+        self.0.checked_next_multiple_of(Self::PAGE.0).map_or(self, Self)
     }
 
     /// For sentences and tables: rounded down to three digits, like `3.4G`. Not for values that are read

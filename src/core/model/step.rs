@@ -1,5 +1,6 @@
 //! A step: one idempotent act on this box's LVM or DRBD. `plan` makes them, the host takes them.
 
+mod growth;
 mod snapshot;
 
 use std::fmt;
@@ -13,6 +14,7 @@ use super::{
     size::Size,
 };
 
+pub use growth::{NewSize, TailStep};
 pub use snapshot::{SnapRef, SnapStep, Take};
 
 /// Which LV, told by everything that must match before it is touched.
@@ -151,6 +153,13 @@ pub enum Step {
         /// At least so large; rounded up to extents.
         size: Size,
     },
+    /// Prepare the part of an LV into which its device grows.
+    Tail {
+        /// Which.
+        lv: LvRef,
+        /// How.
+        act: TailStep,
+    },
     /// Give an LV its device node, which a boot may leave out: LVM activates by itself only groups that miss
     /// no disk.
     ActivateLv {
@@ -272,10 +281,12 @@ pub enum Step {
         /// The resource.
         resource: String,
     },
-    /// Take over the larger LVs, on one box for all.
+    /// Make devices larger, on one box for all that are connected.
     Resize {
         /// The resource.
         resource: String,
+        /// One for each device that grows.
+        sizes: Vec<NewSize>,
     },
     /// `drbdadm verify`: compare all replicas with this one, block by block. That takes its time, and goes on
     /// by itself.
@@ -440,6 +451,7 @@ impl Step {
             Step::CreateLv { lv, .. }
             | Step::CreateMd { lv, .. }
             | Step::GrowLv { lv, .. }
+            | Step::Tail { lv, .. }
             | Step::ActivateLv { lv }
             | Step::RefreshLv { lv }
             | Step::RelabelLv { lv, .. }
@@ -486,6 +498,7 @@ impl fmt::Display for Step {
             }
             Step::CreateMd { lv, .. } => write!(f, "create metadata on {}/{}", lv.pool, lv.name),
             Step::GrowLv { lv, size } => write!(f, "grow LV {}/{} to {}", lv.pool, lv.name, size.about()),
+            Step::Tail { lv, act } => write!(f, "{act} LV {}/{}", lv.pool, lv.name),
             Step::ActivateLv { lv } => write!(f, "activate LV {}/{}", lv.pool, lv.name),
             Step::RefreshLv { lv } => write!(f, "look for the disks of LV {}/{} again", lv.pool, lv.name),
             Step::WriteConf { resource, .. } => write!(f, "write {resource}.res"),
@@ -506,7 +519,7 @@ impl fmt::Display for Step {
             Step::Detach { resource } => write!(f, "detach the copy of {resource} on a missing disk"),
             Step::DetachByForce { resource } => write!(f, "detach the frozen copy of {resource} by force"),
             Step::ResumeIo { resource } => write!(f, "let the frozen I/O of {resource} end"),
-            Step::Resize { resource } => write!(f, "resize {resource}"),
+            Step::Resize { resource, .. } => write!(f, "resize {resource}"),
             Step::EndAttach { resource } => {
                 write!(f, "detach the copy of {resource} if it stays Negotiating")
             }

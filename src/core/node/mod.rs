@@ -123,6 +123,11 @@ pub struct Node {
 }
 
 impl Node {
+    /// For the model: reports the [level](Report::level) of an older version, so that all boxes do without what is newer.
+    pub fn pose_as(&mut self, level: u32) {
+        self.change_mine().level = level;
+    }
+
     /// A box that starts with what its own store says.
     pub fn new(me: BoxName, intent: Intent, founding: bool, mine: Report, now_ms: u64) -> Self {
         let now_s = mine.since_s;

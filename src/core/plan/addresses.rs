@@ -9,7 +9,6 @@ use super::{
 use crate::core::{
     model::{
         drbd::{DiskState, Role},
-        hex,
         res_file::{self, ConfFile},
     },
     world::replica::Replica,
@@ -17,7 +16,7 @@ use crate::core::{
 
 /// Only addresses have changed since the file was written.
 pub(super) fn is_moved(text: &str, file: &ConfFile) -> bool {
-    hex::crc(text) != file.crc && res_file::crc_but_addresses(text) == file.crc_but_addresses
+    res_file::crc(text) != file.crc && res_file::crc_but_addresses(text) == file.crc_but_addresses
 }
 
 /// DRBD 9 outdates the copy that leaves a Primary, if that has another good one. A Primary whose own copy is being
@@ -52,7 +51,7 @@ pub(super) fn follow_copies(own: &Own<'_>) -> Option<Next> {
         let Some(report) = copy.report() else { return true };
         let there = Here { me: copy.on, report, ..*here };
         let file = report.conf.known().and_then(|files| files.get(&a.resource));
-        file.is_some_and(|file| file.crc != hex::crc(&there.conf(a, drbd)))
+        file.is_some_and(|file| file.crc != res_file::crc(&there.conf(a, drbd)))
     };
     // DRBD itself keeps the link to the only one.
     let late = sources().find(is_late).filter(|_| sources().count() > 1)?;

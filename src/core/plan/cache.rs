@@ -13,7 +13,6 @@ use super::{
     waits::WaitsFor,
 };
 use crate::core::model::{
-    hex,
     intent::{Assignment, Change, Intent, Leg, Record, Removal},
     names::VolumeId,
     numbers::META_NAME,
@@ -319,7 +318,7 @@ impl PlanCache {
         if let Some(crc) = self.crcs.get(&a.id) {
             return *crc;
         }
-        let crc = hex::crc(&here.conf(a, drbd));
+        let crc = res_file::crc(&here.conf(a, drbd));
         self.crcs.insert(a.id.clone(), crc);
         crc
     }

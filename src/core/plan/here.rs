@@ -14,6 +14,7 @@ use crate::core::{
         names::{BoxName, PoolName, VolumeId},
         report::{Lv, Report},
         res_file::{self, ConfFile},
+        size::Size,
         step::Step,
         thin,
         vote::Verdict,
@@ -233,6 +234,11 @@ pub(super) fn out_of_step(here: &Here<'_>, a: &Assignment) -> Option<WaitsFor> {
 /// There is no .res file, or one that says something else than it should.
 pub(super) fn is_stale(own: &Own<'_>) -> bool {
     own.file.is_none_or(|file| file.crc != own.crc)
+}
+
+/// A pin was raised since this file was written.
+pub(super) fn lacks_pin(a: &Assignment, file: Option<&ConfFile>) -> bool {
+    file.and_then(|file| file.pinned) < a.pins.values().copied().reduce(Size::plus)
 }
 
 /// The kernel has let go of the copy, and its disk is there.

@@ -4,15 +4,14 @@
 //! clients wait, too: these count the copies that they reach.
 
 use super::{
+    growth::grow_to_meet,
     here::{Own, forgotten, has_good_elsewhere, is_stale},
     lvs::{by_old_file, lv_steps},
-    running::grow_to_meet,
     waits::{Next, WaitsFor},
 };
 use crate::core::{
     model::{
         drbd::{DiskState, Peer, Resource},
-        hex,
         intent::Leg,
         names::BoxName,
         res_file::{self, ConfFile},
@@ -34,7 +33,7 @@ fn short_file(own: &Own<'_>) -> String {
 /// That is the one here. It came from this box's own intent, so it needs no leader to get its links back.
 pub(super) fn has_short_file(own: &Own<'_>) -> bool {
     own.a.legs.values().any(|leg| leg.joins)
-        && own.file.is_some_and(|file| file.crc == hex::crc(&short_file(own)))
+        && own.file.is_some_and(|file| file.crc == res_file::crc(&short_file(own)))
 }
 
 /// DRBD 9: a copy was added as this box went away, and the box that went on may have been written alone. By

@@ -18,7 +18,7 @@ use crate::core::{
         names::{PoolName, VolumeId},
         report::Lv,
         size::Size,
-        step::{LvFrom, LvRef, Only, SnapRef, Step},
+        step::{LvFrom, LvRef, Only, SnapRef, Step, TailStep},
     },
     world::{replica::Replica, snapshots::lvs_on},
 };
@@ -82,17 +82,38 @@ pub(super) fn lv_of<'a>(
 }
 
 /// An LV that a boot left inactive has no device node for `adjust` to attach. One on a missing disk cannot
-/// have any.
+/// have any. And the copy may have been detached between `lvextend` and the resize that moves its metadata.
 pub(super) fn activate_first(here: &Here<'_>, id: &VolumeId, steps: &mut Vec<Step>) {
     if !steps.iter().any(|step| matches!(step, Step::Adjust { .. })) {
         return;
     }
-    let vgs = here.report.vgs.known().into_iter().flatten();
-    let idle = vgs.flat_map(|(pool, vg)| {
+    let vgs = || here.report.vgs.known().into_iter().flatten();
+    let attaches =
+        |step: &Step| matches!(step, Step::Adjust { resource, .. } if !is_attached(here, resource));
+    if let Some(at) = steps.iter().position(attaches) {
+        let extended = vgs().flat_map(|(pool, vg)| {
+            vg.lvs
+                .of(id)
+                .filter(|lv| !vg.partial.contains(&lv.name))
+                .filter_map(move |lv| move_metadata(pool, lv))
+        });
+        steps.splice(at..at, extended);
+    }
+    let idle = vgs().flat_map(|(pool, vg)| {
         let idle = |lv: &&Lv| !lv.active && !lv.fresh && !vg.partial.contains(&lv.name);
         vg.lvs.of(id).filter(idle).map(move |lv| Step::ActivateLv { lv: lv_ref(pool, lv) })
     });
     steps.splice(0..0, idle.collect::<Vec<_>>());
+}
+
+fn is_attached(here: &Here<'_>, resource: &str) -> bool {
+    here.report.resource(resource).and_then(|r| r.disk()).is_some_and(|disk| disk != DiskState::Diskless)
+}
+
+fn move_metadata(pool: &PoolName, lv: &Lv) -> Option<Step> {
+    lv.tail
+        .may_hide_metadata(lv.size)
+        .then(|| Step::Tail { lv: lv_ref(pool, lv), act: TailStep::MoveMetadata })
 }
 
 /// The leg's pool, if its copy lies on a disk that is missing.
@@ -199,8 +220,7 @@ pub(super) fn leave_bad_disk(own: &Own<'_>) -> Option<Next> {
 /// The LVs of a replica, by number of their device, and how large they have to be; the first one last: where
 /// it is there, all are.
 fn lvs_wanted(a: &Assignment, drbd: DrbdVersion) -> Vec<(u16, Size)> {
-    let mut devices: Vec<_> =
-        a.devices().map(|(nr, size)| (nr, lv::lv_size_for(size, drbd, a.peers))).collect();
+    let mut devices: Vec<_> = lv::lv_sizes(a, drbd).collect();
     devices.reverse();
     devices
 }
@@ -287,7 +307,6 @@ pub(super) fn build_lvs(
     let together = one_disk(&vg.pvs, &avoided, total(&lacking));
     let mut room = vg.pvs.clone();
     for (nr, wanted) in lvs_wanted(a, drbd) {
-        let minor = minor_of(a.minor, nr);
         let Some((_, lv)) = lv_of(here, a, leg, nr) else {
             let name = lv::lv_name_in(pool, &a.id, &a.resource, nr);
             let lv = LvRef { pool: pool.clone(), name, id: a.id.clone(), device_nr: nr, life: leg.life };
@@ -301,7 +320,7 @@ pub(super) fn build_lvs(
                 None => LvFrom::Disks(pv),
             };
             steps.make.push(Step::CreateLv { lv: lv.clone(), volume, size: wanted, from });
-            steps.make.push(Step::CreateMd { lv, minor, peers: a.peers });
+            steps.make.extend(format(here, a, lv));
             continue;
         };
         let this = lv_ref(pool, lv);
@@ -312,13 +331,44 @@ pub(super) fn build_lvs(
             // The volume became larger before anything was on this LV: it begins with the size that the
             // others have.
             steps.make.extend((lv.size < wanted).then(|| Step::GrowLv { lv: this.clone(), size: wanted }));
-            steps.make.push(Step::CreateMd { lv: this, minor, peers: a.peers });
+            steps.make.extend(format(here, a, this));
         } else if is_small(lv, wanted) {
-            let grow = || Next::Do(vec![Step::GrowLv { lv: this, size: wanted }]);
-            steps.grow = Some(cannot_grow(here, a, drbd).map_or_else(grow, Next::Wait));
+            let tail = |act| Step::Tail { lv: this.clone(), act };
+            let extend = Step::GrowLv { lv: this.clone(), size: wanted };
+            let pin = a.pins.get(&nr).copied();
+            let is_outgrown = pin > Some(lv::data_in(lv.size, drbd, a.peers));
+            if is_outgrown && !is_attached(here, &a.resource) {
+                // The others grew without this copy, and DRBD attaches no LV that is smaller than the pin.
+                here.current.then_some(()).ok_or(WaitsFor::Leader)?;
+                let mark = tail(TailStep::Mark { device: Size(0) });
+                steps.make.extend(move_metadata(pool, lv));
+                steps.make.extend([mark, extend, tail(TailStep::MoveMetadata)]);
+            } else if let Some(why) = cannot_grow(here, a, drbd) {
+                steps.grow = Some(Next::Wait(why));
+            } else if pin.is_none() {
+                steps.grow = Some(Next::Do(vec![extend]));
+            } else if let Some(copy) = Replica::new(&here.world, a, here.me, leg).growing(nr)
+                && (is_outgrown || Some(copy.device) >= pin && copy.is_used_up())
+            {
+                steps.grow = Some(Next::Do(vec![tail(TailStep::Mark { device: copy.device }), extend]));
+            }
         }
     }
     Ok(steps)
+}
+
+/// Gives a fresh LV its metadata. If a resize is overdue, the other copies have zeroed its range, and this one has
+/// to do so before it is attached: from then on it zeroes nothing below the pin.
+fn format(here: &Here<'_>, a: &Assignment, lv: LvRef) -> impl Iterator<Item = Step> {
+    let (nr, minor) = (lv.device_nr, minor_of(a.minor, lv.device_nr));
+    let sizes = Replica::copies(&here.world, a).filter(Replica::has_data).filter_map(|copy| copy.size(nr));
+    let overdue =
+        sizes.min().zip(a.pins.get(&nr).copied()).filter(|(now, pin)| a.from.is_none() && now < pin);
+    let zero = overdue.map(|(from, to)| Step::Tail {
+        lv: lv.clone(),
+        act: TailStep::Zero { minor, from, to, unwritten_from: from },
+    });
+    [Step::CreateMd { lv, minor, peers: a.peers }].into_iter().chain(zero)
 }
 
 /// An LV with metadata is made larger only under an attached replica, and right before the resize: what is at
@@ -367,8 +417,8 @@ fn one_disk(pvs: &BTreeMap<String, Size>, back: &BTreeSet<&str>, size: Size) -> 
 /// What its LVs need before the copy can be attached.
 pub(super) fn lv_steps(own: &Own<'_>) -> Vec<Step> {
     let mut steps = own.lvs.as_ref().map_or_else(|_| Vec::new(), |lvs| lvs.make.clone());
-    if steps.is_empty() && is_detached(own) {
-        steps.extend(refresh_lvs(own.here, &own.a.id, own.leg));
+    if is_detached(own) && !steps.iter().any(|step| matches!(step, Step::CreateMd { .. })) {
+        steps.splice(0..0, refresh_lvs(own.here, &own.a.id, own.leg));
     }
     steps
 }

@@ -7,6 +7,7 @@ mod addresses;
 pub mod cache;
 pub mod doubts;
 mod former_copy;
+mod growth;
 pub mod here;
 mod joining;
 mod left_out;

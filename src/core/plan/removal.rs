@@ -9,7 +9,7 @@ use super::{
 use crate::core::{
     model::{
         drbd::{ConnectionState, Device, DiskState, DrbdVersion, Peer, Resource, Role},
-        fence, hex,
+        fence,
         intent::{Assignment, Leg, Removal},
         numbers::META_NAME,
         res_file,
@@ -200,7 +200,7 @@ fn check_needed(here: &Here<'_>, removal: &Removal, up: Option<&Resource>) -> Op
         steps.extend(refresh_lvs(here, &a.id, &removal.leg));
     }
     // It was away, and others may have another address since.
-    if file.is_none_or(|file| file.crc != hex::crc(&text)) {
+    if file.is_none_or(|file| file.crc != res_file::crc(&text)) {
         steps.push(Step::WriteConf { resource: resource(), text });
     }
     let due = !steps.is_empty() || up.is_none_or(has_given_up) || file.is_some_and(|file| !file.adjusted);

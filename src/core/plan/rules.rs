@@ -7,8 +7,9 @@
 use super::{
     addresses::{follow_copies, is_moved, keep_source},
     former_copy::{come_up_last, shun_former_copy},
+    growth::{grow, grow_to_meet, resize, zero},
     here::{
-        Here, Own, can_attach, forgotten, has_good_elsewhere, is_detached, is_stale, is_up_there,
+        Here, Own, can_attach, forgotten, has_good_elsewhere, is_detached, is_stale, is_up_there, lacks_pin,
         removals_elsewhere, split_from_leader,
     },
     joining::{has_short_file, is_counted, is_new_to_kernel, keep_voters, meet_old},
@@ -19,16 +20,13 @@ use super::{
     },
     missing_disks::is_covered,
     removal::{is_lost_for_good, release},
-    running::{
-        check, differs, end_attach, grow, grow_to_meet, link_anew, resize, role, seed, sync, withhold_vote,
-    },
+    running::{check, differs, end_attach, link_anew, role, seed, sync, withhold_vote},
     waits::{Next, Unseen, WaitsFor},
     went_on::{awaited, distrust_outdated, needs_source, stay_detached},
 };
 use crate::core::{
     model::{
         drbd::{Device, DiskState, Peer, Resource, Role},
-        hex,
         intent::{Assignment, Leg, Removal},
         report::Known,
         res_file::{self, ConfFile},
@@ -82,13 +80,14 @@ const RULES: [(&str, Rule); 34] = [
 ];
 
 /// Of a leg that is up, and with a leader: the first that has steps wins, whatever others before it wait for.
-const CHANGES: [(&str, Rule); 6] = [
+const CHANGES: [(&str, Rule); 7] = [
     ("the first copy is declared good", seed),
     // The role comes before the size: DRBD may refuse a size for as long as it likes.
     ("it becomes Primary or Secondary", role),
     ("its LVs grow", grow),
     ("DRBD takes the new size", resize),
     ("copies are compared", check),
+    ("the new space is zeroed", zero),
     ("a copy is brought up to date", sync),
 ];
 
@@ -304,6 +303,8 @@ fn bring_up(own: &Own<'_>) -> Option<Next> {
         if is_new_to_kernel(own) {
             return Some(Next::Do(steps));
         }
+    } else if lacks_pin(a, own.file) {
+        steps.push(Step::WriteConf { resource: own.name(), text: here.conf(a, drbd) });
     }
     let larger = grow_to_meet(own);
     if larger.is_some() && !is_behind(own) && differs(own) {
@@ -438,7 +439,7 @@ fn readdress_copy(own: &Own<'_>, removal: &Removal, file: &ConfFile) -> Option<V
     let is_apart = |copy: Replica<'_>| {
         !own.here.report.peer(&own.a.resource, copy.leg.node_id).is_some_and(Peer::is_connected)
     };
-    let is_old = own.here.current && (hex::crc(&text) != file.crc || is_unadjusted(own));
+    let is_old = own.here.current && (res_file::crc(&text) != file.crc || is_unadjusted(own));
     let is_cut_off = is_old && Replica::copies(&own.here.world, own.a).any(is_apart);
     (!file.has_disk(own.leg.node_id) || is_moved(&text, file) || is_cut_off).then(|| {
         let adjust = Step::adjust(own.name(), Vec::new());

@@ -1,10 +1,7 @@
 //! A resource that is up, made as it is wanted: its role, its size, its links, the comparison of its copies.
 
-use std::collections::BTreeMap;
-
 use super::{
-    here::{Here, Own, elsewhere, out_of_step, primary_peer},
-    lvs::lv_steps,
+    here::{Here, Own, elsewhere, primary_peer},
     waits::{Next, WaitsFor},
     went_on::awaited,
 };
@@ -13,7 +10,6 @@ use crate::core::{
         drbd::{ConnectionState, Device, DiskState, Peer, PeerDevice, ReplicationState, Resource, Role},
         fence,
         intent::{Assignment, Checking, Leg},
-        lv,
         names::{BoxName, PoolName},
         report::Report,
         step::{SeedHow, Step, lane},
@@ -196,61 +192,6 @@ fn is_left_alone(own: &Own<'_>, device: &Device) -> bool {
     let asks = a.asks || a.fenced || own.file.is_none_or(|file| file.majority);
     let is_only = || here.world.intent.with_leaving(a).replicas().eq([here.me]);
     !own.drbd.is_9() && !a.is_meta() && device.disk == DiskState::Consistent && !asks && is_only()
-}
-
-/// What build_lvs has found: see there.
-pub(super) fn grow(own: &Own<'_>) -> Option<Next> {
-    own.lvs.as_ref().ok()?.grow.clone()
-}
-
-/// DRBD gives up each link to a copy that is smaller than the others have become. So who waits for a link grows
-/// first.
-pub(super) fn grow_to_meet(own: &Own<'_>) -> Option<Next> {
-    grow(own).filter(|next| matches!(next, Next::Do(_)) && lv_steps(own).is_empty())
-}
-
-/// One box makes DRBD take the larger LVs: where it is Primary, else the first with a replica.
-pub(super) fn resize(own: &Own<'_>) -> Option<Next> {
-    let Own { here, a, leg, drbd, .. } = *own;
-    let (resource, device) = own.running()?;
-    if mutant::is("never resize") || !a.born || !a.is_larger_than(device) || leg.pool.is_none() {
-        return None;
-    }
-    // One that has the device open without a replica cannot do it.
-    let replicas = || a.legs.iter().filter(|(name, leg)| *name != here.me && leg.pool.is_some());
-    let is_primary =
-        |leg: &Leg| here.report.peer(&a.resource, leg.node_id).is_some_and(|peer| peer.role == Role::Primary);
-    let peer_primary = replicas().find(|(_, leg)| is_primary(leg)).map(|(name, _)| name);
-    let by = match (resource.role == Role::Primary, peer_primary) {
-        (true, _) => here.me,
-        (false, Some(name)) => name,
-        (false, None) => a.replicas().next()?,
-    };
-    // With 8.4 one that came back alone says Consistent until it is Primary; here no other is left that could
-    // be newer.
-    let only = a.replicas().count() == 1 && !a.fenced;
-    let good = device.disk == DiskState::UpToDate || only && device.disk == DiskState::Consistent;
-    if !good {
-        return None; // `sync` says why
-    }
-    if let Some(why) = out_of_step(here, a) {
-        return Some(Next::Wait(why));
-    }
-    for (name, leg) in &a.legs {
-        let Some(pool) = &leg.pool else { continue };
-        let lvs = here.world.current(name).into_iter().flat_map(|report| report.lvs(pool, &a.id, leg.life));
-        let lvs: BTreeMap<_, _> = lvs.map(|lv| (lv.device_nr, lv.size)).collect();
-        let is_large =
-            |(nr, size)| lvs.get(&nr).is_some_and(|lv| *lv >= lv::lv_size_for(size, drbd, a.peers));
-        if !a.devices().all(is_large) {
-            return Some(Next::Wait(WaitsFor::Larger(name.clone())));
-        }
-    }
-    Some(if by == here.me {
-        Next::Do(vec![Step::Resize { resource: own.name() }])
-    } else {
-        Next::Wait(WaitsFor::Resize(by.clone()))
-    })
 }
 
 /// The copies are to be compared by this box, and for as long as they differ the others are to get what is

@@ -287,11 +287,9 @@ impl<'a> World<'a> {
         let Some((vg, drbd)) = vg.zip(report.drbd_version) else { return 0 };
         let lacks = |a: &Assignment| {
             let Some(leg) = a.legs.get(name).filter(|leg| leg.pool.as_ref() == Some(pool)) else { return 0 };
-            let lacks = a.devices().map(|(nr, size)| {
+            let lacks = lv::lv_sizes(a, drbd).map(|(nr, size)| {
                 let there = vg.lvs.of(&a.id).find(|lv| (lv.life, lv.device_nr) == (leg.life, nr));
-                lv::lv_size_for(size, drbd, a.peers)
-                    .bytes()
-                    .saturating_sub(there.map_or(0, |lv| lv.size.bytes()))
+                size.bytes().saturating_sub(there.map_or(0, |lv| lv.size.bytes()))
             });
             lacks.fold(0, u64::saturating_add)
         };

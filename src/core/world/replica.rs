@@ -13,7 +13,9 @@ use crate::core::model::{
     names::BoxName,
     report::{Lv, Report, Vg},
     res_file::ConfFile,
+    size::Size,
     step::lane,
+    tail::Growing,
     vote::majority,
     went_on::WentOn,
 };
@@ -110,6 +112,27 @@ impl<'a> Replica<'a> {
     pub fn lv(&self) -> Option<(&'a Lv, &'a Vg)> {
         let (report, pool) = (self.report()?, self.leg.pool.as_ref()?);
         report.lv(pool, &self.a.id, self.leg.life).zip(report.vgs.known()?.get(pool))
+    }
+
+    /// The LVs of all its devices, as far as its box is heard and sees them.
+    pub fn lvs(&self) -> impl Iterator<Item = &'a Lv> + use<'a> {
+        let (id, life) = (&self.a.id, self.leg.life);
+        self.report()
+            .zip(self.leg.pool.as_ref())
+            .into_iter()
+            .flat_map(move |(report, pool)| report.lvs(pool, id, life))
+    }
+
+    /// The size of a device in its box's kernel. None: not known.
+    pub fn size(&self, device_nr: u16) -> Option<Size> {
+        let kib = self.running()?.1.size_kib_of(device_nr).filter(|kib| *kib > 0)?;
+        Some(Size(kib.saturating_mul(1024)))
+    }
+
+    /// What the growth of a device depends on. None: not known.
+    pub fn growing(&self, device_nr: u16) -> Option<Growing<'a>> {
+        let (lv, (_, vg)) = (self.lvs().find(|lv| lv.device_nr == device_nr)?, self.lv()?);
+        Some(Growing { a: self.a, lv, vg, device: self.size(device_nr)?, drbd: self.report()?.drbd_version? })
     }
 
     /// Its box sees its LVs, and none is this copy's.

@@ -12,10 +12,9 @@ use std::{
 
 use super::{DEADLINE, Drbd};
 use crate::core::model::{
-    hex,
     numbers::META_NAME,
     report::Known,
-    res_file::{ConfFile, ResFile},
+    res_file::{self, ConfFile, ResFile},
     step::{StepClass, StepError},
 };
 use crate::edge::{
@@ -27,7 +26,7 @@ impl Drbd {
     /// Our .res files by resource.
     pub fn conf(&self) -> Known<BTreeMap<String, ConfFile>> {
         let known = |(resource, text): (String, String)| {
-            let adjusted = self.adjusted(&resource, hex::crc(&text));
+            let adjusted = self.adjusted(&resource, res_file::crc(&text));
             let strict = self.strict_path(&resource).exists();
             (resource, ConfFile { strict, ..ConfFile::of(&text, adjusted) })
         };
@@ -57,14 +56,16 @@ impl Drbd {
         let path = self.path(resource);
         let failed = |error: io::Error| system_error(&path.display().to_string(), &error);
         let there = path.try_exists().map_err(failed)?;
-        match ours(&path).map_err(failed)? {
+        let old = match ours(&path).map_err(failed)? {
             None if there => return Err(refused(format!("{} is not ours: left alone", path.display()))),
             Some(old) if old == text => return Ok(()),
-            Some(_) => {}
-            None => self.check_minor_is_ours(resource, text)?,
+            Some(old) => old,
+            None => self.check_minor_is_ours(resource, text).map(|()| String::new())?,
+        };
+        if res_file::crc(&old) != res_file::crc(text) {
+            self.forget_note(resource).map_err(failed)?;
         }
-        self.forget_note(resource).map_err(failed)?;
-        replace(&path, text).map_err(failed)
+        replace(&path, &res_file::keep_pins(&old, text)).map_err(failed)
     }
 
     /// Before a resource gets its first file. With one, `adjust` would change what somebody else runs under the

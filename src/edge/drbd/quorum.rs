@@ -9,7 +9,6 @@ use super::{Drbd, call, files::replace};
 use crate::{
     core::model::{
         drbd::{PeerDevice, Resource},
-        hex,
         res_file::{self, ResFile},
         step::StepError,
     },
@@ -60,7 +59,7 @@ impl Drbd {
             return Ok(());
         };
         // If this ends half-way, `adjust` sets the options.
-        let crc = hex::crc(&text);
+        let crc = res_file::crc(&text);
         let was_adjusted = self.is_noted(resource, crc);
         self.unadjust(resource)?;
         if !on {

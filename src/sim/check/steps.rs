@@ -16,6 +16,7 @@ use crate::{
             intent::{Assignment, Change, Duty, Intent, Record, Removal, Stamp, Txn, Volume},
             names::{BoxName, VolumeId},
             numbers::META_NAME,
+            report::LEVEL,
             step::{Only, SeedHow, Step, StepError},
             wish::Wish,
         },
@@ -86,6 +87,7 @@ fn resource_of(step: &Step) -> Option<&str> {
         Step::CreateLv { volume, .. } => Some(volume),
         Step::CreateMd { lv, .. }
         | Step::GrowLv { lv, .. }
+        | Step::Tail { lv, .. }
         | Step::ActivateLv { lv }
         | Step::RefreshLv { lv }
         | Step::RelabelLv { lv, .. }
@@ -93,7 +95,9 @@ fn resource_of(step: &Step) -> Option<&str> {
         Step::WriteConf { resource, .. } | Step::Adjust { resource, .. } | Step::Seed { resource, .. } => {
             Some(resource)
         }
-        Step::Promote { resource } | Step::Demote { resource } | Step::Resize { resource } => Some(resource),
+        Step::Promote { resource } | Step::Demote { resource } | Step::Resize { resource, .. } => {
+            Some(resource)
+        }
         Step::Verify { resource }
         | Step::Link { resource, .. }
         | Step::StrictQuorum { resource, .. }
@@ -274,6 +278,9 @@ impl World {
         if before.foreign {
             self.check.fail(2, format!("{name}: {step}: it is somebody else's"));
         }
+        if let Some((invariant, text)) = self.kernels.take_damage() {
+            self.check.fail(invariant, format!("{name}: {step}: {text}"));
+        }
         if let Step::GrowLv { lv, size } = step {
             let there = self.boxes[at].storage.groups.get(&lv.pool).into_iter().flatten();
             if result.is_ok() && there.into_iter().any(|there| there.name == lv.name && there.size < *size) {
@@ -307,10 +314,14 @@ impl World {
         if stays && !frozen && !relinks && !compares && before.attached > 0 && now.attached == 0 {
             self.check.fail(1, format!("{name}: {step}: that was the last good copy in use"));
         }
-        // The new part of a device that grew is synced, and DRBD calls all of the target Inconsistent
-        // meanwhile. So it does when copies that differ are made alike. And a disk that is attached shows others that they
+        // DRBD calls all of a copy Inconsistent while it is repaired.
+        // And a disk that is attached shows others that they
         // are cut off from the Primary. So does a quorum that the Primary gets back.
-        let syncs = matches!(step, Step::Resize { .. } | Step::InvalidateRemote { .. })
+        // Devices of older versions are not pinned, and grow with a resync: see docs/guarantees.md.
+        let unpins = matches!(step, Step::Adjust { .. }) && self.boxes.iter().any(|m| m.level < LEVEL);
+        let syncs = matches!(step, Step::InvalidateRemote { .. })
+            || (unpins || matches!(step, Step::Resize { .. }))
+                && self.kernels.resyncs_old_metadata(at, resource_of(step))
             || relinks
             || matches!(step, Step::StrictQuorum { on: false, .. }) && has_primary
             || attaches;

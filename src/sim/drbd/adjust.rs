@@ -14,6 +14,7 @@ use super::{
 use crate::core::model::{
     drbd::{ConnectionState, DiskState, ReplicationState, Role},
     res_file::NOBODY,
+    size::Size,
 };
 
 const NOT_C: &str = "Failure: (139) Protocol C required";
@@ -31,6 +32,7 @@ pub(crate) struct Wanted<'a> {
     pub(super) backing: Option<BackingId>,
     /// The same of further volumes, by number.
     pub(super) more: BTreeMap<u16, Option<BackingId>>,
+    pub(super) pins: &'a BTreeMap<u16, Size>,
 }
 
 impl<'a> Wanted<'a> {
@@ -80,7 +82,7 @@ impl<'a> Wanted<'a> {
         let no_peer = !nine && peers.is_empty();
         let more = mine.more.iter().map(|(nr, (_, disk))| (*nr, disk.as_deref().and_then(backing))).collect();
         let backing = mine.disk.as_deref().and_then(backing);
-        Some(Ok(Wanted { at, me: mine, peers, options, no_peer, backing, more }))
+        Some(Ok(Wanted { at, me: mine, peers, options, no_peer, backing, more, pins: &conf.pins }))
     }
 }
 
@@ -121,8 +123,10 @@ impl Cluster {
         if refused != Some(NOT_C) {
             self.add_peers(wanted);
         }
+        let pin_kib = wanted.pins.get(&0).map(|pin| pin.bytes() / 1024);
+        self.adjust_pin(at, pin_kib, world);
         if let Some((path, id)) = attach.zip(wanted.backing) {
-            match self.attach(at, id, path, world) {
+            match self.attach(at, id, path, pin_kib, world) {
                 Ok(()) => self.attach_more(wanted, world),
                 Err(words) => failed.push(words),
             }
@@ -142,7 +146,8 @@ impl Cluster {
             volume.backing = wanted.more.get(nr).copied().flatten();
             let Some(backing) = volume.backing.and_then(|id| world.disks.get_mut(id)) else { continue };
             backing.attached = Some((self.index, wanted.at));
-            self.more_kib.entry(*nr).or_insert(backing.usable_kib(world.nine));
+            let pin_kib = wanted.pins.get(nr).map(|pin| pin.bytes() / 1024);
+            self.more_kib.entry(*nr).or_insert(pin_kib.unwrap_or(backing.usable_kib(world.nine)));
         }
     }
 
@@ -363,6 +368,7 @@ fn new_node(wanted: &Wanted<'_>) -> Node {
         path: String::new(),
         client: wanted.me.disk.is_none(),
         size_kib: 0,
+        pin_kib: None,
         told_kib: 0,
         quorum: false,
         restore_quorum: false,

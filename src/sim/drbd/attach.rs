@@ -1,11 +1,10 @@
-//! A replica comes and goes: attach, detach, disks that die, sizes.
+//! A replica comes and goes: attach, detach, disks that die.
 
 use super::{
-    cluster::{Cluster, Link, World},
-    disk::JUST_CREATED,
+    cluster::{Cluster, World},
     types::{BackingId, BoxId},
 };
-use crate::core::model::drbd::{DiskState, ReplicationState, Role};
+use crate::core::model::drbd::{DiskState, Role};
 
 impl Cluster {
     /// `drbdsetup attach`. The error is the tool's words.
@@ -14,6 +13,7 @@ impl Cluster {
         at: BoxId,
         id: BackingId,
         path: &str,
+        pin_kib: Option<u64>,
         world: &mut World,
     ) -> Result<(), String> {
         let Some(node) = self.nodes.get(&at) else { return Err("(127) Device minor not allocated".into()) };
@@ -42,14 +42,21 @@ impl Cluster {
         let nine = world.nine;
         let Some(backing) = world.disks.get_mut(id) else { return Err(no_such(path)) };
         let usable = backing.usable_kib(nine);
-        let Some(md) = backing.md.as_mut().filter(|_| !backing.failed) else {
+        if pin_kib.is_none() {
+            backing.move_md(nine); // older versions rely on drbdmeta for that
+        }
+        let is_found = !backing.failed && backing.md_end_kib == backing.size_kib;
+        let Some(md) = backing.md.as_mut().filter(|_| is_found) else {
             return Err("No valid meta data found".into());
         };
         let size_kib = match (md.size_kib, node_size) {
-            (0, 0) => usable,
+            (0, 0) => pin_kib.unwrap_or(usable),
             (0, size) | (size, _) => size,
         };
-        if usable < size_kib {
+        if md.consistent && pin_kib.is_some_and(|pin| pin < md.size_kib) {
+            world.damage = Some((9, "the device is truncated to the size in its file"));
+        }
+        if usable < size_kib || Some(usable) < pin_kib {
             return Err("(111) Low.dev. smaller than requested DRBD-dev. size.".into());
         }
         backing.attached = Some((self.index, at));
@@ -71,7 +78,7 @@ impl Cluster {
         node.backing = Some(id);
         node.path = path.to_owned();
         node.client = false;
-        node.size_kib = size_kib;
+        (node.size_kib, node.pin_kib) = (size_kib, pin_kib);
         node.told_kib = size_kib;
         node.disk = DiskState::Negotiating;
         for peer in self.live_peers(at, world) {
@@ -126,147 +133,6 @@ impl Cluster {
             .collect();
         for primary in primaries {
             self.bump(primary, world);
-        }
-    }
-
-    fn usable_kib(&self, at: BoxId, world: &World) -> Option<u64> {
-        Some(world.disks.get(self.nodes.get(&at)?.backing?)?.usable_kib(world.nine))
-    }
-
-    fn is_fresh(&self, at: BoxId, world: &World) -> bool {
-        let md = self.nodes.get(&at).and_then(|node| node.md(&world.disks));
-        md.is_none_or(|md| md.current == JUST_CREATED)
-    }
-
-    /// Two that connect have one size. False: one's data does not fit on the other.
-    pub(super) fn agree_on_size(&mut self, a: BoxId, b: BoxId, world: &mut World) -> bool {
-        let size = |at: BoxId| self.nodes.get(&at).map_or(0, |node| node.size_kib);
-        let agreed = match (self.usable_kib(a, world), self.usable_kib(b, world)) {
-            (None, None) => return true,
-            (Some(_), None) => self.through_diskless(a, b, world),
-            (None, Some(_)) => self.through_diskless(b, a, world),
-            (Some(fits_a), Some(fits_b)) => {
-                let agreed = match (self.is_fresh(a, world), self.is_fresh(b, world)) {
-                    (true, true) => size(a).min(size(b)),
-                    (false, true) => size(a),
-                    (true, false) => size(b),
-                    (false, false) => size(a).max(size(b)),
-                };
-                if agreed > fits_a.min(fits_b) {
-                    return false;
-                }
-                agreed
-            }
-        };
-        let shrinks = |at: BoxId| {
-            self.nodes
-                .get(&at)
-                .is_some_and(|n| n.backing.is_none() && n.role == Role::Primary && agreed < n.size_kib)
-        };
-        if shrinks(a) || shrinks(b) {
-            return false;
-        }
-        let mut all = self.component(a, world);
-        all.extend(self.component(b, world));
-        let fits: Vec<u64> = all.iter().filter_map(|at| self.usable_kib(*at, world)).collect();
-        // Who lost its disk still counts with the size that it had.
-        let there = |at: &BoxId| {
-            let Some(node) = self.nodes.get(at) else { return true };
-            let linked = |link: &Link| link.client || link.peer.is_some_and(|peer| all.contains(&peer));
-            (node.client || node.backing.is_some()) && node.links.iter().all(linked)
-        };
-        let grown = fits.iter().copied().min().filter(|_| world.nine && all.iter().all(there));
-        self.set_size(all.into_iter(), grown.unwrap_or(agreed).max(agreed), world);
-        true
-    }
-
-    /// What replicas agree on that so far only a diskless box connects: what fits on all, while nothing is on
-    /// them.
-    fn through_diskless(&self, diskful: BoxId, diskless: BoxId, world: &World) -> u64 {
-        let size = self.nodes.get(&diskful).map_or(0, |node| node.size_kib);
-        if !self.is_fresh(diskful, world) {
-            return size;
-        }
-        let others = self.component(diskless, world);
-        others
-            .into_iter()
-            .filter_map(|at| self.usable_kib(at, world))
-            .min()
-            .map_or(size, |fits| fits.min(size))
-    }
-
-    /// A replica with data never becomes smaller by whom it meets. A diskless box does (receive_sizes of
-    /// 9.2.18). None becomes larger than its disk (drbd_new_dev_size).
-    fn set_size(&mut self, boxes: impl Iterator<Item = BoxId>, size_kib: u64, world: &World) {
-        for at in boxes {
-            let size_kib = self.usable_kib(at, world).map_or(size_kib, |fits| fits.min(size_kib));
-            if let Some(node) = self.nodes.get_mut(&at)
-                && (node.disk < DiskState::Outdated || node.size_kib < size_kib)
-            {
-                node.size_kib = size_kib;
-            }
-        }
-    }
-
-    /// `drbdadm resize`. It does nothing unless all replicas are there and have grown.
-    pub(super) fn resize(&mut self, at: BoxId, world: &mut World) -> Result<(), String> {
-        let Some(node) = self.nodes.get(&at) else { return Err("(127) Device minor not allocated".into()) };
-        if node.backing.is_none() {
-            return Err("Failure: (138) Device does not have a disk-config".into());
-        }
-        let secondary = |link: &Link| link.is_up() && link.role == Role::Secondary;
-        if !world.nine && node.role == Role::Secondary && node.links.iter().any(secondary) {
-            return Err("Failure: (131) Need one Primary node to resize.".into());
-        }
-        // DRBD 9 agrees on a size with all that it takes for connected (`change_cluster_wide_device_size`).
-        if self.waits(at) {
-            return Err("State change failed: (-23) Timeout in operation".into());
-        }
-        let all = self.component(at, world);
-        if self.runs.iter().any(|run| all.contains(&run.source) || all.contains(&run.target)) {
-            return Err("Failure: (130) Resize not allowed during resync.".into());
-        }
-        let alone = node.options.nobody;
-        let old = node.size_kib;
-        let missing = all
-            .iter()
-            .filter_map(|at| self.nodes.get(at))
-            .flat_map(|node| &node.links)
-            .any(|link| !link.client && link.repl != ReplicationState::Established);
-        let fits = all.iter().filter_map(|at| self.usable_kib(*at, world)).min().unwrap_or(0);
-        let diskless =
-            all.iter().filter_map(|at| self.nodes.get(at)).any(|n| n.backing.is_none() && !n.client);
-        if missing && !alone || diskless {
-            return Ok(());
-        }
-        for (nr, size_kib) in &mut self.more_kib {
-            let below = all.iter().filter_map(|at| self.nodes.get(at)?.more.get(nr)?.backing);
-            let fits = below.filter_map(|id| Some(world.disks.get(id)?.usable_kib(world.nine))).min();
-            *size_kib = fits.unwrap_or_default().max(*size_kib);
-        }
-        if fits <= old {
-            return Ok(());
-        }
-        self.set_size(all.iter().copied(), fits, world);
-        self.grow_run(at, fits - old, world);
-        self.settle(world);
-        Ok(())
-    }
-
-    /// The new part goes from the Primary, or from where the lowest id is, to all others.
-    fn grow_run(&mut self, at: BoxId, new_kib: u64, world: &mut World) {
-        let all = self.component(at, world);
-        let primary = all.iter().copied().find(|at| {
-            self.nodes.get(at).is_some_and(|n| n.role == Role::Primary && n.disk == DiskState::UpToDate)
-        });
-        let Some(source) = primary.or_else(|| self.good(at, world).into_iter().min()) else { return };
-        for target in self.good(source, world).into_iter().filter(|target| *target != source) {
-            let id = self.nodes.get(&source).and_then(|node| node.link_to(target)).map_or(0, |link| link.id);
-            let backing = self.nodes.get(&source).and_then(|node| node.backing);
-            if let Some(md) = world.disks.md_mut(backing) {
-                md.slot_mut(id).dirty_kib = new_kib;
-            }
-            self.start_run(source, target, false, world);
         }
     }
 

@@ -16,6 +16,8 @@ use crate::core::model::drbd::{ConnectionState, DiskState, ReplicationState, Rol
 pub(super) struct World {
     pub(super) nine: bool,
     pub(super) kib_per_s: u64,
+    /// Harm that DRBD does without complaint: the number of the invariant, and a sentence.
+    pub(super) damage: Option<(u8, &'static str)>,
     pub(super) now_ms: u64,
     pub(super) disks: Disks,
     pub(super) versions: Versions,
@@ -166,6 +168,8 @@ pub(super) struct Node {
     /// Diskless by configuration.
     pub(super) client: bool,
     pub(super) size_kib: u64,
+    /// The disk option `size`, while a disk is attached.
+    pub(super) pin_kib: Option<u64>,
     pub(super) told_kib: u64,
     pub(super) quorum: bool,
     /// It was alone when it went, with quorum: it has it again until a peer is met.

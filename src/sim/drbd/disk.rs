@@ -2,6 +2,8 @@
 //!
 //! What must not go in: states of kernels.
 
+use std::ops::Range;
+
 use super::types::{BackingId, BoxId, Version};
 use crate::core::model::peers::Peers;
 
@@ -117,6 +119,10 @@ pub(super) struct Backing {
     /// So much of it is not what was written.
     pub(super) rotten_kib: u64,
     pub(super) md: Option<Md>,
+    /// Where the metadata ends. After `lvextend` that is not the end of the LV.
+    pub(super) md_end_kib: u64,
+    /// Ranges in KiB that hold former metadata, or what was on the disk before.
+    pub(super) soiled: Vec<Range<u64>>,
     /// The resource's index, and the box.
     pub(super) attached: Option<(usize, BoxId)>,
 }
@@ -124,10 +130,22 @@ pub(super) struct Backing {
 impl Backing {
     /// What is left of it beside internal metadata; see `lv::lv_size_for`.
     pub(super) fn usable_kib(&self, nine: bool) -> u64 {
+        self.md_start_kib(self.size_kib, nine)
+    }
+
+    /// Moves the metadata to the end of the LV.
+    pub(super) fn move_md(&mut self, nine: bool) {
+        if self.md_end_kib < self.size_kib {
+            self.soiled.push(self.md_start_kib(self.md_end_kib, nine)..self.md_end_kib);
+            self.md_end_kib = self.size_kib;
+        }
+    }
+
+    pub(super) fn md_start_kib(&self, end_kib: u64, nine: bool) -> u64 {
         let peers = self.md.as_ref().map_or(Peers::USUAL, |md| md.peers);
         let slots = if nine { u8::from(peers).into() } else { 1 };
-        let bitmap = self.size_kib.div_ceil(4).div_ceil(64) * 8 * slots;
-        self.size_kib.saturating_sub(36 + bitmap.div_ceil(4096) * 4) & !3
+        let bitmap = end_kib.div_ceil(4).div_ceil(64) * 8 * slots;
+        end_kib.saturating_sub(36 + bitmap.div_ceil(4096) * 4) & !3
     }
 }
 
@@ -143,6 +161,8 @@ impl Disks {
             failed: false,
             content: Version::ZERO,
             md: None,
+            md_end_kib: size_kib,
+            soiled: Vec::new(),
             attached: None,
         }));
         BackingId(u32::try_from(self.0.len() - 1).unwrap_or(u32::MAX))

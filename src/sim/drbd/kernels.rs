@@ -18,7 +18,7 @@ use crate::{
         drbd::{Counters, DiskState, DrbdVersion, Resource, Role},
         peers::Peers,
         size::Size,
-        step::{SeedHow, StepClass, StepError},
+        step::{NewSize, SeedHow, StepClass, StepError},
     },
     edge::outcome::{class_of, needs_primary, refused, too_early},
 };
@@ -55,6 +55,7 @@ impl Kernels {
         let world = World {
             nine: version.is_9(),
             kib_per_s: KIB_PER_S,
+            damage: None,
             now_ms: 0,
             disks: Disks::default(),
             versions: Versions::new(),
@@ -130,7 +131,7 @@ impl Kernels {
             Some(backing) if backing.attached.is_some() => "Device is configured!",
             Some(backing) if backing.failed => "md write failed: Input/output error",
             Some(backing) => {
-                backing.md = Some(Md::new(peers));
+                (backing.md, backing.md_end_kib) = (Some(Md::new(peers)), backing.size_kib);
                 return Ok(());
             }
         };
@@ -360,18 +361,19 @@ impl Kernels {
 
     /// Takes over larger LVs, as `edge/drbd.rs` does: what 8.4 wants to be Primary for it is Primary for a
     /// moment.
-    pub fn resize(&mut self, at: BoxId, resource: &str) -> Result<(), StepError> {
-        self.resize_now(at, resource).or_else(|error| if too_early(&error) { Ok(()) } else { Err(error) })
+    pub fn resize(&mut self, at: BoxId, resource: &str, size: NewSize) -> Result<(), StepError> {
+        self.resize_now(at, resource, size)
+            .or_else(|error| if too_early(&error) { Ok(()) } else { Err(error) })
     }
 
-    fn resize_now(&mut self, at: BoxId, resource: &str) -> Result<(), StepError> {
-        let first = self.resize_as_it_is(at, resource);
+    fn resize_now(&mut self, at: BoxId, resource: &str, size: NewSize) -> Result<(), StepError> {
+        let first = self.resize_as_it_is(at, resource, size);
         if !first.as_ref().is_err_and(needs_primary) {
             return first;
         }
         self.promote(at, resource)?;
         self.passes(at, resource);
-        let resized = self.resize_as_it_is(at, resource);
+        let resized = self.resize_as_it_is(at, resource, size);
         match self.demote(at, resource) {
             Err(error) if error.class == StepClass::Busy => resized,
             result => result.and(resized),
@@ -412,10 +414,18 @@ impl Kernels {
     }
 
     /// `drbdadm resize`
-    pub fn resize_as_it_is(&mut self, at: BoxId, resource: &str) -> Result<(), StepError> {
+    pub fn resize_as_it_is(&mut self, at: BoxId, resource: &str, size: NewSize) -> Result<(), StepError> {
         let index = self.needed(at, resource)?;
-        let answer = self.with(index, |cluster, world| cluster.resize(at, world));
-        answer.map_or(Ok(()), |answer| answer.map_err(|words| failed("drbdadm resize", resource, 10, &words)))
+        let answer = self.with(index, |cluster, world| cluster.resize(at, size, world));
+        answer
+            .map_or(Ok(()), |answer| answer.map_err(|words| failed("drbdsetup resize", resource, 10, &words)))
+    }
+
+    /// Whether the last resize of this resource had to expose live metadata, since the device filled its LV as those
+    /// of older versions do: one page of it, or all new space if the device is not pinned.
+    pub fn resyncs_old_metadata(&self, at: BoxId, resource: Option<&str>) -> bool {
+        let cluster = resource.and_then(|name| self.clusters.get(*self.names.get(name)?));
+        cluster.is_some_and(|cluster| cluster.ends_in_old_metadata(at, &self.world))
     }
 
     /// `drbdsetup down`, if it has this minor. Ok if the kernel has no such resource.

@@ -83,6 +83,7 @@ mod look;
 mod quorum;
 mod res;
 mod settle;
+mod size;
 mod sync;
 mod types;
 mod versions;

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::core::model::options::TABLE;
+use crate::core::model::{options::TABLE, res_file, size::Size};
 
 /// One host.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -43,6 +43,8 @@ pub(super) struct Conf {
     /// `fencing resource-and-stonith`
     pub(super) fencing: bool,
     pub(super) hosts: Vec<Host>,
+    /// `size` of each volume that has one.
+    pub(super) pins: BTreeMap<u16, Size>,
     /// Pairs of hosts that are linked.
     pub(super) connections: Vec<(String, String)>,
 }
@@ -139,7 +141,7 @@ const HANDLERS: [&str; 1] = ["fence-peer"];
 /// Only these words may be in a section; anything else is a parse error as it is for drbdadm.
 fn only(section: &Statement, words: &[&str]) -> Result<(), String> {
     let is_known = |name: &str| words.contains(&name) || TABLE.iter().any(|known| known.name == name);
-    match section.inner().iter().find(|s| !is_known(s.head()) || s.words.len() < 2) {
+    match section.inner().iter().find(|s| !is_known(s.head()) || s.words.len() < 2 && s.block.is_none()) {
         Some(unknown) => Err(format!("Parse error: '{}' in section {}", unknown.head(), section.head())),
         None => Ok(()),
     }
@@ -167,6 +169,7 @@ pub(super) fn parse(text: &str, nine: bool) -> Result<Conf, String> {
         ping_timeout_ms: 500,
         fencing: false,
         hosts: Vec::new(),
+        pins: res_file::pins(text),
         connections: Vec::new(),
     };
     for section in resource.inner() {
@@ -258,6 +261,7 @@ fn volume(section: &Statement) -> Result<(u32, Option<String>), String> {
     for line in section.inner() {
         match line.head() {
             "device" => minor = line.value().parse().ok(),
+            "disk" if line.block.is_some() => only(line, &["size"])?,
             "disk" => disk = Some(line.value()).filter(|path| *path != "none").map(str::to_owned),
             _ => {}
         }

@@ -50,6 +50,9 @@ pub struct Taken {
     pub id: VolumeId,
     /// The sizes of its devices, from number 0 on.
     pub devices: BTreeMap<u16, Size>,
+    /// [`Assignment::pins`](super::Assignment::pins)
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub pins: BTreeMap<u16, Size>,
     /// [`Assignment::block_bytes`](super::Assignment::block_bytes)
     pub block_bytes: u32,
     /// The DRBD that it ran on: the metadata of 9 are larger.
@@ -61,8 +64,8 @@ pub struct Taken {
 
 impl Taken {
     /// How much of one of its LVs is the device, and not DRBD's metadata.
-    pub fn data_in(&self, lv: Size) -> Size {
-        lv::data_in(lv, self.drbd, self.peers)
+    pub fn data_in(&self, device_nr: u16, lv: Size) -> Size {
+        self.pins.get(&device_nr).copied().unwrap_or_else(|| lv::data_in(lv, self.drbd, self.peers))
     }
 }
 

@@ -220,6 +220,10 @@ pub struct Assignment {
     /// ([`minor_of`](super::drbd::minor_of)).
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub more: BTreeMap<u16, Size>,
+    /// The size that DRBD may give each device now, by number. It rises in stages during a growth. A device of an
+    /// older version has none before it grows, and takes all that its LVs hold.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub pins: BTreeMap<u16, Size>,
     /// [`Volume::peers`]
     #[serde(default, skip_serializing_if = "Peers::is_usual")]
     pub peers: Peers,
@@ -342,6 +346,11 @@ impl Assignment {
     pub fn is_larger_than(&self, device: &Device) -> bool {
         let is_small = |kib: u64, size: Size| kib.saturating_mul(1024) < size.bytes();
         self.devices().any(|(nr, size)| device.size_kib_of(nr).is_some_and(|kib| is_small(kib, size)))
+    }
+
+    /// A pin is below the size that its device is to have.
+    pub fn is_growing(&self) -> bool {
+        self.devices().any(|(nr, size)| self.pins.get(&nr).is_some_and(|pin| *pin < size))
     }
 
     /// They are to have at least the sizes that the volume asks for. Further ones are there from the

@@ -9,7 +9,7 @@ use std::{
     net::IpAddr,
 };
 
-use super::{MARK, NOBODY, ResFile};
+use super::{MARK, NOBODY, ResFile, pins};
 use crate::core::model::{
     drbd::minor_of,
     lv,
@@ -18,6 +18,7 @@ use crate::core::model::{
     options::Options,
     peers::Peers,
     refusal::quote,
+    size::Size,
 };
 
 /// A file longer than this is not one of ours: 31 legs take 20 KiB.
@@ -53,6 +54,8 @@ pub struct Content {
     pub minor: u32,
     /// The numbers of further devices.
     pub more: BTreeSet<u16>,
+    /// The sizes that devices are pinned at, by number.
+    pub pins: BTreeMap<u16, Size>,
     /// The same in all sections.
     pub port: u16,
     /// It asks for fencing.
@@ -154,6 +157,7 @@ impl ResFile<'_> {
                     device_nr = nr.parse().ok().filter(|nr| *nr <= DEVICES_MAX).ok_or_else(bad)?;
                     more.extend((device_nr > 0).then_some(device_nr));
                 }
+                ["disk", "{", "size", _, "}"] => {}
                 // Of a further device all follows from the first.
                 ["device" | "disk", ..] if device_nr > 0 => {
                     let part = host.as_ref().and_then(|host| parts.get(host)).ok_or_else(bad)?;
@@ -214,6 +218,7 @@ impl ResFile<'_> {
                 secret,
                 minor: 0,
                 more,
+                pins: pins(text),
                 port: 0,
                 asks: self.asks(),
                 options,

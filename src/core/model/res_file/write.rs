@@ -6,7 +6,7 @@
 use std::{collections::BTreeMap, fmt::Write, net::IpAddr};
 
 use super::{
-    FENCE_HANDLER, FENCING, MAJORITY, MARK, NO_QUORUM, NOBODY, PEERS, PING_OFTEN, PING_TIMEOUT, STRICT,
+    FENCE_HANDLER, FENCING, MAJORITY, MARK, NO_QUORUM, NOBODY, PEERS, PING_OFTEN, PING_TIMEOUT, STRICT, pins,
 };
 use crate::core::{
     model::{
@@ -269,6 +269,7 @@ fn volumes(text: &mut String, a: &Assignment, leg: &Leg) {
                     lv_path(pool, &lv_name_in(pool, &a.id, &a.resource, nr))
                 );
                 line!(text, "            meta-disk internal;");
+                text.extend(a.pins.get(&nr).copied().map(pins::line));
             }
             None => {
                 line!(text, "            disk none;");

@@ -216,13 +216,13 @@ fn a_device_grows_when_all_replicas_have() {
         assert!((GIB >> 10..(GIB >> 10) + 5000).contains(&old), "{old}");
         let larger = lv::lv_size_for(Size(2 * GIB), version, Peers::USUAL);
         lab.k.grow_backing(lab.disks[&1], larger);
-        lab.k.resize(1, DB).unwrap();
+        lab.k.resize(1, DB, Default::default()).unwrap();
         assert_eq!(lab.k.counters(1)[&1000].size_kib, old, "rc 0 and no change");
         lab.k.grow_backing(lab.disks[&2], larger);
         lab.up(1).unwrap();
         assert_eq!(lab.k.counters(1)[&1000].size_kib, old, "adjust does not");
         lab.k.take_changed();
-        lab.k.resize(2, DB).unwrap();
+        lab.k.resize(2, DB, Default::default()).unwrap();
         for n in names {
             assert!(lab.k.counters(n)[&1000].size_kib >= 2 * (GIB >> 10));
         }
@@ -232,7 +232,7 @@ fn a_device_grows_when_all_replicas_have() {
             ReplicationState::SyncSource,
             "the new part, from the Primary"
         );
-        assert!(lab.k.resize_as_it_is(1, DB).unwrap_err().text.contains("(130)"));
+        assert!(lab.k.resize_as_it_is(1, DB, Default::default()).unwrap_err().text.contains("(130)"));
         lab.run(8000);
         lab.all_equal(&[1, 2]);
         lab.k.close(1, DB);
@@ -249,14 +249,14 @@ fn what_nobody_uses_grows_too_and_is_primary_nowhere_after() {
         lab.k.grow_backing(lab.disks[&1], larger);
         lab.k.grow_backing(lab.disks[&2], larger);
         if version == EIGHT {
-            let error = lab.k.resize_as_it_is(1, DB).unwrap_err();
+            let error = lab.k.resize_as_it_is(1, DB, Default::default()).unwrap_err();
             assert_eq!(error.class, StepClass::Refused);
             assert!(
                 error.text.contains("exit code 10: Failure: (131) Need one Primary node to resize."),
                 "{error}"
             );
         }
-        lab.k.resize(1, DB).unwrap();
+        lab.k.resize(1, DB, Default::default()).unwrap();
         assert!(lab.k.counters(2)[&1000].size_kib >= (2 * GIB) >> 10);
         assert_eq!((lab.look(1).role, lab.look(2).role), (Role::Secondary, Role::Secondary));
         lab.run(9000);
@@ -270,7 +270,7 @@ fn a_single_replica_of_8_4_grows_without_its_nobody() {
     assert_eq!(lab.look(1).peers[&0].connection, ConnectionState::Connecting);
     lab.primary(1);
     lab.k.grow_backing(lab.disks[&1], lv::lv_size_for(Size(2 * GIB), EIGHT, Peers::USUAL));
-    lab.k.resize(1, DB).unwrap();
+    lab.k.resize(1, DB, Default::default()).unwrap();
     assert!(lab.k.counters(1)[&1000].size_kib >= 2 * (GIB >> 10));
     lab.k.write(1, DB).unwrap();
 }

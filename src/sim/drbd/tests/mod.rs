@@ -63,6 +63,7 @@ impl Lab {
             minor: 1000,
             port: 7000,
             size: Size(GIB),
+            pins: Default::default(),
             more: BTreeMap::new(),
             born: true,
             asks: true,

@@ -146,7 +146,7 @@ fn eight_four_from_the_first_day_to_a_dead_disk() {
     same(&lab, 2, "8.4.11/03-primary.n5");
     lab.k.grow_backing(lab.disks[&1], lv::lv_size_for(Size(2 * GIB), EIGHT, Peers::USUAL));
     lab.k.grow_backing(lab.disks[&2], lv::lv_size_for(Size(2 * GIB), EIGHT, Peers::USUAL));
-    lab.k.resize(1, DB).unwrap();
+    lab.k.resize(1, DB, Default::default()).unwrap();
     same(&lab, 1, "8.4.11/04-resize-syncing.n4");
     same(&lab, 2, "8.4.11/04-resize-syncing.n5");
     lab.run(9000);

@@ -1,0 +1,166 @@
+//! Resizing devices, and keeping `drbdadm adjust` from doing so.
+
+use std::{
+    path::Path,
+    thread::sleep,
+    time::{Duration, Instant},
+};
+
+use super::{Drbd, LOOK_PAUSE, call};
+use crate::{
+    core::model::{
+        drbd::{ConnectionState, Resource, Role},
+        res_file::{self, ResFile},
+        step::{NewSize, StepClass, StepError},
+    },
+    edge::{
+        outcome::{needs_primary, refused, step_error, too_early},
+        run::{Cmd, Tool, run},
+        tail::device_size,
+    },
+};
+
+/// ERR_NEED_APV_93: 8.4 refuses `--assume-clean` on a resource that was not connected since it came up.
+const NEVER_CONNECTED: &str = "Protocol version 93 required";
+/// 8.4 may need an answer of its peer before the device has its new size.
+const ANSWER_WITHIN: Duration = Duration::from_secs(2);
+
+impl Drbd {
+    /// See [`Step::Resize`](crate::core::model::step::Step::Resize). DRBD resizes nothing while a resync runs or an LV
+    /// is too small. That is no error: the size that is observed tells.
+    ///
+    /// # Errors
+    /// What drbdsetup says, or that a pin is not the one in the file.
+    pub fn resize(&self, resource: &str, sizes: &[NewSize]) -> Result<(), StepError> {
+        let text = self.file(resource)?;
+        let all = || sizes.iter().try_for_each(|size| self.resize_one(resource, &text, *size));
+        let result = match all() {
+            Err(error) if needs_primary(&error) => self.as_primary(resource, all),
+            result => result,
+        };
+        result.or_else(|error| if too_early(&error) { Ok(()) } else { Err(error) })
+    }
+
+    /// By drbdsetup: 8.4's drbdadm gives up after 5 s, and a large bitmap takes longer to write.
+    fn resize_one(&self, resource: &str, text: &str, size: NewSize) -> Result<(), StepError> {
+        let NewSize { device_nr, pin, clean, alone } = size;
+        let in_file = res_file::pins(text).remove(&device_nr);
+        let fits = pin <= in_file && pin.is_some() == in_file.is_some();
+        let minor = ResFile(text).minors().remove(&device_nr).filter(|_| fits);
+        let minor = minor
+            .ok_or_else(|| refused(format!("{resource}.res has another size for device {device_nr}")))?;
+        let is_small = || pin.zip(device_size(minor)).is_some_and(|(pin, now)| now < pin);
+        if pin.is_some() && !is_small() {
+            return Ok(());
+        }
+        let resize = |clean: bool| {
+            let cmd = self.programs.cmd(Tool::Drbdsetup, self.patience(resource));
+            call(
+                &cmd.args(["resize", &minor.to_string()])
+                    .args(pin.map(|pin| format!("--size={}s", pin.bytes() / 512)))
+                    .args(clean.then_some("--assume-clean"))
+                    .args((alone || ResFile(text).is_alone()).then_some("--assume-peer-has-space")),
+            )
+        };
+        match resize(clean) {
+            Err(error) if error.text.contains(NEVER_CONNECTED) => resize(false),
+            result => result,
+        }?;
+        let began = Instant::now();
+        while is_small() && began.elapsed() < ANSWER_WITHIN {
+            sleep(LOOK_PAUSE);
+        }
+        // As drbdadm does: it tells drbdmeta where the metadata was last.
+        if let Err(error) = call(&self.drbdsetup().args(["check-resize", &minor.to_string()])) {
+            log::debug!("{error}");
+        }
+        Ok(())
+    }
+
+    /// 8.4 resizes nothing that is Primary nowhere: here it is for that moment, if all replicas can be asked.
+    fn as_primary(
+        &self,
+        resource: &str,
+        resize: impl Fn() -> Result<(), StepError>,
+    ) -> Result<(), StepError> {
+        let found = self.needed(resource)?;
+        if found.role == Role::Primary {
+            return resize(); // somebody promoted it meanwhile
+        }
+        if found.peers.values().any(|peer| peer.connection != ConnectionState::Connected) {
+            return Err(refused(format!(
+                "{resource} is Primary nowhere and not connected: it is not resized"
+            )));
+        }
+        call(&self.drbdadm(resource).args(["primary", resource]))?;
+        let resized = resize();
+        self.step_down(resource).and(resized)
+    }
+
+    /// `drbdadm adjust` by `file`, whose text is `text`. `found` is what the kernel has, device by device.
+    ///
+    /// drbdadm resizes a device whose pin differs from the kernel's: with a resync, and also to a smaller size. 8.4's
+    /// has no option against that. So where it would, the other commands of its dry run are run instead.
+    pub(super) fn adjust_but_size(
+        &self,
+        resource: &str,
+        file: &Path,
+        text: &str,
+        found: Option<&Resource>,
+    ) -> Result<(), StepError> {
+        let would_resize = res_file::pins(text).into_iter().any(|(nr, pin)| {
+            let attached =
+                found.and_then(|found| found.devices.get(&nr)).filter(|device| !device.is_diskless());
+            attached.is_some_and(|device| device_size(device.minor) != Some(pin))
+        });
+        if !would_resize {
+            match call(&self.drbdadm_by(resource, file).args(["adjust", resource])) {
+                Err(error) if needs_primary(&error) || too_early(&error) => {}
+                result => return result,
+            }
+        }
+        // Neither recorded nor quoted: the links' secret is among the options.
+        let dry = self.drbdadm_by(resource, file).recorded_by(None).args(["-d", "adjust", resource]);
+        let mut result = Ok(());
+        for line in run(&dry).map_err(|error| step_error(&error))?.stdout.lines() {
+            let Some((tool, words)) = other_than_resize(line) else { continue };
+            let (options, words): (Vec<_>, Vec<_>) =
+                words.into_iter().partition(|word| word.starts_with("--"));
+            let cmd: Cmd = self.programs.cmd(tool, self.patience(resource)).recorded_by(None);
+            match call(&cmd.args(words).unsaid(options)) {
+                // A disk must not be attached after its activity log could not be applied.
+                Err(error) if error.class == StepClass::Wedged || tool == Tool::Drbdmeta => {
+                    return Err(error);
+                }
+                this => result = result.and(this),
+            }
+        }
+        result
+    }
+}
+
+/// A command in the output of `drbdadm -d`, which escapes with backslashes. No word of our files has a space.
+fn other_than_resize(line: &str) -> Option<(Tool, Vec<String>)> {
+    let mut words = line.split_whitespace().map(|word| word.replace('\\', ""));
+    let tool = match words.next()?.rsplit('/').next()? {
+        "drbdsetup" | "drbdsetup-84" => Tool::Drbdsetup,
+        "drbdmeta" => Tool::Drbdmeta,
+        _ => return None,
+    };
+    let words: Vec<_> = words.collect();
+    (!matches!(words.first()?.as_str(), "resize" | "check-resize")).then_some((tool, words))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_dry_run_is_repeated_without_its_resize() {
+        assert_eq!(other_than_resize("drbdsetup-84 resize 1000 --size=8s"), None);
+        assert_eq!(other_than_resize("drbdsetup check-resize 1000"), None);
+        let words = ["connect", "resize", "ipv6:[::1]:7000"].map(String::from).into();
+        let line = r"drbdsetup-84 connect resize ipv6:\[::1\]:7000";
+        assert_eq!(other_than_resize(line), Some((Tool::Drbdsetup, words)));
+    }
+}

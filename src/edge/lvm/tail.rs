@@ -1,0 +1,35 @@
+//! The tail of an LV, and the tag that describes it.
+
+use std::sync::PoisonError;
+
+use super::{Lvm, full_name};
+use crate::{
+    core::model::{
+        lv,
+        size::Size,
+        step::{LvRef, StepError, TailStep},
+    },
+    edge::{lvm_report::Kind, tags, tail::Backing},
+};
+
+impl Lvm {
+    /// See [`TailStep`].
+    ///
+    /// # Errors
+    /// That the LV is not this one, or what LVM or the disk says.
+    pub fn on_tail(&self, lv: &LvRef, step: TailStep) -> Result<(), StepError> {
+        let found = self.find(lv)?;
+        let (path, old) = (&lv::lv_path(&lv.pool, &lv.name), tags::tail(&found.tags));
+        let backing =
+            Backing { path, size: Size(found.size_bytes), tail: old, is_sparse: found.kind == Kind::Thin };
+        let new = backing.apply(step)?;
+        if new == old {
+            return Ok(());
+        }
+        let lock = self.lock(&lv::vg_name(&lv.pool));
+        let _turn = lock.lock().unwrap_or_else(PoisonError::into_inner);
+        let stale = found.tags.iter().filter(|tag| tag.starts_with(tags::TAIL));
+        let cmd = stale.fold(self.lvm("lvchange"), |cmd, tag| cmd.args(["--deltag", tag]));
+        cmd.args(["--addtag", &tags::of_tail(new), &full_name(lv)]).run()
+    }
+}

@@ -1,0 +1,143 @@
+//! Writes to the [tail](crate::core::model::tail) of an LV or zvol, below DRBD.
+//!
+//! All I/O is synchronous, in this process, and past the page cache. So nothing is written after a killed daemon has
+//! ended, when the range may be in use. What must not go in: tags, which callers have checked right before.
+
+mod metadata;
+
+use std::{
+    fs::{self, File, OpenOptions},
+    io::{self, ErrorKind},
+    ops::Range,
+    os::unix::fs::{FileExt, OpenOptionsExt},
+    time::{Duration, Instant},
+};
+
+use nix::fcntl::{FallocateFlags, OFlag, fallocate};
+
+use super::outcome::system_error;
+use crate::core::model::{
+    report::Tail,
+    size::Size,
+    step::{StepError, TailStep},
+};
+use metadata::Superblock;
+
+/// Zeroed in one call. A hard disk takes half a second.
+const CHUNK_BYTES: u64 = 64 << 20;
+const PAGE: usize = Size::PAGE.0 as usize;
+
+/// An active LV or zvol of ours.
+pub struct Backing<'a> {
+    /// Its device node.
+    pub path: &'a str,
+    /// All of it.
+    pub size: Size,
+    /// What its tag says.
+    pub tail: Tail,
+    /// What was never written reads as zeroes.
+    pub is_sparse: bool,
+}
+
+/// The size of a DRBD device in this kernel. None: there is no such device.
+pub fn device_size(minor: u32) -> Option<Size> {
+    let sectors = fs::read_to_string(format!("/sys/block/drbd{minor}/size")).ok()?;
+    sectors.trim().parse::<u64>().ok()?.checked_mul(512).map(Size)
+}
+
+impl Backing<'_> {
+    /// Takes the step, and returns what the tag is to say afterwards.
+    ///
+    /// # Errors
+    /// An I/O error, or that a range to be zeroed is in use.
+    pub fn apply(&self, step: TailStep) -> Result<Tail, StepError> {
+        let result = match step {
+            TailStep::Mark { device } => Ok(Tail { old_lv: self.size, old_device: device, ..self.tail }),
+            TailStep::MoveMetadata => self.move_metadata().map(|()| self.tail),
+            TailStep::Zero { minor, from, to, unwritten_from } => {
+                let end = if self.is_sparse { to.min(unwritten_from) } else { to };
+                let reached = self.zero(minor, from.max(self.tail.zeroed).0..end.0, to);
+                reached.map(|at| Tail { zeroed: self.tail.zeroed.max(at), ..self.tail })
+            }
+        };
+        result.map_err(|error| system_error(self.path, &error))
+    }
+
+    /// The open device, and whether DRBD has it attached. If not, it cannot attach it meanwhile.
+    fn open(&self) -> io::Result<(File, bool)> {
+        let open = |flags: OFlag| {
+            OpenOptions::new()
+                .read(true)
+                .write(true)
+                .custom_flags((flags | OFlag::O_DIRECT).bits())
+                .open(self.path)
+        };
+        match open(OFlag::O_EXCL) {
+            Err(error) if error.kind() == ErrorKind::ResourceBusy => Ok((open(OFlag::empty())?, true)),
+            result => Ok((result?, false)),
+        }
+    }
+
+    fn move_metadata(&self) -> io::Result<()> {
+        let (file, is_attached) = self.open()?;
+        if is_attached || Superblock::read(&file, self.size)?.is_some() {
+            return Ok(());
+        }
+        Superblock::read(&file, self.tail.old_lv)?.map_or(Ok(()), |old| old.move_to(&file, self.size))
+    }
+
+    /// Returns `to` if all of the range was zeroed, else how far it got.
+    fn zero(&self, minor: u32, range: Range<u64>, to: Size) -> io::Result<Size> {
+        let (file, is_attached) = self.open()?;
+        let found = Superblock::read(&file, self.size)?.or(Superblock::read(&file, self.tail.old_lv)?);
+        let Some(metadata) = found.filter(|metadata| to <= metadata.start()) else {
+            return Err(io::Error::other("DRBD has not moved its metadata yet: nothing is zeroed"));
+        };
+        let until = Instant::now() + Duration::from_millis(TailStep::ZERO_FOR_MS);
+        for start in range.clone().step_by(CHUNK_BYTES as usize) {
+            let is_unused = match is_attached {
+                true => device_size(minor).is_some_and(|now| now.max(metadata.device()).0 <= range.start),
+                false => metadata.device() == Size(0),
+            };
+            if !is_unused {
+                return Err(io::Error::other("the range may hold data by now: it is not zeroed"));
+            }
+            if is_attached && Instant::now() > until {
+                return file.sync_all().map(|()| Size(start));
+            }
+            zero(&file, start..range.end.min(start + CHUNK_BYTES))?;
+        }
+        file.sync_all().map(|()| to)
+    }
+}
+
+/// The disk unmaps the range if it can promise zeroes that way; else the kernel writes them (`blkdev_fallocate`).
+fn zero(file: &File, range: Range<u64>) -> io::Result<()> {
+    if range.is_empty() {
+        return Ok(());
+    }
+    let (start, length) = (range.start.cast_signed(), (range.end - range.start).cast_signed());
+    let by = |how| fallocate(file, how | FallocateFlags::FALLOC_FL_KEEP_SIZE, start, length);
+    if by(FallocateFlags::FALLOC_FL_PUNCH_HOLE).is_ok() && read(file, range.start, PAGE)? == [0; PAGE] {
+        return Ok(());
+    }
+    Ok(by(FallocateFlags::FALLOC_FL_ZERO_RANGE)?)
+}
+
+/// Runs `io` on a buffer that is aligned for `O_DIRECT`.
+fn aligned<T>(length: usize, io: impl FnOnce(&mut [u8]) -> T) -> T {
+    let mut buffer = vec![0; length + PAGE];
+    let start = buffer.as_ptr().align_offset(PAGE);
+    io(&mut buffer[start..start + length])
+}
+
+fn read(file: &File, at: u64, length: usize) -> io::Result<Vec<u8>> {
+    aligned(length, |buffer| file.read_exact_at(buffer, at).map(|()| buffer.to_vec()))
+}
+
+fn write(file: &File, at: u64, bytes: &[u8]) -> io::Result<()> {
+    aligned(bytes.len(), |buffer| {
+        buffer.copy_from_slice(bytes);
+        file.write_all_at(buffer, at)
+    })
+}
