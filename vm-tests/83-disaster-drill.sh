@@ -91,6 +91,13 @@ echo "$said"
 must box 1 "cd /cluster && ${BASH_REMATCH[1]} && ${BASH_REMATCH[2]}"
 expect_eq "far" "$(sum far)" "$db"
 
+say "send does not read unwritten space"
+for since in "" "--since tuesday"; do
+    bytes=$(box 1 "holdfast send db@wednesday $since >/dev/null && sed -n 's/^rchar: //p' /proc/\$\$/io && true")
+    say "send $since has read $bytes bytes"
+    [ "$bytes" -lt $((32 << 20)) ] || fail "that is over a third of the volume"
+done
+
 say "a released version's stream is longer than its size, and fills the volume that restore creates ($SECONDS s)"
 released=$(dirname "$0")/../tests/fixtures/backup-14cf50a
 must box 1 "grep ^volumes/ | holdfast restore -" <"$released/settings"

@@ -122,10 +122,15 @@ fn fill_empty(target: &Target<'_>, asked: &Spec, head: &Head, stream: &mut Reade
             "has other devices than the stream".to_owned(),
         ),
         (!words.is_part_of(&spec), format!("its spec does not say \"{words}\"")),
-        (target.read("state")?.starts_with("stopped"), "is stopped".to_owned()),
     ];
     if let Some((_, why)) = obstacles.iter().find(|(applies, _)| *applies) {
         return refuse(why);
+    }
+    // This box's copy may be stale: it may be empty while another is not, and promoting it risks a split brain.
+    let is_degraded = |state: &str| state.starts_with("degraded") || state.starts_with("stopped");
+    let state = target.read_after("state", is_degraded)?;
+    if is_degraded(&state) {
+        return refuse(&format!("is {state}"));
     }
     target.wait(false)?;
     target.with_devices(|devices| {

@@ -149,6 +149,11 @@ fn a_released_stream_fills_only_an_empty_volume() {
         let advice = said.trim().rsplit(": ").next().unwrap().replace(", then", ";");
         assert_eq!(lab.good(&format!("{advice} </old.stream; cat volumes/old/place")), "box1 box2\n");
         lab.has_old_data("old");
+        if drbd == "8" {
+            lab.sandbox.control("power-off box2");
+            until("it is missed", || lab.sandbox.reads("box1/volumes/old/state").starts_with("degraded"));
+            lab.refused("holdfast receive old </old.stream", "old is there already, and is degraded");
+        }
     }
 }
 

@@ -52,6 +52,21 @@ impl Target<'_> {
         read(&self.path(file))
     }
 
+    /// Reads a file once `is_transient` no longer holds for it, or after [`TRIES`].
+    pub(super) fn read_after(
+        &self,
+        file: &str,
+        is_transient: impl Fn(&str) -> bool,
+    ) -> Result<String, Failure> {
+        for _ in 0..TRIES.0 {
+            match self.read(file)? {
+                text if is_transient(&text) => sleep(TRIES.1),
+                text => return Ok(text),
+            }
+        }
+        self.read(file)
+    }
+
     pub(super) fn spec(&self) -> Result<Spec, Failure> {
         Spec::parse(&self.read("spec")?)
             .or_else(|word| fail(format!("{word:?} in the spec of {} cannot be read", self.name)))
@@ -173,10 +188,8 @@ impl Target<'_> {
         if was_primary {
             return worked;
         }
-        let demoted = self.demote(&me);
         // The next command is to find it unused.
-        let is_used = || self.read("used-by").is_ok_and(|users| users.split(' ').any(|on| on == me));
-        (0..TRIES.0).take_while(|_| demoted.is_ok() && is_used()).for_each(|_| sleep(TRIES.1));
-        worked.and(demoted)
+        let released = |()| self.read_after("used-by", |users| users.split(' ').any(|on| on == me)).map(drop);
+        worked.and(self.demote(&me).and_then(released))
     }
 }
