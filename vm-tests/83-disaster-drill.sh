@@ -71,6 +71,10 @@ copies_have fast db "$db"
 copies_have main web "$web"
 is_sparse db 10
 
+say "one volume, under another name"
+block 1 backup#restore-one-volume/1 "DAY=$day"
+copies_have fast db-old "$db"
+
 say "changes since a snapshot: a discard, zeroes in a part of a chunk, and growth ($SECONDS s)"
 far="ssh far holdfast receive db=holdfast receive far"
 block 1 backup#a-second-cluster/1 "$far"
