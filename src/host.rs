@@ -12,7 +12,8 @@ use crate::{
     core::{
         model::{
             disk::{Disk, PvOf},
-            names::{DiskIdent, DiskName, PoolName},
+            fallback,
+            names::{DiskIdent, DiskName, PoolName, VolumeId},
             report::{Known, Source, Vg},
             step::{LvFrom, SnapStep, Step, StepError, Take},
         },
@@ -23,6 +24,7 @@ use crate::{
         drbd::{Drbd, Holds},
         lvm::Lvm,
         mounts,
+        outcome::refused,
         run::Programs,
         udev::{self, Disks, PvPools},
         zfs::{self, Zfs},
@@ -77,6 +79,41 @@ impl RealHost {
         self.holds.recover();
     }
 
+    /// Takes the [fallback snapshot](fallback) of a copy that is about to be resynced, if it is to get one. `of`: the
+    /// volume's first id.
+    ///
+    /// # Errors
+    /// A command failed, or the resync began too soon. What was taken is removed then.
+    pub fn take_fallback(&self, resource: &str, of: &VolumeId) -> Result<(), StepError> {
+        let pending = self.drbd.pending_resync(resource)?;
+        let Some((text, kib)) = pending.filter(|(text, kib)| fallback::is_long(text, *kib)) else {
+            return Ok(());
+        };
+        let takes: Vec<_> = match self.vgs() {
+            Known::Known(vgs) => {
+                vgs.iter().flat_map(|(pool, vg)| fallback::takes(&text, of, pool, vg, kib)).collect()
+            }
+            Known::Unknown(why) => return Err(refused(why)),
+        };
+        let in_time = || {
+            let late = || refused("the snapshot took longer than snapshot-pause");
+            self.drbd.pending_resync(resource)?.map(drop).ok_or_else(late)
+        };
+        let taken = in_time().and_then(|()| takes.iter().try_for_each(|take| self.take(take)));
+        if let Err(error) = taken.and_then(|()| in_time()) {
+            return takes
+                .into_iter()
+                .try_for_each(|take| self.snap(&SnapStep::Remove(take.lv)))
+                .and(Err(error));
+        }
+        let pool = takes.first().map(|take| &take.lv.pool).filter(|pool| !zfs::has(pool));
+        pool.map_or(Ok(()), |pool| self.lvm.fit_thin(pool))
+    }
+
+    fn take(&self, take: &Take) -> Result<(), StepError> {
+        if zfs::has(&take.lv.pool) { self.zfs.take_snapshot(take) } else { self.lvm.take_snapshot(take) }
+    }
+
     fn snap(&self, step: &SnapStep) -> Result<(), StepError> {
         match step {
             SnapStep::FitThin(pool) => self.lvm.fit_thin(pool),
@@ -88,13 +125,7 @@ impl RealHost {
                 zvols.into_iter().try_for_each(|take| self.zfs.prepare_snapshot(take))
             }
             SnapStep::Hold { round, held, limit_s } => self.holds.hold(round, held, *limit_s),
-            SnapStep::Take { round, takes, .. } => {
-                let take = |take: &Take| match zfs::has(&take.lv.pool) {
-                    true => self.zfs.take_snapshot(take),
-                    false => self.lvm.take_snapshot(take),
-                };
-                self.holds.within(round, takes, take)
-            }
+            SnapStep::Take { round, takes, .. } => self.holds.within(round, takes, |take| self.take(take)),
             SnapStep::LetGo { round, all_taken } => self.holds.let_go(round, *all_taken),
             SnapStep::Activate(lv) if zfs::has(&lv.pool) => self.zfs.activate(&lv.pool, &lv.name),
             SnapStep::Remove(lv) if zfs::has(&lv.pool) => self.zfs.remove_snapshot(lv),

@@ -215,10 +215,11 @@ fn a_copy_that_joins_is_no_problem() {
         assert_eq!(ask(&format!("write volumes/db/spec {change}")), Vec::<String>::new());
         for ms in (0..8_000).step_by(5) {
             for on in 1..=4 {
-                assert_eq!(
-                    ask(&format!("on box{on} cat health"))[0],
-                    "ok",
-                    "DRBD {major}, {change}: {ms} ms"
+                let health = ask(&format!("on box{on} cat health"));
+                let is_single = |line: &String| replicas == 1 && line.contains("only one usable copy of 2");
+                assert!(
+                    health[0] == "ok" || health.iter().all(is_single),
+                    "DRBD {major}, {change}: {ms} ms: {health:?}"
                 );
             }
             ask("run 5ms");

@@ -1,6 +1,7 @@
 //! The commands. What can be done through the tree is done there; these are what the tree cannot do.
 
 mod backup;
+mod before_resync;
 mod daemon;
 mod fence_peer;
 mod generator;
@@ -104,6 +105,8 @@ holdfast turns a few Linux boxes with disks into one pool of replicated block de
         for the daemon to call: holds the I/O while a snapshot is taken, and lets it go on whatever becomes of the daemon
   holdfast generator DIR DIR DIR
         for systemd to call: what lines of /etc/fstab need that mount volumes, see systemd.generator(7)
+  holdfast before-resync ID SECONDS
+        for DRBD's kernel to call, with DRBD_RESOURCE in the environment: snapshots a thin copy before a long resync
   holdfast fence-peer
         for DRBD 8.4's kernel to call, with DRBD_RESOURCE in the environment: asks this box's daemon whether the other
         replica may be taken for outdated; ends with 4 if it may, 6 if it is the one that counts, 1 if nothing is known
@@ -247,7 +250,7 @@ impl Args {
 type Run = fn(&Args) -> Outcome;
 
 /// The commands, each with its options; all of them know `--state-dir`, too.
-const COMMANDS: [(&str, Run, &[&str]); 20] = [
+const COMMANDS: [(&str, Run, &[&str]); 21] = [
     ("init", init::run, &["disk", "name", "address"]),
     ("join", join::run, &["address", "rebuild"]),
     ("rebuild", rebuild::run, &["name", "yes"]),
@@ -262,6 +265,7 @@ const COMMANDS: [(&str, Run, &[&str]); 20] = [
     ("receive", receive::run, &["mount"]),
     ("meta-store", meta_store::run, &[]),
     ("hold", hold::run, &[]),
+    ("before-resync", before_resync::run, &[]),
     ("generator", generator::run, &[]),
     ("fence-peer", fence_peer::run, &["socket"]),
     ("takeover", takeover::run, &["yes", "mount"]),

@@ -5,9 +5,11 @@
 //! same. A state is decided from the assignment and the reports of boxes that are alive; what is not known
 //! never says `ready`. What must not go in: deciding what to do about a state (plan), or reading anything.
 
+mod advised;
 mod copies;
 mod health;
 mod here;
+mod last_copy;
 mod leg;
 mod mounts;
 mod network;

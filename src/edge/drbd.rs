@@ -13,6 +13,7 @@ mod paths;
 mod patience;
 mod quorum;
 mod resize;
+mod resync;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -462,18 +463,6 @@ impl Drbd {
         call(&self.drbdadm(resource).args(["verify", resource]))
     }
 
-    /// The others get the blocks of this replica that are marked as different. 8.4 can only send all of them.
-    pub fn invalidate_remote(&self, resource: &str) -> Result<(), StepError> {
-        // Somebody may have opened it since that was decided.
-        if self.needed(resource)?.peers.values().any(|peer| peer.role == Role::Primary) {
-            return Err(refused(format!(
-                "{resource} is used on another box, whose data would change under it"
-            )));
-        }
-        let cmd = self.drbdadm(resource).args(["invalidate-remote", resource]);
-        call(&if self.is_9() { cmd.arg("--reset-bitmap=no") } else { cmd })
-    }
-
     /// Takes it out of the kernel, if it has this minor and nothing has it open.
     pub fn down(&self, resource: &str, minor: u32, only: Only) -> Result<(), StepError> {
         let Some(found) = self.look(resource)? else { return Ok(()) };
@@ -541,7 +530,11 @@ impl Drbd {
     }
 
     fn look_at_each(&self, resource: &str) -> Result<Option<Resource>, StepError> {
-        let cmd = self.drbdsetup().args(["events2", "--now", resource]);
+        self.look_with(resource, &[])
+    }
+
+    fn look_with(&self, resource: &str, options: &[&str]) -> Result<Option<Resource>, StepError> {
+        let cmd = self.drbdsetup().args(["events2", "--now"]).args(options.iter().copied()).arg(resource);
         let output = match run(&cmd) {
             Ok(output) => output,
             Err(error) => {

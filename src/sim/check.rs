@@ -5,6 +5,7 @@
 
 #![allow(clippy::wildcard_enum_match_arm)] // most records and steps do not concern a check
 
+mod advice;
 mod frozen;
 mod records;
 mod snapshots;

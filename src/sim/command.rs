@@ -69,6 +69,8 @@ pub enum Command {
     Unuse(String, String),
     /// `put VOL BOX`: something is written and synced.
     Put(String, String),
+    /// `put VOL BOX SIZE`: the same with that much data.
+    PutMany(String, String, Size),
     /// `get VOL BOX`: what is read there is compared with what was written last.
     Get(String, String),
     /// `abort VOL BOX PLACE`: the ext4 on it, which is mounted there, has stopped after an error, until
@@ -228,6 +230,7 @@ impl Command {
             ["use", volume, at] => Self::Use(owned(volume), owned(at)),
             ["unuse", volume, at] => Self::Unuse(owned(volume), owned(at)),
             ["put", volume, at] => Self::Put(owned(volume), owned(at)),
+            ["put", volume, at, bytes] => Self::PutMany(owned(volume), owned(at), size(bytes)?),
             ["get", volume, at] => Self::Get(owned(volume), owned(at)),
             ["abort", volume, at, place] => Self::Abort(owned(volume), owned(at), owned(place)),
             ["fstab", at, line @ ..] => Self::Fstab(owned(at), line.join(" ")),
@@ -312,6 +315,7 @@ impl fmt::Display for Command {
             Self::Use(volume, at) => write!(f, "use {volume} {at}"),
             Self::Unuse(volume, at) => write!(f, "unuse {volume} {at}"),
             Self::Put(volume, at) => write!(f, "put {volume} {at}"),
+            Self::PutMany(volume, at, size) => write!(f, "put {volume} {at} {size}"),
             Self::Get(volume, at) => write!(f, "get {volume} {at}"),
             Self::Abort(volume, at, place) => write!(f, "abort {volume} {at} {place}"),
             Self::Fstab(at, line) => write!(f, "fstab {at} {line}"),

@@ -9,6 +9,7 @@ mod carry;
 pub mod check;
 mod command;
 pub mod drbd;
+mod fallback;
 mod fence;
 mod host;
 mod lost;

@@ -16,6 +16,7 @@ use crate::{
             claim_policy::Policy,
             disk::Standing,
             drbd::{DrbdVersion, Role},
+            fallback,
             intent::{Cluster, DiskWish, Group, Pool, Record},
             mounts::{FstabLine, Stopped},
             names::{DiskIdent, DiskName, GroupName, PoolName},
@@ -84,9 +85,19 @@ impl Session {
             Command::Cluster(n, major, size, seed) => self.cluster(*n, *major, *size, *seed),
             Command::Run(ms) => {
                 self.world.run(*ms);
+                self.world.check_advice();
                 Lines::new()
             }
-            Command::Quiet => self.quiet(),
+            Command::Quiet => {
+                let seen = self.quiet();
+                self.world.check_advice();
+                seen
+            }
+            Command::PutMany(volume, at, size) => {
+                let one = Command::Put(volume.clone(), at.clone());
+                let pages = 0..size.bytes().div_ceil(Size::PAGE.bytes());
+                pages.map(|_| self.command(&one)).find(|said| !said.is_empty()).unwrap_or_default()
+            }
             Command::Show(what) => self.show(what),
             Command::Do(at, verb) => self.in_tree(at.as_deref(), verb),
             Command::Join(at, via, again) => self.join(at, via.as_deref(), *again),
@@ -445,7 +456,7 @@ impl World {
             | Command::Do(..)
             | Command::Mend
             | Command::Join(..) => {}
-            Command::Run(_) | Command::Quiet | Command::Show(_) => {}
+            Command::Run(_) | Command::Quiet | Command::Show(_) | Command::PutMany(..) => {}
         }
         Ok(Lines::new())
     }
@@ -658,6 +669,8 @@ impl World {
                 ));
             }
             for (pool, vg) in machine.storage.look_vgs() {
+                let fallbacks = vg.snapshots.keys().filter(|name| fallback::round_in(name).is_some());
+                lines.extend(fallbacks.map(|_| format!("{} {pool}: a fallback snapshot", machine.name)));
                 for lv in vg.lvs.iter() {
                     let fresh = if lv.fresh { ", fresh" } else { "" };
                     let active = if lv.active { "" } else { ", its disk is away" };

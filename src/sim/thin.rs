@@ -129,7 +129,7 @@ impl Storage {
         found.ok_or_else(|| failed(StepClass::Gone, format!("there is no LV {}", lv.name)))
     }
 
-    fn take(&mut self, take: &Take, kernels: &mut Kernels) -> Result<(), StepError> {
+    pub(super) fn take(&mut self, take: &Take, kernels: &mut Kernels) -> Result<(), StepError> {
         let pool = &take.lv.pool;
         self.must_be_whole(pool)?;
         let of = self.named(pool, &take.of.name).filter(|_| self.named(pool, &take.lv.name).is_none());

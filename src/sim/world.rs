@@ -212,6 +212,7 @@ impl World {
     /// When the next event comes by itself.
     pub fn next_ms(&mut self) -> Option<u64> {
         self.settle_wires();
+        self.take_fallbacks();
         self.spread_helpers();
         let queued = self.queue.peek().map(|entry| entry.at_ms);
         queued.into_iter().chain(self.kernels.next_wake_ms()).min()

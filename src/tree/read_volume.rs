@@ -110,7 +110,8 @@ pub fn check(view: &View, args: &Args<'_>) -> Text {
         None | Some(Checking::None) => "none".to_owned(),
         Some(Checking::Verify) => "verify".to_owned(),
         Some(Checking::From(name)) => name.to_string(),
-        Some(Checking::Only(name)) => format!("only {name}"),
+        Some(Checking::Only(name)) if !args.assignment(view)?.is_forced() => format!("only {name}"),
+        Some(Checking::Only(name) | Checking::Force(name)) => format!("force {name}"),
     })
 }
 

@@ -182,7 +182,8 @@ pub static TABLE: &[Row] = &[
     wish(
         "volumes/VOL/check",
         "verify: all copies are read and compared; or the box from which the others are to get what differs; `only BOX`: a \
-         volume that is stopped or in split brain goes on with what BOX has, and what only others have is lost; none: nothing is asked",
+         volume that is stopped or in split brain goes on with what BOX has, and what only others have is lost; \
+         `force BOX`: the same with an Inconsistent copy, whose data may be corrupt; none: nothing is asked",
         read_volume::check,
         write::check,
     ),

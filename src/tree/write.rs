@@ -241,9 +241,14 @@ pub fn check(_: &View, args: &Args<'_>, value: &str) -> Wished {
     let what = match value {
         "none" => Checking::None,
         "verify" => Checking::Verify,
-        _ => match value.strip_prefix("only ") {
-            Some(name) => Checking::Only(BoxName::new(name.trim())?),
-            None => Checking::From(BoxName::new(value)?),
+        _ => match value.split_once(char::is_whitespace) {
+            Some((word, name)) if word.eq_ignore_ascii_case("only") => {
+                Checking::Only(BoxName::new(name.trim())?)
+            }
+            Some((word, name)) if word.eq_ignore_ascii_case("force") => {
+                Checking::Force(BoxName::new(name.trim())?)
+            }
+            Some(_) | None => Checking::From(BoxName::new(value)?),
         },
     };
     Ok(Wish::Check(VolumeName::new(args.volume)?, what))

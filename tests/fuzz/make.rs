@@ -251,6 +251,7 @@ pub fn assignment(random: &mut Random) -> Assignment {
                 _ => Checking::Only(on(random)),
             },
             number: random.below(3) as u32,
+            force: false,
             at_s: random.next(),
             differs_kib: maybe(random, Random::next),
         }),

@@ -100,7 +100,7 @@ fn granted(view: &View, wish: &Wish) -> Intent {
         Wish::Check(name, what) => {
             let id = &intent.volumes[name].id;
             if let Some(a) = intent.assignments.get_mut(id) {
-                let check = Check { what: what.clone(), number: 1, at_s: 0, differs_kib: None };
+                let check = Check { what: what.clone(), number: 1, at_s: 0, differs_kib: None, force: false };
                 a.check = Some(check).filter(|check| check.what != Checking::None);
             }
         }

@@ -542,7 +542,10 @@ fn finished_removals(world: &World<'_>) -> Txn {
     // An LV may be on its way to this volume.
     let gone = gone.filter(|(_, removal, _)| world.intent.removal_into(&removal.id).is_none());
     let changes = gone.filter_map(|(key, removal, report)| {
-        if !world.may_return(&removal.on, report, removal) {
+        // See `Removal::reserve`.
+        let a = world.intent.assignments.get(&removal.id).filter(|_| !removal.keep);
+        let has_lv = a.is_some_and(|a| Replica::new(world, a, &removal.on, &removal.leg).lv().is_some());
+        if !has_lv && !world.may_return(&removal.on, report, removal) {
             return Some(Change::Delete(key.clone()));
         }
         removal.is_linked().then(|| Change::Put(Record::Removal(removal.clone().unlinked())))

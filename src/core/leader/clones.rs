@@ -187,6 +187,19 @@ pub(super) fn replace(
     if let Some(on) = opener(world, old, volume) {
         return Err(format!("it was opened on {on} meanwhile"));
     }
+    replace_unused(world, volume, old, to, id, at_s, drbd)
+}
+
+/// The same where the caller knows that `old` is not in use, or the operator gives up what is written to it.
+pub(super) fn replace_unused(
+    world: &World<'_>,
+    volume: &Volume,
+    old: &Assignment,
+    to: &Snapshot,
+    id: &Round,
+    at_s: u64,
+    drbd: DrbdVersion,
+) -> Result<Txn, String> {
     let (was, secret) = (Some(volume.first_id().clone()), format!("{:.32}{id}", volume.secret));
     let new = Volume { id: id.clone(), was, secret, back: None, ..volume.clone() };
     let a = assignment(world, &new, to, Some(old), drbd).map_err(|refusal| refusal.text)?;

@@ -134,6 +134,7 @@ fn as_removed(
         number: 0,
         at_s: request.at_s,
         differs_kib: None,
+        force: false,
     });
     let new = first_assignment(world, &volume, a.size).ok()?;
     let assignment = Assignment { born: true, legs, gone, lives, seed, block_bytes, check, ..new };

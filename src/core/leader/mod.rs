@@ -6,6 +6,7 @@ mod clones;
 pub mod disks;
 pub mod dropped;
 mod growth;
+pub mod last_copy;
 mod moves;
 mod pairs;
 pub mod passed;

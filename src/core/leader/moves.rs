@@ -43,7 +43,11 @@ fn cannot_have(world: &World<'_>, volume: &Volume, a: &Assignment, on: &BoxName,
         return copy.is_homeless();
     }
     let sees = world.current(on).is_some_and(|report| report.vgs.known().is_some());
-    let frees = world.intent.removals.values().any(|removal| &removal.on == on && removal.is_linked());
+    let frees = world
+        .intent
+        .removals
+        .values()
+        .any(|removal| &removal.on == on && (removal.is_linked() || removal.reserve));
     let room = world.intent.pool_of(volume).and_then(|pool| world.room(on, &pool)).unwrap_or_default();
     member.duty != Duty::Active || sees && !frees && room < lvs_size_for(a, drbd)
 }

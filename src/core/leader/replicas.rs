@@ -150,10 +150,20 @@ fn next(
     let without = |name: &BoxName| world.is_given_up(name) || ordered(name);
     // The box would come up without a disk from then on, and a copy that is not told would count it as one.
     let are_told = a.replicas().all(|name| world.alive.contains(name) || without(name));
+    // 8.4: a box that keeps its old LV for the lost copy's sake has a place as soon as that copy is gone.
+    let may_return = |order: &Removal| {
+        order.reserve
+            && world.alive.contains(&order.on)
+            && world.duty(&order.on) == Duty::Active
+            && wanted.only.is_none_or(|only| only.contains(&order.on))
+    };
+    let has_place =
+        may_go || !drbd.is_9() && world.intent.removals_of(&a.id).any(|(_, order)| may_return(order));
     // Without a place for another, one too many goes only if its disk cannot come back. A lost copy of the
     // cluster's own state always goes: it counts for the quorum.
-    let is_due =
-        |copy: &Replica<'_>| (may_go || all > replicas && copy.is_gone_for_good()) && are_told || a.is_meta();
+    let is_due = |copy: &Replica<'_>| {
+        (has_place || all > replicas && copy.is_gone_for_good()) && are_told || a.is_meta()
+    };
     let due = Replica::copies(world, a).filter(lost).find(is_due).map(|copy| copy.on.clone());
     if let Some(name) = due {
         return let_go(world, a, &name, drbd);
@@ -177,8 +187,10 @@ fn next(
         return None;
     }
     if !is_whole(world, a, drbd) {
-        // The others are being told of a copy that went, and then it gets the next one.
-        if fit < replicas && is_linked(world, a, drbd) {
+        // The others are being told of a copy that went, and then it gets the next one. Or its tie-breaker joins.
+        let is_ready = |leg: Replica<'_>| leg.is_heard() && (!leg.has_copy() || leg.is_up_to_date());
+        let is_next = place.is_some() && is_first_of_two(a, wanted) && Replica::all(world, a).all(is_ready);
+        if is_next || fit < replicas && is_linked(world, a, drbd) {
             turns.get_or_insert_with(|| SyncTurns::now(world)).take(world, a);
         }
         return None;
@@ -198,6 +210,10 @@ fn next(
     };
     let has_id = |name: &BoxName| a.legs.contains_key(name) || has_node_id(world.intent, a);
     if let Some(name) = place.filter(|name| all < most && has_id(name)) {
+        if add_tie_breaker_first(world, a, wanted, &name) {
+            turns.get_or_insert_with(|| SyncTurns::now(world)).take(world, a);
+            return None;
+        }
         let joins = drbd.is_9() && !a.is_meta() && all.is_multiple_of(2);
         add_replicas(world.intent, a, std::slice::from_ref(&name), wanted.pool);
         a.legs.get_mut(&name)?.joins = joins;
@@ -217,7 +233,27 @@ fn next(
     spare.sort_by_cached_key(|name| {
         (!returns(name), !is_idle(world, a, name), world.room(name, wanted.pool), Reverse(name.clone()))
     });
-    spare.iter().find_map(|name| let_go(world, a, name, drbd)).or_else(|| check_tie_breaker(world, a, wanted))
+    if let Some(order) = spare.iter().find_map(|name| let_go(world, a, name, drbd)) {
+        return Some(Removal { reserve: !drbd.is_9() && !a.is_meta() && replicas > 1, ..order });
+    }
+    // The tie-breaker stays while the second copy waits for its turn.
+    let waits = is_first_of_two(a, wanted) && !find_places(world, a, wanted, 1).0.is_empty();
+    if waits { None } else { check_tie_breaker(world, a, wanted) }
+}
+
+/// DRBD 9: the volume has one copy, and is to get more.
+fn is_first_of_two(a: &Assignment, wanted: &Wanted<'_>) -> bool {
+    wanted.drbd.is_9() && !a.is_meta() && a.replicas().count() == 1 && wanted.replicas > 1
+}
+
+/// The tie-breaker joins before the second copy on `to` does, so that the two never run without a quorum. Whether
+/// one was added.
+fn add_tie_breaker_first(world: &World<'_>, a: &mut Assignment, wanted: &Wanted<'_>, to: &BoxName) -> bool {
+    let mut pair = a.clone();
+    add_replicas(world.intent, &mut pair, std::slice::from_ref(to), wanted.pool);
+    let is_due = is_first_of_two(a, wanted) && pair.legs.len() == 2;
+    let on = is_due.then(|| place_tie_breaker(world, &pair, wanted)).flatten();
+    on.map(|on| add_diskless(world, a, on)).is_some()
 }
 
 /// Another volume has fewer replicas than asked for, and there is a place for one.

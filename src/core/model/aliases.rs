@@ -206,7 +206,7 @@ impl Aliases {
     }
 
     fn checking(&self, what: &mut Checking) {
-        if let Checking::From(on) | Checking::Only(on) = what {
+        if let Checking::From(on) | Checking::Only(on) | Checking::Force(on) = what {
             self.boxes([on]);
         }
     }

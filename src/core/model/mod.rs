@@ -10,6 +10,7 @@ pub mod disk;
 pub mod drbd;
 mod edits;
 pub mod extent;
+pub mod fallback;
 pub mod fence;
 pub mod foreign;
 pub mod growth;

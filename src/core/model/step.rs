@@ -294,7 +294,7 @@ pub enum Step {
         /// The resource.
         resource: String,
     },
-    /// `drbdadm invalidate-remote`: the others get this replica's blocks where they are known to differ.
+    /// One other replica gets this one's blocks where they are known to differ.
     InvalidateRemote {
         /// The resource.
         resource: String,

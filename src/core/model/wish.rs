@@ -298,6 +298,9 @@ const NO_UNDO_SINCE_LEVEL: u32 = 4;
 impl Wish {
     /// The lowest [`Report::level`](super::report::Report::level) of a box that knows it.
     pub fn level(&self) -> u32 {
+        if matches!(self, Self::Check(_, Checking::Force(_))) {
+            return 4;
+        }
         if matches!(self, Self::ChangeVolume(_, change) if change.peers.is_some_and(|peers| !peers.is_usual()))
         {
             return Peers::SINCE_LEVEL;

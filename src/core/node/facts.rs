@@ -314,6 +314,12 @@ impl Node {
         }
         if let Some((old, new)) = old.zip(resource.as_ref()) {
             self.check_check(&name, old, new);
+            // DRBD's handler may have taken a fallback snapshot.
+            let pool = || self.intent.assignment_of(&name)?.legs.get(&self.me)?.pool.as_ref();
+            let begins = old.disk() != new.disk() && new.disk() == Some(DiskState::Inconsistent);
+            if begins && pool().is_some_and(|pool| self.intent.is_thin(pool)) {
+                self.out.push(Output::Observe(Source::Vgs, 0));
+            }
         }
         drop(all); // or the change would copy it
         self.put_resource(name, resource);

@@ -81,7 +81,9 @@ impl Moments {
 }
 
 fn promoted(step: &Step) -> Option<&str> {
-    let (Step::Seed { resource, how: SeedHow::Force | SeedHow::Only } | Step::Resize { resource, .. }) = step
+    let (Step::Seed { resource, how: SeedHow::Force | SeedHow::Only }
+    | Step::Resize { resource, .. }
+    | Step::InvalidateRemote { resource }) = step
     else {
         return None;
     };

@@ -384,7 +384,7 @@ impl Node {
         };
         if matches!(means, Means::OldCopy) {
             let what = Checking::Only(self.me.clone());
-            alone.check = Some(Check { what, number: 0, at_s: self.now_s, differs_kib: None });
+            alone.check = Some(Check { what, number: 0, at_s: self.now_s, differs_kib: None, force: false });
         }
         txn.push(Change::Put(Record::Assignment(alone)));
         self.takeover.before_order = Some(Arc::clone(&self.intent));

@@ -85,7 +85,8 @@ impl Node {
         };
         #[allow(clippy::cast_possible_truncation)] // another one than the last
         let number = self.now_s as u32;
-        let check = Some(Check { what: Checking::Verify, number, at_s: self.now_s, differs_kib: None });
+        let check =
+            Some(Check { what: Checking::Verify, number, at_s: self.now_s, differs_kib: None, force: false });
         let txn = vec![Change::Put(Record::Assignment(Assignment { check, ..next.clone() }))];
         self.commit(txn, Vec::new());
     }

@@ -43,6 +43,8 @@ pub struct PlanCache {
     parts: BTreeMap<String, Part>,
     claims: Vec<Job>,
     rounds: Vec<RoundPart>,
+    /// [`resyncs::of_fallbacks`]
+    fallbacks: Vec<Job>,
     /// See [`PlanCache::have_disks_changed`].
     disks_planned: bool,
     /// Checksums of the .res files that there should be, by assignment: rendering is most of the work of
@@ -64,6 +66,7 @@ impl Default for PlanCache {
             parts: BTreeMap::new(),
             claims: Vec::new(),
             rounds: Vec::new(),
+            fallbacks: Vec::new(),
             disks_planned: false,
             crcs: BTreeMap::new(),
             fences: Shared::new(),
@@ -164,7 +167,11 @@ impl PlanCache {
                     Some(_) | None => {}
                 },
                 Change::Put(Record::Snapshot(_)) => (self.stale.snapshots, self.stale.others) = (true, true),
-                Change::Put(Record::Cluster(_)) => self.snapshots_changed(),
+                Change::Put(Record::Cluster(new)) => match &intent.cluster {
+                    Some(old) if old.pause_s() == new.pause_s() => self.snapshots_changed(),
+                    // It is in the .res files of thin copies.
+                    Some(_) | None => self.intent_replaced(),
+                },
                 Change::Put(Record::Group(_)) => {}
                 Change::Put(Record::Trash(_) | Record::Stamp(_) | Record::Done(_)) => {}
                 Change::Delete(key) => self.record_goes(intent, key),
@@ -217,6 +224,9 @@ impl PlanCache {
         let all = all || current_changed;
         if all || disks {
             (self.claims, self.disks_planned) = (claims(&here), true);
+        }
+        if all || disks || snapshots || !resources.is_empty() && !self.fallbacks.is_empty() {
+            self.fallbacks = resyncs::of_fallbacks(&here);
         }
         let intent = here.world.intent;
         // Snapshots that are at rest do not depend on other boxes or on any resource.
@@ -344,7 +354,7 @@ impl PlanCache {
     /// What there is to do, in order of lanes.
     pub fn jobs(&self) -> impl Iterator<Item = &Job> {
         let jobs = self.rounds.iter().map(|round| &round.job).chain(self.parts.values().map(|p| &p.job));
-        self.claims.iter().chain(jobs.filter(|j| !j.steps.is_empty()))
+        self.claims.iter().chain(jobs.chain(&self.fallbacks).filter(|j| !j.steps.is_empty()))
     }
 
     /// The removals that this box has nothing left of. `idle` says of a lane that nothing runs in it and
@@ -384,8 +394,8 @@ impl PlanCache {
     pub fn is_right(&self, here: Here<'_>) -> bool {
         let mut anew = Self::default();
         anew.renew(here);
-        (self.was, &self.parts, &self.claims, &self.rounds)
-            == (anew.was, &anew.parts, &anew.claims, &anew.rounds)
+        (self.was, &self.parts, &self.claims, &self.rounds, &self.fallbacks)
+            == (anew.was, &anew.parts, &anew.claims, &anew.rounds, &anew.fallbacks)
     }
 
     /// Something changes that DRBD sends no events for.

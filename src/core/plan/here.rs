@@ -10,6 +10,7 @@ use crate::core::{
     model::{
         addresses::{Addresses, moved},
         drbd::{ConnectionState, Device, DiskState, DrbdVersion, ReplicationState, Resource, Role},
+        fallback,
         intent::{Assignment, Leg, Removal},
         names::{BoxName, PoolName, VolumeId},
         report::{Lv, Report},
@@ -67,6 +68,10 @@ impl<'a> Here<'a> {
         let is_thin =
             a.legs.get(self.me).and_then(|leg| leg.pool.as_ref()).is_some_and(|pool| intent.is_thin(pool));
         let text = if is_thin { thin::with_discards(&text) } else { text };
+        let text = match intent.volume_of(a).filter(|_| is_thin).zip(intent.cluster.as_ref()) {
+            Some((volume, cluster)) => fallback::with_handler(&text, volume.first_id(), cluster.pause_s()),
+            None => text,
+        };
         let alias = intent.members.get(self.me).and_then(|member| member.alias.clone());
         let host = self.report.setup.as_ref().map(|setup| setup.host_name.as_str());
         let host = host

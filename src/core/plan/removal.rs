@@ -110,7 +110,9 @@ pub(super) fn carry_out(
     if goes_on.is_some_and(may_be_last) || may_be_needed {
         return Some(if steps.is_empty() { Next::Wait(WaitsFor::Replacement) } else { Next::Do(steps) });
     }
-    steps.extend(if removal.keep { Vec::new() } else { dispose(here, removal, lvs) });
+    // The leader unlinks a reserve next. Then `has_another` keeps it until the new copy is UpToDate.
+    let is_reserve = removal.reserve && removal.is_linked() && goes_on.is_some();
+    steps.extend(if removal.keep || is_reserve { Vec::new() } else { dispose(here, removal, lvs) });
     Some(Next::Do(steps))
 }
 

@@ -1,11 +1,16 @@
-//! Of many large resyncs only a few run at a time on a box: which wait, and which go on.
+//! Of many large resyncs only a few run at a time on a box: which wait, and which go on. And when
+//! the snapshot that was taken before a resync is removed.
 
 use std::collections::BTreeSet;
 
+use super::here::Here;
 use crate::core::{
     model::{
-        drbd::{DiskState, PeerDevice, ReplicationState, Resource},
-        report::Report,
+        drbd::{DiskState, Peer, PeerDevice, ReplicationState, Resource},
+        fallback,
+        intent::Round,
+        report::{Report, Vg},
+        step::{Job, SnapRef, SnapStep, Step},
     },
     world::replica::AT_ONCE,
 };
@@ -47,4 +52,38 @@ pub fn of_resyncs<'a>(
     let free = AT_ONCE.saturating_sub(running.len());
     let go_on = idle.into_iter().chain(waiting.into_iter().take(free)).map(|(name, _)| (name, false));
     running.into_iter().skip(AT_ONCE).map(|(name, _)| (name, true)).chain(go_on)
+}
+
+/// A job for each LV of a [fallback snapshot](fallback) on this box, without steps while it is needed. One that
+/// the operator has used has a record, and is treated like any other snapshot.
+pub(super) fn of_fallbacks(here: &Here<'_>) -> Vec<Job> {
+    let mut jobs = Vec::new();
+    for (pool, vg) in here.report.vgs.known().into_iter().flatten() {
+        for (name, round) in vg.snapshots.keys().filter_map(|name| Some((name, fallback::round_in(name)?))) {
+            let mut recorded = here.world.intent.snapshots.values();
+            if recorded.any(|snapshot| snapshot.round == round && snapshot.on.contains_key(here.me)) {
+                continue;
+            }
+            let goes = here.current && is_spare(here, vg, &round);
+            let remove =
+                Step::Snap(SnapStep::Remove(SnapRef { pool: pool.clone(), name: name.clone(), round }));
+            jobs.push(Job {
+                lane: format!("snapshots/{name}"),
+                steps: Vec::from_iter(goes.then_some(remove)),
+            });
+        }
+    }
+    jobs
+}
+
+/// Its copy is UpToDate or was removed; or the resync needs the room, and has a source.
+fn is_spare(here: &Here<'_>, vg: &Vg, round: &Round) -> bool {
+    let Some(lv) = vg.lvs.iter().find(|lv| fallback::round(&lv.id, lv.life).as_ref() == Some(round)) else {
+        return true;
+    };
+    let found = here.world.intent.assignments.get(&lv.id).and_then(|a| here.report.resource(&a.resource));
+    found.is_some_and(|found| {
+        found.disk() == Some(DiskState::UpToDate)
+            || !fallback::has_room(vg, 0) && found.peers.values().any(Peer::has_good_copy)
+    })
 }

@@ -129,7 +129,9 @@ pub(super) fn seed(own: &Own<'_>) -> Option<Next> {
     let (resource, device) = own.running()?;
     let seed = |how| Some(Next::Do(vec![Step::Seed { resource: own.name(), how }]));
     // The operator has the volume go on with this copy, which may be an old one.
-    if a.goes_on_with() == Some(here.me) && matches!(device.disk, DiskState::Outdated | DiskState::Consistent)
+    let is_old = matches!(device.disk, DiskState::Outdated | DiskState::Consistent);
+    if a.goes_on_with() == Some(here.me)
+        && (is_old || a.is_forced() && device.disk == DiskState::Inconsistent)
     {
         return seed(SeedHow::Only);
     }

@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 
 use super::{
-    mounts, network, placing,
+    advised::advised,
+    last_copy, mounts, network, placing,
     state::{State, resource_state, spare, volume_state},
 };
 use crate::core::{
@@ -23,6 +24,7 @@ use crate::core::{
         report::Report,
         step::lane,
         vote::majority,
+        wish::Wish,
     },
     world::{asleep::asleep, blocker::Blocker, replica::Replica, view::View},
 };
@@ -90,6 +92,7 @@ pub(super) fn replication(view: &View, volume: &Volume) -> Vec<String> {
     let state = volume_state(view, volume);
     let mut lines: Vec<_> = sentence(view, assignment, &about, &state).into_iter().collect();
     if let Some(assignment) = assignment {
+        lines.extend(last_copy::single(view, volume, assignment, &state));
         lines.extend(waits_for_close(view, volume, assignment, &about));
         lines.extend(placing::problems(view, volume, assignment, &about));
         lines.extend(held_by_away(view, volume, &about));
@@ -137,8 +140,10 @@ fn unborn(view: &View, assignment: &Assignment, about: &str) -> Option<String> {
         return Some(format!("{about}: is not made yet, since its copies do not connect: {how}"));
     }
     let on = assignment.replicas().find(|on| !assignment.born && !view.alive.contains(*on))?;
+    let wish = Wish::RemoveVolume(view.intent.volume_of(assignment)?.name.clone());
+    let remove = advised(view, wish, format!("rmdir {about}"));
     Some(format!(
-        "{about}: is not made yet, since {on} went away: bring {on} back, or rmdir {about} and make it again"
+        "{about}: is not made yet, since {on} went away: bring {on} back, or remove it and make it again: {remove}"
     ))
 }
 
@@ -182,13 +187,13 @@ fn waited_for(view: &View, assignment: &Assignment, about: &str) -> Option<Strin
                  {name} back; if it is gone for good: rmdir nodes/{name}"
             ));
         }
+let choices = last_copy::choices(view, assignment).join("; or: ");
         let why = match copy.blocker()? {
             Blocker::InUse => format!(
                 "it counts as used there; if {name} is off for good: echo secondary > {about}/on/{name}/role"
             ),
-            Blocker::Last if copy.went_away_ahead() => format!(
-                "the others may lack what is in it; bring {name} back; if it is gone for good, to give that up: \
-                 echo only BOX > {about}/check"
+            Blocker::Last if copy.went_away_ahead() && !choices.is_empty() => format!(
+                "the others may lack what is in it; bring {name} back; if it is gone for good, to give that up: {choices}"
             ),
             Blocker::Last | Blocker::Voted => format!("the others may lack what is in it; bring {name} back"),
             Blocker::RunsOn | Blocker::Unborn | Blocker::Broken => return None,
@@ -242,16 +247,16 @@ fn sentence(view: &View, assignment: Option<&Assignment>, about: &str, state: &S
             if view.is_early {
                 return Some(format!("{about}: stopped: {why}; {EARLY}"));
             }
-            let way_out = if about.starts_with("volumes/") {
-                format!(
-                    "echo only BOX > {about}/check goes on with what BOX has, and gives up newer writes; if no box has any of it, rmdir \
-                     {about} says what to do"
-                )
-            } else {
-                "holdfast takeover on a box that is left".to_owned()
+            let choices = match assignment.filter(|a| !a.is_meta()) {
+                Some(a) => last_copy::choices(view, a),
+                None => vec!["holdfast takeover on a box that is left".to_owned()],
+            };
+            let way_out = match choices.is_empty() {
+                true => "no box has a copy that can be chosen now".to_owned(),
+                false => format!("if that is gone for good: {}", choices.join("; or: ")),
             };
             Some(format!(
-                "{about}: stopped: {why}; it cannot be used before what is missing is back; if that is gone for good: {way_out}"
+                "{about}: stopped: {why}; it cannot be used before what is missing is back; {way_out}"
             ))
         }
     }
@@ -269,9 +274,9 @@ fn kept(view: &View, assignment: &Assignment, about: &str) -> Vec<String> {
     let others = || assignment.replicas().map(BoxName::as_str).collect::<Vec<_>>().join(", ");
     let line = |removal: &Removal| {
         let on = &removal.on;
-        let order = world.left_behind(assignment, removal);
-        let order = order
-            .map(|_| format!(", or go on with this one, which may be old: echo only {on} > {about}/check"));
+        let order =
+            world.left_behind(assignment, removal).and_then(|_| last_copy::only(view, assignment, on));
+        let order = order.map(|order| format!(", or go on with this one, which may be old: {order}"));
         format!(
             "{about}: {on} keeps the copy that it is to remove, which may be the last: no other is known to be UpToDate; bring \
              that on {} back{}",

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::{
+    advised::advised,
     copies::{EARLY, meta, replication, sleeping},
     mounts, network, placing, room, setup, snapshots,
     state::trouble_line,
@@ -20,6 +21,7 @@ use crate::core::{
         report::{Known, Report},
         step::lane,
         vote::majority,
+        wish::Wish,
     },
     world::{
         blocks::other_blocks,
@@ -32,7 +34,7 @@ use crate::core::{
 pub const NO_MAJORITY: &str = "all boxes are there, and no copy of the cluster's own state gets a majority; writes are refused; \
     plug in what disks are missing, or: `holdfast takeover` on this box";
 
-/// All problems that this box knows of; none of them is "still syncing". Empty: `ok`.
+/// All problems that this box knows of. A sync is one only while a single copy is usable. Empty: `ok`.
 pub fn health(view: &View) -> Vec<String> {
     if let Some(removed) = &view.removed {
         return vec![removed.clone()]; // whatever else it sees follows from that
@@ -217,8 +219,9 @@ fn away(view: &View) -> impl Iterator<Item = String> {
         if member.leaving {
             return format!(
                 "{0}: is being removed, and went away before all of it was: it goes on when it is back; if it does not come \
-                 back, rmdir nodes/{0} again",
-                member.name
+                 back, {1}",
+                member.name,
+                advised(view, Wish::RemoveBox(member.name.clone()), format!("rmdir nodes/{} again", member.name))
             );
         }
         format!(
@@ -339,8 +342,11 @@ fn handed_over(view: &View) -> Vec<String> {
         let (disks, pool) = (view.current(&wish.on)?.disks.known()?, wish.pool.as_ref()?);
         let place = format!("nodes/{}/disks/{}", wish.on, wish.name);
         let disk = disks.values().find(|disk| disk.ident == wish.ident);
+        if disk.is_some_and(|disk| matches!(&disk.standing, Standing::Claimed(there) if there == pool)) {
+            return None;
+        }
+        let none = give_up(view, wish);
         match disk.map(|disk| &disk.standing) {
-            Some(Standing::Claimed(there)) if there == pool => None,
             Some(Standing::Unfit(why)) if disk.is_some_and(|disk| disk.standing == Standing::hidden()) => {
                 let (which, concerned) = (wish.which(), concerned(view, wish, pool));
                 Some(format!(
@@ -348,7 +354,7 @@ fn handed_over(view: &View) -> Vec<String> {
                 ))
             }
             Some(Standing::Unfit(why)) => Some(format!(
-                "{place} ({}) of pool {pool} fails: {why}{}; {}: echo none > {place}/pool{}; then put another in its place",
+                "{place} ({}) of pool {pool} fails: {why}{}; {}: {none}{}; then put another in its place",
                 wish.which(),
                 concerned(view, wish, pool),
                 when_to_give_up(view, &wish.on, pool),
@@ -356,12 +362,12 @@ fn handed_over(view: &View) -> Vec<String> {
             )),
             Some(Standing::Claimed(there)) if there != pool => Some(format!(
                 "{place} was handed to pool {pool} as pool {there} took it: to leave it there, echo {there} > {place}/pool; else \
-                 echo none > {place}/pool, and when its state is blank, \"{pool}\" again"
+                 {none}, and when its state is blank, \"{pool}\" again"
             )),
             Some(Standing::Foreign(_)) if wish.wipe.is_none() && is_zfs(pool) && !has(&wish.on, pool) => {
                 Some(format!(
                     "{place} of pool {pool}{} is in no zpool that works: with all its disks plugged in, run there: modprobe zfs; \
-                 zpool import {1} || zpool clear {1}; if the zpool is lost: echo none > {place}/pool",
+                 zpool import {1} || zpool clear {1}; if the zpool is lost: {none}",
                     concerned(view, wish, pool),
                     view.intent.vg_name(pool),
                 ))
@@ -369,12 +375,12 @@ fn handed_over(view: &View) -> Vec<String> {
             Some(standing) => Some(match disk.and_then(|disk| waits_for(view, &wish.on, pool, disk)) {
                 Some(why) => format!("{place} is not in pool {pool} yet: {why}"),
                 None if matches!(standing, Standing::Foreign(_)) && wish.wipe.is_none() => format!(
-                    "{place} was handed to pool {pool} and is not in it yet: {standing}; to do without it: echo none > {place}/pool"
+                    "{place} was handed to pool {pool} and is not in it yet: {standing}; to do without it: {none}"
                 ),
                 None => format!("{place} was handed to pool {pool} and is not in it yet: {standing}"),
             }),
             None => Some(format!(
-                "{place} ({}) of pool {pool} is missing{}: plug it in again; if it is gone for good: echo none > {place}/pool{}",
+                "{place} ({}) of pool {pool} is missing{}: plug it in again; if it is gone for good: {none}{}",
                 wish.which(),
                 concerned(view, wish, pool),
                 instead(view, &wish.on, pool),
@@ -382,6 +388,15 @@ fn handed_over(view: &View) -> Vec<String> {
         }
     };
     view.intent.disks.values().filter_map(line).collect()
+}
+
+/// The command that takes the disk out of its pool.
+fn give_up(view: &View, DiskWish { on, name, .. }: &DiskWish) -> String {
+    advised(
+        view,
+        Wish::SetDiskPool(on.clone(), name.clone(), None),
+        format!("echo none > nodes/{on}/disks/{name}/pool"),
+    )
 }
 
 fn when_to_give_up(view: &View, on: &BoxName, pool: &PoolName) -> &'static str {
@@ -416,16 +431,20 @@ pub fn waits_for(view: &View, on: &BoxName, pool: &PoolName, disk: &Disk) -> Opt
     }
     world.misses_disk(on, report, pool).then(|| match world.awaited_disk(on, report, pool) {
         Some(wish) if world.is_plugged_in(wish) => format!(
-            "the pool cannot use {0} ({1}) here: if nothing on it is needed: echo none > nodes/{on}/disks/{0}/pool",
+            "the pool cannot use {0} ({1}) here: if nothing on it is needed: {2}",
             wish.name,
-            wish.which()
+            wish.which(),
+            give_up(view, wish)
         ),
         Some(wish) => format!(
-            "the pool misses {0} ({1}) here: plug that in again; if it is gone for good: echo none > nodes/{on}/disks/{0}/pool",
+            "the pool misses {0} ({1}) here: plug that in again; if it is gone for good: {2}",
             wish.name,
-            wish.which()
+            wish.which(),
+            give_up(view, wish)
         ),
-        None => "the pool misses a disk here, and takes no other before what was on that is made anew".to_owned(),
+        None => {
+            "the pool misses a disk here, and takes no other before what was on that is made anew".to_owned()
+        }
     })
 }
 

@@ -1,5 +1,6 @@
 //! What `health` says of where copies lie: not as `place` and `spread` ask, or without a place to go to.
 
+use super::advised::advised;
 use crate::core::{
     leader::{
         passed::{Cause, Passed, reasons, remedies},
@@ -7,8 +8,9 @@ use crate::core::{
         replicas::{find_places, staying},
     },
     model::{
-        intent::{Assignment, Duty, Volume},
+        intent::{Assignment, Duty, Place, Volume},
         names::BoxName,
+        wish::{VolumeChange, Wish},
     },
     world::{replica::Replica, view::View},
 };
@@ -68,7 +70,12 @@ fn kept(view: &View, volume: &Volume, a: &Assignment, about: &str) -> Option<Str
     let (rule, remedy) = match view.intent.spread_of(volume).filter(|_| cause == Cause::Spread) {
         Some(label) => (format!("no box with another {label} is left"), format!("echo box > {about}/spread")),
         None => {
-            (format!("place names only {}", volume.place_text(" ")), format!("echo auto > {about}/place"))
+            let change = VolumeChange { place: Some(Place::Auto), ..VolumeChange::default() };
+            let wish = Wish::ChangeVolume(volume.name.clone(), change);
+            (
+                format!("place names only {}", volume.place_text(" ")),
+                advised(view, wish, format!("echo auto > {about}/place")),
+            )
         }
     };
     Some(format!("{about}: {what}, and {rule}: to have it made on another box: {remedy}"))

@@ -2,16 +2,19 @@
 
 use std::collections::BTreeSet;
 
+use super::advised::advised;
 use crate::core::{
     leader::schedule::obstacle,
     model::{
         date::span_text,
+        fallback,
         intent::{Assignment, Back, Pool, Snapshot, SnapshotState, Volume},
         names::BoxName,
         refusal::one_line,
         report::{Report, Vg},
         schedule::Keep,
         size::Size,
+        wish::{SnapWish, Whose, Wish},
     },
     world::{
         snapshots::{fullness, is_crowded, lvs_on, vg_of},
@@ -150,7 +153,7 @@ fn strange(view: &View) -> Vec<String> {
             let here = view.intent.snapshots.values().filter(|snapshot| snapshot.on.contains_key(on));
             let known: BTreeSet<String> = here.flat_map(Snapshot::lv_names).collect();
             let group = view.intent.vg_name(pool);
-            lines.extend(vg.snapshots.keys().filter(|name| !known.contains(*name)).map(|name| {
+            lines.extend(vg.snapshots.keys().filter(|name| !known.contains(*name) && fallback::round_in(name).is_none()).map(|name| {
                 let (look, remove) = match vg.zpool {
                     true => (ZFS_LIST, "zfs destroy it".to_owned()),
                     false => ("lvs -o +lv_tags", format!("lvremove {group}/{name}")),
@@ -172,19 +175,23 @@ pub fn stayed(volume: &Volume) -> Option<String> {
 pub fn of_volume(view: &View, volume: &Volume) -> Vec<String> {
     let (world, name) = (view.world(), &volume.name);
     let line = |snapshot: &Snapshot| {
-        let rmdir = format!("rmdir volumes/{name}/snapshots/{}", snapshot.name);
+        let rmdir = || {
+            let wish = Wish::Snap(SnapWish::Remove(Whose::Volume(name.clone()), snapshot.name.clone()));
+            advised(view, wish, format!("rmdir volumes/{name}/snapshots/{}", snapshot.name))
+        };
         let misses = |on: &&BoxName| {
             vg_of(&world, snapshot, on).is_some_and(|vg| vg.partial.contains(&snapshot.lv_name(0)))
         };
         match &snapshot.state {
             SnapshotState::Failed(why) => {
-                Some(format!("snapshot {} has failed: {}; {rmdir}", snapshot.name, one_line(why)))
+                Some(format!("snapshot {} has failed: {}; {}", snapshot.name, one_line(why), rmdir()))
             }
             SnapshotState::Ready if !snapshot.on.keys().any(|on| lvs_on(&world, snapshot, on).is_some()) => {
                 let on = snapshot.on.keys().find(misses)?;
                 Some(format!(
-                    "snapshot {} lies on a missing disk of {on}, and keeps its pool from being repaired: plug that in, or {rmdir}",
-                    snapshot.name
+                    "snapshot {} lies on a missing disk of {on}, and keeps its pool from being repaired: plug that in, or {}",
+                    snapshot.name,
+                    rmdir()
                 ))
             }
             SnapshotState::Ready | SnapshotState::Taking | SnapshotState::Removed => None,
@@ -200,7 +207,8 @@ pub fn of_volume(view: &View, volume: &Volume) -> Vec<String> {
     let is_lost =
         |a: &&Assignment| a.from.is_some() && !view.intent.source_of(a).is_some_and(Snapshot::is_kept);
     let orphan = view.intent.assignments.get(&volume.id).filter(is_lost).map(|_| {
-        format!("the snapshot that it is to be made of is lost: write another into volumes/{name}/from, or rmdir volumes/{name}")
+        let remove = advised(view, Wish::RemoveVolume(name.clone()), format!("rmdir volumes/{name}"));
+        format!("the snapshot that it is to be made of is lost: write another into volumes/{name}/from, or remove it: {remove}")
     });
     let lines =
         view.intent.snapshots_of(volume).filter_map(line).chain(stayed(volume)).chain(missed).chain(orphan);

@@ -490,7 +490,9 @@ impl World {
             self.check.given_up.extend(others);
             let lv =
                 self.replicas(&a.id).find(|(at, _)| &self.boxes[*at].name == on).map(|(_, lv)| lv.backing);
-            if let Some(replica) = lv.and_then(|lv| self.kernels.replica(lv)).filter(|r| r.consistent) {
+            if let Some(replica) =
+                lv.and_then(|lv| self.kernels.replica(lv)).filter(|r| r.consistent || a.is_forced())
+            {
                 self.check.written.insert(a.id.clone(), replica.content);
             }
         }

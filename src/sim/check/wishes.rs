@@ -258,12 +258,12 @@ fn explains(wish: &Wish, id: &str, change: &Change) -> bool {
         (Wish::SetRole(name, on, primary), Change::Put(Record::Volume(v))) => {
             &v.name == name && (v.primary.as_ref() == Some(on)) == *primary
         }
-        (Wish::Check(_, Checking::Only(on)), Change::Put(Record::Trash(r))) => {
+        (Wish::Check(_, Checking::Only(on) | Checking::Force(on)), Change::Put(Record::Trash(r))) => {
             !r.assignment.legs.contains_key(on)
         }
         (Wish::BringBack(_, name), Change::Put(Record::Trash(r))) => is_dropped(&r.volume, name),
         // Who else was to have it Primary is gone for good.
-        (Wish::Check(name, Checking::Only(on)), Change::Put(Record::Volume(v))) => {
+        (Wish::Check(name, Checking::Only(on) | Checking::Force(on)), Change::Put(Record::Volume(v))) => {
             &v.name == name && v.primary.as_ref().is_none_or(|primary| primary == on)
         }
         (Wish::RemoveVolume(name) | Wish::RenameVolume(name, _), Change::Delete(key)) => {

@@ -26,6 +26,8 @@ pub(super) struct World {
     pub(super) last_id: u64,
     /// Runs of `fence-peer` that nobody was told of yet.
     pub(super) calls: Vec<HelperCall>,
+    /// See [`Kernels::take_resyncs`](super::Kernels::take_resyncs).
+    pub(super) resyncs: Vec<(BoxId, String, u64)>,
     /// A frozen Primary began a generation that nobody granted.
     pub(super) ungranted: bool,
 }

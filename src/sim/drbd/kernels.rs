@@ -62,6 +62,7 @@ impl Kernels {
             cut: BTreeSet::new(),
             last_id: 0x100,
             calls: Vec::new(),
+            resyncs: Vec::new(),
             ungranted: false,
         };
         Self {
@@ -397,8 +398,7 @@ impl Kernels {
     /// `drbdadm invalidate-remote`; 8.4 sends all.
     pub fn invalidate_remote(&mut self, at: BoxId, resource: &str) -> Result<(), StepError> {
         let index = self.needed(at, resource)?;
-        let all = !self.world.nine;
-        let answer = self.with(index, |cluster, world| cluster.invalidate_remote(at, all, world));
+        let answer = self.with(index, |cluster, world| cluster.invalidate_remote(at, world));
         done("drbdadm invalidate-remote", resource, answer.unwrap_or(Ok(())))
     }
 
@@ -562,6 +562,11 @@ impl Kernels {
     /// names.
     pub fn take_passing(&mut self) -> Vec<(BoxId, Resource)> {
         std::mem::take(&mut self.passing)
+    }
+
+    /// The resyncs that began to overwrite a consistent copy since the last call: box, resource and KiB.
+    pub fn take_resyncs(&mut self) -> Vec<(BoxId, String, u64)> {
+        std::mem::take(&mut self.world.resyncs)
     }
 
     /// What the events of one box add up to, of one resource.

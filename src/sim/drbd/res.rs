@@ -136,7 +136,7 @@ const NET: [&str; 9] = [
 /// `fencing` is a word of `disk` with 8.4 only.
 const DISK: [&str; 6] =
     ["on-io-error", "rs-discard-granularity", "c-max-rate", "c-min-rate", "c-fill-target", "fencing"];
-const HANDLERS: [&str; 1] = ["fence-peer"];
+const HANDLERS: [&str; 2] = ["fence-peer", "before-resync-target"];
 
 /// Only these words may be in a section; anything else is a parse error as it is for drbdadm.
 fn only(section: &Statement, words: &[&str]) -> Result<(), String> {

@@ -43,6 +43,7 @@ impl Cluster {
         let run = Run { source, target, total_kib: left_kib, left_kib, since_ms, active: false };
         self.runs.push(run);
         if let Some(node) = self.nodes.get_mut(&target) {
+            world.resyncs.extend(node.disk.has_data().then(|| (target, self.name.clone(), left_kib)));
             node.disk = DiskState::Inconsistent;
         }
         self.choose_runs(world);
@@ -140,20 +141,18 @@ impl Cluster {
         Ok(())
     }
 
-    /// `invalidate-remote`, of what is marked or of all.
-    pub(super) fn invalidate_remote(&mut self, at: BoxId, all: bool, world: &mut World) -> Answer {
+    /// What is marked is sent to the first peer that differs. The reconnect by which 8.4 does that is left out.
+    pub(super) fn invalidate_remote(&mut self, at: BoxId, world: &mut World) -> Answer {
         let peers = self.compared(at, world);
         if peers.is_empty() {
             return Err(NOT_CONNECTED);
         }
-        for peer in peers {
-            let marked = self.nodes.get(&at).and_then(|node| node.link_to(peer)).map_or(0, |l| l.differs_kib);
-            if all || marked > 0 {
-                self.start_run(at, peer, all, world);
-                let backing = self.nodes.get(&peer).and_then(|node| node.backing);
-                if let Some(backing) = backing.and_then(|id| world.disks.get_mut(id)) {
-                    backing.rotten_kib = 0;
-                }
+        let marked = |peer: &BoxId| Some(self.nodes.get(&at)?.link_to(*peer)?.differs_kib);
+        if let Some(peer) = peers.into_iter().find(|peer| marked(peer) > Some(0)) {
+            self.start_run(at, peer, false, world);
+            let backing = self.nodes.get(&peer).and_then(|node| node.backing);
+            if let Some(backing) = backing.and_then(|id| world.disks.get_mut(id)) {
+                backing.rotten_kib = 0;
             }
             self.set_differs(at, peer, 0);
         }

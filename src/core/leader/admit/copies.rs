@@ -1,24 +1,30 @@
 //! The copies of a volume: where they may lie, whether they can grow, and what is done where they differ.
 
+use std::borrow::Cow;
+
 use super::{find_volume, put, refuse, words};
 use crate::core::{
     leader::{
-        dropped,
+        clones, dropped,
+        last_copy::{self, Left, check_has_copy},
         passed::{reasons, remedies},
         place::Wanted,
-        replicas::{find_places, find_places_later, go_on_alone, leaving_copy, staying},
-        split::{are_split, split_pair},
+        replicas::{find_places, find_places_later, go_on_alone, leaving_copy, removal, staying},
+        split::split_pair,
+        trash::is_kept,
     },
     model::{
-        drbd::{DiskState, DrbdVersion},
-        intent::{Assignment, Change, Check, Checking, Intent, Place, Record, Txn, Volume},
+        drbd::DrbdVersion,
+        intent::{
+            Assignment, Change, Check, Checking, Intent, Leg, Place, Record, Round, Snapshot, Txn, Volume,
+        },
         lv,
         names::{BoxName, PoolName, VolumeName},
         refusal::{Errno, Refusal},
         size::Size,
         wish::Request,
     },
-    world::{World, asleep::asleep, links::newest_is_lost, replica::Replica},
+    world::{World, replica::Replica},
 };
 
 pub(super) fn check_place(
@@ -157,6 +163,12 @@ pub(super) fn check_places(
     by_mv: bool,
 ) -> Result<Vec<BoxName>, Refusal> {
     let Some(pool) = world.intent.pool_of(new) else { return Ok(Vec::new()) };
+    // 8.4: a box that keeps its old LV during a move is free again when the next move begins.
+    let mut intent = Cow::Borrowed(world.intent);
+    for (key, _) in world.intent.removals_of(&a.id).filter(|(_, order)| order.reserve && !drbd.is_9()) {
+        intent.to_mut().apply(&[Change::Delete(key.clone())]);
+    }
+    let world = &World { intent: &intent, ..*world };
     let wanted = Wanted::of(world.intent, new, &pool, drbd);
     let lacking = wanted.replicas.saturating_sub(staying(world, a, &wanted).len());
     let (boxes, mut passed) = find_places(world, a, &wanted, lacking);
@@ -196,17 +208,14 @@ pub(super) fn check(
 ) -> Result<Txn, Refusal> {
     let volume = find_volume(world.intent, name)?;
     let a = world.intent.assignments.get(&volume.id);
-    if a.is_some_and(|a| a.to_check().is_some_and(|(check, _)| &check.what == what)) {
+    let (what, force) =
+        if let Checking::Force(on) = what { (&Checking::Only(on.clone()), true) } else { (what, false) };
+    if a.and_then(Assignment::to_check).is_some_and(|(check, _)| (&check.what, check.force) == (what, force))
+    {
         return Ok(Txn::new());
     }
-    // Whether a copy that was down is whole shows only when it is up. If it is not, another may be chosen.
     if let Some((a, on)) = a.and_then(|a| Some((a, a.goes_on_with()?))) {
-        if Replica::of(world, a, on).and_then(|copy| copy.disk()) != Some(DiskState::Inconsistent) {
-            return refuse(
-                Errno::Busy,
-                format!("{name} goes on with what {on} has, and that has begun: wait until check says none"),
-            );
-        }
+        last_copy::check_not_chosen(world, a)?;
         if !matches!(what, Checking::Only(_)) {
             return refuse(
                 Errno::Invalid,
@@ -227,7 +236,7 @@ pub(super) fn check(
         return Ok(none.into_iter().map(|a| Change::Put(Record::Assignment(a))).collect());
     }
     let number = u32::from_str_radix(request.seed.get(..8).unwrap_or_default(), 16).unwrap_or_default();
-    let check = Some(Check { what: what.clone(), number, at_s: request.at_s, differs_kib: None });
+    let check = Some(Check { what: what.clone(), number, at_s: request.at_s, differs_kib: None, force });
     if let Checking::Only(on) = what {
         return go_on_with(world, volume, on, check, request);
     }
@@ -270,13 +279,6 @@ pub(super) fn check(
     Ok(put(Record::Assignment(Assignment { check, ..a.clone() })))
 }
 
-fn check_has_copy(a: &Assignment, on: &BoxName) -> Result<(), Refusal> {
-    if a.replicas().any(|name| name == on) {
-        return Ok(());
-    }
-    refuse(Errno::NotFound, format!("{on} has no copy of {}; these have: {}", a.name(), words(a.replicas())))
-}
-
 /// A volume that is stopped or in split brain goes on with what this box has: the rest is given up, by the
 /// operator's word.
 fn go_on_with(
@@ -290,34 +292,11 @@ fn go_on_with(
     let Some(a) = world.intent.assignments.get(&volume.id).filter(|a| a.born) else {
         return refuse(Errno::Invalid, format!("{name} has no data yet: there is nothing to go on with"));
     };
-    // A copy that is to leave may be a side of a split brain, and may be chosen.
-    let all = world.intent.with_leaving(a);
-    let split = all.replicas().any(|other| other != on && are_split(world, &all, on, other));
+    let left = last_copy::left_on(world, a, on)?;
+    let (all, split) = (world.intent.with_leaving(a), last_copy::is_split(world, a, on));
     let stays = leaving_copy(world.intent, a, on).filter(|_| split);
     let a = if split { &*all } else { a };
-    let mut own = world.intent.removals_of(&a.id).filter(|(_, removal)| &removal.on == on);
-    let left_behind = own.find_map(|(key, removal)| Some((key, removal, world.left_behind(a, removal)?)));
-    if left_behind.is_none() {
-        check_has_copy(a, on)?;
-    }
-    let leaving = world.intent.removals_of(&a.id).map(|(_, removal)| removal).filter(|l| l.is_linked());
-    let waited_for: Vec<_> =
-        leaving.filter(|l| Replica::new(world, a, &l.on, &l.leg).went_away_ahead()).collect();
-    if !split
-        && waited_for.is_empty()
-        && !Replica::copies(world, a).any(|copy| copy.went_away_ahead())
-        && newest_is_lost(world, a).is_none()
-        && let Some(Replica { on: good, .. }) = Replica::copies(world, a).find(Replica::can_be_used)
-    {
-        return refuse(
-            Errno::Invalid,
-            format!("{name} can be used, and its copy on {good} is good: nothing is to be given up"),
-        );
-    }
-    // What is open without a disk is the others' data: the chosen copy cannot be attached under it.
-    let mut others =
-        Replica::all(world, a).filter(|leg| leg.on != on || leg.disk() == Some(DiskState::Diskless));
-    if let Some(Replica { on: user, .. }) = others.find(Replica::is_seen_in_use) {
+    if let Some(user) = last_copy::user(world, a, on) {
         let role = volume.primary.as_ref().filter(|primary| *primary == user);
         let role = role.map(|_| format!(", and echo secondary > volumes/{name}/on/{user}/role"));
         return refuse(
@@ -328,45 +307,38 @@ fn go_on_with(
             ),
         );
     }
-    if let Some((other, why)) = asleep(world, a, Some(on)).into_iter().next() {
-        return refuse(
-            Errno::Busy,
-            format!(
-                "the copy of {name} on {other} is there, and may be the newest: {why}; if it is to be given up, switch {other} off first"
-            ),
-        );
-    }
-    let copy = Replica::of(world, a, on);
-    let is_held_whole =
-        |copy: Replica<'_>| copy.is_held_back_for().is_some() && copy.went_on().is_some_and(|it| it.whole);
-    match copy.and_then(|copy| copy.disk()) {
-        Some(DiskState::UpToDate | DiskState::Consistent | DiskState::Outdated) => {}
-        Some(DiskState::Diskless) | None if copy.is_some_and(is_held_whole) || left_behind.is_some() => {}
-        Some(disk) => {
-            return refuse(Errno::Invalid, format!("the copy of {name} on {on} is {disk}: it is not whole"));
-        }
-        None => {
+    let snapshot = last_copy::snapshot(world, volume, on, request.at_s);
+    if left == Left::Inconsistent && !check.as_ref().is_some_and(|check| check.force) {
+        let Some(snapshot) = snapshot else {
+            let advice = last_copy::force_advice(name.as_str(), on);
             return refuse(
-                Errno::Busy,
-                format!("what {on} has of {name} cannot be told now: see that {on} is up"),
+                Errno::Invalid,
+                format!("the copy of {name} on {on} is Inconsistent: it is not whole; {advice}"),
             );
-        }
+        };
+        let mut txn = roll_back(world, volume, a, snapshot, request)?;
+        txn.extend(keep_others(world, &txn, volume, a, on, request));
+        return Ok(txn);
     }
     let (mut alone, mut txn) = go_on_alone(a, on);
     if let Some((key, order)) = stays {
         alone.gone.remove(&order.leg.node_id);
         txn.push(Change::Delete(key.clone()));
     }
-    if let Some((key, removal, leg)) = left_behind {
+    if let Some((key, removal, leg)) = last_copy::left_behind(world, a, on) {
         txn.extend(dropped::forget(world.intent, removal));
         alone.gone.remove(&leg.node_id);
         alone.legs.insert(on.clone(), leg);
         alone.seed = Some(on.clone());
         txn.push(Change::Delete(key.clone()));
     }
+    let waited_for = last_copy::waited_for(world, a);
     txn.extend(waited_for.into_iter().map(|l| Change::Put(Record::Removal(l.clone().unlinked()))));
     if split {
         txn.extend(dropped::keep(world, volume, a, on, request));
+    } else if left == Left::Inconsistent {
+        txn.extend(keep_others(world, &txn, volume, a, on, request));
+        txn.extend(snapshot.map(|snapshot| Change::Put(Record::Snapshot(snapshot))));
     }
     txn.push(Change::Put(Record::Assignment(Assignment { check, ..alone })));
     // 8.4: the role may have been given to the other side while this one went on.
@@ -376,4 +348,43 @@ fn go_on_with(
         txn.push(Change::Put(Record::Volume(Volume { primary, ..volume.clone() })));
     }
     Ok(txn)
+}
+
+/// The fallback snapshot becomes an ordinary one, and the volume rolls back to it.
+fn roll_back(
+    world: &World<'_>,
+    volume: &Volume,
+    a: &Assignment,
+    to: Snapshot,
+    request: &Request,
+) -> Result<Txn, Refusal> {
+    let Some(id) = Round::parse(request.id_digits()) else {
+        return refuse(Errno::Invalid, "the request carries no id");
+    };
+    let idle = Volume { primary: None, ..volume.clone() };
+    let replaced = clones::replace_unused(world, &idle, a, &to, &id, request.at_s, to.resource.drbd);
+    let txn = replaced.map_err(|why| Refusal::new(Errno::Busy, why))?;
+    Ok([put(Record::Snapshot(to)), txn].concat())
+}
+
+/// To follow `txn`, which chooses a box whose copy is Inconsistent. Any other copy may be better, should it come
+/// back: it goes to the trash instead of being deleted.
+fn keep_others(
+    world: &World<'_>,
+    txn: &[Change],
+    volume: &Volume,
+    a: &Assignment,
+    on: &BoxName,
+    request: &Request,
+) -> Txn {
+    let mut intent = world.intent.clone();
+    intent.apply(txn);
+    let orders = intent
+        .removals_of(&a.id)
+        .map(|(_, order)| order)
+        .filter(|order| is_kept(&intent, a) && &order.on != on && !order.keep && order.becomes.is_none());
+    let copies = orders.filter_map(|order| {
+        Some(removal(a, &order.on, Leg { node_id: order.node_id_of_copy()?, ..order.leg.clone() }))
+    });
+    dropped::to_trash(&World { intent: &intent, ..*world }, volume, a, copies, true, request)
 }

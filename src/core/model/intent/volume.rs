@@ -290,6 +290,9 @@ pub enum Checking {
     From(BoxName),
     /// What is missing is gone for good: it goes on with the copy on this box alone, however old that is.
     Only(BoxName),
+    /// The same, even if that copy is Inconsistent. It is stored as `Only` with [`Check::force`], which older
+    /// versions can read.
+    Force(BoxName),
 }
 
 /// One such wish, and what came of it.
@@ -303,6 +306,9 @@ pub struct Check {
     pub at_s: u64,
     /// How much differs after it, in KiB; None: it is not through.
     pub differs_kib: Option<u64>,
+    /// See [`Checking::Force`].
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub force: bool,
 }
 
 /// It becomes a part of names of files and of LVs, so it has to be a name.
@@ -390,7 +396,7 @@ impl Assignment {
     pub fn to_check(&self) -> Option<(&Check, &BoxName)> {
         let check = self.check.as_ref().filter(|check| check.differs_kib.is_none())?;
         let by = match &check.what {
-            Checking::From(name) | Checking::Only(name) => Some(name),
+            Checking::From(name) | Checking::Only(name) | Checking::Force(name) => Some(name),
             Checking::None | Checking::Verify => self.replicas().next(),
         };
         Some((check, by?))
@@ -400,6 +406,11 @@ impl Assignment {
     pub fn goes_on_with(&self) -> Option<&BoxName> {
         let (check, by) = self.to_check()?;
         matches!(check.what, Checking::Only(_)).then_some(by)
+    }
+
+    /// That copy is to be used even if it is Inconsistent.
+    pub fn is_forced(&self) -> bool {
+        self.to_check().is_some_and(|(check, _)| check.force)
     }
 
     /// The boxes with a replica, in order of name.
@@ -434,8 +445,8 @@ pub struct Removal {
     /// The node id in the copy's metadata, where `leg` has none any more. None: it is not known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub had_node_id: Option<u8>,
-    /// The copy was given up beside a single other one, and a new one is about to be placed. Until then it is not
-    /// deleted.
+    /// The copy was given up or (8.4) moves, beside a single other one. It is not deleted before the new copy is
+    /// placed and UpToDate.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub reserve: bool,
 }

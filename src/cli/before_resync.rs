@@ -1,0 +1,57 @@
+//! `holdfast before-resync ID SECONDS`: DRBD's `before-resync-target` handler. See core/model/fallback.rs.
+//!
+//! The resync waits for it, and so do the Primary's writes. A second process, called without SECONDS, therefore
+//! does the work. That one is never killed: if it is late, it has to remove its snapshot again.
+
+use std::{
+    env,
+    fs::{self, File},
+    process::{Command, Stdio},
+    sync::{Arc, mpsc},
+    thread,
+    time::Duration,
+};
+
+use super::{Args, Failure, Outcome, fail};
+use crate::{
+    core::model::names::{VolumeId, VolumeName},
+    edge::run::Programs,
+    host::RealHost,
+};
+
+/// A file for each resource: the lock of its handlers, and their error messages.
+const FOLDER: &str = "/run/holdfast/before-resync";
+
+pub(super) fn run(args: &Args) -> Outcome {
+    let wrong = || Failure::used_wrongly("holdfast before-resync takes a volume's id and seconds");
+    let (id, rest) = args.words.split_first().ok_or_else(wrong)?;
+    let of = VolumeId::parse(id).ok_or_else(wrong)?;
+    let Some(resource) = env::var("DRBD_RESOURCE").ok().and_then(|name| VolumeName::new(name).ok()) else {
+        return fail("before-resync is for DRBD's kernel to call: DRBD_RESOURCE names no resource");
+    };
+    fs::create_dir_all(FOLDER)?;
+    let file = File::options().create(true).append(true).open(format!("{FOLDER}/{resource}"))?;
+    match rest {
+        [] => {
+            // DRBD 9 calls the handler for each peer, and none may start while the snapshot is taken.
+            file.lock()?;
+            Ok(RealHost::new(Arc::new(Programs::resolve()?)).take_fallback(resource.as_str(), &of)?)
+        }
+        [seconds] => {
+            let limit = Duration::from_secs(seconds.parse().map_err(|_| wrong())?);
+            let mut worker = Command::new(env::current_exe()?)
+                .args(["before-resync", id])
+                .stdin(Stdio::null())
+                .stdout(Stdio::null())
+                .stderr(file)
+                .spawn()?;
+            let (tell, ended) = mpsc::channel();
+            thread::Builder::new().spawn(move || tell.send(worker.wait()))?;
+            match ended.recv_timeout(limit) {
+                Ok(Ok(status)) if status.success() => Ok(()),
+                Ok(_) | Err(_) => fail(format!("{resource} is resynced without a snapshot: see {FOLDER}")),
+            }
+        }
+        _ => Err(wrong()),
+    }
+}

@@ -1,0 +1,19 @@
+//! A command is advised only if the leader would accept it now.
+
+use crate::core::{
+    leader::admit::admit,
+    model::wish::{Request, Wish},
+    world::view::View,
+};
+
+/// `command`, which makes this wish; or why that is not possible yet.
+pub(super) fn advised(view: &View, wish: Wish, command: String) -> String {
+    let request = Request { seed: "ad".repeat(32), at_s: 0, wish };
+    let by = view.leader.as_ref().or(view.me.as_ref());
+    let Some(refusal) = by.and_then(|by| admit(&view.world(), by, &request).err()) else { return command };
+    // What the refusal advises in turn may be refused as well.
+    let text = refusal.text;
+    let first = ["echo ", "rmdir "].iter().filter_map(|verb| text.find(verb)).min();
+    let end = first.and_then(|at| text[..at].rfind(';').or_else(|| text[..at].rfind(':')));
+    format!("not possible yet ({})", &text[..end.unwrap_or(text.len())])
+}

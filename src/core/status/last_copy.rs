@@ -1,0 +1,71 @@
+//! What `health` says when one usable copy of a volume is left, or none.
+
+use super::state::State;
+use crate::core::{
+    leader::last_copy::{Left, force_advice, left_on, snapshot, user},
+    model::{
+        intent::{Assignment, Volume},
+        names::BoxName,
+    },
+    world::{replica::Replica, view::View},
+};
+
+/// The volume asks for two copies or more, and depends on one.
+pub(super) fn single(view: &View, volume: &Volume, a: &Assignment, state: &State) -> Option<String> {
+    let asked = view.intent.replicas_of(volume);
+    if asked < 2 || !a.born || matches!(state, State::Ready | State::Stopped(_)) {
+        return None;
+    }
+    let (world, all) = (view.world(), view.intent.with_leaving(a));
+    let usable: Vec<_> = Replica::copies(&world, &all).filter(Replica::can_be_used).collect();
+    let [Replica { on, .. }] = usable[..] else { return None };
+    Some(format!(
+        "volumes/{}: only one usable copy of {asked}, on {on}: keep {on} running until another is UpToDate",
+        volume.name
+    ))
+}
+
+/// The commands by which a stopped volume can continue, each with what it costs. Empty: there is none now.
+pub(super) fn choices(view: &View, a: &Assignment) -> Vec<String> {
+    let (world, name) = (view.world(), a.name());
+    let left: Vec<_> = view.alive.iter().filter_map(|on| Some((on, left_on(&world, a, on).ok()?))).collect();
+    let with = |what: Left| left.iter().filter(move |(_, left)| *left == what).map(|(on, _)| *on);
+    let mut choices = Vec::new();
+    let whole: Vec<_> = with(Left::Whole).map(BoxName::as_str).collect();
+    if !whole.is_empty() {
+        choices.push(format!(
+            "echo only BOX > volumes/{name}/check goes on with what BOX has, and gives up newer writes (BOX: {})",
+            whole.join(" or ")
+        ));
+    }
+    for on in with(Left::Inconsistent) {
+        if view.intent.volume_of(a).and_then(|volume| snapshot(&world, volume, on, 0)).is_some() {
+            choices.push(format!(
+                "{on} has a snapshot from before its resync, which lacks all writes since that copy was last UpToDate; to \
+                 roll back to it: echo only {on} > volumes/{name}/check"
+            ));
+        }
+        choices.push(force_advice(name, on));
+    }
+    if let Some((first, by)) = choices.first_mut().zip(left.iter().find_map(|(on, _)| user(&world, a, on))) {
+        first.insert_str(0, &unmount_on(view, a, by));
+    }
+    choices
+}
+
+/// `echo only BOX`, after what has to be done before it. None: it would be refused.
+pub(super) fn only(view: &View, a: &Assignment, on: &BoxName) -> Option<String> {
+    let world = view.world();
+    left_on(&world, a, on).ok().filter(|left| *left == Left::Whole)?;
+    let first = user(&world, a, on).map(|by| unmount_on(view, a, by)).unwrap_or_default();
+    Some(format!("{first}echo only {on} > volumes/{}/check", a.name()))
+}
+
+fn unmount_on(view: &View, a: &Assignment, by: &BoxName) -> String {
+    match view.intent.volume_of(a).filter(|volume| volume.primary.as_ref() == Some(by)) {
+        Some(_) => {
+            format!("unmount it on {by}, echo secondary > volumes/{}/on/{by}/role, and then: ", a.name())
+        }
+        None => format!("unmount it on {by}, and then: "),
+    }
+}

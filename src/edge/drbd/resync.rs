@@ -1,0 +1,70 @@
+//! Resyncs of the blocks that DRBD has marked as out of sync.
+
+use super::{Drbd, call};
+use crate::{
+    core::model::{
+        drbd::{Peer, Resource, Role},
+        fallback, fence,
+        step::StepError,
+    },
+    edge::outcome::refused,
+};
+
+fn marked_kib(peer: &Peer) -> u64 {
+    peer.devices.values().map(|device| device.out_of_sync_kib).sum()
+}
+
+impl Drbd {
+    /// The resource's .res file, and the KiB that a resync is about to overwrite. None: it has begun, or the copy
+    /// was Inconsistent before.
+    ///
+    /// # Errors
+    /// The file is not ours, or the kernel does not have the resource.
+    pub fn pending_resync(&self, resource: &str) -> Result<Option<(String, u64)>, StepError> {
+        let (text, found) = (self.file(resource)?, self.with_marks(resource)?);
+        let kib = found.peers.values().map(marked_kib).max().unwrap_or_default();
+        Ok(fallback::is_intact(&found).then_some((text, kib)))
+    }
+
+    /// One other copy gets the blocks that a comparison has marked. It is Inconsistent meanwhile, so further
+    /// copies wait for the next call.
+    ///
+    /// # Errors
+    /// The volume is in use on another box, or DRBD refuses.
+    pub fn invalidate_remote(&self, resource: &str) -> Result<(), StepError> {
+        self.file(resource)?;
+        let found = self.with_marks(resource)?;
+        // Somebody may have opened it since that was decided.
+        if found.peers.values().any(|peer| peer.role == Role::Primary) {
+            return Err(refused(format!(
+                "{resource} is used on another box, whose data would change under it"
+            )));
+        }
+        if !self.is_9() {
+            return self.reconnect_as_newer(resource, &found.as_one());
+        }
+        let differs = |(_, peer): &(&u8, &Peer)| peer.has_good_copy() && marked_kib(peer) > 0;
+        let Some((id, peer)) = found.peers.iter().find(differs) else { return Ok(()) };
+        peer.devices.iter().filter(|(_, device)| device.out_of_sync_kib > 0).try_for_each(|(nr, _)| {
+            let cmd = self.drbdsetup().args(["invalidate-remote", resource]);
+            call(&cmd.args([&id.to_string(), &nr.to_string(), "--reset-bitmap=no"]))
+        })
+    }
+
+    /// 8.4's `invalidate-remote` resyncs the whole device. But a Primary that disconnects starts a new data
+    /// generation, and sends only the marked blocks when it reconnects.
+    fn reconnect_as_newer(&self, resource: &str, found: &Resource) -> Result<(), StepError> {
+        if !fence::has_met(found) {
+            return Err(refused(format!("the copies of {resource} are not connected and UpToDate")));
+        }
+        self.promote(resource)?;
+        let tell = |verb| call(&self.drbdadm(resource).args([verb, resource]));
+        let reconnected = tell("disconnect").and_then(|()| tell("connect"));
+        if found.role == Role::Primary { reconnected } else { self.step_down(resource).and(reconnected) }
+    }
+
+    fn with_marks(&self, resource: &str) -> Result<Resource, StepError> {
+        let found = self.look_with(resource, &["--statistics"])?;
+        found.ok_or_else(|| refused(format!("the kernel has no resource {resource}")))
+    }
+}

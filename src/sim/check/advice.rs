@@ -1,0 +1,97 @@
+//! Each change to the tree that `health` advises is accepted in that state (invariant 14).
+//!
+//! The commands are read from the text, as an operator would, and put to the leader's decision without being
+//! committed. Commands for other programs are not checked.
+
+use crate::{
+    core::{
+        leader::admit::admit,
+        model::{
+            refusal::{Errno, Refusal},
+            wish::Request,
+        },
+        status::health,
+        world::{shown::Shown, view::View},
+    },
+    sim::world::World,
+    tree,
+};
+
+/// `echo VALUE > PATH`, or without a value `rmdir PATH`.
+struct Advised<'a> {
+    value: Option<&'a str>,
+    path: &'a str,
+    /// The line up to the command.
+    before: &'a str,
+}
+
+impl Advised<'_> {
+    /// It is advised for a later state, in which the operator has plugged a disk in.
+    fn needs_new_disk(&self) -> bool {
+        self.path.contains("/DISK/") || self.before.contains("plug another into")
+    }
+}
+
+fn path_at(text: &str) -> &str {
+    text.split([' ', ',', ';', '`', ')']).next().unwrap_or_default().trim_end_matches(':')
+}
+
+fn commands(line: &str) -> impl Iterator<Item = Advised<'_>> {
+    let after = |word: &'static str| {
+        line.match_indices(word).map(move |(at, _)| (&line[..at], &line[at + word.len()..]))
+    };
+    let writes = after("echo ").filter_map(|(before, rest)| {
+        let (value, rest) = rest.split_once(" > ")?;
+        Some(Advised { value: Some(value), path: path_at(rest), before })
+    });
+    let removals = after("rmdir ").map(|(before, rest)| Advised { value: None, path: path_at(rest), before });
+    writes
+        .chain(removals.filter(|it| it.path.contains('/')))
+        .filter(|it| !it.path.starts_with('/') && !it.needs_new_disk())
+}
+
+/// Why the leader refuses the command, with every box in place of `BOX`. `stored`: the view before renamed boxes
+/// and pools get the names that people see.
+fn refusal(view: &View, stored: &View, command: &Advised<'_>) -> Option<Refusal> {
+    let me = stored.me.as_ref()?;
+    let with = |on: &str| {
+        let path = command.path.replace("BOX", on);
+        let wish = match command.value {
+            Some(value) => tree::write(view, &path, value.replace("BOX", on).as_bytes(), 0),
+            None => tree::rmdir(view, &path),
+        };
+        admit(&stored.world(), me, &Request { seed: "ad".repeat(32), at_s: 0, wish: wish? })
+    };
+    let is_announced = |why: &Refusal| {
+        why.errno == Errno::Busy && why.text.contains("unmount") && command.before.contains("unmount")
+    };
+    let refused =
+        view.intent.members.keys().map(|on| with(on.as_str()).err().filter(|why| !is_announced(why)));
+    refused.collect::<Option<Vec<_>>>()?.pop()
+}
+
+impl World {
+    /// Tries what the leader's `health` advises now.
+    pub(in crate::sim) fn check_advice(&mut self) {
+        let leader = self.leader().filter(|_| !self.check.off);
+        let Some(stored) = leader.and_then(|at| Some(self.boxes[at].node()?.view())) else { return };
+        let view = Shown::default().of(stored.clone());
+        for line in health(&view) {
+            if let Some(why) = commands(&line).find_map(|command| refusal(&view, &stored, &command)) {
+                self.check.fail(14, format!("advice is refused: {}; health said: {line}", why.text));
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn commands_are_found_in_a_sentence() {
+        let line = "db: `echo only box1 > volumes/db/check` drops it; or rmdir nodes/box2, and rmdir again";
+        let found: Vec<_> = commands(line).map(|it| (it.value, it.path)).collect();
+        assert_eq!(found, [(Some("only box1"), "volumes/db/check"), (None, "nodes/box2")]);
+    }
+}
