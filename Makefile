@@ -1,21 +1,30 @@
 # Two commands do everything on a fresh Debian 12 or newer, as root:
 #   make demo    boots three virtual boxes and walks through the main job
 #   make test    checks, the program's tests, and the most telling ones in virtual boxes: 40 to 50 minutes
-# The others are their parts, and what takes longer.
+# After an edit: `make check`, without root or boxes. The others are their parts, and what takes longer.
 
 SHELL := /bin/bash
+.SHELLFLAGS := -o pipefail -c
 CARGO ?= cargo
 VM_TESTS ?=
 # Those of `make test`: any box goes, an ordinary Debian boots, verbs in a fault. `.ci/run` names more, and `make vm-test` runs all.
 VM_FEW ?= 32-take-over 51-ordinary-debian 48-while-a-daemon-dies
+# Tests that `make check` leaves to `make test`: they are slow, or need root.
+SLOW := sim::mutants:: simulation:: matrix:: small_worlds:: growth:: fuzz:: peer:: power_cut:: store_damage:: store_room:: \
+	lvm_settings:: manual:: sandbox:: tree_mount::
 SEEDS ?= 2000
 CHAOS_CUTS ?= 100
 FROM ?= 0
 
-.PHONY: demo test build unit lint vm-test contracts chaos no-votes zoo stock stock-up soak soak-large bench release install deb setup clean
+.PHONY: check demo test build unit lint vm-test contracts chaos no-votes zoo stock stock-up soak soak-large bench release install deb setup clean
 
 demo: setup
 	bash vm-tests/demo
+
+check:
+	$(CARGO) fmt --check
+	$(CARGO) clippy --all-targets --quiet -- -D warnings
+	$(CARGO) test --no-fail-fast --lib --test all --test scripts -- $(SLOW:%=--skip %) 2>&1 | tests/tally
 
 # The lints go on while all is compiled, once for the tests and for the boxes.
 test: setup
@@ -33,7 +42,7 @@ lint: setup
 	cd vm-tests && $(CARGO) fmt --check && $(CARGO) clippy --all-targets --quiet -- -D warnings
 
 unit: setup
-	$(CARGO) test --release --quiet
+	$(CARGO) test --release --no-fail-fast 2>&1 | tests/tally
 	cd vm-tests && $(CARGO) test --release --quiet --target-dir ../target/lab-build
 
 # All scripts in boxes, which takes hours, or those that VM_TESTS names.

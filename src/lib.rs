@@ -40,3 +40,7 @@ mod fuzz {
     mod random;
     pub mod runs;
 }
+
+#[cfg(test)]
+#[path = "../tests/skip.rs"]
+mod skip;

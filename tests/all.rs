@@ -31,6 +31,7 @@ mod replay;
 mod rooms;
 mod sandbox;
 mod simulation;
+mod skip;
 mod small_worlds;
 mod snapshots;
 mod store_damage;

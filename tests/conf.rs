@@ -178,7 +178,7 @@ fn up(drbd: DrbdVersion, file: &Path) -> Option<String> {
     let name = file.display();
     let tool = if drbd.is_9() { "/usr/sbin/drbdadm" } else { "/lib/drbd/drbdadm-84" };
     if !PathBuf::from(tool).exists() {
-        println!("SKIPPED {name}: {tool} is not installed (package drbd-utils)");
+        crate::skip::skip(&format!("{name}: {tool} is not installed (package drbd-utils)"));
         return None;
     }
     // The file's own host names hold here, and `-d` only prints: neither the module nor root is needed.

@@ -49,7 +49,7 @@ fn inside(test: &str) -> bool {
         return true;
     }
     if let Err(missing) = Programs::resolve() {
-        println!("SKIPPED: {missing}");
+        crate::skip::skip(&missing.to_string());
         return false;
     }
     let folder = std::env::temp_dir().join(format!("holdfast-lvm-{test}-{}", std::process::id()));
@@ -84,7 +84,7 @@ fn inside(test: &str) -> bool {
             let why = String::from_utf8_lossy(&output.stderr);
             assert!(output.status.success() && said.contains("1 passed"), "{said}\n{why}");
         }
-        Err(why) => println!("SKIPPED: {why}"),
+        Err(why) => crate::skip::skip(&why.to_string()),
     }
     false
 }

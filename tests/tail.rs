@@ -2,7 +2,6 @@
 
 use std::{
     fs::{self, File},
-    io::Write,
     os::unix::fs::FileExt,
     process::Command,
 };
@@ -27,7 +26,7 @@ struct Image {
 impl Image {
     fn new(name: &str, major: u8, bytes: u64) -> Option<Self> {
         if !fs::exists("/usr/sbin/drbdmeta").unwrap() || !nix::unistd::geteuid().is_root() {
-            writeln!(std::io::stderr(), "SKIPPED tail {name}: it needs drbdmeta and root").unwrap();
+            crate::skip::skip("it needs drbdmeta and root");
             return None;
         }
         let path = format!("{}/tail-{name}", env!("CARGO_TARGET_TMPDIR"));

@@ -108,7 +108,7 @@ fn none_of_the_zoo_is_taken_but_the_truly_blank() {
         }
     }
     if let Err(missing) = programs {
-        println!("SKIPPED: blkid was not asked about {skipped} disks: {missing}");
+        crate::skip::skip(&format!("blkid was not asked about {skipped} disks: {missing}"));
     }
     println!("{others} disks that are not blank, {blank} that are");
     assert!(wrong.is_empty(), "taken and not blank, or blank and not taken: {wrong:?}");
@@ -119,7 +119,7 @@ fn none_of_the_zoo_is_taken_but_the_truly_blank() {
 fn why_a_disk_without_a_signature_is_left_alone_says_what_to_do() {
     let programs = match Programs::resolve() {
         Ok(programs) => programs.with_own(env!("CARGO_BIN_EXE_holdfast")),
-        Err(missing) => return println!("SKIPPED: {missing}"),
+        Err(missing) => return crate::skip::skip(&missing.to_string()),
     };
     let scratch = Scratch(std::env::temp_dir().join(format!("holdfast-zoo-why-{}", std::process::id())));
     let device = scratch.0.to_str().unwrap();

@@ -122,7 +122,7 @@ mod tests {
     #[test]
     fn a_blank_file_is_clean_a_signature_is_found_and_what_cannot_be_read_is_unsure() {
         let Ok(programs) = Programs::resolve() else {
-            println!("SKIPPED: a program is not installed");
+            crate::skip::skip("a program is not installed");
             return;
         };
         let path = std::env::temp_dir().join(format!("holdfast-blkid-{}", std::process::id()));

@@ -303,7 +303,7 @@ mod tests {
     #[test]
     fn a_disk_that_does_not_answer_holds_up_nobody_and_is_heard_later() {
         let Ok(programs) = Programs::resolve() else {
-            println!("SKIPPED: a program is not installed");
+            crate::skip::skip("a program is not installed");
             return;
         };
         let folder = std::env::temp_dir().join(format!("holdfast-udev-{}", std::process::id()));

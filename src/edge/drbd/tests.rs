@@ -9,7 +9,7 @@ fn drbd(name: &str) -> Option<Drbd> {
     let programs = match Programs::resolve() {
         Ok(programs) => Arc::new(programs),
         Err(missing) => {
-            println!("SKIPPED {name}: {missing}");
+            crate::skip::skip(&format!("{name}: {missing}"));
             return None;
         }
     };
