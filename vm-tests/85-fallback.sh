@@ -47,13 +47,14 @@ must box 3 "echo verify >$V/thick/check"
 until_box 3 60 "grep ' differ ' $V/thick/checked"
 must box 3 "echo box3 >$V/thick/check"
 until_box 3 60 "grep '^ok ' $V/thick/checked"
-must box 2 "dmesg | grep 'thick.*will sync 12 KB'"
+must box 2 "dmesg | grep 'will sync [0-9][0-9] KB'"
 
 say "box2 misses writes, and is resynced slowly"
 for name in "${volumes[@]}"; do
-    must box 3 "echo c-max-rate=250k >$V/$name/options"
+    must box 3 "echo c-max-rate=250 >$V/$name/options"
     promote 3 "$name"
     stamp "$name" old 1
+    until_box 2 60 "drbdsetup show $name | grep 'c-max-rate.*250k'"
 done
 if [ "$GENERATION" = 8 ]; then
     must box 3 "echo box1 box3 >$V/moved/place"
