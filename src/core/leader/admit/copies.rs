@@ -16,7 +16,8 @@ use crate::core::{
     model::{
         drbd::DrbdVersion,
         intent::{
-            Assignment, Change, Check, Checking, Intent, Leg, Place, Record, Round, Snapshot, Txn, Volume,
+            Assignment, Change, Check, Checking, Intent, Leg, Place, Record, Round, Snapshot, SnapshotState,
+            Txn, Volume,
         },
         lv,
         names::{BoxName, PoolName, VolumeName},
@@ -238,7 +239,9 @@ pub(super) fn check(
     let number = u32::from_str_radix(request.seed.get(..8).unwrap_or_default(), 16).unwrap_or_default();
     let check = Some(Check { what: what.clone(), number, at_s: request.at_s, differs_kib: None, force });
     if let Checking::Only(on) = what {
-        return go_on_with(world, volume, on, check, request);
+        return Ok(
+            [go_on_with(world, volume, on, check, request)?, fail_snapshots(world.intent, volume)].concat()
+        );
     }
     let Some(a) = a.filter(|a| a.born && a.replicas().count() > 1) else {
         return refuse(
@@ -350,6 +353,18 @@ fn go_on_with(
     Ok(txn)
 }
 
+/// A stopped volume cannot finish the snapshots that were requested of it, and its recovery does not wait for them.
+fn fail_snapshots(intent: &Intent, volume: &Volume) -> Txn {
+    let is_hit =
+        |s: &&Snapshot| intent.taking().any(|own| own.round == s.round && own.resource.id == volume.id);
+    let failed = SnapshotState::Failed(format!("{} lost copies meanwhile", volume.name));
+    intent
+        .taking()
+        .filter(is_hit)
+        .map(|s| Change::Put(Record::Snapshot(s.in_state(failed.clone()))))
+        .collect()
+}
+
 /// The fallback snapshot becomes an ordinary one, and the volume rolls back to it.
 fn roll_back(
     world: &World<'_>,
@@ -358,7 +373,8 @@ fn roll_back(
     to: Snapshot,
     request: &Request,
 ) -> Result<Txn, Refusal> {
-    let Some(id) = Round::parse(request.id_digits()) else {
+    // The copies that go to the trash get the same digits, with their node ids at the end.
+    let Some(id) = Round::parse(&format!("{:.14}ff", request.id_digits())) else {
         return refuse(Errno::Invalid, "the request carries no id");
     };
     let idle = Volume { primary: None, ..volume.clone() };
