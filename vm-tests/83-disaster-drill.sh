@@ -29,14 +29,12 @@ copies_have() {
     done
 }
 
-# is_sparse VOLUME PERCENT
+# is_sparse N VOLUME PERCENT: its copy on box N takes no more of its size.
 is_sparse() {
     local percent
-    for number in 1 2; do
-        percent=$(mapped $number "$1")
-        say "$1 takes $percent% on box$number"
-        [ "$percent" -le "$2" ] || fail "that is more than $2%"
-    done
+    percent=$(mapped "$1" "$2")
+    say "$2 takes $percent% on box$1"
+    [ "$percent" -le "$3" ] || fail "that is more than $3%"
 }
 
 need_cluster 2
@@ -69,7 +67,9 @@ block 1 backup#recover-from-total-loss/3 "DAY=$day"
 must box 1 "holdfast backup | diff /backup/$day/settings -"
 copies_have fast db "$db"
 copies_have main web "$web"
-is_sparse db 10
+is_sparse 1 db 10
+# DRBD 8.4's resync also allocates scattered chunks of zeroes, several for each second that it takes.
+is_sparse 2 db 49
 
 say "one volume, under another name"
 block 1 backup#restore-one-volume/1 "DAY=$day"
@@ -78,13 +78,16 @@ copies_have fast db-old "$db"
 say "changes since a snapshot: a discard, zeroes in a part of a chunk, and growth ($SECONDS s)"
 far="ssh far holdfast receive db=holdfast receive far"
 block 1 backup#a-second-cluster/1 "$far"
+resynced=$(mapped 2 far)
 must box 1 "echo 96M >$V/db/size && holdfast wait --synced db --timeout 600 && holdfast wait --primary db --timeout 300"
 must box 1 "blkdiscard -f -o 20K -l 3000K $V/db/device"
 scatter db 20001
 block 1 backup#a-second-cluster/2 "$far"
 db=$(sum db)
 copies_have fast far "$db"
-is_sparse far 3
+is_sparse 1 far 3
+# At twice the size it takes no more space than before.
+is_sparse 2 far $((resynced / 2))
 
 say "truncated changes are refused, and the printed command rolls back ($SECONDS s)"
 scatter db 3
