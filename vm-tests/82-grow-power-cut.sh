@@ -43,6 +43,9 @@ watch_copies
 must box 1 "$each echo 16M >$V/\$v/size || exit 1; done"
 until_box 2 80 "ls /run/held.g{2..6} && grep -x - $V/g7/pending"
 expect_eq "the commands of a growth" "$(box 2 "xargs </run/gate.g7")" "lvchange lvextend lvchange resize lvchange resize"
+say "options change between pin and resize, and adjust resizes nothing"
+must box 1 "echo al-extents=1301 max-buffers=4001 >$V/g6/options"
+until_box 3 30 "[ \$(drbdsetup show g6 | grep -cE 'al-extents.*1301|max-buffers.*4001') -ge 2 ] && grep -x size $V/g6/pending"
 must box 2 "$each dd if=/dev/urandom of=$V/\$v/device bs=256K count=1 oflag=direct,sync status=none || exit 1; done"
 sums="$each dd if=$V/\$v/device bs=1M count=8 iflag=direct status=none | cksum; done"
 written=$(box 2 "$sums")
