@@ -144,6 +144,7 @@ impl Machine {
                 let there = self.lv(lv)?;
                 (there.fresh, there.zeroed) = (false, true);
             }
+            Step::Tail { .. } => panic!("no small world has a pinned device"),
             Step::GrowLv { lv, size } => self.lv(lv)?.size = *size,
             Step::WriteConf { resource, text } => {
                 let file = ConfFile::of(text, false);
