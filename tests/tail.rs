@@ -54,10 +54,13 @@ impl Image {
         self.file.write_all_at(&(self.device().0 / 512).to_be_bytes(), self.old_lv.0 - 4096).unwrap();
     }
 
+    fn backing(&self) -> Backing<'_> {
+        let tail = Tail { old_lv: self.old_lv, ..Tail::default() };
+        Backing { path: &self.path, size: Size(self.file.metadata().unwrap().len()), tail, is_sparse: false }
+    }
+
     fn apply(&self, step: TailStep) -> Result<Tail, String> {
-        let (size, tail) =
-            (Size(self.file.metadata().unwrap().len()), Tail { old_lv: self.old_lv, ..Tail::default() });
-        Backing { path: &self.path, size, tail, is_sparse: false }.apply(step).map_err(|error| error.text)
+        self.backing().apply(step).map_err(|error| error.text)
     }
 }
 
@@ -110,4 +113,32 @@ fn neither_metadata_nor_a_copy_that_was_used_is_zeroed() {
     let bytes = fs::read(&image.path).unwrap();
     let ones = bytes.chunks(MIB as usize).map(|part| part.iter().filter(|byte| **byte == 1).count() as u64);
     assert_eq!(ones.take(3).collect::<Vec<_>>(), [MIB, 0, MIB]);
+}
+
+#[test]
+fn the_bitmap_is_zeroed_for_the_new_range_only() {
+    let Some(image) = Image::new("bitmap", 8, 512 * MIB) else { return };
+    // One page for each 128 MiB.
+    let mut bitmap = [1; 4 * 4096];
+    image.file.write_all_at(&bitmap, image.device().0).unwrap();
+    let (from, to) = (Size(100 * MIB), Size(300 * MIB));
+    image.apply(TailStep::Zero { minor: MINOR, from, to, unwritten_from: Size(0) }).unwrap();
+    image.file.read_exact_at(&mut bitmap, image.device().0).unwrap();
+    assert_eq!(bitmap[..], [[1; 4096], [0; 4096], [0; 4096], [1; 4096]].concat());
+}
+
+#[test]
+fn the_superblock_of_a_removed_volume_is_not_taken_for_ours() {
+    let Some(image) = Image::new("ours", 9, 4 * MIB) else { return };
+    let removed = Image::new("removed", 9, 8 * MIB).unwrap();
+    image.mark_used();
+    removed.mark_used();
+    image.file.write_all_at(&fs::read(&removed.path).unwrap()[4 * MIB as usize..], 4 * MIB).unwrap();
+    let is_ours =
+        || image.drbdmeta(&["dump-md"]).contains(&format!("la-size-sect {};", image.device().0 / 512));
+    assert!(!is_ours());
+    image.backing().erase_foreign_superblock().unwrap();
+    image.apply(TailStep::MoveMetadata).unwrap();
+    image.backing().erase_foreign_superblock().unwrap();
+    assert!(is_ours());
 }

@@ -491,7 +491,8 @@ impl Lvm {
         if let Some(group) = report.vgs.get(&vg).filter(|_| found.kind == Kind::Thin) {
             self.fit(group, Size(more))?;
         }
-        self.lvm("lvextend").args(["-L", &size_arg(size), &full_name(lv)]).run()
+        self.lvm("lvextend").args(["-L", &size_arg(size), &full_name(lv)]).run()?;
+        tail::clear_new_end(lv, found)
     }
 
     /// Gives it to another volume, if it is not open. The tags change last: until then it is the old one's,

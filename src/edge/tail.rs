@@ -55,8 +55,8 @@ impl Backing<'_> {
             TailStep::Mark { device } => Ok(Tail { old_lv: self.size, old_device: device, ..self.tail }),
             TailStep::MoveMetadata => self.move_metadata().map(|()| self.tail),
             TailStep::Zero { minor, from, to, unwritten_from } => {
-                let end = if self.is_sparse { to.min(unwritten_from) } else { to };
-                let reached = self.zero(minor, from.max(self.tail.zeroed).0..end.0, to);
+                let end = if self.is_sparse { unwritten_from } else { self.size };
+                let reached = self.zero(minor, from.max(self.tail.zeroed)..to, end);
                 reached.map(|at| Tail { zeroed: self.tail.zeroed.max(at), ..self.tail })
             }
         };
@@ -86,26 +86,53 @@ impl Backing<'_> {
         Superblock::read(&file, self.tail.old_lv)?.map_or(Ok(()), |old| old.move_to(&file, self.size))
     }
 
-    /// Returns `to` if all of the range was zeroed, else how far it got.
-    fn zero(&self, minor: u32, range: Range<u64>, to: Size) -> io::Result<Size> {
+    /// Right after `lvextend`: erases a superblock that an earlier owner of the new extents has left at the LV's end,
+    /// where DRBD would take it for this copy's.
+    ///
+    /// # Errors
+    /// An I/O error.
+    pub fn erase_foreign_superblock(&self) -> io::Result<()> {
+        let (file, _) = self.open()?;
+        let (old, new) = (Superblock::read(&file, self.tail.old_lv)?, Superblock::read(&file, self.size)?);
+        // With the same device size it is ours, moved by a reconnect.
+        if old.zip(new).is_some_and(|(old, new)| old.device() != new.device()) {
+            zero(&file, self.size.minus(Size::PAGE).0..self.size.0)?;
+            file.sync_all()?;
+        }
+        Ok(())
+    }
+
+    /// Zeroes the range and its part of the bitmap, and returns how far it got. From `end` on, the LV is zero already.
+    fn zero(&self, minor: u32, range: Range<Size>, end: Size) -> io::Result<Size> {
+        let Range { start: from, end: mut to } = range;
         let (file, is_attached) = self.open()?;
-        let found = Superblock::read(&file, self.size)?.or(Superblock::read(&file, self.tail.old_lv)?);
-        let Some(metadata) = found.filter(|metadata| to <= metadata.start()) else {
+        let moved = Superblock::read(&file, self.size)?.filter(|found| found.device() <= from);
+        let old = Superblock::read(&file, self.tail.old_lv)?;
+        let Some(metadata) = moved.as_ref().or(old.as_ref()).filter(|metadata| to <= metadata.start()) else {
             return Err(io::Error::other("DRBD has not moved its metadata yet: nothing is zeroed"));
         };
-        let until = Instant::now() + Duration::from_millis(TailStep::ZERO_FOR_MS);
-        for start in range.clone().step_by(CHUNK_BYTES as usize) {
+        let zero_unused = |bytes: Range<u64>| {
             let is_unused = match is_attached {
-                true => device_size(minor).is_some_and(|now| now.max(metadata.device()).0 <= range.start),
+                true => device_size(minor).is_some_and(|now| now.max(metadata.device()) <= from),
                 false => metadata.device() == Size(0),
             };
-            if !is_unused {
-                return Err(io::Error::other("the range may hold data by now: it is not zeroed"));
+            match is_unused {
+                true => zero(&file, bytes.start..bytes.end.min(end.0)),
+                false => Err(io::Error::other("the range may hold data by now: it is not zeroed")),
             }
+        };
+        let until = Instant::now() + Duration::from_millis(TailStep::ZERO_FOR_MS);
+        for start in (from.0..to.min(end).0).step_by(CHUNK_BYTES as usize) {
             if is_attached && Instant::now() > until {
-                return file.sync_all().map(|()| Size(start));
+                to = Size(start);
+                break;
             }
-            zero(&file, start..range.end.min(start + CHUNK_BYTES))?;
+            zero_unused(start..to.0.min(start + CHUNK_BYTES))?;
+        }
+        // DRBD 9 does not write the bitmap's new pages with `--assume-clean` (`drbd_bm_resize`), and would read
+        // whatever the disk had there when it is next attached.
+        if let Some(moved) = &moved {
+            zero_unused(moved.bitmap_end(from)..moved.bitmap_end(to))?;
         }
         file.sync_all().map(|()| to)
     }

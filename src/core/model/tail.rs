@@ -71,9 +71,14 @@ impl Growing<'_> {
         self.device.plus(Size(grown.bytes().clamp(FIRST_STAGE, LARGEST_STAGE)))
     }
 
-    /// From this offset on, nothing was ever written to the tail. A clone has its origin's last extent.
+    /// From this offset on, nothing was ever written to the tail. A clone has its origin's, with former metadata.
     pub fn unwritten_from(&self) -> Size {
-        self.lv.tail.old_lv.max(self.device.plus(extent(self.vg)))
+        match self.lv.tail.old_lv {
+            Size(0) => {
+                lv_size_for(self.device.plus(Size::PAGE), self.drbd, self.a.peers).plus(extent(self.vg))
+            }
+            old_lv => old_lv,
+        }
     }
 }
 

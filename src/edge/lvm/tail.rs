@@ -1,6 +1,10 @@
 //! The tail of an LV, and the tag that describes it.
 
-use std::sync::PoisonError;
+use std::{
+    fs::File,
+    io::{Seek, SeekFrom},
+    sync::PoisonError,
+};
 
 use super::{Lvm, full_name};
 use crate::{
@@ -9,7 +13,12 @@ use crate::{
         size::Size,
         step::{LvRef, StepError, TailStep},
     },
-    edge::{lvm_report::Kind, tags, tail::Backing},
+    edge::{
+        lvm_report::{self, Kind},
+        outcome::system_error,
+        tags,
+        tail::Backing,
+    },
 };
 
 impl Lvm {
@@ -32,4 +41,15 @@ impl Lvm {
         let cmd = stale.fold(self.lvm("lvchange"), |cmd, tag| cmd.args(["--deltag", tag]));
         cmd.args(["--addtag", &tags::of_tail(new), &full_name(lv)]).run()
     }
+}
+
+/// See [`Backing::erase_foreign_superblock`]. `before`: the LV as it was before `lvextend`.
+pub(super) fn clear_new_end(lv: &LvRef, before: &lvm_report::Lv) -> Result<(), StepError> {
+    let (path, tail) = (&lv::lv_path(&lv.pool, &lv.name), tags::tail(&before.tags));
+    if before.kind == Kind::Thin || tail.old_lv != Size(before.size_bytes) {
+        return Ok(());
+    }
+    let size = File::open(path).and_then(|mut file| file.seek(SeekFrom::End(0))).map(Size);
+    size.and_then(|size| Backing { path, size, tail, is_sparse: false }.erase_foreign_superblock())
+        .map_err(|error| system_error(path, &error))
 }

@@ -53,6 +53,11 @@ impl Superblock {
         Size(self.end - self.length(self.end))
     }
 
+    /// The offset behind the last page of the bitmap that a device of this size uses.
+    pub(super) fn bitmap_end(&self, device: Size) -> u64 {
+        self.start().0 + self.bitmap_bytes(device.0)
+    }
+
     /// Moves all of the metadata so that it ends at `end`. If this is interrupted it can be repeated, unless the
     /// two places overlap: then the copy has no metadata, rather than a wrong bitmap.
     pub(super) fn move_to(mut self, file: &File, end: Size) -> io::Result<()> {
