@@ -268,9 +268,9 @@ fn a_small_metadata_area_is_reported_and_grows_when_its_disk_is_added_again() {
         |vg: &str, prefix: &str| sh(&format!("vgchange $(seq -f '--addtag {prefix}%01000g' 440) {vg}"));
     sh(&format!("vgcreate --addtag holdfast holdfast-main {first}")).unwrap();
     fill("holdfast-main", "a").unwrap();
+    fill("holdfast-main", "b").unwrap_err();
     claim(&main, &second);
     assert!(matches!(group(&lvm).metadata_percent, Some(84..=86)), "{:?}", group(&lvm));
-    fill("holdfast-main", "b").unwrap_err();
 
     assert!(lvm.release(&main, &first, || Ok(())).unwrap());
     claim(&main, &first);

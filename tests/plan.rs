@@ -78,16 +78,22 @@ fn large_resyncs_take_turns_and_none_waits_for_ever() {
         for _ in 0..2_000 {
             session.world.run(50);
             let all = session.world.kernels.look_all(2);
+            let counters = session.world.kernels.counters(2);
+            // The next one starts when less than 256 MiB are left.
             let syncs = |r: &Resource| {
+                let counted = counters[&r.devices[&0].minor].out_of_sync_kib;
                 let mut devices = r.peers.values().flat_map(|peer| peer.devices.values());
-                devices.any(|d| d.replication == ReplicationState::SyncTarget)
+                devices.any(|d| {
+                    d.replication == ReplicationState::SyncTarget
+                        && counted.unwrap_or(d.out_of_sync_kib) >= 256 << 10
+                })
             };
             counts[all.values().filter(|r| syncs(r)).count()] += 1;
         }
         let all = session.world.kernels.look_all(2);
         assert!(all.values().all(|r| r.devices[&0].disk == DiskState::UpToDate), "DRBD {major}: {counts:?}");
         // For a moment all of them: until the box has seen what DRBD began.
-        assert!(counts[2] > 100 && counts[3..].iter().sum::<i32>() < 80, "DRBD {major}: {counts:?}");
+        assert!(counts[2] > 100 && counts[3..].iter().sum::<i32>() < 60, "DRBD {major}: {counts:?}");
     }
 }
 

@@ -263,7 +263,7 @@ fn a_copy_that_only_sleeps_is_named_and_nobody_is_told_to_give_it_up() {
     change_report(&mut view, "box2", |r| r.drbd_version = None);
     assert!(line(&view).contains("the DRBD module is not loaded on box2: `modprobe drbd` there"));
     assert!(line(&asleep(true)).contains("box1 has it on its disk and has not brought it up yet"));
-    // What is really gone may be given up.
+    // Without a disk on any box, `only BOX` would be refused.
     for name in ["box1", "box2"] {
         change_report(&mut view, name, |r| {
             let Known::Known(vgs) = &mut r.vgs else { panic!("they are known") };
@@ -271,7 +271,11 @@ fn a_copy_that_only_sleeps_is_named_and_nobody_is_told_to_give_it_up() {
         });
     }
     let said = line(&view);
-    assert!(said.contains("box1 misses the disk with its copy") && said.contains("echo only BOX"), "{said}");
+    assert!(
+        said.contains("box1 misses the disk with its copy")
+            && said.contains("no box has a copy that can be chosen"),
+        "{said}"
+    );
 }
 
 #[test]

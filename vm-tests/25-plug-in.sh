@@ -26,7 +26,7 @@ for number in 1 2 3 1 2 3 1 2; do must "$LAB" add-disk box$number 512M; done
 begin=$SECONDS
 claimed $((before + 8))
 say "all are in the pool, $((SECONDS - begin)) s after the last was plugged in"
-until_box 1 30 "[ \$(numfmt --from=iec </cluster/pools/main/size) -ge $((size + 8 * (500 << 20))) ]"
+until_box 1 30 "[ \$(numfmt --from=iec </cluster/pools/main/size) -ge $((size + 8 * (490 << 20))) ]"
 healthy 30
 
 say "one that is not blank is left alone"

@@ -11,14 +11,14 @@ if [ "$GENERATION" = 8 ]; then
     exit 0
 fi
 
-# has MIB BOX: the device there holds so much, and is what DRBD leaves of its LV beside 31 bitmaps.
+# has MIB BOX: the device there holds so much, and its LV has room for 31 bitmaps as well.
 has() {
     local lv device bitmaps
     lv=$(box "$2" "blockdev --getsize64 /dev/holdfast-main/wide.0")
     device=$(box "$2" "echo \$((\$(cat /sys/class/block/\$(basename \$(readlink $V/wide/device))/size) * 512))")
     bitmaps=$(((lv / 32768 * 31 + 4095) / 4096 * 4096))
-    expect_eq "the device on box$2" "$device" $((lv - bitmaps - 36 * 1024))
-    [ "$device" -ge $(($1 << 20)) ] || fail "the device on box$2 has $device bytes"
+    expect_eq "the device on box$2" "$device" $(($1 << 20))
+    [ "$lv" -ge $((device + bitmaps + 36 * 1024)) ] || fail "the LV on box$2 has $lv bytes"
 }
 
 make_volume 1 wide "size=64M peers=31 place=box2,box3"

@@ -130,7 +130,9 @@ fn fill_empty(target: &Target<'_>, asked: &Spec, head: &Head, stream: &mut Reade
     let is_degraded = |state: &str| state.starts_with("degraded") || state.starts_with("stopped");
     let state = target.read_after("state", is_degraded)?;
     if is_degraded(&state) {
-        return refuse(&format!("is {state}"));
+        return fail(format!(
+            "{name} is there already, and is {state}: holdfast wait --synced {name}, then run it again"
+        ));
     }
     target.wait(false)?;
     target.with_devices(|devices| {
@@ -147,7 +149,7 @@ fn fill_empty(target: &Target<'_>, asked: &Spec, head: &Head, stream: &mut Reade
                 reads_as_zeroes(file, start..length)
             };
             if !reads_as_zeroes(file, 0..start)? || start < length && !check_rest()? {
-                return refuse("does not read as zeroes");
+                return refuse("does not read as zeroes (it has data, or a part of an interrupted receive)");
             }
             checked.insert(nr, length);
         }

@@ -65,7 +65,8 @@ pub fn change(
 /// See [`Removal::reserve`]: no new copy is wanted any more, or no other box has a place for it.
 fn end_reserve(world: &World<'_>, a: &Assignment, wanted: &Wanted<'_>) -> Option<Removal> {
     let mut orders = world.intent.removals_of(&a.id).map(|(_, order)| order);
-    let order = orders.find(|order| order.is_reserve_of(a) && world.alive.contains(&order.on))?;
+    let order = orders
+        .find(|order| order.is_reserve_of(a) && !order.is_linked() && world.alive.contains(&order.on))?;
     let is_coming = wanted.replicas > 1 && !find_places(world, a, wanted, 1).0.is_empty();
     (!is_coming).then(|| Removal { reserve: false, ..order.clone() })
 }

@@ -292,21 +292,19 @@ pub enum Wish {
 
 /// From this [`level`](super::report::Report::level) on, boxes know ZFS.
 const ZFS_SINCE_LEVEL: u32 = 3;
-/// From this one on, they know `undo=no`.
-const NO_UNDO_SINCE_LEVEL: u32 = 4;
+/// From this one on, they know `force BOX` and `undo=no`.
+const FORCE_SINCE_LEVEL: u32 = 4;
 
 impl Wish {
     /// The lowest [`Report::level`](super::report::Report::level) of a box that knows it.
     pub fn level(&self) -> u32 {
-        if matches!(self, Self::Check(_, Checking::Force(_))) {
-            return 4;
-        }
         if matches!(self, Self::ChangeVolume(_, change) if change.peers.is_some_and(|peers| !peers.is_usual()))
         {
             return Peers::SINCE_LEVEL;
         }
-        if matches!(self, Self::Snap(SnapWish::RollBackWithoutUndo(..))) {
-            return NO_UNDO_SINCE_LEVEL;
+        if matches!(self, Self::Snap(SnapWish::RollBackWithoutUndo(..)) | Self::Check(_, Checking::Force(_)))
+        {
+            return FORCE_SINCE_LEVEL;
         }
         if matches!(self, Self::Snap(SnapWish::SetKind(_, PoolKind::Zfs))) {
             return ZFS_SINCE_LEVEL;

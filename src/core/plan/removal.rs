@@ -227,7 +227,10 @@ fn has_another(here: &Here<'_>, removal: &Removal, up: Option<&Resource>, file: 
     let good_elsewhere = || has_good_elsewhere(here, a);
     let nine = here.report.drbd_version.is_some_and(DrbdVersion::is_9);
     if !removal.is_linked() {
+        // 8.4: the target of a move stays assigned when its box is evicted.
+        let is_fallback = removal.reserve && !nine && a.replicas().any(|on| here.world.is_given_up(on));
         return are_all_good_elsewhere(here, a)
+            && !is_fallback
             && !removal.is_reserve_of(a)
             && still_counting(here, a, removal).next().is_none();
     }

@@ -4,8 +4,9 @@ use super::state::State;
 use crate::core::{
     leader::last_copy::{Left, force_advice, left_on, snapshot, user},
     model::{
-        intent::{Assignment, Volume},
+        intent::{Assignment, Checking, Volume},
         names::BoxName,
+        wish::Wish,
     },
     world::{replica::Replica, view::View},
 };
@@ -45,7 +46,11 @@ pub(super) fn choices(view: &View, a: &Assignment) -> Vec<String> {
                  roll back to it: echo only {on} > volumes/{name}/check"
             ));
         }
-        choices.push(force_advice(name, on));
+        let force =
+            view.intent.volume_of(a).map(|v| Wish::Check(v.name.clone(), Checking::Force(on.clone())));
+        if force.is_some_and(|wish| view.reports.values().all(|report| report.level >= wish.level())) {
+            choices.push(force_advice(name, on));
+        }
     }
     if let Some((first, by)) = choices.first_mut().zip(left.iter().find_map(|(on, _)| user(&world, a, on))) {
         first.insert_str(0, &unmount_on(view, a, by));

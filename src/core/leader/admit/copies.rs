@@ -328,7 +328,9 @@ fn go_on_with(
         alone.gone.remove(&order.leg.node_id);
         txn.push(Change::Delete(key.clone()));
     }
-    if let Some((key, removal, leg)) = last_copy::left_behind(world, a, on) {
+    let left_behind = last_copy::left_behind(world, a, on);
+    let is_fallback = left_behind.as_ref().is_some_and(|(_, order, _)| order.reserve);
+    if let Some((key, removal, leg)) = left_behind {
         txn.extend(dropped::forget(world.intent, removal));
         alone.gone.remove(&leg.node_id);
         alone.legs.insert(on.clone(), leg);
@@ -342,6 +344,8 @@ fn go_on_with(
     } else if left == Left::Inconsistent {
         txn.extend(keep_others(world, &txn, volume, a, on, request));
         txn.extend(snapshot.map(|snapshot| Change::Put(Record::Snapshot(snapshot))));
+    } else if is_fallback {
+        txn.extend(keep_others(world, &txn, volume, a, on, request));
     }
     txn.push(Change::Put(Record::Assignment(Assignment { check, ..alone })));
     // 8.4: the role may have been given to the other side while this one went on.
@@ -383,7 +387,7 @@ fn roll_back(
     Ok([put(Record::Snapshot(to)), txn].concat())
 }
 
-/// To follow `txn`, which chooses a box whose copy is Inconsistent. Any other copy may be better, should it come
+/// To follow `txn`, which chooses a box whose copy is Inconsistent or a fallback. Any other copy may be better, should it come
 /// back: it goes to the trash instead of being deleted.
 fn keep_others(
     world: &World<'_>,
