@@ -66,6 +66,11 @@ pub fn is_written(error: &StepError) -> bool {
     error.text.contains(IS_WRITTEN)
 }
 
+/// drbdsetup has waited a second for another one on the same minor, and did nothing (`dt_lock_drbd` in drbd-utils).
+pub fn is_locked(error: &StepError) -> bool {
+    error.text.contains("currently held by pid")
+}
+
 /// The step's error for a command's.
 pub fn step_error(error: &RunError) -> StepError {
     let class = match error {

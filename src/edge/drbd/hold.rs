@@ -23,7 +23,7 @@ use super::{DEADLINE, Drbd, call};
 use crate::{
     core::model::{drbd::DrbdVersion, hold::Held, intent::Round, res_file::ResFile, step::StepError},
     edge::{
-        outcome::{refused, system_error},
+        outcome::{is_locked, refused, system_error},
         run::{NO_DEADLINE, Programs, Tool, run},
     },
 };
@@ -264,7 +264,8 @@ impl Drbd {
     /// On 8.4 `resume-io` would also lift what fencing has frozen, past the votes: so it waits until they have.
     ///
     /// 9.3 freezes first and suspends afterwards, even if `suspend-io` was killed in between (`drbd_adm_suspend_io`
-    /// in drbd_nl.c). So there `resume-io` also runs if nothing is suspended yet: it queues behind the freeze.
+    /// in drbd_nl.c). So there `resume-io` also runs if nothing is suspended yet, as soon as that process has let go
+    /// of drbdsetup's lock.
     fn resume(&self, Noted { name, minors, .. }: &Noted) -> Result<(), StepError> {
         let mut outcome = Ok(());
         loop {
@@ -283,7 +284,13 @@ impl Drbd {
             sleep(FENCED_EVERY);
         }
         let resume = self.programs.cmd(Tool::Drbdsetup, NO_DEADLINE).arg("resume-io");
-        call(&resume.args(minors.iter().take(1).map(u32::to_string))).and(outcome)
+        let resume = resume.args(minors.iter().take(1).map(u32::to_string));
+        loop {
+            match call(&resume) {
+                Err(error) if is_locked(&error) => sleep(FENCED_EVERY),
+                result => return result.and(outcome),
+            }
+        }
     }
 
     /// Waits for each note until it is removed, or its lock is free.
