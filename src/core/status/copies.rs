@@ -187,10 +187,11 @@ fn waited_for(view: &View, assignment: &Assignment, about: &str) -> Option<Strin
                  {name} back; if it is gone for good: rmdir nodes/{name}"
             ));
         }
-let choices = last_copy::choices(view, assignment).join("; or: ");
+        let choices = last_copy::choices(view, assignment).join("; or: ");
         let why = match copy.blocker()? {
-Blocker::InUse if view.intent.volume_of(assignment)?.primary.as_ref() != Some(name) => {
- format!("it is in use there; start holdfast on {name}, or switch {name} off") }
+            Blocker::InUse if view.intent.volume_of(assignment)?.primary.as_ref() != Some(name) => {
+                format!("it is in use there; start holdfast on {name}, or switch {name} off")
+            }
             Blocker::InUse => format!(
                 "it counts as used there; if {name} is off for good: echo secondary > {about}/on/{name}/role"
             ),

@@ -67,7 +67,7 @@ fn refusal(view: &View, stored: &View, command: &Advised<'_>) -> Option<Refusal>
     };
     let refused =
         view.intent.members.keys().map(|on| with(on.as_str()).err().filter(|why| !is_announced(why)));
-    refused.collect::<Option<Vec<_>>>()?.pop()
+    refused.collect::<Option<Vec<_>>>()?.into_iter().min_by_key(|why| why.errno == Errno::NotFound)
 }
 
 impl World {

@@ -41,6 +41,10 @@ pub(super) fn check(world: &World<'_>, wish: &Wish, txn: &Txn) -> Result<(), Ref
             ),
         );
     }
+    // The recovery of a stopped volume comes before its snapshots.
+    if matches!(wish, Wish::Check(_, Checking::Only(_) | Checking::Force(_))) {
+        return Ok(());
+    }
     check_thick(world, &World { intent: &after, ..*world }, txn)
 }
 
@@ -61,7 +65,7 @@ fn is_spoiled(before: &Intent, after: &Intent, snapshot: &Snapshot) -> bool {
         || old.legs.keys().any(|on| addresses(before, on) != addresses(after, on))
 }
 
-/// A snapshot in a thick pool is removed with the copy that it was taken of.
+/// A snapshot in a thick pool is removed with the copy that it was taken of. On a box that is away it holds up nothing.
 fn check_thick(before: &World<'_>, after: &World<'_>, txn: &Txn) -> Result<(), Refusal> {
     let intent = after.intent;
     let is_for_all =
@@ -73,7 +77,11 @@ fn check_thick(before: &World<'_>, after: &World<'_>, txn: &Txn) -> Result<(), R
         let Some(old) = before.intent.volumes.get(&new.name) else { continue };
         for s in intent.snapshots_of(new).filter(|s| s.is_kept()) {
             let drbd = s.resource.drbd;
-            let leaves = |on: &BoxName| may_leave(after, new, on, drbd) && !may_leave(before, old, on, drbd);
+            let leaves = |on: &BoxName| {
+                before.alive.contains(on)
+                    && may_leave(after, new, on, drbd)
+                    && !may_leave(before, old, on, drbd)
+            };
             if let Some((on, _)) = s.on.iter().find(|(on, pool)| !intent.is_thin(pool) && leaves(on)) {
                 return refuse(
                     Errno::Busy,
