@@ -12,6 +12,7 @@ VM_FEW ?= 32-take-over 51-ordinary-debian 48-while-a-daemon-dies
 # Tests that `make check` leaves to `make test`: they are slow, or need root.
 SLOW := sim::mutants:: simulation:: matrix:: small_worlds:: growth:: fuzz:: peer:: power_cut:: store_damage:: store_room:: \
 	lvm_settings:: manual:: sandbox:: tree_mount::
+SCRIPTS := vm-tests/8[2-9]-*.sh vm-tests/_growth.sh tests/manual/run tests/manual/*.sh tests/sandbox/with-devices
 SEEDS ?= 2000
 CHAOS_CUTS ?= 100
 FROM ?= 0
@@ -37,6 +38,7 @@ build: setup
 	$(CARGO) test --release --quiet --no-run
 
 lint: setup
+	shellcheck -x -P SCRIPTDIR $(SCRIPTS)
 	$(CARGO) fmt --check
 	$(CARGO) clippy --all-targets --quiet -- -D warnings
 	cd vm-tests && $(CARGO) fmt --check && $(CARGO) clippy --all-targets --quiet -- -D warnings

@@ -2,9 +2,7 @@
 # The Primary loses power at each step of a growth. The other box has all data, and the growth finishes later with equal copies.
 # One power cut serves all steps: volume gN is held before the Nth command of its growth, and g7 is through.
 # deadline: 1200
-# shellcheck source=vm-tests/_lib.sh
 . "$(dirname "$0")/_lib.sh"
-# shellcheck source=vm-tests/_growth.sh
 . "$(dirname "$0")/_growth.sh"
 need_cluster 3
 

@@ -2,9 +2,7 @@
 # A volume that was made beside a released version has no exact size. After the upgrade its first growth resyncs one page, and
 # the next one nothing. RELEASED names a binary of that version.
 # deadline: 900
-# shellcheck source=vm-tests/_lib.sh
 . "$(dirname "$0")/_lib.sh"
-# shellcheck source=vm-tests/_growth.sh
 . "$(dirname "$0")/_growth.sh"
 [ -n "${RELEASED:-}" ] || skip "there is no binary of a released version (RELEASED=FILE)"
 need_cluster 3
