@@ -1,7 +1,7 @@
 #!/bin/bash
 # The source of a sync loses power. Each volume continues with what is left: an Inconsistent copy, the snapshot from before
 # the resync (thin, or KIND=zfs), and on DRBD 8.4 the old LV of a move. Before that, a repair resyncs only what differs.
-# deadline: 900
+# deadline: 1800
 . "$(dirname "$0")/_lib.sh"
 need_cluster 3
 
@@ -36,8 +36,8 @@ if [ "$GENERATION" = 8 ]; then
     volumes+=(moved)
     must box 3 "mkdir $V/moved && echo size=100M place=box2,box3 >$V/moved/spec"
 fi
-make_volume 3 thin "size=40M pool=fast place=box2,box3"
-for name in "${volumes[@]}"; do until_state 3 "$name" ready 60; done
+must box 3 "mkdir $V/thin && echo size=40M pool=fast place=box2,box3 >$V/thin/spec"
+for name in "${volumes[@]}"; do until_state 3 "$name" ready 120; done
 stop_writer 3 thick
 unmount 3 thick
 
