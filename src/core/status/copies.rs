@@ -182,9 +182,10 @@ fn waited_for(view: &View, assignment: &Assignment, about: &str) -> Option<Strin
         let name = copy.on;
         let undecided = assignment.legs.len() == 2 && !assignment.fenced && view.intent.members.len() > 2;
         if undecided && copy.blocker().is_none() {
+            let remove = advised(view, Wish::RemoveBox(name.clone()), format!("rmdir nodes/{name}"));
             return Some(format!(
                 "{about}: its copy on {name} is not made anew: no third box had a vote, so it may have been used there; bring \
-                 {name} back; if it is gone for good: rmdir nodes/{name}"
+                 {name} back; if it is gone for good: {remove}"
             ));
         }
         let choices = last_copy::choices(view, assignment).join("; or: ");
