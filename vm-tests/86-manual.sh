@@ -76,7 +76,7 @@ until_box 1 90 "[ ! -e /cluster/nodes/box2 ]"
 IN=/root block 2 boxes#the-same-machine-again/1 "TOKEN=$(token)"
 until_box 2 60 "grep -x box1 /cluster/leader"
 block 2 boxes#rename-a-box/1 box3=box2
-must box 2 "systemctl stop holdfast && rm -r /var/lib/holdfast.lost && drbdsetup down all"
+must box 2 "systemctl stop holdfast && rm -r /var/lib/holdfast.lost && drbdadm down all"
 until_box 1 60 "rmdir /cluster/nodes/oak"
 IN=/root block 2 troubleshooting#a-store-is-damaged/1 "TOKEN=$(token)"
 expect_eq "the members" "$(box 1 'cd /cluster/nodes && echo *')" "box1 oak"
