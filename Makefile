@@ -8,11 +8,12 @@ SHELL := /bin/bash
 CARGO ?= cargo
 VM_TESTS ?=
 # Those of `make test`: any box goes, an ordinary Debian boots, verbs in a fault. `.ci/run` names more, and `make vm-test` runs all.
-VM_FEW ?= 32-take-over 51-ordinary-debian 48-while-a-daemon-dies
+VM_FEW ?= leadership/leader-failover boot/debian-quick volumes/requests-during-daemon-crash
 # Tests that `make check` leaves to `make test`: they are slow, or need root.
 SLOW := sim::mutants:: simulation:: matrix:: small_worlds:: growth:: fuzz:: peer:: power_cut:: store_damage:: store_room:: \
 	lvm_settings:: manual:: sandbox:: tree_mount::
-SCRIPTS := vm-tests/8[2-9]-*.sh vm-tests/_growth.sh tests/manual/run tests/manual/*.sh tests/sandbox/with-devices
+SCRIPTS := vm-tests/cases/*/*.sh vm-tests/{lib,bench,long,image,stock}/*.sh vm-tests/{demo,lab,matrix,run,setup} .ci/run \
+	tests/manual/blocks tests/manual/run tests/manual/*.sh tests/sandbox/with-devices
 SEEDS ?= 2000
 CHAOS_CUTS ?= 100
 FROM ?= 0
@@ -47,33 +48,33 @@ unit: setup
 	$(CARGO) test --release --no-fail-fast 2>&1 | tests/tally
 	cd vm-tests && $(CARGO) test --release --quiet --target-dir ../target/lab-build
 
-# All scripts in boxes, which takes hours, or those that VM_TESTS names.
+# All of vm-tests/cases, which takes hours, or the scripts and topics that VM_TESTS names.
 vm-test: release
 	bash vm-tests/run $(VM_TESTS)
 
 # What each step promises, on real LVM and DRBD: ten minutes. Where the model and the kernel part, everything else is worth less.
 contracts: release
-	bash vm-tests/run _contracts
+	bash vm-tests/run long/contracts
 
 # Real boxes: the leader loses power, CHAOS_CUTS times, under a stream of wishes; each verb in each fault; each box goes in every way. Two hours.
 chaos: release
-	CHAOS_CUTS=$(CHAOS_CUTS) ALL_WAYS=yes bash vm-tests/run _chaos _matrix 32-take-over
+	CHAOS_CUTS=$(CHAOS_CUTS) ALL_WAYS=yes bash vm-tests/run long/chaos long/fault-matrix leadership/leader-failover
 
 # DRBD 8.4 without votes: split brain, and a Primary that froze before there were any. Ten minutes that `make test` does without.
 no-votes: release
-	bash vm-tests/run _split-brain _frozen-before-votes
+	bash vm-tests/run long/split-brain long/frozen-before-votes
 
 # Some eighty disks that are not blank, plugged into a real box.
 zoo: release
-	bash vm-tests/run _zoo
+	bash vm-tests/run long/disk-zoo
 
 # An ordinary Debian, installed as docs/install.md says, through reboots and power cuts. Half an hour for each of RELEASES.
 stock: release
-	bash vm-tests/run _stock-debian
+	bash vm-tests/run long/stock-debian
 
 # Three such boxes with the package and a blank disk each, to try things by hand.
 stock-up: release
-	PARTS=by_hand bash vm-tests/_stock-debian.sh
+	PARTS=by_hand bash vm-tests/long/stock-debian.sh
 
 # Simulated clusters under faults, as many as asked for, on all cores. HURRY=yes: with an operator in a hurry. THIN=yes: with snapshots.
 # MOVES=yes: with one volume that moves all the time. REMOVALS=yes: with boxes that are removed and come back.
@@ -86,11 +87,11 @@ soak-large: setup
 	$(CARGO) run --quiet --release --example large
 
 # Ratios: many volumes to few, the tree to the simplest file system, and in boxes holdfast to the same by hand, to Ganeti, and with
-# LINSTOR_SERVER=DIR and DRBD_MODULES=DIR to LINSTOR. Hours without KVM; vm-tests/_bench.sh says how to have less.
+# LINSTOR_SERVER=DIR and DRBD_MODULES=DIR to LINSTOR. Hours without KVM; vm-tests/bench/plain-drbd.sh says how to have less.
 bench: release
 	$(CARGO) run --quiet --release --example scale
 	$(CARGO) run --quiet --release --example tree target/release/holdfast
-	LABS=1 bash vm-tests/run _bench _bench-ganeti _bench-linstor
+	LABS=1 bash vm-tests/run bench/plain-drbd bench/ganeti bench/linstor
 
 release: setup
 	$(CARGO) build --release

@@ -1,4 +1,0 @@
-#!/bin/bash
-# All reboots and power cuts of _stock-debian.sh on Debian 12, with one box and with three. On DRBD 9 with DRBD_MODULES.
-# deadline: 3600
-RELEASES=bookworm BOXES=3 exec bash "$(dirname "$0")/_stock-debian.sh"

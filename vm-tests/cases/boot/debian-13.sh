@@ -1,0 +1,4 @@
+#!/bin/bash
+# All reboots and power cuts of long/stock-debian.sh on Debian 13. Its kernel needs modules of its own for DRBD 9: DRBD_MODULES_13=DIR.
+# deadline: 3600
+RELEASES=trixie DRBD_MODULES=${DRBD_MODULES_13:-} exec bash "$(dirname "$0")/../../long/stock-debian.sh"
