@@ -1,7 +1,8 @@
 //! One named test for each script of model boxes.
 //!
-//! `plan::NAME` compares tests/plan/NAME.txt with what its commands print now; `HOLDFAST_RENEW=1` rewrites the file.
-//! `seeds::NAME` replays tests/seeds/NAME.txt, which once broke an invariant.
+//! `plan::TOPIC::NAME` compares tests/plan/TOPIC/NAME.txt with what its commands print now;
+//! `HOLDFAST_RENEW=1` rewrites the file.
+//! `seeds::TOPIC::NAME` replays tests/seeds/TOPIC/NAME.txt, which once broke an invariant.
 
 use std::{env, fs, io, path::Path, process::ExitCode};
 
@@ -9,20 +10,26 @@ use holdfast::sim::{script, simulate};
 use libtest_mimic::{Arguments, Failed, Trial};
 
 fn main() -> io::Result<ExitCode> {
-    let mut all = trials("plan", compare)?;
-    all.extend(trials("seeds", replay)?);
+    let tests = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests");
+    let mut all = trials("plan", &tests.join("plan"), compare)?;
+    all.extend(trials("seeds", &tests.join("seeds"), replay)?);
     all.sort_by(|a, b| a.name().cmp(b.name()));
     Ok(libtest_mimic::run(&Arguments::from_args(), all).exit_code())
 }
 
-fn trials(folder: &str, test: fn(&Path) -> Result<(), Failed>) -> io::Result<Vec<Trial>> {
-    let entries = fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests").join(folder))?;
-    let trial = |entry: fs::DirEntry| {
-        let path = entry.path();
-        let name = format!("{folder}::{}", path.file_stem().unwrap_or_default().display());
-        Trial::test(name, move || test(&path))
-    };
-    entries.map(|entry| entry.map(trial)).collect()
+/// One test for each file below `folder`, named by its path after `prefix`.
+fn trials(prefix: &str, folder: &Path, test: fn(&Path) -> Result<(), Failed>) -> io::Result<Vec<Trial>> {
+    let mut found = Vec::new();
+    for entry in fs::read_dir(folder)? {
+        let path = entry?.path();
+        let name = format!("{prefix}::{}", path.file_stem().unwrap_or_default().display());
+        if path.is_dir() {
+            found.extend(trials(&name, &path, test)?);
+        } else {
+            found.push(Trial::test(name, move || test(&path)));
+        }
+    }
+    Ok(found)
 }
 
 fn compare(path: &Path) -> Result<(), Failed> {
