@@ -13,6 +13,7 @@ holdfast_first
 # rest METHOD PATH [JSON]: fails where LINSTOR does. The codes of its errors begin with -4.
 rest() {
     local said
+    # shellcheck disable=SC2015 # fails if either does
     said=$(box 1 "curl -sS --fail-with-body -X $1 -H 'Content-Type: application/json' ${3:+-d '$3'} http://127.0.0.1:3370/v1/$2") &&
         ! grep -q '"ret_code": *-4' <<<"$said" || fail "$1 $2: $said"
 }

@@ -1,4 +1,5 @@
 # What the scripts of `make bench` share: figures by name, and the rows of their tables.
+# shellcheck shell=bash
 
 ROUNDS=${ROUNDS:-3}
 figures=$(mktemp -d)

@@ -15,6 +15,7 @@ start_writers() {
     local writer
     start_writer "$1" "$2"
     for writer in 1 2 3; do
+        # shellcheck disable=SC2153 # common.sh sets WRITER
         must box "$1" "setsid perl -e '$WRITER' /mnt/$2/numbers$writer /run/$2.$writer 0.05 >/dev/null 2>&1 &"
     done
 }

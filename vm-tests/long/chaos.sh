@@ -36,7 +36,6 @@ END
     echo \$! >/run/wishes.pid"
 
 # Compared with what was granted, while the writer stands still: only the one wish that is under way may or may not be made.
-# shellcheck disable=SC2016
 compare='kill -STOP $(cat /run/wishes.pid); cp /run/wishes.acked /run/wishes.then; begun=$(cat /run/wishes.begun)
     awk -v begun="$begun" "
         \$1 == \"made\" { there[\$2] = 1 } \$1 == \"set\" { ones[\$2] = 1 } \$1 == \"gone\" { delete there[\$2] }

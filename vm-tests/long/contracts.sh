@@ -22,7 +22,6 @@ for ((number = 1; number <= alone; number++)); do
     must "$LAB" sh box$number 'cat >/root/host_contract && chmod +x /root/host_contract && modprobe drbd' <"$stripped"
 done
 rm "$stripped"
-# shellcheck disable=SC2016
 box 1 'echo "DRBD $(cat /sys/module/drbd/version), $(drbdadm --version | grep DRBDADM_VERSION=), $(lvm version | head -n 1)"'
 
 # contract N TEST BOXES: the output of the last is kept in the box, and shown where it fails.
@@ -45,7 +44,7 @@ for ((number = 1; number <= together; number++)); do
     pids+=($!)
 done
 (
-    for test in alone a_thin_pool ${ZFS_MODULES:+a_zpool} the_stores_place looking_is_not_heard; do contract $alone $test || exit 1; done
+    for test in alone a_thin_pool ${ZFS_MODULES:+a_zpool} the_stores_place looking_is_not_heard; do contract $alone "$test" || exit 1; done
 ) &
 pids+=($!)
 for pid in "${pids[@]}"; do wait "$pid" || failed=1; done

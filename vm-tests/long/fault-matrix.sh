@@ -120,6 +120,7 @@ for fault in "${faults[@]}"; do
         stop_writer 2 "$verb"
         has_numbers 2 "$verb" "$(acked 2 "$verb")"
         must box 2 "umount /mnt/$verb"
+        # shellcheck disable=SC2015 # a failed demote ends the script
         [ "$verb" = rename ] && demote 2 renamed || demote 2 "$verb"
     done
     sums=$(for number in 1 2 3; do

@@ -13,7 +13,7 @@ must box 2 "echo before >/mnt/db/letter && sync"
 say "box2 is cut off from box1: no split brain yet"
 must "$LAB" cut box2 box1
 until_state 1 db degraded 180
-for try in 1 2 3 4 5 6; do
+for _ in 1 2 3 4 5 6; do
     must_fail box 1 "grep 'split brain' /cluster/health"
     must box 1 "sleep 2"
 done
@@ -35,7 +35,7 @@ must box 1 "grep -F 'degraded (split brain' $V/db/state"
 must box 2 "umount /mnt/db"
 until_box 1 60 "[ \"\$(cat $V/db/used-by)\" = box1 ]"
 for number in 1 2; do until_box $number 60 "dmesg | grep -qi split-brain && grep 'volumes/db: split brain: ' /cluster/health"; done
-for try in $(seq 20); do
+for _ in $(seq 20); do
     must box 1 "grep -q 'volumes/db: split brain: ' /cluster/health && sleep 2"
 done
 

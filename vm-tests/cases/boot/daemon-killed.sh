@@ -22,7 +22,6 @@ kill_daemon() {
 # did_nothing N: what was there was not made again.
 did_nothing() {
     local log
-    # shellcheck disable=SC2016
     log=$(box "$1" 'journalctl -u holdfast --no-pager -o cat --after-cursor="$(cat /run/cursor)"')
     grep 'runs as' <<<"$log" || fail "the log of box$1 does not have the start: $log"
     ! grep ': done$' <<<"$log" || fail "box$1 did something after the restart"

@@ -19,7 +19,7 @@ give_errors() {
     until_box 2 60 "[ \$(dmesg | grep -c -- '-> Failed') -gt \$(cat /run/errors) ]"
 }
 
-more=$("$LAB" add-disk box2 4G)
+"$LAB" add-disk box2 4G >/dev/null
 until_box 2 60 "[ \$(vgs --noheadings -o pv_count holdfast-main) = 2 ]"
 make_volume 1 db "size=64M place=box1,box2"
 use 1 db

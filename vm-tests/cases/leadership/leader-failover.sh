@@ -2,6 +2,7 @@
 # Each box in turn goes, as the leader if it can lead: another leads within seconds, who wrote meanwhile is told the
 # truth, a volume with a copy there is written all the time, and when the box is back it follows and has its copy whole.
 # deadline: 2400
+# shellcheck disable=SC2086 # box numbers
 . "$(dirname "$0")/../../lib/common.sh"
 need_cluster 3
 # With 8.4 the cluster's own state has two copies: the box without one votes, and never leads.

@@ -22,7 +22,6 @@ within() {
 # A process may be in D for a moment; one that hangs stays in it. With 8.4 the box that led has the cluster's own store frozen, not failed:
 # there the kernel's own threads (children of process 2) wait for it, and nobody else may.
 nobody_hangs() {
-    # shellcheck disable=SC2016
     local whose='$1 ~ /^D/'
     [ "$GENERATION" = 9 ] || whose="$whose && \$2 != 2"
     until_box "$1" 60 "! ps -eo stat,ppid,pid,comm | awk '$whose' | grep ."

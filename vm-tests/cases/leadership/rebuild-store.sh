@@ -19,7 +19,6 @@ start_writer 2 db
 ids=$(box 1 "cat $V/db/id $V/other/id")
 sizes=$(box 1 "cat $V/db/size $V/other/size")
 # What must be the same afterwards: LVs with their tags, .res files, and which resources run with which numbers.
-# shellcheck disable=SC2016
 ground='lvs --noheadings -o vg_name,lv_name,lv_size,lv_uuid,lv_tags | sort; md5sum /etc/drbd.d/*.res | sort'
 for number in 1 2 3; do before[number]=$(box $number "$ground"); done
 

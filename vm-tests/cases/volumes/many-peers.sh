@@ -16,6 +16,7 @@ has() {
     local lv device bitmaps
     lv=$(box "$2" "blockdev --getsize64 /dev/holdfast-main/wide.0")
     device=$(box "$2" "echo \$((\$(cat /sys/class/block/\$(basename \$(readlink $V/wide/device))/size) * 512))")
+    # shellcheck disable=SC2017 # rounds on purpose
     bitmaps=$(((lv / 32768 * 31 + 4095) / 4096 * 4096))
     expect_eq "the device on box$2" "$device" $(($1 << 20))
     [ "$lv" -ge $((device + bitmaps + 36 * 1024)) ] || fail "the LV on box$2 has $lv bytes"

@@ -31,6 +31,7 @@ lies_on box1
 must box 3 "echo replicas=2 place=auto >$V/db/spec"
 must box 1 "holdfast wait db --synced --timeout 600"
 on=$(box 1 "grep -lx replica $V/db/on/*/kind | cut -d / -f 6 | grep -v box1")
+# shellcheck disable=SC2046 # one argument for each box
 lies_on $(printf '%s\n' box1 "$on")
 
 say "$on loses its only disk: the copy is made anew on the third box"
