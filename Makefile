@@ -12,7 +12,7 @@ VM_FEW ?= leadership/leader-failover boot/debian-quick volumes/requests-during-d
 # Tests that `make check` leaves to `make test`: they are slow, or need root.
 SLOW := sim::mutants:: simulation:: matrix:: small_worlds:: growth:: fuzz:: peer:: power_cut:: store_damage:: store_room:: \
 	lvm_settings:: manual:: sandbox:: tree_mount::
-SCRIPTS := vm-tests/cases/*/*.sh vm-tests/{lib,bench,long,image,stock}/*.sh vm-tests/{demo,lab,matrix,run,setup} .ci/run \
+SCRIPTS := vm-tests/cases/*/*.sh vm-tests/{lib,bench,long,image,stock}/*.sh vm-tests/{demo,lab,matrix,run,setup} .ci/{lint,run} \
 	tests/manual/blocks tests/manual/run tests/manual/*.sh tests/sandbox/with-devices
 SEEDS ?= 2000
 CHAOS_CUTS ?= 100
@@ -40,6 +40,7 @@ build: setup
 
 lint: setup
 	shellcheck -x -P SCRIPTDIR $(SCRIPTS)
+	.ci/lint
 	$(CARGO) fmt --check
 	$(CARGO) clippy --all-targets --quiet -- -D warnings
 	cd vm-tests && $(CARGO) fmt --check && $(CARGO) clippy --all-targets --quiet -- -D warnings
