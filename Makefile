@@ -10,10 +10,10 @@ VM_TESTS ?=
 # Those of `make test`: any box goes, an ordinary Debian boots, verbs in a fault. `.ci/run` names more, and `make vm-test` runs all.
 VM_FEW ?= leadership/leader-failover boot/debian-quick volumes/requests-during-daemon-crash
 # Tests that `make check` leaves to `make test`: they are slow, or need root.
-SLOW := sim::mutants:: simulation:: matrix:: small_worlds:: growth:: fuzz:: peer:: power_cut:: store_damage:: store_room:: \
-	lvm_settings:: manual:: sandbox:: tree_mount::
+SLOW := sim::mutants:: cluster::simulation:: cluster::matrix:: cluster::growth:: small_worlds:: fuzz:: edge::peer:: \
+	edge::lvm_settings:: store::power_cut:: store::damage:: store::capacity:: cli::manual:: cli::sandbox:: tree::mount::
 SCRIPTS := vm-tests/cases/*/*.sh vm-tests/{lib,bench,long,image,stock}/*.sh vm-tests/{demo,lab,matrix,run,setup} .ci/{lint,run} \
-	tests/manual/blocks tests/manual/run tests/manual/*.sh tests/sandbox/with-devices
+	tests/manual/blocks tests/manual/run tests/manual/*.sh tests/cli/sandbox/with-devices
 SEEDS ?= 2000
 CHAOS_CUTS ?= 100
 FROM ?= 0

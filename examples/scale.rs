@@ -11,15 +11,18 @@ use std::{collections::BTreeMap, sync::Arc, time::Instant};
 use holdfast::{
     core::{
         model::{
-            drbd::{Resource, Role},
+            drbd::{
+                Resource, Role,
+                numbers::Numbers,
+                res_file::{self, ConfFile},
+            },
             intent::{Assignment, Intent, Volume},
             message::Message,
-            names::{BoxName, VolumeId, VolumeName},
-            numbers::Numbers,
-            report::{Known, Lv, Report},
-            report_changes::ReportChanges,
-            res_file::{self, ConfFile},
-            size::Size,
+            report::{Known, Lv, Report, changes::ReportChanges},
+            values::{
+                names::{BoxName, VolumeId, VolumeName},
+                size::Size,
+            },
             wish::{Request, Wish},
         },
         node::{Facts, Input, Node, Outbox, Output},

@@ -11,22 +11,23 @@ use std::{collections::BTreeMap, sync::Arc};
 use crate::{
     core::{
         model::{
-            disk::{Disk, PvOf},
-            fallback,
-            names::{DiskIdent, DiskName, PoolName, VolumeId},
             report::{Known, Source, Vg},
             step::{LvFrom, SnapStep, Step, StepError, Take},
+            storage::{
+                disk::{Disk, PvOf},
+                fallback,
+            },
+            values::names::{DiskIdent, DiskName, PoolName, VolumeId},
         },
         node::Facts,
     },
     edge::{
-        address,
+        disks::udev::{self, Disks, PvPools},
         drbd::{Drbd, Holds},
         lvm::Lvm,
-        mounts,
         outcome::refused,
         run::Programs,
-        udev::{self, Disks, PvPools},
+        system::{address, mounts},
         zfs::{self, Zfs},
     },
 };

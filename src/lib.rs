@@ -42,5 +42,5 @@ mod fuzz {
 }
 
 #[cfg(test)]
-#[path = "../tests/skip.rs"]
+#[path = "../tests/support/skip.rs"]
 mod skip;

@@ -1,6 +1,6 @@
 //! Random numbers: ids, keys and secrets are made from these, outside of `core`.
 
-use crate::core::model::hex;
+use crate::core::model::util::hex;
 
 /// 32 random bytes as 64 hexadecimal digits.
 pub fn key() -> Result<String, getrandom::Error> {

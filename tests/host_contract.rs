@@ -1,4 +1,4 @@
-//! The contracts on a real kernel, and what only a real kernel can show. Run by vm-tests/_contracts.sh.
+//! The contracts on a real kernel, and what only a real kernel can show. Run by vm-tests/long/contracts.sh.
 //!
 //! Inside a box that may be broken, as root, with DRBD's module loaded and one or more blank disks of 512M or
 //! more: `HOLDFAST_TEST_DISK=/dev/vdb HOLDFAST_TEST_BOXES=box1=10.77.0.1 host_contract --ignored --nocapture
@@ -7,7 +7,9 @@
 #![allow(clippy::unwrap_used)]
 
 mod contract;
+#[path = "support/real_bench.rs"]
 mod real_bench;
+#[path = "support/recording.rs"]
 mod recording;
 
 use std::{path::Path, sync::Arc, time::Duration};
@@ -20,13 +22,15 @@ use real_bench::{RealBench, disks, sh};
 
 use holdfast::{
     core::model::{
-        lv,
-        names::VolumeId,
-        numbers::{META_MINOR, META_NAME, META_PORT, META_SIZE},
-        peers::Peers,
+        drbd::{
+            bitmaps::Peers,
+            numbers::{META_MINOR, META_NAME, META_PORT, META_SIZE},
+        },
         step::{LvFrom, LvRef, SeedHow, Step, StepClass},
+        storage::lv,
+        values::names::VolumeId,
     },
-    edge::{meta::Meta, run::Programs, udev::Monitor},
+    edge::{disks::udev::Monitor, drbd::meta::Meta, run::Programs},
 };
 
 #[test]

@@ -11,7 +11,7 @@ use std::{
 
 use super::{Args, Failure, Outcome, fail, say, spec::Spec, unreadable, warn};
 use crate::{
-    core::model::{refusal::quote, size::Size},
+    core::model::{refusal::quote, values::size::Size},
     edge::stream::is_stream,
 };
 

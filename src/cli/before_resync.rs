@@ -1,4 +1,4 @@
-//! `holdfast before-resync ID SECONDS`: DRBD's `before-resync-target` handler. See core/model/fallback.rs.
+//! `holdfast before-resync ID SECONDS`: DRBD's `before-resync-target` handler. See core/model/storage/fallback.rs.
 //!
 //! The resync waits for it, and so do the Primary's writes. A second process, called without SECONDS, therefore
 //! does the work. That one is never killed: if it is late, it has to remove its snapshot again.
@@ -14,7 +14,7 @@ use std::{
 
 use super::{Args, Failure, Outcome, fail};
 use crate::{
-    core::model::names::{VolumeId, VolumeName},
+    core::model::values::names::{VolumeId, VolumeName},
     edge::run::Programs,
     host::RealHost,
 };

@@ -19,12 +19,10 @@ use super::{Args, Failure, Outcome, fail, network};
 use crate::{
     core::{
         model::{
-            drbd::DrbdVersion,
-            hex,
-            numbers::PEER_PORT,
+            drbd::{DrbdVersion, numbers::PEER_PORT},
             refusal::Refusal,
-            report::{Known, Report},
-            setup::Setup,
+            report::{Known, Report, setup::Setup},
+            util::hex,
             wish::Wish,
         },
         node::{Facts, Input, Node},
@@ -32,20 +30,21 @@ use crate::{
     },
     daemon::{Daemon, Edges, cluster_store::ClusterStore, event::Event, observers::Observers, recounts},
     edge::{
-        drbd,
-        drbd_events::{EventStream, StreamEvent},
-        fence::{self, FenceSocket},
+        disks::udev::{Heard, Monitor},
+        drbd::{
+            self,
+            events::{EventStream, StreamEvent},
+            fence_socket::{self, FenceSocket},
+            meta::Meta,
+        },
         fuse::{self, Mounted},
-        meta::Meta,
         peer::{
             Links,
             types::{LinkKeys, PeerEvent},
         },
         run::{Programs, Recording, Tool, wait_for_commands},
-        setup,
         store::{StoreEvent, StoreThread},
-        systemd::Systemd,
-        udev::{Heard, Monitor},
+        system::{setup, systemd::Systemd},
     },
     host::{Host, RealHost},
     log::Seldom,
@@ -99,7 +98,7 @@ pub(super) fn run(args: &Args) -> Outcome {
         Report { silent_clients: drbd::knows_silent_clients(&programs, version), ..first_report(version) };
     let mut node = Node::new(local.identity.name.clone(), local.intent.clone(), local.founding, report, 0);
     node.remember_votes(local.votes.clone());
-    node.remember_went_on(local.went_on.clone());
+    node.remember_missed_writes(local.missed_writes.clone());
     node.remember_alone(local.alone.clone());
     note.into_iter().for_each(|line| node.note(line));
     let (edges, _kept) = start_edges(args, &programs, version, store, &local, &node, &events)?;
@@ -206,8 +205,8 @@ fn start_edges(
 fn listen_to_kernel(events: &SyncSender<Event>) -> Result<FenceSocket, Failure> {
     let events = events.clone();
     let posted = move |request| events.try_send(Event::FencePeer(request)).is_ok();
-    FenceSocket::listen(Path::new(fence::SOCKET), posted)
-        .map_err(|error| Failure { text: format!("{}: {error}", fence::SOCKET), code: 1 })
+    FenceSocket::listen(Path::new(fence_socket::SOCKET), posted)
+        .map_err(|error| Failure { text: format!("{}: {error}", fence_socket::SOCKET), code: 1 })
 }
 
 fn follow_drbd(
@@ -260,7 +259,7 @@ fn start_links(local: &Local, events: &SyncSender<Event>) -> Result<Links, Failu
 /// What a link says, as an event; nonsense is logged and dropped. It is read here, in the thread of its
 /// connection, and the loop has nothing to do with it.
 fn peer_event(event: PeerEvent, refused: &Seldom) -> Option<Event> {
-    let named = |name: String| crate::core::model::names::BoxName::new(name).ok();
+    let named = |name: String| crate::core::model::values::names::BoxName::new(name).ok();
     Some(Event::Node(match event {
         PeerEvent::Up(name, address) => {
             log::info!("link to {name} at {address} is up");

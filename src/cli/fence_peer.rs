@@ -7,7 +7,7 @@
 use std::{env, path::Path};
 
 use super::{Args, Outcome, fail};
-use crate::{core::model::fence::FenceCode, edge::fence};
+use crate::{core::model::drbd::fence::FenceCode, edge::drbd::fence_socket};
 
 /// Ends the process with the kernel's answer.
 pub(super) fn run(args: &Args) -> Outcome {
@@ -19,8 +19,8 @@ pub(super) fn run(args: &Args) -> Outcome {
     if resource.chars().any(|c| c.is_whitespace() || c.is_control()) {
         return fail(format!("DRBD_RESOURCE={resource:?} is no name of a resource"));
     }
-    let socket = args.socket.as_deref().unwrap_or(Path::new(fence::SOCKET));
-    match fence::ask(socket, &resource) {
+    let socket = args.socket.as_deref().unwrap_or(Path::new(fence_socket::SOCKET));
+    match fence_socket::ask(socket, &resource) {
         Ok(FenceCode::NotKnown) => {
             fail(format!("{resource}: nothing is known about its peer, DRBD stays as it is"))
         }

@@ -8,7 +8,7 @@ use nix::sys::{
 };
 
 use super::{Args, Failure, Outcome, say};
-use crate::edge::{drbd::hold, mounts, run::Programs};
+use crate::edge::{drbd::hold, run::Programs, system::mounts};
 
 /// Until it is told, its input ends, or the time is over.
 pub(super) fn run(args: &Args) -> Outcome {

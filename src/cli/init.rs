@@ -8,11 +8,13 @@ use crate::{
     core::{
         leader::assign::found_meta,
         model::{
-            claim_policy::Policy,
-            disk::{Disk, Standing},
             intent::{Cluster, DiskWish, Group, Intent, Member, Pool, Record},
-            names::{ClusterName, DiskName, GroupName, PoolName},
             report::{Known, Source},
+            storage::{
+                claim_policy::Policy,
+                disk::{Disk, Standing},
+            },
+            values::names::{ClusterName, DiskName, GroupName, PoolName},
         },
         node::Facts,
     },

@@ -12,8 +12,7 @@ use crate::{
         model::{
             intent::{Intent, Record},
             message::{JoinAnswer, JoinAsk},
-            names::BoxName,
-            token::Token,
+            values::{names::BoxName, token::Token},
         },
         rebuild::rebuild,
     },

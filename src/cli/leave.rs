@@ -68,7 +68,7 @@ mod tests {
             leader::assign::found_meta,
             model::{
                 intent::{Cluster, Intent, Leg, Member, Record},
-                names::{BoxName, PoolName},
+                values::names::{BoxName, PoolName},
             },
         },
         edge::peer,

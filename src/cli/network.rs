@@ -9,8 +9,8 @@ use std::{
 
 use super::{Failure, fail, say};
 use crate::{
-    core::model::{names::BoxName, res_file::ResFile},
-    edge::{address, drbd::Drbd, run::Programs},
+    core::model::{drbd::res_file::ResFile, values::names::BoxName},
+    edge::{drbd::Drbd, run::Programs, system::address},
 };
 
 /// The host name of a box that was never given one (hostname(5)).

@@ -3,7 +3,7 @@
 
 use std::path::Path;
 
-use crate::edge::blkid::zeroes;
+use crate::edge::disks::blkid::zeroes;
 
 use super::{Args, Failure, Outcome, fail, say};
 

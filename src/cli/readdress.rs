@@ -8,7 +8,7 @@ use std::{
 };
 
 use super::{Args, Failure, Outcome, fail, say, unreadable};
-use crate::core::model::addresses::{SEEK_FOR_S, parse};
+use crate::core::model::values::addresses::{SEEK_FOR_S, parse};
 
 const LOOK_EVERY: Duration = Duration::from_millis(500);
 

@@ -8,9 +8,9 @@ use crate::{
     core::{
         model::{
             intent::{Assignment, Change, Cluster, Intent, Member, Record, Stamp},
-            lv,
-            names::{BoxName, ClusterName},
             report::{Known, Source},
+            storage::lv,
+            values::names::{BoxName, ClusterName},
         },
         node::Facts,
         rebuild::{Found, Seen, rebuild},

@@ -22,7 +22,10 @@ use super::{
     warn,
 };
 use crate::{
-    core::model::{hex, names::VolumeName, size::Size},
+    core::model::{
+        util::hex,
+        values::{names::VolumeName, size::Size},
+    },
     edge::stream::{Head, Named, Reader, apply::Sink, length_of, reads_as_zeroes},
 };
 

@@ -21,7 +21,7 @@ use seats::Seats;
 
 use super::{Args, Failure, Outcome, say};
 use crate::{
-    core::model::{refusal::Refusal, size::Size, wish::Wish},
+    core::model::{refusal::Refusal, values::size::Size, wish::Wish},
     edge::fuse::Answer,
     sim::{Command, Session, Verb, drbd::BoxId, version},
 };

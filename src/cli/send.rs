@@ -14,8 +14,8 @@ use std::{
 use super::{Args, Failure, Outcome, fail, unreadable, wait::snapshot::Snapshot, warn};
 use crate::{
     core::model::{
-        extent::{self, Extent},
-        names::SnapshotName,
+        storage::extent::{self, Extent},
+        values::names::SnapshotName,
     },
     edge::{
         lvm::Lvm,

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, fmt};
 
-use crate::core::model::{size::Size, typed::pairs};
+use crate::core::model::values::{size::Size, typed::pairs};
 
 /// Keys in lower case with their values, in the order given.
 #[derive(Clone, Debug, Default)]

@@ -14,15 +14,21 @@ use std::{
 use super::{
     leader::replicas::tie_breakers,
     model::{
-        disk::{Disk, Standing},
-        drbd::{DrbdVersion, Resource, Role},
+        drbd::{
+            DrbdVersion, Resource, Role,
+            numbers::{META_MINOR, META_NAME, META_PORT, META_SIZE, MINOR_FIRST, MORE_PORTS, PORTS},
+            res_file::{self, Content, ResFile},
+        },
         intent::{Assignment, DiskWish, Group, Leg, Member, Pool, PoolKind, Record, Volume},
-        lv,
-        names::{BoxName, DiskName, GroupName, PoolName, VolumeId, VolumeName},
-        numbers::{META_MINOR, META_NAME, META_PORT, META_SIZE, MINOR_FIRST, MORE_PORTS, PORTS},
         report::Vg,
-        res_file::{self, Content, ResFile},
-        size::Size,
+        storage::{
+            disk::{Disk, Standing},
+            lv,
+        },
+        values::{
+            names::{BoxName, DiskName, GroupName, PoolName, VolumeId, VolumeName},
+            size::Size,
+        },
     },
 };
 

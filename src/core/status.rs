@@ -13,6 +13,7 @@ mod last_copy;
 mod leg;
 mod mounts;
 mod network;
+mod orphan_lvs;
 mod pending;
 mod placing;
 mod room;
@@ -20,7 +21,6 @@ mod setup;
 pub mod snapshots;
 pub mod state;
 mod stop;
-mod strange;
 mod table;
 
 pub use health::{NO_MAJORITY, advice, health, volume_health, waits_for};

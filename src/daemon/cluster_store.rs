@@ -17,10 +17,9 @@ use std::{
 
 use super::event::Event;
 use crate::{
-    core::{model::numbers::META_MINOR, node::Input},
+    core::{model::drbd::numbers::META_MINOR, node::Input},
     edge::{
-        drbd::is_written_alone,
-        meta::Meta,
+        drbd::{is_written_alone, meta::Meta},
         run::OWN,
         store::{
             StoreEvent, StoreThread,

@@ -5,7 +5,10 @@ use crate::{
         model::{message::JoinAsk, refusal::Refusal, wish::Wish},
         node::Input,
     },
-    edge::{fence::FenceRequest, fuse::Answer, peer::types::JoinRequest, store::StoreEvent, udev::Heard},
+    edge::{
+        disks::udev::Heard, drbd::fence_socket::FenceRequest, fuse::Answer, peer::types::JoinRequest,
+        store::StoreEvent,
+    },
 };
 
 /// Something happened.

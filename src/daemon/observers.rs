@@ -17,10 +17,7 @@ use std::{
 use super::event::Event;
 use crate::{
     core::{
-        model::{
-            mounts::Mounts,
-            report::{Known, Source},
-        },
+        model::report::{Known, Source, mounts::Mounts},
         node::{Facts, Input},
     },
     host::Host,

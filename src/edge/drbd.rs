@@ -4,11 +4,14 @@
 //! Why: each act looks first, in the kernel and in the file, whether the resource is the one that is meant; a
 //! name alone may belong to someone else by now. drbdadm is given the one file (`-c`), so that another file
 //! that cannot be parsed, or another resource's fault, does not stop this one. What must not go in: which act
-//! is due (core), LVs (edge/lvm.rs), the stream of events (edge/drbd_events.rs).
+//! is due (core), LVs (edge/lvm.rs), the stream of events (edge/drbd/events.rs).
 
 mod answers;
+pub mod events;
+pub mod fence_socket;
 mod files;
 mod hold;
+pub mod meta;
 mod paths;
 mod patience;
 mod quorum;
@@ -28,22 +31,24 @@ pub use hold::{Holds, hold};
 use patience::DEADLINE;
 
 use super::{
-    drbd_events::{Model, parse_line},
     outcome::{is_in_transit, is_written, refused, step_error, system_error},
     run::{Cmd, Programs, RunError, Tool, run},
 };
 use crate::core::{
     model::{
-        drbd::{self, ConnectionState, Counters, DiskState, DrbdVersion, Resource, Role},
-        fence,
-        numbers::META_NAME,
-        peers::Peers,
+        drbd::{
+            self, ConnectionState, Counters, DiskState, DrbdVersion, Resource, Role,
+            bitmaps::Peers,
+            fence,
+            numbers::META_NAME,
+            res_file::{self, ResFile},
+        },
         report::Known,
-        res_file::{self, ResFile},
         step::{Only, SeedHow, StepClass, StepError, check_forgotten, check_source},
     },
-    plan::missing_disks,
+    stale::lost_copies,
 };
+use events::{Model, parse_line};
 
 /// Where drbdadm finds files by itself.
 const FOLDER: &str = "/etc/drbd.d";
@@ -416,7 +421,7 @@ impl Drbd {
 
     /// Lets go of a copy on a disk that is gone.
     pub fn detach(&self, resource: &str) -> Result<(), StepError> {
-        if !missing_disks::is_to_be_detached(&self.needed(resource)?).map_err(refused)? {
+        if !lost_copies::is_to_be_detached(&self.needed(resource)?).map_err(refused)? {
             return Ok(());
         }
         call(&self.drbdadm(resource).args(["detach", resource]))

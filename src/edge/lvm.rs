@@ -5,10 +5,11 @@
 //! if it is called `holdfast-POOL` and has the tag `holdfast`; a logical volume is ours if it has all of its
 //! tags. Nothing else is written. LVM's writing commands on one volume group wait for each other inside LVM,
 //! with its own lock and a process each; a mutex per group here makes them wait without a process. What must
-//! not go in: what lies on a logical volume (edge/drbd.rs, edge/zero.rs), whether a disk is blank
-//! (edge/udev.rs).
+//! not go in: what lies on a logical volume (edge/drbd.rs, edge/disks/zero.rs), whether a disk is blank
+//! (edge/disks/udev.rs).
 
 mod costs;
+pub mod report;
 mod settings;
 mod tail;
 mod thin;
@@ -27,20 +28,21 @@ use costs::Costs;
 use settings::Settings;
 
 use super::{
-    lvm_report::{self, Kind, VgReport},
+    disks::zero,
     outcome::{refused, step_error, system_error},
     run::{Cmd, NO_DEADLINE, Output, Programs, Tool, run},
     tags::{self, FRESH, ID, OURS, ZEROED},
-    zero,
 };
 use crate::core::model::{
-    disk::PvOf,
-    lv,
-    names::{DiskIdent, PoolName, VolumeId},
     report::{Known, Lv, Vg},
-    size::Size,
     step::{LvRef, StepClass, StepError},
+    storage::{disk::PvOf, lv},
+    values::{
+        names::{DiskIdent, PoolName, VolumeId},
+        size::Size,
+    },
 };
+use report::{Kind, VgReport};
 
 /// LVM scans all disks; on an emulated machine under load it takes 20 s, and a dying disk takes longer.
 const DEADLINE: Duration = Duration::from_secs(120);
@@ -403,7 +405,7 @@ impl Lvm {
     fn on_group<T>(
         &self,
         pool: &PoolName,
-        act: impl FnOnce(&lvm_report::Vg) -> Result<T, StepError>,
+        act: impl FnOnce(&report::Vg) -> Result<T, StepError>,
     ) -> Result<T, StepError> {
         let vg = lv::vg_name(pool);
         let lock = self.lock(&vg);
@@ -539,7 +541,7 @@ impl Lvm {
         self.remove_lv(&vg, &found)
     }
 
-    fn find(&self, lv: &LvRef) -> Result<lvm_report::Lv, StepError> {
+    fn find(&self, lv: &LvRef) -> Result<report::Lv, StepError> {
         self.made().retain(|made, at| made.name != lv.name && at.elapsed() < JUST_NOW);
         let report = self.report()?;
         find_in(&report, lv).cloned()
@@ -565,7 +567,7 @@ impl Lvm {
     }
 
     fn ask(&self) -> Result<VgReport, StepError> {
-        let cmd = self.programs.cmd(Tool::Lvm, DEADLINE).arg("fullreport").unsaid(lvm_report::ARGS);
+        let cmd = self.programs.cmd(Tool::Lvm, DEADLINE).arg("fullreport").unsaid(report::ARGS);
         let output = self.settings.run(cmd)?;
         let mut report = VgReport::parse(&output.stdout).map_err(refused)?;
         report.take_returned(&output.stderr);
@@ -619,7 +621,7 @@ impl Call<'_> {
 }
 
 /// The LV of that name, if its tags are these. Gone: there is none in a group that could be looked at.
-fn find_in<'r>(report: &'r VgReport, lv: &LvRef) -> Result<&'r lvm_report::Lv, StepError> {
+fn find_in<'r>(report: &'r VgReport, lv: &LvRef) -> Result<&'r report::Lv, StepError> {
     let vg = lv::vg_name(&lv.pool);
     if report.ambiguous.contains(&vg) {
         return Err(ambiguous(&vg));
@@ -660,7 +662,7 @@ fn busy(lv: &LvRef) -> StepError {
 }
 
 /// The pool that a group is of, if it is ours.
-fn pool_of(vg: &lvm_report::Vg) -> Option<PoolName> {
+fn pool_of(vg: &report::Vg) -> Option<PoolName> {
     let pool = vg.name.strip_prefix("holdfast-")?;
     if vg.tags.contains(OURS) { PoolName::new(pool).ok() } else { None }
 }
@@ -672,7 +674,7 @@ fn facts(report: &VgReport) -> Known<BTreeMap<PoolName, Vg>> {
     Known::Known(report.vgs.values().filter_map(|vg| Some((pool_of(vg)?, vg_facts(vg)))).collect())
 }
 
-fn vg_facts(vg: &lvm_report::Vg) -> Vg {
+fn vg_facts(vg: &report::Vg) -> Vg {
     let there = || vg.pvs.iter().filter(|pv| !pv.missing);
     let pvs: BTreeMap<_, _> = there().map(|pv| (pv.device.clone(), Size(pv.free_bytes))).collect();
     let used = there().filter(|pv| pv.used_bytes > 0).map(|pv| (pv.device.clone(), Size(pv.used_bytes)));
@@ -702,7 +704,7 @@ fn vg_facts(vg: &lvm_report::Vg) -> Vg {
 }
 
 /// None: not ours.
-fn lv_facts(lv: &lvm_report::Lv) -> Option<Lv> {
+fn lv_facts(lv: &report::Lv) -> Option<Lv> {
     tags::copy(&lv.tags, &lv.name, Size(lv.size_bytes), lv.active)
 }
 
@@ -711,14 +713,14 @@ fn lv_facts(lv: &lvm_report::Lv) -> Option<Lv> {
 mod tests {
     use super::*;
 
-    fn vg(name: &str, tags: &[&str], lvs: Vec<lvm_report::Lv>) -> lvm_report::Vg {
-        let pv = |device: &str, missing| lvm_report::Pv {
+    fn vg(name: &str, tags: &[&str], lvs: Vec<report::Lv>) -> report::Vg {
+        let pv = |device: &str, missing| report::Pv {
             device: device.into(),
             free_bytes: 40,
             used_bytes: 0,
             missing,
         };
-        lvm_report::Vg {
+        report::Vg {
             name: name.into(),
             tags: tags.iter().map(|tag| (*tag).to_owned()).collect(),
             size_bytes: 200,
@@ -732,17 +734,17 @@ mod tests {
         }
     }
 
-    fn lv(name: &str, tags: &[&str]) -> lvm_report::Lv {
-        lvm_report::Lv {
+    fn lv(name: &str, tags: &[&str]) -> report::Lv {
+        report::Lv {
             name: name.into(),
             size_bytes: 60,
             tags: tags.iter().map(|tag| (*tag).to_owned()).collect(),
             active: true,
-            ..lvm_report::Lv::default()
+            ..report::Lv::default()
         }
     }
 
-    fn report(vgs: Vec<lvm_report::Vg>) -> VgReport {
+    fn report(vgs: Vec<report::Vg>) -> VgReport {
         VgReport {
             vgs: vgs.into_iter().map(|vg| (vg.name.clone(), vg)).collect(),
             ambiguous: BTreeSet::new(),
@@ -754,7 +756,7 @@ mod tests {
     fn free_space_beyond_all_numbers_is_the_largest_one() {
         let mut huge = vg("holdfast-main", &["holdfast"], Vec::new());
         huge.pvs = ["/dev/vdb", "/dev/vdc"]
-            .map(|device| lvm_report::Pv {
+            .map(|device| report::Pv {
                 device: device.into(),
                 free_bytes: u64::MAX,
                 used_bytes: 0,

@@ -16,17 +16,21 @@ mod record;
 #[allow(clippy::unwrap_used)]
 mod tests;
 
-use nix::sys::signal::{Signal, killpg};
-use nix::unistd::Pid;
+use nix::{
+    sys::signal::{Signal, killpg},
+    unistd::Pid,
+};
 use pipes::{End, Pipes, STDOUT_LIMIT_BYTES, wait_until};
-use std::fmt;
-use std::fs::File;
-use std::io::PipeReader;
-use std::os::unix::process::{CommandExt, ExitStatusExt};
-use std::path::{Path, PathBuf};
-use std::process::{Child, ChildStdin, ChildStdout, Command, ExitStatus, Stdio};
-use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::{
+    fmt,
+    fs::File,
+    io::PipeReader,
+    os::unix::process::{CommandExt, ExitStatusExt},
+    path::{Path, PathBuf},
+    process::{Child, ChildStdin, ChildStdout, Command, ExitStatus, Stdio},
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
 pub use held::wait_for_commands;
 pub use programs::{MissingProgram, OWN, Programs, Tool};

@@ -2,7 +2,7 @@
 //!
 //! It is sled, used in the one way that was found to hold, and named nowhere else:
 //! - sled's `flush` does not reach the disk on Linux (it ends in sync_file_range). Each commit therefore ends
-//!   with our own fdatasync of its data file; tests/power_cut.rs fails without it.
+//!   with our own fdatasync of its data file; tests/store/power_cut.rs fails without it.
 //! - A kill while it opens can leave `snap.*.generating` behind, after which it never opens again: deleted
 //!   before opening.
 //! - It may panic on I/O errors, in Drop too: every call is made inside catch_unwind. It may hang on them:

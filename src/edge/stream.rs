@@ -17,7 +17,7 @@ use std::{
 
 use serde::{Deserialize, Serialize};
 
-use crate::core::model::{names::SnapshotName, thin::CHUNK_BYTES};
+use crate::core::model::{storage::thin::CHUNK_BYTES, values::names::SnapshotName};
 
 const FIRST: &[u8] = b"holdfast stream 1\n";
 const HEAD: u8 = b'H';

@@ -4,10 +4,9 @@ use std::collections::BTreeSet;
 
 use super::outcome::refused;
 use crate::core::model::{
-    names::VolumeId,
     report::{Lv, Tail},
-    size::Size,
     step::{LvRef, StepError, Take},
+    values::{names::VolumeId, size::Size},
 };
 
 /// All tags of one thing.

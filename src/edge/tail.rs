@@ -1,4 +1,4 @@
-//! Writes to the [tail](crate::core::model::tail) of an LV or zvol, below DRBD.
+//! Writes to the [tail](crate::core::model::storage::tail) of an LV or zvol, below DRBD.
 //!
 //! All I/O is synchronous, in this process, and past the page cache. So nothing is written after a killed daemon has
 //! ended, when the range may be in use. What must not go in: tags, which callers have checked right before.
@@ -18,8 +18,8 @@ use nix::fcntl::{FallocateFlags, OFlag, fallocate};
 use super::outcome::system_error;
 use crate::core::model::{
     report::Tail,
-    size::Size,
     step::{StepError, TailStep},
+    values::size::Size,
 };
 use metadata::Superblock;
 

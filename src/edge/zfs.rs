@@ -4,7 +4,7 @@
 //! never used again, so udev's link to it can be late but not wrong. What the cluster calls it is one of its
 //! tags, and a link of that name in `/dev/holdfast-POOL` makes it active. ZFS destroys no zvol that has
 //! snapshots, and no snapshot that has clones: these lose their names, and go with the last that needs them.
-//! What must not go in: what lies on a zvol (edge/drbd.rs), whether a disk is blank (edge/udev.rs).
+//! What must not go in: what lies on a zvol (edge/drbd.rs), whether a disk is blank (edge/disks/udev.rs).
 
 mod changed;
 mod disks;
@@ -23,7 +23,7 @@ use std::{
 use listing::{Dataset, EXTENT_BYTES, Listing, NAME, PROPERTY, REMOVED};
 
 use super::{
-    blkid,
+    disks::blkid,
     outcome::{refused, step_error, system_error},
     run::{Cmd, Programs, run},
     tags::{self, FRESH, ID, OURS, ROUND, Tags, ZEROED},
@@ -31,11 +31,13 @@ use super::{
 };
 use crate::{
     core::model::{
-        lv,
-        names::{PoolName, VolumeId},
         report::Vg,
-        size::Size,
         step::{LvRef, SnapRef, StepClass, StepError, TailStep, Take},
+        storage::lv,
+        values::{
+            names::{PoolName, VolumeId},
+            size::Size,
+        },
     },
     random,
 };

@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, fmt};
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    core::model::{hex, names::BoxName, numbers},
+    core::model::{drbd::numbers, util::hex, values::names::BoxName},
     edge::peer,
 };
 

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use super::{ALONE, FOUNDING, IDENTITY, INTENT, Identity, Local, REBUILT, SAVED, VOTE, WENT_ON, json};
+use super::{ALONE, FOUNDING, IDENTITY, INTENT, Identity, Local, MISSED_WRITES, REBUILT, SAVED, VOTE, json};
 use crate::{
     core::model::{
+        drbd::vote::Vote,
         intent::{Change, Intent, Record, Txn},
-        names::VolumeId,
-        vote::Vote,
-        went_on::WentOn,
+        report::missed_writes::MissedWrites,
+        values::names::VolumeId,
     },
     edge::store::types::{Op, Records},
 };
@@ -113,9 +113,12 @@ impl Ledger {
     }
 
     /// Who went on without the copy here, or that nobody did.
-    pub fn went_on(id: &VolumeId, went_on: Option<&WentOn>) -> Vec<Op> {
-        let key = format!("{WENT_ON}{id}");
-        vec![went_on.map_or_else(|| Op::Delete(key.clone()), |went_on| Op::Put(key.clone(), json(went_on)))]
+    pub fn missed_writes(id: &VolumeId, missed_writes: Option<&MissedWrites>) -> Vec<Op> {
+        let key = format!("{MISSED_WRITES}{id}");
+        vec![missed_writes.map_or_else(
+            || Op::Delete(key.clone()),
+            |missed_writes| Op::Put(key.clone(), json(missed_writes)),
+        )]
     }
 
     /// Whether the lost copy here may be the newest.

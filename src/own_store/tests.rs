@@ -3,9 +3,9 @@ use std::os::unix::fs::PermissionsExt;
 use super::*;
 use crate::{
     core::model::{
-        hex,
         intent::{Cluster, Member, Pool, Stamp},
-        names::{BoxName, PoolName},
+        util::hex,
+        values::names::{BoxName, PoolName},
     },
     edge::peer,
 };
@@ -249,7 +249,7 @@ fn a_join_that_is_tried_again_shows_the_same_keys() {
 
 #[test]
 fn votes_are_kept_beside_the_intent_and_outlast_a_whole_new_one() {
-    use crate::core::model::vote::Grant;
+    use crate::core::model::drbd::vote::Grant;
     let id = VolumeId::parse("0123456789abcdef").unwrap();
     let side = BoxName::new("box2").unwrap();
     let vote = Vote { grant: Some(Grant { side, round: 7 }), asked: 3, known: true, behind: true };
@@ -259,7 +259,7 @@ fn votes_are_kept_beside_the_intent_and_outlast_a_whole_new_one() {
     let mut keeper = Ledger::new(&nothing(identity));
     applied(&mut records, keeper.ops(false, &vec![pool("main")]));
     applied(&mut records, Ledger::vote(&id, Some(&vote)));
-    let went_on = WentOn {
+    let missed_writes = MissedWrites {
         copies: [2].into(),
         whole: true,
         unwitnessed: true,
@@ -267,14 +267,14 @@ fn votes_are_kept_beside_the_intent_and_outlast_a_whole_new_one() {
         apart: true,
         voted_for: [2].into(),
     };
-    applied(&mut records, Ledger::went_on(&id, Some(&went_on)));
+    applied(&mut records, Ledger::missed_writes(&id, Some(&missed_writes)));
     for (resource, alone) in [("db", true), ("web", true), ("web", false)] {
         applied(&mut records, Ledger::alone(resource, alone));
     }
     applied(&mut records, keeper.ops(true, &vec![pool("ssd")]));
     let local = read(&records).unwrap();
     assert_eq!(local.alone, BTreeSet::from(["db".to_owned()]));
-    assert_eq!(local.went_on, BTreeMap::from([(id.clone(), went_on)]));
+    assert_eq!(local.missed_writes, BTreeMap::from([(id.clone(), missed_writes)]));
     assert_eq!(local.intent.pools.len(), 1);
     assert_eq!(local.votes, BTreeMap::from([(id.clone(), vote)]));
     records.insert(format!("{VOTE}{id}"), b"{".to_vec());
@@ -285,7 +285,7 @@ fn votes_are_kept_beside_the_intent_and_outlast_a_whole_new_one() {
 
 #[test]
 fn a_store_that_lost_a_vote_is_rebuilt_and_knows_of_none() {
-    use crate::core::model::vote::Grant;
+    use crate::core::model::drbd::vote::Grant;
     let (dir, intent) = box_with_a_store("votes");
     let id = VolumeId::parse("0123456789abcdef").unwrap();
     let grant = Some(Grant { side: BoxName::new("box2").unwrap(), round: 7 });

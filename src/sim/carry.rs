@@ -15,16 +15,17 @@ use super::{
 };
 use crate::core::{
     model::{
-        drbd::Resource,
-        fence,
+        drbd::{
+            Resource, fence,
+            res_file::{self, ConfFile},
+        },
         message::Message,
-        names::BoxName,
         report::{Known, Source},
-        res_file::{self, ConfFile},
         step::{Job, LvFrom, Only, Step, StepClass, StepError, check_forgotten, check_source},
+        values::names::BoxName,
     },
     node::{Facts, Input, Output},
-    plan::missing_disks,
+    stale::lost_copies,
 };
 
 /// How soon it is looked at again whether the kernel is through with a command.
@@ -63,7 +64,9 @@ impl World {
             Output::Founded => self.save(at, Unsaved::Founded),
             Output::KeepVote { seq, id, vote } => self.save(at, Unsaved::Vote { seq, id, vote }),
             Output::KeepAlone { resource, alone } => self.save(at, Unsaved::Alone { resource, alone }),
-            Output::KeepWentOn { id, went_on } => self.save(at, Unsaved::WentOn { id, went_on }),
+            Output::KeepMissedWrites { id, missed_writes } => {
+                self.save(at, Unsaved::MissedWrites { id, missed_writes })
+            }
             Output::Stopped => self.after(1, Ev::End(at, life)),
             Output::Run(job) => self.start_job(at, job),
             // The model's kernels count at once.
@@ -466,8 +469,8 @@ impl World {
             }
             Step::Detach { resource } => {
                 let found = self.found(at, resource)?;
-                let due = missing_disks::is_to_be_detached(&found)
-                    .map_err(|why| failed(StepClass::Refused, why))?;
+                let due =
+                    lost_copies::is_to_be_detached(&found).map_err(|why| failed(StepClass::Refused, why))?;
                 if due { self.kernels.detach_by_force(at, resource) } else { Ok(()) }
             }
             Step::DetachByForce { .. } | Step::ResumeIo { .. } => self.release_step(at, step),

@@ -23,10 +23,9 @@ use super::{
     world::World,
 };
 use crate::core::model::{
-    drbd::{ConnectionState, Peer, Resource, Role},
+    drbd::{ConnectionState, Peer, Resource, Role, res_file},
     intent::{Assignment, Intent, Record, Stamp, Volume},
-    names::{BoxName, DiskIdent, VolumeId},
-    res_file,
+    values::names::{BoxName, DiskIdent, VolumeId},
     wish::Wish,
 };
 

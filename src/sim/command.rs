@@ -5,7 +5,10 @@
 use std::fmt;
 
 use super::machine::{Eye, StepFault};
-use crate::core::model::{date::span, names::DiskName, refusal::quote, size::Size};
+use crate::core::model::{
+    refusal::quote,
+    values::{date::span, names::DiskName, size::Size},
+};
 
 /// What an operator does in the tree.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -7,7 +7,7 @@ use super::{
     drbd::{BoxId, HelperCall},
     world::{Ev, World},
 };
-use crate::core::{model::fence::FenceCode, node::Input};
+use crate::core::{model::drbd::fence::FenceCode, node::Input};
 
 /// As `edge::fence::ASK_WITHIN`.
 const ASK_WITHIN_MS: u64 = 8_000;
@@ -60,15 +60,16 @@ mod tests {
     use super::*;
     use crate::{
         core::model::{
-            drbd::{ConnectionState, DiskState, DrbdVersion, Role},
+            drbd::{
+                ConnectionState, DiskState, DrbdVersion, Role, bitmaps::Peers, options::Options, res_file,
+            },
             intent::{Assignment, Leg},
-            lv,
-            names::{PoolName, VolumeId},
-            options::Options,
-            peers::Peers,
-            res_file,
-            size::Size,
             step::{SeedHow, Step, StepClass},
+            storage::lv,
+            values::{
+                names::{PoolName, VolumeId},
+                size::Size,
+            },
         },
         sim::drbd::{BoxId, IoError},
     };

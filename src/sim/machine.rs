@@ -6,17 +6,11 @@ use self::res_file::ResFile;
 use super::storage::Storage;
 use crate::core::{
     model::{
-        drbd::Resource,
-        hex,
-        hold::Held,
+        drbd::{Resource, res_file, vote::Vote},
         intent::{Change, Intent, Record, Round, Txn},
-        mounts::Mounts,
-        names::{BoxName, VolumeId},
-        report::{LEVEL, Source},
-        res_file,
-        shared::Shared,
-        vote::Vote,
-        went_on::WentOn,
+        report::{LEVEL, Source, hold::Held, missed_writes::MissedWrites, mounts::Mounts},
+        util::{hex, shared::Shared},
+        values::names::{BoxName, VolumeId},
     },
     node::{Node, Outbox},
 };
@@ -98,7 +92,7 @@ pub struct Machine {
     /// The system disk: what it has granted and asked for.
     pub votes: BTreeMap<VolumeId, Vote>,
     /// And of who went on without its copies.
-    pub went_on: BTreeMap<VolumeId, WentOn>,
+    pub missed_writes: BTreeMap<VolumeId, MissedWrites>,
     /// The resources whose lost copies may be the newest, as its store has it.
     pub alone: BTreeSet<String>,
     /// The system disk: this box founds the cluster and has not done so yet.
@@ -143,7 +137,7 @@ pub enum Unsaved {
     /// A vote, or that it is forgotten.
     Vote { seq: u64, id: VolumeId, vote: Option<Vote> },
     /// Who went on without a copy, or that it is forgotten.
-    WentOn { id: VolumeId, went_on: Option<WentOn> },
+    MissedWrites { id: VolumeId, missed_writes: Option<MissedWrites> },
     /// Whether a lost copy may be the newest.
     Alone { resource: String, alone: bool },
     /// The cluster is founded.
@@ -160,7 +154,7 @@ impl Unsaved {
         match self {
             Self::Change { whole, txn } => *whole || txn.iter().any(of_member),
             Self::Keys(_) => true,
-            Self::Vote { .. } | Self::WentOn { .. } | Self::Alone { .. } | Self::Founded => false,
+            Self::Vote { .. } | Self::MissedWrites { .. } | Self::Alone { .. } | Self::Founded => false,
         }
     }
 }
@@ -234,7 +228,7 @@ impl Machine {
             strict: BTreeSet::new(),
             saved: None,
             votes: BTreeMap::new(),
-            went_on: BTreeMap::new(),
+            missed_writes: BTreeMap::new(),
             alone: BTreeSet::new(),
             founding: false,
             unsaved: VecDeque::new(),
@@ -302,8 +296,10 @@ impl Machine {
             Unsaved::Founded => self.founding = false,
             Unsaved::Keys(keys) => self.keys = keys,
             Unsaved::Change { whole, txn } => apply(saved, whole, &txn),
-            Unsaved::WentOn { id, went_on: Some(went_on) } => drop(self.went_on.insert(id, went_on)),
-            Unsaved::WentOn { id, went_on: None } => drop(self.went_on.remove(&id)),
+            Unsaved::MissedWrites { id, missed_writes: Some(missed_writes) } => {
+                drop(self.missed_writes.insert(id, missed_writes))
+            }
+            Unsaved::MissedWrites { id, missed_writes: None } => drop(self.missed_writes.remove(&id)),
             Unsaved::Alone { resource, alone: true } => drop(self.alone.insert(resource)),
             Unsaved::Alone { resource, alone: false } => drop(self.alone.remove(&resource)),
             Unsaved::Vote { seq, id, vote } => {

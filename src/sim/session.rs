@@ -13,17 +13,18 @@ use crate::{
     core::{
         leader::assign::found_meta,
         model::{
-            claim_policy::Policy,
-            disk::Standing,
-            drbd::{DrbdVersion, Role},
-            fallback,
+            drbd::{DrbdVersion, Role, numbers::META_NAME},
             intent::{Cluster, DiskWish, Group, Pool, Record},
-            mounts::{FstabLine, Stopped},
-            names::{DiskIdent, DiskName, GroupName, PoolName},
-            numbers::META_NAME,
             refusal::Refusal,
-            report::Source,
-            size::Size,
+            report::{
+                Source,
+                mounts::{FstabLine, Stopped},
+            },
+            storage::{claim_policy::Policy, disk::Standing, fallback},
+            values::{
+                names::{DiskIdent, DiskName, GroupName, PoolName},
+                size::Size,
+            },
             wish::Wish,
         },
         node::Input,

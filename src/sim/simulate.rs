@@ -53,7 +53,7 @@ use super::{
     session::Session,
     world::World,
 };
-use crate::core::model::size::Size;
+use crate::core::model::values::size::Size;
 
 /// Commands of a run: a seed names a run only together with it.
 pub const LENGTH: usize = 300;

@@ -11,15 +11,19 @@ use super::{
     zpool,
 };
 use crate::core::model::{
-    disk::{Disk, Evidence, Opinion, PvOf, Standing, standing},
+    drbd::bitmaps::Peers,
     intent::Round,
-    lv,
-    names::{DiskIdent, DiskName, PoolName, VolumeId},
-    peers::Peers,
     report::{Lv, SnapLv, Tail, Vg},
-    size::Size,
     step::{LvRef, StepClass, StepError},
-    thin::Thin,
+    storage::{
+        disk::{Disk, Evidence, Opinion, PvOf, Standing, standing},
+        lv,
+        thin::Thin,
+    },
+    values::{
+        names::{DiskIdent, DiskName, PoolName, VolumeId},
+        size::Size,
+    },
 };
 
 /// LVM's extent.

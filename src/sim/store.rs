@@ -10,10 +10,9 @@ use super::{
 };
 use crate::core::{
     model::{
-        disk::Standing,
-        fence::may_miss_write,
+        drbd::{fence::may_miss_write, numbers::META_NAME},
         intent::{Change, Record, Txn},
-        numbers::META_NAME,
+        storage::disk::Standing,
     },
     node::Input,
 };

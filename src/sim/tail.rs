@@ -3,8 +3,8 @@
 use super::{drbd::BoxId, world::World};
 use crate::core::model::{
     report::Tail,
-    size::Size,
     step::{LvRef, StepError, TailStep},
+    values::size::Size,
 };
 
 /// A hard disk without write-zeroes: about 150 MB/s.

@@ -11,11 +11,10 @@ use super::{
     world::World,
 };
 use crate::core::model::{
-    hold::Held,
-    names::PoolName,
-    size::Size,
+    report::hold::Held,
     step::{LvRef, SnapRef, SnapStep, StepClass, StepError, Take},
-    thin::{THIN_LV, Thin},
+    storage::thin::{THIN_LV, Thin},
+    values::{names::PoolName, size::Size},
 };
 
 impl LogicalVolume {

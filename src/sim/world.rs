@@ -20,14 +20,12 @@ use super::{
 };
 use crate::core::{
     model::{
-        drbd::DrbdVersion,
-        fence::FenceCode,
+        drbd::{DrbdVersion, fence::FenceCode, res_file::ResFile},
         intent::{Intent, Member, Record},
-        names::BoxName,
         refusal::Refusal,
         report::{Known, Report, Source},
-        res_file::ResFile,
         step::Job,
+        values::names::BoxName,
         wish::{Request, Wish},
     },
     node::{Facts, Input, Node, Outbox},
@@ -472,7 +470,7 @@ impl World {
         machine.strict.clear();
         (machine.saved, machine.founding, machine.has_past) = (None, false, true);
         machine.votes.clear();
-        machine.went_on.clear();
+        machine.missed_writes.clear();
         machine.alone.clear();
         machine.be_new();
         Ok(())
@@ -557,7 +555,7 @@ impl World {
         let mut node = node;
         node.pose_as(machine.level);
         node.remember_votes(machine.votes.clone());
-        node.remember_went_on(machine.went_on.clone());
+        node.remember_missed_writes(machine.missed_writes.clone());
         node.remember_alone(machine.alone.clone());
         let machine = &mut self.boxes[at];
         machine.life += 1;

@@ -7,11 +7,13 @@ use super::{
     storage::{Content, LogicalVolume, Part, Storage},
 };
 use crate::core::model::{
-    names::{DiskIdent, PoolName},
     report::Vg,
-    size::Size,
     step::StepError,
-    thin::{THIN_LV, Thin},
+    storage::thin::{THIN_LV, Thin},
+    values::{
+        names::{DiskIdent, PoolName},
+        size::Size,
+    },
 };
 
 impl Storage {

@@ -2,11 +2,11 @@
 
 use crate::core::{
     model::{
-        disk::Disk,
+        drbd::numbers::DEVICES_MAX,
         intent::{Assignment, DiskWish, Group, Leg, Member, Pool, Removed, Volume},
-        names::BoxName,
-        numbers::DEVICES_MAX,
         report::{Report, Vg},
+        storage::disk::Disk,
+        values::names::BoxName,
     },
     world::view::View,
 };

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::core::{model::names::UnixGroup, world::view::View};
+use crate::core::{model::values::names::UnixGroup, world::view::View};
 
 fn of_cluster(view: &View) -> Option<&UnixGroup> {
     view.intent.cluster.as_ref()?.operators.as_ref()

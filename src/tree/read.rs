@@ -4,13 +4,15 @@ use super::args::Args;
 use crate::core::{
     leader::disks::{pool_for, twin},
     model::{
-        date::{span_text, utc},
-        disk::{Disk, Standing},
         intent::{DiskWish, Duty},
-        names::{BoxName, DiskName, PoolName},
         refusal,
         report::{ErrorLine, Vg},
-        size::Size,
+        storage::disk::{Disk, Standing},
+        values::{
+            date::{span_text, utc},
+            names::{BoxName, DiskName, PoolName},
+            size::Size,
+        },
     },
     status::{self, state},
     world::view::{self, SANDBOX, View},

@@ -6,13 +6,11 @@ use super::{
 };
 use crate::core::{
     model::{
-        date::span_text,
         drbd::minor_of,
         intent::{Assignment, Checking, Volume},
-        names::BoxName,
         refusal,
-        size::Size,
         step::lane,
+        values::{date::span_text, names::BoxName, size::Size},
     },
     status::{self, state},
     world::{

@@ -10,14 +10,16 @@ use super::{
 use crate::core::{
     leader::snapshots::is_going_back,
     model::{
-        date::{span, span_text, utc},
-        hold::{PAUSE_MAX_S, PAUSE_S},
         intent::{Back, PoolKind, Snapshot, SnapshotState, Volume},
-        names::{BoxName, GroupName, PoolName, SnapshotName, VolumeName},
         refusal::{Refusal, one_line, quote},
-        schedule::Keep,
-        size::Size,
-        typed::{Number, flag},
+        report::hold::{PAUSE_MAX_S, PAUSE_S},
+        values::{
+            date::{span, span_text, utc},
+            names::{BoxName, GroupName, PoolName, SnapshotName, VolumeName},
+            schedule::Keep,
+            size::Size,
+            typed::{Number, flag},
+        },
         wish::{GroupChange, SnapWish, Whose, Wish},
     },
     world::{

@@ -3,15 +3,19 @@
 use std::collections::BTreeSet;
 
 use super::args::VALUE_MAX_BYTES;
-use crate::core::model::{
-    date::span,
-    intent::Place,
-    names::{BoxName, LabelName},
-    refusal::{Errno, Refusal, quote},
-    typed::{flag, unquoted, words},
-    wish::Or,
+use crate::core::{
+    model::{
+        intent::Place,
+        refusal::{Errno, Refusal, quote},
+        values::{
+            date::span,
+            names::{BoxName, LabelName},
+            typed::{flag, unquoted, words},
+        },
+        wish::Or,
+    },
+    world::view::View,
 };
-use crate::core::world::view::View;
 
 /// Bytes of a bad input that are looked at for a sentence: more than it quotes.
 const QUOTE_MAX_BYTES: usize = 320;

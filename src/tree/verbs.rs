@@ -7,11 +7,10 @@ use super::{
 };
 use crate::core::{
     model::{
-        aliases::Aliases,
-        intent::{Assignment, Place, Volume},
-        names::{BoxName, VolumeName},
+        intent::{Assignment, Place, Volume, aliases::Aliases},
         refusal::{Errno, Refusal, quote},
         report::Report,
+        values::names::{BoxName, VolumeName},
         wish::{VolumeChange, Wish},
     },
     world::view::View,

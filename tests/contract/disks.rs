@@ -5,9 +5,9 @@ use super::{
     help::{claim, create, disk, lv_ref, pool, refused, remove, standing, twice, until, vg, vg_of},
 };
 use holdfast::core::model::{
-    disk::Standing,
-    names::{DiskIdent, PoolName},
     step::{LvFrom, Step, StepClass},
+    storage::disk::Standing,
+    values::names::{DiskIdent, PoolName},
 };
 
 pub fn a_disk_is_taken_only_as_the_one_that_was_seen(b: &dyn Bench) {

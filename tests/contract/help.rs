@@ -3,17 +3,23 @@
 use super::Bench;
 use holdfast::core::{
     model::{
-        disk::{Disk, Standing},
-        drbd::{Counters, Device, Resource},
+        drbd::{
+            Counters, Device, Resource,
+            bitmaps::Peers,
+            options::Options,
+            res_file::{self, ConfFile},
+        },
         intent::{Assignment, Leg},
-        lv,
-        names::{DiskIdent, PoolName, VolumeId},
-        options::Options,
-        peers::Peers,
         report::{Known, Lv, Source, Vg},
-        res_file::{self, ConfFile},
-        size::Size,
         step::{LvFrom, LvRef, Only, Step, StepClass, StepError},
+        storage::{
+            disk::{Disk, Standing},
+            lv,
+        },
+        values::{
+            names::{DiskIdent, PoolName, VolumeId},
+            size::Size,
+        },
     },
     node::Facts,
 };

@@ -8,10 +8,12 @@ use super::{
     },
 };
 use holdfast::core::model::{
-    names::{PoolName, VolumeId},
     report::Lv,
-    size::Size,
     step::{LvFrom, LvRef, Step, StepClass},
+    values::{
+        names::{PoolName, VolumeId},
+        size::Size,
+    },
 };
 
 pub fn what_is_not_ours_in_a_group_is_left_alone(b: &dyn Bench) {

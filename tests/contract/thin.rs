@@ -9,12 +9,11 @@ use super::{
     },
 };
 use holdfast::core::model::{
-    disk::Standing,
-    hold::Held,
     intent::Round,
-    names::VolumeId,
-    size::Size,
+    report::hold::Held,
     step::{LvFrom, LvRef, SeedHow, SnapRef, SnapStep, Step, StepClass, Take},
+    storage::disk::Standing,
+    values::{names::VolumeId, size::Size},
 };
 
 /// It is well both times. What is seen may differ: a thin pool counts its room late.

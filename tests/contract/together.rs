@@ -10,11 +10,10 @@ use super::{
     },
 };
 use holdfast::core::model::{
-    drbd::{ConnectionState, DiskState, Peer, PeerDevice, ReplicationState, Resource, Role},
+    drbd::{ConnectionState, DiskState, Peer, PeerDevice, ReplicationState, Resource, Role, bitmaps::Peers},
     intent::Assignment,
-    peers::Peers,
-    size::Size,
     step::{LvFrom, LvRef, Only, SeedHow, Step, StepClass},
+    values::size::Size,
 };
 
 /// Another volume of the same boxes.
@@ -138,7 +137,7 @@ pub fn replicas_find_each_other_and_are_declared_equal(all: &Boxes<'_>) {
         let disk = disk(b, &b.disks()[0]);
         twice(b, claim(&disk.device, disk.ident));
         until(b, "claimed", || {
-            matches!(standing(b, &disk.device), holdfast::core::model::disk::Standing::Claimed(_))
+            matches!(standing(b, &disk.device), holdfast::core::model::storage::disk::Standing::Claimed(_))
         });
         all.make_replica(&db_lv(), DB, MINOR, SIZE);
     }

@@ -10,9 +10,8 @@ use super::{
 };
 use holdfast::core::model::{
     drbd::{DiskState, Role},
-    names::VolumeId,
-    size::Size,
     step::{LvRef, StepClass},
+    values::{names::VolumeId, size::Size},
 };
 
 /// Ready, as a contract found it.

@@ -12,7 +12,7 @@ use super::{
 };
 use holdfast::{
     core::model::drbd::{DrbdVersion, Resource, parse_out_of_sync},
-    edge::drbd_events::{Event, EventStream, Model, StreamEvent, Verb, parse_line},
+    edge::drbd::events::{Event, EventStream, Model, StreamEvent, Verb, parse_line},
 };
 
 const NINE: DrbdVersion = DrbdVersion { major: 9, minor: 2, patch: 18 };

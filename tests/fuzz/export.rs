@@ -6,7 +6,7 @@ use super::{
     make,
     random::Random,
     runs::{is_sentence, runs},
-    tree_world as world,
+    sample_cluster as world,
 };
 use holdfast::{
     core::{model::intent::Intent, world::view::View},

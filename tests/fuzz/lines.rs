@@ -42,7 +42,8 @@ fn a_recorded_call_reads_back_and_a_damaged_one_is_another_or_an_error() {
 /// Those of all plan scripts.
 fn commands() -> Vec<Vec<u8>> {
     let scripts = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/plan");
-    let mut paths: Vec<_> = fs::read_dir(scripts).unwrap().map(|entry| entry.unwrap().path()).collect();
+    let list = |folder| fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
+    let mut paths: Vec<_> = list(scripts).flat_map(list).collect();
     paths.sort();
     let texts = paths.iter().map(|path| fs::read_to_string(path).unwrap());
     let lines = texts.flat_map(|text| {

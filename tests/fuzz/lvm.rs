@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast::edge::lvm_report::{Lv, Pv, Vg, VgReport};
+use holdfast::edge::lvm::report::{Lv, Pv, Vg, VgReport};
 use serde_json::{Map, Value, json};
 
 use super::{

@@ -7,29 +7,35 @@ use std::{
 
 use super::random::Random;
 use holdfast::core::model::{
-    disk::{Disk, Standing},
     drbd::{
         ConnectionState, Device, DiskState, DrbdVersion, Peer, PeerDevice, ReplicationState, Resource, Role,
+        bitmaps::Peers,
+        numbers::META_NAME,
+        res_file::ConfFile,
+        vote::{Grant, VoteMessage},
     },
-    hex,
-    hold::Hold,
     intent::{
         Assignment, Back, Change, Check, Checking, Cluster, DiskWish, Duty, Group, Leg, Member, Place, Pool,
         PoolKind, Record, Removal, Removed, Snapshot, SnapshotState, Stamp, Taken, Txn, Volume,
     },
-    labels::{Labels, Spread},
     message::Message,
-    mounts::{FstabLine, Mounts, Stopped},
-    names::{BoxName, DiskIdent, DiskName, GroupName, PoolName, SnapshotName, VolumeId, VolumeName},
-    numbers::META_NAME,
-    peers::Peers,
     refusal::{Errno, Refusal},
-    report::{ErrorLine, Known, Lv, Report, SnapLv, Vg, Waits},
-    res_file::ConfFile,
-    schedule::Schedule,
-    size::Size,
-    thin::Thin,
-    vote::{Grant, VoteMessage},
+    report::{
+        ErrorLine, Known, Lv, Report, SnapLv, Vg, Waits,
+        hold::Hold,
+        mounts::{FstabLine, Mounts, Stopped},
+    },
+    storage::{
+        disk::{Disk, Standing},
+        thin::Thin,
+    },
+    util::hex,
+    values::{
+        labels::{Labels, Spread},
+        names::{BoxName, DiskIdent, DiskName, GroupName, PoolName, SnapshotName, VolumeId, VolumeName},
+        schedule::Schedule,
+        size::Size,
+    },
     wish::{DeviceChange, GroupChange, Or, Request, SnapWish, VolumeChange, Whose, WipeOrder, Wish},
 };
 
@@ -637,7 +643,7 @@ pub fn report(random: &mut Random) -> Report {
         doubted: Default::default(),
         ahead: Default::default(),
         contested: Default::default(),
-        went_on: Default::default(),
+        missed_writes: Default::default(),
         votes: some(random, 2, |random| (id(random), grant(random))).into_iter().collect(),
         unsure: some(random, 2, id).into_iter().collect(),
         fences: some(random, 2, |random| (id(random), random.below(3) as u32)).into_iter().collect(),

@@ -10,16 +10,16 @@ use super::{
     make, paths,
     random::Random,
     runs::{Run, runs},
-    tree_world as world,
+    sample_cluster as world,
 };
 use holdfast::core::{
     model::{
+        drbd::res_file::{self, ConfFile},
         intent::{Change, Intent, Record, Stamp, Txn},
         message::Message,
-        names::BoxName,
         report::{Known, Report, Source},
-        res_file::{self, ConfFile},
         step::{Job, Step, StepClass, StepError},
+        values::names::BoxName,
     },
     node::{Facts, Input, Node, Output},
 };

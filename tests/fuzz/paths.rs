@@ -6,7 +6,7 @@ use super::{
     make,
     random::Random,
     runs::runs,
-    tree_world::{self as world, walk},
+    sample_cluster::{self as world, walk},
     values::check_refusal,
 };
 use holdfast::{

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use holdfast::core::{
-    model::{intent::Intent, message::Message, names::BoxName, report::Report},
+    model::{intent::Intent, message::Message, report::Report, values::names::BoxName},
     node::{Input, Node, Outbox},
 };
 

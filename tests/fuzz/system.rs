@@ -3,9 +3,11 @@
 use super::runs::damaged;
 use holdfast::core::model::{
     boot_units::boot_units,
-    fence::{may_miss_write, parse_peer_disk},
-    foreign::Foreign,
-    mounts::FstabLine,
+    drbd::{
+        fence::{may_miss_write, parse_peer_disk},
+        foreign::Foreign,
+    },
+    report::mounts::FstabLine,
 };
 
 const FSTAB: [&str; 3] = [

@@ -4,17 +4,19 @@
 use super::{
     make,
     runs::{Run, is_sentence, runs},
-    tree_world::{self as world, walk},
+    sample_cluster::{self as world, walk},
 };
 use holdfast::{
     core::{
         leader::admit::admit,
         model::{
-            addresses::moved,
-            claim_policy::Policy,
             intent::{Change, Check, Checking, DiskWish, Intent, PoolKind, Record},
-            names::{BoxName, DiskName, PoolName},
             refusal::Refusal,
+            storage::claim_policy::Policy,
+            values::{
+                addresses::moved,
+                names::{BoxName, DiskName, PoolName},
+            },
             wish::{Request, SnapWish, Wish},
         },
         world::{World, view::View},

@@ -6,11 +6,13 @@ use super::{
     runs::{Run, is_sentence, runs},
 };
 use holdfast::core::model::{
-    hex,
-    names::{BoxName, ClusterName, DiskIdent, DiskName, GroupName, PoolName, VolumeId, VolumeName},
     refusal::Refusal,
-    size::Size,
-    token::Token,
+    util::hex,
+    values::{
+        names::{BoxName, ClusterName, DiskIdent, DiskName, GroupName, PoolName, VolumeId, VolumeName},
+        size::Size,
+        token::Token,
+    },
 };
 
 const WORDS: [&str; 16] = [
@@ -139,7 +141,7 @@ fn sizes_print_as_they_read_and_never_overflow() {
         };
         run.note(&text);
         match Size::parse(&text) {
-            // Other forms are in tests/typed.rs.
+            // Other forms are in tests/tree/typed.rs.
             Ok(_) if text.contains([' ', '.', ',', 'b', 'B', 'i', 'I']) => {
                 assert!(text.starts_with(|c: char| c.is_ascii_digit()))
             }

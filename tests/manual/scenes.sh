@@ -1,5 +1,5 @@
 # The blocks of the manual that need no real device. Each scene has a sandbox of its own. It sets up what the text around a block
-# assumes, runs the block, and checks the result. sandbox.sh has the functions, vm-tests/86-manual.sh the other blocks.
+# assumes, runs the block, and checks the result. sandbox.sh has the functions, vm-tests/cases/volumes/manual.sh the other blocks.
 # shellcheck shell=bash
 
 scene_readme() {

@@ -3,13 +3,14 @@
 
 use holdfast::core::{
     model::{
-        drbd::{ConnectionState, Device, DiskState, Peer, ReplicationState, Resource, Role},
+        drbd::{
+            ConnectionState, Device, DiskState, Peer, ReplicationState, Resource, Role, res_file::ConfFile,
+        },
         intent::{Assignment, Leg, Removal},
-        lv,
-        names::VolumeId,
         report::{Lv, Report},
-        res_file::ConfFile,
         step::{LvRef, SeedHow, Step},
+        storage::lv,
+        values::names::VolumeId,
     },
     plan::{Part, here::Here},
 };

@@ -14,12 +14,16 @@ use holdfast::core::{
         assign::{Tip, assign},
     },
     model::{
-        drbd::DiskState,
+        drbd::{
+            DiskState,
+            numbers::{META_PORT, MINOR_FIRST, PORT_FIRST},
+        },
         intent::*,
-        lv,
-        names::{BoxName, VolumeId},
-        numbers::{META_PORT, MINOR_FIRST, PORT_FIRST},
-        size::Size,
+        storage::lv,
+        values::{
+            names::{BoxName, VolumeId},
+            size::Size,
+        },
         wish::{Request, Wish},
     },
 };

@@ -12,27 +12,28 @@ use holdfast::core::{
         drbd::{
             ConnectionState, Device, DiskState, DrbdVersion, Peer, PeerDevice, ReplicationState, Resource,
             Role,
+            bitmaps::Peers,
+            numbers::{META_NAME, MINOR_FIRST, PORT_FIRST},
+            options::Options,
+            res_file::{self, ConfFile},
         },
         intent::*,
-        lv,
-        names::*,
-        numbers::{META_NAME, MINOR_FIRST, PORT_FIRST},
-        options::Options,
-        peers::Peers,
         report::{Known, Lv, Report, Vg},
-        res_file::{self, ConfFile},
-        shared::Shared,
-        size::Size,
+        storage::lv,
+        util::shared::Shared,
+        values::{names::*, size::Size},
     },
-    plan::{Part, here::Here, missing_disks::Lost, plan},
+    plan::{Part, disk_errors::DiskErrors, here::Here, missing_disks::MissingDisks, plan},
+    stale::Evidence,
     world::World,
 };
 
-pub use crate::built::pool;
+pub use crate::support::builders::pool;
 
 /// Nothing is frozen in these worlds.
-static NO_LOSS: std::sync::LazyLock<Lost> = std::sync::LazyLock::new(Lost::default);
-static NO_VOTES: BTreeMap<VolumeId, holdfast::core::model::vote::Verdict> = BTreeMap::new();
+static NO_LOSS: std::sync::LazyLock<(MissingDisks, DiskErrors, Evidence)> =
+    std::sync::LazyLock::new(Default::default);
+static NO_VOTES: BTreeMap<VolumeId, holdfast::core::model::drbd::vote::Verdict> = BTreeMap::new();
 
 pub const ME: usize = 1;
 pub const SMALL: Size = Size(64 << 20);
@@ -386,7 +387,9 @@ impl Seen {
             report: &self.reports[me],
             current: self.current,
             adrift: false,
-            lost: &NO_LOSS,
+            missing: &NO_LOSS.0,
+            errors: &NO_LOSS.1,
+            stale: &NO_LOSS.2,
             verdicts: &NO_VOTES,
             begins_anew: false,
         }

@@ -10,14 +10,15 @@ use super::{
 };
 use holdfast::core::{
     model::{
-        drbd::{ConnectionState, Device, DiskState, Peer, ReplicationState, Resource, Role},
+        drbd::{
+            ConnectionState, Device, DiskState, Peer, ReplicationState, Resource, Role, res_file::ConfFile,
+        },
         intent::*,
-        lv,
-        names::{BoxName, PoolName},
         report::{Known, Lv, Report, Vg},
-        res_file::ConfFile,
-        shared::Shared,
         step::{LvRef, SeedHow, Step},
+        storage::lv,
+        util::shared::Shared,
+        values::names::{BoxName, PoolName},
     },
     plan::Part,
 };

@@ -14,8 +14,8 @@ use holdfast::core::{
         drbd::{DiskState as D, Role},
         intent::Intent,
         report::Known,
-        shared::Shared,
         step::{Job, Step},
+        util::shared::Shared,
     },
     plan::cache::PlanCache,
 };

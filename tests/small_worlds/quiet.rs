@@ -15,10 +15,9 @@ use holdfast::core::{
     model::{
         drbd::{ConnectionState, DiskState, Peer, Role},
         intent::*,
-        lv,
-        names::BoxName,
-        size::Size,
         step::Step,
+        storage::lv,
+        values::{names::BoxName, size::Size},
     },
     plan::waits::{Unseen, WaitsFor},
 };
@@ -134,7 +133,7 @@ fn is_so(case: &Case<'_>, why: &WaitsFor) -> bool {
         }
         // Nothing here could be the reason.
         WaitsFor::Blocks(_) | WaitsFor::Newest(_) | WaitsFor::AllCopies | WaitsFor::Votes => false,
-        WaitsFor::WentOn(_) | WaitsFor::Told(_) | WaitsFor::StillOpen(_) => false,
+        WaitsFor::MissedWrites(_) | WaitsFor::Told(_) | WaitsFor::StillOpen(_) => false,
     }
 }
 

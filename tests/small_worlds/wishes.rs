@@ -14,16 +14,19 @@ use super::{
 use holdfast::core::{
     leader::{assign::found_meta, replicas::removal},
     model::{
-        disk::{Disk, Standing},
-        drbd::{ConnectionState, Device, DiskState, ReplicationState, Resource, Role},
+        drbd::{
+            ConnectionState, Device, DiskState, ReplicationState, Resource, Role,
+            bitmaps::Peers,
+            numbers::{MINOR_FIRST, PORT_FIRST},
+            options::Options,
+        },
         intent::*,
-        lv,
-        names::*,
-        numbers::{MINOR_FIRST, PORT_FIRST},
-        options::Options,
-        peers::Peers,
         report::{Known, Lv, Report, Vg},
-        size::Size,
+        storage::{
+            disk::{Disk, Standing},
+            lv,
+        },
+        values::{names::*, size::Size},
         wish::{GroupChange, Or, VolumeChange, WipeOrder, Wish},
     },
     world::World,

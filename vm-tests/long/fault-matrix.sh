@@ -5,7 +5,7 @@
 # deadline: 7200
 . "$(dirname "$0")/../lib/common.sh"
 need_cluster 3
-# As in tests/matrix.rs.
+# As in tests/cluster/matrix.rs.
 must box 2 "echo 20s >/cluster/heal-after"
 
 # So long a fault lasts.

@@ -19,7 +19,7 @@ use crate::{
         spec::Spec,
         wait::{snapshot::Snapshot, volume::Volume},
     },
-    core::model::size::Size,
+    core::model::values::size::Size,
     edge::stream::apply::Zeroing,
 };
 

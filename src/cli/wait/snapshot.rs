@@ -8,7 +8,7 @@ use std::{
 use super::watch::watch;
 use crate::{
     cli::{Failure, Outcome, fail, unreadable},
-    core::model::names::{GroupName, SnapshotName},
+    core::model::values::names::{GroupName, SnapshotName},
     tree::wait,
 };
 

@@ -10,7 +10,7 @@ use std::{
 use super::watch::watch;
 use crate::{
     cli::{Failure, Outcome, fail, unreadable},
-    core::model::names::VolumeName,
+    core::model::values::names::VolumeName,
     tree::wait,
 };
 

@@ -18,13 +18,16 @@ mod volume;
 use super::trash;
 use crate::core::{
     model::{
-        aliases::Aliases,
-        claim_policy::Policy,
-        hex,
-        intent::{Assignment, Change, Cluster, Group, Intent, Member, Pool, Record, Txn, Volume},
-        names::{BoxName, ClusterName, GroupName, PoolName, VolumeName},
+        intent::{
+            Assignment, Change, Cluster, Group, Intent, Member, Pool, Record, Txn, Volume, aliases::Aliases,
+        },
         refusal::{Errno, Refusal},
-        typed::check_is_no_word,
+        storage::claim_policy::Policy,
+        util::hex,
+        values::{
+            names::{BoxName, ClusterName, GroupName, PoolName, VolumeName},
+            typed::check_is_no_word,
+        },
         wish::{Request, Wish},
     },
     world::{World, shown::Shown, view::View},

@@ -20,18 +20,22 @@ use super::{
 };
 use crate::core::{
     model::{
-        drbd::DrbdVersion,
+        drbd::{
+            DrbdVersion,
+            bitmaps::Peers,
+            numbers::{META_MINOR, META_NAME, META_PORT, META_SIZE, Numbers},
+            options::Options,
+            res_file,
+        },
         intent::{
             Assignment, Change, Duty, Intent, Leg, META_BLOCK_BYTES, Member, Record, Removal, Txn, Volume,
         },
-        names::{BoxName, PoolName, VolumeId, VolumeName},
-        numbers::{META_MINOR, META_NAME, META_PORT, META_SIZE, Numbers},
-        options::Options,
-        peers::Peers,
         refusal::{Errno, Refusal},
         report::Report,
-        res_file,
-        size::Size,
+        values::{
+            names::{BoxName, PoolName, VolumeId, VolumeName},
+            size::Size,
+        },
     },
     mutant,
     world::{

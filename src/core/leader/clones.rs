@@ -17,10 +17,12 @@ use crate::core::{
     model::{
         drbd::DrbdVersion,
         intent::{Assignment, Back, Change, Duty, Record, Round, Snapshot, SnapshotState, Txn, Volume},
-        lv::lvs_size_for,
-        names::{BoxName, PoolName},
         refusal::{Errno, Refusal},
-        size::Size,
+        storage::lv::lvs_size_for,
+        values::{
+            names::{BoxName, PoolName},
+            size::Size,
+        },
     },
     mutant,
     world::{

@@ -5,12 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::voting::{left_to_vote, outvoted};
 use crate::core::{
     model::{
-        claim_policy::Policy,
-        disk::{Disk, Standing},
-        hex,
         intent::{Change, DiskWish, Member, Record, Txn},
-        names::{BoxName, DiskName, PoolName},
         refusal::quote,
+        storage::{
+            claim_policy::Policy,
+            disk::{Disk, Standing},
+        },
+        util::hex,
+        values::names::{BoxName, DiskName, PoolName},
     },
     world::{World, blocks::other_blocks, membership::behind},
 };
@@ -192,8 +194,8 @@ mod tests {
     use super::*;
     use crate::core::model::{
         intent::{Change, DiskWish, Intent, Member, Pool, Record},
-        names::DiskIdent,
         report::{Known, Report},
+        values::names::DiskIdent,
     };
 
     /// What becomes of the first disk, sdb, in a box with all these.

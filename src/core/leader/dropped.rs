@@ -14,8 +14,8 @@ use crate::core::{
     model::{
         drbd::DiskState,
         intent::{Assignment, Change, Check, Checking, Intent, Place, Record, Removal, Removed, Txn, Volume},
-        lv::lvs_size_for,
-        names::{BoxName, VolumeId, VolumeName},
+        storage::lv::lvs_size_for,
+        values::names::{BoxName, VolumeId, VolumeName},
         wish::Request,
     },
     world::{World, replica::Replica},

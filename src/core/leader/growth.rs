@@ -5,8 +5,8 @@ use crate::core::{
     model::{
         drbd::DrbdVersion,
         intent::{Assignment, Change, Record, Txn, Volume},
-        size::Size,
-        tail::Growing,
+        storage::tail::Growing,
+        values::size::Size,
     },
     mutant,
     world::{World, replica::Replica},

@@ -6,15 +6,19 @@
 use super::{clones, split::are_split};
 use crate::core::{
     model::{
-        date::stamp,
         drbd::DiskState,
-        fallback,
         intent::{Assignment, Leg, Removal, Snapshot, SnapshotState, Taken, Volume},
-        lv::{data_in, lv_sizes, size_for_lv},
-        names::{BoxName, SnapshotName},
         refusal::{Errno, Refusal},
+        storage::{
+            fallback,
+            lv::{data_in, lv_sizes, size_for_lv},
+        },
+        values::{
+            date::stamp,
+            names::{BoxName, SnapshotName},
+        },
     },
-    world::{World, asleep::asleep, links::newest_is_lost, replica::Replica},
+    world::{World, inactive_replicas::asleep, links::newest_is_lost, replica::Replica},
 };
 
 /// What the chosen box has.
@@ -97,8 +101,9 @@ pub fn left_on(world: &World<'_>, a: &Assignment, on: &BoxName) -> Result<Left, 
         );
     }
     let copy = Replica::of(world, a, on);
-    let is_held_whole =
-        |copy: Replica<'_>| copy.is_held_back_for().is_some() && copy.went_on().is_some_and(|it| it.whole);
+    let is_held_whole = |copy: Replica<'_>| {
+        copy.is_held_back_for().is_some() && copy.missed_writes().is_some_and(|it| it.whole)
+    };
     match copy.and_then(|copy| copy.disk()) {
         Some(DiskState::UpToDate | DiskState::Consistent | DiskState::Outdated) => Ok(Left::Whole),
         Some(DiskState::Diskless) | None if copy.is_some_and(is_held_whole) || is_left_behind => {
@@ -143,14 +148,7 @@ pub fn snapshot(world: &World<'_>, volume: &Volume, on: &BoxName, at_s: u64) -> 
         scheduled: false,
         group_size: None,
         state: SnapshotState::Ready,
-        resource: Taken {
-            id: a.id.clone(),
-            devices: a.devices().collect(),
-            pins: a.pins.clone(),
-            block_bytes: a.block_bytes,
-            peers: a.peers,
-            drbd,
-        },
+        resource: Taken::of(a, drbd),
         on: [(on.clone(), copy.leg.pool.clone()?)].into(),
         holders: [].into(),
     };

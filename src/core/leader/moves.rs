@@ -5,8 +5,8 @@ use crate::core::{
     model::{
         drbd::DrbdVersion,
         intent::{Assignment, Change, Duty, Record, Txn, Volume},
-        lv::lvs_size_for,
-        names::{BoxName, VolumeName},
+        storage::lv::lvs_size_for,
+        values::names::{BoxName, VolumeName},
     },
     world::{World, replica::Replica},
 };

@@ -6,7 +6,7 @@ use crate::core::{
     model::{
         drbd::DrbdVersion,
         intent::{Assignment, Volume},
-        names::BoxName,
+        values::names::BoxName,
     },
     world::World,
 };

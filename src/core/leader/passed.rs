@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::core::model::{
     intent::{Intent, Volume},
-    names::BoxName,
+    values::names::BoxName,
 };
 
 /// Why a box gets no copy, in the order in which remedies are said.

@@ -9,13 +9,17 @@ use super::{
 };
 use crate::core::{
     model::{
-        drbd::DrbdVersion,
+        drbd::{
+            DrbdVersion,
+            bitmaps::{NODE_IDS, Peers},
+        },
         intent::{Assignment, Duty, Intent, Removal, Volume},
-        labels::Zones,
-        names::{BoxName, LabelName, PoolName, VolumeId},
-        peers::{NODE_IDS, Peers},
         report::Vg,
-        size::Size,
+        values::{
+            labels::Zones,
+            names::{BoxName, LabelName, PoolName, VolumeId},
+            size::Size,
+        },
     },
     world::World,
 };

@@ -16,11 +16,10 @@ use super::{
 };
 use crate::core::{
     model::{
-        drbd::{DiskState, DrbdVersion, Peer},
+        drbd::{DiskState, DrbdVersion, Peer, bitmaps::NODE_IDS},
         intent::{Assignment, Change, Duty, Intent, Leg, Record, Removal, Txn},
-        lv,
-        names::{BoxName, PoolName},
-        peers::NODE_IDS,
+        storage::lv,
+        values::names::{BoxName, PoolName},
     },
     world::{
         World,
@@ -100,12 +99,13 @@ fn begin_elsewhere(world: &World<'_>, a: &mut Assignment, wanted: &Wanted<'_>) -
 
 /// The others went before they had all of it: the copy that was to go is needed. One that is still in use is as
 /// good as any. One that was let go of is taken only if each other copy is empty, or is older by its own box's
-/// [`WentOn`](crate::core::model::went_on::WentOn). DRBD 9 notes no writes for a linked box without a disk,
+/// [`MissedWrites`](crate::core::model::report::missed_writes::MissedWrites). DRBD 9 notes no writes for a linked box without a disk,
 /// so it could take this copy for equal or newer.
 fn take_back(world: &World<'_>, a: &mut Assignment) -> Option<Change> {
     let good = |copy: Replica<'_>| copy.is_up_to_date();
     let is_worse = |copy: Replica<'_>, than: &Leg| {
-        let is_behind = copy.went_on().is_some_and(|it| !it.unwitnessed && it.copies.contains(&than.node_id));
+        let is_behind =
+            copy.missed_writes().is_some_and(|it| !it.unwitnessed && it.copies.contains(&than.node_id));
         (is_behind || !copy.is_out_of_sight()) && !copy.has_data() && !copy.can_be_used()
     };
     let is_needed = |removal: &&Removal| {

@@ -6,10 +6,12 @@ use std::collections::BTreeSet;
 use super::snapshots::{Begin, begin, in_turn, remove};
 use crate::core::{
     model::{
-        date::stamp,
         intent::{Change, Round, Snapshot, SnapshotState, Txn, Volume},
-        names::{PoolName, SnapshotName},
-        schedule::Schedule,
+        values::{
+            date::stamp,
+            names::{PoolName, SnapshotName},
+            schedule::Schedule,
+        },
     },
     world::{
         World,

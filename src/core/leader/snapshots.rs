@@ -7,19 +7,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{place::Wanted, replicas::staying};
 use crate::core::{
     model::{
-        drbd::{DiskState, DrbdVersion, Peer},
-        hold::Hold,
+        drbd::{DiskState, DrbdVersion, Peer, options::Section},
         intent::{
             Assignment, Back, Change, Intent, Record, Round, Snapshot, SnapshotState, Taken, Txn, Volume,
         },
-        lv::{lv_size_for, snapshot_room},
-        names::{BoxName, PoolName, SnapshotName, VolumeName},
-        options::Section,
         refusal::Errno,
-        report::Report,
-        schedule::SNAPSHOTS_MAX,
-        size::Size,
+        report::{Report, hold::Hold},
         step::lane,
+        storage::lv::{lv_size_for, snapshot_room},
+        values::{
+            names::{BoxName, PoolName, SnapshotName, VolumeName},
+            schedule::SNAPSHOTS_MAX,
+            size::Size,
+        },
     },
     mutant,
     world::{
@@ -123,14 +123,7 @@ fn lay_out(world: &World<'_>, volume: &Volume, what: &Begin<'_>) -> Result<Snaps
         scheduled: false,
         group_size: None,
         state: SnapshotState::Taking,
-        resource: Taken {
-            id: a.id.clone(),
-            devices: a.devices().collect(),
-            pins: a.pins.clone(),
-            block_bytes: a.block_bytes,
-            peers: a.peers,
-            drbd,
-        },
+        resource: Taken::of(a, drbd),
         on: places(volume, &good, what, drbd)?,
         holders,
     };

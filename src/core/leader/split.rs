@@ -4,7 +4,7 @@ use crate::core::{
     model::{
         drbd::{ConnectionState, Device, DiskState, Peer, ReplicationState, Resource, Role},
         intent::Assignment,
-        names::BoxName,
+        values::names::BoxName,
     },
     world::World,
 };

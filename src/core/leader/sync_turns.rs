@@ -10,8 +10,8 @@ use crate::core::{
     model::{
         drbd::{DiskState, Peer, ReplicationState},
         intent::Assignment,
-        names::BoxName,
         step::lane,
+        values::names::BoxName,
     },
     world::{
         World,

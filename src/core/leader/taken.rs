@@ -5,12 +5,14 @@ use std::collections::BTreeSet;
 
 use crate::core::{
     model::{
-        drbd::minor_of,
-        foreign::Foreign,
+        drbd::{
+            foreign::Foreign,
+            minor_of,
+            numbers::{MORE_PORTS, Numbers, PORTS},
+        },
         intent::{Assignment, Volume},
-        names::BoxName,
-        numbers::{MORE_PORTS, Numbers, PORTS},
         refusal::{Errno, Refusal},
+        values::names::BoxName,
     },
     mutant,
     world::World,

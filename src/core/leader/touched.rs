@@ -8,9 +8,9 @@ use std::{
 use crate::core::{
     model::{
         intent::{Assignment, Removal},
-        names::{BoxName, VolumeId},
         report::Report,
-        shared::Shared,
+        util::shared::Shared,
+        values::names::{BoxName, VolumeId},
     },
     world::World,
 };

@@ -11,9 +11,9 @@ use crate::core::{
     model::{
         drbd::{DiskState, DrbdVersion},
         intent::{Assignment, Change, Intent, Leg, Record, Removal, Removed, Txn, Volume},
-        names::{BoxName, PoolName, VolumeId},
         refusal::{Errno, Refusal, quote},
         report::Lv,
+        values::names::{BoxName, PoolName, VolumeId},
     },
     world::{World, links::have_met, replica::Replica},
 };
@@ -71,10 +71,10 @@ fn is_surely_good(copy: &Replica<'_>) -> bool {
 /// Whatever DRBD calls it: another copy went on without it, or may have.
 fn may_be_old(copy: &Replica<'_>) -> bool {
     let all = copy.world.intent.with_leaving(copy.a);
-    let went_on =
-        |other: &Replica<'_>| copy.went_on().is_some_and(|it| it.copies.contains(&other.leg.node_id));
+    let is_newer =
+        |other: &Replica<'_>| copy.missed_writes().is_some_and(|it| it.copies.contains(&other.leg.node_id));
     let mut others = Replica::copies(&copy.world, &all).filter(|other| other.on != copy.on);
-    others.any(|other| went_on(&other) || other.went_away_ahead())
+    others.any(|other| is_newer(&other) || other.went_away_ahead())
 }
 
 /// What is in the trash under this label.

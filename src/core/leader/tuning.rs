@@ -5,7 +5,7 @@
 //! anything that risks data, like leaving out flushes: no disk says that its battery is good.
 
 use crate::core::{
-    model::{disk::Standing, intent::Assignment, names::BoxName, options::Options},
+    model::{drbd::options::Options, intent::Assignment, storage::disk::Standing, values::names::BoxName},
     world::{World, replica::Replica},
 };
 

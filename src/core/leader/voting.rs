@@ -4,11 +4,9 @@ use std::collections::BTreeSet;
 
 use crate::core::{
     model::{
-        drbd::DrbdVersion,
+        drbd::{DrbdVersion, res_file, vote::majority},
         intent::{Assignment, Change, Record, Txn, cluster},
-        names::{BoxName, VolumeId},
-        res_file,
-        vote::majority,
+        values::names::{BoxName, VolumeId},
     },
     world::{
         World,

@@ -9,8 +9,8 @@
 use std::fmt::Write;
 
 use super::{
-    mounts::{FstabLine, volume_in},
-    numbers::MINOR_FIRST,
+    drbd::numbers::MINOR_FIRST,
+    report::mounts::{FstabLine, volume_in},
 };
 
 /// A file for systemd, by its path below the generator's directory for what comes before all others.

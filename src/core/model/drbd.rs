@@ -7,6 +7,14 @@
 //! claims nothing. What must not go in: running or reading anything (edge/), and deciding what to do about a
 //! state.
 
+pub mod bitmaps;
+pub mod fence;
+pub mod foreign;
+pub mod numbers;
+pub mod options;
+pub mod res_file;
+pub mod vote;
+
 use std::{
     collections::{BTreeMap, BTreeSet},
     fmt,

@@ -4,7 +4,9 @@
 //! other and what each keeps on its own disk are the same records. It changes only by [`Intent::apply`] of a
 //! [`Txn`].
 
+pub mod aliases;
 pub(crate) mod cluster;
+pub mod growth_history;
 mod snapshot;
 mod tally;
 mod volume;
@@ -18,13 +20,14 @@ use std::{
 use serde::{Deserialize, Serialize};
 
 use super::{
-    drbd::DrbdVersion,
-    hex, lv,
-    memo::Memo,
-    names::{BoxName, GroupName, LabelName, PoolName, VolumeId, VolumeName},
-    numbers::{Numbers, RECORDS_MAX},
-    options::Options,
-    shared::Shared,
+    drbd::{
+        DrbdVersion,
+        numbers::{Numbers, RECORDS_MAX},
+        options::Options,
+    },
+    storage::lv,
+    util::{hex, memo::Memo, shared::Shared},
+    values::names::{BoxName, GroupName, LabelName, PoolName, VolumeId, VolumeName},
 };
 
 pub use cluster::{Cluster, DiskWish, Duty, Group, Member, Pool, PoolKind};
@@ -141,7 +144,7 @@ pub struct Intent {
     pub stamp: Stamp,
     /// None only before a box has joined.
     pub cluster: Option<Cluster>,
-    /// It is the copy that people see: see [`aliases`](super::aliases).
+    /// It is the copy that people see: see [`aliases`](super::intent::aliases).
     pub is_shown: bool,
     /// The boxes.
     pub members: BTreeMap<BoxName, Member>,
@@ -460,7 +463,7 @@ impl Intent {
 #[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
-    use crate::core::model::numbers::META_NAME;
+    use crate::core::model::drbd::numbers::META_NAME;
 
     fn pool(name: &str) -> Record {
         Record::Pool(Pool::new(PoolName::new(name).unwrap()))

@@ -6,12 +6,11 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::{
+    drbd::vote::VoteMessage,
     intent::{Record, Stamp, Txn},
-    names::BoxName,
     refusal::Refusal,
-    report::Report,
-    report_changes::ReportChanges,
-    vote::VoteMessage,
+    report::{Report, changes::ReportChanges},
+    values::names::BoxName,
     wish::Request,
 };
 

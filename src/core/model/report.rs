@@ -2,6 +2,12 @@
 //!
 //! Every source is [`Known`] or unknown. Unknown never leads to a destructive step.
 
+pub mod changes;
+pub mod hold;
+pub mod missed_writes;
+pub mod mounts;
+pub mod setup;
+
 use std::{
     collections::{BTreeMap, BTreeSet},
     net::IpAddr,
@@ -11,23 +17,20 @@ use std::{
 use serde::{Deserialize, Serialize};
 
 use super::{
-    addresses::Addresses,
-    disk::Disk,
-    drbd::{DrbdVersion, Peer, Resource},
-    hold::Hold,
+    drbd::{DrbdVersion, Peer, Resource, numbers::is_zero, res_file::ConfFile, vote::Grant},
     intent::{Member, PoolKind, Round},
-    lvs::Lvs,
-    mounts::Mounts,
-    names::{BoxName, DiskName, PoolName, VolumeId},
-    numbers::is_zero,
-    res_file::ConfFile,
-    setup::Setup,
-    shared::Shared,
-    size::Size,
-    thin::Thin,
-    vote::Grant,
-    went_on::WentOn,
+    storage::{disk::Disk, lvs::Lvs, thin::Thin},
+    util::shared::Shared,
+    values::{
+        addresses::Addresses,
+        names::{BoxName, DiskName, PoolName, VolumeId},
+        size::Size,
+    },
 };
+use hold::Hold;
+use missed_writes::MissedWrites;
+use mounts::Mounts;
+use setup::Setup;
 
 /// [`Report::level`] of this version.
 pub const LEVEL: u32 = 4;
@@ -106,7 +109,7 @@ pub struct Lv {
     pub tail: Tail,
 }
 
-/// What a tag says of an LV's [tail](super::tail). All is 0 until the volume first grows.
+/// What a tag says of an LV's [tail](super::storage::tail). All is 0 until the volume first grows.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Tail {
     /// The LV reads as zeroes from the end of the device to this offset.
@@ -282,7 +285,7 @@ pub struct Report {
     pub hears: BTreeSet<BoxName>,
     /// Its IP addresses at which others could reach it. Empty: not told.
     pub addresses: BTreeSet<IpAddr>,
-    /// New addresses of boxes that were written here, and wait for a leader: see `node::seek`.
+    /// New addresses of boxes that were written here, and wait for a leader: see `node::peers::readdress`.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub sought: Addresses,
     /// Addresses of other boxes that small packets from here reach, and large ones do not.
@@ -332,8 +335,8 @@ pub struct Report {
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub contested: BTreeMap<String, BoxName>,
     /// Volumes whose copy here lost its disk and has not been in step since, with who went on (DRBD 9).
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    pub went_on: BTreeMap<VolumeId, WentOn>,
+    #[serde(rename = "went_on", skip_serializing_if = "BTreeMap::is_empty")]
+    pub missed_writes: BTreeMap<VolumeId, MissedWrites>,
     /// What this box has granted (8.4); some of it may not be durable yet.
     pub votes: BTreeMap<VolumeId, Grant>,
     /// The resources with two copies of which this box does not know whether it has granted them (8.4): it

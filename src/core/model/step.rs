@@ -8,10 +8,11 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    drbd::{DiskState, Peer, Resource, Role},
-    names::{DiskIdent, PoolName, VolumeId},
-    peers::Peers,
-    size::Size,
+    drbd::{DiskState, Peer, Resource, Role, bitmaps::Peers},
+    values::{
+        names::{DiskIdent, PoolName, VolumeId},
+        size::Size,
+    },
 };
 
 pub use growth::{NewSize, TailStep};
@@ -78,7 +79,7 @@ pub enum Step {
         device: String,
         /// It has to be this disk still.
         ident: DiskIdent,
-        /// And this has to be on it still: [`Disk::foreign`](super::disk::Disk::foreign).
+        /// And this has to be on it still: [`Disk::foreign`](super::storage::disk::Disk::foreign).
         foreign: String,
     },
     /// Take a disk back into the pool's VG, which went on without it. LVM knows it as such, or it is refused.

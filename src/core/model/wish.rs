@@ -6,14 +6,15 @@ use std::{collections::BTreeMap, net::IpAddr};
 use serde::{Deserialize, Serialize};
 
 use super::{
-    addresses::Addresses,
+    drbd::{bitmaps::Peers, options::Options},
     intent::{Checking, Duty, Group, Member, Place, PoolKind, Record, Volume},
-    labels::{Labels, Spread, Zones},
-    names::{BoxName, DiskName, GroupName, PoolName, SnapshotName, UnixGroup, VolumeName},
-    options::Options,
-    peers::Peers,
-    schedule::Keep,
-    size::Size,
+    values::{
+        addresses::Addresses,
+        labels::{Labels, Spread, Zones},
+        names::{BoxName, DiskName, GroupName, PoolName, SnapshotName, UnixGroup, VolumeName},
+        schedule::Keep,
+        size::Size,
+    },
 };
 
 /// A value that can be handed back to the default.
@@ -198,7 +199,7 @@ pub enum SnapWish {
 pub struct WipeOrder {
     /// The disk's serial, spelled out.
     pub serial: String,
-    /// What the writer's box knew to be on it: [`Disk::foreign`](super::disk::Disk::foreign).
+    /// What the writer's box knew to be on it: [`Disk::foreign`](super::storage::disk::Disk::foreign).
     pub foreign: Option<String>,
 }
 
@@ -232,7 +233,7 @@ pub enum Wish {
     MakePool(PoolName),
     /// `rmdir pools/POOL`
     RemovePool(PoolName),
-    /// A write into `pools/POOL/claim`: see [`Policy`](super::claim_policy::Policy).
+    /// A write into `pools/POOL/claim`: see [`Policy`](super::storage::claim_policy::Policy).
     SetPoolClaim(PoolName, String),
     /// A write into `pools/POOL/warn`: see [`Pool::warn_percent`](super::intent::Pool::warn_percent).
     SetPoolWarn(PoolName, Option<u8>),
@@ -318,7 +319,7 @@ impl Wish {
         ))
     }
 
-    /// A leader that reports no [`Setup`](super::setup::Setup) is too old for it: it would not answer, or drop a
+    /// A leader that reports no [`Setup`](super::report::setup::Setup) is too old for it: it would not answer, or drop a
     /// part.
     pub fn is_new(&self) -> bool {
         matches!(self, Self::SetPoolWarn(..) | Self::SetOperators(..) | Self::RenameGroup(..))

@@ -6,20 +6,14 @@ use std::{
 };
 
 use crate::core::model::{
-    disk::Disk,
-    drbd::{Counters, Resource},
-    fence::FenceCode,
+    drbd::{Counters, Resource, fence::FenceCode, res_file::ConfFile, vote::Vote},
     intent::{Member, Record, Txn},
     message::Message,
-    mounts::Mounts,
-    names::{BoxName, DiskName, PoolName, VolumeId},
     refusal::Refusal,
-    report::{Known, Source, Vg},
-    res_file::ConfFile,
-    setup::Setup,
+    report::{Known, Source, Vg, missed_writes::MissedWrites, mounts::Mounts, setup::Setup},
     step::{Job, Step, StepError},
-    vote::Vote,
-    went_on::WentOn,
+    storage::disk::Disk,
+    values::names::{BoxName, DiskName, PoolName, VolumeId},
     wish::Request,
 };
 
@@ -179,11 +173,11 @@ pub enum Output {
         vote: Option<Vote>,
     },
     /// Keep this in the box's own store under `went-on/ID`. In order with [`Output::Save`].
-    KeepWentOn {
+    KeepMissedWrites {
         /// The volume.
         id: VolumeId,
         /// None: forget it.
-        went_on: Option<WentOn>,
+        missed_writes: Option<MissedWrites>,
     },
     /// Keep in the box's own store under `alone/RESOURCE` whether its lost copy here may be the newest. In order
     /// with [`Output::Save`].

@@ -1,17 +1,19 @@
 //! Jobs: what is planned is started where its lane is free, and looked at when it ended.
 
+pub(super) mod temporary_primary;
+
 use super::{Node, Output};
 use crate::core::{
     model::{
-        disk::Standing,
         drbd::Role,
         intent::DiskWish,
         report::Source,
         step::{Only, Step, StepClass, StepError},
+        storage::disk::Standing,
     },
     plan::{here::Here, waits::WaitsFor},
     status::state::WEDGED,
-    world::{World, replica::Replica},
+    world::replica::Replica,
 };
 
 /// Counters are looked at so often while they change.
@@ -44,7 +46,7 @@ impl Node {
         let is_primary = |resource: &str| mine.resource(resource).is_some_and(|r| r.role == Role::Primary);
         for job in self.work.planned.jobs() {
             if self.work.lanes.start(job, self.now_ms) {
-                self.work.moments.begin(job, is_primary);
+                self.work.temporary.begin(job, is_primary);
                 self.out.push(Output::Run(job.clone()));
             }
         }
@@ -92,18 +94,18 @@ impl Node {
             if let Step::CreateLv { lv, .. } | Step::RemoveLv { lv } = step
                 && let Some(a) = self.intent.assignments.get(&lv.id)
             {
-                self.work.lost.forget_errors(&a.resource);
+                self.work.errors.forget_errors(&a.resource);
                 if !a.born {
-                    self.work.lost.copy_is_new(&a.resource);
+                    self.work.stale.lost.copy_is_new(&a.resource);
                 }
-                self.note_new_lv(&lv.id);
+                self.keep_missed_writes(self.records().on_new_lv(&lv.id));
             }
         }
         if result.is_ok() {
             self.note_spared(steps);
         }
         self.note_hold(steps, &result);
-        self.work.moments.end(steps, self.now_ms);
+        self.work.temporary.end(steps, self.now_ms);
         let class = result.as_ref().err().map(|(_, e)| e.class);
         let request = self.next_look();
         let mut sources = self.work.lanes.done(lane, steps, class, self.now_ms, request);
@@ -128,7 +130,7 @@ impl Node {
     fn may_find_disk(&self, step: &Step) -> bool {
         let Step::Adjust { resource, .. } = step else { return false };
         let own = self.intent.assignment_of(resource).and_then(|a| Replica::of(&self.world(), a, &self.me));
-        self.work.lost.misses_any() && own.is_some_and(|own| own.has_copy() && !own.has_disk())
+        self.work.missing.misses_any() && own.is_some_and(|own| own.has_copy() && !own.has_disk())
     }
 
     /// A copy that leaves is compared before it is taken down, unless its LV is gone already.
@@ -137,14 +139,14 @@ impl Node {
             if let Step::RemoveLv { lv } = step
                 && let Some(a) = self.intent.assignments.get(&lv.id)
             {
-                self.work.lost.forget_spared(&a.resource);
+                self.work.stale.lost.forget_spared(&a.resource);
             }
             let Step::Down { resource, only: Only::Spare, .. } = step else { continue };
             let Some(a) = self.intent.assignment_of(resource) else { continue };
             let mut own = self.intent.removals_of(&a.id).filter(|(_, removal)| removal.on == self.me);
             if own.any(|(_, removal)| !self.here().lvs_of(&a.id, removal.leg.life).is_empty()) {
                 drop(own);
-                self.work.lost.spare(resource);
+                self.work.stale.lost.spare(resource);
             }
         }
     }
@@ -158,22 +160,9 @@ impl Node {
         }
     }
 
-    /// Whose votes this box's copies do not take.
-    pub(super) fn check_doubts(&mut self) {
-        let world = World { intent: &self.intent, reports: &self.reports, alive: &self.alive };
-        let doubted = self.work.lost.doubts.left(&world, &self.me);
-        if doubted != self.mine().doubted {
-            (&doubted ^ &self.mine().doubted)
-                .iter()
-                .for_each(|name| self.work.planned.resource_changed(name));
-            self.change_mine().doubted = doubted;
-            self.facts_changed = true;
-        }
-    }
-
     /// Disks that are gone are given up after a while.
-    pub(super) fn check_lost(&mut self) {
-        if !self.work.lost.misses_any() && !self.work.planned.have_disks_changed() {
+    pub(super) fn check_missing_disks(&mut self) {
+        if !self.work.missing.misses_any() && !self.work.planned.have_disks_changed() {
             return;
         }
         let heal_after_s = self.intent.cluster.as_ref().and_then(|cluster| cluster.heal_after_s);
@@ -186,7 +175,7 @@ impl Node {
         };
         let hidden = own().filter(is_hidden).filter_map(|wish| wish.pool.as_ref()).collect();
         let pools = own().filter_map(|wish| wish.pool.as_ref());
-        if self.work.lost.look(&mine.vgs, pools, &hidden, heal_after_ms, self.now_ms) {
+        if self.work.missing.look(&mine.vgs, pools, &hidden, heal_after_ms, self.now_ms) {
             self.work.planned.all_changed();
         }
     }
@@ -204,7 +193,9 @@ impl Node {
             current: self.founding && self.takeover.before_order.is_none() || self.leader.is_some(),
             begins_anew: self.founding && self.takeover.before_order.is_some(),
             adrift: self.adrift,
-            lost: &self.work.lost,
+            missing: &self.work.missing,
+            errors: &self.work.errors,
+            stale: &self.work.stale,
             verdicts: &self.votes.verdicts,
         }
     }

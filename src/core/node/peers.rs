@@ -1,5 +1,11 @@
 //! The other boxes: what they say, what they are told, and whose word on the intent counts.
 
+pub(super) mod keys;
+pub(super) mod outbox;
+pub(super) mod readdress;
+pub(super) mod silence;
+pub(super) mod token;
+
 use std::sync::Arc;
 
 use super::{
@@ -7,10 +13,10 @@ use super::{
     state::{Asker, Lead},
 };
 use crate::core::model::{
+    drbd::vote::VoteMessage,
     intent::{Change, Intent, Record, Stamp, Txn},
     message::Message,
-    names::BoxName,
-    vote::VoteMessage,
+    values::names::BoxName,
     wish::Request,
 };
 

@@ -8,12 +8,11 @@ use crate::core::{
     },
     model::{
         drbd::Resource,
-        hex,
-        hold::Hold,
         intent::{Change, Record, Round, SnapshotState, Txn},
-        names::BoxName,
-        size::Size,
+        report::hold::Hold,
         step::{SnapStep, Step, StepError},
+        util::hex,
+        values::{names::BoxName, size::Size},
     },
     world::{World, snapshots::is_lost_on},
 };

@@ -6,19 +6,24 @@ use std::{
     sync::Arc,
 };
 
-use super::{missed::Missed, moments::Moments};
+use super::{jobs::temporary_primary::TemporaryPrimaries, observe::missed_schedules::Missed};
 use crate::core::{
     leader::assign::Tip,
     model::{
-        addresses::Addresses,
-        drbd::Counters,
+        drbd::{
+            Counters,
+            vote::{Tally, Verdict, Vote, VoteMessage},
+        },
         intent::{Intent, Member, Round, Stamp, Txn},
-        names::{BoxName, DiskName, PoolName, VolumeId},
-        size::Size,
-        vote::{Tally, Verdict, Vote, VoteMessage},
+        values::{
+            addresses::Addresses,
+            names::{BoxName, DiskName, PoolName, VolumeId},
+            size::Size,
+        },
         wish::Request,
     },
-    plan::{cache::PlanCache, missing_disks::Lost, queue::JobQueues},
+    plan::{cache::PlanCache, disk_errors::DiskErrors, missing_disks::MissingDisks, queue::JobQueues},
+    stale::Evidence,
 };
 
 #[derive(Debug)]
@@ -126,7 +131,7 @@ pub(super) struct Waiting {
     pub(super) sent: bool,
     /// The newest revision here when a leader was asked first.
     pub(super) asked_at: Option<u64>,
-    /// Its writer is answered, and it waits on: see `seek`.
+    /// Its writer is answered, and it waits on: see `readdress`.
     pub(super) seeks: bool,
 }
 
@@ -190,7 +195,7 @@ pub(super) struct SnapshotLooks {
     pub(super) used: BTreeMap<(PoolName, BoxName), (Size, u64)>,
 }
 
-/// What the last looks at this box found that is no part of its report. Kept by `facts`.
+/// What the last looks at this box found that is no part of its report. Kept by `observe`.
 #[derive(Debug)]
 pub(super) struct Looks {
     /// Comparisons of copies that this box makes: by their numbers, with the peers that it is through with.
@@ -225,7 +230,7 @@ impl Default for Looks {
     }
 }
 
-/// Writes on their way. Kept by `writes`.
+/// Writes on their way. Kept by `requests`.
 #[derive(Debug)]
 pub(super) struct Writes {
     /// Requests that wait for room among the commits in flight.
@@ -248,7 +253,7 @@ impl Default for Writes {
     }
 }
 
-/// Who led, and what the lead hangs on. Kept by `lead`.
+/// Who led, and what the lead hangs on. Kept by `leadership`.
 #[derive(Debug)]
 pub(super) struct Leadership {
     /// Since when no leader is known.
@@ -320,7 +325,7 @@ pub(super) struct Links {
     pub(super) report_sent_ms: u64,
     /// What [`Output::Members`] and [`Output::JoinSecrets`] said last.
     pub(super) told: (Vec<Member>, Vec<String>),
-    /// Where boxes are looked for in place of their addresses: see `seek`.
+    /// Where boxes are looked for in place of their addresses: see `readdress`.
     pub(super) sought: Addresses,
 }
 
@@ -343,9 +348,11 @@ impl Default for Links {
 /// What this box has to do, and does. Kept by `jobs`.
 #[derive(Debug, Default)]
 pub(super) struct Work {
-    pub(super) lost: Lost,
+    pub(super) missing: MissingDisks,
+    pub(super) errors: DiskErrors,
+    pub(super) stale: Evidence,
     pub(super) lanes: JobQueues,
-    pub(super) moments: Moments,
+    pub(super) temporary: TemporaryPrimaries,
     pub(super) planned: PlanCache,
 }
 

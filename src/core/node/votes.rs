@@ -1,11 +1,12 @@
 //! The vote on DRBD 8.4: what this box grants, what it asks for, and what its kernel is told when it asks
-//! about a peer. The rules are in core/model/vote.rs; which steps follow is the plan's.
+//! about a peer. The rules are in core/model/drbd/vote.rs; which steps follow is the plan's.
 //!
 //! Nothing here is an operation in progress: an ask that came to nothing is given back and made again, a
 //! grant that was left behind is found in its holder's report, and whatever a daemon forgot when it died is
 //! found out by asking and looking again. What was said to a kernel counts until a look at the kernel that
 //! began later shows both copies connected and UpToDate: DRBD's events may be older than its question.
 
+pub(super) mod contested;
 mod grants;
 mod sweep;
 
@@ -17,14 +18,16 @@ use super::{
 };
 use crate::core::{
     model::{
-        drbd::{ConnectionState, Device, DiskState, DrbdVersion, Peer, Resource, Role},
-        fence::{self, FenceCode},
+        drbd::{
+            ConnectionState, Device, DiskState, DrbdVersion, Peer, Resource, Role,
+            fence::{self, FenceCode},
+            numbers::META_NAME,
+            vote::{Outcome, Tally, Verdict, Vote, VoteMessage},
+        },
         intent::{Assignment, Stamp},
         message::Message,
-        names::{BoxName, VolumeId},
-        numbers::META_NAME,
         step::{Step, lane},
-        vote::{Outcome, Tally, Verdict, Vote, VoteMessage},
+        values::names::{BoxName, VolumeId},
     },
     mutant,
     world::replica::Replica,
@@ -289,8 +292,8 @@ impl Node {
     /// held for it still. Of the cluster's own state each box has a copy in its own store, too, and shows it
     /// to whoever leads next.
     fn left_behind(&self) -> Vec<VolumeId> {
-        let alone = self.work.lost.alone().iter().filter(|resource| resource.as_str() == META_NAME);
-        let lost = self.work.lost.passed().chain(alone);
+        let alone = self.work.stale.lost.alone().iter().filter(|resource| resource.as_str() == META_NAME);
+        let lost = self.work.stale.lost.passed().chain(alone);
         let lost = lost.filter_map(|resource| self.intent.assignment_of(resource));
         let due = lost.map(|a| &a.id).filter(|id| {
             let gone = self.voted_copy(id).is_some_and(|copy| copy.disk() == Some(DiskState::Diskless));

@@ -13,13 +13,12 @@ use super::{
     waits::WaitsFor,
 };
 use crate::core::model::{
+    drbd::{numbers::META_NAME, res_file},
     intent::{Assignment, Change, Intent, Leg, Record, Removal},
-    names::VolumeId,
-    numbers::META_NAME,
     report::Known,
-    res_file,
-    shared::Shared,
     step::{Job, Step, lane},
+    util::shared::Shared,
+    values::names::VolumeId,
 };
 
 /// What has to be planned anew.

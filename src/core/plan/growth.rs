@@ -12,9 +12,9 @@ use super::{
 use crate::core::{
     model::{
         drbd::{DiskState, Peer, Role, minor_of},
-        lv,
-        size::Size,
         step::{NewSize, Step, TailStep},
+        storage::lv,
+        values::size::Size,
     },
     mutant,
     world::replica::Replica,

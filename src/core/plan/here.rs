@@ -3,23 +3,28 @@
 use std::collections::BTreeMap;
 
 use super::{
-    missing_disks::Lost,
+    disk_errors::DiskErrors,
+    missing_disks::MissingDisks,
     waits::{Next, Unseen, WaitsFor},
 };
 use crate::core::{
     model::{
-        addresses::{Addresses, moved},
-        drbd::{ConnectionState, Device, DiskState, DrbdVersion, ReplicationState, Resource, Role},
-        fallback,
+        drbd::{
+            ConnectionState, Device, DiskState, DrbdVersion, ReplicationState, Resource, Role,
+            res_file::{self, ConfFile},
+            vote::Verdict,
+        },
         intent::{Assignment, Leg, Removal},
-        names::{BoxName, PoolName, VolumeId},
         report::{Lv, Report},
-        res_file::{self, ConfFile},
-        size::Size,
         step::Step,
-        thin,
-        vote::Verdict,
+        storage::{fallback, thin},
+        values::{
+            addresses::{Addresses, moved},
+            names::{BoxName, PoolName, VolumeId},
+            size::Size,
+        },
     },
+    stale::Evidence,
     world::{World, replica::Replica},
 };
 
@@ -40,8 +45,12 @@ pub struct Here<'a> {
     /// By an operator's order this box makes the cluster's own state anew, or takes an old copy: its resource
     /// is planned as if a leader had said so.
     pub begins_anew: bool,
-    /// Disks that are gone, and what was on them.
-    pub lost: &'a Lost,
+    /// Pools that miss disks.
+    pub missing: &'a MissingDisks,
+    /// Copies that have had I/O errors.
+    pub errors: &'a DiskErrors,
+    /// Evidence of which copies may be stale.
+    pub stale: &'a Evidence,
     /// How the votes about this box's copies stand (8.4).
     pub verdicts: &'a BTreeMap<VolumeId, Verdict>,
 }
@@ -89,15 +98,15 @@ impl<'a> Here<'a> {
         let nine = self.report.drbd_version.is_some_and(DrbdVersion::is_9);
         let counts = nine && !a.is_meta() && self.report.resource(&a.resource).is_some();
         let overdue = || !counts && leg.pool.as_ref().is_some_and(|pool| self.has_waited(&a.id, pool));
-        let is_unwitnessed = self.report.went_on.get(&a.id).is_some_and(|known| known.unwitnessed);
-        self.lost.was_covered(&a.resource) && !is_unwitnessed
+        let is_unwitnessed = self.report.missed_writes.get(&a.id).is_some_and(|known| known.unwitnessed);
+        self.stale.lost.was_covered(&a.resource) && !is_unwitnessed
             || overdue() && Replica::new(&self.world, a, self.me, leg).is_done_without()
     }
 
     /// The pool's disk has been missing for as long as a copy on it is waited for. The cluster's own state is
     /// small and soon made anew, and a lost copy of it counts against those that could lead.
     pub(crate) fn has_waited(&self, id: &VolumeId, pool: &PoolName) -> bool {
-        self.lost.is_overdue(pool) || id.as_str() == VolumeId::META && self.lost.is_given_up(pool)
+        self.missing.is_overdue(pool) || id.as_str() == VolumeId::META && self.missing.is_given_up(pool)
     }
 
     /// The same for the cluster's own state, where it begins anew.

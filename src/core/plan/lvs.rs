@@ -7,19 +7,21 @@ use std::{
 
 use super::{
     here::{Here, LvSteps, Own, elsewhere, has_good_elsewhere, is_detached, out_of_step},
-    missing_disks::is_covered,
     waits::{Next, Unseen, WaitsFor},
 };
 use crate::core::{
     model::{
         drbd::{Device, DiskState, DrbdVersion, Peer, Role, minor_of},
         intent::{Assignment, Leg, Removal, Snapshot},
-        lv,
-        names::{PoolName, VolumeId},
         report::Lv,
-        size::Size,
         step::{LvFrom, LvRef, Only, SnapRef, Step, TailStep},
+        storage::lv,
+        values::{
+            names::{PoolName, VolumeId},
+            size::Size,
+        },
     },
+    stale::lost_copies::is_covered,
     world::{replica::Replica, snapshots::lvs_on},
 };
 
@@ -35,7 +37,7 @@ pub(super) fn dispose(here: &Here<'_>, removal: &Removal, lvs: Vec<(&PoolName, &
     // What is left of it would keep its volume group from going on without the disk.
     let is_lost = |(pool, lv): &(&PoolName, &Lv)| {
         let vg = here.report.vgs.known().and_then(|vgs| vgs.get(*pool));
-        here.lost.is_given_up(pool) && vg.is_some_and(|vg| vg.partial.contains(&lv.name))
+        here.missing.is_given_up(pool) && vg.is_some_and(|vg| vg.partial.contains(&lv.name))
     };
     let has_data = lvs.iter().any(|(_, lv)| !lv.fresh);
     let becomes = removal.becomes.as_ref().filter(|_| has_data && !lvs.iter().any(is_lost));
@@ -126,7 +128,7 @@ pub(super) fn pool_with_missing<'a>(here: &Here<'a>, a: &Assignment, leg: &Leg) 
 /// A copy on a disk that is given up makes room for a new one, unless it may be the last.
 pub(super) fn give_up_missing(own: &Own<'_>) -> Option<Next> {
     let Own { here, a, leg, .. } = *own;
-    let pool = own.on_missing.filter(|pool| here.current && a.born && here.lost.is_given_up(pool))?;
+    let pool = own.on_missing.filter(|pool| here.current && a.born && here.missing.is_given_up(pool))?;
     let attached = own.resource.filter(|r| r.devices.values().any(|d| !d.is_diskless()));
     if let Some(resource) = attached {
         // Nobody has written or read since: DRBD does not know yet.
@@ -149,8 +151,8 @@ pub(super) fn stay_down(own: &Own<'_>) -> Option<Next> {
     let Own { here, a, .. } = *own;
     let pool = own.pool_away()?;
     // Or how it was lost is not known, and the others are to show that they do without.
-    let unsure = here.lost.is_overdue(pool) && !here.lost.was_covered(&a.resource);
-    let due = unsure || here.lost.alone().contains(&a.resource);
+    let unsure = here.missing.is_overdue(pool) && !here.stale.lost.was_covered(&a.resource);
+    let due = unsure || here.stale.lost.alone().contains(&a.resource);
     if !own.drbd.is_9() || a.is_meta() || !a.born || !due {
         return None;
     }
@@ -196,7 +198,7 @@ pub(super) fn has_room_beside_bad_disk(
     leg: &Leg,
     drbd: DrbdVersion,
 ) -> Option<bool> {
-    let (pool, _) = lv_of(here, a, leg, 0).filter(|_| here.lost.has_errors(&a.resource))?;
+    let (pool, _) = lv_of(here, a, leg, 0).filter(|_| here.errors.has_errors(&a.resource))?;
     let vg = here.report.vgs.known()?.get(pool).filter(|vg| vg.missing_pvs == 0 && vg.thin.is_none())?;
     let avoided = here.world.avoided(here.me, here.report, pool);
     let lies_on = |device: &&str| vg.has_part_on(device, &a.id, leg.life);
@@ -208,7 +210,7 @@ pub(super) fn has_room_beside_bad_disk(
 pub(super) fn leave_bad_disk(own: &Own<'_>) -> Option<Next> {
     let Own { here, a, leg, drbd, .. } = *own;
     let (_, device) = own.own_running().filter(|(_, device)| device.disk == DiskState::Diskless)?;
-    let covered = here.lost.was_covered(&a.resource) && has_good_elsewhere(here, a);
+    let covered = here.stale.lost.was_covered(&a.resource) && has_good_elsewhere(here, a);
     if !here.current || !a.born || !covered || has_room_beside_bad_disk(here, a, leg, drbd) != Some(true) {
         return None;
     }
@@ -371,9 +373,8 @@ fn format(here: &Here<'_>, a: &Assignment, lv: LvRef) -> impl Iterator<Item = St
     [Step::CreateMd { lv, minor, peers: a.peers }].into_iter().chain(zero)
 }
 
-/// An LV with metadata is made larger only under an attached replica, and right before the resize: what is at
-/// its end then moves with that; else it is not found when the box starts again. And only of a resource that
-/// is born: replicas are declared equal by what was zeroed, and the new part is not.
+/// An LV is extended only under an attached copy, so that DRBD can move its metadata to the new end. The volume has to be
+/// born too: its first copies are declared equal because they were zeroed, and the new part is not.
 fn cannot_grow(here: &Here<'_>, a: &Assignment, drbd: DrbdVersion) -> Option<WaitsFor> {
     let device = here.report.resource(&a.resource).and_then(|r| r.devices.get(&0));
     let attached = |device: &&Device| {

@@ -2,19 +2,18 @@
 
 use super::{
     here::{Here, are_all_good_elsewhere, has_good_elsewhere, primary_peer, split_from_leader},
-    left_out::{is_awaited, meet, still_counting},
     lvs::{dispose, refresh_lvs},
+    quorum::evicted::{is_awaited, meet, still_counting},
     waits::{Next, WaitsFor},
 };
 use crate::core::{
     model::{
-        drbd::{ConnectionState, Device, DiskState, DrbdVersion, Peer, Resource, Role},
-        fence,
+        drbd::{
+            ConnectionState, Device, DiskState, DrbdVersion, Peer, Resource, Role, fence, numbers::META_NAME,
+            res_file, vote::Verdict,
+        },
         intent::{Assignment, Leg, Removal},
-        numbers::META_NAME,
-        res_file,
         step::{Only, Step, lane},
-        vote::Verdict,
     },
     mutant,
     world::replica::Replica,
@@ -256,12 +255,12 @@ pub(super) fn is_lost_for_good(here: &Here<'_>, removal: &Removal) -> bool {
     let Some(pool) = &removal.leg.pool else { return false };
     let goes_on = here.world.intent.assignments.get(&removal.id);
     let was_spared = |a| {
-        here.lost.was_spared(&removal.resource)
+        here.stale.lost.was_spared(&removal.resource)
             && are_all_good_elsewhere(here, a)
             && is_outlived(here, a, removal)
     };
-    here.lost.is_given_up(pool)
-        && (here.lost.was_covered(&removal.resource) || goes_on.is_some_and(was_spared))
+    here.missing.is_given_up(pool)
+        && (here.stale.lost.was_covered(&removal.resource) || goes_on.is_some_and(was_spared))
         || here.has_waited(&removal.id, pool) && goes_on.is_some()
 }
 

@@ -7,10 +7,10 @@ use super::here::Here;
 use crate::core::{
     model::{
         drbd::{DiskState, Peer, PeerDevice, ReplicationState, Resource},
-        fallback,
         intent::Round,
         report::{Report, Vg},
         step::{Job, SnapRef, SnapStep, Step},
+        storage::fallback,
     },
     world::replica::AT_ONCE,
 };

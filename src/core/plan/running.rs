@@ -2,18 +2,19 @@
 
 use super::{
     here::{Here, Own, elsewhere, primary_peer},
+    quorum::missed_writes::switches_links,
     waits::{Next, WaitsFor},
-    went_on::awaited,
 };
 use crate::core::{
     model::{
-        drbd::{ConnectionState, Device, DiskState, Peer, PeerDevice, ReplicationState, Resource, Role},
-        fence,
+        drbd::{
+            ConnectionState, Device, DiskState, Peer, PeerDevice, ReplicationState, Resource, Role, fence,
+            vote::Verdict,
+        },
         intent::{Assignment, Checking, Leg},
-        names::{BoxName, PoolName},
         report::Report,
         step::{SeedHow, Step, lane},
-        vote::Verdict,
+        values::names::{BoxName, PoolName},
     },
     mutant,
     world::{
@@ -21,76 +22,6 @@ use crate::core::{
         replica::Replica,
     },
 };
-
-/// DRBD 9: where Negotiating outlasts the job that attached the disk, the kernel has missed a peer's answer. Once the copy is
-/// detached, the other rules say when it is attached again.
-pub(super) fn end_attach(own: &Own<'_>) -> Option<Next> {
-    let (_, device) = own.own_running().filter(|_| own.drbd.is_9())?;
-    (device.disk == DiskState::Negotiating).then(|| Next::Do(vec![Step::EndAttach { resource: own.name() }]))
-}
-
-/// DRBD 9: a peer still waits for what this Primary answered when its disk was attached.
-pub(super) fn link_anew(own: &Own<'_>) -> Option<Next> {
-    let Own { here, a, .. } = *own;
-    let resource = own.resource.filter(|r| own.drbd.is_9() && r.role == Role::Primary)?;
-    let negotiates = |name: &BoxName| {
-        let there = here.world.current(name).and_then(|report| report.resource(&a.resource));
-        there.is_some_and(|r| r.devices.values().any(|d| d.disk == DiskState::Negotiating))
-    };
-    let mut legs =
-        a.legs.iter().filter(|(_, leg)| resource.peers.get(&leg.node_id).is_some_and(Peer::lacks_bitmap));
-    let (_, leg) = legs.find(|(name, _)| negotiates(name))?;
-    Some(Next::Do(vec![Step::LinkAnew { resource: own.name(), node_id: leg.node_id }]))
-}
-
-/// DRBD 9 counts this box for a quorum though its copy is gone. While the others go on with that vote, a copy
-/// that is away gets old; when it is back it could have the same vote. So its link is closed until it has met
-/// another copy, does not call itself good any more, or knows that there is no copy here. With the
-/// disk back that goes on until the copy here is in step.
-pub(super) fn withhold_vote(own: &Own<'_>) -> Option<Next> {
-    let Own { here, a, .. } = *own;
-    let (awaited, is_diskless) = (awaited(own), votes_without_disk(own));
-    let resource = own.resource.filter(|_| is_diskless || awaited.is_some())?;
-    let is_old = |copy: &Replica<'_>| awaited.as_ref().is_some_and(|it| it.old.contains(&copy.leg.node_id));
-    let all = here.world.intent.with_leaving(a);
-    let others = || Replica::copies(&here.world, &all).filter(|copy| copy.on != here.me);
-    let link = |copy: &Replica<'_>| resource.peers.get(&copy.leg.node_id);
-    let is_harmless = |copy: &Replica<'_>| {
-        let is_open = |by: &Replica<'_>| link(by).is_some_and(|peer| !peer.is_to_be_switched(true));
-        let has_met = |by: Replica<'_>| copy.sees_good(&by) && is_open(&by);
-        let is_bad = |disk| matches!(disk, DiskState::Outdated | DiskState::Inconsistent);
-        let file = copy.report().and_then(|report| report.conf.known()?.get(&a.resource));
-        let knows =
-            own.leg.had_copy && file.is_some_and(|file| file.adjusted && !file.has_disk(own.leg.node_id));
-        knows
-            || awaited.is_some() && (!is_old(copy) || copy.has_quorum())
-            || is_diskless && copy.disk().is_some_and(is_bad)
-            || others().filter(|by| by.on != copy.on && !is_old(by)).any(has_met)
-    };
-    let goes_on = others().any(|copy| link(&copy).is_some_and(Peer::has_good_copy));
-    let is_newest = here.lost.alone().contains(&a.resource);
-    let steps = others().filter_map(|copy| {
-        let on = is_harmless(&copy);
-        let due = link(&copy)?.is_to_be_switched(on) && (on || goes_on || is_newest || is_old(&copy));
-        due.then(|| Step::Link { resource: own.name(), node_id: copy.leg.node_id, on })
-    });
-    Some(steps.collect::<Vec<_>>()).filter(|steps| !steps.is_empty()).map(Next::Do)
-}
-
-/// Links that are closed are left to [`withhold_vote`].
-fn switches_links(own: &Own<'_>) -> bool {
-    votes_without_disk(own) || awaited(own).is_some()
-}
-
-/// DRBD 9: the resource is up without its copy, whose disk is away or which was let go of. The cluster's own
-/// state asks for a majority of good copies, to which that does not count.
-fn votes_without_disk(own: &Own<'_>) -> bool {
-    let is_diskless = own.own_running().is_some_and(|(_, device)| device.disk == DiskState::Diskless);
-    let is_gone = own.leg.had_copy || own.pool_away().is_some();
-    // A volume can be written before a leader has noted its first copy.
-    let has_data = own.a.born || own.here.report.went_on.contains_key(&own.a.id);
-    is_diskless && is_gone && own.drbd.is_9() && has_data && !own.a.is_meta()
-}
 
 /// What the kernel has is not what the .res file says: something is missing, left over, or was given up.
 pub(super) fn differs(own: &Own<'_>) -> bool {

@@ -9,14 +9,18 @@ use super::{
 };
 use crate::core::{
     model::{
-        hex,
-        hold::{Held, Hold, PAUSE_S},
         intent::{Round, Snapshot, SnapshotState},
-        lv::snapshot_room,
-        names::{BoxName, PoolName},
-        report::Vg,
-        size::Size,
+        report::{
+            Vg,
+            hold::{Held, Hold, PAUSE_S},
+        },
         step::{Job, SnapStep, Step, Take},
+        storage::lv::snapshot_room,
+        util::hex,
+        values::{
+            names::{BoxName, PoolName},
+            size::Size,
+        },
     },
     mutant,
     world::{
@@ -133,7 +137,7 @@ fn tend(here: &Here<'_>, snapshot: &Snapshot) -> Vec<SnapStep> {
     };
     let is_partial = snapshot.lv_names().any(|name| vg.partial.contains(&name));
     let is_given_up = || {
-        here.lost.is_given_up(pool)
+        here.missing.is_given_up(pool)
             && !vg.lvs.iter().any(|lv| vg.partial.contains(&lv.name))
             && snapshot.on.keys().any(|on| lvs_on(&here.world, snapshot, on).is_some())
     };

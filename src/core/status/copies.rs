@@ -15,18 +15,17 @@ use crate::core::{
         split::{are_split, split_pair},
     },
     model::{
-        date::span_text,
-        drbd::{DiskState, Role},
-        fence::linked_disk,
+        drbd::{DiskState, Role, bitmaps::Peers, fence::linked_disk, vote::majority},
         intent::{Assignment, Duty, Member, Removal, Volume},
-        names::{BoxName, PoolName},
-        peers::Peers,
         report::Report,
         step::lane,
-        vote::majority,
+        values::{
+            date::span_text,
+            names::{BoxName, PoolName},
+        },
         wish::Wish,
     },
-    world::{asleep::asleep, blocker::Blocker, replica::Replica, view::View},
+    world::{blocker::Blocker, inactive_replicas::asleep, replica::Replica, view::View},
 };
 
 /// In place of any advice to go on without other boxes.

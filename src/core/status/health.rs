@@ -5,22 +5,22 @@ use std::collections::BTreeSet;
 use super::{
     advised::advised,
     copies::{EARLY, meta, replication, sleeping},
-    mounts, network, placing, room, setup, snapshots,
+    mounts, network, orphan_lvs, placing, room, setup, snapshots,
     state::trouble_line,
-    strange,
 };
 use crate::core::{
     leader::{trash, voting::voted_for_away},
     model::{
-        date::utc,
-        disk::{Disk, Standing},
+        drbd::{numbers::PEER_PORT, vote::majority},
         intent::{Assignment, DiskWish, Duty, Member, PoolKind, Volume},
-        names::{BoxName, PoolName},
-        numbers::PEER_PORT,
         refusal::one_line,
         report::{Known, Report},
         step::lane,
-        vote::majority,
+        storage::disk::{Disk, Standing},
+        values::{
+            date::utc,
+            names::{BoxName, PoolName},
+        },
         wish::Wish,
     },
     world::{
@@ -59,7 +59,7 @@ pub fn health(view: &View) -> Vec<String> {
     lines.extend(snapshots::problems(view));
     lines.extend(handed_over(view));
     lines.extend(mixed_drbd(view));
-    lines.extend(strange::lvs(view));
+    lines.extend(orphan_lvs::lvs(view));
     lines.extend(meta(view));
     lines.extend(view.intent.volumes.values().flat_map(|volume| replication(view, volume)));
     lines.extend(view.intent.volumes.values().flat_map(|volume| snapshots::of_volume(view, volume)));

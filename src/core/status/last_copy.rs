@@ -5,7 +5,7 @@ use crate::core::{
     leader::last_copy::{Left, force_advice, left_on, snapshot, user},
     model::{
         intent::{Assignment, Checking, Volume},
-        names::BoxName,
+        values::names::BoxName,
         wish::Wish,
     },
     world::{replica::Replica, view::View},

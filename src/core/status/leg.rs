@@ -2,12 +2,11 @@
 
 use crate::core::{
     model::{
-        date::utc,
         drbd::{ConnectionState, Device, DiskState, Peer, PeerDevice, ReplicationState, Resource},
         intent::{Assignment, Checking, Leg, Volume},
-        names::BoxName,
         report::Known,
         step::lane,
+        values::{date::utc, names::BoxName},
     },
     world::{replica::Replica, view::View},
 };

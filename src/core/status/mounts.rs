@@ -5,9 +5,11 @@ use crate::core::{
     model::{
         drbd::minor_of,
         intent::{Assignment, Intent},
-        mounts::{FstabLine, Harm, Stopped, volume_in},
-        names::BoxName,
-        report::Report,
+        report::{
+            Report,
+            mounts::{FstabLine, Harm, Stopped, volume_in},
+        },
+        values::names::BoxName,
     },
     world::{usage::works_on, view::View},
 };

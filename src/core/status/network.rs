@@ -4,8 +4,8 @@ use crate::core::{
     model::{
         drbd::{ConnectionState, DiskState},
         intent::Assignment,
-        names::BoxName,
         report::Report,
+        values::names::BoxName,
     },
     world::{replica::Replica, view::View},
 };

@@ -12,12 +12,10 @@ use crate::core::{
         taken::clash,
     },
     model::{
-        drbd::{DrbdVersion, Peer},
+        drbd::{DrbdVersion, Peer, res_file::may_fence, vote::majority},
         intent::{Assignment, Duty, Volume},
-        names::BoxName,
-        res_file::may_fence,
         step::lane,
-        vote::majority,
+        values::names::BoxName,
     },
     world::{World, links::is_whole, replica::Replica, snapshots::lacks_link, view::View},
 };

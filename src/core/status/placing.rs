@@ -9,7 +9,7 @@ use crate::core::{
     },
     model::{
         intent::{Assignment, Duty, Place, Volume},
-        names::BoxName,
+        values::names::BoxName,
         wish::{VolumeChange, Wish},
     },
     world::{replica::Replica, view::View},

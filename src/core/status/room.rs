@@ -9,11 +9,12 @@ use crate::core::{
     leader::place::labels_forbid,
     model::{
         intent::{Duty, Pool, PoolKind},
-        lv::lvs_size_for,
-        names::{BoxName, PoolName},
         report::Vg,
-        size::Size,
-        thin::Thin,
+        storage::{lv::lvs_size_for, thin::Thin},
+        values::{
+            names::{BoxName, PoolName},
+            size::Size,
+        },
     },
     world::view::View,
 };

@@ -2,11 +2,10 @@
 
 use crate::core::{
     model::{
-        date::span_text,
-        foreign::Foreign,
-        names::BoxName,
+        drbd::foreign::Foreign,
         refusal::quote,
-        setup::{LOOK_EVERY_S, Setup},
+        report::setup::{LOOK_EVERY_S, Setup},
+        values::{date::span_text, names::BoxName},
     },
     world::view::View,
 };

@@ -6,14 +6,11 @@ use super::advised::advised;
 use crate::core::{
     leader::schedule::obstacle,
     model::{
-        date::span_text,
-        fallback,
         intent::{Assignment, Back, Pool, Snapshot, SnapshotState, Volume},
-        names::BoxName,
         refusal::one_line,
         report::{Report, Vg},
-        schedule::Keep,
-        size::Size,
+        storage::fallback,
+        values::{date::span_text, names::BoxName, schedule::Keep, size::Size},
         wish::{SnapWish, Whose, Wish},
     },
     world::{

@@ -11,9 +11,9 @@ use crate::core::{
     model::{
         drbd::{Device, DiskState, Resource, Role},
         intent::{Assignment, Duty, Place, Volume},
-        names::BoxName,
         refusal::one_line,
         step::lane,
+        values::names::BoxName,
     },
     world::{
         links::newest_is_lost,

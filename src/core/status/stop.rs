@@ -8,10 +8,9 @@ use super::{
 use crate::core::{
     leader::replicas::is_quorate,
     model::{
-        drbd::{DiskState, Peer, Role},
+        drbd::{DiskState, Peer, Role, vote::majority},
         intent::{Assignment, Leg},
-        names::BoxName,
-        vote::majority,
+        values::names::BoxName,
     },
     world::{replica::Replica, view::View},
 };

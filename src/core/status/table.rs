@@ -11,11 +11,10 @@ use super::{
 use crate::core::{
     leader::{assign::meta_has_place, replicas::is_quorate},
     model::{
-        disk::Standing,
         intent::{Assignment, Duty, Volume},
-        names::BoxName,
         report::Report,
-        size::Size,
+        storage::disk::Standing,
+        values::{names::BoxName, size::Size},
     },
     world::{replica::Replica, usage::primaries, view::View},
 };

@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 
 use super::World;
 use crate::core::model::{
-    disk::{Disk, Standing},
     intent::DiskWish,
-    names::{BoxName, PoolName},
     report::Report,
+    storage::disk::{Disk, Standing},
+    values::names::{BoxName, PoolName},
 };
 
 /// Why a disk does not go into the box's part of a pool though it is blank: LVM takes no disks with different

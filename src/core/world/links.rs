@@ -2,12 +2,10 @@
 
 use super::{World, replica::Replica};
 use crate::core::model::{
-    drbd::{DiskState, DrbdVersion, Peer, Role},
-    fence,
+    drbd::{DiskState, DrbdVersion, Peer, Role, fence, vote::majority},
     intent::{Assignment, Intent},
-    names::BoxName,
     report::Report,
-    vote::majority,
+    values::names::BoxName,
 };
 
 /// A first copy is there once the daemon that makes it is through with it: before that nobody can open it.

@@ -1,7 +1,7 @@
 //! Who knows who the members are: what is asked before a box is taken out.
 
 use super::World;
-use crate::core::model::{names::BoxName, vote::majority};
+use crate::core::model::{drbd::vote::majority, values::names::BoxName};
 
 /// Who has to keep the present membership before `leaving` may be taken out of it: those that are not known
 /// to, unless most members are. Majorities have a box in common only where memberships are one step apart, so

@@ -7,17 +7,15 @@
 
 use super::World;
 use crate::core::model::{
-    drbd::{Device, DiskState, DrbdVersion, Peer, Resource, Role},
-    fence::linked_disk,
+    drbd::{
+        Device, DiskState, DrbdVersion, Peer, Resource, Role, fence::linked_disk, res_file::ConfFile,
+        vote::majority,
+    },
     intent::{Assignment, Leg, Removal},
-    names::BoxName,
-    report::{Lv, Report, Vg},
-    res_file::ConfFile,
-    size::Size,
+    report::{Lv, Report, Vg, missed_writes::MissedWrites},
     step::lane,
-    tail::Growing,
-    vote::majority,
-    went_on::WentOn,
+    storage::tail::Growing,
+    values::{names::BoxName, size::Size},
 };
 
 /// No further copy is begun to or from a box on which so many volumes sync.
@@ -286,8 +284,8 @@ impl<'a> Replica<'a> {
     }
 
     /// DRBD 9: the copy lost its disk, and has not been in step since.
-    pub fn went_on(&self) -> Option<&'a WentOn> {
-        self.report()?.went_on.get(&self.a.id).filter(|_| self.has_copy())
+    pub fn missed_writes(&self) -> Option<&'a MissedWrites> {
+        self.report()?.missed_writes.get(&self.a.id).filter(|_| self.has_copy())
     }
 
     /// Its box says that it has the copy up, and the link from `other` agrees. That knows of a lost disk or a dead
@@ -302,10 +300,10 @@ impl<'a> Replica<'a> {
     /// Its disk is back, and its box takes `other` for a copy that went on. Where that says the same of this one, both
     /// disks went at once: neither waits, and DRBD compares them. If only one missed a use, that one waits.
     pub fn is_back_for(&self, other: &Replica<'_>) -> bool {
-        let is_behind = other.went_on().is_some_and(|known| known.used);
+        let is_behind = other.missed_writes().is_some_and(|known| known.used);
         let names_it =
-            |known: &WentOn| known.copies.contains(&other.leg.node_id) && (known.used || !is_behind);
-        self.has_disk() && self.went_on().is_some_and(names_it)
+            |known: &MissedWrites| known.copies.contains(&other.leg.node_id) && (known.used || !is_behind);
+        self.has_disk() && self.missed_writes().is_some_and(names_it)
     }
 
     /// Nobody can tell what is in it: its box is away, waits for its disk, or has not attached it.
@@ -325,15 +323,18 @@ impl<'a> Replica<'a> {
     /// box of one that is out of sight. With any other of them, the copy here could be a majority that is old.
     /// Of two copies: no daemon saw which went last.
     pub fn waits_to_see(&self) -> Option<BoxName> {
-        let went_on = self.went_on().filter(|known| known.unwitnessed && !known.apart && self.has_disk())?;
+        let missed =
+            self.missed_writes().filter(|known| known.unwitnessed && !known.apart && self.has_disk())?;
         let all = self.world.intent.with_leaving(self.a);
         let listed =
-            || Replica::copies(&self.world, &all).filter(|copy| went_on.copies.contains(&copy.leg.node_id));
+            || Replica::copies(&self.world, &all).filter(|copy| missed.copies.contains(&copy.leg.node_id));
         // One whose disk is back, too, may wait for this one.
-        let unseen =
-            listed().find(|copy| copy.is_out_of_sight() && !(copy.has_disk() && copy.went_on().is_some()))?;
-        let went_first = |known: &WentOn| !known.unwitnessed && known.copies.contains(&self.leg.node_id);
-        let is_open = listed().count() > 1 || self.was_alone() && !unseen.went_on().is_some_and(went_first);
+        let unseen = listed()
+            .find(|copy| copy.is_out_of_sight() && !(copy.has_disk() && copy.missed_writes().is_some()))?;
+        let went_first =
+            |known: &MissedWrites| !known.unwitnessed && known.copies.contains(&self.leg.node_id);
+        let is_open =
+            listed().count() > 1 || self.was_alone() && !unseen.missed_writes().is_some_and(went_first);
         (is_open && matches!(self.disk(), Some(DiskState::Diskless) | None)).then(|| unseen.on.clone())
     }
 
@@ -343,17 +344,16 @@ impl<'a> Replica<'a> {
         if let Some(on) = self.waits_to_see() {
             return Some(on);
         }
-        let went_on = self.went_on().filter(|_| self.has_disk())?;
+        let missed = self.missed_writes().filter(|_| self.has_disk())?;
         let all = self.world.intent.with_leaving(self.a);
         let others = Replica::copies(&self.world, &all).filter(|copy| copy.on != self.on);
-        let (new, old): (Vec<_>, Vec<_>) =
-            others.partition(|copy| went_on.copies.contains(&copy.leg.node_id));
+        let (new, old): (Vec<_>, Vec<_>) = others.partition(|copy| missed.copies.contains(&copy.leg.node_id));
         let is_made_anew =
             |copy: &Replica<'_>| copy.has_disk() && copy.disk() == Some(DiskState::Inconsistent);
         // Its kernel may run without a daemon, which only a link would show.
         let may_run = |copy: &Replica<'_>| self.disk().is_none() && !copy.is_heard() && !copy.was_alone();
         let is_behind =
-            went_on.used && went_on.whole && !new.iter().any(|copy| is_made_anew(copy) || may_run(copy));
+            missed.used && missed.whole && !new.iter().any(|copy| is_made_anew(copy) || may_run(copy));
         let is_held = (is_behind || !old.is_empty())
             && !new.iter().any(|copy| copy.is_there_for(self) || copy.is_back_for(self))
             && matches!(self.disk(), Some(DiskState::Diskless) | None);

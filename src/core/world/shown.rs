@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::view::View;
-use crate::core::model::{aliases::Aliases, names::BoxName, report::Report};
+use crate::core::model::{intent::aliases::Aliases, report::Report, values::names::BoxName};
 
 /// Translates views. It keeps the last one and its translation: most of the next is the same.
 #[derive(Debug, Default)]

@@ -3,11 +3,10 @@
 use super::{World, replica::Replica};
 use crate::core::model::{
     drbd::{DrbdVersion, Peer},
-    hold::Held,
     intent::{Assignment, Pool, Snapshot},
-    names::BoxName,
-    report::{SnapLv, Vg},
-    thin::Thin,
+    report::{SnapLv, Vg, hold::Held},
+    storage::thin::Thin,
+    values::names::BoxName,
 };
 
 /// So full a thin pool may be, in percent, where `warn` says nothing else.

@@ -12,7 +12,7 @@ use super::{
 use crate::core::model::{
     drbd::{DiskState, DrbdVersion, Peer, Resource, Role},
     intent::{Assignment, Volume},
-    names::BoxName,
+    values::names::BoxName,
 };
 
 /// It is Primary here, or something has it open. Newer tools than Debian 12's tell of readers, too.

@@ -8,13 +8,14 @@ use std::{
 
 use super::World;
 use crate::core::model::{
-    hex,
+    drbd::numbers::PEER_PORT,
     intent::Intent,
-    names::{BoxName, VolumeId},
-    numbers::PEER_PORT,
     report::Report,
-    shared::Shared,
-    token::Token,
+    util::{hex, shared::Shared},
+    values::{
+        names::{BoxName, VolumeId},
+        token::Token,
+    },
 };
 
 /// The note that says that nothing of it is real: no problem, so it is not counted as one.

@@ -11,15 +11,19 @@ use std::{
 };
 
 use super::{DEADLINE, Drbd};
-use crate::core::model::{
-    numbers::META_NAME,
-    report::Known,
-    res_file::{self, ConfFile, ResFile},
-    step::{StepClass, StepError},
-};
-use crate::edge::{
-    outcome::{refused, system_error},
-    run::{Cmd, Tool, run},
+use crate::{
+    core::model::{
+        drbd::{
+            numbers::META_NAME,
+            res_file::{self, ConfFile, ResFile},
+        },
+        report::Known,
+        step::{StepClass, StepError},
+    },
+    edge::{
+        outcome::{refused, system_error},
+        run::{Cmd, Tool, run},
+    },
 };
 
 impl Drbd {

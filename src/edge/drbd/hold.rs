@@ -21,7 +21,12 @@ use serde::{Deserialize, Serialize};
 
 use super::{DEADLINE, Drbd, call};
 use crate::{
-    core::model::{drbd::DrbdVersion, hold::Held, intent::Round, res_file::ResFile, step::StepError},
+    core::model::{
+        drbd::{DrbdVersion, res_file::ResFile},
+        intent::Round,
+        report::hold::Held,
+        step::StepError,
+    },
     edge::{
         outcome::{is_locked, refused, system_error},
         run::{NO_DEADLINE, Programs, Tool, run},

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::{Drbd, call};
 use crate::{
-    core::model::{res_file::ResFile, step::StepError},
+    core::model::{drbd::res_file::ResFile, step::StepError},
     edge::{
         outcome::{refused, step_error},
         run::run,

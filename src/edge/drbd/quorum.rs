@@ -8,8 +8,10 @@ use std::{fs, io::ErrorKind, path::PathBuf};
 use super::{Drbd, call, files::replace};
 use crate::{
     core::model::{
-        drbd::{PeerDevice, Resource},
-        res_file::{self, ResFile},
+        drbd::{
+            PeerDevice, Resource,
+            res_file::{self, ResFile},
+        },
         step::StepError,
     },
     edge::outcome::system_error,

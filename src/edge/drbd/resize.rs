@@ -9,8 +9,10 @@ use std::{
 use super::{Drbd, LOOK_PAUSE, call};
 use crate::{
     core::model::{
-        drbd::{ConnectionState, Resource, Role},
-        res_file::{self, ResFile},
+        drbd::{
+            ConnectionState, Resource, Role,
+            res_file::{self, ResFile},
+        },
         step::{NewSize, StepClass, StepError},
     },
     edge::{

@@ -3,9 +3,9 @@
 use super::{Drbd, call};
 use crate::{
     core::model::{
-        drbd::{Peer, Resource, Role},
-        fallback, fence,
+        drbd::{Peer, Resource, Role, fence},
         step::StepError,
+        storage::fallback,
     },
     edge::outcome::refused,
 };

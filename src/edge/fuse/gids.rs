@@ -16,7 +16,7 @@ use nix::unistd::Group;
 
 use super::shared::{Gids, Shared, lock};
 use crate::{
-    core::{model::names::UnixGroup, world::view::View},
+    core::{model::values::names::UnixGroup, world::view::View},
     tree,
 };
 

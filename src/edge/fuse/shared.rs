@@ -15,7 +15,7 @@ use super::{
     refused::Refused,
 };
 use crate::{
-    core::{model::names::UnixGroup, world::view::View},
+    core::{model::values::names::UnixGroup, world::view::View},
     tree::{self, Kind},
 };
 

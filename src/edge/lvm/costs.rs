@@ -8,10 +8,10 @@ use std::{
     time::{Duration, Instant},
 };
 
-use super::{thin::is_snapshot, thin_tools};
+use super::{report, thin::is_snapshot, thin_tools};
 use crate::{
-    core::model::{report::Vg, size::Size},
-    edge::{lvm_report, run::Programs},
+    core::model::{report::Vg, values::size::Size},
+    edge::run::Programs,
 };
 
 /// After a read comes a rest so many times as long, and at least [`REST`].
@@ -32,7 +32,7 @@ pub(super) struct Costs(Arc<Mutex<BTreeMap<String, Found>>>);
 
 impl Costs {
     /// Puts into `facts` what is known, and begins a new read where one is due.
-    pub(super) fn tell(&self, programs: &Arc<Programs>, vg: &lvm_report::Vg, facts: &mut Vg) {
+    pub(super) fn tell(&self, programs: &Arc<Programs>, vg: &report::Vg, facts: &mut Vg) {
         let snapshots = vg.lvs.iter().filter(|lv| is_snapshot(lv) && lv.active && !lv.partial);
         let ids: Vec<_> = snapshots.filter_map(|lv| Some((lv.name.clone(), lv.thin_id?))).collect();
         if ids.is_empty() {

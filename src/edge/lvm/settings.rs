@@ -15,7 +15,7 @@ use std::{
 
 use super::DEADLINE;
 use crate::{
-    core::model::{names::DiskIdent, step::StepError},
+    core::model::{step::StepError, values::names::DiskIdent},
     edge::{
         outcome::{refused, step_error},
         run::{Cmd, Output, Programs, RunError, Tool, run},

@@ -6,19 +6,17 @@ use std::{
     sync::PoisonError,
 };
 
-use super::{Lvm, full_name};
+use super::{
+    Lvm, full_name,
+    report::{self, Kind},
+};
 use crate::{
     core::model::{
-        lv,
-        size::Size,
         step::{LvRef, StepError, TailStep},
+        storage::lv,
+        values::size::Size,
     },
-    edge::{
-        lvm_report::{self, Kind},
-        outcome::system_error,
-        tags,
-        tail::Backing,
-    },
+    edge::{outcome::system_error, tags, tail::Backing},
 };
 
 impl Lvm {
@@ -44,7 +42,7 @@ impl Lvm {
 }
 
 /// See [`Backing::erase_foreign_superblock`]. `before`: the LV as it was before `lvextend`.
-pub(super) fn clear_new_end(lv: &LvRef, before: &lvm_report::Lv) -> Result<(), StepError> {
+pub(super) fn clear_new_end(lv: &LvRef, before: &report::Lv) -> Result<(), StepError> {
     let (path, tail) = (&lv::lv_path(&lv.pool, &lv.name), tags::tail(&before.tags));
     if before.kind == Kind::Thin || tail.old_lv != Size(before.size_bytes) {
         return Ok(());

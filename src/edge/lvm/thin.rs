@@ -1,7 +1,7 @@
 //! A group's thin pool, the LVs in it, and snapshots in pools of both kinds.
 //!
 //! Formats and flags: lvmthin(7), LVM 2.03.16. What must not go in: how large a thin pool is to be
-//! (core/model/thin.rs).
+//! (core/model/storage/thin.rs).
 
 use std::{
     collections::BTreeMap,
@@ -11,19 +11,23 @@ use std::{
     sync::PoisonError,
 };
 
-use super::{Lvm, find_in, foreign, full_name, lv_facts, size_arg, thin_tools, vg_facts};
+use super::{
+    Lvm, find_in, foreign, full_name, lv_facts,
+    report::{self, Kind},
+    size_arg, thin_tools, vg_facts,
+};
 use crate::{
     core::model::{
-        extent::Extent,
-        lv,
-        names::PoolName,
         report::SnapLv,
-        size::Size,
         step::{LvRef, SnapRef, StepClass, StepError, Take},
-        thin::{CHUNK_BYTES, THIN_LV, Thin},
+        storage::{
+            extent::Extent,
+            lv,
+            thin::{CHUNK_BYTES, THIN_LV, Thin},
+        },
+        values::{names::PoolName, size::Size},
     },
     edge::{
-        lvm_report::{self, Kind},
         outcome::{refused, system_error},
         tags::{self, OURS, ROUND},
     },
@@ -35,11 +39,11 @@ const FROM: &str = "holdfast.from=";
 /// and its spare, 2 GiB for each TiB; `lvextend` writes none.
 const FIRST_DATA: Size = Size(8 << 30);
 
-fn pool_in(vg: &lvm_report::Vg) -> Option<&lvm_report::Lv> {
+fn pool_in(vg: &report::Vg) -> Option<&report::Lv> {
     vg.lvs.iter().find(|lv| lv.name == THIN_LV && lv.kind == Kind::ThinPool && lv.tags.contains(OURS))
 }
 
-pub(super) fn is_snapshot(lv: &lvm_report::Lv) -> bool {
+pub(super) fn is_snapshot(lv: &report::Lv) -> bool {
     tags::value(&lv.tags, ROUND).is_some()
 }
 
@@ -48,9 +52,9 @@ fn part(bytes: u64, hundredths: u16) -> Size {
 }
 
 /// The group's thin pool, if it has ours.
-pub(super) fn pool_facts(vg: &lvm_report::Vg) -> Option<Thin> {
+pub(super) fn pool_facts(vg: &report::Vg) -> Option<Thin> {
     let pool = pool_in(vg)?;
-    let is_others = |lv: &lvm_report::Lv| lv.pool == THIN_LV && lv_facts(lv).is_none() && !is_snapshot(lv);
+    let is_others = |lv: &report::Lv| lv.pool == THIN_LV && lv_facts(lv).is_none() && !is_snapshot(lv);
     Some(Thin {
         data: Size(pool.size_bytes),
         used: part(pool.size_bytes, pool.data_hundredths),
@@ -62,13 +66,13 @@ pub(super) fn pool_facts(vg: &lvm_report::Vg) -> Option<Thin> {
 }
 
 /// Its metadata could not be written, and not for lack of room.
-fn needs_check(pool: &lvm_report::Lv) -> bool {
+fn needs_check(pool: &report::Lv) -> bool {
     pool.health == "failed" || pool.health == "metadata_read_only" && pool.meta_hundredths < 9_000
 }
 
 /// Its snapshots. What a thin one costs is not in LVM's report.
-pub(super) fn snapshot_facts(vg: &lvm_report::Vg) -> BTreeMap<String, SnapLv> {
-    let facts = |lv: &lvm_report::Lv| {
+pub(super) fn snapshot_facts(vg: &report::Vg) -> BTreeMap<String, SnapLv> {
+    let facts = |lv: &report::Lv| {
         let is_thick = lv.kind != Kind::Thin;
         let size = Size(if is_thick { lv.origin_bytes } else { lv.size_bytes });
         SnapLv { size, cost: is_thick.then_some(Size(lv.size_bytes)), active: lv.active, invalid: lv.invalid }
@@ -77,7 +81,7 @@ pub(super) fn snapshot_facts(vg: &lvm_report::Vg) -> BTreeMap<String, SnapLv> {
 }
 
 /// The snapshot of that name, if its tag is this. Gone: there is none.
-fn find_snapshot<'v>(vg: &'v lvm_report::Vg, lv: &SnapRef) -> Result<&'v lvm_report::Lv, StepError> {
+fn find_snapshot<'v>(vg: &'v report::Vg, lv: &SnapRef) -> Result<&'v report::Lv, StepError> {
     let (name, tag) = (format!("{}/{}", vg.name, lv.name), format!("{ROUND}{}", lv.round));
     match vg.lvs.iter().find(|found| found.name == lv.name) {
         Some(found) if found.tags.contains(&tag) => Ok(found),
@@ -93,7 +97,7 @@ impl Lvm {
     }
 
     /// Makes the thin pool, or has it grow, for `more` bytes of LVs than there are. In the group's turn.
-    pub(super) fn fit(&self, vg: &lvm_report::Vg, more: Size) -> Result<(), StepError> {
+    pub(super) fn fit(&self, vg: &report::Vg, more: Size) -> Result<(), StepError> {
         let facts = vg_facts(vg);
         let (wanted, name) = (facts.thin_wanted(more), format!("{}/{THIN_LV}", vg.name));
         let now = match facts.thin {
@@ -118,10 +122,10 @@ impl Lvm {
     }
 
     /// Creates the thin pool with these sizes, and returns them.
-    fn create_pool(&self, vg: &lvm_report::Vg, thin: Thin) -> Result<Thin, StepError> {
+    fn create_pool(&self, vg: &report::Vg, thin: Thin) -> Result<Thin, StepError> {
         // An interrupted lvcreate leaves the empty metadata as a plain LV with the pool's name and tag.
         let is_unfinished =
-            |lv: &&lvm_report::Lv| lv.name == THIN_LV && lv.kind == Kind::Thick && lv.tags.contains(OURS);
+            |lv: &&report::Lv| lv.name == THIN_LV && lv.kind == Kind::Thick && lv.tags.contains(OURS);
         if let Some(unfinished) = vg.lvs.iter().find(is_unfinished) {
             self.remove_lv(&vg.name, unfinished)?;
         }
@@ -177,7 +181,7 @@ impl Lvm {
 
     /// Whether a fresh LV has what all first copies have without being zeroed. One that is to have what a
     /// thick snapshot has gets that now, however long it takes.
-    pub(super) fn fill(&self, lv: &LvRef, found: &lvm_report::Lv) -> Result<bool, StepError> {
+    pub(super) fn fill(&self, lv: &LvRef, found: &report::Lv) -> Result<bool, StepError> {
         let from = tags::value(&found.tags, FROM);
         let Some(from) = from.filter(|_| found.kind != Kind::Thin) else {
             return Ok(found.kind == Kind::Thin);
@@ -193,7 +197,7 @@ impl Lvm {
         };
         copy().map_err(|error| system_error(&format!("copying {source}"), &error))?;
         // What was read last may have come from the page cache.
-        let is_whole = |vg: &lvm_report::Vg| Ok(vg.lvs.iter().any(|lv| lv.name == from && !lv.invalid));
+        let is_whole = |vg: &report::Vg| Ok(vg.lvs.iter().any(|lv| lv.name == from && !lv.invalid));
         self.on_group(&lv.pool, is_whole)?
             .then_some(true)
             .ok_or_else(|| refused(format!("{source} ran out of room while it was copied")))
@@ -206,7 +210,7 @@ impl Lvm {
             if !pool_in(vg).is_some_and(needs_check) {
                 return Ok(false);
             }
-            let name = |lv: &lvm_report::Lv| format!("{}/{}", vg.name, lv.name);
+            let name = |lv: &report::Lv| format!("{}/{}", vg.name, lv.name);
             let active: Vec<_> =
                 vg.lvs.iter().filter(|lv| lv.pool == THIN_LV && lv.active).map(name).collect();
             let (names, pool) = (|| active.iter().map(String::as_str), format!("{}/{THIN_LV}", vg.name));
@@ -296,7 +300,7 @@ impl Lvm {
 
     /// LVM tells a thin pool of each LV that goes. Where that lies on a missing disk it has to be forced to go
     /// on without.
-    pub(super) fn remove_lv(&self, vg: &str, lv: &lvm_report::Lv) -> Result<(), StepError> {
+    pub(super) fn remove_lv(&self, vg: &str, lv: &report::Lv) -> Result<(), StepError> {
         let force = (lv.kind == Kind::Thin && lv.partial).then_some("-ff");
         self.lvm_on(lv.kind, "lvremove").arg("-y").args(force).arg(&format!("{vg}/{}", lv.name)).run()
     }

@@ -16,7 +16,10 @@ use std::{
 };
 
 use crate::{
-    core::model::{extent::Extent, size::Size, thin::THIN_LV},
+    core::model::{
+        storage::{extent::Extent, thin::THIN_LV},
+        values::size::Size,
+    },
     edge::run::{Cmd, Programs, Tool, run},
 };
 

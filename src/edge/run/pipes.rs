@@ -2,12 +2,16 @@
 //!
 //! What must not go in: what happens to a child that did not end in time (run.rs).
 
-use nix::fcntl::{FcntlArg, OFlag, fcntl};
-use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
-use std::io::{ErrorKind, Read};
-use std::os::fd::AsFd;
-use std::process::{Child, ChildStderr, ChildStdout, ExitStatus};
-use std::time::{Duration, Instant};
+use nix::{
+    fcntl::{FcntlArg, OFlag, fcntl},
+    poll::{PollFd, PollFlags, PollTimeout, poll},
+};
+use std::{
+    io::{ErrorKind, Read},
+    os::fd::AsFd,
+    process::{Child, ChildStderr, ChildStdout, ExitStatus},
+    time::{Duration, Instant},
+};
 
 /// A longer standard output is an error: half a report must not be mistaken for a whole one. The longest is
 /// LVM's: about 10 MiB for each volume group whose metadata area is full.

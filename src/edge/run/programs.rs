@@ -3,10 +3,12 @@
 //! What must not go in: starting them (run.rs).
 
 use super::{Cmd, Recorder};
-use std::fs::File;
-use std::path::{Path, PathBuf};
-use std::sync::Arc;
-use std::time::Duration;
+use std::{
+    fs::File,
+    path::{Path, PathBuf},
+    sync::Arc,
+    time::Duration,
+};
 
 /// Where programs are looked for; never in the environment's PATH.
 pub(super) const FOLDERS: [&str; 4] = ["/usr/sbin", "/usr/bin", "/sbin", "/bin"];

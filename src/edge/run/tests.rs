@@ -1,7 +1,5 @@
-use super::pipes::STDERR_LIMIT_BYTES;
-use super::*;
-use std::io::Read;
-use std::os::unix::process::ExitStatusExt;
+use super::{pipes::STDERR_LIMIT_BYTES, *};
+use std::{io::Read, os::unix::process::ExitStatusExt};
 
 fn shell(script: &str) -> Cmd {
     Cmd::new("/bin/sh", Duration::from_secs(20)).args(["-c", script])

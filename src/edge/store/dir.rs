@@ -20,7 +20,7 @@ use nix::{
 };
 
 use super::types::{StoreError, io_error};
-use crate::core::model::date::utc;
+use crate::core::model::values::date::utc;
 
 /// The store's directory, and the data file in it.
 pub(super) const DB: &str = "db";

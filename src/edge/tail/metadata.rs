@@ -8,7 +8,7 @@
 use std::{fs::File, io};
 
 use super::{PAGE, read, write, zero};
-use crate::core::model::size::Size;
+use crate::core::model::values::size::Size;
 
 const SECTOR: u64 = 512;
 const COPY_BYTES: u64 = 4 << 20;

@@ -9,7 +9,7 @@ use std::{
 };
 
 use super::{Zfs, dataset_of};
-use crate::core::model::extent::Extent;
+use crate::core::model::storage::extent::Extent;
 
 /// `zfs send` reads all data to list it. That is faster than reading the holes, which takes no disk, only for a
 /// zvol that is so many times as large as its data.

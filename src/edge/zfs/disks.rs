@@ -13,9 +13,9 @@ use super::{
 };
 use crate::{
     core::model::{
-        lv,
-        names::PoolName,
         step::{StepClass, StepError},
+        storage::lv,
+        values::names::PoolName,
     },
     edge::{
         outcome::{refused, step_error},

@@ -8,8 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::{
     core::model::{
         report::{SnapLv, Vg},
-        size::Size,
-        thin::Thin,
+        storage::thin::Thin,
+        values::size::Size,
     },
     edge::tags::{self, ROUND, Tags},
 };

@@ -1,11 +1,13 @@
-//! What ZFS 2.1.11 said in vm-tests/63-zfs-snapshots.sh.
+//! What ZFS 2.1.11 said in vm-tests/cases/snapshots/zfs-snapshots.sh.
 
 use super::{
     changed,
     listing::{Leaf, Listing, REMOVED, leaves},
 };
-use crate::core::model::extent::Extent;
-use crate::{core::model::size::Size, fuzz::runs::damaged};
+use crate::{
+    core::model::{storage::extent::Extent, values::size::Size},
+    fuzz::runs::damaged,
+};
 
 const DATASETS: &str = include_str!("../../../tests/fixtures/zfs/zfs-list.txt");
 const DISKS: &str = include_str!("../../../tests/fixtures/zfs/zpool-list.txt");

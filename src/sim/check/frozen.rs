@@ -4,7 +4,7 @@
 
 use super::{assignments, knows_votes};
 use crate::{
-    core::model::{intent::Record, names::BoxName, vote::majority},
+    core::model::{drbd::vote::majority, intent::Record, values::names::BoxName},
     sim::{
         drbd::BoxId,
         machine::{Eye, Machine},

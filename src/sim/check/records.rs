@@ -8,7 +8,7 @@ use super::{Checker, assignment, stamp_of, volume};
 use crate::{
     core::model::{
         intent::{Assignment, Record, Removal, Stamp},
-        names::{BoxName, VolumeId},
+        values::names::{BoxName, VolumeId},
     },
     sim::{drbd::BoxId, machine::Records},
 };

@@ -7,8 +7,8 @@ use std::collections::BTreeSet;
 
 use crate::{
     core::model::{
-        hold::PAUSE_S,
         intent::{Record, Snapshot, SnapshotState},
+        report::hold::PAUSE_S,
     },
     sim::{drbd::Version, machine::Records, storage::Part, world::World},
 };

@@ -8,8 +8,8 @@ use crate::{
         leader::snapshots::is_going_back,
         model::{
             intent::{Change, Checking, Cluster, DiskWish, Member, Pool, Record, Stamp, Volume},
-            names::VolumeName,
             refusal::{Errno, Refusal},
+            values::names::VolumeName,
             wish::{Request, SnapWish, VolumeChange, Wish},
         },
     },

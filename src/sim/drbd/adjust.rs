@@ -12,9 +12,8 @@ use super::{
     types::{BackingId, BoxId},
 };
 use crate::core::model::{
-    drbd::{ConnectionState, DiskState, ReplicationState, Role},
-    res_file::NOBODY,
-    size::Size,
+    drbd::{ConnectionState, DiskState, ReplicationState, Role, res_file::NOBODY},
+    values::size::Size,
 };
 
 const NOT_C: &str = "Failure: (139) Protocol C required";

@@ -5,7 +5,7 @@
 use std::ops::Range;
 
 use super::types::{BackingId, BoxId, Version};
-use crate::core::model::peers::Peers;
+use crate::core::model::drbd::bitmaps::Peers;
 
 /// The current id of a replica on which nothing ever was.
 pub(super) const JUST_CREATED: u64 = 4;

@@ -15,10 +15,9 @@ use super::{
 };
 use crate::{
     core::model::{
-        drbd::{Counters, DiskState, DrbdVersion, Resource, Role},
-        peers::Peers,
-        size::Size,
+        drbd::{Counters, DiskState, DrbdVersion, Resource, Role, bitmaps::Peers},
         step::{NewSize, SeedHow, StepClass, StepError},
+        values::size::Size,
     },
     edge::outcome::{class_of, needs_primary, refused, too_early},
 };

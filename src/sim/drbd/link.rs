@@ -3,8 +3,7 @@
 use super::{
     cluster::{Cluster, Node, World},
     compare::{Side, Verdict, compare},
-    disk::ACTIVITY_LOG_KIB,
-    disk::Md,
+    disk::{ACTIVITY_LOG_KIB, Md},
     types::BoxId,
 };
 use crate::core::model::drbd::{ConnectionState, DiskState, ReplicationState, Role};

@@ -5,7 +5,10 @@
 
 use std::collections::BTreeMap;
 
-use crate::core::model::{options::TABLE, res_file, size::Size};
+use crate::core::model::{
+    drbd::{options::TABLE, res_file},
+    values::size::Size,
+};
 
 /// One host.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -10,8 +10,8 @@ use super::{
 };
 use crate::core::model::{
     drbd::{DiskState, ReplicationState, Role},
-    size::Size,
     step::NewSize,
+    values::size::Size,
 };
 
 fn in_kib(range: Range<Size>) -> Range<u64> {

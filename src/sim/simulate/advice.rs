@@ -6,13 +6,14 @@ use super::finish::{ANSWERED_WITHIN_MS, split};
 use crate::{
     core::{
         model::{
-            drbd::DiskState,
+            drbd::{DiskState, numbers::META_NAME},
             intent::{Assignment, Record},
-            names::{BoxName, DiskName},
-            numbers::META_NAME,
             report::Source,
-            size::Size,
             step::{LvRef, lane},
+            values::{
+                names::{BoxName, DiskName},
+                size::Size,
+            },
             wish::Wish,
         },
         plan::waits::WaitsFor,

@@ -7,7 +7,7 @@ use super::{
     moves::{VOLUME, repair, write},
 };
 use crate::{
-    core::model::{intent::Assignment, names::DiskName},
+    core::model::{intent::Assignment, values::names::DiskName},
     sim::{
         check::assignments,
         command::{Command, Verb},

@@ -7,11 +7,9 @@ use super::advice::{
 use crate::{
     core::{
         model::{
-            drbd::{DiskState, Resource},
+            drbd::{DiskState, Resource, numbers::META_NAME, res_file::may_fence},
             intent::{Assignment, Intent, Leg, Record, Volume},
-            names::{BoxName, VolumeId},
-            numbers::META_NAME,
-            res_file::may_fence,
+            values::names::{BoxName, VolumeId},
         },
         node::TIDY_EVERY_MS,
         plan::waits::WaitsFor,
@@ -419,8 +417,11 @@ fn restarts_change_nothing(world: &mut World) {
         resource.disk() == Some(DiskState::Diskless)
             && resource.peers.values().any(|peer| peer.is_to_be_switched(false))
     };
-    let may_close =
-        world.boxes.iter().zip(&before).any(|(m, all)| !m.went_on.is_empty() && all.values().any(waits));
+    let may_close = world
+        .boxes
+        .iter()
+        .zip(&before)
+        .any(|(m, all)| !m.missed_writes.is_empty() && all.values().any(waits));
     for at in 0..world.boxes.len() {
         world.crash(at);
         world.start(at);

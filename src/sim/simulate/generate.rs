@@ -1,7 +1,11 @@
 //! The next command of a run: a wish, a use of a device, a fault or its repair.
 
 use crate::{
-    core::model::{drbd::Role, intent::Assignment, names::DiskName, numbers::META_NAME, size::Size},
+    core::model::{
+        drbd::{Role, numbers::META_NAME},
+        intent::Assignment,
+        values::{names::DiskName, size::Size},
+    },
     sim::{
         check::assignments,
         command::{Command, Verb},

@@ -7,7 +7,7 @@
 use crate::{
     core::model::{
         intent::{Back, Record, SnapshotState},
-        size::Size,
+        values::size::Size,
     },
     sim::{command::Command, rng::Rng, session::Session},
 };

@@ -6,7 +6,10 @@ use super::{
     hurry,
 };
 use crate::{
-    core::model::{intent::Record, names::DiskName, size::Size},
+    core::model::{
+        intent::Record,
+        values::{names::DiskName, size::Size},
+    },
     sim::{
         command::{Command, Verb},
         rng::Rng,

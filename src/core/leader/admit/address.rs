@@ -5,10 +5,12 @@ use std::net::IpAddr;
 use super::{find_box, put, put_changed, refuse};
 use crate::core::{
     model::{
-        addresses::{Addresses, moved},
         intent::{Intent, Member, Record, Txn},
-        names::BoxName,
         refusal::{Errno, Refusal},
+        values::{
+            addresses::{Addresses, moved},
+            names::BoxName,
+        },
     },
     world::World,
 };

@@ -12,11 +12,13 @@ use crate::core::{
         trash,
     },
     model::{
-        disk::{Disk, Standing, VOLUME_GROUP},
         intent::{Assignment, Change, DiskWish, PoolKind, Record, Txn},
-        names::{BoxName, DiskName, PoolName},
         refusal::{Errno, Refusal, one_line, quote},
-        size::Size,
+        storage::disk::{Disk, Standing, VOLUME_GROUP},
+        values::{
+            names::{BoxName, DiskName, PoolName},
+            size::Size,
+        },
         wish::WipeOrder,
     },
     mutant,

@@ -4,11 +4,13 @@ use super::{copies, find_group, find_pool, put, refuse, volume};
 use crate::core::{
     leader::replicas::add_replicas,
     model::{
+        drbd::bitmaps::Peers,
         intent::{Change, Group, Intent, Record, Removed, Txn, Volume},
-        names::{BoxName, GroupName},
-        peers::Peers,
         refusal::{Errno, Refusal},
-        typed::check_is_no_word,
+        values::{
+            names::{BoxName, GroupName},
+            typed::check_is_no_word,
+        },
         wish::GroupChange,
     },
     world::World,

@@ -14,12 +14,11 @@ use crate::core::{
         voting::{left_to_vote, outvoted},
     },
     model::{
-        hex,
+        drbd::numbers::Numbers,
         intent::{Assignment, Change, Cluster, Duty, Intent, Member, Pool, PoolKind, Record, Txn, Volume},
-        labels::Labels,
-        names::BoxName,
-        numbers::Numbers,
         refusal::{Errno, Refusal},
+        util::hex,
+        values::{labels::Labels, names::BoxName},
         wish::Request,
     },
     world::{

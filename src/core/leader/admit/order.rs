@@ -8,8 +8,8 @@ use crate::core::{
     leader::snapshots::{is_going_back, may_leave},
     model::{
         intent::{Assignment, Change, Checking, Intent, Record, Snapshot, Txn},
-        names::BoxName,
         refusal::{Errno, Refusal},
+        values::names::BoxName,
         wish::Wish,
     },
     world::World,

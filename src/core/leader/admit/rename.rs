@@ -6,9 +6,11 @@ use super::{find_box, find_pool, put_changed, refuse};
 use crate::core::{
     model::{
         intent::{Intent, Member, Pool, Record, Txn, Volume},
-        names::{BoxName, PoolName},
         refusal::{Errno, Refusal},
-        typed::check_is_no_word,
+        values::{
+            names::{BoxName, PoolName},
+            typed::check_is_no_word,
+        },
     },
     world::World,
 };

@@ -10,8 +10,8 @@ use crate::core::{
     },
     model::{
         intent::{Assignment, Change, Record, Removal, Txn},
-        names::VolumeName,
         refusal::{Errno, Refusal},
+        values::names::VolumeName,
         wish::Request,
     },
     world::{World, replica::Replica},

@@ -13,14 +13,16 @@ use crate::core::{
         snapshots::{Begin, begin, in_turn, is_going_back, is_under_way, remove},
     },
     model::{
-        date::stamp,
         drbd::DrbdVersion,
         intent::{
             Assignment, Back, Change, Intent, Pool, PoolKind, Record, Round, Snapshot, SnapshotState, Txn,
             Volume,
         },
-        names::{BoxName, PoolName, SnapshotName, VolumeName},
         refusal::{Errno, Refusal},
+        values::{
+            date::stamp,
+            names::{BoxName, PoolName, SnapshotName, VolumeName},
+        },
         wish::{Request, SnapWish, Whose, Wish},
     },
     world::{

@@ -8,16 +8,20 @@ use super::{
 use crate::core::{
     leader::{assign::assign_volume, dropped, place::replicas_max, trash},
     model::{
-        drbd::DrbdVersion,
+        drbd::{
+            DrbdVersion,
+            bitmaps::{NODE_IDS, Peers},
+            numbers::DEVICES_MAX,
+            options::Options,
+        },
         intent::{Assignment, Change, Intent, Place, Record, Txn, Volume},
-        labels::Spread,
-        names::{BoxName, GroupName, VolumeId, VolumeName},
-        numbers::DEVICES_MAX,
-        options::Options,
-        peers::{NODE_IDS, Peers},
         refusal::{Errno, Refusal, quote},
-        size::Size,
-        typed::check_is_no_word,
+        values::{
+            labels::Spread,
+            names::{BoxName, GroupName, VolumeId, VolumeName},
+            size::Size,
+            typed::check_is_no_word,
+        },
         wish::{DeviceChange, Or, Request, VolumeChange},
     },
     mutant,

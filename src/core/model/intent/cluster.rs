@@ -4,17 +4,20 @@ use std::{collections::BTreeMap, net::IpAddr};
 
 use serde::{Deserialize, Serialize};
 
+use super::growth_history::Growth;
 use crate::core::model::{
-    claim_policy::Policy,
-    disk::{Disk, NvmeIdents},
-    growth::Growth,
-    hold::{PAUSE_MAX_S, PAUSE_S},
-    labels::{Labels, Spread},
-    names::{BoxName, DiskIdent, DiskName, GroupName, PoolName, UnixGroup},
-    numbers::is_none_s,
-    options::Options,
-    schedule::Schedule,
-    thin::OVERCOMMIT_PERCENT,
+    drbd::{numbers::is_none_s, options::Options},
+    report::hold::{PAUSE_MAX_S, PAUSE_S},
+    storage::{
+        claim_policy::Policy,
+        disk::{Disk, NvmeIdents},
+        thin::OVERCOMMIT_PERCENT,
+    },
+    values::{
+        labels::{Labels, Spread},
+        names::{BoxName, DiskIdent, DiskName, GroupName, PoolName, UnixGroup},
+        schedule::Schedule,
+    },
 };
 
 /// The cluster as a whole. One record.
@@ -126,7 +129,7 @@ impl Duty {
 pub struct Member {
     /// Its host name when it joined.
     pub name: BoxName,
-    /// Its other name after `mv`: see [`aliases`](crate::core::model::aliases).
+    /// Its other name after `mv`: see [`aliases`](super::aliases).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub alias: Option<BoxName>,
     /// Its static public key: 64 hexadecimal digits. Empty: `holdfast rebuild` found its name, and it has to
@@ -225,7 +228,7 @@ impl PoolKind {
 pub struct Pool {
     /// Its name.
     pub name: PoolName,
-    /// Its other name after `mv`: see [`aliases`](crate::core::model::aliases).
+    /// Its other name after `mv`: see [`aliases`](super::aliases).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub alias: Option<PoolName>,
     /// How it keeps data.

@@ -4,12 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
+use super::volume::Assignment;
 use crate::core::model::{
-    drbd::DrbdVersion,
-    lv,
-    names::{BoxName, PoolName, SnapshotName, VolumeId},
-    peers::Peers,
-    size::Size,
+    drbd::{DrbdVersion, bitmaps::Peers},
+    storage::lv,
+    values::{
+        names::{BoxName, PoolName, SnapshotName, VolumeId},
+        size::Size,
+    },
 };
 
 /// Names the instant at which snapshots are taken, of one volume or of several.
@@ -63,6 +65,18 @@ pub struct Taken {
 }
 
 impl Taken {
+    /// The resource as it is assigned now.
+    pub fn of(a: &Assignment, drbd: DrbdVersion) -> Self {
+        Self {
+            id: a.id.clone(),
+            devices: a.devices().collect(),
+            pins: a.pins.clone(),
+            block_bytes: a.block_bytes,
+            peers: a.peers,
+            drbd,
+        }
+    }
+
     /// How much of one of its LVs is the device, and not DRBD's metadata.
     pub fn data_in(&self, device_nr: u16, lv: Size) -> Size {
         self.pins.get(&device_nr).copied().unwrap_or_else(|| lv::data_in(lv, self.drbd, self.peers))

@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::volume::Assignment;
 use crate::core::model::{
-    names::{BoxName, VolumeId},
-    numbers::Numbers,
-    shared::Shared,
+    drbd::numbers::Numbers,
+    util::shared::Shared,
+    values::names::{BoxName, VolumeId},
 };
 
 /// See the module.

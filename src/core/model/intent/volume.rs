@@ -6,18 +6,22 @@ use serde::{Deserialize, Deserializer, Serialize, de::Error};
 
 use super::{
     cluster::{self, Member},
+    growth_history::Growth,
     snapshot::Back,
 };
 use crate::core::model::{
-    date::utc,
-    drbd::{Device, DrbdVersion},
-    growth::Growth,
-    labels::{Spread, Zones},
-    names::{BoxName, GroupName, PoolName, VolumeId, VolumeName},
-    numbers::{META_NAME, VOTERS_MIN, is_none_s, is_zero},
-    options::Options,
-    peers::Peers,
-    size::Size,
+    drbd::{
+        Device, DrbdVersion,
+        bitmaps::Peers,
+        numbers::{META_NAME, VOTERS_MIN, is_none_s, is_zero},
+        options::Options,
+    },
+    values::{
+        date::utc,
+        labels::{Spread, Zones},
+        names::{BoxName, GroupName, PoolName, VolumeId, VolumeName},
+        size::Size,
+    },
 };
 
 /// Where a volume's replicas are to be.

@@ -5,8 +5,8 @@ use serde::Serialize;
 
 use super::{Assignment, Intent, Removed, Snapshot, Volume};
 use crate::core::model::{
-    names::{VolumeId, VolumeName},
-    shared::Shared,
+    util::shared::Shared,
+    values::names::{VolumeId, VolumeName},
 };
 
 /// See the module.

@@ -2,9 +2,9 @@
 
 use std::fmt;
 
-use crate::core::model::size::Size;
+use crate::core::model::values::size::Size;
 
-/// An act on the [tail](crate::core::model::tail) of an LV. Offsets count from the start of the LV.
+/// An act on the [tail](crate::core::model::storage::tail) of an LV. Offsets count from the start of the LV.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TailStep {
     /// Tag the LV with its present size, right before it is extended: DRBD's metadata ends there.

@@ -3,7 +3,11 @@
 use std::fmt;
 
 use super::LvRef;
-use crate::core::model::{hold::Held, intent::Round, names::PoolName, size::Size};
+use crate::core::model::{
+    intent::Round,
+    report::hold::Held,
+    values::{names::PoolName, size::Size},
+};
 
 /// Which snapshot's LV, told by everything that must match before it is touched.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -63,7 +67,7 @@ pub enum SnapStep {
         round: Round,
         /// None on a box without a copy.
         takes: Vec<Take>,
-        /// See [`Hold::Taken`](crate::core::model::hold::Hold::Taken).
+        /// See [`Hold::Taken`](crate::core::model::report::hold::Hold::Taken).
         holds: u32,
     },
     /// End the hold. Refused if it had ended before, or a link has come or gone.

@@ -3,14 +3,15 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use super::Counted;
-use crate::core::model::{
-    drbd::{DiskState, Role},
-    intent::{Assignment, Stamp, cluster},
-    message::Message,
-    names::{BoxName, VolumeId},
-    vote::VoteMessage,
+use crate::core::{
+    model::{
+        drbd::{DiskState, Role, vote::VoteMessage},
+        intent::{Assignment, Stamp, cluster},
+        message::Message,
+        values::names::{BoxName, VolumeId},
+    },
+    node::{Node, Output, state::Due},
 };
-use crate::core::node::{Node, Output, state::Due};
 
 impl Node {
     /// Whether it is not granted now, whoever holds it. What keeps two sides apart is `Vote::ask`; here it

@@ -2,15 +2,13 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use crate::core::node::{Node, Output, state::Campaign};
 use crate::core::{
     model::{
-        drbd::DrbdVersion,
-        fence::FenceCode,
-        names::{BoxName, VolumeId},
+        drbd::{DrbdVersion, fence::FenceCode, vote::Vote},
         report::Source,
-        vote::Vote,
+        values::names::{BoxName, VolumeId},
     },
+    node::{Node, Output, state::Campaign},
     world::membership,
 };
 

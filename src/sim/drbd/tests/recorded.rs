@@ -1,7 +1,7 @@
 //! What the model tells against what real kernels told, in the fields that decisions are made from.
 
 use super::*;
-use crate::edge::drbd_events::{Model, parse_line};
+use crate::edge::drbd::events::{Model, parse_line};
 
 fn recorded(name: &str) -> Resource {
     let root = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/drbd");

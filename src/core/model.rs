@@ -1,0 +1,14 @@
+//! Nouns: what is wanted, what a box says, what DRBD says, and the texts that they are read from. Names no
+//! other room.
+
+pub mod boot_units;
+pub mod drbd;
+pub mod intent;
+pub mod message;
+pub mod refusal;
+pub mod report;
+pub mod step;
+pub mod storage;
+pub mod util;
+pub mod values;
+pub mod wish;

@@ -1,0 +1,10 @@
+//! Disks, volume groups, LVs and thin pools.
+
+pub mod claim_policy;
+pub mod disk;
+pub mod extent;
+pub mod fallback;
+pub mod lv;
+pub mod lvs;
+pub mod tail;
+pub mod thin;

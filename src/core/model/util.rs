@@ -1,0 +1,7 @@
+//! Containers and encodings that know nothing of holdfast.
+
+pub(super) mod edits;
+pub mod hex;
+pub mod memo;
+pub mod shared;
+pub(super) mod text;

@@ -1,0 +1,10 @@
+//! Values that operators type and read, each checked once when it is parsed.
+
+pub mod addresses;
+pub mod date;
+pub mod labels;
+pub mod names;
+pub mod schedule;
+pub mod size;
+pub mod token;
+pub mod typed;

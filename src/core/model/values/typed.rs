@@ -1,0 +1,90 @@
+//! PURE: lists, numbers and yes or no, as people type them. Each is read in one way for all files.
+
+use crate::core::model::refusal::{Errno, Refusal, quote};
+
+/// What may stand between the words of a list.
+const BETWEEN: [char; 4] = [' ', '\t', ',', ';'];
+/// More decimals say nothing, and would overflow.
+const DECIMALS_MAX: usize = 18;
+
+/// The words of a list with blanks, commas or semicolons between them.
+pub fn words(text: &str) -> impl Iterator<Item = &str> {
+    text.split(BETWEEN).filter(|word| !word.is_empty())
+}
+
+/// Without one pair of quotation marks around it.
+pub fn unquoted(text: &str) -> &str {
+    let inner = |mark| text.strip_prefix(mark)?.strip_suffix(mark).filter(|inner| !inner.contains(mark));
+    ['"', '\''].into_iter().find_map(inner).map_or(text, str::trim)
+}
+
+/// Names and values of a list like `size=20 G, place = box1,box2`: a value goes on up to the next name. The
+/// error is a part that is not like NAME=VALUE.
+pub fn pairs(text: &str) -> Result<Vec<(&str, &str)>, &str> {
+    let mut pairs = Vec::new();
+    let mut rest = text.trim_matches(BETWEEN);
+    while let Some((before, _)) = rest.rsplit_once('=') {
+        let begin = before.trim_end().rfind(BETWEEN).map_or(0, |at| at + 1);
+        let (name, value) = rest[begin..].split_once('=').ok_or(rest)?;
+        pairs.insert(0, (name.trim(), unquoted(value.trim_matches(BETWEEN))));
+        rest = rest[..begin].trim_end_matches(BETWEEN);
+    }
+    if rest.is_empty() && !pairs.is_empty() { Ok(pairs) } else { Err(rest) }
+}
+
+/// `1`, `yes`, `on`, `true`, or their opposites, in any case; None for anything else.
+pub fn flag(text: &str) -> Option<bool> {
+    match text.to_ascii_lowercase().as_str() {
+        "1" | "yes" | "y" | "on" | "true" => Some(true),
+        "0" | "no" | "n" | "off" | "false" => Some(false),
+        _ => None,
+    }
+}
+
+/// A number that may have decimals.
+#[derive(Clone, Copy, Debug)]
+pub struct Number<'a> {
+    whole: &'a str,
+    decimals: &'a str,
+}
+
+impl<'a> Number<'a> {
+    /// The number that a text begins with, like `20`, `1.5` or `1,5`, and what follows it after any blanks.
+    pub fn leading(text: &'a str) -> Option<(Self, &'a str)> {
+        let digits =
+            |text: &'a str| text.split_at(text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len()));
+        let (whole, rest) = digits(text);
+        let decimals = rest.strip_prefix(['.', ',']).map(digits).filter(|(decimals, _)| !decimals.is_empty());
+        let (decimals, rest) = decimals.unwrap_or(("", rest));
+        let is_one = !whole.is_empty() && decimals.len() <= DECIMALS_MAX;
+        is_one.then(|| (Self { whole, decimals }, rest.trim_start_matches(' ')))
+    }
+
+    /// `1,500` and `1.500` are one and a half in some countries, and fifteen hundred in others: the latter's
+    /// digits. None where only one thing can be meant.
+    pub fn as_thousands(self) -> Option<String> {
+        let may_be = self.decimals.len() == 3 && self.whole.len() <= 3 && !self.whole.starts_with('0');
+        may_be.then(|| format!("{}{}", self.whole, self.decimals))
+    }
+
+    /// So many of a unit, rounded up, and whether that is exact. None: more than 64 bits hold.
+    pub fn times(self, unit: u64) -> Option<(u64, bool)> {
+        let digits: u128 = format!("{}{}", self.whole, self.decimals).parse().ok()?;
+        let (all, ten) =
+            (digits.checked_mul(unit.into())?, 10_u128.pow(self.decimals.len().try_into().ok()?));
+        Some((all.div_ceil(ten).try_into().ok()?, all.is_multiple_of(ten)))
+    }
+}
+
+/// EINVAL for a new volume, pool or group (`kind`) whose name means something else where it is written. Those
+/// that older versions made keep their names.
+pub fn check_is_no_word(kind: &str, name: &str) -> Result<(), Refusal> {
+    if !["default", "none", "auto", "all"].contains(&name) {
+        return Ok(());
+    }
+    let text = format!(
+        "{} is not a {kind} name: in the files here that word means something else; take another",
+        quote(name)
+    );
+    Err(Refusal::new(Errno::Invalid, text))
+}

@@ -1,0 +1,290 @@
+//! Copies of the store: every box has one, and one may be newer than what a leader opened.
+//!
+//! Why a copy may be taken over: a box keeps and tells only what was durable on the meta resource
+//! (`committed` comes before `Save` and before `tell_others`), or what a leader told it, which was. So all
+//! that is in a copy was a commit of this cluster, and if the store lacks it, the store lost it: a damaged
+//! end of sled's log opens as if nothing had been there. Such a store is repaired by its owner's copy before
+//! it says anything, in the epoch's first commit. Another box's copy comes later, over its link: it is taken
+//! over as a whole, in an epoch of its own, as long as no wish was granted in this leadership. After that,
+//! taking it would lose what was acknowledged since, so it is not taken, and `health` says what is missing.
+//!
+//! How it is noticed: a leader knows with which stamp it began. A stamp that is newer and of none of its own
+//! epochs is of a commit that it does not have. Where that is not noticed by the leader, a box that is told a
+//! first state of an epoch with a revision not above its own, or one of an epoch below its own, offers what
+//! it has.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use crate::core::{
+    leader::replicas::lead_alone,
+    model::{
+        drbd::DrbdVersion,
+        intent::{Change, Cluster, Intent, Record, Stamp, Txn},
+        message::Message,
+        values::names::{BoxName, VolumeId},
+    },
+    mutant,
+    node::{
+        Lead, Node, Output,
+        state::{Begun, Offer},
+    },
+};
+
+/// A leader that takes a copy over has done so by then.
+const TAKEN_WITHIN_MS: u64 = 3_000;
+
+/// The changes that make `new` of `old`, but for the stamp.
+pub(in crate::core::node) fn difference(old: &Intent, new: &Intent) -> Txn {
+    let by_key = |intent: &Intent| -> BTreeMap<String, Record> {
+        intent.records().into_iter().map(|record| (record.key(), record)).collect()
+    };
+    let (mut old, mut new) = (by_key(old), by_key(new));
+    let stamp = Record::Stamp(Stamp::default()).key();
+    old.remove(&stamp);
+    new.remove(&stamp);
+    let gone = old.keys().filter(|key| !new.contains_key(*key));
+    let mut txn: Txn = gone.map(|key| Change::Delete(key.clone())).collect();
+    txn.extend(
+        new.into_iter().filter(|(key, record)| old.get(key) != Some(record)).map(|(_, r)| Change::Put(r)),
+    );
+    txn
+}
+
+/// Which copies of the store there are.
+fn is_about_meta(change: &Change) -> bool {
+    let key = match change {
+        Change::Put(record) => record.key(),
+        Change::Delete(key) => key.clone(),
+    };
+    matches!(key.split('/').collect::<Vec<_>>()[..], ["assignment" | "leave", VolumeId::META, ..])
+}
+
+/// `own` orders a copy of the store to be removed that `other` goes on with, as after a takeover. Its box may be at
+/// that already, so the order stands.
+fn has_given_up_copy(own: &Intent, other: &Intent) -> bool {
+    other.meta().is_some_and(|meta| {
+        let mut orders = own.removals_of(&meta.id).map(|(_, order)| order).filter(|order| !order.is_linked());
+        orders.any(|order| meta.legs.get(&order.on).is_some_and(|leg| leg.life == order.leg.life))
+    })
+}
+
+/// The others keep no link for this member's copy of the store: what it committed there would be a fork.
+fn is_left_behind(intent: &Intent, me: &BoxName) -> bool {
+    intent.meta().filter(|meta| !meta.legs.contains_key(me)).is_some_and(|meta| {
+        intent.removals_of(&meta.id).any(|(_, order)| &order.on == me && !order.is_linked())
+    })
+}
+
+fn cluster_id(intent: &Intent) -> Option<&str> {
+    intent.cluster.as_ref().map(|cluster| cluster.id.as_str())
+}
+
+fn shown(stamp: Stamp) -> String {
+    format!("epoch {} revision {}", stamp.epoch, stamp.revision)
+}
+
+impl Node {
+    /// What a leadership begins with, from what the store on the meta resource holds: the state, the epoch's
+    /// first commit, which is in that state already, and what to remember. The error is why there is none.
+    pub(in crate::core::node) fn begin_with(
+        &mut self,
+        stored: Intent,
+    ) -> Result<(Intent, Txn, Begun), String> {
+        let (known, own) = (self.intent.stamp, Arc::clone(&self.intent));
+        let is_empty = stored == Intent::default();
+        if !is_empty && cluster_id(&stored) != cluster_id(&own) {
+            return Err("the store on the meta resource belongs to another cluster: left alone".to_owned());
+        }
+        // A store that is opened by order may end with commits that nobody was told of, and another has led since.
+        let is_takeover = self.takeover.before_order.is_some() || self.is_ordered();
+        let is_ahead = known.revision > stored.stamp.revision || is_takeover;
+        let takes_own = self.founding && is_empty || known > stored.stamp && is_ahead;
+        if is_empty && !takes_own {
+            // Whoever has a copy answers, and with it the next try succeeds.
+            self.tell_others(&Message::Recall);
+            return Err("the store on the meta resource is empty, and this box has no copy of it: other boxes are asked for theirs".to_owned());
+        }
+        let by_order = self.takeover.before_order.take().is_some();
+        if takes_own && (!self.founding || by_order) {
+            let had = if is_empty { "was empty".to_owned() } else { format!("had {}", shown(stored.stamp)) };
+            self.note(format!(
+                "the store on the meta resource {had}, this box's own copy has {}: the copy is taken over; compare it with what you expect",
+                shown(known)
+            ));
+        } else if stored.stamp < known {
+            self.note(format!(
+                "the store on the meta resource has {}, this box's own copy {}: acknowledged writes may be lost",
+                shown(stored.stamp), shown(known)
+            ));
+        }
+        let mut txn = if takes_own { difference(&stored, &own) } else { Txn::new() };
+        // The order is younger than what is stored.
+        let legs = stored.meta().filter(|meta| by_order && !takes_own && !meta.legs.keys().eq([&self.me]));
+        if let Some((alone, removals)) = legs.map(|meta| lead_alone(&stored, meta, &self.me)) {
+            txn.extend(removals);
+            txn.push(Change::Put(Record::Assignment(alone)));
+        }
+        let mut tip = stored;
+        let base = if takes_own { known } else { tip.stamp };
+        let stamp = self.next_epoch([tip.stamp, known]);
+        tip.apply(&txn);
+        tip.stamp = base;
+        if is_left_behind(&tip, &self.me) {
+            self.take_over(tip);
+            return Err("the store that it opened says that another box went on without this copy".to_owned());
+        }
+        if let Some(leader) = self.leads_unelected(&tip).filter(|_| !by_order).cloned() {
+            self.take_over(tip);
+            return Err(format!("the store that it opened says that {leader} leads without an election"));
+        }
+        self.replace_intent(tip.clone());
+        // Without a majority to ask it is who led last that leads.
+        let other = tip.cluster.as_ref().filter(|cluster| cluster.leader != self.me || cluster.named);
+        txn.extend(other.map(|cluster| self.leads_in(cluster)));
+        txn.push(Change::Put(Record::Stamp(stamp)));
+        tip.apply(&txn);
+        Ok((tip, txn, Begun { base, epochs: BTreeSet::from([stamp.epoch]), granted: false, by_order }))
+    }
+
+    /// DRBD 9: this box was elected, and the store is on too few boxes for that by now. The vote was that of a box
+    /// that is out, and the one that the store names goes on without a quorum: that one.
+    fn leads_unelected<'a>(&self, stored: &'a Intent) -> Option<&'a BoxName> {
+        let nine = self.mine().drbd_version.is_some_and(DrbdVersion::is_9);
+        let (meta, leader) = (stored.meta()?, &stored.cluster.as_ref()?.leader);
+        let has_ended = nine && self.may_succeed() && !self.elects(&stored.with_leaving(meta));
+        (has_ended && leader != &self.me && meta.replicas().any(|on| on == leader)).then_some(leader)
+    }
+
+    fn leads_in(&self, cluster: &Cluster) -> Change {
+        Change::Put(Record::Cluster(Cluster { leader: self.me.clone(), named: false, ..cluster.clone() }))
+    }
+
+    /// Whether a box with this stamp has a commit that is missing here, and that this box should have to
+    /// lead.
+    pub(in crate::core::node) fn lacks(&self, stamp: Stamp) -> bool {
+        match &self.lead {
+            // Another may have begun to lead in the same second, and have come further.
+            Lead::Yes { begun, tip, durable: true, .. } => begun.lacks(stamp) || stamp > tip.intent.stamp,
+            Lead::Failed { .. } => self.intent.stamp == Stamp::default() && stamp > Stamp::default(),
+            Lead::Yes { .. } | Lead::Opening { .. } | Lead::No => false,
+        }
+    }
+
+    /// A box in touch has said that it knows commits that this leader's store lacks: they come first, or what
+    /// is granted could undo them.
+    pub(in crate::core::node) fn awaits_copy(&self) -> bool {
+        let Lead::Yes { begun, .. } = &self.lead else { return false };
+        !begun.granted && self.links.known.values().any(|stamp| begun.lacks(*stamp))
+    }
+
+    /// Shows what this box has to one that leads, or is to.
+    pub(in crate::core::node) fn offer(&mut self, to: &BoxName) {
+        self.out.push(Output::Send(to.clone(), Message::Copy(Arc::new(self.known_intent().records()))));
+    }
+
+    /// Another box has what may be newer.
+    pub(in crate::core::node) fn take_copy(&mut self, from: BoxName, copy: Intent) {
+        if cluster_id(&copy) != cluster_id(&self.intent) {
+            return;
+        }
+        let lacks = self.lacks(copy.stamp);
+        let stamp = match &self.lead {
+            Lead::Yes { tip, .. } => self.next_epoch([tip.intent.stamp, copy.stamp]),
+            Lead::No | Lead::Opening { .. } | Lead::Failed { .. } => Stamp::default(),
+        };
+        let leads = copy.cluster.as_ref().map(|cluster| self.leads_in(cluster));
+        match &mut self.lead {
+            Lead::Yes { tip, begun, durable: true, .. } if lacks => {
+                let (base, granted) = (begun.base, begun.granted);
+                let mut txn = if granted { Txn::new() } else { difference(&tip.intent, &copy) };
+                let keeps_meta = begun.by_order || has_given_up_copy(&tip.intent, &copy);
+                txn.retain(|change| !keeps_meta || !is_about_meta(change));
+                txn.extend(leads.filter(|_| !granted));
+                txn.push(Change::Put(Record::Stamp(stamp)));
+                begun.base = base.max(copy.stamp);
+                begun.epochs.insert(stamp.epoch);
+                let (had, has) = (shown(base), shown(copy.stamp));
+                let note = if granted {
+                    format!(
+                        "{from} has {has}, which is missing in the store that was opened with {had}, and writes were granted since: acknowledged writes may be lost"
+                    )
+                } else {
+                    format!(
+                        "{from} has {has}, which was missing in the store that was opened with {had}: its copy is taken over; compare it with what you expect"
+                    )
+                };
+                self.push_commit(txn, Vec::new());
+                // The copy may be of who led next, and this box a leader of old: then the commit fails.
+                if let Lead::Yes { queue, .. } = &mut self.lead
+                    && let Some(commit) = queue.back_mut()
+                {
+                    commit.note = Some(note);
+                }
+            }
+            Lead::Yes { durable: true, .. } => {
+                // It may have followed this box since it said what it knows: that is awaited no longer.
+                self.links.known.insert(from.clone(), copy.stamp);
+                self.facts_changed = true;
+                self.grant_backlog();
+                let state = self.state();
+                self.out.push(Output::Send(from, state));
+            }
+            // Without a stamp: it knows who it is and no more.
+            Lead::No | Lead::Opening { .. } | Lead::Failed { .. }
+                if self.intent.stamp == Stamp::default() =>
+            {
+                self.take_over(copy);
+            }
+            Lead::No | Lead::Opening { .. } | Lead::Failed { .. } | Lead::Yes { .. } => {}
+        }
+    }
+
+    /// Newer than all of these, in an epoch that no leadership had: not only larger, since this box need not
+    /// know of all that there were. Two that begin with the same old store do not begin in the same second.
+    /// The clock may be behind, so the epochs that linked boxes know count, too.
+    fn next_epoch(&self, stamps: [Stamp; 2]) -> Stamp {
+        let epoch = stamps.iter().chain(self.links.known.values()).map(|s| s.epoch).max().unwrap_or(0);
+        let revision = stamps.iter().map(|s| s.revision).max().unwrap_or(0);
+        let next = epoch.saturating_add(1).max(self.now_s);
+        Stamp {
+            epoch: if mutant::is("keep the epoch") { epoch } else { next },
+            revision: revision.saturating_add(1),
+        }
+    }
+
+    /// What a leader tells is older than what is here, or began from what was: it is told so. True: it is
+    /// not followed yet, or this box would undo what it has built since.
+    pub(in crate::core::node) fn check_older(&mut self, from: &BoxName, new: Stamp) -> bool {
+        let mine = self.intent.stamp;
+        let is_heard = self.leader.as_ref().is_none_or(|leader| leader == from);
+        if new.epoch < mine.epoch && is_heard {
+            self.offer(from);
+        } else if new.epoch > mine.epoch && new.revision <= mine.revision {
+            if let Some(offer) = self.links.offer.as_ref().filter(|offer| offer.epoch == new.epoch) {
+                return offer.until_ms.is_some();
+            }
+            self.note(format!(
+                "{from} leads with {} and did not have this box's {}: it is shown it",
+                shown(new),
+                shown(mine)
+            ));
+            self.offer(from);
+            let until_ms = Some(self.now_ms + TAKEN_WITHIN_MS);
+            self.links.offer = Some(Offer { to: from.clone(), epoch: new.epoch, until_ms });
+            return true;
+        }
+        false
+    }
+
+    /// A leader that has not taken this box's copy over in time is followed as it is.
+    pub(in crate::core::node) fn check_offer(&mut self) {
+        let Some(offer) = &mut self.links.offer else { return };
+        if offer.until_ms.take_if(|ms| self.now_ms >= *ms).is_some() && self.intent.stamp.epoch < offer.epoch
+        {
+            self.out.push(Output::Send(offer.to.clone(), Message::Behind));
+        }
+    }
+}

@@ -1,0 +1,93 @@
+//! What ends after a time: counted by whoever leads. A new leader begins to count anew, so it lasts longer,
+//! never shorter.
+
+use crate::core::{
+    leader::trash::grow_older,
+    model::intent::{Assignment, Change, Check, Checking, Record, Volume},
+    node::{Lead, Node},
+    world::links::is_whole,
+};
+
+/// The age of what is in the trash is counted so often at least.
+const COUNT_EVERY_S: u64 = 3_600;
+/// And so often in `trash-keep`.
+const COUNTS: u64 = 24;
+
+/// Which volumes are to be compared is looked at so often.
+const CHECKS_EVERY_MS: u64 = 60_000;
+
+impl Node {
+    /// Removed volumes that have been kept for long enough go.
+    pub(in crate::core::node) fn check_trash(&mut self) {
+        let counted_ms = std::mem::replace(&mut self.timers.trash_ms, self.now_ms);
+        let Lead::Yes { tip, durable: true, heir: None, .. } = &self.lead else { return };
+        let Some(cluster) = tip.intent.cluster.as_ref().filter(|_| !tip.intent.trash.is_empty()) else {
+            return;
+        };
+        let passed_s = self.now_ms.saturating_sub(counted_ms) / 1_000;
+        if passed_s < (cluster.trash_keep_s / COUNTS).clamp(1, COUNT_EVERY_S) {
+            self.timers.trash_ms = counted_ms;
+            return;
+        }
+        let txn = grow_older(&tip.intent, passed_s);
+        self.commit(txn, Vec::new());
+    }
+
+    /// Volumes that two boxes may have open at once are for one again.
+    pub(in crate::core::node) fn check_two_primaries(&mut self) {
+        let Lead::Yes { tip, durable: true, heir: None, .. } = &self.lead else {
+            return self.timers.two_primaries.clear();
+        };
+        let asked = tip.with_two_primaries();
+        let counted = std::mem::take(&mut self.timers.two_primaries);
+        let mut over = Vec::new();
+        for volume in asked {
+            let key = (volume.id.clone(), volume.two_primaries_at_s);
+            let since_ms = counted.get(&key).copied().unwrap_or(self.now_ms);
+            if self.now_ms.saturating_sub(since_ms) / 1_000 < volume.two_primaries_s {
+                self.timers.two_primaries.insert(key, since_ms);
+            } else {
+                over.push(Change::Put(Record::Volume(Volume { two_primaries_s: 0, ..volume.clone() })));
+            }
+        }
+        if !over.is_empty() {
+            self.commit(over, Vec::new());
+        }
+    }
+
+    /// The copies of a volume are compared as often as its group says: one volume at a time, first whose were
+    /// never, or longest ago. Differences that are known stay known until somebody has done something about
+    /// them.
+    pub(in crate::core::node) fn schedule_verification(&mut self) {
+        let Lead::Yes { tip, durable: true, heir: None, .. } = &self.lead else { return };
+        if self.now_ms < self.timers.checks_ms {
+            return;
+        }
+        self.timers.checks_ms = self.now_ms + CHECKS_EVERY_MS;
+        let intent = &tip.intent;
+        // One of which something is away waits, and holds up no other.
+        let drbd = self.mine().drbd_version;
+        let is_there = |a: &&Assignment| drbd.is_some_and(|drbd| is_whole(&self.world(), a, drbd));
+        let is_due = |a: &&Assignment| {
+            let group = intent.volume_of(a).and_then(|volume| intent.groups.get(&volume.group));
+            let every_s = group.map_or(0, |group| group.check_every_s);
+            let is_old = |c: &Check| c.differs_kib == Some(0) && self.now_s.abs_diff(c.at_s) >= every_s;
+            every_s > 0 && a.born && a.replicas().count() > 1 && a.check.as_ref().is_none_or(is_old)
+        };
+        let there = || intent.assignments.values().filter(is_there);
+        if there().any(|a| a.to_check().is_some()) {
+            return;
+        }
+        let Some(next) =
+            there().filter(is_due).min_by_key(|a| a.check.as_ref().map_or(0, |check| check.at_s))
+        else {
+            return;
+        };
+        #[allow(clippy::cast_possible_truncation)] // another one than the last
+        let number = self.now_s as u32;
+        let check =
+            Some(Check { what: Checking::Verify, number, at_s: self.now_s, differs_kib: None, force: false });
+        let txn = vec![Change::Put(Record::Assignment(Assignment { check, ..next.clone() }))];
+        self.commit(txn, Vec::new());
+    }
+}

@@ -1,0 +1,87 @@
+//! What began so short a time ago that `health` has patience with it. Nothing is decided by this.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use crate::core::{
+    model::{
+        intent::{Change, Intent, Record},
+        util::shared::Shared,
+        values::names::VolumeId,
+    },
+    world::{World, links::is_whole},
+};
+
+/// By then a daemon has dialled all others, and was told if it is no member any more.
+const EARLY_MS: u64 = 20_000;
+/// By then a new copy has its LV and its links, also on a slow box.
+const JOINS_MS: u64 = 60_000;
+/// By then the leader has added the next copy, if it can.
+const NEXT_MS: u64 = 2_000;
+
+#[derive(Debug)]
+pub(in crate::core::node) struct Recent {
+    started_ms: u64,
+    /// Until when resources that got other legs may still be making their links.
+    pub(in crate::core::node) linking: Shared<VolumeId, u64>,
+    /// The same, the earliest first.
+    linked: VecDeque<(u64, VolumeId)>,
+    /// Until when copies that were added count as joining, by resource and node id.
+    until_ms: BTreeMap<(VolumeId, u8), u64>,
+}
+
+impl Recent {
+    pub(in crate::core::node) fn new(now_ms: u64) -> Self {
+        Self {
+            started_ms: now_ms,
+            linking: Shared::new(),
+            linked: VecDeque::new(),
+            until_ms: BTreeMap::new(),
+        }
+    }
+
+    /// `txn` will be applied to `intent`.
+    pub(in crate::core::node) fn note(&mut self, intent: &Intent, txn: &[Change], now_ms: u64) {
+        for change in txn {
+            let Change::Put(Record::Assignment(new)) = change else { continue };
+            let old = intent.assignments.get(&new.id);
+            if old.is_none_or(|old| old.legs != new.legs) {
+                self.linking.insert(new.id.clone(), now_ms + JOINS_MS);
+                self.linked.push_back((now_ms + JOINS_MS, new.id.clone()));
+            }
+            let Some(old) = old.filter(|old| old.born) else { continue };
+            let added = new
+                .legs
+                .iter()
+                .filter(|(on, leg)| leg.pool.is_some() && !old.replicas().any(|had| had == *on));
+            self.until_ms.extend(added.map(|(_, leg)| ((new.id.clone(), leg.node_id), now_ms + JOINS_MS)));
+        }
+    }
+
+    /// A copy has joined when its resource was seen whole and no other is to follow, or its time is over.
+    pub(in crate::core::node) fn forget(&mut self, world: &World<'_>, now_ms: u64) {
+        let over = self.linked.partition_point(|(until_ms, _)| *until_ms <= now_ms);
+        for (until_ms, id) in self.linked.drain(..over) {
+            if self.linking.get(&id) == Some(&until_ms) {
+                self.linking.remove(&id);
+            }
+        }
+        self.until_ms.retain(|(id, _), until_ms| {
+            let Some(a) = world.intent.assignments.get(id) else { return false };
+            let Some(drbd) = a.replicas().find_map(|on| world.drbd(on)) else { return false };
+            if is_whole(world, a, drbd) {
+                let asked = world.intent.volume_of(a).map_or(0, |volume| world.intent.replicas_of(volume));
+                let next_ms = if a.replicas().count() < asked.into() { NEXT_MS } else { 0 };
+                *until_ms = (now_ms + next_ms).min(*until_ms);
+            }
+            now_ms < *until_ms
+        });
+    }
+
+    pub(in crate::core::node) fn joining(&self) -> BTreeSet<(VolumeId, u8)> {
+        self.until_ms.keys().cloned().collect()
+    }
+
+    pub(in crate::core::node) fn has_just_started(&self, now_ms: u64) -> bool {
+        now_ms < self.started_ms + EARLY_MS
+    }
+}

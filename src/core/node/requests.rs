@@ -1,0 +1,286 @@
+//! Writes: from the one who waits for it to the leader, and the answer back. Every write is answered, once.
+
+use std::sync::Arc;
+
+use super::{Asker, Lead, Node, Output, Waiting};
+use crate::core::{
+    leader::{admit::admit_from, voting::voted_for_away},
+    model::{
+        intent::{Change, DONE_KEPT, Done, Record, Txn, aliases::Aliases},
+        message::Message,
+        refusal::{Errno, Refusal},
+        report::{ErrorLine, Report},
+        util::shared::Shared,
+        values::{addresses::SEEK_FOR_S, names::BoxName},
+        wish::{Request, SnapWish, Wish},
+    },
+    world::World,
+};
+
+/// A write waits for its commit so long.
+const ANSWER_WITHIN_MS: u64 = 10_000;
+/// A write waits so long for a leader to be there.
+const LEADER_WITHIN_MS: u64 = 2_000;
+/// So long where another takes over when one is gone: found within two seconds, and a store is to be opened.
+const SUCCESSOR_WITHIN_MS: u64 = 6_000;
+/// A snapshot or rollback is tried for so long before it is refused as busy. The writer may know of an unmount or
+/// of the end of a sync before the leader has every box's report of it.
+const RETRY_MS: u64 = 2_000;
+/// Refusals that are kept for `errors`.
+const ERRORS_KEPT: usize = 32;
+
+/// It is for this box to carry out, not for a leader.
+fn is_order(request: &Request) -> bool {
+    matches!(request.wish, Wish::TakeOver(_))
+}
+
+impl Node {
+    pub(super) fn wish(&mut self, ticket: u64, about: String, request: Request) {
+        let order = if let (Wish::TakeOver(name), None) = (&request.wish, &self.leader) {
+            Some(self.may_take_over(name))
+        } else {
+            None
+        };
+        self.writes.waiting.push(Waiting {
+            ticket,
+            about,
+            request,
+            since_ms: self.now_ms,
+            sent: false,
+            asked_at: None,
+            seeks: false,
+        });
+        self.writes.expire_ms = self.writes.expire_ms.min(self.now_ms + LEADER_WITHIN_MS);
+        if let Some(Err(refusal)) = order {
+            return self.refuse_here(ticket, &refusal);
+        }
+        self.forward();
+    }
+
+    /// Somebody waits here for this box to take the lead, and nobody else has it.
+    pub(super) fn is_ordered(&self) -> bool {
+        // What a leader was asked, which then went, was not looked at here.
+        let mine = |w: &Waiting| w.asked_at.is_none() && w.request.wish == Wish::TakeOver(self.me.clone());
+        self.leader.is_none() && self.writes.waiting.iter().any(mine)
+    }
+
+    /// Who leads, as far as is known here. Another is asked again what the one before it did not answer.
+    pub(super) fn set_leader(&mut self, leader: Option<BoxName>) {
+        if leader != self.leader {
+            self.change_mine().leader.clone_from(&leader);
+            self.leader = leader;
+            self.facts_changed = true;
+            self.writes.waiting.iter_mut().for_each(|w| w.sent = false);
+            if self.leader.is_none() {
+                // The next one may open a store that lacks what is known here.
+                self.tell_others(&self.hello());
+            }
+        }
+        self.forward();
+    }
+
+    /// Hands every waiting wish to the leader, be it this box or another.
+    pub(super) fn forward(&mut self) {
+        let Some(leader) = self.leader.clone() else { return };
+        let revision = self.intent.stamp.revision;
+        let mut asks = Vec::new();
+        for w in self.writes.waiting.iter_mut().filter(|w| !w.sent) {
+            w.sent = true;
+            asks.push((w.ticket, w.request.clone(), w.asked_at.replace(w.asked_at.unwrap_or(revision))));
+        }
+        for (ticket, request, since) in asks {
+            if self.leads() {
+                self.grant(Asker::Here { ticket }, &request, since);
+            } else {
+                let message = match since {
+                    Some(since) => Message::AskAgain { request, since },
+                    None => Message::Ask(request),
+                };
+                self.out.push(Output::Send(leader.clone(), message));
+            }
+        }
+    }
+
+    /// The leader's answer to one request: refused now, or committed first. `since`: it was asked before.
+    pub(super) fn grant(&mut self, asker: Asker, request: &Request, since: Option<u64>) {
+        self.writes.retried.retain(|(_, other, _)| other.seed != request.seed);
+        let is_retried = matches!(
+            request.wish,
+            Wish::Snap(SnapWish::Make(..) | SnapWish::SetFrom(..) | SnapWish::RollBackWithoutUndo(..))
+        );
+        self.try_to_grant(asker, request, since, if is_retried { self.now_ms + RETRY_MS } else { 0 });
+    }
+
+    /// See [`RETRY_MS`].
+    pub(super) fn retry(&mut self) {
+        for (asker, request, until_ms) in std::mem::take(&mut self.writes.retried) {
+            self.try_to_grant(asker, &request, None, until_ms);
+        }
+    }
+
+    fn try_to_grant(&mut self, asker: Asker, request: &Request, since: Option<u64>, until_ms: u64) {
+        let Lead::Yes { tip, .. } = &self.lead else { return };
+        if !self.has_room() {
+            self.writes.backlog.push_back((asker, request.clone(), since));
+            return;
+        }
+        let intent = &tip.intent;
+        let revision = intent.stamp.revision;
+        if intent.done.values().any(|seed| seed == &request.seed) {
+            return self.commit(Txn::new(), vec![asker]);
+        }
+        if since.is_some_and(|since| revision.saturating_sub(since) >= DONE_KEPT) {
+            let text = "too much was written since it was asked first: the write may or may not be made; read the file \
+                        again before you repeat it";
+            return self.answer(asker, Err(Refusal::new(Errno::TimedOut, text)));
+        }
+        let world = World { intent, reports: &self.reports, alive: &self.alive };
+        let by = if let Asker::There { name, .. } = &asker { name } else { &self.me };
+        match admit_from(&world, &self.me, by, request) {
+            Err(refusal) if refusal.errno == Errno::Busy && self.now_ms < until_ms => {
+                self.writes.retried.push((asker, request.clone(), until_ms));
+            }
+            Err(refusal) => self.answer(asker, Err(refusal)),
+            Ok(mut txn) => {
+                // Who was ordered to lead has granted nothing by that.
+                if let (Lead::Yes { begun, .. }, false) = (&mut self.lead, is_order(request)) {
+                    begun.granted = true;
+                }
+                if !txn.is_empty() {
+                    txn.push(Change::Put(Record::Done(Done::new(revision.saturating_add(1), &request.seed))));
+                }
+                self.commit(txn, vec![asker]);
+            }
+        }
+    }
+
+    pub(super) fn answer(&mut self, asker: Asker, result: Result<(), Refusal>) {
+        match asker {
+            Asker::Here { ticket } => {
+                let Some(at) = self.writes.waiting.iter().position(|w| w.ticket == ticket) else { return };
+                let waiting = self.writes.waiting.remove(at);
+                match &result {
+                    Ok(()) => self.settle_refusals(&waiting.about),
+                    Err(refusal) => self.keep_refusal(waiting.about, refusal),
+                }
+                self.out.extend((!waiting.seeks).then_some(Output::Answer { ticket, result }));
+            }
+            Asker::There { name, seed } => {
+                self.out.push(Output::Send(name, Message::Answer { seed, result }))
+            }
+        }
+    }
+
+    /// This box's own refusal, with boxes under the names that people see.
+    fn refuse_here(&mut self, ticket: u64, refusal: &Refusal) {
+        let text = Aliases::of(&self.intent).text(&refusal.text);
+        self.answer(Asker::Here { ticket }, Err(Refusal::new(refusal.errno, text)));
+    }
+
+    /// A leader answered a request that was made here. What one of before refuses, the next may have granted.
+    pub(super) fn answered(&mut self, by: &BoxName, seed: &str, result: Result<(), Refusal>) {
+        if result.is_err() && self.leader.as_ref() != Some(by) {
+            return;
+        }
+        if let Some(ticket) = self.writes.waiting.iter().find(|w| w.request.seed == seed).map(|w| w.ticket) {
+            self.answer(Asker::Here { ticket }, result);
+        }
+    }
+
+    pub(super) fn keep_refusal(&mut self, about: String, refusal: &Refusal) {
+        let reports = self.reports.values();
+        let numbers =
+            |r: &Report| r.errors.iter().map(|line| line.number).chain(r.answered.values().copied()).max();
+        let newest = reports.filter_map(|report| numbers(report)).max().unwrap_or(0);
+        let line = ErrorLine {
+            at_s: self.now_s,
+            number: newest.saturating_add(1),
+            about,
+            text: refusal.text.clone(),
+        };
+        let errors = Arc::make_mut(&mut self.change_mine().errors);
+        errors.push(line);
+        let surplus = errors.len().saturating_sub(ERRORS_KEPT);
+        errors.drain(..surplus);
+    }
+
+    /// A write was granted: what was refused about the same thing before is said no more.
+    fn settle_refusals(&mut self, about: &str) {
+        let newest = |about: &str| {
+            let lines = self.reports.values().flat_map(|report| report.errors.iter());
+            lines.filter(|line| line.about == about).map(|line| line.number).max()
+        };
+        let Some(number) = newest(about).filter(|n| self.mine().answered.get(about) != Some(n)) else {
+            return;
+        };
+        // Lines go with time, and what answers them with them.
+        let kept = self.mine().answered.iter().filter(|(about, _)| newest(about).is_some());
+        let mut answered: Shared<_, _> = kept.map(|(about, number)| (about.clone(), *number)).collect();
+        answered.insert(about.to_owned(), number);
+        self.change_mine().answered = answered;
+    }
+
+    /// Writes that waited too long for a leader or for an answer.
+    pub(super) fn expire(&mut self) {
+        if self.now_ms < self.writes.expire_ms {
+            return;
+        }
+        let leader_within_ms = if self.may_succeed() { SUCCESSOR_WITHIN_MS } else { LEADER_WITHIN_MS };
+        let has_time = |w: &Waiting| w.asked_at.is_some() || is_order(&w.request);
+        let within_ms = |w: &Waiting| if has_time(w) { ANSWER_WITHIN_MS } else { leader_within_ms };
+        let ends_ms = |w: &Waiting| w.since_ms + if w.seeks { SEEK_FOR_S * 1_000 } else { within_ms(w) };
+        let late = |w: &&Waiting| self.now_ms >= ends_ms(w);
+        let expired: Vec<_> = self
+            .writes
+            .waiting
+            .iter()
+            .filter(late)
+            .map(|w| (w.ticket, w.asked_at.is_some(), is_order(&w.request)))
+            .collect();
+        self.writes.expire_ms =
+            self.writes.waiting.iter().filter(|w| !late(w)).map(ends_ms).min().unwrap_or(u64::MAX);
+        for (ticket, asked, order) in expired {
+            if !asked && self.seek(ticket) {
+                continue;
+            }
+            let refusal = if order && !asked {
+                self.why_not_taken_over()
+            } else if asked {
+                Refusal::new(
+                    Errno::TimedOut,
+                    "no leader answered in time: the write may or may not be made; read the file again before you repeat it",
+                )
+            } else {
+                Refusal::new(
+                    Errno::ReadOnly,
+                    format!("there is no leader to take the write: {}", self.why_no_leader()),
+                )
+            };
+            self.refuse_here(ticket, &refusal);
+        }
+    }
+
+    fn why_no_leader(&self) -> String {
+        let leader = self.intent.cluster.as_ref().map(|c| &c.leader);
+        let bound = self.intent.meta().and_then(|meta| voted_for_away(&self.world(), meta));
+        if let Some((side, _)) = bound {
+            return format!(
+                "too many boxes have voted for the copy of the cluster's own store on {side}, which is away; bring {side} back; if it is gone for good: holdfast takeover on a box with a copy"
+            );
+        }
+        let lacks_majority = self.intent.meta().is_some_and(|meta| self.lacks_majority(meta));
+        match (&self.lead, leader) {
+            (Lead::Failed { why, .. }, _) if !lacks_majority => why.clone(),
+            _ if self.may_succeed() => format!(
+                "nobody that {} can reach leads; one does where most of the boxes with the cluster's own store reach each \
+                 other",
+                self.me
+            ),
+            (_, Some(name)) if name == &self.me => {
+                "this box is to lead and its meta resource is not up yet".to_owned()
+            }
+            (_, Some(name)) => format!("{name} led last and cannot be reached from {}: see health", self.me),
+            (_, None) => "this box belongs to no cluster".to_owned(),
+        }
+    }
+}

@@ -1,0 +1,4 @@
+//! Rules that work around defects and limits of DRBD 9.
+
+pub(super) mod addresses;
+pub(super) mod negotiating;

@@ -1,0 +1,13 @@
+//! Rules that keep a stale copy from gaining quorum, and two sides from both having it. [`stale`](crate::core::stale) states
+//! the principle and holds the evidence; `rules` has the order and the class of each rule.
+
+pub(super) mod evicted;
+pub(super) mod former_copy;
+pub(super) mod joining;
+pub(super) mod leaderless;
+pub(super) mod leaving;
+pub(super) mod lost_disks;
+pub(super) mod meta_split;
+pub(super) mod missed_writes;
+pub(super) mod strict;
+pub(super) mod tie_breaker;

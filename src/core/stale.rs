@@ -1,0 +1,67 @@
+//! Protection against stale copies.
+//!
+//! **A copy that may lack acknowledged writes must not gain quorum.**
+//!
+//! DRBD 9 does not ensure this by itself: a box that has lost its disk still has a full vote, and a tie-breaker stores
+//! nothing. A stale copy that still calls itself UpToDate can form a majority with either. So each daemon collects the
+//! evidence below from its kernel's events and from the other boxes' reports. The rules in `plan::quorum` act on it: they
+//! close links, delay an attach or drop the quorum until the copy has met a newer one. `node::stale` feeds this module,
+//! and publishes and stores the results.
+//!
+//! | evidence | meaning | kept in | expires when |
+//! |---|---|---|---|
+//! | [`missed_writes`] | which copies were written while this one had no disk | own store, report | this copy is in sync again, or the box has no leg of the volume |
+//! | [`LostCopies::alone`] | the lost copy may be the newest | own store, report | a copy is attached here, or the box has no leg of the volume |
+//! | [`LostCopies::was_covered`] | another copy had all data of the lost one | memory | a copy is attached here, the lost one turns out to be alone, or DRBD events were lost |
+//! | [`LostCopies::is_behind`] | another copy may have been written since the loss | memory | this copy is connected to a good one that has all its data |
+//! | [`LostCopies::was_spared`] | a copy that is being removed was in sync when it went down | memory | it comes up again, its LV is removed, or DRBD events were lost |
+//! | [`UntrustedVotes`] | a peer votes without its disk, which may have been newer | memory, report | this copy meets a good one or serves a Primary, or the peer's daemon clears the doubt |
+//! | [`unnoticed_partition::primaries_by_tie`] | a box was last heard as Primary with only this tie-breaker's vote | report | that box is heard again, or is removed |
+//! | [`LastLinks`] | a silent box last reported a link to this copy | memory | this copy meets a good one, is used, or loses quorum |
+//!
+//! All of it is recorded after the fact, so each piece leaves a short window: docs/internals/known-cases.md lists them.
+//! DRBD 8.4 has no quorum. There, [`LostCopies`] feeds the votes of `node::votes` instead.
+
+pub mod lost_copies;
+pub mod missed_writes;
+pub mod unnoticed_partition;
+pub mod untrusted_votes;
+
+use lost_copies::LostCopies;
+use unnoticed_partition::LastLinks;
+use untrusted_votes::UntrustedVotes;
+
+use super::model::drbd::Resource;
+
+/// The evidence that a daemon keeps outside its report.
+#[derive(Clone, Debug, Default)]
+pub struct Evidence {
+    /// About copies on this box that lost their disk.
+    pub lost: LostCopies,
+    /// About peers that vote without their disk.
+    pub votes: UntrustedVotes,
+    /// About partitions that only the other side noticed.
+    pub links: LastLinks,
+}
+
+impl Evidence {
+    /// The kernel has this resource, and its history is unknown. `unaccounted`: if its copy is lost, no record says
+    /// which other copy has the data.
+    pub fn resource_found(&mut self, found: &Resource, unaccounted: bool) {
+        self.votes.resource_found(found);
+        self.lost.resource_found(found, unaccounted);
+    }
+
+    /// The kernel has `new` in place of `old`. None: the resource is down.
+    pub fn resource_changes(
+        &mut self,
+        name: &str,
+        old: Option<&Resource>,
+        new: Option<&Resource>,
+        now_ms: u64,
+    ) {
+        self.votes.resource_changes(name, old, new);
+        self.links.resource_changes(name, old, new);
+        self.lost.resource_changes(name, old, new, now_ms);
+    }
+}

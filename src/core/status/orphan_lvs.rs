@@ -1,0 +1,65 @@
+//! What `health` says of LVs that holdfast made and that this cluster has no record of: of another cluster, of a
+//! volume that was removed while the box was no member, or made by a leader whose commits a takeover has lost.
+//! Nothing removes them, and they keep their names.
+
+use super::snapshots::ZFS_LIST;
+use crate::core::{
+    model::{
+        intent::Assignment,
+        report::{Lv, Report},
+        values::names::{BoxName, PoolName},
+    },
+    world::view::View,
+};
+
+/// A line for each, with the commands that remove it.
+pub fn lvs(view: &View) -> Vec<String> {
+    let mut lines = Vec::new();
+    // A box that is not up to date knows less than what it sees.
+    for (name, report) in view.all_current().filter(|_| view.leader.is_some()) {
+        for (pool, vg) in report.vgs.known().into_iter().flatten() {
+            lines.extend(vg.lvs.iter().filter_map(|lv| {
+                let (what, first) =
+                    (what_it_is(view, name, lv)?, before_removal(view, name, report, pool, lv));
+                let path = format!("{}/{}", view.intent.vg_name(pool), lv.name);
+                let remove = match vg.zpool {
+                    true => format!("find it with `{ZFS_LIST}` and zfs destroy it"),
+                    false => format!("lvremove {path}"),
+                };
+                let id = &lv.id;
+                Some(format!(
+                    "{name}: LV {path} is {what} (id {id}); if nothing on it is needed, {first}{remove} there"
+                ))
+            }));
+        }
+    }
+    lines
+}
+
+/// None: it is wanted, or the leader sees to it.
+fn what_it_is(view: &View, on: &BoxName, lv: &Lv) -> Option<String> {
+    let mut orders = view.intent.removals_of(&lv.id).map(|(_, order)| order);
+    let Some(a) = view.intent.assignments.get(&lv.id) else {
+        let is_kept = || view.intent.trash.values().any(|removed| removed.assignment.id == lv.id);
+        return (orders.next().is_none() && !is_kept()).then(|| "of no volume of this cluster".to_owned());
+    };
+    let is_known = a.is_meta() || lv.life <= a.lives || a.legs.get(on).is_some_and(|leg| leg.life == lv.life);
+    (!is_known && !orders.any(|order| &order.on == on)).then(|| {
+        format!(
+            "a copy of volumes/{} that this cluster has no record of, and may be the newest: dd can copy it to a new volume",
+            a.name()
+        )
+    })
+}
+
+/// The commands for its resource and file, unless this box has a part of a volume of that name that does
+/// not lie on this LV.
+fn before_removal(view: &View, on: &BoxName, report: &Report, pool: &PoolName, lv: &Lv) -> String {
+    let lies_elsewhere =
+        |a: &Assignment| a.legs.get(on).is_some_and(|leg| a.id != lv.id || leg.pool.as_ref() != Some(pool));
+    let is_free = |name: &&str| !view.intent.assignment_of(name).is_some_and(lies_elsewhere);
+    let Some(name) = lv.name.strip_suffix(".0").filter(is_free) else { return String::new() };
+    let down = report.resource(name).map(|_| format!("drbdsetup down {name}; "));
+    let file = report.conf.known().and_then(|files| files.get(name));
+    down.into_iter().chain(file.map(|_| format!("rm /etc/drbd.d/{name}.res; "))).collect()
+}

@@ -1,0 +1,46 @@
+//! PURE: copies whose disks are there, and which DRBD does not have up: neither lost nor old.
+//!
+//! Why: going on without a copy, by `holdfast takeover` or `only BOX`, is right only where that copy is gone.
+//! One that a boot left inactive may be the newest, and comes up with one command. One that only other boxes
+//! reach may be in use.
+
+use super::{World, replica::Replica};
+use crate::core::model::{drbd::DiskState, intent::Assignment, report::Known, values::names::BoxName};
+
+impl Replica<'_> {
+    /// Why the copy is not up or not seen, with what mends that. None: it is up, or its box or disk is away.
+    pub fn why_asleep(&self) -> Option<String> {
+        let (on, disk) = (self.on, self.disk());
+        let Some(report) = self.report() else {
+            let hears =
+                |by: &&BoxName| self.world.current(by).is_some_and(|report| report.hears.contains(on));
+            let by = self.world.alive.iter().find(hears)?;
+            return Some(format!("{on} runs, and {by} reaches it: mend the network"));
+        };
+        if disk.is_some_and(|disk| !matches!(disk, DiskState::Diskless | DiskState::Failed)) {
+            return None;
+        }
+        if self.is_held_back_for().is_some() {
+            return None;
+        }
+        if let Known::Unknown(_) = report.vgs {
+            return Some(format!("what {on} has cannot be read: see health"));
+        }
+        let (lv, _) = self.lv().filter(|(lv, _)| !lv.fresh && self.has_disk())?;
+        if report.drbd_version.is_none() {
+            return Some(format!("the DRBD module is not loaded on {on}: `modprobe drbd` there"));
+        }
+        if !lv.active {
+            let path = format!("{}/{}", self.world.intent.vg_name(self.leg.pool.as_ref()?), lv.name);
+            return Some(format!("its LV on {on} is not active: `lvchange -ay {path}` there"));
+        }
+        // One that the kernel let go of lies on a disk that gives errors: it is as good as lost.
+        disk.is_none().then(|| format!("{on} has it on its disk and has not brought it up yet: see health"))
+    }
+}
+
+/// The boxes with such a copy, but for `but`, each with why.
+pub fn asleep<'a>(world: &World<'a>, a: &'a Assignment, but: Option<&BoxName>) -> Vec<(&'a BoxName, String)> {
+    let others = Replica::copies(world, a).filter(|copy| Some(copy.on) != but);
+    others.filter_map(|copy| Some((copy.on, copy.why_asleep()?))).collect()
+}

@@ -1,0 +1,684 @@
+//! The loop: carries what happens to the node, and what the node wants to the edges. It decides nothing.
+//!
+//! One thread runs it and owns all state. Everybody else (FUSE, links, udev, DRBD's events, workers, stores,
+//! signals) posts [`Event`]s. Nothing in here sleeps or runs a command.
+
+pub mod cluster_store;
+pub mod event;
+pub mod observers;
+pub mod recounts;
+mod udev_debounce;
+
+use std::{
+    collections::{BTreeMap, VecDeque},
+    net::SocketAddr,
+    panic::{AssertUnwindSafe, catch_unwind},
+    path::{Path, PathBuf},
+    sync::{
+        Arc,
+        mpsc::{Receiver, RecvTimeoutError, Sender, SyncSender},
+    },
+    time::{Duration, Instant, SystemTime, UNIX_EPOCH},
+};
+
+use cluster_store::ClusterStore;
+use event::Event;
+use observers::Observers;
+use udev_debounce::UdevDebounce;
+
+use crate::{
+    core::{
+        model::{
+            drbd::numbers::PEER_PORT,
+            intent::{Member, Record, Txn},
+            message::{JoinAnswer, JoinAsk, Message},
+            refusal::{Errno, Refusal},
+            report::Source,
+            step::{Job, Step, StepClass, StepError},
+            util::hex,
+            values::names::BoxName,
+            wish::{Request, Wish},
+        },
+        node::{Input, Node, Outbox, Output},
+        plan::resyncs,
+        world::shown::Shown,
+    },
+    edge::{
+        disks::udev::Heard,
+        drbd::fence_socket::FenceRequest,
+        fuse::{Answer, Mounted},
+        peer::{
+            self, Links,
+            types::{self, JoinRequest},
+        },
+        store::{StoreEvent, StoreThread, types::Records},
+    },
+    host::Host,
+    own_store::{self, Identity, Ledger, Local},
+    random,
+};
+
+/// Jobs that run at once; a wedged one does not count.
+const WORKERS: usize = 16;
+/// What an event of udev may be about.
+const DISKS: [Source; 2] = [Source::Disks, Source::Vgs];
+/// Everything is looked at again so often, in case an event was missed.
+const LOOK_AGAIN: Duration = Duration::from_secs(60);
+/// The box's own addresses, of which no event tells.
+const ADDRESSES_AGAIN: Duration = Duration::from_secs(5);
+/// The stores' text exports are written so often at most.
+const EXPORT_EVERY: Duration = Duration::from_secs(5);
+/// What the box's store did not take is offered again after so long.
+const SAVE_AGAIN: Duration = Duration::from_secs(2);
+/// A leader that is asked to stop hands over in that time, or not at all.
+const HAND_OVER_WITHIN: Duration = Duration::from_secs(5);
+/// Events taken in one go before the view is made anew.
+const BATCH: usize = 64;
+
+/// Everything that the loop hands work to.
+pub struct Edges {
+    /// The machine.
+    pub host: Arc<dyn Host>,
+    /// Looks at it.
+    pub observers: Observers,
+    /// See [`recounts::start`].
+    pub recounts: Sender<String>,
+    /// Other boxes.
+    pub links: Links,
+    /// The tree.
+    pub tree: Mounted,
+    /// The meta resource's store.
+    pub meta: ClusterStore,
+    /// The box's store.
+    pub local: StoreThread,
+    /// Posts events to the loop.
+    pub events: SyncSender<Event>,
+}
+
+/// Who waits for what becomes of a wish.
+pub(crate) enum Asker {
+    Writer(Answer),
+    Newcomer(JoinRequest),
+}
+
+/// See the module.
+pub struct Daemon {
+    node: Node,
+    outbox: Outbox,
+    shown: Shown,
+    edges: Edges,
+    keeper: Ledger,
+    started: Instant,
+    next_ticket: u64,
+    next_local: u64,
+    askers: BTreeMap<u64, Asker>,
+    /// Changes of votes on their way to the box's store: the node's number by the store's.
+    votes: BTreeMap<u64, u64>,
+    /// Kernels that ask about a peer.
+    fences: BTreeMap<u64, FenceRequest>,
+    /// Answers that go out once the view that shows them is published.
+    due: Vec<(Answer, Result<(), Refusal>)>,
+    jobs: VecDeque<Job>,
+    working: usize,
+    echoes: UdevDebounce,
+    members: Vec<types::Member>,
+    looked: Instant,
+    addressed: Instant,
+    exported: Instant,
+    export_due: bool,
+    own_exported: Instant,
+    own_export_due: bool,
+    /// Exports of the box's store on their way, in order. With the last of all that has to be written: what
+    /// is then on disk.
+    own_exports: VecDeque<Option<Input>>,
+    identity: Identity,
+    /// What is kept of who this box is, and where.
+    who: Records,
+    who_dir: PathBuf,
+    /// The box's store did not take a change: it is given everything, before any other change, from then on.
+    save_all: Option<Instant>,
+    /// By when the daemon ends, once it was asked to.
+    stop_by: Option<Instant>,
+    /// Another leads, or none can.
+    stopped: bool,
+}
+
+impl Daemon {
+    /// The loop over a node that starts with what the box's store in `state_dir` said.
+    pub fn new(node: Node, edges: Edges, local: &Local, state_dir: &Path) -> Self {
+        let now = Instant::now();
+        let keeper = Ledger::new(local);
+        Self {
+            node,
+            edges,
+            keeper,
+            started: now,
+            next_ticket: 1,
+            next_local: 1,
+            askers: BTreeMap::new(),
+            votes: BTreeMap::new(),
+            fences: BTreeMap::new(),
+            due: Vec::new(),
+            jobs: VecDeque::new(),
+            working: 0,
+            echoes: UdevDebounce::default(),
+            outbox: Outbox::default(),
+            shown: Shown::default(),
+            members: Vec::new(),
+            looked: now,
+            addressed: now,
+            exported: now,
+            export_due: false,
+            own_exported: now,
+            own_export_due: true,
+            own_exports: VecDeque::new(),
+            identity: local.identity.clone(),
+            who: Records::new(),
+            who_dir: own_store::identity_dir(state_dir),
+            save_all: None,
+            stop_by: None,
+            stopped: false,
+        }
+    }
+
+    /// Runs until it is told to stop. `alive` is called when the first view can be read, then at least every
+    /// second.
+    pub fn run(mut self, events: &Receiver<Event>, mut alive: impl FnMut()) {
+        self.node_takes(Input::Tick);
+        for source in [Source::Vgs, Source::Disks, Source::Conf, Source::Addresses, Source::Mounts] {
+            self.edges.observers.look(source, 0);
+        }
+        self.publish();
+        alive();
+        loop {
+            let wait = self.node.next_wake_ms().saturating_sub(self.now_ms()).clamp(1, 1_000);
+            let first = match events.recv_timeout(Duration::from_millis(wait)) {
+                Ok(event) => event,
+                Err(RecvTimeoutError::Timeout) => Event::Node(Input::Tick),
+                Err(RecvTimeoutError::Disconnected) => break,
+            };
+            let rest: Vec<Event> = events.try_iter().take(BATCH).collect();
+            for event in std::iter::once(first).chain(rest) {
+                self.take(event);
+            }
+            self.routine();
+            self.publish();
+            alive();
+            if self.stopped || self.stop_by.is_some_and(|by| Instant::now() >= by) {
+                break;
+            }
+        }
+        self.stop();
+    }
+
+    fn now_ms(&self) -> u64 {
+        u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX)
+    }
+
+    fn publish(&mut self) {
+        self.edges.tree.publish(Arc::new(self.shown.of(self.node.view())));
+        self.due.drain(..).for_each(|(answer, result)| answer(result));
+    }
+
+    fn take(&mut self, event: Event) {
+        match event {
+            Event::Node(input) => self.node_takes(input),
+            Event::Wish { about, wish, answer } => self.wish(about, wish, Asker::Writer(answer)),
+            Event::Refused { about, refusal, answer } => {
+                self.node_takes(Input::Refused { about, refusal: refusal.clone() });
+                self.due.push((answer, Err(refusal)));
+            }
+            Event::Join(request, ask) => self.join(request, ask),
+            Event::Meta(event) => self.meta(event),
+            Event::Local(event) => self.local(event),
+            Event::FencePeer(request) => self.fence_peer(request),
+            Event::DisksChanged(Heard::Lvm) => self.echoes.hear(Instant::now()),
+            Event::DisksChanged(Heard::Change) => {
+                DISKS.into_iter().for_each(|s| self.edges.observers.look(s, 0))
+            }
+            Event::DisksChanged(Heard::OtherDisks) => {
+                DISKS.into_iter().for_each(|s| self.edges.observers.look_now(s))
+            }
+            Event::WorkerFree => {
+                self.working = self.working.saturating_sub(1);
+                self.start_jobs();
+            }
+            Event::Stop => {
+                log::info!("asked to stop");
+                self.stop_by = self.stop_by.or(Some(Instant::now() + HAND_OVER_WITHIN));
+                self.node_takes(Input::Stop);
+            }
+        }
+    }
+
+    fn node_takes(&mut self, input: Input) {
+        // Without one it goes on; a write that needs random numbers says why there are none.
+        if self.node.needs_secret()
+            && let Ok(secret) = random::key()
+        {
+            self.node.keep_secret(secret);
+        }
+        self.outbox.note(&input);
+        for output in self.node.take(self.now_ms(), now_s(), input) {
+            self.carry(output);
+        }
+    }
+
+    fn carry(&mut self, output: Output) {
+        match output {
+            Output::Answer { ticket, result } => match self.askers.remove(&ticket) {
+                Some(Asker::Writer(answer)) => self.due.push((answer, result)),
+                Some(Asker::Newcomer(request)) => self.welcome(request, result),
+                None => {}
+            },
+            Output::Send(name, message) => self.send(&name, message),
+            Output::Commit { seq, txn } => {
+                if !self.edges.meta.commit(seq, own_store::ops(&txn)) {
+                    self.post(Event::Node(Input::Committed {
+                        seq,
+                        result: Err("the store takes no more commits".to_owned()),
+                    }));
+                }
+            }
+            Output::OpenStore { found } => self.edges.meta.open(found),
+            Output::CloseStore => self.edges.meta.close(),
+            Output::Save { whole, txn } => {
+                // Not at `Commit`: what is exported has a commit only once that counts.
+                self.export_due = true;
+                self.save(whole, &txn);
+            }
+            Output::KeepVote { seq, id, vote } => {
+                if self.save_ops(Ledger::vote(&id, vote.as_ref()), true) {
+                    self.votes.insert(self.next_local, seq);
+                } else {
+                    log::error!("this box's own store does not take its vote about {id}: nothing is granted");
+                    self.post(Event::Node(Input::VoteKept { seq, durable: false }));
+                }
+            }
+            Output::KeepMissedWrites { id, missed_writes } => {
+                if !self.save_ops(Ledger::missed_writes(&id, missed_writes.as_ref()), false) {
+                    log::error!("this box's own store does not take which copies of {id} went on without it");
+                }
+            }
+            Output::KeepAlone { resource, alone } => {
+                if !self.save_ops(Ledger::alone(&resource, alone), false) {
+                    log::error!(
+                        "this box's own store does not take whether its lost copy of {resource} may be the newest"
+                    );
+                }
+            }
+            Output::Stopped => self.stopped = true,
+            Output::Founded => {
+                log::info!("the cluster is founded");
+                let founded = self.keeper.founded();
+                if !self.save_ops(founded, false) {
+                    log::error!("this box's own store does not take that the cluster is founded");
+                }
+            }
+            Output::NewKey { than, forget_older } => self.new_key(&than, forget_older),
+            Output::Run(job) => {
+                self.jobs.push_back(job);
+                self.start_jobs();
+            }
+            Output::Recount(resource) => drop(self.edges.recounts.send(resource)),
+            Output::Observe(source, request) => self.edges.observers.look(source, request),
+            Output::Members(members) => {
+                self.show_keys();
+                self.set_members(&members);
+            }
+            Output::FenceAnswer { ticket, code } => {
+                if let Some(request) = self.fences.remove(&ticket) {
+                    log::info!("{}: its kernel is told about its peer: {code:?}", request.resource);
+                    request.answer(code);
+                }
+            }
+            Output::JoinSecrets(secrets) => {
+                self.edges.links.set_join_secrets(secrets.iter().filter_map(|s| hex::key(s)).collect());
+            }
+        }
+    }
+
+    /// For what the loop has to tell itself; it must not wait for itself, so a full channel is left by a
+    /// thread.
+    fn post(&self, event: Event) {
+        if let Err(back) = self.edges.events.try_send(event) {
+            let events = self.edges.events.clone();
+            std::thread::spawn(move || {
+                let (std::sync::mpsc::TrySendError::Full(event)
+                | std::sync::mpsc::TrySendError::Disconnected(event)) = back;
+                drop(events.send(event));
+            });
+        }
+    }
+
+    fn send(&mut self, name: &BoxName, message: Message) {
+        let bytes = self.outbox.write(&self.node, name, message);
+        let bytes = bytes.inspect_err(|error| log::error!("a message to {name} cannot be written: {error}"));
+        if !bytes.is_ok_and(|bytes| self.edges.links.send(name.as_str(), bytes)) {
+            self.outbox.lost(name);
+        }
+    }
+
+    /// A copy that lacks one change and has the stamp of a later one would be taken for whole.
+    fn save(&mut self, whole: bool, txn: &Txn) {
+        if self.save_all.is_some() && !whole {
+            return;
+        }
+        let ops = self.keeper.ops(whole, txn);
+        let removed = Ledger::removed(&ops);
+        let taken = self.save_ops(ops, false);
+        if !taken {
+            self.keeper.not_taken(removed);
+            log::error!("this box's own store takes no more changes for now: its copy of the intent is old");
+        }
+        self.save_all = (!taken).then(Instant::now);
+    }
+
+    /// `noted`: that it was made is known also without the store, before anybody hears of it.
+    fn save_ops(&mut self, ops: Vec<crate::edge::store::types::Op>, noted: bool) -> bool {
+        self.own_export_due = true;
+        self.next_local += 1;
+        let ops = self.keeper.counted(ops);
+        let local = &self.edges.local;
+        let taken = match noted {
+            true => local.commit_counted(self.next_local, ops, self.keeper.count()),
+            false => local.commit(self.next_local, ops),
+        };
+        if !taken {
+            self.keeper.not_counted();
+        }
+        taken
+    }
+
+    fn set_members(&mut self, members: &[Member]) {
+        let known = |m: &Member| {
+            let public_key = hex::key(&m.public_key)?;
+            Some(types::Member {
+                name: m.name.to_string(),
+                public_key,
+                address: SocketAddr::new(m.address, PEER_PORT),
+                second: m.second.map(|second| SocketAddr::new(second, PEER_PORT)),
+            })
+        };
+        let members: Vec<_> = members.iter().filter_map(known).collect();
+        if members != self.members {
+            self.members.clone_from(&members);
+            self.edges.links.set_members(members);
+        }
+    }
+
+    // ---- this box's own keys
+
+    /// Told to the node once it cannot be lost any more: see `export_own`.
+    fn new_key(&mut self, than: &str, forget_older: bool) {
+        if self.identity.newest().public_key != than {
+            return;
+        }
+        match peer::Identity::generate() {
+            Ok(pair) => {
+                if forget_older {
+                    self.identity.forget_before(than);
+                }
+                self.identity.add(&pair);
+            }
+            Err(error) => return log::error!("no new key: {error}"),
+        }
+        log::info!("a new key pair is made: {}", self.identity.newest().public_key);
+        self.keeper.set_identity(&self.identity);
+        let all = self.node.intent().whole();
+        self.save(true, &all);
+        self.show_keys();
+    }
+
+    /// Links are made under the key that the members know.
+    fn show_keys(&mut self) {
+        let me = self.node.intent().members.get(&self.identity.name);
+        let own = self.identity.keys(me.map(|me| me.public_key.as_str()));
+        self.edges.links.set_keys(own);
+    }
+
+    // ---- writes
+
+    fn wish(&mut self, about: String, wish: Wish, asker: Asker) {
+        let ticket = self.next_ticket;
+        self.next_ticket += 1;
+        self.askers.insert(ticket, asker);
+        match random::key() {
+            Ok(seed) => {
+                self.node_takes(Input::Wish { ticket, about, request: Request { seed, at_s: now_s(), wish } })
+            }
+            Err(error) => {
+                let refusal = Refusal::new(Errno::Failed, format!("no random numbers: {error}"));
+                self.carry(Output::Answer { ticket, result: Err(refusal) });
+            }
+        }
+    }
+
+    fn join(&mut self, request: JoinRequest, ask: JoinAsk) {
+        let member = Member::new(ask.name, hex::text(&request.public_key), ask.address);
+        log::info!("{} at {} shows a token and wants to join", member.name, member.address);
+        let about = format!("nodes/{}", member.name);
+        let shown = hex::text(&request.secret);
+        let wish = match ask.found.is_empty() {
+            true => Wish::Join(member, shown),
+            false => Wish::Bring(member, shown, ask.found),
+        };
+        self.wish(about, wish, Asker::Newcomer(request));
+    }
+
+    fn welcome(&self, request: JoinRequest, result: Result<(), Refusal>) {
+        let answer = match result {
+            Ok(()) => JoinAnswer::Welcome(self.node.intent().records()),
+            Err(refusal) => JoinAnswer::Refused(refusal),
+        };
+        match serde_json::to_vec(&answer) {
+            Ok(bytes) => drop(request.answer(bytes)),
+            Err(error) => log::error!("the answer to a newcomer cannot be written: {error}"),
+        }
+    }
+
+    // ---- 8.4's kernel
+
+    fn fence_peer(&mut self, request: FenceRequest) {
+        self.fences.retain(|_, waiting| waiting.is_waited_for());
+        let ticket = self.next_ticket;
+        self.next_ticket += 1;
+        let resource = request.resource.clone();
+        log::info!("{resource}: its kernel asks whether its peer may be taken for outdated");
+        self.fences.insert(ticket, request);
+        self.node_takes(Input::FencePeer { ticket, resource });
+    }
+
+    // ---- stores
+
+    fn meta(&mut self, event: StoreEvent) {
+        match event {
+            StoreEvent::Opened(Ok((records, rebuilt))) => {
+                if let Some(rebuilt) = rebuilt {
+                    let from = match rebuilt.from {
+                        Some(from) => format!("is rebuilt from {}", from.display()),
+                        None => "no export of it is good: the boxes' own copies are what is left".to_owned(),
+                    };
+                    let aside = rebuilt
+                        .broken
+                        .map_or_else(String::new, |path| format!("; it lies in {}", path.display()));
+                    let line = format!(
+                        "the store on the meta resource was damaged ({}) and {from}; compare it with what you expect{aside}",
+                        rebuilt.why
+                    );
+                    log::warn!("{line}");
+                    self.node.note(line);
+                }
+                let records: Result<Vec<Record>, _> = own_store::read_records(&records);
+                self.node_takes(Input::StoreOpened(records.map_err(|e| e.to_string())));
+            }
+            StoreEvent::Opened(Err(error)) => self.node_takes(Input::StoreOpened(Err(error.to_string()))),
+            StoreEvent::Committed { seq, result } => {
+                self.node_takes(Input::Committed { seq, result: result.map_err(|e| e.to_string()) });
+            }
+            StoreEvent::Exported(Ok(())) => {}
+            StoreEvent::Exported(Err(error)) => {
+                self.export_due = true;
+                log::warn!("the export on the meta resource was not written: {error}");
+            }
+        }
+    }
+
+    fn local(&mut self, event: StoreEvent) {
+        if let StoreEvent::Committed { seq, result } = &event
+            && let Some(seq) = self.votes.remove(seq)
+        {
+            self.node_takes(Input::VoteKept { seq, durable: result.is_ok() });
+        }
+        let error = match event {
+            StoreEvent::Opened(Ok(_)) | StoreEvent::Committed { result: Ok(()), .. } => return,
+            StoreEvent::Exported(Ok(())) => {
+                if let Some(Some(kept)) = self.own_exports.pop_front() {
+                    self.node_takes(kept);
+                }
+                return;
+            }
+            StoreEvent::Exported(Err(error)) => {
+                self.own_exports.pop_front();
+                error
+            }
+            StoreEvent::Opened(Err(error)) | StoreEvent::Committed { result: Err(error), .. } => error,
+        };
+        // Not all is on disk that was to be: it is written again, and only then said to be there.
+        self.own_exports.iter_mut().for_each(|kept| *kept = None);
+        self.who.clear();
+        self.own_export_due = true;
+        let line = format!(
+            "this box's own store failed: {error}; free space or mend {} and restart holdfast",
+            own_store::STATE_DIR
+        );
+        log::error!("{line}");
+        self.node.note(line);
+    }
+
+    fn routine(&mut self) {
+        if self.echoes.take_due(Instant::now(), self.working > 0) {
+            DISKS.into_iter().for_each(|source| self.edges.observers.look(source, 0));
+        }
+        if self.addressed.elapsed() >= ADDRESSES_AGAIN {
+            self.addressed = Instant::now();
+            self.edges.observers.look(Source::Addresses, 0);
+        }
+        if self.looked.elapsed() >= LOOK_AGAIN {
+            self.looked = Instant::now();
+            [Source::Vgs, Source::Disks, Source::Conf, Source::Mounts]
+                .into_iter()
+                .for_each(|s| self.edges.observers.look(s, 0));
+        }
+        if self.save_all.is_some_and(|since| since.elapsed() >= SAVE_AGAIN) {
+            let all = self.node.intent().whole();
+            self.save(true, &all);
+        }
+        if self.export_due && self.exported.elapsed() >= EXPORT_EVERY && self.node.leads() {
+            self.export_due = false;
+            self.exported = Instant::now();
+            self.edges.meta.export(own_store::as_records(self.node.intent()));
+        }
+        if self.own_export_due && self.own_exported.elapsed() >= EXPORT_EVERY {
+            self.export_own();
+        }
+    }
+
+    /// Written by the box's store's thread, after what was saved before. What it does not take is due again.
+    /// Once all of it is on disk, the node is told which keys it has there: neither the loss of the store nor
+    /// that of an export takes them.
+    fn export_own(&mut self) {
+        self.own_exported = Instant::now();
+        let intent = self.node.intent();
+        let taken = self.edges.local.export(self.keeper.whole(intent));
+        let who = self.keeper.who(intent);
+        let kept = Input::Kept { own: self.identity.public_keys(), known: intent.keys_crc() };
+        self.own_exports.extend(taken.then_some(None));
+        let told = who == self.who || self.edges.local.export_to(self.who_dir.clone(), who.clone());
+        if told && who != self.who {
+            self.own_exports.push_back(Some(kept).filter(|_| taken && self.save_all.is_none()));
+        }
+        // What the store did not take is not kept yet.
+        self.who = if told && taken && self.save_all.is_none() { who } else { Records::new() };
+        self.own_export_due = self.who.is_empty();
+    }
+
+    // ---- work
+
+    fn start_jobs(&mut self) {
+        while self.working < WORKERS {
+            let Some(job) = self.jobs.pop_front() else { return };
+            self.working += 1;
+            let (host, events) = (Arc::clone(&self.edges.host), self.edges.events.clone());
+            let worker = std::thread::Builder::new().name("worker".to_owned());
+            let Job { lane, steps } = job.clone();
+            let spawned = worker.spawn(move || {
+                let done = catch_unwind(AssertUnwindSafe(|| work(host.as_ref(), &job)));
+                // Without an end of it the lane would be taken for busy for ever.
+                let why = "a bug in holdfast ended it; the log says where";
+                let result = done.unwrap_or_else(|_| failed_at_first(&job.steps, why.to_owned()));
+                let result = result.map_or(Ok(()), Err);
+                drop(events.send(Event::Node(Input::JobDone { lane: job.lane, steps: job.steps, result })));
+                drop(events.send(Event::WorkerFree));
+            });
+            if let Err(error) = spawned {
+                log::error!("{lane}: no thread for its steps: {error}");
+                self.working -= 1;
+                let text = format!("no thread could be started for it: {error}");
+                let result = failed_at_first(&steps, text).map_or(Ok(()), Err);
+                self.post(Event::Node(Input::JobDone { lane, steps, result }));
+            }
+        }
+    }
+
+    fn stop(self) {
+        let view = self.node.view();
+        let Edges { links, tree, meta, local, host, .. } = self.edges;
+        meta.stop();
+        links.stop();
+        // One that was told to wait a moment ago is not seen to wait yet.
+        let own = view.me.as_ref().and_then(|me| view.reports.get(me)).and_then(|own| own.drbd.known());
+        let syncing = own.into_iter().flatten().filter(|(_, found)| resyncs::takes_part(found));
+        for (resource, _) in syncing {
+            let step = Step::PauseSync { resource: resource.clone(), on: false };
+            if let Err(error) = host.apply(&step) {
+                log::warn!("{step}: {error}");
+                if error.class != StepClass::Gone {
+                    break; // each may take a minute
+                }
+            }
+        }
+        if let Err(error) = tree.unmount() {
+            log::warn!("{error}");
+        }
+        if let Err(error) = local.stop() {
+            log::warn!("this box's own store: {error}");
+        }
+    }
+}
+
+/// Seconds since 1970.
+fn now_s() -> u64 {
+    SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |d| d.as_secs())
+}
+
+/// The answer for a worker with a bug: its steps are looked at and tried again like others that failed.
+/// A job of which no step is known to be done.
+fn failed_at_first(steps: &[Step], text: String) -> Option<(Step, StepError)> {
+    steps.first().map(|step| (step.clone(), StepError { class: StepClass::Refused, text }))
+}
+
+/// Takes a job's steps in order; the first that fails ends it and is returned.
+fn work(host: &dyn Host, job: &Job) -> Option<(Step, StepError)> {
+    for step in &job.steps {
+        match host.apply(step) {
+            Ok(()) => log::info!("{}: {step}: done", job.lane),
+            Err(error) => {
+                let wedged = if error.class == StepClass::Wedged { " (wedged)" } else { "" };
+                log::warn!("{}: {step}: {error}{wedged}", job.lane);
+                return Some((step.clone(), error));
+            }
+        }
+    }
+    None
+}

@@ -1,0 +1,5 @@
+//! Block devices: finding, probing and zeroing them.
+
+pub mod blkid;
+pub mod udev;
+pub mod zero;

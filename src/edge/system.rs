@@ -1,0 +1,6 @@
+//! The operating system around holdfast.
+
+pub mod address;
+pub mod mounts;
+pub mod setup;
+pub mod systemd;

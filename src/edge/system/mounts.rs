@@ -1,0 +1,276 @@
+//! What this box knows of mounts of DRBD devices: lines of /etc/fstab, and file systems that have stopped.
+//!
+//! Why: a file system whose device was away for a moment goes on answering errors when the device is back,
+//! and no event tells. The kernel is asked only in ways that touch no device, since one that is frozen would
+//! hold up who asks. What shows it (kernels 6.1 and 6.12, each tried):
+//!
+//! | | after an I/O error |
+//! |---|---|
+//! | ext4 | the list of mounts still says `rw`; /sys/fs/ext4/DEVICE has its last error, kept over mounts until e2fsck runs |
+//! | xfs | `stat` of its root answers EIO, before it looks at anything but memory |
+//! | btrfs | the file system is `ro`, though `rw` was asked for |
+//!
+//! What must not go in: what is wrong with a line (core/model/report/mounts.rs), and whose device it is.
+
+use std::{
+    collections::BTreeMap,
+    fs,
+    os::unix::fs::MetadataExt,
+    path::{Component, Path, PathBuf},
+    time::{SystemTime, UNIX_EPOCH},
+};
+
+use nix::{
+    errno::Errno,
+    sys::stat::{major, minor},
+};
+
+use crate::core::model::report::mounts::{FstabLine, Mounts, Stopped};
+
+/// The tree, which is not looked into: its own daemon would have to answer.
+const TREE: &str = "/cluster";
+/// The kernel's major number for DRBD (Documentation/admin-guide/devices.txt).
+const DRBD_MAJOR: &str = "147:";
+/// So many links are followed at most, as by the kernel.
+const LINKS_MOST: u8 = 40;
+/// A tick in /proc, on all that Debian runs on.
+const TICK_MS: u64 = 10;
+
+/// As it is now. What cannot be read is not told.
+pub fn look() -> Mounts {
+    let read = |path: &str| fs::read(path).map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
+    let mounted = mounted(&read("/proc/self/mountinfo").unwrap_or_default());
+    let lines = read("/etc/fstab").unwrap_or_default();
+    let lines = lines.lines().filter_map(|line| with_device(FstabLine::parse(line)?, &mounted));
+    let stopped = mounted.iter().filter(|m| has_stopped(m));
+    let stopped = stopped.map(|m| Stopped { minor: m.minor, place: m.place.clone(), kind: m.kind.clone() });
+    Mounts { lines: lines.collect(), stopped: stopped.collect() }
+}
+
+/// Where file systems on these minors can be reached, each once. One that another mount hides is left out,
+/// and so is btrfs, which is whole at any instant.
+pub fn places(minors: &[u32]) -> Vec<String> {
+    let mountinfo = fs::read("/proc/self/mountinfo").unwrap_or_default();
+    let all = mounted(&String::from_utf8_lossy(&mountinfo)).into_iter().filter(|m| minors.contains(&m.minor));
+    let place = |m: Mounted| {
+        let place = m.place.replace("\\040", " ");
+        let device = fs::metadata(&place).ok().filter(fs::Metadata::is_dir)?.dev();
+        (format!("{}:{}", major(device), minor(device)) == format!("{DRBD_MAJOR}{}", m.minor))
+            .then_some(place)
+    };
+    all.filter_map(place).collect()
+}
+
+/// A file system on a DRBD device.
+#[derive(Debug, PartialEq, Eq)]
+struct Mounted {
+    minor: u32,
+    /// As the kernel writes it: a blank is `\040`.
+    place: String,
+    kind: String,
+    /// It may only be read, though more was asked for.
+    refuses_writes: bool,
+}
+
+/// Those in /proc/self/mountinfo, each device once: proc_pid_mountinfo(5).
+fn mounted(mountinfo: &str) -> Vec<Mounted> {
+    let mount = |line: &str| {
+        let (mount, fs) = line.split_once(" - ")?;
+        let (mount, fs): (Vec<_>, Vec<_>) = (mount.split(' ').collect(), fs.split(' ').collect());
+        let ([_, _, number, _, place, asked, ..], [kind, source, is, ..]) = (&mount[..], &fs[..]) else {
+            return None;
+        };
+        // btrfs has a number of its own.
+        let minor = number.strip_prefix(DRBD_MAJOR).or_else(|| source.strip_prefix("/dev/drbd"))?;
+        let may_write = |options: &str| options.split(',').next() == Some("rw");
+        Some(Mounted {
+            minor: minor.parse().ok()?,
+            place: (*place).to_owned(),
+            kind: (*kind).to_owned(),
+            refuses_writes: may_write(asked) && !may_write(is),
+        })
+    };
+    let mut first = BTreeMap::new();
+    for mount in mountinfo.lines().filter_map(mount) {
+        first.entry(mount.minor).or_insert(mount);
+    }
+    first.into_values().collect()
+}
+
+/// The line with the path of its device; None: it is not one of DRBD's. udev has no links by tag for these,
+/// so that what a tag stands for shows only while it is mounted in its place.
+fn with_device(line: FstabLine, mounted: &[Mounted]) -> Option<FstabLine> {
+    let device = if line.tag.is_empty() {
+        real(&line.device, |path| fs::read_link(path).ok())
+    } else {
+        let (by, value) = line.tag.split_once('=').filter(|(by, _)| ["UUID", "LABEL"].contains(by))?;
+        let link = format!("/dev/disk/by-{}/{}", by.to_lowercase(), value.trim_matches('"'));
+        let there = mounted.iter().find(|m| m.place == line.place).filter(|_| !Path::new(&link).exists())?;
+        format!("/dev/drbd{}", there.minor)
+    };
+    let ours = ["/dev/drbd", "/dev/holdfast/", "/cluster/"].iter().any(|start| device.starts_with(start));
+    ours.then_some(FstabLine { device, ..line })
+}
+
+/// The path without symbolic links, as far as the tree.
+fn real(path: &str, link: impl Fn(&Path) -> Option<PathBuf>) -> String {
+    let parts = |path: &Path| -> Vec<PathBuf> {
+        path.components().rev().map(|part| PathBuf::from(part.as_os_str())).collect()
+    };
+    let (mut done, mut rest, mut links) = (PathBuf::from("/"), parts(Path::new(path)), 0);
+    while let Some(part) = rest.pop() {
+        if part.components().next() == Some(Component::ParentDir) {
+            done.pop();
+            continue;
+        }
+        let next = done.join(&part);
+        let followed = if done.starts_with(TREE) || links == LINKS_MOST { None } else { link(&next) };
+        match followed {
+            Some(target) => {
+                links += 1;
+                rest.extend(parts(&target)); // an absolute one begins at the root again
+            }
+            None => done = next,
+        }
+    }
+    done.to_string_lossy().into_owned()
+}
+
+fn has_stopped(mounted: &Mounted) -> bool {
+    match mounted.kind.as_str() {
+        "ext4" => {
+            let name = format!("drbd{}", mounted.minor);
+            let read = |path: String| fs::read_to_string(path).ok();
+            let told = |file: &str| read(format!("/sys/fs/ext4/{name}/{file}"));
+            let options = read(format!("/proc/fs/ext4/{name}/options")).unwrap_or_default();
+            let thread = told("journal_task").and_then(|pid| read(format!("/proc/{}/stat", pid.trim())));
+            let since_ms = thread.zip(read("/proc/uptime".to_owned()));
+            let since_ms = since_ms.and_then(|(thread, uptime)| begun_ms(&thread, &uptime, now_ms()));
+            since_ms.is_some_and(|since_ms| has_aborted(told, &options, since_ms))
+        }
+        "xfs" => {
+            let root = fs::metadata(mounted.place.replace("\\040", " "));
+            root.is_err_and(|error| error.raw_os_error() == Some(Errno::EIO as i32))
+        }
+        "btrfs" => mounted.refuses_writes,
+        _ => false,
+    }
+}
+
+fn now_ms() -> u64 {
+    let since_1970 = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    u64::try_from(since_1970.as_millis()).unwrap_or(u64::MAX / 2)
+}
+
+/// ext4 gave up its journal since it was mounted. An error alone is not that: unless told otherwise it goes
+/// on.
+fn has_aborted(told: impl Fn(&str) -> Option<String>, options: &str, since_ms: u64) -> bool {
+    /// ext4.h, EXT4_ERR_EROFS: what comes after the journal was given up.
+    const EROFS: &str = "8";
+    let is =
+        |file: &str, value: &str| told(file).is_some_and(|text| text.trim_end_matches(['\n', '\0']) == value);
+    let at_s = told("last_error_time").and_then(|text| text.trim().parse::<u64>().ok());
+    at_s.is_some_and(|at_s| at_s * 1_000 > since_ms)
+        && (is("last_error_func", "ext4_journal_check_start")
+            || is("last_error_errcode", EROFS)
+            || !options.lines().any(|option| option == "errors=continue"))
+}
+
+/// When a process began, in milliseconds since 1970: proc_pid_stat(5), field 22, and proc_uptime(5). For the
+/// thread of ext4's journal that is when the file system was mounted.
+fn begun_ms(pid_stat: &str, uptime: &str, now_ms: u64) -> Option<u64> {
+    let after_name = pid_stat.rsplit_once(") ")?.1;
+    let ticks: u64 = after_name.split(' ').nth(19)?.parse().ok()?;
+    let (seconds, hundredths) = uptime.split(' ').next()?.split_once('.')?;
+    let up_ms = seconds.parse::<u64>().ok()? * 1_000 + hundredths.parse::<u64>().ok()? * 10;
+    (now_ms + ticks * TICK_MS).checked_sub(up_ms)
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used)]
+mod tests {
+    use super::*;
+
+    /// From boxes with kernels 6.1 and 6.12: the disk below was gone for a moment, and btrfs was written.
+    const MOUNTINFO: &str = "21 1 259:0 / / rw,relatime - ext4 /dev/root rw\n\
+        broken\n\
+        27 21 147:1000 / /srv/db rw,relatime shared:7 - ext4 /dev/drbd1000 rw\n\
+        31 27 147:1000 /sub /srv/again rw,relatime - ext4 /dev/drbd1000 rw\n\
+        28 21 0:24 / /srv/web rw,relatime - btrfs /dev/drbd1001 ro,space_cache=v2,subvolid=5,subvol=/\n\
+        29 21 0:25 / /srv/old ro,relatime - btrfs /dev/drbd1002 ro,space_cache=v2,subvolid=5,subvol=/\n";
+
+    #[test]
+    fn a_btrfs_that_refuses_writes_by_itself_is_told_from_one_that_an_admin_made_read_only() {
+        let seen = mounted(MOUNTINFO);
+        let seen: Vec<_> = seen.iter().map(|m| (m.minor, m.place.as_str(), has_stopped(m))).collect();
+        assert_eq!(seen, [(1000, "/srv/db", false), (1001, "/srv/web", true), (1002, "/srv/old", false)]);
+    }
+
+    /// When it was mounted in these, in milliseconds.
+    const SINCE_MS: u64 = 1_797_984_012_930;
+
+    fn aborted(time: &str, function: &str, code: &str, errors: &str) -> bool {
+        let told = |file: &str| {
+            let text = match file {
+                "last_error_time" => time,
+                "last_error_func" => function,
+                "last_error_errcode" => code,
+                _ => return None,
+            };
+            Some(format!("{text}\n"))
+        };
+        has_aborted(told, &format!("rw\nacl\nerrors={errors}\ncommit=5\n"), SINCE_MS)
+    }
+
+    #[test]
+    fn an_ext4_has_stopped_when_it_gave_up_its_journal_since_it_was_mounted() {
+        let (check, new) = ("ext4_journal_check_start", "__ext4_new_inode");
+        assert!(aborted("1797984028", check, "2", "continue"), "6.12");
+        assert!(aborted("1797984025", new, "8", "continue"), "6.1");
+        assert!(!aborted("0", "", "0", "continue"), "it never had an error");
+        // Mounted again, in the same second even: the superblock still tells of what was.
+        assert!(!aborted("1797984012", check, "2", "continue"));
+        assert!(!aborted("1797984012", new, "0", "remount-ro"));
+        // It goes on after others, unless it was told not to.
+        assert!(!aborted("1797984025", "ext4_lookup", "5", "continue"));
+        assert!(aborted("1797984025", "ext4_lookup", "5", "remount-ro"));
+    }
+
+    #[test]
+    fn the_journals_thread_began_when_it_was_mounted() {
+        let stat = "136 (jbd2/drbd1000-8) S 2 0 0 0 -1 2359360 0 0 0 0 0 0 0 0 20 0 1 0 2193 0 0 18446744073709551615 0";
+        assert_eq!(begun_ms(stat, "28.56 2.91\n", 1_797_984_019_560), Some(SINCE_MS));
+        assert_eq!(begun_ms("136 (jbd2) S 2", "28.56 2.91\n", 1_797_984_019_560), None);
+    }
+
+    #[test]
+    fn links_are_followed_as_far_as_the_tree() {
+        let links = |path: &Path| {
+            let target = match path.to_str()? {
+                "/dev/holdfast/db" | "/dev/drbd/by-res/db/0" => "../drbd1000",
+                "/vols" => "/cluster/volumes",
+                "/srv/dev" => "/dev/holdfast/db",
+                "/loop" => "loop",
+                "/cluster/volumes/db/device" => panic!("the tree was asked"),
+                _ => return None,
+            };
+            Some(PathBuf::from(target))
+        };
+        assert_eq!(real("/dev/holdfast/db", links), "/dev/drbd1000");
+        assert_eq!(real("/srv/dev", links), "/dev/drbd1000");
+        assert_eq!(real("/vols/db/device", links), "/cluster/volumes/db/device");
+        assert_eq!(real("/cluster/volumes/db/device", links), "/cluster/volumes/db/device");
+        assert_eq!(real("/dev/holdfast/web", links), "/dev/holdfast/web");
+        assert_eq!(real("/loop", links), "/loop");
+    }
+
+    #[test]
+    fn lines_for_other_devices_are_left_out_and_a_tag_is_known_by_what_is_mounted_in_its_place() {
+        let device = |line: &str| Some(with_device(FstabLine::parse(line)?, &mounted(MOUNTINFO))?.device);
+        assert_eq!(device("UUID=1d1f /srv/db ext4 defaults 0 2"), Some("/dev/drbd1000".into()));
+        assert_eq!(device("/dev/drbd1001 /srv/web btrfs defaults 0 0"), Some("/dev/drbd1001".into()));
+        for other in ["UUID=1d1f / ext4 defaults 0 1", "tmpfs /srv/db tmpfs defaults", "nas:/x /srv/db nfs"] {
+            assert_eq!(device(other), None, "{other}");
+        }
+    }
+}

@@ -1,0 +1,277 @@
+//! The command line, as a person uses it.
+
+use std::{
+    fs::{self, OpenOptions},
+    io::Write,
+    path::{Path, PathBuf},
+    process::{Command, Stdio},
+    sync::atomic::{AtomicU32, Ordering},
+};
+
+use holdfast::{
+    core::{
+        leader::assign::found_meta,
+        model::{
+            intent::{Cluster, Intent, Member, Record},
+            values::{
+                names::{BoxName, PoolName},
+                token::Token,
+            },
+        },
+    },
+    edge::{peer, store::db::Store},
+    own_store::{self, Identity, Local},
+};
+
+#[test]
+fn what_could_not_be_said_is_an_error_but_a_closed_pipe_is_none() {
+    let holdfast = || Command::new(env!("CARGO_BIN_EXE_holdfast"));
+    let full = OpenOptions::new().write(true).open("/dev/full").unwrap();
+    let output = holdfast().arg("--help").stdout(full).output().unwrap();
+    assert_eq!(output.status.code(), Some(1));
+    let said = String::from_utf8(output.stderr).unwrap();
+    assert!(said.starts_with("holdfast: standard output: No space left on device"), "{said}");
+
+    let (reader, writer) = std::io::pipe().unwrap();
+    drop(reader);
+    let output = holdfast().arg("--help").stdout(writer).output().unwrap();
+    assert_eq!((output.status.code(), output.stderr), (Some(0), Vec::new()));
+}
+
+/// Both are made of the help, which has all commands and options (a test beside it).
+#[test]
+fn the_manual_page_and_the_completion_have_every_command() {
+    let repo = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let binary = Path::new(env!("CARGO_BIN_EXE_holdfast"));
+    let path = format!("{}:/usr/bin:/bin", binary.parent().unwrap().display());
+    let bash = |script: &str| {
+        let mut command = Command::new("bash");
+        let output = command.args(["-c", script]).env("PATH", &path).current_dir(repo).output().unwrap();
+        assert_eq!(String::from_utf8(output.stderr).unwrap(), "");
+        String::from_utf8(output.stdout).unwrap()
+    };
+    let complete = |line: &str| {
+        let ask = "COMP_CWORD=$((${#COMP_WORDS[@]} - 1)); _holdfast; echo \"${COMPREPLY[@]}\"";
+        let offered = bash(&format!(". help/completion; COMP_WORDS=(holdfast {line}); {ask}"));
+        offered.split_whitespace().map(str::to_owned).collect::<Vec<_>>()
+    };
+    let page = bash("holdfast --help | awk -f help/manual");
+    let commands = complete("''");
+    let help = bash("holdfast --help");
+    let mut known = 0;
+    for line in help.lines().filter_map(|line| line.strip_prefix("  holdfast ")) {
+        known += 1;
+        let command = line.split(' ').next().unwrap();
+        assert!(commands.iter().any(|offered| offered == command), "{command}: {commands:?}");
+        assert!(page.contains(&format!("\n.B holdfast {}\n", line.replace('-', "\\-"))), "{line}:\n{page}");
+    }
+    assert!(known > 14, "{help}");
+    assert_eq!(complete("wa"), ["wait"; 4]);
+    assert_eq!(complete("init --"), ["--disk", "--name", "--address", "--state-dir"]);
+    assert_eq!(complete("status --"), ["--state-dir", "--mount"]);
+}
+
+/// Its exit code and its one sentence.
+fn leave(state_dir: &Path, more: &[&str]) -> (Option<i32>, String) {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_holdfast"));
+    let output = command.arg("leave").arg("--state-dir").arg(state_dir).args(more).output().unwrap();
+    assert_eq!(output.stdout, b"");
+    let said = String::from_utf8(output.stderr).unwrap();
+    assert_eq!(said.lines().count(), 1, "{said}");
+    (output.status.code(), said)
+}
+
+/// A box that founded a cluster, and leads it.
+fn founder(name: &str) -> PathBuf {
+    let dir = std::env::temp_dir().join(format!("holdfast-cli-{name}-{}", std::process::id()));
+    drop(fs::remove_dir_all(&dir));
+    let me = BoxName::new("box1").unwrap();
+    let identity = Identity::new(me.clone(), &peer::Identity::generate().unwrap());
+    let intent = Intent::from_records([
+        Record::Cluster(Cluster::new(
+            "c".repeat(16),
+            "lab".to_owned(),
+            "1".repeat(64),
+            "2".repeat(64),
+            me.clone(),
+        )),
+        Record::Member(Member::new(
+            me.clone(),
+            identity.first.public_key.clone(),
+            "10.77.0.1".parse().unwrap(),
+        )),
+        Record::Assignment(found_meta(&me, &PoolName::new("main").unwrap(), "5".repeat(32))),
+    ]);
+    own_store::create(&dir, &Local::new(identity, intent)).unwrap();
+    dir
+}
+
+#[test]
+fn who_cannot_leave_is_told_why_and_keeps_everything() {
+    let dir = founder("leave");
+    assert_eq!(leave(&dir, &["now"]).0, Some(2));
+    if !nix::unistd::geteuid().is_root() {
+        let (code, said) = leave(&dir, &[]);
+        assert!(code == Some(1) && said.contains("needs root"), "{said}");
+        return;
+    }
+    let nobody = dir.join("nobody");
+    let (code, said) = leave(&nobody, &[]);
+    assert!(code == Some(1) && said.contains("belongs to no cluster"), "{said}");
+    assert!(!nobody.exists(), "looking made a store");
+    // It leads a cluster of one.
+    let (code, said) = leave(&dir, &[]);
+    assert!(code == Some(1) && said.contains("box1 led its cluster last"), "{said}");
+    // A daemon has its store open.
+    let (store, _) = Store::open(&own_store::store_dir(&dir)).unwrap();
+    let (code, said) = leave(&dir, &[]);
+    assert!(code == Some(1) && said.contains("runs on this box already"), "{said}");
+    store.close().unwrap();
+    assert_eq!(own_store::whose(&dir).unwrap().unwrap().identity.name.as_str(), "box1");
+    // The same where only the folder beside the store is left: it is a member all the same.
+    fs::remove_dir_all(own_store::store_dir(&dir)).unwrap();
+    let (code, said) = leave(&dir, &[]);
+    assert!(code == Some(1) && said.contains("box1 led its cluster last"), "{said}");
+    assert!(!own_store::store_dir(&dir).exists(), "looking made a store");
+    own_store::forget(&dir).unwrap();
+    let (_, said) = leave(&dir, &[]);
+    assert!(said.contains("belongs to no cluster"), "{said}");
+    fs::remove_dir_all(dir).unwrap();
+}
+
+#[test]
+fn a_box_without_a_host_name_is_told_how_to_give_it_one() {
+    if !nix::unistd::geteuid().is_root() {
+        drop(
+            std::io::stderr().write_all(b"SKIPPED cli: only root can have another host name for a moment\n"),
+        );
+        return;
+    }
+    let token = Token {
+        cluster: "c".repeat(16),
+        server: "box1".to_owned(),
+        addresses: vec!["127.0.0.1:9".parse().unwrap()],
+        server_key: [1; 32],
+        secret: [2; 32],
+    };
+    let (dir, token) = (std::env::temp_dir().join("holdfast-cli-nameless"), token.to_text().unwrap());
+    let named = |name: &str, args: &[&str]| {
+        let mut command = Command::new("unshare");
+        let script = "echo \"$0\" >/proc/sys/kernel/hostname && exec \"$@\"";
+        command.args(["--uts", "sh", "-c", script, name, env!("CARGO_BIN_EXE_holdfast")]).args(args);
+        let output = command.arg("--state-dir").arg(&dir).output().unwrap();
+        (output.status.code(), String::from_utf8(output.stderr).unwrap())
+    };
+    for name in ["localhost", "localhost.localdomain", "(none)"] {
+        for args in [&["init"][..], &["join", &token]] {
+            let (code, said) = named(name, args);
+            assert_eq!((code, said.lines().count()), (Some(1), 1), "{said}");
+            assert!(said.starts_with("holdfast: this box cannot be named after its host name: "), "{said}");
+            assert!(said.ends_with("hostnamectl set-hostname NAME\n"), "{said}");
+        }
+    }
+    assert!(!named("box1", &["init"]).1.contains("host name"));
+}
+
+#[test]
+fn a_token_can_be_given_where_other_users_do_not_see_it() {
+    if !nix::unistd::geteuid().is_root() {
+        drop(std::io::stderr().write_all(b"SKIPPED cli: only root joins\n"));
+        return;
+    }
+    let mut join = Command::new(env!("CARGO_BIN_EXE_holdfast"));
+    join.args(["join", "-", "--state-dir", "/nowhere"]).stdin(Stdio::piped()).stderr(Stdio::piped());
+    let mut join = join.spawn().unwrap();
+    join.stdin.take().unwrap().write_all(b"hf2.00\n").unwrap();
+    let said = String::from_utf8(join.wait_with_output().unwrap().stderr).unwrap();
+    assert!(said.contains("the token is of another version (hf2)"), "{said}");
+}
+
+/// A tree of plain files, as far as `holdfast takeover` looks.
+fn tree(risks: &str) -> PathBuf {
+    static NUMBER: AtomicU32 = AtomicU32::new(0);
+    let number = NUMBER.fetch_add(1, Ordering::Relaxed);
+    let dir = std::env::temp_dir().join(format!("holdfast-cli-{}-{number}", std::process::id()));
+    fs::create_dir_all(dir.join("debug")).unwrap();
+    fs::write(dir.join("debug/takeover"), risks).unwrap();
+    fs::write(dir.join("takeover"), "box1\n").unwrap();
+    dir
+}
+
+#[test]
+fn takeover_says_what_it_risks_and_without_a_terminal_wants_the_name() {
+    let takeover = |dir: &Path, more: &[&str]| {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_holdfast"));
+        let output = command.arg("takeover").arg("--mount").arg(dir).args(more).output().unwrap();
+        let text = |bytes| String::from_utf8(bytes).unwrap();
+        (output.status.code().unwrap(), text(output.stdout), text(output.stderr))
+    };
+    let asked = |dir: &Path| fs::read_to_string(dir.join("takeover")).unwrap();
+    let risky = tree("box2 can lead, instead of box1\nrisk: some\n");
+    let (code, said, why) = takeover(&risky, &[]);
+    assert_eq!((code, asked(&risky).as_str()), (1, "box1\n"), "{said}{why}");
+    assert!(said.contains("risk: some") && why.contains("--yes=box2"), "{said}{why}");
+    assert_eq!(takeover(&risky, &["--yes=box1"]).0, 2, "not this box's name");
+    assert_eq!(takeover(&risky, &["--yes"]).0, 2, "the name is to be spelled out");
+    assert_eq!(asked(&risky), "box1\n");
+    let (code, said, why) = takeover(&risky, &["--yes=box2"]);
+    assert_eq!((code, asked(&risky).as_str()), (0, "box2\n"), "{said}{why}");
+
+    let refused = tree("no: box1 leads and is there\n");
+    let (code, _, why) = takeover(&refused, &["--yes=box2"]);
+    assert_eq!((code, why.as_str()), (1, "holdfast: box1 leads and is there\n"));
+    assert_eq!(asked(&refused), "box1\n");
+    [risky, refused].iter().for_each(|dir| fs::remove_dir_all(dir).unwrap());
+}
+
+#[test]
+fn wait_here_ends_when_all_is_there_and_says_what_is_not_after_its_time() {
+    let dir = tree("");
+    let wait = |more: &[&str]| {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_holdfast"));
+        let output =
+            command.args(["wait", "--here", "--timeout", "1", "--mount"]).arg(&dir).args(more).output();
+        let output = output.unwrap();
+        (output.status.code().unwrap(), String::from_utf8(output.stderr).unwrap())
+    };
+    assert_eq!(wait(&[]).0, 1, "there is no daemon");
+    fs::write(dir.join("debug/down"), "").unwrap();
+    assert_eq!(wait(&[]), (0, String::new()));
+    fs::write(dir.join("debug/down"), "db: not in the kernel\nweb: Attaching\n").unwrap();
+    let (code, why) = wait(&[]);
+    assert!(code == 1 && why.contains("db: not in the kernel; web: Attaching"), "{why}");
+    fs::write(dir.join("debug/usable"), "dbs web\n").unwrap();
+    let (code, why) = wait(&["db"]);
+    assert!(code == 1 && why.contains("cannot be read"), "{why}");
+    fs::create_dir_all(dir.join("volumes/db")).unwrap();
+    fs::write(dir.join("volumes/db/state"), "ready\n").unwrap();
+    let (code, why) = wait(&["db"]);
+    assert!(code == 1 && why.contains("db cannot be opened on this box"), "{why}");
+    fs::write(dir.join("debug/usable"), "db web\n").unwrap();
+    assert_eq!(wait(&["db"]), (0, String::new()));
+    assert!(wait(&["none"]).1.contains("there is no volume"));
+    assert_eq!(wait(&["db", "--synced"]).0, 2);
+    fs::remove_dir_all(dir).unwrap();
+}
+
+#[test]
+fn wait_goes_on_when_a_box_failed_once_since_it_tries_again() {
+    let dir = tree("");
+    fs::create_dir_all(dir.join("volumes/db")).unwrap();
+    let state = dir.join("volumes/db/state");
+    fs::write(&state, "failed: box2: adjust db: no answer within 5 seconds\n").unwrap();
+    let wait = |timeout: &str| {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_holdfast"));
+        command.args(["wait", "--timeout", timeout, "--mount"]).arg(&dir).arg("db");
+        command.stderr(Stdio::piped()).spawn().unwrap()
+    };
+    let output = wait("1").wait_with_output().unwrap();
+    let why = String::from_utf8(output.stderr).unwrap();
+    assert!(output.status.code() == Some(1) && why.contains("db is still failed: box2: adjust db"), "{why}");
+    let mut waits = wait("60");
+    std::thread::sleep(std::time::Duration::from_millis(500));
+    assert!(waits.try_wait().unwrap().is_none(), "it waits");
+    fs::write(&state, "ready\n").unwrap();
+    assert!(waits.wait().unwrap().success());
+    fs::remove_dir_all(dir).unwrap();
+}

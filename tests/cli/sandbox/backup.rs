@@ -1,0 +1,198 @@
+//! `backup`, `restore`, `send` and `receive` in a sandbox whose devices are plain files. Incremental streams and
+//! discards need real pools: vm-tests/cases/snapshots/disaster-drill.sh.
+
+use std::{
+    fs,
+    path::{Path, PathBuf},
+    process::{Command, Stdio},
+};
+
+use super::{Sandbox, place, skip, skipped, until};
+
+/// The length of the device in /old.stream. 14cf50a sent it from a volume whose `size` was 4M.
+const OLD_BYTES: u64 = 8_347_648;
+
+struct Lab {
+    sandbox: Sandbox,
+    root: PathBuf,
+}
+
+impl Lab {
+    /// None, after saying so, where this machine cannot run it.
+    fn start(test: &str, drbd: &str) -> Option<Self> {
+        if skipped(test) {
+            return None;
+        }
+        if !nix::unistd::geteuid().is_root()
+            || !Command::new("unshare").args(["-m", "true"]).status().is_ok_and(|end| end.success())
+        {
+            skip(test, "needs root and a mount namespace");
+            return None;
+        }
+        let lab = Self { sandbox: Sandbox::start(&["--drbd", drbd], Stdio::null()), root: place() };
+        fs::create_dir(&lab.root).unwrap();
+        let fixtures = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/backup-14cf50a");
+        for file in ["settings", "old.stream", "old.cksum"] {
+            fs::copy(fixtures.join(file), lab.root.join(file)).unwrap();
+        }
+        lab.good(&format!(
+            "truncate -s {OLD_BYTES} /nonexistent/drbd100{{0..9}}; head -c -10 /old.stream >/cut"
+        ));
+        Some(lab)
+    }
+
+    /// On box1, in /cluster: exit code, output and errors.
+    fn shell(&self, script: &str) -> (Option<i32>, String, String) {
+        let mut command = Command::new("timeout");
+        command.args([
+            "300",
+            "unshare",
+            "-m",
+            concat!(env!("CARGO_MANIFEST_DIR"), "/tests/cli/sandbox/with-devices"),
+        ]);
+        command.arg(&self.root).arg(self.sandbox.dir.join("box1"));
+        let output = command.args([env!("CARGO_BIN_EXE_holdfast"), script]).output().unwrap();
+        let text = |bytes| String::from_utf8_lossy(bytes).into_owned();
+        (output.status.code(), text(&output.stdout), text(&output.stderr))
+    }
+
+    fn good(&self, script: &str) -> String {
+        let (code, out, err) = self.shell(script);
+        assert_eq!(code, Some(0), "{script}: {out}{err}");
+        out
+    }
+
+    fn refused(&self, script: &str, why: &str) -> String {
+        let (code, _, err) = self.shell(script);
+        assert!(code == Some(1) && err.contains(why), "{script}: {code:?} {err}");
+        err
+    }
+
+    fn has_old_data(&self, volume: &str) {
+        assert_eq!(self.good(&format!("cksum <volumes/{volume}/device")), self.good("cat /old.cksum"));
+    }
+}
+
+impl Drop for Lab {
+    fn drop(&mut self) {
+        drop(fs::remove_dir_all(&self.root));
+    }
+}
+
+#[test]
+fn settings_never_take_the_place_of_data() {
+    let Some(lab) = Lab::start("settings_never", "9") else { return };
+    lab.good("mkdir volumes/db; echo size=8M devices=1:8M >volumes/db/spec; holdfast wait --synced db; holdfast backup /f");
+    lab.refused("cd /; holdfast backup db@s", "holdfast send VOLUME@SNAPSHOT");
+    lab.refused("holdfast backup /old.stream", "has a stream");
+    lab.refused("gzip -k /old.stream; holdfast backup /old.stream.gz", "binary data");
+    lab.refused("holdfast restore /old.stream", "holdfast receive");
+    lab.refused("echo volumes/bd/hold:1 | holdfast restore -", "there is no volume bd");
+    lab.good("cd /; holdfast backup f; holdfast backup lab@monday; [ ! -e db@s ]");
+
+    let shown =
+        lab.good("sed 's/hold:0/hold:1/; $a volumes/new/spec:size=8M' /f | holdfast restore --dry-run -");
+    assert_eq!(shown, "volumes/new/spec:size=8M\nvolumes/db/hold:1\n2 would be written\n");
+    assert_eq!(lab.good("ls volumes; cat volumes/db/hold"), "db\n0\n");
+
+    let said =
+        lab.good("echo 16M >volumes/db/devices/1/size; holdfast wait --synced db; holdfast restore /f");
+    assert_eq!(said, "volumes/db/spec keeps its size of 16M for device 1: no volume shrinks\n0 written\n");
+
+    let said = lab.refused("rmdir volumes/db; holdfast restore /f", "db is in the trash");
+    assert_eq!(lab.good("ls volumes"), "");
+    let advice = said.lines().next().unwrap().rsplit(": ").next().unwrap();
+    until(advice, || lab.shell(advice).0 == Some(0));
+    lab.good("holdfast restore /f");
+}
+
+#[test]
+fn a_released_stream_becomes_a_new_volume() {
+    for drbd in ["8", "9"] {
+        let Some(lab) = Lab::start("a_released_stream_becomes", drbd) else { return };
+        lab.refused("holdfast receive x </dev/null", "it is empty");
+        lab.refused("holdfast receive x </settings", "holdfast restore");
+        lab.refused("holdfast receive x place=nobox </old.stream", "nobox");
+        assert_eq!(lab.good("ls volumes trash"), "trash:\n\nvolumes:\n");
+        lab.good(&format!("for lv in /nonexistent/drbd*; do yes | head -c {OLD_BYTES} >$lv; done"));
+        for (name, words, spec) in [
+            ("a", "", "size=8152K replicas=default place=auto"),
+            ("b", "SIZE=16M Place=box2,box3", "size=16M replicas=default place=box2,box3"),
+            ("c", "$(sed -n s,^volumes/old/spec:,,p /settings)", "size=8152K replicas=default place=auto"),
+        ] {
+            let found =
+                lab.good(&format!("holdfast receive {name} {words} </old.stream; cat volumes/{name}/spec"));
+            assert!(found.starts_with(spec), "{found}");
+            lab.has_old_data(name);
+        }
+        lab.refused("holdfast receive b </old.stream", "b is there already");
+    }
+}
+
+#[test]
+fn a_released_stream_fills_only_an_empty_volume() {
+    for drbd in ["8", "9"] {
+        let Some(lab) = Lab::start("a_released_stream_fills", drbd) else { return };
+        lab.good("sed s/place=auto/place=box1,box2/ /settings | holdfast restore -");
+        lab.refused("holdfast receive old </cut", "it is cut off; old is empty, as before");
+        lab.refused(
+            "sed s/last/lost/ /old.stream | holdfast receive old",
+            "a checksum is wrong; old is empty",
+        );
+        lab.refused("holdfast receive old place=nobox </old.stream", "old is there already");
+        assert_eq!(
+            lab.good("holdfast receive old </old.stream; cat volumes/old/{size,used-by}"),
+            "8152K\n-\n"
+        );
+        let said = lab.refused("holdfast receive old </cut", "does not read as zeroes");
+        lab.has_old_data("old");
+        let advice = said.trim().rsplit(": ").next().unwrap().replace(", then", ";");
+        assert_eq!(lab.good(&format!("{advice} </old.stream; cat volumes/old/place")), "box1 box2\n");
+        lab.has_old_data("old");
+        if drbd == "8" {
+            lab.sandbox.control("power-off box2");
+            until("it is missed", || lab.sandbox.reads("box1/volumes/old/state").starts_with("degraded"));
+            lab.refused("holdfast receive old </old.stream", "old is there already, and is degraded");
+        }
+    }
+}
+
+#[test]
+fn an_interrupted_receive_starts_over_and_touches_no_other() {
+    let Some(lab) = Lab::start("an_interrupted_receive", "8") else { return };
+    lab.good("echo none >pools/main/claim; mkdir pools/fast; echo thin >pools/fast/kind; echo blank >pools/fast/claim");
+    (1..=3).for_each(|n| lab.sandbox.control(&format!("plug box{n} sdc 4G")));
+    until("the pool has disks", || {
+        (1..=3).all(|n| lab.sandbox.reads(&format!("box1/nodes/box{n}/disks/sdc/state")) == "claimed\n")
+    });
+    lab.refused("holdfast receive new pool=fast </cut", "it is cut off");
+    // As after a kill.
+    lab.good("holdfast wait --primary new.receiving");
+    lab.good("echo 5 >groups/default/snapshot-keep; echo 1m >groups/default/snapshot-every");
+    lab.sandbox.control("run 3m");
+    until("it has snapshots", || lab.good("ls volumes/new.receiving/snapshots").lines().count() > 1);
+    assert!(lab.good("holdfast receive new pool=fast </old.stream").starts_with("new@s."));
+    assert_eq!(lab.good("ls volumes"), "new\n");
+    lab.has_old_data("new");
+
+    for end in ["a", "b"] {
+        lab.refused(&format!("holdfast receive {}{end} </cut", "x".repeat(38)), "it is cut off");
+    }
+    assert_eq!(lab.good("ls -d volumes/*.receiving").lines().count(), 2);
+}
+
+#[test]
+fn send_writes_the_released_format_or_says_why_not() {
+    let Some(lab) = Lab::start("send_writes", "9") else { return };
+    lab.good(
+        "holdfast receive db replicas=1 </old.stream; mkdir volumes/far; echo size=8M place=box3 >volumes/far/spec
+         holdfast wait --synced far; mkdir groups/default/snapshots/s; holdfast wait db@s far@s
+         lv=$(readlink volumes/db/snapshots/s/device); cp volumes/db/device $lv; truncate -s 12M $lv
+         holdfast send db@s >/again; head -n 1 /again | grep -x 'holdfast stream 1'; holdfast receive copy </again",
+    );
+    lab.has_old_data("copy");
+    lab.refused("holdfast send groups/default/snapshots/s", "name one volume");
+    lab.sandbox.control("power-off box3");
+    until("it is missed", || lab.sandbox.reads("box1/volumes/far/snapshots/s/state").starts_with("away"));
+    lab.refused("holdfast send far@s", "far@s is not on box1");
+}

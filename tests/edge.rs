@@ -1,0 +1,9 @@
+//! The interfaces to DRBD, LVM, disks and the network.
+
+mod lvm_settings;
+mod model_contract;
+mod peer;
+mod recorded;
+mod res_files;
+mod tail;
+mod zoo;

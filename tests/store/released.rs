@@ -1,0 +1,161 @@
+//! What a released version stored and said is understood whole by this one: tests/released/N has it, in
+//! format version N.
+//!
+//! Each folder has a box's state directory, the cluster's store, `.res` files, and as JSON, line by line,
+//! what was put in: records, votes, who the box is, and messages.
+
+use std::{
+    collections::BTreeMap,
+    fs,
+    path::{Path, PathBuf},
+};
+
+use holdfast::{
+    core::model::{drbd::res_file::ResFile, intent::Record, message::Message},
+    edge::store::{db::Store, export_paths, read_export},
+    own_store,
+};
+use serde_json::Value;
+
+/// A copy to open: opening writes.
+struct Copy(PathBuf);
+
+impl Copy {
+    fn of(part: &str) -> Self {
+        let copy = std::env::temp_dir().join(format!("holdfast-released-{}-{part}", std::process::id()));
+        let _ = fs::remove_dir_all(&copy);
+        copy_all(&released().join(part), &copy);
+        Self(copy)
+    }
+}
+
+impl Drop for Copy {
+    fn drop(&mut self) {
+        let _ = fs::remove_dir_all(&self.0);
+    }
+}
+
+fn copy_all(from: &Path, to: &Path) {
+    fs::create_dir_all(to).unwrap();
+    for entry in fs::read_dir(from).unwrap() {
+        let entry = entry.unwrap();
+        let to = to.join(entry.file_name());
+        if entry.file_type().unwrap().is_dir() {
+            copy_all(&entry.path(), &to);
+        } else {
+            fs::copy(entry.path(), to).unwrap();
+        }
+    }
+}
+
+fn released() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/1")
+}
+
+fn lines(name: &str) -> Vec<Value> {
+    let text = fs::read_to_string(released().join(name)).unwrap();
+    let lines: Vec<_> = text.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
+    assert!(!lines.is_empty());
+    lines
+}
+
+/// Nothing that was there is lost or other. What says nothing may be left out, and there may be more.
+fn check_whole(old: &Value, new: Option<&Value>, about: &str) {
+    let says_nothing = match old {
+        Value::Null => true,
+        Value::Bool(is) => !is,
+        Value::Number(number) => number.as_u64() == Some(0),
+        Value::String(text) => text.is_empty(),
+        Value::Array(list) => list.is_empty(),
+        Value::Object(fields) => fields.is_empty(),
+    };
+    match (old, new) {
+        (_, None) => assert!(says_nothing, "{about} is lost: {old}"),
+        (Value::Object(old), Some(Value::Object(new))) => {
+            old.iter().for_each(|(key, value)| check_whole(value, new.get(key), &format!("{about}.{key}")));
+        }
+        (Value::Array(old), Some(Value::Array(new))) if old.len() == new.len() => {
+            old.iter().zip(new).for_each(|(old, new)| check_whole(old, Some(new), about));
+        }
+        (old, Some(new)) => assert_eq!(old, new, "{about}"),
+    }
+}
+
+fn check_records(new: &[Record], about: &str) {
+    let text = |record: &Record| serde_json::to_value(record).unwrap();
+    let new: BTreeMap<String, Value> = new.iter().map(|record| (record.key(), text(record))).collect();
+    let old = lines("records.json");
+    assert_eq!(old.len(), new.len(), "{about}");
+    for old in old {
+        let key = serde_json::from_value::<Record>(old.clone()).unwrap().key();
+        check_whole(&old, new.get(&key), &format!("{about}: {key}"));
+    }
+}
+
+#[test]
+fn a_boxs_store_opens_whole() {
+    let copy = Copy::of("box");
+    let local = own_store::whose(&copy.0).unwrap().unwrap();
+    check_records(&local.intent.records(), "the box's store");
+    check_whole(
+        &lines("identity.json")[0],
+        Some(&serde_json::to_value(&local.identity).unwrap()),
+        "identity",
+    );
+    let votes: serde_json::Map<_, _> =
+        local.votes.iter().map(|(id, vote)| (id.to_string(), serde_json::to_value(vote).unwrap())).collect();
+    check_whole(&lines("votes.json")[0], Some(&Value::Object(votes)), "votes");
+    assert!(local.founding);
+}
+
+#[test]
+fn the_clusters_store_and_its_export_open_whole() {
+    let copy = Copy::of("cluster");
+    let (store, records) = Store::open(&copy.0).unwrap();
+    store.close().unwrap();
+    check_records(&own_store::read_records(&records).unwrap(), "the cluster's store");
+    let exports = export_paths(&copy.0);
+    let there: Vec<_> = exports.iter().filter(|path| path.exists()).collect();
+    assert!(!there.is_empty());
+    for export in there {
+        check_records(&own_store::read_records(&read_export(export).unwrap()).unwrap(), "its export");
+    }
+}
+
+#[test]
+fn who_a_box_is_is_found_without_its_store() {
+    let copy = Copy::of("box/identity");
+    let records = export_paths(&copy.0).iter().find_map(|path| read_export(path).ok()).unwrap();
+    let local = own_store::read(&records).unwrap();
+    check_whole(
+        &lines("identity.json")[0],
+        Some(&serde_json::to_value(&local.identity).unwrap()),
+        "identity",
+    );
+}
+
+#[test]
+fn messages_are_understood() {
+    for old in lines("messages.json") {
+        let new: Message = serde_json::from_value(old.clone()).unwrap();
+        check_whole(&old, Some(&serde_json::to_value(&new).unwrap()), "a message");
+    }
+}
+
+#[test]
+fn res_files_are_ours_and_read() {
+    let files: Vec<_> =
+        fs::read_dir(released().join("res")).unwrap().map(|entry| entry.unwrap().path()).collect();
+    assert!(files.len() > 10);
+    for path in files {
+        let text = fs::read_to_string(&path).unwrap();
+        let file = ResFile(&text);
+        let name =
+            text.lines().find_map(|line| line.strip_prefix("resource \"")?.strip_suffix("\" {")).unwrap();
+        let content = file.content(name).unwrap_or_else(|why| panic!("{}: {why}", path.display()));
+        assert!(file.is_ours() && file.minors()[&0] == content.minor, "{}", path.display());
+        for (host, leg) in &content.hosts {
+            assert_eq!(file.has_disk_on(host.as_str()), leg.pool.is_some(), "{}", path.display());
+        }
+    }
+}

@@ -1,0 +1,204 @@
+//! Who may name whom: the rooms of `core`, and no long circles of files anywhere.
+//!
+//! A file that others lean on can be read first, and changed without reading what leans on it. What imports
+//! say is read from the source, tests at a file's end excepted.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    path::{Path, PathBuf},
+};
+
+use super::purity::{code, sources};
+
+/// What each room of `core` may name besides itself, from those that know least on. `mutant` is for all: it
+/// lets tests break a rule.
+const DOORS: [(&str, &[&str]); 8] = [
+    ("model", &[]),
+    ("world", &["model"]),
+    ("leader", &["model", "world"]),
+    ("stale", &["model", "world"]),
+    ("plan", &["model", "world", "stale"]),
+    ("rebuild", &["model", "world", "leader"]),
+    ("status", &["model", "world", "leader", "plan"]),
+    ("node", &["model", "world", "leader", "stale", "plan", "status"]),
+];
+
+/// So many files may name each other in a circle: parts that are one thing, and were split to be read.
+const CIRCLE_MAX: usize = 3;
+
+/// A module, from the crate's root on: `["core", "plan", "lvs"]`.
+type Module = Vec<String>;
+
+/// The module of a file below src/.
+fn module_of(file: &Path) -> Module {
+    let parts = file.with_extension("");
+    let mut module: Module = parts.iter().map(|part| part.to_string_lossy().into_owned()).collect();
+    if ["lib", "main"].contains(&module.last().unwrap().as_str()) {
+        module.pop();
+    }
+    module
+}
+
+/// All paths that a text names from `crate`, `super` or `self` on, those in braces too.
+fn paths(text: &str) -> BTreeSet<Vec<String>> {
+    let is_word = |c: char| c.is_ascii_alphanumeric() || c == '_';
+    let mut found = BTreeSet::new();
+    for root in ["crate::", "super::", "self::"] {
+        let begins = text.match_indices(root).filter(|(at, _)| {
+            let before = &text[..*at];
+            !before.ends_with(is_word) && !before.ends_with("::")
+        });
+        for (at, _) in begins {
+            // What stands before each open brace, and the path so far.
+            let (mut outer, mut path, mut word) = (Vec::new(), Vec::new(), String::new());
+            for c in text[at..].chars() {
+                match c {
+                    c if is_word(c) || c == '*' => word.push(c),
+                    ':' if word.is_empty() => {}
+                    ':' => path.push(std::mem::take(&mut word)),
+                    '{' if path.is_empty() || !word.is_empty() => break,
+                    '{' => outer.push(path.clone()),
+                    ',' | '}' if !outer.is_empty() => {
+                        if !word.is_empty() {
+                            path.push(std::mem::take(&mut word));
+                            found.insert(path);
+                        }
+                        path = outer.last().unwrap().clone();
+                        if c == '}' {
+                            outer.pop();
+                            path = outer.last().cloned().unwrap_or_default();
+                        }
+                        if outer.is_empty() {
+                            break;
+                        }
+                    }
+                    c if c.is_whitespace() && !outer.is_empty() => {}
+                    _ => break,
+                }
+            }
+            if !word.is_empty() {
+                path.push(word);
+                found.insert(path);
+            }
+        }
+    }
+    found
+}
+
+/// The modules that each one names.
+type Arrows = BTreeMap<Module, BTreeSet<Module>>;
+
+/// What these files of src/ name of each other.
+fn arrows(files: &[(Module, String)]) -> Arrows {
+    let modules: BTreeSet<&Module> = files.iter().map(|(module, _)| module).collect();
+    let names = |here: &Module, path: &[String]| {
+        let ups = path.iter().take_while(|part| *part == "super").count();
+        let from_root = path.first().is_some_and(|part| part == "crate");
+        let base = if from_root { &[][..] } else { &here[..here.len().checked_sub(ups)?] };
+        let rest = path.iter().skip(ups).filter(|part| !["crate", "self"].contains(&part.as_str()));
+        let mut there: Module = base.iter().chain(rest).cloned().collect();
+        while !modules.contains(&there) {
+            there.pop()?;
+        }
+        (&there != here).then_some(there)
+    };
+    let of = |(module, text): &(Module, String)| {
+        let named = paths(text).into_iter().filter_map(|path| names(module, &path)).collect();
+        (module.clone(), named)
+    };
+    files.iter().map(of).collect()
+}
+
+/// All of src/ but tests at the ends of files.
+fn source() -> Vec<(Module, String)> {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
+    let read = |path: &PathBuf| {
+        let text: String = code(path).into_iter().map(|(_, line)| line + "\n").collect();
+        (module_of(path.strip_prefix(&root).unwrap()), text)
+    };
+    let files: Vec<_> = sources(&root).iter().map(read).collect();
+    files.into_iter().filter(|(module, _)| !module.iter().any(|part| part == "tests")).collect()
+}
+
+/// What goes through a door that is shut.
+fn trespasses(arrows: &Arrows) -> Vec<String> {
+    let room = |module: &Module| match &module[..] {
+        [core, room, ..] if core == "core" => Some(room.clone()),
+        _ => None,
+    };
+    let mut found = Vec::new();
+    for (from, named) in arrows {
+        let Some(own) = room(from).filter(|own| own != "mutant") else { continue };
+        let Some((_, open)) = DOORS.iter().find(|(name, _)| *name == own) else {
+            found.push(format!("core/{own} is no room: add it to DOORS, or put the file into one"));
+            continue;
+        };
+        for to in named {
+            let may = |there: &str| there == own || there == "mutant" || open.contains(&there);
+            if !room(to).is_some_and(|there| may(&there)) {
+                found.push(format!(
+                    "{} names {}: core/{own} may name {open:?}",
+                    from.join("::"),
+                    to.join("::")
+                ));
+            }
+        }
+    }
+    found
+}
+
+/// What is named from this module on, directly or by way of others.
+fn reach<'a>(arrows: &'a Arrows, from: &'a Module) -> BTreeSet<&'a Module> {
+    let (mut seen, mut next) = (BTreeSet::new(), vec![from]);
+    while let Some(module) = next.pop() {
+        next.extend(arrows.get(module).into_iter().flatten().filter(|to| seen.insert(*to)));
+    }
+    seen
+}
+
+/// Files that name each other, directly or by way of others, where there are more than [`CIRCLE_MAX`] of
+/// them.
+fn circles(arrows: &Arrows) -> Vec<Vec<String>> {
+    let reached: BTreeMap<_, _> = arrows.keys().map(|from| (from, reach(arrows, from))).collect();
+    let circle = |one: &Module| -> Vec<String> {
+        let both = reached[one].iter().filter(|other| reached[**other].contains(one));
+        both.map(|module| module.join("::")).collect()
+    };
+    let all: BTreeSet<_> = arrows.keys().map(circle).filter(|circle| circle.len() > CIRCLE_MAX).collect();
+    all.into_iter().collect()
+}
+
+#[test]
+fn rooms_name_only_what_they_may() {
+    let arrows = arrows(&source());
+    assert!(arrows.len() > 100 && arrows.values().map(BTreeSet::len).sum::<usize>() > 400, "all is read");
+    let found = trespasses(&arrows);
+    assert!(found.is_empty(), "\n{}", found.join("\n"));
+}
+
+#[test]
+fn no_long_circles_of_files() {
+    let found = circles(&arrows(&source()));
+    assert!(found.is_empty(), "these name each other: {found:#?}");
+}
+
+#[test]
+fn it_would_be_seen() {
+    let file = |module: &str, text: &str| (module.split("::").map(str::to_owned).collect(), text.to_owned());
+    let doors = [
+        file(
+            "core::model::size",
+            "use crate::core::{leader::{place, assign::{self, assign}}, model::names::X};",
+        ),
+        file("core::leader::place", "fn f() { super::super::plan::lvs::f(); super::assign::f() }"),
+        file("core::leader::assign", "use std::fmt;"),
+        file("core::plan::lvs", "use super::lvs;"),
+        file("core::attic", ""),
+    ];
+    assert_eq!(trespasses(&arrows(&doors)).len(), 4);
+    let ring = ["a", "b", "c", "d", "a"];
+    let ring: Vec<_> =
+        ring.windows(2).map(|w| file(w[0], &format!("use crate::{{{}::X, y}};", w[1]))).collect();
+    assert_eq!(circles(&arrows(&ring)), [["a", "b", "c", "d"]]);
+    assert!(circles(&arrows(&ring[..3])).is_empty());
+}

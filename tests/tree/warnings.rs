@@ -1,0 +1,345 @@
+//! What follows from what boxes tell of the system around them: warnings, and numbers that are not given out.
+
+use std::sync::Arc;
+
+use crate::support::sample_cluster as world;
+use holdfast::{
+    core::{
+        leader::admit::admit,
+        model::{
+            drbd::{
+                DrbdVersion,
+                res_file::{self, ResFile},
+            },
+            refusal::{Errno, Refusal},
+            report::{
+                Known,
+                setup::{Kernel, Setup},
+            },
+            wish::Request,
+        },
+        world::view::View,
+    },
+    sim::{Command, Session, version},
+    tree,
+};
+
+const DAY_S: u64 = 86_400;
+
+fn tell(view: &mut View, on: &str, change: impl FnOnce(&mut Setup)) {
+    world::change_report(view, on, |report| change(Arc::make_mut(report.setup.as_mut().unwrap())));
+}
+
+fn read(view: &View, path: &str) -> String {
+    String::from_utf8(tree::read(view, path).unwrap()).unwrap()
+}
+
+/// Three boxes with 100G each, and the volume db without a size.
+fn cluster() -> View {
+    let mut session = Session::new();
+    for line in ["cluster 3 9 100G", "mkdir volumes/db", "quiet"] {
+        assert!(session.command(&Command::parse(line).unwrap()).is_empty());
+    }
+    let view = session.world.boxes[0].node().unwrap().view();
+    assert_eq!(read(&view, "health"), "ok\n");
+    view
+}
+
+/// Granted by box1 on this day since 1970.
+fn write(view: &mut View, path: &str, value: &str, day: u64) -> Result<(), Refusal> {
+    let wish = tree::write(view, path, value.as_bytes(), 0)?;
+    let txn =
+        admit(&view.world(), &world::on("box1"), &Request { at_s: day * DAY_S, seed: "5".repeat(64), wish })?;
+    world::change_intent(view, |intent| intent.apply(&txn));
+    Ok(())
+}
+
+#[test]
+fn another_host_name_is_a_problem() {
+    let mut view = cluster();
+    tell(&mut view, "box2", |setup| setup.host_name = "box2".to_owned());
+    tell(&mut view, "box3", |setup| setup.host_name = "boxc".to_owned());
+    for file in ["health", "nodes/box3/health"] {
+        assert!(read(&view, file).starts_with("box3: its host name is \"boxc\" now"), "{file}");
+    }
+}
+
+#[test]
+fn a_kernel_without_the_same_drbd_is_said_before_the_reboot() {
+    let mut view = cluster();
+    for (drbd, said) in
+        [(Some(9), "ok\n"), (Some(8), "6.12 has DRBD 8, and 9."), (None, "6.12 has no DRBD module")]
+    {
+        tell(&mut view, "box2", |setup| {
+            setup.next_kernel = Some(Kernel { release: "6.12".to_owned(), drbd })
+        });
+        assert!(
+            read(&view, "nodes/box2/health").contains(said) && read(&view, "health").contains(said),
+            "{drbd:?}"
+        );
+    }
+}
+
+#[test]
+fn clocks_may_differ_by_the_time_between_two_looks() {
+    let mut view = cluster();
+    tell(&mut view, "box1", |setup| setup.at_s = 1_000);
+    tell(&mut view, "box2", |setup| setup.at_s = 1_100);
+    assert_eq!(read(&view, "health"), "ok\n");
+    tell(&mut view, "box3", |setup| setup.at_s = 1_610);
+    assert!(
+        read(&view, "health").starts_with("ok\nadvice: the clock of box3 is about 10m ahead of that of box1")
+    );
+}
+
+#[test]
+fn a_hypervisor_is_told_the_filter_that_it_lacks() {
+    let mut view = cluster();
+    tell(&mut view, "box2", |setup| setup.lvm_sees_guests = true);
+    let health = read(&view, "health");
+    assert!(health.starts_with("ok\nadvice: box2: ") && health.contains("\"r|^/dev/drbd|\""), "{health}");
+}
+
+#[test]
+fn a_drbd_that_takes_old_copies_for_good_is_named() {
+    for (minor, patch, is_faulty) in
+        [(2, 17, false), (2, 18, true), (2, 19, false), (3, 2, true), (3, 3, false)]
+    {
+        let mut view = cluster();
+        let drbd = DrbdVersion { major: 9, minor, patch };
+        world::change_report(&mut view, "box2", |report| report.drbd_version = Some(drbd));
+        let health = read(&view, "health");
+        assert_eq!(
+            health.starts_with(&format!("ok\nadvice: box2 runs DRBD {drbd}, ")),
+            is_faulty,
+            "{health}"
+        );
+    }
+}
+
+#[test]
+fn a_large_mtu_is_named_when_a_box_is_not_heard() {
+    let mut view = cluster();
+    tell(&mut view, "box1", |setup| setup.large_mtus = [("10.77.0.1".parse().unwrap(), 9_000)].into());
+    assert_eq!(read(&view, "health"), "ok\n");
+    view.alive.remove("box3");
+    assert!(read(&view, "health").contains("ping -M do -s 8972 10.77.0.3"));
+}
+
+#[test]
+fn a_pool_will_be_full_by_the_last_weeks_growth() {
+    let mut view = cluster();
+    let health_on = |view: &mut View, day| {
+        tell(view, "box1", |setup| setup.at_s = day * DAY_S);
+        read(view, "health")
+    };
+    write(&mut view, "volumes/db/spec", "size=50G place=box1", 100).unwrap();
+    assert_eq!(health_on(&mut view, 100), "ok\n", "one day is no trend");
+    write(&mut view, "volumes/db/size", "70G", 103).unwrap();
+    assert!(
+        health_on(&mut view, 104).contains("box1: pool main will be full within 3d: its volumes grew by 70G")
+    );
+    assert_eq!(health_on(&mut view, 108), "ok\n");
+}
+
+#[test]
+fn what_somebody_else_has_on_any_box_is_not_given_out() {
+    let mut view = cluster();
+    tell(&mut view, "box3", |setup| {
+        setup.foreign.read("resource db { device minor 1000; address 10.0.0.1:7001; }")
+    });
+    write(&mut view, "volumes/db/spec", "size=1G place=box1", 1).unwrap();
+    let a = &view.intent.assignments[&view.intent.volumes["db"].id];
+    assert_eq!((a.resource.as_str(), a.minor, a.port), ("db.2", 1002, 7002));
+
+    // It comes later.
+    tell(&mut view, "box2", |setup| setup.foreign.ports = [7002].into());
+    assert_eq!(read(&view, "health"), "ok\n");
+    let refusal = write(&mut view, "volumes/db/place", "box2", 1).unwrap_err();
+    assert!(refusal.text.contains("something else on box2 has its port 7002"), "{refusal}");
+    tell(&mut view, "box1", |setup| setup.foreign.minors = [1002].into());
+    assert!(read(&view, "health").starts_with("box1: something else there has the minor 1002 that db needs"));
+}
+
+#[test]
+fn without_a_free_port_no_smaller_size_is_advised() {
+    let mut view = cluster();
+    tell(&mut view, "box3", |setup| setup.foreign.ports = (7_000..=u16::MAX).collect());
+    let text = write(&mut view, "volumes/db/size", "1G", 1).unwrap_err().text;
+    assert!(text.contains("all ports") && text.contains("rmdir") && !text.contains("smaller"), "{text}");
+}
+
+#[test]
+fn the_thousandth_volume_has_a_port_of_the_second_range_once_all_boxes_know_it() {
+    let mut view = cluster();
+    tell(&mut view, "box3", |setup| setup.foreign.ports = (7_000..8_000).collect());
+    let mut older = view.clone();
+    world::change_report(&mut older, "box2", |report| report.level = 0);
+    let text = write(&mut older, "volumes/db/size", "1G", 1).unwrap_err().text;
+    assert!(
+        text.contains("from 7000 to 7998 are taken") && text.contains("upgrade holdfast on box2"),
+        "{text}"
+    );
+    write(&mut view, "volumes/db/size", "1G", 1).unwrap();
+    let a = &view.intent.assignments[&view.intent.volumes["db"].id];
+    assert_eq!((a.minor, a.port), (20_000, 20_000));
+}
+
+#[test]
+fn what_an_older_box_would_forget_is_refused_until_it_is_upgraded() {
+    let mut view = cluster();
+    world::change_report(&mut view, "box3", |report| report.setup = None);
+    for (path, value) in [("volumes/db/place", "zone:a"), ("operators", "staff"), ("pools/main/warn", "80%")]
+    {
+        let refusal = write(&mut view, path, value, 1).unwrap_err();
+        assert!(
+            refusal.errno == Errno::NotSupported && refusal.text.contains("box3 runs an older"),
+            "{refusal}"
+        );
+    }
+    write(&mut view, "volumes/db/size", "1G", 1).unwrap();
+}
+
+#[test]
+fn a_pool_is_no_zpool_while_a_box_knows_only_thin_pools() {
+    let mut view = cluster();
+    world::change_report(&mut view, "box3", |report| report.level = 2);
+    let refusal = write(&mut view, "pools/main/kind", "zfs", 1).unwrap_err();
+    assert!(refusal.text.contains("box3 runs an older"), "{refusal}");
+}
+
+#[test]
+fn the_leader_refuses_more_peers_for_an_older_box_that_the_writer_has_not_heard() {
+    let mut view = cluster();
+    let wish = tree::write(&view, "volumes/db/peers", b"31", 0).unwrap();
+    world::change_report(&mut view, "box3", |report| report.level = 2);
+    let request = Request { at_s: DAY_S, seed: "5".repeat(64), wish };
+    let refusal = admit(&view.world(), &world::on("box1"), &request).unwrap_err();
+    assert!(refusal.text.contains("box3 runs an older"), "{refusal}");
+}
+
+#[test]
+fn nothing_is_renamed_while_a_box_would_forget_it() {
+    let mut view = cluster();
+    world::change_report(&mut view, "box3", |report| report.level = 0);
+    for (from, to) in [("pools/main", "pools/hdd"), ("nodes/box1", "nodes/oak")] {
+        assert_eq!(tree::rename(&view, from, to).unwrap_err().errno, Errno::Busy);
+    }
+}
+
+#[test]
+fn an_address_that_a_box_does_not_have_is_not_changed_with_others() {
+    let mut view = cluster();
+    world::change_report(&mut view, "box2", |report| {
+        report.addresses = ["10.78.0.2".parse().unwrap()].into()
+    });
+    for (path, value) in [("addresses", "box1=10.78.0.1 box2=10.78.0.22"), ("nodes/box2/address", "fd00::2")]
+    {
+        assert!(write(&mut view, path, value, 1).unwrap_err().text.contains("is no address of box2"));
+    }
+    write(&mut view, "addresses", "box1=10.78.0.1 box2=10.78.0.2", 1).unwrap();
+}
+
+#[test]
+fn lost_large_packets_are_a_problem() {
+    let mut view = cluster();
+    world::change_report(&mut view, "box2", |report| {
+        report.only_small = ["10.77.0.3".parse().unwrap()].into()
+    });
+    assert!(
+        read(&view, "health")
+            .starts_with("box2: small packets reach box3 at 10.77.0.3 and large ones do not")
+    );
+}
+
+/// box1 and box2 have links of so many Mbit/s; a disk of box2 rotates or not.
+fn with_hardware(mbit: [u32; 2], rotational: bool) -> View {
+    let mut view = cluster();
+    for (on, mbit) in ["box1", "box2"].into_iter().zip(mbit) {
+        let address = view.intent.members[on].address;
+        tell(&mut view, on, |setup| setup.links_mbit.extend((mbit > 0).then_some((address, mbit))));
+    }
+    world::change_report(&mut view, "box2", |report| {
+        let Known::Known(disks) = &mut report.disks else { panic!("they are seen") };
+        disks.values_mut().for_each(|disk| disk.rotational = rotational);
+    });
+    view
+}
+
+fn file_of_db(view: &View, major: u8) -> String {
+    let a = &view.intent.assignments[&view.intent.volumes["db"].id];
+    res_file::render(a, &view.intent.members, version(major))
+}
+
+#[test]
+fn defaults_follow_the_slowest_link_and_disk_of_a_new_volume() {
+    let fast = "al-extents=6433 c-fill-target=1M max-buffers=8000 max-epoch-size=8000";
+    for (mbit, rotational, tuned) in [
+        ([0, 100_000], false, "none"),
+        ([1_000, 100_000], false, "none"),
+        ([25_000, 25_000], true, "al-extents=3389"),
+        ([10_000, 100_000], false, fast),
+        ([25_000, 40_000], false, &fast.replace("1M", "1M c-max-rate=2G")),
+    ] {
+        let mut view = with_hardware(mbit, rotational);
+        write(&mut view, "volumes/db/spec", "size=1G place=box1,box2", 1).unwrap();
+        assert_eq!(read(&view, "volumes/db/options"), "none\n");
+        for text in [8, 9].map(|major| file_of_db(&view, major)) {
+            let found = ResFile(&text).content("db").unwrap();
+            assert_eq!((found.tuned.to_string().as_str(), found.options.is_none()), (tuned, true));
+            for (name, value) in tuned.split(' ').filter_map(|word| word.split_once('=')) {
+                let lines = text.lines().map(str::trim).filter(|line| line.starts_with(name));
+                assert_eq!(lines.collect::<Vec<_>>(), [format!("{name} {value};")]);
+            }
+        }
+    }
+}
+
+#[test]
+fn what_somebody_set_goes_over_defaults_and_a_volume_that_is_there_keeps_its_own() {
+    let mut view = with_hardware([10_000, 10_000], false);
+    write(&mut view, "groups/default/options", "max-buffers=4000", 1).unwrap();
+    write(&mut view, "volumes/db/spec", "size=1G place=box1,box2", 1).unwrap();
+    tell(&mut view, "box2", |setup| setup.links_mbit.clear());
+    write(&mut view, "volumes/db/options", "al-extents=67", 1).unwrap();
+    let text = file_of_db(&view, 9);
+    for (line, is_there) in [
+        ("al-extents 67;", true),
+        ("max-buffers 4000;", true),
+        ("max-epoch-size 8000;", true),
+        ("al-extents 6433;", false),
+        ("max-buffers 8000;", false),
+    ] {
+        assert_eq!(text.contains(line), is_there, "{line} {text}");
+    }
+}
+
+#[test]
+fn drbd_84_gets_enough_buffers_to_resync_at_the_speed_of_the_link() {
+    for (mbit, rotational, buffers) in
+        [(0, true, 8000), (1_000, false, 8000), (10_000, true, 52000), (25_000, false, 52000)]
+    {
+        let mut view = with_hardware([mbit; 2], rotational);
+        for on in ["box1", "box2", "box3"] {
+            world::change_report(&mut view, on, |report| report.drbd_version = Some(version(8)));
+        }
+        write(&mut view, "volumes/db/spec", "size=1G place=box1,box2", 1).unwrap();
+        assert!(file_of_db(&view, 8).contains(&format!("max-buffers {buffers};")), "{mbit}");
+    }
+}
+
+#[test]
+fn a_metadata_area_that_fills_is_advice_first_and_then_a_problem() {
+    let mut view = cluster();
+    let mut health_at = |percent| {
+        world::change_report(&mut view, "box2", |report| {
+            let Known::Known(vgs) = &mut report.vgs else { panic!("they are seen") };
+            vgs.values_mut().for_each(|vg| vg.metadata_percent = Some(percent));
+        });
+        read(&view, "health")
+    };
+    assert_eq!(health_at(49), "ok\n");
+    assert!(health_at(50).starts_with("ok\nadvice: box2: LVM's metadata area of pool main is 50% used"));
+    assert!(health_at(80).starts_with("box2: LVM's metadata area of pool main is 80% used"));
+    assert_eq!(health_at(100).lines().count(), 1);
+}
