@@ -15,7 +15,7 @@ scene_try() {
 }
 
 scene_monitoring() {
-    block install#look-at-it/1
+    block install#check-the-result/1
     block boxes#reboot/1
     block troubleshooting#where-to-look/2
 }
@@ -29,8 +29,8 @@ scene_settings() {
 scene_box_removal() {
     volume db place=box1,box3
     echo auto >volumes/db/place
-    block boxes#empty-a-box/1
-    block boxes#take-a-box-out/1
+    block boxes#drain-a-box/1
+    block boxes#remove-a-box/1
     ends_with nodes 'box1 box2'
 }
 
@@ -43,7 +43,7 @@ scene_dropped_copy() {
         model 'ask box1 rmdir nodes/box3' 'stop box3' 'run 10s' 'rmdir volumes/db' 'run 10s'
         mv trash/db@* volumes/db
         model 'run 10s' 'start box3' quiet
-        ONLY=$alternative block boxes#take-a-box-out/2 'TIME=*'
+        ONLY=$alternative block internals/procedures#an-interrupted-removal/1 'TIME=*'
         ends_with nodes 'box1 box2 box4'
     done
 }
@@ -55,12 +55,12 @@ scene_addresses() {
     block boxes#change-an-address/1
     ends_with nodes/box2/address 10.0.0.9
     ip address show eth0 | grep -F 10.0.0.9 || fail "eth0 has lost its new address"
-    block boxes#all-boxes-are-in-another-network/1
+    block internals/procedures#all-boxes-are-in-another-network/1
     ends_with nodes/box3/address 10.5.0.3
     block boxes#a-second-network/1
     ends_with nodes/box3/second-address 10.1.0.3
     cluster 3
-    block boxes#from-ipv4-to-ipv6/1
+    block internals/procedures#from-ipv4-to-ipv6/1
     ends_with nodes/box2/address '*fd00::2*'
 }
 
@@ -69,26 +69,26 @@ scene_access() {
     useradd anna
     groupadd webteam
     mkdir groups/web
-    block boxes#operators-who-are-not-root/1
+    block security#operators/1
     ends_with groups/web/operators webteam
     key=$(cat nodes/box3/key)
-    block boxes#a-new-key-for-a-box/1
+    block security#rotate-a-key/1
     ends_with nodes/box3/key "!($key|new)"
 }
 
 scene_disks() {
     local disk=nodes/box2/disks/sdc
     model 'plug box2 sdc 4G ext4' quiet
-    block disks#keep-a-disk-for-yourself/1
+    block disks#exclude-a-disk/1
     model 'wipe box2 sdc' 'run 10s'
     ends_with $disk/state blank
     model 'fill box2 sdc ext4' quiet
     block disks#a-disk-that-is-not-blank/1 "WD-WX41A=$(cat $disk/serial)"
     ends_with $disk/state claimed
-    block disks#take-a-disk-out/1
+    block disks#remove-a-disk/1
     ends_with $disk/state blank
     model 'fill box2 sdc vg=vg0' quiet
-    block disks#keep-what-is-in-a-volume-group/1
+    block disks#adopt-a-volume-group/1
     ends_with nodes/box2/pools 'main old'
     block disks#pools/1
     ends_with pools/ssd/claim '*size>=100G*'
@@ -97,19 +97,19 @@ scene_disks() {
 scene_metadata_area() {
     model 'plug box2 sdc 4G' 'run 10s' quiet
     volume db place=box1,box2
-    block disks#lvms-metadata-area/1
+    block internals/procedures#lvms-metadata-area/1
     ends_with nodes/box2/disks/sdb/state claimed
     ends_with health 'ok *'
 }
 
 scene_snapshots() {
     volume db
-    ONLY=1,2 block snapshots#make-a-thin-pool/1
+    ONLY=1,2 block snapshots#create-a-thin-pool/1
     for box in box1 box2 box3; do
         model "plug $box sdc 4G" quiet
-        ONLY=3,4 block snapshots#make-a-thin-pool/1 box1=$box
+        ONLY=3,4 block snapshots#create-a-thin-pool/1 box1=$box
     done
-    ONLY='5,$' block snapshots#make-a-thin-pool/1
+    ONLY='5,$' block snapshots#create-a-thin-pool/1
     ends_with volumes/db/state ready
     block snapshots#take-a-snapshot/1
     ends_with volumes/db/snapshots ''
@@ -118,10 +118,10 @@ scene_snapshots() {
     block snapshots#take-a-snapshot/2
     ends_with volumes/cart/snapshots nightly
     ONLY=1,2 block snapshots#take-a-snapshot/1
-    block snapshots#clone-and-go-back/1
+    block snapshots#clone/1
     ends_with volumes/test/state ready
     mount --mkdir -t tmpfs none /srv/db
-    block snapshots#clone-and-go-back/2
+    block snapshots#roll-back/1
     ends_with volumes/db/snapshots 'before-upgrade undo-*'
     block snapshots#schedules/1
     model 'run 120s'
@@ -134,18 +134,60 @@ scene_zfs() {
     ends_with pools/fast/kind zfs
 }
 
+# The sandbox has no devices to mount, so vm-tests/86-manual.sh runs the last line of the failover.
+scene_dead_box() {
+    local drbd
+    for drbd in 8 9; do
+        cluster 3 $drbd
+        volume db place=box1,box2
+        holdfast wait --primary db
+        model 'use db box1' 'put db box1'
+        on box2
+        model 'power-off box1' 'run 30s'
+        ONLY=$((drbd == 8 ? 1 : 2)),2 block recovery#a-box-dies/1
+        model 'use db box2' 'get db box2'
+        ends_with volumes/db/used-by box2
+        ends_with volumes/db/state 'degraded*'
+        block recovery#a-box-dies/2
+        ends_with nodes 'box2 box3'
+    done
+}
+
+scene_dead_disk() {
+    volume db place=box1,box2
+    model 'break-disk box2 sdb' 'use db box1' 'put db box1' 'run 60s'
+    block recovery#a-disk-dies/1
+    model 'plug box2 sdc 100G' 'run 60s'
+    ends_with volumes/db/state ready
+}
+
+scene_split_brain() {
+    cluster 2 8
+    volume db place=box1,box2
+    echo primary >volumes/db/on/box2/role
+    model quiet 'use db box2' 'cut box1 box2' 'run 10s' 'put db box2' 'power-off box2' 'run 10s'
+    echo secondary >volumes/db/on/box2/role
+    holdfast wait --primary db
+    model 'use db box1' 'put db box1' 'unuse db box1' 'power-on box2' 'run 5s' mend 'run 20s'
+    grep 'split brain' health
+    mount --mkdir -t tmpfs none /srv/db
+    block recovery#split-brain/1
+    ends_with volumes/db/state ready
+    ends_with trash 'db.dropped@*'
+}
+
 scene_lost_boxes() {
     cluster 5
     volume db replicas=3 place=box2,box4,box5
     model 'power-off box4' 'power-off box5' 'run 60s'
-    block troubleshooting#what-a-volume-waits-for-is-gone-for-good/1
+    block recovery#permanent-loss-of-a-copy-or-quorum/1
     ends_with volumes/db/state 'degraded*'
     cluster 2
     on box2
     model 'power-off box1' 'run 60s'
     # It asks on a terminal.
     export -f block fail
-    script -qec 'block troubleshooting#the-leader-of-two-boxes-is-gone/1' /dev/null <<<yes
+    script -qec 'block recovery#no-leader/1' /dev/null <<<yes
     ends_with leader box2
 }
 
@@ -162,7 +204,7 @@ scene_copies() {
     cluster 4
     volume db place=box1,box2
     model 'mkdir volumes/db/on/box3' 'write volumes/db/on/box3/kind client' quiet
-    block volumes#a-box-without-a-copy/1
+    block volumes#diskless-clients/1
     ends_with volumes/db/state ready
 }
 
@@ -178,7 +220,7 @@ scene_labels() {
     echo auto >volumes/db/place
     echo rack=r1 >nodes/box2/labels
     echo rack=r2 >nodes/box3/labels
-    block volumes#not-two-copies-in-one-rack/1
+    block volumes#spread-over-racks/1
     ends_with volumes/db/on/box3/kind replica
     cluster 3
     volume db
@@ -193,7 +235,7 @@ scene_pools_and_groups() {
     pool ssd box1 box2 box3
     block volumes#another-pool/1
     ends_with pools/ssd/promised '[1-9]*'
-    block volumes#defaults-for-many-volumes/1
+    block volumes#groups/1
     ends_with volumes/db/group quick
     mkdir groups/far
     block volumes#drbd-options/1
@@ -209,9 +251,9 @@ scene_devices() {
 scene_verify() {
     volume db place=box1,box2
     model 'rot db box2'
-    block volumes#compare-the-copies/1
+    block volumes#verify-and-repair/1
     ends_with volumes/db/checked '* differ *'
-    block volumes#compare-the-copies/2
+    block volumes#verify-and-repair/2
     ends_with health 'ok *'
 }
 

@@ -40,10 +40,10 @@ block 1 troubleshooting#where-to-look/1 >/dev/null
 say "the role moves"
 must box 1 "umount /srv/db"
 must box 2 "mkdir -p /srv/db"
-block 2 troubleshooting#drbd-84-three-boxes-or-more/1
+block 2 recovery#a-box-dies/1
 must box 2 "grep -x first /srv/db/letter && umount /srv/db && echo secondary >$V/db/on/box2/role"
 demote 2 db
-IN=/root BETWEEN='cat /mnt/letter >>/run/seen 2>/dev/null || true' block 2 troubleshooting#what-a-volume-waits-for-is-gone-for-good/2
+IN=/root BETWEEN='cat /mnt/letter >>/run/seen 2>/dev/null || true' block 2 internals/procedures#inspect-a-copy/1
 must box 2 "grep -x first /run/seen"
 until_box 2 60 "drbdadm dstate db | grep -x UpToDate/UpToDate"
 
@@ -52,11 +52,11 @@ must box 1 "cp /run/holdfast/meta/store/export.txt /root"
 for number in 2 1; do must box $number "systemctl stop holdfast"; done
 must box 2 "drbdadm disconnect db"
 must box 1 "drbdadm down all"
-IN=/root block 1 troubleshooting#without-the-daemon/1
-IN=/root block 2 troubleshooting#drbd-84-two-boxes/1
+IN=/root block 1 recovery#without-the-daemon/1
+IN=/root block 2 internals/procedures#fail-over-without-a-leader/1
 both "echo \$HOSTNAME >/srv/db/letter && umount /srv/db"
-IN=/root block 1 troubleshooting#restore-the-store-from-your-own-copy/1
-IN=/root block 1 troubleshooting#split-brain/1
+IN=/root block 1 internals/procedures#restore-the-cluster-store/1
+IN=/root block 1 internals/procedures#split-brain-with-a-partial-resync/1
 must box 2 "drbdadm connect db && systemctl start holdfast && drbdadm secondary db"
 until_box 1 60 "drbdadm dstate db | grep -x UpToDate/UpToDate && grep box /cluster/leader"
 
@@ -64,20 +64,20 @@ say "every store is lost"
 for number in 2 1; do must box $number "systemctl stop holdfast"; done
 must box 1 "drbdadm primary holdfast-meta && mount /dev/drbd999 /mnt && rm -r /mnt/store /var/lib/holdfast/* &&
     umount /mnt && drbdadm secondary holdfast-meta"
-IN=/root block 1 troubleshooting#every-store-is-lost/1
+IN=/root block 1 recovery#every-store-is-lost/1
 # In the lab it is a mount point, which cannot be renamed.
 must box 2 "umount /var/lib/holdfast"
-IN=/root block 2 troubleshooting#every-store-is-lost/2 "TOKEN=$(token)"
+IN=/root block 2 recovery#every-store-is-lost/2 "TOKEN=$(token)"
 must box 1 "holdfast wait --synced db && holdfast wait --primary db && mount $V/db/device /srv/db && grep -x box2 /srv/db/letter"
 
 say "a box leaves, joins again, is renamed and loses its identity"
 until_box 1 60 "rmdir /cluster/nodes/box2"
 until_box 1 90 "[ ! -e /cluster/nodes/box2 ]"
-IN=/root block 2 boxes#the-same-machine-again/1 "TOKEN=$(token)"
+IN=/root block 2 boxes#replace-or-rejoin-a-box/1 "TOKEN=$(token)"
 until_box 2 60 "grep -x box1 /cluster/leader"
 block 2 boxes#rename-a-box/1 box3=box2
 must box 2 "systemctl stop holdfast && rm -r /var/lib/holdfast.lost && drbdadm down all"
 until_box 1 60 "rmdir /cluster/nodes/oak"
-IN=/root block 2 troubleshooting#a-store-is-damaged/1 "TOKEN=$(token)"
+IN=/root block 2 internals/procedures#a-store-is-damaged/1 "TOKEN=$(token)"
 expect_eq "the members" "$(box 1 'cd /cluster/nodes && echo *')" "box1 oak"
 must "$LAB" down
