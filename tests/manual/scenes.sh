@@ -136,20 +136,22 @@ scene_zfs() {
 
 # The sandbox has no devices to mount, so vm-tests/86-manual.sh runs the last line of the failover.
 scene_dead_box() {
-    local drbd
-    for drbd in 8 9; do
-        cluster 3 $drbd
+    local layout boxes drbd
+    for layout in {2,3}:{8,9}; do
+        IFS=: read -r boxes drbd <<<"$layout"
+        cluster "$boxes" "$drbd"
         volume db place=box1,box2
         holdfast wait --primary db
         model 'use db box1' 'put db box1'
         on box2
         model 'power-off box1' 'run 30s'
+        [ "$boxes" = 3 ] || holdfast takeover --yes=box2
         ONLY=$((drbd == 8 ? 1 : 2)),2 block recovery#a-box-dies/1
         model 'use db box2' 'get db box2'
         ends_with volumes/db/used-by box2
         ends_with volumes/db/state 'degraded*'
         block recovery#a-box-dies/2
-        ends_with nodes 'box2 box3'
+        ends_with nodes 'box2?( box3)'
     done
 }
 
