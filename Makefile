@@ -6,6 +6,7 @@
 SHELL := /bin/bash
 .SHELLFLAGS := -o pipefail -c
 CARGO ?= cargo
+PROGRAM := target/release/holdfast
 VM_TESTS ?=
 # Those of `make test`: any box goes, an ordinary Debian boots, verbs in a fault. `.ci/run` names more, and `make vm-test` runs all.
 VM_FEW ?= leadership/leader-failover boot/debian-quick volumes/requests-during-daemon-crash
@@ -98,14 +99,14 @@ release: setup
 	$(CARGO) build --release
 
 install: release
-	install -D -m 0755 target/release/holdfast $(DESTDIR)/usr/sbin/holdfast
+	install -D -m 0755 $(PROGRAM) $(DESTDIR)/usr/sbin/holdfast
 	install -D -m 0644 -t $(DESTDIR)/usr/lib/systemd/system systemd/*.service systemd/*.target
 	install -D -m 0755 systemd/generator $(DESTDIR)/usr/lib/systemd/system-generators/holdfast
 	install -D -m 0755 initramfs/hooks/holdfast $(DESTDIR)/usr/share/initramfs-tools/hooks/holdfast
 	install -D -m 0755 initramfs/scripts/init-premount/holdfast $(DESTDIR)/usr/share/initramfs-tools/scripts/init-premount/holdfast
 	install -D -m 0644 udev-rules/90-holdfast.rules $(DESTDIR)/usr/lib/udev/rules.d/90-holdfast.rules
 	install -D -m 0644 help/completion $(DESTDIR)/usr/share/bash-completion/completions/holdfast
-	target/release/holdfast --help | awk -f help/manual | install -D -m 0644 /dev/stdin $(DESTDIR)/usr/share/man/man8/holdfast.8
+	$(PROGRAM) --help | awk -f help/manual | install -D -m 0644 /dev/stdin $(DESTDIR)/usr/share/man/man8/holdfast.8
 	install -D -m 0644 -t $(DESTDIR)/usr/share/doc/holdfast README.md CHANGELOG.md
 	rm -rf $(DESTDIR)/usr/share/doc/holdfast/docs
 	install -D -m 0644 -t $(DESTDIR)/usr/share/doc/holdfast/docs docs/*.md

@@ -134,7 +134,7 @@ scene_zfs() {
     ends_with pools/fast/kind zfs
 }
 
-# The sandbox has no devices to mount, so vm-tests/86-manual.sh runs the last line of the failover.
+# The sandbox has no devices to mount, so vm-tests/cases/volumes/manual.sh runs the last line of the failover.
 scene_dead_box() {
     local layout boxes drbd
     for layout in {2,3}:{8,9}; do

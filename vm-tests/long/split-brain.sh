@@ -1,6 +1,6 @@
 #!/bin/bash
 # Two boxes, which cannot vote: one that is cut off goes on writing, and the other can be told to. health says split brain
-# when they meet, not for a mere cut; the way out in docs/troubleshooting.md works. With three boxes: cases/quorum/votes-84.sh.
+# when they meet, not for a mere cut; the way out in docs/recovery.md works. With three boxes: cases/quorum/votes-84.sh.
 # With BY_HAND=yes it takes the way with DRBD's own tools.
 # deadline: 600
 . "$(dirname "$0")/../lib/common.sh"

@@ -1,14 +1,15 @@
 #!/bin/bash
 # A cluster that the released version made is upgraded one box after the other under a writer, and then goes back to it. Meanwhile
-# boxes of both versions work together, and each version leads. RELEASED names a binary of the released version, if there is one.
+# boxes of both versions work together, and each version leads. COMMIT names the release: 14cf50a or 43a7046.
+# RELEASED names its binary, if there is one.
 # deadline: 4000
 . "$(dirname "$0")/../../lib/common.sh"
 
-COMMIT=43a7046
+COMMIT=${COMMIT:-14cf50a}
 repo=$(cd "$(dirname "$0")/../../.." && pwd -P)
 git -C "$repo" cat-file -e "$COMMIT^{commit}" 2>/dev/null ||
     skip "the released version, commit $COMMIT, is not in the history of this clone"
-source=$repo/target/released
+source=$repo/target/released-$COMMIT
 mkdir -p "$source/target/release"
 git -C "$repo" archive "$COMMIT" | tar -x -C "$source"
 
@@ -25,7 +26,11 @@ if [ -n "${RELEASED:-}" ]; then
 else
     stage old "$source"
 fi
-stage new "$repo"
+if [ -n "${LAB_DAEMON:-}" ]; then
+    stage new "$repo" -o release "PROGRAM=$LAB_DAEMON"
+else
+    stage new "$repo"
+fi
 
 # install_on N VERSION: `make install` there.
 install_on() {

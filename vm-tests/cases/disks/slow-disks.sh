@@ -1,7 +1,7 @@
 #!/bin/bash
 # One box with slow disks. A freeze that outlasts the snapshot pause leaves nothing suspended. A large thin pool is created, also after
-# an interrupted attempt, and activated though thin_check takes minutes. With ZFS, a group gets its snapshots on a busy disk.
-# PARTS chooses among these.
+# an interrupted attempt, and activated though thin_check takes minutes. With ZFS, a group gets its snapshots on a busy disk,
+# and an incremental stream reads no holes. PARTS chooses among these.
 # deadline: 1200
 . "$(dirname "$0")/../../lib/common.sh"
 . "$(dirname "$0")/../../lib/thin.sh"
@@ -54,8 +54,22 @@ busy_zpool() {
     [ "$(box 1 "zfs list -Ht snapshot -o createtxg | sort -u | wc -l")" -le 3 ] || fail "the snapshots share no transaction groups"
 }
 
-[ -n "${ZFS_MODULES:-}" ] || say "busy_zpool is left out: these boxes have no ZFS (ZFS_MODULES=DIR)"
-for part in ${PARTS:-slow_freeze ${ZFS_MODULES:+busy_zpool} large_thin_pool}; do
+sparse_zvol() {
+    local bytes
+    new_pool sparse zfs
+    plug_into sparse 1 2G
+    make_volume 1 holes "size=512M replicas=1 pool=sparse"
+    promote 1 holes
+    must box 1 "set -e; echo 60s >/cluster/snapshot-pause; for s in a b; do
+        dd if=/dev/urandom of=$V/holes/device bs=64K count=1 oflag=direct status=none
+        mkdir $V/holes/snapshots/\$s; holdfast wait holes@\$s --timeout 300; done"
+    bytes=$(box 1 "holdfast send holes@b --since a >/run/stream && sed -n 's/^rchar: //p' /proc/\$\$/io")
+    say "send read $bytes bytes for a change of 64K"
+    [ "$bytes" -lt $((16 << 20)) ] || fail "it has read the holes"
+}
+
+[ -n "${ZFS_MODULES:-}" ] || say "sparse_zvol and busy_zpool are left out: these boxes have no ZFS (ZFS_MODULES=DIR)"
+for part in ${PARTS:-slow_freeze ${ZFS_MODULES:+sparse_zvol busy_zpool} large_thin_pool}; do
     say "$part"
     "$part"
 done
