@@ -1,8 +1,8 @@
-//! What a released version stored and said is understood whole by this one: tests/released/N has it, in
-//! format version N.
+//! This version reads everything that a released one stored or sent. tests/released/COMMIT has a box's state directory, the
+//! cluster store, `.res` files, and the records and identity as plain JSON. The keys are those of discarded test clusters.
 //!
-//! Each folder has a box's state directory, the cluster's store, `.res` files, and as JSON, line by line,
-//! what was put in: records, votes, who the box is, and messages.
+//! 43a7046 also has votes and messages. 14cf50a comes from vm-tests/long/capture-release.sh, and also has the tags of LVM and
+//! ZFS. Its stream and backup file are restored in tests/cli/sandbox/backup.rs.
 
 use std::{
     collections::BTreeMap,
@@ -11,18 +11,32 @@ use std::{
 };
 
 use holdfast::{
-    core::model::{drbd::res_file::ResFile, intent::Record, message::Message},
-    edge::store::{db::Store, export_paths, read_export},
+    core::model::{
+        drbd::res_file::ResFile,
+        intent::{Intent, Record},
+        message::Message,
+        values::size::Size,
+    },
+    edge::{
+        store::{db::Store, export_paths, read_export},
+        tags,
+    },
     own_store,
 };
 use serde_json::Value;
+
+const RELEASES: [&str; 2] = ["43a7046", "14cf50a"];
 
 /// A copy to open: opening writes.
 struct Copy(PathBuf);
 
 impl Copy {
     fn of(part: &str) -> Self {
-        let copy = std::env::temp_dir().join(format!("holdfast-released-{}-{part}", std::process::id()));
+        let copy = std::env::temp_dir().join(format!(
+            "holdfast-released-{}-{}",
+            std::process::id(),
+            part.replace('/', "-")
+        ));
         let _ = fs::remove_dir_all(&copy);
         copy_all(&released().join(part), &copy);
         Self(copy)
@@ -49,11 +63,11 @@ fn copy_all(from: &Path, to: &Path) {
 }
 
 fn released() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/1")
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released")
 }
 
-fn lines(name: &str) -> Vec<Value> {
-    let text = fs::read_to_string(released().join(name)).unwrap();
+fn lines(release: &str, name: &str) -> Vec<Value> {
+    let text = fs::read_to_string(released().join(release).join(name)).unwrap();
     let lines: Vec<_> = text.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
     assert!(!lines.is_empty());
     lines
@@ -81,10 +95,10 @@ fn check_whole(old: &Value, new: Option<&Value>, about: &str) {
     }
 }
 
-fn check_records(new: &[Record], about: &str) {
+fn check_records(new: &[Record], release: &str, about: &str) {
     let text = |record: &Record| serde_json::to_value(record).unwrap();
     let new: BTreeMap<String, Value> = new.iter().map(|record| (record.key(), text(record))).collect();
-    let old = lines("records.json");
+    let old = lines(release, "records.json");
     assert_eq!(old.len(), new.len(), "{about}");
     for old in old {
         let key = serde_json::from_value::<Record>(old.clone()).unwrap().key();
@@ -94,49 +108,64 @@ fn check_records(new: &[Record], about: &str) {
 
 #[test]
 fn a_boxs_store_opens_whole() {
-    let copy = Copy::of("box");
-    let local = own_store::whose(&copy.0).unwrap().unwrap();
-    check_records(&local.intent.records(), "the box's store");
-    check_whole(
-        &lines("identity.json")[0],
-        Some(&serde_json::to_value(&local.identity).unwrap()),
-        "identity",
-    );
-    let votes: serde_json::Map<_, _> =
-        local.votes.iter().map(|(id, vote)| (id.to_string(), serde_json::to_value(vote).unwrap())).collect();
-    check_whole(&lines("votes.json")[0], Some(&Value::Object(votes)), "votes");
-    assert!(local.founding);
+    for release in RELEASES {
+        let copy = Copy::of(&format!("{release}/box"));
+        let local = own_store::whose(&copy.0).unwrap().unwrap();
+        check_records(&local.intent.records(), release, "the box's store");
+        check_whole(
+            &lines(release, "identity.json")[0],
+            Some(&serde_json::to_value(&local.identity).unwrap()),
+            "identity",
+        );
+        if release == "43a7046" {
+            let votes: serde_json::Map<_, _> = local
+                .votes
+                .iter()
+                .map(|(id, vote)| (id.to_string(), serde_json::to_value(vote).unwrap()))
+                .collect();
+            check_whole(&lines(release, "votes.json")[0], Some(&Value::Object(votes)), "votes");
+            assert!(local.founding);
+        }
+    }
 }
 
 #[test]
 fn the_clusters_store_and_its_export_open_whole() {
-    let copy = Copy::of("cluster");
-    let (store, records) = Store::open(&copy.0).unwrap();
-    store.close().unwrap();
-    check_records(&own_store::read_records(&records).unwrap(), "the cluster's store");
-    let exports = export_paths(&copy.0);
-    let there: Vec<_> = exports.iter().filter(|path| path.exists()).collect();
-    assert!(!there.is_empty());
-    for export in there {
-        check_records(&own_store::read_records(&read_export(export).unwrap()).unwrap(), "its export");
+    for release in RELEASES {
+        let copy = Copy::of(&format!("{release}/cluster"));
+        let (store, records) = Store::open(&copy.0).unwrap();
+        store.close().unwrap();
+        check_records(&own_store::read_records(&records).unwrap(), release, "the cluster's store");
+        let exports = export_paths(&copy.0);
+        let there: Vec<_> = exports.iter().filter(|path| path.exists()).collect();
+        assert!(!there.is_empty());
+        for export in there {
+            check_records(
+                &own_store::read_records(&read_export(export).unwrap()).unwrap(),
+                release,
+                "its export",
+            );
+        }
     }
 }
 
 #[test]
 fn who_a_box_is_is_found_without_its_store() {
-    let copy = Copy::of("box/identity");
-    let records = export_paths(&copy.0).iter().find_map(|path| read_export(path).ok()).unwrap();
-    let local = own_store::read(&records).unwrap();
-    check_whole(
-        &lines("identity.json")[0],
-        Some(&serde_json::to_value(&local.identity).unwrap()),
-        "identity",
-    );
+    for release in RELEASES {
+        let copy = Copy::of(&format!("{release}/box/identity"));
+        let records = export_paths(&copy.0).iter().find_map(|path| read_export(path).ok()).unwrap();
+        let local = own_store::read(&records).unwrap();
+        check_whole(
+            &lines(release, "identity.json")[0],
+            Some(&serde_json::to_value(&local.identity).unwrap()),
+            "identity",
+        );
+    }
 }
 
 #[test]
 fn messages_are_understood() {
-    for old in lines("messages.json") {
+    for old in lines("43a7046", "messages.json") {
         let new: Message = serde_json::from_value(old.clone()).unwrap();
         check_whole(&old, Some(&serde_json::to_value(&new).unwrap()), "a message");
     }
@@ -144,8 +173,11 @@ fn messages_are_understood() {
 
 #[test]
 fn res_files_are_ours_and_read() {
-    let files: Vec<_> =
-        fs::read_dir(released().join("res")).unwrap().map(|entry| entry.unwrap().path()).collect();
+    let files: Vec<_> = RELEASES
+        .iter()
+        .flat_map(|release| fs::read_dir(released().join(release).join("res")).unwrap())
+        .map(|entry| entry.unwrap().path())
+        .collect();
     assert!(files.len() > 10);
     for path in files {
         let text = fs::read_to_string(&path).unwrap();
@@ -157,5 +189,28 @@ fn res_files_are_ours_and_read() {
         for (host, leg) in &content.hosts {
             assert_eq!(file.has_disk_on(host.as_str()), leg.pool.is_some(), "{}", path.display());
         }
+    }
+}
+
+#[test]
+fn the_tags_of_thick_thin_and_zfs_storage_match_their_records() {
+    let records =
+        lines("14cf50a", "records.json").into_iter().map(|json| serde_json::from_value(json).unwrap());
+    let intent = Intent::from_records(records);
+    let [lvm, zfs] = ["lvm-tags.txt", "zfs-list.txt"]
+        .map(|name| fs::read_to_string(released().join("14cf50a").join(name)).unwrap());
+    let named = |line: &str| {
+        let mut words = line.split_whitespace();
+        let (name, tags) = (words.next().unwrap(), tags::parse(words.last().unwrap()));
+        (tags::value(&tags, "holdfast.name=").unwrap_or(name).to_owned(), tags)
+    };
+    let found: BTreeMap<_, _> = lvm.lines().chain(zfs.lines()).map(named).collect();
+    assert_eq!((intent.volumes.len(), intent.snapshots.len(), intent.trash.len()), (4, 3, 1));
+    for a in intent.assignments.values().filter(|a| !a.is_meta()) {
+        let lv = tags::copy(&found[&format!("{}.0", a.resource)], "", Size(0), true).unwrap();
+        assert_eq!((&lv.id, lv.life, lv.fresh), (&a.id, a.legs["box1"].life, false));
+    }
+    for snapshot in intent.snapshots.values() {
+        assert_eq!(tags::value(&found[&snapshot.lv_name(0)], tags::ROUND), Some(snapshot.round.as_str()));
     }
 }

@@ -29,8 +29,9 @@ until_box 1 60 "[ ! -e /etc/drbd.d/old.res ] && [ -z \"\$(cat /cluster/debug/pla
 must box 1 "set -e; sleep 12; mkdir -p /run/out/res; cd /run/out; systemctl stop holdfast
     cp -r /var/lib/holdfast box; cp /etc/drbd.d/*.res res
     drbdadm primary holdfast-meta; mount /dev/drbd999 /mnt; cp -r /mnt/store cluster
+    cut -sf 2 cluster/export.txt >records.json; sed -n 's/^identity\t//p' box/identity/export.txt >identity.json
     lvs --noheadings --separator ' ' -o lv_name,lv_tags >lvm-tags.txt
     zfs list -Hp -r -t filesystem,volume,snapshot -s createtxg -o name,used,available,volsize,defer_destroy,holdfast:tags >zfs-list.txt"
 mkdir -p "$folder"
-box 1 "tar -C /run/out --exclude 'export.[0-9]*' -cz ." | must tar -C "$folder" -xz
+box 1 "tar -C /run/out --exclude reserve --exclude 'export.[0-9]*' -cz ." | must tar -C "$folder" -xz
 must "$LAB" down

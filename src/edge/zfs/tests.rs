@@ -33,6 +33,14 @@ fn a_zpool_is_a_group_with_a_thin_pool() {
 }
 
 #[test]
+fn a_released_versions_zvol_and_snapshot_are_found() {
+    let listing =
+        Listing::parse("holdfast-zfs", include_str!("../../../tests/released/14cf50a/zfs-list.txt"));
+    let vg = listing.unwrap().facts(&[], |_| true);
+    assert_eq!((vg.lvs[0].name.as_str(), vg.snapshots.len()), ("in-zfs.0", 1));
+}
+
+#[test]
 fn what_was_removed_goes_only_with_its_last_snapshot() {
     let line = |name: &str, deferred: &str, tags: &str| {
         format!("holdfast-fast/{name}\t1\t1\t4096\t{deferred}\t{tags}\n")

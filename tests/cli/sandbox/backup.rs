@@ -31,7 +31,7 @@ impl Lab {
         }
         let lab = Self { sandbox: Sandbox::start(&["--drbd", drbd], Stdio::null()), root: place() };
         fs::create_dir(&lab.root).unwrap();
-        let fixtures = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/backup-14cf50a");
+        let fixtures = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/14cf50a/backup");
         for file in ["settings", "old.stream", "old.cksum"] {
             fs::copy(fixtures.join(file), lab.root.join(file)).unwrap();
         }

@@ -106,7 +106,7 @@ for since in "" "--since tuesday"; do
 done
 
 say "a released version's stream is longer than its size, and fills the volume that restore creates ($SECONDS s)"
-released=$(dirname "$0")/../../../tests/fixtures/backup-14cf50a
+released=$(dirname "$0")/../../../tests/released/14cf50a/backup
 must box 1 "grep ^volumes/ | holdfast restore -" <"$released/settings"
 must box 1 "holdfast receive old" <"$released/old.stream"
 copies_have main old "$(cat "$released/old.cksum")"
