@@ -1,13 +1,15 @@
 //! Is each invariant really checked? Rules of the core are broken on purpose, one after the other; each has
 //! to be found.
 
-use std::{collections::BTreeSet, fs, io, thread};
+mod rules;
+
+use std::{collections::BTreeSet, thread};
 
 use super::{
     script,
     simulate::{self, Operator},
 };
-use crate::core::{mutant, plan::rules};
+use crate::core::mutant;
 
 /// Found within so many runs, or the invariant is not being checked.
 const SEEDS: u64 = 500;
@@ -100,31 +102,4 @@ fn a_vote_of_a_box_that_lost_its_store_is_found() {
         "grant what is not known",
         8,
     );
-}
-
-/// Whether a plan script's transcript differs, or a regression seed breaks an invariant.
-fn fails(path: &str) -> io::Result<bool> {
-    let text = fs::read_to_string(path)?;
-    Ok(if path.starts_with("tests/plan/") {
-        script::transcript(&text).map_err(io::Error::other)? != text
-    } else {
-        simulate::repeat(&script::commands(&text).map_err(io::Error::other)?).is_some()
-    })
-}
-
-#[test]
-fn each_special_case_rule_is_needed_by_a_script() -> io::Result<()> {
-    let table = fs::read_to_string("tests/rules.txt")?;
-    let rows: Vec<_> = table.lines().filter_map(|line| line.split_once(" | ")).collect();
-    assert_eq!(
-        rows.iter().map(|(rule, _)| *rule).collect::<Vec<_>>(),
-        rules::special_cases().collect::<Vec<_>>()
-    );
-    for (rule, (_, path)) in rules::special_cases().zip(rows) {
-        mutant::set("");
-        assert!(!fails(path)?, "{path} fails with all rules");
-        mutant::set(rule);
-        assert!(fails(path)?, "{path} passes without the rule {rule:?}");
-    }
-    Ok(())
 }

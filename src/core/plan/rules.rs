@@ -1,7 +1,7 @@
 //! The order of the rules that decide the next step for this box's leg of a resource.
 //!
 //! The order keeps data safe: rules that protect or release a copy come before the one that builds it. So the
-//! [classes](Class) interleave. tests/rules.txt names a script that fails without each rule.
+//! [classes](Class) interleave. tests/rules.txt names a test that fails without each rule.
 
 use Class::{Defect, EmptyVote, LastCopy, NoQuorum, Records, Routine, TieBreaker, Voters};
 

@@ -1,0 +1,159 @@
+//! Each special-case rule of the plan is switched off once, and a test has to notice.
+#![allow(clippy::unwrap_used)]
+
+use std::{collections::BTreeSet, fs, io, sync::Arc};
+
+use crate::{
+    core::{
+        model::{
+            drbd::{Device, DiskState, PeerDevice, ReplicationState, Resource, Role, res_file},
+            report::Known,
+        },
+        mutant,
+        plan::{
+            here::Here,
+            missing_disks::{MissingDisks, WAIT_MS},
+            plan, rules,
+        },
+        world::view::View,
+    },
+    sim::{Command, Session, script, simulate, version},
+};
+
+/// A rule, the box that plans, how the state differs from a healthy one, and a part of the expected plan.
+type Case = (&'static str, &'static str, fn(&mut View), &'static str);
+
+/// States that the model's kernels and leader never produce, or leave too quickly for a script to show a difference. The
+/// volume has copies on box1 and box2, and box3 breaks ties.
+const BUILT: [Case; 6] = [
+    (
+        "a copy stuck in Negotiating is detached",
+        "box1",
+        |view| device(view, "box1").disk = DiskState::Negotiating,
+        "EndAttach",
+    ),
+    (
+        "a returned disk waits for a silent box that lost its own",
+        "box1",
+        |view| {
+            device(view, "box1").disk = DiskState::Diskless;
+            other_copy(view).disk = DiskState::Diskless;
+            view.alive.remove("box2");
+        },
+        "Newest",
+    ),
+    (
+        "a copy whose volume group is gone is detached",
+        "box1",
+        |view| Arc::make_mut(view.reports.get_mut("box1").unwrap()).vgs = Known::Known([].into()),
+        "Detach",
+    ),
+    (
+        "a Primary reconnects to a peer stuck in Negotiating",
+        "box1",
+        |view| {
+            resource(view, "box1").role = Role::Primary;
+            other_copy(view).replication = ReplicationState::WFBitMapS;
+            device(view, "box2").disk = DiskState::Negotiating;
+        },
+        "LinkAnew",
+    ),
+    (
+        "a diskless Primary changes its addresses last",
+        "box3",
+        |view| {
+            resource(view, "box3").role = Role::Primary;
+            Arc::make_mut(&mut view.intent).members.get_mut("box3").unwrap().address = [192, 0, 2, 3].into();
+        },
+        "InStep",
+    ),
+    // The leader of the first release adds a copy without marking it as joining.
+    (
+        "a copy that may be stale gives a new one no vote",
+        "box1",
+        |view| {
+            let intent = Arc::make_mut(&mut view.intent);
+            let legs = &mut intent.assignments.get_mut(&intent.volumes["db"].id).unwrap().legs;
+            legs.get_mut("box3").unwrap().pool = legs["box1"].pool.clone();
+            device(view, "box1").quorum = Some(false);
+            view.alive.remove("box2");
+        },
+        "InStep",
+    ),
+];
+
+fn resource<'a>(view: &'a mut View, on: &str) -> &'a mut Resource {
+    let Known::Known(all) = &mut Arc::make_mut(view.reports.get_mut(on).unwrap()).drbd else {
+        panic!("{on} sees DRBD")
+    };
+    all.get_mut("db").unwrap()
+}
+
+fn device<'a>(view: &'a mut View, on: &str) -> &'a mut Device {
+    resource(view, on).devices.get_mut(&0).unwrap()
+}
+
+/// The copy on box2, as box1 sees it.
+fn other_copy(view: &mut View) -> &mut PeerDevice {
+    resource(view, "box1")
+        .peers
+        .values_mut()
+        .flat_map(|peer| peer.devices.values_mut())
+        .find(|device| !device.client)
+        .unwrap()
+}
+
+fn built_case_fails(rule: &str) -> bool {
+    let (_, on, change, expected) = BUILT.iter().find(|(name, ..)| *name == rule).unwrap();
+    let mut session = Session::new();
+    for line in ["cluster 3 9", "mkdir volumes/db", "write volumes/db/spec size=64M place=box1,box2", "quiet"]
+    {
+        assert!(session.command(&Command::parse(line).unwrap()).is_empty());
+    }
+    let (mut view, mut missing) = (session.world.view(0).unwrap(), MissingDisks::default());
+    change(&mut view);
+    let (me, report) = view.reports.get_key_value(*on).unwrap();
+    for now_ms in [0, WAIT_MS] {
+        missing.look(&report.vgs, view.intent.pools.keys(), &BTreeSet::new(), None, now_ms);
+    }
+    let (errors, stale, verdicts) = &Default::default();
+    let here = Here {
+        world: view.world(),
+        me,
+        report,
+        current: true,
+        adrift: false,
+        begins_anew: false,
+        missing: &missing,
+        errors,
+        stale,
+        verdicts,
+    };
+    let a = view.intent.assignment_of("db").unwrap();
+    let part = plan(&here, "db", &[], Some((a, &a.legs[me])), res_file::crc(&here.conf(a, version(9))));
+    !format!("{part:?}").contains(expected)
+}
+
+/// Whether a plan script's transcript differs, or a regression seed breaks an invariant.
+fn script_fails(path: &str) -> io::Result<bool> {
+    let text = fs::read_to_string(path)?;
+    Ok(if path.starts_with("tests/plan/") {
+        script::transcript(&text).map_err(io::Error::other)? != text
+    } else {
+        simulate::repeat(&script::commands(&text).map_err(io::Error::other)?).is_some()
+    })
+}
+
+#[test]
+fn each_special_case_rule_is_needed() {
+    let table = fs::read_to_string("tests/rules.txt").unwrap();
+    let (names, scripts): (Vec<_>, Vec<_>) = table.lines().filter_map(|line| line.split_once(" | ")).unzip();
+    assert_eq!(names, Vec::from_iter(rules::special_cases()));
+    for (rule, path) in rules::special_cases().zip(scripts) {
+        let fails = ["", rule].map(|off| {
+            mutant::set(off);
+            if path == "-" { built_case_fails(rule) } else { script_fails(path).unwrap() }
+        });
+        assert_eq!(fails, [false, true], "{path} fails with and without the rule {rule:?}");
+    }
+}
