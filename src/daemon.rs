@@ -297,7 +297,9 @@ impl Daemon {
             }
             Output::KeepMissedWrites { id, missed_writes } => {
                 if !self.save_ops(Ledger::missed_writes(&id, missed_writes.as_ref()), false) {
-                    log::error!("this box's own store does not take which copies of {id} went on without it");
+                    log::error!(
+                        "this box's own store cannot record which copies of {id} may have newer writes"
+                    );
                 }
             }
             Output::KeepAlone { resource, alone } => {
@@ -549,7 +551,7 @@ impl Daemon {
         self.who.clear();
         self.own_export_due = true;
         let line = format!(
-            "this box's own store failed: {error}; free space or mend {} and restart holdfast",
+            "this box's own store failed: {error}; free space or repair {} and restart holdfast",
             own_store::STATE_DIR
         );
         log::error!("{line}");

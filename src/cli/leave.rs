@@ -52,7 +52,7 @@ fn check_not_needed(local: &Local, drbd: Option<DrbdVersion>) -> Outcome {
     let others_can = intent.meta().is_some_and(|meta| meta.elects(&intent.members, drbd));
     if led && !others_can && intent.members.contains_key(name) {
         return fail(format!(
-            "{name} led its cluster last, and as far as it knows no other box can: it would forget all wishes; if others took it out \
+            "{name} led its cluster last, and as far as it knows no other box can: all settings would be lost; if others took it out \
              and go on without it: holdfast leave --yes"
         ));
     }

@@ -349,7 +349,7 @@ impl Node {
             None => return None,
         };
         Some(format!(
-            "{} was removed from cluster {} ({why}): the others go on without what it has, so use none of it here; to take it in again: systemctl stop holdfast, \
+            "{} was removed from cluster {} ({why}): its copies are stale, so do not use them; to rejoin: systemctl stop holdfast, \
              holdfast leave, and holdfast join TOKEN with the token of a member",
             self.me, cluster.name
         ))

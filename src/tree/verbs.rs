@@ -38,7 +38,7 @@ pub fn write(view: &View, path: &str, bytes: &[u8], offset: u64) -> Result<Wish,
         Act::Fact(_) => Err(Refusal::new(
             Errno::NotPermitted,
             format!(
-                "{} is a fact, it cannot be written: the files of mode 0644 are the wishes, see README",
+                "{} is a fact, it cannot be written: only files of mode 0644 accept requests, see README",
                 quote(path)
             ),
         )),

@@ -62,7 +62,7 @@ fn golden(file: &str, text: &str) {
         let line = differs.unwrap_or_else(|| kept.lines().count().min(text.lines().count()));
         panic!(
             "{} differs from what the table makes, first in line {}:\n kept: {:?}\n made: {:?}\n\
-             If the change is meant: HOLDFAST_RENEW=1 cargo test --test all tree_pure::, and look at the diff.",
+             If the change is meant: HOLDFAST_RENEW=1 cargo test --test all tree::pure::, and look at the diff.",
             file.display(),
             line + 1,
             kept.lines().nth(line).unwrap_or("(ends)"),

@@ -383,7 +383,7 @@ fn each_problem_is_one_line_that_says_what_to_do() {
             v.leader = None;
             two_hold_the_store(v);
         }),
-        ("no leader: box1 keeps the wishes and cannot be reached", |v| {
+        ("no leader: box1 holds the cluster store and is unreachable", |v| {
             v.leader = None;
             two_hold_the_store(v);
             v.me = Some(world::on("box2"));

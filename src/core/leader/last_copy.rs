@@ -89,14 +89,14 @@ pub fn left_on(world: &World<'_>, a: &Assignment, on: &BoxName) -> Result<Left, 
     {
         return refuse(
             Errno::Invalid,
-            format!("{name} can be used, and its copy on {good} is good: nothing is to be given up"),
+            format!("{name} can be used, and its copy on {good} is UpToDate: no copy needs to be discarded"),
         );
     }
     if let Some((other, why)) = asleep(world, a, Some(on)).into_iter().next() {
         return refuse(
             Errno::Busy,
             format!(
-                "the copy of {name} on {other} is there, and may be the newest: {why}; if it is to be given up, switch {other} off first"
+                "the copy of {name} on {other} is there, and may be the newest: {why}; to discard it, switch {other} off first"
             ),
         );
     }
@@ -121,8 +121,10 @@ pub fn left_on(world: &World<'_>, a: &Assignment, on: &BoxName) -> Result<Left, 
 
 pub(super) fn check_not_chosen(world: &World<'_>, a: &Assignment) -> Result<(), Refusal> {
     let Some(on) = chosen(world, a) else { return Ok(()) };
-    let text =
-        format!("{} goes on with what {on} has, and that has begun: wait until check says none", a.name());
+    let text = format!(
+        "{} goes on with the copy on {on}, and that recovery has already started: wait until check says none",
+        a.name()
+    );
     Err(Refusal::new(Errno::Busy, text))
 }
 

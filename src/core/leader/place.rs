@@ -126,7 +126,7 @@ fn has_all_disks(world: &World<'_>, name: &BoxName, want: &Want<'_>) -> Result<(
     match vgs.and_then(|v| v.known()) {
         None => Err(format!("{name}'s volume groups could not be read")),
         Some(vgs) if vgs.get(want.pool).is_some_and(|vg| vg.missing_pvs > 0) => Err(format!(
-            "{name}: pool {} misses a disk, and takes nothing new before it is back or given up",
+            "{name}: pool {} misses a disk, and accepts no new copy until that disk is back or released",
             want.pool
         )),
         Some(_) => Ok(()),

@@ -281,7 +281,7 @@ impl Node {
         } else if frozen && lost {
             "most boxes take the other copy of the meta resource for the one that counts"
         } else if frozen && for_long {
-            "the meta resource is frozen: the other copy is lost, and too few boxes are reached to go on without it"
+            "the meta resource is frozen: the other copy is lost, and too few boxes are reachable to continue without it"
         } else if for_long {
             "the other copy of the meta resource has lost its disk, and too few boxes have voted to go on without it"
         } else {

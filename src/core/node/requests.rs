@@ -265,7 +265,7 @@ impl Node {
         let bound = self.intent.meta().and_then(|meta| voted_for_away(&self.world(), meta));
         if let Some((side, _)) = bound {
             return format!(
-                "too many boxes have voted for the copy of the cluster's own store on {side}, which is away; bring {side} back; if it is gone for good: holdfast takeover on a box with a copy"
+                "too many boxes have voted for the copy of the cluster store on {side}, which is away; bring {side} back; if it is gone for good: holdfast takeover on a box with a copy"
             );
         }
         let lacks_majority = self.intent.meta().is_some_and(|meta| self.lacks_majority(meta));

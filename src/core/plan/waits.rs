@@ -146,9 +146,9 @@ impl fmt::Display for WaitsFor {
             Self::GoodCopy => f.write_str("an UpToDate copy in reach"),
             Self::Newest(name) => write!(f, "{name}: its lost copy may be the newest"),
             Self::MissedWrites(name) => {
-                write!(f, "{name}: it went on while the copy here had no disk, or may have")
+                write!(f, "{name}: it may have writes that this copy missed while its disk was away")
             }
-            Self::Replacement => f.write_str("another copy that has all that is in the one here"),
+            Self::Replacement => f.write_str("another copy that has all the data of this one"),
             Self::Compared(name) => write!(f, "{name}: its copy is compared first"),
             Self::InStep(name) => write!(f, "{name}: its copy is to be connected and up to date first"),
             Self::AllCopies => f.write_str("all copies to be there and connected"),
@@ -158,7 +158,7 @@ impl fmt::Display for WaitsFor {
             Self::Closed(None) => f.write_str("another box: it is in use there"),
             Self::StillOpen(name) => write!(f, "{name}: it may still be in use there"),
             Self::Down(name) => write!(f, "{name}: it takes its old part down first"),
-            Self::Told(name) => write!(f, "{name}: its DRBD may still count a box that is out"),
+            Self::Told(name) => write!(f, "{name}: its DRBD may still count a removed or evicted box"),
             Self::Votes => f.write_str("the other boxes' votes"),
         }
     }

@@ -183,7 +183,7 @@ fn waited_for(view: &View, assignment: &Assignment, about: &str) -> Option<Strin
         if undecided && copy.blocker().is_none() {
             let remove = advised(view, Wish::RemoveBox(name.clone()), format!("rmdir nodes/{name}"));
             return Some(format!(
-                "{about}: its copy on {name} is not made anew: no third box had a vote, so it may have been used there; bring \
+                "{about}: its copy on {name} is not recreated: without a third vote, that copy may have newer writes; bring \
                  {name} back; if it is gone for good: {remove}"
             ));
         }
@@ -193,15 +193,15 @@ fn waited_for(view: &View, assignment: &Assignment, about: &str) -> Option<Strin
                 format!("it is in use there; start holdfast on {name}, or switch {name} off")
             }
             Blocker::InUse => format!(
-                "it counts as used there; if {name} is off for good: echo secondary > {about}/on/{name}/role"
+                "it counts as used there; if {name} will stay off: echo secondary > {about}/on/{name}/role"
             ),
             Blocker::Last if copy.went_away_ahead() && !choices.is_empty() => format!(
-                "the others may lack what is in it; bring {name} back; if it is gone for good, to give that up: {choices}"
+                "the others may lack its latest writes; bring {name} back; if it is permanently lost, to discard them: {choices}"
             ),
             Blocker::Last | Blocker::Voted => format!("the others may lack what is in it; bring {name} back"),
             Blocker::RunsOn | Blocker::Unborn | Blocker::Broken => return None,
         };
-        Some(format!("{about}: its copy on {name} is not made anew: {why}"))
+        Some(format!("{about}: its copy on {name} is not recreated: {why}"))
     })
 }
 
@@ -212,7 +212,7 @@ fn waits_for_close(view: &View, volume: &Volume, assignment: &Assignment, about:
         .is_some_and(|copy| copy.is_homeless() && !copy.has_disk() && copy.has_another())
     {
         return Some(format!(
-            "{about}: its lost copy is made anew on {on} only, since it is in use there: plug a blank disk into {on}; or unmount it, \
+            "{about}: its lost copy is recreated only on {on}, since the volume is in use there: plug a blank disk into {on}; or unmount it, \
              then echo secondary > {about}/on/{on}/role"
         ));
     }
@@ -307,7 +307,7 @@ fn frozen(view: &View, assignment: &Assignment, about: &str) -> Vec<String> {
         }
         if resource.is_frozen_by("fencing") && !view.intent.with_leaving(assignment).legs.contains_key(name) {
             return Some(format!(
-                "{about}: frozen on {name}, whose copy was given up: what is on its way there fails as soon as another copy \
+                "{about}: frozen on {name}, whose copy was given up: pending I/O there fails as soon as another copy \
                  is good"
             ));
         }
@@ -318,7 +318,7 @@ fn frozen(view: &View, assignment: &Assignment, about: &str) -> Vec<String> {
                 false => format!("{name} hears of a leader, or {other} is back"),
             };
             return Some(format!(
-                "{about}: frozen on {name}, since {other} is lost and the boxes do not vote about it yet: it goes on as soon as \
+                "{about}: frozen on {name}, since {other} is lost and the boxes do not vote about it yet: I/O resumes as soon as \
                  {how}"
             ));
         }
@@ -328,7 +328,7 @@ fn frozen(view: &View, assignment: &Assignment, about: &str) -> Vec<String> {
                 false => String::new(),
             };
             return Some(format!(
-                "{about}: frozen on {name}, since {other} is lost: it goes on as soon as {} of the {members} boxes are there \
+                "{about}: frozen on {name}, since {other} is lost: I/O resumes as soon as {} of the {members} boxes are there \
                  and agree, or {other} is back{order}",
                 majority(members)
             ));
@@ -351,7 +351,7 @@ fn split_meta(view: &View, meta: &Assignment) -> Option<String> {
     let mut others = meta.replicas().filter(|name| *name != leader);
     let other = others.find(|other| are_split(&view.world(), meta, leader, other))?;
     Some(format!(
-        "the cluster's own state: split brain: {leader} leads, and {other} was told things that {leader} may not have; its copy is made \
+        "the cluster's own state: split brain: {leader} leads, and {other} has commits that {leader} may lack; its copy is made \
          anew: if this stays, see `errors`"
     ))
 }
@@ -379,7 +379,7 @@ fn split(view: &View, assignment: &Assignment, about: &str) -> Option<String> {
         let keep = span_text(view.intent.cluster.as_ref()?.trash_keep_s);
         let drops = |on| match Replica::of(&view.world(), assignment, on).and_then(|copy| why_not_kept(&copy))
         {
-            Some(why) => format!("drops for good what was written on {on} ({why})"),
+            Some(why) => format!("permanently discards the changes on {on} ({why})"),
             None => format!("puts the copy on {on} into the trash for {keep}"),
         };
         let nine = view.world().drbd(one).is_some_and(|drbd| drbd.is_9());
@@ -395,7 +395,7 @@ fn split(view: &View, assignment: &Assignment, about: &str) -> Option<String> {
     Some(format!(
         "{about}: split brain: {one} and {other} each have writes that the other lacks; choose whose to drop, and there run \
          `systemctl stop holdfast; drbdadm disconnect {res}; drbdadm secondary {res}; drbdadm connect --discard-my-data {res}`, \
-         on the other `drbdadm connect {res}`, and start holdfast again when it is connected; docs/troubleshooting.md has it step by step",
+         on the other `drbdadm connect {res}`, and start holdfast again when it is connected; see docs/recovery.md",
         res = assignment.resource
     ))
 }

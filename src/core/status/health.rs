@@ -31,7 +31,7 @@ use crate::core::{
 };
 
 /// How the line ends that asks for an order though no box is away.
-pub const NO_MAJORITY: &str = "all boxes are there, and no copy of the cluster's own state gets a majority; writes are refused; \
+pub const NO_MAJORITY: &str = "all boxes are there, and no copy of the cluster store gets a majority; writes are refused; \
     plug in what disks are missing, or: `holdfast takeover` on this box";
 
 /// All problems that this box knows of. A sync is one only while a single copy is usable. Empty: `ok`.
@@ -146,7 +146,7 @@ fn leader(view: &View) -> Option<String> {
     }
     if let Some(why) = view.intent.meta().and_then(|meta| sleeping(view, meta)) {
         return Some(format!(
-            "no leader: {last} led last; writes are refused until the cluster's own state is up again, which is there: {why}"
+            "no leader: {last} led last; writes are refused until the cluster store is up again; its state there: {why}"
         ));
     }
     if view.is_early {
@@ -155,8 +155,8 @@ fn leader(view: &View) -> Option<String> {
     let drbd = view.all_current().find_map(|(_, report)| report.drbd_version);
     if let Some((side, voters)) = view.intent.meta().and_then(|meta| voted_for_away(&view.world(), meta)) {
         return Some(format!(
-            "no leader: {} voted for the copy of the cluster's own state on {side}, which is away and may have what the others \
-             lack; writes are refused until {side} is back; if it is gone for good: `holdfast takeover` on a box with a copy",
+            "no leader: {} voted for the copy of the cluster store on {side}, which is away and may have commits that the others \
+             lack; writes are refused until {side} is back; if it is permanently lost: `holdfast takeover` on a box with a copy",
             voters.iter().map(|name| name.as_str()).collect::<Vec<_>>().join(" ")
         ));
     }
@@ -194,7 +194,7 @@ fn leader(view: &View) -> Option<String> {
         )
     } else {
         format!(
-            "no leader: {last} keeps the wishes and cannot be reached; writes are refused until it is back; if it is gone \
+            "no leader: {last} holds the cluster store and is unreachable; writes are refused until it is back; if it is gone \
              for good: `holdfast takeover` on a box that is left"
         )
     })
@@ -218,7 +218,7 @@ fn away(view: &View) -> impl Iterator<Item = String> {
         }
         if member.leaving {
             return format!(
-                "{0}: is being removed, and went away before all of it was: it goes on when it is back; if it does not come \
+                "{0}: is being removed, but is unreachable: the removal resumes when it is back; if it does not come \
                  back, {1}",
                 member.name,
                 advised(view, Wish::RemoveBox(member.name.clone()), format!("rmdir nodes/{} again", member.name))
@@ -248,16 +248,18 @@ fn what_follows(view: &View, member: &Member) -> String {
     let but = if stay.is_empty() { String::new() } else { format!(" (but not of {})", names.join(", ")) };
     match view.gives_up_s.get(name) {
         _ if member.given_up && (removes || !anew.is_empty()) => format!(
-            "; its copies{but} are made anew on other boxes where there is room, and it removes what it has when it is back"
+            "; its copies{but} are recreated on other boxes where there is room, and it deletes its old copies when it is back"
         ),
         None if member.duty == Duty::Away => {
             format!(
-                "; its copies are waited for, since its duty is away: echo active > nodes/{name}/duty ends that"
+                "; its copies are not replaced meanwhile, since its duty is away: echo active > nodes/{name}/duty ends that"
             )
         }
-        Some(_) if anew.is_empty() && !stay.is_empty() => "; its copies are waited for".to_owned(),
+        Some(_) if anew.is_empty() && !stay.is_empty() => {
+            "; its copies are not replaced meanwhile".to_owned()
+        }
         Some(at_s) => {
-            format!("; if it is not back by {}, its copies{but} are made anew on other boxes", utc(*at_s))
+            format!("; if it is not back by {}, its copies{but} are recreated on other boxes", utc(*at_s))
         }
         None => String::new(),
     }
@@ -293,7 +295,7 @@ fn box_problems(view: &View, name: &BoxName, report: &Report, lines: &mut Vec<St
             let is_there = view.world().awaited_disk(name, report, pool).is_some_and(|wish| view.world().is_plugged_in(wish));
             let how = if is_there { "one is plugged in and cannot be used, see its line" } else { "put what was pulled out back in" };
             format!(
-                "{name}: pool {pool} misses {} of its disks: {how}; what was on it is made anew where \
+                "{name}: pool {pool} misses {} of its disks: {how}; the lost copies are recreated where \
                  another copy has all of it and there is room: after half a minute, or after heal-after if it went while the box was off",
                 vg.missing_pvs
             )
@@ -380,7 +382,7 @@ fn handed_over(view: &View) -> Vec<String> {
                 None => format!("{place} was handed to pool {pool} and is not in it yet: {standing}"),
             }),
             None => Some(format!(
-                "{place} ({}) of pool {pool} is missing{}: plug it in again; if it is gone for good: {none}{}",
+                "{place} ({}) of pool {pool} is missing{}: plug it in again; if it is permanently lost: {none}{}",
                 wish.which(),
                 concerned(view, wish, pool),
                 instead(view, &wish.on, pool),
@@ -406,7 +408,7 @@ fn when_to_give_up(view: &View, on: &BoxName, pool: &PoolName) -> &'static str {
         && !view.intent.removals.values().any(|removal| &removal.on == on && removal.is_linked())
         && trash::last_on(&world, on, pool).is_none()
     {
-        "other boxes have all that was on it, so give it up"
+        "other boxes have all of its data, so release it"
     } else {
         "if nothing on it is needed"
     }
@@ -437,14 +439,13 @@ pub fn waits_for(view: &View, on: &BoxName, pool: &PoolName, disk: &Disk) -> Opt
             give_up(view, wish)
         ),
         Some(wish) => format!(
-            "the pool misses {0} ({1}) here: plug that in again; if it is gone for good: {2}",
+            "the pool misses {0} ({1}) here: plug that in again; if it is permanently lost: {2}",
             wish.name,
             wish.which(),
             give_up(view, wish)
         ),
-        None => {
-            "the pool misses a disk here, and takes no other before what was on that is made anew".to_owned()
-        }
+        None => "the pool misses a disk here, and accepts no new disk until the lost copies are recreated"
+            .to_owned(),
     })
 }
 

@@ -92,7 +92,10 @@ pub(super) fn only_on<'a>(view: &'a View, on: &'a BoxName) -> impl Iterator<Item
             0 => String::new(),
             count => format!(" and {count} more"),
         };
-        Some(format!("volumes/{}: no other box in reach than {on} has snapshot {first}{more}", volume.name))
+        Some(format!(
+            "volumes/{}: no other box in reach besides {on} has snapshot {first}{more}",
+            volume.name
+        ))
     })
 }
 

@@ -70,7 +70,7 @@ fn costs(view: &View, leg: &Replica<'_>) -> Vec<String> {
         line(format!("it is in use on {name}"));
     }
     if leg.has_copy() && copies == 0 {
-        line(format!("no other good copy is in reach than that on {name}"));
+        line(format!("no other good copy is reachable besides the one on {name}"));
     }
     let drbd = view.world().drbd(name);
     let nine = drbd.is_some_and(|drbd| drbd.is_9());

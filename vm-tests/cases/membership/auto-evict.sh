@@ -19,7 +19,7 @@ must box 1 "echo 20s >/cluster/heal-after"
 
 say "box3 loses power, and does not come back"
 must "$LAB" power-off box3
-until_box 1 60 "grep '^box3: away.*made anew on other boxes' /cluster/health"
+until_box 1 60 "grep '^box3: away.*recreated on other boxes' /cluster/health"
 until_box 1 240 "grep -x ready $V/db/state && grep -x replica $V/db/on/box2/kind"
 has_copy box2 1
 writer_goes_on 1 db

@@ -223,7 +223,7 @@ pub(super) fn check(
             return refuse(
                 Errno::Invalid,
                 format!(
-                    "{name} was to go on with the copy on {on}, which is not whole: choose another with \
+                    "{name} was to go on with the copy on {on}, which is incomplete: choose another with \
                      echo only BOX > volumes/{name}/check"
                 ),
             );
@@ -295,7 +295,7 @@ fn go_on_with(
 ) -> Result<Txn, Refusal> {
     let name = &volume.name;
     let Some(a) = world.intent.assignments.get(&volume.id).filter(|a| a.born) else {
-        return refuse(Errno::Invalid, format!("{name} has no data yet: there is nothing to go on with"));
+        return refuse(Errno::Invalid, format!("{name} has no data yet: there is no copy to choose"));
     };
     let left = last_copy::left_on(world, a, on)?;
     let (all, split) = (world.intent.with_leaving(a), last_copy::is_split(world, a, on));

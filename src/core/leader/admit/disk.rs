@@ -128,7 +128,7 @@ fn check_not_last(world: &World<'_>, wish: &DiskWish) -> Result<(), Refusal> {
         Errno::Busy,
         format!(
             "no other copy of {0} is known to be good than the one on nodes/{1}/disks/{2}, which {is}, or \
-             bring the other boxes of {0} back; if it is lost: echo only BOX > volumes/{0}/check goes on with what BOX has, or \
+             bring the other boxes of {0} back; if it is lost: echo only BOX > volumes/{0}/check keeps the copy on BOX, or \
              rmdir volumes/{0}",
             a.name(),
             wish.on,

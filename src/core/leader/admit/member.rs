@@ -314,7 +314,7 @@ fn check_majority(world: &World<'_>, name: &BoxName) -> Result<(), Refusal> {
     refuse(
         Errno::ReadOnly,
         format!(
-            "{name} cannot be removed now: of the boxes that would stay, {} cannot be heard, and that is half of them or \
+            "{name} cannot be removed now: of the boxes that would stay, {} cannot be reached, and that is half of them or \
              more; bring them back first",
             words(away.into_iter())
         ),
@@ -397,7 +397,7 @@ fn refuse_held(world: &World<'_>, name: &BoxName, held: &[(Blocker, &Assignment)
              volumes/VOL/on/{name}/role), then rmdir again"
         ),
         Blocker::RunsOn => format!(
-            "holdfast does not run there, and DRBD does, which would go on as if it were not removed, of: {what}; start holdfast \
+            "holdfast does not run there, but DRBD does, and would not notice the removal for: {what}; start holdfast \
              there, or switch {name} off (or there: drbdadm down all)"
         ),
         Blocker::Unborn => {
@@ -407,7 +407,7 @@ fn refuse_held(world: &World<'_>, name: &BoxName, held: &[(Blocker, &Assignment)
             let without = match world.alive.contains(name) {
                 true => String::new(),
                 false => format!(
-                    "; if {name} is gone for good: echo only BOX > volumes/VOL/check goes on with what BOX has, and where no \
+                    "; if {name} is gone for good: echo only BOX > volumes/VOL/check keeps the copy on BOX, and where no \
                      other has any, rmdir volumes/VOL says what to do"
                 ),
             };

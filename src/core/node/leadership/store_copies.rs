@@ -134,7 +134,7 @@ impl Node {
         tip.stamp = base;
         if is_left_behind(&tip, &self.me) {
             self.take_over(tip);
-            return Err("the store that it opened says that another box went on without this copy".to_owned());
+            return Err("the store that it opened shows that this copy has missed commits".to_owned());
         }
         if let Some(leader) = self.leads_unelected(&tip).filter(|_| !by_order).cloned() {
             self.take_over(tip);

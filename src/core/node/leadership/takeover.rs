@@ -88,7 +88,7 @@ impl Node {
         if let Some((by, leader)) = heard.into_iter().find(|(_, leader)| *leader != me) {
             return no(
                 Errno::Busy,
-                format!("{by} hears {leader}, which leads: mend what is between {leader} and {me}"),
+                format!("{by} hears {leader}, which leads: repair the network between {leader} and {me}"),
             );
         }
         let no_copy = self.has_lost_copies(meta);
@@ -130,7 +130,7 @@ impl Node {
             return no(
                 Errno::Busy,
                 format!(
-                    "the copy of the cluster's own store on {other} is there, and may be the newest: {why}; if it is to be given up, \
+                    "the copy of the cluster's own store on {other} is there, and may be the newest: {why}; to discard it, \
                      switch {other} off first"
                 ),
             );
@@ -147,7 +147,7 @@ impl Node {
         lines.extend(self.away_lines());
         if self.mine().resource(&meta.resource).is_some_and(|r| r.is_frozen_by("fencing")) {
             lines.push(format!(
-                "frozen: the I/O of the cluster's own store waits for that of {others} here; it then goes on without it"
+                "frozen: the cluster store waits for the copy on {others}; a takeover resumes I/O without that copy"
             ));
         }
         let disk = self.meta_disk(meta).unwrap_or_default();
