@@ -10,14 +10,14 @@
 //!
 //! | evidence | meaning | kept in | expires when |
 //! |---|---|---|---|
-//! | [`missed_writes`] | which copies were written while this one had no disk | own store, report | this copy is in sync again, or the box has no leg of the volume |
-//! | [`LostCopies::alone`] | the lost copy may be the newest | own store, report | a copy is attached here, or the box has no leg of the volume |
+//! | [`missed_writes`] | which copies were written while this one had no disk | own store, report | this copy is in sync again or serves a Primary without having missed a write, or the box has no leg of the volume |
+//! | [`LostCopies::alone`] | the lost copy may be the newest | own store, report | a copy is attached here, or the box has nothing left of the volume |
 //! | [`LostCopies::was_covered`] | another copy had all data of the lost one | memory | a copy is attached here, the lost one turns out to be alone, or DRBD events were lost |
 //! | [`LostCopies::is_behind`] | another copy may have been written since the loss | memory | this copy is connected to a good one that has all its data |
 //! | [`LostCopies::was_spared`] | a copy that is being removed was in sync when it went down | memory | it comes up again, its LV is removed, or DRBD events were lost |
-//! | [`UntrustedVotes`] | a peer votes without its disk, which may have been newer | memory, report | this copy meets a good one or serves a Primary, or the peer's daemon clears the doubt |
+//! | [`UntrustedVotes`] | a peer votes without its disk, which may have been newer | memory, report | this copy meets a good one, serves a Primary or goes down, or the peer's daemon clears the doubt |
 //! | [`unnoticed_partition::primaries_by_tie`] | a box was last heard as Primary with only this tie-breaker's vote | report | that box is heard again, or is removed |
-//! | [`LastLinks`] | a silent box last reported a link to this copy | memory | this copy meets a good one, is used, or loses quorum |
+//! | [`LastLinks`] | a silent box last reported a link to this copy | memory | this copy meets a good one, is used, loses quorum or goes down |
 //!
 //! All of it is recorded after the fact, so each piece leaves a short window: docs/internals/known-cases.md lists them.
 //! DRBD 8.4 has no quorum. There, [`LostCopies`] feeds the votes of `node::votes` instead.

@@ -9,7 +9,7 @@ use super::{
 };
 use crate::core::{model::drbd::fence::FenceCode, node::Input};
 
-/// As `edge::fence::ASK_WITHIN`.
+/// As `edge::drbd::fence_socket::ASK_WITHIN`.
 const ASK_WITHIN_MS: u64 = 8_000;
 
 impl World {

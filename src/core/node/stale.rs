@@ -19,12 +19,12 @@ use crate::core::{
 };
 
 impl Node {
-    /// What the box's own store says at start.
+    /// Restores the records in the box's own store.
     pub fn remember_missed_writes(&mut self, all: BTreeMap<VolumeId, MissedWrites>) {
         self.change_mine().missed_writes = all;
     }
 
-    /// The resources of which the box's own store says so at start.
+    /// Restores the resources whose lost copy may be the newest.
     pub fn remember_alone(&mut self, resources: BTreeSet<String>) {
         for resource in &resources {
             self.work.stale.lost.note_alone(resource);
@@ -104,7 +104,7 @@ impl Node {
         self.facts_changed = true;
     }
 
-    /// Forgets it of resources that this box has no part of any more: another volume may get the name, or is just being
+    /// Forgets `alone` for resources that this box has no part of any more: another volume may get the name, or is just being
     /// made under it.
     fn sweep_alone(&mut self) {
         let (intent, me) = (&self.intent, &self.me);
@@ -153,7 +153,7 @@ impl Node {
         }
     }
 
-    /// A box that was removed never will.
+    /// Forgets `ahead` for a removed box, which will never report again.
     fn sweep_ahead(&mut self) {
         if let Some(removed) = self.mine().ahead.values().find(|on| !self.intent.members.contains_key(*on)) {
             self.forget_ahead(&removed.clone());

@@ -33,7 +33,7 @@ use crate::core::{
     world::replica::Replica,
 };
 
-/// A kernel is answered within that; `edge::fence` gives up half a second later.
+/// A kernel is answered within that; `edge::drbd::fence_socket` gives up half a second later.
 const ANSWER_WITHIN_MS: u64 = 6_500;
 /// Who has not granted what goes on being asked for is asked again so often.
 const AGAIN_MS: u64 = 1_000;

@@ -33,10 +33,10 @@ pub(super) fn bring_up(own: &Own<'_>) -> Option<Next> {
         steps.push(Step::WriteConf { resource: own.name(), text: here.conf(a, drbd) });
     }
     let larger = grow_to_meet(own);
-    if larger.is_some() && !is_behind(own) && differs(own) {
+    if larger.is_some() && !needs_adjust(own) && differs(own) {
         return larger;
     }
-    if is_behind(own) || is_detached(own) || differs(own) {
+    if needs_adjust(own) || is_detached(own) || differs(own) {
         steps.push(Step::Adjust {
             resource: own.name(),
             forget: forgotten(own),
@@ -81,7 +81,7 @@ pub(super) fn is_unadjusted(own: &Own<'_>) -> bool {
     own.file.is_some_and(|file| !file.adjusted) && own.on_missing.is_none()
 }
 
-pub(super) fn is_behind(own: &Own<'_>) -> bool {
+pub(super) fn needs_adjust(own: &Own<'_>) -> bool {
     is_stale(own) || is_unadjusted(own) && (own.here.current || needs_no_leader(own))
 }
 

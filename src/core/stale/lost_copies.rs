@@ -143,7 +143,7 @@ impl LostCopies {
         self.alone.insert(resource.to_owned())
     }
 
-    /// That is forgotten but of these.
+    /// Keeps only these resources in `alone`.
     pub fn keep_alone(&mut self, is_kept: impl Fn(&str) -> bool) {
         self.alone.retain(|resource| is_kept(resource));
     }

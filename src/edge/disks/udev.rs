@@ -1,5 +1,5 @@
 //! The box's disks: udev's record of each, the kernel's facts, and an own probe, put together for
-//! `core::claim`.
+//! `core::model::storage::disk`.
 //!
 //! Why: a disk is taken by what several who know say, so all of them are asked: udev's database, sysfs, the
 //! mounts, LVM and the device itself. Probing costs two processes and a read from every disk, so the answer

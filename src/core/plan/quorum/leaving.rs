@@ -7,7 +7,7 @@ use crate::core::{
         intent::Removal,
     },
     plan::{
-        bring_up::is_behind,
+        bring_up::needs_adjust,
         here::{Own, can_attach, has_good_elsewhere, is_stale, is_up_there, removals_elsewhere},
         lvs::{by_old_file, down},
         waits::{Next, WaitsFor},
@@ -18,7 +18,7 @@ use crate::core::{
 /// It may be Primary there. And two copies keep their quorum until a tie-breaker that leaves can come again.
 pub(in crate::core::plan) fn keep_links(own: &Own<'_>) -> Option<Next> {
     let Own { here, a, leg, drbd, .. } = *own;
-    if !is_behind(own) || stands_alone(here, a) {
+    if !needs_adjust(own) || stands_alone(here, a) {
         return None;
     }
     let has_quorum = own.file.is_some_and(|file| file.majority && file.has_disk(leg.node_id));

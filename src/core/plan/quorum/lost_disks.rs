@@ -7,7 +7,7 @@ use crate::core::{
         step::Step,
     },
     plan::{
-        bring_up::{bring_up, demote, is_behind},
+        bring_up::{bring_up, demote, needs_adjust},
         growth::grow_to_meet,
         here::{Own, is_detached, is_stale},
         running::{differs, role},
@@ -55,7 +55,7 @@ pub(in crate::core::plan) fn meet_newer(own: &Own<'_>) -> Option<Next> {
         return Some(role.unwrap_or(Next::Wait(why)));
     }
     let close = awaited.old.iter().map(|id| Step::Link { resource: own.name(), node_id: *id, on: false });
-    let due = awaited.is_up && (is_behind(own) || differs(own));
+    let due = awaited.is_up && (needs_adjust(own) || differs(own));
     Some(match due.then(|| bring_up(own)).flatten() {
         Some(Next::Do(steps)) => Next::Do(steps.into_iter().chain(close).collect()),
         Some(Next::Wait(_)) | None => demote(own)
