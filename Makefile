@@ -12,9 +12,10 @@ VM_TESTS ?=
 VM_FEW ?= leadership/leader-failover boot/debian-quick volumes/requests-during-daemon-crash
 # Tests that `make check` leaves to `make test`: they are slow, or need root.
 SLOW := sim::mutants:: cluster::simulation:: cluster::matrix:: cluster::growth:: small_worlds:: fuzz:: edge::peer:: \
-	edge::lvm_settings:: store::power_cut:: store::damage:: store::capacity:: cli::manual:: cli::sandbox:: tree::mount::
+	edge::lvm_settings:: store::power_cut:: store::damage:: store::capacity:: cli::manual:: cli::sandbox:: tree::mount:: \
+	monitoring::prometheus::
 SCRIPTS := vm-tests/cases/*/*.sh vm-tests/{lib,bench,long,image,stock}/*.sh vm-tests/{demo,lab,matrix,run,setup} .ci/{lint,run} \
-	tests/manual/blocks tests/manual/run tests/manual/*.sh tests/cli/sandbox/with-devices
+	tests/manual/blocks tests/manual/run tests/manual/*.sh tests/cli/sandbox/{with-devices,*.sh} tests/monitoring/get-prometheus monitoring/mail-hook
 SEEDS ?= 2000
 CHAOS_CUTS ?= 100
 FROM ?= 0
@@ -47,6 +48,7 @@ lint: setup
 	cd vm-tests && $(CARGO) fmt --check && $(CARGO) clippy --all-targets --quiet -- -D warnings
 
 unit: setup
+	-tests/monitoring/get-prometheus
 	$(CARGO) test --release --no-fail-fast 2>&1 | tests/tally
 	cd vm-tests && $(CARGO) test --release --quiet --target-dir ../target/lab-build
 
@@ -100,13 +102,15 @@ release: setup
 
 install: release
 	install -D -m 0755 $(PROGRAM) $(DESTDIR)/usr/sbin/holdfast
-	install -D -m 0644 -t $(DESTDIR)/usr/lib/systemd/system systemd/*.service systemd/*.target
+	install -D -m 0644 -t $(DESTDIR)/usr/lib/systemd/system systemd/*.service systemd/*.target systemd/*.timer systemd/*.path
 	install -D -m 0755 systemd/generator $(DESTDIR)/usr/lib/systemd/system-generators/holdfast
 	install -D -m 0755 initramfs/hooks/holdfast $(DESTDIR)/usr/share/initramfs-tools/hooks/holdfast
 	install -D -m 0755 initramfs/scripts/init-premount/holdfast $(DESTDIR)/usr/share/initramfs-tools/scripts/init-premount/holdfast
 	install -D -m 0644 udev-rules/90-holdfast.rules $(DESTDIR)/usr/lib/udev/rules.d/90-holdfast.rules
-	install -D -m 0644 help/completion $(DESTDIR)/usr/share/bash-completion/completions/holdfast
-	$(PROGRAM) --help | awk -f help/manual | install -D -m 0644 /dev/stdin $(DESTDIR)/usr/share/man/man8/holdfast.8
+	umask 022 && $(PROGRAM) manuals $(DESTDIR)/usr/share
+	install -d $(DESTDIR)/etc/holdfast/hooks.d
+	install -D -m 0644 -t $(DESTDIR)/usr/share/holdfast monitoring/alerts.yml monitoring/dashboard.json
+	install -m 0755 -t $(DESTDIR)/usr/share/holdfast monitoring/mail-hook
 	install -D -m 0644 -t $(DESTDIR)/usr/share/doc/holdfast README.md CHANGELOG.md
 	rm -rf $(DESTDIR)/usr/share/doc/holdfast/docs
 	install -D -m 0644 -t $(DESTDIR)/usr/share/doc/holdfast/docs docs/*.md

@@ -40,7 +40,7 @@ const FEW_TRIES: usize = 15;
 /// One try, by its number.
 type Operation = fn(&mut Daemon, usize);
 
-const OPERATIONS: [(&str, usize, Operation); 6] = [
+const OPERATIONS: [(&str, usize, Operation); 8] = [
     ("an event of DRBD, and the report", TRIES, |daemon, nr| {
         let resource = used(&daemon.view.reports["box1"], nr);
         daemon.take(Input::Facts(Facts::Resource(resource.name.clone(), Some(resource))));
@@ -55,6 +55,12 @@ const OPERATIONS: [(&str, usize, Operation); 6] = [
     ("a commit", TRIES, |daemon, nr| daemon.write("volumes/v2/hold", &(nr % 2).to_string())),
     ("a read of `state`", TRIES, |daemon, _| {
         drop(tree::read(&daemon.view, "volumes/v3/state").expect("a file"))
+    }),
+    ("a read of `metrics`", FEW_TRIES, |daemon, _| {
+        drop(tree::read(&daemon.view, "metrics").expect("a file"))
+    }),
+    ("a read of `status.json`", FEW_TRIES, |daemon, _| {
+        drop(tree::read(&daemon.view, "status.json").expect("a file"))
     }),
     ("a grow", TRIES, |daemon, nr| daemon.write("volumes/v4/size", &format!("{}M", 68 + 4 * nr))),
     ("a new volume: `mkdir` and `size`", FEW_TRIES, |daemon, nr| {
@@ -202,10 +208,10 @@ fn main() {
     }
     let mut daemons = VOLUMES.map(Daemon::new);
     println!(
-        "| µs on the leader, with so many volumes | {} | most / fewest |",
+        "| µs on the leader, with so many volumes | {} | most / fewest | most / middle |",
         VOLUMES.map(|n| n.to_string()).join(" | ")
     );
-    println!("|---|---|---|---|---|");
+    println!("|---|---|---|---|---|---|");
     for (name, tries, operation) in OPERATIONS {
         let mut times = VOLUMES.map(|_| Vec::new());
         // In turns, so that a busy moment hits all sizes.
@@ -218,8 +224,8 @@ fn main() {
         }
         let [few, more, most] =
             times.map(|mut times| times.select_nth_unstable(tries / 2).1.as_secs_f64() * 1e6);
-        println!("| {name} | {few:.0} | {more:.0} | {most:.0} | {:.1} |", most / few);
+        println!("| {name} | {few:.0} | {more:.0} | {most:.0} | {:.1} | {:.1} |", most / few, most / more);
     }
     let [few, more, most] = VOLUMES.map(memory_mib);
-    println!("| MiB of memory that it holds | {few:.1} | {more:.1} | {most:.1} | |");
+    println!("| MiB of memory that it holds | {few:.1} | {more:.1} | {most:.1} | | |");
 }

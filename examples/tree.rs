@@ -104,6 +104,27 @@ fn until(what: &str, is_so: impl Fn() -> bool) {
     }
 }
 
+/// How much longer a write takes on average while `metrics` and `status.json` are read once a second. Seconds with and
+/// without a scrape alternate.
+fn scrape_delay(tree: &Path) -> f64 {
+    let mut writes = [0_u32; 2];
+    for scrapes in [false, true].repeat(30) {
+        std::thread::scope(|scope| {
+            if scrapes {
+                scope.spawn(|| {
+                    ["metrics", "status.json"].map(|name| fs::read(tree.join(name)).expect("it is there"))
+                });
+            }
+            let (began, count) = (Instant::now(), &mut writes[usize::from(scrapes)]);
+            while began.elapsed() < Duration::from_secs(1) {
+                *count += 1;
+                fs::write(tree.join("volumes/v2/hold"), (*count % 2).to_string()).expect("granted");
+            }
+        });
+    }
+    f64::from(writes[0]) / f64::from(writes[1])
+}
+
 fn main() {
     let holdfast = std::env::args().nth(1).expect("the path of holdfast as the first word");
     let folder = std::env::temp_dir().join(format!("holdfast-bench-{}", std::process::id()));
@@ -141,6 +162,7 @@ fn main() {
         println!("| {name} | {ours:.0} | {theirs:.0} | {:.2} |", theirs / ours);
     }
     println!("\nThe sandbox has {} MiB with these {VOLUMES} volumes.", sandbox.resident_mib());
+    println!("A write with a scrape every second / without: {:.2}", scrape_delay(&tree));
     drop((sandbox, hello));
     fs::remove_dir_all(folder).expect("nothing is mounted there any more");
 }

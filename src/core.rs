@@ -11,6 +11,7 @@
 //! | `leader` | does only the box that leads decide it? |
 //! | `plan` | does each box decide it for itself? |
 //! | `status` | is it what users read? |
+//! | `monitor` | is it an event or a rate, which only shows over time? |
 //! | `rebuild` | is it found out from what lies on the disks? |
 //! | `node` | does it turn events into calls of all these? |
 //!
@@ -29,6 +30,7 @@
 
 pub mod leader;
 pub mod model;
+pub mod monitor;
 pub(crate) mod mutant;
 pub mod node;
 pub mod plan;

@@ -3,45 +3,52 @@
 //! One thread runs it and owns all state. Everybody else (FUSE, links, udev, DRBD's events, workers, stores,
 //! signals) posts [`Event`]s. Nothing in here sleeps or runs a command.
 
+mod clock;
 pub mod cluster_store;
 pub mod event;
+mod event_files;
+pub mod monitor;
 pub mod observers;
 pub mod recounts;
+pub mod sink;
 mod udev_debounce;
+mod workers;
 
 use std::{
     collections::{BTreeMap, VecDeque},
     net::SocketAddr,
-    panic::{AssertUnwindSafe, catch_unwind},
     path::{Path, PathBuf},
     sync::{
         Arc,
         mpsc::{Receiver, RecvTimeoutError, Sender, SyncSender},
     },
-    time::{Duration, Instant, SystemTime, UNIX_EPOCH},
+    time::{Duration, Instant},
 };
 
+use clock::{millis, now_s};
 use cluster_store::ClusterStore;
 use event::Event;
+use monitor::{Note, Notes};
 use observers::Observers;
 use udev_debounce::UdevDebounce;
 
 use crate::{
     core::{
         model::{
+            activity::{Activity, News},
             drbd::numbers::PEER_PORT,
             intent::{Member, Record, Txn},
             message::{JoinAnswer, JoinAsk, Message},
             refusal::{Errno, Refusal},
             report::Source,
-            step::{Job, Step, StepClass, StepError},
+            step::{Job, Step, StepClass},
             util::hex,
             values::names::BoxName,
             wish::{Request, Wish},
         },
         node::{Input, Node, Outbox, Output},
         plan::resyncs,
-        world::shown::Shown,
+        world::{shown::Shown, view::View},
     },
     edge::{
         disks::udev::Heard,
@@ -58,8 +65,6 @@ use crate::{
     random,
 };
 
-/// Jobs that run at once; a wedged one does not count.
-const WORKERS: usize = 16;
 /// What an event of udev may be about.
 const DISKS: [Source; 2] = [Source::Disks, Source::Vgs];
 /// Everything is looked at again so often, in case an event was missed.
@@ -91,6 +96,8 @@ pub struct Edges {
     pub meta: ClusterStore,
     /// The box's store.
     pub local: StoreThread,
+    /// The thread that collects events and rates.
+    pub monitor: Notes,
     /// Posts events to the loop.
     pub events: SyncSender<Event>,
 }
@@ -106,6 +113,7 @@ pub struct Daemon {
     node: Node,
     outbox: Outbox,
     shown: Shown,
+    activity: Arc<Activity>,
     edges: Edges,
     keeper: Ledger,
     started: Instant,
@@ -120,7 +128,7 @@ pub struct Daemon {
     due: Vec<(Answer, Result<(), Refusal>)>,
     jobs: VecDeque<Job>,
     working: usize,
-    echoes: UdevDebounce,
+    debounce: UdevDebounce,
     members: Vec<types::Member>,
     looked: Instant,
     addressed: Instant,
@@ -161,9 +169,10 @@ impl Daemon {
             due: Vec::new(),
             jobs: VecDeque::new(),
             working: 0,
-            echoes: UdevDebounce::default(),
+            debounce: UdevDebounce::default(),
             outbox: Outbox::default(),
             shown: Shown::default(),
+            activity: Arc::default(),
             members: Vec::new(),
             looked: now,
             addressed: now,
@@ -201,6 +210,10 @@ impl Daemon {
             for event in std::iter::once(first).chain(rest) {
                 self.take(event);
             }
+            // Events that bypass the node must not keep it from its timers.
+            if self.now_ms() >= self.node.next_wake_ms() {
+                self.node_takes(Input::Tick);
+            }
             self.routine();
             self.publish();
             alive();
@@ -212,11 +225,12 @@ impl Daemon {
     }
 
     fn now_ms(&self) -> u64 {
-        u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX)
+        millis(self.started.elapsed())
     }
 
     fn publish(&mut self) {
-        self.edges.tree.publish(Arc::new(self.shown.of(self.node.view())));
+        let view = View { activity: Arc::clone(&self.activity), ..self.shown.of(self.node.view()) };
+        self.edges.tree.publish(Arc::new(view));
         self.due.drain(..).for_each(|(answer, result)| answer(result));
     }
 
@@ -228,11 +242,14 @@ impl Daemon {
                 self.node_takes(Input::Refused { about, refusal: refusal.clone() });
                 self.due.push((answer, Err(refusal)));
             }
+            Event::Activity(activity) => self.activity = activity,
+            Event::Broadcast(news) => self.broadcast(&news),
+            Event::News(news) => self.edges.monitor.post(Note::News(news)),
             Event::Join(request, ask) => self.join(request, ask),
             Event::Meta(event) => self.meta(event),
             Event::Local(event) => self.local(event),
             Event::FencePeer(request) => self.fence_peer(request),
-            Event::DisksChanged(Heard::Lvm) => self.echoes.hear(Instant::now()),
+            Event::DisksChanged(Heard::Lvm) => self.debounce.hear(Instant::now()),
             Event::DisksChanged(Heard::Change) => {
                 DISKS.into_iter().for_each(|s| self.edges.observers.look(s, 0))
             }
@@ -358,6 +375,15 @@ impl Daemon {
         let bytes = bytes.inspect_err(|error| log::error!("a message to {name} cannot be written: {error}"));
         if !bytes.is_ok_and(|bytes| self.edges.links.send(name.as_str(), bytes)) {
             self.outbox.lost(name);
+        }
+    }
+
+    fn broadcast(&self, news: &News) {
+        let Ok(bytes) = serde_json::to_vec(news).map(Arc::new) else { return };
+        for (name, _) in
+            self.node.world().reports.iter().filter(|(_, report)| report.level >= News::SINCE_LEVEL)
+        {
+            self.edges.links.send(name.as_str(), Arc::clone(&bytes));
         }
     }
 
@@ -559,7 +585,7 @@ impl Daemon {
     }
 
     fn routine(&mut self) {
-        if self.echoes.take_due(Instant::now(), self.working > 0) {
+        if self.debounce.take_due(Instant::now(), self.working > 0) {
             DISKS.into_iter().for_each(|source| self.edges.observers.look(source, 0));
         }
         if self.addressed.elapsed() >= ADDRESSES_AGAIN {
@@ -605,39 +631,12 @@ impl Daemon {
         self.own_export_due = self.who.is_empty();
     }
 
-    // ---- work
-
-    fn start_jobs(&mut self) {
-        while self.working < WORKERS {
-            let Some(job) = self.jobs.pop_front() else { return };
-            self.working += 1;
-            let (host, events) = (Arc::clone(&self.edges.host), self.edges.events.clone());
-            let worker = std::thread::Builder::new().name("worker".to_owned());
-            let Job { lane, steps } = job.clone();
-            let spawned = worker.spawn(move || {
-                let done = catch_unwind(AssertUnwindSafe(|| work(host.as_ref(), &job)));
-                // Without an end of it the lane would be taken for busy for ever.
-                let why = "a bug in holdfast ended it; the log says where";
-                let result = done.unwrap_or_else(|_| failed_at_first(&job.steps, why.to_owned()));
-                let result = result.map_or(Ok(()), Err);
-                drop(events.send(Event::Node(Input::JobDone { lane: job.lane, steps: job.steps, result })));
-                drop(events.send(Event::WorkerFree));
-            });
-            if let Err(error) = spawned {
-                log::error!("{lane}: no thread for its steps: {error}");
-                self.working -= 1;
-                let text = format!("no thread could be started for it: {error}");
-                let result = failed_at_first(&steps, text).map_or(Ok(()), Err);
-                self.post(Event::Node(Input::JobDone { lane, steps, result }));
-            }
-        }
-    }
-
     fn stop(self) {
         let view = self.node.view();
-        let Edges { links, tree, meta, local, host, .. } = self.edges;
+        let Edges { links, tree, meta, local, host, monitor, .. } = self.edges;
         meta.stop();
         links.stop();
+        monitor.flush();
         // One that was told to wait a moment ago is not seen to wait yet.
         let own = view.me.as_ref().and_then(|me| view.reports.get(me)).and_then(|own| own.drbd.known());
         let syncing = own.into_iter().flatten().filter(|(_, found)| resyncs::takes_part(found));
@@ -657,30 +656,4 @@ impl Daemon {
             log::warn!("this box's own store: {error}");
         }
     }
-}
-
-/// Seconds since 1970.
-fn now_s() -> u64 {
-    SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |d| d.as_secs())
-}
-
-/// The answer for a worker with a bug: its steps are looked at and tried again like others that failed.
-/// A job of which no step is known to be done.
-fn failed_at_first(steps: &[Step], text: String) -> Option<(Step, StepError)> {
-    steps.first().map(|step| (step.clone(), StepError { class: StepClass::Refused, text }))
-}
-
-/// Takes a job's steps in order; the first that fails ends it and is returned.
-fn work(host: &dyn Host, job: &Job) -> Option<(Step, StepError)> {
-    for step in &job.steps {
-        match host.apply(step) {
-            Ok(()) => log::info!("{}: {step}: done", job.lane),
-            Err(error) => {
-                let wedged = if error.class == StepClass::Wedged { " (wedged)" } else { "" };
-                log::warn!("{}: {step}: {error}{wedged}", job.lane);
-                return Some((step.clone(), error));
-            }
-        }
-    }
-    None
 }

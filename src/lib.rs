@@ -15,6 +15,7 @@
 //! | `host` | the seam: observe, apply |
 //! | `edge` | one file a neighbour: LVM, DRBD, udev, blkid, FUSE, peers, stores, the kernel that asks about a peer |
 //! | `sim` | the model world: another host, with power, wires and time of its own |
+//! | `top` | the screen of `holdfast top`, drawn from `status.json` and `events` |
 //! | `cli` | argv; the sandbox |
 //! | `log`, `random` | lines for journald; ids, keys and secrets |
 //!
@@ -30,6 +31,7 @@ pub mod log;
 pub mod own_store;
 pub mod random;
 pub mod sim;
+pub mod top;
 pub mod tree;
 
 /// The random runs of `tests/fuzz`, for parsers that are not public.

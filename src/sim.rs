@@ -14,6 +14,7 @@ mod fence;
 mod host;
 mod lost;
 mod machine;
+pub mod monitors;
 #[cfg(test)]
 mod mutants;
 mod net;

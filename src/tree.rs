@@ -13,6 +13,8 @@
 
 pub mod args;
 mod docs;
+pub mod document;
+mod metrics;
 mod names;
 mod operators;
 mod path;
@@ -21,7 +23,6 @@ mod read_volume;
 mod row;
 mod snapshots;
 mod table;
-mod text;
 mod value;
 mod verbs;
 pub mod wait;
@@ -29,8 +30,8 @@ mod write;
 
 pub use docs::{manual, tree_text};
 pub use operators::{all_operators, operators};
-pub use path::{Entry, NodeRef, about, list, read, resolve, target};
+pub use path::{Entry, NodeRef, about, is_costly, list, read, resolve, target};
 pub use read::room;
 pub use row::Kind;
 pub use value::is_blank_rest;
-pub use verbs::{chmod, fixed, mkdir, rename, rmdir, unlink, write};
+pub use verbs::{chmod, fixed, mkdir, rename, rmdir, unlink, write, write_command};

@@ -6,6 +6,7 @@ mod cluster;
 mod contract;
 mod edge;
 mod fuzz;
+mod monitoring;
 mod small_worlds;
 mod store;
 mod structure;

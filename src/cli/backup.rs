@@ -9,7 +9,7 @@ use std::{
     path::Path,
 };
 
-use super::{Args, Failure, Outcome, fail, say, spec::Spec, unreadable, warn};
+use super::{Failure, Global, Outcome, fail, say, spec::Spec, unreadable, warn};
 use crate::{
     core::model::{refusal::quote, values::size::Size},
     edge::stream::is_stream,
@@ -49,16 +49,13 @@ const LAST: &str = "# end";
 const BYTES_MAX: u64 = 16 << 20;
 
 /// Writes the file, whole or not at all; or prints it.
-pub(super) fn backup(args: &Args) -> Outcome {
-    if args.words.len() > 1 {
-        return Err(Failure::used_wrongly("holdfast backup takes one file at most"));
-    }
+pub(super) fn backup(args: &Global, file: Option<&str>) -> Outcome {
     let mut lines = vec![FIRST.to_owned()];
     for pattern in SETTINGS {
         collect(args.mount(), pattern, &mut lines).map_err(|error| unreadable(args.mount(), &error))?;
     }
     let text = format!("{}\n{LAST}", lines.join("\n"));
-    match args.words.first().filter(|file| *file != "-") {
+    match file.filter(|file| *file != "-") {
         Some(file) => {
             check_is_no_data(args.mount(), file)?;
             save(file, &text).or_else(|error| fail(format!("{file:?} cannot be written: {error}")))?
@@ -130,10 +127,7 @@ fn save(file: &str, text: &str) -> io::Result<()> {
 }
 
 /// Writes what differs. It goes on after a refusal, and fails at the end.
-pub(super) fn restore(args: &Args) -> Outcome {
-    let [file] = &args.words[..] else {
-        return Err(Failure::used_wrongly("holdfast restore takes one file"));
-    };
+pub(super) fn restore(args: &Global, file: &str, dry_run: bool) -> Outcome {
     let unfit = |why: String| Failure { text: format!("nothing is restored from {file:?}: {why}"), code: 1 };
     let text = load(file).map_err(unfit)?;
     let settings = parse(&text).map_err(unfit)?;
@@ -161,7 +155,7 @@ pub(super) fn restore(args: &Args) -> Outcome {
             continue;
         }
         let before = errors();
-        match set(tree, file, value, args.dry_run) {
+        match set(tree, file, value, dry_run) {
             Ok(None) => {}
             Ok(Some(value)) => {
                 say(format_args!("{file}:{value}"));
@@ -178,7 +172,7 @@ pub(super) fn restore(args: &Args) -> Outcome {
             }
         }
     }
-    let written = format!("{written} {}", if args.dry_run { "would be written" } else { "written" });
+    let written = format!("{written} {}", if dry_run { "would be written" } else { "written" });
     if refused > 0 {
         return fail(format!("{written}, {refused} refused: fix that, and run holdfast restore again"));
     }

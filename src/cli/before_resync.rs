@@ -12,7 +12,7 @@ use std::{
     time::Duration,
 };
 
-use super::{Args, Failure, Outcome, fail};
+use super::{Failure, Outcome, fail};
 use crate::{
     core::model::values::names::{VolumeId, VolumeName},
     edge::run::Programs,
@@ -22,23 +22,22 @@ use crate::{
 /// A file for each resource: the lock of its handlers, and their error messages.
 const FOLDER: &str = "/run/holdfast/before-resync";
 
-pub(super) fn run(args: &Args) -> Outcome {
+pub(super) fn run(id: &str, seconds: Option<u64>) -> Outcome {
     let wrong = || Failure::used_wrongly("holdfast before-resync takes a volume's id and seconds");
-    let (id, rest) = args.words.split_first().ok_or_else(wrong)?;
     let of = VolumeId::parse(id).ok_or_else(wrong)?;
     let Some(resource) = env::var("DRBD_RESOURCE").ok().and_then(|name| VolumeName::new(name).ok()) else {
         return fail("before-resync is for DRBD's kernel to call: DRBD_RESOURCE names no resource");
     };
     fs::create_dir_all(FOLDER)?;
     let file = File::options().create(true).append(true).open(format!("{FOLDER}/{resource}"))?;
-    match rest {
-        [] => {
+    match seconds {
+        None => {
             // DRBD 9 calls the handler for each peer, and none may start while the snapshot is taken.
             file.lock()?;
             Ok(RealHost::new(Arc::new(Programs::resolve()?)).take_fallback(resource.as_str(), &of)?)
         }
-        [seconds] => {
-            let limit = Duration::from_secs(seconds.parse().map_err(|_| wrong())?);
+        Some(seconds) => {
+            let limit = Duration::from_secs(seconds);
             let mut worker = Command::new(env::current_exe()?)
                 .args(["before-resync", id])
                 .stdin(Stdio::null())
@@ -52,6 +51,5 @@ pub(super) fn run(args: &Args) -> Outcome {
                 Ok(_) | Err(_) => fail(format!("{resource} is resynced without a snapshot: see {FOLDER}")),
             }
         }
-        _ => Err(wrong()),
     }
 }

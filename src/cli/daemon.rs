@@ -15,20 +15,26 @@ use signal_hook::{
     iterator::Signals,
 };
 
-use super::{Args, Failure, Outcome, fail, network};
+use super::{Failure, Global, Outcome, fail, grammar, network};
 use crate::{
     core::{
         model::{
             drbd::{DrbdVersion, numbers::PEER_PORT},
-            refusal::Refusal,
             report::{Known, Report, setup::Setup},
             util::hex,
-            wish::Wish,
         },
         node::{Facts, Input, Node},
         world::shown::Shown,
     },
-    daemon::{Daemon, Edges, cluster_store::ClusterStore, event::Event, observers::Observers, recounts},
+    daemon::{
+        Daemon, Edges,
+        cluster_store::ClusterStore,
+        event::Event,
+        monitor::{self, Notes},
+        observers::Observers,
+        recounts,
+        sink::Sink,
+    },
     edge::{
         disks::udev::{Heard, Monitor},
         drbd::{
@@ -36,8 +42,9 @@ use crate::{
             events::{EventStream, StreamEvent},
             fence_socket::{self, FenceSocket},
             meta::Meta,
+            sampler::Sampler,
         },
-        fuse::{self, Mounted},
+        fuse::Mounted,
         peer::{
             Links,
             types::{LinkKeys, PeerEvent},
@@ -61,9 +68,8 @@ const COMMANDS: &str = "/run/holdfast/commands";
 const COMMANDS_WITHIN: Duration = Duration::from_secs(20);
 
 /// Runs until SIGTERM or SIGINT.
-pub(super) fn run(args: &Args) -> Outcome {
-    args.no_words("daemon")?;
-    crate::log::start(args.debug);
+pub(super) fn run(args: &Global, options: &grammar::Daemon) -> Outcome {
+    crate::log::start(options.debug);
     network::check_root()?;
     network::check_kernel("/dev/fuse", "fuse", "it is in Debian's kernel")?;
     let programs = Programs::resolve()?;
@@ -72,8 +78,8 @@ pub(super) fn run(args: &Args) -> Outcome {
             "the kernel module drbd is not loaded: modprobe drbd (8.4 is in Debian's kernel; 9 is LINBIT's module)",
         );
     };
-    let recording = args.record.as_deref().map(Recording::open).transpose()?;
-    if args.detach {
+    let recording = options.record.as_deref().map(Recording::open).transpose()?;
+    if options.detach {
         // Before any thread exists. Without its user and group options: see Cargo.toml.
         daemonize::Daemonize::new().working_directory("/").umask(0o022).start()?;
     }
@@ -117,7 +123,7 @@ pub(super) fn run(args: &Args) -> Outcome {
 /// Opens the box's store and reads it; its thread then belongs to the loop. If it had to be rebuilt, a line
 /// says so.
 fn open_local(
-    args: &Args,
+    args: &Global,
     events: &SyncSender<Event>,
 ) -> Result<(StoreThread, Local, Option<String>), Failure> {
     let dir = own_store::store_dir(args.state_dir());
@@ -150,29 +156,8 @@ fn first_report(version: DrbdVersion) -> Report {
     }
 }
 
-struct Sink(SyncSender<Event>);
-
-impl fuse::Sink for Sink {
-    fn wish(&self, about: String, wish: Wish, answer: fuse::Answer) {
-        self.post(Event::Wish { about, wish, answer });
-    }
-
-    fn refused(&self, about: String, refusal: Refusal, answer: fuse::Answer) {
-        self.post(Event::Refused { about, refusal, answer });
-    }
-}
-
-impl Sink {
-    /// Never waits: a write that finds the channel full is dropped, which answers EIO.
-    fn post(&self, event: Event) {
-        if self.0.try_send(event).is_err() {
-            log::error!("a write was not taken: {EVENTS} events wait already");
-        }
-    }
-}
-
 fn start_edges(
-    args: &Args,
+    args: &Global,
     programs: &Arc<Programs>,
     version: DrbdVersion,
     store: StoreThread,
@@ -182,13 +167,16 @@ fn start_edges(
 ) -> Result<(Edges, (EventStream, Monitor, FenceSocket)), Failure> {
     let drbd = follow_drbd(programs, version, events)?;
     let to_loop = events.clone();
-    let monitor = Monitor::start(move |heard| drop(to_loop.send(Event::DisksChanged(heard))))?;
+    let udev = Monitor::start(move |heard| drop(to_loop.send(Event::DisksChanged(heard))))?;
     let meta = ClusterStore::start(Meta::new(Arc::clone(programs)), local.rebuilt.clone(), events.clone())?;
     let links = start_links(local, events)?;
     let to_loop = events.clone();
     links.probe(move |found| drop(to_loop.send(Event::Node(Input::Facts(Facts::OnlySmall(found))))))?;
-    let tree =
-        Mounted::mount(args.mount(), Arc::new(Shown::default().of(node.view())), Sink(events.clone()))?;
+    let (monitor, notes) = Notes::channel();
+    let sink = Sink(events.clone(), monitor.clone());
+    let tree = Mounted::mount(args.own_mount(), Arc::new(Shown::default().of(node.view())), sink)?;
+    let sampler = Sampler::new(drbd::Drbd::new(Arc::clone(programs)));
+    monitor::start(args.state_dir().to_owned(), tree.viewer(), sampler, notes, events.clone())?;
     let to_loop = events.clone();
     let host = RealHost::new(Arc::clone(programs))
         .telling(move || drop(to_loop.send(Event::DisksChanged(Heard::OtherDisks))));
@@ -197,8 +185,9 @@ fn start_edges(
     let observers = Observers::start(&host, events)?;
     let fence = listen_to_kernel(events)?;
     let recounts = recounts::start(Arc::clone(&host))?;
-    let edges = Edges { host, observers, recounts, links, tree, meta, local: store, events: events.clone() };
-    Ok((edges, (drbd, monitor, fence)))
+    let edges =
+        Edges { host, observers, recounts, links, tree, meta, local: store, monitor, events: events.clone() };
+    Ok((edges, (drbd, udev, fence)))
 }
 
 /// A loop whose channel is full does not answer in time anyway: a question is never waited with.
@@ -273,6 +262,9 @@ fn peer_event(event: PeerEvent, refused: &Seldom) -> Option<Event> {
         PeerEvent::Message(name, bytes) => match serde_json::from_slice(&bytes) {
             Ok(message) => Input::Message(named(name)?, message),
             Err(error) => {
+                if let Ok(news) = serde_json::from_slice(&bytes) {
+                    return Some(Event::News(news));
+                }
                 refused.warn(&format!("{name} sent what cannot be understood: {error}"));
                 return None;
             }

@@ -6,12 +6,11 @@
 
 use std::{env, path::Path};
 
-use super::{Args, Outcome, fail};
+use super::{Outcome, fail};
 use crate::{core::model::drbd::fence::FenceCode, edge::drbd::fence_socket};
 
 /// Ends the process with the kernel's answer.
-pub(super) fn run(args: &Args) -> Outcome {
-    args.no_words("fence-peer")?;
+pub(super) fn run(socket: &Path) -> Outcome {
     let Some(resource) = env::var("DRBD_RESOURCE").ok().filter(|name| !name.is_empty()) else {
         return fail("fence-peer is for DRBD's kernel to call: there is no DRBD_RESOURCE in the environment");
     };
@@ -19,7 +18,6 @@ pub(super) fn run(args: &Args) -> Outcome {
     if resource.chars().any(|c| c.is_whitespace() || c.is_control()) {
         return fail(format!("DRBD_RESOURCE={resource:?} is no name of a resource"));
     }
-    let socket = args.socket.as_deref().unwrap_or(Path::new(fence_socket::SOCKET));
     match fence_socket::ask(socket, &resource) {
         Ok(FenceCode::NotKnown) => {
             fail(format!("{resource}: nothing is known about its peer, DRBD stays as it is"))

@@ -7,17 +7,11 @@ use nix::sys::{
     signal::{SigSet, Signal},
 };
 
-use super::{Args, Failure, Outcome, say};
+use super::{Outcome, say};
 use crate::edge::{drbd::hold, run::Programs, system::mounts};
 
 /// Until it is told, its input ends, or the time is over.
-pub(super) fn run(args: &Args) -> Outcome {
-    let given = args.words.split_first().filter(|(_, resources)| !resources.is_empty());
-    let Some((seconds, resources)) =
-        given.and_then(|(seconds, rest)| Some((seconds.parse::<u8>().ok()?, rest)))
-    else {
-        return Err(Failure::used_wrongly("holdfast hold takes seconds and resources"));
-    };
+pub(super) fn run(seconds: u8, resources: &[String]) -> Outcome {
     // Else it would be seen as `exe`.
     prctl::set_name(c"holdfast")?;
     // It ends soon enough by itself, and not before it has let go.

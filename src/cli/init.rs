@@ -3,7 +3,7 @@
 
 use std::{collections::BTreeMap, path::Path, sync::Arc};
 
-use super::{Args, Failure, Outcome, fail, network, say, start};
+use super::{Failure, Global, Outcome, fail, network, say, start};
 use crate::{
     core::{
         leader::assign::found_meta,
@@ -25,13 +25,12 @@ use crate::{
 };
 
 /// Founds a cluster with this box as its only member so far.
-pub(super) fn run(args: &Args) -> Outcome {
-    args.no_words("init")?;
+pub(super) fn run(args: &Global, disk: Option<&str>, cluster_name: &str, address: Option<&str>) -> Outcome {
     network::check_root()?;
     own_store::check_new(args.state_dir())?;
     let name = network::new_box_name()?;
     // What was given is looked at first; that it is needed at all is said after the disk was chosen.
-    let given = args.address.as_deref().map(|given| network::address(Some(given))).transpose()?;
+    let given = address.map(|given| network::address(Some(given))).transpose()?;
     let host = RealHost::new(Arc::new(Programs::resolve()?));
     let Facts::Disks(seen) = host.observe(Source::Disks) else {
         return fail("this box's disks were asked for and something else was said");
@@ -40,7 +39,7 @@ pub(super) fn run(args: &Args) -> Outcome {
         Known::Known(disks) => disks,
         Known::Unknown(why) => return fail(format!("this box's disks cannot be looked at: {why}")),
     };
-    let (disk_name, disk) = choose(&disks, args.disk.as_deref())?;
+    let (disk_name, disk) = choose(&disks, disk)?;
     let address = given.map_or_else(|| network::address(None), Ok)?;
     let pool = PoolName::new("main")?;
     let keys = peer::Identity::generate()?;
@@ -48,7 +47,7 @@ pub(super) fn run(args: &Args) -> Outcome {
     let id = random::key()?;
     let cluster = Cluster::new(
         id.chars().take(16).collect(),
-        ClusterName::new(args.name.as_deref().unwrap_or("holdfast"))?.into(),
+        ClusterName::new(cluster_name)?.into(),
         random::key()?,
         random::key()?,
         name.clone(),

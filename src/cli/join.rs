@@ -6,7 +6,7 @@ use std::{
     net::IpAddr,
 };
 
-use super::{Args, Failure, Outcome, fail, network, say, start};
+use super::{Failure, Global, Outcome, fail, network, say, start};
 use crate::{
     core::{
         model::{
@@ -24,21 +24,16 @@ use crate::{
 const TOKEN_MAX_BYTES: u64 = 1 << 20;
 
 /// Tries each address of the token until a member answers.
-pub(super) fn run(args: &Args) -> Outcome {
-    let [word] = &args.words[..] else {
-        return Err(Failure::used_wrongly(
-            "holdfast join takes one token: cat /cluster/token on a member prints it",
-        ));
-    };
+pub(super) fn run(args: &Global, word: &str, address: Option<&str>, rebuild: bool) -> Outcome {
     network::check_root()?;
     let token = if word == "-" { Token::parse(&read_token()?)? } else { Token::parse(word)? };
     own_store::check_new(args.state_dir())?;
     // A box that brings volumes from another cluster keeps the name that it had there.
-    let name = if args.rebuild { network::first_box_name()? } else { network::new_box_name()? };
+    let name = if rebuild { network::first_box_name()? } else { network::new_box_name()? };
     Programs::resolve()?;
     // What was given is looked at first.
-    let given = args.address.as_deref().map(|given| network::address(Some(given))).transpose()?;
-    let (found, had) = if args.rebuild { bring(&name)? } else { (Vec::new(), None) };
+    let given = address.map(|given| network::address(Some(given))).transpose()?;
+    let (found, had) = if rebuild { bring(&name)? } else { (Vec::new(), None) };
     let address = match (given, had) {
         (Some(given), _) => given,
         (None, Some(had)) => network::address_as_before(had)?,
@@ -75,7 +70,7 @@ fn bring(name: &BoxName) -> Result<(Vec<Record>, Option<IpAddr>), Failure> {
     Ok((found.records, address))
 }
 
-fn welcome(args: &Args, identity: Identity, answer: JoinAnswer, found: &[Record]) -> Outcome {
+fn welcome(args: &Global, identity: Identity, answer: JoinAnswer, found: &[Record]) -> Outcome {
     let records = match answer {
         JoinAnswer::Welcome(records) => records,
         JoinAnswer::Refused(refusal) => return fail(refusal.text),

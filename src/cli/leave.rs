@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use super::{Args, Outcome, fail, network, say};
+use super::{Global, Outcome, fail, network, say};
 use crate::{
     core::model::drbd::DrbdVersion,
     edge::{
@@ -14,21 +14,20 @@ use crate::{
 };
 
 /// Takes all of holdfast's DRBD resources on this box down, removes their files and who this box is.
-pub(super) fn run(args: &Args) -> Outcome {
-    args.no_words("leave")?;
+pub(super) fn run(args: &Global, yes: bool) -> Outcome {
     network::check_root()?;
     let Some(local) = own_store::whose(args.state_dir())? else {
         return fail("this box belongs to no cluster: there is nothing to leave");
     };
     let name = &local.identity.name;
-    if !args.yes {
+    if !yes {
         check_not_needed(&local, drbd::module_version())?;
     }
     let drbd = Drbd::new(Arc::new(Programs::resolve()?));
     for resource in drbd.take_down_all().map_err(|why| super::Failure { text: why, code: 1 })? {
         say(format_args!("{resource} is down and its file removed"));
     }
-    if args.yes {
+    if yes {
         for aside in own_store::put_aside(args.state_dir())? {
             say(format_args!("its store lies in {}", aside.display()));
         }

@@ -5,13 +5,10 @@ use std::path::Path;
 
 use crate::edge::disks::blkid::zeroes;
 
-use super::{Args, Failure, Outcome, fail, say};
+use super::{Outcome, fail, say};
 
 /// Says what [`zeroes::look`] finds.
-pub(super) fn run(args: &Args) -> Outcome {
-    let [device] = &args.words[..] else {
-        return Err(Failure::used_wrongly("holdfast probe takes one device"));
-    };
+pub(super) fn run(device: &str) -> Outcome {
     match zeroes::look(Path::new(device)) {
         Ok(found) => say(found),
         Err(error) => return fail(format!("{device} cannot be read: {error}")),

@@ -7,14 +7,14 @@ use std::{
     time::{Duration, Instant},
 };
 
-use super::{Args, Failure, Outcome, fail, say, unreadable};
+use super::{Failure, Global, Outcome, fail, say, unreadable};
 use crate::core::model::values::addresses::{SEEK_FOR_S, parse};
 
 const LOOK_EVERY: Duration = Duration::from_millis(500);
 
 /// Fails where the write is refused, or no leader comes about in the time that the boxes look for each other.
-pub(super) fn run(args: &Args) -> Outcome {
-    let line = args.words.join(" ");
+pub(super) fn run(args: &Global, addresses: &[String]) -> Outcome {
+    let line = addresses.join(" ");
     let wanted = parse(&line).map_err(Failure::used_wrongly)?;
     let path = args.mount().join("addresses");
     let read = || fs::read_to_string(&path).map_err(|error| unreadable(&path, &error));

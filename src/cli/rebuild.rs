@@ -3,7 +3,7 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use super::{Args, Failure, Outcome, fail, network, say, start};
+use super::{Failure, Global, Outcome, fail, network, say, start};
 use crate::{
     core::{
         model::{
@@ -26,8 +26,7 @@ use crate::{
 };
 
 /// Prints what is found; with --yes makes a cluster of it.
-pub(super) fn run(args: &Args) -> Outcome {
-    args.no_words("rebuild")?;
+pub(super) fn run(args: &Global, name: &str, yes: bool) -> Outcome {
     network::check_root()?;
     match own_store::check_new(args.state_dir()) {
         Ok(()) | Err(LocalError::Lost { .. }) => {}
@@ -45,11 +44,11 @@ pub(super) fn run(args: &Args) -> Outcome {
         return fail("no .res file of ours names this box");
     };
     show(&seen, &found);
-    if !args.yes {
+    if !yes {
         say("nothing was changed. If that is what there was: holdfast rebuild --yes");
         return Ok(());
     }
-    let name = ClusterName::new(args.name.as_deref().unwrap_or("holdfast"))?;
+    let name = ClusterName::new(name)?;
     let identity = Identity::new(me.clone(), &peer::Identity::generate()?);
     let cluster = Cluster::new(
         random::key()?.chars().take(16).collect(),

@@ -16,7 +16,7 @@ use std::{
 use target::Target;
 
 use super::{
-    Args, Failure, Outcome, fail, say,
+    Failure, Global, Outcome, fail, progress, say,
     send::{Source, read},
     spec::Spec,
     warn,
@@ -174,7 +174,7 @@ fn fill_empty(target: &Target<'_>, asked: &Spec, head: &Head, stream: &mut Reade
 
 /// The changes since a snapshot that was received before, onto a volume that nobody has written since.
 fn update(
-    args: &Args,
+    args: &Global,
     target: &Target<'_>,
     since: &Named,
     head: &Head,
@@ -207,17 +207,15 @@ fn update(
 }
 
 /// Ends when all has arrived and is on all copies.
-pub(super) fn run(args: &Args) -> Outcome {
-    let Some((name, words)) = args.words.split_first() else {
-        return Err(Failure::used_wrongly("holdfast receive needs a volume"));
-    };
+pub(super) fn run(args: &Global, name: &str, words: &[String]) -> Outcome {
     if io::stdin().is_terminal() {
         return fail(format!("it reads a stream of holdfast send: holdfast receive {name} < FILE"));
     }
-    let target = Target { mount: args.mount(), name: VolumeName::new(name.as_str())?.into() };
+    let target = Target { mount: args.mount(), name: VolumeName::new(name)?.into() };
     let input = BufReader::with_capacity(1 << 20, io::stdin().lock());
     let (mut stream, head) = Reader::begin(input)
         .or_else(|error| fail(format!("nothing is received from this stream: {error}")))?;
+    stream.on_frame(progress::of_input(name, &head));
     let snapshot = local_name(&head.snapshot);
     if target.path("snapshots").join(&snapshot).exists() {
         return fail(format!(
@@ -231,6 +229,7 @@ pub(super) fn run(args: &Args) -> Outcome {
         None if target.path("").exists() => fill_empty(&target, &asked?, &head, &mut stream)?,
         None => create(&target, &asked?, &head, &mut stream)?,
     }
+    drop(stream); // and its progress bar
     target.wait(true)?;
     if target.is_thin()? {
         target.snapshot(&snapshot)?;

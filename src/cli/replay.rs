@@ -7,13 +7,10 @@ use std::{fs, mem};
 
 use crate::sim::{Command, Session, script, simulate};
 
-use super::{Args, Failure, Outcome, fail, say};
+use super::{Failure, Outcome, fail, say};
 
 /// Prints the walk; fails where an invariant breaks.
-pub(super) fn run(args: &Args) -> Outcome {
-    let [file] = &args.words[..] else {
-        return Err(Failure::used_wrongly("holdfast replay takes one file"));
-    };
+pub(super) fn run(file: &str) -> Outcome {
     let unfit = |why: String| Failure { text: format!("{file} cannot be replayed: {why}"), code: 2 };
     let text = fs::read_to_string(file).map_err(|error| unfit(error.to_string()))?;
     let commands = script::commands(&text).map_err(unfit)?;

@@ -19,9 +19,14 @@ use input::{From, Prompt};
 use place::Place;
 use seats::Seats;
 
-use super::{Args, Failure, Outcome, say};
+use super::{Outcome, say};
 use crate::{
-    core::model::{refusal::Refusal, values::size::Size, wish::Wish},
+    core::model::{
+        activity::{Accepted, News},
+        refusal::Refusal,
+        values::size::Size,
+        wish::Wish,
+    },
     edge::fuse::Answer,
     sim::{Command, Session, Verb, drbd::BoxId, version},
 };
@@ -34,8 +39,6 @@ const BATCH: usize = 64;
 const STEPS: usize = 10_000;
 /// The world is looked at this often at most, and at least.
 const WAIT_MS: (u64, u64) = (5, 10_000);
-/// Boxes, unless told otherwise.
-const BOXES: usize = 3;
 /// The disk in each.
 const DISK: Size = Size(4 << 30);
 
@@ -45,6 +48,8 @@ enum Event {
     Wish { at: BoxId, life: u64, about: String, wish: Box<Wish>, answer: Answer },
     /// A write that the tree refused.
     Refused { at: BoxId, life: u64, about: String, refusal: Refusal, answer: Answer },
+    /// A request in the tree of a box was granted.
+    Accepted(BoxId, Accepted),
     /// A command.
     Line(From, String),
     /// SIGINT, SIGTERM or SIGHUP, or the end of a terminal's input.
@@ -52,15 +57,7 @@ enum Event {
 }
 
 /// Runs until it is told to stop.
-pub(super) fn run(args: &Args) -> Outcome {
-    let dir = match &args.words[..] {
-        [] => None,
-        [dir] => Some(dir.as_str()),
-        [_, more, ..] => {
-            return Err(Failure::used_wrongly(format_args!("holdfast sandbox takes no {more:?}")));
-        }
-    };
-    let (boxes, major) = (args.boxes.unwrap_or(BOXES), args.drbd.unwrap_or(9));
+pub(super) fn run(dir: Option<&str>, boxes: usize, major: u8) -> Outcome {
     let (events, queue) = sync_channel(EVENTS);
     // First of all: from here on a signal takes away what was made.
     input::signals(events.clone())?;
@@ -189,6 +186,11 @@ impl Sandbox {
                 self.seats.answer(answer, Err(refusal));
             }
             Event::Wish { .. } | Event::Refused { .. } => {}
+            Event::Accepted(at, request) => {
+                if let Some(me) = world.view(at).and_then(|view| view.me) {
+                    self.seats.monitors.announce(world, at, &News::Accepted(me, request));
+                }
+            }
             Event::Line(from, line) => return self.line(from, line.trim()),
             Event::Stop => return false,
         }
@@ -215,7 +217,11 @@ impl Sandbox {
         if anew {
             self.seats.clear();
         }
-        self.session.command(command).into_iter().for_each(say);
+        if let Command::Run(ms) = command {
+            self.seats.monitors.run(&mut self.session.world, *ms);
+        } else {
+            self.session.command(command).into_iter().for_each(say);
+        }
         if matches!(command, Command::Cluster(..)) {
             furnish(&mut self.session);
         }

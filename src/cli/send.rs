@@ -11,7 +11,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use super::{Args, Failure, Outcome, fail, unreadable, wait::snapshot::Snapshot, warn};
+use super::{Failure, Global, Outcome, fail, progress, unreadable, wait::snapshot::Snapshot, warn};
 use crate::{
     core::model::{
         storage::extent::{self, Extent},
@@ -20,13 +20,15 @@ use crate::{
     edge::{
         lvm::Lvm,
         run::Programs,
-        stream::{Head, Named, Writer, are_equal, length_of},
+        stream::{Head, Named, Writer, are_equal, length_of, parts},
         zfs::Zfs,
     },
 };
 
 /// A snapshot on this box is `away` for no longer after the daemon has started.
 const AWAY_FOR: Duration = Duration::from_secs(60);
+/// A multiple of the stream's chunks, so that it does not change the frames.
+const PROGRESS_STEP_BYTES: u64 = 1 << 20;
 const CHECK_EVERY: Duration = Duration::from_millis(200);
 
 /// A snapshot whose devices are open: nothing removes them meanwhile.
@@ -49,7 +51,7 @@ pub(super) fn read(path: &Path) -> Result<String, Failure> {
 
 impl Source {
     /// By `VOLUME@SNAPSHOT`, once it is ready. Fails where it is not on this box.
-    pub(super) fn open(args: &Args, word: &str) -> Result<Self, Failure> {
+    pub(super) fn open(args: &Global, word: &str) -> Result<Self, Failure> {
         let unlike = || Err(Failure::used_wrongly(format_args!("{word:?} is not like VOLUME@SNAPSHOT")));
         let snapshot = Snapshot::find(args.mount(), word).unwrap_or_else(unlike)?;
         let (name, dir) = (&snapshot.name, &snapshot.dir);
@@ -94,11 +96,17 @@ impl Source {
                 Some(old) => extent::incremental(&changed, new.length, old.length..length_of(&old.file)?),
                 None => extent::within(&changed, 0..new.length).filter(|extent| !extent.is_hole).collect(),
             };
+            let to_read =
+                extents.iter().filter(|it| !it.is_hole).map(|it| it.range.end - it.range.start).sum();
+            let bar = progress::bar(format!("sending device {nr}"), to_read);
             for Extent { range, is_hole } in extents {
                 if is_hole {
                     writer.zeroes(*nr, range)?;
-                } else {
-                    writer.changes(*nr, range, &new.file, old.map(|old| (&old.file, old.length)))?;
+                    continue;
+                }
+                for part in parts(range, PROGRESS_STEP_BYTES) {
+                    writer.changes(*nr, part.clone(), &new.file, old.map(|old| (&old.file, old.length)))?;
+                    bar.inc(part.end - part.start);
                 }
             }
         }
@@ -143,18 +151,15 @@ impl Device {
 }
 
 /// Writes all of the stream, or fails.
-pub(super) fn run(args: &Args) -> Outcome {
-    let [word] = &args.words[..] else {
-        return Err(Failure::used_wrongly("holdfast send takes one VOLUME@SNAPSHOT"));
-    };
+pub(super) fn run(args: &Global, word: &str, since: Option<&str>) -> Outcome {
     if io::stdout().is_terminal() {
         return fail(format!("the stream is not for a terminal: holdfast send {word} > FILE"));
     }
     let new = Source::open(args, word)?;
     let volume = word.split_once('@').or(word.split_once("/snapshots/")).map_or("", |(volume, _)| volume);
     let in_full =
-        |since: &String| if since.contains(['@', '/']) { since.clone() } else { format!("{volume}@{since}") };
-    let old = args.since.as_ref().map(|since| Source::open(args, &in_full(since))).transpose()?;
+        |since: &str| if since.contains(['@', '/']) { since.to_owned() } else { format!("{volume}@{since}") };
+    let old = since.map(|since| Source::open(args, &in_full(since))).transpose()?;
     // Not by lines, as standard output would.
     let out = BufWriter::with_capacity(1 << 20, File::from(io::stdout().as_fd().try_clone_to_owned()?));
     new.send(old.as_ref(), out).or_else(|error| fail(format!("{word} was not sent whole: {error}")))

@@ -9,11 +9,10 @@ use std::{
     path::Path,
 };
 
-use super::{Args, Failure, Outcome, fail, say, unreadable};
+use super::{Failure, Global, Outcome, fail, say, unreadable};
 
 /// Says what it risks, asks, and does it.
-pub(super) fn run(args: &Args) -> Outcome {
-    args.no_words("takeover")?;
+pub(super) fn run(args: &Global, yes: Option<&str>) -> Outcome {
     let mount = args.mount();
     let risks = read(&mount.join("debug/takeover"))?;
     if let Some(why) = risks.strip_prefix("no: ") {
@@ -23,7 +22,7 @@ pub(super) fn run(args: &Args) -> Outcome {
         return fail("this box belongs to no cluster");
     };
     say(&risks);
-    match &args.sure {
+    match yes {
         Some(name) if name == me => {}
         Some(name) => {
             return Err(Failure::used_wrongly(format_args!("--yes={name} was given, and this box is {me}")));

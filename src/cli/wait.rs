@@ -10,7 +10,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use super::{Args, Failure, Outcome, say};
+use super::{Failure, Outcome, grammar::Wait, say};
 use crate::edge::run::{self, Cmd};
 use snapshot::Snapshot;
 use volume::Volume;
@@ -19,7 +19,7 @@ use watch::watch;
 const SYSTEMD_WITHIN: Duration = Duration::from_secs(10);
 
 /// Waits for each volume in turn.
-pub(super) fn run(args: &Args) -> Outcome {
+pub(super) fn run(mount: &Path, args: &Wait) -> Outcome {
     if [args.here, args.synced, args.shutdown].into_iter().filter(|given| *given).count() > 1 {
         return Err(Failure::used_wrongly("holdfast wait takes one of --here, --synced and --shutdown"));
     }
@@ -29,10 +29,10 @@ pub(super) fn run(args: &Args) -> Outcome {
     let until =
         args.timeout.filter(|s| *s > 0).and_then(|s| Instant::now().checked_add(Duration::from_secs(s)));
     if args.shutdown {
-        return if goes_down() { copied_from_here(args.mount(), until) } else { Ok(()) };
+        return if goes_down() { copied_from_here(mount, until) } else { Ok(()) };
     }
     if args.here && args.words.is_empty() {
-        return own_replicas(args.mount(), until);
+        return own_replicas(mount, until);
     }
     if args.words.is_empty() {
         return Err(Failure::used_wrongly("holdfast wait needs a volume"));
@@ -40,9 +40,9 @@ pub(super) fn run(args: &Args) -> Outcome {
     // What can never end well is said before anything is waited for.
     let (mut snapshots, mut volumes) = (Vec::new(), Vec::new());
     for word in &args.words {
-        match Snapshot::find(args.mount(), word) {
+        match Snapshot::find(mount, word) {
             Some(snapshot) => snapshots.push(snapshot?),
-            None => volumes.push(Volume::find(args.mount(), word)?),
+            None => volumes.push(Volume::find(mount, word)?),
         }
     }
     snapshots.iter().try_for_each(|snapshot| snapshot.wait(until))?;

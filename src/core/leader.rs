@@ -5,7 +5,7 @@ pub mod assign;
 mod clones;
 pub mod disks;
 pub mod dropped;
-mod growth;
+pub(crate) mod growth;
 pub mod last_copy;
 mod moves;
 mod pairs;

@@ -1,6 +1,7 @@
 //! Nouns: what is wanted, what a box says, what DRBD says, and the texts that they are read from. Names no
 //! other room.
 
+pub mod activity;
 pub mod boot_units;
 pub mod drbd;
 pub mod intent;

@@ -278,7 +278,7 @@ impl Node {
     }
 
     /// What decisions are made from here, as it was committed.
-    fn world(&self) -> World<'_> {
+    pub fn world(&self) -> World<'_> {
         World { intent: &self.intent, reports: &self.reports, alive: &self.alive }
     }
 
@@ -388,6 +388,8 @@ impl Node {
             missed: self.timers.missed.volumes.clone(),
             promoting: self.work.temporary.asked.clone(),
             notes,
+            activity: Arc::default(),
+            disk_errors: self.work.errors.detached,
             plan: steps.chain(waits).collect(),
             counters: vec![
                 ("revision", self.intent.stamp.revision),

@@ -7,6 +7,7 @@
 
 mod advised;
 mod copies;
+mod disks;
 mod health;
 mod here;
 mod last_copy;
@@ -16,6 +17,8 @@ mod network;
 mod orphan_lvs;
 mod pending;
 mod placing;
+pub mod problem;
+pub mod redundancy;
 mod room;
 mod setup;
 pub mod snapshots;
@@ -23,7 +26,8 @@ pub mod state;
 mod stop;
 mod table;
 
-pub use health::{NO_MAJORITY, advice, health, volume_health, waits_for};
+pub use disks::waits_for;
+pub use health::{NO_MAJORITY, advice, health, problems, volume_health};
 pub use here::{down_here, open_here};
 pub use leg::{check_words, disk_word, kind_word, links_words, sync_done_hundredths};
 pub use pending::pending;

@@ -1,8 +1,15 @@
 //! What the loop waits for: everything that happens reaches it over one bounded channel of these.
 
+use std::sync::Arc;
+
 use crate::{
     core::{
-        model::{message::JoinAsk, refusal::Refusal, wish::Wish},
+        model::{
+            activity::{Activity, News},
+            message::JoinAsk,
+            refusal::Refusal,
+            wish::Wish,
+        },
         node::Input,
     },
     edge::{
@@ -43,6 +50,12 @@ pub enum Event {
     FencePeer(FenceRequest),
     /// udev saw a disk come, go or change; or it is known now what is on one.
     DisksChanged(Heard),
+    /// The monitor has new results for the tree.
+    Activity(Arc<Activity>),
+    /// The monitor has news for the other boxes.
+    Broadcast(News),
+    /// Another box has news for the monitor.
+    News(News),
     /// A worker is free again.
     WorkerFree,
     /// SIGTERM or SIGINT.

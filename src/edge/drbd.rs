@@ -17,6 +17,7 @@ mod patience;
 mod quorum;
 mod resize;
 mod resync;
+pub mod sampler;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -134,25 +135,21 @@ impl Drbd {
 
     /// The resources that are connected now, with both copies UpToDate (8.4). None where that cannot be told.
     pub fn met(&self) -> BTreeSet<String> {
-        let said = match run(&self.drbdsetup().args(["events2", "--now"])) {
-            Ok(output) => output.stdout,
-            Err(error) => {
-                log::warn!("which replicas are connected cannot be told: {error}");
-                return BTreeSet::new();
-            }
-        };
+        let model = self
+            .dump(&[])
+            .inspect_err(|why| log::warn!("which replicas are connected cannot be told: {why}"));
+        let all = model.iter().flat_map(|model| model.resources().values());
+        all.filter(|resource| fence::has_met(resource)).map(|resource| resource.name.clone()).collect()
+    }
+
+    /// The state of all resources, with these further options of `drbdsetup events2`.
+    fn dump(&self, options: &[&str]) -> Result<Model, String> {
+        let cmd = self.drbdsetup().args(["events2", "--now"]).args(options.iter().copied());
         let mut model = Model::default();
-        for line in said.lines() {
-            match parse_line(line) {
-                Ok(event) => drop(model.apply(&event)),
-                Err(error) => {
-                    log::warn!("which replicas are connected cannot be told: {error}");
-                    return BTreeSet::new();
-                }
-            }
+        for line in run(&cmd).map_err(|error| error.to_string())?.stdout.lines() {
+            model.apply(&parse_line(line).map_err(|error| error.to_string())?);
         }
-        let met = model.resources().values().filter(|resource| fence::has_met(resource));
-        met.map(|resource| resource.name.clone()).collect()
+        Ok(model)
     }
 
     fn proc_drbd(&self) -> Option<String> {
@@ -349,7 +346,7 @@ impl Drbd {
     }
 
     /// Makes it Primary here. With fencing the kernel asks before, up to four times, each for no longer than
-    /// `edge::fence::ASK_WITHIN`: less than the deadline.
+    /// `edge::drbd::fence_socket::ASK_WITHIN`: less than the deadline.
     pub fn promote(&self, resource: &str) -> Result<(), StepError> {
         if self.needed(resource)?.role == Role::Primary {
             return Ok(());

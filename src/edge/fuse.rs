@@ -6,6 +6,7 @@
 //!
 //! What must not go in: what files there are or what they mean (tree), and deciding anything.
 
+mod costly;
 mod gids;
 mod handles;
 mod inodes;
@@ -19,15 +20,17 @@ pub use mount::FuseError;
 use std::{
     ffi::OsStr,
     io,
-    panic::{AssertUnwindSafe, catch_unwind},
     path::{Path, PathBuf},
-    sync::{Arc, Mutex, PoisonError, RwLock, mpsc::SyncSender},
+    sync::{
+        Arc, Mutex, PoisonError, RwLock,
+        mpsc::{Sender, SyncSender},
+    },
     time::{Duration, SystemTime},
 };
 
-use handles::{Handles, OpenFile};
+use handles::{Handles, OpenFile, Read};
 use nix::unistd::{getegid, geteuid};
-use shared::{BLOCK_BYTES, Shared, file_type, lock};
+use shared::{BLOCK_BYTES, Shared, file_type, guarded, lock};
 
 use crate::{
     core::{
@@ -50,7 +53,7 @@ use fuser::{
 /// How a request is answered: once, from any thread. Dropping it answers EIO.
 pub type Answer = Box<dyn FnOnce(Result<(), Refusal>) + Send>;
 
-/// Who takes what is asked through the tree. Neither call may wait.
+/// Who takes what is asked through the tree. No call may wait.
 pub trait Sink: Send + Sync + 'static {
     /// A wish; `about` is the object that a refusal of it is filed under. Answered when it is durable, and
     /// not before the view that shows it is published, so that the next read sees it.
@@ -58,6 +61,8 @@ pub trait Sink: Send + Sync + 'static {
     /// The tree refused by itself: file it, publish, then answer with it, so that the next read of `error`
     /// shows it.
     fn refused(&self, about: String, refusal: Refusal, answer: Answer);
+    /// A wish of this user was granted. `command` is what they did, as a shell command without secrets.
+    fn accepted(&self, uid: u32, about: String, command: String);
 }
 
 /// Requests up to this size: a value has 4096 bytes, and longer writes must arrive whole to be refused.
@@ -77,15 +82,6 @@ fn code(errno: Errno) -> Code {
         Errno::TimedOut => Code::ETIMEDOUT,
         Errno::NotSupported => Code::EOPNOTSUPP,
         Errno::Failed => Code::EIO,
-    }
-}
-
-/// A handler that panics is a bug: its reply is dropped, which answers EIO, and the others go on.
-fn guarded(what: &str, handler: impl FnOnce()) {
-    if catch_unwind(AssertUnwindSafe(handler)).is_err() {
-        log::error!(
-            "the tree's {what} panicked: this is a bug in holdfast; the request was answered with EIO"
-        );
     }
 }
 
@@ -119,7 +115,12 @@ impl Mounted {
         });
         let published = polls::start(&shared).map_err(failed)?;
         let other_operators = gids::start(&shared).map_err(failed)?;
-        let tree = Tree { shared: Arc::clone(&shared), sink, dirs: Mutex::default() };
+        let tree = Tree {
+            shared: Arc::clone(&shared),
+            sink: Arc::new(sink),
+            costly: costly::start(&shared).map_err(failed)?,
+            dirs: Mutex::default(),
+        };
         if !uid.is_root() {
             drop(device);
             let session = Session::new(tree, &at, &config_without_root()).and_then(Session::spawn);
@@ -150,6 +151,12 @@ impl Mounted {
         drop((gids, shown));
         // Full: one before this is still to be looked at, and then this one is.
         let _ = self.published.try_send(());
+    }
+
+    /// Gives any thread the newest view.
+    pub fn viewer(&self) -> impl Fn() -> Arc<View> + Send + use<> {
+        let shared = Arc::clone(&self.shared);
+        move || shared.view()
     }
 
     /// Takes the tree out of the file system; who sits in it keeps a dead directory.
@@ -191,7 +198,8 @@ type Listed = (u64, FileType, String);
 
 struct Tree<S> {
     shared: Arc<Shared>,
-    sink: S,
+    sink: Arc<S>,
+    costly: Sender<Read>,
     dirs: Mutex<Handles<Vec<Listed>>>,
 }
 
@@ -215,6 +223,17 @@ impl<S: Sink> Tree<S> {
             answer(result);
         });
         self.ask(path, asked, answer);
+    }
+
+    /// An answer that also tells the sink who made the request, if it is granted.
+    fn logged(&self, request: &Request, path: &str, command: String, answer: Answer) -> Answer {
+        let (sink, uid, about) = (Arc::clone(&self.sink), request.uid(), tree::about(path));
+        Box::new(move |result| {
+            if result.is_ok() {
+                sink.accepted(uid, about, command);
+            }
+            answer(result);
+        })
     }
 
     /// Refuses what a program may try on each file of the tree.
@@ -257,18 +276,18 @@ impl<S: Sink> Tree<S> {
         }
     }
 
-    fn read_at(&self, handle: u64, offset: u64, size: u32, reply: ReplyData) {
+    fn read_at(&self, read: Read) {
         let view = self.shared.view();
         let mut files = lock(&self.shared.files);
-        let Some(file) = files.get(handle) else { return reply.error(Code::EBADF) };
+        let Some(file) = files.get(read.handle) else { return read.reply.error(Code::EBADF) };
         // From the beginning: a fresh text, as with sysfs. Later parts belong to that one.
-        if offset == 0 || file.text.is_none() {
+        if read.offset == 0 || file.text.is_none() {
+            if tree::is_costly(&file.path) {
+                return drop(self.costly.send(read));
+            }
             file.text = tree::read(&view, &file.path);
         }
-        let Some(text) = &file.text else { return reply.error(Code::ENOENT) };
-        let begin = usize::try_from(offset).unwrap_or(usize::MAX).min(text.len());
-        let end = begin.saturating_add(size as usize).min(text.len());
-        reply.data(&text[begin..end]);
+        read.answer(file.text.as_deref());
     }
 }
 
@@ -361,8 +380,9 @@ impl<S: Sink> Filesystem for Tree<S> {
                         .shared
                         .operators(&self.shared.view(), &path)
                         .filter(|_| !self.shared.is_owner(request));
+                    let weight = if tree::is_costly(&path) { costly::WEIGHT } else { 1 };
                     let file = OpenFile { path, by_group, text: None, waiter: None };
-                    match lock(&self.shared.files).add(file, self.shared.is_owner(request)) {
+                    match lock(&self.shared.files).add(file, weight, self.shared.is_owner(request)) {
                         Some(handle) => reply.opened(FileHandle(handle), FopenFlags::FOPEN_DIRECT_IO),
                         None => reply.error(Code::ENFILE),
                     }
@@ -383,12 +403,12 @@ impl<S: Sink> Filesystem for Tree<S> {
         _: Option<LockOwner>,
         reply: ReplyData,
     ) {
-        guarded("read", || self.read_at(handle.0, offset, size, reply));
+        guarded("read", || self.read_at(Read { handle: handle.0, offset, size, reply }));
     }
 
     fn write(
         &self,
-        _: &Request,
+        request: &Request,
         ino: INodeNo,
         handle: FileHandle,
         offset: u64,
@@ -416,7 +436,8 @@ impl<S: Sink> Filesystem for Tree<S> {
                 Ok(()) => reply.written(length),
                 Err(refusal) => reply.error(code(refusal.errno)),
             });
-            self.ask_and_note(&path, asked, answer);
+            let command = tree::write_command(&view, &path, data);
+            self.ask_and_note(&path, asked, self.logged(request, &path, command, answer));
         });
     }
 
@@ -451,7 +472,7 @@ impl<S: Sink> Filesystem for Tree<S> {
         guarded("opendir", || {
             let path = self.shared.path(ino);
             match path.filter(|path| tree::resolve(&self.shared.view(), path).is_some()) {
-                Some(_) => match lock(&self.dirs).add(Vec::new(), self.shared.is_owner(request)) {
+                Some(_) => match lock(&self.dirs).add(Vec::new(), 1, self.shared.is_owner(request)) {
                     Some(handle) => reply.opened(FileHandle(handle), FopenFlags::empty()),
                     None => reply.error(Code::ENFILE),
                 },
@@ -485,7 +506,7 @@ impl<S: Sink> Filesystem for Tree<S> {
         reply.ok();
     }
 
-    fn mkdir(&self, _: &Request, parent: INodeNo, name: &OsStr, _: u32, _: u32, reply: ReplyEntry) {
+    fn mkdir(&self, request: &Request, parent: INodeNo, name: &OsStr, _: u32, _: u32, reply: ReplyEntry) {
         guarded("mkdir", || {
             let Some(path) = self.shared.child(parent, name) else { return reply.error(Code::ENOENT) };
             let asked = tree::mkdir(&self.shared.view(), &path);
@@ -498,7 +519,7 @@ impl<S: Sink> Filesystem for Tree<S> {
                 }
                 Err(refusal) => reply.error(code(refusal.errno)),
             });
-            self.ask(&path, asked, answer);
+            self.ask(&path, asked, self.logged(request, &path, format!("mkdir {path}"), answer));
         });
     }
 
@@ -518,13 +539,13 @@ impl<S: Sink> Filesystem for Tree<S> {
                 }
                 answer(result);
             });
-            self.ask(&path, asked, answer);
+            self.ask(&path, asked, self.logged(request, &path, format!("rmdir {path}"), answer));
         });
     }
 
     fn rename(
         &self,
-        _: &Request,
+        request: &Request,
         parent: INodeNo,
         name: &OsStr,
         new_parent: INodeNo,
@@ -536,7 +557,11 @@ impl<S: Sink> Filesystem for Tree<S> {
             let (from, to) = (self.shared.child(parent, name), self.shared.child(new_parent, new_name));
             let (Some(from), Some(to)) = (from, to) else { return reply.error(Code::ENOENT) };
             let asked = tree::rename(&self.shared.view(), &from, &to);
-            self.ask_and_note(&from, asked, empty(reply));
+            self.ask_and_note(
+                &from,
+                asked,
+                self.logged(request, &from, format!("mv {from} {to}"), empty(reply)),
+            );
         });
     }
 
@@ -618,6 +643,10 @@ impl<S: Sink> Filesystem for Tree<S> {
         guarded("poll", || {
             let mut files = lock(&self.shared.files);
             let Some(file) = files.get(handle.0) else { return reply.error(Code::EBADF) };
+            if tree::is_costly(&file.path) {
+                // As for a regular file.
+                return reply.poll(PollEvents::POLLIN | PollEvents::POLLRDNORM);
+            }
             if flags.contains(PollFlags::FUSE_POLL_SCHEDULE_NOTIFY) {
                 file.waiter = Some(notifier);
             }

@@ -47,6 +47,7 @@ pub struct Cmd {
     program: PathBuf,
     args: Vec<String>,
     unsaid: Vec<String>,
+    env: Vec<(&'static str, String)>,
     deadline: Duration,
     recorder: Option<Arc<Recorder>>,
     held: Option<Arc<File>>,
@@ -59,6 +60,7 @@ impl Cmd {
             program: program.into(),
             args: Vec::new(),
             unsaid: Vec::new(),
+            env: Vec::new(),
             deadline,
             recorder: None,
             held: None,
@@ -80,6 +82,12 @@ impl Cmd {
     /// Arguments after all others that say nothing to who reads a message: the same in every call.
     pub fn unsaid(mut self, args: impl IntoIterator<Item = impl Into<String>>) -> Cmd {
         self.unsaid.extend(args.into_iter().map(Into::into));
+        self
+    }
+
+    /// More variables in its environment.
+    pub fn env(mut self, variables: impl IntoIterator<Item = (&'static str, String)>) -> Cmd {
+        self.env.extend(variables);
         self
     }
 
@@ -117,7 +125,7 @@ impl Cmd {
 
     fn command(&self) -> Command {
         let mut command = bare_command(&self.program);
-        command.args(&self.args).args(&self.unsaid).process_group(0);
+        command.args(&self.args).args(&self.unsaid).envs(self.env.iter().cloned()).process_group(0);
         // Standard input is empty: whoever asks a question gets no answer.
         let held = self.held.as_ref().and_then(|held| held.try_clone().ok());
         command

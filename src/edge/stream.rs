@@ -40,7 +40,7 @@ pub fn length_of(mut device: &File) -> io::Result<u64> {
 }
 
 /// A range, split at each multiple of `step`.
-fn parts(range: Range<u64>, step: u64) -> impl Iterator<Item = Range<u64>> {
+pub fn parts(range: Range<u64>, step: u64) -> impl Iterator<Item = Range<u64>> {
     let from = move |start: u64| {
         (start < range.end).then(|| start..range.end.min((start - start % step).saturating_add(step)))
     };
@@ -167,6 +167,7 @@ pub struct Reader<R> {
     from: R,
     crc: crc32fast::Hasher,
     devices: BTreeMap<u16, u64>,
+    on_frame: Box<dyn FnMut(&Frame)>,
 }
 
 fn wrong(why: &str) -> io::Error {
@@ -176,7 +177,12 @@ fn wrong(why: &str) -> io::Error {
 impl<R: Read> Reader<R> {
     /// Reads its beginning.
     pub fn begin(from: R) -> io::Result<(Self, Head)> {
-        let mut reader = Self { from, crc: crc32fast::Hasher::new(), devices: BTreeMap::new() };
+        let mut reader = Self {
+            from,
+            crc: crc32fast::Hasher::new(),
+            devices: BTreeMap::new(),
+            on_frame: Box::new(|_| ()),
+        };
         let mut first = Vec::new();
         reader.from.by_ref().take(FIRST.len() as u64).read_to_end(&mut first)?;
         if first != FIRST {
@@ -194,6 +200,11 @@ impl<R: Read> Reader<R> {
             serde_json::from_slice(&json).map_err(|_| wrong("its first frame cannot be read"))?;
         reader.devices.clone_from(&head.devices);
         Ok((reader, head))
+    }
+
+    /// Shows each further frame to this function.
+    pub fn on_frame(&mut self, show: impl FnMut(&Frame) + 'static) {
+        self.on_frame = Box::new(show);
     }
 
     fn bytes(&mut self, count: usize) -> io::Result<Vec<u8>> {
@@ -229,6 +240,7 @@ impl<R: Read> Reader<R> {
             (DATA | ZEROES, frame)
                 if self.devices.get(&frame.device).is_some_and(|length| frame.range.end <= *length) =>
             {
+                (self.on_frame)(&frame);
                 Ok(Some(frame))
             }
             _ => Err(wrong("it has a frame that belongs to none of its devices")),

@@ -4,3 +4,4 @@ pub mod address;
 pub mod mounts;
 pub mod setup;
 pub mod systemd;
+pub mod users;

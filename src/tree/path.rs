@@ -6,9 +6,8 @@ use super::{
     args::{Args, DIR_MODE},
     row::{Act, Kind, Row},
     table::TABLE,
-    text,
 };
-use crate::core::world::view::View;
+use crate::core::{model::util::ascii, world::view::View};
 
 /// For each row, the rows of what is in it.
 static CHILDREN: LazyLock<Vec<Vec<usize>>> = LazyLock::new(|| {
@@ -138,10 +137,15 @@ pub fn read(view: &View, path: &str) -> Option<Vec<u8>> {
     let fit = find(view, path)?;
     match fit.row().act {
         Act::Fact(read) | Act::Wish(read, _) | Act::Secret(read, _) => {
-            Some(text::lines(&read(view, &fit.args)?))
+            Some(ascii::lines(read(view, &fit.args)?))
         }
         Act::Dir | Act::Link(_) => None,
     }
+}
+
+/// Whether the file can have megabytes, and so must not be rendered where other requests would wait for it.
+pub fn is_costly(path: &str) -> bool {
+    matches!(path, "status.json" | "metrics")
 }
 
 /// Where the symlink at `path` points; None where there is no such symlink.

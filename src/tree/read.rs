@@ -70,7 +70,7 @@ pub fn takeover_risks(view: &View, _: &Args<'_>) -> Text {
 pub fn health(view: &View, _: &Args<'_>) -> Text {
     let mut text = or_ok(&status::health(view));
     for advice in status::advice(view) {
-        text = format!("{text}\nadvice: {advice}");
+        text = format!("{text}\nadvice: {}", advice.text);
     }
     Some(if view.is_sandbox() { format!("{text}\n{SANDBOX}") } else { text })
 }
@@ -85,6 +85,14 @@ pub fn or_ok(problems: &[String]) -> String {
 
 pub fn status(view: &View, _: &Args<'_>) -> Text {
     Some(status::status(view))
+}
+
+pub fn events(view: &View, _: &Args<'_>) -> Text {
+    Some(view.activity.events.values().flat_map(|line| [line, "\n"]).collect())
+}
+
+pub fn open_problems(view: &View, _: &Args<'_>) -> Text {
+    Some(view.activity.problems.as_deref().unwrap_or("-").to_owned())
 }
 
 pub fn errors(view: &View, _: &Args<'_>) -> Text {

@@ -93,23 +93,24 @@ pub fn remove(args: &Args<'_>) -> Wished {
 
 /// Of several the one that is furthest from ready. It is not before it can be read on each box that is heard.
 pub fn state(view: &View, args: &Args<'_>) -> Text {
-    let line = |(_, snapshot): (_, &Snapshot)| {
-        let lvs = || snapshot.on.keys().filter_map(|on| lvs_on(&view.world(), snapshot, on));
-        // As after the daemon's start. Its `device` may not be there.
-        let mine = view.me.as_ref().filter(|me| snapshot.on.contains_key(*me));
-        let is_unseen =
-            mine.is_some_and(|me| view.world().current(me).is_none_or(|r| r.vgs.known().is_none()));
-        match &snapshot.state {
-            SnapshotState::Failed(why) => (0, format!("failed: {}", one_line(why))),
-            SnapshotState::Ready if is_unseen => (1, "away: this box has not seen its LVs yet".to_owned()),
-            SnapshotState::Ready if lvs().next().is_none() => {
-                (1, "away: no box that is heard can read it".to_owned())
-            }
-            SnapshotState::Ready if lvs().flatten().all(|lv| lv.active) => (3, "ready".to_owned()),
-            SnapshotState::Ready | SnapshotState::Taking | SnapshotState::Removed => (2, "taking".to_owned()),
+    named(view, args).into_iter().map(|(_, snapshot)| state_of(view, snapshot)).min().map(|(_, line)| line)
+}
+
+/// How close to ready it is, and its line.
+pub fn state_of(view: &View, snapshot: &Snapshot) -> (u8, String) {
+    let lvs = || snapshot.on.keys().filter_map(|on| lvs_on(&view.world(), snapshot, on));
+    // As after the daemon's start. Its `device` may not be there.
+    let mine = view.me.as_ref().filter(|me| snapshot.on.contains_key(*me));
+    let is_unseen = mine.is_some_and(|me| view.world().current(me).is_none_or(|r| r.vgs.known().is_none()));
+    match &snapshot.state {
+        SnapshotState::Failed(why) => (0, format!("failed: {}", one_line(why))),
+        SnapshotState::Ready if is_unseen => (1, "away: this box has not seen its LVs yet".to_owned()),
+        SnapshotState::Ready if lvs().next().is_none() => {
+            (1, "away: no box that is heard can read it".to_owned())
         }
-    };
-    named(view, args).into_iter().map(line).min().map(|(_, line)| line)
+        SnapshotState::Ready if lvs().flatten().all(|lv| lv.active) => (3, "ready".to_owned()),
+        SnapshotState::Ready | SnapshotState::Taking | SnapshotState::Removed => (2, "taking".to_owned()),
+    }
 }
 
 /// The same for a group, unless the snapshots only share their name. Volumes that came later do not count.

@@ -5,7 +5,7 @@
 //! from it.
 
 use super::{
-    docs, names, read, read_volume,
+    docs, document, metrics, names, read, read_volume,
     row::{Act, Names, Read, Row, Target, Verb, Write},
     snapshots, write,
 };
@@ -98,6 +98,21 @@ pub static TABLE: &[Row] = &[
         read::health,
     ),
     fact("status", "boxes and volumes, a table for people", read::status),
+    fact(
+        "status.json",
+        "boxes, disks, pools, volumes, copies, snapshots and problems, for programs",
+        document::build::json,
+    ),
+    fact(
+        "metrics",
+        "the same as numbers, in Prometheus's text format; as in /proc, both have size 0, so tar stores them empty",
+        metrics::text,
+    ),
+    fact(
+        "events",
+        "changes and accepted requests as this box saw them: number, time, box, user, kind, path, text",
+        read::events,
+    ),
     row(
         "token",
         "what holdfast join takes on a new box; it lets one box in, then there is a new one; write new to make it worthless",
@@ -558,6 +573,11 @@ pub static TABLE: &[Row] = &[
         "debug/votes",
         "DRBD 8.4: resource, box and round of each vote that this box has given, one per line; or that it is not known",
         read::votes,
+    ),
+    fact(
+        "debug/problems",
+        "the problems that `events` has not cleared yet, for hooks: code, path, text; - during startup",
+        read::open_problems,
     ),
     fact("debug/counters", "name and value, one per line", read::counters),
 ];

@@ -46,6 +46,20 @@ pub fn write(view: &View, path: &str, bytes: &[u8], offset: u64) -> Result<Wish,
     }
 }
 
+/// That write as a shell command for `events`, which everyone may read. A secret is left out.
+pub fn write_command(view: &View, path: &str, bytes: &[u8]) -> String {
+    let is_public = path::find(view, path).is_some_and(|fit| matches!(fit.row().act, Act::Wish(..)));
+    let value = value(bytes, 0)
+        .ok()
+        .filter(|_| is_public)
+        .map_or_else(|| "...".to_owned(), |value| value.to_string());
+    if value.chars().all(|c| c.is_ascii_alphanumeric() || " %+,-./:=@_".contains(c)) {
+        format!("echo {value} > {path}")
+    } else {
+        format!("echo '{}' > {path}", value.replace('\'', r"'\''"))
+    }
+}
+
 /// The leader knows boxes and pools by their first names.
 fn for_leader(view: &View, path: &str, wish: Wish) -> Result<Wish, Refusal> {
     known_to_all(view, path, Aliases::of(&view.intent).wish(wish))

@@ -38,37 +38,37 @@ fn what_could_not_be_said_is_an_error_but_a_closed_pipe_is_none() {
     assert_eq!((output.status.code(), output.stderr), (Some(0), Vec::new()));
 }
 
-/// Both are made of the help, which has all commands and options (a test beside it).
 #[test]
-fn the_manual_page_and_the_completion_have_every_command() {
-    let repo = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let binary = Path::new(env!("CARGO_BIN_EXE_holdfast"));
+fn help_man_pages_and_completion_have_the_public_commands() {
+    let (binary, share) = (Path::new(env!("CARGO_BIN_EXE_holdfast")), tree(""));
     let path = format!("{}:/usr/bin:/bin", binary.parent().unwrap().display());
     let bash = |script: &str| {
-        let mut command = Command::new("bash");
-        let output = command.args(["-c", script]).env("PATH", &path).current_dir(repo).output().unwrap();
+        let output = Command::new("bash")
+            .args(["-c", script])
+            .env("PATH", &path)
+            .current_dir(&share)
+            .output()
+            .unwrap();
         assert_eq!(String::from_utf8(output.stderr).unwrap(), "");
         String::from_utf8(output.stdout).unwrap()
     };
     let complete = |line: &str| {
-        let ask = "COMP_CWORD=$((${#COMP_WORDS[@]} - 1)); _holdfast; echo \"${COMPREPLY[@]}\"";
-        let offered = bash(&format!(". help/completion; COMP_WORDS=(holdfast {line}); {ask}"));
-        offered.split_whitespace().map(str::to_owned).collect::<Vec<_>>()
+        let ask = "COMP_CWORD=$((${#COMP_WORDS[@]} - 1)); _clap_complete_holdfast holdfast \"${COMP_WORDS[-1]}\"; echo \"${COMPREPLY[@]}\"";
+        bash(&format!(". bash-completion/completions/holdfast; COMP_WORDS=(holdfast {line}); {ask}"))
     };
-    let page = bash("holdfast --help | awk -f help/manual");
+    let help = bash("holdfast manuals . && holdfast");
+    assert!(help.lines().count() <= 40 && help.lines().all(|line| line.len() <= 80), "{help}");
     let commands = complete("''");
-    let help = bash("holdfast --help");
-    let mut known = 0;
-    for line in help.lines().filter_map(|line| line.strip_prefix("  holdfast ")) {
-        known += 1;
-        let command = line.split(' ').next().unwrap();
-        assert!(commands.iter().any(|offered| offered == command), "{command}: {commands:?}");
-        assert!(page.contains(&format!("\n.B holdfast {}\n", line.replace('-', "\\-"))), "{line}:\n{page}");
+    assert!(
+        commands.contains("takeover") && !commands.contains("fence-peer") && !help.contains("fence-peer")
+    );
+    for command in commands.split_whitespace().filter(|word| !word.starts_with('-') && *word != "help") {
+        assert!(bash(&format!("holdfast help {command}")).contains("Examples:"));
+        assert!(bash(&format!("cat man/man8/holdfast-{command}.8")).contains(&format!("holdfast {command}")));
     }
-    assert!(known > 14, "{help}");
-    assert_eq!(complete("wa"), ["wait"; 4]);
-    assert_eq!(complete("init --"), ["--disk", "--name", "--address", "--state-dir"]);
-    assert_eq!(complete("status --"), ["--state-dir", "--mount"]);
+    assert_eq!([complete("wa"), complete("wait --sy")], ["wait\n", "--synced\n"]);
+    assert_eq!(bash("grep -rl HOLDFAST_COMPLETE zsh fish | wc -l"), "2\n");
+    fs::remove_dir_all(share).unwrap();
 }
 
 /// Its exit code and its one sentence.

@@ -2,6 +2,7 @@
 //! prints SKIPPED.
 
 mod backup;
+mod monitoring;
 
 use std::{
     fs::{self, File},
@@ -307,7 +308,7 @@ fn what_the_manual_shows_works() {
     }
     let program = Path::new(env!("CARGO_BIN_EXE_holdfast")).parent().unwrap().display();
     for (page, from, to, least) in [
-        ("README.md", "In another terminal:", "goes on from here", 3),
+        ("README.md", "In another terminal:", "[tutorial]", 3),
         ("docs/try.md", "In another terminal:", "At the prompt", 10),
     ] {
         let sandbox = Sandbox::start(&[], Stdio::null());

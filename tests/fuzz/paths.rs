@@ -23,8 +23,9 @@ use holdfast::{
 };
 
 /// Files that may have more than one line.
-const TABLES: [&str; 9] = [
+const TABLES: [&str; 10] = [
     "README",
+    "metrics",
     "status",
     "health",
     "errors",

@@ -14,10 +14,9 @@ scene_try() {
     ends_with . 'db web'
 }
 
-scene_monitoring() {
+scene_checks() {
     block install#check-the-result/1
     block boxes#reboot/1
-    block troubleshooting#where-to-look/2
 }
 
 scene_settings() {
@@ -265,4 +264,14 @@ scene_migration() {
     model 'run 2s' 'use vm1 box1' 'use vm1 box2' 'run 1s' 'unuse vm1 box1'
     ONLY='3,$' block volumes#migrate-a-virtual-machine/1
     ends_with volumes/vm1/used-by box2
+}
+
+scene_monitoring() {
+    volume db
+    model 'run 10s'
+    block monitoring#watch-the-cluster/1 | grep 'db .* ready'
+    block monitoring#scripts-and-nagios/1 | grep -x 'db 2'
+    block monitoring#events/1 | grep 'redundancy . full'
+    block monitoring#report-a-bug/1
+    tar -tf /tmp/holdfast-report-*.tar.gz | grep cluster/status.json
 }

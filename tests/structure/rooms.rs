@@ -12,7 +12,7 @@ use super::purity::{code, sources};
 
 /// What each room of `core` may name besides itself, from those that know least on. `mutant` is for all: it
 /// lets tests break a rule.
-const DOORS: [(&str, &[&str]); 8] = [
+const DOORS: [(&str, &[&str]); 9] = [
     ("model", &[]),
     ("world", &["model"]),
     ("leader", &["model", "world"]),
@@ -20,6 +20,7 @@ const DOORS: [(&str, &[&str]); 8] = [
     ("plan", &["model", "world", "stale"]),
     ("rebuild", &["model", "world", "leader"]),
     ("status", &["model", "world", "leader", "plan"]),
+    ("monitor", &["model", "world", "status"]),
     ("node", &["model", "world", "leader", "stale", "plan", "status"]),
 ];
 

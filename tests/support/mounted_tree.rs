@@ -40,6 +40,8 @@ impl Loop {
 }
 
 impl Sink for Loop {
+    fn accepted(&self, _: u32, _: String, _: String) {}
+
     fn wish(&self, about: String, wish: Wish, answer: Answer) {
         self.send(Event::Wish(about, Box::new(wish), answer));
     }

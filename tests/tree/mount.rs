@@ -185,9 +185,10 @@ fn find_tar_grep_and_cp_read_the_whole_tree() {
     assert!(site.good("find . -type f | wc -l").trim().parse::<u32>().unwrap() > 120);
     assert_eq!(site.good("grep -rl 20G volumes/*/size"), "volumes/db/size\n");
     assert!(site.good("grep -r ready .").contains("volumes/db/state:ready"));
+    // Two files have size 0, as in /proc: they change all the time, so with real sizes tar would fail.
     let out = site.good(
         "d=$(mktemp -d); tar cf $d/all.tar . && mkdir $d/tar $d/cp && tar xf $d/all.tar -C $d/tar && cp -r . $d/cp && \
-         diff -r --no-dereference $d/tar . && diff -r --no-dereference $d/cp . && cat $d/tar/volumes/db/state; rm -r $d",
+         diff -r --no-dereference -x metrics -x status.json $d/tar . && diff -r --no-dereference $d/cp . && cat $d/tar/volumes/db/state; rm -r $d",
     );
     assert_eq!(out, "ready\n");
     site.good("ls -laR . > /dev/null; du -s . > /dev/null; df . > /dev/null; stat -f . > /dev/null; wc -c README > /dev/null");

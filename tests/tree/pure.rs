@@ -1,8 +1,8 @@
 //! The tree as pure functions: what is listed and printed, what each write asks for, what is refused and how.
 
-use std::{collections::BTreeSet, env, fs, path::Path, sync::Arc};
+use std::{collections::BTreeSet, sync::Arc};
 
-use crate::support::{sample_cluster as world, sample_cluster::walk};
+use crate::support::{golden::golden, sample_cluster as world, sample_cluster::walk};
 use holdfast::{
     core::{
         model::{
@@ -22,14 +22,16 @@ fn text(view: &View, path: &str) -> String {
     String::from_utf8(tree::read(view, path).unwrap_or_else(|| panic!("no {path}"))).unwrap()
 }
 
-/// The whole tree with all texts, but the README, whose text is docs/tree.md's.
+/// The whole tree with all texts, but the README, whose text is docs/tree.md's, and the files that tests/monitoring checks.
 fn dump(view: &View) -> String {
     let mut lines = String::new();
     for (path, kind) in walk(view) {
         match kind {
             Kind::Dir => lines += &format!("{path}/\n"),
             Kind::Link => lines += &format!("{path} -> {}\n", tree::target(view, &path).unwrap()),
-            Kind::Fact | Kind::Wish | Kind::Secret if path == "README" => lines += "README\n",
+            Kind::Fact | Kind::Wish | Kind::Secret if path == "README" || tree::is_costly(&path) => {
+                lines += &format!("{path}\n")
+            }
             Kind::Fact | Kind::Wish | Kind::Secret => {
                 let text = text(view, &path);
                 let mark = if kind != Kind::Fact { " (w)" } else { "" };
@@ -48,27 +50,6 @@ fn dump(view: &View) -> String {
         }
     }
     lines
-}
-
-/// Compares with the file, or writes it again where HOLDFAST_RENEW is set.
-fn golden(file: &str, text: &str) {
-    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join(file);
-    if env::var_os("HOLDFAST_RENEW").is_some() {
-        fs::write(&file, text).unwrap();
-    }
-    let kept = fs::read_to_string(&file).unwrap_or_default();
-    let differs = kept.lines().zip(text.lines()).position(|(a, b)| a != b);
-    if kept != text {
-        let line = differs.unwrap_or_else(|| kept.lines().count().min(text.lines().count()));
-        panic!(
-            "{} differs from what the table makes, first in line {}:\n kept: {:?}\n made: {:?}\n\
-             If the change is meant: HOLDFAST_RENEW=1 cargo test --test all tree::pure::, and look at the diff.",
-            file.display(),
-            line + 1,
-            kept.lines().nth(line).unwrap_or("(ends)"),
-            text.lines().nth(line).unwrap_or("(ends)"),
-        );
-    }
 }
 
 #[test]
@@ -108,6 +89,7 @@ fn everything_listed_is_there_and_ascii_and_whole_lines() {
                     "status",
                     "health",
                     "errors",
+                    "metrics",
                     "plan",
                     "counters",
                     "debug/down",

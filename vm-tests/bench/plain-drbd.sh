@@ -128,16 +128,13 @@ done
 
 # speed NAME DEVICE PATTERN BLOCK: adds the KiB a second that fio writes on box2 to the figures of that name.
 speed() {
-    box 2 "LD_LIBRARY_PATH=/run/fio /run/fio/fio --name=bench --filename=$2 --rw=$3 --bs=$4 --direct=1 --ioengine=libaio --iodepth=16 \
+    box 2 "$FIO --name=bench --filename=$2 --rw=$3 --bs=$4 --direct=1 --ioengine=libaio --iodepth=16 \
         --time_based --runtime=$FIO_S --minimal" | cut -d ';' -f 48 | tee -a "$figures/$1" | sed "s|.*|$1: & KiB/s|"
     [ "$(tail -n 1 "$figures/$1")" -gt 0 ] || fail "fio wrote nothing to $2"
 }
 
 if wants io; then
-    mkdir "$figures/fio"
-    # shellcheck disable=SC2046
-    cp -L "$(command -v fio)" $(ldd "$(command -v fio)" | awk '/=> \// && !/libc\.so/ { print $3 }') "$figures/fio"
-    tar -C "$figures" -c fio | "$LAB" sh box2 'tar -C /var/tmp -x && ln -sfn /var/tmp/fio /run/fio'
+    install_fio 2
     make_volume 2 io "size=1G place=box2,box3"
     promote 2 io
     must box 2 "lvcreate -qq -y -L 1G -n bare holdfast-main"

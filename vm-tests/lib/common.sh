@@ -321,3 +321,11 @@ block() {
     script=$("$(dirname "$LAB")/../tests/manual/blocks" "${@:2}") || fail "block $2 cannot be read"
     box "$1" "cd ${IN:-/cluster}; $script" || fail "block $2 on box$1"
 }
+
+# install_fio N: copies the host's fio into box N, where $FIO runs it.
+install_fio() {
+    local libraries
+    export FIO="env LD_LIBRARY_PATH=/var/tmp/fio /var/tmp/fio/fio"
+    mapfile -t libraries < <(ldd "$(command -v fio)" | awk '/=> \// && !/libc\.so/ { print $3 }')
+    tar -chP --transform 's|.*/|fio/|' "$(command -v fio)" "${libraries[@]}" | must box "$1" 'tar -C /var/tmp -x'
+}

@@ -3,7 +3,7 @@
 use std::fmt::Write;
 
 /// An example, and what it does.
-const ROWS: [(&str, &str); 51] = [
+const ROWS: [(&str, &str); 52] = [
     ("", "in the tree of the leader, as a shell would:"),
     ("mkdir volumes/db", "also rmdir, cat, ls, mv"),
     ("write volumes/db/size 1G", "echo 1G > volumes/db/size"),
@@ -50,6 +50,7 @@ const ROWS: [(&str, &str); 51] = [
     ),
     ("blind box1 lvm", "it cannot look at lvm, disks, conf or drbd"),
     ("stale box1 500ms", "what it sees is told so much later"),
+    ("level 3", "all daemons do without what is newer than this protocol level"),
     ("", "the world:"),
     ("show volumes", "also boxes, disks, health, plan, steps (since the last time)"),
     ("run 10s", "time jumps by so much"),

@@ -13,11 +13,14 @@ use super::Event;
 use crate::{
     cli::Failure,
     core::{
-        model::{refusal::Refusal, wish::Wish},
+        model::{activity::Accepted, refusal::Refusal, wish::Wish},
         world::view::{SANDBOX, View},
     },
-    edge::fuse::{self, Answer, Mounted},
-    sim::{World, drbd::BoxId},
+    edge::{
+        fuse::{self, Answer, Mounted},
+        system::users,
+    },
+    sim::{World, drbd::BoxId, monitors::Monitors},
 };
 
 /// One life of a box's daemon.
@@ -37,6 +40,7 @@ pub(super) struct Seats {
     waiting: BTreeMap<u64, (BoxId, Answer)>,
     /// Answers that go out once the view that shows them is published.
     due: Vec<(Answer, Result<(), Refusal>)>,
+    pub monitors: Monitors,
     /// Mounts that failed: not tried again in the same life of the daemon.
     pub failures: Vec<Failure>,
 }
@@ -55,6 +59,10 @@ impl Sink {
 }
 
 impl fuse::Sink for Sink {
+    fn accepted(&self, uid: u32, path: String, command: String) {
+        self.post(Event::Accepted(self.at, Accepted { user: users::name(uid), path, command }));
+    }
+
     fn wish(&self, about: String, wish: Wish, answer: Answer) {
         self.post(Event::Wish { at: self.at, life: self.life, about, wish: Box::new(wish), answer });
     }
@@ -66,8 +74,8 @@ impl fuse::Sink for Sink {
 
 impl Seats {
     pub fn new(dir: PathBuf, events: SyncSender<Event>) -> Self {
-        let (seats, waiting, due, failures) = Default::default();
-        Self { dir, events, seats, waiting, due, failures }
+        let (seats, waiting, due, monitors, failures) = Default::default();
+        Self { dir, events, seats, waiting, due, monitors, failures }
     }
 
     /// Somebody waits for the answer to that ticket.
@@ -83,6 +91,7 @@ impl Seats {
     /// The world is another: nobody of the old one is answered.
     pub fn clear(&mut self) {
         self.seats.clear();
+        self.monitors = Monitors::default();
         self.waiting.clear();
     }
 
@@ -94,6 +103,7 @@ impl Seats {
             let waiting = self.waiting.remove(&ticket).zip(world.answers.remove(&ticket));
             self.due.extend(waiting.map(|((_, answer), result)| (answer, result)));
         }
+        self.monitors.follow(world);
         for at in 0..world.boxes.len() {
             self.follow_one(world, at);
         }
@@ -110,7 +120,7 @@ impl Seats {
         if !self.seats.contains_key(&at) {
             world.note(at, SANDBOX);
         }
-        let Some(view) = world.view(at) else { return };
+        let Some(view) = self.monitors.view(world, at) else { return };
         if let Some(seat) = self.seats.get_mut(&at) {
             if *seat.shown != view {
                 seat.shown = Arc::new(view);

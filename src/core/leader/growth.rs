@@ -13,7 +13,7 @@ use crate::core::{
 };
 
 /// The first [level](crate::core::model::report::Report::level) that writes sizes into `.res` files.
-const SINCE_LEVEL: u32 = 4;
+pub(crate) const SINCE_LEVEL: u32 = 4;
 
 /// An older version would undo a pin with each `drbdadm adjust`.
 pub(super) fn can_pin(world: &World<'_>) -> bool {

@@ -33,7 +33,7 @@ use mounts::Mounts;
 use setup::Setup;
 
 /// [`Report::level`] of this version.
-pub const LEVEL: u32 = 4;
+pub const LEVEL: u32 = 5;
 
 /// A fact, or why it could not be had.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -273,7 +273,7 @@ pub struct Report {
     /// The same of the LVs of a pool.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub takes_edits: bool,
-    /// Rises with each version that has wishes or records which those before it would not keep.
+    /// Rises with each version that has requests, records or messages which earlier ones do not know.
     #[serde(skip_serializing_if = "is_zero")]
     pub level: u32,
     /// Seconds since 1970 when this daemon started.

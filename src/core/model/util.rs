@@ -1,5 +1,6 @@
 //! Containers and encodings that know nothing of holdfast.
 
+pub mod ascii;
 pub(super) mod edits;
 pub mod hex;
 pub mod memo;

@@ -19,6 +19,8 @@ const ERRORS_MS: u64 = 24 * 3_600_000;
 /// The I/O errors that this daemon has seen since it started.
 #[derive(Clone, Debug, Default)]
 pub struct DiskErrors {
+    /// How often DRBD has detached a copy because its disk failed or vanished.
+    pub detached: u64,
     /// Resources whose copy was detached, with the number of the worst device. The disk may have been pulled out.
     cut_off: BTreeMap<String, u16>,
     /// When those copies were attached again although no disk had come or gone, with the same number.
@@ -37,6 +39,7 @@ impl DiskErrors {
         now_ms: u64,
     ) {
         if is_cut_off(old, new) {
+            self.detached += 1;
             let worst = new.and_then(|new| new.devices.get(&0)).map_or(0, |device| device.worst);
             self.cut_off.insert(name.to_owned(), worst);
         } else if new.is_some_and(is_attached)

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use super::{
     advised::advised,
     last_copy, mounts, network, placing,
+    problem::{Code, Problem},
     state::{State, resource_state, spare, volume_state},
 };
 use crate::core::{
@@ -85,27 +86,30 @@ pub(super) fn meta(view: &View) -> Vec<String> {
     lines
 }
 
-pub(super) fn replication(view: &View, volume: &Volume) -> Vec<String> {
+pub(super) fn replication(view: &View, volume: &Volume) -> Vec<Problem> {
     let about = lane(volume.name.as_str());
     let assignment = view.intent.assignments.get(&volume.id);
     let state = volume_state(view, volume);
-    let mut lines: Vec<_> = sentence(view, assignment, &about, &state).into_iter().collect();
+    let code = if matches!(state, State::Stopped(_)) { Code::VolumeStopped } else { Code::VolumeDegraded };
+    let mut lines: Vec<_> = code.each(&about, sentence(view, assignment, &about, &state)).collect();
     if let Some(assignment) = assignment {
-        lines.extend(last_copy::single(view, volume, assignment, &state));
-        lines.extend(waits_for_close(view, volume, assignment, &about));
-        lines.extend(placing::problems(view, volume, assignment, &about));
-        lines.extend(held_by_away(view, volume, &about));
-        lines.extend(contested(view, volume, assignment, &about));
-        lines.extend(unborn(view, assignment, &about));
-        lines.extend(network::without_link(view, assignment, &about));
-        lines.extend(perhaps_old(view, assignment, &about));
-        lines.extend(differ(assignment, &about));
-        lines.extend(waited_for(view, assignment, &about));
-        lines.extend(kept(view, assignment, &about));
-        lines.extend(frozen(view, assignment, &about));
-        lines.extend(unsure(view, assignment, &about));
-        lines.extend(split(view, &view.intent.with_leaving(assignment), &about));
-        lines.extend(mounts::stopped(view, assignment, &about));
+        lines.extend(Code::SingleCopy.each(&about, last_copy::single(view, volume, assignment, &state)));
+        lines.extend(Code::CopyBlocked.each(&about, waits_for_close(view, volume, assignment, &about)));
+        lines.extend(Code::CopyMisplaced.each(&about, placing::problems(view, volume, assignment, &about)));
+        lines.extend(Code::PrimaryAway.each(&about, held_by_away(view, volume, &about)));
+        lines.extend(Code::PrimaryAway.each(&about, contested(view, volume, assignment, &about)));
+        lines.extend(Code::CopyBlocked.each(&about, unborn(view, assignment, &about)));
+        lines.extend(Code::VoteMissing.each(&about, network::without_link(view, assignment, &about)));
+        lines.extend(Code::CopyMaybeStale.each(&about, perhaps_old(view, assignment, &about)));
+        lines.extend(Code::CopiesDiffer.each(&about, differ(assignment, &about)));
+        lines.extend(Code::CopyBlocked.each(&about, waited_for(view, assignment, &about)));
+        lines.extend(Code::CopyBlocked.each(&about, kept(view, assignment, &about)));
+        lines.extend(Code::VolumeFrozen.each(&about, frozen(view, assignment, &about)));
+        lines.extend(Code::VoteMissing.each(&about, unsure(view, assignment, &about)));
+        lines.extend(
+            Code::SplitBrain.each(&about, split(view, &view.intent.with_leaving(assignment), &about)),
+        );
+        lines.extend(Code::FilesystemStopped.each(&about, mounts::stopped(view, assignment, &about)));
     }
     lines
 }

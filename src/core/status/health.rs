@@ -5,26 +5,25 @@ use std::collections::BTreeSet;
 use super::{
     advised::advised,
     copies::{EARLY, meta, replication, sleeping},
-    mounts, network, orphan_lvs, placing, room, setup, snapshots,
-    state::trouble_line,
+    disks::handed_over,
+    mounts, network, orphan_lvs, placing,
+    problem::{CLUSTER, Code, Problem},
+    room, setup, snapshots,
+    state::{WEDGED, trouble_line},
 };
 use crate::core::{
-    leader::{trash, voting::voted_for_away},
+    leader::voting::voted_for_away,
     model::{
         drbd::{numbers::PEER_PORT, vote::majority},
-        intent::{Assignment, DiskWish, Duty, Member, PoolKind, Volume},
+        intent::{Assignment, DiskWish, Duty, Member, Volume},
         refusal::one_line,
         report::{Known, Report},
         step::lane,
         storage::disk::{Disk, Standing},
-        values::{
-            date::utc,
-            names::{BoxName, PoolName},
-        },
+        values::{date::utc, names::BoxName},
         wish::Wish,
     },
     world::{
-        blocks::other_blocks,
         replica::Replica,
         view::{SANDBOX, View},
     },
@@ -34,53 +33,57 @@ use crate::core::{
 pub const NO_MAJORITY: &str = "all boxes are there, and no copy of the cluster store gets a majority; writes are refused; \
     plug in what disks are missing, or: `holdfast takeover` on this box";
 
-/// All problems that this box knows of. A sync is one only while a single copy is usable. Empty: `ok`.
+/// The text of each of the [`problems`].
 pub fn health(view: &View) -> Vec<String> {
+    problems(view).into_iter().map(|problem| problem.text).collect()
+}
+
+/// All problems that this box knows of, causes before their effects. A resync is one only while a single copy is usable.
+pub fn problems(view: &View) -> Vec<Problem> {
     if let Some(removed) = &view.removed {
-        return vec![removed.clone()]; // whatever else it sees follows from that
+        return vec![Code::BoxRemoved.at(CLUSTER, removed)]; // whatever else it sees follows from that
     }
-    let mut lines = Vec::new();
+    let mut all = Vec::new();
     if view.intent.cluster.is_none() {
-        lines.push(
-            "this box belongs to no cluster: start one with `holdfast init`, or join one with `holdfast join TOKEN`"
-                .to_owned(),
-        );
-    } else {
-        lines.extend(leader(view));
+        all.push(Code::NoCluster.at(
+            CLUSTER,
+            "this box belongs to no cluster: start one with `holdfast init`, or join one with `holdfast join TOKEN`",
+        ));
     }
-    lines.extend(away(view).chain(not_emptied(view)));
+    all.extend(Code::NoLeader.each(CLUSTER, leader(view)));
+    all.extend(away(view).chain(not_emptied(view)));
     for (name, report) in view.all_current() {
-        box_problems(view, name, report, &mut lines);
-        lines.extend(mounts::never_mounted(view, name, report));
+        box_problems(view, name, report, &mut all);
     }
-    lines.extend(setup::problems(view));
-    lines.extend(room::problems(view));
-    lines.extend(view.intent.why_full());
-    lines.extend(snapshots::problems(view));
-    lines.extend(handed_over(view));
-    lines.extend(mixed_drbd(view));
-    lines.extend(orphan_lvs::lvs(view));
-    lines.extend(meta(view));
-    lines.extend(view.intent.volumes.values().flat_map(|volume| replication(view, volume)));
-    lines.extend(view.intent.volumes.values().flat_map(|volume| snapshots::of_volume(view, volume)));
+    all.extend(setup::problems(view));
+    all.extend(room::problems(view));
+    all.extend(Code::StoreFull.each(CLUSTER, view.intent.why_full()));
+    all.extend(snapshots::problems(view));
+    all.extend(handed_over(view));
+    all.extend(Code::MixedDrbd.each(CLUSTER, mixed_drbd(view)));
+    all.extend(orphan_lvs::lvs(view));
+    all.extend(Code::StoreDegraded.each(CLUSTER, meta(view)));
+    all.extend(view.intent.volumes.values().flat_map(|volume| replication(view, volume)));
+    all.extend(view.intent.volumes.values().flat_map(|volume| snapshots::of_volume(view, volume)));
     for (name, report) in view.all_current() {
-        let failed = report.trouble.iter();
-        lines.extend(failed.map(|(about, text)| format!("{name}: {about}: {}", trouble_line(text))));
+        all.extend(report.trouble.iter().map(|(about, text)| {
+            let code = if text.starts_with(WEDGED) { Code::StepWedged } else { Code::StepFailed };
+            code.at(format!("nodes/{name}"), format!("{name}: {about}: {}", trouble_line(text)))
+        }));
     }
-    lines.extend(view.notes.iter().filter(|note| *note != SANDBOX).map(|note| one_line(note)));
-    lines
+    all.extend(Code::DaemonNotice.each(CLUSTER, view.notes.iter().filter(|note| *note != SANDBOX).cloned()));
+    all
 }
 
 /// What is no problem yet, and may become one if nothing is done.
-pub fn advice(view: &View) -> Vec<String> {
+pub fn advice(view: &View) -> Vec<Problem> {
     let boots = view.all_current().flat_map(|(name, report)| mounts::better_options(view, name, report));
-    third_box(view)
-        .into_iter()
-        .chain(network::changes_family(view))
-        .chain(boots)
-        .chain(without_vote(view))
-        .chain(setup::advice(view))
-        .chain(room::advice(view))
+    Code::QuorumAdvice
+        .each(CLUSTER, third_box(view))
+        .chain(Code::SystemAdvice.each(CLUSTER, network::changes_family(view).into_iter().chain(boots)))
+        .chain(Code::QuorumAdvice.each(CLUSTER, without_vote(view)))
+        .chain(Code::SystemAdvice.each(CLUSTER, setup::advice(view)))
+        .chain(Code::CapacityAdvice.each(CLUSTER, room::advice(view)))
         .chain(snapshots::advice(view))
         .collect()
 }
@@ -99,7 +102,7 @@ fn without_vote(view: &View) -> impl Iterator<Item = String> {
 }
 
 /// What keeps a box that is being removed, and may need the operator.
-fn not_emptied(view: &View) -> impl Iterator<Item = String> {
+fn not_emptied(view: &View) -> impl Iterator<Item = Problem> {
     let intent = &view.intent;
     let leaving = intent.members.values().filter(|it| it.leaving && view.alive.contains(&it.name));
     leaving.filter_map(move |Member { name, .. }| {
@@ -111,7 +114,10 @@ fn not_emptied(view: &View) -> impl Iterator<Item = String> {
                 format!("volumes/{volume}: if this stays, unmount it there, or make room on another box")
             }
         };
-        Some(format!("{name}: is being removed, and has a copy of {what}"))
+        Some(
+            Code::BoxNotEmpty
+                .at(format!("nodes/{name}"), format!("{name}: is being removed, and has a copy of {what}")),
+        )
     })
 }
 
@@ -131,8 +137,8 @@ fn third_box(view: &View) -> Option<String> {
 /// The problems of one volume.
 pub fn volume_health(view: &View, volume: &Volume) -> Vec<String> {
     let about = lane(volume.name.as_str());
-    let mut lines = replication(view, volume);
-    lines.extend(snapshots::of_volume(view, volume));
+    let problems = replication(view, volume).into_iter().chain(snapshots::of_volume(view, volume));
+    let mut lines: Vec<_> = problems.map(|problem| problem.text).collect();
     let lane = view.intent.assignments.get(&volume.id).map(|a| lane(&a.resource));
     let failed = lane.iter().flat_map(|lane| view.troubles(lane));
     lines.extend(failed.map(|(name, text)| format!("{name}: {about}: {}", trouble_line(text))));
@@ -208,8 +214,8 @@ fn is_elected_now(view: &View) -> bool {
     voters.iter().filter(|name| view.alive.contains(**name)).count() >= majority(voters.len())
 }
 
-fn away(view: &View) -> impl Iterator<Item = String> {
-    view.intent.members.values().filter(|member| !view.alive.contains(&member.name)).map(|member| {
+fn away(view: &View) -> impl Iterator<Item = Problem> {
+    let text = |member: &Member| {
         if member.public_key.is_empty() {
             return format!(
                 "{}: has to join again, since the stores were lost: `holdfast join TOKEN --rebuild` there (cat /cluster/token)",
@@ -221,7 +227,11 @@ fn away(view: &View) -> impl Iterator<Item = String> {
                 "{0}: is being removed, but is unreachable: the removal resumes when it is back; if it does not come \
                  back, {1}",
                 member.name,
-                advised(view, Wish::RemoveBox(member.name.clone()), format!("rmdir nodes/{} again", member.name))
+                advised(
+                    view,
+                    Wish::RemoveBox(member.name.clone()),
+                    format!("rmdir nodes/{} again", member.name)
+                )
             );
         }
         format!(
@@ -230,6 +240,10 @@ fn away(view: &View) -> impl Iterator<Item = String> {
             member.address,
             what_follows(view, member)
         )
+    };
+    view.intent.members.values().filter(|member| !view.alive.contains(&member.name)).map(move |member| {
+        let code = if member.duty == Duty::Away { Code::BoxMaintenance } else { Code::BoxAway };
+        code.at(format!("nodes/{}", member.name), text(member))
     })
 }
 
@@ -265,42 +279,53 @@ fn what_follows(view: &View, member: &Member) -> String {
     }
 }
 
-fn box_problems(view: &View, name: &BoxName, report: &Report, lines: &mut Vec<String>) {
+fn box_problems(view: &View, name: &BoxName, report: &Report, lines: &mut Vec<Problem>) {
+    let path = format!("nodes/{name}");
     if report.drbd_version.is_none() {
-        lines.push(format!("{name}: the DRBD module is not loaded: try `modprobe drbd` there"));
+        lines.push(
+            Code::BoxUnreadable
+                .at(&path, format!("{name}: the DRBD module is not loaded: try `modprobe drbd` there")),
+        );
     } else if let Known::Unknown(why) = &report.drbd {
-        lines.push(format!("{name}: its DRBD resources cannot be read: {}", one_line(why)));
+        lines.push(
+            Code::BoxUnreadable
+                .at(&path, format!("{name}: its DRBD resources cannot be read: {}", one_line(why))),
+        );
     }
-    lines.extend(network::lacking(view, name, report));
-    lines.extend(network::only_small(view, name, report));
+    lines.extend(Code::AddressMissing.each(&path, network::lacking(view, name, report)));
+    lines.extend(Code::PacketLoss.each(&path, network::only_small(view, name, report)));
     if let Known::Unknown(why) = &report.disks {
-        lines.push(format!("{name}: its disks cannot be read: {}", one_line(why)));
+        lines.push(
+            Code::BoxUnreadable.at(&path, format!("{name}: its disks cannot be read: {}", one_line(why))),
+        );
     }
     let claimed = |disk: &&Disk| matches!(disk.standing, Standing::Claimed(_));
     for (disk, facts) in report.disks.known().into_iter().flatten() {
         let Some(why) = Some(facts).filter(claimed).and_then(|disk| disk.ails.as_ref()) else { continue };
         let place = format!("nodes/{name}/disks/{disk}");
-        lines.push(format!(
+        lines.push(Code::DiskFailing.at(&place, format!(
             "{place} ({}) is about to fail: {why}{}; nothing new is put on it; plug another into {name}, then echo none > \
              {place}/pool moves what is on it",
             DiskWish::of(name.clone(), disk.clone(), facts, None).which(),
             lying_on(view, report, &facts.device)
-        ));
+        )));
     }
     match &report.vgs {
         Known::Unknown(why) => {
-            lines.push(format!("{name}: its volume groups cannot be read: {}", one_line(why)));
+            lines.push(Code::BoxUnreadable.at(&path, format!("{name}: its volume groups cannot be read: {}", one_line(why))));
         }
         Known::Known(vgs) => lines.extend(vgs.iter().filter(|(_, vg)| vg.missing_pvs > 0).map(|(pool, vg)| {
             let is_there = view.world().awaited_disk(name, report, pool).is_some_and(|wish| view.world().is_plugged_in(wish));
             let how = if is_there { "one is plugged in and cannot be used, see its line" } else { "put what was pulled out back in" };
-            format!(
+            let text = format!(
                 "{name}: pool {pool} misses {} of its disks: {how}; the lost copies are recreated where \
                  another copy has all of it and there is room: after half a minute, or after heal-after if it went while the box was off",
                 vg.missing_pvs
-            )
+            );
+            Code::PoolIncomplete.at(format!("{path}/pools/{pool}"), text)
         })),
     }
+    lines.extend(Code::FstabBroken.each(&path, mounts::never_mounted(view, name, report)));
 }
 
 /// The volumes whose copies lie on a disk of the box, in words.
@@ -332,125 +357,4 @@ fn mixed_drbd(view: &View) -> Option<String> {
             new.join(" ")
         )
     })
-}
-
-/// Disks that the operator gave to a pool and that are not in it. A disk that is away with its box is not
-/// named again.
-fn handed_over(view: &View) -> Vec<String> {
-    let is_zfs = |pool: &PoolName| view.intent.pools.get(pool).is_some_and(|pool| pool.kind == PoolKind::Zfs);
-    let has =
-        |on: &BoxName, pool: &PoolName| view.current(on).and_then(|r| r.vgs.known()?.get(pool)).is_some();
-    let line = |wish: &DiskWish| {
-        let (disks, pool) = (view.current(&wish.on)?.disks.known()?, wish.pool.as_ref()?);
-        let place = format!("nodes/{}/disks/{}", wish.on, wish.name);
-        let disk = disks.values().find(|disk| disk.ident == wish.ident);
-        if disk.is_some_and(|disk| matches!(&disk.standing, Standing::Claimed(there) if there == pool)) {
-            return None;
-        }
-        let none = give_up(view, wish);
-        match disk.map(|disk| &disk.standing) {
-            Some(Standing::Unfit(why)) if disk.is_some_and(|disk| disk.standing == Standing::hidden()) => {
-                let (which, concerned) = (wish.which(), concerned(view, wish, pool));
-                Some(format!(
-                    "{place} ({which}) of pool {pool}{concerned} cannot be used: {why}; let LVM have it again"
-                ))
-            }
-            Some(Standing::Unfit(why)) => Some(format!(
-                "{place} ({}) of pool {pool} fails: {why}{}; {}: {none}{}; then put another in its place",
-                wish.which(),
-                concerned(view, wish, pool),
-                when_to_give_up(view, &wish.on, pool),
-                instead(view, &wish.on, pool),
-            )),
-            Some(Standing::Claimed(there)) if there != pool => Some(format!(
-                "{place} was handed to pool {pool} as pool {there} took it: to leave it there, echo {there} > {place}/pool; else \
-                 {none}, and when its state is blank, \"{pool}\" again"
-            )),
-            Some(Standing::Foreign(_)) if wish.wipe.is_none() && is_zfs(pool) && !has(&wish.on, pool) => {
-                Some(format!(
-                    "{place} of pool {pool}{} is in no zpool that works: with all its disks plugged in, run there: modprobe zfs; \
-                 zpool import {1} || zpool clear {1}; if the zpool is lost: {none}",
-                    concerned(view, wish, pool),
-                    view.intent.vg_name(pool),
-                ))
-            }
-            Some(standing) => Some(match disk.and_then(|disk| waits_for(view, &wish.on, pool, disk)) {
-                Some(why) => format!("{place} is not in pool {pool} yet: {why}"),
-                None if matches!(standing, Standing::Foreign(_)) && wish.wipe.is_none() => format!(
-                    "{place} was handed to pool {pool} and is not in it yet: {standing}; to do without it: {none}"
-                ),
-                None => format!("{place} was handed to pool {pool} and is not in it yet: {standing}"),
-            }),
-            None => Some(format!(
-                "{place} ({}) of pool {pool} is missing{}: plug it in again; if it is permanently lost: {none}{}",
-                wish.which(),
-                concerned(view, wish, pool),
-                instead(view, &wish.on, pool),
-            )),
-        }
-    };
-    view.intent.disks.values().filter_map(line).collect()
-}
-
-/// The command that takes the disk out of its pool.
-fn give_up(view: &View, DiskWish { on, name, .. }: &DiskWish) -> String {
-    advised(
-        view,
-        Wish::SetDiskPool(on.clone(), name.clone(), None),
-        format!("echo none > nodes/{on}/disks/{name}/pool"),
-    )
-}
-
-fn when_to_give_up(view: &View, on: &BoxName, pool: &PoolName) -> &'static str {
-    let world = view.world();
-    let legs = view.intent.assignments.values().filter_map(|a| Replica::of(&world, a, on));
-    if legs.filter(|copy| copy.leg.pool.as_ref() == Some(pool)).all(|copy| copy.has_another())
-        && !view.intent.removals.values().any(|removal| &removal.on == on && removal.is_linked())
-        && trash::last_on(&world, on, pool).is_none()
-    {
-        "other boxes have all of its data, so release it"
-    } else {
-        "if nothing on it is needed"
-    }
-}
-
-/// What puts a blank disk of the box into the place of one that is lost, where no policy does it.
-fn instead(view: &View, on: &BoxName, pool: &PoolName) -> String {
-    let disks = view.current(on).and_then(|report| report.disks.known());
-    let is_wished = |disk: &Disk| view.intent.disks.values().any(|wish| wish.ident == disk.ident);
-    let is_spare = |disk: &Disk| disk.standing == Standing::Blank && disk.ails.is_none() && !is_wished(disk);
-    let spare = disks.into_iter().flatten().find(|(_, disk)| is_spare(disk));
-    spare.map_or_else(String::new, |(name, _)| {
-        format!(", and for {name}, which is blank: echo {pool} > nodes/{on}/disks/{name}/pool")
-    })
-}
-
-/// Why a blank disk cannot be taken into the box's part of the pool now.
-pub fn waits_for(view: &View, on: &BoxName, pool: &PoolName, disk: &Disk) -> Option<String> {
-    let (world, report) = (view.world(), view.current(on).filter(|_| disk.standing == Standing::Blank)?);
-    if let Some(why) = other_blocks(&world, on, report, pool, disk) {
-        return Some(why);
-    }
-    world.misses_disk(on, report, pool).then(|| match world.awaited_disk(on, report, pool) {
-        Some(wish) if world.is_plugged_in(wish) => format!(
-            "the pool cannot use {0} ({1}) here: if nothing on it is needed: {2}",
-            wish.name,
-            wish.which(),
-            give_up(view, wish)
-        ),
-        Some(wish) => format!(
-            "the pool misses {0} ({1}) here: plug that in again; if it is permanently lost: {2}",
-            wish.name,
-            wish.which(),
-            give_up(view, wish)
-        ),
-        None => "the pool misses a disk here, and accepts no new disk until the lost copies are recreated"
-            .to_owned(),
-    })
-}
-
-/// Whose copies lie on disks that the box misses, in words.
-fn concerned(view: &View, wish: &DiskWish, pool: &PoolName) -> String {
-    let names: Vec<_> = view.world().lost_with(&wish.on, pool).map(|a| a.name()).collect();
-    if names.is_empty() { String::new() } else { format!(" (on it: {})", names.join(", ")) }
 }

@@ -1,6 +1,6 @@
 //! What `health` says when one usable copy of a volume is left, or none.
 
-use super::state::State;
+use super::{redundancy::usable_copies, state::State};
 use crate::core::{
     leader::last_copy::{Left, force_advice, left_on, snapshot, user},
     model::{
@@ -8,7 +8,7 @@ use crate::core::{
         values::names::BoxName,
         wish::Wish,
     },
-    world::{replica::Replica, view::View},
+    world::view::View,
 };
 
 /// The volume asks for two copies or more, and depends on one.
@@ -17,9 +17,7 @@ pub(super) fn single(view: &View, volume: &Volume, a: &Assignment, state: &State
     if asked < 2 || !a.born || matches!(state, State::Ready | State::Stopped(_)) {
         return None;
     }
-    let (world, all) = (view.world(), view.intent.with_leaving(a));
-    let usable: Vec<_> = Replica::copies(&world, &all).filter(Replica::can_be_used).collect();
-    let [Replica { on, .. }] = usable[..] else { return None };
+    let [on] = &usable_copies(view, a)[..] else { return None };
     Some(format!(
         "volumes/{}: only one usable copy of {asked}, on {on}: keep {on} running until another is UpToDate",
         volume.name

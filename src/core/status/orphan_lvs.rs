@@ -2,7 +2,10 @@
 //! volume that was removed while the box was no member, or made by a leader whose commits a takeover has lost.
 //! Nothing removes them, and they keep their names.
 
-use super::snapshots::ZFS_LIST;
+use super::{
+    problem::{Code, Problem},
+    snapshots::ZFS_LIST,
+};
 use crate::core::{
     model::{
         intent::Assignment,
@@ -13,7 +16,7 @@ use crate::core::{
 };
 
 /// A line for each, with the commands that remove it.
-pub fn lvs(view: &View) -> Vec<String> {
+pub fn lvs(view: &View) -> Vec<Problem> {
     let mut lines = Vec::new();
     // A box that is not up to date knows less than what it sees.
     for (name, report) in view.all_current().filter(|_| view.leader.is_some()) {
@@ -27,9 +30,10 @@ pub fn lvs(view: &View) -> Vec<String> {
                     false => format!("lvremove {path}"),
                 };
                 let id = &lv.id;
-                Some(format!(
+                let text = format!(
                     "{name}: LV {path} is {what} (id {id}); if nothing on it is needed, {first}{remove} there"
-                ))
+                );
+                Some(Code::OrphanLv.at(format!("nodes/{name}/pools/{pool}"), text))
             }));
         }
     }

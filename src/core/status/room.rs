@@ -5,6 +5,7 @@ use std::{
     ops::RangeBounds,
 };
 
+use super::problem::{Code, Problem};
 use crate::core::{
     leader::place::labels_forbid,
     model::{
@@ -54,10 +55,12 @@ fn parts<'a>(view: &'a View, pools: impl Iterator<Item = &'a Pool>) -> impl Iter
 }
 
 /// Pools that are fuller than their operator wrote into `warn`, or can soon take no more LVs.
-pub fn problems(view: &View) -> impl Iterator<Item = String> {
+pub fn problems(view: &View) -> impl Iterator<Item = Problem> {
     let watched = view.intent.pools.values().filter(|pool| pool.warn_percent.is_some());
     parts(view, watched)
-        .filter_map(|part| full(&part))
+        .filter_map(|part| {
+            Some(Code::PoolNearlyFull.at(format!("nodes/{}/pools/{}", part.on, part.pool.name), full(&part)?))
+        })
         .chain(metadata_areas(view, METADATA_PROBLEM_PERCENT..))
 }
 
@@ -75,22 +78,23 @@ pub fn advice(view: &View) -> Vec<String> {
         .iter()
         .filter_map(line)
         .chain(parts.iter().filter_map(oversized))
-        .chain(metadata_areas(view, METADATA_ADVICE_PERCENT..METADATA_PROBLEM_PERCENT))
+        .chain(metadata_areas(view, METADATA_ADVICE_PERCENT..METADATA_PROBLEM_PERCENT).map(|it| it.text))
         .chain(lost)
         .collect()
 }
 
 /// Volume groups whose metadata area is this many percent full.
-fn metadata_areas(view: &View, percents: impl RangeBounds<u8>) -> impl Iterator<Item = String> {
+fn metadata_areas(view: &View, percents: impl RangeBounds<u8>) -> impl Iterator<Item = Problem> {
     let vgs = view
         .all_current()
         .flat_map(|(on, report)| report.vgs.known().into_iter().flatten().map(move |vg| (on, vg)));
     vgs.filter_map(move |(on, (pool, vg))| {
         let percent = vg.metadata_percent.filter(|percent| percents.contains(percent))?;
-        Some(format!(
+        let text = format!(
             "{on}: LVM's metadata area of pool {pool} is {percent}% used, and at 100% no copy or snapshot can be created: \
              remove snapshots, or take each disk for which `pvs -o +pv_mda_size` shows 1020k out of the pool and add it again"
-        ))
+        );
+        Some(Code::LvmMetadataFull.at(format!("nodes/{on}/pools/{pool}"), text))
     })
 }
 

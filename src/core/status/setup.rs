@@ -1,5 +1,6 @@
 //! What `health` says of the system around holdfast on each box.
 
+use super::problem::{Code, Problem};
 use crate::core::{
     model::{
         drbd::foreign::Foreign,
@@ -18,9 +19,11 @@ fn all(view: &View) -> impl Iterator<Item = (&BoxName, &Setup)> {
 }
 
 /// What keeps DRBD's tools from working now.
-pub fn problems(view: &View) -> impl Iterator<Item = String> {
-    all(view)
-        .flat_map(|(name, setup)| renamed(view, name, setup).into_iter().chain(clashes(view, name, setup)))
+pub fn problems(view: &View) -> impl Iterator<Item = Problem> {
+    all(view).flat_map(|(name, setup)| {
+        let renamed = Code::HostRenamed.each(format!("nodes/{name}"), renamed(view, name, setup));
+        renamed.chain(Code::NumberClash.each(format!("nodes/{name}"), clashes(view, name, setup)))
+    })
 }
 
 /// What does no harm yet.

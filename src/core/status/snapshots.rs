@@ -2,7 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use super::advised::advised;
+use super::{
+    advised::advised,
+    problem::{CLUSTER, Code, Problem},
+};
 use crate::core::{
     leader::schedule::obstacle,
     model::{
@@ -47,14 +50,15 @@ fn lasts(on: &BoxName, report: &Report, pool: &Pool, vg: &Vg) -> (Size, Option<u
 }
 
 /// Thin pools that are full or nearly so, and snapshots that belong to nothing.
-pub fn problems(view: &View) -> Vec<String> {
-    const MEND: &str = "plug another disk in there, remove snapshots, or run fstrim in its volumes";
+pub fn problems(view: &View) -> Vec<Problem> {
+    const REMEDY: &str = "plug another disk in there, remove snapshots, or run fstrim in its volumes";
     let line = |(on, report, pool, vg): (&BoxName, &Report, &Pool, &Vg)| {
         let (name, (data, meta)) = (&pool.name, fullness(vg)?);
+        let path = format!("nodes/{on}/pools/{name}");
         if vg.thin?.full {
-            return Some(format!(
+            return Some(Code::PoolFull.at(path, format!(
                 "{on}: pool {name} is full, and its copies fail where they are written: plug another disk in there, or remove snapshots"
-            ));
+            )));
         }
         let (left, days) = lasts(on, report, pool, vg);
         let days = days.map_or_else(String::new, |days| format!(", for {days}d at the last week's pace"));
@@ -62,21 +66,27 @@ pub fn problems(view: &View) -> Vec<String> {
             true => format!("the metadata of pool {name} is {meta}% full"),
             false => format!("pool {name} is {data}% full, {} can still be written{days}", left.about()),
         };
-        (pool.warn_percent != Some(0) && is_crowded(pool, vg))
-            .then(|| format!("{on}: {what}: {MEND}; pools/{name}/warn sets the limit"))
+        (pool.warn_percent != Some(0) && is_crowded(pool, vg)).then(|| {
+            Code::PoolNearlyFull.at(path, format!("{on}: {what}: {REMEDY}; pools/{name}/warn sets the limit"))
+        })
     };
-    parts(view).filter_map(line).chain(strange(view)).collect()
+    parts(view).filter_map(line).chain(orphans(view)).collect()
 }
 
 /// Thin pools that will be full soon, forgotten thick snapshots, and schedules that keep fewer snapshots than they seem to.
-pub fn advice(view: &View) -> impl Iterator<Item = String> {
-    full_soon(view).chain(left_behind(view)).chain(view.intent.groups.values().filter_map(|group| {
+pub fn advice(view: &View) -> impl Iterator<Item = Problem> {
+    let snapshots = left_behind(view).chain(short_schedules(view));
+    Code::CapacityAdvice.each(CLUSTER, full_soon(view)).chain(Code::SnapshotAdvice.each(CLUSTER, snapshots))
+}
+
+fn short_schedules(view: &View) -> impl Iterator<Item = String> {
+    view.intent.groups.values().filter_map(|group| {
         let (name, schedule, span_s) = (&group.name, &group.schedule, group.schedule.replaces_within_s()?);
         let keep = Keep::parse(&format!("{} {}", span_s.div_ceil(schedule.every_s).min(60), schedule.keep)).ok()?;
         Some(format!(
             "groups/{name}: a snapshot is taken every {}, and within {} each replaces the one before; to keep the newest too: echo {keep} > groups/{name}/snapshot-keep",
             span_text(schedule.every_s), span_text(span_s)))
-    }))
+    })
 }
 
 /// The snapshots that can be read on no other box than this one: a line for each volume.
@@ -145,7 +155,7 @@ fn full_soon(view: &View) -> impl Iterator<Item = String> {
 }
 
 /// Nothing removes them: they may be all that is left after `holdfast rebuild`.
-fn strange(view: &View) -> Vec<String> {
+fn orphans(view: &View) -> Vec<Problem> {
     let mut lines = Vec::new();
     for (on, report) in view.all_current().filter(|_| view.leader.is_some()) {
         for (pool, vg) in report.vgs.known().into_iter().flatten().filter(|(_, vg)| !vg.snapshots.is_empty())
@@ -158,7 +168,8 @@ fn strange(view: &View) -> Vec<String> {
                     true => (ZFS_LIST, "zfs destroy it".to_owned()),
                     false => ("lvs -o +lv_tags", format!("lvremove {group}/{name}")),
                 };
-                format!("{on}: LV {group}/{name} is no snapshot of this cluster; `{look}` there says what it was, and if that is not needed: {remove}")
+                let text = format!("{on}: LV {group}/{name} is no snapshot of this cluster; `{look}` there says what it was, and if that is not needed: {remove}");
+                Code::OrphanLv.at(format!("nodes/{on}/pools/{pool}"), text)
             }));
         }
     }
@@ -172,7 +183,7 @@ pub fn stayed(volume: &Volume) -> Option<String> {
 }
 
 /// What is wrong with one volume's snapshots.
-pub fn of_volume(view: &View, volume: &Volume) -> Vec<String> {
+pub fn of_volume(view: &View, volume: &Volume) -> Vec<Problem> {
     let (world, name) = (view.world(), &volume.name);
     let line = |snapshot: &Snapshot| {
         let rmdir = || {
@@ -210,7 +221,12 @@ pub fn of_volume(view: &View, volume: &Volume) -> Vec<String> {
         let remove = advised(view, Wish::RemoveVolume(name.clone()), format!("rmdir volumes/{name}"));
         format!("the snapshot that it is to be made of is lost: write another into volumes/{name}/from, or remove it: {remove}")
     });
-    let lines =
-        view.intent.snapshots_of(volume).filter_map(line).chain(stayed(volume)).chain(missed).chain(orphan);
-    lines.map(|line| format!("volumes/{name}: {line}")).collect()
+    let failed = view.intent.snapshots_of(volume).map(|snapshot| (Code::SnapshotFailed, line(snapshot)));
+    let others = [
+        (Code::RollbackFailed, stayed(volume)),
+        (Code::ScheduleMissed, missed),
+        (Code::RollbackFailed, orphan),
+    ];
+    let found = failed.chain(others).filter_map(|(code, line)| Some((code, line?)));
+    found.map(|(code, line)| code.at(format!("volumes/{name}"), format!("volumes/{name}: {line}"))).collect()
 }

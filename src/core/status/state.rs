@@ -55,21 +55,26 @@ pub enum State {
 }
 
 impl State {
+    /// The first word of the state.
+    pub fn word(&self) -> &'static str {
+        match self {
+            State::Unsized => "unsized",
+            State::Creating => "creating",
+            State::Ready => "ready",
+            State::Syncing(_) => "syncing",
+            State::Moving(_) | State::Waiting => "moving",
+            State::Growing => "growing",
+            State::Degraded(_) => "degraded",
+            State::Stopped(_) => "stopped",
+            State::Wedged(_) => "wedged",
+            State::Failed(_) => "failed",
+        }
+    }
+
     /// The state without detail in sentences, for columns.
     pub fn short(&self) -> String {
-        match self {
-            State::Unsized
-            | State::Creating
-            | State::Ready
-            | State::Syncing(_)
-            | State::Moving(_)
-            | State::Waiting
-            | State::Growing => self.to_string(),
-            State::Degraded(_) => "degraded".to_owned(),
-            State::Stopped(_) => "stopped".to_owned(),
-            State::Wedged(_) => "wedged".to_owned(),
-            State::Failed(_) => "failed".to_owned(),
-        }
+        let has_progress = matches!(self, State::Syncing(_) | State::Moving(_) | State::Waiting);
+        if has_progress { self.to_string() } else { self.word().to_owned() }
     }
 }
 

@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use super::{
     health::{health, volume_health},
     leg::{disk_word, kind_word, links_words, sync_done_hundredths},
+    redundancy::failures_to_lose_quorum,
     state::{State, state_line, volume_state},
-    stop::is_there,
 };
 use crate::core::{
-    leader::{assign::meta_has_place, replicas::is_quorate},
+    leader::assign::meta_has_place,
     model::{
         intent::{Assignment, Duty, Volume},
         report::Report,
@@ -211,14 +211,8 @@ fn votes(view: &View, assignment: &Assignment) -> Option<String> {
     if !nine || all == 2 {
         return nine.then(|| "off: two boxes have no majority without each other".to_owned());
     }
-    let legs = Replica::all(&view.world(), assignment);
-    let there = legs.filter(|leg| !leg.leg.had_copy && !leg.leg.silent && is_there(leg));
-    let (with, without): (Vec<_>, Vec<_>) = there.partition(Replica::has_copy);
-    let left = (0..=with.len()).flat_map(|with| (0..=without.len()).map(move |without| (with, without)));
-    let stopped = left.filter(|(with, without)| !is_quorate(assignment, *with, *without));
-    let most = stopped.map(|(with, without)| with + without).max().unwrap_or_default();
-    let good = with.iter().filter(|copy| copy.is_up_to_date()).count();
-    let spare = match with.len() + without.len() - most {
+    let good = Replica::copies(&view.world(), assignment).filter(Replica::is_up_to_date).count();
+    let spare = match failures_to_lose_quorum(view, assignment)? {
         0 => "which is no majority now".to_owned(),
         1 => "none can be lost now".to_owned(),
         n if (1..n).contains(&good) => {

@@ -8,6 +8,7 @@ use std::{
 
 use super::World;
 use crate::core::model::{
+    activity::Activity,
     drbd::numbers::PEER_PORT,
     intent::Intent,
     report::Report,
@@ -58,6 +59,10 @@ pub struct View {
     pub notes: Vec<String>,
     /// Steps that this box would take or is taking, and then what it waits for, for `debug/plan`.
     pub plan: Vec<String>,
+    /// How often DRBD has detached a copy on this box because of its disk, since the daemon started.
+    pub disk_errors: u64,
+    /// Events and rates. They are only shown, so the node leaves this empty and the loop fills it in.
+    pub activity: Arc<Activity>,
     /// Counters for `debug/`, name and value.
     pub counters: Vec<(&'static str, u64)>,
 }

@@ -2,6 +2,26 @@
 
 use std::collections::HashMap;
 
+use fuser::{Errno, ReplyData};
+
+/// A read(2) that waits for its answer.
+pub struct Read {
+    pub handle: u64,
+    pub offset: u64,
+    pub size: u32,
+    pub reply: ReplyData,
+}
+
+impl Read {
+    /// Answers with its part of the file's text. None: the file is gone.
+    pub fn answer(self, text: Option<&[u8]>) {
+        let Some(text) = text else { return self.reply.error(Errno::ENOENT) };
+        let begin = usize::try_from(self.offset).unwrap_or(usize::MAX).min(text.len());
+        let end = begin.saturating_add(self.size as usize).min(text.len());
+        self.reply.data(&text[begin..end]);
+    }
+}
+
 /// An open file. `W` is what wakes a waiter.
 pub struct OpenFile<W> {
     /// Which.
@@ -20,8 +40,8 @@ pub const OTHERS_MAX: usize = 1_024;
 /// Things that are open, by the number that the kernel has for them.
 pub struct Handles<T> {
     next: u64,
-    /// Each with whether its user is the owner.
-    open: HashMap<u64, (T, bool)>,
+    /// Each with what it counts towards [`OTHERS_MAX`].
+    open: HashMap<u64, (T, usize)>,
     others: usize,
 }
 
@@ -32,15 +52,16 @@ impl<T> Default for Handles<T> {
 }
 
 impl<T> Handles<T> {
-    /// Keeps it and gives its number. None: there are [`OTHERS_MAX`] of other users than the owner.
-    pub fn add(&mut self, what: T, by_owner: bool) -> Option<u64> {
-        if !by_owner && self.others >= OTHERS_MAX {
+    /// Keeps it and gives its number. None: its weight would exceed [`OTHERS_MAX`].
+    pub fn add(&mut self, what: T, weight: usize, by_owner: bool) -> Option<u64> {
+        let weight = if by_owner { 0 } else { weight };
+        if self.others + weight > OTHERS_MAX {
             return None;
         }
         let handle = self.next;
         self.next += 1;
-        self.others += usize::from(!by_owner);
-        self.open.insert(handle, (what, by_owner));
+        self.others += weight;
+        self.open.insert(handle, (what, weight));
         Some(handle)
     }
 
@@ -51,8 +72,8 @@ impl<T> Handles<T> {
 
     /// It was closed.
     pub fn remove(&mut self, handle: u64) {
-        if let Some((_, false)) = self.open.remove(&handle) {
-            self.others -= 1;
+        if let Some((_, weight)) = self.open.remove(&handle) {
+            self.others -= weight;
         }
     }
 

@@ -13,10 +13,7 @@ use std::{
     thread,
 };
 
-use super::{
-    guarded,
-    shared::{Shared, lock},
-};
+use super::shared::{Shared, guarded, lock};
 use crate::tree;
 
 /// Starts the thread. It looks at the newest view whenever something is sent, and ends with the sender.

@@ -3,6 +3,7 @@
 use std::{
     collections::BTreeMap,
     ffi::OsStr,
+    panic::{AssertUnwindSafe, catch_unwind},
     sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock},
     time::SystemTime,
 };
@@ -74,6 +75,8 @@ impl Shared {
         // tar and cp believe in sizes, so they are real ones.
         let size = match node.kind {
             Kind::Dir => 0,
+            // As in /proc: its length is not known before it is read.
+            Kind::Fact if tree::is_costly(path) => 0,
             Kind::Link => tree::target(view, path)?.len(),
             Kind::Fact | Kind::Wish | Kind::Secret => tree::read(view, path)?.len(),
         };
@@ -113,5 +116,14 @@ pub(super) fn file_type(kind: Kind) -> FileType {
         Kind::Dir => FileType::Directory,
         Kind::Fact | Kind::Wish | Kind::Secret => FileType::RegularFile,
         Kind::Link => FileType::Symlink,
+    }
+}
+
+/// A handler that panics is a bug: its reply is dropped, which answers EIO, and the others go on.
+pub(super) fn guarded(what: &str, handler: impl FnOnce()) {
+    if catch_unwind(AssertUnwindSafe(handler)).is_err() {
+        log::error!(
+            "the tree's {what} panicked: this is a bug in holdfast; the request was answered with EIO"
+        );
     }
 }

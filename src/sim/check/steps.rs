@@ -9,12 +9,12 @@ use crate::{
     core::{
         leader::{
             assign::META_REPLICAS,
+            growth,
             place::{are_near, fits_zone},
         },
         model::{
             drbd::{DiskState, Peer, Resource, Role, numbers::META_NAME},
             intent::{Assignment, Change, Duty, Intent, Record, Removal, Stamp, Txn, Volume},
-            report::LEVEL,
             step::{Only, SeedHow, Step, StepError},
             values::names::{BoxName, VolumeId},
             wish::Wish,
@@ -317,7 +317,8 @@ impl World {
         // And a disk that is attached shows others that they
         // are cut off from the Primary. So does a quorum that the Primary gets back.
         // Devices of older versions are not pinned, and grow with a resync: see docs/guarantees.md.
-        let unpins = matches!(step, Step::Adjust { .. }) && self.boxes.iter().any(|m| m.level < LEVEL);
+        let unpins =
+            matches!(step, Step::Adjust { .. }) && self.boxes.iter().any(|m| m.level < growth::SINCE_LEVEL);
         let syncs = matches!(step, Step::InvalidateRemote { .. })
             || (unpins || matches!(step, Step::Resize { .. }))
                 && self.kernels.resyncs_old_metadata(at, resource_of(step))

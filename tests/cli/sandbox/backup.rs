@@ -191,6 +191,12 @@ fn send_writes_the_released_format_or_says_why_not() {
          holdfast send db@s >/again; head -n 1 /again | grep -x 'holdfast stream 1'; holdfast receive copy </again",
     );
     lab.has_old_data("copy");
+    for command in
+        ["send db@s >/again", "receive file </again", "send db@s 2>/dev/null | holdfast receive pipe"]
+    {
+        let shown = lab.good(&format!("TERM=xterm SHELL=/bin/sh script -qec 'holdfast {command}' /dev/null"));
+        assert!(["% of ", "/s, ", " left"].iter().all(|part| shown.contains(part)), "{command}: {shown:?}");
+    }
     lab.refused("holdfast send groups/default/snapshots/s", "name one volume");
     lab.sandbox.control("power-off box3");
     until("it is missed", || lab.sandbox.reads("box1/volumes/far/snapshots/s/state").starts_with("away"));

@@ -1,0 +1,89 @@
+//! Changes of the leader, of redundancy, and of the states of boxes and volumes.
+
+use std::collections::BTreeMap;
+
+use super::Entry;
+use crate::core::{
+    model::{
+        step::lane,
+        values::names::{BoxName, VolumeName},
+    },
+    status::{
+        problem::CLUSTER,
+        redundancy::usable_copies,
+        state::{State, volume_state},
+    },
+    world::{usage::primaries, view::View},
+};
+
+/// What the previous view said.
+#[derive(Debug, Default)]
+pub(super) struct Changes {
+    boxes: BTreeMap<BoxName, &'static str>,
+    leader: Option<BoxName>,
+    /// The first word of each volume's state, and its Primaries.
+    volumes: BTreeMap<VolumeName, (&'static str, String)>,
+    /// None before the first view.
+    redundancy: Option<&'static str>,
+}
+
+impl Changes {
+    /// The differences, causes first.
+    pub fn observe(&mut self, view: &View) -> Vec<Entry> {
+        let mut entries = Vec::new();
+        for name in view.intent.members.keys() {
+            let state = if view.alive.contains(name) { "up" } else { "away" };
+            if self.boxes.insert(name.clone(), state) != Some(state) {
+                entries.push(("state", format!("nodes/{name}"), state.to_owned()));
+            }
+        }
+        if self.leader != view.leader {
+            self.leader.clone_from(&view.leader);
+            entries.push((
+                "leader",
+                CLUSTER.to_owned(),
+                view.leader.as_ref().map_or("-", BoxName::as_str).to_owned(),
+            ));
+        }
+        let redundancy = if self.observe_volumes(view, &mut entries) { "reduced" } else { "full" };
+        if self.redundancy.replace(redundancy) != Some(redundancy) {
+            entries.push(("redundancy", CLUSTER.to_owned(), redundancy.to_owned()));
+        }
+        // The request that removed or renamed them is an event of its own.
+        self.boxes.retain(|name, _| view.intent.members.contains_key(name));
+        self.volumes.retain(|name, _| view.intent.volumes.contains_key(name));
+        entries
+    }
+
+    /// Returns whether any volume has fewer usable copies than requested.
+    fn observe_volumes(&mut self, view: &View, entries: &mut Vec<Entry>) -> bool {
+        let mut is_reduced = false;
+        for volume in view.intent.volumes.values() {
+            let (state, a) =
+                (volume_state(view, volume), view.intent.assignments.get(&volume.id).filter(|a| a.born));
+            let users = a.map(|a| primaries(&view.world(), a)).unwrap_or_default();
+            let users = users.into_iter().map(BoxName::as_str).collect::<Vec<_>>().join(" ");
+            // At startup, only what is unusual is an event.
+            let unseen =
+                || if self.redundancy.is_none() { ("ready", users.clone()) } else { ("", String::new()) };
+            let (old_state, old_users) = self
+                .volumes
+                .insert(volume.name.clone(), (state.word(), users.clone()))
+                .unwrap_or_else(unseen);
+            if old_state != state.word() {
+                entries.push(("state", lane(volume.name.as_str()), state.to_string()));
+            }
+            if old_users != users {
+                entries.push((
+                    "used-by",
+                    lane(volume.name.as_str()),
+                    if users.is_empty() { "-".to_owned() } else { users },
+                ));
+            }
+            let lacks_copies = |a| usable_copies(view, a).len() < view.intent.replicas_of(volume).into();
+            is_reduced |=
+                matches!(state, State::Degraded(_)) || state != State::Ready && a.is_some_and(lacks_copies);
+        }
+        is_reduced
+    }
+}

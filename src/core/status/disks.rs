@@ -1,0 +1,140 @@
+//! What `health` says of disks that were given to a pool and are not in it.
+
+use super::{
+    advised::advised,
+    problem::{Code, Problem},
+};
+use crate::core::{
+    leader::trash,
+    model::{
+        intent::{DiskWish, PoolKind},
+        storage::disk::{Disk, Standing},
+        values::names::{BoxName, PoolName},
+        wish::Wish,
+    },
+    world::{blocks::other_blocks, replica::Replica, view::View},
+};
+
+/// Disks that the operator gave to a pool and that are not in it. A disk that is away with its box is not
+/// named again.
+pub(super) fn handed_over(view: &View) -> Vec<Problem> {
+    let is_zfs = |pool: &PoolName| view.intent.pools.get(pool).is_some_and(|pool| pool.kind == PoolKind::Zfs);
+    let has =
+        |on: &BoxName, pool: &PoolName| view.current(on).and_then(|r| r.vgs.known()?.get(pool)).is_some();
+    let line = |wish: &DiskWish| {
+        let (disks, pool) = (view.current(&wish.on)?.disks.known()?, wish.pool.as_ref()?);
+        let place = format!("nodes/{}/disks/{}", wish.on, wish.name);
+        let disk = disks.values().find(|disk| disk.ident == wish.ident);
+        if disk.is_some_and(|disk| matches!(&disk.standing, Standing::Claimed(there) if there == pool)) {
+            return None;
+        }
+        let none = give_up(view, wish);
+        match disk.map(|disk| &disk.standing) {
+            Some(Standing::Unfit(why)) if disk.is_some_and(|disk| disk.standing == Standing::hidden()) => {
+                let (which, concerned) = (wish.which(), concerned(view, wish, pool));
+                Some(format!(
+                    "{place} ({which}) of pool {pool}{concerned} cannot be used: {why}; let LVM have it again"
+                ))
+            }
+            Some(Standing::Unfit(why)) => Some(format!(
+                "{place} ({}) of pool {pool} fails: {why}{}; {}: {none}{}; then put another in its place",
+                wish.which(),
+                concerned(view, wish, pool),
+                when_to_give_up(view, &wish.on, pool),
+                instead(view, &wish.on, pool),
+            )),
+            Some(Standing::Claimed(there)) if there != pool => Some(format!(
+                "{place} was handed to pool {pool} as pool {there} took it: to leave it there, echo {there} > {place}/pool; else \
+                 {none}, and when its state is blank, \"{pool}\" again"
+            )),
+            Some(Standing::Foreign(_)) if wish.wipe.is_none() && is_zfs(pool) && !has(&wish.on, pool) => {
+                Some(format!(
+                    "{place} of pool {pool}{} is in no zpool that works: with all its disks plugged in, run there: modprobe zfs; \
+                 zpool import {1} || zpool clear {1}; if the zpool is lost: {none}",
+                    concerned(view, wish, pool),
+                    view.intent.vg_name(pool),
+                ))
+            }
+            Some(standing) => Some(match disk.and_then(|disk| waits_for(view, &wish.on, pool, disk)) {
+                Some(why) => format!("{place} is not in pool {pool} yet: {why}"),
+                None if matches!(standing, Standing::Foreign(_)) && wish.wipe.is_none() => format!(
+                    "{place} was handed to pool {pool} and is not in it yet: {standing}; to do without it: {none}"
+                ),
+                None => format!("{place} was handed to pool {pool} and is not in it yet: {standing}"),
+            }),
+            None => Some(format!(
+                "{place} ({}) of pool {pool} is missing{}: plug it in again; if it is permanently lost: {none}{}",
+                wish.which(),
+                concerned(view, wish, pool),
+                instead(view, &wish.on, pool),
+            )),
+        }
+    };
+    let problem = |wish: &DiskWish| {
+        Some(Code::DiskUnusable.at(format!("nodes/{}/disks/{}", wish.on, wish.name), line(wish)?))
+    };
+    view.intent.disks.values().filter_map(problem).collect()
+}
+
+/// The command that takes the disk out of its pool.
+fn give_up(view: &View, DiskWish { on, name, .. }: &DiskWish) -> String {
+    advised(
+        view,
+        Wish::SetDiskPool(on.clone(), name.clone(), None),
+        format!("echo none > nodes/{on}/disks/{name}/pool"),
+    )
+}
+
+fn when_to_give_up(view: &View, on: &BoxName, pool: &PoolName) -> &'static str {
+    let world = view.world();
+    let legs = view.intent.assignments.values().filter_map(|a| Replica::of(&world, a, on));
+    if legs.filter(|copy| copy.leg.pool.as_ref() == Some(pool)).all(|copy| copy.has_another())
+        && !view.intent.removals.values().any(|removal| &removal.on == on && removal.is_linked())
+        && trash::last_on(&world, on, pool).is_none()
+    {
+        "other boxes have all of its data, so release it"
+    } else {
+        "if nothing on it is needed"
+    }
+}
+
+/// What puts a blank disk of the box into the place of one that is lost, where no policy does it.
+fn instead(view: &View, on: &BoxName, pool: &PoolName) -> String {
+    let disks = view.current(on).and_then(|report| report.disks.known());
+    let is_wished = |disk: &Disk| view.intent.disks.values().any(|wish| wish.ident == disk.ident);
+    let is_spare = |disk: &Disk| disk.standing == Standing::Blank && disk.ails.is_none() && !is_wished(disk);
+    let spare = disks.into_iter().flatten().find(|(_, disk)| is_spare(disk));
+    spare.map_or_else(String::new, |(name, _)| {
+        format!(", and for {name}, which is blank: echo {pool} > nodes/{on}/disks/{name}/pool")
+    })
+}
+
+/// Why a blank disk cannot be taken into the box's part of the pool now.
+pub fn waits_for(view: &View, on: &BoxName, pool: &PoolName, disk: &Disk) -> Option<String> {
+    let (world, report) = (view.world(), view.current(on).filter(|_| disk.standing == Standing::Blank)?);
+    if let Some(why) = other_blocks(&world, on, report, pool, disk) {
+        return Some(why);
+    }
+    world.misses_disk(on, report, pool).then(|| match world.awaited_disk(on, report, pool) {
+        Some(wish) if world.is_plugged_in(wish) => format!(
+            "the pool cannot use {0} ({1}) here: if nothing on it is needed: {2}",
+            wish.name,
+            wish.which(),
+            give_up(view, wish)
+        ),
+        Some(wish) => format!(
+            "the pool misses {0} ({1}) here: plug that in again; if it is permanently lost: {2}",
+            wish.name,
+            wish.which(),
+            give_up(view, wish)
+        ),
+        None => "the pool misses a disk here, and accepts no new disk until the lost copies are recreated"
+            .to_owned(),
+    })
+}
+
+/// Whose copies lie on disks that the box misses, in words.
+fn concerned(view: &View, wish: &DiskWish, pool: &PoolName) -> String {
+    let names: Vec<_> = view.world().lost_with(&wish.on, pool).map(|a| a.name()).collect();
+    if names.is_empty() { String::new() } else { format!(" (on it: {})", names.join(", ")) }
+}

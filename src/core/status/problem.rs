@@ -1,0 +1,190 @@
+//! The kinds of problems. Scripts and alerts match their codes, so a code is never renamed or reused.
+
+use std::fmt::Display;
+
+use serde::{Deserialize, Serialize};
+
+use crate::core::model::refusal::one_line;
+
+/// How urgent a problem is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Severity {
+    /// Nothing is wrong yet: `health` still says `ok`.
+    Advice,
+    /// Redundancy or a routine task suffers.
+    Warning,
+    /// Something is down, or data is at risk.
+    Critical,
+}
+
+impl Severity {
+    /// Its name in JSON, metrics and events.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Advice => "advice",
+            Self::Warning => "warning",
+            Self::Critical => "critical",
+        }
+    }
+}
+
+/// One line of `health`, as it appears in `status.json`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Problem {
+    /// The name of a [`Code`].
+    pub code: String,
+    /// That code's severity.
+    pub severity: Severity,
+    /// The directory of the affected object, such as `volumes/db`, or [`CLUSTER`].
+    pub path: String,
+    /// The cause and the remedies. It may quote foreign text.
+    pub text: String,
+    /// The next command, to be run in the tree. It contains no foreign text. A word in capitals is the operator's choice.
+    pub command: String,
+}
+
+impl Problem {
+    /// Whether it is of this kind.
+    pub fn is(&self, code: Code) -> bool {
+        self.code == code.row().0
+    }
+}
+
+/// The path of what concerns the whole cluster.
+pub const CLUSTER: &str = ".";
+
+macro_rules! codes {
+    ($($code:ident = $name:literal, $severity:ident, $command:literal, $meaning:literal;)*) => {
+        /// A kind of problem.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        pub enum Code { $(#[doc = $meaning] $code,)* }
+
+        impl Code {
+            /// Every code, with its name and meaning.
+            pub const ALL: &[(Self, &str, &str)] = &[$((Self::$code, $name, $meaning),)*];
+
+            fn row(self) -> (&'static str, Severity, &'static str) {
+                match self { $(Self::$code => ($name, Severity::$severity, $command),)* }
+            }
+        }
+    };
+}
+
+// In a command, {name} is the second part of the path.
+codes! {
+    BoxRemoved = "box-removed", Critical, "cat health",
+        "This box is no longer a member.";
+    NoCluster = "no-cluster", Critical, "holdfast init --help",
+        "This box has not joined a cluster.";
+    NoLeader = "no-leader", Critical, "journalctl -u holdfast",
+        "No box accepts requests.";
+    DaemonDown = "daemon-down", Critical, "systemctl status holdfast",
+        "The tree cannot be read. Only hooks report this.";
+    BoxAway = "box-away", Critical, "ssh {name} systemctl status holdfast",
+        "A box is unreachable.";
+    BoxMaintenance = "box-maintenance", Warning, "cat {path}/duty",
+        "A box is unreachable, and its duty is `away`.";
+    BoxNotEmpty = "box-not-empty", Warning, "ls {path}/volumes",
+        "A box that is being removed still has copies.";
+    BoxUnreadable = "box-unreadable", Critical, "ssh {name} journalctl -u holdfast",
+        "A box cannot read the state of DRBD, LVM or its disks.";
+    AddressMissing = "address-missing", Warning, "ssh {name} ip address",
+        "A box lacks one of its addresses.";
+    PacketLoss = "packet-loss", Warning, "ssh {name} ip link",
+        "Large packets do not reach another box.";
+    HostRenamed = "host-renamed", Warning, "ssh {name} hostnamectl",
+        "A host name differs from the box's name.";
+    NumberClash = "number-clash", Warning, "ssh {name} drbdsetup show",
+        "Something else uses a volume's name, minor or port.";
+    FstabBroken = "fstab-broken", Warning, "ssh {name} cat /etc/fstab",
+        "A line of fstab cannot find its volume.";
+    MixedDrbd = "mixed-drbd", Warning, "grep . nodes/*/drbd",
+        "Boxes run both DRBD 8.4 and 9.";
+    DiskFailing = "disk-failing", Warning, "echo none > {path}/pool",
+        "A disk reports errors.";
+    DiskUnusable = "disk-unusable", Warning, "cat {path}/reason",
+        "A pool's disk is missing, has failed or cannot be claimed.";
+    PoolIncomplete = "pool-incomplete", Warning, "grep . nodes/{name}/disks/*/state",
+        "A pool misses a disk.";
+    PoolFull = "pool-full", Critical, "grep . volumes/*/snapshots/*/size",
+        "A thin pool is full, and writes to its copies fail.";
+    PoolNearlyFull = "pool-nearly-full", Warning, "cat {path}/free",
+        "A pool is fuller than its `warn`.";
+    LvmMetadataFull = "lvm-metadata-full", Warning, "ssh {name} pvs -o +pv_mda_size",
+        "LVM's metadata area is nearly full.";
+    OrphanLv = "orphan-lv", Warning, "ssh {name} lvs -o +lv_tags",
+        "A copy or snapshot belongs to no known volume.";
+    StoreFull = "store-full", Warning, "ls trash",
+        "The cluster store accepts no more records.";
+    StoreDegraded = "store-degraded", Warning, "drbdadm status holdfast-meta",
+        "The cluster store lacks a copy, a link or a vote.";
+    VolumeStopped = "volume-stopped", Critical, "cat {path}/status",
+        "A volume cannot be used.";
+    VolumeFrozen = "volume-frozen", Critical, "cat {path}/status",
+        "DRBD 8.4 holds or fails the Primary's I/O.";
+    SplitBrain = "split-brain", Critical, "echo only BOX_TO_KEEP > {path}/check",
+        "Two copies have diverged.";
+    CopiesDiffer = "copies-differ", Critical, "echo GOOD_BOX > {path}/check",
+        "Verification found differences.";
+    FilesystemStopped = "filesystem-stopped", Critical, "cat {path}/used-by",
+        "A mounted file system stopped after I/O errors.";
+    PrimaryAway = "primary-away", Critical, "cat {path}/status",
+        "DRBD 8.4: the box that used a volume is unreachable.";
+    VolumeDegraded = "volume-degraded", Warning, "cat {path}/status",
+        "A volume has fewer good copies than requested.";
+    SingleCopy = "single-copy", Warning, "cat {path}/status",
+        "A replicated volume has one usable copy.";
+    CopyMaybeStale = "copy-maybe-stale", Warning, "cat {path}/status",
+        "Without quorum, the other copy may be newer.";
+    CopyBlocked = "copy-blocked", Warning, "cat {path}/status",
+        "A copy cannot be created, replaced or removed yet.";
+    CopyMisplaced = "copy-misplaced", Warning, "cat {path}/spec",
+        "The placement rules cannot be met.";
+    VoteMissing = "vote-missing", Warning, "cat {path}/status",
+        "A tie-breaker, client or voter does not take part.";
+    SnapshotFailed = "snapshot-failed", Warning, "grep . {path}/snapshots/*/state",
+        "A snapshot has failed or is unreadable.";
+    RollbackFailed = "rollback-failed", Warning, "cat {path}/from",
+        "A rollback or clone cannot finish.";
+    ScheduleMissed = "schedule-missed", Warning, "cat {path}/status",
+        "A volume misses its snapshot schedule.";
+    StepFailed = "step-failed", Warning, "ssh {name} journalctl -u holdfast",
+        "An LVM or DRBD command fails on a box.";
+    StepWedged = "step-wedged", Critical, "ssh {name} dmesg",
+        "A command hangs in the kernel, and its box needs a reboot.";
+    DaemonNotice = "daemon-notice", Warning, "journalctl -u holdfast",
+        "The daemon has something else to report, such as a repaired store.";
+    QuorumAdvice = "quorum-advice", Advice, "cat status",
+        "Another vote would make the cluster safer.";
+    SystemAdvice = "system-advice", Advice, "cat health",
+        "Check a kernel, clock, address, fstab or lvm.conf.";
+    CapacityAdvice = "capacity-advice", Advice, "grep . nodes/*/pools/*/free",
+        "A pool is filling up.";
+    SnapshotAdvice = "snapshot-advice", Advice, "cat health",
+        "A snapshot is forgotten, or a schedule keeps too few.";
+}
+
+impl Code {
+    /// The code with this name.
+    pub fn named(name: &str) -> Option<Self> {
+        Self::ALL.iter().find(|(_, known, _)| *known == name).map(|(code, ..)| *code)
+    }
+
+    /// A problem of this kind with the object at `path`.
+    pub fn at(self, path: impl Display, text: impl AsRef<str>) -> Problem {
+        let ((code, severity, command), path) = (self.row(), path.to_string());
+        let command =
+            command.replace("{path}", &path).replace("{name}", path.split('/').nth(1).unwrap_or_default());
+        Problem { code: code.to_owned(), severity, path, text: one_line(text.as_ref()), command }
+    }
+
+    /// One such problem for each text.
+    pub(super) fn each(
+        self,
+        path: impl Display,
+        texts: impl IntoIterator<Item = String>,
+    ) -> impl Iterator<Item = Problem> {
+        texts.into_iter().map(move |text| self.at(&path, text))
+    }
+}

@@ -1,0 +1,38 @@
+//! Carries the tree's requests to the loop.
+
+use std::sync::mpsc::SyncSender;
+
+use super::{
+    event::Event,
+    monitor::{Note, Notes},
+};
+use crate::{
+    core::model::{refusal::Refusal, wish::Wish},
+    edge::fuse::{self, Answer},
+};
+
+/// The loop's queue, and the monitor's.
+pub struct Sink(pub SyncSender<Event>, pub Notes);
+
+impl fuse::Sink for Sink {
+    fn wish(&self, about: String, wish: Wish, answer: Answer) {
+        self.post(Event::Wish { about, wish, answer });
+    }
+
+    fn refused(&self, about: String, refusal: Refusal, answer: Answer) {
+        self.post(Event::Refused { about, refusal, answer });
+    }
+
+    fn accepted(&self, uid: u32, about: String, command: String) {
+        self.1.post(Note::Accepted(uid, about, command));
+    }
+}
+
+impl Sink {
+    /// Never waits: a write that finds the channel full is dropped, which answers EIO.
+    fn post(&self, event: Event) {
+        if self.0.try_send(event).is_err() {
+            log::error!("a write was not taken: too many events wait already");
+        }
+    }
+}

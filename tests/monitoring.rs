@@ -1,0 +1,7 @@
+//! `status.json`, `events`, `metrics`, the alert rules, the dashboard and `top`, on model clusters.
+
+mod events;
+mod formats;
+mod prometheus;
+mod screens;
+mod site;

@@ -1,0 +1,57 @@
+//! `events` tells what happened.
+
+use holdfast::core::model::activity::Event;
+
+use super::site::{FAULTS, Site};
+
+/// Kind, path and first word of each event.
+fn story(site: &mut Site) -> Vec<String> {
+    let short =
+        |it: Event<'_>| format!("{} {} {}", it.kind, it.path, it.text.split([' ', ':', ',']).next().unwrap());
+    site.read("events").lines().map(|line| short(Event::parse(line).unwrap())).collect()
+}
+
+#[test]
+fn a_survivor_tells_what_died_what_took_over_and_when_redundancy_was_back() {
+    let mut site = FAULTS[0].happen();
+    let leader = format!("leader . {}", site.status().leader.unwrap());
+    site.run("power-on box1; run 2m; crash box2; start box2; run 1m");
+    let story = story(&mut site);
+    assert!(leader != "leader . box1" && story.contains(&leader), "{story:#?}");
+    let mut rest = story.iter();
+    for expected in [
+        "state nodes/box1 away",
+        "redundancy . reduced",
+        "problem nodes/box1 box-away",
+        "used-by volumes/db box2",
+        "state nodes/box1 up",
+        "redundancy . full",
+        "cleared nodes/box1 box-away",
+        "daemon . started",
+    ] {
+        assert!(rest.any(|event| event == expected), "{expected}: {story:#?}");
+    }
+    assert!(!rest.any(|event| event.starts_with("problem")), "a restart is no problem: {story:#?}");
+}
+
+#[test]
+fn each_fault_is_logged_once_also_across_a_restart() {
+    for fault in FAULTS {
+        let mut site = fault.happen();
+        site.run("run 1m; crash box2; start box2; run 2m");
+        let story = story(&mut site);
+        assert_eq!(
+            story.iter().filter(|event| event.ends_with(fault.code)).count(),
+            1,
+            "{}: {story:#?}",
+            fault.code
+        );
+    }
+}
+
+#[test]
+fn a_full_pool_does_not_clear_because_it_cannot_be_seen() {
+    let mut site = FAULTS[1].happen();
+    site.run("blind box1 lvm; run 2m; power-off box1; run 1m");
+    assert!(!story(&mut site).contains(&"cleared nodes/box1/pools/fast pool-full".to_owned()));
+}

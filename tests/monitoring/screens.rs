@@ -1,0 +1,83 @@
+//! What `top` shows at 80 by 24.
+
+use holdfast::{
+    top::{Screen, Theme},
+    tree::document::Volume,
+};
+use ratatui::{
+    buffer::Buffer,
+    crossterm::event::KeyCode::{self, Char, Down, End, Enter, Esc, Tab},
+    layout::Rect,
+    style::Color,
+};
+
+use super::site::{FAULTS, Site};
+use crate::support::golden::golden;
+
+const FULL: Theme = Theme { colour: true, unicode: true };
+
+fn screen(site: &mut Site, theme: Theme) -> Screen {
+    let mut screen = Screen::new(theme);
+    screen.update(site.status(), site.read("events"));
+    screen
+}
+
+fn after(screen: &mut Screen, keys: &[KeyCode]) -> String {
+    keys.iter().for_each(|key| assert!(screen.press((*key).into()).is_continue()));
+    screen.text(80, 24) + "\n"
+}
+
+#[test]
+fn each_fault_shows_its_cause_and_command() {
+    for fault in FAULTS {
+        let text = after(&mut screen(&mut fault.happen(), FULL), &[]);
+        golden(&format!("tests/monitoring/screens/{}.txt", fault.code), &text);
+        assert!(
+            text.lines().nth(2).unwrap().ends_with(&format!("{}  $ {}", fault.code, fault.command)),
+            "{text}"
+        );
+    }
+}
+
+#[test]
+fn rates_resyncs_and_pages_need_neither_colour_nor_unicode() {
+    let mut screen = screen(&mut Site::busy(), Theme::default());
+    for (name, keys) in [("busy", &[][..]), ("volume", &[Down, Enter]), ("box", &[Esc, Tab, Down, Enter])] {
+        let text = after(&mut screen, keys);
+        golden(&format!("tests/monitoring/screens/{name}.txt"), &text);
+        assert!(text.chars().all(|c| matches!(c, '\n' | ' '..='~')), "{text}");
+        let mut buffer = Buffer::empty(Rect::new(0, 0, 80, 24));
+        screen.draw(&mut buffer);
+        assert!(buffer.content.iter().all(|cell| cell.fg == Color::Reset));
+    }
+}
+
+#[test]
+fn a_thousand_volumes_scroll_filter_and_keep_their_selection() {
+    let (mut status, mut screen) = (Site::new("cluster 3 9").status(), Screen::new(FULL));
+    status.volumes =
+        (0..1_000).map(|nr| Volume { name: format!("vm-{nr:03}"), ..status.volumes[0].clone() }).collect();
+    screen.update(status.clone(), String::new());
+    let text = after(&mut screen, &[End]);
+    assert!(text.contains(">vm-999") && text.contains("1000 of 1000") && text.contains("leader  "), "{text}");
+    status.volumes[999].state = "stopped".to_owned();
+    screen.update(status.clone(), String::new());
+    let text = after(&mut screen, &[]);
+    assert!(text.contains(">vm-999") && text.contains(" 1 of 1000"), "{text}");
+    assert!(after(&mut screen, &"/VM-47".chars().map(Char).collect::<Vec<_>>()).contains("1 of 10\n"));
+    assert!(after(&mut screen, &[Enter, Down, Enter]).contains("VOLUME vm-471"));
+    status.volumes.clear();
+    screen.update(status, String::new());
+    assert!(after(&mut screen, &[]).contains("is gone"));
+}
+
+#[test]
+fn any_size_is_filled_on_every_page() {
+    let mut screen = screen(&mut Site::busy(), FULL);
+    for key in [End, Enter, End, Tab].repeat(4) {
+        after(&mut screen, &[key]);
+        for (width, height) in [(0, 1), (1, 1), (7, 5), (40, 9), (300, 100)] {
+            assert_eq!(screen.text(width, height).split('\n').count(), usize::from(height));
+        }
+    }
+}
