@@ -22,6 +22,7 @@
 //! Deliberately absent: async; a consensus protocol of its own (DRBD's is used); records of operations in
 //! progress (everything is found out again by looking); any part in the I/O path; shrinking; forcing.
 
+pub mod api;
 pub mod cli;
 pub mod core;
 pub mod daemon;

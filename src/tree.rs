@@ -14,6 +14,7 @@
 pub mod args;
 mod docs;
 pub mod document;
+pub mod inventory;
 mod metrics;
 mod names;
 mod operators;

@@ -1,0 +1,3 @@
+//! `holdfast api`: HTTP in a process of its own.
+
+pub mod linstor;
