@@ -7,6 +7,7 @@ pub mod disks;
 pub mod dropped;
 pub(crate) mod growth;
 pub mod last_copy;
+mod live_clones;
 mod moves;
 mod pairs;
 pub mod passed;

@@ -242,6 +242,7 @@ fn assignment(seen: &Seen, file: &Content, notes: &mut Vec<String>) -> Result<As
         two_primaries: false,
         check: None,
         from: None,
+        unformatted: false,
     })
 }
 

@@ -108,6 +108,7 @@ mod tests {
             two_primaries: false,
             check: None,
             from: None,
+            unformatted: false,
         };
         let members = (0..3).filter_map(|at| world.member(at)).map(|m| (m.name.clone(), m)).collect();
         let text = res_file::render(&a, &members, EIGHT);

@@ -134,7 +134,7 @@ impl Rows<'_> {
     fn volume(&self, volume: &Volume) -> Vec<Line<'static>> {
         let io = volume.copies.iter().filter_map(|leg| leg.io).reduce(Io::plus);
         let colour = match volume.state.as_str() {
-            "ready" | "unsized" => Color::Reset,
+            "ready" | "unsized" | "undeployed" => Color::Reset,
             "stopped" | "failed" | "wedged" => Color::Red,
             _ => Color::Yellow,
         };

@@ -58,12 +58,22 @@ pub fn peers(view: &View, args: &Args<'_>) -> Text {
     Some(or_default(Some(args.volume(view)?.peers).filter(|peers| !peers.is_usual())))
 }
 
+pub fn filesystem(view: &View, args: &Args<'_>) -> Text {
+    Some(args.volume(view)?.filesystem.as_ref().map_or("none".to_owned(), ToString::to_string))
+}
+
+pub fn deployed(view: &View, args: &Args<'_>) -> Text {
+    Some(u8::from(!view.intent.is_undeployed(args.volume(view)?)).to_string())
+}
+
 pub fn hold(view: &View, args: &Args<'_>) -> Text {
     Some(if args.volume(view)?.hold { "1" } else { "0" }.to_owned())
 }
 
 pub fn two_primaries(view: &View, args: &Args<'_>) -> Text {
-    Some(match args.volume(view)?.two_primaries_s {
+    let volume = args.volume(view)?;
+    Some(match volume.two_primaries_s {
+        _ if volume.two_primaries_always => "always".to_owned(),
         0 => "none".to_owned(),
         for_s => span_text(for_s),
     })
@@ -86,8 +96,10 @@ fn spec_text(volume: &Volume) -> String {
     let further: Vec<_> = further.collect();
     let devices = if further.is_empty() { String::new() } else { format!(" devices={}", further.join(",")) };
     let peers = if volume.peers.is_usual() { String::new() } else { format!(" peers={}", volume.peers) };
+    let filesystem =
+        volume.filesystem.as_ref().map_or(String::new(), |it| format!(" filesystem={}", it.kind().name));
     format!(
-        "size={}{devices}{peers} replicas={} place={} pool={} group={} spread={}",
+        "size={}{devices}{peers} replicas={} place={} pool={} group={} spread={}{filesystem}",
         size_text(volume.size),
         or_default(volume.replicas),
         volume.place_text(","),

@@ -121,7 +121,7 @@ pub fn group_state(view: &View, args: &Args<'_>) -> Text {
         return Some("partial: its volumes were not taken at one instant".to_owned());
     }
     let is_whole = first.group_size.map_or(all.len() > 1, |size| size == all.len());
-    let lacks = |v: &&Volume| v.size.is_some() && view.intent.snapshot(v, args.snapshot).is_none();
+    let lacks = |v: &&Volume| view.intent.is_deployed(v) && view.intent.snapshot(v, args.snapshot).is_none();
     match volumes(view, args).into_iter().find(lacks).filter(|_| !is_whole) {
         Some(volume) => Some(format!("partial: {} has no snapshot of this name", volume.name)),
         None => state(view, args),
@@ -181,12 +181,15 @@ pub fn device(view: &View, args: &Args<'_>) -> Text {
 /// What is still to be done: once it is done, what is read must not ask for it again.
 pub fn from(view: &View, args: &Args<'_>) -> Text {
     let (intent, volume) = (&view.intent, args.volume(view)?);
+    if let Some(of) = volume.live_clone.as_ref().and_then(|clone| intent.volume_with(&clone.of)) {
+        return Some(format!("{}@", of.name));
+    }
     let source = match volume.back.as_deref() {
         Some(Back::Waits { to, .. }) => intent.snapshots.get(&Snapshot::key(volume.first_id(), to)),
         Some(Back::Failed(_)) | None => args.assignment(view).and_then(|a| intent.source_of(a)),
     };
     let Some(source) = source else { return Some("none".to_owned()) };
-    let of = intent.volumes.values().find(|of| of.first_id() == &source.of && of.id != volume.id);
+    let of = intent.volume_with(&source.of).filter(|of| of.id != volume.id);
     Some(of.map_or_else(|| source.name.to_string(), |of| format!("{}@{}", of.name, source.name)))
 }
 
@@ -197,6 +200,9 @@ pub fn set_from(view: &View, args: &Args<'_>, value: &str) -> Wished {
         return Err(invalid(format!(
             "\"none\" comes too late: {name} is being made of its snapshot; holdfast wait {name}"
         )));
+    }
+    if let Some(of) = value.strip_suffix('@') {
+        return Ok(Wish::Snap(SnapWish::Clone(name, VolumeName::new(of)?)));
     }
     let (value, has_undo) = without_option(value)?;
     // As a shell completes it.

@@ -5,7 +5,7 @@
 //! from it.
 
 use super::{
-    docs, document, metrics, names, read, read_volume,
+    docs, document, metrics, names, properties, read, read_volume,
     row::{Act, Names, Read, Row, Target, Verb, Write},
     snapshots, write,
 };
@@ -57,7 +57,7 @@ pub static TABLE: &[Row] = &[
     ),
     wish(
         "heal-after",
-        "how long a box may be away before its copies are made anew on others, like 1h or 90m; or never",
+        "how long a box may be away before its copies are recreated on others, like 1h or 90m; or never",
         read::heal_after,
         write::heal_after,
     ),
@@ -118,6 +118,12 @@ pub static TABLE: &[Row] = &[
         "what holdfast join takes on a new box; it lets one box in, then there is a new one; write new to make it worthless",
         Act::Secret(read::token, write::token),
     ),
+    wish("properties", "keys and values, like those of a volume", properties::read, properties::write),
+    row(
+        "credentials",
+        "the same for secrets; holdfast api keeps its keys and its clients here",
+        Act::Secret(properties::credentials, properties::set_credentials),
+    ),
     fact("errors", "the newest refused writes: when, on which box, about what, why", read::errors),
     dir("volumes", "replicated block devices: mkdir makes one, mv renames it, rmdir puts it into trash"),
     verbs(
@@ -172,26 +178,44 @@ pub static TABLE: &[Row] = &[
     ),
     wish(
         "volumes/VOL/from",
-        "OTHER@SNAP makes a new volume a clone of that snapshot; SNAP has this one go back to its own, after a snapshot undo-TIME (SNAP undo=no: without); \
+        "OTHER@SNAP makes a new volume a clone of that snapshot, and OTHER@ of that volume as it is now; SNAP has this one go back to its own, after a snapshot undo-TIME (SNAP undo=no: without); \
          none once that is done",
         snapshots::from,
         snapshots::set_from,
     ),
+    wish(
+        "volumes/VOL/filesystem",
+        "ext4 or xfs, and options for mkfs; written before size, or with it in spec; made once, never on a clone; or none",
+        read_volume::filesystem,
+        write::filesystem,
+    ),
+    wish(
+        "volumes/VOL/deployed",
+        "1, or '1 on=BOX' for one of the first copies there; 0: it has no copies, those that it had go to trash, and its settings and thin snapshots stay",
+        read_volume::deployed,
+        write::deployed,
+    ),
+    wish(
+        "volumes/VOL/properties",
+        "words like owner=ann note=two%20words for scripts and platforms, or none; a write changes the keys it names, and KEY= removes one",
+        properties::read,
+        properties::write,
+    ),
     wish("volumes/VOL/hold", "1: rmdir is refused; or 0", read_volume::hold, write::hold),
     wish(
         "volumes/VOL/two-primaries",
-        "for how long two boxes may have it open at once, like 10m, as live migration needs it (DRBD 9); or none",
+        "for how long two boxes may have it open at once, like 10m, as live migration needs it (DRBD 9); always; or none",
         read_volume::two_primaries,
         write::two_primaries,
     ),
     fact(
         "volumes/VOL/state",
-        "unsized creating ready syncing moving degraded growing stopped wedged failed, then detail; poll(2) wakes on change",
+        "unsized undeployed creating ready syncing moving degraded growing stopped wedged failed, then detail; poll(2) wakes on change",
         read_volume::state,
     ),
     fact(
         "volumes/VOL/pending",
-        "what is not so yet: size (a device is still smaller), move, vote (no third box decides between its copies yet), from (it is not made of its snapshot yet), link (its boxes are still connecting); - if nothing",
+        "what is not so yet: size (a device is still smaller), move, vote (no third box decides between its copies yet), from (it is not made of its snapshot yet), link (its boxes are still connecting, or naming its devices), filesystem; - if nothing",
         read_volume::pending,
     ),
     wish(
@@ -451,6 +475,12 @@ pub static TABLE: &[Row] = &[
         read::operators,
         write::operators,
     ),
+    wish(
+        "groups/GROUP/properties",
+        "keys and values, like those of a volume",
+        properties::read,
+        properties::write,
+    ),
     dir("nodes", "the boxes"),
     verbs(
         each(dir("nodes/BOX", "one box; mv renames it, rmdir takes it out of the cluster"), names::BOXES),
@@ -486,6 +516,12 @@ pub static TABLE: &[Row] = &[
         "where it stands, or what else it has in common with others, like 'rack=r1 room=a'; or none: see spread",
         read::box_labels,
         write::labels,
+    ),
+    wish(
+        "nodes/BOX/properties",
+        "keys and values, like those of a volume",
+        properties::read,
+        properties::write,
     ),
     fact(
         "nodes/BOX/state",

@@ -1,6 +1,7 @@
 //! The verbs: write, mkdir, rmdir and rename. Each gives a wish for the leader, or a refusal.
 
 use super::{
+    operators::may_ask,
     path::{self, Fit},
     row::{Act, Verb},
     value::{keyword, value},
@@ -34,7 +35,8 @@ pub fn write(view: &View, path: &str, bytes: &[u8], offset: u64) -> Result<Wish,
         Act::Wish(_, write) => write(view, &fit.args, keyword(view, &value(bytes, offset)?))
             .and_then(|wish| for_leader(view, path, wish)),
         // Everyone may read the errors, and what is quoted there may be a part of the secret.
-        Act::Secret(_, write) => write(view, &fit.args, &value(bytes, offset).map_err(|_| not_quoted(path))?),
+        Act::Secret(_, write) => write(view, &fit.args, &value(bytes, offset).map_err(|_| not_quoted(path))?)
+            .and_then(|wish| for_leader(view, path, wish)),
         Act::Fact(_) => Err(Refusal::new(
             Errno::NotPermitted,
             format!(
@@ -58,6 +60,17 @@ pub fn write_command(view: &View, path: &str, bytes: &[u8]) -> String {
     } else {
         format!("echo '{}' > {path}", value.replace('\'', r"'\''"))
     }
+}
+
+/// Several requests as one, for a service that acts for operators.
+///
+/// # Errors
+/// EPERM for a request that only root may make, and EOPNOTSUPP while a box runs an older version.
+pub fn transaction(view: &View, wishes: Vec<Wish>) -> Result<Wish, Refusal> {
+    if !wishes.iter().all(may_ask) {
+        return Err(Refusal::new(Errno::NotPermitted, "only root may request this: use the tree"));
+    }
+    for_leader(view, "volumes", Wish::All(wishes))
 }
 
 /// The leader knows boxes and pools by their first names.

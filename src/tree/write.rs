@@ -19,6 +19,7 @@ use crate::core::{
         util::hex,
         values::{
             addresses::{self, ip},
+            filesystem::Filesystem,
             labels::{Labels, Spread, Zones},
             names::{BoxName, ClusterName, DiskName, GroupName, PoolName, UnixGroup, VolumeName},
             size::Size,
@@ -33,7 +34,9 @@ use crate::core::{
 
 type Wished = Result<Wish, Refusal>;
 
-const KEYS: &str = "size, devices, peers, replicas, place, pool, group and spread";
+const KEYS: &str = "size, devices, peers, replicas, place, pool, group, spread and filesystem";
+/// A smaller size needs its unit.
+const BYTES_LEAST: u64 = 4 << 20;
 /// Two boxes that write at once are an exception: a day is enough for any migration.
 const TWO_PRIMARIES_MAX_S: u64 = 86_400;
 /// Copies are compared so often at most.
@@ -99,6 +102,9 @@ fn set(
     let value =
         keyword(view, value.strip_prefix(key).and_then(|rest| rest.strip_prefix('=')).unwrap_or(value));
     match key.to_ascii_lowercase().as_str() {
+        "size" if value == "none" && args.volume(view).is_some_and(|it| view.intent.is_undeployed(it)) => {
+            change.no_size = true
+        }
         "size" => change.size = wished_size(view, args, value)?,
         "devices" => change.devices = devices(value)?,
         "peers" => change.peers = Some(Peers::parse(value)?),
@@ -112,6 +118,12 @@ fn set(
         "pool" => change.pool = Some(or_default(value, PoolName::new)?),
         "group" => change.group = Some(GroupName::new(value)?),
         "spread" => change.spread = Some(or_default(value, Spread::parse)?),
+        "filesystem" => {
+            // `spec` shows no options, and keeps them when it is written back.
+            let same =
+                args.volume(view).and_then(|it| it.filesystem.clone()).filter(|it| it.kind().name == value);
+            change.filesystem = Some(same.map_or_else(|| parse_filesystem(value), |it| Ok(Or::Set(it)))?);
+        }
         _ => return Err(invalid(format!("{} is no key of spec: they are {KEYS}", quote(key)))),
     }
     Ok(())
@@ -154,7 +166,18 @@ fn whole_size(value: &str, now: Option<Size>) -> Result<Size, Refusal> {
     if value.contains('%') || value.eq_ignore_ascii_case("max") {
         return refuse("shares of a pool are not taken; see nodes/*/pools/*/free, and write it like 20G");
     }
-    Size::parse(value)
+    match Size::parse(value)? {
+        // The leader would accept it, as it does a VM's firmware variables.
+        size @ Size(1..BYTES_LEAST)
+            if size == size.in_pages() && value.ends_with(|c: char| c.is_ascii_digit()) =>
+        {
+            Err(invalid(format!(
+                "\"{size}\" is too small to be meant, since {} was read as bytes: write it with a unit, like {value}M",
+                quote(value)
+            )))
+        }
+        size => Ok(size),
+    }
 }
 
 pub fn size(view: &View, args: &Args<'_>, value: &str) -> Wished {
@@ -230,6 +253,28 @@ pub fn options(_: &View, args: &Args<'_>, value: &str) -> Wished {
     Ok(Wish::ChangeVolume(VolumeName::new(args.volume)?, change))
 }
 
+fn parse_filesystem(value: &str) -> Result<Or<Filesystem>, Refusal> {
+    if value == "none" { Ok(Or::Default) } else { Filesystem::parse(value).map(Or::Set) }
+}
+
+pub fn filesystem(_: &View, args: &Args<'_>, value: &str) -> Wished {
+    let change = VolumeChange { filesystem: Some(parse_filesystem(value)?), ..VolumeChange::default() };
+    Ok(Wish::ChangeVolume(VolumeName::new(args.volume)?, change))
+}
+
+pub fn deployed(_: &View, args: &Args<'_>, value: &str) -> Wished {
+    let (word, rest) = value.split_once(' ').unwrap_or((value, ""));
+    let near = match (flag(word), pairs(rest).as_deref()) {
+        (Some(_), _) if rest.is_empty() => None,
+        (Some(true), Ok([(key, on)])) if key.eq_ignore_ascii_case("on") => Some(BoxName::new(*on)?),
+        (_, _) => {
+            return Err(invalid(format!("{} is not understood: write 1, 0, or 1 on=BOX", quote(value))));
+        }
+    };
+    let change = VolumeChange { deployed: flag(word), near, ..VolumeChange::default() };
+    Ok(Wish::ChangeVolume(VolumeName::new(args.volume)?, change))
+}
+
 pub fn hold(_: &View, args: &Args<'_>, value: &str) -> Wished {
     let hold = flag(value).ok_or_else(|| invalid(format!("{} is neither 1 nor 0", quote(value))))?;
     let change = VolumeChange { hold: Some(hold), ..VolumeChange::default() };
@@ -254,12 +299,20 @@ pub fn check(_: &View, args: &Args<'_>, value: &str) -> Wished {
 }
 
 pub fn two_primaries(_: &View, args: &Args<'_>, value: &str) -> Wished {
-    let for_s = Some(span_or_off(value, "none")?.unwrap_or(0))
+    let always = value.eq_ignore_ascii_case("always");
+    let for_s = Some(if always { 0 } else { span_or_off(value, "none")?.unwrap_or(0) })
         .filter(|for_s| *for_s <= TWO_PRIMARIES_MAX_S)
         .ok_or_else(|| {
-            invalid(format!("{} is no span of time up to a day: write one like 10m, or none", quote(value)))
+            invalid(format!(
+                "{} is no span of time up to a day: write one like 10m, always, or none",
+                quote(value)
+            ))
         })?;
-    let change = VolumeChange { two_primaries_s: Some(for_s), ..VolumeChange::default() };
+    let change = VolumeChange {
+        two_primaries_s: Some(for_s),
+        two_primaries_always: Some(always),
+        ..VolumeChange::default()
+    };
     Ok(Wish::ChangeVolume(VolumeName::new(args.volume)?, change))
 }
 

@@ -5,14 +5,18 @@
 //! nothing.
 
 mod address;
+pub(super) mod clone;
 mod copies;
+mod deploy;
 mod disk;
 mod group;
 mod member;
 mod order;
+mod properties;
 mod rename;
 mod restore;
 mod snapshot;
+mod transaction;
 mod volume;
 
 use super::trash;
@@ -28,7 +32,7 @@ use crate::core::{
             names::{BoxName, ClusterName, GroupName, PoolName, VolumeName},
             typed::check_is_no_word,
         },
-        wish::{Request, Wish},
+        wish::{PLATFORMS_SINCE_LEVEL, Request, Wish},
     },
     world::{World, shown::Shown, view::View},
 };
@@ -58,6 +62,16 @@ fn as_shown(world: &World<'_>, me: &BoxName, by: &BoxName, request: &Request) ->
 
 fn decide(world: &World<'_>, me: &BoxName, by: &BoxName, request: &Request) -> Result<Txn, Refusal> {
     let txn = changes(world, me, by, request)?;
+    // Its parts were checked one by one.
+    if matches!(request.wish, Wish::All(_)) {
+        return Ok(txn);
+    }
+    if request.wish.level() == PLATFORMS_SINCE_LEVEL
+        && let Err(refusal) = check_all_know(world, PLATFORMS_SINCE_LEVEL, "this setting")
+        && !has_platform_settings(world.intent)
+    {
+        return Err(refusal);
+    }
     order::check(world, &request.wish, &txn).map(|()| txn)
 }
 
@@ -74,7 +88,7 @@ fn changes(world: &World<'_>, me: &BoxName, by: &BoxName, request: &Request) -> 
         Wish::RenameVolume(name, to) => volume::rename(intent, name, to),
         Wish::BringBack(label, name) => restore::bring_back(world, label, name, request),
         Wish::Purge(label) => trash::purge(intent, label),
-        Wish::ChangeVolume(name, change) => volume::change(world, me, name, change, request.at_s),
+        Wish::ChangeVolume(name, change) => deploy::change(world, me, name, change, request),
         Wish::Check(name, what) => copies::check(world, name, what, request),
         Wish::SetRole(name, on, primary) => volume::set_role(world, name, on, *primary),
         Wish::SetDiskPool(on, disk, None) => disk::hand_back(world, on, disk),
@@ -140,6 +154,9 @@ fn changes(world: &World<'_>, me: &BoxName, by: &BoxName, request: &Request) -> 
         Wish::RemoveBox(name) => member::remove(world, me, name, request),
         Wish::Join(newcomer, shown) => member::join(intent, newcomer, shown, request),
         Wish::Bring(newcomer, shown, records) => member::bring(intent, newcomer, shown, records, request),
+Wish::SetProperties(owner, changes) => properties::set(intent, owner, changes),
+Wish::All(wishes) => transaction::all(world, me, by, wishes, request),
+Wish::Unchanged(name, fingerprint) => transaction::unchanged(intent, name, *fingerprint),
         Wish::Snap(wish) => snapshot::decide(world, me, by, wish, request),
     }
 }
@@ -174,6 +191,17 @@ fn check_all_know(world: &World<'_>, level: u32, what: &str) -> Result<(), Refus
         ),
         None => Ok(()),
     }
+}
+
+/// All boxes were seen with [`PLATFORMS_SINCE_LEVEL`] when the first of these was stored.
+fn has_platform_settings(intent: &Intent) -> bool {
+    let has_one = |v: &Volume| {
+        !v.properties.is_empty() || v.undeployed || v.two_primaries_always || v.filesystem.is_some()
+    };
+    intent.cluster.iter().any(|it| !it.properties.is_empty() || !it.credentials.is_empty())
+        || intent.members.values().any(|it| !it.properties.is_empty())
+        || intent.groups.values().any(|it| !it.properties.is_empty())
+        || intent.volumes.values().any(has_one)
 }
 
 fn put(record: Record) -> Txn {

@@ -7,7 +7,7 @@ use std::{
 };
 
 use super::{
-    clones, disks, growth, moves,
+    clones, disks, growth, live_clones, moves,
     passed::{reasons, remedies},
     place::{Clients, Wanted, are_near, misplaced, replicas_max},
     replicas::{self, add_client, add_replicas, check_tie_breaker, find_places, removal, tie_breakers},
@@ -162,7 +162,7 @@ pub fn assign(
             continue;
         }
         let world = World { intent, reports, alive };
-        let back = clones::go_back(&world, volume, drbd);
+        let back = clones::go_back(&world, volume, drbd).or_else(|| live_clones::next(&world, me, volume));
         let changes = back.map_or_else(|| assign_volume(&world, volume, drbd, &mut turns), Ok);
         let changes = changes.unwrap_or_else(|refusal| {
             refusals.insert(format!("volumes/{name}"), refusal.text);
@@ -171,6 +171,9 @@ pub fn assign(
         intent.apply(&changes);
         txn.extend(changes);
     }
+    let unused = live_clones::clean_up(intent);
+    intent.apply(&unused);
+    txn.extend(unused);
     let changes = assign_meta(&World { intent, reports, alive }, drbd);
     intent.apply(&changes);
     txn.extend(changes);
@@ -206,10 +209,10 @@ fn is_decided(intent: &Intent, volume: &Volume, drbd: DrbdVersion) -> bool {
     if volume.two_primaries_s > 0 {
         return false; // its time is counted
     }
-    if snapshots::is_going_back(volume) {
+    if snapshots::is_going_back(volume) || volume.live_clone.is_some() {
         return false;
     }
-    if volume.size.is_none() {
+    if !intent.is_deployed(volume) {
         return true;
     }
     let Some(a) = intent.assignments.get(&volume.id) else { return false };
@@ -228,7 +231,8 @@ fn is_decided(intent: &Intent, volume: &Volume, drbd: DrbdVersion) -> bool {
         && !a.is_growing()
         && a.block_bytes > 0
         && a.options == intent.options_of(volume)
-        && !a.two_primaries
+        && a.two_primaries == (volume.two_primaries_always && drbd.is_9())
+        && !a.unformatted
         && a.to_check().is_none()
         && !a.legs.values().any(|leg| leg.had_copy || leg.joins)
         && seeded
@@ -264,7 +268,7 @@ pub fn assign_volume(
     drbd: DrbdVersion,
     turns: &mut Option<SyncTurns>,
 ) -> Result<Txn, Refusal> {
-    let Some(size) = volume.size else { return Ok(Txn::new()) };
+    let Some(size) = volume.size.filter(|_| world.intent.is_deployed(volume)) else { return Ok(Txn::new()) };
     let pool = world.intent.pool_of(volume).ok_or_else(|| {
         Refusal::new(
             Errno::NotFound,
@@ -274,8 +278,11 @@ pub fn assign_volume(
     let old = world.intent.assignments.get(&volume.id);
     let mut a = match old {
         Some(a) => a.clone(),
-        None => first_assignment(world, volume, size)?,
+        None => Assignment { unformatted: true, ..first_assignment(world, volume, size)? },
     };
+    let is_formatted = |on| world.current(on).is_some_and(|report| report.formatted.contains(&volume.id));
+    a.unformatted =
+        a.unformatted && volume.filesystem.is_some() && !a.seed.as_ref().is_some_and(is_formatted);
     let awaits_snapshot = snapshots::is_under_way(world.intent, volume);
     if !awaits_snapshot {
         growth::take_sizes(world, &mut a, volume);
@@ -289,8 +296,10 @@ pub fn assign_volume(
             a.options = if compared { options.while_compared(&a.options) } else { options };
         }
         // DRBD takes it back only when one of them has closed it.
-        a.two_primaries =
-            drbd.is_9() && (volume.two_primaries_s > 0 || a.two_primaries && are_two_primary(world, &a));
+        a.two_primaries = drbd.is_9()
+            && (volume.two_primaries_s > 0
+                || volume.two_primaries_always
+                || a.two_primaries && are_two_primary(world, &a));
     }
     a.born = a.born || has_up_to_date(world, &a) || has_lost_first_copy(world, &a);
     if a.born && a.from.take().is_some() {
@@ -384,6 +393,7 @@ pub(super) fn first_assignment(
         two_primaries: false,
         check: None,
         from: None,
+        unformatted: false,
     })
 }
 
@@ -466,6 +476,7 @@ pub fn found_meta(me: &BoxName, pool: &PoolName, secret: String) -> Assignment {
         two_primaries: false,
         check: None,
         from: None,
+        unformatted: false,
     }
 }
 

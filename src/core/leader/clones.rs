@@ -202,8 +202,7 @@ pub(super) fn replace_unused(
     at_s: u64,
     drbd: DrbdVersion,
 ) -> Result<Txn, String> {
-    let (was, secret) = (Some(volume.first_id().clone()), format!("{:.32}{id}", volume.secret));
-    let new = Volume { id: id.clone(), was, secret, back: None, ..volume.clone() };
+    let (new, removed) = volume.start_over(id);
     let a = assignment(world, &new, to, Some(old), drbd).map_err(|refusal| refusal.text)?;
     if mutant::is("go back under the old id") {
         let a = Assignment { born: false, from: a.from, ..old.clone() };
@@ -211,8 +210,7 @@ pub(super) fn replace_unused(
             .map(Change::Put)
             .into());
     }
-    // Restored, it is another volume, and has no snapshots.
-    let kept = put_away(world, &Volume { was: Some(id.clone()), ..volume.clone() }, old, at_s);
+    let kept = put_away(world, &removed, old, at_s);
     let orders = old.legs.iter().map(|(on, leg)| Change::Put(Record::Removal(removal(old, on, leg.clone()))));
     let mut txn = kept.unwrap_or_else(|_| orders.collect());
     txn.push(Change::Delete(Record::Assignment(old.clone()).key()));

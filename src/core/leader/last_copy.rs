@@ -153,6 +153,7 @@ pub fn snapshot(world: &World<'_>, volume: &Volume, on: &BoxName, at_s: u64) -> 
         resource: Taken::of(a, drbd),
         on: [(on.clone(), copy.leg.pool.clone()?)].into(),
         holders: [].into(),
+        temporary: false,
     };
     // A growth that was requested meanwhile waits for the resync.
     for (nr, wanted) in lv_sizes(a, drbd) {

@@ -57,7 +57,8 @@ pub fn due<'a>(
     now_s: u64,
 ) -> impl Iterator<Item = (&'a Volume, &'a Schedule, Option<u64>)> + use<'a> {
     let intent = world.intent;
-    let active = scheduled(world).filter(|(volume, schedule)| schedule.every_s > 0 && volume.size.is_some());
+    let active =
+        scheduled(world).filter(|(volume, schedule)| schedule.every_s > 0 && intent.is_deployed(volume));
     active.filter_map(move |(volume, schedule)| {
         let own = intent.snapshots_of(volume).filter(|s| s.scheduled && s.state == SnapshotState::Ready);
         let is_served = own.clone().any(|s| s.at_s / schedule.every_s == now_s / schedule.every_s);

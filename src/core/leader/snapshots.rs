@@ -86,7 +86,11 @@ fn lay_out(world: &World<'_>, volume: &Volume, what: &Begin<'_>) -> Result<Snaps
     if volume.size.is_none() {
         return Err((Errno::Invalid, format!("it has no size yet; echo 20G > volumes/{name}/size")));
     }
-    let a = world.intent.assignments.get(&volume.id).filter(|a| a.born);
+    if world.intent.is_undeployed(volume) && volume.live_clone.as_ref().is_none_or(|it| it.failure.is_some())
+    {
+        return Err((Errno::Invalid, format!("it has no copies; see volumes/{name}/state")));
+    }
+    let a = world.intent.assignments.get(&volume.id).filter(|a| a.born && !a.unformatted);
     let a = a.ok_or_else(|| busy("it is being made"))?;
     if let Some(why) = why_not_now(world, a) {
         return Err(busy(why));
@@ -121,6 +125,7 @@ fn lay_out(world: &World<'_>, volume: &Volume, what: &Begin<'_>) -> Result<Snaps
         name: what.name.clone(),
         at_s: what.at_s,
         scheduled: false,
+        temporary: false,
         group_size: None,
         state: SnapshotState::Taking,
         resource: Taken::of(a, drbd),
@@ -179,7 +184,7 @@ pub fn start(world: &World<'_>, round: &Round, is_late: bool) -> Txn {
         let volume = world.intent.assignments.get(&s.resource.id).and_then(|a| world.intent.volume_of(a));
         let what = Begin { name: &s.name, round, at_s: s.at_s, near: s.on.keys().next() };
         let now = lay_out(world, volume.ok_or("its volume is gone")?, &what).map_err(|(_, why)| why)?;
-        Ok(keep(Snapshot { scheduled: s.scheduled, group_size: s.group_size, ..now }))
+        Ok(keep(Snapshot { scheduled: s.scheduled, temporary: s.temporary, group_size: s.group_size, ..now }))
     };
     match queued().map(started).collect::<Result<Txn, _>>() {
         Ok(txn) if is_late || !queued().any(|s| is_unsettled(world, s)) => txn,
@@ -248,6 +253,12 @@ fn places(
         .flat_map(|copy| copy.world.intent.snapshots_of(volume))
         .find(|s| s.is_kept() && &s.round != what.round)
     {
+        if other.temporary {
+            return Err((
+                Errno::Busy,
+                "it is being cloned in a thick pool; try again when that is done".to_owned(),
+            ));
+        }
         return Err((
             Errno::NotSupported,
             format!("in a thick pool it can have only one; rmdir {} first", other.name),

@@ -27,11 +27,15 @@ use super::{
     },
     storage::lv,
     util::{hex, memo::Memo, shared::Shared},
-    values::names::{BoxName, GroupName, LabelName, PoolName, VolumeId, VolumeName},
+    values::{
+        names::{BoxName, GroupName, LabelName, PoolName, VolumeId, VolumeName},
+        properties::Properties,
+        size::Size,
+    },
 };
 
 pub use cluster::{Cluster, DiskWish, Duty, Group, Member, Pool, PoolKind};
-pub use snapshot::{Back, Round, Snapshot, SnapshotState, Taken};
+pub use snapshot::{Back, LiveClone, Round, Snapshot, SnapshotState, Taken};
 pub use tally::Tally;
 pub use volume::{Assignment, Check, Checking, Leg, Place, Removal, Removed, Volume};
 pub use weight::Weight;
@@ -166,6 +170,8 @@ pub struct Intent {
     pub snapshots: Shared<String, Snapshot>,
     /// Those of them that are not ready: nearly all are, and need no look.
     pub unready: Shared<String, Snapshot>,
+    /// Those that are [temporary](Snapshot::temporary).
+    pub temporary: Shared<String, Snapshot>,
     /// The newest requests that were carried out: seeds by slot.
     pub done: Shared<u16, String>,
     /// Of the assignments, as they were when it was asked last.
@@ -200,6 +206,7 @@ impl Intent {
             Record::Trash(r) => self.trash.insert(r.label(), r),
             Record::Snapshot(s) => {
                 self.unready.set(key.clone(), (s.state != SnapshotState::Ready).then(|| s.clone()));
+                self.temporary.set(key.clone(), s.temporary.then(|| s.clone()));
                 self.snapshots.insert(key, s);
             }
             Record::Stamp(s) => self.stamp = s,
@@ -218,9 +225,9 @@ impl Intent {
             "assignment" => self.assignments.remove(rest),
             "leave" => self.removals.remove(key),
             "trash" => self.trash.remove(rest),
-            "snapshot" => {
-                [&mut self.snapshots, &mut self.unready].into_iter().for_each(|all| all.remove(key))
-            }
+            "snapshot" => [&mut self.snapshots, &mut self.unready, &mut self.temporary]
+                .into_iter()
+                .for_each(|all| all.remove(key)),
             // Only where another box's copy of the store is taken over, which lacks that commit.
             "done" => rest.parse().iter().for_each(|slot| self.done.remove(slot)),
             _ => {} // `cluster` and `stamp` are never removed
@@ -378,7 +385,32 @@ impl Intent {
         {
             return Some(of.name.as_str());
         }
-        self.assignments.values().find(|a| self.source_of(a) == Some(snapshot)).map(Assignment::name)
+        self.clone_of(snapshot)
+    }
+
+    /// The volume that is still to be made of this snapshot.
+    pub fn clone_of(&self, snapshot: &Snapshot) -> Option<&str> {
+        let waits = |volume: &&Volume| {
+            volume.live_clone.as_ref().is_some_and(|it| it.round == snapshot.round && it.failure.is_none())
+        };
+        let waiting = self.volumes.values().take_while(|_| snapshot.temporary).find(waits);
+        let begun = || self.assignments.values().find(|a| self.source_of(a) == Some(snapshot));
+        waiting.map(|volume| volume.name.as_str()).or_else(|| begun().map(Assignment::name))
+    }
+
+    /// The volume that has this [`Volume::first_id`].
+    pub fn volume_with(&self, first_id: &VolumeId) -> Option<&Volume> {
+        self.volumes.values().find(|volume| volume.first_id() == first_id)
+    }
+
+    /// It has no copies, and is not to get any.
+    pub fn is_undeployed(&self, volume: &Volume) -> bool {
+        volume.undeployed && !self.assignments.contains_key(&volume.id)
+    }
+
+    /// It has copies, or is to get some.
+    pub fn is_deployed(&self, volume: &Volume) -> bool {
+        volume.size.is_some() && !self.is_undeployed(volume)
     }
 
     /// It is a pool of kind `thin`.
@@ -447,11 +479,23 @@ impl Intent {
 
     /// Why nothing further is made, and what to do about it; None: the cluster's store has room.
     pub fn why_full(&self) -> Option<String> {
-        (self.weight.with(|weight| weight.of(self)) as u64 >= RECORDS_MAX.bytes()).then(|| {
+        (self.weight() >= RECORDS_MAX).then(|| {
             format!(
                 "the cluster's store has its {RECORDS_MAX} of records, and takes no further volume, client or snapshot; rmdir a snapshot or something in trash, or a volume and then that"
             )
         })
+    }
+
+    /// What counts towards [`RECORDS_MAX`].
+    pub fn weight(&self) -> Size {
+        let cluster = self.cluster.iter().flat_map(|it| [&it.properties, &it.credentials]);
+        let others = self
+            .groups
+            .values()
+            .map(|it| &it.properties)
+            .chain(self.members.values().map(|it| &it.properties));
+        let properties: usize = cluster.chain(others).map(Properties::bytes).sum();
+        Size((self.weight.with(|weight| weight.of(self)) + properties) as u64)
     }
 
     fn tallied<R>(&self, ask: impl FnOnce(&Tally) -> R) -> R {

@@ -33,7 +33,7 @@ use mounts::Mounts;
 use setup::Setup;
 
 /// [`Report::level`] of this version.
-pub const LEVEL: u32 = 5;
+pub const LEVEL: u32 = 6;
 
 /// A fact, or why it could not be had.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -348,6 +348,9 @@ pub struct Report {
     pub fences: Shared<VolumeId, u32>,
     /// The newest comparison that this box has ended, by its number, and how much differed then, in KiB.
     pub checked: Shared<VolumeId, (u32, u64)>,
+    /// The new volumes whose file system it has made lately.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub formatted: BTreeSet<VolumeId>,
     /// How far it is with the snapshots that are being taken.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub holds: BTreeMap<Round, Hold>,

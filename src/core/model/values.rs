@@ -2,8 +2,10 @@
 
 pub mod addresses;
 pub mod date;
+pub mod filesystem;
 pub mod labels;
 pub mod names;
+pub mod properties;
 pub mod schedule;
 pub mod size;
 pub mod token;

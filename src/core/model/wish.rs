@@ -10,8 +10,10 @@ use super::{
     intent::{Checking, Duty, Group, Member, Place, PoolKind, Record, Volume},
     values::{
         addresses::Addresses,
+        filesystem::Filesystem,
         labels::{Labels, Spread, Zones},
         names::{BoxName, DiskName, GroupName, PoolName, SnapshotName, UnixGroup, VolumeName},
+        properties::{Owner, Properties},
         schedule::Keep,
         size::Size,
     },
@@ -71,6 +73,21 @@ pub struct VolumeChange {
     pub two_primaries_s: Option<u64>,
     /// `devices/N`, from 1 on, by number.
     pub devices: BTreeMap<u16, DeviceChange>,
+    /// `two-primaries` is `always`, or not any more.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub two_primaries_always: Option<bool>,
+    /// `deployed`
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub deployed: Option<bool>,
+    /// If this change places the first copies, one is on this box.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub near: Option<BoxName>,
+    /// `size` of an undeployed volume becomes `none`.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub no_size: bool,
+    /// `filesystem`; the default is none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub filesystem: Option<Or<Filesystem>>,
 }
 
 /// What is asked of a volume's further device.
@@ -86,12 +103,22 @@ pub enum DeviceChange {
 }
 
 impl VolumeChange {
+    /// It takes [`PLATFORMS_SINCE_LEVEL`].
+    fn is_for_platforms(&self) -> bool {
+        self.deployed == Some(false)
+            || self.two_primaries_always == Some(true)
+            || matches!(self.filesystem, Some(Or::Set(_)))
+    }
+
     /// Makes the volume what is asked.
     pub fn apply(&self, to: &mut Volume) {
         let lies =
             |v: &Volume| (v.replicas, v.place_text(" "), v.pool.clone(), v.group.clone(), v.spread.clone());
         let before = lies(to);
-        to.size = self.size.or(to.size);
+        to.size = self.size.or(to.size.filter(|_| !self.no_size));
+        to.undeployed = self.deployed.map_or(to.undeployed, |deployed| !deployed);
+        self.filesystem.iter().for_each(|filesystem| to.filesystem = filesystem.value());
+        to.two_primaries_always = self.two_primaries_always.unwrap_or(to.two_primaries_always);
         self.replicas.iter().for_each(|replicas| to.replicas = replicas.value());
         if let Some(place) = self.place.as_ref().filter(|_| !self.once) {
             (to.place, to.zones) = (place.clone(), self.zones.clone().filter(|_| *place == Place::Auto));
@@ -172,6 +199,8 @@ pub enum Whose {
     Volume(VolumeName),
     /// Each volume of the group has one, all of one instant.
     Group(GroupName),
+    /// The same for these volumes.
+    Volumes(Vec<VolumeName>),
 }
 
 /// What is asked about thin pools and snapshots.
@@ -192,6 +221,8 @@ pub enum SnapWish {
     SetFrom(VolumeName, Option<(VolumeName, SnapshotName)>),
     /// `echo SNAP undo=no > volumes/VOL/from`
     RollBackWithoutUndo(VolumeName, SnapshotName),
+    /// `echo OTHER@ > volumes/VOL/from`: VOL, then OTHER.
+    Clone(VolumeName, VolumeName),
 }
 
 /// What is to be wiped: nothing that came there after it was written.
@@ -289,16 +320,30 @@ pub enum Wish {
     Bring(Member, String, Vec<Record>),
     /// Something about thin pools and snapshots.
     Snap(SnapWish),
+    /// A write into `properties` or `credentials`: the keys that change.
+    SetProperties(Owner, Properties),
+    /// One transaction: each is decided on the result of those before it, and one refusal refuses all.
+    All(Vec<Wish>),
+    /// A condition in a transaction: EBUSY unless the volume still has this [`Volume::fingerprint`].
+    Unchanged(VolumeName, u32),
 }
 
 /// From this [`level`](super::report::Report::level) on, boxes know ZFS.
 const ZFS_SINCE_LEVEL: u32 = 3;
 /// From this one on, they know `force BOX` and `undo=no`.
 const FORCE_SINCE_LEVEL: u32 = 4;
+/// From this one on, they know transactions, properties, live clones, `deployed`, `filesystem` and permanent `two-primaries`.
+pub const PLATFORMS_SINCE_LEVEL: u32 = 6;
 
 impl Wish {
     /// The lowest [`Report::level`](super::report::Report::level) of a box that knows it.
     pub fn level(&self) -> u32 {
+        if matches!(self, Self::All(_) | Self::Snap(SnapWish::Clone(..)))
+            || matches!(self, Self::SetProperties(_, changes) if !changes.is_empty())
+            || matches!(self, Self::ChangeVolume(_, change) if change.is_for_platforms())
+        {
+            return PLATFORMS_SINCE_LEVEL;
+        }
         if matches!(self, Self::ChangeVolume(_, change) if change.peers.is_some_and(|peers| !peers.is_usual()))
         {
             return Peers::SINCE_LEVEL;
@@ -341,6 +386,15 @@ pub struct Request {
 }
 
 impl Request {
+    /// The seed for the wish at this place in a transaction. Each gets an id and a secret of its own.
+    pub fn part_seed(seed: &str, at: usize) -> String {
+        let word = |start: usize| {
+            let number = u32::from_str_radix(seed.get(start..start + 8)?, 16).ok()?;
+            Some(format!("{:08x}", number.wrapping_add(at.try_into().ok()?)))
+        };
+        (0..seed.len()).step_by(8).map_while(word).collect()
+    }
+
     /// The first 16 digits: the id of what is made.
     pub fn id_digits(&self) -> &str {
         self.seed.get(..16).unwrap_or_default()

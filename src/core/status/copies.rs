@@ -68,6 +68,7 @@ pub(super) fn meta(view: &View) -> Vec<String> {
             network::closed_port(view, meta).as_deref().unwrap_or("bring what is missing back")
         )),
         state @ (State::Unsized
+        | State::Undeployed
         | State::Creating
         | State::Ready
         | State::Syncing(_)
@@ -232,7 +233,7 @@ fn waits_for_close(view: &View, volume: &Volume, assignment: &Assignment, about:
 /// Failed and wedged ones are shown by the boxes' own lines; work that goes on is no problem.
 fn sentence(view: &View, assignment: Option<&Assignment>, about: &str, state: &State) -> Option<String> {
     match state {
-        State::Unsized | State::Creating | State::Ready | State::Syncing(_) => None,
+        State::Unsized | State::Undeployed | State::Creating | State::Ready | State::Syncing(_) => None,
         State::Moving(_) | State::Waiting | State::Growing => None,
         State::Wedged(_) | State::Failed(_) => None,
         State::Degraded(why) if assignment.is_some_and(|a| split_pair(&view.world(), a).is_some()) => {

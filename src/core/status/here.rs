@@ -56,6 +56,7 @@ pub fn open_here(view: &View) -> Vec<String> {
             leg.resource().is_some_and(Resource::is_used) && !view.promoting.contains(&leg.a.resource);
         !is_replaced(view, leg)
             && !leg.a.is_meta()
+            && !leg.a.unformatted
             && works_on(&leg.world, leg.a, leg.on)
             && (by_opening || primary)
     };

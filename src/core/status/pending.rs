@@ -20,9 +20,11 @@ use crate::core::{
     world::{World, links::is_whole, replica::Replica, snapshots::lacks_link, view::View},
 };
 
-/// Some of the words `size`, `move`, `vote`, `from` and `link`, in this order.
+/// Some of the words `size`, `move`, `vote`, `from`, `link` and `filesystem`, in this order.
 pub fn pending(view: &View, volume: &Volume) -> Vec<&'static str> {
-    let Some(a) = view.intent.assignments.get(&volume.id) else { return Vec::new() };
+    let Some(a) = view.intent.assignments.get(&volume.id) else {
+        return volume.live_clone.iter().filter(|clone| clone.failure.is_none()).map(|_| "from").collect();
+    };
     let world = view.world();
     // Also where there is no copy: the device may be used there.
     let mut devices = Replica::all(&world, a).filter_map(|leg| leg.running());
@@ -41,6 +43,7 @@ pub fn pending(view: &View, volume: &Volume) -> Vec<&'static str> {
         ("vote", vote),
         ("from", a.from.is_some() || is_going_back(volume)),
         ("link", is_linking(view, volume, a)),
+        ("filesystem", a.unformatted),
     ]
     .into_iter()
     .filter_map(|(word, is)| is.then_some(word))

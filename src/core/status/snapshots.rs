@@ -212,7 +212,7 @@ pub fn of_volume(view: &View, volume: &Volume) -> Vec<Problem> {
     let thick = view
         .intent
         .pool_of(volume)
-        .filter(|pool| is_scheduled && volume.size.is_some() && !view.intent.is_thin(pool));
+        .filter(|pool| is_scheduled && view.intent.is_deployed(volume) && !view.intent.is_thin(pool));
     let thick = thick.map(|pool| format!("it gets no snapshots by its group's schedule, since pool {pool} is thick: give it a thin pool, or another group"));
     let missed = thick.or_else(|| missed(view, volume).filter(|_| is_scheduled));
     let is_lost =

@@ -31,6 +31,8 @@ pub const WEDGED: &str = "wedged: ";
 pub enum State {
     /// Made, but it has no size yet: nothing is built.
     Unsized,
+    /// It has a size, and is to have no copies.
+    Undeployed,
     /// Being built: no copy has been UpToDate so far.
     Creating,
     /// Every copy is UpToDate and connected.
@@ -59,6 +61,7 @@ impl State {
     pub fn word(&self) -> &'static str {
         match self {
             State::Unsized => "unsized",
+            State::Undeployed => "undeployed",
             State::Creating => "creating",
             State::Ready => "ready",
             State::Syncing(_) => "syncing",
@@ -81,7 +84,7 @@ impl State {
 impl fmt::Display for State {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            State::Unsized => f.write_str("unsized"),
+            State::Unsized | State::Undeployed => f.write_str(self.word()),
             State::Creating => f.write_str("creating"),
             State::Ready => f.write_str("ready"),
             State::Syncing(done) => write!(f, "syncing {}%", done / 100),
@@ -122,7 +125,13 @@ pub fn volume_state(view: &View, volume: &Volume) -> State {
             }
         }
         None if volume.size.is_none() => State::Unsized,
-        None => State::Creating,
+        None => match volume.live_clone.as_ref().map(|clone| &clone.failure) {
+            Some(Some(why)) => {
+                State::Failed(format!("{why}; write from again, or rmdir volumes/{}", volume.name))
+            }
+            None if volume.undeployed => State::Undeployed,
+            Some(None) | None => State::Creating,
+        },
     }
 }
 
@@ -140,7 +149,12 @@ pub fn state_line(view: &View, volume: &Volume) -> String {
         State::Creating | State::Waiting | State::Moving(_) | State::Growing => {}
         State::Degraded(_) | State::Stopped(_) => {}
         // It goes on, or the reason is said.
-        State::Unsized | State::Ready | State::Syncing(_) | State::Wedged(_) | State::Failed(_) => {
+        State::Unsized
+        | State::Undeployed
+        | State::Ready
+        | State::Syncing(_)
+        | State::Wedged(_)
+        | State::Failed(_) => {
             return state.to_string();
         }
     }
@@ -203,7 +217,7 @@ pub fn resource_state(view: &View, assignment: &Assignment, about: &str) -> Stat
         return State::Wedged(format!("{name}: {}", &text[WEDGED.len()..]));
     }
     let failed = || troubles.first().map(|(name, text)| State::Failed(format!("{name}: {}", one_line(text))));
-    if !assignment.born {
+    if !assignment.born || assignment.unformatted {
         return failed().unwrap_or(State::Creating);
     }
     let world = view.world();

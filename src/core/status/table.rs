@@ -189,6 +189,8 @@ pub fn volume_status(view: &View, volume: &Volume) -> String {
         lines.extend(votes(view, assignment).map(|votes| format!("votes     {votes}")));
         lines.push(String::new());
         lines.extend(columns(&legs(view, volume, assignment)));
+    } else if state == State::Undeployed {
+        lines.push(format!("next      echo 1 > volumes/{}/deployed", volume.name));
     } else if state == State::Unsized {
         let unsized_nr = volume.more.iter().find(|(_, size)| size.is_none()).map(|(nr, _)| nr);
         let file = unsized_nr.map_or("size".to_owned(), |nr| format!("devices/{nr}/size"));

@@ -70,7 +70,7 @@ impl Checker {
     fn check_sizes(&mut self, before: &Records, after: &Records) {
         for record in before.changes(after).filter_map(|(_, old, _)| old) {
             let (old, new, what) = match record {
-                Record::Volume(v) => {
+                Record::Volume(v) if !v.undeployed => {
                     let same = volume(after, &v.id, v.name.as_str());
                     (v.size, same.map_or(v.size, |n| n.size), v.name.as_str())
                 }

@@ -9,7 +9,7 @@ use crate::{
         model::{
             intent::{Change, Checking, Cluster, DiskWish, Member, Pool, Record, Stamp, Volume},
             refusal::{Errno, Refusal},
-            values::names::VolumeName,
+            values::{names::VolumeName, properties::Owner},
             wish::{Request, SnapWish, VolumeChange, Wish},
         },
     },
@@ -96,6 +96,7 @@ impl Checker {
                 Some(Record::Volume(old)) => {
                     *new == Volume { two_primaries_s: 0, ..old.clone() }
                         || *new == Volume { aim: None, ..old.clone() }
+                        || is_cloned(old, new)
                         || is_going_back(old)
                             && *new
                                 == Volume {
@@ -253,6 +254,20 @@ fn names_leader(change: &Change, tip: &Records) -> bool {
 /// Whether carrying out this wish may make this change.
 fn explains(wish: &Wish, id: &str, change: &Change) -> bool {
     match (wish, change) {
+        (Wish::All(all), _) => {
+            all.iter().enumerate().any(|(at, wish)| explains(wish, &Request::part_seed(id, at), change))
+        }
+        (Wish::SetProperties(owner, changes), Change::Put(record)) => {
+            let now = match (owner, record) {
+                (Owner::Volume(name), Record::Volume(it)) if &it.name == name => &it.properties,
+                (Owner::Group(name), Record::Group(it)) if &it.name == name => &it.properties,
+                (Owner::Member(name), Record::Member(it)) if &it.name == name => &it.properties,
+                (Owner::Cluster, Record::Cluster(it)) => &it.properties,
+                (Owner::Credentials, Record::Cluster(it)) => &it.credentials,
+                _ => return false,
+            };
+            now.with(changes) == *now
+        }
         (Wish::MakeVolume(name), Change::Put(Record::Volume(v))) => &v.name == name && v.id.as_str() == id,
         (Wish::ChangeVolume(name, c), Change::Put(Record::Volume(v))) => &v.name == name && agrees(c, v),
         (Wish::SetRole(name, on, primary), Change::Put(Record::Volume(v))) => {
@@ -269,9 +284,10 @@ fn explains(wish: &Wish, id: &str, change: &Change) -> bool {
         (Wish::RemoveVolume(name) | Wish::RenameVolume(name, _), Change::Delete(key)) => {
             key.strip_prefix("volume/") == Some(name.as_str())
         }
-        (Wish::RemoveVolume(name), Change::Put(Record::Trash(r))) => {
-            &r.volume.name == name || is_dropped(&r.volume, name)
-        }
+        (
+            Wish::RemoveVolume(name) | Wish::ChangeVolume(name, VolumeChange { deployed: Some(false), .. }),
+            Change::Put(Record::Trash(r)),
+        ) => &r.volume.name == name || is_dropped(&r.volume, name),
         (Wish::RenameVolume(_, name) | Wish::BringBack(_, name), Change::Put(Record::Volume(v))) => {
             &v.name == name
         }
@@ -292,9 +308,13 @@ fn explains(wish: &Wish, id: &str, change: &Change) -> bool {
                 &p.name == name && p.overcommit() == *percent
             }
             (SnapWish::SetPause(pause_s), Record::Cluster(c)) => c.pause_s() == *pause_s,
-            (SnapWish::SetFrom(name, _) | SnapWish::RollBackWithoutUndo(name, _), Record::Volume(v)) => {
-                &v.name == name
-            }
+            (
+                SnapWish::SetFrom(name, _)
+                | SnapWish::RollBackWithoutUndo(name, _)
+                | SnapWish::Clone(name, _),
+                Record::Volume(v),
+            ) => &v.name == name,
+            (SnapWish::RollBackWithoutUndo(name, _), Record::Trash(r)) => &r.volume.name == name,
             (SnapWish::Make(_, name), Record::Snapshot(s)) => &s.name == name && s.round.as_str() == id,
             _ => false,
         },
@@ -371,6 +391,13 @@ fn explains(wish: &Wish, id: &str, change: &Change) -> bool {
     }
 }
 
+/// A live clone has failed, or has got the layout of its source.
+fn is_cloned(old: &Volume, new: &Volume) -> bool {
+    let Volume { live_clone, undeployed, size, more, peers, pool, .. } = new.clone();
+    old.live_clone.is_some()
+        && *new == Volume { live_clone, undeployed, size, more, peers, pool, ..old.clone() }
+}
+
 /// It is made of a copy that the volume of this name goes on without.
 fn is_dropped(volume: &Volume, name: &VolumeName) -> bool {
     volume.name.as_str() == format!("{:.40}.dropped", name.as_str())
@@ -387,8 +414,11 @@ fn holds(wish: &Wish, id: &str, records: &Records) -> bool {
     let there = |change: &Change| explains(wish, id, change);
     match wish {
         // It may have been changed again since.
-        Wish::Check(..) | Wish::Snap(SnapWish::Remove(..)) => true,
-        Wish::Snap(_) => records.values().any(|r| there(&Change::Put(r.clone()))),
+        Wish::Check(..) | Wish::Snap(SnapWish::Remove(..)) | Wish::Unchanged(..) => true,
+        Wish::All(all) => {
+            all.iter().enumerate().all(|(at, wish)| holds(wish, &Request::part_seed(id, at), records))
+        }
+        Wish::Snap(_) | Wish::SetProperties(..) => records.values().any(|r| there(&Change::Put(r.clone()))),
         Wish::RemoveVolume(name) => !records.contains_key(&format!("volume/{name}")),
         Wish::RenameVolume(_, name) | Wish::BringBack(_, name) => {
             records.contains_key(&format!("volume/{name}"))

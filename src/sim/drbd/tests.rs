@@ -83,6 +83,7 @@ impl Lab {
             two_primaries: false,
             check: None,
             from: None,
+            unformatted: false,
         };
         let disks = BTreeMap::new();
         let mut lab = Lab { k: Kernels::new(version), version, a, disks, now: 0, fencing: false };

@@ -9,6 +9,7 @@ use crate::core::{
         refusal::{Errno, Refusal},
         values::{
             names::{BoxName, GroupName},
+            properties::Properties,
             typed::check_is_no_word,
         },
         wish::GroupChange,
@@ -22,7 +23,12 @@ pub(super) fn make(intent: &Intent, name: &GroupName) -> Result<Txn, Refusal> {
     }
     check_is_no_word("group", name.as_str())?;
     let model = find_group(intent, &GroupName::new("default")?)?;
-    Ok(put(Record::Group(Group { name: name.clone(), operators: None, ..model.clone() })))
+    Ok(put(Record::Group(Group {
+        name: name.clone(),
+        operators: None,
+        properties: Properties::default(),
+        ..model.clone()
+    })))
 }
 
 pub(super) fn remove(intent: &Intent, name: &GroupName) -> Result<Txn, Refusal> {

@@ -1,8 +1,10 @@
 //! Thin pools and snapshots: kinds of pools, snapshots made and removed, clones, going back.
 
+use std::collections::BTreeSet;
+
 use super::{
     change_cluster, check_all_know,
-    copies::check_places,
+    clone::{self, make_clone},
     find_group, find_pool, find_volume, put, put_changed, refuse,
     volume::{check_legs, check_replicas, check_store},
     words,
@@ -73,13 +75,19 @@ pub(super) fn decide(
         }),
         SnapWish::Make(whose, name) => {
             let what = Begin { name, round: &round, at_s: request.at_s, near: Some(by) };
-            let volumes = volumes_of(intent, whose)?;
+            let volumes = volumes_of(intent, whose, false)?;
             if let (Whose::Group(group), false) = (whose, (1..=TOGETHER_MAX).contains(&volumes.len())) {
                 let text = format!(
                     "group {group} has {} volumes, and a snapshot of one instant takes 1 to {TOGETHER_MAX}: echo GROUP > volumes/VOL/group",
                     volumes.len()
                 );
                 return refuse(Errno::NotSupported, text);
+            }
+            if volumes.len() > TOGETHER_MAX {
+                return refuse(
+                    Errno::NotSupported,
+                    format!("\"{name}\" is for more than {TOGETHER_MAX} volumes: name fewer"),
+                );
             }
             let group_size = matches!(whose, Whose::Group(_)).then_some(volumes.len());
             let of = |volume: &Volume| match begin(world, volume, &what) {
@@ -91,7 +99,7 @@ pub(super) fn decide(
             Ok(in_turn(world, volumes.into_iter().map(of).collect::<Result<_, _>>()?))
         }
         SnapWish::Remove(whose, name) => {
-            let volumes = volumes_of(intent, whose)?.into_iter();
+            let volumes = volumes_of(intent, whose, true)?.into_iter();
             let named = volumes.filter_map(|volume| Some((volume, intent.snapshot(volume, name.as_str())?)));
             named
                 .map(|(volume, snapshot)| check_unused(intent, volume, snapshot).map(|()| remove(snapshot)))
@@ -99,11 +107,12 @@ pub(super) fn decide(
         }
         SnapWish::SetFrom(name, None) => {
             let old = find_volume(intent, name)?;
-            Ok(put_changed(Record::Volume, old, Volume { back: None, ..old.clone() }))
+            Ok(put_changed(Record::Volume, old, Volume { back: None, live_clone: None, ..old.clone() }))
         }
         SnapWish::SetFrom(name, Some((of, snapshot))) => {
             set_from(world, me, name, (of, snapshot), &round, request)
         }
+        SnapWish::Clone(name, of) => clone::live(world, name, of, round, request.at_s),
         SnapWish::RollBackWithoutUndo(name, to) => set_from(world, me, name, (name, to), &round, request),
     }
 }
@@ -129,20 +138,27 @@ fn set_from(
         let drbd = check_replicas(world, me, intent.replicas_of(volume), volume.peers)?;
         clones::replace(world, volume, snapshot, round, request.at_s, drbd)
             .map_err(|why| Refusal::new(Errno::Busy, why))
-    } else if name == of {
+    } else if name == of && intent.is_deployed(volume) {
         go_back(world, me, volume, snapshot, round, request)
     } else {
         make_clone(world, me, volume, snapshot)
     }
 }
 
-/// Those of a group that are built.
-fn volumes_of<'a>(intent: &'a Intent, whose: &Whose) -> Result<Vec<&'a Volume>, Refusal> {
+/// Of a group those that are built. The others may still have snapshots to remove.
+fn volumes_of<'a>(intent: &'a Intent, whose: &Whose, is_removal: bool) -> Result<Vec<&'a Volume>, Refusal> {
     match whose {
         Whose::Volume(name) => Ok(vec![find_volume(intent, name)?]),
+        Whose::Volumes(names) => {
+            BTreeSet::from_iter(names).into_iter().map(|name| find_volume(intent, name)).collect()
+        }
         Whose::Group(name) => {
             find_group(intent, name)?;
-            Ok(intent.volumes.values().filter(|v| &v.group == name && v.size.is_some()).collect())
+            Ok(intent
+                .volumes
+                .values()
+                .filter(|v| &v.group == name && (intent.is_deployed(v) || is_removal))
+                .collect())
         }
     }
 }
@@ -254,11 +270,15 @@ pub(super) fn check_none_only_on(world: &World<'_>, on: &BoxName) -> Result<(), 
     }
 }
 
+/// A snapshot in a thick pool, which depends on the copy that it was taken of.
+pub(super) fn thick_snapshot<'a>(intent: &'a Intent, volume: &Volume) -> Option<&'a Snapshot> {
+    intent.snapshots_of(volume).find(|s| s.is_kept() && !s.on.values().all(|pool| intent.is_thin(pool)))
+}
+
 /// LVM grows no LV that has a thick snapshot.
 pub(super) fn check_may_grow(intent: &Intent, volume: &Volume) -> Result<(), Refusal> {
     let name = &volume.name;
-    match intent.snapshots_of(volume).find(|s| s.is_kept() && !s.on.values().all(|pool| intent.is_thin(pool)))
-    {
+    match thick_snapshot(intent, volume) {
         Some(thick) => refuse(
             Errno::Busy,
             format!(
@@ -268,61 +288,6 @@ pub(super) fn check_may_grow(intent: &Intent, volume: &Volume) -> Result<(), Ref
         ),
         None => Ok(()),
     }
-}
-
-fn make_clone(world: &World<'_>, me: &BoxName, old: &Volume, snapshot: &Snapshot) -> Result<Txn, Refusal> {
-    if old.size.is_some() || !old.more.is_empty() {
-        let text = format!(
-            "{0} has a size or devices already, and only a new volume is made of another's snapshot: mkdir volumes/NEW, write \
-             from there, and then a larger size",
-            old.name
-        );
-        return refuse(Errno::Exists, text);
-    }
-    check_store(world.intent, &old.name)?;
-    let peers = snapshot.resource.peers;
-    if !old.peers.is_usual() && old.peers != peers {
-        let text = format!(
-            "{0} has \"{1}\" peers, and a clone keeps the {peers} of its snapshot: echo default > volumes/{0}/peers",
-            old.name, old.peers
-        );
-        return refuse(Errno::NotSupported, text);
-    }
-    let drbd = check_replicas(world, me, world.intent.replicas_of(old), peers)?;
-    let mut new = Volume { peers, ..old.clone() };
-    new.more = snapshot.resource.devices.iter().map(|(nr, size)| (*nr, Some(*size))).collect();
-    new.size = new.more.remove(&0).flatten();
-    let a = clones::assignment(world, &new, snapshot, None, drbd)?;
-    // Else it would move to its group's pool at once, and share nothing with the snapshot.
-    let there = a.legs.values().find_map(|leg| leg.pool.clone());
-    if new.pool.is_none() && world.intent.pool_of(&new) != there {
-        new.pool = there;
-    }
-    check_legs(world.intent, &new)?;
-    check_clone_places(world, &a, &new, drbd).map_err(|Refusal { errno, text }| {
-        Refusal::new(errno, format!("{} cannot be made of \"{}\": {text}", new.name, snapshot.name))
-    })?;
-    Ok([Record::Volume(new), Record::Assignment(a)].map(Change::Put).into())
-}
-
-/// All copies find a place, as those of a new volume must. But a clone is a way to recover: while a box is away it
-/// may start with fewer, and is degraded like any other volume.
-fn check_clone_places(
-    world: &World<'_>,
-    a: &Assignment,
-    new: &Volume,
-    drbd: DrbdVersion,
-) -> Result<(), Refusal> {
-    let Err(refusal) = check_places(world, a, new, drbd, false) else { return Ok(()) };
-    let mut text = refusal.text.replace("it has one on", "it would start on");
-    let first = u8::try_from(a.replicas().count()).unwrap_or(u8::MAX);
-    if check_places(world, a, &Volume { replicas: Some(first), ..new.clone() }, drbd, false).is_ok() {
-        if world.intent.members.keys().any(|on| !world.alive.contains(on)) {
-            return Ok(());
-        }
-        text += &format!(", or ask for fewer copies (echo {first} > volumes/{}/replicas)", new.name);
-    }
-    refuse(refusal.errno, text)
 }
 
 fn go_back(

@@ -3,7 +3,7 @@
 use super::{
     check_all_know,
     copies::{asks_for_places, check_growth, check_place, check_places, check_zones},
-    find_group, find_pool, find_staying, find_volume, put, refuse, snapshot, words,
+    deploy, find_group, find_pool, find_staying, find_volume, put, refuse, snapshot, words,
 };
 use crate::core::{
     leader::{assign::assign_volume, dropped, place::replicas_max, trash},
@@ -28,7 +28,7 @@ use crate::core::{
     world::{World, links::newest_is_lost, replica::Replica, usage::opener},
 };
 
-/// Smaller volumes are not made: one LVM extent.
+/// One LVM extent. A smaller size has to be whole pages: any other is most likely a number without its unit.
 const VOLUME_MIN: Size = Size(4 << 20);
 /// Clients of a volume: DRBD 9 has 32 node ids, and replicas, tie-breakers and those that leave need some,
 /// too.
@@ -73,32 +73,44 @@ pub(super) fn remove(world: &World<'_>, name: &VolumeName, request: &Request) ->
     let mut txn = snapshot::remove_with(world.intent, volume)?;
     txn.push(Change::Delete(Record::Volume(volume.clone()).key()));
     if let Some(a) = world.intent.assignments.get(&volume.id) {
-        if let Some((on, why)) = a.legs.keys().find_map(|on| Some((on, world.current(on)?.drbd.why()?))) {
-            return refuse(
-                Errno::Busy,
-                format!(
-                    "whether {name} is in use cannot be told: {on} does not know its DRBD ({why}); try again"
-                ),
-            );
-        }
-        if let Some(on) = opener(world, a, volume) {
-            let text = match (world.drbd(on).is_some_and(DrbdVersion::is_9), &volume.primary) {
-                (true, _) => format!("{name} is in use on {on}: unmount it there, then rmdir again"),
-                (false, Some(_)) => format!(
-                    "{name} is in use on {on}: unmount it there, or see that {on} is off; then echo secondary > \
-                     volumes/{name}/on/{on}/role, and rmdir again"
-                ),
-                (false, None) if !world.alive.contains(on) => {
-                    format!("{name} may be in use on {on}, which is away: bring {on} back, then rmdir again")
-                }
-                (false, None) => format!("{name} is still being closed on {on}: try again in some seconds"),
-            };
-            return refuse(Errno::Busy, text);
-        }
-        txn.push(Change::Delete(Record::Assignment(a.clone()).key()));
-        txn.extend(trash::put_away(world, volume, a, request.at_s)?);
-        txn.extend(dropped::keep_apart(world, volume, a, request));
+        txn.extend(remove_copies(world, volume, a, request)?);
     }
+    Ok(txn)
+}
+
+/// Puts all copies into the trash, unless the volume may be in use.
+pub(super) fn remove_copies(
+    world: &World<'_>,
+    volume: &Volume,
+    a: &Assignment,
+    request: &Request,
+) -> Result<Txn, Refusal> {
+    let name = &volume.name;
+    if let Some((on, why)) = a.legs.keys().find_map(|on| Some((on, world.current(on)?.drbd.why()?))) {
+        return refuse(
+            Errno::Busy,
+            format!(
+                "whether {name} is in use cannot be told: {on} does not know its DRBD ({why}); try again"
+            ),
+        );
+    }
+    if let Some(on) = opener(world, a, volume) {
+        let text = match (world.drbd(on).is_some_and(DrbdVersion::is_9), &volume.primary) {
+            (true, _) => format!("{name} is in use on {on}: unmount it there, then rmdir again"),
+            (false, Some(_)) => format!(
+                "{name} is in use on {on}: unmount it there, or see that {on} is off; then echo secondary > \
+                     volumes/{name}/on/{on}/role, and rmdir again"
+            ),
+            (false, None) if !world.alive.contains(on) => {
+                format!("{name} may be in use on {on}, which is away: bring {on} back, then rmdir again")
+            }
+            (false, None) => format!("{name} is still being closed on {on}: try again in some seconds"),
+        };
+        return refuse(Errno::Busy, text);
+    }
+    let mut txn = vec![Change::Delete(Record::Assignment(a.clone()).key())];
+    txn.extend(trash::put_away(world, volume, a, request.at_s)?);
+    txn.extend(dropped::keep_apart(world, volume, a, request));
     Ok(txn)
 }
 
@@ -173,7 +185,7 @@ fn check_peers(world: &World<'_>, me: &BoxName, old: &Volume, peers: Peers) -> R
             Errno::NotSupported,
             format!("\"{peers}\" peers take DRBD 9, and this is {drbd}; leave it out"),
         ),
-        _ if old.size.is_some() => refuse(
+        _ if world.intent.is_deployed(old) => refuse(
             Errno::NotSupported,
             format!(
                 "\"{peers}\" peers come too late: the metadata of {name} are made for {}; mkdir another volume, and write its peers before its size",
@@ -230,7 +242,7 @@ pub(super) fn change(
         check_peers(world, me, old, peers)?;
     }
     if let Some(size) = change.size {
-        check_size(name.as_str(), old.size, size)?;
+        check_size(name.as_str(), old.size.filter(|_| intent.is_deployed(old)), size)?;
     }
     for (nr, change) in &change.devices {
         check_device(intent, old, *nr, change)?;
@@ -243,7 +255,7 @@ pub(super) fn change(
     if let Some((on, wanted)) = &change.client {
         check_client(world, me, old, on, *wanted)?;
     }
-    if change.two_primaries_s.is_some_and(|for_s| for_s > 0) {
+    if change.two_primaries_s.is_some_and(|for_s| for_s > 0) || change.two_primaries_always == Some(true) {
         check_two_primaries(world, me, name)?;
     }
     let mut new = old.clone();
@@ -254,7 +266,8 @@ pub(super) fn change(
     if &new == old {
         return Ok(Txn::new());
     }
-    if let Some((nr, _)) = new.more.iter().find(|(_, size)| new.size.is_some() && size.is_none()) {
+    deploy::check(intent, old, &new)?;
+    if let Some((nr, _)) = new.more.iter().find(|(_, size)| intent.is_deployed(&new) && size.is_none()) {
         return refuse(
             Errno::Invalid,
             format!(
@@ -266,7 +279,7 @@ pub(super) fn change(
     let drbd = check_replicas_of(world, me, &new)?;
     check_legs(intent, &new)?;
     let built = intent.assignments.get(&new.id);
-    if built.is_none() && new.size.is_some() || new.clients.len() > old.clients.len() {
+    if built.is_none() && intent.is_deployed(&new) || new.clients.len() > old.clients.len() {
         check_store(intent, name)?;
     }
     check_zones(intent, old, &new)?;
@@ -284,7 +297,10 @@ pub(super) fn change(
             check_places(world, &later, &new, drbd, change.once)?;
         }
     }
-    let more = assign_volume(world, &new, drbd, &mut None)?;
+    let more = match change.near.as_ref().filter(|_| built.is_none()) {
+        Some(near) => deploy::assign_near(world, &new, near, drbd)?,
+        None => assign_volume(world, &new, drbd, &mut None)?,
+    };
     let bytes = |v: &Volume| {
         v.size.iter().chain(v.more.values().flatten()).map(|size| size.bytes()).fold(0, u64::saturating_add)
     };
@@ -421,9 +437,12 @@ fn check_size(name: &str, old: Option<Size>, size: Size) -> Result<(), Refusal> 
             Errno::Invalid,
             format!("\"{size}\" is smaller than {name} is now ({now}){}; no volume shrinks", as_bytes(size)),
         ),
-        _ if size < VOLUME_MIN => refuse(
+        _ if size == Size(0) || size < VOLUME_MIN && size != size.in_pages() => refuse(
             Errno::Invalid,
-            format!("\"{size}\" is too small: a volume has at least {VOLUME_MIN}{}", as_bytes(size)),
+            format!(
+                "\"{size}\" is too small: a volume has at least {VOLUME_MIN} or a multiple of 4K{}",
+                as_bytes(size)
+            ),
         ),
         _ => Ok(()),
     }

@@ -10,7 +10,10 @@ use super::{Assignment, Checking, Intent, Place, Record, Volume};
 use crate::core::model::{
     report::{Known, Report},
     storage::disk::Standing,
-    values::names::{BoxName, PoolName},
+    values::{
+        names::{BoxName, PoolName},
+        properties::Owner,
+    },
     wish::{Or, SnapWish, Wish},
 };
 
@@ -108,10 +111,12 @@ impl Aliases {
             Wish::ChangeVolume(_, change) => {
                 change.place.iter_mut().for_each(|place| self.place(place));
                 self.boxes(change.client.as_mut().map(|(on, _)| on));
+                self.boxes(&mut change.near);
                 if let Some(Or::Set(pool)) = &mut change.pool {
                     self.pools([pool]);
                 }
             }
+            Wish::All(all) => *all = all.drain(..).map(|wish| self.wish(wish)).collect(),
             Wish::ChangeGroup(_, change) => self.pools(&mut change.pool),
             Wish::Check(_, what) => self.checking(what),
             Wish::SetDiskPool(on, _, Some(pool))
@@ -134,12 +139,14 @@ impl Aliases {
             | Wish::SetNextAddress(on, _)
             | Wish::SetSecondAddress(on, _)
             | Wish::SetKey(on, _)
+            | Wish::SetProperties(Owner::Member(on), _)
             | Wish::RemoveBox(on)
             | Wish::RenameBox(on, _) => self.boxes([on]),
             Wish::MakeVolume(_) | Wish::RemoveVolume(_) | Wish::RenameVolume(..) => {}
             Wish::BringBack(..) | Wish::Purge(_) | Wish::MakePool(_) | Wish::SetOperators(..) => {}
             Wish::RenameGroup(..) | Wish::MakeGroup(_) | Wish::RemoveGroup(_) => {}
             Wish::SetHealAfter(_) | Wish::SetTrashKeep(_) | Wish::SetClusterName(_) => {}
+            Wish::SetProperties(..) | Wish::Unchanged(..) => {}
             Wish::SetToken(_) | Wish::Join(..) | Wish::Bring(..) | Wish::Snap(_) => {}
         }
         wish
@@ -184,7 +191,8 @@ impl Aliases {
         }
     }
 
-    fn volume(&self, volume: &mut Volume) {
+    /// Gives a volume the other names of its boxes and pool.
+    pub fn volume(&self, volume: &mut Volume) {
         self.place(&mut volume.place);
         self.pools(&mut volume.pool);
         self.boxes(&mut volume.primary);

@@ -16,6 +16,7 @@ use crate::core::model::{
     values::{
         labels::{Labels, Spread},
         names::{BoxName, DiskIdent, DiskName, GroupName, PoolName, UnixGroup},
+        properties::Properties,
         schedule::Schedule,
     },
 };
@@ -52,6 +53,12 @@ pub struct Cluster {
     /// See [`Cluster::pause_s`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub snapshot_pause_s: Option<u64>,
+    /// What scripts and platforms attached to it.
+    #[serde(default, skip_serializing_if = "Properties::is_empty")]
+    pub properties: Properties,
+    /// The same for secrets that services need on every box.
+    #[serde(default, skip_serializing_if = "Properties::is_empty")]
+    pub credentials: Properties,
 }
 
 /// A day.
@@ -82,6 +89,8 @@ impl Cluster {
             trash_keep_s,
             operators: None,
             snapshot_pause_s: None,
+            properties: Properties::default(),
+            credentials: Properties::default(),
         }
     }
 
@@ -162,6 +171,9 @@ pub struct Member {
     /// Where it stands, or what else it has in common with others.
     #[serde(default, skip_serializing_if = "Labels::is_none")]
     pub labels: Labels,
+    /// What scripts and platforms attached to it.
+    #[serde(default, skip_serializing_if = "Properties::is_empty")]
+    pub properties: Properties,
 }
 
 impl Member {
@@ -181,6 +193,7 @@ impl Member {
             duty,
             given_up,
             labels,
+            properties: Properties::default(),
         }
     }
 
@@ -298,6 +311,9 @@ pub struct Group {
     /// Snapshots that its volumes get by themselves.
     #[serde(default, skip_serializing_if = "Schedule::is_none")]
     pub schedule: Schedule,
+    /// What scripts and platforms attached to it.
+    #[serde(default, skip_serializing_if = "Properties::is_empty")]
+    pub properties: Properties,
 }
 
 impl Group {
@@ -313,6 +329,7 @@ impl Group {
             check_every_s: 0,
             operators: None,
             schedule: Schedule::default(),
+            properties: Properties::default(),
         }
     }
 }

@@ -31,6 +31,9 @@ pub struct Snapshot {
     /// A schedule made it, and may remove it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub scheduled: bool,
+    /// It was taken for a [`LiveClone`], and is removed afterwards.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub temporary: bool,
     /// It was asked of a group, which had so many volumes then. Older versions do not record this.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub group_size: Option<usize>,
@@ -142,4 +145,17 @@ pub enum Back {
     },
     /// It did not, and stays as it was: one sentence.
     Failed(String),
+}
+
+/// A volume is to start as a copy of another that may be in use.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LiveClone {
+    /// The source, by [`Volume::first_id`](super::Volume::first_id).
+    pub of: VolumeId,
+    /// Of the temporary snapshot.
+    pub round: Round,
+    /// When it was requested, in seconds since 1970.
+    pub at_s: u64,
+    /// Why the leader gave up: one sentence.
+    pub failure: Option<String>,
 }

@@ -7,7 +7,7 @@ use serde::{Deserialize, Deserializer, Serialize, de::Error};
 use super::{
     cluster::{self, Member},
     growth_history::Growth,
-    snapshot::Back,
+    snapshot::{Back, LiveClone},
 };
 use crate::core::model::{
     drbd::{
@@ -16,10 +16,13 @@ use crate::core::model::{
         numbers::{META_NAME, VOTERS_MIN, is_none_s, is_zero},
         options::Options,
     },
+    util::hex,
     values::{
         date::utc,
+        filesystem::Filesystem,
         labels::{Spread, Zones},
         names::{BoxName, GroupName, PoolName, VolumeId, VolumeName},
+        properties::Properties,
         size::Size,
     },
 };
@@ -110,12 +113,41 @@ pub struct Volume {
     /// What was added to its sizes lately.
     #[serde(default, skip_serializing_if = "Growth::is_none")]
     pub growth: Growth,
+    /// Two boxes may have it open at any time (DRBD 9).
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub two_primaries_always: bool,
+    /// It gets no copies, even with a size. An older version gives it some all the same, so ask
+    /// [`Intent::is_undeployed`](super::Intent::is_undeployed).
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub undeployed: bool,
+    /// It stays undeployed until there is a snapshot of another volume to start from.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub live_clone: Option<Box<LiveClone>>,
+    /// What its first device is formatted with when it starts out empty.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub filesystem: Option<Filesystem>,
+    /// What scripts and platforms attached to it.
+    #[serde(default, skip_serializing_if = "Properties::is_empty")]
+    pub properties: Properties,
 }
 
 impl Volume {
     /// Its identity for life: people see this one, and its snapshots have it.
     pub fn first_id(&self) -> &VolumeId {
         self.was.as_ref().unwrap_or(&self.id)
+    }
+
+    /// A checksum that changes with the record, and tells nothing of its secret.
+    pub fn fingerprint(&self) -> u32 {
+        hex::crc(&serde_json::to_string(&Self { secret: String::new(), ..self.clone() }).unwrap_or_default())
+    }
+
+    /// The volume after it has given up its copies for the new `id`, and what goes to the trash with them. Restored,
+    /// that is another volume, without snapshots and properties.
+    pub fn start_over(&self, id: &VolumeId) -> (Self, Self) {
+        let (was, secret) = (Some(self.first_id().clone()), format!("{:.32}{id}", self.secret));
+        let removed = Self { was: Some(id.clone()), properties: Properties::default(), ..self.clone() };
+        (Self { id: id.clone(), was, secret, back: None, ..self.clone() }, removed)
     }
 
     /// The only boxes that may have a copy now, by `place` or by a move; None: no boxes are named.
@@ -157,6 +189,11 @@ impl Volume {
             more: BTreeMap::new(),
             peers: Peers::USUAL,
             growth: Growth::default(),
+            two_primaries_always: false,
+            undeployed: false,
+            live_clone: None,
+            filesystem: None,
+            properties: Properties::default(),
         }
     }
 }
@@ -280,6 +317,9 @@ pub struct Assignment {
     /// The key of the snapshot that its first copies are made of, while it is not born.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub from: Option<String>,
+    /// The `seed` box has yet to make the [`Volume::filesystem`].
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub unformatted: bool,
 }
 
 /// What the operator wants done about copies that may differ though DRBD takes them for equal.

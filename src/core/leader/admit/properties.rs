@@ -1,0 +1,86 @@
+//! Properties change by key, so that writers of different keys do not undo each other.
+
+use super::{find_box, find_group, find_volume, put, refuse};
+use crate::core::model::{
+    drbd::numbers::RECORDS_MAX,
+    intent::{Intent, Record, Txn},
+    refusal::{Errno, Refusal, quote},
+    values::{
+        properties::{ALL_MAX_BYTES, Owner, PAIR_MAX_BYTES, Properties},
+        size::Size,
+    },
+};
+
+/// A full store still takes additions of so many bytes: Kubernetes marks a volume before it deletes it.
+const SMALL_BYTES: usize = 256;
+/// All such additions together.
+const RESERVE: Size = Size(128 << 10);
+
+pub(super) fn set(intent: &Intent, owner: &Owner, changes: &Properties) -> Result<Txn, Refusal> {
+    if let Some(key) = changes.unfit_key() {
+        let text = format!(
+            "property {} does not fit: it needs a key, and at most {PAIR_MAX_BYTES} bytes with its value",
+            quote(key)
+        );
+        return refuse(Errno::Invalid, text);
+    }
+    let cluster = || {
+        intent.cluster.as_ref().ok_or_else(|| Refusal::new(Errno::ReadOnly, "this box belongs to no cluster"))
+    };
+    match owner {
+        Owner::Volume(name) => {
+            change(intent, changes, Record::Volume, find_volume(intent, name)?, |it| &mut it.properties)
+        }
+        Owner::Group(name) => {
+            change(intent, changes, Record::Group, find_group(intent, name)?, |it| &mut it.properties)
+        }
+        Owner::Member(name) => {
+            change(intent, changes, Record::Member, find_box(intent, name)?, |it| &mut it.properties)
+        }
+        Owner::Cluster => change(intent, changes, Record::Cluster, cluster()?, |it| &mut it.properties),
+        Owner::Credentials => {
+            check_none_replaced(&cluster()?.credentials, changes)?;
+            change(intent, changes, Record::Cluster, cluster()?, |it| &mut it.credentials)
+        }
+    }
+}
+
+/// Of two boxes that each generate the same key at once, one has to lose.
+fn check_none_replaced(now: &Properties, changes: &Properties) -> Result<(), Refusal> {
+    if changes.iter().any(|(key, new)| !new.is_empty() && now.get(key).is_some_and(|old| old != new)) {
+        return refuse(Errno::Exists, "a credential of this name exists: write KEY= to remove it first");
+    }
+    Ok(())
+}
+
+fn change<T: Clone>(
+    intent: &Intent,
+    changes: &Properties,
+    record: fn(T) -> Record,
+    owner: &T,
+    field: fn(&mut T) -> &mut Properties,
+) -> Result<Txn, Refusal> {
+    let mut owner = owner.clone();
+    let old = field(&mut owner);
+    let new = old.with(changes);
+    if new == *old {
+        return Ok(Txn::new());
+    }
+    if let Some(why) = why_no_room(intent, old.bytes(), new.bytes()) {
+        let (key, _) = changes.iter().max_by_key(|(_, value)| value.len()).unwrap_or_default();
+        return refuse(Errno::NoSpace, format!("property {} does not fit: {why}", quote(key)));
+    }
+    *old = new;
+    Ok(put(record(owner)))
+}
+
+fn why_no_room(intent: &Intent, old_bytes: usize, new_bytes: usize) -> Option<String> {
+    match new_bytes.saturating_sub(old_bytes) {
+        0 => None,
+        _ if new_bytes > ALL_MAX_BYTES => {
+            Some(format!("all of one file have at most {ALL_MAX_BYTES} bytes; write KEY= to remove one"))
+        }
+        ..=SMALL_BYTES if intent.weight() < RECORDS_MAX.plus(RESERVE) => None,
+        _ => intent.why_full(),
+    }
+}

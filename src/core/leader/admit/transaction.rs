@@ -1,0 +1,58 @@
+//! Several requests that are granted together or not at all.
+
+use std::collections::BTreeSet;
+
+use super::{decide, find_volume, refuse};
+use crate::core::{
+    model::{
+        intent::{Change, Intent, Txn, aliases::Aliases},
+        refusal::{Errno, Refusal},
+        values::names::{BoxName, VolumeName},
+        wish::{Request, Wish},
+    },
+    world::World,
+};
+
+pub(super) fn all(
+    world: &World<'_>,
+    me: &BoxName,
+    by: &BoxName,
+    wishes: &[Wish],
+    request: &Request,
+) -> Result<Txn, Refusal> {
+    let (mut intent, mut txn) = (world.intent.clone(), Txn::new());
+    for (at, wish) in wishes.iter().enumerate() {
+        let part =
+            Request { seed: Request::part_seed(&request.seed, at), at_s: request.at_s, wish: wish.clone() };
+        let changes = decide(&World { intent: &intent, ..*world }, me, by, &part)?;
+        intent.apply(&changes);
+        txn.extend(changes);
+    }
+    Ok(last_of_each(txn))
+}
+
+/// Leaves out the changes that later ones overwrite.
+pub(super) fn last_of_each(mut txn: Txn) -> Txn {
+    let mut seen = BTreeSet::new();
+    txn.reverse();
+    txn.retain(|change| {
+        seen.insert(match change {
+            Change::Put(record) => record.key(),
+            Change::Delete(key) => key.clone(),
+        })
+    });
+    txn.reverse();
+    txn
+}
+
+/// The fingerprint was taken from a view, which shows renamed boxes and pools under their new names.
+pub(super) fn unchanged(intent: &Intent, name: &VolumeName, fingerprint: u32) -> Result<Txn, Refusal> {
+    let mut shown = find_volume(intent, name)?.clone();
+    if !intent.is_shown {
+        Aliases::of(intent).volume(&mut shown);
+    }
+    if shown.fingerprint() != fingerprint {
+        return refuse(Errno::Busy, format!("{name} was changed meanwhile: try again"));
+    }
+    Ok(Txn::new())
+}

@@ -1,0 +1,160 @@
+//! PURE: keys and values that scripts and platforms attach to objects. The daemon gives them no meaning.
+//!
+//! As text they are words `KEY=VALUE`, in which other bytes than letters, digits and [`PLAIN`] are `%XX`, as in a URL.
+
+use std::{collections::BTreeMap, fmt};
+
+use serde::{Deserialize, Serialize};
+
+use super::names::{BoxName, GroupName, VolumeName};
+use crate::core::model::refusal::{Errno, Refusal, quote};
+
+/// Signs that need no escape in a shell word or a backup file.
+const PLAIN: &[u8] = b"+,-./:@_";
+/// One word as text, so that a single write can restore it.
+pub const PAIR_MAX_BYTES: usize = 4_000;
+/// All words of one owner. Its whole record is stored and sent with each change.
+pub const ALL_MAX_BYTES: usize = 64 << 10;
+
+/// Whose properties a request changes.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Owner {
+    /// `volumes/VOL/properties`
+    Volume(VolumeName),
+    /// `groups/GROUP/properties`
+    Group(GroupName),
+    /// `nodes/BOX/properties`
+    Member(BoxName),
+    /// `properties`
+    Cluster,
+    /// `credentials`, which only root may read.
+    Credentials,
+}
+
+/// Values by key. In a request, an empty value deletes its key.
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Properties(BTreeMap<String, String>);
+
+impl Properties {
+    /// Reads words `KEY=VALUE`, or `none`. EINVAL quotes the first bad word.
+    pub fn parse(text: &str) -> Result<Self, Refusal> {
+        let pair = |word: &str| {
+            let pair = word.split_once('=').filter(|(key, _)| !key.is_empty());
+            pair.and_then(|(key, value)| unescape(key).zip(unescape(value))).ok_or_else(|| {
+                let how = "write a blank as %20 and % as %25; KEY= removes a key";
+                Refusal::new(Errno::Invalid, format!("{} is not like KEY=VALUE: {how}", quote(word)))
+            })
+        };
+        if text == "none" { Ok(Self::default()) } else { text.split_ascii_whitespace().map(pair).collect() }
+    }
+
+    /// The value of a key. Letter case matters.
+    pub fn get(&self, key: &str) -> Option<&str> {
+        self.0.get(key).map(String::as_str)
+    }
+
+    /// Keys and values, in the order of the keys.
+    pub fn iter(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.0.iter().map(|(key, value)| (key.as_str(), value.as_str()))
+    }
+
+    /// There is no key.
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// The length of all words as text.
+    pub fn bytes(&self) -> usize {
+        self.iter().map(pair_bytes).sum()
+    }
+
+    /// A key that is empty, or whose word is longer than [`PAIR_MAX_BYTES`].
+    pub fn unfit_key(&self) -> Option<&str> {
+        self.iter().find(|pair| pair.0.is_empty() || pair_bytes(*pair) > PAIR_MAX_BYTES).map(|(key, _)| key)
+    }
+
+    /// The result of a request.
+    #[must_use]
+    pub fn with(&self, changes: &Self) -> Self {
+        let mut all = self.0.clone();
+        all.extend(changes.0.clone());
+        all.retain(|_, value| !value.is_empty());
+        Self(all)
+    }
+}
+
+fn is_plain(byte: u8) -> bool {
+    byte.is_ascii_alphanumeric() || PLAIN.contains(&byte)
+}
+
+fn pair_bytes((key, value): (&str, &str)) -> usize {
+    key.bytes().chain(value.bytes()).map(|byte| if is_plain(byte) { 1 } else { 3 }).sum::<usize>() + 1
+}
+
+fn escape(f: &mut fmt::Formatter<'_>, text: &str) -> fmt::Result {
+    text.bytes().try_for_each(|byte| {
+        if is_plain(byte) { write!(f, "{}", char::from(byte)) } else { write!(f, "%{byte:02X}") }
+    })
+}
+
+fn unescape(text: &str) -> Option<String> {
+    let mut parts = text.split('%');
+    let mut bytes = Vec::from(parts.next()?);
+    for part in parts {
+        let (digits, rest) = part.split_at_checked(2).filter(|_| !part.starts_with('+'))?;
+        bytes.push(u8::from_str_radix(digits, 16).ok()?);
+        bytes.extend(rest.bytes());
+    }
+    String::from_utf8(bytes).ok()
+}
+
+impl FromIterator<(String, String)> for Properties {
+    fn from_iter<I: IntoIterator<Item = (String, String)>>(pairs: I) -> Self {
+        Self(pairs.into_iter().collect())
+    }
+}
+
+impl fmt::Display for Properties {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.is_empty() {
+            return f.write_str("none");
+        }
+        for (at, (key, value)) in self.iter().enumerate() {
+            f.write_str(if at == 0 { "" } else { " " })?;
+            escape(f, key)?;
+            f.write_str("=")?;
+            escape(f, value)?;
+        }
+        Ok(())
+    }
+}
+
+/// Only the keys: values may be credentials.
+impl fmt::Debug for Properties {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_set().entries(self.0.keys()).finish()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn any_text_reads_back_from_one_ascii_word() {
+        for text in ["a b", "a=b", "100%", "%41", "{\"k\":'#'}", "zwölf\r\n", "none"] {
+            let all = Properties::from_iter([(text.to_owned(), text.to_owned())]);
+            let word = all.to_string();
+            assert!(word.bytes().all(|byte| is_plain(byte) || b"%=".contains(&byte)), "{word}");
+            assert_eq!((word.len(), Properties::parse(&word)), (all.bytes(), Ok(all)));
+        }
+    }
+
+    #[test]
+    fn a_bad_word_is_refused() {
+        for text in ["a", "=1", "a=1 b", "a=%", "a=%4", "a=%+4", "a=%zz", "a=%FF"] {
+            assert!(Properties::parse(text).is_err(), "{text}");
+        }
+    }
+}
