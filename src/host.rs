@@ -75,9 +75,11 @@ impl RealHost {
         Self { disks: self.disks.telling(move || late()), lvm: self.lvm.telling(move || changed()), ..self }
     }
 
-    /// Lets I/O go on that was held when a daemon before this one was killed.
+    /// Lets I/O go on that was held when a daemon before this one was killed, and adds the links that an older version
+    /// did not make.
     pub fn recover(&self) {
         self.holds.recover();
+        self.drbd.upgrade_names();
     }
 
     /// Takes the [fallback snapshot](fallback) of a copy that is about to be resynced, if it is to get one. `of`: the
@@ -259,6 +261,7 @@ impl Host for RealHost {
                 self.drbd.adjust(resource, forget, *needs_source)
             }
             Step::Seed { resource, how } => self.drbd.seed(resource, *how),
+            Step::Format { resource, filesystem, .. } => self.drbd.format(resource, filesystem),
             Step::Promote { resource } => self.drbd.promote(resource),
             Step::Demote { resource } => self.drbd.demote(resource),
             Step::Disconnect { resource } => self.drbd.disconnect(resource),

@@ -17,13 +17,15 @@ use crate::{
 
 /// What is saved, in an order in which it can be written. Addresses, keys, disks and roles are left out: they
 /// belong to the machines.
-const SETTINGS: [&str; 24] = [
+const SETTINGS: [&str; 30] = [
     "name",
     "heal-after",
     "trash-keep",
     "snapshot-pause",
     "operators",
+    "properties",
     "nodes/*/labels",
+    "nodes/*/properties",
     "pools/*/kind",
     "pools/*/overcommit",
     "pools/*/claim",
@@ -37,7 +39,11 @@ const SETTINGS: [&str; 24] = [
     "groups/*/snapshot-yield",
     "groups/*/snapshot-every",
     "groups/*/operators",
+    "groups/*/properties",
+    "volumes/*/deployed",
     "volumes/*/spec",
+    "volumes/*/properties",
+    "volumes/*/two-primaries",
     "volumes/*/options",
     "volumes/*/hold",
     "volumes/*/on/*/kind",
@@ -92,10 +98,7 @@ fn check_is_no_data(tree: &Path, file: &str) -> Outcome {
 fn collect(tree: &Path, pattern: &str, lines: &mut Vec<String>) -> io::Result<()> {
     let Some((dir, rest)) = pattern.split_once('*') else {
         let value = fs::read_to_string(tree.join(pattern))?;
-        // Where copies and tie-breakers are is holdfast's choice.
-        if !pattern.contains("/on/") || value.trim() == "client" {
-            lines.push(format!("{pattern}:{}", value.trim()));
-        }
+        lines.extend(saved(pattern, value.trim()).iter().map(|value| format!("{pattern}:{value}")));
         return Ok(());
     };
     for entry in fs::read_dir(tree.join(dir))? {
@@ -107,6 +110,24 @@ fn collect(tree: &Path, pattern: &str, lines: &mut Vec<String>) -> io::Result<()
         }
     }
     Ok(())
+}
+
+/// What is saved of a file, one value for each line.
+fn saved(file: &str, value: &str) -> Vec<String> {
+    let only = |wanted: &str| Vec::from_iter((value == wanted).then(|| value.to_owned()));
+    match file.rsplit('/').next().unwrap_or(file) {
+        // Where copies and tie-breakers are is holdfast's choice.
+        "kind" if file.starts_with("volumes/") => only("client"),
+        "deployed" => only("0"),
+        "two-primaries" => only("always"),
+        // Together they may be longer than one write.
+        "properties" => value.split(' ').filter(|word| *word != "none").map(str::to_owned).collect(),
+        "spec" => vec![
+            Spec::parse(value)
+                .map_or_else(|_| value.to_owned(), |spec| spec.without_filesystem().to_string()),
+        ],
+        _ => vec![value.to_owned()],
+    }
 }
 
 fn save(file: &str, text: &str) -> io::Result<()> {
@@ -249,7 +270,7 @@ fn rank(file: &str) -> Option<usize> {
     SETTINGS.iter().position(|pattern| pattern.split('/').eq(shape()))
 }
 
-/// What was written or would be, if anything. A box that has a copy by now does not lose it to become a client.
+/// What was written or would be, if anything. No copy that exists by now is given up.
 fn set(tree: &Path, file: &str, value: &str, dry_run: bool) -> io::Result<Option<String>> {
     let path = tree.join(file);
     let missing = path.parent().filter(|dir| !dir.exists());
@@ -264,7 +285,10 @@ fn set(tree: &Path, file: &str, value: &str, dry_run: bool) -> io::Result<Option
         say(format_args!("{file} keeps its size of {size}{device}: no volume shrinks"));
     }
     let value = larger.map_or_else(|| value.to_owned(), |(_, spec)| spec);
-    if now.trim() == value || file.ends_with("/kind") && now.trim() == "replica" {
+    let has_size = || fs::read_to_string(path.with_file_name("size")).map(|size| size.trim() != "none");
+    let would_lose_copies =
+        file.ends_with("/kind") && now.trim() == "replica" || file.ends_with("/deployed") && has_size()?;
+    if now.trim() == value || saved(file, now.trim()).contains(&value) || would_lose_copies {
         return Ok(missing.map(|_| value));
     }
     if dry_run {

@@ -71,6 +71,11 @@ fn advise(failure: Failure, next: &str) -> Failure {
 fn create(target: &Target<'_>, asked: &Spec, head: &Head, stream: &mut Reader<impl Read>) -> Outcome {
     let (name, mount) = (&target.name, target.mount);
     let (sizes, me) = (Spec::default().with_sizes(&sizes(asked, head)?), read(&mount.join("debug/box"))?);
+    if !asked.is_part_of(&asked.without_filesystem()) {
+        return Err(Failure::used_wrongly(format_args!(
+            "\"{asked}\" asks for a file system, and the stream brings its own: leave that out"
+        )));
+    }
     let aside = Target { mount, name: unfinished_name(name) };
     // DRBD and LVM keep the name that it is built under.
     target.ask(|| fs::create_dir(target.path("")))?;
@@ -107,7 +112,7 @@ fn create(target: &Target<'_>, asked: &Spec, head: &Head, stream: &mut Reader<im
 /// A volume that exists, as after `holdfast restore`. It is written only if all of it reads as zeroes.
 fn fill_empty(target: &Target<'_>, asked: &Spec, head: &Head, stream: &mut Reader<impl Read>) -> Outcome {
     let (name, spec, sizes) = (&target.name, target.spec()?, sizes(asked, head)?);
-    let (words, own_words) = (asked.split(&Spec::SIZES).1, spec.split(&Spec::SIZES).1);
+    let (words, own_words) = (asked.split(&Spec::SIZES).1, spec.without_filesystem().split(&Spec::SIZES).1);
     let refuse = |why: &str| {
         let words = if words.is_part_of(&spec) { &own_words } else { &words };
         fail(format!(

@@ -24,6 +24,11 @@ impl Spec {
         (Self(named), Self(others))
     }
 
+    /// For a volume that is to stay empty until it receives a stream.
+    pub(super) fn without_filesystem(&self) -> Self {
+        self.split(&["filesystem"]).1
+    }
+
     /// Whether `other` has each of its words.
     pub(super) fn is_part_of(&self, other: &Self) -> bool {
         self.0.iter().all(|word| other.0.contains(word))

@@ -122,7 +122,7 @@ pub fn plan(
         }
         activate_first(here, &a.id, &mut part.job.steps);
         let facts = here.report.resource(resource);
-        part.minds_others |= !a.born
+        part.minds_others |= !a.born || a.unformatted
             // `former_copy`, `follow_leader` and `follow_copies` may come to wait.
             || a.legs.values().any(|leg| leg.had_copy)
             || !part.job.steps.is_empty() && (a.is_meta() || facts.is_some_and(Resource::has_primary))

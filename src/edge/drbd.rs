@@ -10,8 +10,10 @@ mod answers;
 pub mod events;
 pub mod fence_socket;
 mod files;
+mod format;
 mod hold;
 pub mod meta;
+mod names;
 mod paths;
 mod patience;
 mod quorum;
@@ -117,6 +119,8 @@ pub struct Drbd {
     devices: PathBuf,
     /// Where the kernel lists its block devices.
     sys_block: PathBuf,
+    /// Where udev makes its links.
+    dev: PathBuf,
     /// Notes that could not be written, and those that hold until then.
     kept: Mutex<BTreeMap<String, (u32, Option<Instant>)>>,
 }
@@ -125,7 +129,15 @@ impl Drbd {
     /// With DRBD's programs as found at start, and files where its tools look for them.
     pub fn new(programs: Arc<Programs>) -> Self {
         let [folder, notes, devices] = [FOLDER, NOTES, DEVICES].map(PathBuf::from);
-        Self { programs, folder, notes, devices, sys_block: "/sys/block".into(), kept: Mutex::default() }
+        Self {
+            programs,
+            folder,
+            notes,
+            devices,
+            sys_block: "/sys/block".into(),
+            dev: "/dev".into(),
+            kept: Mutex::default(),
+        }
     }
 
     /// What DRBD sends no events for, by minor.
@@ -246,7 +258,7 @@ impl Drbd {
                 self.leave_paths(resource, &text)?;
             }
         }
-        self.name_devices(&text);
+        let named = self.name_devices(resource, &text);
         self.bound_discards(&text);
         let file = self.path_to_adjust(resource, &text)?;
         let adjusted = self.adjust_but_size(resource, &file, &text, running.as_ref());
@@ -273,6 +285,7 @@ impl Drbd {
             log::warn!("{resource} has a link that did not get its new addresses: {error}");
         }
         adjusted?;
+        self.await_links(&named);
         if is_written {
             log::info!("{resource} is being written: its disk's settings are tried again in some minutes");
             self.keep_note(resource, res_file::crc(&text), Some(Instant::now() + DISK_AGAIN));

@@ -293,6 +293,7 @@ impl World {
             ) => self.rng.within(20, 200),
             Some(
                 Step::Verify { .. }
+                | Step::Format { .. }
                 | Step::InvalidateRemote { .. }
                 | Step::PauseSync { .. }
                 | Step::StrictQuorum { .. }
@@ -440,6 +441,7 @@ impl World {
                 self.adjust(at, resource, forget)
             }
             Step::Seed { resource, how } => self.with_file(at, resource)?.seed(at, resource, *how),
+            Step::Format { resource, .. } => self.with_file(at, resource)?.format(at, resource),
             Step::Promote { resource } => self.with_file(at, resource)?.promote(at, resource),
             Step::Demote { resource } => self.with_file(at, resource)?.demote(at, resource),
             Step::Resize { resource, sizes } => {

@@ -358,6 +358,7 @@ fn removals(disk: DiskState, other: Option<DiskState>) -> (usize, Vec<String>) {
             disks: 0,
             pinned: None,
             strict: false,
+            name_crc: None,
         },
     )]));
     match theirs {

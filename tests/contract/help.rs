@@ -84,6 +84,7 @@ pub fn assignment(b: &dyn Bench, resource: &str, minor: u32, boxes: usize) -> As
         two_primaries: false,
         check: None,
         from: None,
+        unformatted: false,
     }
 }
 

@@ -72,6 +72,7 @@ fn volume(legs: BTreeMap<BoxName, Leg>) -> Assignment {
         two_primaries: false,
         check: None,
         from: None,
+        unformatted: false,
     }
 }
 

@@ -203,6 +203,11 @@ pub fn volume(random: &mut Random) -> Volume {
         more: some(random, 2, |random| (1 + random.below(9) as u16, maybe(random, size)))
             .into_iter()
             .collect(),
+        two_primaries_always: false,
+        undeployed: false,
+        live_clone: None,
+        filesystem: None,
+        properties: Default::default(),
     }
 }
 
@@ -261,6 +266,7 @@ pub fn assignment(random: &mut Random) -> Assignment {
             at_s: random.next(),
             differs_kib: maybe(random, Random::next),
         }),
+        unformatted: false,
     }
 }
 
@@ -326,6 +332,7 @@ fn snapshot(random: &mut Random) -> Snapshot {
         },
         on: some(random, 3, |random| (on(random), pool(random))).into_iter().collect(),
         holders: some(random, 3, on).into_iter().collect(),
+        temporary: false,
     }
 }
 
@@ -358,6 +365,8 @@ fn cluster(random: &mut Random) -> Cluster {
         operators: None,
         heal_after_s: maybe(random, |random| random.next() >> random.below(64)),
         trash_keep_s: random.next() >> random.below(64),
+        properties: Default::default(),
+        credentials: Default::default(),
     }
 }
 
@@ -375,6 +384,7 @@ fn member(random: &mut Random) -> Member {
         labels: labels(random),
         address: address(random),
         second: maybe(random, address),
+        properties: Default::default(),
     }
 }
 
@@ -398,6 +408,7 @@ pub fn record(random: &mut Random) -> Record {
             check_every_s: random.next(),
             schedule: Schedule { every_s: random.number(), yields: random.one_in(2), ..Schedule::default() },
             operators: None,
+            properties: Default::default(),
         }),
         4 => Record::Disk(DiskWish {
             on: on(random),
@@ -656,6 +667,7 @@ pub fn report(random: &mut Random) -> Report {
         waits: some(random, 2, |random| (text(random), Waits { on: maybe(random, on), text: text(random) }))
             .into_iter()
             .collect(),
+        formatted: Default::default(),
     }
 }
 
@@ -712,6 +724,7 @@ fn wish(random: &mut Random) -> Wish {
                         (random.below(11) as u16, change)
                     })
                     .collect(),
+                ..Default::default()
             };
             Wish::ChangeVolume(volume_name(random), change)
         }

@@ -174,6 +174,7 @@ fn check_step(step: &Step) {
         | Step::StrictQuorum { resource, .. }
         | Step::Link { resource, .. }
         | Step::Verify { resource }
+        | Step::Format { resource, .. }
         | Step::PauseSync { resource, .. }
         | Step::InvalidateRemote { resource }
         | Step::Detach { resource }
@@ -241,6 +242,7 @@ fn facts(random: &mut Random, mind: &Mind) -> Facts {
                 disks: 0,
                 pinned: None,
                 strict: false,
+                name_crc: None,
             };
             Facts::Conf(Known::Known(make::resources(random).into_keys().map(|name| (name, file)).collect()))
         }

@@ -146,6 +146,7 @@ fn check_verbs(view: &View, path: &str, other: &str) {
         }
         Ok(Wish::Snap(SnapWish::Make(whose, made))) => match whose {
             Whose::Volume(volume) => assert_eq!(format!("volumes/{volume}/snapshots/{made}"), path),
+            Whose::Volumes(_) => panic!("mkdir {path:?} names several volumes"),
             Whose::Group(group) => assert_eq!(format!("groups/{group}/snapshots/{made}"), path),
         },
         Ok(wish) => panic!("mkdir {path:?} asks for {wish:?}"),

@@ -127,6 +127,7 @@ fn resource_of(step: &Step) -> Option<&str> {
         | Step::StrictQuorum { resource, .. }
         | Step::DropQuorum { resource } => Some(resource),
         Step::Verify { resource }
+        | Step::Format { resource, .. }
         | Step::Link { resource, .. }
         | Step::InvalidateRemote { resource }
         | Step::PauseSync { resource, .. } => Some(resource),
@@ -472,7 +473,10 @@ fn rank(step: &Step) -> u8 {
         // What is taken apart or released is not built at the same time.
         Step::Disconnect { .. } | Step::Connect { .. } | Step::LinkAnew { .. } | Step::Link { .. } => 10,
         Step::DropQuorum { .. } | Step::EndAttach { .. } => 10,
-        Step::Verify { .. } | Step::InvalidateRemote { .. } | Step::PauseSync { .. } => 10,
+        Step::Verify { .. }
+        | Step::Format { .. }
+        | Step::InvalidateRemote { .. }
+        | Step::PauseSync { .. } => 10,
         Step::Detach { .. } | Step::DetachByForce { .. } | Step::ResumeIo { .. } => 10,
         Step::ClaimDisk { .. }
         | Step::WipeDisk { .. }

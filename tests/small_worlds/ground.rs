@@ -284,6 +284,7 @@ fn assignment(nth: Nth, order: &Order) -> Option<Assignment> {
         two_primaries: false,
         check: None,
         from: None,
+        unformatted: false,
     })
 }
 
@@ -316,6 +317,11 @@ fn volume(nth: Nth, order: &Order) -> Option<Record> {
             growth: Default::default(),
             peers: Peers::USUAL,
             more: BTreeMap::new(),
+            two_primaries_always: false,
+            undeployed: false,
+            live_clone: None,
+            filesystem: None,
+            properties: Default::default(),
         })
     })
 }

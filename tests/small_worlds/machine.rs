@@ -175,7 +175,10 @@ impl Machine {
             | Step::EndAttach { .. }
             | Step::LinkAnew { .. }
             | Step::DropQuorum { .. } => {}
-            Step::Verify { .. } | Step::InvalidateRemote { .. } | Step::PauseSync { .. } => {}
+            Step::Verify { .. }
+            | Step::Format { .. }
+            | Step::InvalidateRemote { .. }
+            | Step::PauseSync { .. } => {}
             Step::Detach { .. } | Step::DetachByForce { .. } | Step::ResumeIo { .. } => {}
             Step::EmptyDisk { .. }
             | Step::ReleaseDisk { .. }

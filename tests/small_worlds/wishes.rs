@@ -125,6 +125,11 @@ fn volume(name: &str, digit: &str, size: Option<Size>) -> Volume {
         growth: Default::default(),
         peers: Peers::USUAL,
         more: BTreeMap::new(),
+        two_primaries_always: false,
+        undeployed: false,
+        live_clone: None,
+        filesystem: None,
+        properties: Default::default(),
     }
 }
 
@@ -155,6 +160,7 @@ fn assignment(name: &str, digit: &str, minor: u32, legs: Vec<(BoxName, Leg)>) ->
         two_primaries: false,
         check: None,
         from: None,
+        unformatted: false,
     }
 }
 

@@ -106,6 +106,7 @@ fn cluster(random: &mut Random, drbd: DrbdVersion) -> Intent {
             two_primaries: false,
             check: None,
             from: None,
+            unformatted: false,
         };
         intent.apply(&[Change::Put(Record::Assignment(assignment))]);
     }
@@ -275,6 +276,7 @@ fn three(drbd: DrbdVersion) -> Intent {
             two_primaries: false,
             check: None,
             from: None,
+            unformatted: false,
         }))]);
     }
     intent

@@ -60,6 +60,11 @@ pub fn volume(name: &str, number: u64, size: Option<u64>) -> Volume {
         growth: Default::default(),
         peers: Peers::USUAL,
         more: BTreeMap::new(),
+        two_primaries_always: false,
+        undeployed: false,
+        live_clone: None,
+        filesystem: None,
+        properties: Default::default(),
     }
 }
 
@@ -96,6 +101,7 @@ pub fn assignment(name: &str, number: u64, size: u64, legs: &[&str]) -> Assignme
         two_primaries: false,
         check: None,
         from: None,
+        unformatted: false,
     }
 }
 

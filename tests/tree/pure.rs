@@ -167,7 +167,10 @@ fn changes_nothing(view: &View, wish: &Wish) -> bool {
         Wish::Snap(SnapWish::SetOvercommit(name, percent)) => intent.pools[name].overcommit() == *percent,
         Wish::Snap(SnapWish::SetPause(pause_s)) => intent.cluster.as_ref().unwrap().pause_s() == *pause_s,
         Wish::Snap(SnapWish::SetFrom(_, from)) => from.is_none(),
-        Wish::Snap(SnapWish::RollBackWithoutUndo(..)) => false,
+        Wish::SetProperties(_, changes) => changes.is_empty(),
+        Wish::Snap(SnapWish::RollBackWithoutUndo(..) | SnapWish::Clone(..))
+        | Wish::All(_)
+        | Wish::Unchanged(..) => false,
         Wish::MakeVolume(_)
         | Wish::Snap(SnapWish::Make(..) | SnapWish::Remove(..))
         | Wish::RenameGroup(..)

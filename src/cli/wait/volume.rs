@@ -34,7 +34,7 @@ fn read(path: &Path) -> String {
 }
 
 impl<'a> Volume<'a> {
-    /// By its name, or its directory as a shell completes it. Fails where there is none, or it has no size.
+    /// By its name, or its directory as a shell completes it. Fails where there is none, or it has no size or is undeployed.
     pub(in crate::cli) fn find(mount: &'a Path, word: &str) -> Result<Self, Failure> {
         let word = word.trim_end_matches('/');
         let name = VolumeName::new(word.rsplit_once("volumes/").map_or(word, |(_, name)| name))?;
@@ -48,13 +48,16 @@ impl<'a> Volume<'a> {
             return fail(format!("there is no volume \"{name}\" in {}; {others}", volumes.display()));
         }
         for _ in 0..LOOKS.0 {
-            if read(&volume.dir.join("state")) != "unsized" {
+            if !matches!(read(&volume.dir.join("state")).as_str(), "unsized" | "undeployed") {
                 return Ok(volume);
             }
             volume.check_not_refused()?;
             sleep(LOOKS.1);
         }
         fail(match volume.error().as_str() {
+            _ if read(&volume.dir.join("state")) == "undeployed" => {
+                format!("{name} has no copies: echo 1 > {}/deployed", volume.dir.display())
+            }
             "" => format!("{name} has no size yet: echo 20G > {}/size", volume.dir.display()),
             why => format!("{name} has no size yet: {why}"),
         })

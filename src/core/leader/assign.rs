@@ -280,9 +280,7 @@ pub fn assign_volume(
         Some(a) => a.clone(),
         None => Assignment { unformatted: true, ..first_assignment(world, volume, size)? },
     };
-    let is_formatted = |on| world.current(on).is_some_and(|report| report.formatted.contains(&volume.id));
-    a.unformatted =
-        a.unformatted && volume.filesystem.is_some() && !a.seed.as_ref().is_some_and(is_formatted);
+    a.unformatted = a.unformatted && volume.filesystem.is_some() && !is_formatted(world, &a);
     let awaits_snapshot = snapshots::is_under_way(world.intent, volume);
     if !awaits_snapshot {
         growth::take_sizes(world, &mut a, volume);
@@ -347,6 +345,14 @@ pub fn assign_volume(
         txn.extend(gone.map(|(leg, name)| Change::Put(Record::Removal(removal(&a, &name, leg)))));
     }
     Ok(changed(old, a, txn))
+}
+
+/// A box has made its file system, and has given the role back.
+fn is_formatted(world: &World<'_>, a: &Assignment) -> bool {
+    Replica::all(world, a).any(|leg| {
+        leg.report().is_some_and(|report| report.formatted.contains(&a.id))
+            && leg.resource().is_some_and(|resource| !resource.only_by_daemon)
+    })
 }
 
 /// A volume that cannot be changed, since its group is gone, is kept from a split brain all the same (8.4).

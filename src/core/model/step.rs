@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::{
     drbd::{DiskState, Peer, Resource, Role, bitmaps::Peers},
     values::{
+        filesystem::Filesystem,
         names::{DiskIdent, PoolName, VolumeId},
         size::Size,
     },
@@ -197,6 +198,15 @@ pub enum Step {
         resource: String,
         /// How.
         how: SeedHow,
+    },
+    /// Make the file system on the first device, as Primary for that time. Refused if something else is on it.
+    Format {
+        /// The resource.
+        resource: String,
+        /// Its volume: another may have the name by the time that this ends.
+        id: VolumeId,
+        /// What to make.
+        filesystem: Filesystem,
     },
     /// `drbdadm primary`
     Promote {
@@ -464,7 +474,7 @@ impl Step {
             | Step::ReleaseDisk { .. }
             | Step::AdoptVg { .. }
             | Step::RepairVg { .. } => None,
-            Step::WriteConf { .. } | Step::Adjust { .. } | Step::Seed { .. } => None,
+            Step::WriteConf { .. } | Step::Adjust { .. } | Step::Seed { .. } | Step::Format { .. } => None,
             Step::Promote { .. } | Step::Demote { .. } | Step::Resize { .. } => None,
             Step::Disconnect { .. } | Step::Connect { .. } | Step::LinkAnew { .. } => None,
             Step::Link { .. } | Step::DropQuorum { .. } | Step::StrictQuorum { .. } => None,
@@ -512,6 +522,9 @@ impl fmt::Display for Step {
             }
             Step::Seed { resource, how: SeedHow::Force } => {
                 write!(f, "make this copy of {resource} the first")
+            }
+            Step::Format { resource, filesystem, .. } => {
+                write!(f, "make {} on {resource}", filesystem.kind().name)
             }
             Step::Promote { resource } => write!(f, "make {resource} Primary"),
             Step::Demote { resource } => write!(f, "make {resource} Secondary"),

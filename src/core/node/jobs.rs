@@ -6,7 +6,7 @@ use super::{Node, Output};
 use crate::core::{
     model::{
         drbd::Role,
-        intent::DiskWish,
+        intent::{Assignment, DiskWish},
         report::Source,
         step::{Only, Step, StepClass, StepError},
         storage::disk::Standing,
@@ -103,6 +103,7 @@ impl Node {
         }
         if result.is_ok() {
             self.note_spared(steps);
+            self.note_formatted(steps);
         }
         self.note_hold(steps, &result);
         self.work.temporary.end(steps, self.now_ms);
@@ -131,6 +132,19 @@ impl Node {
         let Step::Adjust { resource, .. } = step else { return false };
         let own = self.intent.assignment_of(resource).and_then(|a| Replica::of(&self.world(), a, &self.me));
         self.work.missing.misses_any() && own.is_some_and(|own| own.has_copy() && !own.has_disk())
+    }
+
+    /// If a restart loses this before the leader has heard it, the step runs again and finds the file system.
+    fn note_formatted(&mut self, steps: &[Step]) {
+        for step in steps {
+            let Step::Format { resource, id, .. } = step else { continue };
+            let is_news =
+                |id: &_| self.intent.assignments.get(id).is_some_and(|a: &Assignment| a.unformatted);
+            let formatted =
+                self.mine().formatted.iter().chain([id]).filter(|id| is_news(*id)).cloned().collect();
+            self.change_mine().formatted = formatted;
+            self.work.planned.resource_changed(resource);
+        }
     }
 
     /// A copy that leaves is compared before it is taken down, unless its LV is gone already.

@@ -222,7 +222,10 @@ fn touched(step: &Step) -> (&'static [Source], bool) {
             (&[], true)
         }
         Step::LinkAnew { .. } | Step::DropQuorum { .. } => (&[Source::Conf], true),
-        Step::Verify { .. } | Step::InvalidateRemote { .. } | Step::PauseSync { .. } => (&[], true),
+        Step::Format { .. }
+        | Step::Verify { .. }
+        | Step::InvalidateRemote { .. }
+        | Step::PauseSync { .. } => (&[], true),
         Step::Detach { .. } | Step::DetachByForce { .. } | Step::ResumeIo { .. } => (&[], true),
     }
 }

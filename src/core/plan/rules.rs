@@ -16,7 +16,7 @@ use super::{
         evicted, former_copy, joining, leaderless, leaving, lost_disks, meta_split, missed_writes,
         tie_breaker,
     },
-    running::{check, role, seed, sync},
+    running::{check, format, role, seed, sync},
     waits::{Next, Unseen, WaitsFor},
 };
 use crate::core::{
@@ -89,7 +89,7 @@ const RULES: &[(Class, Rule, &str)] = &[
 
 /// Routine changes to a leg that is up. They need a leader. The first that has steps wins, whatever earlier ones wait for.
 /// The role comes before the size: DRBD may refuse a size indefinitely.
-const CHANGES: [Rule; 7] = [seed, role, grow, resize, check, zero, sync];
+const CHANGES: [Rule; 8] = [seed, role, format, grow, resize, check, zero, sync];
 
 /// What is next for this box's leg. None: nothing is left to do, or DRBD is at it. `crc`: the checksum of the
 /// .res file there should be.

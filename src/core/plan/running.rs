@@ -118,6 +118,20 @@ pub(super) fn seed(own: &Own<'_>) -> Option<Next> {
     seed(if others && all_connected && all_zero { SeedHow::ClearBitmap } else { SeedHow::Force })
 }
 
+/// The box that made the first copy makes the file system, while nobody uses the volume.
+pub(super) fn format(own: &Own<'_>) -> Option<Next> {
+    let Own { here, a, leg, .. } = *own;
+    let by = a.seed.as_ref().filter(|_| a.born && a.unformatted && !here.report.formatted.contains(&a.id))?;
+    let (resource, _) = own.running().filter(|_| by == here.me)?;
+    let filesystem = here.world.intent.volume_of(a)?.filesystem.clone()?;
+    let user = primary_peer(here, &a.id, resource).or_else(|| resource.is_used().then(|| Some(by.clone())));
+    Some(match user {
+        Some(user) => Next::Wait(WaitsFor::Closed(user)),
+        None if !Replica::new(&here.world, a, by, leg).can_be_used() => Next::Wait(WaitsFor::GoodCopy),
+        None => Next::Do(vec![Step::Format { resource: own.name(), id: a.id.clone(), filesystem }]),
+    })
+}
+
 /// DRBD 8.4: the copy came up while there was another to ask about, and is the only one now. Its kernel would
 /// call it Consistent until it is Primary, and the LV of the other would be kept for as long.
 fn is_left_alone(own: &Own<'_>, device: &Device) -> bool {
@@ -169,7 +183,7 @@ pub(super) fn role(own: &Own<'_>) -> Option<Next> {
     if drbd.is_9() || a.is_meta() || !a.born {
         return None;
     }
-    let wanted = here.world.intent.volume_of(a)?.primary.as_ref() == Some(here.me);
+    let wanted = here.world.intent.volume_of(a)?.primary.as_ref() == Some(here.me) && !a.unformatted;
     match (wanted, resource.role == Role::Primary) {
         (true, false) => {}
         // What this daemon made Primary for a moment it takes back itself.

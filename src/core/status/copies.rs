@@ -235,6 +235,7 @@ fn sentence(view: &View, assignment: Option<&Assignment>, about: &str, state: &S
     match state {
         State::Unsized | State::Undeployed | State::Creating | State::Ready | State::Syncing(_) => None,
         State::Moving(_) | State::Waiting | State::Growing => None,
+        State::Failed(why) if assignment.is_none() => Some(format!("{about}: it was not cloned: {why}")),
         State::Wedged(_) | State::Failed(_) => None,
         State::Degraded(why) if assignment.is_some_and(|a| split_pair(&view.world(), a).is_some()) => {
             Some(format!("{about}: degraded: {why}; it can be used, and is not mirrored between them"))

@@ -86,19 +86,27 @@ fn is_linking(view: &View, volume: &Volume, a: &Assignment) -> bool {
         awaits_leg
             || lacks_link(&world, a)
             || changes_tie_breaker(&world, volume, a)
-            || heard().any(|leg| is_misjudged(leg) || has_old_device(view, volume, leg.on))
+            || heard()
+                .any(|leg| is_misjudged(leg) || lacks_name(&leg) || has_old_device(view, volume, leg.on))
     } else {
         awaits_leg && is_under_way(&view.intent, volume)
     }
 }
 
-/// Whoever opens the volume on this box may get the data from before a rollback.
+/// Whoever opens the volume on this box may get the data from before a rollback, or of the last volume with this name.
 pub(super) fn is_replaced(view: &View, leg: &Replica<'_>) -> bool {
     view.intent.volume_of(leg.a).is_some_and(|volume| {
         is_going_back(volume)
             || leg.running().is_none()
-            || view.linking.contains_key(&volume.id) && has_old_device(view, volume, leg.on)
+            || view.linking.contains_key(&volume.id)
+                && (lacks_name(leg) || has_old_device(view, volume, leg.on))
     })
+}
+
+/// Its box is still giving the devices the volume's name in `/dev`.
+fn lacks_name(leg: &Replica<'_>) -> bool {
+    let files = leg.running().and(leg.report()).and_then(|report| report.conf.known());
+    files.is_some_and(|files| files.get(&leg.a.resource).is_none_or(|file| file.lacks_name(leg.a.name())))
 }
 
 /// The device from before a rollback is still up on this box, and has a claim to `/dev/holdfast/VOLUME`.

@@ -1,4 +1,4 @@
-//! The files of our resources: .res files, notes of what the kernel was brought to, and names for udev.
+//! The files of our resources: .res files, and notes of what the kernel was brought to.
 
 use std::{
     collections::BTreeMap,
@@ -140,30 +140,6 @@ impl Drbd {
             Err(error) if error.kind() != ErrorKind::NotFound => Err(error),
             Ok(()) | Err(_) => Ok(()),
         }
-    }
-
-    pub(super) fn device_file(&self, minor: u32) -> PathBuf {
-        self.devices.join(format!("drbd{minor}"))
-    }
-
-    /// The devices' links in /dev/holdfast, as the file of their resource says. Done before there are the
-    /// devices: udev's rules run when they come; where they are there, they are run once more.
-    pub(super) fn name_devices(&self, conf: &str) {
-        let Some(volume) = ResFile(conf).volume() else { return };
-        for (nr, minor) in ResFile(conf).minors() {
-            self.name_device(&if nr == 0 { volume.to_owned() } else { format!("{volume}@{nr}") }, minor);
-        }
-    }
-
-    fn name_device(&self, volume: &str, minor: u32) {
-        let (path, text) = (self.device_file(minor), format!("HOLDFAST_VOLUME={volume}\n"));
-        if fs::read_to_string(&path).is_ok_and(|old| old == text) {
-            return;
-        }
-        if let Err(error) = fs::create_dir_all(&self.devices).and_then(|()| fs::write(&path, text)) {
-            log::warn!("{volume} gets no link in /dev/holdfast: {}: {error}", path.display());
-        }
-        let _ = fs::write(format!("/sys/block/drbd{minor}/uevent"), "change");
     }
 
     /// The text of our file for it: without one, a resource of that name is not ours.

@@ -14,8 +14,8 @@ fn drbd(name: &str) -> Option<Drbd> {
     };
     let folder = std::env::temp_dir().join(format!("holdfast-drbd-{name}-{}", std::process::id()));
     fs::create_dir_all(&folder).unwrap();
-    let [notes, devices, sys_block] = ["notes", "devices", "block"].map(|name| folder.join(name));
-    Some(Drbd { programs, folder, notes, devices, sys_block, kept: Mutex::default() })
+    let [notes, devices, sys_block, dev] = ["notes", "devices", "block", "dev"].map(|name| folder.join(name));
+    Some(Drbd { programs, folder, notes, devices, sys_block, dev, kept: Mutex::default() })
 }
 
 fn device(nr: u16, minor: u32) -> String {
@@ -29,17 +29,43 @@ fn udev_is_told_a_volumes_name_as_long_as_it_has_a_file() {
         let text =
             format!("{} for volume {name} (id x)\n{}{}", res_file::MARK, device(0, 1000), device(2, 3000));
         drbd.write_conf("db", &text).unwrap();
-        drbd.name_devices(&text);
+        drbd.name_devices("db", &text);
         for (minor, link) in [(1000, name.to_owned()), (3000, format!("{name}@2"))] {
             let told = fs::read_to_string(drbd.device_file(minor)).unwrap();
-            assert_eq!(told, format!("HOLDFAST_VOLUME={link}\n"));
+            assert!(
+                told.starts_with(&format!("HOLDFAST_VOLUME={link}\nHOLDFAST_BY_RES=drbd/by-res/{name}/"))
+            );
+            assert_eq!(told.contains("HOLDFAST_RENAMED=1"), name != "db");
         }
     }
-    drbd.name_devices(&format!("{} for the cluster's own store (id x)\n{}", res_file::MARK, device(0, 999)));
+    drbd.name_devices(
+        "db",
+        &format!("{} for the cluster's own store (id x)\n{}", res_file::MARK, device(0, 999)),
+    );
     drbd.remove_conf("db").unwrap();
     for minor in [999, 1000, 3000] {
         assert!(!drbd.device_file(minor).exists());
     }
+    fs::remove_dir_all(&drbd.folder).unwrap();
+}
+
+#[test]
+fn the_device_from_before_a_rollback_loses_the_name_for_good() {
+    let Some(drbd) = drbd("rollback") else { return };
+    let conf = |minor| format!("{} for volume db (id x)\n{}", res_file::MARK, device(0, minor));
+    let has_name = |minor| fs::read_to_string(drbd.device_file(minor)).unwrap().contains("by-res/db/0");
+    // As version 0.1 and udev left it.
+    drbd.write_conf("db", &conf(1000)).unwrap();
+    fs::create_dir_all(&drbd.devices).unwrap();
+    fs::write(drbd.device_file(1000), "HOLDFAST_VOLUME=db\n").unwrap();
+    fs::create_dir_all(drbd.dev.join("drbd/by-res/db")).unwrap();
+    std::os::unix::fs::symlink("../../../drbd1000", drbd.dev.join("drbd/by-res/db/0")).unwrap();
+    drbd.upgrade_names();
+    assert!(has_name(1000));
+    drbd.name_devices("db.2", &conf(1001));
+    drbd.name_devices("db", &conf(1000));
+    drbd.upgrade_names();
+    assert_eq!([1000, 1001].map(has_name), [false, true]);
     fs::remove_dir_all(&drbd.folder).unwrap();
 }
 
@@ -52,7 +78,7 @@ fn no_first_file_is_written_for_a_minor_that_somebody_else_has() {
     assert!(error.text.starts_with("/dev/drbd3000 is somebody else's"), "{error}");
     assert!(drbd.files().unwrap().is_empty());
     // A device of ours, whose file was lost.
-    drbd.name_devices(&text);
+    drbd.name_devices("db", &text);
     drbd.write_conf("not-in-the-kernel", &text).unwrap();
     fs::remove_dir_all(&drbd.folder).unwrap();
 }

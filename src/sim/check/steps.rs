@@ -98,6 +98,7 @@ fn resource_of(step: &Step) -> Option<&str> {
             Some(resource)
         }
         Step::Verify { resource }
+        | Step::Format { resource, .. }
         | Step::Link { resource, .. }
         | Step::StrictQuorum { resource, .. }
         | Step::InvalidateRemote { resource }

@@ -233,6 +233,13 @@ impl Kernels {
         }
     }
 
+    /// The role changes of `edge/drbd/format.rs`. The model's data have no file systems.
+    pub fn format(&mut self, at: BoxId, resource: &str) -> Result<(), StepError> {
+        self.promote(at, resource)?;
+        self.passes(at, resource);
+        self.demote(at, resource)
+    }
+
     /// `drbdadm primary`. Where a peer is silent this refuses at once with a timeout and makes its loss
     /// noticed soon; the real command takes that long (`answers_ms`) and then succeeds. Where 8.4 has to ask
     /// its handler first, see `promotion_waits`.

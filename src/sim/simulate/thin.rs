@@ -67,11 +67,17 @@ pub(super) fn next(world: &World, rng: &mut Rng) -> Option<Vec<Command>> {
         9..11 => vec![ask(Verb::Rmdir(format!("volumes/{volume}/snapshots/{}", taken?)))],
         11..14 => {
             let new = some_volume(rng);
-            let from = write(&format!("volumes/{new}/from"), &format!("{volume}@{}", taken?));
+            let snapshot = taken.filter(|_| rng.percent(60)).unwrap_or_default();
+            let from = write(&format!("volumes/{new}/from"), &format!("{volume}@{snapshot}"));
             vec![ask(Verb::Mkdir(format!("volumes/{new}"))), Command::Run(500), ask(from)]
         }
         14..17 => {
-            let back = ask(write(&format!("volumes/{volume}/from"), &taken?));
+            let (file, value) = match rng.below(8) {
+                0 => ("deployed", "0".to_owned()),
+                1 => ("deployed", "1".to_owned()),
+                _ => ("from", taken?),
+            };
+            let back = ask(write(&format!("volumes/{volume}/{file}"), &value));
             let close = writer.iter().flat_map(|on| {
                 [
                     Command::Unuse(volume.clone(), on.clone()),

@@ -6,7 +6,7 @@ use super::{
     change_cluster, check_all_know,
     clone::{self, make_clone},
     find_group, find_pool, find_volume, put, put_changed, refuse,
-    volume::{check_legs, check_replicas, check_store},
+    volume::check_replicas,
     words,
 };
 use crate::core::{
@@ -15,10 +15,8 @@ use crate::core::{
         snapshots::{Begin, begin, in_turn, is_going_back, is_under_way, remove},
     },
     model::{
-        drbd::DrbdVersion,
         intent::{
-            Assignment, Back, Change, Intent, Pool, PoolKind, Record, Round, Snapshot, SnapshotState, Txn,
-            Volume,
+            Assignment, Back, Intent, Pool, PoolKind, Record, Round, Snapshot, SnapshotState, Txn, Volume,
         },
         refusal::{Errno, Refusal},
         values::{

@@ -16,7 +16,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use super::bitmaps::Peers;
-use crate::core::model::values::{names::BoxName, size::Size};
+use crate::core::model::{
+    util::hex,
+    values::{names::BoxName, size::Size},
+};
 
 /// How every file of ours begins. A file that does not is never replaced or removed.
 pub const MARK: &str = "# Made by holdfast";
@@ -199,6 +202,9 @@ pub struct ConfFile {
     /// The sum of its [pins](pins()), if it has any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pinned: Option<Size>,
+    /// The checksum of its volume's name. Older versions do not tell it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub name_crc: Option<u32>,
 }
 
 impl ConfFile {
@@ -213,8 +219,14 @@ impl ConfFile {
             majority,
             disks: ResFile(text).ids_with_disk(),
             strict: false,
+            name_crc: ResFile(text).volume().map(hex::crc),
             pinned: pins(text).into_values().reduce(Size::plus),
         }
+    }
+
+    /// The devices may lack their links for a volume of this name: adjusting makes those.
+    pub fn lacks_name(&self, volume: &str) -> bool {
+        self.name_crc.is_some_and(|crc| !self.adjusted || crc != hex::crc(volume))
     }
 
     /// The host with this node id has a disk in it.

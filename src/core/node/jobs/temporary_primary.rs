@@ -1,4 +1,4 @@
-//! Promotions of the daemon's own. To make a first copy, and on 8.4 to have a larger size taken over, it
+//! Promotions of the daemon's own. To make a first copy or a file system, and on 8.4 to have a larger size taken over, it
 //! makes the resource Primary for a moment. Nobody uses it then, and nobody can count on it: it is not shown
 //! as used, nor as there before that is over. One that somebody has asked for is not shown before its command
 //! has ended: 8.4 says Primary, then writes its metadata, and only then makes the device writable.
@@ -81,6 +81,7 @@ impl TemporaryPrimaries {
 
 fn promoted(step: &Step) -> Option<&str> {
     let (Step::Seed { resource, how: SeedHow::Force | SeedHow::Only }
+    | Step::Format { resource, .. }
     | Step::Resize { resource, .. }
     | Step::InvalidateRemote { resource }) = step
     else {
