@@ -1,3 +1,15 @@
-//! `holdfast api`: HTTP in a process of its own.
+//! `holdfast api`: LINSTOR's REST API, `/metrics` and a web page, in a process without root or state.
+//!
+//! One thread serves all connections (`server`, `tls`, `lobby`). It checks each request (`access`, `body`), and `routes` gives
+//! it a thread that blocks on the daemon's socket (`link`). This is the only module with async code.
 
+mod access;
+mod body;
+pub mod credentials;
+mod link;
 pub mod linstor;
+mod lobby;
+mod owner;
+mod routes;
+pub mod server;
+mod tls;

@@ -1,5 +1,6 @@
 //! The commands. What can be done through the tree is done there; these are what the tree cannot do.
 
+mod api;
 mod backup;
 mod before_resync;
 mod daemon;
@@ -156,7 +157,8 @@ fn dispatch(args: &Global, command: &Command) -> Result<u8, Failure> {
         Command::Rebuild { name, yes } => rebuild::run(args, name, *yes),
         Command::Report { file } => report::run(args, file.as_deref()),
         Command::Probe { device } => probe::run(device),
-        Command::Sandbox { dir, boxes, drbd } => sandbox::run(dir.as_deref(), *boxes, *drbd),
+        Command::Sandbox { dir, boxes, drbd, api } => sandbox::run(dir.as_deref(), *boxes, *drbd, *api),
+        Command::Api(api) => api::run(args, api),
         Command::Replay { file } => replay::run(file),
         Command::Daemon(options) => daemon::run(args, options),
         Command::Hooks { dir, timeout } => hooks::run(args, dir, Duration::from_secs(*timeout)),

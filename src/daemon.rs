@@ -53,11 +53,13 @@ use crate::{
     edge::{
         disks::udev::Heard,
         drbd::fence_socket::FenceRequest,
-        fuse::{Answer, Mounted},
+        fuse::Mounted,
         peer::{
             self, Links,
             types::{self, JoinRequest},
         },
+        sink::Answer,
+        socket::Socket,
         store::{StoreEvent, StoreThread, types::Records},
     },
     host::Host,
@@ -92,6 +94,8 @@ pub struct Edges {
     pub links: Links,
     /// The tree.
     pub tree: Mounted,
+    /// The same views and requests for the API.
+    pub socket: Socket,
     /// The meta resource's store.
     pub meta: ClusterStore,
     /// The box's store.
@@ -231,6 +235,8 @@ impl Daemon {
     fn publish(&mut self) {
         let view = View { activity: Arc::clone(&self.activity), ..self.shown.of(self.node.view()) };
         self.edges.tree.publish(Arc::new(view));
+        // The tree adds notes of its own.
+        self.edges.socket.publish(self.edges.tree.viewer()());
         self.due.drain(..).for_each(|(answer, result)| answer(result));
     }
 
@@ -633,7 +639,8 @@ impl Daemon {
 
     fn stop(self) {
         let view = self.node.view();
-        let Edges { links, tree, meta, local, host, monitor, .. } = self.edges;
+        let Edges { links, tree, meta, local, host, monitor, socket, .. } = self.edges;
+        drop(socket);
         meta.stop();
         links.stop();
         monitor.flush();

@@ -16,10 +16,11 @@
 //! | `edge` | one file a neighbour: LVM, DRBD, udev, blkid, FUSE, peers, stores, the kernel that asks about a peer |
 //! | `sim` | the model world: another host, with power, wires and time of its own |
 //! | `top` | the screen of `holdfast top`, drawn from `status.json` and `events` |
+//! | `api` | `holdfast api`: LINSTOR's REST API, metrics and the web page, over `edge::socket` |
 //! | `cli` | argv; the sandbox |
 //! | `log`, `random` | lines for journald; ids, keys and secrets |
 //!
-//! Deliberately absent: async; a consensus protocol of its own (DRBD's is used); records of operations in
+//! Deliberately absent: async outside `api`; a consensus protocol of its own (DRBD's is used); records of operations in
 //! progress (everything is found out again by looking); any part in the I/O path; shrinking; forcing.
 
 pub mod api;

@@ -50,6 +50,7 @@ use crate::{
             types::{LinkKeys, PeerEvent},
         },
         run::{Programs, Recording, Tool, wait_for_commands},
+        socket::{self, Socket},
         store::{StoreEvent, StoreThread},
         system::{setup, systemd::Systemd},
     },
@@ -174,7 +175,9 @@ fn start_edges(
     links.probe(move |found| drop(to_loop.send(Event::Node(Input::Facts(Facts::OnlySmall(found))))))?;
     let (monitor, notes) = Notes::channel();
     let sink = Sink(events.clone(), monitor.clone());
-    let tree = Mounted::mount(args.own_mount(), Arc::new(Shown::default().of(node.view())), sink)?;
+    let view = Arc::new(Shown::default().of(node.view()));
+    let socket = Socket::listen(Path::new(socket::PATH), Arc::clone(&view), sink.clone())?;
+    let tree = Mounted::mount(args.own_mount(), view, sink)?;
     let sampler = Sampler::new(drbd::Drbd::new(Arc::clone(programs)));
     monitor::start(args.state_dir().to_owned(), tree.viewer(), sampler, notes, events.clone())?;
     let to_loop = events.clone();
@@ -185,8 +188,18 @@ fn start_edges(
     let observers = Observers::start(&host, events)?;
     let fence = listen_to_kernel(events)?;
     let recounts = recounts::start(Arc::clone(&host))?;
-    let edges =
-        Edges { host, observers, recounts, links, tree, meta, local: store, monitor, events: events.clone() };
+    let edges = Edges {
+        host,
+        observers,
+        recounts,
+        links,
+        tree,
+        socket,
+        meta,
+        local: store,
+        monitor,
+        events: events.clone(),
+    };
     Ok((edges, (drbd, udev, fence)))
 }
 

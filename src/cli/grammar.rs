@@ -1,6 +1,7 @@
 //! The command line. Parsing, help, man pages and completion all come from this definition, so its comments are for users.
 
 use std::{
+    net::SocketAddr,
     path::{Path, PathBuf},
     sync::OnceLock,
 };
@@ -14,6 +15,8 @@ use crate::{core::model::values::date::span, edge::drbd::fence_socket::SOCKET, o
 macro_rules! examples {
     ($($line:literal),+) => { concat!("Examples:", $("\n  ", $line),+) };
 }
+
+pub(super) mod api;
 
 /// One pool of replicated block devices from a few Linux boxes
 #[derive(Parser)]
@@ -238,7 +241,7 @@ pub(super) enum Command {
     /// Simulate a cluster, without disks or root
     ///
     /// Only the trees are real: DIR/box1, DIR/box2 and so on. Type `help` at the prompt for the faults that you can cause.
-    #[command(after_help = examples!("holdfast sandbox /tmp/lab --boxes 2 --drbd 8.4"))]
+    #[command(after_help = examples!("holdfast sandbox /tmp/lab --boxes 2 --drbd 8.4", "holdfast sandbox /tmp/lab --api 127.0.0.1:3370"))]
     Sandbox {
         /// An empty directory [default: a temporary one]
         #[arg(value_hint = ValueHint::DirPath)]
@@ -249,6 +252,9 @@ pub(super) enum Command {
         /// 8.4 or 9
         #[arg(long, value_name = "VERSION", default_value = "9", value_parser = drbd)]
         drbd: u8,
+        /// Serve the REST API and the web page at this loopback address
+        #[arg(long, value_name = "IP:PORT", value_parser = api::loopback)]
+        api: Option<SocketAddr>,
     },
     /// Run a script of sandbox commands
     #[command(after_help = examples!("holdfast replay failure.txt"))]
@@ -260,6 +266,11 @@ pub(super) enum Command {
     /// Run this box's daemon (holdfast.service)
     #[command(after_help = examples!("holdfast daemon --debug --record /var/tmp/calls"))]
     Daemon(Daemon),
+    /// Serve LINSTOR's REST API and a web page, or manage their credentials
+    ///
+    /// Root and the cluster's operators use HTTP on localhost:3370. Everybody else needs credentials, and uses HTTPS on port 3371.
+    #[command(after_help = examples!("systemctl enable --now holdfast-api", "holdfast api issue kubernetes /root/kubernetes", "holdfast api revoke kubernetes"))]
+    Api(api::Api),
     /// Run hooks when problems appear or clear (holdfast-hooks.service)
     ///
     /// Hooks get HOLDFAST_EVENT (problem or cleared), HOLDFAST_CODE, HOLDFAST_SEVERITY, HOLDFAST_PATH, HOLDFAST_TEXT, HOLDFAST_COMMAND, HOLDFAST_COUNT, HOLDFAST_BOX and HOLDFAST_LEADER.

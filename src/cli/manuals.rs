@@ -26,7 +26,8 @@ pub(super) fn install(share: &Path) -> Outcome {
     };
     let mut root = definition().disable_help_subcommand(true);
     root.build();
-    for command in root.get_subcommands().filter(|command| !command.is_hide_set()).chain([&root]) {
+    let public = root.get_subcommands().filter(|command| !command.is_hide_set());
+    for command in public.flat_map(|command| command.get_subcommands().chain([command])).chain([&root]) {
         // An empty date would shift the other fields of the title.
         let page = Man::new(command.clone()).section("8").date(env!("CARGO_PKG_VERSION")).source("holdfast");
         let mut roff = Vec::new();

@@ -9,25 +9,30 @@ mod help;
 mod input;
 mod place;
 mod seats;
+mod sockets;
 
 use std::{
+    net::SocketAddr,
     sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel},
+    thread,
     time::{Duration, Instant},
 };
 
 use input::{From, Prompt};
 use place::Place;
 use seats::Seats;
+use sockets::Sockets;
 
-use super::{Outcome, say};
+use super::{Failure, Outcome, say};
 use crate::{
+    api::server::{Listen, Server},
     core::model::{
         activity::{Accepted, News},
         refusal::Refusal,
         values::size::Size,
         wish::Wish,
     },
-    edge::fuse::Answer,
+    edge::sink::Answer,
     sim::{Command, Session, Verb, drbd::BoxId, version},
 };
 
@@ -57,12 +62,13 @@ enum Event {
 }
 
 /// Runs until it is told to stop.
-pub(super) fn run(dir: Option<&str>, boxes: usize, major: u8) -> Outcome {
+pub(super) fn run(dir: Option<&str>, boxes: usize, major: u8, api: Option<SocketAddr>) -> Outcome {
     let (events, queue) = sync_channel(EVENTS);
     // First of all: from here on a signal takes away what was made.
     input::signals(events.clone())?;
     let place = Place::new(dir)?;
     let mut sandbox = Sandbox::new(place, events.clone(), boxes, major);
+    let urls = api.map(|address| sandbox.serve(address)).transpose()?.unwrap_or_default();
     sandbox.seats.follow(&mut sandbox.session.world);
     if let Some(failure) = sandbox.seats.failures.pop() {
         return Err(failure);
@@ -70,7 +76,7 @@ pub(super) fn run(dir: Option<&str>, boxes: usize, major: u8) -> Outcome {
     let prompt = input::prompt(events.clone())?;
     input::control(&sandbox.place.control(), events)?;
     sandbox.prompt = prompt;
-    sandbox.greet(boxes, major);
+    sandbox.greet(boxes, major, &urls);
     sandbox.run(&queue);
     Ok(())
 }
@@ -104,7 +110,16 @@ impl Sandbox {
         Self { session, seats, place, prompt: Prompt::None, clock }
     }
 
-    fn greet(&self, boxes: usize, major: u8) {
+    /// Starts the API, and returns its URLs.
+    fn serve(&mut self, address: SocketAddr) -> Result<Vec<String>, Failure> {
+        let sockets = self.seats.sockets.insert(Sockets::new(&self.place.dir)?);
+        let server = Server::bind(&sockets.link(), &[Listen::Http(address)])?;
+        let urls = server.urls.clone();
+        thread::Builder::new().name("http".to_owned()).spawn(|| server.run())?;
+        Ok(urls)
+    }
+
+    fn greet(&self, boxes: usize, major: u8, urls: &[String]) {
         let dir = self.place.dir.display();
         let last = if boxes > 1 { format!(" to {dir}/box{boxes}") } else { String::new() };
         say(format_args!(
@@ -114,6 +129,7 @@ impl Sandbox {
             DISK.about()
         ));
         say(format_args!("trees     {dir}/box1{last}: what /cluster is on a real box"));
+        urls.iter().for_each(|url| say(format_args!("api       {url}")));
         let here = if self.prompt == Prompt::Terminal { "here, or " } else { "" };
         say(format_args!("commands  {here}echo help > {dir}/control; `help` lists them, `quit` ends it"));
         self.prompt.show();

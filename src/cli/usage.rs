@@ -27,6 +27,7 @@ pub(super) fn parse(words: &[OsString]) -> Result<Option<Cli>, Failure> {
     let partial = definition().ignore_errors(true).try_get_matches_from(words).unwrap_or_default();
     let command = partial.subcommand_name().unwrap_or_default();
     let next = suggestion(&error)
+        .filter(|_| command.is_empty() || error.kind() != ErrorKind::InvalidSubcommand)
         .unwrap_or_else(|| format!("{} --help says how", format!("holdfast {command}").trim_end()));
     // To a monitoring system, 2 would mean that the cluster is critical.
     Err(Failure {
@@ -57,7 +58,9 @@ fn cause(error: &clap::Error, command: &str) -> String {
         (ErrorKind::UnknownArgument, _) if arg.starts_with('-') && arg != "-" => {
             format!("invalid option '{option}'")
         }
-        (_, Some(expected)) if !arg.starts_with("--") => format!("holdfast {command} {expected}"),
+        (kind, Some(expected)) if !arg.starts_with("--") || kind == ErrorKind::ArgumentConflict => {
+            format!("holdfast {command} {expected}")
+        }
         (ErrorKind::UnknownArgument, _) => format!("holdfast {command} takes no {arg:?}"),
         (ErrorKind::InvalidValue, _) => format!("missing argument for option '{option}'"),
         (ErrorKind::TooManyValues, _) => format!("unexpected argument for option '{option}': {value:?}"),
@@ -75,6 +78,7 @@ fn operands(command: &str) -> Option<&'static str> {
         "restore" | "replay" => "takes one file",
         "send" => "takes one VOLUME@SNAPSHOT",
         "receive" => "needs a volume",
+        "api" => "takes issue NAME DIR, revoke NAME, revoke --all or list",
         "probe" => "takes one device",
         "meta-store" | "manuals" => "takes one directory",
         "hold" => "takes seconds and resources",
@@ -134,6 +138,12 @@ mod tests {
             ("takeover --yes", "missing argument for option '--yes'"),
             ("leave --yes=1", "unexpected argument for option '--yes': \"1\""),
             ("wait --timeout -1 db", "--timeout \"-1\" is not a number of seconds"),
+            ("api create", "\"create\" is not a command; holdfast api --help"),
+            ("api issue x", "holdfast api takes issue NAME DIR"),
+            ("api revoke", "holdfast api takes issue NAME DIR"),
+            ("api revoke --all x", "holdfast api takes issue NAME DIR"),
+            ("api --http 0.0.0.0:3370", "--http \"0.0.0.0:3370\" is not a loopback address"),
+            ("sandbox --api 3370", "--api \"3370\" is not an address and port"),
             ("sandbox --drbd 7", "--drbd \"7\" is neither 8 nor 9"),
         ] {
             let (code, text) = refusal(line).unwrap_or_default();

@@ -13,7 +13,7 @@ use crate::{
         node::Input,
     },
     edge::{
-        disks::udev::Heard, drbd::fence_socket::FenceRequest, fuse::Answer, peer::types::JoinRequest,
+        disks::udev::Heard, drbd::fence_socket::FenceRequest, peer::types::JoinRequest, sink::Answer,
         store::StoreEvent,
     },
 };

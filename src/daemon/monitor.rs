@@ -25,7 +25,7 @@ use crate::{
         monitor::Monitor,
         world::view::View,
     },
-    edge::{drbd::sampler::Sampler, system::users},
+    edge::{drbd::sampler::Sampler, sink::Caller, system::users},
     log::Seldom,
 };
 
@@ -38,8 +38,8 @@ const NOTES: usize = 2_048;
 
 /// What other threads tell the monitor.
 pub enum Note {
-    /// A request on this box was granted: the uid, the object and the command.
-    Accepted(u32, String, String),
+    /// A request on this box was granted: the caller, the object and the command.
+    Accepted(Caller, String, String),
     /// Another box's monitor sent this.
     News(News),
     /// A step ended: its kind, its duration and whether it failed.
@@ -149,9 +149,9 @@ impl Worker {
     /// Returns the sender of a [`Note::Flush`].
     fn take(&mut self, note: Note, view: &View) -> Option<SyncSender<()>> {
         match note {
-            Note::Accepted(uid, path, command) => self.announce(News::Accepted(
+            Note::Accepted(caller, path, command) => self.announce(News::Accepted(
                 view.me.clone()?,
-                Accepted { user: users::name(uid), path, command },
+                Accepted { user: users::name(caller), path, command },
             )),
             Note::News(news) => self.monitor.hear(news, now_s()),
             Note::Step(kind, took, failed) => self.monitor.count_step(kind, millis(took), failed),

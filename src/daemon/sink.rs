@@ -1,4 +1,4 @@
-//! Carries the tree's requests to the loop.
+//! Carries the requests of the tree and the local socket to the loop.
 
 use std::sync::mpsc::SyncSender;
 
@@ -8,13 +8,14 @@ use super::{
 };
 use crate::{
     core::model::{refusal::Refusal, wish::Wish},
-    edge::fuse::{self, Answer},
+    edge::sink::{self, Answer, Caller},
 };
 
 /// The loop's queue, and the monitor's.
+#[derive(Clone)]
 pub struct Sink(pub SyncSender<Event>, pub Notes);
 
-impl fuse::Sink for Sink {
+impl sink::Sink for Sink {
     fn wish(&self, about: String, wish: Wish, answer: Answer) {
         self.post(Event::Wish { about, wish, answer });
     }
@@ -23,8 +24,8 @@ impl fuse::Sink for Sink {
         self.post(Event::Refused { about, refusal, answer });
     }
 
-    fn accepted(&self, uid: u32, about: String, command: String) {
-        self.1.post(Note::Accepted(uid, about, command));
+    fn accepted(&self, caller: Caller, about: String, command: String) {
+        self.1.post(Note::Accepted(caller, about, command));
     }
 }
 

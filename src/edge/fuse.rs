@@ -32,6 +32,7 @@ use handles::{Handles, OpenFile, Read};
 use nix::unistd::{getegid, geteuid};
 use shared::{BLOCK_BYTES, Shared, file_type, guarded, lock};
 
+use super::sink::{Answer, Caller, Sink};
 use crate::{
     core::{
         model::{
@@ -49,21 +50,6 @@ use fuser::{
     ReplyIoctl, ReplyOpen, ReplyPoll, ReplyStatfs, ReplyWrite, ReplyXattr, Request, Session, SessionACL,
     TimeOrNow, WriteFlags,
 };
-
-/// How a request is answered: once, from any thread. Dropping it answers EIO.
-pub type Answer = Box<dyn FnOnce(Result<(), Refusal>) + Send>;
-
-/// Who takes what is asked through the tree. No call may wait.
-pub trait Sink: Send + Sync + 'static {
-    /// A wish; `about` is the object that a refusal of it is filed under. Answered when it is durable, and
-    /// not before the view that shows it is published, so that the next read sees it.
-    fn wish(&self, about: String, wish: Wish, answer: Answer);
-    /// The tree refused by itself: file it, publish, then answer with it, so that the next read of `error`
-    /// shows it.
-    fn refused(&self, about: String, refusal: Refusal, answer: Answer);
-    /// A wish of this user was granted. `command` is what they did, as a shell command without secrets.
-    fn accepted(&self, uid: u32, about: String, command: String);
-}
 
 /// Requests up to this size: a value has 4096 bytes, and longer writes must arrive whole to be refused.
 const WRITE_MAX_BYTES: u32 = 64 * 1024;
@@ -230,7 +216,7 @@ impl<S: Sink> Tree<S> {
         let (sink, uid, about) = (Arc::clone(&self.sink), request.uid(), tree::about(path));
         Box::new(move |result| {
             if result.is_ok() {
-                sink.accepted(uid, about, command);
+                sink.accepted(Caller::User(uid), about, command);
             }
             answer(result);
         })

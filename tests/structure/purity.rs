@@ -7,7 +7,7 @@ use std::{
 };
 
 /// What must not be named in `core` and `tree`, and why.
-const FORBIDDEN: [(&str, &str); 18] = [
+const FORBIDDEN: [(&str, &str); 19] = [
     ("std::fs", "files"),
     ("std::process", "processes"),
     ("std::thread", "threads"),
@@ -21,6 +21,7 @@ const FORBIDDEN: [(&str, &str); 18] = [
     ("getrandom", "random numbers: they are arguments"),
     ("edge::", "edges: core and tree are used by them"),
     ("crate::host", "the host: steps are data"),
+    ("api::", "protocols of other programs"),
     ("crate::daemon", "the loop"),
     ("crate::own_store", "the box's own store"),
     ("nix::", "system calls"),
@@ -29,7 +30,7 @@ const FORBIDDEN: [(&str, &str); 18] = [
 ];
 
 /// Edges may use these of each other.
-const SHARED_EDGES: [&str; 4] = ["run", "outcome", "tags", "tail"];
+const SHARED_EDGES: [&str; 5] = ["run", "outcome", "sink", "tags", "tail"];
 /// Besides, these edges (first) use these others, to probe or zero a device.
 const EDGES_ON_EDGES: [(&str, &str); 3] = [("drbd", "disks"), ("lvm", "disks"), ("zfs", "disks")];
 
@@ -132,7 +133,10 @@ fn named_after(text: &str, way: &str) -> Vec<String> {
 #[test]
 fn one_file_names_each_pinned_crate() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
-    for (word, home) in [("fuser::", "edge/fuse"), ("sled::", "edge/store"), ("snow::", "edge/peer")] {
+    let pinned = [("fuser::", "edge/fuse"), ("sled::", "edge/store"), ("snow::", "edge/peer")];
+    let of_api =
+        ["hyper::", "tokio::", "tokio_rustls::", "rcgen::", "ring::", "async "].map(|word| (word, "api"));
+    for (word, home) in pinned.into_iter().chain(of_api) {
         let strangers: Vec<_> = sources(&root)
             .into_iter()
             .filter(|path| !path.strip_prefix(&root).unwrap().to_string_lossy().starts_with(home))

@@ -20,7 +20,10 @@ use holdfast::{
         model::{refusal::Refusal, report::ErrorLine, wish::Wish},
         world::view::View,
     },
-    edge::fuse::{Answer, Mounted, Sink},
+    edge::{
+        fuse::Mounted,
+        sink::{Answer, Caller, Sink},
+    },
 };
 
 enum Event {
@@ -40,7 +43,7 @@ impl Loop {
 }
 
 impl Sink for Loop {
-    fn accepted(&self, _: u32, _: String, _: String) {}
+    fn accepted(&self, _: Caller, _: String, _: String) {}
 
     fn wish(&self, about: String, wish: Wish, answer: Answer) {
         self.send(Event::Wish(about, Box::new(wish), answer));

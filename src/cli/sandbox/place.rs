@@ -57,7 +57,7 @@ fn check(dir: &Path) -> Result<(), Failure> {
     for entry in fs::read_dir(dir)? {
         let entry = entry?;
         let name = entry.file_name().to_string_lossy().into_owned();
-        if name != CONTROL && !is_box(&name) {
+        if name != CONTROL && name != super::sockets::DIR && !is_box(&name) {
             return fail(format!("{} is not empty: there is {name:?} in it", dir.display()));
         }
         match fs::metadata(entry.path()) {

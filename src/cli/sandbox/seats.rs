@@ -9,7 +9,7 @@ use std::{
     sync::{Arc, mpsc::SyncSender},
 };
 
-use super::Event;
+use super::{Event, Sockets};
 use crate::{
     cli::Failure,
     core::{
@@ -17,7 +17,9 @@ use crate::{
         world::view::{SANDBOX, View},
     },
     edge::{
-        fuse::{self, Answer, Mounted},
+        fuse::Mounted,
+        sink::{self, Answer, Caller},
+        socket::Socket,
         system::users,
     },
     sim::{World, drbd::BoxId, monitors::Monitors},
@@ -28,6 +30,7 @@ struct Seat {
     life: u64,
     /// None: it could not be mounted.
     tree: Option<Mounted>,
+    socket: Option<Socket>,
     shown: Arc<View>,
 }
 
@@ -40,11 +43,14 @@ pub(super) struct Seats {
     waiting: BTreeMap<u64, (BoxId, Answer)>,
     /// Answers that go out once the view that shows them is published.
     due: Vec<(Answer, Result<(), Refusal>)>,
+    /// With `--api`. After the seats, so that the directory is empty when it is removed.
+    pub sockets: Option<Sockets>,
     pub monitors: Monitors,
     /// Mounts that failed: not tried again in the same life of the daemon.
     pub failures: Vec<Failure>,
 }
 
+#[derive(Clone)]
 struct Sink {
     at: BoxId,
     life: u64,
@@ -58,9 +64,9 @@ impl Sink {
     }
 }
 
-impl fuse::Sink for Sink {
-    fn accepted(&self, uid: u32, path: String, command: String) {
-        self.post(Event::Accepted(self.at, Accepted { user: users::name(uid), path, command }));
+impl sink::Sink for Sink {
+    fn accepted(&self, caller: Caller, path: String, command: String) {
+        self.post(Event::Accepted(self.at, Accepted { user: users::name(caller), path, command }));
     }
 
     fn wish(&self, about: String, wish: Wish, answer: Answer) {
@@ -75,7 +81,7 @@ impl fuse::Sink for Sink {
 impl Seats {
     pub fn new(dir: PathBuf, events: SyncSender<Event>) -> Self {
         let (seats, waiting, due, monitors, failures) = Default::default();
-        Self { dir, events, seats, waiting, due, monitors, failures }
+        Self { dir, events, seats, waiting, due, sockets: None, monitors, failures }
     }
 
     /// Somebody waits for the answer to that ticket.
@@ -107,6 +113,10 @@ impl Seats {
         for at in 0..world.boxes.len() {
             self.follow_one(world, at);
         }
+        if let Some(sockets) = &mut self.sockets {
+            let running = self.seats.iter().map(|(at, seat)| (&world.boxes[*at].name, &*seat.shown));
+            self.failures.extend(sockets.follow(running).err().map(Failure::from));
+        }
         self.due.drain(..).for_each(|(answer, result)| answer(result));
     }
 
@@ -125,11 +135,16 @@ impl Seats {
             if *seat.shown != view {
                 seat.shown = Arc::new(view);
                 seat.tree.iter().for_each(|tree| tree.publish(Arc::clone(&seat.shown)));
+                seat.socket.iter().for_each(|socket| socket.publish(Arc::clone(&seat.shown)));
             }
             return;
         }
         let shown = Arc::new(view);
         let sink = Sink { at, life, events: self.events.clone() };
+        let socket = self.sockets.as_ref().and_then(|sockets| {
+            let socket = Socket::listen(&sockets.of(&world.boxes[at].name), Arc::clone(&shown), sink.clone());
+            socket.map_err(|error| self.failures.push(error.into())).ok()
+        });
         let place = self.dir.join(world.boxes[at].name.as_str());
         let tree = match Mounted::mount(&place, Arc::clone(&shown), sink) {
             Ok(tree) => Some(tree),
@@ -138,6 +153,6 @@ impl Seats {
                 None
             }
         };
-        self.seats.insert(at, Seat { life, tree, shown });
+        self.seats.insert(at, Seat { life, tree, socket, shown });
     }
 }

@@ -1,0 +1,110 @@
+//! The API's end of the daemon's socket. Everything here blocks.
+
+use std::{
+    io::{self, BufReader, Write},
+    os::unix::net::UnixStream,
+    path::{Path, PathBuf},
+    thread,
+    time::{Duration, Instant},
+};
+
+use serde::de::DeserializeOwned;
+
+use super::linstor::Cluster;
+use crate::{
+    core::model::{
+        refusal::{Errno, Refusal},
+        wish::Wish,
+    },
+    edge::{
+        sink::Caller,
+        socket::protocol::{Query, encode, receive},
+    },
+    tree::inventory::{Inventory, Scope},
+};
+
+/// The daemon gives up on a commit after 10 s.
+const ANSWER_WITHIN: Duration = Duration::from_secs(20);
+/// The pause between attempts to reach a daemon that is restarting.
+const RETRY: Duration = Duration::from_millis(250);
+
+/// A connection that is opened when needed.
+pub(super) struct Link {
+    path: PathBuf,
+    open: Option<BufReader<UnixStream>>,
+}
+
+fn unreachable(error: io::Error) -> Refusal {
+    Refusal::new(Errno::ReadOnly, format!("the daemon does not answer ({error}): systemctl status holdfast"))
+}
+
+impl Link {
+    pub fn to(path: &Path) -> Self {
+        Self { path: path.to_owned(), open: None }
+    }
+
+    /// For queries that change nothing: they are repeated if the daemon has restarted since the last one.
+    pub fn ask<T: DeserializeOwned>(&mut self, query: &Query) -> Result<T, Refusal> {
+        let was_open = self.open.is_some();
+        match self.send(query).and_then(|stream| self.answer(stream)) {
+            Err(error) if was_open && error.kind() != io::ErrorKind::WouldBlock => self.ask(query),
+            answer => answer.map_err(unreachable),
+        }
+    }
+
+    fn send(&mut self, query: &Query) -> io::Result<BufReader<UnixStream>> {
+        let mut stream = self.open.take().map_or_else(|| self.connect(), Ok)?;
+        stream.get_mut().write_all(&encode(query)?)?;
+        Ok(stream)
+    }
+
+    fn connect(&self) -> io::Result<BufReader<UnixStream>> {
+        let stream = UnixStream::connect(&self.path)?;
+        stream.set_read_timeout(Some(ANSWER_WITHIN))?;
+        stream.set_write_timeout(Some(ANSWER_WITHIN))?;
+        Ok(BufReader::new(stream))
+    }
+
+    /// The connection is kept only after a complete answer, so a late one is never taken for the next.
+    fn answer<T: DeserializeOwned>(&mut self, mut stream: BufReader<UnixStream>) -> io::Result<T> {
+        let answer = receive(&mut stream, u64::MAX)?;
+        self.open = Some(stream);
+        Ok(answer)
+    }
+}
+
+/// The cluster for the duration of one HTTP request.
+pub(super) struct Call {
+    pub link: Link,
+    pub caller: Caller,
+    /// The method and path.
+    pub command: String,
+    pub arrived: Instant,
+}
+
+impl Cluster for Call {
+    fn look(&mut self, scope: &Scope) -> Result<Inventory, Refusal> {
+        self.link.ask(&Query::Look(scope.clone()))
+    }
+
+    fn commit(&mut self, wishes: Vec<Wish>) -> Result<(), Refusal> {
+        let query = Query::Commit { caller: self.caller.clone(), command: self.command.clone(), wishes };
+        let stream = self.link.send(&query).map_err(unreachable)?;
+        self.link.answer(stream).map_err(|error| {
+            let text =
+                format!("the daemon did not answer ({error}), and may have made the change: try again");
+            Refusal::new(Errno::TimedOut, text)
+        })?
+    }
+
+    fn wait(&mut self, at_most: Duration) {
+        // The next look reports the error.
+        if self.link.ask::<()>(&Query::Wait(at_most.min(ANSWER_WITHIN / 2))).is_err() {
+            thread::sleep(at_most.min(RETRY));
+        }
+    }
+
+    fn elapsed(&self) -> Duration {
+        self.arrived.elapsed()
+    }
+}

@@ -1,0 +1,128 @@
+//! Answers the queries of one connection.
+
+use std::{
+    io::{self, BufReader, Write},
+    os::unix::net::UnixStream,
+    sync::{Arc, mpsc::sync_channel},
+    time::Duration,
+};
+
+use super::{
+    protocol::{Access, File, Query, encode, receive},
+    views::{Seen, Views},
+};
+use crate::{
+    core::{
+        model::{
+            refusal::Refusal,
+            values::properties::Owner,
+            wish::{SnapWish, Whose, Wish},
+        },
+        status::problem::CLUSTER,
+        world::view::View,
+    },
+    edge::sink::{Answer, Caller, Sink},
+    tree::{self, inventory::Inventory},
+};
+
+/// Several times the API's largest request body.
+const QUERY_BYTES: u64 = 4 << 20;
+/// A peer that has died or does not read holds a thread this long.
+const PATIENCE: Duration = Duration::from_secs(30);
+const LAST_EVENTS: usize = 100;
+
+pub(super) struct Session {
+    views: Arc<Views>,
+    sink: Arc<dyn Sink>,
+    seen: Seen,
+}
+
+impl Session {
+    pub fn new(views: Arc<Views>, sink: Arc<dyn Sink>) -> Self {
+        Self { views, sink, seen: Seen::default() }
+    }
+
+    pub fn serve(mut self, mut stream: &UnixStream) -> io::Result<()> {
+        stream.set_write_timeout(Some(PATIENCE))?;
+        let mut reader = BufReader::new(stream);
+        while let Some(answer) = self.answer(receive(&mut reader, QUERY_BYTES)?) {
+            stream.write_all(&answer?)?;
+        }
+        Ok(())
+    }
+
+    /// None: the loop is gone or has dropped the request.
+    fn answer(&mut self, query: Query) -> Option<io::Result<Vec<u8>>> {
+        match query {
+            Query::Access => Some(encode(&access(&self.views.newest()?.1))),
+            Query::Read(file) => self.views.render(&mut self.seen, |view| encode(&read(view, file))),
+            Query::Look(scope) => {
+                self.views.render(&mut self.seen, |view| encode(&Inventory::of(view, &scope)))
+            }
+            Query::Wait(at_most) => {
+                self.views.wait(&mut self.seen, at_most.min(PATIENCE));
+                Some(encode(&()))
+            }
+            Query::Commit { caller, command, wishes } => Some(encode(&self.commit(caller, command, wishes)?)),
+        }
+    }
+
+    fn commit(&self, caller: Caller, command: String, wishes: Vec<Wish>) -> Option<Result<(), Refusal>> {
+        let about = wishes.iter().find_map(object).unwrap_or_else(|| CLUSTER.to_owned());
+        let (sender, result) = sync_channel(1);
+        let answer: Answer = Box::new(move |result| drop(sender.try_send(result)));
+        match tree::transaction(&self.views.newest()?.1, wishes) {
+            Ok(wish) => self.sink.wish(about.clone(), wish, answer),
+            Err(refusal) => self.sink.refused(about.clone(), refusal, answer),
+        }
+        Some(result.recv().ok()?.inspect(|()| self.sink.accepted(caller, about, command)))
+    }
+}
+
+fn access(view: &View) -> Access {
+    view.intent.cluster.as_ref().map_or_else(Access::default, |cluster| Access {
+        operators: cluster.operators.clone(),
+        // A removed box no longer learns of revocations.
+        credentials: if view.removed.is_none() { cluster.credentials.clone() } else { Default::default() },
+    })
+}
+
+fn read(view: &View, file: File) -> String {
+    let text = |path| String::from_utf8(tree::read(view, path).unwrap_or_default()).unwrap_or_default();
+    match file {
+        File::Metrics => text("metrics"),
+        File::Status => text("status.json"),
+        File::Events => {
+            let mut all = text("events");
+            all.split_off(all.rmatch_indices('\n').nth(LAST_EVENTS).map_or(0, |(at, _)| at + 1))
+        }
+    }
+}
+
+/// The directory under which `events` and `errors` list a wish.
+#[allow(clippy::wildcard_enum_match_arm)] // only shown
+fn object(wish: &Wish) -> Option<String> {
+    match wish {
+        Wish::MakeVolume(name)
+        | Wish::RemoveVolume(name)
+        | Wish::ChangeVolume(name, _)
+        | Wish::Unchanged(name, _)
+        | Wish::SetRole(name, ..)
+        | Wish::Snap(
+            SnapWish::Make(Whose::Volume(name), _)
+            | SnapWish::Remove(Whose::Volume(name), _)
+            | SnapWish::SetFrom(name, _)
+            | SnapWish::RollBackWithoutUndo(name, _)
+            | SnapWish::Clone(name, _),
+        )
+        | Wish::SetProperties(Owner::Volume(name), _) => Some(format!("volumes/{name}")),
+        Wish::MakeGroup(name)
+        | Wish::RemoveGroup(name)
+        | Wish::ChangeGroup(name, _)
+        | Wish::SetProperties(Owner::Group(name), _) => Some(format!("groups/{name}")),
+        Wish::SetDuty(name, _) | Wish::SetLabels(name, _) | Wish::SetProperties(Owner::Member(name), _) => {
+            Some(format!("nodes/{name}"))
+        }
+        _ => None,
+    }
+}

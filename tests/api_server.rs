@@ -1,0 +1,14 @@
+//! The server around LINSTOR's calls: the built program, a sandbox, and clients on loopback.
+#![allow(clippy::unwrap_used)]
+
+#[path = "support/skip.rs"]
+mod skip;
+
+mod api_server {
+    mod access;
+    mod browser;
+    mod calls;
+    mod lab;
+    mod limits;
+    mod page;
+}
