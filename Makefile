@@ -13,14 +13,15 @@ VM_FEW ?= leadership/leader-failover boot/debian-quick volumes/requests-during-d
 # Tests that `make check` leaves to `make test`: they are slow, or need root.
 SLOW := sim::mutants:: cluster::simulation:: cluster::matrix:: cluster::growth:: small_worlds:: fuzz:: edge::peer:: \
 	edge::lvm_settings:: store::power_cut:: store::damage:: store::capacity:: cli::manual:: cli::sandbox:: tree::mount:: \
-	monitoring::prometheus::
+	monitoring::prometheus:: api_server::page::
 SCRIPTS := vm-tests/cases/*/*.sh vm-tests/{lib,bench,long,image,stock}/*.sh vm-tests/{demo,lab,matrix,run,setup} .ci/{lint,run} \
-	tests/manual/blocks tests/manual/run tests/manual/*.sh tests/cli/sandbox/{with-devices,*.sh} tests/monitoring/get-prometheus monitoring/mail-hook
+	tests/manual/blocks tests/manual/run tests/manual/*.sh tests/cli/sandbox/{with-devices,*.sh} tests/monitoring/get-prometheus monitoring/mail-hook \
+	deb/{build,Satellite}
 SEEDS ?= 2000
 CHAOS_CUTS ?= 100
 FROM ?= 0
 
-.PHONY: check demo test build unit lint vm-test contracts chaos no-votes zoo stock stock-up soak soak-large bench release install deb setup clean
+.PHONY: check demo test build unit lint vm-test contracts chaos no-votes zoo stock stock-up soak soak-large bench release install install-linstor deb setup clean
 
 demo: setup
 	bash vm-tests/demo
@@ -28,13 +29,13 @@ demo: setup
 check:
 	$(CARGO) fmt --check
 	$(CARGO) clippy --all-targets --quiet -- -D warnings
-	$(CARGO) test --no-fail-fast --lib --test all --test scripts -- $(SLOW:%=--skip %) 2>&1 | tests/tally
+	$(CARGO) test --no-fail-fast --lib --test all --test scripts --test api_server -- $(SLOW:%=--skip %) 2>&1 | tests/tally
 
 # The lints go on while all is compiled, once for the tests and for the boxes.
 test: setup
 	$(MAKE) build & $(MAKE) lint; lint=$$?; wait $$! && exit $$lint
 	$(MAKE) unit
-	$(MAKE) deb && lintian --fail-on error,warning holdfast_*.deb
+	$(MAKE) deb && lintian --fail-on error,warning holdfast_*.deb holdfast-linstor_*.deb
 	$(MAKE) vm-test VM_TESTS="$(VM_FEW)"
 
 build: setup
@@ -90,11 +91,12 @@ soak: setup
 soak-large: setup
 	$(CARGO) run --quiet --release --example large
 
-# Ratios: many volumes to few, the tree to the simplest file system, and in boxes holdfast to the same by hand, to Ganeti, and with
+# Ratios: many volumes to few, the tree to the simplest file system, the API to the tree, and in boxes holdfast to the same by hand, to Ganeti, and with
 # LINSTOR_SERVER=DIR and DRBD_MODULES=DIR to LINSTOR. Hours without KVM; vm-tests/bench/plain-drbd.sh says how to have less.
 bench: release
 	$(CARGO) run --quiet --release --example scale
 	$(CARGO) run --quiet --release --example tree target/release/holdfast
+	$(CARGO) run --quiet --release --example api target/release/holdfast
 	LABS=1 bash vm-tests/run bench/plain-drbd bench/ganeti bench/linstor
 
 release: setup
@@ -116,10 +118,15 @@ install: release
 	install -D -m 0644 -t $(DESTDIR)/usr/share/doc/holdfast/docs docs/*.md
 	install -D -m 0644 -t $(DESTDIR)/usr/share/doc/holdfast/docs/internals docs/internals/*.md
 
-# holdfast_VERSION_ARCH.deb, here, with what `make install` installs. It serves this Debian or Ubuntu and newer ones.
+# Separate, because it would overwrite a file of an installed LINSTOR.
+install-linstor:
+	install -D -m 0755 deb/Satellite $(DESTDIR)/usr/share/linstor-server/bin/Satellite
+
+# The packages holdfast and holdfast-linstor, here, with what the two rules above install. They serve this Debian or Ubuntu and newer ones.
 deb: release
 	rm -rf target/deb
 	$(MAKE) install DESTDIR=target/deb/debian/holdfast
+	$(MAKE) install-linstor DESTDIR=target/deb/debian/holdfast-linstor
 	deb/build
 
 setup:
