@@ -115,7 +115,7 @@ install: release
 	install -m 0755 -t $(DESTDIR)/usr/share/holdfast monitoring/mail-hook
 	install -D -m 0644 -t $(DESTDIR)/usr/share/doc/holdfast README.md CHANGELOG.md
 	rm -rf $(DESTDIR)/usr/share/doc/holdfast/docs
-	install -D -m 0644 -t $(DESTDIR)/usr/share/doc/holdfast/docs docs/*.md
+	install -D -m 0644 -t $(DESTDIR)/usr/share/doc/holdfast/docs docs/*.md docs/*.png
 	install -D -m 0644 -t $(DESTDIR)/usr/share/doc/holdfast/docs/internals docs/internals/*.md
 
 # Separate, because it would overwrite a file of an installed LINSTOR.

@@ -23,14 +23,14 @@ fn it_follows_the_cluster_and_says_when_it_is_stale() {
     ] {
         lab.model(&format!("mkdir volumes/{name}; write volumes/{name}/spec size={size}G place={place}"));
     }
-    lab.model("run 90m; use db box1; use mail box2; write volumes/archive/place box2 box3; run 10m");
+    lab.model("run 20m; use db box1; use mail box2; write volumes/archive/place box2 box3; run 5m");
     until("the volumes", || ask(&lab.http, "GET /status.json", "").1.contains("archive"));
     lab.run("api issue anna anna --read-only");
     browser.call(
         "Page.navigate",
         json!({"url": format!("https://anna:{}@{}/", lab.read("anna/token"), lab.https)}),
     );
-    browser.sees("#volumes", "UpToDate, in use");
+    browser.sees("#volumes", "in use");
     browser.sees("#volumes", "resync");
     browser.sees("#events", "echo ... > credentials");
     assert_eq!(
@@ -38,7 +38,7 @@ fn it_follows_the_cluster_and_says_when_it_is_stale() {
         json!([2, 3, 3])
     );
     assert_eq!(browser.eval("$$('progress').map(it => it.value)"), json!([11, 58, 49]));
-    browser.fits("healthy");
+    browser.fits("syncing");
 
     browser.eval("$('#boxes .name').focus()");
     lab.model("power-off box1; run 1m");

@@ -62,7 +62,8 @@ ends_with() {
 }
 
 : >/tmp/log
-holdfast sandbox /tmp/lab >>/tmp/log 2>&1 &
+ip link set lo up
+holdfast sandbox /tmp/lab --api 127.0.0.1:0 >>/tmp/log 2>&1 &
 until grep -q '^commands' /tmp/log; do
     kill -0 $! || fail "$(cat /tmp/log)"
     sleep 0.02

@@ -275,3 +275,12 @@ scene_monitoring() {
     block monitoring#report-a-bug/1
     tar -tf /tmp/holdfast-report-*.tar.gz | grep cluster/status.json
 }
+
+scene_api() {
+    echo 127.0.0.1 box1 >/etc/hosts
+    holdfast api --socket /tmp/lab/sockets/box1 >/tmp/api &
+    until grep -q 127.0.0.1:3370 /tmp/api; do kill -0 $! && sleep 0.02 || exit; done
+    block api#credentials/1 | grep '^holdfast_'
+    block api#credentials/2
+    ends_with credentials none
+}

@@ -10,7 +10,7 @@ const GIVE_UP_MS = 60000;
 const TONES = ["critical", "warning", "ok", "advice"];
 
 const [filter, dialog] = ["filter", "dialog"].map((id) => document.getElementById(id));
-const limits = { problems: 4, volumes: 25, events: 8 };
+const limits = { problems: 3, volumes: 25, events: 8 };
 let status = null;
 let events = [];
 let opened = "";

@@ -42,6 +42,7 @@ function copyState({ kind, disk, resync, primary, healthy }) {
   if (resync) state = `resync ${Math.floor(resync.percent)}%`;
   else if (disk && kind !== "replica") state = kind;
   else if (disk === "UpToDate" && !healthy) state = "disconnected";
+  else if (disk === "UpToDate" && primary) return "in use";
   return primary ? `${state}, in use` : state;
 }
 
