@@ -13,10 +13,10 @@ VM_FEW ?= leadership/leader-failover boot/debian-quick volumes/requests-during-d
 # Tests that `make check` leaves to `make test`: they are slow, or need root.
 SLOW := sim::mutants:: cluster::simulation:: cluster::matrix:: cluster::growth:: small_worlds:: fuzz:: edge::peer:: \
 	edge::lvm_settings:: store::power_cut:: store::damage:: store::capacity:: cli::manual:: cli::sandbox:: tree::mount:: \
-	monitoring::prometheus:: api_server::page::
+	monitoring::prometheus:: api_server::page:: python::
 SCRIPTS := vm-tests/cases/*/*.sh vm-tests/{lib,bench,long,image,stock}/*.sh vm-tests/{demo,lab,matrix,run,setup} .ci/{lint,run} \
 	tests/manual/blocks tests/manual/run tests/manual/*.sh tests/cli/sandbox/{with-devices,*.sh} tests/monitoring/get-prometheus monitoring/mail-hook \
-	deb/{build,Satellite}
+	deb/{build,Satellite} tests/linstor/get-python-linstor
 SEEDS ?= 2000
 CHAOS_CUTS ?= 100
 FROM ?= 0
@@ -29,7 +29,7 @@ demo: setup
 check:
 	$(CARGO) fmt --check
 	$(CARGO) clippy --all-targets --quiet -- -D warnings
-	$(CARGO) test --no-fail-fast --lib --test all --test scripts --test api_server -- $(SLOW:%=--skip %) 2>&1 | tests/tally
+	$(CARGO) test --no-fail-fast --lib --test all --test scripts --test api_server --test linstor -- $(SLOW:%=--skip %) 2>&1 | tests/tally
 
 # The lints go on while all is compiled, once for the tests and for the boxes.
 test: setup
@@ -50,6 +50,7 @@ lint: setup
 
 unit: setup
 	-tests/monitoring/get-prometheus
+	-tests/linstor/get-python-linstor
 	$(CARGO) test --release --no-fail-fast 2>&1 | tests/tally
 	cd vm-tests && $(CARGO) test --release --quiet --target-dir ../target/lab-build
 

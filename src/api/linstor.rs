@@ -1,8 +1,33 @@
-//! LINSTOR's REST API, version 1.
+//! LINSTOR's REST API, version 1, in terms of holdfast's volumes, groups and boxes. The manual is docs/linstor.md.
+//!
+//! A call looks at an [`Inventory`], derives one transaction from it with a pure function, commits that, and waits until
+//! the boxes have done the work. It keeps no state, so it may be repeated or cut off. Shapes and codes are those of
+//! LINSTOR 1.33.3, as recorded in tests/linstor/answers.jsonl.
+//!
+//! What must not go in: sockets, clocks and authentication.
+
+mod body;
+mod call;
+mod clones;
+mod controller;
+mod definitions;
+mod failure;
+mod filter;
+mod groups;
+mod names;
+mod nodes;
+mod placement;
+mod properties;
+mod property_rules;
+mod resources;
+mod roles;
+mod routes;
+mod sizes;
+mod snapshots;
+mod space;
+mod views;
 
 use std::time::Duration;
-
-use serde_json::json;
 
 use crate::{
     core::model::{refusal::Refusal, wish::Wish},
@@ -43,19 +68,14 @@ pub struct Response {
     pub body: Vec<u8>,
 }
 
-/// Answers one request.
+/// Answers one request. A GET never waits; other calls take about 50 seconds at most.
 pub fn serve(cluster: &mut dyn Cluster, request: &Request) -> Response {
-    let body = match request.path.as_str() {
-        "/health" if cluster.look(&Scope::Cluster).is_ok_and(|seen| seen.leader.is_some()) => json!(""),
-        "/health" => return error(503, "this box reaches no leader: see /cluster/health"),
-        "/v1/controller/version" => json!({"rest_api_version": "1.27.0"}),
-        _ => return error(501, "holdfast does not serve this call"),
-    };
-    Response { status: 200, body: body.to_string().into_bytes() }
+    routes::dispatch(cluster, request)
 }
 
 /// LINSTOR's error array with one entry.
 pub fn error(status: u16, message: &str) -> Response {
-    let body = json!([{"ret_code": (-1_i64 << 62) | 998, "message": message}]);
+    let body =
+        serde_json::json!([{"ret_code": failure::ERROR | failure::Code::Unknown as i64, "message": message}]);
     Response { status, body: body.to_string().into_bytes() }
 }

@@ -351,6 +351,7 @@ fn removals(disk: DiskState, other: Option<DiskState>) -> (usize, Vec<String>) {
     there.conf = Known::Known(From::from([(
         META_NAME.to_owned(),
         ConfFile {
+            two_primaries: false,
             crc: 1,
             crc_but_addresses: 1,
             adjusted: true,

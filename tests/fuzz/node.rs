@@ -235,6 +235,7 @@ fn facts(random: &mut Random, mind: &Mind) -> Facts {
         1 => Facts::Vgs(make::vgs(random)),
         2 => {
             let file = ConfFile {
+                two_primaries: false,
                 crc: 7,
                 crc_but_addresses: 7,
                 adjusted: random.below(2) == 0,

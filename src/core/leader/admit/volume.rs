@@ -379,8 +379,10 @@ fn check_client(
         }
         return Ok(());
     }
+    // A client may go while its former copy is still being removed.
+    let is_client = old.clients.contains(on) && !world.intent.holders_of(old).contains(on);
     match leg {
-        Some(leg) if leg.has_copy() => refuse(
+        Some(leg) if leg.has_copy() && !is_client => refuse(
             Errno::NotSupported,
             format!(
                 "{on} has a copy of {name}: write fewer into replicas, or the boxes that are to have a copy into place, or mv it to \

@@ -279,7 +279,8 @@ impl Options {
         its.map(|(known, value)| (known.name, value))
     }
 
-    fn all(&self) -> impl Iterator<Item = (&'static Setting, &str)> {
+    /// Each option that is set, with its value.
+    pub fn all(&self) -> impl Iterator<Item = (&'static Setting, &str)> {
         TABLE.iter().filter_map(|known| Some((known, self.0.get(known.name)?.as_str())))
     }
 }

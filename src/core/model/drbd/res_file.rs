@@ -34,6 +34,7 @@ const PEERS: &str = "# Peers: ";
 const MAJORITY: &str = "quorum majority;";
 /// With this line, too, only UpToDate copies make that majority.
 const STRICT: &str = "quorum-minimum-redundancy majority;";
+const TWO_PRIMARIES: &str = "allow-two-primaries yes;";
 /// With this line it asks for nothing.
 const NO_QUORUM: &str = "quorum off;";
 /// With this line it asks for more votes than there can be. A box without a disk then has a quorum only beside a copy
@@ -202,6 +203,9 @@ pub struct ConfFile {
     /// The sum of its [pins](pins()), if it has any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pinned: Option<Size>,
+    /// It allows two Primaries. Older versions do not report this.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub two_primaries: bool,
     /// The checksum of its volume's name. Older versions do not tell it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name_crc: Option<u32>,
@@ -219,6 +223,7 @@ impl ConfFile {
             majority,
             disks: ResFile(text).ids_with_disk(),
             strict: false,
+            two_primaries: text.contains(TWO_PRIMARIES),
             name_crc: ResFile(text).volume().map(hex::crc),
             pinned: pins(text).into_values().reduce(Size::plus),
         }

@@ -6,7 +6,8 @@
 use std::{collections::BTreeMap, fmt::Write, net::IpAddr};
 
 use super::{
-    FENCE_HANDLER, FENCING, MAJORITY, MARK, NO_QUORUM, NOBODY, PEERS, PING_OFTEN, PING_TIMEOUT, STRICT, pins,
+    FENCE_HANDLER, FENCING, MAJORITY, MARK, NO_QUORUM, NOBODY, PEERS, PING_OFTEN, PING_TIMEOUT, STRICT,
+    TWO_PRIMARIES, pins,
 };
 use crate::core::{
     model::{
@@ -182,7 +183,7 @@ fn net(text: &mut String, a: &Assignment, drbd: DrbdVersion) {
         line!(text, "        rr-conflict retry-connect;");
     }
     if a.two_primaries {
-        line!(text, "        allow-two-primaries yes;");
+        line!(text, "        {TWO_PRIMARIES}");
     }
     if a.is_meta() {
         line!(text, "        # Its Primary is the leader: a dead one is found within two seconds.");

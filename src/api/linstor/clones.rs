@@ -1,0 +1,159 @@
+//! New volumes with the data of a live volume or of a snapshot.
+
+use std::collections::BTreeSet;
+
+use serde_json::json;
+
+use super::{
+    Response,
+    call::{Call, expect, is_usable, respond},
+    definitions,
+    failure::{Code, Note, Result},
+    names::{self, DEFAULT_GROUP, Find, NewName, missing},
+    placement::group_of,
+    properties::{DEVICES, EDIT, Edit, MIGRATING, under},
+    sizes, snapshots,
+};
+use crate::{
+    core::model::{
+        intent::Place,
+        values::{names::BoxName, properties::Owner},
+        wish::{Or, SnapWish, Wish},
+    },
+    tree::inventory::{Scope, Volume},
+};
+
+const SOURCE: &str = "linstor/clone-of";
+
+/// It failed before it had any copy. The boxes retry what fails later.
+fn has_failed(clone: &Volume) -> bool {
+    clone.state_word() == "failed" && clone.port.is_none()
+}
+
+/// The clone has its final properties from the start, because Incus finds volumes by them.
+pub fn start(call: &mut Call<'_>) -> Result<Response> {
+    let known = format!("{EDIT} name external_name resource_group layer_list use_zfs_clone");
+    let body = call.body.object(&known, "volume_passphrases volume_sizes")?;
+    body.get("layer_list").check_layers()?;
+    let (new, edit) = (NewName::read(body.get("name"), body.get("external_name"))?, Edit::read(body)?);
+    let (name, of, group) = (&new.name, call.arg("RscDfn"), body.get("resource_group").name()?);
+    call.change(&Scope::Named(vec![of.clone(), name.to_string()]), |seen, plan| {
+        let source = seen.volume(&of)?;
+        snapshots::check_deployed(source)?;
+        let group = group.as_ref().map_or_else(|| group_of(seen, source), |group| seen.group(group))?;
+        definitions::make(seen, plan, &new, group)?;
+        plan.change(name, |it| {
+            it.options = Some(source.options.clone());
+            it.two_primaries_always =
+                Some(source.two_primaries && source.properties.get(MIGRATING).is_none());
+            if group.name != source.group {
+                it.pool = Some(Or::Set(group.pool.clone()));
+            } else if source.replicas != group.replicas {
+                it.replicas = Some(Or::Set(source.replicas));
+            }
+        });
+        for prefix in ["", DEVICES] {
+            plan.store(Owner::Volume(name.clone()), prefix, under(&source.properties, prefix));
+        }
+        plan.set(Owner::Volume(name.clone()), SOURCE, source.name.as_str());
+        edit.apply(seen, plan, name, Some(source))?;
+        plan.wishes.push(Wish::Snap(SnapWish::Clone(name.clone(), source.name.clone())));
+        Ok(())
+    })?;
+    call.linger(name.as_str(), "cloned", |clone| is_usable(clone, None) || has_failed(clone));
+    let failed = call.change(&names::scope(name.as_str()), |seen, plan| {
+        let clone = seen.volume(name.as_str())?;
+        Ok(has_failed(clone).then(|| {
+            plan.guard(clone);
+            plan.wishes.push(Wish::RemoveVolume(name.clone()));
+            clone.state.clone()
+        }))
+    })?;
+    if let Some(state) = failed {
+        return Err(Code::Unknown.because(format!("The clone \"{name}\" {state}")));
+    }
+    call.refs.insert("RscDfn", name.to_string());
+    let messages = call.entries(Note::Created, &format!("Resource definition '{name}' created from '{of}'."));
+    let location = format!("/v1/resource-definitions/{of}/clone/{name}");
+    Ok(respond(
+        201,
+        json!({"location": location, "source_name": of, "clone_name": name, "messages": messages}),
+    ))
+}
+
+/// A failure is an error, because CSI would poll the status FAILED forever.
+pub fn status(call: &mut Call<'_>) -> Result<Response> {
+    let name = call.arg("Clone");
+    let seen = call.look(&names::scope(&name))?;
+    let clone = seen.volume(&name)?;
+    if !clone.properties.get(SOURCE).is_some_and(|of| of.eq_ignore_ascii_case(&call.arg("RscDfn"))) {
+        return Err(missing(Code::NoDefinition, "Resource definition", &name));
+    }
+    if has_failed(clone) || !clone.is_deployed() {
+        return Err(Code::Unknown.because(format!(
+            "The clone \"{name}\" has no data ({}): run linstor resource-definition delete {name}, then clone again",
+            clone.state
+        )));
+    }
+    Ok(respond(200, json!({"status": if is_usable(clone, None) { "COMPLETE" } else { "CLONING" }})))
+}
+
+/// The source volume, its snapshot, and the volume to restore into.
+fn read_restore(call: &Call<'_>) -> Result<(String, String, String)> {
+    let body = call.body.object("to_resource nodes", "stor_pool_rename")?;
+    Ok((call.arg("RscDfn"), call.arg("Snapshot"), body.get("to_resource").text()?))
+}
+
+pub fn restore_sizes(call: &mut Call<'_>) -> Result<Response> {
+    let (of, name, to) = read_restore(call)?;
+    call.change(&Scope::Named(vec![of.clone(), to.clone()]), |seen, plan| {
+        let ((_, snapshot), target) = (snapshots::find(seen, &of, &name)?, seen.volume(&to)?);
+        if !target.devices.is_empty() {
+            let text = format!("\"{to}\" has volume definitions: restore into a new resource definition");
+            return Err(Code::VolumeDefinitionExists.because(text));
+        }
+        sizes::guard_undeployed(plan, target)?;
+        sizes::define(plan, &target.name, &snapshot.devices);
+        Ok(())
+    })?;
+    call.done(200, Note::Created, &format!("Volume definitions of '{to}' restored from '{name}'."))
+}
+
+pub fn restore(call: &mut Call<'_>) -> Result<Response> {
+    let ((of, name, to), nodes) = (read_restore(call)?, call.body.get("nodes").names()?);
+    call.change(&Scope::Named(vec![of.clone(), to.clone()]), |seen, plan| {
+        let ((source, snapshot), target) = (snapshots::find(seen, &of, &name)?, seen.volume(&to)?);
+        if target.is_deployed() {
+            let text = format!("\"{to}\" has resources: restore into a new resource definition");
+            return Err(Code::ResourceExists.because(text));
+        }
+        let mut boxes: BTreeSet<_> =
+            nodes.iter().map(|node| seen.online(node).cloned()).collect::<Result<_>>()?;
+        // Proxmox names no group for the temporary volume of a backup.
+        let usual =
+            if names::of_group(&target.group) == DEFAULT_GROUP { source.replicas } else { target.replicas };
+        let count = usual.max(u8::try_from(boxes.len()).unwrap_or(u8::MAX));
+        // CSI names one box and adds the others later. Now they need no resync.
+        let is_active =
+            |on: &&BoxName| seen.members.iter().any(|member| &&member.name == on && member.is_active());
+        let others: Vec<_> = snapshot.on.difference(&boxes).filter(is_active).cloned().collect();
+        if let Some(on) = boxes.difference(&snapshot.on).next() {
+            return Err(Code::InvalidRequest
+                .because(format!("\"{on}\" does not have {name}: see linstor snapshot list")));
+        }
+        boxes.extend(others.into_iter().take(usize::from(count).saturating_sub(boxes.len())));
+        plan.guard(target);
+        plan.change(&target.name, |it| {
+            it.replicas = (count != target.replicas).then_some(Or::Set(count));
+            if !nodes.is_empty() && boxes.len() == usize::from(count) {
+                (it.place, it.once) = (Some(Place::Boxes(boxes)), true);
+            }
+        });
+        let from = Some((source.name.clone(), snapshot.name.clone()));
+        plan.wishes.push(Wish::Snap(SnapWish::SetFrom(target.name.clone(), from)));
+        Ok(())
+    })?;
+    call.until(&to, |it| expect(it, is_usable(it, None) && !it.awaits("size"), "restored"))?;
+    call.refs.insert("RscDfn", to.clone());
+    call.done(200, Note::Created, &format!("Resource '{to}' restored from '{name}'."))
+}

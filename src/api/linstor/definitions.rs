@@ -1,0 +1,194 @@
+//! Resource definitions: volumes. One that has no resources is an undeployed volume.
+
+use serde_json::{Value, json};
+
+use super::{
+    Response,
+    call::{Call, Plan, respond},
+    failure::{Code, Note, Result},
+    filter::Filter,
+    groups::volume_groups,
+    names::{self, DEFAULT_GROUP, Find, NewName, uuid},
+    placement,
+    properties::{self, EDIT, EXTERNAL_NAME, Edit},
+    property_rules::TWO_PRIMARIES,
+    roles, sizes,
+};
+use crate::{
+    core::model::{
+        intent::{Group, Place},
+        values::{properties::Owner, typed::flag},
+        wish::{Or, SnapWish, Whose, Wish},
+    },
+    tree::inventory::{Inventory, Scope, Volume},
+};
+
+/// LINSTOR also shows DRBD's shared secret here.
+pub fn drbd_data(volume: &Volume) -> Value {
+    json!({"port": volume.port, "transport_type": "IP", "al_stripes": 1, "al_stripe_size_kib": 32, "down": false})
+}
+
+fn show(volume: &Volume, with_sizes: bool) -> Value {
+    json!({
+        "name": volume.name,
+        "external_name": volume.properties.get(EXTERNAL_NAME),
+        "props": properties::of_definition(volume),
+        "flags": volume.awaits("from").then_some(["CLONING"]),
+        "layer_data": volume.port.map(|_| json!([{"type": "DRBD", "data": drbd_data(volume)}, {"type": "STORAGE"}])),
+        "uuid": uuid(volume.id.as_str()),
+        "resource_group_name": names::of_group(&volume.group),
+        "volume_definitions": with_sizes.then(|| Vec::from_iter(sizes::show_all(volume))),
+    })
+}
+
+pub fn list(call: &mut Call<'_>) -> Result<Response> {
+    let mut scope = call.query.scope("resource_definitions");
+    if scope == Scope::All {
+        // Incus searches like this before each of its steps.
+        let stored =
+            call.query.all("props").filter(|it| it.starts_with("Aux/")).filter_map(|it| it.split_once('='));
+        scope = Scope::Having(stored.map(|(key, value)| (key.into(), value.into())).collect());
+    }
+    let seen = call.look(&scope)?;
+    let with_sizes = call.query.all("with_volume_definitions").any(|it| flag(it) == Some(true));
+    let volumes = seen.volumes.iter().filter(|it| call.query.admits(&properties::of_definition(it)));
+    call.query.list(volumes.map(|volume| show(volume, with_sizes)))
+}
+
+pub fn get(call: &mut Call<'_>) -> Result<Response> {
+    let name = call.arg("RscDfn");
+    Ok(respond(200, show(call.look(&names::scope(&name))?.volume(&name)?, false)))
+}
+
+pub fn sync_status(call: &mut Call<'_>) -> Result<Response> {
+    let name = call.arg("RscDfn");
+    let seen = call.look(&names::scope(&name))?;
+    let volume = seen.volume(&name)?;
+    Ok(respond(200, json!({"synced_on_all": !volume.is_deployed() || volume.state_word() == "ready"})))
+}
+
+/// Plans a new volume without a size.
+pub fn make(seen: &Inventory, plan: &mut Plan, new: &NewName, group: &Group) -> Result<()> {
+    let NewName { name, external } = new;
+    if let Some(other) = seen.volumes.iter().find(|it| it.name.as_str().eq_ignore_ascii_case(name.as_str())) {
+        let text = format!("Resource definition \"{}\" exists: use another name", other.name);
+        return Err(Code::DefinitionExists.because(text));
+    }
+    plan.wishes.push(Wish::MakeVolume(name.clone()));
+    plan.change(name, |it| it.group = Some(group.name.clone()));
+    if !external.is_empty() {
+        plan.set(Owner::Volume(name.clone()), EXTERNAL_NAME, external);
+    }
+    Ok(())
+}
+
+pub fn create(call: &mut Call<'_>) -> Result<Response> {
+    let unsupported = "drbd_port drbd_secret drbd_peer_slots drbd_transport_type";
+    let body = call.body.object("resource_definition layer_list", unsupported)?;
+    body.get("layer_list").check_layers()?;
+    let known = "name external_name props layer_data uuid resource_group_name";
+    let body = body.get("resource_definition").object(known, "flags volume_definitions")?;
+    body.get("layer_data").check_layers()?;
+    let new = NewName::read(body.get("name"), body.get("external_name"))?;
+    let (group, edit) = (body.get("resource_group_name").name()?, Edit::setting(body.get("props").map()?));
+    call.refs.insert("RscDfn", new.name.to_string());
+    call.change(&names::scope(new.name.as_str()), |seen, plan| {
+        make(seen, plan, &new, seen.group(group.as_deref().unwrap_or(DEFAULT_GROUP))?)?;
+        edit.apply(seen, plan, &new.name, None)
+    })?;
+    call.done(201, Note::Created, &format!("Resource definition '{}' created.", new.name))
+}
+
+pub fn spawn(call: &mut Call<'_>) -> Result<Response> {
+    let known = "resource_definition_name resource_definition_external_name resource_definition_props volume_sizes \
+                 select_filter partial definitions_only";
+    let body = call.body.object(known, "peer_slots volume_passphrases")?;
+    let new =
+        NewName::read(body.get("resource_definition_name"), body.get("resource_definition_external_name"))?;
+    let (name, group, filter) = (&new.name, call.arg("RscGrp"), Filter::read(body)?);
+    let edit = Edit::setting(body.get("resource_definition_props").map()?);
+    let sizes: Vec<_> = body.get("volume_sizes").items()?.map(sizes::read).collect::<Result<_>>()?;
+    let (is_partial, deploys) =
+        (body.get("partial").flag()?, !body.get("definitions_only").flag()? && !sizes.is_empty());
+    if !deploys {
+        filter.check_lasting()?;
+    }
+    call.refs.insert("RscDfn", name.to_string());
+    call.change(&names::scope(name.as_str()), |seen, plan| {
+        let group = seen.group(&group)?;
+        let mut numbers = volume_groups(group);
+        if !numbers.is_empty() && numbers.len() != sizes.len() && !is_partial {
+            let (given, wanted) = (sizes.len(), numbers.len());
+            let text = format!(
+                "\"{given}\" sizes do not match the {wanted} volume groups: give {wanted}, or use --partial"
+            );
+            return Err(Code::InvalidSizes.because(text));
+        }
+        while numbers.len() < sizes.len() {
+            numbers.insert(sizes::new_number(&mut None, &numbers, Code::VolumeDefinitionExists)?);
+        }
+        make(seen, plan, &new, group)?;
+        edit.apply(seen, plan, name, None)?;
+        let devices = numbers.into_iter().zip(sizes.iter().copied()).collect();
+        sizes::define(plan, name, &devices);
+        let count = filter.count.unwrap_or(group.replicas);
+        let mut change = placement::constraints(seen, &filter)?;
+        change.replicas = (count != group.replicas).then_some(Or::Set(count));
+        if deploys {
+            let own = edit.changes.clone().into_iter().collect();
+            placement::deploy(&mut change, name, devices.into_keys(), &own, group)?;
+            let boxes = placement::candidates(seen, &filter, &[].into(), count)?;
+            if !filter.nodes.is_empty() {
+                (change.place, change.once) = (Some(Place::Boxes(boxes)), true);
+            }
+        }
+        plan.change(name, |it| *it = change);
+        Ok(())
+    })?;
+    if deploys {
+        call.until_usable(name.as_str(), None)?;
+    }
+    call.done(201, Note::Created, &format!("Resource definition '{name}' created."))
+}
+
+pub fn modify(call: &mut Call<'_>) -> Result<Response> {
+    let body =
+        call.body.object(&format!("{EDIT} resource_group layer_stack"), "drbd_port drbd_peer_slots")?;
+    body.get("layer_stack").check_layers()?;
+    let (name, group, edit) = (call.arg("RscDfn"), body.get("resource_group").name()?, Edit::read(body)?);
+    call.change(&names::scope(&name), |seen, plan| {
+        let volume = seen.volume(&name)?;
+        let group = group.as_ref().map(|group| seen.group(group)).transpose()?;
+        plan.change(&volume.name, |it| it.group = group.map(|group| group.name.clone()));
+        edit.apply(seen, plan, &volume.name, Some(volume))
+    })?;
+    if edit.changes.contains_key(TWO_PRIMARIES) {
+        roles::until_shared(call, &name)?;
+    }
+    call.done(200, Note::Modified, &format!("Resource definition '{name}' modified."))
+}
+
+/// Plans to remove the snapshots that clients do not see, and so could never remove.
+pub fn remove_hidden_snapshots(plan: &mut Plan, volume: &Volume) {
+    let hidden = volume.snapshots.iter().filter(|snapshot| snapshot.automatic);
+    plan.wishes.extend(
+        hidden.map(|it| Wish::Snap(SnapWish::Remove(Whose::Volume(volume.name.clone()), it.name.clone()))),
+    );
+}
+
+pub fn delete(call: &mut Call<'_>) -> Result<Response> {
+    let name = call.arg("RscDfn");
+    roles::while_closed(call, &name, None, |seen, plan| {
+        let Some(volume) = plan.if_found(seen.volume(&name)) else { return Ok(()) };
+        if let Some(snapshot) = volume.snapshots.iter().find(|snapshot| !snapshot.automatic) {
+            let text =
+                format!("\"{name}\" has snapshots: run linstor snapshot delete {name} {}", snapshot.name);
+            return Err(Code::SnapshotExists.because(text));
+        }
+        placement::check_not_held(volume)?;
+        remove_hidden_snapshots(plan, volume);
+        plan.wishes.push(Wish::RemoveVolume(volume.name.clone()));
+        Ok(())
+    })?;
+    call.done(200, Note::Deleted, &format!("Resource definition '{name}' deleted."))
+}

@@ -1,0 +1,310 @@
+//! Calls that change resources: a volume's copies and clients.
+
+use std::collections::BTreeSet;
+
+use super::{
+    Response,
+    body::Field,
+    call::{Call, Plan, expect, is_usable},
+    definitions::remove_hidden_snapshots,
+    failure::{Code, Note, Result},
+    filter::Filter,
+    names::{self, DISKLESS_POOL, Find},
+    placement,
+    properties::{EDIT, Edit, MIGRATING, of_device, of_leg},
+    property_rules::{Level, POOL},
+    roles, sizes,
+};
+use crate::{
+    core::model::{
+        intent::Place,
+        refusal::quote,
+        values::{names::BoxName, properties::Owner},
+        wish::{Or, VolumeChange},
+    },
+    tree::inventory::{Inventory, Scope, Volume},
+};
+
+const UNSUPPORTED: &str = "copy_all_snaps snap_names drbd_node_id drbd_tcp_ports drbd_tcp_port_count drbd_client \
+                           diskless_on_remaining";
+
+/// Checks what the bodies of these calls have in common.
+fn read<'a>(body: Field<'a>, known: &str) -> Result<Field<'a>> {
+    body.get("layer_list").check_layers()?;
+    body.object(&format!("{known} layer_list"), UNSUPPORTED)
+}
+
+fn set_client(plan: &mut Plan, volume: &Volume, on: &BoxName, wanted: bool) {
+    if volume.legs.get(on).is_some_and(|leg| leg.client) != wanted {
+        plan.change(&volume.name, |it| it.client = Some((on.clone(), wanted)));
+    }
+}
+
+/// Waits until the volume is usable. A further copy may be queued behind other resyncs, which only earns a warning.
+fn until_placed(call: &mut Call<'_>, name: &str) -> Result<()> {
+    call.until_usable(name, None)?;
+    call.linger(name, "on all its boxes", |volume| {
+        let copies = volume.legs.values().filter(|leg| leg.holder && leg.pool.is_some());
+        copies.filter(|leg| leg.disk.as_deref() != Some("Diskless")).count() >= volume.replicas.into()
+            && is_usable(volume, None)
+    });
+    Ok(())
+}
+
+pub fn autoplace(call: &mut Call<'_>) -> Result<Response> {
+    let (name, filter) = (call.arg("RscDfn"), Filter::read(read(call.body, "select_filter")?)?);
+    let storage = call.change(&Scope::Storage, |seen, _| Ok(seen.clone()))?;
+    // A retry must not add `additional_place_count` again.
+    let mut count = None;
+    let is_deployed = call.change(&names::scope(&name), |seen, plan| {
+        let volume = seen.volume(&name)?;
+        expect(volume, !volume.awaits("from"), "cloned")?;
+        let count = *count.get_or_insert(placement::wanted(seen, volume, &filter)?);
+        placement::automatically(seen, &storage, plan, volume, &filter, count)
+    })?;
+    if is_deployed {
+        until_placed(call, &name)?;
+    }
+    call.done(201, Note::Created, &format!("Placement of '{name}' accepted."))
+}
+
+/// One entry of a request to create resources.
+struct Wanted {
+    node: String,
+    is_diskless: bool,
+    pool: Option<String>,
+    edit: Edit,
+}
+
+impl Wanted {
+    fn read(entry: Field<'_>, node: Option<&String>) -> Result<Self> {
+        let known = "name node_name props flags layer_object state uuid create_timestamp";
+        let resource = read(entry, "resource")?.get("resource").object(known, "")?;
+        let flags = resource.get("flags").names()?;
+        if let Some(flag) = flags.iter().find(|flag| !matches!(flag.as_str(), "DISKLESS" | "DRBD_DISKLESS")) {
+            return Err(
+                Code::InvalidRequest.because(format!("holdfast cannot apply {}: leave it out", quote(flag)))
+            );
+        }
+        let mut edit = Edit::setting(resource.get("props").map()?);
+        let pool = edit.changes.remove(POOL);
+        let is_diskless =
+            !flags.is_empty() || pool.as_ref().is_some_and(|it| it.eq_ignore_ascii_case(DISKLESS_POOL));
+        let node = node.cloned().unwrap_or(resource.get("node_name").text()?);
+        Ok(Self { node, is_diskless, pool: pool.filter(|_| !is_diskless), edit })
+    }
+}
+
+pub fn create(call: &mut Call<'_>) -> Result<Response> {
+    let name = call.arg("RscDfn");
+    let all = match call.refs.get("Node") {
+        Some(node) => vec![Wanted::read(call.body, Some(node))?],
+        None => call.body.items()?.map(|entry| Wanted::read(entry, None)).collect::<Result<_>>()?,
+    };
+    let pools: BTreeSet<_> = all.iter().filter_map(|wanted| wanted.pool.as_deref()).collect();
+    if pools.len() > 1 {
+        return Err(
+            Code::InvalidRequest.because(format!("{} can be in only one pool: name just one", quote(&name)))
+        );
+    }
+    let clients = call.change(&names::scope(&name), |seen, plan| {
+        let volume = seen.volume(&name)?;
+        let (mut holders, mut clients) = (volume.holders(), BTreeSet::new());
+        for wanted in &all {
+            let on = seen.online(&wanted.node)?;
+            if volume.legs.get(on).is_some_and(|leg| leg.holder || leg.client && wanted.is_diskless) {
+                plan.notes.push((Note::AlreadyExists, format!("Resource '{name}' already exists on {on}.")));
+            }
+            if !holders.contains(on) {
+                if wanted.is_diskless { &mut clients } else { &mut holders }.insert(on.clone());
+            }
+            let owner = Owner::Volume(volume.name.clone());
+            wanted.edit.store(seen, plan, Level::Other, owner, &volume.properties, &of_leg(on))?;
+        }
+        if holders.is_empty() {
+            let text = format!("\"{name}\" has no copy yet: run linstor resource create NODE {name} first");
+            return Err(Code::InvalidRequest.because(text));
+        }
+        placement::choose_pool(seen, plan, volume, pools.first().copied(), !volume.is_deployed())?;
+        placement::exactly(seen, plan, volume, holders)?;
+        clients.iter().for_each(|on| set_client(plan, volume, on, true));
+        Ok(clients)
+    })?;
+    until_placed(call, &name)?;
+    clients.iter().try_for_each(|on| call.until_usable(&name, Some(on)))?;
+    call.done(201, Note::Created, &format!("Resources of '{name}' created."))
+}
+
+/// Properties of a resource, or of one of its volumes.
+pub fn modify(call: &mut Call<'_>) -> Result<Response> {
+    let (name, node, nr) = (call.arg("RscDfn"), call.arg("Node"), call.arg("VlmNr"));
+    let edit = Edit::read(call.body.object(EDIT, "drbd_client")?)?;
+    call.change(&names::scope(&name), |seen, plan| {
+        let (volume, on, _) = seen.leg(&name, &node)?;
+        let prefix =
+            if nr.is_empty() { of_leg(on) } else { of_leg(on) + &of_device(sizes::find(volume, &nr)?.0) };
+        edit.store(seen, plan, Level::Other, Owner::Volume(volume.name.clone()), &volume.properties, &prefix)
+    })?;
+    call.done(200, Note::Modified, &format!("Resource '{name}' on {node} modified."))
+}
+
+pub fn make_available(call: &mut Call<'_>) -> Result<Response> {
+    let body = read(call.body, "diskful auto_manage_dual_primary")?;
+    let (diskful, migrates) = (body.get("diskful").flag()?, body.get("auto_manage_dual_primary").flag()?);
+    let (name, node) = (call.arg("RscDfn"), call.arg("Node"));
+    let (on, manual_roles) = call.change(&names::scope(&name), |seen, plan| {
+        let (volume, on) = (seen.volume(&name)?, seen.online(&node)?);
+        expect(volume, !volume.awaits("from"), "cloned")?;
+        let mut holders = volume.holders();
+        if holders.insert(on.clone()) {
+            if !volume.is_deployed() {
+                let near = (diskful || seen.manual_roles).then(|| on.clone());
+                placement::place(
+                    seen,
+                    plan,
+                    volume,
+                    volume.replicas,
+                    VolumeChange { near, ..VolumeChange::default() },
+                )?;
+            } else if diskful {
+                placement::exactly(seen, plan, volume, holders)?;
+            }
+            if !diskful && (volume.is_deployed() || !seen.manual_roles) {
+                set_client(plan, volume, on, true);
+            }
+        }
+        // Never for a second box alone: for a file system, DRBD's refusal of a second Primary is the last guard.
+        let is_open_elsewhere = volume.legs.iter().any(|(other, leg)| other != on && leg.open);
+        if migrates && is_open_elsewhere && !volume.two_primaries && !seen.manual_roles {
+            plan.guard(volume);
+            plan.change(&volume.name, |it| it.two_primaries_always = Some(true));
+            plan.set(Owner::Volume(volume.name.clone()), MIGRATING, on.as_str());
+        }
+        Ok((on.clone(), seen.manual_roles))
+    })?;
+    if manual_roles {
+        // A copy that is alone may become usable only by its promotion.
+        call.until(&name, |it| {
+            expect(it, it.state_word() != "creating" && !it.awaits("filesystem"), "created")
+        })?;
+        roles::hand_over(call, &name, Some(&on))?;
+    }
+    call.until_usable(&name, Some(&on))?;
+    roles::until_shared(call, &name)?;
+    call.done(200, Note::Done, &format!("Resource '{name}' is available on {on}."))
+}
+
+pub fn unmake_available(call: &mut Call<'_>) -> Result<Response> {
+    let (name, node) = (call.arg("RscDfn"), call.arg("Node"));
+    roles::while_closed(call, &name, Some(&node), |seen, plan| {
+        let (volume, on) = (seen.volume(&name)?, &seen.member(&node)?.name);
+        if volume.legs.get(on).is_some_and(|leg| !leg.holder && leg.pool.is_none()) {
+            remove(seen, plan, volume, on)?;
+        }
+        if volume.properties.get(MIGRATING).is_some() {
+            plan.change(&volume.name, |it| it.two_primaries_always = Some(false));
+            plan.set(Owner::Volume(volume.name.clone()), MIGRATING, "");
+        }
+        Ok(())
+    })?;
+    call.done(200, Note::Done, &format!("Resource '{name}' is released on {node}."))
+}
+
+/// `toggle-disk/diskful` and `migrate-disk`.
+pub fn add_disk(call: &mut Call<'_>) -> Result<Response> {
+    read(call.body, "")?;
+    let (name, node, from, pool) =
+        (call.arg("RscDfn"), call.arg("Node"), call.arg("From"), call.arg("StorPool"));
+    let make = |seen: &Inventory, plan: &mut Plan| {
+        let (volume, on) = (seen.volume(&name)?, seen.online(&node)?);
+        let mut holders = volume.holders();
+        if from.is_empty() {
+            seen.leg(&name, &node)?;
+        } else if !holders.remove(&seen.member(&from)?.name) && !holders.contains(on) {
+            return Err(Code::InvalidRequest
+                .because(format!("\"{from}\" has no copy of {name}: see linstor resource list")));
+        }
+        holders.insert(on.clone());
+        placement::choose_pool(seen, plan, volume, Some(&pool), false)?;
+        placement::exactly(seen, plan, volume, holders)
+    };
+    if call.look(&Scope::Cluster)?.manual_roles {
+        roles::while_closed(call, &name, Some(&from), make)?;
+    } else {
+        call.change(&names::scope(&name), make)?;
+    }
+    until_placed(call, &name)?;
+    call.done(200, Note::Modified, &format!("Resource '{name}' gets a disk on {node}."))
+}
+
+fn until_diskless(call: &mut Call<'_>, name: &str, node: &str) {
+    call.linger(name, &format!("removed from {node}"), |volume| {
+        let has_copy =
+            volume.legs.iter().any(|(on, leg)| on.as_str().eq_ignore_ascii_case(node) && leg.pool.is_some());
+        !has_copy && !volume.awaits("move") && !volume.awaits("link")
+    });
+}
+
+pub fn remove_disk(call: &mut Call<'_>) -> Result<Response> {
+    let (name, node) = (call.arg("RscDfn"), call.arg("Node"));
+    call.change(&names::scope(&name), |seen, plan| {
+        let (volume, on, _) = seen.leg(&name, &node)?;
+        let mut holders = volume.holders();
+        holders.remove(on);
+        if holders.is_empty() {
+            let text = format!("\"{on}\" has the only copy of {name}: create one on another node first");
+            return Err(Code::InvalidRequest.because(text));
+        }
+        placement::check_no_thick_snapshot(volume, Some(on), "lose this copy")?;
+        set_client(plan, volume, on, true);
+        placement::exactly(seen, plan, volume, holders)
+    })?;
+    until_diskless(call, &name, &node);
+    call.done(200, Note::Modified, &format!("Resource '{name}' is diskless on {node}."))
+}
+
+/// Plans to take a box's part away. The number of copies drops with a copy, so it is not healed.
+fn remove(seen: &Inventory, plan: &mut Plan, volume: &Volume, on: &BoxName) -> Result<()> {
+    let (name, mut holders) = (&volume.name, volume.holders());
+    plan.forget(Owner::Volume(name.clone()), &volume.properties, &of_leg(on));
+    if !holders.remove(on) {
+        set_client(plan, volume, on, false);
+        return Ok(());
+    }
+    // CSI deletes copy after copy. It must not get halfway if the last one has to stay.
+    placement::check_not_held(volume)?;
+    placement::check_no_thick_snapshot(volume, None, "lose a copy")?;
+    if !holders.is_empty() {
+        placement::exactly(seen, plan, volume, holders)?;
+        set_client(plan, volume, on, false);
+        return Ok(());
+    }
+    if let Some((client, _)) = volume.legs.iter().find(|(other, leg)| *other != on && leg.client) {
+        return Err(Code::InUse.because(format!(
+            "\"{on}\" has the last copy of {name}, which {client} needs: run linstor resource delete {client} {name} first"
+        )));
+    }
+    remove_hidden_snapshots(plan, volume);
+    plan.change(name, |it| it.deployed = Some(false));
+    if volume.place == Place::Auto && !volume.has_zones {
+        plan.change(name, |it| it.replicas = Some(Or::Default));
+    }
+    Ok(())
+}
+
+pub fn delete(call: &mut Call<'_>) -> Result<Response> {
+    let (name, node) = (call.arg("RscDfn"), call.arg("Node"));
+    roles::while_closed(call, &name, Some(&node), |seen, plan| {
+        plan.if_found(seen.leg(&name, &node)).map_or(Ok(()), |(volume, on, _)| remove(seen, plan, volume, on))
+    })?;
+    if call.notes.is_empty() {
+        until_diskless(call, &name, &node);
+        if call.look(&names::scope(&name))?.leg(&name, &node).is_ok_and(|(.., leg)| leg.pool.is_none()) {
+            call.notes.push((
+                Note::TieBreakerStays,
+                format!("{node} stays a tie-breaker of '{name}' while one is needed."),
+            ));
+        }
+    }
+    call.done(200, Note::Deleted, &format!("Resource '{name}' on {node} deleted."))
+}

@@ -1,0 +1,119 @@
+//! Whether a volume is in use, and the Primary role on DRBD 8.4.
+//!
+//! Clients expect that opening a device promotes it, and never announce that they have closed one. So on 8.4 the role
+//! stays where it is until a call needs it. DRBD refuses to demote an open device; the call then fails and restores the
+//! request for the role.
+
+use std::time::Duration;
+
+use super::{
+    call::{Call, Plan, expect},
+    failure::{Code, Failure, LAG, Result},
+    names::{self, Find},
+};
+use crate::{
+    core::model::{values::names::BoxName, wish::Wish},
+    tree::inventory::{Inventory, Volume},
+};
+
+/// A box retries a refused demotion within this time, so an older refusal does not count.
+const DEMOTION: Duration = Duration::from_secs(10);
+
+fn in_use(volume: &Volume, on: &BoxName) -> Failure {
+    Code::InUse
+        .because(format!("\"{}\" is in use on {on}: stop what uses it there, then try again", volume.name))
+}
+
+/// If two Primaries are allowed and one exists, waits until the kernels would accept the second.
+pub fn until_shared(call: &mut Call<'_>, name: &str) -> Result<()> {
+    call.until(name, |volume| {
+        let is_needed = volume.two_primaries && volume.legs.values().any(|leg| leg.open);
+        let is_applied = volume.legs.values().all(|leg| leg.two_primaries || !leg.usable);
+        expect(volume, is_applied || !is_needed, "ready for a second Primary")
+    })
+}
+
+fn request(plan: &mut Plan, volume: &Volume, to: Option<&BoxName>) {
+    if volume.role.as_ref() != to {
+        plan.guard(volume);
+        let steps = volume.role.iter().map(|on| (on, false)).chain(to.map(|on| (on, true)));
+        plan.wishes
+            .extend(steps.map(|(on, primary)| Wish::SetRole(volume.name.clone(), on.clone(), primary)));
+    }
+}
+
+/// The box that is Primary, or else the one that is to be.
+fn holder(volume: &Volume) -> Option<&BoxName> {
+    volume.legs.iter().find(|(_, leg)| leg.primary).map(|(on, _)| on).or(volume.role.as_ref())
+}
+
+/// Gives the role back to `old` after a failure, unless another call has moved it on from `ours`.
+fn restore(
+    call: &mut Call<'_>,
+    name: &str,
+    ours: Option<&BoxName>,
+    old: Option<&BoxName>,
+    mut failure: Failure,
+) -> Failure {
+    let Some(old) = old else { return failure };
+    let restored = call.change(&names::scope(name), |seen, plan| {
+        let volume = seen.volume(name)?;
+        if volume.role.as_ref() == ours {
+            request(plan, volume, Some(old));
+        }
+        Ok(())
+    });
+    if let Err(second) = restored {
+        failure.message += &format!("; {old} did not get the Primary role back: {}", second.message);
+    }
+    failure
+}
+
+/// DRBD 8.4: makes this box the only Primary, or none. Returns the box that had the role.
+pub fn hand_over(call: &mut Call<'_>, name: &str, to: Option<&BoxName>) -> Result<Option<BoxName>> {
+    let old = call.change(&names::scope(name), |seen, plan| {
+        let volume = seen.volume(name)?;
+        // An offline Primary may still write. Only the votes that a new Primary needs rule that out.
+        if let Some(old) = holder(volume).filter(|_| to.is_none() || !volume.fenced) {
+            seen.online(old.as_str())?;
+        }
+        request(plan, volume, to);
+        Ok(holder(volume).cloned())
+    })?;
+    let moved = call.until(name, |volume| {
+        if let Some(other) = volume.role.as_ref().filter(|on| Some(*on) != to) {
+            return Err(in_use(volume, other));
+        }
+        if let Some((on, _)) = volume.legs.iter().find(|(on, leg)| leg.open && Some(*on) != to) {
+            return Err(in_use(volume, on).after(DEMOTION));
+        }
+        let is_done = volume.legs.iter().all(|(on, leg)| leg.primary == (Some(on) == to));
+        expect(volume, is_done, if to.is_some() { "promoted" } else { "demoted" })
+    });
+    moved.map_err(|failure| restore(call, name, to, old.as_ref(), failure)).map(|()| old)
+}
+
+/// Like [`Call::change`], for a change that needs the device closed on this box, or on all.
+pub fn while_closed(
+    call: &mut Call<'_>,
+    name: &str,
+    node: Option<&str>,
+    make: impl Fn(&Inventory, &mut Plan) -> Result<()>,
+) -> Result<()> {
+    let matters = |on: &BoxName| node.is_none_or(|node| node.eq_ignore_ascii_case(on.as_str()));
+    let must_demote = call.change(&names::scope(name), |seen, _| {
+        // A request that is refused anyway must not cost the role.
+        make(seen, &mut Plan::default())?;
+        Ok(seen.manual_roles && seen.volume(name).ok().and_then(holder).is_some_and(matters))
+    })?;
+    let old = if must_demote { hand_over(call, name, None)? } else { None };
+    let changed = call.change(&names::scope(name), |seen, plan| {
+        make(seen, plan)?;
+        let Some(volume) = seen.volume(name).ok().filter(|_| !plan.wishes.is_empty()) else { return Ok(()) };
+        plan.guard(volume);
+        let primaries = volume.legs.iter().filter(|(_, leg)| leg.primary).map(|(on, _)| on);
+        let user = primaries.chain(volume.role.iter().filter(|_| seen.manual_roles)).find(|on| matters(on));
+        user.map_or(Ok(()), |on| Err(in_use(volume, on).after(LAG)))
+    });
+    changed.map_err(|failure| restore(call, name, None, old.as_ref(), failure))
+}

@@ -1,0 +1,120 @@
+//! Where copies go, and how much space clients are told of.
+
+use serde_json::json;
+
+use crate::lab::{Fault, Lab, column};
+
+#[test]
+fn named_boxes_do_not_stop_draining_or_healing() {
+    for drbd in [8, 9] {
+        let mut lab = Lab::with_db(4, drbd);
+        assert_eq!([lab.copies("db"), lab.say("cat volumes/db/place")], ["box1 box2", "auto"]);
+        lab.ok("PUT /v1/nodes/box2/evacuate");
+        assert_eq!(lab.ok("GET /v1/nodes/box2")["flags"], json!(["EVACUATE"]));
+        lab.run("quiet");
+        assert_eq!(lab.copies("db"), "box1 box3");
+        lab.ok("PUT /v1/nodes/box2/restore {}");
+        lab.run("write heal-after 1m; power-off box3; run 3m");
+        assert!(matches!(lab.copies("db").as_str(), "box1 box2" | "box1 box4"));
+    }
+}
+
+#[test]
+fn a_deleted_copy_is_not_healed_and_the_last_goes_to_the_trash() {
+    let mut lab = Lab::with_db(3, 9);
+    lab.ok("DELETE RD/db/resources/box1");
+    lab.run("run 2m");
+    assert_eq!(lab.copies("db"), "box2");
+    lab.ok("DELETE RD/db/resources/box2");
+    assert!(lab.say("ls trash").starts_with("db@"));
+    lab.ok("POST RD/db/autoplace");
+    assert_eq!(lab.copies("db").split(' ').count(), 2);
+}
+
+#[test]
+fn an_additional_copy_is_added_once() {
+    let mut lab = Lab::with_db(4, 9);
+    lab.fault = Fault::LostAnswer;
+    lab.ok("POST RD/db/autoplace {'select_filter':{'additional_place_count':1,'node_name_list':['BOX4']}}");
+    assert_eq!(lab.copies("db"), "box1 box2 box4");
+}
+
+#[test]
+fn csi_gets_all_copies_at_once_with_a_single_required_node() {
+    let mut lab = Lab::new(3, 9);
+    lab.ok("POST RG/g/spawn {'resource_definition_name':'db','volume_sizes':[8192],'definitions_only':true}");
+    lab.ok("POST RD/db/autoplace {'select_filter':{'node_name_list':['box3'],'place_count':1,'additional_place_count':1}}");
+    lab.ok("POST RD/db/autoplace {'select_filter':{'node_name_list':['box3'],'place_count':1}}");
+    assert_eq!(lab.copies("db"), "box1 box3");
+}
+
+#[test]
+fn node_properties_are_labels_that_spread_copies() {
+    let mut lab = Lab::new(3, 9);
+    for (on, zone) in [("box1", "a"), ("box2", "a"), ("box3", "b")] {
+        lab.ok(&format!("PUT /v1/nodes/{on} {{'override_props':{{'Aux/k8s.io/zone':'{zone}','Aux/rack':1,'Aux/note':'x y'}}}}"));
+    }
+    assert_eq!(lab.say("cat nodes/box3/labels"), "k8s.io.zone=b rack=1");
+    assert_eq!(column(&lab.ok("GET /v1/nodes?props=Aux/k8s.io/zone=a&props=Aux/note"), "name"), "box1 box2");
+    lab.ok("PUT RG/g {'select_filter':{'replicas_on_different':['Aux/k8s.io/zone']}}");
+    assert_eq!(lab.ok("GET RG/g")["select_filter"]["replicas_on_different"], json!(["Aux/k8s.io/zone"]));
+    lab.ok("POST RG/g/spawn {'resource_definition_name':'db','volume_sizes':[8192]}");
+    assert_eq!(lab.copies("db"), "box1 box3");
+    let three = lab.ok("POST RG/g/query-size-info {'select_filter':{'place_count':3}}");
+    assert_eq!(three["space_info"]["available_size_in_kib"], 0);
+    lab.ok("PUT /v1/nodes/box2 {'delete_namespaces':['Aux']}");
+    assert_eq!(lab.ok("GET /v1/nodes/box2")["props"], json!({}));
+}
+
+#[test]
+fn a_constraint_that_cannot_be_applied_is_refused() {
+    let mut lab = Lab::with_db(3, 9);
+    for (filter, code) in [
+        ("'replicas_on_same':['Aux/zone']", 234),
+        ("'replicas_on_different':['Aux/a','Aux/b']", 234),
+        ("'replicas_on_different':['Aux/a=1']", 234),
+        ("'x_replicas_on_different_map':{'Aux/a':2}", 234),
+        ("'not_place_with_rsc':['db']", 234),
+        ("'not_place_with_rsc_regex':'d.*'", 234),
+        ("'provider_list':['ZFS']", 234),
+        ("'diskless_on_remaining':true", 234),
+        ("'storage_pool_list':['main','thin']", 234),
+        ("'storage_pool':'nope'", 310),
+        ("'layer_stack':['DRBD','LUKS','STORAGE']", 225),
+    ] {
+        let filter = format!("'select_filter':{{'place_count':3,{filter}}}");
+        lab.refuses(&format!("POST RG {{'name':'x',{filter}}}"), code);
+        lab.refuses(
+            &format!("POST RG/g/spawn {{'resource_definition_name':'x','volume_sizes':[4],{filter}}}"),
+            code,
+        );
+        lab.refuses(&format!("POST RD/db/autoplace {{{filter}}}"), code);
+    }
+    lab.refuses("PUT RD/db/resources/box3/toggle-disk/diskful/main", 234);
+}
+
+#[test]
+fn the_largest_reported_size_fits_and_the_trash_counts_as_free() {
+    let mut lab = Lab::new(3, 9);
+    let space = |lab: &mut Lab| lab.ok("POST RG/DfltRscGrp/query-size-info")["space_info"].clone();
+    let before = space(&mut lab);
+    let largest = before["max_vlm_size_in_kib"].as_u64().unwrap();
+    let spawn =
+        |kib| format!("POST RG/DfltRscGrp/spawn {{'resource_definition_name':'db','volume_sizes':[{kib}]}}");
+    lab.refuses(&spawn(largest + 8192), 996);
+    lab.ok(&spawn(largest));
+    assert_eq!(space(&mut lab)["available_size_in_kib"], 0);
+    lab.run("quiet");
+    lab.ok("DELETE RD/db");
+    assert_eq!(space(&mut lab), before);
+    lab.ok(&spawn(largest));
+}
+
+#[test]
+fn only_thin_pools_are_reported_as_thin() {
+    let mut lab = Lab::with_db(3, 9);
+    lab.spawn("DfltRscGrp", "thick");
+    assert_eq!(column(&lab.ok("GET /v1/nodes/box1/storage-pools"), "provider_kind"), "DISKLESS LVM LVM_THIN");
+    assert_eq!(lab.ok("GET RD/thick/resources/box1/volumes/0")["provider_kind"], "LVM");
+    assert_eq!(lab.ok("GET RD/db/resources/box1/volumes/0")["provider_kind"], "LVM_THIN");
+}

@@ -1,0 +1,100 @@
+//! Who may open a volume: the role on DRBD 8.4, and two Primaries on DRBD 9.
+
+use crate::lab::{Lab, code};
+
+const ALLOW: &str = "PUT RD/db {'override_props':{'DrbdOptions/Net/allow-two-primaries':'yes'}}";
+
+fn open_on_box1(boxes: usize, drbd: u8) -> Lab {
+    let mut lab = Lab::with_db(boxes, drbd);
+    lab.ok("POST RD/db/resources/box1/make-available");
+    lab.run("use db box1; put db box1; quiet");
+    lab
+}
+
+#[test]
+fn an_open_device_keeps_its_role_and_its_data() {
+    for drbd in [8, 9] {
+        let mut lab = open_on_box1(3, drbd);
+        let blocked = |lab: &mut Lab, line: &str| {
+            assert!(lab.fails(line, 997).contains("in use on box1"));
+            assert_eq!(lab.say("cat volumes/db/on/box1/role"), "primary");
+            lab.run("get db box1; put db box1");
+        };
+        blocked(&mut lab, "DELETE RD/db");
+        blocked(&mut lab, "DELETE RD/db/resources/box1");
+        lab.ok("POST RD/db/snapshots {'name':'s'}");
+        blocked(&mut lab, "POST RD/db/snapshot-rollback/s");
+        for _ in 0..if drbd == 8 { 4 } else { 0 } {
+            blocked(&mut lab, "POST RD/db/resources/box2/make-available");
+        }
+        lab.run("unuse db box1");
+        lab.ok("POST RD/db/resources/box2/make-available");
+        lab.write("db", "box2");
+        lab.run("quiet");
+        assert_eq!(lab.say("cat health"), "ok");
+    }
+}
+
+#[test]
+fn a_refused_request_leaves_the_role_alone_on_84() {
+    let mut lab = Lab::new(3, 8);
+    lab.spawn("DfltRscGrp", "db");
+    lab.ok("POST RD/db/resources/box1/make-available");
+    lab.ok("POST RD/db/snapshots {'name':'s'}");
+    lab.refuses("DELETE RD/db", 514);
+    assert!(lab.refuses("POST RD/db/resources/box3/make-available", 234).contains("no clients"));
+    assert!(lab.fails("POST RD/db/snapshot-rollback/s", 234).contains("thick"));
+    lab.run("quiet");
+    lab.write("db", "box1");
+}
+
+#[test]
+fn the_role_leaves_an_offline_box_only_where_boxes_vote_on_84() {
+    let mut lab = open_on_box1(3, 8);
+    lab.run("power-off box1; run 20s");
+    lab.refuses("DELETE RD/db", 995);
+    lab.ok("POST RD/db/resources/box2/make-available");
+    lab.write("db", "box2");
+
+    let mut lab = Lab::with_db(2, 8);
+    lab.ok("POST RD/db/resources/box2/make-available");
+    lab.run("power-off box2; run 20s");
+    lab.refuses("POST RD/db/resources/box1/make-available", 995);
+}
+
+#[test]
+fn two_primaries_are_a_warning_on_84() {
+    let mut lab = open_on_box1(3, 8);
+    let answer = lab.ok(ALLOW);
+    assert_eq!((code(&answer), answer[1]["ret_code"].as_i64().unwrap() >> 62), (3, -2));
+    assert_eq!(lab.say("cat volumes/db/two-primaries"), "none");
+    lab.fails("POST RD/db/resources/box2/make-available {'auto_manage_dual_primary':true}", 997);
+}
+
+#[test]
+fn two_primaries_follow_the_property_and_never_a_second_attach() {
+    let mut lab = open_on_box1(3, 9);
+    lab.ok("POST RD/db/resources/box3/make-available");
+    assert_ne!(lab.say("use db box3"), "");
+    assert_eq!(lab.ok("GET /v1/view/resources")[2]["state"]["in_use"], true, "the user is listed last");
+    lab.ok(ALLOW);
+    lab.run("use db box3; unuse db box1");
+    lab.ok("POST RD/db/resources/box1/unmake-available");
+    assert_eq!(lab.say("cat volumes/db/two-primaries"), "always");
+    lab.ok("PUT RD/db {'delete_props':['DrbdOptions/Net/allow-two-primaries']}");
+    lab.run("quiet");
+    assert_ne!(lab.say("use db box1"), "");
+}
+
+#[test]
+fn an_announced_migration_allows_two_primaries_until_it_ends() {
+    let mut lab = open_on_box1(3, 9);
+    for (from, to) in [("box1", "box3"), ("box3", "box2")] {
+        lab.ok(&format!("POST RD/db/resources/{to}/make-available {{'auto_manage_dual_primary':true}}"));
+        lab.run(&format!("use db {to}; unuse db {from}"));
+        lab.ok(&format!("POST RD/db/resources/{from}/unmake-available"));
+        assert_eq!(lab.say("cat volumes/db/two-primaries"), "none");
+        lab.run("quiet");
+    }
+    assert_eq!([lab.copies("db"), lab.say("cat volumes/db/on/box3/kind")], ["box1 box2", "tie-breaker"]);
+}

@@ -1,0 +1,226 @@
+//! Where clients expect something else than holdfast does by itself: sizes, snapshots, clones and properties.
+
+use serde_json::json;
+
+use crate::lab::{Lab, column};
+
+#[test]
+fn a_name_leads_to_the_new_device_as_soon_as_a_call_returns() {
+    let mut lab = Lab::with_db(3, 9);
+    let mut paths = Vec::new();
+    let mut check = |lab: &mut Lab| {
+        let path = lab.ok("GET RD/db/resources/box1/volumes/0")["device_path"].clone();
+        assert!(paths.last() != Some(&path) && !lab.say("on box3 cat volumes/db/pending").contains("link"));
+        lab.write("db", "box1");
+        paths.push(path);
+    };
+    check(&mut lab);
+    lab.ok("DELETE RD/db");
+    lab.spawn("g", "db");
+    check(&mut lab);
+    lab.ok("POST RD/db/snapshots {'name':'s'}");
+    lab.ok("POST RD/db/snapshot-rollback/s");
+    check(&mut lab);
+    lab.run("mv volumes/db volumes/shop; run 100ms");
+    lab.spawn("g", "db");
+    check(&mut lab);
+}
+
+#[test]
+fn small_sizes_are_exact() {
+    let mut lab = Lab::new(3, 9);
+    for (kib, size) in [(1, "4K"), (528, "528K"), (3072, "3M")] {
+        lab.ok(&format!("POST RG/g/spawn {{'resource_definition_name':'v{kib}','volume_sizes':[{kib}]}}"));
+        assert_eq!((lab.commits, lab.say(&format!("cat volumes/v{kib}/size"))), (1, size.to_owned()));
+    }
+}
+
+#[test]
+fn automatic_snapshots_are_hidden_and_go_with_their_volume() {
+    let mut lab = Lab::with_db(3, 9);
+    lab.ok("POST RD/db/snapshots {'name':'undo-mine'}");
+    lab.run("write volumes/db/from undo-mine; quiet; write groups/g/snapshot-keep 5; write groups/g/snapshot-every 1m; run 150s");
+    let all = lab.say("ls volumes/db/snapshots");
+    assert!(all.matches("auto-").count() > 1 && all.matches("undo-").count() == 2, "{all}");
+    assert_eq!(column(&lab.ok("GET /v1/view/snapshots"), "name"), "undo-mine");
+    lab.refuses("POST RD/db/snapshots {'name':'undo-20260301T120000Z'}", 218);
+    lab.ok("DELETE RD/db/snapshots/undo-mine");
+    lab.ok("DELETE RD/db");
+    lab.run("ls volumes");
+}
+
+#[test]
+fn snapshots_of_several_volumes_are_all_or_none() {
+    let mut lab = Lab::with_db(3, 9);
+    let both = "POST /v1/actions/snapshot/multi {'snapshots':[{'name':'s','resource_name':'db'},{'name':'s','resource_name':'log'}]}";
+    lab.refuses(both, 301);
+    lab.spawn("g", "log");
+    lab.ok(both);
+    assert_eq!(lab.say("on box3 cat groups/g/snapshots/s/state"), "ready");
+}
+
+#[test]
+fn a_failed_snapshot_is_not_left_behind() {
+    let mut lab = Lab::with_db(3, 9);
+    lab.run("quiet; fail-step box2 before");
+    lab.fails("POST RD/db/snapshots {'name':'s'}", 998);
+    lab.run("ls volumes/db/snapshots");
+    lab.ok("POST RD/db/snapshots {'name':'s'}");
+}
+
+#[test]
+fn an_open_volume_in_a_thick_pool_is_cloned_twice() {
+    let mut lab = Lab::new(3, 9);
+    lab.spawn("DfltRscGrp", "db");
+    lab.run("use db box1; put db box1");
+    lab.ok("POST RD/db/clone {'name':'one'}");
+    lab.ok("POST RD/db/clone {'name':'two'}");
+    lab.run("quiet; ls volumes/db/snapshots");
+    for name in ["one", "two"] {
+        assert_eq!(lab.ok(&format!("GET RD/db/clone/{name}"))["status"], "COMPLETE");
+        lab.write(name, "box1");
+    }
+    lab.refuses("GET RD/one/clone/two", 301);
+}
+
+#[test]
+fn a_clone_without_space_is_an_error_and_frees_its_name() {
+    let mut lab = Lab::new(3, 9);
+    lab.ok("POST RG/g/spawn {'resource_definition_name':'db','volume_sizes':[4000000]}");
+    assert_eq!(lab.call("POST RD/db/clone {'name':'copy'}").0, 500);
+    lab.run("quiet; ls volumes/db/snapshots");
+    assert_eq!(lab.say("ls volumes"), "db");
+}
+
+#[test]
+fn a_growth_that_would_wait_is_not_stored() {
+    let mut lab = Lab::new(3, 9);
+    let grow = "PUT RD/db/volume-definitions/0 {'size_kib':131072}";
+    lab.spawn("DfltRscGrp", "db");
+    lab.ok("POST RD/db/snapshots {'name':'s'}");
+    assert!(lab.refuses(grow, 234).contains("thick"));
+    lab.ok("DELETE RD/db/snapshots/s");
+    lab.run("quiet; on box3 write volumes/db/check verify");
+    assert!(lab.refuses(grow, 997).contains("verified"));
+    lab.run("quiet; power-off box2; run 20s");
+    lab.refuses(grow, 995);
+    lab.ok("PUT RD/db/volume-definitions/0 {'size_kib':65536}");
+    lab.run("power-on box2; run 2s");
+    lab.ok(grow);
+}
+
+#[test]
+fn a_deployed_volume_keeps_its_devices() {
+    let mut lab = Lab::with_db(3, 9);
+    lab.refuses("POST RD/db/volume-definitions {'volume_definition':{'size_kib':8192}}", 234);
+    lab.refuses("DELETE RD/db/volume-definitions/0", 234);
+    lab.ok("POST RD/db/snapshots {'name':'s'}");
+    lab.refuses("POST RD/db/snapshot-restore-volume-definition/s {'to_resource':'db'}", 503);
+    lab.refuses("POST RD/db/snapshot-restore-resource/s {'to_resource':'db'}", 502);
+    lab.run("on box3 write volumes/db/hold 1");
+    assert!(lab.refuses("DELETE RD/db/resources/box1", 234).contains("held"));
+}
+
+#[test]
+fn a_property_is_applied_or_refused() {
+    let mut lab = Lab::with_db(3, 9);
+    let set = |pair: &str| format!("{{'override_props':{{'Aux/x':1,{pair}}}}}");
+    lab.run("write volumes/db/options al-extents=67");
+    lab.ok(&format!(
+        "PUT RD/db {}",
+        set("'DrbdOptions/Net/protocol':'B','DrbdOptions/Resource/quorum':'majority'")
+    ));
+    assert_eq!(lab.say("cat volumes/db/options"), "al-extents=67 protocol=B");
+    assert_eq!(lab.ok("GET RD/db")["props"]["DrbdOptions/Disk/al-extents"], "67");
+    for pair in [
+        "'DrbdOptions/Resource/quorum':'off'",
+        "'DrbdOptions/Resource/auto-promote':'no'",
+        "'DrbdOptions/auto-add-quorum-tiebreaker':false",
+        "'DrbdOptions/Net/after-sb-0pri':'discard-zero-changes'",
+        "'DrbdOptions/Net/tls':'yes'",
+        "'DrbdOptions/Net/protocol':'C disk-flushes=no'",
+        "'DrbdOptions/Handlers/fence-peer':'/bin/true'",
+        "'FileSystem/Type':'ntfs'",
+        "'linstor/migrating':'box1'",
+    ] {
+        lab.refuses(&format!("PUT RD/db {}", set(pair)), 213);
+        lab.refuses(&format!("PUT RG/g {}", set(pair)), 213);
+    }
+    for call in [
+        "PUT RD/db/volume-definitions/0",
+        "PUT RD/db/resources/box1",
+        "PUT /v1/nodes/box1",
+        "POST /v1/controller/properties",
+    ] {
+        lab.refuses(&format!("{call} {}", set("'DrbdOptions/Net/protocol':'C'")), 213);
+    }
+    lab.refuses(&format!("PUT RG/g {}", set("'DrbdOptions/Net/allow-two-primaries':'yes'")), 213);
+    lab.ok("PUT RD/db {'delete_namespaces':['DrbdOptions']}");
+    assert_eq!(lab.ok("GET RD/db")["props"], json!({"Aux/x": "1"}));
+}
+
+#[test]
+fn a_definition_holds_a_property_for_each_of_256_snapshots() {
+    let mut lab = Lab::with_db(3, 9);
+    for n in 0..256 {
+        lab.ok(&format!(
+            "PUT RD/db {{'override_props':{{'Aux/Incus/snapshot-name/snap{n}':'incus-volume-{n:032}'}}}}"
+        ));
+    }
+    assert_eq!(lab.ok("GET RD/db")["props"].as_object().unwrap().len(), 256);
+}
+
+#[test]
+fn stores_and_controller_properties_read_back_and_stay_apart() {
+    let mut lab = Lab::new(3, 9);
+    lab.ok("PUT /v1/key-value-store/Gui {'override_props':{'a/b':'x = ä\\n%'}}");
+    lab.ok("POST /v1/controller/properties {'override_props':{'Aux/a/b':1}}");
+    assert_eq!(lab.ok("GET /v1/key-value-store/gui"), json!([{"name": "Gui", "props": {"a/b": "x = ä\n%"}}]));
+    assert_eq!(lab.ok("GET /v1/controller/properties"), json!({"Aux/a/b": "1"}));
+    lab.ok("DELETE /v1/controller/properties/Aux/a/b");
+    lab.ok("DELETE /v1/key-value-store/GUI");
+    assert_eq!(
+        [lab.ok("GET /v1/key-value-store"), lab.ok("GET /v1/controller/properties")],
+        [json!([]), json!({})]
+    );
+}
+
+#[test]
+fn volume_groups_set_the_number_of_devices_and_the_file_system() {
+    let mut lab = Lab::new(3, 9);
+    let spawn = "POST RG/g/spawn {'resource_definition_name':'db','volume_sizes':[65536]}";
+    lab.ok("POST RG/g/volume-groups {'props':{'FileSystem/Type':'ext4'}}");
+    lab.ok("POST RG/g/volume-groups");
+    lab.refuses(spawn, 228);
+    lab.ok("DELETE RG/g/volume-groups/1");
+    lab.ok("PUT RG/g/volume-groups/0 {'override_props':{'FileSystem/MkfsParams':'-E nodiscard'}}");
+    lab.ok(spawn);
+    assert_eq!(lab.say("cat volumes/db/filesystem"), "ext4 -E nodiscard");
+}
+
+#[test]
+fn a_call_about_one_volume_looks_at_no_other() {
+    let mut lab = Lab::with_db(3, 9);
+    lab.spawn("g", "db2");
+    for line in [
+        "PUT RD/DB {'override_props':{'Aux/x':1}}",
+        "GET RD?props=Aux/x=1",
+        "GET /v1/view/resources?resources=db",
+        "DELETE RD/db",
+    ] {
+        lab.ok(line);
+        assert_eq!(lab.volumes_seen, 1, "{line}");
+    }
+}
+
+#[test]
+fn without_a_leader_or_a_daemon_the_answer_is_503() {
+    let mut lab = Lab::with_db(3, 9);
+    lab.run("power-off box1; power-off box2; run 20s");
+    assert_eq!(
+        [lab.call("GET /health").0, lab.call("POST RG {'name':'x'}").0, lab.call("GET RD/db").0],
+        [503, 503, 200]
+    );
+    lab.run("crash box3");
+    assert_eq!(lab.call("GET RD/nope").0, 503);
+}
