@@ -11,4 +11,5 @@ mod recount;
 mod simulation;
 mod snapshots;
 mod takeover;
+mod transactions;
 mod votes_begin;

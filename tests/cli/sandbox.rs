@@ -425,12 +425,20 @@ fn settings_are_restored_in_another_cluster() {
     old.good(
         "set -e; cd box1; echo 2h >heal-after; echo rack=a >nodes/box2/labels; mkdir pools/ssd groups/one
          echo 1 >groups/one/replicas; cd volumes; mkdir db unsized; echo size=64M group=one place=rack:a >db/spec
-         echo 1 >db/hold; echo protocol=B >db/options; mkdir db/on/box3",
+         echo 1 >db/hold; echo protocol=B >db/options; mkdir db/on/box3
+         echo always >db/two-primaries; for key in a b; do echo $key=%23$(printf %03000d 0) >db/properties; done
+         mkdir later; echo 0 >later/deployed; echo size=8M filesystem=ext4 >later/spec; echo key=secret >../credentials",
     );
     let file = place().display().to_string();
     old.holdfast(&format!("backup --mount box1 {file}"));
     let saved = fs::read_to_string(&file).unwrap();
     assert!(saved.contains("\nheal-after:2h\n") && saved.contains("/box3/kind:client\n"), "{saved}");
+    assert!(
+        ["/properties:b=%2300", "/two-primaries:always", "/deployed:0"]
+            .iter()
+            .all(|line| saved.contains(line))
+    );
+    assert!(!saved.contains("secret") && !saved.contains("ext4"), "{saved}");
     let holdfast = env!("CARGO_BIN_EXE_holdfast");
     old.bad(&format!("{holdfast} backup --mount nowhere {file}"));
 
@@ -439,7 +447,7 @@ fn settings_are_restored_in_another_cluster() {
     assert!(code == 1 && said.contains("volumes/db/spec is refused: there is no group two"), "{said}");
     new.holdfast(&format!("restore --mount box1 {file}"));
     assert_eq!(new.holdfast("backup --mount box1"), saved);
-    new.good("echo 96M > box1/volumes/db/size");
+    new.good("echo 96M > box1/volumes/db/size; echo 1 > box1/volumes/later/deployed");
     let (_, said, _) = new.shell(&format!("sed s/:2h/:120min/ {file} | {holdfast} restore --mount box1 -"));
     assert_eq!(said, "volumes/db/spec keeps its size of 96M: no volume shrinks\n0 written\n");
     fs::remove_file(file).unwrap();

@@ -15,8 +15,8 @@ use holdfast::core::model::{
         vote::{Grant, VoteMessage},
     },
     intent::{
-        Assignment, Back, Change, Check, Checking, Cluster, DiskWish, Duty, Group, Leg, Member, Place, Pool,
-        PoolKind, Record, Removal, Removed, Snapshot, SnapshotState, Stamp, Taken, Txn, Volume,
+        Assignment, Back, Change, Check, Checking, Cluster, DiskWish, Duty, Group, Leg, LiveClone, Member,
+        Place, Pool, PoolKind, Record, Removal, Removed, Snapshot, SnapshotState, Stamp, Taken, Txn, Volume,
     },
     message::Message,
     refusal::{Errno, Refusal},
@@ -31,8 +31,10 @@ use holdfast::core::model::{
     },
     util::hex,
     values::{
+        filesystem::Filesystem,
         labels::{Labels, Spread},
         names::{BoxName, DiskIdent, DiskName, GroupName, PoolName, SnapshotName, VolumeId, VolumeName},
+        properties::{Owner, Properties},
         schedule::Schedule,
         size::Size,
     },
@@ -162,6 +164,14 @@ fn word<T: From<String>>(random: &mut Random, words: &[&str]) -> T {
     T::from((*random.pick(words)).to_owned())
 }
 
+fn filesystem(random: &mut Random) -> Filesystem {
+    Filesystem::parse(&word::<String>(random, &["ext4 -m 0", "xfs"])).unwrap()
+}
+
+fn properties(random: &mut Random) -> Properties {
+    some(random, 1, |random| (text(random), text(random))).into_iter().collect()
+}
+
 fn place(random: &mut Random) -> Place {
     if random.one_in(2) { Place::Auto } else { Place::Boxes(some(random, 3, on).into_iter().collect()) }
 }
@@ -203,11 +213,14 @@ pub fn volume(random: &mut Random) -> Volume {
         more: some(random, 2, |random| (1 + random.below(9) as u16, maybe(random, size)))
             .into_iter()
             .collect(),
-        two_primaries_always: false,
-        undeployed: false,
-        live_clone: None,
-        filesystem: None,
-        properties: Default::default(),
+        two_primaries_always: random.one_in(9),
+        undeployed: random.one_in(9),
+        live_clone: random.one_in(9).then(|| {
+            LiveClone { of: id(random), round: id(random), at_s: random.next(), failure: maybe(random, text) }
+                .into()
+        }),
+        filesystem: maybe(random, filesystem),
+        properties: properties(random),
     }
 }
 
@@ -266,7 +279,7 @@ pub fn assignment(random: &mut Random) -> Assignment {
             at_s: random.next(),
             differs_kib: maybe(random, Random::next),
         }),
-        unformatted: false,
+        unformatted: random.one_in(9),
     }
 }
 
@@ -332,7 +345,7 @@ fn snapshot(random: &mut Random) -> Snapshot {
         },
         on: some(random, 3, |random| (on(random), pool(random))).into_iter().collect(),
         holders: some(random, 3, on).into_iter().collect(),
-        temporary: false,
+        temporary: random.one_in(4),
     }
 }
 
@@ -365,8 +378,8 @@ fn cluster(random: &mut Random) -> Cluster {
         operators: None,
         heal_after_s: maybe(random, |random| random.next() >> random.below(64)),
         trash_keep_s: random.next() >> random.below(64),
-        properties: Default::default(),
-        credentials: Default::default(),
+        properties: properties(random),
+        credentials: properties(random),
     }
 }
 
@@ -384,7 +397,7 @@ fn member(random: &mut Random) -> Member {
         labels: labels(random),
         address: address(random),
         second: maybe(random, address),
-        properties: Default::default(),
+        properties: properties(random),
     }
 }
 
@@ -408,7 +421,7 @@ pub fn record(random: &mut Random) -> Record {
             check_every_s: random.next(),
             schedule: Schedule { every_s: random.number(), yields: random.one_in(2), ..Schedule::default() },
             operators: None,
-            properties: Default::default(),
+            properties: properties(random),
         }),
         4 => Record::Disk(DiskWish {
             on: on(random),
@@ -667,7 +680,7 @@ pub fn report(random: &mut Random) -> Report {
         waits: some(random, 2, |random| (text(random), Waits { on: maybe(random, on), text: text(random) }))
             .into_iter()
             .collect(),
-        formatted: Default::default(),
+        formatted: some(random, 2, id).into_iter().collect(),
     }
 }
 
@@ -696,7 +709,10 @@ fn wish(random: &mut Random) -> Wish {
     if random.one_in(8) {
         return Wish::Snap(snap_wish(random));
     }
-    match random.below(14) {
+    match random.below(17) {
+        14 => Wish::All(some(random, 3, wish)),
+        15 => Wish::SetProperties(Owner::Volume(volume_name(random)), properties(random)),
+        16 => Wish::Snap(SnapWish::Clone(volume_name(random), volume_name(random))),
         0 => Wish::MakeVolume(volume_name(random)),
         1 => Wish::RemoveVolume(volume_name(random)),
         2 | 3 => {
@@ -724,7 +740,11 @@ fn wish(random: &mut Random) -> Wish {
                         (random.below(11) as u16, change)
                     })
                     .collect(),
-                ..Default::default()
+                two_primaries_always: maybe(random, |random| random.one_in(2)),
+                deployed: maybe(random, |random| random.one_in(2)),
+                near: maybe(random, on),
+                no_size: random.one_in(9),
+                filesystem: maybe(random, |random| or(random, filesystem)),
             };
             Wish::ChangeVolume(volume_name(random), change)
         }

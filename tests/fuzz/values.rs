@@ -6,6 +6,7 @@ use super::{
     runs::{Run, is_sentence, runs},
     sample_cluster::{self as world, walk},
 };
+use holdfast::core::model::values::properties::Owner;
 use holdfast::{
     core::{
         leader::admit::admit,
@@ -144,7 +145,17 @@ fn granted(view: &View, wish: &Wish) -> Intent {
         Wish::Snap(SnapWish::SetPause(pause_s)) => {
             intent.cluster.as_mut().unwrap().snapshot_pause_s = Some(*pause_s)
         }
-        Wish::SetToken(None) | Wish::Snap(SnapWish::SetFrom(..)) => {}
+        Wish::SetProperties(owner, changes) => {
+            let now = match owner {
+                Owner::Volume(name) => &mut intent.volumes.get_mut(name).unwrap().properties,
+                Owner::Group(name) => &mut intent.groups.get_mut(name).unwrap().properties,
+                Owner::Member(name) => &mut intent.members.get_mut(name).unwrap().properties,
+                Owner::Cluster => &mut intent.cluster.as_mut().unwrap().properties,
+                Owner::Credentials => &mut intent.cluster.as_mut().unwrap().credentials,
+            };
+            *now = now.with(changes);
+        }
+        Wish::SetToken(None) | Wish::Snap(SnapWish::SetFrom(..) | SnapWish::Clone(..)) => {}
         other => panic!("no write asks for {other:?}"),
     }
     intent
@@ -164,14 +175,18 @@ fn reads_back(view: &View, path: &str, wish: &Wish) {
     assert_eq!(granted(&after, &again), *after.intent, "{path}: {text:?} is {again:?}, not {wish:?}");
     let is_order = matches!(
         wish,
-        Wish::Snap(SnapWish::SetFrom(..))
+        Wish::Snap(SnapWish::SetFrom(..) | SnapWish::Clone(..))
             | Wish::WipeDisk(..)
             | Wish::AdoptGroup(..)
             | Wish::SetToken(None)
             | Wish::Check(..)
     );
-    // These two read all, and a write names only a part.
-    if !path.ends_with("/spec") && path != "addresses" && !is_order {
+    // These read all, and a write names only a part.
+    if !path.ends_with("/spec")
+        && path != "addresses"
+        && !matches!(wish, Wish::SetProperties(..))
+        && !is_order
+    {
         assert_eq!(&again, wish, "{path} reads {text:?}");
     }
 }

@@ -25,6 +25,16 @@ scene_settings() {
     ends_with /tmp/seen '1h 5m 1h'
 }
 
+scene_definitions() {
+    block volumes#create-a-file-system/1
+    ends_with volumes/web/state ready
+    block volumes#a-volume-without-copies/1
+    ends_with volumes/later/on/box3/kind replica
+    volume db
+    block volumes#properties/1
+    ends_with volumes/db/properties 'owner=sales'
+}
+
 scene_box_removal() {
     volume db place=box1,box3
     echo auto >volumes/db/place
@@ -119,6 +129,8 @@ scene_snapshots() {
     ONLY=1,2 block snapshots#take-a-snapshot/1
     block snapshots#clone/1
     ends_with volumes/test/state ready
+    block snapshots#clone/2
+    ends_with volumes/copy/state ready
     mount --mkdir -t tmpfs none /srv/db
     block snapshots#roll-back/1
     ends_with volumes/db/snapshots 'before-upgrade undo-*'

@@ -96,12 +96,18 @@ fn all_volumes_fit_and_what_would_fill_the_store_is_refused() {
         tree::write(&view, "volumes/empty/size", b"64M", 0),
         tree::mkdir(&view, "volumes/a/on/box3"),
         tree::mkdir(&view, "volumes/a/snapshots/now"),
+        tree::write(&view, "volumes/a/properties", format!("long={:0300}", 0).as_bytes(), 0),
     ] {
         let refusal = ask(&view, wish).unwrap_err();
         assert!(refusal.errno == Errno::NoSpace && refusal.text.contains("9M of records"), "{refusal}");
     }
     assert!(String::from_utf8(tree::read(&view, "health").unwrap()).unwrap().contains("9M of records"));
-    for wish in [tree::write(&view, "volumes/a/hold", b"1", 0), tree::rmdir(&view, "volumes/a")] {
+    for wish in [
+        tree::write(&view, "volumes/a/hold", b"1", 0),
+        tree::write(&view, "volumes/a/properties", b"BalanceResourcesEnabled=false", 0),
+        tree::write(&view, "volumes/a/deployed", b"0", 0),
+        tree::rmdir(&view, "volumes/a"),
+    ] {
         ask(&view, wish).unwrap();
     }
 

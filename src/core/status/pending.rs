@@ -16,6 +16,7 @@ use crate::core::{
         intent::{Assignment, Duty, Volume},
         step::lane,
         values::names::BoxName,
+        wish::PLATFORMS_SINCE_LEVEL,
     },
     world::{World, links::is_whole, replica::Replica, snapshots::lacks_link, view::View},
 };
@@ -86,8 +87,12 @@ fn is_linking(view: &View, volume: &Volume, a: &Assignment) -> bool {
         awaits_leg
             || lacks_link(&world, a)
             || changes_tie_breaker(&world, volume, a)
-            || heard()
-                .any(|leg| is_misjudged(leg) || lacks_name(&leg) || has_old_device(view, volume, leg.on))
+            || heard().any(|leg| {
+                is_misjudged(leg)
+                    || lacks_two_primaries(&leg)
+                    || lacks_name(&leg)
+                    || has_old_device(view, volume, leg.on)
+            })
     } else {
         awaits_leg && is_under_way(&view.intent, volume)
     }
@@ -101,6 +106,13 @@ pub(super) fn is_replaced(view: &View, leg: &Replica<'_>) -> bool {
             || view.linking.contains_key(&volume.id)
                 && (lacks_name(leg) || has_old_device(view, volume, leg.on))
     })
+}
+
+/// Its box has yet to allow a second Primary, or to forbid one.
+fn lacks_two_primaries(leg: &Replica<'_>) -> bool {
+    let report = leg.report().filter(|report| report.level >= PLATFORMS_SINCE_LEVEL);
+    let file = report.and_then(|report| report.conf.known()?.get(&leg.a.resource));
+    file.is_some_and(|file| file.two_primaries != leg.a.two_primaries)
 }
 
 /// Its box is still giving the devices the volume's name in `/dev`.

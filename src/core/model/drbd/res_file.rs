@@ -34,6 +34,7 @@ const PEERS: &str = "# Peers: ";
 const MAJORITY: &str = "quorum majority;";
 /// With this line, too, only UpToDate copies make that majority.
 const STRICT: &str = "quorum-minimum-redundancy majority;";
+/// With this line two boxes may have it open.
 const TWO_PRIMARIES: &str = "allow-two-primaries yes;";
 /// With this line it asks for nothing.
 const NO_QUORUM: &str = "quorum off;";

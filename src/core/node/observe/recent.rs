@@ -21,7 +21,7 @@ const NEXT_MS: u64 = 2_000;
 #[derive(Debug)]
 pub(in crate::core::node) struct Recent {
     started_ms: u64,
-    /// Until when resources that got other legs or another name may still be making their links.
+    /// Until when resources that got other legs, another name or another number of Primaries may still be making their links.
     pub(in crate::core::node) linking: Shared<VolumeId, u64>,
     /// The same, the earliest first.
     linked: VecDeque<(u64, VolumeId)>,
@@ -44,7 +44,9 @@ impl Recent {
         for change in txn {
             let Change::Put(Record::Assignment(new)) = change else { continue };
             let old = intent.assignments.get(&new.id);
-            if old.is_none_or(|old| old.legs != new.legs || old.called != new.called) {
+            if old.is_none_or(|old| {
+                (&old.legs, &old.called, old.two_primaries) != (&new.legs, &new.called, new.two_primaries)
+            }) {
                 self.linking.insert(new.id.clone(), now_ms + JOINS_MS);
                 self.linked.push_back((now_ms + JOINS_MS, new.id.clone()));
             }
