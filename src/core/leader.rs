@@ -9,6 +9,7 @@ pub(crate) mod growth;
 pub mod last_copy;
 mod live_clones;
 mod moves;
+mod new_resource;
 mod pairs;
 pub mod passed;
 pub mod place;

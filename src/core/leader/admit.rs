@@ -10,6 +10,7 @@ mod copies;
 mod deploy;
 mod disk;
 mod group;
+mod limits;
 mod member;
 mod order;
 mod properties;

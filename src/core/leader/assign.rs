@@ -8,12 +8,12 @@ use std::{
 
 use super::{
     clones, disks, growth, live_clones, moves,
+    new_resource::first_assignment,
     passed::{reasons, remedies},
     place::{Clients, Wanted, are_near, misplaced, replicas_max},
     replicas::{self, add_client, add_replicas, check_tie_breaker, find_places, removal, tie_breakers},
     snapshots,
     sync_turns::SyncTurns,
-    taken,
     touched::LastLook,
     trash, tuning,
     voting::{begin_votes, votes_over},
@@ -23,7 +23,7 @@ use crate::core::{
         drbd::{
             DrbdVersion,
             bitmaps::Peers,
-            numbers::{META_MINOR, META_NAME, META_PORT, META_SIZE, Numbers},
+            numbers::{META_MINOR, META_NAME, META_PORT, META_SIZE},
             options::Options,
             res_file,
         },
@@ -363,46 +363,6 @@ fn assign_votes(world: &World<'_>, volume: &Volume, drbd: DrbdVersion) -> Txn {
     changed(Some(old), a, Txn::new())
 }
 
-/// A name, a minor and a port that are free; no legs yet.
-pub(super) fn first_assignment(
-    world: &World<'_>,
-    volume: &Volume,
-    size: Size,
-) -> Result<Assignment, Refusal> {
-    let Numbers { minor, port } = taken::free_numbers(world, volume)?;
-    let resource = free_name(world, &volume.name);
-    let more: BTreeMap<_, _> = volume.more.iter().filter_map(|(nr, size)| Some((*nr, (*size)?))).collect();
-    let pinned = more.iter().chain([(&0, &size)]).filter(|_| growth::can_pin(world));
-    Ok(Assignment {
-        id: volume.id.clone(),
-        called: (resource != volume.name.as_str()).then(|| volume.name.clone()),
-        resource,
-        secret: volume.secret.clone(),
-        minor,
-        port,
-        size,
-        pins: pinned.map(|(nr, size)| (*nr, size.in_pages())).collect(),
-        more,
-        peers: volume.peers,
-        born: false,
-        asks: false,
-        asks_count: 0,
-        fenced: false,
-        seed: None,
-        legs: BTreeMap::new(),
-        gone: BTreeSet::new(),
-        left_out: BTreeMap::new(),
-        lives: 0,
-        block_bytes: 0,
-        options: Options::default(),
-        tuned: Options::default(),
-        two_primaries: false,
-        check: None,
-        from: None,
-        unformatted: false,
-    })
-}
-
 /// Its first copies say in which blocks it is written; of one that an older version made, those that are
 /// good.
 fn note_blocks(world: &World<'_>, a: &mut Assignment) {
@@ -434,23 +394,6 @@ fn end_check(world: &World<'_>, a: &mut Assignment) {
     if let Some(check) = a.check.as_mut().filter(|_| ended.is_some()) {
         check.differs_kib = ended;
     }
-}
-
-/// What DRBD and LVM are to call a new volume. Its name may still be that of a volume that was renamed, or is
-/// in the trash, or was removed while its disk is missing; or be somebody else's.
-fn free_name(world: &World<'_>, name: &VolumeName) -> String {
-    let intent = world.intent;
-    let awaits_disk = |order: &Removal| {
-        world.current(&order.on).is_some_and(|report| world.may_return(&order.on, report, order))
-    };
-    let is_ours = |name: &str| {
-        intent.assignment_of(name).is_some()
-            || intent.trash.values().any(|kept| kept.assignment.resource == name)
-            || intent.removals.values().any(|order| order.resource == name && awaits_disk(order))
-    };
-    let with = |number: usize| format!("{:.40}.{number}", name.as_str());
-    let mut names = std::iter::once(name.to_string()).chain((2..).map(with));
-    names.find(|name| !is_ours(name) && !taken::is_name(world, name)).unwrap_or_default()
 }
 
 /// The assignment of a cluster's first meta resource: one leg on the box that founds it.

@@ -6,7 +6,7 @@
 //! that was away, cannot even connect: it is removed like that of any volume that is gone.
 
 use super::{
-    assign::first_assignment,
+    new_resource::first_assignment,
     place::Wanted,
     replicas::{add_client, add_replicas, check_tie_breaker, removal, take_leg},
     snapshots::is_going_back,

@@ -6,7 +6,7 @@
 //! volume's name and tags in place of removing them: see [`Removal::becomes`].
 
 use super::{
-    assign::first_assignment,
+    new_resource::first_assignment,
     replicas::{go_on_alone, removal},
     trash::is_kept,
 };

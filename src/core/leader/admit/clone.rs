@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 
 use super::{
     copies::{check_growth, check_places},
-    find_volume, put, refuse,
-    volume::{check_legs, check_replicas, check_store},
+    find_volume,
+    limits::{check_legs, check_replicas, check_store},
+    put, refuse,
 };
 use crate::core::{
     leader::{clones, live_clones},

@@ -5,7 +5,8 @@ use std::collections::BTreeSet;
 use super::{find_staying, find_volume, refuse, snapshot::thick_snapshot, transaction::last_of_each, volume};
 use crate::core::{
     leader::{
-        assign::{assign_volume, first_assignment},
+        assign::assign_volume,
+        new_resource::first_assignment,
         passed::reasons,
         place::Wanted,
         replicas::{add_replicas, find_places},

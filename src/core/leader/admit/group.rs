@@ -1,6 +1,6 @@
 //! Groups: made, changed, renamed, removed.
 
-use super::{copies, find_group, find_pool, put, refuse, volume};
+use super::{copies, find_group, find_pool, limits, put, refuse, volume};
 use crate::core::{
     leader::replicas::add_replicas,
     model::{
@@ -54,7 +54,7 @@ pub(super) fn change(
 ) -> Result<Txn, Refusal> {
     let old = find_group(world.intent, name)?;
     if let Some(replicas) = change.replicas {
-        volume::check_replicas(world, me, replicas, Peers::USUAL)?;
+        limits::check_replicas(world, me, replicas, Peers::USUAL)?;
     }
     if let Some(pool) = &change.pool {
         find_pool(world.intent, pool)?;

@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use super::{
     change_cluster, check_all_know,
     clone::{self, make_clone},
-    find_group, find_pool, find_volume, put, put_changed, refuse,
-    volume::check_replicas,
-    words,
+    find_group, find_pool, find_volume,
+    limits::check_replicas,
+    put, put_changed, refuse, words,
 };
 use crate::core::{
     leader::{

@@ -3,17 +3,14 @@
 use super::{
     check_all_know,
     copies::{asks_for_places, check_growth, check_place, check_places, check_zones},
-    deploy, find_group, find_pool, find_staying, find_volume, put, refuse, snapshot, words,
+    deploy, find_group, find_pool, find_staying, find_volume,
+    limits::{check_legs, check_replicas, check_store},
+    put, refuse, snapshot, words,
 };
 use crate::core::{
     leader::{assign::assign_volume, dropped, place::replicas_max, trash},
     model::{
-        drbd::{
-            DrbdVersion,
-            bitmaps::{NODE_IDS, Peers},
-            numbers::DEVICES_MAX,
-            options::Options,
-        },
+        drbd::{DrbdVersion, bitmaps::Peers, numbers::DEVICES_MAX, options::Options},
         intent::{Assignment, Change, Intent, Place, Record, Txn, Volume},
         refusal::{Errno, Refusal, quote},
         values::{
@@ -46,11 +43,6 @@ pub(super) fn make(intent: &Intent, name: &VolumeName, request: &Request) -> Res
     check_store(intent, name)?;
     let secret = request.secret_digits().chars().take(32).collect();
     Ok(put(Record::Volume(Volume::new(name.clone(), id, secret, GroupName::new("default")?))))
-}
-
-/// The cluster's store has room for further records.
-pub(super) fn check_store(intent: &Intent, name: &VolumeName) -> Result<(), Refusal> {
-    intent.why_full().map_or(Ok(()), |why| refuse(Errno::NoSpace, format!("\"{name}\" does not fit: {why}")))
 }
 
 fn check_name(name: &VolumeName) -> Result<(), Refusal> {
@@ -131,32 +123,6 @@ pub(super) fn rename(intent: &Intent, name: &VolumeName, to: &VolumeName) -> Res
     Ok(txn)
 }
 
-pub(super) fn check_replicas(
-    world: &World<'_>,
-    me: &BoxName,
-    replicas: u8,
-    peers: Peers,
-) -> Result<DrbdVersion, Refusal> {
-    let Some(drbd) = world.drbd(me) else {
-        return refuse(Errno::NotSupported, "no DRBD module is loaded on the leader: modprobe drbd there");
-    };
-    let max = replicas_max(drbd, peers);
-    match replicas {
-        0 => refuse(Errno::Invalid, "\"0\" replicas would be no volume; rmdir removes one"),
-        n if usize::from(n) <= max => Ok(drbd),
-        n if drbd.is_9() && n < NODE_IDS => refuse(
-            Errno::NotSupported,
-            format!(
-                "\"{n}\" replicas are more than DRBD {drbd} can do here: at most {max}; for more in a new volume, echo {n} > volumes/VOL/peers before its size"
-            ),
-        ),
-        n => refuse(
-            Errno::NotSupported,
-            format!("\"{n}\" replicas are more than DRBD {drbd} can do here: at most {max}"),
-        ),
-    }
-}
-
 /// The same for a volume, whose number of replicas may be nobody's word but that of its place.
 fn check_replicas_of(world: &World<'_>, me: &BoxName, new: &Volume) -> Result<DrbdVersion, Refusal> {
     if let (Place::Boxes(boxes), None, Some(drbd)) = (&new.place, new.replicas, world.drbd(me))
@@ -197,21 +163,6 @@ fn check_peers(world: &World<'_>, me: &BoxName, old: &Volume, peers: Peers) -> R
         }
         Some(_) | None => Ok(()),
     }
-}
-
-/// Copies and clients leave two node ids: for a tie-breaker, and for a copy that moves.
-pub(super) fn check_legs(intent: &Intent, new: &Volume) -> Result<(), Refusal> {
-    let (replicas, clients, most) = (intent.replicas_of(new), new.clients.len(), NODE_IDS - 2);
-    if clients == 0 || usize::from(replicas) + clients <= most.into() {
-        return Ok(());
-    }
-    refuse(
-        Errno::NotSupported,
-        format!(
-            "{0} would have {replicas} replicas and {clients} clients, and DRBD has node ids for {most} together: write fewer into volumes/{0}/replicas, or rmdir a client",
-            new.name
-        ),
-    )
 }
 
 pub(super) fn change(

@@ -1,0 +1,71 @@
+//! PURE: the DRBD resource of a new volume, before it has legs.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::{growth, taken};
+use crate::core::{
+    model::{
+        drbd::{numbers::Numbers, options::Options},
+        intent::{Assignment, Removal, Volume},
+        refusal::Refusal,
+        values::{names::VolumeName, size::Size},
+    },
+    world::World,
+};
+
+/// A name, a minor and a port that are free; no legs yet.
+pub(super) fn first_assignment(
+    world: &World<'_>,
+    volume: &Volume,
+    size: Size,
+) -> Result<Assignment, Refusal> {
+    let Numbers { minor, port } = taken::free_numbers(world, volume)?;
+    let resource = free_name(world, &volume.name);
+    let more: BTreeMap<_, _> = volume.more.iter().filter_map(|(nr, size)| Some((*nr, (*size)?))).collect();
+    let pinned = more.iter().chain([(&0, &size)]).filter(|_| growth::can_pin(world));
+    Ok(Assignment {
+        id: volume.id.clone(),
+        called: (resource != volume.name.as_str()).then(|| volume.name.clone()),
+        resource,
+        secret: volume.secret.clone(),
+        minor,
+        port,
+        size,
+        pins: pinned.map(|(nr, size)| (*nr, size.in_pages())).collect(),
+        more,
+        peers: volume.peers,
+        born: false,
+        asks: false,
+        asks_count: 0,
+        fenced: false,
+        seed: None,
+        legs: BTreeMap::new(),
+        gone: BTreeSet::new(),
+        left_out: BTreeMap::new(),
+        lives: 0,
+        block_bytes: 0,
+        options: Options::default(),
+        tuned: Options::default(),
+        two_primaries: false,
+        check: None,
+        from: None,
+        unformatted: false,
+    })
+}
+
+/// What DRBD and LVM are to call a new volume. Its name may still be that of a volume that was renamed, or is
+/// in the trash, or was removed while its disk is missing; or be somebody else's.
+fn free_name(world: &World<'_>, name: &VolumeName) -> String {
+    let intent = world.intent;
+    let awaits_disk = |order: &Removal| {
+        world.current(&order.on).is_some_and(|report| world.may_return(&order.on, report, order))
+    };
+    let is_ours = |name: &str| {
+        intent.assignment_of(name).is_some()
+            || intent.trash.values().any(|kept| kept.assignment.resource == name)
+            || intent.removals.values().any(|order| order.resource == name && awaits_disk(order))
+    };
+    let with = |number: usize| format!("{:.40}.{number}", name.as_str());
+    let mut names = std::iter::once(name.to_string()).chain((2..).map(with));
+    names.find(|name| !is_ours(name) && !taken::is_name(world, name)).unwrap_or_default()
+}
