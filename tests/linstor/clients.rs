@@ -64,7 +64,7 @@ fn csi_use(lab: &mut Lab, volume: &str, on: &str) {
     }
 }
 
-fn csi_delete(lab: &mut Lab, volume: &str) {
+pub fn csi_delete(lab: &mut Lab, volume: &str) {
     lab.ok(&format!("PUT RD/{volume} {{'override_props':{{'BalanceResourcesEnabled':'false'}}}}"));
     lab.run("run 5s");
     let mut all = lab.ok(&format!("GET RD/{volume}/resources")).as_array().unwrap().clone();
@@ -216,6 +216,7 @@ fn run(client: fn(&mut Lab, u8), drbd: u8, fault: Fault) {
     let mut lab = Lab::new(4, drbd);
     lab.fault = fault;
     client(&mut lab, drbd);
+    assert_eq!(lab.crashes > 0, fault == Fault::LeaderCrash);
     lab.run("quiet; ls volumes");
     assert_eq!([lab.say("ls groups"), lab.say("cat health")], ["default\ng", "ok"]);
 }

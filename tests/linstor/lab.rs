@@ -40,7 +40,7 @@ pub struct Lab {
     is_dead: bool,
     at: usize,
     start_ms: u64,
-    crashes: u64,
+    pub crashes: u64,
 }
 
 impl Cluster for Lab {
@@ -195,6 +195,13 @@ impl Lab {
             line.replacen(" RD", " /v1/resource-definitions", 1).replacen(" RG", " /v1/resource-groups", 1);
         let parts: Vec<_> = line.splitn(3, ' ').collect();
         self.send(parts[0], parts[1], &parts.get(2).unwrap_or(&"").replace('\'', "\""))
+    }
+
+    /// The API dies after this call's first commit.
+    pub fn cut_off(&mut self, line: &str) {
+        self.armed = Fault::CutOff;
+        self.call(line);
+        assert_eq!(self.commits, 1, "{line}");
     }
 
     /// A call that has to succeed in spite of [`Lab::fault`].

@@ -98,3 +98,14 @@ fn an_announced_migration_allows_two_primaries_until_it_ends() {
     }
     assert_eq!([lab.copies("db"), lab.say("cat volumes/db/on/box3/kind")], ["box1 box2", "tie-breaker"]);
 }
+
+#[test]
+fn a_repeated_call_restores_the_role_that_an_interrupted_one_took_on_84() {
+    let mut lab = open_on_box1(3, 8);
+    for line in ["POST RD/db/resources/box2/make-available", "DELETE RD/db"] {
+        lab.cut_off(line);
+        lab.run("run 1m; get db box1; put db box1");
+        lab.fails(line, 997);
+        assert_eq!(lab.say("cat volumes/db/on/box1/role"), "primary");
+    }
+}

@@ -45,6 +45,9 @@ fn automatic_snapshots_are_hidden_and_go_with_their_volume() {
     assert_eq!(column(&lab.ok("GET /v1/view/snapshots"), "name"), "undo-mine");
     lab.refuses("POST RD/db/snapshots {'name':'undo-20260301T120000Z'}", 218);
     lab.ok("DELETE RD/db/snapshots/undo-mine");
+    lab.ok("DELETE RD/db/resources/box1");
+    lab.ok("DELETE RD/db/resources/box2");
+    assert!(lab.say("ls volumes/db/snapshots").contains("auto-"));
     lab.ok("DELETE RD/db");
     lab.run("ls volumes");
 }
@@ -54,6 +57,7 @@ fn snapshots_of_several_volumes_are_all_or_none() {
     let mut lab = Lab::with_db(3, 9);
     let both = "POST /v1/actions/snapshot/multi {'snapshots':[{'name':'s','resource_name':'db'},{'name':'s','resource_name':'log'}]}";
     lab.refuses(both, 301);
+    lab.refuses(&both.replace('[', &format!("[{}", "{'name':'s'},".repeat(15))), 234);
     lab.spawn("g", "log");
     lab.ok(both);
     assert_eq!(lab.say("on box3 cat groups/g/snapshots/s/state"), "ready");
@@ -73,7 +77,12 @@ fn an_open_volume_in_a_thick_pool_is_cloned_twice() {
     let mut lab = Lab::new(3, 9);
     lab.spawn("DfltRscGrp", "db");
     lab.run("use db box1; put db box1");
-    lab.ok("POST RD/db/clone {'name':'one'}");
+    lab.cut_off("POST RD/db/clone {'name':'one'}");
+    assert_eq!(lab.ok("GET RD/db/clone/one")["status"], "CLONING");
+    assert_eq!(
+        [&lab.ok("GET RD/one")["flags"], &lab.ok("GET RD/db/snapshots")],
+        [&json!(["CLONING"]), &json!([])]
+    );
     lab.ok("POST RD/db/clone {'name':'two'}");
     lab.run("quiet; ls volumes/db/snapshots");
     for name in ["one", "two"] {
@@ -90,6 +99,10 @@ fn a_clone_without_space_is_an_error_and_frees_its_name() {
     assert_eq!(lab.call("POST RD/db/clone {'name':'copy'}").0, 500);
     lab.run("quiet; ls volumes/db/snapshots");
     assert_eq!(lab.say("ls volumes"), "db");
+    lab.cut_off("POST RD/db/clone {'name':'copy'}");
+    lab.run("quiet");
+    assert!(lab.refuses("GET RD/db/clone/copy", 998).contains("failed"));
+    lab.ok("DELETE RD/copy");
 }
 
 #[test]
@@ -223,4 +236,16 @@ fn without_a_leader_or_a_daemon_the_answer_is_503() {
     );
     lab.run("crash box3");
     assert_eq!(lab.call("GET RD/nope").0, 503);
+}
+
+#[test]
+fn csi_can_delete_a_volume_from_a_full_store() {
+    let mut lab = Lab::with_db(3, 9);
+    let props = Vec::from_iter((0..16).map(|n| format!("'Aux/{n}':'{}'", "x".repeat(3900)))).join(",");
+    let mut fits = |n: u32, props: &str| {
+        lab.call(&format!("POST RD {{'resource_definition':{{'name':'v{n}','props':{{{props}}}}}}}")).0 == 201
+    };
+    assert!(!(0..1000).all(|n| fits(n, &props)) && !(1000..2000).all(|n| fits(n, "")));
+    crate::clients::csi_delete(&mut lab, "db");
+    lab.refuses("GET RD/db", 301);
 }

@@ -169,7 +169,7 @@ pub fn modify(call: &mut Call<'_>) -> Result<Response> {
 }
 
 /// Plans to remove the snapshots that clients do not see, and so could never remove.
-pub fn remove_hidden_snapshots(plan: &mut Plan, volume: &Volume) {
+fn remove_hidden_snapshots(plan: &mut Plan, volume: &Volume) {
     let hidden = volume.snapshots.iter().filter(|snapshot| snapshot.automatic);
     plan.wishes.extend(
         hidden.map(|it| Wish::Snap(SnapWish::Remove(Whose::Volume(volume.name.clone()), it.name.clone()))),

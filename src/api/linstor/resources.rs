@@ -6,7 +6,6 @@ use super::{
     Response,
     body::Field,
     call::{Call, Plan, expect, is_usable},
-    definitions::remove_hidden_snapshots,
     failure::{Code, Note, Result},
     filter::Filter,
     names::{self, DISKLESS_POOL, Find},
@@ -284,7 +283,7 @@ fn remove(seen: &Inventory, plan: &mut Plan, volume: &Volume, on: &BoxName) -> R
             "\"{on}\" has the last copy of {name}, which {client} needs: run linstor resource delete {client} {name} first"
         )));
     }
-    remove_hidden_snapshots(plan, volume);
+
     plan.change(name, |it| it.deployed = Some(false));
     if volume.place == Place::Auto && !volume.has_zones {
         plan.change(name, |it| it.replicas = Some(Or::Default));

@@ -22,6 +22,9 @@ use crate::{
     tree::inventory::{Inventory, Scope, Snapshot, Volume, is_undo},
 };
 
+/// The leader's limit, checked before any volume is looked up.
+const TOGETHER_MAX: usize = 16;
+
 fn visible(volume: &Volume) -> impl Iterator<Item = &Snapshot> {
     volume.snapshots.iter().filter(|snapshot| !snapshot.automatic)
 }
@@ -120,6 +123,10 @@ pub fn create_many(call: &mut Call<'_>) -> Result<Response> {
 
 fn take(call: &mut Call<'_>, volumes: &[String], name: &SnapshotName) -> Result<Response> {
     call.refs.insert("Snapshot", name.to_string());
+    if volumes.len() > TOGETHER_MAX {
+        return Err(Code::InvalidRequest
+            .because(format!("\"{name}\" is for more than {TOGETHER_MAX} volumes: name fewer")));
+    }
     let scope = Scope::Named(volumes.to_vec());
     // Incus orders snapshots by their times, and deletes the later ones for a rollback. Times are whole seconds.
     let is_recent = |seen: Inventory| seen.volumes.iter().flat_map(visible).any(|it| it.at_s >= seen.time_s);
