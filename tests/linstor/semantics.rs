@@ -175,10 +175,10 @@ fn a_property_is_applied_or_refused() {
 #[test]
 fn a_definition_holds_a_property_for_each_of_256_snapshots() {
     let mut lab = Lab::with_db(3, 9);
-    for n in 0..256 {
-        lab.ok(&format!(
-            "PUT RD/db {{'override_props':{{'Aux/Incus/snapshot-name/snap{n}':'incus-volume-{n:032}'}}}}"
-        ));
+    let all =
+        Vec::from_iter((0..256).map(|n| format!("'Aux/Incus/snapshot-name/snap{n}':'incus-volume-{n:032}'")));
+    for some in all.chunks(32) {
+        lab.ok(&format!("PUT RD/db {{'override_props':{{{}}}}}", some.join(",")));
     }
     assert_eq!(lab.ok("GET RD/db")["props"].as_object().unwrap().len(), 256);
 }

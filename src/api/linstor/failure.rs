@@ -9,6 +9,8 @@ pub const ERROR: i64 = -1 << 62;
 pub const WARNING: i64 = i64::MIN;
 pub const INFO: i64 = 1 << 62;
 
+/// A leader that has just started may not know the other boxes' DRBD and free space for this long.
+const FIRST_REPORTS: Duration = Duration::from_secs(3);
 /// A client may know of an unmount or a new object this long before the box that answers does.
 pub const LAG: Duration = Duration::from_secs(5);
 /// How long an obstacle is waited out that may or may not pass.
@@ -102,9 +104,10 @@ impl Failure {
 impl From<Refusal> for Failure {
     fn from(refusal: Refusal) -> Self {
         match refusal.errno {
-            Errno::Invalid | Errno::NotSupported => Code::InvalidRequest.because(refusal),
+            Errno::Invalid => Code::InvalidRequest.because(refusal),
+            Errno::NotSupported => Code::InvalidRequest.because(refusal).after(FIRST_REPORTS),
             Errno::NotPermitted => Self { status: 403, ..Code::InvalidRequest.because(refusal) },
-            Errno::NoSpace => Code::NotEnoughNodes.because(refusal),
+            Errno::NoSpace => Code::NotEnoughNodes.because(refusal).after(FIRST_REPORTS),
             Errno::Busy => Code::InUse.because(refusal).after(A_WHILE),
             // The leader knows more than the last look did. The next look gives the precise code.
             Errno::Exists | Errno::NotFound | Errno::Failed => Code::Unknown.because(refusal).after(LAG),
