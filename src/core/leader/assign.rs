@@ -485,6 +485,10 @@ fn choose_seed(world: &World<'_>, a: &mut Assignment) {
         report_and_pool(name).is_some_and(|(r, pool)| r.vgs.known().is_some_and(|vgs| vgs.contains_key(pool)))
     };
     let seed = match a.seed.as_ref().filter(|seed| a.legs.contains_key(*seed)) {
+        // Its mkfs cannot write without the quorum that another copy has.
+        Some(seed) if a.born && a.unformatted && a.legs.len() > 2 && !world.alive.contains(seed) => {
+            Replica::copies(world, a).find(Replica::has_quorum).map(|copy| copy.on.clone())
+        }
         Some(seed) if a.born || !gone(seed) => return,
         Some(_) => a.replicas().find(|name| has_pool(name)).cloned(),
         None => a.replicas().next().cloned(),

@@ -24,8 +24,8 @@ use crate::core::{
     world::{
         World,
         links::{
-            count_new, has_no_strangers, have_joined, is_connected, is_linked, is_whole, newest_is_lost,
-            see_each_other,
+            count_new, has_no_strangers, have_joined, is_connected, is_connected_majority, is_linked,
+            is_whole, newest_is_lost, see_each_other,
         },
         replica::Replica,
     },
@@ -184,7 +184,8 @@ fn next(
         }
     }
     // A sync that goes on does not matter to who has no copy.
-    if has_no_strangers(world, a, drbd) && is_connected(world, a, drbd) && add_client(world, a, wanted) {
+    let takes_client = is_connected(world, a, drbd) || is_connected_majority(world, a, drbd);
+    if has_no_strangers(world, a, drbd) && takes_client && add_client(world, a, wanted) {
         return None;
     }
     if !is_whole(world, a, drbd) {

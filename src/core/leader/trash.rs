@@ -9,7 +9,7 @@ use std::{cmp::Reverse, collections::BTreeMap};
 use super::replicas::{removal, take_leg};
 use crate::core::{
     model::{
-        drbd::{DiskState, DrbdVersion},
+        drbd::{DiskState, DrbdVersion, Peer},
         intent::{Assignment, Change, Intent, Leg, Record, Removal, Removed, Txn, Volume},
         refusal::{Errno, Refusal, quote},
         report::Lv,
@@ -65,7 +65,8 @@ fn is_surely_good(copy: &Replica<'_>) -> bool {
     let good = copy.is_up_to_date() || !nine && only && copy.disk() == Some(DiskState::Consistent);
     let mut devices = copy.resource().into_iter().flat_map(|resource| resource.devices.values());
     let cut_off = devices.any(|device| device.quorum == Some(false));
-    good && !cut_off && !may_be_old(copy) && (nine || only || have_met(&copy.world, copy.a))
+    let is_source = copy.resource().is_some_and(|resource| resource.peers.values().any(Peer::is_sync_target));
+    good && !cut_off && !may_be_old(copy) && (nine || only || is_source || have_met(&copy.world, copy.a))
 }
 
 /// Whatever DRBD calls it: another copy went on without it, or may have.

@@ -51,10 +51,22 @@ pub fn is_linked(world: &World<'_>, a: &Assignment, drbd: DrbdVersion) -> bool {
 
 /// The same, whatever their disks say.
 pub(crate) fn is_connected(world: &World<'_>, a: &Assignment, drbd: DrbdVersion) -> bool {
-    if !a.born {
-        return false;
-    }
-    let there: Vec<_> = Replica::all(world, a).filter(|leg| !may_miss(leg)).collect();
+    a.born && are_connected(Replica::all(world, a).filter(|leg| !may_miss(leg)).collect(), drbd)
+}
+
+/// DRBD 9: some boxes are off, and the others are connected and have a quorum. A client can join them, as after the
+/// failover of a virtual machine: a new diskless peer counts only once it has connected (`__calc_quorum_with_disk` in
+/// drbd_state.c). Two copies without a third leg have no quorum that could be trusted.
+pub(crate) fn is_connected_majority(world: &World<'_>, a: &Assignment, drbd: DrbdVersion) -> bool {
+    let there: Vec<_> = Replica::all(world, a).filter(|leg| leg.is_heard() || leg.runs_on()).collect();
+    a.born
+        && (a.legs.len() > 2 || a.replicas().count() == 1)
+        && !a.legs.values().any(|leg| leg.joins || leg.had_copy)
+        && there.iter().any(Replica::has_quorum)
+        && are_connected(there, drbd)
+}
+
+fn are_connected(there: Vec<Replica<'_>>, drbd: DrbdVersion) -> bool {
     there.iter().all(|one| {
         let Some((resource, _)) = one.running() else { return false };
         let linked = |id: &u8| resource.peers.get(id).is_some_and(Peer::is_connected);

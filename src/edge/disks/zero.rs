@@ -21,7 +21,7 @@ use nix::{
 
 /// How much is wiped at each end: all signatures that blkid knows, and DRBD's superblock at the end, lie in
 /// it.
-const END_BYTES: u64 = 1 << 20;
+pub const END_BYTES: u64 = 1 << 20;
 /// A hole is punched in parts of this size, so that a slow disk is noticed.
 const PUNCH_BYTES: u64 = 1 << 30;
 /// If it takes longer, it is not cheap: a sync behind a device that is in use costs nobody that wait.

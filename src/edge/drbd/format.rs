@@ -11,7 +11,7 @@ use crate::{
         values::filesystem::{Filesystem, Kind},
     },
     edge::{
-        disks::blkid,
+        disks::{blkid, zero},
         outcome::{refused, system_error},
         run::Programs,
     },
@@ -21,8 +21,10 @@ use crate::{
 const DEADLINE: Duration = Duration::from_secs(600);
 /// One more second for this much of the device: inode tables take a 64th of it, if options ask to write them now.
 const BYTES_PER_S: u64 = 1 << 30;
-/// The offset of `sb_inprogress`, which mkfs.xfs clears last (xfs_format.h). mke2fs writes its superblock last.
+/// The offset of `sb_inprogress`, which mkfs.xfs clears last (xfs_format.h).
 const XFS_IN_PROGRESS: usize = 126;
+/// mke2fs writes these first bytes last. Data only behind them are from an interrupted run.
+const SUPERBLOCK_BYTES: usize = 4096;
 
 impl Drbd {
     /// Formats the first device, unless it has this file system already.
@@ -49,11 +51,13 @@ fn format(programs: &Programs, device: &str, filesystem: &Filesystem) -> Result<
         mkfs.ok_or_else(|| refused(format!("mkfs.{name} is missing: install the package {package}")))?;
     // On DRBD 9 this box is Primary for as long as the file is open: from the check to the end of mkfs.
     let failed = |error| system_error(device, &error);
-    let mut file = File::options().read(true).write(true).open(device).map_err(failed)?;
-    // The start of a new LV is always zeroed. The rest of a thick one has whatever was on the disk.
-    let mut head = [0; 4096];
-    file.read_exact(&mut head).map_err(failed)?;
-    let was_interrupted = *name == "xfs" && head.starts_with(b"XFSB") && head[XFS_IN_PROGRESS] != 0;
+    let file = File::options().read(true).write(true).open(device).map_err(failed)?;
+    // The start of a new LV is always zeroed. The rest of a thick one has whatever was on the disk, even signatures.
+    let mut head = Vec::new();
+    (&file).take(zero::END_BYTES).read_to_end(&mut head).map_err(failed)?;
+    let first_data = head.iter().position(|byte| *byte != 0);
+    let was_interrupted =
+        *name == "xfs" && head.starts_with(b"XFSB") && head.get(XFS_IN_PROGRESS) == Some(&1);
     let kept = |what: &str| {
         Err(refused(format!(
             "{device} has {what} and is left alone: write none into the volume's filesystem"
@@ -61,10 +65,10 @@ fn format(programs: &Programs, device: &str, filesystem: &Filesystem) -> Result<
     };
     match blkid::probe(programs, device) {
         Opinion::Unsure(why) => return Err(refused(why)),
-        _ if was_interrupted => {}
+        _ if was_interrupted || first_data.is_none() => {}
         Opinion::Found(what) if what == *name => return file.sync_all().map_err(failed),
         Opinion::Found(what) => return kept(&what),
-        Opinion::Clean if head != [0; 4096] => return kept("data"),
+        Opinion::Clean if first_data < Some(SUPERBLOCK_BYTES) => return kept("data"),
         Opinion::Clean => {}
     }
     call(&mkfs.args(filesystem.arguments()).arg(device))?;

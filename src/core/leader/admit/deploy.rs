@@ -100,7 +100,8 @@ pub(super) fn check(intent: &Intent, old: &Volume, new: &Volume) -> Result<(), R
     }
 }
 
-/// The first assignment of a volume, with a copy on the box `near`.
+/// The first assignment of a volume, with a copy on the box `near`. That is the source of the initial sync, so
+/// the volume is usable there at once.
 pub(super) fn assign_near(
     world: &World<'_>,
     volume: &Volume,
@@ -132,5 +133,9 @@ pub(super) fn assign_near(
     add_replicas(world.intent, &mut a, &first, &pool);
     let (others, _) = find_places(world, &a, &wanted, wanted.replicas.saturating_sub(1));
     let aim = Some(first.into_iter().chain(others).collect());
-    assign_volume(world, &Volume { aim, ..volume.clone() }, drbd, &mut None)
+    let mut txn = assign_volume(world, &Volume { aim, ..volume.clone() }, drbd, &mut None)?;
+    if let Some(Change::Put(Record::Assignment(a))) = txn.last_mut() {
+        a.seed = Some(near.clone());
+    }
+    Ok(txn)
 }

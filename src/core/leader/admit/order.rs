@@ -1,4 +1,4 @@
-//! Requests that would spoil an accepted snapshot or rollback, and cannot wait behind it.
+//! Requests that would spoil an accepted snapshot, clone or rollback, and cannot wait behind it.
 //!
 //! Most can wait: `assign` leaves the size, legs and options of a volume alone meanwhile. The others are known by
 //! what they would commit, so a new kind of request is covered too.
@@ -7,9 +7,9 @@ use super::refuse;
 use crate::core::{
     leader::snapshots::{is_going_back, may_leave},
     model::{
-        intent::{Assignment, Change, Checking, Intent, Record, Snapshot, Txn},
+        intent::{Assignment, Change, Checking, Intent, LiveClone, Record, Snapshot, Txn},
         refusal::{Errno, Refusal},
-        values::names::BoxName,
+        values::names::{BoxName, VolumeName},
         wish::Wish,
     },
     world::World,
@@ -18,6 +18,16 @@ use crate::core::{
 /// EBUSY if `txn`, which grants `wish`, would spoil one.
 pub(super) fn check(world: &World<'_>, wish: &Wish, txn: &Txn) -> Result<(), Refusal> {
     let intent = world.intent;
+    // The recovery of a stopped volume comes before its snapshots and clones.
+    let is_recovery = matches!(wish, Wish::Check(_, Checking::Only(_) | Checking::Force(_)));
+    if let Some((source, clone)) =
+        txn.iter().filter(|_| !is_recovery).find_map(|change| orphaned_clone(intent, change))
+    {
+        return refuse(
+            Errno::Busy,
+            format!("{clone} is being made of \"{source}\": holdfast wait {clone}, then try again"),
+        );
+    }
     if intent.snapshots.is_empty() {
         return Ok(());
     }
@@ -41,11 +51,19 @@ pub(super) fn check(world: &World<'_>, wish: &Wish, txn: &Txn) -> Result<(), Ref
             ),
         );
     }
-    // The recovery of a stopped volume comes before its snapshots.
-    if matches!(wish, Wish::Check(_, Checking::Only(_) | Checking::Force(_))) {
+    if is_recovery {
         return Ok(());
     }
     check_thick(world, &World { intent: &after, ..*world }, txn)
+}
+
+/// The volume that loses its data by this change, and a live clone that still waits for that data.
+fn orphaned_clone<'a>(intent: &'a Intent, change: &Change) -> Option<(&'a VolumeName, &'a VolumeName)> {
+    let Change::Delete(key) = change else { return None };
+    let source = intent.volume_of(intent.assignments.get(key.strip_prefix("assignment/")?)?)?;
+    let waits = |clone: &LiveClone| &clone.of == source.first_id() && clone.failure.is_none();
+    let clone = intent.volumes.values().find(|volume| volume.live_clone.as_deref().is_some_and(waits))?;
+    Some((&source.name, &clone.name))
 }
 
 /// Its round loses a volume, or its resource gets other legs, other addresses or a resync.
