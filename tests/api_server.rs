@@ -8,6 +8,7 @@ mod api_server {
     mod access;
     mod browser;
     mod calls;
+    mod installed;
     mod lab;
     mod limits;
     mod page;

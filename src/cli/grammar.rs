@@ -266,7 +266,7 @@ pub(super) enum Command {
     /// Run this box's daemon (holdfast.service)
     #[command(after_help = examples!("holdfast daemon --debug --record /var/tmp/calls"))]
     Daemon(Daemon),
-    /// Serve LINSTOR's REST API and a web page, or manage their credentials
+    /// Serve LINSTOR's REST API and a web page, or manage credentials
     ///
     /// Root and the cluster's operators use HTTP on localhost:3370. Everybody else needs credentials, and uses HTTPS on port 3371.
     #[command(after_help = examples!("systemctl enable --now holdfast-api", "holdfast api issue kubernetes /root/kubernetes", "holdfast api revoke kubernetes"))]

@@ -35,7 +35,7 @@ use crate::{core::world::view::View, log::Seldom};
 /// Not in /run/holdfast, which only root can enter.
 pub const PATH: &str = "/run/holdfast.socket";
 /// `RuntimeDirectory=` of holdfast-api.service. It exists while the unit runs, and belongs to its dynamic user.
-const API_DIR: &str = "/run/holdfast-api";
+pub const API_DIR: &str = "/run/holdfast-api";
 /// Further connections are closed. Well below `TasksMax=` of holdfast.service.
 pub const CONNECTIONS: usize = 320;
 

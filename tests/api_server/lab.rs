@@ -11,7 +11,10 @@ use std::{
 };
 
 use nix::{
-    sys::signal::{Signal, kill},
+    sys::{
+        signal::{Signal, kill},
+        wait::{WaitPidFlag, waitpid},
+    },
     unistd::{Pid, mkdtemp},
 };
 
@@ -33,7 +36,11 @@ pub struct Process(pub Child);
 
 impl Process {
     pub fn signal(&self, signal: Signal) {
-        kill(Pid::from_raw(self.0.id().cast_signed()), signal).unwrap();
+        let pid = Pid::from_raw(self.0.id().cast_signed());
+        kill(pid, signal).unwrap();
+        if signal == Signal::SIGSTOP {
+            waitpid(pid, Some(WaitPidFlag::WUNTRACED)).unwrap();
+        }
     }
 
     /// Also returns the addresses of the first URLs that it prints.

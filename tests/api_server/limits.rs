@@ -1,6 +1,12 @@
 //! Large, slow and silent clients.
 
-use std::io::{Read, Write};
+use std::{
+    io::{Read, Write},
+    os::unix::net::UnixStream,
+};
+
+use holdfast::edge::socket::CONNECTIONS;
+use nix::sys::resource::{Resource::RLIMIT_NOFILE, getrlimit, setrlimit};
 
 use super::{
     access::certificate,
@@ -8,6 +14,10 @@ use super::{
 };
 
 const POST: &str = "POST /v1/resource-groups";
+
+fn raise_file_limit() {
+    getrlimit(RLIMIT_NOFILE).and_then(|(_, most)| setrlimit(RLIMIT_NOFILE, most, most)).unwrap();
+}
 
 #[test]
 fn large_and_deep_bodies_are_refused_before_their_end() {
@@ -39,10 +49,7 @@ fn urls_may_have_64_kib() {
 #[test]
 fn slow_and_silent_clients_hold_up_nobody() {
     let Some(lab) = Lab::start() else { return };
-    let files = nix::sys::resource::Resource::RLIMIT_NOFILE;
-    nix::sys::resource::getrlimit(files)
-        .and_then(|(_, most)| nix::sys::resource::setrlimit(files, most, most))
-        .unwrap();
+    raise_file_limit();
     lab.run("api issue a a");
     let begin = |text: &str| {
         let mut stream = connect(&lab.http);
@@ -59,4 +66,17 @@ fn slow_and_silent_clients_hold_up_nobody() {
     for (stream, rest) in slow {
         assert_eq!(exchange(stream, rest).0, 200);
     }
+}
+
+#[test]
+fn the_daemon_limits_connections_and_survives_nonsense() {
+    let Some(lab) = Lab::start() else { return };
+    raise_file_limit();
+    let mut open = [(); CONNECTIONS].map(|()| UnixStream::connect(lab.path("lab/sockets/box2")).unwrap());
+    assert_eq!(ask(&lab.http, "GET /metrics", "").0, 503);
+    std::fs::create_dir(lab.path("lab/box2/volumes/db")).unwrap();
+    assert!(open[0].write_all(&vec![b' '; 32 << 20]).is_err(), "an endless query is cut off");
+    open[1].write_all(b"nonsense\n").unwrap();
+    assert_eq!(open[1].read(&mut [0]).unwrap(), 0);
+    assert_eq!(ask(&lab.http, "GET /metrics", "").0, 200);
 }
