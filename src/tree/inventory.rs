@@ -158,6 +158,8 @@ pub struct Volume {
     pub fenced: bool,
     /// Its copies are being verified or repaired.
     pub verifying: bool,
+    /// It lacks a copy, and a box can take one.
+    pub gets_copy: bool,
     /// The line in `state`.
     pub state: String,
     /// The words in `pending`.
@@ -186,6 +188,17 @@ impl Volume {
     /// The first word of its state.
     pub fn state_word(&self) -> &str {
         super::wait::first_word(&self.state)
+    }
+
+    /// Its copies are UpToDate and connected, and no further one is about to be added.
+    pub fn is_synced(&self) -> bool {
+        let copies = || self.legs.iter().filter(|(_, leg)| leg.holder || leg.pool.is_some());
+        !self.gets_copy
+            && copies().all(|(on, leg)| {
+                let reaches = |peer| leg.links.get(peer).is_some_and(|(state, _)| state == "Connected");
+                leg.disk.as_deref() == Some("UpToDate")
+                    && copies().all(|(peer, _)| peer == on || reaches(peer))
+            })
     }
 
     /// The boxes that are to have a copy.

@@ -118,3 +118,18 @@ fn only_thin_pools_are_reported_as_thin() {
     assert_eq!(lab.ok("GET RD/thick/resources/box1/volumes/0")["provider_kind"], "LVM");
     assert_eq!(lab.ok("GET RD/db/resources/box1/volumes/0")["provider_kind"], "LVM_THIN");
 }
+
+#[test]
+fn a_failed_attach_leaves_no_client() {
+    let mut lab = Lab::new(3, 9);
+    lab.run("mkdir volumes/db; write volumes/db/spec size=8M replicas=1 place=box2; quiet; power-off box2; run 20s");
+    for line in [
+        "POST RD/db/resources/box3/make-available",
+        "POST RD/db/resources/box3 {'resource':{'flags':['DISKLESS']}}",
+    ] {
+        lab.fails(line, 998);
+        assert_eq!(lab.commits, 2);
+    }
+    lab.run("power-on box2; quiet");
+    assert_eq!(lab.say("ls volumes/db/on"), "box2");
+}

@@ -52,7 +52,7 @@ fn a_refused_request_leaves_the_role_alone_on_84() {
 fn the_role_leaves_an_offline_box_only_where_boxes_vote_on_84() {
     let mut lab = open_on_box1(3, 8);
     lab.run("power-off box1; run 20s");
-    lab.refuses("DELETE RD/db", 995);
+    assert!(lab.refuses("DELETE RD/db", 995).ends_with("linstor resource make-available box2 db"));
     lab.ok("POST RD/db/resources/box2/make-available");
     lab.write("db", "box2");
 
@@ -108,4 +108,14 @@ fn a_repeated_call_restores_the_role_that_an_interrupted_one_took_on_84() {
         lab.fails(line, 997);
         assert_eq!(lab.say("cat volumes/db/on/box1/role"), "primary");
     }
+}
+
+#[test]
+fn the_role_does_not_move_to_a_sync_target_on_84() {
+    let mut lab = Lab::bare(1, 8);
+    lab.run("cluster 3 8 40T; mkdir volumes/db; write volumes/db/spec size=1T replicas=1 place=box1; quiet");
+    lab.ok("POST RD/db/resources/box1/make-available");
+    lab.run("write volumes/db/spec replicas=2 place=box1,box2; run 5s");
+    assert!(lab.refuses("POST RD/db/resources/box2/make-available", 998).ends_with("make-available box1 db"));
+    lab.write("db", "box1");
 }

@@ -249,3 +249,16 @@ fn csi_can_delete_a_volume_from_a_full_store() {
     crate::clients::csi_delete(&mut lab, "db");
     lab.refuses("GET RD/db", 301);
 }
+
+#[test]
+fn a_thick_clone_is_complete_only_when_it_can_grow() {
+    let mut lab = Lab::bare(1, 9);
+    lab.run("cluster 3 9 40T; mkdir volumes/db; write volumes/db/size 1G; quiet");
+    lab.cut_off("POST RD/db/clone {'name':'copy'}");
+    assert!((0..10_000).any(|_| {
+        lab.run("run 20ms");
+        lab.ok("GET RD/db/clone/copy")["status"] == "COMPLETE"
+    }));
+    assert_eq!(lab.ok("GET RD/copy/sync-status")["synced_on_all"], true);
+    lab.ok("PUT RD/copy/volume-definitions/0 {'size_kib':1100000}");
+}

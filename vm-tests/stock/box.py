@@ -9,7 +9,14 @@
   box.py off DIR NAME                pulls the plug
 INITRD names another initramfs. The console is in DIR/NAME.console. Boxes of one DIR share a network on loopback.
 """
-import json, os, signal, socket, subprocess, sys, time, zlib
+import json
+import os
+import signal
+import socket
+import subprocess
+import sys
+import time
+import zlib
 
 KERNEL = ("root=/dev/vda console=ttyS0 mitigations=off random.trust_cpu=on cryptomgr.notests nokaslr audit=0 "
           "tsc=reliable no_timer_check")

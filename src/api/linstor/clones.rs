@@ -60,7 +60,9 @@ pub fn start(call: &mut Call<'_>) -> Result<Response> {
         plan.wishes.push(Wish::Snap(SnapWish::Clone(name.clone(), source.name.clone())));
         Ok(())
     })?;
-    call.linger(name.as_str(), "cloned", |clone| is_usable(clone, None) || has_failed(clone));
+    call.linger(name.as_str(), "cloned", |clone| {
+        is_usable(clone, None) && clone.is_synced() || has_failed(clone)
+    });
     let failed = call.change(&names::scope(name.as_str()), |seen, plan| {
         let clone = seen.volume(name.as_str())?;
         Ok(has_failed(clone).then(|| {
@@ -95,7 +97,10 @@ pub fn status(call: &mut Call<'_>) -> Result<Response> {
             clone.state
         )));
     }
-    Ok(respond(200, json!({"status": if is_usable(clone, None) { "COMPLETE" } else { "CLONING" }})))
+    // Incus and CSI resize a complete clone at once, which needs synced copies. An offline one may never get there.
+    let is_stuck = clone.holders().iter().any(|on| seen.online(on.as_str()).is_err());
+    let is_complete = is_usable(clone, None) && (clone.is_synced() || is_stuck);
+    Ok(respond(200, json!({"status": if is_complete { "COMPLETE" } else { "CLONING" }})))
 }
 
 /// The source volume, its snapshot, and the volume to restore into.

@@ -6,7 +6,7 @@ use super::{
     Response,
     body::Field,
     call::{Call, Plan, expect, is_usable},
-    failure::{Code, Note, Result},
+    failure::{Code, Failure, Note, Result},
     filter::Filter,
     names::{self, DISKLESS_POOL, Find},
     placement,
@@ -34,7 +34,7 @@ fn read<'a>(body: Field<'a>, known: &str) -> Result<Field<'a>> {
 }
 
 fn set_client(plan: &mut Plan, volume: &Volume, on: &BoxName, wanted: bool) {
-    if volume.legs.get(on).is_some_and(|leg| leg.client) != wanted {
+    if is_client(volume, on) != wanted {
         plan.change(&volume.name, |it| it.client = Some((on.clone(), wanted)));
     }
 }
@@ -48,6 +48,22 @@ fn until_placed(call: &mut Call<'_>, name: &str) -> Result<()> {
             && is_usable(volume, None)
     });
     Ok(())
+}
+
+/// Takes back the clients that a failed call added. They would join later and vote, and nobody would remove them.
+fn withdraw(call: &mut Call<'_>, name: &str, added: &BTreeSet<BoxName>, mut failure: Failure) -> Failure {
+    let withdrawn = call.change(&names::scope(name), |seen, plan| {
+        let Ok(volume) = seen.volume(name) else { return Ok(()) };
+        added.difference(&volume.holders()).try_for_each(|on| remove(seen, plan, volume, on))
+    });
+    if let Err(second) = withdrawn {
+        failure.message += &format!("; a new client may remain: {}", second.message);
+    }
+    failure
+}
+
+fn is_client(volume: &Volume, on: &BoxName) -> bool {
+    volume.legs.get(on).is_some_and(|leg| leg.client)
 }
 
 pub fn autoplace(call: &mut Call<'_>) -> Result<Response> {
@@ -106,6 +122,7 @@ pub fn create(call: &mut Call<'_>) -> Result<Response> {
             Code::InvalidRequest.because(format!("{} can be in only one pool: name just one", quote(&name)))
         );
     }
+    let mut added = BTreeSet::new();
     let clients = call.change(&names::scope(&name), |seen, plan| {
         let volume = seen.volume(&name)?;
         let (mut holders, mut clients) = (volume.holders(), BTreeSet::new());
@@ -127,10 +144,12 @@ pub fn create(call: &mut Call<'_>) -> Result<Response> {
         placement::choose_pool(seen, plan, volume, pools.first().copied(), !volume.is_deployed())?;
         placement::exactly(seen, plan, volume, holders)?;
         clients.iter().for_each(|on| set_client(plan, volume, on, true));
+        added.extend(clients.iter().filter(|on| !is_client(volume, on)).cloned());
         Ok(clients)
     })?;
-    until_placed(call, &name)?;
-    clients.iter().try_for_each(|on| call.until_usable(&name, Some(on)))?;
+    until_placed(call, &name)
+        .and_then(|()| clients.iter().try_for_each(|on| call.until_usable(&name, Some(on))))
+        .map_err(|failure| withdraw(call, &name, &added, failure))?;
     call.done(201, Note::Created, &format!("Resources of '{name}' created."))
 }
 
@@ -151,6 +170,7 @@ pub fn make_available(call: &mut Call<'_>) -> Result<Response> {
     let body = read(call.body, "diskful auto_manage_dual_primary")?;
     let (diskful, migrates) = (body.get("diskful").flag()?, body.get("auto_manage_dual_primary").flag()?);
     let (name, node) = (call.arg("RscDfn"), call.arg("Node"));
+    let mut added = BTreeSet::new();
     let (on, manual_roles) = call.change(&names::scope(&name), |seen, plan| {
         let (volume, on) = (seen.volume(&name)?, seen.online(&node)?);
         expect(volume, !volume.awaits("from"), "cloned")?;
@@ -168,8 +188,9 @@ pub fn make_available(call: &mut Call<'_>) -> Result<Response> {
             } else if diskful {
                 placement::exactly(seen, plan, volume, holders)?;
             }
-            if !diskful && (volume.is_deployed() || !seen.manual_roles) {
+            if !diskful && (volume.is_deployed() || !seen.manual_roles) && !is_client(volume, on) {
                 set_client(plan, volume, on, true);
+                added.insert(on.clone());
             }
         }
         // Never for a second box alone: for a file system, DRBD's refusal of a second Primary is the last guard.
@@ -188,8 +209,9 @@ pub fn make_available(call: &mut Call<'_>) -> Result<Response> {
         })?;
         roles::hand_over(call, &name, Some(&on))?;
     }
-    call.until_usable(&name, Some(&on))?;
-    roles::until_shared(call, &name)?;
+    call.until_usable(&name, Some(&on))
+        .and_then(|()| roles::until_shared(call, &name))
+        .map_err(|failure| withdraw(call, &name, &added, failure))?;
     call.done(200, Note::Done, &format!("Resource '{name}' is available on {on}."))
 }
 

@@ -13,7 +13,7 @@ use super::{
 };
 use crate::{
     core::model::{values::names::BoxName, wish::Wish},
-    tree::inventory::{Inventory, Volume},
+    tree::inventory::{Inventory, Leg, Volume},
 };
 
 /// A box retries a refused demotion within this time, so an older refusal does not count.
@@ -47,6 +47,25 @@ fn holder(volume: &Volume) -> Option<&BoxName> {
     volume.legs.iter().find(|(_, leg)| leg.primary).map(|(on, _)| on).or(volume.role.as_ref())
 }
 
+/// The end of a message that names a box which can take the role, if there is one.
+fn alternative(volume: &Volume) -> String {
+    let good = volume.legs.iter().find(|(_, leg)| has_current_data(leg));
+    good.map(|(on, _)| format!("; or run linstor resource make-available {on} {}", volume.name))
+        .unwrap_or_default()
+}
+
+/// A copy that started alone is Consistent until its promotion.
+fn has_current_data(leg: &Leg) -> bool {
+    matches!(leg.disk.as_deref(), Some("UpToDate" | "Consistent"))
+}
+
+/// The other box keeps the role while this one could not take it.
+fn check_promotable(volume: &Volume, on: &BoxName) -> Result<()> {
+    let can = volume.legs.get(on).is_some_and(|leg| leg.primary || has_current_data(leg));
+    expect(volume, can, &format!("UpToDate on {on}"))
+        .map_err(|failure| Failure { message: failure.message + &alternative(volume), ..failure })
+}
+
 /// Gives the role back to `old` after a failure, unless another call has moved it on from `ours`.
 fn restore(
     call: &mut Call<'_>,
@@ -55,16 +74,18 @@ fn restore(
     old: Option<&BoxName>,
     mut failure: Failure,
 ) -> Failure {
-    let Some(old) = old else { return failure };
+    if old == ours {
+        return failure;
+    }
     let restored = call.change(&names::scope(name), |seen, plan| {
         let volume = seen.volume(name)?;
         if volume.role.as_ref() == ours {
-            request(plan, volume, Some(old));
+            request(plan, volume, old);
         }
         Ok(())
     });
     if let Err(second) = restored {
-        failure.message += &format!("; {old} did not get the Primary role back: {}", second.message);
+        failure.message += &format!("; the Primary role was not restored: {}", second.message);
     }
     failure
 }
@@ -75,8 +96,14 @@ pub fn hand_over(call: &mut Call<'_>, name: &str, to: Option<&BoxName>) -> Resul
         let volume = seen.volume(name)?;
         // An offline Primary may still write. Only the votes that a new Primary needs rule that out.
         if let Some(old) = holder(volume).filter(|_| to.is_none() || !volume.fenced) {
-            seen.online(old.as_str())?;
+            seen.online(old.as_str()).map_err(|mut failure| {
+                if volume.fenced {
+                    failure.message += &alternative(volume);
+                }
+                failure
+            })?;
         }
+        to.map_or(Ok(()), |to| check_promotable(volume, to))?;
         request(plan, volume, to);
         Ok(holder(volume).cloned())
     })?;

@@ -154,13 +154,7 @@ fn check_resize(seen: &Inventory, volume: &Volume, old: Size, new: Size) -> Resu
             "\"{name}\" cannot grow while its copies are verified: wait, or echo none > /cluster/volumes/{name}/check"
         )));
     }
-    // A volume that only lacks a place for a further copy is degraded, and can grow.
-    let copies = || volume.legs.iter().filter(|(_, leg)| leg.holder || leg.pool.is_some());
-    let is_synced = copies().all(|(on, leg)| {
-        let reaches = |peer| leg.links.get(peer).is_some_and(|(state, _)| state == "Connected");
-        leg.disk.as_deref() == Some("UpToDate") && copies().all(|(peer, _)| peer == on || reaches(peer))
-    });
-    expect(volume, is_synced, "able to grow")
+    expect(volume, volume.is_synced(), "able to grow")
 }
 
 pub fn modify(call: &mut Call<'_>) -> Result<Response> {

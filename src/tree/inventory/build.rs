@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use super::{Device, Disk, Inventory, Leg, Member, Pool, Scope, Snapshot, Space, Volume, is_undo};
 use crate::{
     core::{
+        leader::{place::Wanted, replicas::find_places},
         model::{
             drbd::{DrbdVersion, bitmaps::Peers, minor_of},
             intent::{self, Duty, Intent, SnapshotState},
@@ -154,6 +155,7 @@ fn volume(view: &View, volume: &intent::Volume) -> Volume {
         role: volume.primary.clone(),
         fenced: a.is_some_and(|a| a.fenced),
         verifying: a.is_some_and(|a| a.to_check().is_some()),
+        gets_copy: a.is_some_and(|a| gets_copy(view, volume, a)),
         state: state_line(view, volume),
         pending: status::pending(view, volume).into_iter().map(str::to_owned).collect(),
         port: a.map(|a| a.port),
@@ -161,6 +163,14 @@ fn volume(view: &View, volume: &intent::Volume) -> Volume {
         legs: legs.collect(),
         snapshots,
     }
+}
+
+fn gets_copy(view: &View, volume: &intent::Volume, a: &intent::Assignment) -> bool {
+    let drbd = a.replicas().find_map(|on| view.world().drbd(on));
+    drbd.zip(view.intent.pool_of(volume)).is_some_and(|(drbd, pool)| {
+        let wanted = Wanted::of(&view.intent, volume, &pool, drbd);
+        a.replicas().count() < wanted.replicas && !find_places(&view.world(), a, &wanted, 1).0.is_empty()
+    })
 }
 
 fn leg(view: &View, leg: &Replica<'_>, primary: bool) -> Leg {
