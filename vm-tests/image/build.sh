@@ -11,8 +11,8 @@ set -eu
 
 here=$(cd "$(dirname "$0")" && pwd)
 meta_kernel=linux-image-cloud-amd64
-# xfsprogs: the second file system the tests put on volumes. procps, less, psmisc: for people.
-packages=systemd-sysv,dbus,udev,lvm2,thin-provisioning-tools,drbd-utils,fuse3,e2fsprogs,xfsprogs,kmod,iproute2,iputils-ping,procps,util-linux,libudev1,psmisc,less
+# xfsprogs: the second file system the tests put on volumes. python3: for LINSTOR's client library. procps, less, psmisc: for people.
+packages=systemd-sysv,dbus,udev,lvm2,thin-provisioning-tools,drbd-utils,fuse3,e2fsprogs,xfsprogs,kmod,iproute2,iputils-ping,procps,util-linux,libudev1,psmisc,less,python3
 # What it takes to reach the root file system and the lab. lvm2, drbd and fuse are loaded later, as on a real box.
 early_modules='virtio_pci virtio_blk virtio_console virtio_net erofs overlay'
 
