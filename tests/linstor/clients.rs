@@ -48,8 +48,11 @@ fn has_flag(resource: &Value, flag: &str) -> bool {
 }
 
 fn csi_use(lab: &mut Lab, volume: &str, on: &str) {
-    let (all, path) = (lab.ok(&format!("GET RD/{volume}/resources")), format!("RD/{volume}/resources/{on}"));
-    let existing = all.as_array().unwrap().iter().find(|it| it["node_name"] == on);
+    let (all, path) = (
+        lab.ok("GET /v1/view/resources?cached=true&limit=0&offset=0"),
+        format!("RD/{volume}/resources/{on}"),
+    );
+    let existing = all.as_array().unwrap().iter().find(|it| it["name"] == volume && it["node_name"] == on);
     if existing.is_none_or(|it| has_flag(it, "INACTIVE")) {
         lab.ok(&format!("POST {path}/make-available {{}}"));
         assert!(lab.ok(&format!("GET {path}"))["layer_object"]["drbd"]["promotion_score"].as_u64() > Some(0));

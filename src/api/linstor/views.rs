@@ -127,6 +127,15 @@ impl<'a> Resource<'a> {
         self.volume.devices.iter().map(|(nr, device)| show(self, *nr, device)).collect()
     }
 
+    /// linstor-csi 1.11 skips `make-available` for a node that has a resource, unless that is INACTIVE.
+    fn show_to_csi(&self) -> Value {
+        let mut shown = self.show();
+        if !self.is_available() {
+            shown["flags"] = [self.flags(), &["INACTIVE"]].concat().into();
+        }
+        shown
+    }
+
     fn show(&self) -> Value {
         let Self { volume, on, leg, .. } = *self;
         let connections = leg.links.iter().map(|(peer, (state, _))| {
@@ -166,24 +175,19 @@ pub fn all(call: &mut Call<'_>) -> Result<Response> {
     let all = seen.volumes.iter().flat_map(|volume| Resource::all(&seen, volume));
     let chosen =
         all.filter(|it| is_node(it.on.as_str()) && is_pool(it.pool_name()) && call.query.admits(&it.props()));
+    // linstor-csi reads all resources through golinstor's cache, which sends this.
+    let is_cached = call.query.all("cached").any(|it| it == "true");
     call.query.list(chosen.map(|resource| {
-        let mut shown = resource.show();
+        let mut shown = if is_cached { resource.show_to_csi() } else { resource.show() };
         shown["volumes"] = resource.each_device(Resource::show_volume).into();
         shown
     }))
 }
 
-/// linstor-csi 1.11 skips `make-available` for a node in this list, unless its resource is INACTIVE.
 pub fn list(call: &mut Call<'_>) -> Result<Response> {
     let name = call.arg("RscDfn");
     let seen = call.look(&names::scope(&name))?;
-    call.query.list(Resource::all(&seen, seen.volume(&name)?).iter().map(|resource| {
-        let mut shown = resource.show();
-        if !resource.is_available() {
-            shown["flags"] = [resource.flags(), &["INACTIVE"]].concat().into();
-        }
-        shown
-    }))
+    call.query.list(Resource::all(&seen, seen.volume(&name)?).iter().map(Resource::show_to_csi))
 }
 
 pub fn get(call: &mut Call<'_>) -> Result<Response> {
