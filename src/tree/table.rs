@@ -197,7 +197,7 @@ pub static TABLE: &[Row] = &[
     ),
     wish(
         "volumes/VOL/properties",
-        "words like owner=sales note=two%20words for scripts and platforms, or none; a write changes the keys it names, and KEY= removes one",
+        "words like owner=sales note=two%20words for scripts and platforms; a write changes the keys it names, and KEY= removes one",
         properties::read,
         properties::write,
     ),

@@ -145,6 +145,8 @@ fn a_property_is_applied_or_refused() {
     ));
     assert_eq!(lab.say("cat volumes/db/options"), "al-extents=67 protocol=B");
     assert_eq!(lab.ok("GET RD/db")["props"]["DrbdOptions/Disk/al-extents"], "67");
+    lab.run("write volumes/db/properties DrbdOptions/Net/max-buffers=99");
+    assert!(lab.ok("GET RD/db")["props"]["DrbdOptions/Net/max-buffers"].is_null(), "it has no effect");
     for pair in [
         "'DrbdOptions/Resource/quorum':'off'",
         "'DrbdOptions/Resource/auto-promote':'no'",

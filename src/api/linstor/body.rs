@@ -43,7 +43,7 @@ impl<'a> Field<'a> {
             }
             if !is_in(known) && !is_in(unsupported) {
                 return Err(unparsable(&format!(
-                    "{name} is not a field of {}; leave it out",
+                    "{name} is not a field of {}; the fields are [{known}]",
                     quote(self.name)
                 )));
             }

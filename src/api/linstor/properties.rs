@@ -54,6 +54,10 @@ pub fn under(all: &Properties, prefix: &str) -> Props {
 
 pub fn with_options(all: &Properties, options: &Options) -> Props {
     let mut props = under(all, "");
+    // Written into the tree's `properties`, these keys have no effect.
+    props.retain(|key, _| {
+        !key.starts_with("DrbdOptions/") || key != TWO_PRIMARIES && TABLE.iter().all(|it| key_of(it) != *key)
+    });
     props.extend(options.all().map(|(setting, value)| (key_of(setting), value.to_owned())));
     props
 }

@@ -31,7 +31,16 @@ pub(super) fn change(
     request: &Request,
 ) -> Result<Txn, Refusal> {
     let old = find_volume(world.intent, name)?;
-    let Some(a) = world.intent.assignments.get(&old.id).filter(|_| change.deployed == Some(false)) else {
+    let built = world.intent.assignments.get(&old.id);
+    if let Some((a, near)) = built.zip(change.near.as_ref())
+        && !a.replicas().any(|on| on == near)
+    {
+        let text = format!(
+            "\"on={near}\" comes too late, since {name} has its copies: mv volumes/{name}/on/BOX volumes/{name}/on/{near}"
+        );
+        return refuse(Errno::Exists, text);
+    }
+    let Some(a) = built.filter(|_| change.deployed == Some(false)) else {
         return volume::change(world, me, name, change, request.at_s);
     };
     let (mut txn, mut intent) = (undeploy(world, old, a, request)?, world.intent.clone());

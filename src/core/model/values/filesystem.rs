@@ -57,7 +57,7 @@ impl Filesystem {
         while let Some(word) = words.next() {
             options.push(option(kind, word, &mut words).ok_or_else(|| {
                 let Kind { name, flags, valued, .. } = kind;
-                invalid(word, &format!("is not passed to mkfs.{name}: use -[{flags}], or -[{valued}] with a value that names no file; or run mkfs yourself"))
+                invalid(word, &format!("is not passed to mkfs.{name}: use -[{flags}], or -[{valued}] with one plain word that names no file; or run mkfs yourself"))
             })?);
         }
         Some(Self { kind, options }).filter(|it| it.to_string().len() <= TEXT_MAX_BYTES).ok_or_else(|| {

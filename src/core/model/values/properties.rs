@@ -39,10 +39,12 @@ pub struct Properties(BTreeMap<String, String>);
 impl Properties {
     /// Reads words `KEY=VALUE`, or `none`. EINVAL quotes the first bad word.
     pub fn parse(text: &str) -> Result<Self, Refusal> {
+        let is_list = |value: &str| value.split_once([',', ';']).is_some_and(|(_, rest)| rest.contains('='));
         let pair = |word: &str| {
-            let pair = word.split_once('=').filter(|(key, _)| !key.is_empty());
+            let pair = word.split_once('=').filter(|(key, value)| !key.is_empty() && !is_list(value));
             pair.and_then(|(key, value)| unescape(key).zip(unescape(value))).ok_or_else(|| {
-                let how = "write a blank as %20 and % as %25; KEY= removes a key";
+                let how =
+                    "put blanks between pairs, and in a value write %20 for a blank, %3D for = and %25 for %";
                 Refusal::new(Errno::Invalid, format!("{} is not like KEY=VALUE: {how}", quote(word)))
             })
         };
@@ -153,7 +155,7 @@ mod tests {
 
     #[test]
     fn a_bad_word_is_refused() {
-        for text in ["a", "=1", "a=1 b", "a=%", "a=%4", "a=%+4", "a=%zz", "a=%FF"] {
+        for text in ["a", "=1", "a=1 b", "a=1,b=2", "a=%", "a=%4", "a=%+4", "a=%zz", "a=%FF"] {
             assert!(Properties::parse(text).is_err(), "{text}");
         }
     }
