@@ -3,8 +3,7 @@
 use super::{
     body::Field,
     failure::{Code, Failure, Result},
-    names::Find,
-    nodes::label_of,
+    names::{Find, label_of},
 };
 use crate::{
     core::model::{

@@ -8,7 +8,7 @@ use crate::{
     core::model::{
         intent::Group,
         refusal::quote,
-        values::names::{BoxName, GroupName, NAME_MAX_BYTES, PoolName, VolumeName},
+        values::names::{BoxName, GroupName, LabelName, NAME_MAX_BYTES, PoolName, VolumeName},
     },
     tree::inventory::{Inventory, Leg, Member, Scope, Volume},
 };
@@ -122,4 +122,9 @@ pub fn uuid(identity: &str) -> String {
         });
     let hex = format!("{hash:032x}");
     format!("{}-{}-8{}-8{}-{}", &hex[..8], &hex[8..12], &hex[13..16], &hex[17..20], &hex[20..])
+}
+
+/// The label for a property. Kubernetes' keys contain slashes, which become dots.
+pub fn label_of(key: &str) -> Option<LabelName> {
+    LabelName::new(key.strip_prefix("Aux/")?.replace('/', ".")).ok().filter(|label| label.as_str() != "box")
 }

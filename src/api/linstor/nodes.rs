@@ -6,7 +6,7 @@ use super::{
     Response,
     call::{Call, respond},
     failure::{Note, Result},
-    names::{Find, uuid},
+    names::{Find, label_of, uuid},
     properties::{EDIT, Edit, Props, under},
     property_rules::Level,
     space::provider,
@@ -20,11 +20,6 @@ use crate::{
     },
     tree::inventory::{Inventory, Member, Scope},
 };
-
-/// The label for a property. Kubernetes' keys contain slashes, which become dots.
-pub fn label_of(key: &str) -> Option<LabelName> {
-    LabelName::new(key.strip_prefix("Aux/")?.replace('/', ".")).ok().filter(|label| label.as_str() != "box")
-}
 
 fn labels(member: &Member) -> Props {
     let text = member.labels.to_string();
