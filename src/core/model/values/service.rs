@@ -1,0 +1,168 @@
+//! PURE: the `serve` line, which says what follows a volume from box to box.
+//!
+//! Its parts end up in paths, arguments and configuration files as root. So each has a small alphabet without
+//! blanks or quotes, and is checked again whenever it is deserialized.
+
+mod address;
+mod chap;
+mod export;
+mod local;
+mod word;
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use self::word::{invalid, joined, list};
+pub use self::{
+    address::{Address, Network},
+    chap::Chap,
+    export::{Export, Iqn, Nqn, Squash},
+    local::{MountOption, MountPoint, UnitName},
+};
+use super::{names::VolumeId, typed::unquoted};
+use crate::core::model::refusal::Refusal;
+
+/// The longest line, both as typed and as printed.
+const LINE_MAX_BYTES: usize = 4000;
+const ADDRESSES_MAX: usize = 8;
+const UNITS_MAX: usize = 16;
+const OPTIONS_MAX: usize = 32;
+const KEYS: [&str; 7] = ["mount", "options", "export", "address", "allow", "squash", "units"];
+
+/// Like `mount=/srv/db address=192.0.2.50/24 units=postgresql.service`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(try_from = "String", into = "String")]
+pub struct Spec {
+    /// Where the first device is mounted. An NFS export without it is mounted in a private place.
+    pub mount: Option<MountPoint>,
+    /// Options for that mount.
+    pub options: Vec<MountOption>,
+    /// The addresses that move with the volume. An export has at least one, NFS exactly one.
+    pub addresses: Vec<Address>,
+    /// Started in this order, and stopped in reverse.
+    pub units: Vec<UnitName>,
+    /// How machines without DRBD reach the volume.
+    pub export: Option<Export>,
+}
+
+impl Spec {
+    /// Reads `KEY=VALUE` words. A list has commas, or repeats its key. EINVAL for anything else.
+    pub fn parse(text: &str) -> Result<Self, Refusal> {
+        let too_long = || invalid(text, &format!("is longer than {LINE_MAX_BYTES} bytes: shorten its lists"));
+        if text.len() > LINE_MAX_BYTES {
+            return Err(too_long());
+        }
+        let [mount, options, export, address, allow, squash, units] = values_by_key(text)?;
+        let spec = Self {
+            mount: single("mount", &mount)?.map(MountPoint::parse).transpose()?,
+            options: list(&options, OPTIONS_MAX, MountOption::parse)?,
+            addresses: list(&address, ADDRESSES_MAX, Address::parse)?,
+            units: list(&units, UNITS_MAX, UnitName::parse)?,
+            export: Export::parse(single("export", &export)?, &allow, single("squash", &squash)?)?,
+        };
+        if let Some(why) = spec.conflict() {
+            return Err(invalid(text, why));
+        }
+        Some(spec).filter(|spec| spec.to_string().len() <= LINE_MAX_BYTES).ok_or_else(too_long)
+    }
+
+    /// Why parts that are valid alone do not fit together.
+    fn conflict(&self) -> Option<&'static str> {
+        let Self { mount, options, addresses, units, export } = self;
+        let is_nfs = matches!(export, Some(Export::Nfs { .. }));
+        let is_repeated = |one: &Address| addresses.iter().filter(|other| other.ip == one.ip).count() > 1;
+        let is_reachable = |net: &Network| addresses.iter().any(|at| at.ip.is_ipv4() == net.is_ipv4());
+        Some(if export.is_some() && addresses.is_empty() {
+            "has no address for clients: add an unused one, like address=192.0.2.50/24"
+        } else if mount.is_none() && addresses.is_empty() && units.is_empty() {
+            "serves nothing: write mount=, address=, units= or export=, or write none"
+        } else if export.is_some() && !is_nfs && mount.is_some() {
+            "mounts a device that clients write to, which would corrupt it: leave mount= out, or use export=nfs"
+        } else if !options.is_empty() && !self.needs_filesystem() {
+            "has mount options but mounts nothing: add mount=, or leave options= out"
+        } else if addresses.iter().any(is_repeated) {
+            "has one address with two prefix lengths: name it once"
+        } else if is_nfs && addresses.len() > 1 {
+            "has several addresses, and the NFS server listens on one: leave the others out"
+        } else if is_nfs && options.iter().any(|option| option.as_str() == "ro") {
+            "mounts read-only, and the NFS server records its clients on the volume: leave ro out"
+        } else if matches!(export, Some(Export::Nfs { allow, .. }) if !allow.iter().all(is_reachable)) {
+            "allows a network that cannot reach the address: use IPv4 for both, or IPv6 for both"
+        } else {
+            return None;
+        })
+    }
+
+    /// Whether the first device is mounted, and so has to hold a file system.
+    pub fn needs_filesystem(&self) -> bool {
+        self.mount.is_some() || matches!(self.export, Some(Export::Nfs { .. }))
+    }
+
+    /// The shell commands that connect a Linux client to the first address; empty without an export. They
+    /// take the CHAP password from `$CHAP_PASSWORD`.
+    pub fn client_commands(&self, id: &VolumeId, chap: Option<&Chap>) -> Vec<String> {
+        let both = self.export.as_ref().zip(self.addresses.first());
+        both.map(|(export, address)| export.client_commands(address.ip, id, chap)).unwrap_or_default()
+    }
+}
+
+/// The values of each of [`KEYS`]. Blanks around `=` and after a comma are allowed.
+fn values_by_key(text: &str) -> Result<[Vec<&str>; KEYS.len()], Refusal> {
+    let mut values = KEYS.map(|_| Vec::new());
+    // The key whose value is still to come, and whether it has none at all so far.
+    let mut open: Option<(usize, bool)> = None;
+    let empty = |key: usize| invalid(&format!("{}=", KEYS[key]), "has no value: add one, or leave it out");
+    let mut rest = text.trim();
+    while !rest.is_empty() {
+        let (name, after) =
+            rest.split_at(rest.find(|c: char| !c.is_ascii_alphabetic()).unwrap_or(rest.len()));
+        let key = KEYS.iter().position(|key| key.eq_ignore_ascii_case(name));
+        if let Some((key, after)) = key.zip(after.trim_start().strip_prefix('=')) {
+            if let Some((before, true)) = open.replace((key, true)) {
+                return Err(empty(before));
+            }
+            rest = after.trim_start();
+            continue;
+        }
+        let (word, after) = rest.split_once(char::is_whitespace).unwrap_or((rest, ""));
+        let (key, _) = open.ok_or_else(|| {
+            invalid(word, &format!("is no setting: write {}=, with commas in lists", KEYS.join("=, ")))
+        })?;
+        values[key].extend(unquoted(word.trim_end_matches([',', ';'])).split(','));
+        open = word.ends_with(',').then_some((key, false));
+        rest = after.trim_start();
+    }
+    if let Some((key, true)) = open { Err(empty(key)) } else { Ok(values) }
+}
+
+fn single<'a>(key: &str, values: &[&'a str]) -> Result<Option<&'a str>, Refusal> {
+    match values.get(1) {
+        Some(second) => Err(invalid(second, &format!("is a second value for {key}=: give only one"))),
+        None => Ok(values.first().copied()),
+    }
+}
+
+impl fmt::Display for Spec {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let [export, allow, squash] = self.export.as_ref().map(Export::values).unwrap_or_default();
+        let (mount, options) = (joined(self.mount.as_slice()), joined(&self.options));
+        let values = [mount, options, export, joined(&self.addresses), allow, squash, joined(&self.units)];
+        let set = KEYS.iter().zip(values).filter(|(_, value)| !value.is_empty());
+        f.write_str(&set.map(|(key, value)| format!("{key}={value}")).collect::<Vec<_>>().join(" "))
+    }
+}
+
+impl TryFrom<String> for Spec {
+    type Error = Refusal;
+
+    fn try_from(text: String) -> Result<Self, Refusal> {
+        Self::parse(&text)
+    }
+}
+
+impl From<Spec> for String {
+    fn from(spec: Spec) -> Self {
+        spec.to_string()
+    }
+}
