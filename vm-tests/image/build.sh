@@ -13,6 +13,8 @@ here=$(cd "$(dirname "$0")" && pwd)
 meta_kernel=linux-image-cloud-amd64
 # xfsprogs: the second file system the tests put on volumes. python3: for LINSTOR's client library. procps, less, psmisc: for people.
 packages=systemd-sysv,dbus,udev,lvm2,thin-provisioning-tools,drbd-utils,fuse3,e2fsprogs,xfsprogs,kmod,iproute2,iputils-ping,procps,util-linux,libudev1,psmisc,less,python3
+# Servers and clients for cases/services.
+packages=$packages,nftables,nfs-ganesha,nfs-ganesha-vfs,nfs-common,open-iscsi,nvme-cli,libiscsi-bin,postgresql
 # What it takes to reach the root file system and the lab. lvm2, drbd and fuse are loaded later, as on a real box.
 early_modules='virtio_pci virtio_blk virtio_console virtio_net erofs overlay'
 
@@ -94,20 +96,23 @@ configure() {
         fstrim.timer man-db.timer systemd-tmpfiles-clean.timer getty.target getty@tty1.service serial-getty@ttyS0.service \
         getty-static.service systemd-logind.service systemd-user-sessions.service proc-sys-fs-binfmt_misc.automount \
         proc-sys-fs-binfmt_misc.mount systemd-binfmt.service dev-mqueue.mount dev-hugepages.mount \
-        sys-kernel-debug.mount sys-kernel-tracing.mount sys-kernel-config.mount systemd-update-utmp.service \
+        sys-kernel-debug.mount sys-kernel-tracing.mount systemd-update-utmp.service \
         systemd-update-utmp-runlevel.service systemd-remount-fs.service \
         systemd-sysusers.service systemd-random-seed.service systemd-pstore.service systemd-modules-load.service \
-        modprobe@configfs.service modprobe@drm.service modprobe@efi_pstore.service modprobe@loop.service \
+        modprobe@drm.service modprobe@efi_pstore.service modprobe@loop.service \
         systemd-hwdb-update.service systemd-journal-catalog-update.service ldconfig.service systemd-firstboot.service \
         systemd-machine-id-commit.service systemd-update-done.service systemd-networkd.service \
         systemd-timesyncd.service drbd.service; do
         ln -sf /dev/null "$units/$unit"
     done
-    # Every `systemctl enable` runs all generators, 0.2 s each under emulation. Those of fstab and lvm2 stay.
+    # Disabled, not masked: the tests that need one of these start it.
+    find "$units" -path '*.wants/*' -regextype posix-extended \
+        -regex '.*/(nfs-|rpcbind|open-iscsi|iscsid\.service|nvme|nvmf|postgresql)[^/]*' -delete
+    # Every `systemctl enable` runs all generators, 0.2 s each under emulation. Those of fstab, lvm2 and PostgreSQL stay.
     mkdir -p "$tree/etc/systemd/system-generators"
     for generator in "$tree"/usr/lib/systemd/system-generators/*; do
         case $generator in
-        *fstab* | *lvm2*) ;;
+        *fstab* | *lvm2* | *postgresql*) ;;
         *) ln -s /dev/null "$tree/etc/systemd/system-generators/${generator##*/}" ;;
         esac
     done

@@ -18,7 +18,8 @@ usage: vm-tests/lab WORD...
   throttle BOX SERIAL SIZE|off            limit what is written to a disk in a second
   pull-disk BOX SERIAL                    pull a disk out
   power-off BOX                           pull the plug
-  power-on BOX [--cold]                   boot again: from the saved template, or (--cold) from the kernel up
+  power-on BOX [--cold]                   boot again: from the saved template, or (--cold) from the kernel up;
+                                          the box after the last is a spare outside the cluster, for use as a client
   cut BOX [BOX]                           cut two boxes, or one from all others, off from each other
   mend [BOX [BOX]]                        the reverse
   freeze BOX, thaw BOX                    stop a box's time, let it go on

@@ -49,7 +49,7 @@ pub struct Boxes {
 }
 
 impl Boxes {
-    /// Boxes without power, each with its blank disks.
+    /// Boxes without power, each with its blank disks, and a spare one that has none.
     pub fn new(paths: Paths, config: Config) -> Result<Boxes> {
         let mut boxes = Vec::new();
         fs::create_dir_all(paths.boxes().join("disks"))?;
@@ -66,18 +66,21 @@ impl Boxes {
             fs::create_dir_all(paths.of_box(&name(number)))?;
             boxes.push(Mutex::new(State { vm: None, is_frozen: false, disks }));
         }
+        boxes.push(Mutex::new(State { vm: None, is_frozen: false, disks: Vec::new() }));
         Ok(Boxes { paths, config, boxes })
     }
 
-    /// The number of boxes.
+    /// The number of boxes. The spare one counts only while it has power.
     pub fn count(&self) -> usize {
-        self.boxes.len()
+        let has_spare = self.state(self.boxes.len()).is_ok_and(|spare| spare.vm.is_some());
+        self.config.boxes + usize::from(has_spare)
     }
 
     fn state(&self, number: usize) -> Result<MutexGuard<'_, State>> {
         let state = self.boxes.get(number.wrapping_sub(1));
-        let state = state
-            .with_context(|| format!("there is no {}: the lab has {} boxes", name(number), self.count()))?;
+        let state = state.with_context(|| {
+            format!("there is no {}: the lab has {} boxes", name(number), self.config.boxes)
+        })?;
         let mut state = state.lock().unwrap_or_else(PoisonError::into_inner);
         // A box that switched itself off is off.
         if state.vm.as_mut().is_some_and(|vm| !vm.is_running()) {
@@ -102,7 +105,8 @@ impl Boxes {
         let folder = self.paths.of_box(&name(number));
         let system = folder.join("system.raw");
         if !system.exists() {
-            system::make(&self.paths, number, self.count(), self.config.daemon.as_deref(), &system)?;
+            fs::create_dir_all(&folder)?;
+            system::make(&self.paths, number, self.config.boxes, self.config.daemon.as_deref(), &system)?;
         }
         let places = Places::new(&self.config.run, &folder, &name(number));
         let start = if is_cold { Start::Cold } else { Start::Restored(&self.config.template) };

@@ -12,9 +12,9 @@ use std::path::{Path, PathBuf};
 /// Slots for things that are plugged in: the card, the system disk, data disks.
 pub const SLOTS: usize = 16;
 /// Measured to shorten an emulated boot by a third. apparmor and selinux go together: without the first the
-/// other starts.
+/// other starts. With norandmaps a program has the same addresses each time, so QEMU translates it only once.
 const KERNEL_ARGUMENTS: &str = "console=ttyS0 quiet net.ifnames=0 mitigations=off random.trust_cpu=on \
-    cryptomgr.notests nokaslr apparmor=0 selinux=0 audit=0 tsc=reliable no_timer_check";
+    cryptomgr.notests nokaslr norandmaps apparmor=0 selinux=0 audit=0 tsc=reliable no_timer_check";
 
 /// How guests run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

@@ -34,7 +34,7 @@ struct Server {
 /// Runs until `down`.
 pub fn serve(paths: Paths) -> Result<()> {
     let config: Config = serde_json::from_slice(&fs::read(paths.config())?)?;
-    let switch = Switch::start(&config.run, config.boxes)?;
+    let switch = Switch::start(&config.run, config.boxes + 1)?;
     let boxes = Boxes::new(paths.clone(), config.clone())?;
     let listener = UnixListener::bind(config.control())?;
     let server = Arc::new(Server { paths, config, switch, boxes });
