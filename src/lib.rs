@@ -17,6 +17,7 @@
 //! | `sim` | the model world: another host, with power, wires and time of its own |
 //! | `top` | the screen of `holdfast top`, drawn from `status.json` and `events` |
 //! | `api` | `holdfast api`: LINSTOR's REST API, metrics and the web page, over `edge::socket` |
+//! | `serve` | `holdfast serve`: the mount, addresses, units and export of one volume |
 //! | `cli` | argv; the sandbox |
 //! | `log`, `random` | lines for journald; ids, keys and secrets |
 //!
@@ -32,6 +33,7 @@ pub mod host;
 pub mod log;
 pub mod own_store;
 pub mod random;
+pub mod serve;
 pub mod sim;
 pub mod top;
 pub mod tree;

@@ -33,7 +33,7 @@ use std::{
 };
 
 pub use held::wait_for_commands;
-pub use programs::{MissingProgram, OWN, Programs, Tool};
+pub use programs::{MissingProgram, OWN, Programs, Tool, find};
 pub use record::{Call, EVENTS_FILE, LIMIT_BYTES, RecordError, Recorder, Recording};
 
 /// The deadline of a command that must never be killed.

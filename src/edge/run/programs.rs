@@ -13,6 +13,11 @@ use std::{
 /// Where programs are looked for; never in the environment's PATH.
 pub(super) const FOLDERS: [&str; 4] = ["/usr/sbin", "/usr/bin", "/sbin", "/bin"];
 
+/// The full path of a program, if it is installed.
+pub fn find(file: &str) -> Option<PathBuf> {
+    FOLDERS.iter().map(|folder| Path::new(folder).join(file)).find(|path| path.is_file())
+}
+
 /// The programs holdfast needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Tool {
@@ -88,8 +93,7 @@ impl Programs {
     pub fn resolve() -> Result<Programs, MissingProgram> {
         let find = |tool: Tool| {
             let (file, package) = tool.file_and_package();
-            let mut paths = FOLDERS.iter().map(|folder| Path::new(folder).join(file));
-            paths.find(|path| path.is_file()).map(|path| (tool, path)).ok_or(MissingProgram { file, package })
+            find(file).map(|path| (tool, path)).ok_or(MissingProgram { file, package })
         };
         let paths = Tool::ALL.into_iter().map(find).collect::<Result<_, _>>()?;
         Ok(Programs { paths, own: OWN.into(), recorder: None, held: None })
@@ -128,8 +132,7 @@ impl Programs {
 
     /// A call of a program that holdfast can do without, if it is installed.
     pub fn optional(&self, file: &str, deadline: Duration) -> Option<Cmd> {
-        let path = FOLDERS.iter().map(|folder| Path::new(folder).join(file)).find(|path| path.is_file())?;
-        Some(Cmd::new(path, deadline).recorded_by(self.recorder.clone()).holding(self.held.clone()))
+        Some(Cmd::new(find(file)?, deadline).recorded_by(self.recorder.clone()).holding(self.held.clone()))
     }
 
     /// A call of `tool`, to be given its arguments.

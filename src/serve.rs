@@ -1,0 +1,3 @@
+//! `holdfast serve RESOURCE`: the process that runs one volume's service on this box.
+
+pub mod system;
