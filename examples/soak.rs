@@ -3,6 +3,7 @@
 //! each kind become short scripts for `holdfast replay`. `HURRY=yes`: the operator is in a hurry.
 //! `THIN=yes`: has a thin pool, and takes snapshots. `MOVES=yes`: moves one volume all the time.
 //! `REMOVALS=yes`: removes boxes, which come back. `DISKS=yes`: pulls disks out while boxes are off.
+//! `SERVICES=yes`: serves a volume, through one failure at a time.
 //! `SCRIPTED=yes`: no faults; valid requests back to back, which all have to succeed.
 //! `AGAIN="FILE..."`: these scripts in turn instead of generated ones, with the delays of each seed.
 //! The exit code is 1 if any broke, and 2 for a setting that cannot be read.
@@ -52,6 +53,7 @@ fn operator() -> Operator {
         ("THIN", Operator::Thin),
         ("MOVES", Operator::Moving),
         ("REMOVALS", Operator::Removing),
+        ("SERVICES", Operator::Serving),
         ("DISKS", Operator::Pulling),
         ("SCRIPTED", Operator::Scripted),
     ];

@@ -217,6 +217,7 @@ impl Host for RealHost {
             Source::Counters => Facts::Counters(self.drbd.counters()),
             Source::Links => Facts::Links(self.drbd.met()),
             Source::Addresses => Facts::Addresses(address::own().unwrap_or_default()),
+            Source::Services => Facts::Services(Known::default()),
             Source::Mounts => Facts::Mounts(mounts::look()),
         }
     }
@@ -261,6 +262,10 @@ impl Host for RealHost {
                 self.drbd.adjust(resource, forget, *needs_source)
             }
             Step::Seed { resource, how } => self.drbd.seed(resource, *how),
+            Step::Service(_) => Err(StepError {
+                class: crate::core::model::step::StepClass::Refused,
+                text: "this build runs no services".to_owned(),
+            }),
             Step::Format { resource, filesystem, .. } => self.drbd.format(resource, filesystem),
             Step::Promote { resource } => self.drbd.promote(resource),
             Step::Demote { resource } => self.drbd.demote(resource),

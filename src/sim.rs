@@ -20,6 +20,7 @@ mod mutants;
 mod net;
 mod rng;
 pub mod script;
+mod services;
 mod session;
 pub mod simulate;
 mod storage;

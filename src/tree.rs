@@ -23,6 +23,7 @@ mod properties;
 mod read;
 mod read_volume;
 mod row;
+mod services;
 mod snapshots;
 mod table;
 mod value;

@@ -17,7 +17,7 @@ use crate::{
 
 /// What is saved, in an order in which it can be written. Addresses, keys, disks and roles are left out: they
 /// belong to the machines.
-const SETTINGS: [&str; 30] = [
+const SETTINGS: [&str; 32] = [
     "name",
     "heal-after",
     "trash-keep",
@@ -47,6 +47,8 @@ const SETTINGS: [&str; 30] = [
     "volumes/*/options",
     "volumes/*/hold",
     "volumes/*/on/*/kind",
+    "volumes/*/serve-on",
+    "volumes/*/serve",
     "preferred-leader",
 ];
 /// A file with this first line is whole only with the last.
@@ -119,6 +121,8 @@ fn saved(file: &str, value: &str) -> Vec<String> {
         // Where copies and tie-breakers are is holdfast's choice.
         "kind" if file.starts_with("volumes/") => only("client"),
         "deployed" => only("0"),
+        "serve" if value == "none" => Vec::new(),
+        "serve-on" => only("none"),
         "two-primaries" => only("always"),
         // Together they may be longer than one write.
         "properties" => value.split(' ').filter(|word| *word != "none").map(str::to_owned).collect(),

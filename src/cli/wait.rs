@@ -29,7 +29,11 @@ pub(super) fn run(mount: &Path, args: &Wait) -> Outcome {
     let until =
         args.timeout.filter(|s| *s > 0).and_then(|s| Instant::now().checked_add(Duration::from_secs(s)));
     if args.shutdown {
-        return if goes_down() { copied_from_here(mount, until) } else { Ok(()) };
+        return if goes_down() {
+            served_here(mount, until).and(copied_from_here(mount, until))
+        } else {
+            Ok(())
+        };
     }
     if args.here && args.words.is_empty() {
         return own_replicas(mount, until);
@@ -81,6 +85,13 @@ fn goes_down() -> bool {
     let state =
         Cmd::new("/usr/bin/systemctl", SYSTEMD_WITHIN).args(["show", "--property=SystemState", "--value"]);
     run::run(&state).is_ok_and(|output| output.stdout.trim_end() == "stopping")
+}
+
+/// systemd has stopped their units already. The next box may need this daemon to start them.
+fn served_here(mount: &Path, until: Option<Instant>) -> Outcome {
+    watch(&[mount.join("debug/served")], until, |texts| {
+        Ok((texts[0] != "-").then(|| format!("no other box serves {} yet", texts[0])))
+    })
 }
 
 fn copied_from_here(mount: &Path, until: Option<Instant>) -> Outcome {

@@ -8,6 +8,7 @@ pub mod intent;
 pub mod message;
 pub mod refusal;
 pub mod report;
+pub mod service;
 pub mod step;
 pub mod storage;
 pub mod util;

@@ -242,7 +242,9 @@ impl Node {
 
     /// Reacts to new facts first, so that retried requests and timers see the new assignments. Only the leader commits.
     fn do_leader_work(&mut self) {
-        if std::mem::take(&mut self.facts_changed) {
+        let has_news = std::mem::take(&mut self.facts_changed);
+        self.place_services(has_news);
+        if has_news {
             self.decide();
         }
         self.retry();

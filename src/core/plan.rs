@@ -18,6 +18,7 @@ mod removal;
 pub mod resyncs;
 pub(crate) mod rules;
 mod running;
+mod services;
 mod snapshots;
 pub mod waits;
 
@@ -122,7 +123,7 @@ pub fn plan(
         }
         activate_first(here, &a.id, &mut part.job.steps);
         let facts = here.report.resource(resource);
-        part.minds_others |= !a.born || a.unformatted
+        part.minds_others |= !a.born || a.unformatted || services::is_due(here, a)
             // `former_copy`, `follow_leader` and `follow_copies` may come to wait.
             || a.legs.values().any(|leg| leg.had_copy)
             || !part.job.steps.is_empty() && (a.is_meta() || facts.is_some_and(Resource::has_primary))
@@ -135,6 +136,7 @@ pub fn plan(
         part.counts = facts.is_some_and(|r| counts(here, a, r));
         part.homeless = is_homeless(here, a, leg);
     }
+    services::wind_down(here, resource, a.map(|(a, _)| a), &mut part.job.steps);
     part.minds_others |= part.waits.is_some() && part.job.steps.is_empty();
     quorum::strict::switch(here, resource, a, &mut part.job.steps);
     part.waits = part.waits.filter(|_| part.job.steps.is_empty());

@@ -243,6 +243,7 @@ fn assignment(seen: &Seen, file: &Content, notes: &mut Vec<String>) -> Result<As
         check: None,
         from: None,
         unformatted: false,
+        served: false,
     })
 }
 

@@ -20,6 +20,7 @@ mod placing;
 pub mod problem;
 pub mod redundancy;
 mod room;
+pub mod services;
 mod setup;
 pub mod snapshots;
 pub mod state;

@@ -6,6 +6,7 @@ pub mod inactive_replicas;
 pub mod links;
 pub mod membership;
 pub mod replica;
+pub mod services;
 pub mod shown;
 pub mod snapshots;
 mod trash;

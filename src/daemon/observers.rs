@@ -42,6 +42,7 @@ pub struct Observers {
     links: Observer,
     addresses: Observer,
     mounts: Observer,
+    services: Observer,
 }
 
 impl Observers {
@@ -88,6 +89,7 @@ impl Observers {
             links: start(Source::Links)?,
             addresses: start(Source::Addresses)?,
             mounts: start(Source::Mounts)?,
+            services: start(Source::Services)?,
         })
     }
 
@@ -115,6 +117,7 @@ impl Observers {
             Source::Links => &self.links,
             Source::Addresses => &self.addresses,
             Source::Mounts => &self.mounts,
+            Source::Services => &self.services,
         }
     }
 }
@@ -125,6 +128,7 @@ fn unknown(source: Source) -> Facts {
         Source::Disks => Facts::Disks(Known::Unknown(why)),
         Source::Vgs => Facts::Vgs(Known::Unknown(why)),
         Source::Conf => Facts::Conf(Known::Unknown(why)),
+        Source::Services => Facts::Services(Known::Unknown(why)),
         Source::Counters => Facts::Counters(BTreeMap::new()),
         Source::Links => Facts::Links(BTreeSet::new()),
         Source::Addresses => Facts::Addresses(BTreeSet::new()),

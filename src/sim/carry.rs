@@ -151,7 +151,7 @@ impl World {
         let delay = match source {
             Source::Vgs | Source::Disks => self.rng.within(20, 200),
             Source::Conf | Source::Counters | Source::Links => self.rng.within(1, 20),
-            Source::Addresses | Source::Mounts => self.rng.within(1, 20),
+            Source::Addresses | Source::Mounts | Source::Services => self.rng.within(1, 20),
         };
         self.after(delay, Ev::Look(at, self.life(at), source));
     }
@@ -168,7 +168,7 @@ impl World {
             Source::Conf if machine.blind.contains(&Eye::Conf) => Facts::Conf(Known::Unknown(why())),
             Source::Vgs | Source::Disks | Source::Conf | Source::Counters => self.see(at, source),
             Source::Links if machine.blind.contains(&Eye::Drbd) => Facts::Links(BTreeSet::new()),
-            Source::Links | Source::Addresses | Source::Mounts => self.see(at, source),
+            Source::Links | Source::Addresses | Source::Mounts | Source::Services => self.see(at, source),
         };
         let delay = self.rng.within(5, 60) + self.boxes[at].stale_ms;
         let asked = self.boxes[at].mind.as_ref().and_then(|mind| mind.asked.get(&source));
@@ -197,6 +197,7 @@ impl World {
             // The model's boxes have the addresses that they are given.
             Source::Addresses => Facts::Addresses(BTreeSet::new()),
             Source::Mounts => Facts::Mounts(machine.mounts.clone()),
+            Source::Services => Facts::Services(Known::Known(self.units(at))),
             Source::Links => {
                 let all = self.kernels.look_all(at).into_iter();
                 Facts::Links(all.filter(|(_, r)| fence::has_met(r)).map(|(name, _)| name).collect())
@@ -268,7 +269,7 @@ impl World {
 
     /// `drbdadm primary` ends when the kernel has asked about the peer.
     fn waits_for_kernel(&mut self, at: BoxId, step: &Step) -> bool {
-        let Step::Promote { resource } = step else { return false };
+        let Some(resource) = step.promotes() else { return false };
         let fails = matches!(self.boxes[at].fault, Some(StepFault::Before | StepFault::Wedged));
         !fails && self.boxes[at].conf.contains_key(resource) && self.kernels.promotion_waits(at, resource)
     }
@@ -294,6 +295,7 @@ impl World {
             Some(
                 Step::Verify { .. }
                 | Step::Format { .. }
+                | Step::Service(_)
                 | Step::InvalidateRemote { .. }
                 | Step::PauseSync { .. }
                 | Step::StrictQuorum { .. }
@@ -398,6 +400,7 @@ impl World {
                 LvFrom::Thin => machine.storage.create_thin(lv, *size, None, kernels),
                 LvFrom::Snapshot(of) => machine.storage.create_thin(lv, *size, Some(of), kernels),
             },
+            Step::Service(step) => self.service_step(at, step),
             Step::Snap(step) => self.snap_step(at, step),
             Step::CreateMd { lv, peers, .. } => machine.storage.create_md(lv, *peers, zeroes, kernels),
             Step::GrowLv { lv, size } => machine.storage.grow(lv, *size, kernels),

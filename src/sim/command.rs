@@ -4,7 +4,7 @@
 
 use std::fmt;
 
-use super::machine::{Eye, StepFault};
+use super::machine::{Eye, ServiceFault, StepFault};
 use crate::core::model::{
     refusal::quote,
     values::{date::span, names::DiskName, size::Size},
@@ -125,6 +125,8 @@ pub enum Command {
     /// `fail-step BOX before|after|wedged`: the next step there fails before, or after, it is done, or never
     /// ends.
     FailStep(String, StepFault),
+    /// `service BOX lacks|fails|hangs|stops`: until `mend`.
+    Service(String, ServiceFault),
     /// `blind BOX lvm|disks|conf|drbd`: that cannot be looked at.
     Blind(String, Eye),
     /// `stale BOX MS`: what is seen is told so much later.
@@ -245,6 +247,9 @@ impl Command {
             ["power-on", at] => Self::PowerOn(owned(at)),
             ["cut", a, b] => Self::Cut(owned(a), owned(b)),
             ["cut-from", a, b] => Self::CutFrom(owned(a), owned(b)),
+            ["service", at, word] => {
+                Self::Service(owned(at), ServiceFault::ALL.iter().find(|(_, it)| it == word)?.0)
+            }
             ["mend"] => Self::Mend,
             ["break-disk", at, in_slot] => Self::BreakDisk(owned(at), slot(in_slot)?),
             ["rot", volume, at] => Self::Rot(owned(volume), owned(at)),
@@ -330,6 +335,7 @@ impl fmt::Display for Command {
             Self::PowerOn(at) => write!(f, "power-on {at}"),
             Self::Cut(a, b) => write!(f, "cut {a} {b}"),
             Self::CutFrom(a, b) => write!(f, "cut-from {a} {b}"),
+            Self::Service(at, fault) => write!(f, "service {at} {}", ServiceFault::ALL[*fault as usize].1),
             Self::Mend => write!(f, "mend"),
             Self::BreakDisk(at, slot) => write!(f, "break-disk {at} {slot}"),
             Self::Rot(volume, at) => write!(f, "rot {volume} {at}"),

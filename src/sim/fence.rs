@@ -109,6 +109,7 @@ mod tests {
             check: None,
             from: None,
             unformatted: false,
+            served: false,
         };
         let members = (0..3).filter_map(|at| world.member(at)).map(|m| (m.name.clone(), m)).collect();
         let text = res_file::render(&a, &members, EIGHT);

@@ -48,7 +48,7 @@ impl Host for ModelHost {
     }
 
     fn apply(&self, step: &Step) -> Result<(), StepError> {
-        if let Step::Promote { resource } = step {
+        if let Some(resource) = step.promotes() {
             self.wait_for_kernel(resource);
         }
         self.world().act(self.at, "contract", step)

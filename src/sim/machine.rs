@@ -9,6 +9,7 @@ use crate::core::{
         drbd::{Resource, res_file, vote::Vote},
         intent::{Change, Intent, Record, Round, Txn},
         report::{LEVEL, Source, hold::Held, missed_writes::MissedWrites, mounts::Mounts},
+        service::Unit,
         util::{hex, shared::Shared},
         values::names::{BoxName, VolumeId},
     },
@@ -27,6 +28,25 @@ pub enum StepFault {
     After,
     /// Its command never ends, and cannot be killed.
     Wedged,
+}
+
+/// What happens to the services on a box.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ServiceFault {
+    /// A package is missing.
+    Lacks,
+    /// Their units fail.
+    Fails,
+    /// Their mounts stay busy.
+    Hangs,
+    /// systemd stops them, as at a shutdown.
+    Stops,
+}
+
+impl ServiceFault {
+    /// Each with its word in a command.
+    pub const ALL: [(Self, &str); 4] =
+        [(Self::Lacks, "lacks"), (Self::Fails, "fails"), (Self::Hangs, "hangs"), (Self::Stops, "stops")];
 }
 
 /// A source that can be made invisible.
@@ -127,6 +147,10 @@ pub struct Machine {
     pub stale_ms: u64,
     /// Its /etc/fstab, and file systems that have stopped.
     pub mounts: Mounts,
+    /// Its services by DRBD resource, until the next boot.
+    pub units: BTreeMap<String, Unit>,
+    /// Done to them.
+    pub service_fault: Option<ServiceFault>,
 }
 
 /// One write to the box's store.
@@ -246,6 +270,8 @@ impl Machine {
             blind: BTreeSet::new(),
             stale_ms: 0,
             mounts: Mounts::default(),
+            units: BTreeMap::new(),
+            service_fault: None,
         };
         machine.be_new();
         machine

@@ -428,6 +428,7 @@ impl World {
                 let at = self.named(at)?;
                 self.boxes[at].fault = Some(*fault);
             }
+            Command::Service(at, fault) => self.set_service_fault(self.named(at)?, Some(*fault)),
             Command::Blind(at, eye) => self.blind(self.named(at)?, *eye, true),
             Command::Stale(at, ms) => {
                 let at = self.named(at)?;
@@ -545,6 +546,7 @@ impl World {
         self.wires_changed = true;
         for at in 0..self.boxes.len() {
             (self.boxes[at].fault, self.boxes[at].stale_ms) = (None, 0);
+            self.set_service_fault(at, None);
             for eye in std::mem::take(&mut self.boxes[at].blind) {
                 self.boxes[at].blind.insert(eye);
                 self.blind(at, eye, false);

@@ -42,6 +42,7 @@ mod hurry;
 mod moves;
 mod removals;
 mod scripted;
+mod serving;
 mod thin;
 
 pub use finish::finish;
@@ -142,6 +143,8 @@ pub enum Operator {
     Removing,
     /// Does only what is in `disks`.
     Pulling,
+    /// Does only what is in `serving`.
+    Serving,
     /// Meets no fault, and never sleeps: see `scripted`.
     Scripted,
 }
@@ -168,6 +171,7 @@ pub fn run(seed: u64, operator: Operator) -> Result<Done, Failure> {
         Operator::Hurried | Operator::Moving | Operator::Removing | Operator::Pulling => {
             hurry::first_volume(major >= 9)
         }
+        Operator::Serving => serving::first_volume(major >= 9),
         Operator::Thin => thin::first_volume(&session.world, major >= 9, &mut rng),
     };
     loop {
@@ -184,6 +188,7 @@ pub fn run(seed: u64, operator: Operator) -> Result<Done, Failure> {
             Operator::Thin if rng.percent(15) => thin::next(world, &mut rng),
             Operator::Moving => Some(moves::next(world, &mut rng)),
             Operator::Removing => Some(removals::next(world, &mut rng)),
+            Operator::Serving => Some(serving::next(world, &mut rng)),
             Operator::Pulling => Some(disks::next(world, &mut rng)),
             Operator::Calm | Operator::Hurried | Operator::Thin | Operator::Scripted => None,
         };

@@ -23,6 +23,7 @@ impl World {
         if matches!(until, Until::Usable | Until::Synced) {
             let mut synced = until == Until::Synced;
             self.watch(|world| {
+                wait::check_served(what, &file(world, "serving")?)?;
                 Ok(wait::volume(what, &file(world, "state")?, &file(world, "pending")?, &mut synced))
             })?;
             return wait::check_rolled_back(what, &file(self, "error")?);

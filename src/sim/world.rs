@@ -77,6 +77,8 @@ pub(super) enum Ev {
     FenceLate(u64),
     /// Something on a weak disk fails.
     Error(BoxId, usize),
+    /// The unit of this resource acts, in this boot of the box.
+    Serve(BoxId, u64, String),
     /// A box's daemon starts.
     Start(BoxId, u64),
     /// It was asked to end, and does.
@@ -351,6 +353,11 @@ impl World {
             Ev::Deliver(from, to, number) => self.deliver(from, to, number),
             Ev::FencePeer(call, boot) => self.fence_peer(call, boot),
             Ev::FenceLate(id) => self.fence_answered(id, FenceCode::NotKnown),
+            Ev::Serve(at, boot, resource) => {
+                if self.boot(at) == boot {
+                    self.serve(at, resource);
+                }
+            }
             Ev::Start(at, boot) => {
                 if self.boot(at) == boot {
                     self.start(at);
@@ -549,6 +556,11 @@ impl World {
             setup: Some(Default::default()),
             silent_clients: self.version.knows_tie_breakers(),
             since_s: self.now_s(at),
+            services: if machine.units.is_empty() {
+                Known::Known(Default::default())
+            } else {
+                Known::default()
+            },
             ..Report::default()
         };
         let node = Node::new(machine.name.clone(), intent, machine.founding, report, self.now_ms);
@@ -580,6 +592,9 @@ impl World {
         }
         if !self.boxes[at].mounts.is_empty() {
             self.ask_to_look(at, Source::Mounts, 0);
+        }
+        if !self.boxes[at].units.is_empty() {
+            self.ask_to_look(at, Source::Services, 0);
         }
         self.tell_all_drbd(at);
         self.tell_kept(at);
@@ -657,6 +672,7 @@ impl World {
         self.boxes[at].on = false;
         (self.boxes[at].mounted, self.boxes[at].lingers) = (false, false);
         self.boxes[at].readers.clear();
+        self.boxes[at].units.clear();
         self.boxes[at].mounts.stopped.clear();
         self.boxes[at].adjusted.clear();
         self.boxes[at].strict.clear();

@@ -88,6 +88,7 @@ fn volume(rows: &Rows<'_>, it: &Volume) -> Vec<Section> {
         .map(|s| format!("{} {}: {} on {}", utc(s.created), s.name, s.state, s.boxes.join(" ")));
     vec![
         section(rows, &format!("VOLUME {}", it.name), facts),
+        section(rows, "SERVICE", it.service.iter().map(ToString::to_string)),
         (
             format!(" {}", row(["BOX", "KIND", "ROLE", "DISK", "BEHIND", "READ/s", "WRITE/s"])),
             copies.collect(),

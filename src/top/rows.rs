@@ -153,6 +153,13 @@ impl Rows<'_> {
             };
             self.append(&mut lines, vec![" ".into(), self.theme.mark(leg.healthy), name.into()]);
         }
+        if let Some(service) = &volume.service {
+            let colour = if service.is_settled() { Color::Reset } else { Color::Red };
+            self.append(
+                &mut lines,
+                vec![self.theme.paint(format!(" service {}", ascii::line(&service.state)), colour)],
+            );
+        }
         lines.extend(
             volume.copies.iter().filter_map(|leg| Some(self.theme.resync(&leg.on, leg.resync.as_ref()?))),
         );

@@ -7,6 +7,7 @@ pub(super) mod build;
 
 use serde::{Deserialize, Serialize};
 
+use crate::core::status::services::Serving;
 use crate::core::{model::activity::Io, status::problem::Problem};
 
 /// The cluster as one box sees it.
@@ -118,6 +119,8 @@ pub struct Volume {
     pub quorum_margin: Option<i64>,
     /// When the last verification was requested, if it has finished.
     pub verified: Option<u64>,
+    /// The first line of `serving`, if it has a service.
+    pub service: Option<Serving>,
     /// Its copies, then its tie-breakers and clients.
     pub copies: Vec<Leg>,
     /// Its snapshots, oldest first.

@@ -29,7 +29,10 @@ const POOL: [Metric<Pool>; 4] = [
     }),
 ];
 
-const VOLUME: [Metric<Volume>; 6] = [
+const VOLUME: [Metric<Volume>; 7] = [
+    ("service_up", "1 if the volume's service runs; absent while it is stopped on request.", |it| {
+        it.service.as_ref().filter(|it| it.state != "stopped").map(|it| it.is_settled().into())
+    }),
     ("volume_size_bytes", "Requested size.", |it| Some(it.size_bytes? as f64)),
     ("volume_wanted_copies", "Requested copies.", |it| it.size_bytes.map(|_| it.wanted_copies.into())),
     ("volume_usable_copies", "Copies that can serve I/O.", |it| Some(it.usable_copies as f64)),

@@ -19,7 +19,8 @@ fn of_cluster(view: &View) -> Option<&UnixGroup> {
 pub fn operators<'v>(view: &'v View, path: &str) -> Option<&'v UnixGroup> {
     let mut names = path.split('/');
     match (names.next()?, names.next(), names.next()) {
-        ("groups", _, Some("operators")) => None,
+        // Mount points and units would make an operator root.
+        ("groups", _, Some("operators")) | ("volumes", _, Some("serve" | "serve-chap")) => None,
         ("volumes", Some(name), _) => {
             let group = view.intent.group_of(view.intent.volumes.get(name)?);
             group.and_then(|group| group.operators.as_ref()).or_else(|| of_cluster(view))

@@ -7,7 +7,7 @@
 use super::{
     docs, document, metrics, names, properties, read, read_volume,
     row::{Act, Names, Read, Row, Target, Verb, Write},
-    snapshots, write,
+    services, snapshots, write,
 };
 use crate::core::model::refusal::Errno;
 
@@ -215,8 +215,30 @@ pub static TABLE: &[Row] = &[
     ),
     fact(
         "volumes/VOL/pending",
-        "what is not so yet: size (a device is still smaller), move, vote (no third box decides between its copies yet), from (it is not made of its snapshot yet), link (its boxes are still connecting, or naming its devices), filesystem; - if nothing",
+        "what is not so yet: size (a device is still smaller), move, vote (no third box decides between its copies yet), from (it is not made of its snapshot yet), link (its boxes are still connecting, or naming its devices), filesystem, serve (its service is not yet running, or stopped); - if nothing",
         read_volume::pending,
+    ),
+    wish(
+        "volumes/VOL/serve",
+        "what follows it from box to box: mount=DIR address=IP/BITS units=UNIT,...; or export=nfs, iscsi or nvme with address= and allow=; or none. Only root writes it",
+        services::line,
+        services::set_line,
+    ),
+    wish(
+        "volumes/VOL/serve-on",
+        "a box: the service moves there now, and still fails over; none: it stops; auto: it starts, or is retried now",
+        services::on,
+        services::set_on,
+    ),
+    row(
+        "volumes/VOL/serve-chap",
+        "USER PASSWORD, with which iSCSI initiators log in; or none",
+        Act::Secret(services::chap, services::set_chap),
+    ),
+    fact(
+        "volumes/VOL/serving",
+        "none, stopped, waiting, starting, running, stopping or failed, with the box and the reason; further lines are the commands for a client",
+        services::serving,
     ),
     wish(
         "volumes/VOL/check",
@@ -594,6 +616,11 @@ pub static TABLE: &[Row] = &[
         "debug/copied",
         "the volumes that have their only good copy on this box while another is made; - if none",
         read::copied_from_here,
+    ),
+    fact(
+        "debug/served",
+        "the volumes whose service a shutdown of this box hands over first; - if none",
+        services::handed_over,
     ),
     fact(
         "debug/takeover",

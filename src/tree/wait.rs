@@ -28,6 +28,8 @@ pub fn volume(name: &str, state: &str, pending: &str, synced: &mut bool) -> Opti
         Some(format!("{name} is still moving"))
     } else if *synced && has(pending, "vote") {
         Some(format!("{name} is still without its third vote"))
+    } else if has(pending, "serve") {
+        Some(format!("{name} is still starting or stopping its service: see its file serving"))
     } else {
         links(name, pending)
     }
@@ -53,6 +55,12 @@ pub fn check_rolled_back(name: &str, error: &str) -> Result<(), String> {
     error
         .split_once(STAYED)
         .map_or(Ok(()), |(_, why)| Err(format!("{name}{}{why}", STAYED.trim_start_matches("it"))))
+}
+
+/// Fails with a sentence if `serving` says that the volume's service has failed on every box.
+pub fn check_served(name: &str, serving: &str) -> Result<(), String> {
+    let failed = serving.lines().next().filter(|line| first_word(line) == "failed");
+    failed.map_or(Ok(()), |line| Err(format!("the service of {name} {line}")))
 }
 
 /// `wait VOLUME@SNAPSHOT`, by its `state`. Fails with a sentence if it will never be ready.

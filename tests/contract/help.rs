@@ -85,6 +85,7 @@ pub fn assignment(b: &dyn Bench, resource: &str, minor: u32, boxes: usize) -> As
         check: None,
         from: None,
         unformatted: false,
+        served: false,
     }
 }
 

@@ -73,6 +73,7 @@ fn volume(legs: BTreeMap<BoxName, Leg>) -> Assignment {
         check: None,
         from: None,
         unformatted: false,
+        served: false,
     }
 }
 

@@ -221,6 +221,9 @@ pub fn volume(random: &mut Random) -> Volume {
         }),
         filesystem: maybe(random, filesystem),
         properties: properties(random),
+        service: None,
+        service_stopped: false,
+        chap: None,
     }
 }
 
@@ -280,6 +283,7 @@ pub fn assignment(random: &mut Random) -> Assignment {
             differs_kib: maybe(random, Random::next),
         }),
         unformatted: random.one_in(9),
+        served: false,
     }
 }
 
@@ -681,6 +685,7 @@ pub fn report(random: &mut Random) -> Report {
             .into_iter()
             .collect(),
         formatted: some(random, 2, id).into_iter().collect(),
+        services: Default::default(),
     }
 }
 
@@ -698,7 +703,7 @@ fn mounts(random: &mut Random) -> Mounts {
         place: text(random),
         kind: text(random),
     };
-    Mounts { lines: some(random, 2, line), stopped: some(random, 2, stopped) }
+    Mounts { lines: some(random, 2, line), stopped: some(random, 2, stopped), points: Vec::new() }
 }
 
 fn or<T>(random: &mut Random, make: impl FnOnce(&mut Random) -> T) -> Or<T> {

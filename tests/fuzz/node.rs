@@ -183,6 +183,7 @@ fn check_step(step: &Step) {
         | Step::Resize { resource, .. }
         | Step::Down { resource, .. }
         | Step::RemoveConf { resource } => assert!(is_name(resource), "{step:?}"),
+        Step::Service(step) => assert!(is_name(step.resource()), "{step:?}"),
         Step::CreateLv { lv, volume, .. } => assert!(is_name(&lv.name) && is_name(volume), "{step:?}"),
         Step::EmptyDisk { .. }
         | Step::ReleaseDisk { .. }

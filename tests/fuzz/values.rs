@@ -7,6 +7,11 @@ use super::{
     sample_cluster::{self as world, walk},
 };
 use holdfast::core::model::values::properties::Owner;
+use holdfast::core::model::{
+    service::{self, Service},
+    values::service::Spec,
+    wish::ServeWish,
+};
 use holdfast::{
     core::{
         leader::admit::admit,
@@ -92,6 +97,19 @@ fn granted(view: &View, wish: &Wish) -> Intent {
     let mut intent = Intent::clone(&view.intent);
     match wish {
         Wish::ChangeVolume(name, change) => change.apply(intent.volumes.get_mut(name).unwrap()),
+        Wish::Serve(name, wish) => {
+            let volume = intent.volumes.get_mut(name).unwrap();
+            match wish {
+                ServeWish::Line(spec) => volume.service = spec.clone().map(|spec| Service::new(*spec).into()),
+                ServeWish::Chap(chap) => volume.chap.clone_from(chap),
+                ServeWish::Auto | ServeWish::Stop => volume.service_stopped = *wish == ServeWish::Stop,
+                ServeWish::Move(on) => {
+                    let run = Some(service::Run { on: on.clone(), number: 1, ordered: true, started: false });
+                    volume.service =
+                        Some(Service { run, ..Service::new(Spec::parse("mount=/srv/db").unwrap()) }.into());
+                }
+            }
+        }
         Wish::SetRole(name, on, primary) => {
             let volume = intent.volumes.get_mut(name).unwrap();
             if *primary {

@@ -115,6 +115,7 @@ impl<'a> Case<'a> {
 
 fn resource_of(step: &Step) -> Option<&str> {
     match step {
+        Step::Service(step) => Some(step.resource()),
         Step::WriteConf { resource, .. } | Step::Adjust { resource, .. } | Step::Seed { resource, .. } => {
             Some(resource)
         }
@@ -475,6 +476,7 @@ fn rank(step: &Step) -> u8 {
         Step::DropQuorum { .. } | Step::EndAttach { .. } => 10,
         Step::Verify { .. }
         | Step::Format { .. }
+        | Step::Service(_)
         | Step::InvalidateRemote { .. }
         | Step::PauseSync { .. } => 10,
         Step::Detach { .. } | Step::DetachByForce { .. } | Step::ResumeIo { .. } => 10,

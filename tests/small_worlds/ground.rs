@@ -285,6 +285,7 @@ fn assignment(nth: Nth, order: &Order) -> Option<Assignment> {
         check: None,
         from: None,
         unformatted: false,
+        served: false,
     })
 }
 
@@ -322,6 +323,9 @@ fn volume(nth: Nth, order: &Order) -> Option<Record> {
             live_clone: None,
             filesystem: None,
             properties: Default::default(),
+            service: None,
+            service_stopped: false,
+            chap: None,
         })
     })
 }

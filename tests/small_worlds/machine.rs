@@ -177,6 +177,7 @@ impl Machine {
             | Step::DropQuorum { .. } => {}
             Step::Verify { .. }
             | Step::Format { .. }
+            | Step::Service(_)
             | Step::InvalidateRemote { .. }
             | Step::PauseSync { .. } => {}
             Step::Detach { .. } | Step::DetachByForce { .. } | Step::ResumeIo { .. } => {}

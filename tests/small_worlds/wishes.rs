@@ -130,6 +130,9 @@ fn volume(name: &str, digit: &str, size: Option<Size>) -> Volume {
         live_clone: None,
         filesystem: None,
         properties: Default::default(),
+        service: None,
+        service_stopped: false,
+        chap: None,
     }
 }
 
@@ -161,6 +164,7 @@ fn assignment(name: &str, digit: &str, minor: u32, legs: Vec<(BoxName, Leg)>) ->
         check: None,
         from: None,
         unformatted: false,
+        served: false,
     }
 }
 

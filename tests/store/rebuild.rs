@@ -107,6 +107,7 @@ fn cluster(random: &mut Random, drbd: DrbdVersion) -> Intent {
             check: None,
             from: None,
             unformatted: false,
+            served: false,
         };
         intent.apply(&[Change::Put(Record::Assignment(assignment))]);
     }
@@ -277,6 +278,7 @@ fn three(drbd: DrbdVersion) -> Intent {
             check: None,
             from: None,
             unformatted: false,
+            served: false,
         }))]);
     }
     intent

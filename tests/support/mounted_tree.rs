@@ -203,6 +203,7 @@ fn grant(view: &mut View, wish: Wish) {
             None => intent.cluster.as_mut().unwrap().operators = who,
         }),
         Wish::SetRole(..)
+        | Wish::Serve(..)
         | Wish::SetPoolWarn(..)
         | Wish::RenameGroup(..)
         | Wish::SetAddresses(_)

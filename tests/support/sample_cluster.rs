@@ -65,6 +65,9 @@ pub fn volume(name: &str, number: u64, size: Option<u64>) -> Volume {
         live_clone: None,
         filesystem: None,
         properties: Default::default(),
+        service: None,
+        service_stopped: false,
+        chap: None,
     }
 }
 
@@ -102,6 +105,7 @@ pub fn assignment(name: &str, number: u64, size: u64, legs: &[&str]) -> Assignme
         check: None,
         from: None,
         unformatted: false,
+        served: false,
     }
 }
 

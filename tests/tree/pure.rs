@@ -11,7 +11,7 @@ use holdfast::{
             report::{Known, Vg},
             storage::disk::Standing,
             values::size::Size,
-            wish::{Or, SnapWish, VolumeChange, Wish},
+            wish::{Or, ServeWish, SnapWish, VolumeChange, Wish},
         },
         world::view::View,
     },
@@ -129,6 +129,15 @@ fn changes_nothing(view: &View, wish: &Wish) -> bool {
             let mut volume = intent.volumes[name].clone();
             change.apply(&mut volume);
             volume == intent.volumes[name]
+        }
+        Wish::Serve(name, wish) => {
+            let volume = &intent.volumes[name];
+            match wish {
+                ServeWish::Line(spec) => volume.service.as_ref().map(|it| &it.spec) == spec.as_deref(),
+                ServeWish::Chap(chap) => &volume.chap == chap,
+                ServeWish::Auto | ServeWish::Stop => volume.service_stopped == (*wish == ServeWish::Stop),
+                ServeWish::Move(on) => volume.wanted_service().is_some_and(|it| it.on() == Some(on)),
+            }
         }
         Wish::SetRole(name, on, primary) => (intent.volumes[name].primary.as_ref() == Some(on)) == *primary,
         Wish::SetDiskPool(on, disk, pool) => {

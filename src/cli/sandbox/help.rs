@@ -3,7 +3,7 @@
 use std::fmt::Write;
 
 /// An example, and what it does.
-const ROWS: [(&str, &str); 52] = [
+const ROWS: [(&str, &str); 53] = [
     ("", "in the tree of the leader, as a shell would:"),
     ("mkdir volumes/db", "also rmdir, cat, ls, mv"),
     ("write volumes/db/size 1G", "echo 1G > volumes/db/size"),
@@ -16,6 +16,7 @@ const ROWS: [(&str, &str); 52] = [
     ("unuse db box1", "close it"),
     ("abort db box1 /srv/db", "the file system on it, mounted there, has stopped after an error"),
     ("fstab box1 /cluster/volumes/db/device /srv/db ext4 defaults", "that is the box's /etc/fstab"),
+    ("service box1 fails", "services fail there; lacks: a package; hangs: at unmount; stops: as at shutdown"),
     ("", "boxes and wires:"),
     ("crash box1", "kill its daemon"),
     ("start box1", "start it again"),
@@ -23,7 +24,7 @@ const ROWS: [(&str, &str); 52] = [
     ("power-on box1", "the daemon starts a second later"),
     ("cut box1 box2", "nothing passes between the two"),
     ("cut-from box1 box2", "nothing passes from the first to the second"),
-    ("mend", "undoes cut, cut-from, blind, stale and fail-step"),
+    ("mend", "undoes cut, cut-from, blind, stale, service and fail-step"),
     ("usurp box2", "it takes itself for the leader"),
     ("lose-stores", "all daemons are killed and every store is gone; volumes go on"),
     ("rebuild box1", "the cluster is made again from that box; then join box2"),

@@ -84,14 +84,17 @@ impl<'a> Volume<'a> {
     pub(in crate::cli) fn wait(&self, mut synced: bool, until: Option<Instant>) -> Outcome {
         let name = &self.name;
         let mut paths = vec![self.dir.join("state")];
-        // A daemon of an older version has no such file.
-        paths.extend(Some(self.dir.join("pending")).filter(|path| path.exists()));
+        // A daemon of an older version has no such files.
+        paths.extend(
+            ["pending", "serving"].map(|file| self.dir.join(file)).into_iter().filter(|path| path.exists()),
+        );
         let mut failed = Lasting::default();
         watch(&paths, until, |texts| {
             let state = &texts[0];
             if failed.has_lasted(matches!(wait::first_word(state), "failed" | "wedged")) {
                 return fail(format!("{name} is {state}; see {}/error", self.dir.display()));
             }
+            wait::check_served(name.as_str(), texts.get(2).map_or("", String::as_str)).or_else(fail)?;
             Ok(wait::volume(name.as_str(), state, texts.get(1).map_or("", String::as_str), &mut synced))
         })?;
         wait::check_rolled_back(name.as_str(), &self.error()).or_else(fail)

@@ -16,6 +16,7 @@ mod order;
 mod properties;
 mod rename;
 mod restore;
+mod service;
 mod snapshot;
 mod transaction;
 mod volume;
@@ -83,6 +84,7 @@ fn changes(world: &World<'_>, me: &BoxName, by: &BoxName, request: &Request) -> 
     if hex::key(&request.seed).is_none() {
         return refuse(Errno::Invalid, "the request carries no 64 hexadecimal digits");
     }
+    service::check_not_served(intent, &request.wish)?;
     match &request.wish {
         Wish::MakeVolume(name) => volume::make(intent, name, request),
         Wish::RemoveVolume(name) => volume::remove(world, name, request),
@@ -155,9 +157,10 @@ fn changes(world: &World<'_>, me: &BoxName, by: &BoxName, request: &Request) -> 
         Wish::RemoveBox(name) => member::remove(world, me, name, request),
         Wish::Join(newcomer, shown) => member::join(intent, newcomer, shown, request),
         Wish::Bring(newcomer, shown, records) => member::bring(intent, newcomer, shown, records, request),
-Wish::SetProperties(owner, changes) => properties::set(intent, owner, changes),
-Wish::All(wishes) => transaction::all(world, me, by, wishes, request),
-Wish::Unchanged(name, fingerprint) => transaction::unchanged(intent, name, *fingerprint),
+        Wish::SetProperties(owner, changes) => properties::set(intent, owner, changes),
+        Wish::All(wishes) => transaction::all(world, me, by, wishes, request),
+        Wish::Unchanged(name, fingerprint) => transaction::unchanged(intent, name, *fingerprint),
+        Wish::Serve(name, wish) => service::decide(world, name, wish),
         Wish::Snap(wish) => snapshot::decide(world, me, by, wish, request),
     }
 }

@@ -70,9 +70,9 @@ impl Tip {
         self.intent.apply(txn);
     }
 
-    /// The volumes that two boxes may have open at once.
-    pub fn with_two_primaries(&self) -> impl Iterator<Item = &Volume> {
-        self.open.iter().filter_map(|name| self.intent.volumes.get(name)).filter(|v| v.two_primaries_s > 0)
+    /// The volumes that are not decided. They include all with a service, or a time limit for two Primaries.
+    pub fn open_volumes(&self) -> impl Iterator<Item = &Volume> {
+        self.open.iter().filter_map(|name| self.intent.volumes.get(name))
     }
 
     /// What is decided may not be after this.
@@ -206,7 +206,7 @@ pub fn is_right(
 
 /// Whatever boxes may report, but that one has no place for its copy, [`assign_volume`] changes nothing.
 fn is_decided(intent: &Intent, volume: &Volume, drbd: DrbdVersion) -> bool {
-    if volume.two_primaries_s > 0 {
+    if volume.two_primaries_s > 0 || volume.wanted_service().is_some() {
         return false; // its time is counted
     }
     if snapshots::is_going_back(volume) || volume.live_clone.is_some() {
@@ -233,6 +233,7 @@ fn is_decided(intent: &Intent, volume: &Volume, drbd: DrbdVersion) -> bool {
         && a.options == intent.options_of(volume)
         && a.two_primaries == (volume.two_primaries_always && drbd.is_9())
         && !a.unformatted
+        && !a.served
         && a.to_check().is_none()
         && !a.legs.values().any(|leg| leg.had_copy || leg.joins)
         && seeded
@@ -281,6 +282,7 @@ pub fn assign_volume(
         None => Assignment { unformatted: true, ..first_assignment(world, volume, size)? },
     };
     a.unformatted = a.unformatted && volume.filesystem.is_some() && !is_formatted(world, &a);
+    a.served = volume.wanted_service().is_some();
     let awaits_snapshot = snapshots::is_under_way(world.intent, volume);
     if !awaits_snapshot {
         growth::take_sizes(world, &mut a, volume);
@@ -426,6 +428,7 @@ pub fn found_meta(me: &BoxName, pool: &PoolName, secret: String) -> Assignment {
         check: None,
         from: None,
         unformatted: false,
+        served: false,
     }
 }
 

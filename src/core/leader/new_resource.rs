@@ -50,6 +50,7 @@ pub(super) fn first_assignment(
         check: None,
         from: None,
         unformatted: false,
+        served: false,
     })
 }
 

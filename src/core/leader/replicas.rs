@@ -593,13 +593,6 @@ pub fn add_client(world: &World<'_>, a: &mut Assignment, wanted: &Wanted<'_>) ->
     next.map(|name| add_diskless(world, a, name.clone())).is_some()
 }
 
-/// Whether DRBD 9 lets a side go on that has so many of the replicas, and so many of the legs that only vote.
-pub fn is_quorate(a: &Assignment, replicas: usize, tie_breakers: usize) -> bool {
-    let all = a.replicas().count();
-    replicas * 2 > all
-        || replicas * 2 == all && tie_breakers * 2 > a.legs.values().filter(|leg| leg.only_votes()).count()
-}
-
 fn is_idle(world: &World<'_>, a: &Assignment, name: &BoxName) -> bool {
     Replica::of(world, a, name).is_some_and(|leg| leg.is_idle())
 }

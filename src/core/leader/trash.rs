@@ -44,7 +44,14 @@ pub fn put_away(world: &World<'_>, volume: &Volume, a: &Assignment, at_s: u64) -
             ),
         ));
     }
-    let volume = Volume { primary: None, back: None, ..volume.clone() };
+    let volume = Volume {
+        primary: None,
+        back: None,
+        service: None,
+        service_stopped: false,
+        chap: None,
+        ..volume.clone()
+    };
     let mut removed = Removed { volume, assignment: kept, at_s, kept_s: 0, unseen: false };
     while world.intent.trash.contains_key(&removed.label()) {
         removed.at_s += 1;

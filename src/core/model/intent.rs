@@ -21,10 +21,11 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     drbd::{
-        DrbdVersion,
+        DrbdVersion, minor_of,
         numbers::{Numbers, RECORDS_MAX},
         options::Options,
     },
+    service::Config,
     storage::lv,
     util::{hex, memo::Memo, shared::Shared},
     values::{
@@ -447,6 +448,18 @@ impl Intent {
     /// DRBD's options of a volume: its own go over its group's.
     pub fn options_of(&self, volume: &Volume) -> Options {
         self.group_of(volume).map_or_else(|| volume.options.clone(), |g| volume.options.over(&g.options))
+    }
+
+    /// What the boxes need to run a resource's service, also while that is stopped.
+    pub fn service_config(&self, a: &Assignment) -> Option<Config> {
+        let volume = self.volume_of(a)?;
+        Some(Config {
+            spec: volume.service.as_ref()?.spec.clone(),
+            chap: volume.chap.as_deref().cloned(),
+            resource: a.resource.clone(),
+            id: volume.first_id().clone(),
+            minors: a.devices().map(|(nr, _)| (nr, minor_of(a.minor, nr))).collect(),
+        })
     }
 
     /// The volume that an assignment is for. The id decides; a resource got its volume's name when it was

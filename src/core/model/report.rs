@@ -19,6 +19,7 @@ use serde::{Deserialize, Serialize};
 use super::{
     drbd::{DrbdVersion, Peer, Resource, numbers::is_zero, res_file::ConfFile, vote::Grant},
     intent::{Member, PoolKind, Round},
+    service::Unit,
     storage::{disk::Disk, lvs::Lvs, thin::Thin},
     util::shared::Shared,
     values::{
@@ -33,7 +34,7 @@ use mounts::Mounts;
 use setup::Setup;
 
 /// [`Report::level`] of this version.
-pub const LEVEL: u32 = 6;
+pub const LEVEL: u32 = 7;
 
 /// A fact, or why it could not be had.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -359,6 +360,8 @@ pub struct Report {
     /// Of the members' keys ([`Intent::keys_crc`](super::intent::Intent::keys_crc)) as this box will know
     /// them also after a loss of power. 0: not told.
     pub known_keys: u32,
+    /// The services that are configured here, by DRBD resource.
+    pub services: Known<Shared<String, Unit>>,
     /// What it knows of mounts of volumes.
     #[serde(skip_serializing_if = "Mounts::is_empty")]
     pub mounts: Mounts,
@@ -393,6 +396,11 @@ impl Report {
         if self.drbd_version?.is_9() { peers.get(&node_id) } else { peers.values().next() }
     }
 
+    /// The service of that DRBD resource, if the box is known to have it.
+    pub fn unit(&self, resource: &str) -> Option<&Unit> {
+        self.services.known()?.get(resource)
+    }
+
     /// The DRBD resource of that name, if the box is known to have it.
     pub fn resource(&self, name: &str) -> Option<&Resource> {
         self.drbd.known()?.get(name)
@@ -416,4 +424,6 @@ pub enum Source {
     Addresses,
     /// /etc/fstab, and file systems on DRBD devices.
     Mounts,
+    /// The units of served volumes.
+    Services,
 }

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     drbd::{DiskState, Peer, Resource, Role, bitmaps::Peers},
+    service::ServiceStep,
     values::{
         filesystem::Filesystem,
         names::{DiskIdent, PoolName, VolumeId},
@@ -340,6 +341,8 @@ pub enum Step {
     },
     /// Something about a thin pool or a snapshot.
     Snap(SnapStep),
+    /// Something about a volume's service.
+    Service(ServiceStep),
 }
 
 /// What has to be so when a copy is let go of. A plan is made from DRBD's events, which come late.
@@ -456,6 +459,14 @@ impl Step {
         Self::Adjust { resource, forget, needs_source: false }
     }
 
+    /// The resource that it makes Primary for a user.
+    pub fn promotes(&self) -> Option<&String> {
+        let (Self::Promote { resource } | Self::Service(ServiceStep::Start { resource, .. })) = self else {
+            return None;
+        };
+        Some(resource)
+    }
+
     /// The LV that it is about.
     pub fn lv(&self) -> Option<&LvRef> {
         match self {
@@ -480,7 +491,11 @@ impl Step {
             Step::Link { .. } | Step::DropQuorum { .. } | Step::StrictQuorum { .. } => None,
             Step::Verify { .. } | Step::InvalidateRemote { .. } | Step::PauseSync { .. } => None,
             Step::Detach { .. } | Step::DetachByForce { .. } | Step::ResumeIo { .. } => None,
-            Step::EndAttach { .. } | Step::Down { .. } | Step::RemoveConf { .. } | Step::Snap(_) => None,
+            Step::EndAttach { .. }
+            | Step::Down { .. }
+            | Step::RemoveConf { .. }
+            | Step::Snap(_)
+            | Step::Service(_) => None,
         }
     }
 }
@@ -562,6 +577,7 @@ impl fmt::Display for Step {
             Step::RelabelLv { lv, name, .. } => write!(f, "keep LV {}/{} as {name}", lv.pool, lv.name),
             Step::RemoveLv { lv } => write!(f, "remove LV {}/{}", lv.pool, lv.name),
             Step::Snap(step) => step.fmt(f),
+            Step::Service(step) => step.fmt(f),
         }
     }
 }

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::{
     drbd::{bitmaps::Peers, options::Options},
     intent::{Checking, Duty, Group, Member, Place, PoolKind, Record, Volume},
+    service,
     values::{
         addresses::Addresses,
         filesystem::Filesystem,
@@ -15,6 +16,7 @@ use super::{
         names::{BoxName, DiskName, GroupName, PoolName, SnapshotName, UnixGroup, VolumeName},
         properties::{Owner, Properties},
         schedule::Keep,
+        service::{Chap, Spec},
         size::Size,
     },
 };
@@ -225,6 +227,22 @@ pub enum SnapWish {
     Clone(VolumeName, VolumeName),
 }
 
+/// What is asked about a volume's service.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum ServeWish {
+    /// A write into `serve`; `none` is None.
+    Line(Option<Box<Spec>>),
+    /// A write into `serve-chap`; `none` is None.
+    Chap(Option<Box<Chap>>),
+    /// `echo auto > serve-on`
+    Auto,
+    /// `echo none > serve-on`
+    Stop,
+    /// `echo BOX > serve-on`
+    Move(BoxName),
+}
+
 /// What is to be wiped: nothing that came there after it was written.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WipeOrder {
@@ -320,6 +338,8 @@ pub enum Wish {
     Bring(Member, String, Vec<Record>),
     /// Something about thin pools and snapshots.
     Snap(SnapWish),
+    /// Something about a volume's service.
+    Serve(VolumeName, ServeWish),
     /// A write into `properties` or `credentials`: the keys that change.
     SetProperties(Owner, Properties),
     /// One transaction: each is decided on the result of those before it, and one refusal refuses all.
@@ -338,6 +358,9 @@ pub const PLATFORMS_SINCE_LEVEL: u32 = 6;
 impl Wish {
     /// The lowest [`Report::level`](super::report::Report::level) of a box that knows it.
     pub fn level(&self) -> u32 {
+        if matches!(self, Self::Serve(..)) {
+            return service::SINCE_LEVEL;
+        }
         if matches!(self, Self::All(_) | Self::Snap(SnapWish::Clone(..)))
             || matches!(self, Self::SetProperties(_, changes) if !changes.is_empty())
             || matches!(self, Self::ChangeVolume(_, change) if change.is_for_platforms())

@@ -11,6 +11,7 @@ use crate::core::{
     status::{
         problem::CLUSTER,
         redundancy::usable_copies,
+        services::{Serving, last_failure, serving},
         state::{State, volume_state},
     },
     world::{usage::primaries, view::View},
@@ -23,6 +24,8 @@ pub(super) struct Changes {
     leader: Option<BoxName>,
     /// The first word of each volume's state, and its Primaries.
     volumes: BTreeMap<VolumeName, (&'static str, String)>,
+    /// The last failure and the state of each service.
+    services: BTreeMap<VolumeName, [Option<Serving>; 2]>,
     /// None before the first view.
     redundancy: Option<&'static str>,
 }
@@ -49,10 +52,27 @@ impl Changes {
         if self.redundancy.replace(redundancy) != Some(redundancy) {
             entries.push(("redundancy", CLUSTER.to_owned(), redundancy.to_owned()));
         }
+        self.observe_services(view, &mut entries);
         // The request that removed or renamed them is an event of its own.
         self.boxes.retain(|name, _| view.intent.members.contains_key(name));
         self.volumes.retain(|name, _| view.intent.volumes.contains_key(name));
         entries
+    }
+
+    /// A failure is an event even if the service has moved on between two views.
+    fn observe_services(&mut self, view: &View, entries: &mut Vec<Entry>) {
+        let mut before = std::mem::take(&mut self.services);
+        for volume in view.intent.volumes.values() {
+            let Some(service) = &volume.service else { continue };
+            let (old, new) = (
+                before.remove(&volume.name).unwrap_or_default(),
+                [last_failure(service), serving(view, volume)],
+            );
+            let mut news: Vec<_> = new.iter().filter(|it| !old.contains(it)).flatten().collect();
+            news.dedup();
+            entries.extend(news.iter().map(|it| ("serving", lane(volume.name.as_str()), it.to_string())));
+            self.services.insert(volume.name.clone(), new);
+        }
     }
 
     /// Returns whether any volume has fewer usable copies than requested.

@@ -11,6 +11,7 @@ use crate::core::model::{
     message::Message,
     refusal::Refusal,
     report::{Known, Source, Vg, missed_writes::MissedWrites, mounts::Mounts, setup::Setup},
+    service::Unit,
     step::{Job, Step, StepError},
     storage::disk::Disk,
     values::names::{BoxName, DiskName, PoolName, VolumeId},
@@ -35,6 +36,8 @@ pub enum Facts {
     Addresses(BTreeSet<IpAddr>),
     /// [`Source::Mounts`]; what cannot be looked at is not told.
     Mounts(Mounts),
+    /// [`Source::Services`], by DRBD resource.
+    Services(Known<BTreeMap<String, Unit>>),
     /// The system around holdfast; it comes by itself, once a minute.
     Setup(Setup),
     /// Addresses of other boxes that only small packets reach; likewise.

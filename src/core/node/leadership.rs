@@ -1,6 +1,7 @@
 //! Leadership: when this box opens the store on the meta resource, when it hands over, and when it gives up.
 
 pub(super) mod commits;
+mod services;
 pub(super) mod store_copies;
 pub(super) mod takeover;
 pub(super) mod timers;

@@ -54,6 +54,14 @@ impl Node {
                 }
                 changed
             }
+            Facts::Services(units) => {
+                let units = units.shared();
+                let changed = self.work.planned.facts_change(&self.reports[&self.me].services, &units);
+                if changed {
+                    self.change_mine().services = units;
+                }
+                changed
+            }
             Facts::Setup(setup) => {
                 let changed = self.mine().setup.as_ref().is_none_or(|old| old.foreign != setup.foreign);
                 if self.mine().setup.as_ref().is_none_or(|old| old.host_name != setup.host_name) {

@@ -15,6 +15,7 @@ use crate::core::{
             vote::{Tally, Verdict, Vote, VoteMessage},
         },
         intent::{Intent, Member, Round, Stamp, Txn},
+        service::Service,
         values::{
             addresses::Addresses,
             names::{BoxName, DiskName, PoolName, VolumeId},
@@ -164,6 +165,10 @@ pub(super) struct Timers {
     pub(super) two_primaries: BTreeMap<(VolumeId, u64), u64>,
     /// When it is looked at next which volumes are to be compared.
     pub(super) checks_ms: u64,
+    /// Each service's record, and since when it has been so.
+    pub(super) services: BTreeMap<VolumeId, (Service, u64)>,
+    /// When they are looked at next.
+    pub(super) services_ms: u64,
     pub(super) snapshots: SnapshotLooks,
     pub(super) missed: Missed,
 }
@@ -174,6 +179,8 @@ impl Timers {
             trash_ms: now_ms,
             two_primaries: Default::default(),
             checks_ms: Default::default(),
+            services: BTreeMap::new(),
+            services_ms: 0,
             snapshots: Default::default(),
             missed: Default::default(),
         }

@@ -250,6 +250,8 @@ impl PlanCache {
             resources = legs.map(|a| a.resource.clone()).collect();
             resources
                 .extend(intent.removals.values().filter(|l| &l.on == here.me).map(|l| l.resource.clone()));
+            resources
+                .extend(here.report.services.known().into_iter().flatten().map(|(name, _)| name.clone()));
         } else if others {
             resources.extend(self.parts.iter().filter(|(_, p)| p.minds_others).map(|(name, _)| name.clone()));
         }

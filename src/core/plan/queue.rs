@@ -208,6 +208,7 @@ fn touched(step: &Step) -> (&'static [Source], bool) {
         // No look is waited for while I/O is held.
         Step::Snap(SnapStep::Prepare { .. } | SnapStep::Hold { .. } | SnapStep::Take { .. }) => (&[], false),
         Step::Snap(_) => (&[Source::Vgs], false),
+        Step::Service(_) => (&[Source::Services], false),
         Step::WipeDisk { .. } => (&[Source::Disks], false),
         Step::CreateLv { .. } | Step::CreateMd { .. } | Step::GrowLv { .. } | Step::RemoveLv { .. } => {
             (&[Source::Vgs], false)

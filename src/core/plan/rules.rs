@@ -16,7 +16,8 @@ use super::{
         evicted, former_copy, joining, leaderless, leaving, lost_disks, meta_split, missed_writes,
         tie_breaker,
     },
-    running::{check, format, role, seed, sync},
+    running::{check, format, seed, sync},
+    services::{configure, start, start_or_role},
     waits::{Next, Unseen, WaitsFor},
 };
 use crate::core::{
@@ -89,7 +90,7 @@ const RULES: &[(Class, Rule, &str)] = &[
 
 /// Routine changes to a leg that is up. They need a leader. The first that has steps wins, whatever earlier ones wait for.
 /// The role comes before the size: DRBD may refuse a size indefinitely.
-const CHANGES: [Rule; 8] = [seed, role, format, grow, resize, check, zero, sync];
+const CHANGES: [Rule; 9] = [seed, configure, start_or_role, format, grow, resize, check, zero, sync];
 
 /// What is next for this box's leg. None: nothing is left to do, or DRBD is at it. `crc`: the checksum of the
 /// .res file there should be.
@@ -109,7 +110,13 @@ pub(super) fn next(here: &Here<'_>, a: &Assignment, leg: &Leg, crc: u32) -> Opti
         on_missing: pool_with_missing(here, a, leg),
         lvs: build_lvs(here, a, leg, drbd),
     };
-    RULES.iter().find_map(|(_, rule, name)| rule(&own).filter(|_| !mutant::is(name))).or_else(|| change(&own))
+    match RULES.iter().find_map(|(_, rule, name)| rule(&own).filter(|_| !mutant::is(name))) {
+        // A change that waits for a dead box does not hold up the failover: on DRBD 9 anyone could open the device.
+        Some(wait @ Next::Wait(_)) if a.served && drbd.is_9() && here.current => {
+            configure(&own).or_else(|| start(&own)).or(Some(wait))
+        }
+        next => next.or_else(|| change(&own)),
+    }
 }
 
 fn change(own: &Own<'_>) -> Option<Next> {

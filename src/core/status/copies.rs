@@ -117,7 +117,7 @@ pub(super) fn replication(view: &View, volume: &Volume) -> Vec<Problem> {
 
 /// 8.4: the role is where nobody can be asked.
 fn held_by_away(view: &View, volume: &Volume, about: &str) -> Option<String> {
-    let on = volume.primary.as_ref().filter(|on| !view.alive.contains(*on))?;
+    let on = volume.manual_primary().filter(|on| !view.alive.contains(*on))?;
     Some(format!(
         "{about}: {on}, which is away, was made Primary: to use it on another box, see that {on} is off, then echo secondary > \
          {about}/on/{on}/role"
@@ -126,7 +126,7 @@ fn held_by_away(view: &View, volume: &Volume, about: &str) -> Option<String> {
 
 /// 8.4: the role was moved from a box that kept it, and is away now.
 fn contested(view: &View, volume: &Volume, assignment: &Assignment, about: &str) -> Option<String> {
-    let on = volume.primary.as_ref().filter(|_| !assignment.fenced)?;
+    let on = volume.manual_primary().filter(|_| !assignment.fenced)?;
     let by = view.current(on)?.contested.get(&assignment.resource).filter(|by| !view.alive.contains(*by))?;
     Some(format!(
         "{about}: {on} is not made Primary, since {by} still used it and is away: bring {by} back; or see that it is off, then \
@@ -194,7 +194,7 @@ fn waited_for(view: &View, assignment: &Assignment, about: &str) -> Option<Strin
         }
         let choices = last_copy::choices(view, assignment).join("; or: ");
         let why = match copy.blocker()? {
-            Blocker::InUse if view.intent.volume_of(assignment)?.primary.as_ref() != Some(name) => {
+            Blocker::InUse if view.intent.volume_of(assignment)?.manual_primary() != Some(name) => {
                 format!("it is in use there; start holdfast on {name}, or switch {name} off")
             }
             Blocker::InUse => format!(
@@ -212,7 +212,7 @@ fn waited_for(view: &View, assignment: &Assignment, about: &str) -> Option<Strin
 
 /// 8.4: nobody can use the device without a copy on the same box.
 fn waits_for_close(view: &View, volume: &Volume, assignment: &Assignment, about: &str) -> Option<String> {
-    let on = volume.primary.as_ref()?;
+    let on = volume.manual_primary()?;
     if Replica::of(&view.world(), assignment, on)
         .is_some_and(|copy| copy.is_homeless() && !copy.has_disk() && copy.has_another())
     {

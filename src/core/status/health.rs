@@ -8,7 +8,7 @@ use super::{
     disks::handed_over,
     mounts, network, orphan_lvs, placing,
     problem::{CLUSTER, Code, Problem},
-    room, setup, snapshots,
+    room, services, setup, snapshots,
     state::{WEDGED, trouble_line},
 };
 use crate::core::{
@@ -65,6 +65,7 @@ pub fn problems(view: &View) -> Vec<Problem> {
     all.extend(Code::StoreDegraded.each(CLUSTER, meta(view)));
     all.extend(view.intent.volumes.values().flat_map(|volume| replication(view, volume)));
     all.extend(view.intent.volumes.values().flat_map(|volume| snapshots::of_volume(view, volume)));
+    all.extend(view.intent.volumes.values().flat_map(|volume| services::problems(view, volume)));
     for (name, report) in view.all_current() {
         all.extend(report.trouble.iter().map(|(about, text)| {
             let code = if text.starts_with(WEDGED) { Code::StepWedged } else { Code::StepFailed };
@@ -85,6 +86,7 @@ pub fn advice(view: &View) -> Vec<Problem> {
         .chain(Code::SystemAdvice.each(CLUSTER, setup::advice(view)))
         .chain(Code::CapacityAdvice.each(CLUSTER, room::advice(view)))
         .chain(snapshots::advice(view))
+        .chain(view.intent.volumes.values().filter_map(|volume| services::advice(view, volume)))
         .collect()
 }
 
@@ -137,7 +139,10 @@ fn third_box(view: &View) -> Option<String> {
 /// The problems of one volume.
 pub fn volume_health(view: &View, volume: &Volume) -> Vec<String> {
     let about = lane(volume.name.as_str());
-    let problems = replication(view, volume).into_iter().chain(snapshots::of_volume(view, volume));
+    let problems = replication(view, volume)
+        .into_iter()
+        .chain(snapshots::of_volume(view, volume))
+        .chain(services::problems(view, volume));
     let mut lines: Vec<_> = problems.map(|problem| problem.text).collect();
     let lane = view.intent.assignments.get(&volume.id).map(|a| lane(&a.resource));
     let failed = lane.iter().flat_map(|lane| view.troubles(lane));

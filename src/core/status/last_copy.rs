@@ -65,7 +65,7 @@ pub(super) fn only(view: &View, a: &Assignment, on: &BoxName) -> Option<String> 
 }
 
 fn unmount_on(view: &View, a: &Assignment, by: &BoxName) -> String {
-    match view.intent.volume_of(a).filter(|volume| volume.primary.as_ref() == Some(by)) {
+    match view.intent.volume_of(a).filter(|volume| volume.manual_primary() == Some(by)) {
         Some(_) => {
             format!("unmount it on {by}, echo secondary > volumes/{}/on/{by}/role, and then: ", a.name())
         }

@@ -1,6 +1,7 @@
 //! What was asked of a volume and is not so yet, whatever its state is called: `pending`, for `holdfast wait`.
 
 use super::{
+    services::serving,
     state::{State, is_moving, volume_state},
     stop::is_there,
 };
@@ -21,7 +22,7 @@ use crate::core::{
     world::{World, links::is_whole, replica::Replica, snapshots::lacks_link, view::View},
 };
 
-/// Some of the words `size`, `move`, `vote`, `from`, `link` and `filesystem`, in this order.
+/// Some of the words `size`, `move`, `vote`, `from`, `link`, `filesystem` and `serve`, in this order.
 pub fn pending(view: &View, volume: &Volume) -> Vec<&'static str> {
     let Some(a) = view.intent.assignments.get(&volume.id) else {
         return volume.live_clone.iter().filter(|clone| clone.failure.is_none()).map(|_| "from").collect();
@@ -45,6 +46,7 @@ pub fn pending(view: &View, volume: &Volume) -> Vec<&'static str> {
         ("from", a.from.is_some() || is_going_back(volume)),
         ("link", is_linking(view, volume, a)),
         ("filesystem", a.unformatted),
+        ("serve", serving(view, volume).is_some_and(|it| !it.is_settled())),
     ]
     .into_iter()
     .filter_map(|(word, is)| is.then_some(word))

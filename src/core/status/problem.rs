@@ -131,6 +131,10 @@ codes! {
         "A mounted file system stopped after I/O errors.";
     PrimaryAway = "primary-away", Critical, "cat {path}/status",
         "DRBD 8.4: the box that used a volume is unreachable.";
+    ServiceDown = "service-down", Critical, "cat {path}/serving",
+        "A volume's service does not run.";
+    ServiceUnready = "service-unready", Warning, "cat {path}/status",
+        "A box with a copy could not take the volume's service over.";
     VolumeDegraded = "volume-degraded", Warning, "cat {path}/status",
         "A volume has fewer good copies than requested.";
     SingleCopy = "single-copy", Warning, "cat {path}/status",
@@ -161,6 +165,8 @@ codes! {
         "Check a kernel, clock, address, fstab or lvm.conf.";
     CapacityAdvice = "capacity-advice", Advice, "grep . nodes/*/pools/*/free",
         "A pool is filling up.";
+    ServiceAdvice = "service-advice", Advice, "cat health",
+        "A service has no automatic failover, or has failed to start on a box.";
     SnapshotAdvice = "snapshot-advice", Advice, "cat health",
         "A snapshot is forgotten, or a schedule keeps too few.";
 }

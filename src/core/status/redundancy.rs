@@ -5,9 +5,8 @@ use super::{
     stop::is_there,
 };
 use crate::core::{
-    leader::replicas::is_quorate,
     model::{drbd::vote::majority, intent::Assignment, values::names::BoxName},
-    world::{replica::Replica, view::View},
+    world::{links::is_quorate, replica::Replica, view::View},
 };
 
 /// The boxes whose copies can serve I/O now, including those that are being removed.

@@ -3,16 +3,16 @@
 use super::{
     leg::{LegState, leg_state},
     mounts::never_mounted,
+    services::can_move_from,
     setup::after_reboot,
 };
 use crate::core::{
-    leader::replicas::is_quorate,
     model::{
         drbd::{DiskState, Peer, Role, vote::majority},
         intent::{Assignment, Leg},
         values::names::BoxName,
     },
-    world::{replica::Replica, view::View},
+    world::{links::is_quorate, replica::Replica, view::View},
 };
 
 /// What could not be used any more without this box, a sentence for each; empty: nothing.
@@ -66,7 +66,7 @@ fn costs(view: &View, leg: &Replica<'_>) -> Vec<String> {
     let open = leg
         .resource()
         .is_some_and(|r| r.role == Role::Primary || r.devices.values().any(|d| d.open == Some(true)));
-    if open && !a.is_meta() {
+    if open && !a.is_meta() && !can_move_from(leg) {
         line(format!("it is in use on {name}"));
     }
     if leg.has_copy() && copies == 0 {

@@ -175,3 +175,10 @@ fn are_most_free(
     let free = heard.filter(|report| report.votes.get(&a.id).is_none_or(|grant| &grant.side == side));
     free.count() >= majority(members.len())
 }
+
+/// Whether DRBD 9 lets a side go on that has so many of the replicas, and so many of the legs that only vote.
+pub fn is_quorate(a: &Assignment, replicas: usize, tie_breakers: usize) -> bool {
+    let all = a.replicas().count();
+    replicas * 2 > all
+        || replicas * 2 == all && tie_breakers * 2 > a.legs.values().filter(|leg| leg.only_votes()).count()
+}

@@ -25,7 +25,10 @@ use nix::{
     sys::stat::{major, minor},
 };
 
-use crate::core::model::report::mounts::{FstabLine, Mounts, Stopped};
+use crate::core::model::{
+    report::mounts::{FstabLine, Mounts, Stopped},
+    values::service::MountPoint,
+};
 
 /// The tree, which is not looked into: its own daemon would have to answer.
 const TREE: &str = "/cluster";
@@ -33,18 +36,32 @@ const TREE: &str = "/cluster";
 const DRBD_MAJOR: &str = "147:";
 /// So many links are followed at most, as by the kernel.
 const LINKS_MOST: u8 = 40;
+const POINTS_MOST: usize = 32;
 /// A tick in /proc, on all that Debian runs on.
 const TICK_MS: u64 = 10;
 
 /// As it is now. What cannot be read is not told.
 pub fn look() -> Mounts {
     let read = |path: &str| fs::read(path).map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
-    let mounted = mounted(&read("/proc/self/mountinfo").unwrap_or_default());
+    let mountinfo = read("/proc/self/mountinfo").unwrap_or_default();
+    let mounted = mounted(&mountinfo);
     let lines = read("/etc/fstab").unwrap_or_default();
     let lines = lines.lines().filter_map(|line| with_device(FstabLine::parse(line)?, &mounted));
     let stopped = mounted.iter().filter(|m| has_stopped(m));
     let stopped = stopped.map(|m| Stopped { minor: m.minor, place: m.place.clone(), kind: m.kind.clone() });
-    Mounts { lines: lines.collect(), stopped: stopped.collect() }
+    Mounts { lines: lines.collect(), stopped: stopped.collect(), points: points(&mountinfo) }
+}
+
+/// See [`Mounts::points`]. Containers bring hundreds, so only the shortest are told. A service's unit checks all.
+fn points(mountinfo: &str) -> Vec<(String, Option<u32>)> {
+    let point = |line: &str| {
+        let place = line.split(' ').nth(4).filter(|place| MountPoint::parse(place).is_ok())?;
+        Some((place.to_owned(), mounted(line).first().map(|mount| mount.minor)))
+    };
+    let mut points: Vec<_> = mountinfo.lines().filter_map(point).collect();
+    points.sort_by_key(|(place, _)| place.len());
+    points.truncate(POINTS_MOST);
+    points
 }
 
 /// Where file systems on these minors can be reached, each once. One that another mount hides is left out,

@@ -84,6 +84,7 @@ fn resource_of(step: &Step) -> Option<&str> {
         | Step::RepairVg { .. }
         | Step::Snap(_) => None,
         Step::CreateLv { volume, .. } => Some(volume),
+        Step::Service(step) => Some(step.resource()),
         Step::CreateMd { lv, .. }
         | Step::GrowLv { lv, .. }
         | Step::Tail { lv, .. }

@@ -10,7 +10,7 @@ use crate::{
             intent::{Change, Checking, Cluster, DiskWish, Member, Pool, Record, Stamp, Volume},
             refusal::{Errno, Refusal},
             values::{names::VolumeName, properties::Owner},
-            wish::{Request, SnapWish, VolumeChange, Wish},
+            wish::{Request, ServeWish, SnapWish, VolumeChange, Wish},
         },
     },
     sim::{
@@ -97,6 +97,7 @@ impl Checker {
                     *new == Volume { two_primaries_s: 0, ..old.clone() }
                         || *new == Volume { aim: None, ..old.clone() }
                         || is_cloned(old, new)
+                        || is_service_placed(old, new)
                         || is_going_back(old)
                             && *new
                                 == Volume {
@@ -270,6 +271,16 @@ fn explains(wish: &Wish, id: &str, change: &Change) -> bool {
         }
         (Wish::MakeVolume(name), Change::Put(Record::Volume(v))) => &v.name == name && v.id.as_str() == id,
         (Wish::ChangeVolume(name, c), Change::Put(Record::Volume(v))) => &v.name == name && agrees(c, v),
+        (Wish::Serve(name, wish), Change::Put(Record::Volume(v))) => {
+            &v.name == name
+                && match wish {
+                    ServeWish::Line(spec) => v.service.as_ref().map(|it| &it.spec) == spec.as_deref(),
+                    ServeWish::Chap(chap) => &v.chap == chap,
+                    ServeWish::Auto => !v.service_stopped,
+                    ServeWish::Stop => v.service_stopped,
+                    ServeWish::Move(on) => v.wanted_service().is_some_and(|it| it.on() == Some(on)),
+                }
+        }
         (Wish::SetRole(name, on, primary), Change::Put(Record::Volume(v))) => {
             &v.name == name && (v.primary.as_ref() == Some(on)) == *primary
         }
@@ -432,9 +443,11 @@ fn holds(wish: &Wish, id: &str, records: &Records) -> bool {
         Wish::TakeOver(name) => {
             matches!(records.get("cluster"), Some(Record::Cluster(c)) if &c.leader == name)
         }
-        Wish::MakeVolume(_) | Wish::ChangeVolume(..) | Wish::SetRole(..) | Wish::SetDiskPool(..) => {
-            records.values().any(|r| there(&Change::Put(r.clone())))
-        }
+        Wish::MakeVolume(_)
+        | Wish::ChangeVolume(..)
+        | Wish::SetRole(..)
+        | Wish::Serve(..)
+        | Wish::SetDiskPool(..) => records.values().any(|r| there(&Change::Put(r.clone()))),
         Wish::WipeDisk(..) | Wish::AdoptGroup(..) | Wish::SetPoolClaim(..) | Wish::ChangeGroup(..) => {
             records.values().any(|r| there(&Change::Put(r.clone())))
         }
@@ -469,4 +482,10 @@ fn holds(wish: &Wish, id: &str, records: &Records) -> bool {
             records.values().any(|r| there(&Change::Put(r.clone())))
         }
     }
+}
+
+/// Only where and how its service runs has changed.
+fn is_service_placed(old: &Volume, new: &Volume) -> bool {
+    old.wanted_service().zip(new.wanted_service()).is_some_and(|(old, new)| old.spec == new.spec)
+        && *new == Volume { service: new.service.clone(), primary: new.primary.clone(), ..old.clone() }
 }

@@ -84,6 +84,7 @@ impl Lab {
             check: None,
             from: None,
             unformatted: false,
+            served: false,
         };
         let disks = BTreeMap::new();
         let mut lab = Lab { k: Kernels::new(version), version, a, disks, now: 0, fencing: false };

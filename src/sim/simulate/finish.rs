@@ -94,6 +94,7 @@ pub fn finish(session: &mut Session) {
             return world.check.fail(11, text);
         }
     }
+    super::serving::check_all_run(world);
     all_linked(world);
     same_everywhere(world);
     everything_is_there(world);

@@ -127,6 +127,7 @@ fn volume(view: &View, volume: &intent::Volume) -> Volume {
         wanted_copies: view.intent.replicas_of(volume),
         usable_copies: a.map_or(0, |a| redundancy::usable_copies(view, a).len()),
         quorum_margin: failures.map(|failures| failures as i64 - 1),
+        service: status::services::serving(view, volume),
         verified: check.map(|check| check.at_s),
         copies: a.map(|a| legs(view, volume, a)).unwrap_or_default(),
         snapshots,

@@ -14,7 +14,7 @@ use crate::core::model::{
         names::{BoxName, PoolName},
         properties::Owner,
     },
-    wish::{Or, SnapWish, Wish},
+    wish::{Or, ServeWish, SnapWish, Wish},
 };
 
 /// From each name in an intent to its alias, where it has one.
@@ -131,6 +131,7 @@ impl Aliases {
             Wish::SetAddresses(all) => *all = self.keys(all),
             Wish::SetPreferredLeader(on) => self.boxes(on),
             Wish::SetRole(_, on, _)
+            | Wish::Serve(_, ServeWish::Move(on))
             | Wish::SetDiskPool(on, _, None)
             | Wish::SetDuty(on, _)
             | Wish::SetLabels(on, _)
@@ -146,7 +147,7 @@ impl Aliases {
             Wish::BringBack(..) | Wish::Purge(_) | Wish::MakePool(_) | Wish::SetOperators(..) => {}
             Wish::RenameGroup(..) | Wish::MakeGroup(_) | Wish::RemoveGroup(_) => {}
             Wish::SetHealAfter(_) | Wish::SetTrashKeep(_) | Wish::SetClusterName(_) => {}
-            Wish::SetProperties(..) | Wish::Unchanged(..) => {}
+            Wish::SetProperties(..) | Wish::Unchanged(..) | Wish::Serve(..) => {}
             Wish::SetToken(_) | Wish::Join(..) | Wish::Bring(..) | Wish::Snap(_) => {}
         }
         wish
@@ -196,6 +197,10 @@ impl Aliases {
         self.place(&mut volume.place);
         self.pools(&mut volume.pool);
         self.boxes(&mut volume.primary);
+        if let Some(service) = &mut volume.service {
+            self.boxes(service.run.as_mut().map(|run| &mut run.on));
+            self.boxes(service.failed.as_mut().map(|failed| &mut failed.on));
+        }
         volume.aim.iter_mut().chain([&mut volume.clients]).for_each(|names| *names = self.set(names));
     }
 

@@ -16,6 +16,7 @@ use crate::core::model::{
         numbers::{META_NAME, VOTERS_MIN, is_none_s, is_zero},
         options::Options,
     },
+    service::Service,
     util::hex,
     values::{
         date::utc,
@@ -23,6 +24,7 @@ use crate::core::model::{
         labels::{Spread, Zones},
         names::{BoxName, GroupName, PoolName, VolumeId, VolumeName},
         properties::Properties,
+        service::Chap,
         size::Size,
     },
 };
@@ -82,7 +84,7 @@ pub struct Volume {
     pub pool: Option<PoolName>,
     /// Which group's defaults hold.
     pub group: GroupName,
-    /// The box asked to be Primary by hand (DRBD 8.4), if any.
+    /// DRBD 8.4: the box that is to be Primary, by hand or for its service.
     #[serde(default)]
     pub primary: Option<BoxName>,
     /// DRBD's options; they go over the group's.
@@ -129,6 +131,15 @@ pub struct Volume {
     /// What scripts and platforms attached to it.
     #[serde(default, skip_serializing_if = "Properties::is_empty")]
     pub properties: Properties,
+    /// What follows it from box to box.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub service: Option<Box<Service>>,
+    /// `serve-on` is `none`. Like `chap`, this can be set before there is a service.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub service_stopped: bool,
+    /// What iSCSI initiators log in with.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub chap: Option<Box<Chap>>,
 }
 
 impl Volume {
@@ -137,9 +148,22 @@ impl Volume {
         self.was.as_ref().unwrap_or(&self.id)
     }
 
-    /// A checksum that changes with the record, and tells nothing of its secret.
+    /// Its service, unless that is stopped.
+    pub fn wanted_service(&self) -> Option<&Service> {
+        self.service.as_deref().filter(|_| !self.service_stopped)
+    }
+
+    /// DRBD 8.4: the box whose `role` the operator has set, and can take back.
+    pub fn manual_primary(&self) -> Option<&BoxName> {
+        self.primary.as_ref().filter(|_| self.wanted_service().is_none())
+    }
+
+    /// A checksum that changes with the record, and tells nothing of its secrets.
     pub fn fingerprint(&self) -> u32 {
-        hex::crc(&serde_json::to_string(&Self { secret: String::new(), ..self.clone() }).unwrap_or_default())
+        hex::crc(
+            &serde_json::to_string(&Self { secret: String::new(), chap: None, ..self.clone() })
+                .unwrap_or_default(),
+        )
     }
 
     /// The volume after it has given up its copies for the new `id`, and what goes to the trash with them. Restored,
@@ -194,6 +218,9 @@ impl Volume {
             live_clone: None,
             filesystem: None,
             properties: Properties::default(),
+            service: None,
+            service_stopped: false,
+            chap: None,
         }
     }
 }
@@ -320,6 +347,9 @@ pub struct Assignment {
     /// The `seed` box has yet to make the [`Volume::filesystem`].
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub unformatted: bool,
+    /// It has a [service](Volume::wanted_service), whose clients must see neither errors nor long pauses.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub served: bool,
 }
 
 /// What the operator wants done about copies that may differ though DRBD takes them for equal.

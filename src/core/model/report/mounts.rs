@@ -20,6 +20,9 @@ pub struct Mounts {
     /// File systems on DRBD devices that have stopped after errors.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub stopped: Vec<Stopped>,
+    /// Where file systems are mounted that a service could hide, each with its DRBD minor if it has one.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub points: Vec<(String, Option<u32>)>,
 }
 
 /// A line of /etc/fstab.
@@ -64,7 +67,16 @@ pub enum Harm {
 impl Mounts {
     /// There is nothing to tell.
     pub fn is_empty(&self) -> bool {
-        self.lines.is_empty() && self.stopped.is_empty()
+        self.lines.is_empty() && self.stopped.is_empty() && self.points.is_empty()
+    }
+
+    /// Another file system that would be hidden if this DRBD device were mounted at `place`.
+    pub fn hidden_by(&self, place: &str, minor: u32) -> Option<&str> {
+        let mut others =
+            self.points.iter().filter(|(_, of)| *of != Some(minor)).map(|(point, _)| point.as_str());
+        others.find(|point| {
+            point.strip_prefix(place).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+        })
     }
 }
 

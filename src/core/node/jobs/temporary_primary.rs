@@ -33,7 +33,7 @@ impl TemporaryPrimaries {
     /// This job starts; `is_primary`: somebody uses the resource already.
     pub(in crate::core::node) fn begin(&mut self, job: &Job, is_primary: impl Fn(&str) -> bool) {
         for step in &job.steps {
-            if let Step::Promote { resource } = step {
+            if let Some(resource) = step.promotes() {
                 self.own.remove(resource); // that one is for who asked for it
                 self.asked.insert(resource.clone());
             }
@@ -46,7 +46,7 @@ impl TemporaryPrimaries {
     /// These steps have ended, or were not taken.
     pub(in crate::core::node) fn end(&mut self, steps: &[Step], now_ms: u64) {
         for step in steps {
-            if let Step::Promote { resource } = step {
+            if let Some(resource) = step.promotes() {
                 self.asked.remove(resource);
             }
         }

@@ -38,7 +38,7 @@ impl Node {
         let Lead::Yes { tip, durable: true, heir: None, .. } = &self.lead else {
             return self.timers.two_primaries.clear();
         };
-        let asked = tip.with_two_primaries();
+        let asked = tip.open_volumes().filter(|volume| volume.two_primaries_s > 0);
         let counted = std::mem::take(&mut self.timers.two_primaries);
         let mut over = Vec::new();
         for volume in asked {

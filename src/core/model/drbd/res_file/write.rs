@@ -147,10 +147,17 @@ fn options_9(text: &mut String, a: &Assignment, hosts: &[Host<'_>], drbd: DrbdVe
         "        # Unless chosen otherwise, an error is seen and ends; frozen I/O cannot even be killed."
     );
     let on_no_quorum = if mutant::is("freeze without quorum") { "suspend-io" } else { "io-error" };
-    chosen(text, a, drbd, Section::Options, &[("on-no-quorum", on_no_quorum)]);
-    line!(text, "        on-no-data-accessible io-error;");
+    if a.served {
+        line!(text, "        # Its service cuts the clients off first, and then fails the I/O itself.");
+        line!(text, "        on-no-quorum suspend-io;");
+    } else {
+        chosen(text, a, drbd, Section::Options, &[("on-no-quorum", on_no_quorum)]);
+    }
+    line!(text, "        on-no-data-accessible {};", if a.served { "suspend-io" } else { "io-error" });
     // What is frozen while others are written gives way by itself.
-    if a.is_meta() || a.options.of(Section::Options, drbd).any(|(_, value)| value == "suspend-io") {
+    if a.is_meta()
+        || !a.served && a.options.of(Section::Options, drbd).any(|(_, value)| value == "suspend-io")
+    {
         line!(text, "        on-suspended-primary-outdated force-secondary;");
     }
     line!(text, "    }}");
@@ -203,6 +210,9 @@ fn net(text: &mut String, a: &Assignment, drbd: DrbdVersion) {
                 "        # Copies notice a cut before a box without one does, and tell it who has the quorum."
             );
             line!(text, "        {PING_OFTEN}");
+        } else if a.served {
+            line!(text, "        # Clients wait while a dead box goes unnoticed.");
+            line!(text, "        ping-int 2;");
         }
     }
     line!(text, "    }}");

@@ -1,0 +1,158 @@
+//! Which box runs a volume's service. A choice only permits a start: the box checks again, and DRBD has the last word.
+
+use super::{place::Wanted, replicas::staying, snapshots::is_going_back};
+use crate::core::{
+    model::{
+        intent::{Assignment, Duty, Volume},
+        service::{Failure, Phase, Run, Service, ServiceStep},
+        step::lane,
+        values::names::BoxName,
+    },
+    world::{World, replica::Replica, services::Obstacle},
+};
+
+/// The pause before a box that has failed is tried again. It doubles with each further failure.
+const BACK_OFF_MS: u64 = 5_000;
+const BACK_OFF_MAX_MS: u64 = 300_000;
+/// A run of this length ends the back-off.
+const STABLE_MS: u64 = 60_000;
+/// A box whose start command is refused retries for so long before another is chosen.
+const START_WITHIN_MS: u64 = 20_000;
+
+/// The volume with the leader's next decision, if one is due. `age_ms`: how long its service record has been as it is.
+pub fn decide(world: &World<'_>, volume: &Volume, mut age_ms: u64) -> Option<Volume> {
+    let old = volume.wanted_service().filter(|_| !is_going_back(volume))?;
+    let a = world.intent.assignments.get(&volume.id)?;
+    let mut service = old.clone();
+    if let Some(failure) = old.run.as_ref().and_then(|run| failure(world, a, run, age_ms)) {
+        service.failures = if failure.why.is_some() { old.failures.saturating_add(1) } else { 1 };
+        (service.run, service.failed, age_ms) = (None, Some(failure), 0);
+    }
+    note_running(world, a, &mut service, age_ms);
+    service.run = service.run.filter(|run| a.legs.contains_key(&run.on));
+    if let Some(on) = next_box(world, volume, a, &service, age_ms) {
+        service.run = Some(new_run(world, on, false));
+    }
+    Some(with_role(world, volume, Volume { service: Some(service.into()), ..volume.clone() }))
+        .filter(|new| new != volume)
+}
+
+/// A run that the next commit can record.
+pub(super) fn new_run(world: &World<'_>, on: &BoxName, ordered: bool) -> Run {
+    let stamp = world.intent.stamp;
+    // Both only grow, and the low bits are enough to tell runs apart.
+    Run { on: on.clone(), number: stamp.epoch.wrapping_add(stamp.revision) as u32, ordered, started: false }
+}
+
+/// On DRBD 8.4 the role follows a service, unless that is and stays stopped.
+pub(super) fn with_role(world: &World<'_>, old: &Volume, mut new: Volume) -> Volume {
+    if old.wanted_service().or(new.wanted_service()).is_some() {
+        let has_roles =
+            world.reports.values().filter_map(|report| report.drbd_version).any(|drbd| !drbd.is_9());
+        new.primary = new.wanted_service().and_then(Service::on).filter(|_| has_roles).cloned();
+    }
+    new
+}
+
+/// The box is being drained or serviced, or its copy is to go.
+pub fn is_to_be_left(volume: &Volume, leg: &Replica<'_>) -> bool {
+    let world = &leg.world;
+    let loses_copy = world.intent.pool_of(volume).zip(world.drbd(leg.on)).is_some_and(|(pool, drbd)| {
+        !staying(world, leg.a, &Wanted::of(world.intent, volume, &pool, drbd)).contains(leg.on)
+    });
+    loses_copy || world.duty(leg.on) != Duty::Active
+}
+
+/// The run is over, and its box has released the volume.
+fn failure(world: &World<'_>, a: &Assignment, run: &Run, age_ms: u64) -> Option<Failure> {
+    let leg = Replica::of(world, a, &run.on)?;
+    let why = match leg.unit_in(run) {
+        Some(unit) => {
+            // After a forced demotion the rest of the stop can take long.
+            let is_demoted = || leg.resource().is_some_and(|resource| !resource.is_used());
+            (unit.phase == Phase::Ended || unit.phase == Phase::Stopping && is_demoted())
+                .then(|| unit.why.clone())?
+        }
+        None => {
+            let trouble = leg.report()?.trouble.get(&lane(&a.resource))?;
+            (trouble.contains(ServiceStep::START) && age_ms >= START_WITHIN_MS)
+                .then(|| Some(trouble.clone()))?
+        }
+    };
+    Some(Failure { on: run.on.clone(), why, started: run.started })
+}
+
+fn note_running(world: &World<'_>, a: &Assignment, service: &mut Service, age_ms: u64) {
+    let Some(run) = &mut service.run else { return };
+    if Replica::of(world, a, &run.on)
+        .and_then(|leg| leg.unit_in(run))
+        .is_none_or(|it| it.phase != Phase::Running)
+    {
+        return;
+    }
+    if run.started && age_ms >= STABLE_MS {
+        service.failures = 0;
+    }
+    // A failed start on another box stays on record: the next failover would meet it again.
+    service.failed.take_if(|failed| failed.on == run.on || failed.started && service.failures == 0);
+    (run.started, run.ordered, service.has_run) = (true, false, true);
+}
+
+/// Where a new run begins now.
+fn next_box<'a>(
+    world: &World<'a>,
+    volume: &Volume,
+    a: &'a Assignment,
+    service: &Service,
+    age_ms: u64,
+) -> Option<&'a BoxName> {
+    let can_start = |leg: &Replica<'_>| leg.start_obstacle(false).is_none();
+    let Some(run) = &service.run else {
+        return best(world, volume, a, service, |leg| age_ms >= back_off_ms(service, leg) && can_start(leg));
+    };
+    let holder = Replica::of(world, a, &run.on)?;
+    if holder.unit_in(run).is_some() {
+        // A working service is not stopped for a box on which it has failed.
+        let has_failed = |leg: &Replica<'_>| {
+            service.failed.as_ref().is_some_and(|it| &it.on == leg.on && it.why.is_some() && !it.started)
+        };
+        let takes_over = |leg: &Replica<'_>| {
+            holder.sees_good(leg)
+                && leg.unfit_to_serve().is_none()
+                && !is_to_be_left(volume, leg)
+                && !has_failed(leg)
+        };
+        return (run.started && is_to_be_left(volume, &holder))
+            .then(|| best(world, volume, a, service, takes_over))?;
+    }
+    let is_restarting =
+        holder.start_obstacle(run.ordered)? == Obstacle::Unconfigured && age_ms < START_WITHIN_MS;
+    best(world, volume, a, service, can_start).filter(|_| !is_restarting)
+}
+
+/// Each other copy gets one try at once.
+fn back_off_ms(service: &Service, leg: &Replica<'_>) -> u64 {
+    let Some(failed) = &service.failed else { return 0 };
+    match (service.failures as usize).checked_sub(leg.a.replicas().count()) {
+        Some(repeats) => (BACK_OFF_MS << repeats.min(10)).min(BACK_OFF_MAX_MS),
+        None if &failed.on == leg.on => BACK_OFF_MS,
+        None => 0,
+    }
+}
+
+/// After a failure the boxes take turns by name. Otherwise one that stays wins, and then the one with the fewest services.
+fn best<'a>(
+    world: &World<'a>,
+    volume: &Volume,
+    a: &'a Assignment,
+    service: &Service,
+    fits: impl Fn(&Replica<'_>) -> bool,
+) -> Option<&'a BoxName> {
+    let failed = service.failed.as_ref().filter(|it| it.why.is_some() && service.run.is_none());
+    let rank = |leg: &Replica<'a>| {
+        let units = leg.report().and_then(|report| report.services.known()).into_iter().flatten();
+        let turn = failed.map(|failed| (leg.on <= &failed.on, leg.on));
+        (turn, is_to_be_left(volume, leg), units.filter(|(_, unit)| unit.phase.is_active()).count())
+    };
+    Replica::copies(world, a).filter(fits).min_by_key(rank).map(|leg| leg.on)
+}

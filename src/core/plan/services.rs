@@ -1,0 +1,103 @@
+//! This box's part of a volume's service. Only a leader's current word starts or moves one.
+
+use super::{
+    here::{Here, Own},
+    running::role,
+    waits::Next,
+};
+use crate::core::{
+    model::{
+        drbd::{Device, Resource, Role},
+        intent::Assignment,
+        service::{Phase, Run, ServiceStep},
+        step::Step,
+    },
+    mutant,
+    world::replica::Replica,
+};
+
+/// The run that this box is chosen for.
+fn own_run<'a>(here: &Here<'a>, a: &Assignment) -> Option<&'a Run> {
+    here.world.intent.volume_of(a)?.wanted_service()?.run.as_ref().filter(|run| &run.on == here.me)
+}
+
+/// This box is chosen, and has yet to start.
+pub(super) fn is_due(here: &Here<'_>, a: &Assignment) -> bool {
+    let own = || Replica::of(&here.world, a, here.me);
+    a.served && own_run(here, a).is_some_and(|run| own().is_some_and(|own| own.unit_in(run).is_none()))
+}
+
+/// Each box with a copy gets the configuration in advance, and reports what it lacks for it.
+pub(super) fn configure(own: &Own<'_>) -> Option<Next> {
+    let config = own.here.world.intent.service_config(own.a).filter(|_| own.leg.pool.is_some())?;
+    let unit = own.here.report.services.known()?.get(&own.a.resource);
+    unit.is_none_or(|unit| !unit.phase.is_active() && unit.crc != config.crc())
+        .then(|| Next::Do(vec![Step::Service(ServiceStep::Configure(config.into()))]))
+}
+
+/// On the chosen box, the start replaces the promotion.
+pub(super) fn start_or_role(own: &Own<'_>) -> Option<Next> {
+    if own_run(own.here, own.a).is_some() { start(own) } else { role(own) }
+}
+
+pub(super) fn start(own: &Own<'_>) -> Option<Next> {
+    let Own { here, a, leg, drbd, .. } = *own;
+    let run = own_run(here, a).filter(|_| is_due(here, a))?;
+    let ((resource, _), unit) = own.own_running().zip(here.report.unit(&a.resource))?;
+    let probe = !here.world.intent.volume_of(a)?.wanted_service()?.has_run;
+    let start =
+        Next::Do(vec![Step::Service(ServiceStep::Start { resource: own.name(), run: run.number, probe })]);
+    match (unit.phase.is_active(), resource.role == Role::Primary) {
+        (true, _) if unit.run != run.number => None,
+        // The daemon died between the promotion and the unit's start.
+        (true, true) => Some(start),
+        // The role was given by hand. DRBD refuses this until the device is closed.
+        (false, true) if !drbd.is_9() => Some(Next::Do(vec![Step::Demote { resource: own.name() }])),
+        _ if Replica::new(&here.world, a, here.me, leg).start_obstacle(run.ordered).is_some() => None,
+        _ if drbd.is_9() => Some(start),
+        _ => role(own).map(|next| if matches!(next, Next::Do(_)) { start } else { next }),
+    }
+}
+
+/// Adds the end of the unit to the resource's other steps: it stops before it loses the volume, and when it is not wanted
+/// here. `a`: the assignment, if this box has a leg.
+pub(super) fn wind_down(here: &Here<'_>, name: &str, a: Option<&Assignment>, steps: &mut Vec<Step>) {
+    let unit = here.report.unit(name);
+    if unit.is_none() && !a.is_some_and(|a| a.served && here.report.services.known().is_none()) {
+        return;
+    }
+    let resource = here.report.resource(name);
+    let is_diskless = resource.and_then(Resource::device).is_some_and(Device::is_diskless);
+    let fails_io = steps.iter().any(|step| {
+        matches!(step, Step::DetachByForce { .. }) || is_diskless && matches!(step, Step::ResumeIo { .. })
+    });
+    let demotes = matches!(steps[..], [Step::Demote { .. }]);
+    let Some(unit) = unit else {
+        // A unit may be running unseen.
+        return steps.retain(|_| !fails_io && !demotes);
+    };
+    if !unit.phase.is_active() {
+        let has_copy = |a: &&Assignment| a.replicas().any(|on| on == here.me);
+        let is_candidate =
+            a.filter(has_copy).and_then(|a| here.world.intent.volume_of(a)?.service.as_ref()).is_some();
+        if steps.is_empty() && here.current && !is_candidate {
+            steps.push(Step::Service(ServiceStep::Remove { resource: name.to_owned() }));
+        }
+        return;
+    }
+    let stop = Step::Service(ServiceStep::Stop { resource: name.to_owned() });
+    if fails_io && !mutant::is("fail I/O under a service") {
+        return steps.insert(0, stop);
+    }
+    // The unit demotes when it ends.
+    steps.retain(|_| !demotes);
+    let is_unwanted =
+        here.current && a.and_then(|a| own_run(here, a)).is_none_or(|run| run.number != unit.run);
+    let thaws = !steps.is_empty() && resource.is_some_and(Resource::is_frozen);
+    // A stop is repeated, in case the unit's process has died.
+    let is_due =
+        if unit.phase == Phase::Stopping { steps.is_empty() } else { (is_unwanted || demotes) && !thaws };
+    if is_due {
+        *steps = vec![stop];
+    }
+}

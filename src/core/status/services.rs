@@ -1,0 +1,201 @@
+//! What `serving` and `health` say of a volume's service.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use super::problem::{Code, Problem};
+use crate::core::{
+    model::{
+        intent::{Assignment, Volume},
+        refusal::one_line,
+        service::{Failure, Phase, Service},
+        step::lane,
+        values::names::BoxName,
+    },
+    world::{replica::Replica, services::Obstacle, view::View},
+};
+
+/// The first line of `serving`, as it appears in `status.json`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Serving {
+    /// `stopped`, `waiting`, `starting`, `running`, `stopping` or `failed`.
+    pub state: String,
+    /// The box that this is about.
+    #[serde(rename = "box")]
+    pub on: Option<String>,
+    /// Why it does not run. It may quote foreign text.
+    pub reason: Option<String>,
+}
+
+impl Serving {
+    fn new(state: &str, on: Option<&BoxName>, reason: Option<&str>) -> Self {
+        Self { state: state.to_owned(), on: on.map(BoxName::to_string), reason: reason.map(one_line) }
+    }
+
+    /// It is as the operator asked.
+    pub fn is_settled(&self) -> bool {
+        matches!(self.state.as_str(), "running" | "stopped")
+    }
+}
+
+impl fmt::Display for Serving {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.state)?;
+        self.on.iter().try_for_each(|on| write!(f, " on {on}"))?;
+        self.reason.iter().try_for_each(|why| write!(f, ": {why}"))
+    }
+}
+
+/// None: the volume has no service, and none is still stopping.
+pub fn serving(view: &View, volume: &Volume) -> Option<Serving> {
+    let a = view.intent.assignments.get(&volume.id);
+    let stopping = || {
+        let units = Replica::all(&view.world(), a?).filter_map(|leg| Some((leg, leg.unit()?)));
+        let mut active = units.filter(|(_, unit)| unit.phase.is_active() && unit.phase != Phase::Pending);
+        active.next().map(|(leg, unit)| Serving::new("stopping", Some(leg.on), unit.why.as_deref()))
+    };
+    let Some(service) = volume.wanted_service() else {
+        return stopping().or_else(|| volume.service.as_ref().map(|_| Serving::new("stopped", None, None)));
+    };
+    let Some(a) = a else { return Some(Serving::new("waiting", None, Some("the volume has no copies yet"))) };
+    let holder = service.run.as_ref().and_then(|run| Some((Replica::of(&view.world(), a, &run.on)?, run)));
+    let state = holder.and_then(|(leg, run)| match leg.unit_in(run).map(|unit| unit.phase) {
+        Some(Phase::Running) => Some("running"),
+        Some(Phase::Starting) => Some("starting"),
+        Some(_) => None,
+        // It needs no daemon.
+        None if leg.unit().is_none() && run.started && leg.is_seen_in_use() => Some("running"),
+        None if leg.unit().is_some_and(|unit| unit.phase == Phase::Pending) => Some("starting"),
+        None => (view.leader.is_some() && leg.start_obstacle(run.ordered).is_none()).then_some("starting"),
+    });
+    state
+        .map(|state| Serving::new(state, service.on(), None))
+        .or_else(stopping)
+        .or_else(|| Some(down(view, a, service)))
+}
+
+/// The last run that ended with an error.
+pub fn last_failure(service: &Service) -> Option<Serving> {
+    let failed = service.failed.as_ref()?;
+    Some(Serving::new("failed", Some(&failed.on), Some(failed.why.as_ref()?)))
+}
+
+fn obstacles<'a>(view: &'a View, a: &'a Assignment) -> Vec<(&'a BoxName, Obstacle<'a>)> {
+    Replica::copies(&view.world(), a).filter_map(|leg| Some((leg.on, leg.start_obstacle(false)?))).collect()
+}
+
+/// Why no box runs it.
+fn down(view: &View, a: &Assignment, service: &Service) -> Serving {
+    let (all, copies) = (obstacles(view, a), a.replicas().count());
+    if let Some(failed) =
+        last_failure(service).filter(|_| service.run.is_none() && service.failures as usize >= copies)
+    {
+        return failed;
+    }
+    let reasons = all.iter().map(|(on, why)| format!("{on} {why}")).collect::<Vec<_>>().join("; ");
+    let why = match all.first() {
+        _ if view.leader.is_none() => "no box leads".to_owned(),
+        _ if all.len() < copies => "the leader is choosing a box".to_owned(),
+        Some((on, why)) if all.iter().all(|(_, why)| matches!(why, Obstacle::Lacks(_))) => {
+            return Serving::new("failed", Some(on), Some(&format!("it {why}")));
+        }
+        Some((_, Obstacle::InUse(on))) => format!("the volume is in use on {on}"),
+        Some(_) | None => reasons,
+    };
+    Serving::new("waiting", None, Some(&why))
+}
+
+/// A service that is down, and boxes that could not take it over.
+pub(super) fn problems(view: &View, volume: &Volume) -> Vec<Problem> {
+    let (Some(serving), Some(a)) = (serving(view, volume), view.intent.assignments.get(&volume.id)) else {
+        return Vec::new();
+    };
+    let about = lane(volume.name.as_str());
+    let mut all = Vec::new();
+    let is_new = || {
+        !a.born || a.unformatted || obstacles(view, a).iter().any(|(_, why)| *why == Obstacle::Unconfigured)
+    };
+    // Between retries it is down all the same.
+    let retries =
+        volume.wanted_service().filter(|it| it.failures > 1 && !serving.is_settled()).and_then(last_failure);
+    if let Some(failed) = retries.as_ref().or((serving.state == "failed").then_some(&serving)) {
+        all.push(Code::ServiceDown.at(
+            &about,
+            format!("{about}: its service {failed}; to retry now: echo auto > {about}/serve-on"),
+        ));
+    } else if serving.reason.is_some() && !is_new() {
+        all.push(
+            Code::ServiceDown
+                .at(&about, format!("{about}: its service is {serving}{}", remedy(view, a, &about))),
+        );
+    }
+    for leg in Replica::copies(&view.world(), a).filter(|_| volume.wanted_service().is_some()) {
+        let unit = leg.unit().filter(|_| serving.on.as_deref() != Some(leg.on.as_str()));
+        let stuck = unit.filter(|unit| unit.phase == Phase::Stopping).and_then(|unit| unit.why.as_ref());
+        let why = stuck.map(|why| format!("is still stopping it: {why}")).or_else(|| unit?.lacks.clone());
+        all.extend(why.map(|why| {
+            Code::ServiceUnready
+                .at(&about, format!("{about}: its service cannot fail over to {}, which {why}", leg.on))
+        }));
+    }
+    all
+}
+
+#[allow(clippy::wildcard_enum_match_arm)] // the others pass, or have lines of their own
+fn remedy(view: &View, a: &Assignment, about: &str) -> String {
+    let remedy = obstacles(view, a).into_iter().find_map(|(on, why)| match why {
+        Obstacle::Unguarded(other) => Some(format!(
+            "; if {other} is off and has no newer data, write none, and then {on}, into {about}/serve-on"
+        )),
+        Obstacle::Newer(other) => Some(format!("; bring {other} back")),
+        Obstacle::InUse(_) => Some("; if this stays, close it there".to_owned()),
+        _ => None,
+    });
+    remedy.unwrap_or_default()
+}
+
+/// What would keep a service from failing over, by design or by experience.
+pub(super) fn advice(view: &View, volume: &Volume) -> Option<Problem> {
+    let (service, about) = (volume.wanted_service()?, lane(volume.name.as_str()));
+    let text = match &service.failed {
+        Some(Failure { on, why: Some(why), started: false })
+            if service.run.as_ref().is_some_and(|run| run.started) =>
+        {
+            format!("failed to start on {on}: {why}; fix that, then echo auto > {about}/serve-on")
+        }
+        _ if view.intent.replicas_of(volume) < 2 => {
+            format!("cannot fail over with one copy: echo 2 > {about}/replicas")
+        }
+        _ if view.intent.members.len() < 3 => {
+            "has planned moves only: automatic failover needs a third box".to_owned()
+        }
+        _ => return None,
+    };
+    Some(Code::ServiceAdvice.at(&about, format!("{about}: its service {text}")))
+}
+
+/// The service runs on this leg, and another box could take it over.
+pub(super) fn can_move_from(leg: &Replica<'_>) -> bool {
+    leg.unit().is_some_and(|unit| unit.phase.is_active()) && has_standby(leg)
+}
+
+fn has_standby(leg: &Replica<'_>) -> bool {
+    Replica::copies(&leg.world, leg.a).any(|other| other.on != leg.on && other.unfit_to_serve().is_none())
+}
+
+/// The volumes whose service could run on another box, and does not yet. A shutdown waits for these.
+pub fn handed_over_from_here(view: &View) -> Vec<&str> {
+    let is_moving = |volume: &&Volume| {
+        let (service, me) = volume.wanted_service().zip(view.me.as_ref())?;
+        let own = Replica::of(&view.world(), view.intent.assignments.get(&volume.id)?, me)?;
+        let was_here = service.on() == Some(me) || service.failed.as_ref().is_some_and(|it| &it.on == me);
+        Some(
+            was_here
+                && has_standby(&own)
+                && service.run.as_ref().is_none_or(|run| &run.on == me || !run.started),
+        )
+    };
+    view.intent.volumes.values().filter(|it| is_moving(it) == Some(true)).map(|it| it.name.as_str()).collect()
+}

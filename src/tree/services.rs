@@ -1,0 +1,67 @@
+//! The files `serve`, `serve-on`, `serve-chap` and `serving`.
+
+use super::{args::Args, read_volume::Text, value::is_off};
+use crate::core::{
+    model::{
+        refusal::Refusal,
+        values::{
+            names::{BoxName, VolumeName},
+            service::{Chap, Spec},
+        },
+        wish::{ServeWish, Wish},
+    },
+    status::services,
+    world::view::View,
+};
+
+fn or_none(value: Option<impl ToString>) -> Text {
+    Some(value.map_or_else(|| "none".to_owned(), |value| value.to_string()))
+}
+
+fn ask(args: &Args<'_>, wish: ServeWish) -> Result<Wish, Refusal> {
+    Ok(Wish::Serve(VolumeName::new(args.volume)?, wish))
+}
+
+pub fn line(view: &View, args: &Args<'_>) -> Text {
+    or_none(args.volume(view)?.service.as_ref().map(|service| &service.spec))
+}
+
+pub fn set_line(_: &View, args: &Args<'_>, value: &str) -> Result<Wish, Refusal> {
+    ask(args, ServeWish::Line(if is_off(value) { None } else { Some(Spec::parse(value)?.into()) }))
+}
+
+pub fn chap(view: &View, args: &Args<'_>) -> Text {
+    or_none(args.volume(view)?.chap.as_ref())
+}
+
+pub fn set_chap(_: &View, args: &Args<'_>, value: &str) -> Result<Wish, Refusal> {
+    ask(args, ServeWish::Chap(if is_off(value) { None } else { Some(Chap::parse(value)?.into()) }))
+}
+
+pub fn on(view: &View, args: &Args<'_>) -> Text {
+    let volume = args.volume(view)?;
+    let ordered = volume.wanted_service().and_then(|it| it.run.as_ref()).filter(|run| run.ordered);
+    or_none((!volume.service_stopped).then(|| ordered.map_or("auto", |run| run.on.as_str())))
+}
+
+pub fn set_on(view: &View, args: &Args<'_>, value: &str) -> Result<Wish, Refusal> {
+    let wish = match value {
+        "auto" => ServeWish::Auto,
+        _ if is_off(value) && !view.intent.members.contains_key(value) => ServeWish::Stop,
+        _ => ServeWish::Move(BoxName::new(value)?),
+    };
+    ask(args, wish)
+}
+
+pub fn serving(view: &View, args: &Args<'_>) -> Text {
+    let volume = args.volume(view)?;
+    let commands =
+        volume.wanted_service().map(|it| it.spec.client_commands(volume.first_id(), volume.chap.as_deref()));
+    let lines = or_none(services::serving(view, volume)).into_iter().chain(commands.unwrap_or_default());
+    Some(lines.collect::<Vec<_>>().join("\n"))
+}
+
+pub fn handed_over(view: &View, _: &Args<'_>) -> Text {
+    let names = services::handed_over_from_here(view);
+    Some(if names.is_empty() { "-".to_owned() } else { names.join(" ") })
+}
