@@ -36,7 +36,7 @@ const KEYS: [&str; 7] = ["mount", "options", "export", "address", "allow", "squa
 pub struct Spec {
     /// Where the first device is mounted. An NFS export without it is mounted in a private place.
     pub mount: Option<MountPoint>,
-    /// Options for that mount.
+    /// Options as typed. Mount with [`Spec::mount_options`].
     pub options: Vec<MountOption>,
     /// The addresses that move with the volume. An export has at least one, NFS exactly one.
     pub addresses: Vec<Address>,
@@ -97,6 +97,14 @@ impl Spec {
     /// Whether the first device is mounted, and so has to hold a file system.
     pub fn needs_filesystem(&self) -> bool {
         self.mount.is_some() || matches!(self.export, Some(Export::Nfs { .. }))
+    }
+
+    /// All options for the mount. Ganesha acknowledges a new or renamed file without syncing it, hence `dirsync`.
+    /// And a client's root must not give the box's users a setuid program or a device.
+    pub fn mount_options(&self) -> Vec<&str> {
+        let for_nfs =
+            matches!(self.export, Some(Export::Nfs { .. })).then_some(["dirsync", "nosuid", "nodev"]);
+        for_nfs.into_iter().flatten().chain(self.options.iter().map(MountOption::as_str)).collect()
     }
 
     /// The shell commands that connect a Linux client to the first address; empty without an export. They

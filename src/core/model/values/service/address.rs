@@ -76,6 +76,12 @@ impl Network {
         if ip.is_unspecified() && network.prefix != 0 {
             return Err(invalid(text, &format!("is no client's address: write {ip}/0 to allow everybody")));
         }
+        if (100..128).contains(&network.prefix) {
+            return Err(invalid(
+                text,
+                "has a prefix length that the NFS server cannot read: use at most /99, or list the clients",
+            ));
+        }
         Ok(network)
     }
 
@@ -96,9 +102,9 @@ impl Network {
         self.ip.is_ipv4()
     }
 
-    /// Its first address, and the prefix length in bits.
-    pub fn parts(&self) -> (IpAddr, u8) {
-        (self.ip, self.prefix)
+    /// The prefix length, in bits.
+    pub fn prefix(&self) -> u8 {
+        self.prefix
     }
 }
 

@@ -66,6 +66,13 @@ impl Squash {
 }
 
 impl Export {
+    /// The TCP port of NFS.
+    pub const NFS_PORT: u16 = 2049;
+    /// The TCP port of iSCSI.
+    pub const ISCSI_PORT: u16 = 3260;
+    /// The TCP port of NVMe/TCP.
+    pub const NVME_PORT: u16 = 4420;
+
     /// From the values of `export=`, `allow=` and `squash=`.
     pub(super) fn parse(
         name: Option<&str>,
@@ -124,9 +131,9 @@ impl Export {
     /// The protocol's TCP port, as IANA assigns it.
     pub fn port(&self) -> u16 {
         match self {
-            Self::Nfs { .. } => 2049,
-            Self::Iscsi { .. } => 3260,
-            Self::Nvme { .. } => 4420,
+            Self::Nfs { .. } => Self::NFS_PORT,
+            Self::Iscsi { .. } => Self::ISCSI_PORT,
+            Self::Nvme { .. } => Self::NVME_PORT,
         }
     }
 
@@ -181,12 +188,12 @@ checked_word! {
 }
 
 impl Iqn {
-    /// Folds an `iqn.` name to lower case, as LIO does at login. EINVAL for another form.
+    /// Folds it to lower case, as LIO does at login. EINVAL for another form.
     pub fn parse(text: &str) -> Result<Self, Refusal> {
         let lower = text.to_ascii_lowercase();
-        let hex = text.split_once('.').filter(|(_, digits)| digits.bytes().all(|b| b.is_ascii_hexdigit()));
+        let hex = lower.split_once('.').filter(|(_, digits)| digits.bytes().all(|b| b.is_ascii_hexdigit()));
         match hex.map(|(kind, digits)| (kind, digits.len())) {
-            Some(("eui", 16) | ("naa", 16 | 32)) => Ok(Self(text.to_owned())),
+            Some(("eui", 16) | ("naa", 16 | 32)) => Ok(Self(lower)),
             _ if is_qualified(&lower, "iqn") => Ok(Self(lower)),
             _ => Err(invalid(
                 text,
