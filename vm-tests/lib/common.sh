@@ -100,7 +100,7 @@ need_cluster() {
     whole_store "$1"
     healthy 60
     # A script before may have moved the lead; those that come count on box1.
-    [ "$(box 1 cat /cluster/leader)" = box1 ] || hand_to_box1
+    [ "$(box 1 cat /cluster/leader)" = box1 ] || hand_to_box 1
 }
 
 # whole_store N: waits until a cluster of N boxes has completed its own store: two copies with DRBD 8.4, three with 9.
@@ -112,10 +112,10 @@ whole_store() {
     esac
 }
 
-# hand_to_box1: it leads.
-hand_to_box1() {
-    must box 1 "echo box1 >/cluster/preferred-leader"
-    until_box 1 120 "grep -x box1 /cluster/leader"
+# hand_to_box N: box N leads.
+hand_to_box() {
+    must box 1 "echo box$1 >/cluster/preferred-leader"
+    until_box 1 120 "grep -x box$1 /cluster/leader"
     must box 1 "echo auto >/cluster/preferred-leader"
 }
 

@@ -150,4 +150,4 @@ for A in 2 3 1; do
     stop_stream
     ends_whole $W $A db
 done
-hand_to_box1
+hand_to_box 1

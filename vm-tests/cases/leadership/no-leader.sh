@@ -80,4 +80,4 @@ for number in 1 3; do must "$LAB" thaw box$number; done
 and_back
 
 ends_whole 2 2 db
-hand_to_box1
+hand_to_box 1

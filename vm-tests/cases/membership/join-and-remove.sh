@@ -195,7 +195,7 @@ writer_goes_on 1 db
 must box 1 "systemctl start holdfast"
 until_box 1 90 "ls /cluster/nodes"
 healthy 240
-[ "$(box 1 cat /cluster/leader)" = box1 ] || hand_to_box1
+[ "$(box 1 cat /cluster/leader)" = box1 ] || hand_to_box 1
 
 say "a clock jumps by a year and back"
 for jump in "+365 days" "-730 days" "+365 days"; do

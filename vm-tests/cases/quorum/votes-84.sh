@@ -91,7 +91,7 @@ mount_on 3 db
 must box 3 "grep -qx newer /mnt/db/letter && ! [ -e /mnt/db/lost ]"
 unmount 3 db
 remove_volume 1 db
-hand_to_box1
+hand_to_box 1
 healthy 60
 
 say "the other copy of the cluster's own state fails at a write, and the leader's is the only daemon: that write needs votes"

@@ -81,4 +81,4 @@ must box 2 "umount /mnt/second"
 unmount 2 db
 remove_volume 2 db
 for number in 1 2; do must box $number "lvs --noheadings -o lv_name >/run/lvs && ! grep db /run/lvs"; done
-[ "$(box 1 cat /cluster/leader)" = box1 ] || hand_to_box1
+[ "$(box 1 cat /cluster/leader)" = box1 ] || hand_to_box 1
