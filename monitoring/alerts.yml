@@ -16,7 +16,7 @@ groups:
           summary: "A box has no leader and refuses requests"
 
       - alert: HoldfastVolumeDown
-        expr: max without (instance) (holdfast_problem{code=~"volume-stopped|volume-frozen|filesystem-stopped|primary-away"})
+        expr: max without (instance) (holdfast_problem{code=~"volume-stopped|volume-frozen|filesystem-stopped|primary-away|service-down"})
         for: 1m
         annotations:
           summary: "{{ $labels.path }} does not serve I/O: {{ $labels.code }}"
@@ -56,7 +56,7 @@ groups:
       - alert: HoldfastProblem
         expr: |
           max without (instance) (holdfast_problem{severity!="advice",
-            code!~"box-away|no-leader|volume-stopped|volume-frozen|filesystem-stopped|primary-away|split-brain|pool-full",
+            code!~"box-away|no-leader|volume-stopped|volume-frozen|filesystem-stopped|primary-away|service-down|split-brain|pool-full",
             code!~"disk-failing|disk-unusable|pool-incomplete|schedule-missed|volume-degraded|single-copy|box-maintenance"})
         for: 15m
         annotations:

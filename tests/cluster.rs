@@ -8,6 +8,7 @@ mod members;
 mod plan;
 mod properties;
 mod recount;
+mod services;
 mod simulation;
 mod snapshots;
 mod takeover;

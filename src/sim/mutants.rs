@@ -2,6 +2,7 @@
 //! to be found.
 
 mod rules;
+mod services;
 
 use std::{collections::BTreeSet, thread};
 

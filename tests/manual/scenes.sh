@@ -296,3 +296,29 @@ scene_api() {
     block api#credentials/2
     ends_with credentials none
 }
+
+scene_services() {
+    block services#serve-a-volume/1 20G=64M
+    ends_with volumes/db/pending -
+    echo none >volumes/db/serve-on
+    holdfast backup /tmp/settings
+    echo none >volumes/db/serve
+    holdfast restore /tmp/settings
+    ends_with volumes/db/serve 'mount=/srv/db address=192.0.2.50/24'
+    ends_with volumes/db/serving stopped
+    echo box1 box2 >volumes/db/place
+    model quiet
+    block services#move-or-stop-it/1
+    ends_with volumes/db/serving none
+}
+
+scene_service_on_two_boxes() {
+    cluster 2
+    volume db
+    echo mount=/srv/db >volumes/db/serve
+    echo box1 >volumes/db/serve-on
+    echo box2 >preferred-leader
+    model quiet 'power-off box1' 'run 30s'
+    block services#two-boxes/1
+    ends_with volumes/db/serving 'running on box2'
+}

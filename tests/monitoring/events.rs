@@ -55,3 +55,14 @@ fn a_full_pool_does_not_clear_because_it_cannot_be_seen() {
     site.run("blind box1 lvm; run 2m; power-off box1; run 1m");
     assert!(!story(&mut site).contains(&"cleared nodes/box1/pools/fast pool-full".to_owned()));
 }
+
+#[test]
+fn a_failover_is_logged_with_its_reason() {
+    let mut site = Site::new("cluster 3 8");
+    site.run("write volumes/db/serve mount=/srv/db; write volumes/db/serve-on box1; run 5s; service box1 fails; run 5s");
+    let events = site.read("events");
+    let mut rest = events.lines();
+    for text in ["running on box1", "failed on box1: the model's unit has failed", "running on box2"] {
+        assert!(rest.any(|line| line.ends_with(&format!("serving volumes/db {text}"))), "{text}: {events}");
+    }
+}

@@ -30,7 +30,7 @@ fn series(line: &str) -> String {
 #[test]
 fn fields_metrics_and_codes_only_grow() {
     let mut found: BTreeSet<_> = Code::ALL.iter().map(|(_, name, _)| format!("code {name}")).collect();
-    for mut site in [Site::busy(), FAULTS[2].happen()] {
+    for mut site in [Site::busy(), FAULTS[2].happen(), FAULTS[5].happen()] {
         found.extend(fields("", &serde_json::from_str(&site.read("status.json")).unwrap()));
         found.extend(site.read("metrics").lines().filter(|line| !line.starts_with('#')).map(series));
     }

@@ -32,7 +32,7 @@ pub struct Fault {
     pub alerts: &'static [&'static str],
 }
 
-pub const FAULTS: [Fault; 5] = [
+pub const FAULTS: [Fault; 6] = [
     Fault {
         code: "box-away",
         cluster: "cluster 3 9",
@@ -69,6 +69,13 @@ pub const FAULTS: [Fault; 5] = [
         command: "echo only BOX_TO_KEEP > volumes/db/check",
         alerts: &["SplitBrain"],
     },
+    Fault {
+        code: "service-down",
+        cluster: "cluster 3 9",
+        script: "service box1 fails; service box2 fails; write volumes/db/serve mount=/srv/db",
+        command: "cat volumes/db/serving",
+        alerts: &["VolumeDown"],
+    },
 ];
 
 impl Fault {
@@ -95,11 +102,11 @@ impl Site {
         site
     }
 
-    /// One in which every field and metric has a value: a snapshot, a verification, I/O and a slow resync.
+    /// One in which every field and metric has a value: a snapshot, a verification, a service, I/O and a slow resync.
     pub fn busy() -> Self {
         let mut site = Self::new(&THIN.replace("4G", "4T"));
         site.run(
-            "mkdir volumes/db/snapshots/nightly; quiet; write volumes/db/check verify; run 5m; use db box1",
+            "mkdir volumes/db/snapshots/nightly; quiet; write volumes/db/check verify; run 5m; write volumes/db/serve mount=/srv/db; write volumes/db/serve-on box1",
         );
         site.run("mkdir volumes/archive; write volumes/archive/spec size=500G replicas=1; quiet; write volumes/archive/replicas 2; run 5m");
         let world = &site.session.world;

@@ -449,6 +449,8 @@ fn operators_write_what_is_theirs_and_root_stays_root() {
         "groups/default/operators",
         "token",
         "takeover",
+        "volumes/db/serve",
+        "volumes/db/serve-chap",
         "pools/main/claim",
         "nodes/box1/address",
         "nodes/box1/key",
@@ -457,6 +459,7 @@ fn operators_write_what_is_theirs_and_root_stays_root() {
         denied("staff", &format!("echo none > {file}"));
     }
     denied("staff", "cat token");
+    denied("staff", "cat volumes/db/serve-chap");
     denied("staff", "rmdir nodes/box2");
     denied("users", "echo 30G > volumes/db/size");
 

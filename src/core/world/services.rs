@@ -30,6 +30,8 @@ pub enum Obstacle<'a> {
     NoQuorum,
     /// It has not checked the current line yet.
     Unconfigured,
+    /// An earlier run is stuck, or has failed and is being undone.
+    Stopping,
     /// See [`Unit::lacks`].
     Lacks(&'a str),
     /// The volume is open on this box, or a kernel has not yet noticed that the box is dead.
@@ -49,6 +51,7 @@ impl fmt::Display for Obstacle<'_> {
             Self::NoGoodCopy => f.write_str("has no UpToDate copy"),
             Self::NoQuorum => f.write_str("has no quorum"),
             Self::Unconfigured => f.write_str("is checking what the service needs"),
+            Self::Stopping => f.write_str("is still stopping the service"),
             Self::Lacks(what) => f.write_str(what),
             Self::InUse(on) => write!(f, "waits until the volume is closed on {on}"),
             Self::Newer(on) => write!(f, "may lack writes that {on} has"),
@@ -85,6 +88,7 @@ impl<'a> Replica<'a> {
         }
         let crc = self.world.intent.service_config(self.a).map(|config| config.crc());
         match self.unit().filter(|unit| Some(unit.crc) == crc) {
+            Some(unit) if unit.phase == Phase::Stopping && unit.why.is_some() => Some(Obstacle::Stopping),
             Some(unit) => unit.lacks.as_deref().map(Obstacle::Lacks),
             None => Some(Obstacle::Unconfigured),
         }
@@ -121,7 +125,10 @@ impl<'a> Replica<'a> {
         } else if other.went_away_ahead() || other.is_up_to_date() && other.peer(self).is_some_and(is_stale) {
             Some(Obstacle::Newer(other.on))
         } else if self.peer(other).is_some_and(Peer::is_connected) {
-            None
+            other
+                .peer(self)
+                .is_some_and(|back| !back.is_connected())
+                .then_some(Obstacle::Unconfirmed(other.on))
         } else if !self.is_guarded() {
             Some(Obstacle::Unguarded(other.on))
         } else if !self.is_9() && !may_win(&self.world, self.a, self.on) {

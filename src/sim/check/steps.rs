@@ -169,7 +169,7 @@ impl World {
         let resource = self.wanted(step).filter(|_| !self.ends_own_fork(at, step));
         let copies = resource.as_ref().map_or(Copies::default(), |id| self.count(at, id));
         let found = resource_of(step).and_then(|name| self.kernels.look(at, name));
-        let primary = found.as_ref().filter(|found| found.role == Role::Primary);
+        let primary = found.as_ref().filter(|found| found.role == Role::Primary || step.promotes().is_some());
         let apart = primary.map(|primary| self.apart_from(at, primary)).unwrap_or_default();
         let disk = found.map_or(Some(DiskState::Diskless), |found| found.disk());
         Before { resource, copies, disk, apart, foreign: self.is_foreign(at, step) }
@@ -352,9 +352,16 @@ impl World {
         self.replicas(id).map(|(at, _)| at).filter(is_behind).count()
     }
 
-    /// The boxes whose copies are UpToDate, and have no link to the Primary, which is this one.
+    /// The boxes whose copies are UpToDate, and have no link to this one, which is or becomes Primary.
     fn apart_from(&self, at: BoxId, primary: &Resource) -> Vec<BoxId> {
-        let is_apart = |found: Resource| found.disk() == Some(DiskState::UpToDate) && !found.has_primary();
+        let is_apart = |found: Resource| {
+            let is_link = |peer: &Peer| {
+                peer.is_connected() && peer.name.as_deref() == Some(self.boxes[at].name.as_str())
+            };
+            found.disk() == Some(DiskState::UpToDate)
+                && !found.has_primary()
+                && !found.peers.values().any(is_link)
+        };
         let others = (0..self.boxes.len()).filter(|on| *on != at);
         others.filter(|on| self.kernels.look(*on, &primary.name).is_some_and(is_apart)).collect()
     }

@@ -2,7 +2,10 @@
 
 use super::{generate::some_box, hurry, moves::VOLUME};
 use crate::{
-    core::{model::intent::Assignment, status::services::serving},
+    core::{
+        model::{intent::Assignment, values::names::DiskName},
+        status::services::serving,
+    },
     sim::{
         check::assignments,
         command::{Command, Verb},
@@ -41,10 +44,15 @@ pub(super) fn next(world: &World, rng: &mut Rng) -> Vec<Command> {
         Command::Run(rng.within(1, longest))
     };
     let at = rng.pick(&a.legs.keys().collect::<Vec<_>>()).map(ToString::to_string).unwrap_or_default();
-    let mut commands =
-        vec![Command::Ask(some_box(world, rng), request(world, rng, a)), pause(rng, &[300, 1_500, 6_000])];
-    commands.extend(fault(world, rng, &at));
+    let request = request(world, rng, a);
+    // While a copy moves, DRBD 8.4 has only one.
+    let slot = DiskName::new("sdb").ok().filter(|_| !matches!(request, Verb::Mv(..)) && rng.percent(15));
+    let mut commands = vec![Command::Ask(some_box(world, rng), request), pause(rng, &[300, 1_500, 6_000])];
+    commands.extend(
+        slot.clone().map_or_else(|| fault(world, rng, &at), |slot| vec![Command::Pull(at.clone(), slot)]),
+    );
     commands.push(pause(rng, &[3_000, 10_000, 30_000]));
+    commands.extend(slot.map(|slot| Command::Replug(at.clone(), at.replace("box", "disk"), slot)));
     commands.extend([
         Command::Mend,
         Command::PowerOn(at.clone()),

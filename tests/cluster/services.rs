@@ -1,0 +1,50 @@
+//! Failover of services, with many timings. The messages are in tests/plan/services.
+
+use holdfast::sim::{Command, Session, simulate};
+
+fn say(session: &mut Session, line: &str) -> String {
+    session.command(&Command::parse(line).unwrap()).join("\n")
+}
+
+#[test]
+fn no_client_loses_a_write_or_sees_an_error_through_single_failures() {
+    for seed in 0..24 {
+        let done = simulate::run(seed, simulate::Operator::Serving)
+            .unwrap_or_else(|failure| panic!("{}", failure.script()));
+        assert!(done.steps > 50, "the run does little: {done:?}");
+    }
+}
+
+/// On the model's clock. Nothing is repaired, so no wait for the dead box goes unnoticed.
+#[test]
+fn ten_services_leave_a_dead_box_within_ten_seconds() {
+    for seed in 0..12 {
+        let (mut session, boxes) = (Session::new(), 3 + seed % 3);
+        let (dead, other) = if seed < 6 { ("box1", "box2") } else { ("box2", "box1") };
+        say(&mut session, &format!("cluster {boxes} {} 4G {seed}", 8 + seed % 2));
+        for n in 0..10 {
+            for line in [
+                format!("mkdir volumes/v{n}"),
+                format!("write volumes/v{n}/spec size=8M place=box1,box2"),
+                format!("write volumes/v{n}/serve mount=/srv/v{n}"),
+                format!("wait box1 --synced v{n}"),
+                format!("write volumes/v{n}/serve-on {dead}"),
+                format!("wait box1 v{n}"),
+            ] {
+                assert_eq!(say(&mut session, &line), "", "seed {seed}: {line}");
+            }
+        }
+        for line in ["quiet", &format!("power-off {dead}"), "run 10s"] {
+            say(&mut session, line);
+        }
+        for n in 0..10 {
+            assert_eq!(
+                say(&mut session, &format!("cat volumes/v{n}/serving")),
+                format!("running on {other}"),
+                "seed {seed}"
+            );
+        }
+        simulate::finish(&mut session);
+        assert_eq!(session.world.check.broken, None, "seed {seed}");
+    }
+}
