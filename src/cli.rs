@@ -27,6 +27,7 @@ mod replay;
 mod report;
 mod sandbox;
 mod send;
+mod serve;
 mod spec;
 mod status;
 mod takeover;
@@ -164,6 +165,7 @@ fn dispatch(args: &Global, command: &Command) -> Result<u8, Failure> {
         Command::Hooks { dir, timeout } => hooks::run(args, dir, Duration::from_secs(*timeout)),
         Command::Internal(Internal::MetaStore { dir }) => meta_store::run(dir),
         Command::Internal(Internal::Hold { seconds, resources }) => hold::run(*seconds, resources),
+        Command::Internal(Internal::Serve { resource }) => serve::run(resource),
         Command::Internal(Internal::BeforeResync { id, seconds }) => before_resync::run(id, *seconds),
         Command::Internal(Internal::Generator { early, .. }) => generator::run(early),
         Command::Internal(Internal::FencePeer { socket }) => fence_peer::run(socket),

@@ -198,7 +198,9 @@ impl Daemon {
     /// second.
     pub fn run(mut self, events: &Receiver<Event>, mut alive: impl FnMut()) {
         self.node_takes(Input::Tick);
-        for source in [Source::Vgs, Source::Disks, Source::Conf, Source::Addresses, Source::Mounts] {
+        for source in
+            [Source::Vgs, Source::Disks, Source::Conf, Source::Addresses, Source::Mounts, Source::Services]
+        {
             self.edges.observers.look(source, 0);
         }
         self.publish();
@@ -262,6 +264,8 @@ impl Daemon {
             Event::DisksChanged(Heard::OtherDisks) => {
                 DISKS.into_iter().for_each(|s| self.edges.observers.look_now(s))
             }
+            Event::ServicesChanged => self.edges.observers.look_now(Source::Services),
+            Event::MountsChanged => self.edges.observers.look(Source::Mounts, 0),
             Event::WorkerFree => {
                 self.working = self.working.saturating_sub(1);
                 self.start_jobs();
@@ -600,7 +604,7 @@ impl Daemon {
         }
         if self.looked.elapsed() >= LOOK_AGAIN {
             self.looked = Instant::now();
-            [Source::Vgs, Source::Disks, Source::Conf, Source::Mounts]
+            [Source::Vgs, Source::Disks, Source::Conf, Source::Mounts, Source::Services]
                 .into_iter()
                 .for_each(|s| self.edges.observers.look(s, 0));
         }

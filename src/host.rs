@@ -27,9 +27,11 @@ use crate::{
         lvm::Lvm,
         outcome::refused,
         run::Programs,
+        service::{Services, Volumes},
         system::{address, mounts},
         zfs::{self, Zfs},
     },
+    serve::files,
 };
 
 /// A machine, real or simulated.
@@ -53,6 +55,7 @@ pub struct RealHost {
     drbd: Drbd,
     holds: Holds,
     disks: Disks,
+    services: Services,
 }
 
 impl RealHost {
@@ -64,6 +67,7 @@ impl RealHost {
             drbd: Drbd::new(Arc::clone(&programs)),
             holds: Holds::new(Arc::clone(&programs)),
             disks: Disks::new(programs),
+            services: Services::new(files::ROOT, || ()),
         }
     }
 
@@ -73,6 +77,11 @@ impl RealHost {
         let late = Arc::new(late);
         let changed = Arc::clone(&late);
         Self { disks: self.disks.telling(move || late()), lvm: self.lvm.telling(move || changed()), ..self }
+    }
+
+    /// The same; `changed` is called when it is time for another look at the services.
+    pub fn watching_services(self, changed: impl Fn() + Send + Sync + 'static) -> Self {
+        Self { services: Services::new(files::ROOT, changed), ..self }
     }
 
     /// Lets I/O go on that was held when a daemon before this one was killed, and adds the links that an older version
@@ -204,6 +213,20 @@ impl RealHost {
     }
 }
 
+impl Volumes for Drbd {
+    fn promote(&self, resource: &str) -> Result<(), StepError> {
+        Drbd::promote(self, resource)
+    }
+
+    fn demote(&self, resource: &str) -> Result<(), StepError> {
+        Drbd::demote(self, resource)
+    }
+
+    fn is_frozen(&self, resource: &str) -> Result<bool, StepError> {
+        Drbd::is_frozen(self, resource)
+    }
+}
+
 impl Host for RealHost {
     fn have_peers_count(&self, resource: &str) -> Result<(), StepError> {
         self.drbd.have_peers_count(resource)
@@ -217,7 +240,7 @@ impl Host for RealHost {
             Source::Counters => Facts::Counters(self.drbd.counters()),
             Source::Links => Facts::Links(self.drbd.met()),
             Source::Addresses => Facts::Addresses(address::own().unwrap_or_default()),
-            Source::Services => Facts::Services(Known::default()),
+            Source::Services => Facts::Services(self.services.look()),
             Source::Mounts => Facts::Mounts(mounts::look()),
         }
     }
@@ -262,10 +285,7 @@ impl Host for RealHost {
                 self.drbd.adjust(resource, forget, *needs_source)
             }
             Step::Seed { resource, how } => self.drbd.seed(resource, *how),
-            Step::Service(_) => Err(StepError {
-                class: crate::core::model::step::StepClass::Refused,
-                text: "this build runs no services".to_owned(),
-            }),
+            Step::Service(step) => self.services.apply(step, &self.drbd),
             Step::Format { resource, filesystem, .. } => self.drbd.format(resource, filesystem),
             Step::Promote { resource } => self.drbd.promote(resource),
             Step::Demote { resource } => self.drbd.demote(resource),

@@ -1,4 +1,87 @@
 //! `holdfast serve RESOURCE`: the process that runs one volume's service on this box.
+//!
+//! It needs nothing of the daemon but the [`files`], and never promotes the volume or starts a run twice. The
+//! daemon's end is `edge::service`. See docs/internals/service-unit.md.
 
+pub mod access;
 pub mod export;
+pub mod files;
+mod holders;
+mod machine;
+pub mod mount;
+mod mountinfo;
+pub mod network;
+pub mod supervisor;
 pub mod system;
+pub mod units;
+
+use std::{io, path::Path, sync::mpsc, thread, time::Duration};
+
+use signal_hook::{
+    consts::{SIGINT, SIGTERM},
+    iterator::Signals,
+};
+
+use self::{
+    access::Access,
+    files::Files,
+    machine::RealMachine,
+    supervisor::{Event, Supervisor, Timing},
+};
+use crate::{
+    core::model::drbd::DrbdVersion,
+    edge::{
+        drbd::{
+            self,
+            events::{EventStream, StreamEvent},
+        },
+        run::find,
+        system::systemd::Systemd,
+    },
+};
+
+const TIMING: Timing = Timing {
+    tick: Duration::from_secs(2),
+    // Votes take about a second.
+    withdraw_after: Duration::from_secs(5),
+    // Users of a busy mount have had SIGKILL for ten seconds by then.
+    force_after: Duration::from_secs(15),
+};
+
+/// Runs the pending run of this resource until it ends, or undoes what a killed process has left. A failed
+/// start is no error here: it is recorded for the daemon.
+pub fn run(resource: &str) -> Result<(), String> {
+    let files = Files::new(Path::new(files::ROOT), resource);
+    let mut systemd = Systemd::at(std::env::var_os("NOTIFY_SOCKET").as_deref());
+    if !files.state()?.phase.is_active() {
+        log::warn!("{resource:?} is not to be served here: write this box's name into the volume's serve-on");
+        systemd.alive();
+        return Ok(());
+    }
+    let version = drbd::module_version().ok_or("the kernel module drbd is not loaded")?;
+    let (post, events) = mpsc::channel();
+    // Before the claim, which tells the daemon whom to signal.
+    let _stream = listen(resource, version, &post).map_err(|error| error.to_string())?;
+    let _claim = files.claim()?;
+    let machine = RealMachine::new(files.config()?, files.clone(), version.is_9());
+    let supervisor = Supervisor::new(&machine, &files, TIMING)?;
+    systemd.alive();
+    supervisor.map_or(Ok(()), |supervisor| supervisor.run((post, events), || systemd.alive()))
+}
+
+/// Posts signals and DRBD's changes.
+fn listen(resource: &str, version: DrbdVersion, post: &mpsc::Sender<Event>) -> io::Result<EventStream> {
+    let (mut signals, stop) = (Signals::new([SIGTERM, SIGINT])?, post.clone());
+    thread::Builder::new().spawn(move || signals.forever().try_for_each(|_| stop.send(Event::Stop)))?;
+    let drbdsetup = find("drbdsetup").ok_or_else(|| io::Error::other("drbdsetup is not installed"))?;
+    let (name, post) = (resource.to_owned(), post.clone());
+    EventStream::of_resource(drbdsetup, version, resource, move |event| {
+        let found = match &event {
+            StreamEvent::Facts(all) => all.get(&name),
+            StreamEvent::Changed(changed, found) if *changed == name => found.as_ref(),
+            StreamEvent::Changed(..) => return,
+            StreamEvent::Lost(why) => return log::warn!("DRBD's events are lost: {why}"),
+        };
+        drop(post.send(Event::Drbd(Access::of(found, version.is_9()))));
+    })
+}

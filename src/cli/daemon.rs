@@ -52,7 +52,7 @@ use crate::{
         run::{Programs, Recording, Tool, wait_for_commands},
         socket::{self, Socket},
         store::{StoreEvent, StoreThread},
-        system::{setup, systemd::Systemd},
+        system::{mounts, setup, systemd::Systemd},
     },
     host::{Host, RealHost},
     log::Seldom,
@@ -113,6 +113,8 @@ pub(super) fn run(args: &Global, options: &grammar::Daemon) -> Outcome {
     setup::follow(programs, move |setup| {
         to_loop.send(Event::Node(Input::Facts(Facts::Setup(setup)))).is_ok()
     })?;
+    let to_loop = events.clone();
+    mounts::follow(move || to_loop.send(Event::MountsChanged).is_ok())?;
     stop_on_signals(events)?;
     log::info!("holdfast {} runs as {}", env!("CARGO_PKG_VERSION"), local.identity.name);
     let mut systemd = Systemd::at(std::env::var_os("NOTIFY_SOCKET").as_deref());
@@ -180,8 +182,9 @@ fn start_edges(
     let tree = Mounted::mount(args.own_mount(), view, sink)?;
     let sampler = Sampler::new(drbd::Drbd::new(Arc::clone(programs)));
     monitor::start(args.state_dir().to_owned(), tree.viewer(), sampler, notes, events.clone())?;
-    let to_loop = events.clone();
+    let (to_loop, of_services) = (events.clone(), events.clone());
     let host = RealHost::new(Arc::clone(programs))
+        .watching_services(move || drop(of_services.send(Event::ServicesChanged)))
         .telling(move || drop(to_loop.send(Event::DisksChanged(Heard::OtherDisks))));
     host.recover();
     let host: Arc<dyn Host> = Arc::new(host);

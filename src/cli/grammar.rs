@@ -299,6 +299,9 @@ pub(super) enum Internal {
         #[arg(required = true)]
         resources: Vec<String>,
     },
+    /// For systemd: run the service that the daemon has prepared for a volume
+    #[command(hide = true)]
+    Serve { resource: String },
     /// For DRBD: snapshot the thin copy of $DRBD_RESOURCE before a long resync
     #[command(hide = true)]
     BeforeResync { id: String, seconds: Option<u64> },

@@ -50,6 +50,10 @@ pub enum Event {
     FencePeer(FenceRequest),
     /// udev saw a disk come, go or change; or it is known now what is on one.
     DisksChanged(Heard),
+    /// A service's state has changed, or what this box lacks for one.
+    ServicesChanged,
+    /// Something was mounted or unmounted.
+    MountsChanged,
     /// The monitor has new results for the tree.
     Activity(Arc<Activity>),
     /// The monitor has news for the other boxes.

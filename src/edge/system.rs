@@ -2,6 +2,7 @@
 
 pub mod address;
 pub mod mounts;
+pub mod netlink;
 pub mod setup;
 pub mod systemd;
 pub mod users;

@@ -199,9 +199,11 @@ pub fn hold(
     let drbd = Drbd::new(Arc::new(programs.holding(Some(Arc::clone(&file)))));
     // A second freeze around DRBD's own is never undone.
     let freezes = drbd.freezes_by_itself() == Some(false);
-    let mut note = drbd
-        .note_for(resources.iter(), if freezes { places } else { |_| Vec::new() })
-        .map_err(io::Error::other)?;
+    let places = if freezes { places } else { |_: &[u32]| Vec::new() };
+    let look = || drbd.note_for(resources.iter(), places).map_err(io::Error::other);
+    // Open directories keep a stopping service from unmounting what is frozen, which could not be thawed then.
+    let _busy: Vec<_> = look()?.iter().flat_map(|one| &one.frozen).map(File::open).collect();
+    let mut note = look()?;
     (&*file).write_all(&serde_json::to_vec(&note)?)?;
     fs::rename(&new, &path)?;
     let late =

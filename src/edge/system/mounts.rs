@@ -14,14 +14,16 @@
 
 use std::{
     collections::BTreeMap,
-    fs,
-    os::unix::fs::MetadataExt,
+    fs, io,
+    os::{fd::AsFd, unix::fs::MetadataExt},
     path::{Component, Path, PathBuf},
+    thread,
     time::{SystemTime, UNIX_EPOCH},
 };
 
 use nix::{
     errno::Errno,
+    poll::{PollFd, PollFlags, PollTimeout, poll},
     sys::stat::{major, minor},
 };
 
@@ -62,6 +64,32 @@ fn points(mountinfo: &str) -> Vec<(String, Option<u32>)> {
     points.sort_by_key(|(place, _)| place.len());
     points.truncate(POINTS_MOST);
     points
+}
+
+/// Starts a thread that calls `changed` after mounts and unmounts, until that returns false: proc_pid_mounts(5).
+pub fn follow(changed: impl Fn() -> bool + Send + 'static) -> io::Result<()> {
+    let table = fs::File::open("/proc/self/mountinfo")?;
+    let wait = move || poll(&mut [PollFd::new(table.as_fd(), PollFlags::POLLPRI)], PollTimeout::NONE);
+    let follow = move || while matches!(wait(), Ok(_) | Err(Errno::EINTR)) && changed() {};
+    thread::Builder::new().name("mounts".to_owned()).spawn(follow).map(drop)
+}
+
+/// The place of a line in this text of fstab that mounts one of these DRBD minors at boot, or anything on `place`.
+pub fn at_boot(fstab: &str, minors: &[u32], place: Option<&str>) -> Option<String> {
+    let is_ours = |line: &FstabLine| {
+        let link = |path: &Path| fs::read_link(path).ok();
+        let device = real(&line.device, link);
+        let volume = device.strip_prefix("/cluster/volumes/").and_then(|rest| rest.strip_suffix("/device"));
+        let device = volume.map_or(device.clone(), |volume| real(&format!("/dev/holdfast/{volume}"), link));
+        minors.iter().any(|minor| device == format!("/dev/drbd{minor}"))
+            || place.is_some_and(|place| Path::new(&line.place).starts_with(place))
+    };
+    fstab
+        .lines()
+        .filter_map(FstabLine::parse)
+        .filter(FstabLine::is_automatic)
+        .find(is_ours)
+        .map(|line| line.place)
 }
 
 /// Where file systems on these minors can be reached, each once. One that another mount hides is left out,
@@ -258,6 +286,13 @@ mod tests {
         let stat = "136 (jbd2/drbd1000-8) S 2 0 0 0 -1 2359360 0 0 0 0 0 0 0 0 20 0 1 0 2193 0 0 18446744073709551615 0";
         assert_eq!(begun_ms(stat, "28.56 2.91\n", 1_797_984_019_560), Some(SINCE_MS));
         assert_eq!(begun_ms("136 (jbd2) S 2", "28.56 2.91\n", 1_797_984_019_560), None);
+    }
+
+    #[test]
+    fn a_line_competes_with_a_service_if_it_mounts_its_volume_or_its_place_at_boot() {
+        let competes = |line| at_boot(line, &[1000], Some("/srv/db")).is_some();
+        assert!(competes("/dev/drbd1000 /data ext4 _netdev") && competes("tmpfs /srv/db/ tmpfs"));
+        assert!(!competes("/dev/drbd1000 /srv/db ext4 noauto") && !competes("/dev/drbd1001 /srv/db2 xfs"));
     }
 
     #[test]

@@ -73,7 +73,9 @@ fn by_address(read: impl Fn(&Path) -> Option<u32>) -> BTreeMap<IpAddr, u32> {
         let ip = v4.or_else(|| address.as_sockaddr_in6().map(|a| IpAddr::from(a.ip())))?;
         Some((ip, read(&Path::new("/sys/class/net").join(interface.interface_name))?))
     });
-    all.filter(|(ip, _)| !ip.is_loopback()).collect()
+    let assigned = super::address::all().unwrap_or_default();
+    let is_served = |ip: &IpAddr| assigned.iter().any(|one| one.ip == *ip && one.service.is_some());
+    all.filter(|(ip, _)| !ip.is_loopback() && !is_served(ip)).collect()
 }
 
 fn number(file: &Path) -> Option<u32> {

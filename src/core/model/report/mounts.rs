@@ -118,10 +118,15 @@ impl FstabLine {
         self.has("x-systemd.automount") || self.has("comment=systemd.automount")
     }
 
+    /// It is mounted without a command.
+    pub fn is_automatic(&self) -> bool {
+        !self.says("noauto", "auto") || self.is_automount()
+    }
+
     /// The worst that comes of it, if it mounts a volume. None: it is right, or nothing is mounted at a boot.
     pub fn harm(&self) -> Option<Harm> {
         let holds_up = !self.is_automount() && !self.says("nofail", "fail");
-        if self.says("noauto", "auto") && !self.is_automount() {
+        if !self.is_automatic() {
             None
         } else if !self.tag.is_empty() {
             Some(Harm::NotFound)

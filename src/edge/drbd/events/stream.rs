@@ -91,6 +91,18 @@ impl EventStream {
         Self::follow(drbdsetup.into(), args, recorder, Box::new(on))
     }
 
+    /// Like [`Self::start`], for one resource and without statistics.
+    pub fn of_resource(
+        drbdsetup: PathBuf,
+        version: DrbdVersion,
+        resource: &str,
+        on: impl Fn(StreamEvent) + Send + 'static,
+    ) -> std::io::Result<EventStream> {
+        let args: &[&str] =
+            if version.is_9() { &["events2", "--full", resource] } else { &["events2", resource] };
+        Self::follow(drbdsetup, args, None, Box::new(on))
+    }
+
     fn follow(
         program: PathBuf,
         args: &[&str],
