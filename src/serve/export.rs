@@ -5,9 +5,9 @@
 
 mod configfs;
 mod iscsi;
-mod listeners;
 mod nfs;
 mod nvme;
+mod sockets;
 
 use std::path::Path;
 
@@ -39,7 +39,8 @@ pub fn lacks(config: &Config) -> Option<String> {
     missing.or_else(|| {
         let port = export.port();
         let has_ipv4 = config.spec.addresses.iter().any(|address| address.ip.is_ipv4());
-        let is_taken = listeners::on(port).iter().any(|ip| ip.is_unspecified() && (ip.is_ipv6() || has_ipv4));
+        let is_taken =
+            sockets::listeners(port).iter().any(|ip| ip.is_unspecified() && (ip.is_ipv6() || has_ipv4));
         is_taken.then(|| format!("has another server on port {port} of all its addresses: {remedy}"))
     })
 }
@@ -71,7 +72,16 @@ pub fn stop(config: &Config, run_dir: &Path) -> Result<(), String> {
 }
 
 impl Running {
-    /// Fails if the server has died or was dismantled. Does no I/O on the volume.
+    /// To be called once the port is unblocked.
+    pub fn opened(&mut self) {
+        match &mut self.0 {
+            // Block clients notice a dead box by their own keep-alives.
+            Server::None | Server::Iscsi(_) | Server::Nvme(_) => {}
+            Server::Nfs(ganesha) => ganesha.opened(),
+        }
+    }
+
+    /// Fails if the server has died or was dismantled. It can block on the volume's I/O.
     pub fn check(&mut self) -> Result<(), String> {
         match &mut self.0 {
             Server::None => Ok(()),

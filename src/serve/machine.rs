@@ -196,7 +196,11 @@ impl Machine for RealMachine {
                 work.export = Some(export::start(&self.config, self.files.dir(), place)?);
             }
             Stage::Units => work.units.start(is_stopping)?,
-            Stage::Open => self.network.open().and_then(|()| work.units.verify())?,
+            Stage::Open => {
+                self.network.open()?;
+                work.export.iter_mut().for_each(export::Running::opened);
+                work.units.verify()?;
+            }
         }
         Ok(())
     }

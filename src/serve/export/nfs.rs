@@ -5,6 +5,7 @@
 
 mod conf;
 mod records;
+mod tickle;
 
 use std::{
     fs::{self, File},
@@ -25,7 +26,8 @@ use nix::{
     unistd::Pid,
 };
 
-use super::listeners;
+use self::tickle::Tickler;
+use super::sockets;
 use crate::{
     core::model::{
         service::Config,
@@ -55,7 +57,7 @@ pub fn lacks() -> Option<String> {
         return Some("lacks nfs-ganesha-vfs: apt install nfs-ganesha nfs-ganesha-vfs".to_owned());
     }
     // Ganesha opens an IPv6 socket if the kernel has them, but resolves Bind_Addr with AI_ADDRCONFIG.
-    let addresses = fs::read_to_string("/proc/thread-self/net/if_inet6").ok()?;
+    let addresses = fs::read_to_string("/proc/net/if_inet6").ok()?;
     addresses.lines().all(|line| line.starts_with(&format!("{:032x}", 1))).then(|| {
         "lacks an IPv6 address, without which Ganesha listens on all addresses: enable link-local IPv6 on one \
          interface, or boot with ipv6.disable=1"
@@ -64,7 +66,10 @@ pub fn lacks() -> Option<String> {
 }
 
 /// The server's process. It is killed when dropped.
-pub struct Ganesha(Child);
+pub struct Ganesha {
+    child: Child,
+    tickler: Tickler,
+}
 
 /// Exports the file system at `volume`.
 pub fn start(
@@ -82,13 +87,14 @@ pub fn start(
     let conf = conf::Conf { id: &config.id, ip, allow, squash, root: &view, records: &records, is_shared };
     fs::write(run_dir.join(CONF_FILE), conf.text())
         .map_err(|error| format!("cannot write {CONF_FILE}: {error}"))?;
+    let tickler = Tickler::prepare(records.join("connections"), (ip, Export::NFS_PORT).into(), allow);
     let (child, output) = spawn(run_dir)?;
-    let ganesha = Ganesha(child);
+    let ganesha = Ganesha { child, tickler };
     let verdict = follow_log(output).recv_timeout(START_DEADLINE);
     verdict
         .unwrap_or_else(|_| Err(format!("it was not ready after {} s", START_DEADLINE.as_secs())))
         .map_err(|why| format!("{PROGRAM} did not start: {why}"))?;
-    if !listeners::on(Export::NFS_PORT).contains(&ip) {
+    if !sockets::listeners(Export::NFS_PORT).contains(&ip) {
         let cause = lacks().map(|lack| format!(": this box {lack}")).unwrap_or_default();
         return Err(format!("{PROGRAM} did not bind to {ip}{cause}"));
     }
@@ -175,9 +181,15 @@ fn lock_holder(file: &Path) -> Option<Pid> {
 }
 
 impl Ganesha {
-    /// Fails once the process has ended.
+    /// Wakes the clients of the previous box.
+    pub fn opened(&mut self) {
+        self.tickler.tickle();
+    }
+
+    /// Records new connections, and fails once the process has ended.
     pub fn check(&mut self) -> Result<(), String> {
-        let status = self.0.try_wait().map_err(|error| format!("cannot watch {PROGRAM}: {error}"))?;
+        self.tickler.record();
+        let status = self.child.try_wait().map_err(|error| format!("cannot watch {PROGRAM}: {error}"))?;
         status.map_or(Ok(()), |status| Err(format!("{PROGRAM} ended with {status}")))
     }
 }
@@ -185,7 +197,7 @@ impl Ganesha {
 impl Drop for Ganesha {
     fn drop(&mut self) {
         // Waiting could block on suspended I/O.
-        if let Err(error) = self.0.kill().and_then(|()| self.0.try_wait()) {
+        if let Err(error) = self.child.kill().and_then(|()| self.child.try_wait()) {
             log::warn!("cannot kill {PROGRAM}: {error}");
         }
     }

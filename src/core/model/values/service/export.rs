@@ -145,7 +145,7 @@ impl Export {
         match self {
             Self::Nfs { .. } => {
                 let source = word(if ip.is_ipv6() { format!("[{ip}]:/") } else { format!("{ip}:/") });
-                vec![format!("mount -t nfs4 -o hard,timeo=10,retrans=2 {source} /mnt")]
+                vec![format!("mount -t nfs4 -o hard {source} /mnt")]
             }
             Self::Iscsi { .. } => {
                 let portal = word(SocketAddr::new(ip, self.port()).to_string());
