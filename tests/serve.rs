@@ -1,0 +1,6 @@
+//! Services, as far as they can be tested without boxes.
+#![allow(clippy::unwrap_used)]
+
+mod serve {
+    mod line;
+}
