@@ -71,6 +71,16 @@ pub fn stop(config: &Config, run_dir: &Path) -> Result<(), String> {
     }
 }
 
+/// Whether the server discards the locks of clients that cannot reach it. A restarted one lets them reclaim.
+pub fn expires_clients(config: &Config) -> bool {
+    matches!(config.spec.export, Some(Export::Nfs { .. }))
+}
+
+/// Kills such a server, without blocking. [`stop`] has to follow.
+pub fn interrupt(run_dir: &Path) -> Result<(), String> {
+    nfs::kill_server(run_dir).map(drop)
+}
+
 impl Running {
     /// To be called once the port is unblocked.
     pub fn opened(&mut self) {

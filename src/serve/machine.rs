@@ -3,7 +3,10 @@
 use std::{
     fs,
     path::PathBuf,
-    sync::{Mutex, MutexGuard, PoisonError},
+    sync::{
+        Mutex, MutexGuard, PoisonError,
+        atomic::{AtomicBool, Ordering::SeqCst},
+    },
     time::{Duration, Instant},
 };
 
@@ -41,6 +44,10 @@ pub struct RealMachine {
     files: Files,
     is_9: bool,
     network: Network,
+    /// The export's server is down on purpose, while the addresses are withdrawn.
+    is_interrupted: AtomicBool,
+    /// It was interrupted since its last start.
+    needs_restart: AtomicBool,
     /// Only for the worker, which holds it while it blocks.
     work: Mutex<Work>,
 }
@@ -81,7 +88,15 @@ impl RealMachine {
             growth_failed: None,
             link_down_since: None,
         };
-        Self { network: Network::new(&config, &files), work: Mutex::new(work), config, files, is_9 }
+        Self {
+            network: Network::new(&config, &files),
+            is_interrupted: false.into(),
+            needs_restart: false.into(),
+            work: Mutex::new(work),
+            config,
+            files,
+            is_9,
+        }
     }
 
     fn work(&self) -> MutexGuard<'_, Work> {
@@ -153,6 +168,28 @@ impl RealMachine {
         format!("the volume is held open by {names}")
     }
 
+    fn start_export(&self, work: &mut Work) -> Result<(), String> {
+        work.sizes_bytes = self.sizes_bytes();
+        let place = work.filesystem.as_ref().map(|filesystem| filesystem.place.as_path());
+        work.export = Some(export::start(&self.config, self.files.dir(), place)?);
+        Ok(())
+    }
+
+    /// Restarts an interrupted export once the addresses are back.
+    fn check_export(&self, work: &mut Work) -> Result<(), String> {
+        let checked = work.export.iter_mut().try_for_each(export::Running::check);
+        if self.is_interrupted.load(SeqCst) {
+            return Ok(());
+        }
+        if !self.needs_restart.swap(false, SeqCst) {
+            return checked;
+        }
+        export::stop(&self.config, self.files.dir())?;
+        self.start_export(work)?;
+        work.export.iter_mut().for_each(export::Running::opened);
+        Ok(())
+    }
+
     fn check_link(&self, down_since: &mut Option<Instant>) -> Result<(), String> {
         match self.network.check()? {
             Some(link) if down_since.get_or_insert_with(Instant::now).elapsed() >= LINK_DOWN_MAX => {
@@ -190,11 +227,7 @@ impl Machine for RealMachine {
                 work.filesystem = self.mounted_minor().map(|minor| self.mount(minor)).transpose()?
             }
             Stage::Addresses => self.network.raise()?,
-            Stage::Export => {
-                work.sizes_bytes = self.sizes_bytes();
-                let place = work.filesystem.as_ref().map(|filesystem| filesystem.place.as_path());
-                work.export = Some(export::start(&self.config, self.files.dir(), place)?);
-            }
+            Stage::Export => self.start_export(work)?,
             Stage::Units => work.units.start(is_stopping)?,
             Stage::Open => {
                 self.network.open()?;
@@ -220,7 +253,7 @@ impl Machine for RealMachine {
     fn check(&self) -> Result<(), String> {
         let work = &mut *self.work();
         self.check_link(&mut work.link_down_since)?;
-        work.export.iter_mut().try_for_each(export::Running::check)?;
+        self.check_export(work)?;
         work.units.check()?;
         work.filesystem.iter().try_for_each(Filesystem::check)?;
         self.follow_growth(work);
@@ -228,7 +261,13 @@ impl Machine for RealMachine {
     }
 
     fn withdraw(&self, on: bool) -> Result<(), String> {
-        self.network.withdraw(on)
+        self.network.withdraw(on)?;
+        if !export::expires_clients(&self.config) {
+            return Ok(());
+        }
+        self.is_interrupted.store(on, SeqCst);
+        self.needs_restart.fetch_or(on, SeqCst);
+        if on { export::interrupt(self.files.dir()) } else { Ok(()) }
     }
 
     fn force_demotion(&self) -> Result<(), String> {

@@ -148,11 +148,8 @@ fn follow_log(output: PipeReader) -> Receiver<Result<(), String>> {
 pub fn stop(run_dir: &Path) -> Result<(), String> {
     let (view, begin) = (run_dir.join(VIEW), Instant::now());
     loop {
-        let why = match lock_holder(&run_dir.join(PID_FILE)) {
-            Some(pid) => match kill(pid, Signal::SIGKILL) {
-                Ok(()) => format!("{PROGRAM} (pid {pid}) still waits for I/O"),
-                Err(errno) => format!("cannot kill {PROGRAM} (pid {pid}): {}", errno.desc()),
-            },
+        let why = match kill_server(run_dir)? {
+            Some(pid) => format!("{PROGRAM} (pid {pid}) still waits for I/O"),
             None => match umount(&view) {
                 Ok(()) | Err(Errno::EINVAL | Errno::ENOENT) => break,
                 Err(errno) => format!("cannot unmount {}: {}", view.display(), errno.desc()),
@@ -171,6 +168,15 @@ pub fn stop(run_dir: &Path) -> Result<(), String> {
     let error =
         removed.into_iter().filter_map(Result::err).find(|it| it.kind() != std::io::ErrorKind::NotFound);
     error.map_or(Ok(()), |error| Err(format!("cannot clean up {}: {error}", run_dir.display())))
+}
+
+/// Sends SIGKILL, and returns the pid if the server was still there.
+pub fn kill_server(run_dir: &Path) -> Result<Option<Pid>, String> {
+    let Some(pid) = lock_holder(&run_dir.join(PID_FILE)) else { return Ok(None) };
+    match kill(pid, Signal::SIGKILL) {
+        Ok(()) | Err(Errno::ESRCH) => Ok(Some(pid)),
+        Err(errno) => Err(format!("cannot kill {PROGRAM} (pid {pid}): {}", errno.desc())),
+    }
 }
 
 /// Ganesha locks its pid file. Unlike the number in the file, the lock cannot be stale.

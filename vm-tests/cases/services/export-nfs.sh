@@ -10,6 +10,12 @@ logged() {
     until_box "$1" 30 "journalctl -b -u 'holdfast-serve@*' | grep -F '$2'"
 }
 
+lock_is_kept() {
+    must box 4 "mktemp -p /mnt && ! dmesg | grep 'lost .* locks'"
+    until_serving 'running on box.' home
+    must box "$(server home)" "grep 'WRITE .* 93:[0-9a-f]*:$(box 4 stat -c %i /mnt/letter) ' /proc/locks"
+}
+
 # serve_copy SETTINGS
 serve_copy() {
     must box 1 "echo export=nfs address=10.77.0.54/24 $1 >$V/copy/serve && holdfast wait --timeout 180 copy"
@@ -50,8 +56,18 @@ until_serving 'running on box2' home
 move_to 3 home
 move_to 2 home
 must "$LAB" mend
-must box 4 "touch /mnt/after-moves && ! dmesg | grep 'lost .* locks'"
-must box 2 "grep 'WRITE .* 93:[0-9a-f]*:$(box 4 stat -c %i /mnt/letter) ' /proc/locks"
+lock_is_kept
+
+say "and a loss of quorum that outlasts the lease"
+must "$LAB" cut box2
+must "$LAB" cut box3
+until_box 2 60 "! ip address | grep -F 10.77.0.51/"
+# The lease, and one period of Ganesha's reaper.
+sleep 55
+must "$LAB" mend
+until_synced home
+lock_is_kept
+move_to 2 home
 
 say "a clone beside its origin, for other clients"
 must box 1 "mkdir $V/copy && echo home@ >$V/copy/from"

@@ -7,8 +7,9 @@ use crate::core::model::values::{
     service::{Network, Squash},
 };
 
-/// A client that is silent for so long loses its locks. An idle one notices a failover within two thirds of it.
-const LEASE_S: u32 = 30;
+/// A client that is silent for so long loses its locks. An idle one renews after two thirds, and only then
+/// notices a failover. The last third has to outlast the time that a box keeps serving without a link.
+const LEASE_S: u32 = 45;
 /// The longest wait for clients to reclaim their state. Without NLM it ends once all have.
 const GRACE_S: u32 = 60;
 
