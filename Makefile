@@ -29,7 +29,7 @@ demo: setup
 check:
 	$(CARGO) fmt --check
 	$(CARGO) clippy --all-targets --quiet -- -D warnings
-	$(CARGO) test --no-fail-fast --lib --test all --test scripts --test api_server --test linstor -- $(SLOW:%=--skip %) 2>&1 | tests/tally
+	$(CARGO) test --no-fail-fast --lib --test all --test scripts --test api_server --test linstor --test serve -- $(SLOW:%=--skip %) 2>&1 | tests/tally
 
 # The lints go on while all is compiled, once for the tests and for the boxes.
 test: setup

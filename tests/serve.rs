@@ -1,6 +1,15 @@
 //! Services, as far as they can be tested without boxes.
 #![allow(clippy::unwrap_used)]
 
+#[path = "support/skip.rs"]
+mod skip;
+
 mod serve {
+    mod isolated;
     mod line;
+    mod mount;
+    mod network;
+    mod steps;
+    mod supervisor;
+    mod units;
 }

@@ -125,6 +125,18 @@ fn only_who_asks_for_volumes_waits_for_them_and_for_a_bounded_time() {
 }
 
 #[test]
+fn a_service_outlives_the_daemon_but_stops_first_at_shutdown() {
+    let of = |key| values("holdfast-serve@.service", key);
+    assert!(
+        ["holdfast.service", "network.target"].iter().all(|unit| of("After").iter().any(|it| it == unit))
+    );
+    assert!(["Requires", "BindsTo", "PartOf", "WantedBy"].iter().all(|key| of(key).is_empty()));
+    for script in files("deb") {
+        assert!(!fs::read_to_string(&script).unwrap().contains("holdfast-serve"), "{script:?}");
+    }
+}
+
+#[test]
 fn everything_is_installed() {
     let dir = place();
     let Some(planned) = tool("make", |command| {
