@@ -66,7 +66,13 @@ pub fn run(resource: &str) -> Result<(), String> {
     let machine = RealMachine::new(files.config()?, files.clone(), version.is_9());
     let supervisor = Supervisor::new(&machine, &files, TIMING)?;
     systemd.alive();
-    supervisor.map_or(Ok(()), |supervisor| supervisor.run((post, events), || systemd.alive()))
+    let alive = |needs_time| {
+        systemd.alive();
+        if needs_time {
+            systemd.extend_timeout();
+        }
+    };
+    supervisor.map_or(Ok(()), |supervisor| supervisor.run((post, events), alive))
 }
 
 /// Posts signals and DRBD's changes.

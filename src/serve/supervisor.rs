@@ -129,11 +129,12 @@ impl<'a> Supervisor<'a> {
         Ok(phase.is_active().then(|| Self { machine, files, timing, shared, changed: Condvar::new() }))
     }
 
-    /// Returns when the run has ended. The guard calls `alive` at least once a tick.
+    /// Returns when the run has ended. The guard calls `alive` at least once a tick: with true during a stop
+    /// that is worth waiting for, since it is neither failing nor frozen.
     pub fn run(
         &self,
         (post, events): (Sender<Event>, Receiver<Event>),
-        alive: impl FnMut(),
+        alive: impl FnMut(bool),
     ) -> Result<(), String> {
         thread::scope(|scope| {
             scope.spawn(|| {
@@ -241,11 +242,13 @@ impl<'a> Supervisor<'a> {
         self.machine.undo(Stage::Addresses)
     }
 
-    fn guard(&self, events: &Receiver<Event>, mut alive: impl FnMut()) {
+    fn guard(&self, events: &Receiver<Event>, mut alive: impl FnMut(bool)) {
         let (mut access, mut since) = (Access::Unknown, Instant::now());
         let (mut is_withdrawn, mut is_cut_off, mut is_forced) = (false, false, false);
         loop {
-            alive();
+            let is_undoing = self.shared().is_stopping
+                && matches!(access, Access::Writable | Access::Paused | Access::Demoted);
+            alive(is_undoing && self.files.state().is_ok_and(|state| state.stuck.is_none()));
             match events.recv_timeout(self.timing.tick / 2) {
                 Ok(Event::Undone) => return,
                 Ok(Event::Stop) => self.stop(None),

@@ -29,6 +29,7 @@ struct Fake {
     calls: Mutex<Vec<String>>,
     /// Words like `+Mount:fails` and `-Units:hangs`.
     faults: Mutex<String>,
+    needs_time: Mutex<bool>,
 }
 
 impl Fake {
@@ -82,7 +83,11 @@ impl Run {
         let fake = Arc::new(Fake { faults: faults.to_owned().into(), ..Fake::default() });
         let run = Self { fake: Arc::clone(&fake), files: files.clone(), post: post.clone() };
         run.drbd(Access::Writable);
-        thread::spawn(move || Supervisor::new(&*fake, &files, timing)?.unwrap().run((post, events), || ()));
+        thread::spawn(move || {
+            Supervisor::new(&*fake, &files, timing)?
+                .unwrap()
+                .run((post, events), |needs| *fake.needs_time.lock().unwrap() = needs)
+        });
         run
     }
 
@@ -229,6 +234,22 @@ fn a_busy_mount_forces_the_demotion_and_stays_stopping() {
     run.stop();
     run.is_stuck("-Mount failed");
     assert!(run.calls().contains("-Mount -Addresses force"));
+    run.set_faults("");
+    run.ends(None);
+}
+
+#[test]
+fn a_shutdown_waits_for_a_slow_stop_but_not_for_a_frozen_or_failing_one() {
+    let run = Run::running(PATIENT, "-Mount:hangs");
+    let needs_time = |needs| until(|| *run.fake.needs_time.lock().unwrap() == needs);
+    run.stop();
+    until(|| run.calls().ends_with("-Mount"));
+    for access in [Access::Writable, Access::Frozen, Access::Writable] {
+        run.drbd(access);
+        needs_time(access == Access::Writable);
+    }
+    run.set_faults("-Mount:fails");
+    needs_time(false);
     run.set_faults("");
     run.ends(None);
 }

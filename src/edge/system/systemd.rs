@@ -35,6 +35,15 @@ impl Systemd {
         Self { socket: socket.and_then(Result::ok), told: None }
     }
 
+    /// Asks for another minute to stop. Never waits.
+    pub fn extend_timeout(&self) {
+        if let Some(Err(error)) =
+            self.socket.as_ref().map(|socket| send(socket, "EXTEND_TIMEOUT_USEC=60000000"))
+        {
+            log::debug!("systemd is not asked for more time: {error}");
+        }
+    }
+
     /// Says that the daemon is ready, later that it is alive. Call it often: it sends something only every
     /// ten seconds, and tries again when the socket was full. Never waits.
     pub fn alive(&mut self) {
