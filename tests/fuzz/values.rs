@@ -104,7 +104,13 @@ fn granted(view: &View, wish: &Wish) -> Intent {
                 ServeWish::Chap(chap) => volume.chap.clone_from(chap),
                 ServeWish::Auto | ServeWish::Stop => volume.service_stopped = *wish == ServeWish::Stop,
                 ServeWish::Move(on) => {
-                    let run = Some(service::Run { on: on.clone(), number: 1, ordered: true, started: false });
+                    let run = Some(service::Run {
+                        on: on.clone(),
+                        number: 1,
+                        ordered: true,
+                        alone: false,
+                        started: false,
+                    });
                     volume.service =
                         Some(Service { run, ..Service::new(Spec::parse("mount=/srv/db").unwrap()) }.into());
                 }

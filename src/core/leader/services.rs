@@ -4,7 +4,7 @@ use super::{place::Wanted, replicas::staying, snapshots::is_going_back};
 use crate::core::{
     model::{
         intent::{Assignment, Duty, Volume},
-        service::{Failure, Phase, Run, Service, ServiceStep},
+        service::{Failure, Phase, Run, Service},
         step::lane,
         values::names::BoxName,
     },
@@ -16,10 +16,11 @@ const BACK_OFF_MS: u64 = 5_000;
 const BACK_OFF_MAX_MS: u64 = 300_000;
 /// A run of this length ends the back-off.
 const STABLE_MS: u64 = 60_000;
-/// A box whose start command is refused retries for so long before another is chosen.
-const START_WITHIN_MS: u64 = 20_000;
+/// A box that could start the unit has so long to do it.
+const START_WITHIN_MS: u64 = 30_000;
 
-/// The volume with the leader's next decision, if one is due. `age_ms`: how long its service record has been as it is.
+/// The volume with the leader's next decision, if one is due. `age_ms`: how long its service record has been as it is, while not
+/// [held up](is_held_up).
 pub fn decide(world: &World<'_>, volume: &Volume, mut age_ms: u64) -> Option<Volume> {
     let old = volume.wanted_service().filter(|_| !is_going_back(volume))?;
     let a = world.intent.assignments.get(&volume.id)?;
@@ -31,17 +32,24 @@ pub fn decide(world: &World<'_>, volume: &Volume, mut age_ms: u64) -> Option<Vol
     note_running(world, a, &mut service, age_ms);
     service.run = service.run.filter(|run| a.legs.contains_key(&run.on));
     if let Some(on) = next_box(world, volume, a, &service, age_ms) {
-        service.run = Some(new_run(world, on, false));
+        let alone = Replica::of(world, a, on).is_some_and(|leg| served_last(&service, &leg));
+        service.run = Some(new_run(world, on, alone));
     }
     Some(with_role(world, volume, Volume { service: Some(service.into()), ..volume.clone() }))
         .filter(|new| new != volume)
 }
 
 /// A run that the next commit can record.
-pub(super) fn new_run(world: &World<'_>, on: &BoxName, ordered: bool) -> Run {
+pub(super) fn new_run(world: &World<'_>, on: &BoxName, alone: bool) -> Run {
     let stamp = world.intent.stamp;
     // Both only grow, and the low bits are enough to tell runs apart.
-    Run { on: on.clone(), number: stamp.epoch.wrapping_add(stamp.revision) as u32, ordered, started: false }
+    Run {
+        on: on.clone(),
+        number: stamp.epoch.wrapping_add(stamp.revision) as u32,
+        alone,
+        ordered: false,
+        started: false,
+    }
 }
 
 /// On DRBD 8.4 the role follows a service, unless that is and stays stopped.
@@ -74,9 +82,14 @@ fn failure(world: &World<'_>, a: &Assignment, run: &Run, age_ms: u64) -> Option<
                 .then(|| unit.why.clone())?
         }
         None => {
-            let trouble = leg.report()?.trouble.get(&lane(&a.resource))?;
-            (trouble.contains(ServiceStep::START) && age_ms >= START_WITHIN_MS)
-                .then(|| Some(trouble.clone()))?
+            let report = leg.report().filter(|_| age_ms >= START_WITHIN_MS)?;
+            Some(
+                report
+                    .trouble
+                    .get(&lane(&a.resource))
+                    .map_or("it did not start in time: see debug/plan there", String::as_str)
+                    .to_owned(),
+            )
         }
     };
     Some(Failure { on: run.on.clone(), why, started: run.started })
@@ -106,28 +119,41 @@ fn next_box<'a>(
     service: &Service,
     age_ms: u64,
 ) -> Option<&'a BoxName> {
-    let can_start = |leg: &Replica<'_>| leg.start_obstacle(false).is_none();
     let Some(run) = &service.run else {
-        return best(world, volume, a, service, |leg| age_ms >= back_off_ms(service, leg) && can_start(leg));
+        return best(world, volume, a, service, |leg| {
+            age_ms >= back_off_ms(service, leg) && leg.start_obstacle(served_last(service, leg)).is_none()
+        });
     };
     let holder = Replica::of(world, a, &run.on)?;
     if holder.unit_in(run).is_some() {
         // A working service is not stopped for a box on which it has failed.
-        let has_failed = |leg: &Replica<'_>| {
-            service.failed.as_ref().is_some_and(|it| &it.on == leg.on && it.why.is_some() && !it.started)
-        };
         let takes_over = |leg: &Replica<'_>| {
             holder.sees_good(leg)
                 && leg.unfit_to_serve().is_none()
                 && !is_to_be_left(volume, leg)
-                && !has_failed(leg)
+                && !service.fails_on(leg.on)
         };
         return (run.started && is_to_be_left(volume, &holder))
             .then(|| best(world, volume, a, service, takes_over))?;
     }
-    let is_restarting =
-        holder.start_obstacle(run.ordered)? == Obstacle::Unconfigured && age_ms < START_WITHIN_MS;
-    best(world, volume, a, service, can_start).filter(|_| !is_restarting)
+    let is_restarting = holder.start_obstacle(run.alone)? == Obstacle::Unconfigured;
+    let stays = is_restarting || run.started && holder.is_heard_elsewhere();
+    best(world, volume, a, service, |leg| !stays && leg.start_obstacle(false).is_none())
+}
+
+/// The last run ended on this box, which has not rebooted since.
+fn served_last(service: &Service, leg: &Replica<'_>) -> bool {
+    service.run.is_none()
+        && service.failed.as_ref().is_some_and(|failed| &failed.on == leg.on)
+        && leg.unit().is_some_and(|unit| unit.phase == Phase::Ended)
+}
+
+/// The chosen box has to wait, as for the old one to stop. This time does not count against it.
+pub fn is_held_up(world: &World<'_>, volume: &Volume) -> bool {
+    holder(world, volume).is_some_and(|(leg, run)| {
+        let waits = || leg.start_obstacle(run.alone).is_some_and(|why| why != Obstacle::Unconfigured);
+        leg.unit_in(run).is_none() && (leg.is_seen_in_use() || waits())
+    })
 }
 
 /// Each other copy gets one try at once.
@@ -155,4 +181,10 @@ fn best<'a>(
         (turn, is_to_be_left(volume, leg), units.filter(|(_, unit)| unit.phase.is_active()).count())
     };
     Replica::copies(world, a).filter(fits).min_by_key(rank).map(|leg| leg.on)
+}
+
+/// The chosen box's leg.
+pub fn holder<'a>(world: &World<'a>, volume: &'a Volume) -> Option<(Replica<'a>, &'a Run)> {
+    let run = volume.wanted_service()?.run.as_ref()?;
+    Some((Replica::of(world, world.intent.assignments.get(&volume.id)?, &run.on)?, run))
 }

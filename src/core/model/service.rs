@@ -40,6 +40,9 @@ pub struct Run {
     pub number: u32,
     /// The operator named this box, and it has yet to start.
     pub ordered: bool,
+    /// It may start while the other copy is disconnected and there is no third vote: this box served last, or the
+    /// operator has chosen it in that state.
+    pub alone: bool,
     /// The leader has seen it running.
     pub started: bool,
 }
@@ -59,6 +62,11 @@ impl Service {
     /// One for which no box is chosen yet.
     pub fn new(spec: Spec) -> Self {
         Self { spec, run: None, has_run: false, failures: 0, failed: None }
+    }
+
+    /// Its last start on this box failed, and the operator has not asked for a retry since.
+    pub fn fails_on(&self, on: &BoxName) -> bool {
+        self.failed.as_ref().is_some_and(|it| &it.on == on && it.why.is_some() && !it.started)
     }
 
     /// The chosen box.
@@ -160,9 +168,6 @@ pub enum ServiceStep {
 }
 
 impl ServiceStep {
-    /// How the text of a [`Start`](Self::Start) begins.
-    pub const START: &str = "start the service";
-
     /// The DRBD resource.
     pub fn resource(&self) -> &str {
         match self {
@@ -176,7 +181,7 @@ impl fmt::Display for ServiceStep {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let what = match self {
             Self::Configure(_) => "configure the service",
-            Self::Start { .. } => Self::START,
+            Self::Start { .. } => "start the service",
             Self::Stop { .. } => "stop the service",
             Self::Remove { .. } => "remove the service",
         };

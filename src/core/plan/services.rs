@@ -53,7 +53,7 @@ pub(super) fn start(own: &Own<'_>) -> Option<Next> {
         (true, true) => Some(start),
         // The role was given by hand. DRBD refuses this until the device is closed.
         (false, true) if !drbd.is_9() => Some(Next::Do(vec![Step::Demote { resource: own.name() }])),
-        _ if Replica::new(&here.world, a, here.me, leg).start_obstacle(run.ordered).is_some() => None,
+        _ if Replica::new(&here.world, a, here.me, leg).start_obstacle(run.alone).is_some() => None,
         _ if drbd.is_9() => Some(start),
         _ => role(own).map(|next| if matches!(next, Next::Do(_)) { start } else { next }),
     }

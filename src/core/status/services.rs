@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::problem::{Code, Problem};
 use crate::core::{
+    leader::services::holder,
     model::{
         intent::{Assignment, Volume},
         refusal::one_line,
@@ -60,16 +61,20 @@ pub fn serving(view: &View, volume: &Volume) -> Option<Serving> {
         return stopping().or_else(|| volume.service.as_ref().map(|_| Serving::new("stopped", None, None)));
     };
     let Some(a) = a else { return Some(Serving::new("waiting", None, Some("the volume has no copies yet"))) };
-    let holder = service.run.as_ref().and_then(|run| Some((Replica::of(&view.world(), a, &run.on)?, run)));
-    let state = holder.and_then(|(leg, run)| match leg.unit_in(run).map(|unit| unit.phase) {
-        Some(Phase::Running) => Some("running"),
-        Some(Phase::Starting) => Some("starting"),
-        Some(_) => None,
-        // It needs no daemon.
-        None if leg.unit().is_none() && run.started && leg.is_seen_in_use() => Some("running"),
-        None if leg.unit().is_some_and(|unit| unit.phase == Phase::Pending) => Some("starting"),
-        None => (view.leader.is_some() && leg.start_obstacle(run.ordered).is_none()).then_some("starting"),
-    });
+    let state =
+        holder(&view.world(), volume).and_then(|(leg, run)| match leg.unit_in(run).map(|unit| unit.phase) {
+            Some(Phase::Running) => Some("running"),
+            Some(Phase::Starting) => Some("starting"),
+            Some(_) => None,
+            // It needs neither its daemon nor a link to this box.
+            None if leg.report().is_none_or(|it| it.services.known().is_none()) && leg.is_seen_in_use()
+                || run.started && leg.is_heard_elsewhere() =>
+            {
+                Some("running")
+            }
+            None if leg.unit().is_some_and(|unit| unit.phase == Phase::Pending) => Some("starting"),
+            None => (view.leader.is_some() && leg.start_obstacle(run.alone).is_none()).then_some("starting"),
+        });
     state
         .map(|state| Serving::new(state, service.on(), None))
         .or_else(stopping)
@@ -171,6 +176,14 @@ pub(super) fn advice(view: &View, volume: &Volume) -> Option<Problem> {
         _ if view.intent.members.len() < 3 => {
             "has planned moves only: automatic failover needs a third box".to_owned()
         }
+        _ if view
+            .intent
+            .options_of(volume)
+            .all()
+            .any(|(option, value)| option.name == "protocol" && value != "C") =>
+        {
+            format!("can lose writes in a failover: write protocol=C into {about}/options")
+        }
         _ => return None,
     };
     Some(Code::ServiceAdvice.at(&about, format!("{about}: its service {text}")))
@@ -182,7 +195,11 @@ pub(super) fn can_move_from(leg: &Replica<'_>) -> bool {
 }
 
 fn has_standby(leg: &Replica<'_>) -> bool {
-    Replica::copies(&leg.world, leg.a).any(|other| other.on != leg.on && other.unfit_to_serve().is_none())
+    let Some(service) = leg.world.intent.volume_of(leg.a).and_then(Volume::wanted_service) else {
+        return false;
+    };
+    Replica::copies(&leg.world, leg.a)
+        .any(|other| other.on != leg.on && other.unfit_to_serve().is_none() && !service.fails_on(other.on))
 }
 
 /// The volumes whose service could run on another box, and does not yet. A shutdown waits for these.

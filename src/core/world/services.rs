@@ -11,7 +11,7 @@ use super::{
 };
 use crate::core::{
     model::{
-        drbd::{DiskState, DrbdVersion, Peer, vote::majority},
+        drbd::{DiskState, DrbdVersion, Peer},
         report::Report,
         service::{Phase, Run, Unit},
         values::names::BoxName,
@@ -94,8 +94,8 @@ impl<'a> Replica<'a> {
         }
     }
 
-    /// Why the service must not start here now. `ordered`: the operator's choice stands in for a missing third vote.
-    pub fn start_obstacle(&self, ordered: bool) -> Option<Obstacle<'a>> {
+    /// Why the service must not start here now. `alone`: see [`Run::alone`].
+    pub fn start_obstacle(&self, alone: bool) -> Option<Obstacle<'a>> {
         let user = || Self::all(&self.world, self.a).find(Self::is_seen_in_use);
         let others = Self::copies(&self.world, self.a).filter(|other| other.on != self.on);
         let mut doubts =
@@ -103,7 +103,13 @@ impl<'a> Replica<'a> {
         self.unfit_to_serve()
             .or_else(|| user().map(|leg| Obstacle::InUse(leg.on)))
             .or_else(|| newest_is_lost(&self.world, self.a).map(Obstacle::Newer))
-            .or_else(|| doubts.find(|doubt| !(ordered && matches!(doubt, Obstacle::Unguarded(_)))))
+            .or_else(|| doubts.find(|doubt| !(alone && matches!(doubt, Obstacle::Unguarded(_)))))
+    }
+
+    /// Its daemon has no link to this box, but has one to a third.
+    pub fn is_heard_elsewhere(&self) -> bool {
+        let mut reports = self.world.alive.iter().filter_map(|on| self.world.current(on));
+        !self.is_heard() && reports.any(|report| report.hears.contains(self.on))
     }
 
     /// A majority decides whether this copy may be written without the others.
@@ -131,22 +137,18 @@ impl<'a> Replica<'a> {
                 .then_some(Obstacle::Unconfirmed(other.on))
         } else if !self.is_guarded() {
             Some(Obstacle::Unguarded(other.on))
-        } else if !self.is_9() && !may_win(&self.world, self.a, self.on) {
-            Some(Obstacle::NoQuorum)
+        } else if !self.is_9() {
+            // The promotion itself asks a majority of daemons.
+            (!may_win(&self.world, self.a, self.on)).then_some(Obstacle::NoQuorum)
         } else {
             (!self.is_loss_confirmed(other)).then_some(Obstacle::Unconfirmed(other.on))
         }
     }
 
-    /// The daemons of a majority know no more of that box than is known here. A report that drops a box from
+    /// DRBD 9: the daemons of a majority know no more of that box than is known here. A report that drops a box from
     /// [`Report::hears`] also has its [`Report::ahead`].
     fn is_loss_confirmed(&self, lost: &Self) -> bool {
         let confirms = |report: &Report| lost.is_heard() || !report.hears.contains(lost.on);
-        if !self.is_9() {
-            let members = &self.world.intent.members;
-            let witnesses = members.keys().filter(|on| self.world.current(on).is_some_and(confirms));
-            return witnesses.count() >= majority(members.len());
-        }
         // A kernel that is still connected to that box involves it in the promotion.
         let is_witness =
             |leg: &Self| leg.report().is_some_and(confirms) || leg.peer(lost).is_some_and(Peer::is_connected);

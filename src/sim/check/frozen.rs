@@ -4,7 +4,11 @@
 
 use super::{assignments, knows_votes};
 use crate::{
-    core::model::{drbd::vote::majority, intent::Record, values::names::BoxName},
+    core::model::{
+        drbd::{Role, vote::majority},
+        intent::Record,
+        values::names::BoxName,
+    },
     sim::{
         drbd::BoxId,
         machine::{Eye, Machine},
@@ -98,7 +102,11 @@ impl World {
             let alone_ms = alone.get(&(at, resource.to_owned())).copied().unwrap_or_default();
             since.is_some_and(|since| now > since.max(alone_ms) + SUSPENDED_MAX_MS)
         };
-        let found = self.kernels.uses().find(|(at, name, used)| hangs(*at, name, used.suspended_since_ms));
+        // A served volume is also suspended where nobody uses it, and no I/O waits there.
+        let is_served = |name: &str| assignments(&self.check.durable).any(|a| a.resource == name && a.served);
+        let found = self.kernels.uses().find(|(at, name, used)| {
+            hangs(*at, name, used.suspended_since_ms) && (used.role == Role::Primary || !is_served(name))
+        });
         let found =
             found.map(|(at, resource, _)| format!("I/O of {resource} hangs on {}", self.boxes[at].name));
         if let Some(text) = found {

@@ -3,7 +3,7 @@
 use super::{check_all_know, find_box, find_volume, put_changed, refuse, words};
 use crate::core::{
     leader::{
-        services::{is_to_be_left, new_run, with_role},
+        services::{holder, is_to_be_left, new_run, with_role},
         snapshots::is_going_back,
     },
     model::{
@@ -60,14 +60,12 @@ pub(super) fn decide(world: &World<'_>, name: &VolumeName, wish: &ServeWish) -> 
     Ok(put_changed(Record::Volume, old, new))
 }
 
-fn holder<'a>(world: &World<'a>, volume: &'a Volume) -> Option<(Replica<'a>, &'a Run)> {
-    let run = volume.wanted_service()?.run.as_ref()?;
-    Some((Replica::of(world, world.intent.assignments.get(&volume.id)?, &run.on)?, run))
-}
-
 /// Another run on the same box. Where the service runs now, it needs no third vote to do so again.
 fn restart(world: &World<'_>, volume: &Volume) -> Option<Run> {
-    holder(world, volume).map(|(leg, run)| new_run(world, leg.on, run.ordered || leg.unit_in(run).is_some()))
+    holder(world, volume).map(|(leg, run)| Run {
+        ordered: run.ordered,
+        ..new_run(world, leg.on, run.alone || leg.unit_in(run).is_some())
+    })
 }
 
 fn move_to(world: &World<'_>, volume: &Volume, to: &BoxName) -> Result<Run, Refusal> {
@@ -114,8 +112,17 @@ fn move_to(world: &World<'_>, volume: &Volume, to: &BoxName) -> Result<Run, Refu
             Errno::Busy,
             format!("the box is not active, or its copy is moving away; see nodes/{to}/duty"),
         ),
-        Some(_) | None => Ok(new_run(world, to, true)),
+        Some(_) | None => Ok(Run {
+            ordered: true,
+            ..new_run(world, to, volume.wanted_service().is_none() && is_apart(&leg))
+        }),
     }
+}
+
+/// Another copy is disconnected from this one, or its box is silent.
+fn is_apart(leg: &Replica<'_>) -> bool {
+    Replica::copies(&leg.world, leg.a)
+        .any(|other| other.on != leg.on && !(other.is_heard() && leg.sees_good(&other)))
 }
 
 fn check_fit(world: &World<'_>, new: &Volume) -> Result<(), Refusal> {

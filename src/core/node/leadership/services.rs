@@ -22,7 +22,9 @@ impl Node {
         let (mut before, mut txn) = (std::mem::take(&mut self.timers.services), Txn::new());
         for volume in tip.open_volumes() {
             let Some(service) = volume.wanted_service() else { continue };
-            let same = before.remove(&volume.id).filter(|(old, _)| old == service);
+            let same = before
+                .remove(&volume.id)
+                .filter(|(old, _)| old == service && !services::is_held_up(&world, volume));
             let (service, since_ms) = same.unwrap_or_else(|| (service.clone(), self.now_ms));
             self.timers.services.insert(volume.id.clone(), (service, since_ms));
             let new = services::decide(&world, volume, self.now_ms.saturating_sub(since_ms));
