@@ -174,6 +174,14 @@ impl<'a> Supervisor<'a> {
         });
     }
 
+    fn record_stuck(&self, why: &str) {
+        self.record(|state| {
+            if state.stuck.replace(why.to_owned()) != state.stuck {
+                log::warn!("{why}");
+            }
+        });
+    }
+
     fn stop(&self, why: Option<String>) {
         self.record_stop(why);
         self.shared().is_stopping = true;
@@ -205,15 +213,11 @@ impl<'a> Supervisor<'a> {
         let is_begun = |stage: Stage| stage.is_begun(self.files);
         for stage in Stage::STOP.into_iter().filter(|stage| *stage == Stage::Volume || is_begun(*stage)) {
             let (mut pause, mut first_failure) = (FIRST_RETRY, None);
-            while let Err(why) = self.undo_unless_frozen(stage) {
+            while let Err(why) = self.undo_when_thawed(stage) {
                 let failing_for = first_failure.get_or_insert_with(Instant::now).elapsed();
                 // udev holds a device for a moment after each close, which is not worth a report.
                 if failing_for >= self.timing.tick {
-                    self.record(|state| {
-                        if state.stuck.replace(why.clone()) != state.stuck {
-                            log::warn!("{why}");
-                        }
-                    });
+                    self.record_stuck(&why);
                 }
                 // After a refused start, the volume is held by somebody who had it first.
                 let may_force = is_begun(Stage::Mount) && self.shared().access == Access::Writable;
@@ -228,12 +232,19 @@ impl<'a> Supervisor<'a> {
     }
 
     /// On a frozen volume, a demotion would block the commands with which the daemon releases it.
-    fn undo_unless_frozen(&self, stage: Stage) -> Result<(), String> {
-        if !self.awaits(|shared| !matches!(shared.access, Access::Unknown | Access::Frozen)) {
+    fn undo_when_thawed(&self, stage: Stage) -> Result<(), String> {
+        let mut has_waited = false;
+        while !self.awaits(|shared| !matches!(shared.access, Access::Unknown | Access::Frozen)) {
             let is_frozen = self.shared().access == Access::Frozen;
-            return Err(
-                if is_frozen { "the volume's I/O is frozen" } else { "DRBD's state is unknown" }.into()
-            );
+            self.record_stuck(if is_frozen {
+                "the volume's I/O is frozen"
+            } else {
+                "DRBD's state is unknown"
+            });
+            has_waited = true;
+        }
+        if has_waited {
+            self.record(|state| state.stuck = None);
         }
         self.machine.undo(stage)
     }
