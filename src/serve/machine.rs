@@ -21,18 +21,18 @@ use super::{
     network::Network,
     supervisor::{Machine, Stage},
     system::call,
-    units::Units,
+    units::{self, Units},
 };
 use crate::{
     core::model::{service::Config, step::StepClass},
-    edge::{outcome::class_of, run::NO_DEADLINE},
+    edge::{outcome::class_of, run::NO_DEADLINE, system::mounts},
 };
 
 /// Documentation/admin-guide/devices.txt
 const DRBD_MAJOR: u64 = 147;
 /// Shorter than `WatchdogSec=`, since the guard waits for it.
 const FORCE_DEADLINE: Duration = Duration::from_secs(30);
-/// Longer than a link takes to renegotiate.
+/// Longer than a link takes to renegotiate, or a network manager to reconfigure it.
 const LINK_DOWN_MAX: Duration = Duration::from_secs(10);
 const GROW_AGAIN: Duration = Duration::from_secs(60);
 /// The mark of a forced demotion.
@@ -191,12 +191,12 @@ impl RealMachine {
     }
 
     fn check_link(&self, down_since: &mut Option<Instant>) -> Result<(), String> {
-        match self.network.check()? {
-            Some(link) if down_since.get_or_insert_with(Instant::now).elapsed() >= LINK_DOWN_MAX => {
-                return Err(format!("the link on {link} is down"));
+        match self.network.check() {
+            Err(why) if down_since.get_or_insert_with(Instant::now).elapsed() >= LINK_DOWN_MAX => {
+                return Err(why);
             }
-            None if down_since.take().is_some() => self.network.announce(),
-            Some(_) | None => {}
+            Ok(()) if down_since.take().is_some() => self.network.announce(),
+            Ok(()) | Err(_) => {}
         }
         Ok(())
     }
@@ -256,6 +256,9 @@ impl Machine for RealMachine {
         self.check_export(work)?;
         work.units.check()?;
         work.filesystem.iter().try_for_each(Filesystem::check)?;
+        if self.mounted_minor().is_some_and(mounts::has_stopped_on) {
+            return Err("the file system has stopped after an error: see dmesg".to_owned());
+        }
         self.follow_growth(work);
         Ok(())
     }
@@ -268,6 +271,11 @@ impl Machine for RealMachine {
         self.is_interrupted.store(on, SeqCst);
         self.needs_restart.fetch_or(on, SeqCst);
         if on { export::interrupt(self.files.dir()) } else { Ok(()) }
+    }
+
+    fn is_shutting_down(&self) -> bool {
+        call("systemctl", &["show", "--property=SystemState"], units::DEADLINE)
+            .is_ok_and(|state| state.trim() == "SystemState=stopping")
     }
 
     fn force_demotion(&self) -> Result<(), String> {

@@ -205,16 +205,19 @@ impl Network {
         Ok(self.held()?.iter().filter_map(on).collect())
     }
 
-    /// Fails if an address has vanished. Returns the name of an interface whose link is down.
-    pub fn check(&self) -> Result<Option<String>, String> {
+    /// Restores an address that a network manager has removed. Fails if it cannot, or a link is down.
+    pub fn check(&self) -> Result<(), String> {
         let _lock = self.files.lock()?;
         if self.addresses.is_empty() || self.is_away() {
-            return Ok(None);
+            return Ok(());
         }
-        let Ok(held) = self.held_on() else { return Ok(None) };
-        match self.ips().into_iter().find(|ip| held.iter().all(|(held, _)| held != ip)) {
-            Some(ip) => Err(format!("something else removed the address {ip}")),
-            None => Ok(held.into_iter().find(|(_, link)| !link.is_up).map(|(_, link)| link.name)),
+        let Ok(held) = self.held_on() else { return Ok(()) };
+        if let Some(ip) = self.ips().into_iter().find(|ip| held.iter().all(|(held, _)| held != ip)) {
+            self.bring_up()
+                .map_err(|error| format!("something else removed the address {ip}, and {error}"))?;
+            log::warn!("restored the address {ip}, which something else had removed");
         }
+        let down = held.iter().find(|(_, link)| !link.is_up);
+        down.map_or(Ok(()), |(_, link)| Err(format!("the link on {} is down", link.name)))
     }
 }

@@ -72,6 +72,8 @@ pub trait Machine: Sync {
     fn check(&self) -> Result<(), String>;
     /// Takes the addresses away, or restores them.
     fn withdraw(&self, on: bool) -> Result<(), String>;
+    /// systemd then stops listed units by itself, which is no failure.
+    fn is_shutting_down(&self) -> bool;
     /// Demotes although the volume is open, which fails its I/O. Does nothing on 8.4.
     fn force_demotion(&self) -> Result<(), String>;
 }
@@ -138,7 +140,7 @@ impl<'a> Supervisor<'a> {
     ) -> Result<(), String> {
         thread::scope(|scope| {
             scope.spawn(|| {
-                self.stop(self.serve().err());
+                self.stop(self.serve().err().filter(|_| !self.machine.is_shutting_down()));
                 log::info!("stopping");
                 self.undo();
                 post.send(Event::Undone)

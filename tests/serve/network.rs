@@ -125,15 +125,16 @@ fn cutting_off_resets_both_ends_of_the_services_connections_only() {
 }
 
 #[test]
-fn a_withdrawn_address_returns_and_a_lost_address_or_link_is_noticed() {
+fn a_withdrawn_or_removed_address_returns_and_a_lost_link_is_noticed() {
     wired(|| {
         let network = network(BOTH);
         network.raise().and_then(|()| network.withdraw(true)).and_then(|()| network.open()).unwrap();
-        assert_eq!((held(), network.check()), (0, Ok(None)));
+        assert_eq!((network.check(), held()), (Ok(()), 0));
         network.withdraw(false).unwrap();
-        assert_eq!((held(), network.check()), (2, Ok(None)));
+        sh("ip address del 192.0.2.50/32 dev eth0");
+        assert_eq!((held(), network.check(), held()), (1, Ok(()), 2));
         sh("ip -n client link set eth0 down");
-        until(|| network.check() == Ok(Some("eth0".to_owned())));
+        until(|| network.check() == Err("the link on eth0 is down".to_owned()));
         says(network.lacks(), "lacks a link on eth0");
         sh("ip address del 192.0.2.50/32 dev eth0");
         says(network.check().err(), "removed the address 192.0.2.50");

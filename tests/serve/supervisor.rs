@@ -61,6 +61,10 @@ impl Machine for Fake {
         self.call(if on { "withdraw" } else { "restore" })
     }
 
+    fn is_shutting_down(&self) -> bool {
+        self.has("shutdown")
+    }
+
     fn force_demotion(&self) -> Result<(), String> {
         self.call("force")
     }
@@ -158,10 +162,12 @@ fn a_failed_start_undoes_exactly_what_it_began() {
 }
 
 #[test]
-fn a_part_that_dies_ends_the_run() {
-    let run = Run::running(PATIENT, "");
-    run.set_faults("check:fails");
-    assert_eq!(run.ends(Some("check failed")), format!("check {STOP}"));
+fn a_part_that_dies_ends_the_run_with_a_reason_except_at_shutdown() {
+    for (faults, why) in [("check:fails", Some("check failed")), ("check:fails shutdown", None)] {
+        let run = Run::running(PATIENT, "");
+        run.set_faults(faults);
+        assert_eq!(run.ends(why), format!("check {STOP}"));
+    }
 }
 
 #[test]

@@ -181,6 +181,12 @@ fn real(path: &str, link: impl Fn(&Path) -> Option<PathBuf>) -> String {
     done.to_string_lossy().into_owned()
 }
 
+/// Whether a file system on this DRBD minor answers errors until it is mounted again.
+pub fn has_stopped_on(minor: u32) -> bool {
+    let mountinfo = fs::read("/proc/self/mountinfo").unwrap_or_default();
+    mounted(&String::from_utf8_lossy(&mountinfo)).iter().any(|m| m.minor == minor && has_stopped(m))
+}
+
 fn has_stopped(mounted: &Mounted) -> bool {
     match mounted.kind.as_str() {
         "ext4" => {

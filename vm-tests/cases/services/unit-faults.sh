@@ -3,7 +3,7 @@
 # deadline: 1500
 . "$(dirname "$0")/../../lib/common.sh"
 . "$(dirname "$0")/../../lib/services.sh"
-PARTS=${PARTS:-restart killed address unmount held freeze slow_stop link}
+PARTS=${PARTS:-restart killed aborted unmount held freeze slow_stop link}
 HAS_ADDRESS="ip address | grep -F 10.78.0.50/"
 
 # In each part, box $here serves at first, and box $there has the other copy.
@@ -25,14 +25,15 @@ process() {
 part_restart() {
     local before
     before=$(process)
-    must box "$here" "systemctl restart app holdfast"
+    must box "$here" "systemctl restart app holdfast && ip address del 10.78.0.50/32 dev service"
+    until_box "$here" 30 "$HAS_ADDRESS"
     until_box 1 30 "echo 64M >$V/app/size"
     until_box "$here" 90 "[ \$(df -m --output=size /srv/app | tail -n 1) -gt 48 ]"
     expect_eq "the service's process" "$(process)" "$before"
 }
 
 part_killed() { ends_with "its process was killed" "kill -KILL $(process)"; }
-part_address() { ends_with "something else removed" "ip address del 10.78.0.50/32 dev service"; }
+part_aborted() { ends_with "the file system has stopped" "mount -o remount,abort /srv/app; ! touch /srv/app/file"; }
 part_unmount() { ends_with "something else unmounted" "umount /srv/app"; }
 
 # No signal frees this mount. Only DRBD 9 can move on meanwhile.
