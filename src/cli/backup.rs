@@ -298,6 +298,13 @@ fn set(tree: &Path, file: &str, value: &str, dry_run: bool) -> io::Result<Option
     if dry_run {
         return Ok(Some(value));
     }
+    // Its volume may be empty, and a backup has no CHAP password.
+    if file.ends_with("/serve") && now.trim() == "none" {
+        fs::write(path.with_file_name("serve-on"), "none")?;
+        warn(format_args!(
+            "{file} is restored stopped; once the data and any serve-chap are back: echo auto > {file}-on"
+        ));
+    }
     fs::write(&path, &value)?;
     // It may have been the same in other words.
     Ok((missing.is_some() || fs::read_to_string(&path)? != now).then_some(value))

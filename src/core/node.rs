@@ -41,10 +41,10 @@ use state::{Asker, Lead, Leadership, Links, Looks, Pairs, Takeover, Timers, Vote
 use super::{
     leader::assign,
     model::{
-        intent::{Change, Intent, Member, Record, Txn},
+        intent::{Change, Intent, Member, Record, Txn, moved},
         report::{LEVEL, Report, Source},
         step::lane,
-        values::{addresses::moved, names::BoxName},
+        values::names::BoxName,
     },
     plan::waits::Standstills,
     world::{World, view::View},

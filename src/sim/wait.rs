@@ -21,9 +21,9 @@ impl World {
         }
         let file = |world: &World, name: &str| world.text(at, &format!("volumes/{what}/{name}"));
         if matches!(until, Until::Usable | Until::Synced) {
-            let mut synced = until == Until::Synced;
+            let (mut synced, serve_on) = (until == Until::Synced, file(self, "serve-on").unwrap_or_default());
             self.watch(|world| {
-                wait::check_served(what, &file(world, "serving")?)?;
+                wait::check_served(what, &file(world, "serving")?, &serve_on)?;
                 Ok(wait::volume(what, &file(world, "state")?, &file(world, "pending")?, &mut synced))
             })?;
             return wait::check_rolled_back(what, &file(self, "error")?);

@@ -57,10 +57,17 @@ pub fn check_rolled_back(name: &str, error: &str) -> Result<(), String> {
         .map_or(Ok(()), |(_, why)| Err(format!("{name}{}{why}", STAYED.trim_start_matches("it"))))
 }
 
-/// Fails with a sentence if `serving` says that the volume's service has failed on every box.
-pub fn check_served(name: &str, serving: &str) -> Result<(), String> {
-    let failed = serving.lines().next().filter(|line| first_word(line) == "failed");
-    failed.map_or(Ok(()), |line| Err(format!("the service of {name} {line}")))
+/// Fails with a sentence if `serving` says that the volume's service has failed on every box, or runs on another than
+/// the one in `serve-on` when the wait began.
+pub fn check_served(name: &str, serving: &str, serve_on: &str) -> Result<(), String> {
+    let line = serving.lines().next().unwrap_or_default();
+    match line.strip_prefix("running on ") {
+        Some(on) if !["auto", "none", on].contains(&serve_on) => {
+            Err(format!("the service of {name} did not start on {serve_on}, and is {line}: see health"))
+        }
+        None if first_word(line) == "failed" => Err(format!("the service of {name} {line}")),
+        Some(_) | None => Ok(()),
+    }
 }
 
 /// `wait VOLUME@SNAPSHOT`, by its `state`. Fails with a sentence if it will never be ready.

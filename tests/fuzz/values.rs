@@ -16,13 +16,10 @@ use holdfast::{
     core::{
         leader::admit::admit,
         model::{
-            intent::{Change, Check, Checking, DiskWish, Intent, PoolKind, Record},
+            intent::{Change, Check, Checking, DiskWish, Intent, PoolKind, Record, moved},
             refusal::Refusal,
             storage::claim_policy::Policy,
-            values::{
-                addresses::moved,
-                names::{BoxName, DiskName, PoolName},
-            },
+            values::names::{BoxName, DiskName, PoolName},
             wish::{Request, SnapWish, Wish},
         },
         world::{World, view::View},

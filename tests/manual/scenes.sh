@@ -300,7 +300,6 @@ scene_api() {
 scene_services() {
     block services#serve-a-volume/1 20G=64M
     ends_with volumes/db/pending -
-    echo none >volumes/db/serve-on
     holdfast backup /tmp/settings
     echo none >volumes/db/serve
     holdfast restore /tmp/settings

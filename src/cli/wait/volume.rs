@@ -88,13 +88,15 @@ impl<'a> Volume<'a> {
         paths.extend(
             ["pending", "serving"].map(|file| self.dir.join(file)).into_iter().filter(|path| path.exists()),
         );
+        let serve_on = read(&self.dir.join("serve-on"));
         let mut failed = Lasting::default();
         watch(&paths, until, |texts| {
             let state = &texts[0];
             if failed.has_lasted(matches!(wait::first_word(state), "failed" | "wedged")) {
                 return fail(format!("{name} is {state}; see {}/error", self.dir.display()));
             }
-            wait::check_served(name.as_str(), texts.get(2).map_or("", String::as_str)).or_else(fail)?;
+            wait::check_served(name.as_str(), texts.get(2).map_or("", String::as_str), &serve_on)
+                .or_else(fail)?;
             Ok(wait::volume(name.as_str(), state, texts.get(1).map_or("", String::as_str), &mut synced))
         })?;
         wait::check_rolled_back(name.as_str(), &self.error()).or_else(fail)

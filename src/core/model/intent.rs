@@ -35,7 +35,7 @@ use super::{
     },
 };
 
-pub use cluster::{Cluster, DiskWish, Duty, Group, Member, Pool, PoolKind};
+pub use cluster::{Cluster, DiskWish, Duty, Group, Member, Pool, PoolKind, moved};
 pub use snapshot::{Back, LiveClone, Round, Snapshot, SnapshotState, Taken};
 pub use tally::Tally;
 pub use volume::{Assignment, Check, Checking, Leg, Place, Removal, Removed, Volume};

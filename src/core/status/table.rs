@@ -6,6 +6,7 @@ use super::{
     health::{health, volume_health},
     leg::{disk_word, kind_word, links_words, sync_done_hundredths},
     redundancy::failures_to_lose_quorum,
+    services::serving,
     state::{State, state_line, volume_state},
 };
 use crate::core::{
@@ -59,6 +60,13 @@ pub fn status(view: &View) -> String {
         let clients = view.intent.volumes.values().any(|volume| !volume.clients.is_empty());
         let client = if clients { "   [box] client" } else { "" };
         lines.push(format!("* in use there   (box) only votes{client}"));
+    }
+    let service =
+        |volume: &Volume| serving(view, volume).map(|it| vec![volume.name.to_string(), it.to_string()]);
+    let services: Vec<_> = view.intent.volumes.values().filter_map(service).collect();
+    if !services.is_empty() {
+        lines.push(String::new());
+        lines.extend(columns(&[vec![header(&["SERVICE", "STATE"])], services].concat()));
     }
     let dying = dying(view);
     if !dying.is_empty() {
@@ -186,6 +194,7 @@ pub fn volume_status(view: &View, volume: &Volume) -> String {
         if assignment.called.is_some() {
             lines.push(format!("resource  {} for DRBD, LV {}.0", assignment.resource, assignment.resource));
         }
+        lines.extend(serving(view, volume).map(|serving| format!("service   {serving}")));
         lines.extend(votes(view, assignment).map(|votes| format!("votes     {votes}")));
         lines.push(String::new());
         lines.extend(columns(&legs(view, volume, assignment)));

@@ -5,12 +5,9 @@ use std::net::IpAddr;
 use super::{find_box, put, put_changed, refuse};
 use crate::core::{
     model::{
-        intent::{Intent, Member, Record, Txn},
+        intent::{Intent, Member, Record, Txn, moved},
         refusal::{Errno, Refusal},
-        values::{
-            addresses::{Addresses, moved},
-            names::BoxName,
-        },
+        values::{addresses::Addresses, names::BoxName},
     },
     world::World,
 };

@@ -69,7 +69,8 @@ fn restart(world: &World<'_>, volume: &Volume) -> Option<Run> {
 }
 
 fn move_to(world: &World<'_>, volume: &Volume, to: &BoxName) -> Result<Run, Refusal> {
-    find_box(world.intent, to)?;
+    find_box(world.intent, to)
+        .or_else(|it| refuse(it.errno, format!("{it}; none stops the service, and auto starts it")))?;
     let (name, holder) = (&volume.name, holder(world, volume));
     if let Some((_, run)) =
         holder.filter(|(leg, run)| leg.on == to && (run.ordered || leg.unit_in(run).is_some()))

@@ -1,6 +1,6 @@
 //! What there is to make volumes of: the cluster, its boxes, disks, pools and groups.
 
-use std::{collections::BTreeMap, net::IpAddr};
+use std::{borrow::Cow, collections::BTreeMap, net::IpAddr};
 
 use serde::{Deserialize, Serialize};
 
@@ -14,6 +14,7 @@ use crate::core::model::{
         thin::OVERCOMMIT_PERCENT,
     },
     values::{
+        addresses::Addresses,
         labels::{Labels, Spread},
         names::{BoxName, DiskIdent, DiskName, GroupName, PoolName, UnixGroup},
         properties::Properties,
@@ -206,6 +207,20 @@ impl Member {
     pub fn is_in_service(&self) -> bool {
         self.duty != Duty::Drain && !self.given_up
     }
+}
+
+/// The members as they would be at these addresses.
+pub fn moved<'a>(
+    members: &'a BTreeMap<BoxName, Member>,
+    to: &Addresses,
+) -> Cow<'a, BTreeMap<BoxName, Member>> {
+    let mut members = Cow::Borrowed(members);
+    for (name, address) in to {
+        if let Some(member) = members.to_mut().get_mut(name).filter(|member| member.address != *address) {
+            (member.address, member.next_address) = (*address, None);
+        }
+    }
+    members
 }
 
 /// How a pool keeps its data.

@@ -37,17 +37,3 @@ pub fn parse(text: &str) -> Result<Addresses, Refusal> {
 fn invalid(typed: &str, why: &str) -> Refusal {
     Refusal::new(Errno::Invalid, format!("{} {why}", quote(typed)))
 }
-
-/// The members as they would be at these addresses.
-pub fn moved<'a>(
-    members: &'a BTreeMap<BoxName, Member>,
-    to: &Addresses,
-) -> Cow<'a, BTreeMap<BoxName, Member>> {
-    let mut members = Cow::Borrowed(members);
-    for (name, address) in to {
-        if let Some(member) = members.to_mut().get_mut(name).filter(|member| member.address != *address) {
-            (member.address, member.next_address) = (*address, None);
-        }
-    }
-    members
-}
