@@ -37,6 +37,10 @@ fn all_spellings_mean_one_line() {
     assert_eq!(printed(NVME), NVME);
     refused("mount=/srv/a ", "b unit=a =", "is no setting");
     refused("mount=/srv/a ", "mount=/srv/b", "second value");
+    refused("mount=/srv/a", ",units=a ,ADDRESS=192.0.2.5/24", "put a blank");
+    refused("mount=/srv/a ", "units=none options=none", "leave it out");
+    assert_eq!(printed(&ISCSI.replace("allow=", "allow=InitiatorName=")), ISCSI);
+    assert_eq!(Chap::parse("'ann' \"hunter2hunter2\"").unwrap().to_string(), "ann hunter2hunter2");
     refused("mount= ", "units=a ", "has no value");
 }
 
@@ -66,16 +70,17 @@ fn options_neither_leave_the_volume_nor_lose_writes() {
         "own file system",
     );
     refused("mount=/srv/a options=", "nobarrier barrier=0 noload", "lose synced writes");
-    refused("mount=/srv/a options=", "-o logdev=/dev/sda a,,b ro,units=a", "is no mount option");
-    let nfs = Spec::parse(&format!("{NFS} allow=192.0.2.9 options=suid")).unwrap();
-    assert_eq!(nfs.mount_options(), ["dirsync", "nosuid", "nodev", "suid"]);
+    refused("mount=/srv/a options=", "-o logdev=/dev/sda a,,b", "is no mount option");
+    let nfs = Spec::parse(&format!("{NFS} allow=192.0.2.9 options=noatime")).unwrap();
+    assert_eq!(nfs.mount_options(), ["dirsync", "nosuid", "nodev", "noatime"]);
+    refused(&format!("{NFS} allow=192.0.2.9 options="), "suid dev", "users root");
 }
 
 #[test]
 fn no_unit_takes_the_box_down() {
     refused(
         "units=",
-        "holdfast holdfast-serve@db reboot.target runlevel0.target systemd-poweroff var-lib.mount",
+        "ssh holdfast holdfast-serve@db reboot.target runlevel0.target systemd-poweroff var-lib.mount",
         "belongs to the system",
     );
     refused("units=", "--now post* a/b a;b .service -.mount", "is no systemd unit");
@@ -168,6 +173,10 @@ fn the_password_is_in_no_refusal_log_or_command() {
         ["hunter2", "ann hunter2", "hunter2$ hunter2hunter2", "ann NULLhunter2hunter2", "a hunter2hunter2 b"]
     {
         assert!(!Chap::parse(typed).unwrap_err().text.contains("hunter2"));
+    }
+    for more in [" password=hunter2", ",CHAP = ann:hunter2", " chap_secret=hunter2"] {
+        let refusal = Spec::parse(&format!("{ISCSI}{more}")).unwrap_err().text;
+        assert!(refusal.contains("serve-chap") && !refusal.contains("hunter2"), "{refusal}");
     }
     let (chap, id) =
         (Chap::parse("ann hunter2hunter2").unwrap(), VolumeId::parse("0123456789abcdef").unwrap());

@@ -13,7 +13,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use self::word::{invalid, joined, list};
+use self::word::{KEYS, invalid, joined, list};
 pub use self::{
     address::{Address, Network},
     chap::Chap,
@@ -28,7 +28,8 @@ const LINE_MAX_BYTES: usize = 4000;
 const ADDRESSES_MAX: usize = 8;
 const UNITS_MAX: usize = 16;
 const OPTIONS_MAX: usize = 32;
-const KEYS: [&str; 7] = ["mount", "options", "export", "address", "allow", "squash", "units"];
+/// Keys under which people try to give CHAP credentials.
+const SECRET_KEYS: [&str; 7] = ["chap", "user", "username", "pass", "passwd", "password", "secret"];
 
 /// Like `mount=/srv/db address=192.0.2.50/24 units=postgresql.service`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -49,6 +50,7 @@ pub struct Spec {
 impl Spec {
     /// Reads `KEY=VALUE` words. A list has commas, or repeats its key. EINVAL for anything else.
     pub fn parse(text: &str) -> Result<Self, Refusal> {
+        refuse_secrets(text)?;
         let too_long = || invalid(text, &format!("is longer than {LINE_MAX_BYTES} bytes: shorten its lists"));
         if text.len() > LINE_MAX_BYTES {
             return Err(too_long());
@@ -87,6 +89,8 @@ impl Spec {
             "has several addresses, and the NFS server listens on one: leave the others out"
         } else if is_nfs && options.iter().any(|option| option.as_str() == "ro") {
             "mounts read-only, and the NFS server records its clients on the volume: leave ro out"
+        } else if is_nfs && options.iter().any(|option| ["suid", "dev"].contains(&option.as_str())) {
+            "would let NFS clients make the box's users root: leave suid and dev out"
         } else if matches!(export, Some(Export::Nfs { allow, .. }) if !allow.iter().all(is_reachable)) {
             "allows a network that cannot reach the address: use IPv4 for both, or IPv6 for both"
         } else {
@@ -115,6 +119,16 @@ impl Spec {
     }
 }
 
+/// Comes before any refusal that quotes a value, since everyone may read the errors.
+fn refuse_secrets(text: &str) -> Result<(), Refusal> {
+    let before_values = text.rsplit('=').skip(1).map(str::trim_end);
+    let mut keys = before_values.filter_map(|part| part.rsplit(|c: char| !c.is_ascii_alphabetic()).next());
+    match keys.find(|key| SECRET_KEYS.iter().any(|secret| secret.eq_ignore_ascii_case(key))) {
+        Some(key) => Err(invalid(&format!("{key}="), "is no setting: write USER PASSWORD to serve-chap")),
+        None => Ok(()),
+    }
+}
+
 /// The values of each of [`KEYS`]. Blanks around `=` and after a comma are allowed.
 fn values_by_key(text: &str) -> Result<[Vec<&str>; KEYS.len()], Refusal> {
     let mut values = KEYS.map(|_| Vec::new());
@@ -137,7 +151,18 @@ fn values_by_key(text: &str) -> Result<[Vec<&str>; KEYS.len()], Refusal> {
         let (key, _) = open.ok_or_else(|| {
             invalid(word, &format!("is no setting: write {}=, with commas in lists", KEYS.join("=, ")))
         })?;
-        values[key].extend(unquoted(word.trim_end_matches([',', ';'])).split(','));
+        for value in unquoted(word.trim_end_matches([',', ';'])).split(',') {
+            if value
+                .split_once('=')
+                .is_some_and(|(name, _)| KEYS.iter().any(|key| key.eq_ignore_ascii_case(name)))
+            {
+                return Err(invalid(value, "is a setting of its own: put a blank before it"));
+            }
+            if value.eq_ignore_ascii_case("none") && KEYS[key] != "squash" {
+                return Err(invalid(&format!("{}={value}", KEYS[key]), "names nothing: leave it out"));
+            }
+            values[key].push(value);
+        }
         open = word.ends_with(',').then_some((key, false));
         rest = after.trim_start();
     }

@@ -64,7 +64,10 @@ impl Network {
     /// Like `192.0.2.0/24`, or one address. EINVAL if host bits are set, since either could be meant.
     pub fn parse(text: &str) -> Result<Self, Refusal> {
         let (ip, prefix) = cidr(text).filter(|(ip, _)| ip.to_canonical() == *ip).ok_or_else(|| {
-            invalid(text, "is no network: write it like 192.0.2.0/24, or one client's address")
+            invalid(
+                text,
+                "is no network: write it like 192.0.2.0/24, one client's address, or 0.0.0.0/0 for everybody",
+            )
         })?;
         let network = Self::around(ip, prefix.unwrap_or(width(ip)));
         if network.ip != ip {

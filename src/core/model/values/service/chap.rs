@@ -5,7 +5,10 @@ use std::{fmt, ops::RangeInclusive};
 use serde::{Deserialize, Serialize};
 
 use super::word::is_plain;
-use crate::core::model::refusal::{Errno, Refusal};
+use crate::core::model::{
+    refusal::{Errno, Refusal},
+    values::typed::unquoted,
+};
 
 /// LIO's buffers hold 256 bytes with the terminator.
 const MAX_BYTES: usize = 255;
@@ -23,12 +26,15 @@ pub struct Chap {
 impl Chap {
     /// EINVAL unless it is a plain name and a password of 12 to 255 printable ASCII characters.
     pub fn parse(text: &str) -> Result<Self, Refusal> {
-        let why = match text.split_ascii_whitespace().take(3).collect::<Vec<_>>()[..] {
+        let why = match text.split_ascii_whitespace().take(3).map(unquoted).collect::<Vec<_>>()[..] {
             [user, _] if !is_plain(user, "._-:@", MAX_BYTES) => {
                 "the CHAP user is no plain name: use at most 255 letters, digits and ._-:@"
             }
             [_, it] if !PASSWORD_BYTES.contains(&it.len()) || !it.bytes().all(|b| b.is_ascii_graphic()) => {
                 "the CHAP password does not fit: use 12 to 255 printable ASCII characters"
+            }
+            [_, password] if unquoted(password) != password => {
+                "the CHAP password is quoted twice: quote it once"
             }
             [user, password] if user.starts_with("NULL") || password.starts_with("NULL") => {
                 "the kernel takes a CHAP user or password that begins with NULL as unset: choose another"

@@ -190,7 +190,7 @@ checked_word! {
 impl Iqn {
     /// Folds it to lower case, as LIO does at login. EINVAL for another form.
     pub fn parse(text: &str) -> Result<Self, Refusal> {
-        let lower = text.to_ascii_lowercase();
+        let lower = text.to_ascii_lowercase().trim_start_matches("initiatorname=").to_owned();
         let hex = lower.split_once('.').filter(|(_, digits)| digits.bytes().all(|b| b.is_ascii_hexdigit()));
         match hex.map(|(kind, digits)| (kind, digits.len())) {
             Some(("eui", 16) | ("naa", 16 | 32)) => Ok(Self(lower)),

@@ -25,7 +25,7 @@ const OTHER_UNIT_TYPES: &str = "automount device scope slice swap";
 const SYSTEM_UNITS: &str = "basic blk-availability ctrl-alt-del dbus default dm-event drbd emergency exit \
     factory-reset final graphical halt hibernate hybrid-sleep kexec local-fs local-fs-pre multi-user network \
     network-online network-pre networking NetworkManager poweroff reboot remote-fs remote-fs-pre rescue shutdown \
-    sigpwr sleep sockets soft-reboot suspend suspend-then-hibernate sysinit udev umount";
+    sigpwr sleep sockets soft-reboot ssh sshd suspend suspend-then-hibernate sysinit udev umount";
 const SYSTEM_UNIT_PREFIXES: &str = "holdfast initrd lvm2- runlevel system-update systemd-";
 
 fn is_among(list: &str, word: &str) -> bool {
@@ -85,8 +85,6 @@ impl MountOption {
             "is no option for mounting the volume's own file system: leave it out"
         } else if is_among(UNSAFE_OPTIONS, text) {
             "would lose synced writes in a failover: leave it out"
-        } else if is_among("mount options export address allow squash units", &name) {
-            "is no mount option: put a blank before it instead of a comma"
         } else {
             return Ok(Self(text.to_owned()));
         };

@@ -2,6 +2,9 @@
 
 use crate::core::model::refusal::{Errno, Refusal, quote};
 
+/// The settings of a line, in the order in which they are printed.
+pub(super) const KEYS: [&str; 7] = ["mount", "options", "export", "address", "allow", "squash", "units"];
+
 /// Declares a string that only its module can construct.
 macro_rules! checked_word {
     ($(#[$doc:meta])* $name:ident) => {
