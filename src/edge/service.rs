@@ -2,6 +2,7 @@
 //!
 //! The work is done by `holdfast serve` (`crate::serve`), which outlives the daemon and has the privileges for it.
 
+mod launcher;
 mod observer;
 
 use std::{
@@ -14,7 +15,7 @@ use std::{
 
 use nix::sys::signal::{Signal, kill};
 
-use self::observer::Observer;
+use self::{launcher::Launcher, observer::Observer};
 use super::outcome::refused;
 use crate::{
     core::model::{
@@ -47,13 +48,18 @@ pub trait Volumes {
 pub struct Services {
     root: PathBuf,
     observer: Arc<Observer>,
+    launcher: Launcher,
 }
 
 impl Services {
     /// With their directories in `root`. `changed` is called when it is time for another look.
     pub fn new(root: impl Into<PathBuf>, changed: impl Fn() + Send + Sync + 'static) -> Self {
         let root = root.into();
-        Self { observer: Arc::new(Observer::new(root.clone(), Box::new(changed))), root }
+        Self {
+            observer: Arc::new(Observer::new(root.clone(), Box::new(changed))),
+            root,
+            launcher: Launcher::default(),
+        }
     }
 
     /// By resource. Starts a process only for a configuration that it has not seen before.
@@ -66,24 +72,21 @@ impl Services {
         let files = Files::new(&self.root, step.resource());
         let state = files.state().map_err(refused)?;
         let is_active = state.phase.is_active();
+        let start = || start(&self.launcher, &files, step.resource(), volumes);
         match step {
             ServiceStep::Stop { resource } if is_active => stop(&files, resource, volumes).map_err(refused),
             ServiceStep::Stop { .. } => Ok(()),
-            ServiceStep::Start { resource, run, .. } if *run == state.run && state.phase != Phase::Idle => {
-                if state.phase == Phase::Pending {
-                    start(&files, resource, volumes)
-                } else {
-                    Ok(())
-                }
+            ServiceStep::Start { run, .. } if *run == state.run && state.phase != Phase::Idle => {
+                if state.phase == Phase::Pending { start() } else { Ok(()) }
             }
             ServiceStep::Configure(config) if files.config().as_ref() == Ok(config) => Ok(()),
             _ if is_active => Err(StepError { class: StepClass::Busy, text: "its unit is active".into() }),
             ServiceStep::Configure(config) => files.configure(config).map_err(refused),
             ServiceStep::Remove { .. } => files.remove().map_err(refused),
-            ServiceStep::Start { resource, run, probe } => {
+            ServiceStep::Start { run, probe, .. } => {
                 let pending = State { run: *run, phase: Phase::Pending, probe: *probe, ..State::default() };
                 files.clear_marks().and_then(|()| files.update(|state| *state = pending)).map_err(refused)?;
-                start(&files, resource, volumes)
+                start()
             }
         }
     }
@@ -102,12 +105,12 @@ fn if_pending(files: &Files, change: impl FnOnce(&mut State)) -> Result<State, S
     })
 }
 
-fn start(files: &Files, resource: &str, volumes: &dyn Volumes) -> Result<(), StepError> {
+fn start(launcher: &Launcher, files: &Files, resource: &str, volumes: &dyn Volumes) -> Result<(), StepError> {
     if let Err(error) = volumes.promote(resource) {
         if_pending(files, |state| *state = State::default()).map_err(refused)?;
         return Err(error);
     }
-    let Err(error) = launch(files, &unit_of(resource)) else { return Ok(()) };
+    let Err(error) = launch(launcher, files, &unit_of(resource)) else { return Ok(()) };
     log::warn!("{error}");
     let why = format!("{0} failed to start: see systemctl status {0}", unit_of(resource));
     if_pending(files, |state| (state.phase, state.why) = (Phase::Stopping, Some(why))).map_err(refused)?;
@@ -115,10 +118,10 @@ fn start(files: &Files, resource: &str, volumes: &dyn Volumes) -> Result<(), Ste
 }
 
 /// systemctl returns when the process has recorded Starting, but does nothing while the previous one is exiting.
-fn launch(files: &Files, unit: &str) -> Result<(), String> {
+fn launch(launcher: &Launcher, files: &Files, unit: &str) -> Result<(), String> {
     let begun = Instant::now();
     while begun.elapsed() < DEADLINE {
-        let started = call("systemctl", &["start", unit], DEADLINE);
+        let started = launcher.start(unit);
         if files.state()?.phase != Phase::Pending {
             return Ok(());
         }

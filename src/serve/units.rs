@@ -23,6 +23,9 @@ const PROPERTIES: &str =
 const ASK_EVERY: Duration = Duration::from_secs(30);
 /// Some scripts restart a unit by stopping and starting it.
 const RESTART_WITHIN: Duration = Duration::from_secs(10);
+/// Lets a unit that dies at once fail the start, and leaves the CPU to those that are starting. Clients do not
+/// wait for this.
+const VERIFY_AFTER: Duration = Duration::from_secs(2);
 const CANCEL_EVERY: Duration = Duration::from_millis(250);
 
 /// One unit's properties, as in org.freedesktop.systemd1(5).
@@ -154,6 +157,9 @@ impl Units {
 
     /// After the start: finds their parts, and fails unless all have started.
     pub fn verify(&mut self) -> Result<(), String> {
+        if !self.listed.is_empty() {
+            thread::sleep(VERIFY_AFTER);
+        }
         let invocations = self.invocations();
         let units = self.with_started_parts()?;
         self.watched = units.iter().map(|unit| unit.get("Id").to_owned()).collect();

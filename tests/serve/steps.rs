@@ -4,7 +4,7 @@ use std::{cell::Cell, sync::mpsc};
 
 use holdfast::{
     core::model::{
-        service::{Phase, ServiceStep, Unit},
+        service::{Config, Phase, ServiceStep, Unit},
         step::{StepClass, StepError},
     },
     edge::{
@@ -76,6 +76,28 @@ fn a_start_that_drbd_or_systemd_refuses_leaves_nothing_active() {
         assert_eq!(systemctl_calls(), ["start holdfast-serve@db.service"]);
         assert_eq!((unit(&services).phase, volume.is_primary.get()), (Phase::Ended, false));
         says(unit(&services).why, "failed to start");
+    });
+}
+
+#[test]
+fn services_that_start_together_are_each_started_once() {
+    isolated(|| {
+        let takes_on = format!(
+            "shift; for unit; do sed -i s/pending/starting/ {ROOT}/$(basename ${{unit#*@}} .service)/state; done"
+        );
+        let (services, _) = &configured("mount=/srv/db", &takes_on);
+        std::thread::scope(|scope| {
+            for resource in (0..10).map(|number| format!("v{number}")) {
+                let config = Config { resource: resource.clone(), ..config("mount=/srv/db") };
+                let steps = [
+                    ServiceStep::Configure(config.into()),
+                    ServiceStep::Start { resource, run: 1, probe: false },
+                ];
+                scope.spawn(move || steps.map(|step| services.apply(&step, &Volume::default()).unwrap()));
+            }
+        });
+        assert_eq!(sh(&format!("cat {ROOT}/v?/state | grep -c starting")), "10");
+        assert_eq!(systemctl_calls().concat().matches('@').count(), 10);
     });
 }
 
