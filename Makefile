@@ -21,7 +21,7 @@ SEEDS ?= 2000
 CHAOS_CUTS ?= 100
 FROM ?= 0
 
-.PHONY: check demo test build unit lint vm-test contracts chaos no-votes zoo stock stock-up soak soak-large bench release install install-linstor deb setup clean
+.PHONY: check demo test build unit lint vm-test contracts chaos no-votes iscsi zoo stock stock-up soak soak-large bench release install install-linstor deb setup clean
 
 demo: setup
 	bash vm-tests/demo
@@ -70,6 +70,10 @@ chaos: release
 no-votes: release
 	bash vm-tests/run long/split-brain long/frozen-before-votes
 
+# libiscsi's conformance tests, on an exported volume and on a bare LV.
+iscsi: release
+	bash vm-tests/run long/iscsi-conformance
+
 # Some eighty disks that are not blank, plugged into a real box.
 zoo: release
 	bash vm-tests/run long/disk-zoo
@@ -98,7 +102,7 @@ bench: release
 	$(CARGO) run --quiet --release --example scale
 	$(CARGO) run --quiet --release --example tree target/release/holdfast
 	$(CARGO) run --quiet --release --example api target/release/holdfast
-	LABS=1 bash vm-tests/run bench/plain-drbd bench/ganeti bench/linstor
+	LABS=1 bash vm-tests/run bench/failover bench/plain-drbd bench/ganeti bench/linstor
 
 release: setup
 	$(CARGO) build --release
