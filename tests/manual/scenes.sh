@@ -317,6 +317,7 @@ scene_service_on_two_boxes() {
     echo mount=/srv/db >volumes/db/serve
     echo box1 >volumes/db/serve-on
     echo box2 >preferred-leader
+    on box2
     model quiet 'power-off box1' 'run 30s'
     block services#two-boxes/1
     ends_with volumes/db/serving 'running on box2'

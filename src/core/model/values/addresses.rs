@@ -1,12 +1,9 @@
 //! PURE: IP addresses as they are typed, and those of several boxes at once.
 
-use std::{borrow::Cow, collections::BTreeMap, net::IpAddr};
+use std::{collections::BTreeMap, net::IpAddr};
 
 use super::{names::BoxName, typed::pairs};
-use crate::core::model::{
-    intent::Member,
-    refusal::{Errno, Refusal, quote},
-};
+use crate::core::model::refusal::{Errno, Refusal, quote};
 
 /// An address for each of some boxes.
 pub type Addresses = BTreeMap<BoxName, IpAddr>;
