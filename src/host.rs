@@ -215,7 +215,7 @@ impl RealHost {
 
 impl Volumes for Drbd {
     fn promote(&self, resource: &str) -> Result<(), StepError> {
-        Drbd::promote(self, resource)
+        self.promote_directly(resource)
     }
 
     fn demote(&self, resource: &str) -> Result<(), StepError> {

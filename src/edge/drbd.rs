@@ -367,6 +367,17 @@ impl Drbd {
         self.change_role(resource, "primary", "secondary")
     }
 
+    /// The same with one process instead of three, for a failover.
+    pub fn promote_directly(&self, resource: &str) -> Result<(), StepError> {
+        let minors = Vec::from_iter(ResFile(&self.file(resource)?).minors().into_values());
+        let object = match minors[..] {
+            _ if self.is_9() => resource.to_owned(),
+            [minor] => minor.to_string(),
+            _ => return self.promote(resource),
+        };
+        call(&self.programs.cmd(Tool::Drbdsetup, self.patience(resource)).args(["primary", &object]))
+    }
+
     /// Makes it Secondary here; Busy while it is open.
     pub fn demote(&self, resource: &str) -> Result<(), StepError> {
         self.file(resource)?;

@@ -78,13 +78,15 @@ pub(super) struct Observer {
     root: PathBuf,
     changed: Box<dyn Fn() + Send + Sync>,
     lacks: Mutex<BTreeMap<String, Lacks>>,
+    /// When a start was last seen pending. A failover needs the CPU more than a refresh does.
+    started: Mutex<Option<Instant>>,
     /// None inside if the box has run out of inotify instances.
     inotify: OnceLock<Option<Arc<Inotify>>>,
 }
 
 impl Observer {
     pub fn new(root: PathBuf, changed: Box<dyn Fn() + Send + Sync>) -> Self {
-        Self { root, changed, lacks: Mutex::default(), inotify: OnceLock::new() }
+        Self { root, changed, lacks: Mutex::default(), started: Mutex::default(), inotify: OnceLock::new() }
     }
 
     fn lacks(&self) -> MutexGuard<'_, BTreeMap<String, Lacks>> {
@@ -122,6 +124,9 @@ impl Observer {
             (state.phase, state.why) = (Phase::Stopping, Some(KILLED.to_owned()));
         }
         let State { run, phase, why, stuck, .. } = state;
+        if phase == Phase::Pending {
+            *self.started.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
+        }
         let why = why.into_iter().chain(stuck).reduce(|why, stuck| format!("{why}; {stuck}"));
         // Without a checksum, the plan writes the configuration again.
         let Ok(config) = files.config() else { return Ok(Unit { run, phase, why, ..Unit::default() }) };
@@ -138,6 +143,10 @@ impl Observer {
 
     /// Checks an inactive service again. Some if the result differs.
     fn refresh(&self, resource: &str, before: &Lacks) -> Option<()> {
+        let is_busy = self.started.lock().ok()?.is_some_and(|at| at.elapsed() < REFRESH_EVERY);
+        if is_busy && before.clause().is_none() && before.software_checked.elapsed() < 2 * RECHECK_EVERY {
+            return None;
+        }
         let files = Files::new(&self.root, resource);
         let state = files.state().ok().filter(|state| !state.phase.is_active())?;
         let config = files.config().ok().filter(|config| config.crc() == before.crc)?;

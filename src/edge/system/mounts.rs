@@ -18,7 +18,7 @@ use std::{
     os::{fd::AsFd, unix::fs::MetadataExt},
     path::{Component, Path, PathBuf},
     thread,
-    time::{SystemTime, UNIX_EPOCH},
+    time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
 use nix::{
@@ -39,6 +39,8 @@ const DRBD_MAJOR: &str = "147:";
 /// So many links are followed at most, as by the kernel.
 const LINKS_MOST: u8 = 40;
 const POINTS_MOST: usize = 32;
+/// A burst of mounts, as in a failover, costs only one look and one report in this time.
+const FOLLOW_PAUSE: Duration = Duration::from_secs(1);
 /// A tick in /proc, on all that Debian runs on.
 const TICK_MS: u64 = 10;
 
@@ -70,7 +72,11 @@ fn points(mountinfo: &str) -> Vec<(String, Option<u32>)> {
 pub fn follow(changed: impl Fn() -> bool + Send + 'static) -> io::Result<()> {
     let table = fs::File::open("/proc/self/mountinfo")?;
     let wait = move || poll(&mut [PollFd::new(table.as_fd(), PollFlags::POLLPRI)], PollTimeout::NONE);
-    let follow = move || while matches!(wait(), Ok(_) | Err(Errno::EINTR)) && changed() {};
+    let follow = move || {
+        while matches!(wait(), Ok(_) | Err(Errno::EINTR)) && changed() {
+            thread::sleep(FOLLOW_PAUSE);
+        }
+    };
     thread::Builder::new().name("mounts".to_owned()).spawn(follow).map(drop)
 }
 
