@@ -2,7 +2,7 @@
 
 use super::{Operator, is_found};
 use crate::{
-    core::{model::drbd::Peer, mutant},
+    core::mutant,
     sim::{Command, Session},
 };
 
@@ -26,22 +26,34 @@ fn served_on_box2(boxes: u8, seed: u64) -> Session {
     session
 }
 
-/// box2 drops box3, writes with the tie-breaker, and dies before box3 has noticed. Returns the broken invariant.
+/// box2 drops box3, writes with the tie-breaker, and dies. box3 keeps its quorum, since it never notices its own cut from
+/// the tie-breaker, box4. With an odd seed, that box's daemon cannot report. Returns the broken invariant.
 fn short_partition(seed: u64) -> Option<u8> {
-    let mut session = served_on_box2(3, seed);
-    run(&mut session, &[&format!("run {}", seed * 50), "cut box3 box1", "cut box3 box2"]);
-    while session.world.kernels.look(1, "db")?.peers.values().all(Peer::is_connected) {
-        run(&mut session, &["run 20ms"]);
+    let mut session = served_on_box2(4, seed);
+    run(
+        &mut session,
+        &[
+            "cut box3 box2",
+            "run 1700ms",
+            "cut box3 box4",
+            "run 700ms",
+            "put db box2",
+            "power-off box2",
+            "mend",
+        ],
+    );
+    if seed % 2 == 1 {
+        run(&mut session, &["crash box4"]);
     }
-    run(&mut session, &["run 300ms", "power-off box2", "mend", "run 20s"]);
+    run(&mut session, &["run 20s"]);
     session.world.check.broken.map(|broken| broken.invariant)
 }
 
 #[test]
 fn a_failover_before_the_majority_has_reported_loses_writes() {
-    assert_eq!((0..60).find_map(short_partition), None);
+    assert_eq!((0..6).find_map(short_partition), None);
     mutant::set("fail over at once");
-    assert_eq!((0..60).find_map(short_partition), Some(17));
+    assert_eq!((0..6).find_map(short_partition), Some(17));
 }
 
 #[test]
