@@ -122,6 +122,16 @@ impl<'a> Replica<'a> {
         self.world.drbd(self.on).is_some_and(DrbdVersion::is_9)
     }
 
+    /// It served last, and has rebooted. Its new report replaces the evidence, so DRBD has to compare the copies first.
+    fn is_back_from_serving(&self) -> bool {
+        let run =
+            self.world.intent.volume_of(self.a).and_then(|volume| volume.wanted_service()?.run.as_ref());
+        let has_lost_copy = self.has_no_lv() || self.misses_disk();
+        self.is_heard()
+            && !has_lost_copy
+            && run.is_some_and(|run| &run.on == self.on && run.started && self.unit_in(run).is_none())
+    }
+
     /// Why another copy may have been written without this one.
     fn doubt(&self, other: &Self) -> Option<Obstacle<'a>> {
         let is_stale =
@@ -135,6 +145,8 @@ impl<'a> Replica<'a> {
                 .peer(self)
                 .is_some_and(|back| !back.is_connected())
                 .then_some(Obstacle::Unconfirmed(other.on))
+        } else if other.is_back_from_serving() {
+            Some(Obstacle::Newer(other.on))
         } else if !self.is_guarded() {
             Some(Obstacle::Unguarded(other.on))
         } else if !self.is_9() {

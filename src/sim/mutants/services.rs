@@ -45,7 +45,7 @@ fn short_partition(seed: u64) -> Option<u8> {
     if seed % 2 == 1 {
         run(&mut session, &["crash box4"]);
     }
-    run(&mut session, &["run 20s"]);
+    run(&mut session, &["run 20s", "power-on box2", "start box4", "run 20s"]);
     session.world.check.broken.map(|broken| broken.invariant)
 }
 
