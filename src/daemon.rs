@@ -264,7 +264,7 @@ impl Daemon {
             Event::DisksChanged(Heard::OtherDisks) => {
                 DISKS.into_iter().for_each(|s| self.edges.observers.look_now(s))
             }
-            Event::ServicesChanged => self.edges.observers.look_now(Source::Services),
+            Event::ServicesChanged => self.edges.observers.look(Source::Services, 0),
             Event::MountsChanged => self.edges.observers.look(Source::Mounts, 0),
             Event::WorkerFree => {
                 self.working = self.working.saturating_sub(1);

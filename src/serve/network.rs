@@ -25,7 +25,7 @@ const WITHDRAWN: &str = "withdrawn";
 /// No addresses for the rest of this run.
 const CUT_OFF: &str = "cut-off";
 /// Before each announcement. The last ones outlast a previous box that is slow to notice its loss.
-const ANNOUNCE_PAUSES_MS: [u64; 9] = [0, 200, 200, 600, 1_000, 2_000, 4_000, 8_000, 16_000];
+const ANNOUNCE_PAUSES_MS: [u64; 7] = [0, 500, 1_500, 2_000, 4_000, 8_000, 16_000];
 
 /// The network side of one service. Errors are sentences.
 #[derive(Clone)]
@@ -187,10 +187,11 @@ impl Network {
     pub fn announce(&self) {
         let network = self.clone();
         thread::spawn(move || {
+            let links = network.held_on().unwrap_or_default();
             for pause_ms in ANNOUNCE_PAUSES_MS {
                 thread::sleep(Duration::from_millis(pause_ms));
-                for (ip, link) in network.held_on().unwrap_or_default() {
-                    if let Err(error) = link.announce(ip) {
+                for (ip, link) in links.iter().filter(|_| !network.is_away()) {
+                    if let Err(error) = link.announce(*ip) {
                         log::warn!("{ip} cannot be announced on {}: {error}", link.name);
                     }
                 }
