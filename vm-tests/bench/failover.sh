@@ -44,6 +44,8 @@ serve() {
     make_volumes "size=16M filesystem=ext4" "${@/#/v}"
     must box 1 "for n in $*; do echo mount=/srv/\$n address=10.77.0.\$n/24 units=app@\$n.service >$V/v\$n/serve || exit 1; done"
     until_serving 'running on box.' "${@/#/v}"
+    # As docs/services.md advises: DRBD 8.4 applies the short timeouts on a box only with its next ping, which a promotion sends.
+    move_to 3 "${@/#/v}"
 }
 
 # cut_power NAME NUMBER...: box2 loses power, and gets it back when box3 has written to each of these volumes.
@@ -96,7 +98,7 @@ by_script() {
     for _ in $(seq "$ROUNDS"); do
         until_box 2 60 "drbdadm wait-connect v50 && [ \$(drbdsetup status v50 | grep -c disk:UpToDate) = 2 ]"
         must box 2 "$start"
-        box 3 "grep -q '^change.*$event' <(drbdsetup events2 v50 2>&1) && kill \$! && $start" &
+        box 3 "grep -q '^change.*$event' <(drbdsetup events2 v50 2>&1) && $start" &
         standby=$!
         cut_power one-theirs 50
         must wait $standby
