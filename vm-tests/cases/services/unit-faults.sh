@@ -33,7 +33,7 @@ part_restart() {
 }
 
 part_killed() { ends_with "its process was killed" "kill -KILL $(process)"; }
-part_aborted() { ends_with "the file system has stopped" "mount -o remount,abort /srv/app; ! touch /srv/app/file"; }
+part_aborted() { ends_with "the file system has stopped" "echo test >/sys/fs/ext4/\$(basename \$(realpath $V/app/device))/trigger_fs_error"; }
 part_unmount() { ends_with "something else unmounted" "umount /srv/app"; }
 
 # No signal frees this mount. Only DRBD 9 can move on meanwhile.
@@ -88,7 +88,7 @@ ExecStart=sleep infinity
 ExecStop=sh -c '[ ! -e /run/slow ] || sleep 70'
 END
 done
-must box 1 "echo mount=/srv/app address=10.78.0.50/24 units=app.service >$V/app/serve"
+must box 1 "echo mount=/srv/app options=errors=remount-ro address=10.78.0.50/24 units=app.service >$V/app/serve"
 until_serving 'running on box.' app
 for part in $PARTS; do
     here=$(server app)
