@@ -46,6 +46,7 @@ logged 3 'the NFS client 10.77.0.4:'
 must box 4 "touch /mnt/after"
 logged 3 'reclaim complete(1) clid count(1)'
 must box 3 "[ -d /run/bystander/empty ]"
+must box 3 "rm -r /run/holdfast/serve/*/nfs/.holdfast-nfs/*/v4recov/planted"
 must "$LAB" power-on box2
 until_synced home
 
