@@ -42,7 +42,7 @@ pub fn decide(world: &World<'_>, volume: &Volume, mut age_ms: u64) -> Option<Vol
 /// A run that the next commit can record.
 pub(super) fn new_run(world: &World<'_>, on: &BoxName, alone: bool) -> Run {
     let stamp = world.intent.stamp;
-    // Both only grow, and the low bits are enough to tell runs apart.
+    // Both only grow. Epochs are seconds since 1970, so the sum fits.
     Run {
         on: on.clone(),
         number: stamp.epoch.wrapping_add(stamp.revision) as u32,

@@ -36,7 +36,7 @@ pub struct Service {
 pub struct Run {
     /// The box.
     pub on: BoxName,
-    /// Differs from that of every earlier run.
+    /// Greater than that of every earlier run.
     pub number: u32,
     /// The operator named this box, and it has yet to start.
     pub ordered: bool,

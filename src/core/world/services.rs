@@ -132,6 +132,14 @@ impl<'a> Replica<'a> {
             && run.is_some_and(|run| &run.on == self.on && run.started && self.unit_in(run).is_none())
     }
 
+    /// DRBD 9: this copy served later than that one, and is still good. Both can keep their quorum through the
+    /// tie-breaker, so nothing tells that the other has missed its last writes.
+    fn served_after(&self, other: &Self) -> bool {
+        let last_run = |leg: &Self| Some(self.world.reports.get(leg.on)?.unit(&self.a.resource)?.run);
+        let is_seen = || !self.is_heard() && Self::all(&self.world, self.a).any(|leg| leg.sees_good(self));
+        last_run(self) > last_run(other) && (self.has_quorum() || is_seen())
+    }
+
     /// Why another copy may have been written without this one.
     fn doubt(&self, other: &Self) -> Option<Obstacle<'a>> {
         let is_stale =
@@ -145,7 +153,7 @@ impl<'a> Replica<'a> {
                 .peer(self)
                 .is_some_and(|back| !back.is_connected())
                 .then_some(Obstacle::Unconfirmed(other.on))
-        } else if other.is_back_from_serving() {
+        } else if other.is_back_from_serving() || other.served_after(self) {
             Some(Obstacle::Newer(other.on))
         } else if !self.is_guarded() {
             Some(Obstacle::Unguarded(other.on))
