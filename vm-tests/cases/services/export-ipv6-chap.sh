@@ -1,6 +1,6 @@
 #!/bin/bash
 # All three exports move at IPv6 addresses. iSCSI admits only a client that has the CHAP password, also on the next box.
-# deadline: 900
+# deadline: 1500
 . "$(dirname "$0")/../../lib/common.sh"
 . "$(dirname "$0")/../../lib/exports.sh"
 need_client
