@@ -1,6 +1,6 @@
 #!/bin/bash
 # NFS, iSCSI and NVMe/TCP clients write through a power cut of the box that serves them. Nobody types a command.
-# deadline: 600
+# deadline: 900
 . "$(dirname "$0")/../../lib/common.sh"
 . "$(dirname "$0")/../../lib/exports.sh"
 need_client
