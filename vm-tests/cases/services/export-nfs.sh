@@ -41,7 +41,7 @@ say "a rename just before a power cut is kept, and the next box wakes the client
 must box 4 "mv /mnt/link /mnt/renamed"
 must "$LAB" power-off box2
 until_serving 'running on box3' home
-must box 3 "ls /run/holdfast/serve/*/nfs/renamed"
+must box 3 "readlink /run/holdfast/serve/*/nfs/renamed"
 logged 3 'the NFS client 10.77.0.4:'
 must box 4 "touch /mnt/after"
 logged 3 'reclaim complete(1) clid count(1)'
