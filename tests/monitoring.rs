@@ -3,5 +3,6 @@
 mod events;
 mod formats;
 mod prometheus;
+mod scope;
 mod screens;
 mod site;

@@ -7,8 +7,9 @@ mod changes;
 mod journal;
 mod problems;
 mod resyncs;
+mod scope;
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 use changes::Changes;
 use journal::Journal;
@@ -18,7 +19,7 @@ use resyncs::Resyncs;
 use super::{
     model::{
         activity::{Activity, Latency, News},
-        values::names::BoxName,
+        values::names::{BoxName, VolumeName},
     },
     status::problem::{CLUSTER, Problem},
     world::view::View,
@@ -40,6 +41,8 @@ pub struct Monitor {
     activity: Activity,
     started_ms: Option<u64>,
     last_view: Option<View>,
+    /// The volumes that were not ready in that view, or had a problem.
+    watched: BTreeSet<VolumeName>,
     last_leader: Option<BoxName>,
 }
 
@@ -65,9 +68,7 @@ impl Monitor {
         if !view.is_early && now_ms >= started_ms + STARTUP_MS {
             let view = View { activity: Arc::default(), ..view.clone() };
             if self.last_view.as_ref() != Some(&view) {
-                entries.extend(self.changes.observe(&view));
-                self.problems.observe(&view, now_s);
-                self.resyncs.observe(&view);
+                entries.extend(self.compare(&view, now_s));
                 self.count_leader_change(&view);
             }
             let settled = self.problems.settled(now_ms);
@@ -82,6 +83,20 @@ impl Monitor {
         for entry in entries {
             self.journal.add(now_s, view.me.as_ref().map_or("-", BoxName::as_str), "-", entry);
         }
+    }
+
+    fn compare(&mut self, view: &View, now_s: u64) -> Vec<Entry> {
+        let all = &view.intent.volumes;
+        let volumes: Vec<_> = match self.last_view.as_ref().and_then(|old| scope::affected(old, view)) {
+            Some(names) => names.union(&self.watched).filter_map(|name| all.get(name)).collect(),
+            None => all.values().collect(),
+        };
+        let entries = self.changes.observe(view, &volumes);
+        self.problems.observe(view, &volumes, now_s);
+        self.resyncs.observe(view, &volumes);
+        let is_watched = |name: &&VolumeName| !self.changes.is_ready(name) || self.problems.concern(name);
+        self.watched = volumes.iter().map(|volume| &volume.name).filter(is_watched).cloned().collect();
+        entries
     }
 
     fn count_leader_change(&mut self, view: &View) {

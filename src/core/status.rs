@@ -28,7 +28,7 @@ mod stop;
 mod table;
 
 pub use disks::waits_for;
-pub use health::{NO_MAJORITY, advice, health, problems, volume_health};
+pub use health::{NO_MAJORITY, advice, health, problems, problems_with, volume_health};
 pub use here::{down_here, open_here};
 pub use leg::{check_words, disk_word, kind_word, links_words, sync_done_hundredths};
 pub use pending::pending;

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use super::Entry;
 use crate::core::{
     model::{
+        intent::Volume,
         step::lane,
         values::names::{BoxName, VolumeName},
     },
@@ -31,8 +32,12 @@ pub(super) struct Changes {
 }
 
 impl Changes {
-    /// The differences, causes first.
-    pub fn observe(&mut self, view: &View) -> Vec<Entry> {
+    pub fn is_ready(&self, volume: &VolumeName) -> bool {
+        self.volumes.get(volume).is_some_and(|(state, _)| *state == State::Ready.word())
+    }
+
+    /// The differences, causes first. All but these volumes are ready, as before.
+    pub fn observe(&mut self, view: &View, volumes: &[&Volume]) -> Vec<Entry> {
         let mut entries = Vec::new();
         for name in view.intent.members.keys() {
             let state = if view.alive.contains(name) { "up" } else { "away" };
@@ -48,14 +53,16 @@ impl Changes {
                 view.leader.as_ref().map_or("-", BoxName::as_str).to_owned(),
             ));
         }
-        let redundancy = if self.observe_volumes(view, &mut entries) { "reduced" } else { "full" };
+        let redundancy = if self.observe_volumes(view, volumes, &mut entries) { "reduced" } else { "full" };
         if self.redundancy.replace(redundancy) != Some(redundancy) {
             entries.push(("redundancy", CLUSTER.to_owned(), redundancy.to_owned()));
         }
         self.observe_services(view, &mut entries);
         // The request that removed or renamed them is an event of its own.
         self.boxes.retain(|name, _| view.intent.members.contains_key(name));
-        self.volumes.retain(|name, _| view.intent.volumes.contains_key(name));
+        if self.volumes.len() > view.intent.volumes.len() {
+            self.volumes.retain(|name, _| view.intent.volumes.contains_key(name));
+        }
         entries
     }
 
@@ -76,9 +83,9 @@ impl Changes {
     }
 
     /// Returns whether any volume has fewer usable copies than requested.
-    fn observe_volumes(&mut self, view: &View, entries: &mut Vec<Entry>) -> bool {
+    fn observe_volumes(&mut self, view: &View, volumes: &[&Volume], entries: &mut Vec<Entry>) -> bool {
         let mut is_reduced = false;
-        for volume in view.intent.volumes.values() {
+        for volume in volumes {
             let (state, a) =
                 (volume_state(view, volume), view.intent.assignments.get(&volume.id).filter(|a| a.born));
             let users = a.map(|a| primaries(&view.world(), a)).unwrap_or_default();

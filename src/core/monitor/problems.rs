@@ -4,7 +4,13 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use super::Entry;
 use crate::core::{
-    model::{intent::SnapshotState, report::Report, storage::disk::Standing},
+    model::{
+        intent::{SnapshotState, Volume},
+        report::Report,
+        step::lane,
+        storage::disk::Standing,
+        values::names::VolumeName,
+    },
     status::{
         self,
         problem::{Code, Problem},
@@ -41,10 +47,15 @@ impl Problems {
         Self { open: by_key(open.into_iter()), ..Self::default() }
     }
 
-    pub fn observe(&mut self, view: &View, now_s: u64) {
+    pub fn concern(&self, volume: &VolumeName) -> bool {
+        let first = (lane(volume.as_str()), String::new(), None);
+        self.current.range(&first..).next().is_some_and(|((path, ..), _)| *path == first.0)
+    }
+
+    pub fn observe(&mut self, view: &View, volumes: &[&Volume], now_s: u64) {
         let hidden = self.open.values().filter(|problem| may_be_hidden(problem, view, now_s));
         // The last of a key wins: its first line in `health`, or else the hidden problem.
-        self.current = by_key(hidden.cloned().chain(status::problems(view).into_iter().rev()));
+        self.current = by_key(hidden.cloned().chain(status::problems_with(view, volumes).into_iter().rev()));
     }
 
     /// The changes that have lasted long enough by now.

@@ -3,7 +3,10 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use crate::core::{
-    model::values::names::{BoxName, VolumeId},
+    model::{
+        intent::Volume,
+        values::names::{BoxName, VolumeId},
+    },
     status::{redundancy::out_of_sync_bytes, sync_done_hundredths},
     world::view::View,
 };
@@ -22,8 +25,9 @@ pub(super) struct Resyncs {
 }
 
 impl Resyncs {
-    pub fn observe(&mut self, view: &View) {
-        let copies = view.intent.assignments.values().flat_map(|a| a.replicas().map(move |on| (a, on)));
+    pub fn observe(&mut self, view: &View, volumes: &[&Volume]) {
+        let assignments = volumes.iter().filter_map(|volume| view.intent.assignments.get(&volume.id));
+        let copies = assignments.chain(view.intent.meta()).flat_map(|a| a.replicas().map(move |on| (a, on)));
         let targets = copies.filter(|(a, on)| sync_done_hundredths(view, a, on).is_some());
         self.left_bytes = targets
             .filter_map(|(a, on)| Some(((a.id.clone(), on.clone()), out_of_sync_bytes(view, a, on)?)))

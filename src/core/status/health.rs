@@ -40,6 +40,11 @@ pub fn health(view: &View) -> Vec<String> {
 
 /// All problems that this box knows of, causes before their effects. A resync is one only while a single copy is usable.
 pub fn problems(view: &View) -> Vec<Problem> {
+    problems_with(view, &Vec::from_iter(view.intent.volumes.values()))
+}
+
+/// The same, if the replication of all but these volumes is known to be healthy.
+pub fn problems_with(view: &View, volumes: &[&Volume]) -> Vec<Problem> {
     if let Some(removed) = &view.removed {
         return vec![Code::BoxRemoved.at(CLUSTER, removed)]; // whatever else it sees follows from that
     }
@@ -63,7 +68,7 @@ pub fn problems(view: &View) -> Vec<Problem> {
     all.extend(Code::MixedDrbd.each(CLUSTER, mixed_drbd(view)));
     all.extend(orphan_lvs::lvs(view));
     all.extend(Code::StoreDegraded.each(CLUSTER, meta(view)));
-    all.extend(view.intent.volumes.values().flat_map(|volume| replication(view, volume)));
+    all.extend(volumes.iter().flat_map(|volume| replication(view, volume)));
     all.extend(view.intent.volumes.values().flat_map(|volume| snapshots::of_volume(view, volume)));
     all.extend(view.intent.volumes.values().flat_map(|volume| services::problems(view, volume)));
     for (name, report) in view.all_current() {
