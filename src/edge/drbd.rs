@@ -10,6 +10,7 @@ mod answers;
 pub mod events;
 pub mod fence_socket;
 mod files;
+mod folder;
 mod format;
 mod hold;
 pub mod meta;
@@ -30,6 +31,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use folder::FolderCache;
 pub use hold::{Holds, hold};
 use patience::DEADLINE;
 
@@ -44,7 +46,7 @@ use crate::core::{
             bitmaps::Peers,
             fence,
             numbers::META_NAME,
-            res_file::{self, ResFile},
+            res_file::{self, ConfFile, ResFile},
         },
         report::Known,
         step::{Only, SeedHow, StepClass, StepError, check_forgotten, check_source},
@@ -123,6 +125,8 @@ pub struct Drbd {
     dev: PathBuf,
     /// Notes that could not be written, and those that hold until then.
     kept: Mutex<BTreeMap<String, (u32, Option<Instant>)>>,
+    seen_files: FolderCache<Option<ConfFile>>,
+    seen_notes: FolderCache<Option<u32>>,
 }
 
 impl Drbd {
@@ -137,6 +141,8 @@ impl Drbd {
             sys_block: "/sys/block".into(),
             dev: "/dev".into(),
             kept: Mutex::default(),
+            seen_files: FolderCache::default(),
+            seen_notes: FolderCache::default(),
         }
     }
 

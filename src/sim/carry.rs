@@ -17,7 +17,7 @@ use crate::core::{
     model::{
         drbd::{
             Resource, fence,
-            res_file::{self, ConfFile},
+            res_file::{self},
         },
         message::Message,
         report::{Known, Source},
@@ -182,17 +182,7 @@ impl World {
         match source {
             Source::Vgs => Facts::Vgs(Known::Known(machine.storage.look_vgs())),
             Source::Disks => Facts::Disks(Known::Known(machine.storage.look_disks())),
-            Source::Conf => {
-                let ours = machine.conf.iter().filter(|(_, text)| ResFile(text).is_ours());
-                let file = |(name, text): (&String, &String)| {
-                    let adjusted = machine.adjusted.get(name) == Some(&res_file::crc(text));
-                    (
-                        name.clone(),
-                        ConfFile { strict: machine.strict.contains(name), ..ConfFile::of(text, adjusted) },
-                    )
-                };
-                Facts::Conf(Known::Known(ours.map(file).collect()))
-            }
+            Source::Conf => Facts::Conf(Known::Known(machine.look_conf())),
             Source::Counters => Facts::Counters(self.kernels.counters(at)),
             // The model's boxes have the addresses that they are given.
             Source::Addresses => Facts::Addresses(BTreeSet::new()),

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use self::res_file::ResFile;
+use self::res_file::{ConfFile, ResFile};
 use super::storage::Storage;
 use crate::core::{
     model::{
@@ -10,6 +10,7 @@ use crate::core::{
         intent::{Change, Intent, Record, Round, Txn},
         report::{LEVEL, Source, hold::Held, missed_writes::MissedWrites, mounts::Mounts},
         service::Unit,
+        util::memo::Memo,
         util::{hex, shared::Shared},
         values::names::{BoxName, VolumeId},
     },
@@ -103,6 +104,8 @@ pub struct Machine {
     pub storage: Storage,
     /// The system disk: .res files by resource.
     pub conf: BTreeMap<String, String>,
+    /// The text that each file had at the last look, and what was read of it.
+    seen_conf: Memo<BTreeMap<String, (String, ConfFile)>>,
     /// To which texts (their checksums) the kernel was adjusted since the box has power.
     pub adjusted: BTreeMap<String, u32>,
     /// The resources whose quorum was made strict since then.
@@ -248,6 +251,7 @@ impl Machine {
             keys_made: 0,
             storage: Storage::default(),
             conf: BTreeMap::new(),
+            seen_conf: Memo::default(),
             adjusted: BTreeMap::new(),
             strict: BTreeSet::new(),
             saved: None,
@@ -291,6 +295,20 @@ impl Machine {
     /// Somebody else made a .res file of that name.
     pub fn has_foreign_conf(&self, resource: &str) -> bool {
         self.conf.get(resource).is_some_and(|text| !ResFile(text).is_ours())
+    }
+
+    /// Its own .res files. Like the daemon, it parses only those that have changed.
+    pub fn look_conf(&self) -> BTreeMap<String, ConfFile> {
+        self.seen_conf.with(|seen| {
+            let file = |(name, text): (&String, &String)| {
+                let cached = seen.get(name).filter(|(old, _)| old == text).map(|(_, file)| *file);
+                let file = cached.unwrap_or_else(|| ConfFile::of(text, false));
+                seen.extend(cached.is_none().then(|| (name.clone(), (text.clone(), file))));
+                let adjusted = self.adjusted.get(name) == Some(&file.crc);
+                (name.clone(), ConfFile { adjusted, strict: self.strict.contains(name), ..file })
+            };
+            self.conf.iter().filter(|(_, text)| ResFile(text).is_ours()).map(file).collect()
+        })
     }
 
     /// Another pair: the public key.

@@ -29,13 +29,19 @@ use crate::{
 impl Drbd {
     /// Our .res files by resource.
     pub fn conf(&self) -> Known<BTreeMap<String, ConfFile>> {
-        let known = |(resource, text): (String, String)| {
-            let adjusted = self.adjusted(&resource, res_file::crc(&text));
-            let strict = self.strict_path(&resource).exists();
-            (resource, ConfFile { strict, ..ConfFile::of(&text, adjusted) })
+        let read = |path: &Path| Ok(ours(path)?.map(|text| ConfFile::of(&text, false)));
+        let files = match self.seen_files.scan(&self.folder, ".res", read) {
+            Ok(files) => files,
+            Err(error) => return Known::Unknown(format!("{}: {error}", self.folder.display())),
         };
-        let all = || self.files().map(|files| files.into_iter().map(known).collect());
-        all().map_or_else(|e| Known::Unknown(format!("{}: {e}", self.folder.display())), Known::Known)
+        let notes = self.seen_notes.scan(&self.notes, "", |path| Ok(read_note(path))).unwrap_or_default();
+        let known = |(resource, file): (String, Option<ConfFile>)| {
+            let file = file?;
+            let adjusted = notes.get(&resource) == Some(&Some(file.crc)) || self.is_kept(&resource, file.crc);
+            let strict = self.strict_path(&resource).exists();
+            Some((resource, ConfFile { adjusted, strict, ..file }))
+        };
+        Known::Known(files.into_iter().filter_map(known).collect())
     }
 
     /// The texts of our .res files by resource.
@@ -103,16 +109,16 @@ impl Drbd {
         fs::remove_file(&path).and_then(|()| sync_folder(&path)).map_err(failed)
     }
 
-    /// What adjust noted: it brought the kernel to the text with this checksum, in this life of the kernel.
-    fn adjusted(&self, resource: &str, crc: u32) -> bool {
+    /// A note in memory says that adjust brought the kernel to the text with this checksum.
+    fn is_kept(&self, resource: &str, crc: u32) -> bool {
         let kept = self.kept.lock().unwrap_or_else(PoisonError::into_inner).get(resource).copied();
         let holds = |until: Option<Instant>| until.is_none_or(|until| Instant::now() < until);
-        kept.is_some_and(|(of, until)| of == crc && holds(until)) || self.is_noted(resource, crc)
+        kept.is_some_and(|(of, until)| of == crc && holds(until))
     }
 
-    /// The same, and no setting is left to be tried again.
+    /// A note in a file says so: no setting is left to be tried again.
     pub(super) fn is_noted(&self, resource: &str, crc: u32) -> bool {
-        fs::read_to_string(self.notes.join(resource)).is_ok_and(|text| text == crc.to_string())
+        read_note(&self.notes.join(resource)) == Some(crc)
     }
 
     /// The kernel is about to differ from the file.
@@ -155,6 +161,10 @@ impl Drbd {
     pub(super) fn path(&self, resource: &str) -> PathBuf {
         self.folder.join(format!("{resource}.res"))
     }
+}
+
+fn read_note(path: &Path) -> Option<u32> {
+    fs::read_to_string(path).ok()?.parse().ok()
 }
 
 /// The file's text if it begins with our mark; None if there is no file or another's.

@@ -15,7 +15,7 @@ fn drbd(name: &str) -> Option<Drbd> {
     let folder = std::env::temp_dir().join(format!("holdfast-drbd-{name}-{}", std::process::id()));
     fs::create_dir_all(&folder).unwrap();
     let [notes, devices, sys_block, dev] = ["notes", "devices", "block", "dev"].map(|name| folder.join(name));
-    Some(Drbd { programs, folder, notes, devices, sys_block, dev, kept: Mutex::default() })
+    Some(Drbd { folder, notes, devices, sys_block, dev, ..Drbd::new(programs) })
 }
 
 fn device(nr: u16, minor: u32) -> String {
