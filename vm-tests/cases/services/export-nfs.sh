@@ -71,7 +71,7 @@ lock_is_kept
 move_to 2 home
 
 say "a clone beside its origin, for other clients"
-must box 1 "mkdir $V/copy && echo home@ >$V/copy/from"
+must box 1 "mkdir $V/copy && echo box2 box3 >$V/copy/place && echo home@ >$V/copy/from"
 until_synced copy
 serve_copy allow=10.77.0.1,10.77.0.128/25
 move_to 2 copy
