@@ -9,6 +9,7 @@ pub mod event;
 mod event_files;
 pub mod monitor;
 pub mod observers;
+pub mod priority;
 pub mod recounts;
 pub mod sink;
 mod udev_debounce;
@@ -31,6 +32,7 @@ use event::Event;
 use monitor::{Note, Notes};
 use observers::Observers;
 use udev_debounce::UdevDebounce;
+use workers::Workers;
 
 use crate::{
     core::{
@@ -41,7 +43,7 @@ use crate::{
             message::{JoinAnswer, JoinAsk, Message},
             refusal::{Errno, Refusal},
             report::Source,
-            step::{Job, Step, StepClass},
+            step::{Step, StepClass},
             util::hex,
             values::names::BoxName,
             wish::{Request, Wish},
@@ -130,8 +132,7 @@ pub struct Daemon {
     fences: BTreeMap<u64, FenceRequest>,
     /// Answers that go out once the view that shows them is published.
     due: Vec<(Answer, Result<(), Refusal>)>,
-    jobs: VecDeque<Job>,
-    working: usize,
+    workers: Workers,
     debounce: UdevDebounce,
     members: Vec<types::Member>,
     looked: Instant,
@@ -171,8 +172,7 @@ impl Daemon {
             votes: BTreeMap::new(),
             fences: BTreeMap::new(),
             due: Vec::new(),
-            jobs: VecDeque::new(),
-            working: 0,
+            workers: Workers::default(),
             debounce: UdevDebounce::default(),
             outbox: Outbox::default(),
             shown: Shown::default(),
@@ -266,8 +266,8 @@ impl Daemon {
             }
             Event::ServicesChanged => self.edges.observers.look(Source::Services, 0),
             Event::MountsChanged => self.edges.observers.look(Source::Mounts, 0),
-            Event::WorkerFree => {
-                self.working = self.working.saturating_sub(1);
+            Event::WorkerFree(priority) => {
+                self.workers.free(priority);
                 self.start_jobs();
             }
             Event::Stop => {
@@ -346,11 +346,16 @@ impl Daemon {
             }
             Output::NewKey { than, forget_older } => self.new_key(&than, forget_older),
             Output::Run(job) => {
-                self.jobs.push_back(job);
+                self.workers.add(job);
                 self.start_jobs();
             }
             Output::Recount(resource) => drop(self.edges.recounts.send(resource)),
-            Output::Observe(source, request) => self.edges.observers.look(source, request),
+            Output::Observe(source, request) => {
+                if source == Source::Vgs {
+                    self.debounce.cover();
+                }
+                self.edges.observers.look(source, request);
+            }
             Output::Members(members) => {
                 self.show_keys();
                 self.set_members(&members);
@@ -595,7 +600,7 @@ impl Daemon {
     }
 
     fn routine(&mut self) {
-        if self.debounce.take_due(Instant::now(), self.working > 0) {
+        if self.debounce.take_due(Instant::now(), self.workers.are_busy()) {
             DISKS.into_iter().for_each(|source| self.edges.observers.look(source, 0));
         }
         if self.addressed.elapsed() >= ADDRESSES_AGAIN {

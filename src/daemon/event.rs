@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use super::priority::Priority;
 use crate::{
     core::{
         model::{
@@ -61,7 +62,7 @@ pub enum Event {
     /// Another box has news for the monitor.
     News(News),
     /// A worker is free again.
-    WorkerFree,
+    WorkerFree(Priority),
     /// SIGTERM or SIGINT.
     Stop,
 }

@@ -1,8 +1,8 @@
 //! When udev's events about LVM's devices are looked into.
 //!
 //! Each command of LVM causes some, and a look means LVM's whole report, which costs as much as the command.
-//! A job is followed by a look of its own anyway. So while jobs run, and for a moment after, such events only
-//! add up to one look later: somebody else may have caused one of them.
+//! So they wait while jobs run, and for a moment after. The report that follows a job covers all events before it,
+//! whoever caused them.
 
 use std::time::{Duration, Instant};
 
@@ -23,6 +23,11 @@ pub(super) struct UdevDebounce {
 impl UdevDebounce {
     pub(super) fn hear(&mut self, now: Instant) {
         self.heard.get_or_insert(now);
+    }
+
+    /// LVM is about to be asked for another reason.
+    pub(super) fn cover(&mut self) {
+        self.heard = None;
     }
 
     /// Whether to look now. `working`: a job runs.
@@ -58,5 +63,15 @@ mod tests {
         assert_eq!(looks(|at| at < 6, |at| at < 4 || at == 5), [8]);
         assert_eq!(looks(|_| true, |_| true), [15, 31]);
         assert_eq!(looks(|_| false, |at| at < 4), [0_u64; 0]);
+    }
+
+    #[test]
+    fn a_report_covers_only_earlier_events() {
+        let (now, mut echoes) = (Instant::now(), UdevDebounce::default());
+        echoes.hear(now);
+        echoes.cover();
+        assert!(!echoes.take_due(now, false));
+        echoes.hear(now);
+        assert!(echoes.take_due(now, false));
     }
 }

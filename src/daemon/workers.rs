@@ -1,6 +1,7 @@
 //! Runs each job in a thread of its own.
 
 use std::{
+    collections::{BTreeMap, VecDeque},
     panic::{AssertUnwindSafe, catch_unwind},
     sync::Arc,
     time::Instant,
@@ -10,6 +11,7 @@ use super::{
     Daemon,
     event::Event,
     monitor::{Note, Notes},
+    priority::Priority,
 };
 use crate::{
     core::{
@@ -19,30 +21,56 @@ use crate::{
     host::Host,
 };
 
-/// Jobs that run at once; a wedged one does not count.
+/// Jobs of one priority that run at once; a wedged one does not count.
 const WORKERS: usize = 16;
+
+/// For each priority, the jobs that wait and the number that run. A failover therefore never queues behind bulk work.
+#[derive(Default)]
+pub(super) struct Workers(BTreeMap<Priority, (VecDeque<Job>, usize)>);
+
+impl Workers {
+    pub fn add(&mut self, job: Job) {
+        self.0.entry(Priority::of(&job)).or_default().0.push_back(job);
+    }
+
+    /// A job of this priority has ended.
+    pub fn free(&mut self, priority: Priority) {
+        self.0.entry(priority).and_modify(|(_, running)| *running -= 1);
+    }
+
+    pub fn are_busy(&self) -> bool {
+        self.0.values().any(|(_, running)| *running > 0)
+    }
+
+    /// The most urgent job that may start. It counts as running.
+    fn next(&mut self) -> Option<(Priority, Job)> {
+        let mut open = self.0.iter_mut().filter(|(_, (_, running))| *running < WORKERS);
+        open.find_map(|(priority, (waiting, running))| {
+            Some((*priority, waiting.pop_front().inspect(|_| *running += 1)?))
+        })
+    }
+}
 
 impl Daemon {
     pub(super) fn start_jobs(&mut self) {
-        while self.working < WORKERS {
-            let Some(job) = self.jobs.pop_front() else { return };
-            self.working += 1;
+        while let Some((priority, job)) = self.workers.next() {
             let (host, events) = (Arc::clone(&self.edges.host), self.edges.events.clone());
             let monitor = self.edges.monitor.clone();
             let worker = std::thread::Builder::new().name("worker".to_owned());
             let Job { lane, steps } = job.clone();
             let spawned = worker.spawn(move || {
-                let done = catch_unwind(AssertUnwindSafe(|| work(host.as_ref(), &job, &monitor)));
+                let done =
+                    priority.run(|| catch_unwind(AssertUnwindSafe(|| work(host.as_ref(), &job, &monitor))));
                 // Without an end of it the lane would be taken for busy for ever.
                 let why = "a bug in holdfast ended it; the log says where";
                 let result = done.unwrap_or_else(|_| failed_at_first(&job.steps, why.to_owned()));
                 let result = result.map_or(Ok(()), Err);
                 drop(events.send(Event::Node(Input::JobDone { lane: job.lane, steps: job.steps, result })));
-                drop(events.send(Event::WorkerFree));
+                drop(events.send(Event::WorkerFree(priority)));
             });
             if let Err(error) = spawned {
                 log::error!("{lane}: no thread for its steps: {error}");
-                self.working -= 1;
+                self.workers.free(priority);
                 let text = format!("no thread could be started for it: {error}");
                 let result = failed_at_first(&steps, text).map_or(Ok(()), Err);
                 self.post(Event::Node(Input::JobDone { lane, steps, result }));
@@ -73,4 +101,29 @@ fn work(host: &dyn Host, job: &Job, monitor: &Notes) -> Option<(Step, StepError)
         }
     }
     None
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::core::model::{drbd::numbers::META_NAME, step::lane};
+
+    #[test]
+    fn the_store_and_a_failover_overtake_bulk_work() {
+        let job = |name: &str, step: fn(String) -> Step| Job {
+            lane: lane(name),
+            steps: vec![step(name.to_owned())],
+        };
+        let adjust = |resource| Step::Adjust { resource, forget: Vec::new(), needs_source: false };
+        let started =
+            |workers: &mut Workers| Vec::from_iter(std::iter::from_fn(|| Some(workers.next()?.1.lane)));
+        let mut workers = Workers::default();
+        (0..50).for_each(|nr| workers.add(job(&nr.to_string(), adjust)));
+        assert_eq!(started(&mut workers).len(), WORKERS);
+        workers.add(job("db", |resource| Step::Promote { resource }));
+        workers.add(job(META_NAME, adjust));
+        assert_eq!(started(&mut workers), [META_NAME, "db"].map(lane));
+        [Priority::Normal, Priority::Bulk].into_iter().for_each(|priority| workers.free(priority));
+        assert_eq!(started(&mut workers), [lane(&WORKERS.to_string())]);
+    }
 }

@@ -2,6 +2,7 @@
 //! is at all. Only how soon it is worth one: each LV that is made changes several.
 
 use std::{
+    collections::BTreeMap,
     io::{self, PipeReader, PipeWriter},
     os::fd::AsFd,
     thread::{self, JoinHandle},
@@ -32,7 +33,7 @@ fn matters(name: &str) -> bool {
 /// What events were about, the least urgent first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Heard {
-    /// Only what each command of LVM touches: mapped devices, and disks that are PVs.
+    /// Only what each command of LVM touches: mapped devices, and disks that were PVs before.
     Lvm,
     /// Something on another disk has changed.
     Change,
@@ -88,6 +89,7 @@ impl Drop for Monitor {
 fn hear(socket: &udev::MonitorSocket, stopped: &PipeReader, on: &impl Fn(Heard)) -> io::Result<()> {
     // What was there before the socket listened is found by a look after it.
     on(Heard::OtherDisks);
+    let mut pvs = BTreeMap::new();
     loop {
         let mut most = None;
         let mut since: Option<Instant> = None;
@@ -101,7 +103,9 @@ fn hear(socket: &udev::MonitorSocket, stopped: &PipeReader, on: &impl Fn(Heard))
             for event in socket.iter() {
                 count += 1;
                 let is_pv = event.property_value("ID_FS_TYPE").is_some_and(|kind| kind == PV);
-                most = most.max(heard(&event.sysname().to_string_lossy(), event.event_type(), is_pv));
+                let was_pv = pvs.insert(event.devnum(), is_pv) == Some(true);
+                most =
+                    most.max(heard(&event.sysname().to_string_lossy(), event.event_type(), is_pv && was_pv));
             }
             if count == 0 {
                 // Readable and yet nothing: events were lost (the socket's buffer was full).
