@@ -18,6 +18,7 @@ mod thin_tools;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    fs,
     path::Path,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::{Duration, Instant},
@@ -52,6 +53,8 @@ const METADATA_AREA: [&str; 2] = ["--metadatasize", "15m"];
 const TOGETHER: Duration = Duration::from_millis(100);
 /// For so long an LV that lvcreate has made is not asked about: the next step of its job begins at once.
 const JUST_NOW: Duration = Duration::from_secs(1);
+/// See udev-rules/57-holdfast-lvs.rules.
+const NEW_LVS: &str = "/run/holdfast/new-lvs";
 
 pub(crate) type Report = Result<Arc<VgReport>, StepError>;
 /// By device: the group that it is to be in, and which disk it is.
@@ -143,7 +146,7 @@ impl Lvm {
         for tag in &tags::of_new(lv, volume) {
             cmd = cmd.args(["--addtag", tag]);
         }
-        let result = cmd.arg(&vg).args(pv.iter().copied()).run();
+        let result = cmd.arg(&vg).args(pv.iter().copied()).create_unprobed(lv);
         match result {
             Err(error) if error.text.contains("already exists") => self.reuse(lv),
             result => result.map(|()| self.made().extend([(lv.clone(), Instant::now())])),
@@ -393,6 +396,18 @@ impl Call<'_> {
     /// What a writing command prints is of no interest if it succeeds.
     fn run(self) -> Result<(), StepError> {
         self.ask().map(drop)
+    }
+
+    /// Runs the lvcreate of a copy. If the note for udev cannot be written, it only takes longer.
+    fn create_unprobed(self, lv: &LvRef) -> Result<(), StepError> {
+        let note = format!("{NEW_LVS}/{}:{}", lv::vg_name(&lv.pool), lv.name);
+        // An LV that has this name already may be somebody else's.
+        if !Path::new(&lv::lv_path(&lv.pool, &lv.name)).exists() {
+            drop(fs::create_dir_all(NEW_LVS).and_then(|()| fs::write(&note, "")));
+        }
+        let result = self.run();
+        drop(fs::remove_file(note));
+        result
     }
 
     fn ask(self) -> Result<Output, StepError> {

@@ -175,7 +175,7 @@ impl Lvm {
             for tag in tags::of_new(lv, volume).into_iter().chain(of.map(|of| format!("{FROM}{}", of.name))) {
                 cmd = cmd.args(["--addtag", &tag]);
             }
-            cmd.run()
+            cmd.create_unprobed(lv)
         })
     }
 
