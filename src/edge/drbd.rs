@@ -7,6 +7,7 @@
 //! is due (core), LVs (edge/lvm.rs), the stream of events (edge/drbd/events.rs).
 
 mod answers;
+mod dry_run;
 pub mod events;
 pub mod fence_socket;
 mod files;
@@ -15,6 +16,7 @@ mod format;
 mod hold;
 pub mod meta;
 mod names;
+mod netlink;
 mod paths;
 mod patience;
 mod quorum;
@@ -26,7 +28,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     fs,
     path::{Path, PathBuf},
-    sync::{Arc, Mutex},
+    sync::{Arc, Mutex, PoisonError},
     thread::sleep,
     time::{Duration, Instant},
 };
@@ -71,6 +73,7 @@ const DOWN_TRIES: u32 = 40;
 const LOOK_PAUSE: Duration = Duration::from_millis(250);
 /// Settings that have to wait for a pause between writes are tried again after so long.
 const DISK_AGAIN: Duration = Duration::from_secs(300);
+const FENCING_ON: &str = "--fencing=resource-and-stonith";
 
 /// The module that is loaded, if one is.
 pub fn module_version() -> Option<DrbdVersion> {
@@ -125,6 +128,8 @@ pub struct Drbd {
     dev: PathBuf,
     /// Notes that could not be written, and those that hold until then.
     kept: Mutex<BTreeMap<String, (u32, Option<Instant>)>>,
+    /// Minors whose metadata was created and not attached yet.
+    new_metadata: Mutex<BTreeSet<u32>>,
     seen_files: FolderCache<Option<ConfFile>>,
     seen_notes: FolderCache<Option<u32>>,
 }
@@ -141,6 +146,7 @@ impl Drbd {
             sys_block: "/sys/block".into(),
             dev: "/dev".into(),
             kept: Mutex::default(),
+            new_metadata: Mutex::default(),
             seen_files: FolderCache::default(),
             seen_notes: FolderCache::default(),
         }
@@ -220,7 +226,9 @@ impl Drbd {
         } else {
             cmd.args(["v08", device, "internal", "create-md"])
         };
-        call(&cmd)
+        call(&cmd)?;
+        self.new_metadata.lock().unwrap_or_else(PoisonError::into_inner).insert(minor);
+        Ok(())
     }
 
     /// Brings the kernel to what the file says.
@@ -267,7 +275,16 @@ impl Drbd {
         let named = self.name_devices(resource, &text);
         self.bound_discards(&text);
         let file = self.path_to_adjust(resource, &text)?;
-        let adjusted = self.adjust_but_size(resource, &file, &text, running.as_ref());
+        let is_new = self.take_new_metadata(&text);
+        let adjusted = match &running {
+            None => self.up(resource, &file, &text, is_new),
+            Some(found) if self.lacks_only_fencing(found, &text) => {
+                found.devices.values().try_for_each(|device| {
+                    call(&self.drbdsetup().args(["disk-options", &device.minor.to_string(), FENCING_ON]))
+                })
+            }
+            Some(found) => self.adjust_but_size(resource, &file, &text, found),
+        };
         // Links come after disks, and were not made then.
         let is_written = adjusted.as_ref().is_err_and(is_written);
         let adjusted = if is_written {
@@ -299,6 +316,18 @@ impl Drbd {
             self.note(resource, res_file::crc(&text));
         }
         Ok(())
+    }
+
+    /// Whether all devices in this file have got their metadata since the last `adjust`.
+    fn take_new_metadata(&self, text: &str) -> bool {
+        let mut new = self.new_metadata.lock().unwrap_or_else(PoisonError::into_inner);
+        ResFile(text).minors().values().filter(|minor| !new.remove(minor)).count() == 0
+    }
+
+    /// 8.4: the copies of a new volume have met, and fencing is all that its file has gained.
+    fn lacks_only_fencing(&self, found: &Resource, text: &str) -> bool {
+        fence::has_met(&found.clone().as_one())
+            && res_file::crc_before_fencing(text).is_some_and(|crc| self.is_noted(&found.name, crc))
     }
 
     /// Linux 6.1 lets a thin LV discard 16 GiB at once. Its DRBD takes that in 32 bits, finds 0, and turns

@@ -22,7 +22,8 @@ median() {
 row() {
     [ -e "$figures/$2-theirs" ] || return 0
     awk -v what="$1" -v ours="$(median "$2")" -v theirs="$(median "$2-theirs")" -v unit="$3" -v by="$4" \
-        'BEGIN { printf "| %s | %.1f %s | %.1f %s | %.2f |\n", what, ours / by, unit, theirs / by, unit, ours / theirs }'
+        'BEGIN { form = unit ? "%.1f " unit : "%d"
+            printf "| %s | " form " | " form " | %s |\n", what, ours / by, theirs / by, theirs ? sprintf("%.2f", ours / theirs) : "" }'
 }
 
 # together COMMAND NUMBER...: runs it in these boxes at the same time.

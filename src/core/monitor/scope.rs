@@ -3,11 +3,7 @@
 //! Only differences that are known to concern single volumes are traced. Any other concerns them all, so a new field
 //! in a view or a report is safe by default.
 
-use std::{
-    collections::BTreeSet,
-    mem::take,
-    sync::Arc,
-};
+use std::{collections::BTreeSet, mem::take, sync::Arc};
 
 use crate::core::{
     model::{

@@ -72,7 +72,9 @@ impl Drbd {
             Some(old) => old,
             None => self.check_minor_is_ours(resource, text).map(|()| String::new())?,
         };
-        if res_file::crc(&old) != res_file::crc(text) {
+        // The note of the old text tells `adjust` when only fencing is left to do.
+        let before = res_file::crc(&old);
+        if before != res_file::crc(text) && Some(before) != res_file::crc_before_fencing(text) {
             self.forget_note(resource).map_err(failed)?;
         }
         replace(&path, &res_file::keep_pins(&old, text)).map_err(failed)

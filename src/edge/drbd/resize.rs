@@ -16,8 +16,8 @@ use crate::{
         step::{NewSize, StepClass, StepError},
     },
     edge::{
-        outcome::{needs_primary, refused, step_error, too_early},
-        run::{Cmd, Tool, run},
+        outcome::{needs_primary, refused, too_early},
+        run::Tool,
         tail::device_size,
     },
 };
@@ -108,11 +108,10 @@ impl Drbd {
         resource: &str,
         file: &Path,
         text: &str,
-        found: Option<&Resource>,
+        found: &Resource,
     ) -> Result<(), StepError> {
         let would_resize = res_file::pins(text).into_iter().any(|(nr, pin)| {
-            let attached =
-                found.and_then(|found| found.devices.get(&nr)).filter(|device| !device.is_diskless());
+            let attached = found.devices.get(&nr).filter(|device| !device.is_diskless());
             attached.is_some_and(|device| device_size(device.minor) != Some(pin))
         });
         if !would_resize {
@@ -121,48 +120,18 @@ impl Drbd {
                 result => return result,
             }
         }
-        // Neither recorded nor quoted: the links' secret is among the options.
-        let dry = self.drbdadm_by(resource, file).recorded_by(None).args(["-d", "adjust", resource]);
+        let mut commands = self.dry_run(resource, file, "adjust")?;
+        commands.retain(|it| it.words.first().is_some_and(|verb| verb != "resize" && verb != "check-resize"));
         let mut result = Ok(());
-        for line in run(&dry).map_err(|error| step_error(&error))?.stdout.lines() {
-            let Some((tool, words)) = other_than_resize(line) else { continue };
-            let (options, words): (Vec<_>, Vec<_>) =
-                words.into_iter().partition(|word| word.starts_with("--"));
-            let cmd: Cmd = self.programs.cmd(tool, self.patience(resource)).recorded_by(None);
-            match call(&cmd.args(words).unsaid(options)) {
+        for command in commands {
+            match self.run_planned(resource, &command) {
                 // A disk must not be attached after its activity log could not be applied.
-                Err(error) if error.class == StepClass::Wedged || tool == Tool::Drbdmeta => {
+                Err(error) if error.class == StepClass::Wedged || command.tool == Tool::Drbdmeta => {
                     return Err(error);
                 }
                 this => result = result.and(this),
             }
         }
         result
-    }
-}
-
-/// A command in the output of `drbdadm -d`, which escapes with backslashes. No word of our files has a space.
-fn other_than_resize(line: &str) -> Option<(Tool, Vec<String>)> {
-    let mut words = line.split_whitespace().map(|word| word.replace('\\', ""));
-    let tool = match words.next()?.rsplit('/').next()? {
-        "drbdsetup" | "drbdsetup-84" => Tool::Drbdsetup,
-        "drbdmeta" => Tool::Drbdmeta,
-        _ => return None,
-    };
-    let words: Vec<_> = words.collect();
-    (!matches!(words.first()?.as_str(), "resize" | "check-resize")).then_some((tool, words))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_dry_run_is_repeated_without_its_resize() {
-        assert_eq!(other_than_resize("drbdsetup-84 resize 1000 --size=8s"), None);
-        assert_eq!(other_than_resize("drbdsetup check-resize 1000"), None);
-        let words = ["connect", "resize", "ipv6:[::1]:7000"].map(String::from).into();
-        let line = r"drbdsetup-84 connect resize ipv6:\[::1\]:7000";
-        assert_eq!(other_than_resize(line), Some((Tool::Drbdsetup, words)));
     }
 }

@@ -232,16 +232,25 @@ fn disk(text: &mut String, a: &Assignment, drbd: DrbdVersion, fencing: bool) {
     line!(text, "    disk {{");
     line!(text, "        on-io-error detach;");
     if fencing {
-        line!(
-            text,
-            "        # Without the other replica nothing is written before a majority of boxes agrees."
-        );
-        line!(text, "        {FENCING}");
+        ask_first(text);
     }
     let rates = [("c-max-rate", "1G"), ("c-min-rate", "4M"), ("c-fill-target", "1M")];
     let rates = if drbd.is_9() { &rates[..2] } else { &rates };
     chosen(text, a, drbd, Section::Disk, rates);
     line!(text, "    }}");
+}
+
+/// The [checksum](pins::crc) of the same file without fencing. None: it has none.
+pub fn crc_before_fencing(text: &str) -> Option<u32> {
+    let (mut option, mut handler) = (String::new(), String::new());
+    ask_first(&mut option);
+    handlers(&mut handler);
+    text.contains(&option).then(|| pins::crc(&text.replace(&option, "").replace(&handler, "")))
+}
+
+fn ask_first(text: &mut String) {
+    line!(text, "        # Without the other replica nothing is written before a majority of boxes agrees.");
+    line!(text, "        {FENCING}");
 }
 
 fn handlers(text: &mut String) {

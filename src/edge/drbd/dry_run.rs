@@ -1,0 +1,98 @@
+//! Asks drbdadm which commands it would run, so that only the necessary ones are started.
+
+use std::{
+    fs::{self, DirBuilder},
+    os::unix::fs::{DirBuilderExt, symlink},
+    path::Path,
+};
+
+use super::{Drbd, call, netlink};
+use crate::{
+    core::model::{drbd::res_file::ResFile, step::StepError},
+    edge::{
+        outcome::step_error,
+        run::{Tool, run},
+    },
+};
+
+/// Where drbdadm notes the file of each resource and minor (registry.c in drbd-utils).
+const REGISTRY: &str = "/run/drbd";
+
+/// A line of `drbdadm -d`.
+#[derive(Debug, PartialEq)]
+pub(super) struct Planned {
+    pub tool: Tool,
+    pub words: Vec<String>,
+    /// Neither recorded nor quoted: the links' secret is among them.
+    options: Vec<String>,
+}
+
+impl Planned {
+    /// drbdadm escapes with backslashes. No word of our files has a space.
+    fn parse(line: &str) -> Option<Self> {
+        let mut words = line.split_whitespace().map(|word| word.replace('\\', ""));
+        let tool = match words.next()?.rsplit('/').next()? {
+            "drbdsetup" | "drbdsetup-84" => Tool::Drbdsetup,
+            "drbdmeta" => Tool::Drbdmeta,
+            _ => return None,
+        };
+        let (options, words) = words.partition(|word| word.starts_with("--"));
+        Some(Self { tool, words, options })
+    }
+}
+
+impl Drbd {
+    /// What `drbdadm VERB` would run by `file`.
+    pub(super) fn dry_run(&self, resource: &str, file: &Path, verb: &str) -> Result<Vec<Planned>, StepError> {
+        let dry = self.drbdadm_by(resource, file).recorded_by(None).args(["-d", verb, resource]);
+        Ok(run(&dry).map_err(|error| step_error(&error))?.stdout.lines().filter_map(Planned::parse).collect())
+    }
+
+    pub(super) fn run_planned(&self, resource: &str, command: &Planned) -> Result<(), StepError> {
+        let cmd = self.programs.cmd(command.tool, self.patience(resource)).recorded_by(None);
+        call(&cmd.args(&command.words).unsaid(&command.options))
+    }
+
+    /// `drbdadm up` by `file`, whose text is `text`, for a resource that the kernel does not have. `adjust` completes
+    /// one that fails half-way. `is_new`: its metadata was never attached.
+    pub(super) fn up(&self, resource: &str, file: &Path, text: &str, is_new: bool) -> Result<(), StepError> {
+        let (commands, minors) = (self.dry_run(resource, file, "up")?, ResFile(text).minors());
+        register(&format!("resource-{resource}"), file);
+        minors.values().for_each(|minor| register(&format!("minor-{minor}"), file));
+        for command in commands {
+            let is_done = match (command.tool, &command.words[..]) {
+                // New metadata has an empty activity log. The kernel would refuse to attach with any other.
+                (Tool::Drbdmeta, [.., verb]) => is_new && verb == "apply-al",
+                (_, words) => netlink::try_command(words, &command.options)?,
+            };
+            if !is_done {
+                self.run_planned(resource, &command)?;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Without this, each drbdadm that udev or the kernel starts would read the files of all resources.
+fn register(object: &str, file: &Path) {
+    let link = Path::new(REGISTRY).join(format!("drbd-{object}.conf"));
+    drop(fs::remove_file(&link));
+    let folder = DirBuilder::new().recursive(true).mode(0o700).create(REGISTRY);
+    if let Err(error) = folder.and_then(|()| symlink(file, &link)) {
+        log::warn!("{}: {error}", link.display());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_line_is_unescaped_and_its_options_are_kept_apart() {
+        let words = ["connect", "db", "ipv6:[::1]:7000"].map(String::from).into();
+        assert_eq!(
+            Planned::parse(r"drbdsetup-84 connect db ipv6:\[::1\]:7000 --shared-secret=1"),
+            Some(Planned { tool: Tool::Drbdsetup, words, options: vec!["--shared-secret=1".to_owned()] })
+        );
+    }
+}
