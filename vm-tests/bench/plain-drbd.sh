@@ -1,130 +1,75 @@
 #!/bin/bash
-# The part of `make bench` that runs in boxes: holdfast beside the same work by hand, in turns. It prints a table of medians, and fails
-# only if something does not work. PARTS chooses lines, ROUNDS says how often, SINGLE and MANY how many volumes
-# each round makes one by one and at once.
-# deadline: 14400
+# holdfast beside the same work by hand, in the same boxes: time, processes and CPU. It prints a table of medians, and fails only if
+# something does not work. PARTS chooses lines and ROUNDS says how often. MANY, COPIES and IDLE are numbers of volumes.
+# deadline: 7200
 . "$(dirname "$0")/../lib/common.sh"
 . "$(dirname "$0")/../lib/figures.sh"
-PARTS=${PARTS:-create many boot leader io}
-SINGLE=${SINGLE:-3}
-MANY=${MANY:-100}
+. "$(dirname "$0")/../lib/costs.sh"
+PARTS=${PARTS:-create many boot leader idle io}
+MANY=${MANY:-20}
+COPIES=${COPIES:-50}
+IDLE=${IDLE:-100}
 # For each run of fio, in seconds.
-FIO_S=${FIO_S:-5}
-[[ $PARTS != *io* ]] || command -v fio >/dev/null || fail "fio is missing: apt-get install fio"
-# Hundreds of resources have to fit.
-export LAB_MEMORY=${LAB_MEMORY:-2048}
-need_cluster 3
-# Each volume takes 68M, and is made twice.
-for number in 2 3; do must "$LAB" add-disk box$number $((ROUNDS * (SINGLE + MANY + 1) / 7 + 1))G; done
-until_box 1 60 "[ \$(grep -lx claimed /cluster/nodes/*/disks/*/state | wc -l) = 5 ]"
+FIO_S=${FIO_S:-4}
 
 wants() {
     [[ " $PARTS " = *" $1 "* ]]
 }
 
-# A script for one box: `by-hand NUMBER` makes its part of the resource handNUMBER, with copies on box2 and box3. LVM is told what
-# holdfast tells it, and is as fast. With DRBD 9, box1 votes.
-BY_HAND=$(
-    cat <<'END'
-set -e
-name=hand$1 minor=$((500000 + $1)) port=$((10000 + $1)) me=$(uname -n)
-# From 9000 on it stands for the cluster's own state. Many that notice a cut so soon would starve each other's links.
-[ "$1" -lt 9000 ] || ping='ping-int 1;'
-host() {
-    echo "on box$1 { ${nine:+node-id $1;} address 10.77.0.$1:$port; volume 0 { device minor $minor; disk $2; meta-disk internal; } }"
-}
-{
-    echo "resource $name { net { protocol C; cram-hmac-alg sha256; shared-secret bench; $ping }"
-    host 2 /dev/holdfast-main/$name
-    host 3 /dev/holdfast-main/$name
-    [ -z "$nine" ] || { host 1 none; echo "options { quorum majority; } connection-mesh { hosts box1 box2 box3; }"; }
-    echo "}"
-} >/etc/drbd.d/$name.res
-if [ "$me" != box1 ]; then
-    lvcreate -qq -y -Wn -Zn -L 68M -n $name holdfast-main \
-        --config 'devices { global_filter=["r|^/dev/drbd|"] } backup { backup=0 archive=0 }' 2>/tmp/said || { cat /tmp/said; exit 1; }
-    drbdadm create-md ${nine:+--max-peers=7} --force $name >/tmp/said 2>&1 </dev/null || { cat /tmp/said; exit 1; }
-fi
-drbdadm up $name
-if [ "$me" = box2 ]; then
-    until drbdsetup events2 --now $name | grep -q 'replication:Established.*peer-disk:Inconsistent'; do sleep 0.1; done
-    drbdadm new-current-uuid --clear-bitmap $name/0
-fi
-END
-)
-nine='' hand_boxes=(2 3)
-[ "$GENERATION" = 8 ] || nine=yes hand_boxes=(1 2 3)
-printf 'nine=%s\n%s\n' "$nine" "$BY_HAND" >"$figures/script"
-for number in 1 2 3; do "$LAB" sh box$number 'cat >/root/by-hand' <"$figures/script"; done
+! wants io || command -v fio >/dev/null || fail "fio is missing: apt-get install fio"
+export LAB_MEMORY=${LAB_MEMORY:-1536}
+need_cluster 3
+. "$(dirname "$0")/../lib/by-hand.sh"
+for number in 2 3; do must "$LAB" add-disk box$number 100G; done
+until_box 1 60 "[ \$(grep -lx claimed /cluster/nodes/*/disks/*/state | wc -l) = 5 ]"
+must box 1 "echo 0s >/cluster/trash-keep"
+start_counting
 
-# make_by_hand FIRST LAST, make_ours FIRST LAST: until both copies of each are up to date.
-make_by_hand() {
-    together "for nr in \$(seq $1 $2); do sh /root/by-hand \$nr || exit 1; done" "${hand_boxes[@]}"
+# have COUNT: creates or removes volumes until v1 to vCOUNT exist, with both copies up to date.
+volumes=0
+have() {
+    if [ "$1" -gt "$volumes" ]; then
+        must box 2 "cd $V && for name in v{$((volumes + 1))..$1}; do mkdir \$name && echo size=64M place=box2,box3 >\$name/spec || exit 1; done
+            holdfast wait --synced --timeout 3000 v{$((volumes + 1))..$1}"
+    elif [ "$1" -lt "$volumes" ]; then
+        must box 2 "rmdir $V/v{$(($1 + 1))..$volumes} && exec 3<> <(:) &&
+            while read -rd '' status </cluster/status; [[ \$status = *dying* ]]; do read -rt 0.3 -u 3 || :; done"
+    fi
+    volumes=$1
 }
 
-make_ours() {
-    must box 2 "cd $V && for nr in \$(seq $1 $2); do mkdir v\$nr && echo size=64M place=box2,box3 >v\$nr/spec || exit 1; done
-        for nr in \$(seq $1 $2); do holdfast wait --synced --timeout 3000 v\$nr || exit 1; done"
-}
-
-# one_by_one HOW NAME: the single volumes of one round.
-one_by_one() {
-    local nr
-    for nr in $(seq $((made + 1)) $((made + SINGLE))); do
-        timed "$2" "$1" "$nr" "$nr"
-        # What follows it is not on the next one's clock.
-        sleep 2
-    done
-}
-
-# The daemons would look at what is made by hand, and slow it down.
-stop_daemons() {
+# without_daemons COMMAND...: they would look at what is made by hand, and slow it down.
+without_daemons() {
     together "systemctl stop holdfast" 1 2 3
-}
-
-start_daemons() {
+    "$@"
     together "systemctl start holdfast" 1 2 3
-    healthy 900
+    healthy 300
+    hand_to_box 1
 }
 
-# box2's resources as after a boot; $ours has their names.
-take_down() {
-    ours=$(box 2 "cd /etc/drbd.d && ls holdfast-meta.res v*.res | sed 's/.res\$//' | xargs")
-    must box 2 "drbdadm down $ours && rm -f /run/holdfast/adjusted/*"
+rounds() {
+    for ((round = 1; round <= ROUNDS; round++)); do "$@"; done
 }
 
-# lose NUMBER COMMAND NUMBER: the first box is cut off; until the command succeeds in the other.
-lose() {
-    must "$LAB" cut "box$1"
-    must box "$3" "for try in \$(seq 300); do $2 2>/dev/null && exit 0; sleep 0.1; done; exit 1"
+# A snapshot in a thick pool is on one box.
+life() {
+    counted create have 1
+    counted attach must box 2 "holdfast wait --primary v1 && : >/dev/holdfast/v1"
+    counted snapshot must box 2 "mkdir $V/v1/snapshots/one && holdfast wait v1@one"
+    must box 2 "rmdir $V/v1/snapshots/one"
+    demote 2 v1
+    until_box 2 60 "! ls /dev/mapper/*-cow"
+    counted removal have 0
 }
 
-made=0
-for ((round = 1; round <= ROUNDS; round++)); do
-    wants create || wants leader || break
-    say "single volumes, round $round of $ROUNDS"
-    ! wants create || one_by_one make_ours create
-    healthy 120
-    if wants leader; then
-        leader=$(box 1 cat /cluster/leader | tr -dc 0-9)
-        timed leader lose "$leader" "echo ${round}h >/cluster/heal-after" $((leader % 3 + 1))
-        must "$LAB" mend
-        healthy 120
-    fi
-    stop_daemons
-    ! wants create || one_by_one make_by_hand create-theirs
-    if wants leader; then
-        make_by_hand $((9000 + round)) $((9000 + round))
-        # The box that votes has to be connected before the loss.
-        together "drbdadm wait-connect hand$((9000 + round))" "${hand_boxes[@]}"
-        must box 2 "drbdadm primary hand$((9000 + round))"
-        timed leader-theirs lose 2 "drbdadm primary hand$((9000 + round))" 3
-        together "drbdadm down hand$((9000 + round))" "${hand_boxes[@]}"
-        must "$LAB" mend
-    fi
-    start_daemons
-    made=$((made + SINGLE))
-done
+life_by_hand() {
+    counted create-theirs make_by_hand 1 1
+    counted attach-theirs must box 2 "{ [ '$nine' ] || drbdadm primary hand1; } && : >/dev/drbd500001"
+    counted snapshot-theirs must box 2 "drbdadm suspend-io hand1 &&
+        lvcreate -qq -s -L 68M -n one --config $CONFIG holdfast-main/hand1 2>/dev/null && drbdadm resume-io hand1"
+    must box 2 "lvremove -qq -y --config $CONFIG holdfast-main/one 2>/dev/null && drbdadm secondary hand1"
+    counted removal-theirs remove_by_hand 1 1
+}
 
 # speed NAME DEVICE PATTERN BLOCK: adds the KiB a second that fio writes on box2 to the figures of that name.
 speed() {
@@ -133,64 +78,107 @@ speed() {
     [ "$(tail -n 1 "$figures/$1")" -gt 0 ] || fail "fio wrote nothing to $2"
 }
 
+resync() {
+    must box 3 "drbdadm invalidate $1 && until drbdadm dstate $1 | grep -q ^UpToDate; do sleep 0.3; done"
+}
+
+io() {
+    speed random /dev/holdfast/v1 randwrite 4k
+    speed random-theirs /dev/drbd500001 randwrite 4k
+    speed sequential /dev/holdfast/v1 write 1m
+    speed sequential-theirs /dev/drbd500001 write 1m
+    timed resync resync v1
+    timed resync-theirs resync hand1
+}
+
+# Both begin with the same number of volumes.
+many() {
+    without_daemons many_by_hand
+    counted many have $((volumes + MANY))
+}
+
+many_by_hand() {
+    counted many-theirs make_by_hand 1 "$MANY"
+    remove_by_hand 1 "$MANY"
+}
+
+# box2's DRBD is as after a boot; its LVs stay active.
+boot() {
+    local all="holdfast-meta v{1..$COPIES}"
+    local down="echo $all | xargs -n 1 -P 4 drbdsetup down && rm -f /run/holdfast/{adjusted,devices}/* && udevadm settle"
+    must box 2 "systemctl stop holdfast && $down"
+    counted boot-theirs must box 2 "drbdadm up $all"
+    must box 2 "$down"
+    counted boot must box 2 "systemctl start holdfast && holdfast wait --here --timeout 3000"
+    healthy 300
+}
+
+cut_and_write() {
+    must "$LAB" cut box2
+    must box 3 "for try in {1..300}; do echo ${round}h 2>/dev/null >/cluster/heal-after && exit 0; sleep 0.1; done; exit 1"
+}
+
+# leader NAME: box2 leads and has a copy of every volume. The survivors must not lose each other.
+leader() {
+    local since
+    hand_to_box 2
+    since=$(box 3 date +%s)
+    timed "$1" cut_and_write
+    until_box 3 120 "[ \$(drbdsetup status | grep -c connection:Connecting) -ge $volumes ]"
+    together "! journalctl --since @$since | grep -E 'link to box[13] is down|box[13]: conn\( Connected'" 1 3
+    must "$LAB" mend
+    healthy 300
+}
+
+if wants create; then
+    say "one volume"
+    # Code is slow when it is emulated for the first time.
+    have 1
+    have 0
+    rounds life
+    without_daemons rounds life_by_hand
+fi
+have 1
+! wants leader || rounds leader leader-theirs
 if wants io; then
+    say "writes and resync"
     install_fio 2
-    make_volume 2 io "size=1G place=box2,box3"
-    promote 2 io
-    must box 2 "lvcreate -qq -y -L 1G -n bare holdfast-main"
-    for ((round = 1; round <= ROUNDS; round++)); do
-        for how in "randwrite 4k" "write 1m"; do
-            read -r pattern block <<<"$how"
-            speed "$pattern-theirs" /dev/holdfast-main/bare "$pattern" "$block"
-            speed "$pattern" /dev/holdfast/io "$pattern" "$block"
-        done
-    done
+    make_by_hand 1 1 64M
+    promote 2 v1
     # DRBD 9 syncs zeroes without sending them.
-    must box 2 "yes | dd of=/dev/holdfast/io bs=1M count=512 iflag=fullblock oflag=direct status=none"
-    for ((round = 1; round <= ROUNDS; round++)); do
-        for how in "randwrite 4k" "write 1m"; do
-            read -r pattern block <<<"$how"
-            box 3 "drbdsetup status io | grep -q SyncTarget" || must box 3 "drbdadm invalidate io"
-            speed "sync-$pattern" /dev/holdfast/io "$pattern" "$block"
-            box 3 "drbdsetup status io | grep -q SyncTarget" || say "the sync ended before fio did"
-            cp "$figures/$pattern-theirs" "$figures/sync-$pattern-theirs"
-        done
-    done
-    demote 2 io
-    remove_volume 2 io
+    must box 2 "drbdadm primary hand1 && for device in /dev/holdfast/v1 /dev/drbd500001; do
+        yes | dd of=\$device bs=1M count=63 iflag=fullblock oflag=direct status=none; done"
+    rounds io
+    demote 2 v1
+    remove_by_hand 1 1
+fi
+! wants many || rounds many
+if wants boot || wants leader; then have "$COPIES"; fi
+! wants boot || rounds boot
+! wants leader || rounds leader leader
+if wants idle; then
+    have "$IDLE"
+    sleep 10
+    counted idle sleep 56
+    for number in 1 2 3; do echo "box$number: $(($(memory $number 'pidof holdfast') / 1024)) MiB with $IDLE volumes"; done
+    together "systemctl stop holdfast" 1 2 3
+    counted idle-theirs sleep 56
 fi
 
-# Last, since emulated boxes are slow at everything with so many resources.
-for ((round = 1; round <= ROUNDS; round++)); do
-    wants many || wants boot || break
-    say "many volumes, round $round of $ROUNDS"
-    timed many make_ours $((made + 1)) $((made + MANY))
-    healthy 900
-    stop_daemons
-    ! wants many || timed many-theirs make_by_hand $((made + 1)) $((made + MANY))
-    if wants boot && [ $round = "$ROUNDS" ]; then
-        take_down
-        timed boot-theirs must box 2 "drbdadm up $ours"
-        take_down
-        timed boot must box 2 "systemctl start holdfast && holdfast wait --here --timeout 3000"
-    fi
-    start_daemons
-    made=$((made + MANY))
-done
-
 echo
-echo "| three boxes, DRBD $(box 1 cat /cluster/nodes/box1/drbd) | holdfast | by hand | ratio |"
+echo "| three boxes, DRBD $(box 1 cat /sys/module/drbd/version) | holdfast | by hand | ratio |"
 echo "|---|---|---|---|"
-row "a new volume, until both copies are up to date" create s 1000
-row "$MANY at once; by hand one after the other" many s 1000
-row "a box brings $(wc -w <<<"${ours:-}") copies up; \`drbdadm up\`" boot s 1000
-row "the leader is cut off, until the next write; until \`drbdadm primary\`" leader s 1000
-row "fio, random writes of 4 KiB; the bare LV" randwrite MiB/s 1024
-row "the same during a sync" sync-randwrite MiB/s 1024
-row "fio, writes of 1 MiB in a row; the bare LV" write MiB/s 1024
-row "the same during a sync" sync-write MiB/s 1024
-for number in 1 2 3; do
-    echo "box$number: $(box $number "ls $V | wc -l") volumes, $(($(memory $number 'pidof holdfast') / 1024)) MiB of memory$(box $number "! grep -qx box$number /cluster/leader || echo ', leads'")"
-done
+cost_rows "a new volume, until both copies are UpToDate" create
+cost_rows "attach: promote and open" attach
+cost_rows "a thick snapshot" snapshot
+cost_rows "removal" removal
+cost_rows "$MANY at once; by hand one after the other" many
+cost_rows "a box brings $COPIES copies up; \`drbdadm up\`" boot
+row "an idle minute with $IDLE volumes: processes; without daemons" processes-idle '' 1
+row "- CPU" cpu-idle s 1000
+row "the leader is cut off, until the next write: $COPIES volumes; one volume" leader s 1000
+row "fio, random writes of 4 KiB" random MiB/s 1024
+row "fio, sequential writes of 1 MiB" sequential MiB/s 1024
+row "a resync of 64 MiB" resync s 1000
 # No other script could use these boxes.
 must "$LAB" down
