@@ -83,6 +83,8 @@ const SAVE_AGAIN: Duration = Duration::from_secs(2);
 const HAND_OVER_WITHIN: Duration = Duration::from_secs(5);
 /// Events taken in one go before the view is made anew.
 const BATCH: usize = 64;
+/// During a burst the tree gets a new view this often, and before each answer.
+const BURST_VIEW_MS: u64 = 500;
 
 /// Everything that the loop hands work to.
 pub struct Edges {
@@ -205,8 +207,10 @@ impl Daemon {
         }
         self.publish();
         alive();
+        let (mut next_view_ms, mut is_view_stale) = (0, false);
         loop {
-            let wait = self.node.next_wake_ms().saturating_sub(self.now_ms()).clamp(1, 1_000);
+            let wake_ms = self.node.next_wake_ms().min(if is_view_stale { next_view_ms } else { u64::MAX });
+            let wait = wake_ms.saturating_sub(self.now_ms()).clamp(1, 1_000);
             let first = match events.recv_timeout(Duration::from_millis(wait)) {
                 Ok(event) => event,
                 Err(RecvTimeoutError::Timeout) => Event::Node(Input::Tick),
@@ -221,7 +225,12 @@ impl Daemon {
                 self.node_takes(Input::Tick);
             }
             self.routine();
-            self.publish();
+            is_view_stale =
+                self.workers.are_in_burst() && self.due.is_empty() && self.now_ms() < next_view_ms;
+            if !is_view_stale {
+                self.publish();
+                next_view_ms = self.now_ms() + BURST_VIEW_MS;
+            }
             alive();
             if self.stopped || self.stop_by.is_some_and(|by| Instant::now() >= by) {
                 break;
@@ -350,12 +359,15 @@ impl Daemon {
                 self.start_jobs();
             }
             Output::Recount(resource) => drop(self.edges.recounts.send(resource)),
-            Output::Observe(source, request) => {
-                if source == Source::Vgs {
-                    self.debounce.cover();
+            Output::Observe(Source::Vgs, request) => {
+                self.debounce.cover();
+                if self.workers.are_in_burst() {
+                    self.edges.observers.look_later(Source::Vgs, request);
+                } else {
+                    self.edges.observers.look(Source::Vgs, request);
                 }
-                self.edges.observers.look(source, request);
             }
+            Output::Observe(source, request) => self.edges.observers.look(source, request),
             Output::Members(members) => {
                 self.show_keys();
                 self.set_members(&members);

@@ -56,17 +56,16 @@ impl Observers {
             let (requests, hurry) = (Arc::clone(&newest), Arc::clone(&at_once));
             let (host, events) = (Arc::clone(host), events.clone());
             std::thread::Builder::new().name("observer".to_owned()).spawn(move || {
-                let (mut upto, mut rests_until) = (0, Instant::now());
+                let mut rests_until = Instant::now();
                 while woken.recv().is_ok() {
-                    // A step waits for its look: that one is never put off.
-                    while !hurry.swap(false, Ordering::SeqCst) && requests.load(Ordering::SeqCst) == upto {
+                    while !hurry.swap(false, Ordering::SeqCst) {
                         match woken.recv_timeout(rests_until.saturating_duration_since(Instant::now())) {
                             Ok(()) => {}
                             Err(RecvTimeoutError::Timeout) => break,
                             Err(RecvTimeoutError::Disconnected) => return,
                         }
                     }
-                    upto = requests.load(Ordering::SeqCst);
+                    let upto = requests.load(Ordering::SeqCst);
                     let begun = Instant::now();
                     // Steps wait for what is seen; a bug in looking must not let them wait for ever.
                     let seen = catch_unwind(AssertUnwindSafe(|| host.observe(source)));
@@ -93,19 +92,27 @@ impl Observers {
         })
     }
 
-    /// Look at this, now or as soon as the present look is over. `request`: 0, or a number that is answered
-    /// by [`Input::Looked`].
+    /// Look at this. `request`: a number that is answered by [`Input::Looked`] and ends a rest, or 0.
     pub fn look(&self, source: Source, request: u64) {
-        let observer = self.of(source);
-        // Full: it will be looked at anyway. Gone: the daemon ends.
-        observer.newest.fetch_max(request, Ordering::SeqCst);
-        let _ = observer.wake.try_send(());
+        self.ask(source, request, request > 0);
+    }
+
+    /// The same, but after the rest: more requests are about to come.
+    pub fn look_later(&self, source: Source, request: u64) {
+        self.ask(source, request, false);
     }
 
     /// As [`Observers::look`], without a rest before: there is something new to be seen.
     pub fn look_now(&self, source: Source) {
-        self.of(source).at_once.store(true, Ordering::SeqCst);
-        self.look(source, 0);
+        self.ask(source, 0, true);
+    }
+
+    fn ask(&self, source: Source, request: u64, at_once: bool) {
+        let observer = self.of(source);
+        observer.newest.fetch_max(request, Ordering::SeqCst);
+        observer.at_once.fetch_or(at_once, Ordering::SeqCst);
+        // Full: it will be looked at anyway. Gone: the daemon ends.
+        let _ = observer.wake.try_send(());
     }
 
     fn of(&self, source: Source) -> &Observer {
@@ -179,5 +186,7 @@ mod tests {
         while looked(&events) != 7 {}
         observers.look(Source::Vgs, 0);
         assert_eq!(looked(&events), 7);
+        observers.look_later(Source::Vgs, 8);
+        while looked(&events) != 8 {}
     }
 }

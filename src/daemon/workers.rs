@@ -42,6 +42,11 @@ impl Workers {
         self.0.values().any(|(_, running)| *running > 0)
     }
 
+    /// Several bulk jobs run, so work that follows each of them is worth batching.
+    pub fn are_in_burst(&self) -> bool {
+        self.0.get(&Priority::Bulk).is_some_and(|(_, running)| *running > 1)
+    }
+
     /// The most urgent job that may start. It counts as running.
     fn next(&mut self) -> Option<(Priority, Job)> {
         let mut open = self.0.iter_mut().filter(|(_, (_, running))| *running < WORKERS);

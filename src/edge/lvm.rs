@@ -9,6 +9,7 @@
 //! (edge/disks/udev.rs).
 
 mod costs;
+mod fresh;
 mod pvs;
 pub mod report;
 mod settings;
@@ -18,20 +19,20 @@ mod thin_tools;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    fs,
     path::Path,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex, PoisonError},
     time::{Duration, Instant},
 };
 
 use costs::Costs;
+use fresh::Fresh;
 use settings::Settings;
 
 use super::{
     disks::zero,
     outcome::{refused, system_error},
     run::{Cmd, NO_DEADLINE, Output, Programs, Tool},
-    tags::{self, FRESH, ID, OURS, ZEROED},
+    tags::{self, ID, OURS},
 };
 use crate::core::model::{
     report::{Known, Lv, Vg},
@@ -51,10 +52,6 @@ const DEADLINE: Duration = Duration::from_secs(120);
 const METADATA_AREA: [&str; 2] = ["--metadatasize", "15m"];
 /// Disks that are plugged in together are claimed together: the first waits so long for the others.
 const TOGETHER: Duration = Duration::from_millis(100);
-/// For so long an LV that lvcreate has made is not asked about: the next step of its job begins at once.
-const JUST_NOW: Duration = Duration::from_secs(1);
-/// See udev-rules/57-holdfast-lvs.rules.
-const NEW_LVS: &str = "/run/holdfast/new-lvs";
 
 pub(crate) type Report = Result<Arc<VgReport>, StepError>;
 /// By device: the group that it is to be in, and which disk it is.
@@ -71,10 +68,7 @@ pub struct Lvm {
     claims: Mutex<Claims>,
     /// Devices that this daemon began to empty.
     moves: Mutex<BTreeSet<String>>,
-    /// LVs that were made and not asked about since, and when.
-    made: Mutex<BTreeMap<LvRef, Instant>>,
-    /// LVs that have their metadata and wait to lose the fresh mark, and whether they are zeroed.
-    finished: Mutex<BTreeMap<LvRef, bool>>,
+    fresh: Fresh,
     /// LVM's last report, and when it was asked for it.
     last: Mutex<Option<(Instant, Report)>>,
     costs: Costs,
@@ -90,8 +84,7 @@ impl Lvm {
             ours: Mutex::default(),
             claims: Mutex::default(),
             moves: Mutex::default(),
-            made: Mutex::default(),
-            finished: Mutex::default(),
+            fresh: Fresh::default(),
             last: Mutex::default(),
             costs: Costs::default(),
         }
@@ -130,27 +123,6 @@ impl Lvm {
         let others = report.ambiguous_pvs.iter();
         let others = others.map(|(device, vg)| (device.clone(), PvOf::Other(vg.clone())));
         Ok(pools.chain(others).collect())
-    }
-
-    /// Makes the LV, or activates it if it is there with these very tags.
-    pub fn create(&self, lv: &LvRef, volume: &str, size: Size, pv: Option<&str>) -> Result<(), StepError> {
-        let vg = lv::vg_name(&lv.pool);
-        let lock = self.lock(&vg);
-        let _turn = lock.lock().unwrap_or_else(PoisonError::into_inner);
-        if !self.is_ours(&vg)? {
-            return Err(foreign(&vg));
-        }
-        // Neither zeroing nor wiping by lvcreate: create_md overwrites both ends, and more where that is
-        // cheap.
-        let mut cmd = self.lvm("lvcreate").args(["-y", "-Wn", "-Zn", "-n", &lv.name, "-L", &size_arg(size)]);
-        for tag in &tags::of_new(lv, volume) {
-            cmd = cmd.args(["--addtag", tag]);
-        }
-        let result = cmd.arg(&vg).args(pv.iter().copied()).create_unprobed(lv);
-        match result {
-            Err(error) if error.text.contains("already exists") => self.reuse(lv),
-            result => result.map(|()| self.made().extend([(lv.clone(), Instant::now())])),
-        }
     }
 
     /// Gives the LV its device node. After a boot all of a group may lack theirs: the others that are ours
@@ -202,65 +174,6 @@ impl Lvm {
 
     fn switch_on(&self, lv: &LvRef, kind: Kind) -> Result<(), StepError> {
         self.lvm_on(kind, "lvchange").args(["-ay", &full_name(lv)]).run()
-    }
-
-    /// Refuses any LV but a fresh one; then zeroes it if that is cheap, lets `make` write metadata, and takes
-    /// the fresh mark off. If anything of this is cut short it is still fresh, and all of it is done again.
-    pub fn make_md(
-        &self,
-        lv: &LvRef,
-        make: impl FnOnce(&str) -> Result<(), StepError>,
-    ) -> Result<(), StepError> {
-        let device = lv::lv_path(&lv.pool, &lv.name);
-        let is_new = self.made().remove(lv).is_some_and(|at| at.elapsed() < JUST_NOW);
-        if !is_new || !Path::new(&device).exists() {
-            let found = self.find(lv)?;
-            if !found.tags.contains(FRESH) {
-                log::debug!("{} has its metadata", full_name(lv));
-                return Ok(());
-            }
-            if found.open {
-                return Err(busy(lv));
-            }
-            if !found.active {
-                self.switch_on(lv, found.kind)?;
-            }
-            if self.fill(lv, &found)? {
-                return make(&device).and_then(|()| self.finish(lv, true));
-            }
-        }
-        // Its disk may have been away: then the kernel still has the one that was pulled out.
-        let zero = || zero::cheaply(Path::new(&device)).map_err(|e| system_error(&device, &e));
-        let zeroed = zero().or_else(|_| self.refresh(lv).and_then(|()| zero()))?;
-        make(&device)?;
-        self.finish(lv, zeroed)
-    }
-
-    /// Takes the fresh mark off. Who has the turn does it for those that wait for theirs, too.
-    fn finish(&self, lv: &LvRef, zeroed: bool) -> Result<(), StepError> {
-        let finished = || self.finished.lock().unwrap_or_else(PoisonError::into_inner);
-        finished().insert(lv.clone(), zeroed);
-        let lock = self.lock(&lv::vg_name(&lv.pool));
-        let _turn = lock.lock().unwrap_or_else(PoisonError::into_inner);
-        if finished().remove(lv).is_none() {
-            return Ok(());
-        }
-        let mut others = finished().clone();
-        others.retain(|other, is_zeroed| other.pool == lv.pool && *is_zeroed == zeroed);
-        let change = |others: &BTreeMap<LvRef, bool>| {
-            let cmd = self.lvm("lvchange").args(["--deltag", FRESH]);
-            let cmd = if zeroed { cmd.args(["--addtag", ZEROED]) } else { cmd };
-            others.keys().chain([lv]).fold(cmd, |cmd, lv| cmd.arg(&full_name(lv))).run()
-        };
-        match change(&others) {
-            // It may be another's fault; each of them tries by itself.
-            Err(error) if !others.is_empty() && error.class != StepClass::Wedged => change(&BTreeMap::new()),
-            result => result.map(|()| finished().retain(|other, _| !others.contains_key(other))),
-        }
-    }
-
-    fn made(&self) -> MutexGuard<'_, BTreeMap<LvRef, Instant>> {
-        self.made.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Makes it at least so large.
@@ -325,7 +238,7 @@ impl Lvm {
     }
 
     fn find(&self, lv: &LvRef) -> Result<report::Lv, StepError> {
-        self.made().retain(|made, at| made.name != lv.name && at.elapsed() < JUST_NOW);
+        self.fresh.forget(lv);
         let report = self.report()?;
         find_in(&report, lv).cloned()
     }
@@ -396,18 +309,6 @@ impl Call<'_> {
     /// What a writing command prints is of no interest if it succeeds.
     fn run(self) -> Result<(), StepError> {
         self.ask().map(drop)
-    }
-
-    /// Runs the lvcreate of a copy. If the note for udev cannot be written, it only takes longer.
-    fn create_unprobed(self, lv: &LvRef) -> Result<(), StepError> {
-        let note = format!("{NEW_LVS}/{}:{}", lv::vg_name(&lv.pool), lv.name);
-        // An LV that has this name already may be somebody else's.
-        if !Path::new(&lv::lv_path(&lv.pool, &lv.name)).exists() {
-            drop(fs::create_dir_all(NEW_LVS).and_then(|()| fs::write(&note, "")));
-        }
-        let result = self.run();
-        drop(fs::remove_file(note));
-        result
     }
 
     fn ask(self) -> Result<Output, StepError> {

@@ -155,6 +155,8 @@ impl Lvm {
         size: Size,
         of: Option<&SnapRef>,
     ) -> Result<(), StepError> {
+        let batch = self.fresh.batch(&lv.pool);
+        let _queued = batch.read();
         self.on_group(&lv.pool, |vg| {
             if vg.lvs.iter().any(|there| there.name == lv.name) {
                 return self.reuse(lv);
@@ -175,7 +177,7 @@ impl Lvm {
             for tag in tags::of_new(lv, volume).into_iter().chain(of.map(|of| format!("{FROM}{}", of.name))) {
                 cmd = cmd.args(["--addtag", &tag]);
             }
-            cmd.create_unprobed(lv)
+            self.fresh.create(cmd, lv, of.is_none().then_some(Kind::Thin))
         })
     }
 

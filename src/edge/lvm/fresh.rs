@@ -1,0 +1,148 @@
+//! A new LV, from lvcreate until it has its metadata and loses the tag `holdfast.fresh`.
+
+use std::{
+    collections::BTreeMap,
+    fs,
+    path::Path,
+    sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock},
+    time::{Duration, Instant},
+};
+
+use super::{Call, Lvm, busy, foreign, full_name, report::Kind, size_arg};
+use crate::{
+    core::model::{
+        step::{LvRef, StepClass, StepError},
+        storage::lv,
+        values::{names::PoolName, size::Size},
+    },
+    edge::{
+        disks::zero,
+        outcome::system_error,
+        tags::{self, FRESH, ZEROED},
+    },
+};
+
+/// For so long an LV that lvcreate has made is not asked about: the next step of its job begins at once.
+const JUST_NOW: Duration = Duration::from_secs(1);
+/// See udev-rules/57-holdfast-lvs.rules.
+const NEW_LVS: &str = "/run/holdfast/new-lvs";
+
+#[derive(Default)]
+pub(super) struct Fresh {
+    /// Blank LVs that were made and not asked about since, and when.
+    made: Mutex<BTreeMap<LvRef, (Instant, Kind)>>,
+    /// LVs that have their metadata and wait to lose the fresh mark, and whether they are zeroed.
+    finished: Mutex<BTreeMap<LvRef, bool>>,
+    batches: Mutex<BTreeMap<PoolName, Arc<RwLock<()>>>>,
+}
+
+impl Fresh {
+    /// Creators share this lock, and `finish` takes it alone. So all creates that are queued go first, and one
+    /// lvchange serves them all. Only speed depends on it.
+    pub fn batch(&self, pool: &PoolName) -> Arc<RwLock<()>> {
+        let mut batches = self.batches.lock().unwrap_or_else(PoisonError::into_inner);
+        Arc::clone(batches.entry(pool.clone()).or_default())
+    }
+
+    /// Runs the lvcreate of a copy. `blank`: its kind, unless it is made of a snapshot.
+    pub fn create(&self, lvcreate: Call<'_>, lv: &LvRef, blank: Option<Kind>) -> Result<(), StepError> {
+        let note = format!("{NEW_LVS}/{}:{}", lv::vg_name(&lv.pool), lv.name);
+        // An LV that has this name already may be somebody else's. Without the note it only takes longer.
+        if !Path::new(&lv::lv_path(&lv.pool, &lv.name)).exists() {
+            drop(fs::create_dir_all(NEW_LVS).and_then(|()| fs::write(&note, "")));
+        }
+        let result = lvcreate.run();
+        drop(fs::remove_file(note));
+        result.map(|()| self.made().extend(blank.map(|kind| (lv.clone(), (Instant::now(), kind)))))
+    }
+
+    /// lvcreate's word about an LV of this name no longer counts.
+    pub fn forget(&self, lv: &LvRef) {
+        self.made().retain(|made, (at, _)| made.name != lv.name && at.elapsed() < JUST_NOW);
+    }
+
+    fn made(&self) -> MutexGuard<'_, BTreeMap<LvRef, (Instant, Kind)>> {
+        self.made.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Lvm {
+    /// Makes the LV, or activates it if it is there with these very tags.
+    pub fn create(&self, lv: &LvRef, volume: &str, size: Size, pv: Option<&str>) -> Result<(), StepError> {
+        let vg = lv::vg_name(&lv.pool);
+        let (batch, lock) = (self.fresh.batch(&lv.pool), self.lock(&vg));
+        let _queued = batch.read();
+        let _turn = lock.lock().unwrap_or_else(PoisonError::into_inner);
+        if !self.is_ours(&vg)? {
+            return Err(foreign(&vg));
+        }
+        // Neither zeroing nor wiping by lvcreate: create_md overwrites both ends, and more where that is
+        // cheap.
+        let mut cmd = self.lvm("lvcreate").args(["-y", "-Wn", "-Zn", "-n", &lv.name, "-L", &size_arg(size)]);
+        for tag in &tags::of_new(lv, volume) {
+            cmd = cmd.args(["--addtag", tag]);
+        }
+        match self.fresh.create(cmd.arg(&vg).args(pv.iter().copied()), lv, Some(Kind::Thick)) {
+            Err(error) if error.text.contains("already exists") => self.reuse(lv),
+            result => result,
+        }
+    }
+
+    /// Refuses any LV but a fresh one; then zeroes it if that is cheap, lets `make` write metadata, and takes
+    /// the fresh mark off. If anything of this is cut short it is still fresh, and all of it is done again.
+    pub fn make_md(
+        &self,
+        lv: &LvRef,
+        make: impl FnOnce(&str) -> Result<(), StepError>,
+    ) -> Result<(), StepError> {
+        let device = lv::lv_path(&lv.pool, &lv.name);
+        let made = self.fresh.made().remove(lv);
+        let is_filled = if let Some((_, kind)) =
+            made.filter(|(at, _)| at.elapsed() < JUST_NOW && Path::new(&device).exists())
+        {
+            kind == Kind::Thin
+        } else {
+            let found = self.find(lv)?;
+            if !found.tags.contains(FRESH) {
+                log::debug!("{} has its metadata", full_name(lv));
+                return Ok(());
+            }
+            if found.open {
+                return Err(busy(lv));
+            }
+            if !found.active {
+                self.switch_on(lv, found.kind)?;
+            }
+            self.fill(lv, &found)?
+        };
+        // Its disk may have been away: then the kernel still has the one that was pulled out.
+        let zero = || zero::cheaply(Path::new(&device)).map_err(|e| system_error(&device, &e));
+        let zeroed = is_filled || zero().or_else(|_| self.refresh(lv).and_then(|()| zero()))?;
+        make(&device)?;
+        self.finish(lv, zeroed)
+    }
+
+    /// Takes the fresh mark off. Who has the turn does it for those that wait for theirs, too.
+    fn finish(&self, lv: &LvRef, zeroed: bool) -> Result<(), StepError> {
+        let finished = || self.fresh.finished.lock().unwrap_or_else(PoisonError::into_inner);
+        finished().insert(lv.clone(), zeroed);
+        let (batch, lock) = (self.fresh.batch(&lv.pool), self.lock(&lv::vg_name(&lv.pool)));
+        let _alone = batch.write();
+        let _turn = lock.lock().unwrap_or_else(PoisonError::into_inner);
+        if finished().remove(lv).is_none() {
+            return Ok(());
+        }
+        let mut others = finished().clone();
+        others.retain(|other, is_zeroed| other.pool == lv.pool && *is_zeroed == zeroed);
+        let change = |others: &BTreeMap<LvRef, bool>| {
+            let cmd = self.lvm("lvchange").args(["--deltag", FRESH]);
+            let cmd = if zeroed { cmd.args(["--addtag", ZEROED]) } else { cmd };
+            others.keys().chain([lv]).fold(cmd, |cmd, lv| cmd.arg(&full_name(lv))).run()
+        };
+        match change(&others) {
+            // It may be another's fault; each of them tries by itself.
+            Err(error) if !others.is_empty() && error.class != StepClass::Wedged => change(&BTreeMap::new()),
+            result => result.map(|()| finished().retain(|other, _| !others.contains_key(other))),
+        }
+    }
+}
