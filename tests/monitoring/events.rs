@@ -66,3 +66,14 @@ fn a_failover_is_logged_with_its_reason() {
         assert!(rest.any(|line| line.ends_with(&format!("serving volumes/db {text}"))), "{text}: {events}");
     }
 }
+
+#[test]
+fn a_split_brain_offers_no_copy_on_a_box_that_is_away() {
+    let mut site = FAULTS.iter().find(|fault| fault.code == "split-brain").unwrap().happen();
+    site.run("power-off box1; run 20s");
+    let health = site.read("health");
+    assert!(
+        health.contains("keeping the copy on box1 needs that box back first, `echo only box2 >"),
+        "{health}"
+    );
+}

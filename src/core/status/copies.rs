@@ -388,14 +388,18 @@ fn split(view: &View, assignment: &Assignment, about: &str) -> Option<String> {
             Some(why) => format!("permanently discards the changes on {on} ({why})"),
             None => format!("puts the copy on {on} into the trash for {keep}"),
         };
-        let nine = view.world().drbd(one).is_some_and(|drbd| drbd.is_9());
+        let choice = |kept, dropped| match view.alive.contains(kept) {
+            true => format!("`echo only {kept} > {about}/check` {}", drops(dropped)),
+            false => format!("keeping the copy on {kept} needs that box back first"),
+        };
+        let nine = [one, other].iter().any(|on| view.world().drbd(on).is_some_and(|drbd| drbd.is_9()));
         let role =
             if nine { String::new() } else { format!(", and echo secondary > {about}/on/BOX/role for it") };
         return Some(format!(
             "{about}: split brain: {one} and {other} each have writes that the other lacks; choose whose to drop, save what you \
-             need from there and unmount it{role}: `echo only {one} > {about}/check` {}, `echo only {other} > {about}/check` {}",
-            drops(other),
-            drops(one)
+             need from there and unmount it{role}: {}, {}",
+            choice(one, other),
+            choice(other, one)
         ));
     }
     Some(format!(
