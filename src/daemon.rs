@@ -83,8 +83,9 @@ const SAVE_AGAIN: Duration = Duration::from_secs(2);
 const HAND_OVER_WITHIN: Duration = Duration::from_secs(5);
 /// Events taken in one go before the view is made anew.
 const BATCH: usize = 64;
-/// During a burst the tree gets a new view this often, and before each answer.
-const BURST_VIEW_MS: u64 = 500;
+/// Unless an answer needs it, the next view waits so many times as long as the last one took.
+const VIEW_RESTS: u32 = 30;
+const VIEW_REST_MOST: Duration = Duration::from_millis(300);
 
 /// Everything that the loop hands work to.
 pub struct Edges {
@@ -225,11 +226,11 @@ impl Daemon {
                 self.node_takes(Input::Tick);
             }
             self.routine();
-            is_view_stale =
-                self.workers.are_in_burst() && self.due.is_empty() && self.now_ms() < next_view_ms;
+            is_view_stale = self.due.is_empty() && self.now_ms() < next_view_ms;
             if !is_view_stale {
+                let begun = Instant::now();
                 self.publish();
-                next_view_ms = self.now_ms() + BURST_VIEW_MS;
+                next_view_ms = self.now_ms() + millis((VIEW_RESTS * begun.elapsed()).min(VIEW_REST_MOST));
             }
             alive();
             if self.stopped || self.stop_by.is_some_and(|by| Instant::now() >= by) {
@@ -360,7 +361,7 @@ impl Daemon {
             }
             Output::Recount(resource) => drop(self.edges.recounts.send(resource)),
             Output::Observe(Source::Vgs, request) => {
-                self.debounce.cover();
+                self.debounce.cover(Instant::now());
                 if self.workers.are_in_burst() {
                     self.edges.observers.look_later(Source::Vgs, request);
                 } else {

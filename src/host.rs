@@ -6,7 +6,10 @@
 //! in: decisions. A step that is refused because the world is not as planned is an error, and the next plan
 //! is made from what is then observed.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use crate::{
     core::{
@@ -43,7 +46,7 @@ pub trait Host: Send + Sync {
     fn apply(&self, step: &Step) -> Result<(), StepError>;
 
     /// See [`Output::Recount`](crate::core::node::Output::Recount). Blocks. Only a real kernel needs it.
-    fn have_peers_count(&self, _resource: &str) -> Result<(), StepError> {
+    fn have_peers_count(&self, _resources: &BTreeSet<String>) -> Result<(), StepError> {
         Ok(())
     }
 }
@@ -228,8 +231,8 @@ impl Volumes for Drbd {
 }
 
 impl Host for RealHost {
-    fn have_peers_count(&self, resource: &str) -> Result<(), StepError> {
-        self.drbd.have_peers_count(resource)
+    fn have_peers_count(&self, resources: &BTreeSet<String>) -> Result<(), StepError> {
+        self.drbd.have_peers_count(resources)
     }
 
     fn observe(&self, source: Source) -> Facts {

@@ -1,4 +1,4 @@
-//! The thread that carries out [`Output::Recount`](crate::core::node::Output::Recount), one resource after the other: a cut
+//! The thread that carries out [`Output::Recount`](crate::core::node::Output::Recount), with one look for all that wait: a cut
 //! takes the quorum of many at once.
 
 use std::sync::{
@@ -15,9 +15,10 @@ use crate::host::Host;
 pub fn start(host: Arc<dyn Host>) -> std::io::Result<Sender<String>> {
     let (sender, resources) = channel::<String>();
     std::thread::Builder::new().name("recounts".to_owned()).spawn(move || {
-        for resource in resources {
-            if let Err(error) = host.have_peers_count(&resource) {
-                log::warn!("the clients of {resource} may not know whether they have a quorum: {error}");
+        for first in &resources {
+            let batch = resources.try_iter().chain([first]).collect();
+            if let Err(error) = host.have_peers_count(&batch) {
+                log::warn!("the clients of a volume may not know whether they have a quorum: {error}");
             }
         }
     })?;

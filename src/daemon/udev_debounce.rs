@@ -8,6 +8,9 @@ use std::time::{Duration, Instant};
 
 /// The next job of a volume begins sooner than this after the last.
 const CALM: Duration = Duration::from_secs(3);
+/// udev needs this long to pass on the events of a command that has ended. If somebody else causes one in that time, the
+/// next look finds the change, within a minute.
+const ECHO: Duration = Duration::from_secs(1);
 /// No event waits longer, however many jobs there are.
 const LATEST: Duration = Duration::from_secs(15);
 
@@ -18,16 +21,19 @@ pub(super) struct UdevDebounce {
     heard: Option<Instant>,
     /// When a job was last seen to run.
     worked: Option<Instant>,
+    covered: Option<Instant>,
 }
 
 impl UdevDebounce {
     pub(super) fn hear(&mut self, now: Instant) {
-        self.heard.get_or_insert(now);
+        if self.covered.is_none_or(|covered| now >= covered + ECHO) {
+            self.heard.get_or_insert(now);
+        }
     }
 
     /// LVM is about to be asked for another reason.
-    pub(super) fn cover(&mut self) {
-        self.heard = None;
+    pub(super) fn cover(&mut self, now: Instant) {
+        (self.heard, self.covered) = (None, Some(now));
     }
 
     /// Whether to look now. `working`: a job runs.
@@ -66,12 +72,13 @@ mod tests {
     }
 
     #[test]
-    fn a_report_covers_only_earlier_events() {
+    fn a_report_covers_earlier_events_and_their_echo() {
         let (now, mut echoes) = (Instant::now(), UdevDebounce::default());
         echoes.hear(now);
-        echoes.cover();
-        assert!(!echoes.take_due(now, false));
-        echoes.hear(now);
-        assert!(echoes.take_due(now, false));
+        echoes.cover(now);
+        echoes.hear(now + ECHO / 2);
+        assert!(!echoes.take_due(now + ECHO, false));
+        echoes.hear(now + ECHO);
+        assert!(echoes.take_due(now + ECHO, false));
     }
 }

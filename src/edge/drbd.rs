@@ -241,7 +241,7 @@ impl Drbd {
             .minors()
             .remove(&0)
             .ok_or_else(|| refused(format!("{resource}.res names no minor")))?;
-        let running = self.look_at_each(resource)?;
+        let running = if self.is_down(resource, &text) { None } else { self.look_at_each(resource)? };
         if let Some(each) = running.clone() {
             let each = self.end_half_made_links(resource, each)?;
             let found = each.clone().as_one();

@@ -2,8 +2,9 @@
 
 use std::{
     fs::{self, DirBuilder},
+    io::ErrorKind,
     os::unix::fs::{DirBuilderExt, symlink},
-    path::Path,
+    path::{Path, PathBuf},
 };
 
 use super::{Drbd, call, netlink};
@@ -53,6 +54,14 @@ impl Drbd {
         call(&cmd.args(&command.words).unsaid(&command.options))
     }
 
+    /// It has no device, and neither drbdadm nor holdfast has brought it up. Asking the kernel would list all resources.
+    pub(super) fn is_down(&self, resource: &str, text: &str) -> bool {
+        let devices =
+            ResFile(text).minors().into_values().map(|minor| self.sys_block.join(format!("drbd{minor}")));
+        let mut traces = devices.chain([registration(&format!("resource-{resource}"))]);
+        traces.all(|path| path.symlink_metadata().is_err_and(|error| error.kind() == ErrorKind::NotFound))
+    }
+
     /// `drbdadm up` by `file`, whose text is `text`, for a resource that the kernel does not have. `adjust` completes
     /// one that fails half-way. `is_new`: its metadata was never attached.
     pub(super) fn up(&self, resource: &str, file: &Path, text: &str, is_new: bool) -> Result<(), StepError> {
@@ -73,9 +82,13 @@ impl Drbd {
     }
 }
 
+fn registration(object: &str) -> PathBuf {
+    Path::new(REGISTRY).join(format!("drbd-{object}.conf"))
+}
+
 /// Without this, each drbdadm that udev or the kernel starts would read the files of all resources.
 fn register(object: &str, file: &Path) {
-    let link = Path::new(REGISTRY).join(format!("drbd-{object}.conf"));
+    let link = registration(object);
     drop(fs::remove_file(&link));
     let folder = DirBuilder::new().recursive(true).mode(0o700).create(REGISTRY);
     if let Err(error) = folder.and_then(|()| symlink(file, &link)) {

@@ -86,18 +86,18 @@ impl Drbd {
 
     /// Returns when udev has made these links: whoever is told that the volume is ready opens them at once.
     pub(super) fn await_links(&self, names: &[Name]) {
-        let until = Instant::now() + LINK_WITHIN;
+        let begun = Instant::now();
         while let Some(name) =
             names.iter().find(|name| minor_at(&self.dev.join(&name.link)) != Some(name.minor))
         {
-            if Instant::now() >= until {
+            if begun.elapsed() >= LINK_WITHIN {
                 return log::warn!(
                     "udev has not linked /dev/{} to drbd{}: see that 90-holdfast.rules is installed",
                     name.link,
                     name.minor
                 );
             }
-            sleep(LINK_PAUSE);
+            sleep(LINK_PAUSE + begun.elapsed() / 4);
         }
     }
 

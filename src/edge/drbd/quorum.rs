@@ -3,7 +3,7 @@
 //! The kernel counts anew when `quorum` or `on-no-quorum` changes, and not for `quorum-minimum-redundancy`
 //! (`set_resource_options` in drbd_main.c).
 
-use std::{fs, io::ErrorKind, path::PathBuf};
+use std::{collections::BTreeSet, fs, io::ErrorKind, path::PathBuf};
 
 use super::{Drbd, call, files::replace};
 use crate::{
@@ -14,7 +14,7 @@ use crate::{
         },
         step::StepError,
     },
-    edge::outcome::system_error,
+    edge::outcome::{refused, system_error},
 };
 
 impl Drbd {
@@ -32,16 +32,22 @@ impl Drbd {
     ///
     /// # Errors
     /// The first thing that drbdsetup says. The other peers are told all the same.
-    pub fn have_peers_count(&self, resource: &str) -> Result<(), StepError> {
-        let Some(found) = self.look(resource)? else { return Ok(()) };
-        let tell = |(id, device): (&u8, &PeerDevice)| {
+    pub fn have_peers_count(&self, resources: &BTreeSet<String>) -> Result<(), StepError> {
+        let all = self.dump(&[]).map_err(refused)?;
+        let tell = |resource: &str, (id, device): (&u8, &PeerDevice)| {
             let sync = |verb| call(&self.drbdsetup().args([verb, resource, &id.to_string(), "0"]));
             if !device.is_held() {
                 sync("pause-sync")?;
             }
             sync("resume-sync")
         };
-        found.diskless_peers().map(tell).fold(Ok(()), Result::and)
+        let found = Vec::from_iter(
+            resources.iter().filter_map(|name| Some(all.resources().get(name)?.clone().as_one())),
+        );
+        found
+            .iter()
+            .flat_map(|it| it.diskless_peers().map(|peer| tell(&it.name, peer)))
+            .fold(Ok(()), Result::and)
     }
 
     /// See [`Step::StrictQuorum`](crate::core::model::step::Step::StrictQuorum).

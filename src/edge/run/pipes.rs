@@ -78,8 +78,8 @@ impl Pipes {
                 }
             } else {
                 // The child's end without end of file (a grandchild holds the pipe) is noticed by asking,
-                // hence the short limit.
-                self.wait(deadline.saturating_duration_since(now).min(Duration::from_millis(50)))?;
+                // hence the limit.
+                self.wait(deadline.saturating_duration_since(now).min(Duration::from_millis(500)))?;
             }
         }
     }
