@@ -81,7 +81,7 @@ const EXPORT_EVERY: Duration = Duration::from_secs(5);
 const SAVE_AGAIN: Duration = Duration::from_secs(2);
 /// A leader that is asked to stop hands over in that time, or not at all.
 const HAND_OVER_WITHIN: Duration = Duration::from_secs(5);
-/// Events taken in one go before the view is made anew.
+/// Events taken in one go before the timers and the view have their turn.
 const BATCH: usize = 64;
 /// Unless an answer needs it, the next view waits so many times as long as the last one took.
 const VIEW_RESTS: u32 = 30;
@@ -136,6 +136,9 @@ pub struct Daemon {
     /// Answers that go out once the view that shows them is published.
     due: Vec<(Answer, Result<(), Refusal>)>,
     workers: Workers,
+    /// See [`Workers::is_part_of_burst`], for the input that the node has just taken.
+    in_burst: bool,
+    next_view_ms: u64,
     debounce: UdevDebounce,
     members: Vec<types::Member>,
     looked: Instant,
@@ -176,6 +179,8 @@ impl Daemon {
             fences: BTreeMap::new(),
             due: Vec::new(),
             workers: Workers::default(),
+            in_burst: false,
+            next_view_ms: 0,
             debounce: UdevDebounce::default(),
             outbox: Outbox::default(),
             shown: Shown::default(),
@@ -208,9 +213,9 @@ impl Daemon {
         }
         self.publish();
         alive();
-        let (mut next_view_ms, mut is_view_stale) = (0, false);
+        let mut view_due_ms = None;
         loop {
-            let wake_ms = self.node.next_wake_ms().min(if is_view_stale { next_view_ms } else { u64::MAX });
+            let wake_ms = self.node.next_wake_ms().min(view_due_ms.unwrap_or(u64::MAX));
             let wait = wake_ms.saturating_sub(self.now_ms()).clamp(1, 1_000);
             let first = match events.recv_timeout(Duration::from_millis(wait)) {
                 Ok(event) => event,
@@ -226,12 +231,7 @@ impl Daemon {
                 self.node_takes(Input::Tick);
             }
             self.routine();
-            is_view_stale = self.due.is_empty() && self.now_ms() < next_view_ms;
-            if !is_view_stale {
-                let begun = Instant::now();
-                self.publish();
-                next_view_ms = self.now_ms() + millis((VIEW_RESTS * begun.elapsed()).min(VIEW_REST_MOST));
-            }
+            view_due_ms = self.publish_or_defer();
             alive();
             if self.stopped || self.stop_by.is_some_and(|by| Instant::now() >= by) {
                 break;
@@ -242,6 +242,17 @@ impl Daemon {
 
     fn now_ms(&self) -> u64 {
         millis(self.started.elapsed())
+    }
+
+    /// Returns when a deferred view is due.
+    fn publish_or_defer(&mut self) -> Option<u64> {
+        if self.due.is_empty() && self.now_ms() < self.next_view_ms {
+            return Some(self.next_view_ms);
+        }
+        let begun = Instant::now();
+        self.publish();
+        self.next_view_ms = self.now_ms() + millis((VIEW_RESTS * begun.elapsed()).min(VIEW_REST_MOST));
+        None
     }
 
     fn publish(&mut self) {
@@ -296,6 +307,7 @@ impl Daemon {
             self.node.keep_secret(secret);
         }
         self.outbox.note(&input);
+        self.in_burst = self.workers.is_part_of_burst(&input);
         for output in self.node.take(self.now_ms(), now_s(), input) {
             self.carry(output);
         }
@@ -362,7 +374,7 @@ impl Daemon {
             Output::Recount(resource) => drop(self.edges.recounts.send(resource)),
             Output::Observe(Source::Vgs, request) => {
                 self.debounce.cover(Instant::now());
-                if self.workers.are_in_burst() {
+                if self.in_burst {
                     self.edges.observers.look_later(Source::Vgs, request);
                 } else {
                     self.edges.observers.look(Source::Vgs, request);

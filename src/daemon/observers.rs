@@ -1,5 +1,5 @@
 //! Threads that look at the machine when told to, one for each source: a request that comes while one looks
-//! is not lost, and many of them are one. Where only events ask, it rests three times as long as a look took,
+//! is not lost, and many of them are one. Where only events or a burst ask, it rests three times as long as a look took,
 //! unless a disk came or went: each LV that is made causes a handful of them, and LVM's report is a good part
 //! of what a slow box can do.
 

@@ -27,9 +27,12 @@ pub enum Priority {
 
 impl Priority {
     pub(super) fn of(job: &Job) -> Self {
+        // At boot a strict quorum precedes the attach of every volume with three copies.
+        let comes_up =
+            matches!(job.steps[..], [.., Step::StrictQuorum { on: true, .. }, Step::Adjust { .. }]);
         if job.lane == lane(META_NAME) {
             Self::Cluster
-        } else if job.steps.iter().any(holds_io_up) {
+        } else if job.steps.iter().any(holds_io_up) && !comes_up {
             Self::Normal
         } else {
             Self::Bulk
@@ -57,6 +60,8 @@ fn holds_io_up(step: &Step) -> bool {
             | Step::Disconnect { .. }
             | Step::Connect { .. }
             | Step::Link { .. }
+            | Step::LinkAnew { .. }
+            | Step::EndAttach { .. }
             | Step::DetachByForce { .. }
             | Step::ResumeIo { .. }
             | Step::DropQuorum { .. }

@@ -1,8 +1,8 @@
 //! When udev's events about LVM's devices are looked into.
 //!
 //! Each command of LVM causes some, and a look means LVM's whole report, which costs as much as the command.
-//! So they wait while jobs run, and for a moment after. The report that follows a job covers all events before it,
-//! whoever caused them.
+//! So they wait while jobs run, and for a moment after. The report that follows a job replaces them. If somebody
+//! else changes a PV at that time, its disk's state follows within a minute.
 
 use std::time::{Duration, Instant};
 

@@ -42,9 +42,11 @@ impl Workers {
         self.0.values().any(|(_, running)| *running > 0)
     }
 
-    /// Several bulk jobs run, so work that follows each of them is worth batching.
-    pub fn are_in_burst(&self) -> bool {
-        self.0.get(&Priority::Bulk).is_some_and(|(_, running)| *running > 1)
+    /// This ends a create or a removal while other bulk jobs run, so one LVM report can serve several.
+    pub fn is_part_of_burst(&self, input: &Input) -> bool {
+        let Input::JobDone { steps, .. } = input else { return false };
+        steps.iter().any(|step| matches!(step, Step::CreateLv { .. } | Step::RemoveLv { .. }))
+            && self.0.get(&Priority::Bulk).is_some_and(|(_, running)| *running > 1)
     }
 
     /// The most urgent job that may start. It counts as running.
@@ -127,6 +129,9 @@ mod tests {
         assert_eq!(started(&mut workers).len(), WORKERS);
         workers.add(job("db", |resource| Step::Promote { resource }));
         workers.add(job(META_NAME, adjust));
+        let mut boot = job("three", |resource| Step::StrictQuorum { resource, on: true });
+        boot.steps.push(adjust("three".to_owned()));
+        workers.add(boot);
         assert_eq!(started(&mut workers), [META_NAME, "db"].map(lane));
         [Priority::Normal, Priority::Bulk].into_iter().for_each(|priority| workers.free(priority));
         assert_eq!(started(&mut workers), [lane(&WORKERS.to_string())]);

@@ -321,7 +321,10 @@ impl Drbd {
     /// Whether all devices in this file have got their metadata since the last `adjust`.
     fn take_new_metadata(&self, text: &str) -> bool {
         let mut new = self.new_metadata.lock().unwrap_or_else(PoisonError::into_inner);
-        ResFile(text).minors().values().filter(|minor| !new.remove(minor)).count() == 0
+        let minors = BTreeSet::from_iter(ResFile(text).minors().into_values());
+        let are_new = minors.is_subset(&new);
+        new.retain(|minor| !minors.contains(minor));
+        are_new
     }
 
     /// 8.4: the copies of a new volume have met, and fencing is all that its file has gained.

@@ -303,7 +303,9 @@ impl Machine {
             let file = |(name, text): (&String, &String)| {
                 let cached = seen.get(name).filter(|(old, _)| old == text).map(|(_, file)| *file);
                 let file = cached.unwrap_or_else(|| ConfFile::of(text, false));
-                seen.extend(cached.is_none().then(|| (name.clone(), (text.clone(), file))));
+                if cached.is_none() {
+                    seen.insert(name.clone(), (text.clone(), file));
+                }
                 let adjusted = self.adjusted.get(name) == Some(&file.crc);
                 (name.clone(), ConfFile { adjusted, strict: self.strict.contains(name), ..file })
             };

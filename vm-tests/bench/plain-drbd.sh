@@ -33,7 +33,8 @@ have() {
             holdfast wait --synced --timeout 3000 v{$((volumes + 1))..$1}"
     elif [ "$1" -lt "$volumes" ]; then
         must box 2 "rmdir $V/v{$(($1 + 1))..$volumes} && exec 3<> <(:) &&
-            while read -rd '' status </cluster/status; [[ \$status = *dying* ]]; do read -rt 0.3 -u 3 || :; done"
+            while read -rd '' status </cluster/status; [[ \$status = *dying* ]]; do read -rt 0.3 -u 3 || :; done &&
+            [ ! -e /dev/holdfast-main/v$volumes.0 ]"
     fi
     volumes=$1
 }
@@ -79,7 +80,8 @@ speed() {
 }
 
 resync() {
-    must box 3 "drbdadm invalidate $1 && until drbdadm dstate $1 | grep -q ^UpToDate; do sleep 0.3; done"
+    must box 3 "drbdadm invalidate $1 && drbdadm dstate $1 | grep -q ^Inconsistent &&
+        until drbdadm dstate $1 | grep -q ^UpToDate; do sleep 0.3; done"
 }
 
 io() {
@@ -110,12 +112,11 @@ boot() {
     counted boot-theirs must box 2 "drbdadm up $all"
     must box 2 "$down"
     counted boot must box 2 "systemctl start holdfast && holdfast wait --here --timeout 3000"
-    healthy 300
 }
 
 cut_and_write() {
     must "$LAB" cut box2
-    must box 3 "for try in {1..300}; do echo ${round}h 2>/dev/null >/cluster/heal-after && exit 0; sleep 0.1; done; exit 1"
+    must box 3 "for try in {1..300}; do echo $((3600 + SECONDS))s 2>/dev/null >/cluster/heal-after && exit 0; sleep 0.1; done; exit 1"
 }
 
 # leader NAME: box2 leads and has a copy of every volume. The survivors must not lose each other.
@@ -124,8 +125,11 @@ leader() {
     hand_to_box 2
     since=$(box 3 date +%s)
     timed "$1" cut_and_write
-    until_box 3 120 "[ \$(drbdsetup status | grep -c connection:Connecting) -ge $volumes ]"
-    together "! journalctl --since @$since | grep -E 'link to box[13] is down|box[13]: conn\( Connected'" 1 3
+    until_box 3 120 "[ \$(drbdsetup status | grep -c connection:Connecting) -gt $volumes ] ||
+        [ \$(grep -c '^ *1...: cs:WFConnection' /proc/drbd) = $volumes ]"
+    # Only DRBD 9 has links between the survivors.
+    together "journalctl --since @$since | grep -oE 'link to box. is down|box.: conn\( Connected'" 1 3 >"$figures/lost"
+    expect_eq "who was lost" "$(grep -o 'box.' "$figures/lost" | sort -u | xargs)" box2
     must "$LAB" mend
     healthy 300
 }
@@ -135,6 +139,8 @@ if wants create; then
     # Code is slow when it is emulated for the first time.
     have 1
     have 0
+    make_by_hand 1 1
+    remove_by_hand 1 1
     rounds life
     without_daemons rounds life_by_hand
 fi
@@ -148,13 +154,13 @@ if wants io; then
     # DRBD 9 syncs zeroes without sending them.
     must box 2 "drbdadm primary hand1 && for device in /dev/holdfast/v1 /dev/drbd500001; do
         yes | dd of=\$device bs=1M count=63 iflag=fullblock oflag=direct status=none; done"
-    rounds io
+    without_daemons rounds io
     demote 2 v1
     remove_by_hand 1 1
 fi
 ! wants many || rounds many
 if wants boot || wants leader; then have "$COPIES"; fi
-! wants boot || rounds boot
+! wants boot || without_daemons rounds boot
 ! wants leader || rounds leader leader
 if wants idle; then
     have "$IDLE"

@@ -4,7 +4,7 @@
 CONFIG="'devices { global_filter=[\"r|^/dev/drbd|\"] } backup { backup=0 archive=0 }'"
 
 # A script for one box: `by-hand NUMBER [SIZE]` makes its part of the resource handNUMBER, with copies on box2 and box3. LVM is told what
-# holdfast tells it, and is as fast. With DRBD 9, box1 votes.
+# holdfast tells it. With DRBD 9, box1 votes.
 BY_HAND=$(
     cat <<'END'
 set -e

@@ -9,7 +9,8 @@ RUNTIMES="echo hist:keys=comm:vals=runtime:size=8192:clear >>$SCHED/sched_stat_r
 BUSY_MS='read -r _ user nice system _ _ irq softirq _ </proc/stat; busy=$(((user + nice + system + irq + softirq) * 10))'
 
 start_counting() {
-    together "[ -e $SCHED ] || { mount -t tracefs none /sys/kernel/tracing && ${EXECS/:clear/}; }" 1 2 3
+    together "[ -e $SCHED ] || mount -t tracefs none /sys/kernel/tracing
+        grep -q ^hist $SCHED/sched_process_exec/trigger || ${EXECS/:clear/}" 1 2 3
     [ -z "${PROFILE:-}" ] || must box 2 "grep -q ^hist $SCHED/sched_stat_runtime/trigger || ${RUNTIMES/:clear/}"
 }
 
@@ -21,7 +22,7 @@ counted() {
     [ -z "${PROFILE:-}" ] || must box 2 "$RUNTIMES"
     timed "$@"
     sleep 4
-    together "$BUSY_MS; [[ \$(<$SCHED/sched_process_exec/hist) =~ Entries:.([0-9]+) ]] &&
+    together "$BUSY_MS; [[ \$(<$SCHED/sched_process_exec/hist) =~ Entries:.([0-9]+).*Dropped:.0 ]] &&
         echo \${BASH_REMATCH[1]} \$((busy - \$(</run/busy)))" 1 2 3 >"$figures/boxes"
     read -r processes cpu < <(awk '{ processes += $1; cpu += $2 } END { print processes, cpu }' "$figures/boxes")
     echo "$processes" >>"$figures/processes-$1"

@@ -8,15 +8,15 @@ need_cluster 3
 
 # no_adjust N RESOURCE: box N does not get to bring its kernel to a file that asks.
 no_adjust() {
-    must box "$1" "adm=\$(readlink -f \$(command -v drbdadm)); mkdir -p /run/real; cp \$adm /run/real/drbdadm
-        cat >/run/drbdadm.sh <<'END'
+    must box "$1" "mkdir -p /run/real; cat >/run/refuse.sh <<'END'
 #!/bin/sh
 case \"\$*\" in
-*adjust*$2*) if grep -q fence-peer /etc/drbd.d/$2.res; then echo 'not now' >&2; exit 1; fi ;;
+*adjust*$2* | disk-options*--fencing*) if grep -qs fence-peer /etc/drbd.d/$2.res; then echo 'not now' >&2; exit 1; fi ;;
 esac
-exec /run/real/drbdadm \"\$@\"
+exec /run/real/\${0##*/} \"\$@\"
 END
-        chmod +x /run/drbdadm.sh; mount --bind /run/drbdadm.sh \$adm"
+        chmod +x /run/refuse.sh
+        for tool in /usr/sbin/drbd{adm,setup}; do cp \$tool /run/real/; mount --bind /run/refuse.sh \$tool; done"
 }
 
 say "a volume: its Primary is frozen, and goes on as soon as the leader has seen that the copies parted"

@@ -60,6 +60,7 @@ impl Changes {
         self.observe_services(view, &mut entries);
         // The request that removed or renamed them is an event of its own.
         self.boxes.retain(|name, _| view.intent.members.contains_key(name));
+        // Every volume has an entry by now.
         if self.volumes.len() > view.intent.volumes.len() {
             self.volumes.retain(|name, _| view.intent.volumes.contains_key(name));
         }

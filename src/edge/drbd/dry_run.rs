@@ -13,6 +13,7 @@ use crate::{
     edge::{
         outcome::step_error,
         run::{Tool, run},
+        system::address,
     },
 };
 
@@ -23,8 +24,8 @@ const REGISTRY: &str = "/run/drbd";
 #[derive(Debug, PartialEq)]
 pub(super) struct Planned {
     pub tool: Tool,
-    pub words: Vec<String>,
-    /// Neither recorded nor quoted: the links' secret is among them.
+    words: Vec<String>,
+    /// Never quoted: the links' secret may be among them.
     options: Vec<String>,
 }
 
@@ -40,6 +41,10 @@ impl Planned {
         let (options, words) = words.partition(|word| word.starts_with("--"));
         Some(Self { tool, words, options })
     }
+
+    pub fn resizes(&self) -> bool {
+        self.words.first().is_some_and(|verb| verb == "resize" || verb == "check-resize")
+    }
 }
 
 impl Drbd {
@@ -50,7 +55,9 @@ impl Drbd {
     }
 
     pub(super) fn run_planned(&self, resource: &str, command: &Planned) -> Result<(), StepError> {
-        let cmd = self.programs.cmd(command.tool, self.patience(resource)).recorded_by(None);
+        let cmd = self.programs.cmd(command.tool, self.patience(resource));
+        let has_secret = command.options.iter().any(|option| option.starts_with("--shared-secret"));
+        let cmd = if has_secret { cmd.recorded_by(None) } else { cmd };
         call(&cmd.args(&command.words).unsaid(&command.options))
     }
 
@@ -65,6 +72,10 @@ impl Drbd {
     /// `drbdadm up` by `file`, whose text is `text`, for a resource that the kernel does not have. `adjust` completes
     /// one that fails half-way. `is_new`: its metadata was never attached.
     pub(super) fn up(&self, resource: &str, file: &Path, text: &str, is_new: bool) -> Result<(), StepError> {
+        if !has_own_address(resource, text) {
+            // drbdadm refuses then, but not in a dry run.
+            return call(&self.drbdadm_by(resource, file).args(["adjust", resource]));
+        }
         let (commands, minors) = (self.dry_run(resource, file, "up")?, ResFile(text).minors());
         register(&format!("resource-{resource}"), file);
         minors.values().for_each(|minor| register(&format!("minor-{minor}"), file));
@@ -80,6 +91,14 @@ impl Drbd {
         }
         Ok(())
     }
+}
+
+fn has_own_address(resource: &str, text: &str) -> bool {
+    let wanted = || {
+        let me = ResFile(text).box_of(nix::unistd::gethostname().ok()?.to_str()?)?;
+        Some(ResFile(text).content(resource).ok()?.hosts.get(me)?.address)
+    };
+    wanted().is_some_and(|wanted| address::own().is_ok_and(|own| own.contains(&wanted)))
 }
 
 fn registration(object: &str) -> PathBuf {
@@ -99,6 +118,19 @@ fn register(object: &str, file: &Path) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_resize_is_told_by_its_verb() {
+        let lines = [
+            "drbdsetup-84 resize 1000 --size=8s",
+            "drbdsetup check-resize 1000",
+            "drbdsetup connect resize 1",
+        ];
+        assert_eq!(
+            lines.map(|line| Planned::parse(line).map(|it| it.resizes())),
+            [true, true, false].map(Some)
+        );
+    }
 
     #[test]
     fn a_line_is_unescaped_and_its_options_are_kept_apart() {

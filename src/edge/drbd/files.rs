@@ -118,7 +118,7 @@ impl Drbd {
         kept.is_some_and(|(of, until)| of == crc && holds(until))
     }
 
-    /// A note in a file says so: no setting is left to be tried again.
+    /// adjust brought the kernel to the text with this checksum, and left no setting to be tried again.
     pub(super) fn is_noted(&self, resource: &str, crc: u32) -> bool {
         read_note(&self.notes.join(resource)) == Some(crc)
     }

@@ -120,10 +120,8 @@ impl Drbd {
                 result => return result,
             }
         }
-        let mut commands = self.dry_run(resource, file, "adjust")?;
-        commands.retain(|it| it.words.first().is_some_and(|verb| verb != "resize" && verb != "check-resize"));
         let mut result = Ok(());
-        for command in commands {
+        for command in self.dry_run(resource, file, "adjust")?.into_iter().filter(|it| !it.resizes()) {
             match self.run_planned(resource, &command) {
                 // A disk must not be attached after its activity log could not be applied.
                 Err(error) if error.class == StepClass::Wedged || command.tool == Tool::Drbdmeta => {

@@ -96,10 +96,12 @@ impl Lvm {
         make: impl FnOnce(&str) -> Result<(), StepError>,
     ) -> Result<(), StepError> {
         let device = lv::lv_path(&lv.pool, &lv.name);
-        let made = self.fresh.made().remove(lv);
-        let is_filled = if let Some((_, kind)) =
-            made.filter(|(at, _)| at.elapsed() < JUST_NOW && Path::new(&device).exists())
-        {
+        let made = self
+            .fresh
+            .made()
+            .remove(lv)
+            .filter(|(at, _)| at.elapsed() < JUST_NOW && Path::new(&device).exists());
+        let is_filled = if let Some((_, kind)) = made {
             kind == Kind::Thin
         } else {
             let found = self.find(lv)?;

@@ -9,9 +9,10 @@ start_counting
 boxes=(2 3)
 [ "$GENERATION" = 8 ] || boxes+=(1)
 
-# A fallback to drbdsetup would add 24. The daemons' checks of each minute may add 9.
+# It takes about 40. A fallback to drbdsetup would add 24. The daemons' checks of each minute may add 9.
 counted create make_volume 2 plain "size=16M place=box2,box3"
-[ "$(median processes-create)" -le 62 ] || fail "a new volume took too many processes"
+count=$(median processes-create)
+((count > 20 && count < 56)) || fail "a new volume took $count processes"
 must box 2 "mkdir $V/tuned && echo protocol=A c-min-rate=8M >$V/tuned/options && echo size=16M place=box2,box3 >$V/tuned/spec"
 must box 2 "holdfast wait --synced --timeout 120 tuned"
 
