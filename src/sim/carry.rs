@@ -15,10 +15,7 @@ use super::{
 };
 use crate::core::{
     model::{
-        drbd::{
-            Resource, fence,
-            res_file::{self},
-        },
+        drbd::{Resource, fence, res_file},
         message::Message,
         report::{Known, Source},
         step::{Job, LvFrom, Only, Step, StepClass, StepError, check_forgotten, check_source},
@@ -280,7 +277,11 @@ impl World {
                 self.rng.within(20, 200)
             }
             Some(
-                Step::Disconnect { .. } | Step::Connect { .. } | Step::LinkAnew { .. } | Step::Link { .. },
+                Step::Disconnect { .. }
+                | Step::Connect { .. }
+                | Step::LinkAnew { .. }
+                | Step::CatchUp { .. }
+                | Step::Link { .. },
             ) => self.rng.within(20, 200),
             Some(
                 Step::Verify { .. }
@@ -443,7 +444,7 @@ impl World {
             }
             Step::Disconnect { .. } | Step::Connect { .. } => self.link_step(at, step),
             // The model's DRBD misses no answer.
-            Step::EndAttach { .. } | Step::LinkAnew { .. } => Ok(()),
+            Step::EndAttach { .. } | Step::LinkAnew { .. } | Step::CatchUp { .. } => Ok(()),
             Step::Link { resource, node_id, on } => {
                 let found = self.found(at, resource)?;
                 let due = found.peers.get(node_id).is_some_and(|peer| peer.is_to_be_switched(*on));

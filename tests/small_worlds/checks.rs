@@ -125,6 +125,7 @@ fn resource_of(step: &Step) -> Option<&str> {
         Step::Disconnect { resource }
         | Step::Connect { resource }
         | Step::LinkAnew { resource, .. }
+        | Step::CatchUp { resource, .. }
         | Step::StrictQuorum { resource, .. }
         | Step::DropQuorum { resource } => Some(resource),
         Step::Verify { resource }
@@ -472,7 +473,11 @@ fn rank(step: &Step) -> u8 {
         Step::Adjust { .. } => 9,
         Step::Seed { .. } | Step::Promote { .. } | Step::Demote { .. } | Step::Resize { .. } => 10,
         // What is taken apart or released is not built at the same time.
-        Step::Disconnect { .. } | Step::Connect { .. } | Step::LinkAnew { .. } | Step::Link { .. } => 10,
+        Step::Disconnect { .. }
+        | Step::Connect { .. }
+        | Step::LinkAnew { .. }
+        | Step::CatchUp { .. }
+        | Step::Link { .. } => 10,
         Step::DropQuorum { .. } | Step::EndAttach { .. } => 10,
         Step::Verify { .. }
         | Step::Format { .. }

@@ -174,6 +174,7 @@ impl Machine {
             | Step::Connect { .. }
             | Step::EndAttach { .. }
             | Step::LinkAnew { .. }
+            | Step::CatchUp { .. }
             | Step::DropQuorum { .. } => {}
             Step::Verify { .. }
             | Step::Format { .. }

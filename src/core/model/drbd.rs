@@ -394,6 +394,11 @@ impl Peer {
         self.is_connected() && self.devices.values().any(is_unknown)
     }
 
+    /// DRBD 9: the link stands and no resync is due, yet the peer's copy counts as stale. It gets no writes.
+    pub fn is_left_behind(&self) -> bool {
+        self.is_connected() && self.devices.values().any(PeerDevice::is_left_behind)
+    }
+
     /// This box waits for the peer's bitmap of some volume, as it does for a moment before each resync.
     pub fn lacks_bitmap(&self) -> bool {
         self.devices.values().any(|d| d.replication == ReplicationState::WFBitMapS)
@@ -559,6 +564,12 @@ fn is_zero(nr: &u16) -> bool {
 }
 
 impl PeerDevice {
+    /// See [`Peer::is_left_behind`].
+    pub fn is_left_behind(&self) -> bool {
+        self.replication == ReplicationState::Established
+            && matches!(self.disk, DiskState::Outdated | DiskState::Consistent)
+    }
+
     fn take_in(&mut self, other: &PeerDevice) {
         let is_idle = |device: &Self| device.replication == ReplicationState::Established;
         let kib = self.out_of_sync_kib.saturating_add(other.out_of_sync_kib);

@@ -182,7 +182,7 @@ pub enum Step {
         /// The whole file.
         text: String,
     },
-    /// `drbdadm adjust`: bring the kernel from what it has to what the .res file says. Then `drbdsetup
+    /// Like `drbdadm adjust`: bring the kernel from what it has to what the .res file says. Then `drbdsetup
     /// forget-peer`. A copy that the file no longer names is let go of [`Only::Spare`]; and see
     /// [`check_forgotten`].
     Adjust {
@@ -305,6 +305,14 @@ pub enum Step {
     Verify {
         /// The resource.
         resource: String,
+    },
+    /// DRBD 9: resyncs the marked blocks to a peer, if it is still
+    /// [left behind](super::drbd::Peer::is_left_behind).
+    CatchUp {
+        /// The resource.
+        resource: String,
+        /// The peer's.
+        node_id: u8,
     },
     /// One other replica gets this one's blocks where they are known to differ.
     InvalidateRemote {
@@ -487,7 +495,9 @@ impl Step {
             | Step::RepairVg { .. } => None,
             Step::WriteConf { .. } | Step::Adjust { .. } | Step::Seed { .. } | Step::Format { .. } => None,
             Step::Promote { .. } | Step::Demote { .. } | Step::Resize { .. } => None,
-            Step::Disconnect { .. } | Step::Connect { .. } | Step::LinkAnew { .. } => None,
+            Step::Disconnect { .. } | Step::Connect { .. } | Step::LinkAnew { .. } | Step::CatchUp { .. } => {
+                None
+            }
             Step::Link { .. } | Step::DropQuorum { .. } | Step::StrictQuorum { .. } => None,
             Step::Verify { .. } | Step::InvalidateRemote { .. } | Step::PauseSync { .. } => None,
             Step::Detach { .. } | Step::DetachByForce { .. } | Step::ResumeIo { .. } => None,
@@ -551,6 +561,9 @@ impl fmt::Display for Step {
             Step::Resize { resource, .. } => write!(f, "resize {resource}"),
             Step::EndAttach { resource } => {
                 write!(f, "detach the copy of {resource} if it stays Negotiating")
+            }
+            Step::CatchUp { resource, node_id } => {
+                write!(f, "send peer {node_id} the writes to {resource} that it missed")
             }
             Step::LinkAnew { resource, node_id } => write!(f, "link {resource} with peer {node_id} anew"),
             Step::Link { resource, node_id, on } => {

@@ -103,6 +103,11 @@ pub(super) fn leg_state(view: &View, assignment: &Assignment, name: &BoxName) ->
     if device.quorum == Some(false) {
         return LegState::Bad(format!("{name} has no quorum"));
     }
+    if let Some(by) =
+        Replica::all(&world, assignment).find(|it| it.overlooked_copy().is_some_and(|copy| copy.on == name))
+    {
+        return LegState::Bad(format!("{} does not replicate to {name}", by.on));
+    }
     if let Some(why) = unlinked(view, assignment, name) {
         return if joins { LegState::Syncing(name.clone(), 9_999) } else { LegState::Bad(why) };
     }

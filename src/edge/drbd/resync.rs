@@ -3,7 +3,7 @@
 use super::{Drbd, call};
 use crate::{
     core::model::{
-        drbd::{Peer, Resource, Role, fence},
+        drbd::{DiskState, Peer, Resource, Role, fence},
         step::StepError,
         storage::fallback,
     },
@@ -45,10 +45,27 @@ impl Drbd {
         }
         let differs = |(_, peer): &(&u8, &Peer)| peer.has_good_copy() && marked_kib(peer) > 0;
         let Some((id, peer)) = found.peers.iter().find(differs) else { return Ok(()) };
-        peer.devices.iter().filter(|(_, device)| device.out_of_sync_kib > 0).try_for_each(|(nr, _)| {
-            let cmd = self.drbdsetup().args(["invalidate-remote", resource]);
-            call(&cmd.args([&id.to_string(), &nr.to_string(), "--reset-bitmap=no"]))
-        })
+        let mut marked = peer.devices.iter().filter(|(_, device)| device.out_of_sync_kib > 0);
+        marked.try_for_each(|(nr, _)| self.send_marked(resource, *id, *nr))
+    }
+
+    /// See [`Step::CatchUp`](crate::core::model::step::Step::CatchUp).
+    ///
+    /// # Errors
+    /// What drbdsetup says.
+    pub fn catch_up(&self, resource: &str, node_id: u8) -> Result<(), StepError> {
+        let found = self.needed_each(resource)?;
+        let is_source = found.devices.values().all(|device| device.disk == DiskState::UpToDate)
+            && (found.role == Role::Primary || !found.has_primary());
+        let peer = found.peers.get(&node_id).filter(|_| is_source);
+        let mut due =
+            peer.iter().flat_map(|peer| &peer.devices).filter(|(_, device)| device.is_left_behind());
+        due.try_for_each(|(nr, _)| self.send_marked(resource, node_id, *nr))
+    }
+
+    fn send_marked(&self, resource: &str, node_id: u8, device_nr: u16) -> Result<(), StepError> {
+        let cmd = self.drbdsetup().args(["invalidate-remote", resource]);
+        call(&cmd.args([&node_id.to_string(), &device_nr.to_string(), "--reset-bitmap=no"]))
     }
 
     /// 8.4's `invalidate-remote` resyncs the whole device. But a Primary that disconnects starts a new data

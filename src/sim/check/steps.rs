@@ -104,9 +104,10 @@ fn resource_of(step: &Step) -> Option<&str> {
         | Step::StrictQuorum { resource, .. }
         | Step::InvalidateRemote { resource }
         | Step::PauseSync { resource, .. } => Some(resource),
-        Step::Disconnect { resource } | Step::Connect { resource } | Step::LinkAnew { resource, .. } => {
-            Some(resource)
-        }
+        Step::Disconnect { resource }
+        | Step::Connect { resource }
+        | Step::LinkAnew { resource, .. }
+        | Step::CatchUp { resource, .. } => Some(resource),
         Step::Detach { resource }
         | Step::DetachByForce { resource }
         | Step::ResumeIo { resource }

@@ -25,7 +25,7 @@ type Case = (&'static str, &'static str, fn(&mut View), &'static str);
 
 /// States that the model's kernels and leader never produce, or leave too quickly for a script to show a difference. The
 /// volume has copies on box1 and box2, and box3 breaks ties.
-const BUILT: [Case; 6] = [
+const BUILT: [Case; 7] = [
     (
         "a copy stuck in Negotiating is detached",
         "box1",
@@ -57,6 +57,12 @@ const BUILT: [Case; 6] = [
             device(view, "box2").disk = DiskState::Negotiating;
         },
         "LinkAnew",
+    ),
+    (
+        "a copy that is wrongly taken for stale gets its writes",
+        "box1",
+        |view| other_copy(view).disk = DiskState::Outdated,
+        "CatchUp",
     ),
     (
         "a diskless Primary changes its addresses last",
