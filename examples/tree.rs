@@ -8,6 +8,7 @@ use std::{
     ffi::OsStr,
     fs,
     io::Write,
+    ops::Range,
     path::Path,
     process::{Child, Command, Stdio},
     time::{Duration, Instant, UNIX_EPOCH},
@@ -19,6 +20,9 @@ use fuser::{
 };
 
 const VOLUMES: usize = 400;
+const FEW_VOLUMES: usize = 50;
+/// So many are created one by one, to find the cost of one more.
+const SINGLES: usize = 10;
 const TRIES: usize = 1_001;
 const TEXT: &[u8] = b"Hello World!\n";
 /// Of `volumes/v10/state`, by the number of the inode from 2 on: as deep as in the tree.
@@ -82,6 +86,12 @@ impl Sandbox {
         writeln!(self.0.stdin.as_mut().expect("a pipe"), "{line}")
     }
 
+    /// Of the thread that runs the model boxes and their daemons.
+    fn cpu_ms(&self) -> f64 {
+        let stat = fs::read_to_string(format!("/proc/{}/schedstat", self.0.id())).expect("it runs");
+        stat.split(' ').next().and_then(|ns| ns.parse::<f64>().ok()).expect("a number") / 1e6
+    }
+
     fn resident_mib(&self) -> u64 {
         let status = fs::read_to_string(format!("/proc/{}/status", self.0.id())).expect("it runs");
         let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:")).expect("VmRSS");
@@ -102,6 +112,15 @@ fn until(what: &str, is_so: impl Fn() -> bool) {
         assert!(Instant::now() < end, "not within ten minutes: {what}");
         std::thread::sleep(Duration::from_millis(200));
     }
+}
+
+fn create(tree: &Path, numbers: Range<usize>) {
+    for nr in numbers.clone() {
+        fs::create_dir(tree.join(format!("volumes/v{nr}"))).expect("mkdir");
+        fs::write(tree.join(format!("volumes/v{nr}/size")), "4M").expect("a size");
+    }
+    let is_ready = |nr| fs::read(tree.join(format!("volumes/v{nr}/state"))).is_ok_and(|s| s == b"ready\n");
+    until("all volumes are ready", || numbers.clone().all(is_ready));
 }
 
 /// How much longer a write takes on average while `metrics` and `status.json` are read once a second. Seconds with and
@@ -136,12 +155,14 @@ fn main() {
     let sandbox = Sandbox(command.spawn().expect("it runs"));
     let tree = lab.join("box1");
     until("the sandbox is mounted", || tree.join("volumes").exists());
-    for nr in 0..VOLUMES {
-        fs::create_dir(tree.join(format!("volumes/v{nr}"))).expect("mkdir");
-        fs::write(tree.join(format!("volumes/v{nr}/size")), "4M").expect("a size");
-    }
-    let is_ready = |nr| fs::read(tree.join(format!("volumes/v{nr}/state"))).is_ok_and(|s| s == b"ready\n");
-    until("all volumes are ready", || (0..VOLUMES).all(is_ready));
+    let [few, many] = [(0, FEW_VOLUMES), (FEW_VOLUMES, VOLUMES)].map(|(from, to)| {
+        create(&tree, from..to - SINGLES);
+        // The monitors catch up with the burst.
+        std::thread::sleep(Duration::from_secs(2));
+        let before_ms = sandbox.cpu_ms();
+        (to - SINGLES..to).for_each(|nr| create(&tree, nr..nr + 1));
+        (sandbox.cpu_ms() - before_ms) / SINGLES as f64
+    });
 
     println!("| µs for a volume's `state`, one of {VOLUMES} | holdfast | hello | speed, holdfast / hello |");
     println!("|---|---|---|---|");
@@ -162,6 +183,7 @@ fn main() {
         println!("| {name} | {ours:.0} | {theirs:.0} | {:.2} |", theirs / ours);
     }
     println!("\nThe sandbox has {} MiB with these {VOLUMES} volumes.", sandbox.resident_mib());
+    println!("CPU for one more volume: {many:.0} ms, and {few:.0} ms among {FEW_VOLUMES}: {:.2}", many / few);
     println!("A write with a scrape every second / without: {:.2}", scrape_delay(&tree));
     drop((sandbox, hello));
     fs::remove_dir_all(folder).expect("nothing is mounted there any more");

@@ -83,7 +83,7 @@ const SAVE_AGAIN: Duration = Duration::from_secs(2);
 const HAND_OVER_WITHIN: Duration = Duration::from_secs(5);
 /// Events taken in one go before the timers and the view have their turn.
 const BATCH: usize = 64;
-/// Unless an answer needs it, the next view waits so many times as long as the last one took.
+/// Unless an answer or a commit needs it, the next view waits so many times as long as the last one took.
 const VIEW_RESTS: u32 = 30;
 const VIEW_REST_MOST: Duration = Duration::from_millis(300);
 
@@ -334,6 +334,7 @@ impl Daemon {
             Output::Save { whole, txn } => {
                 // Not at `Commit`: what is exported has a commit only once that counts.
                 self.export_due = true;
+                self.next_view_ms = 0;
                 self.save(whole, &txn);
             }
             Output::KeepVote { seq, id, vote } => {

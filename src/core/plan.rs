@@ -123,7 +123,9 @@ pub fn plan(
         }
         activate_first(here, &a.id, &mut part.job.steps);
         let facts = here.report.resource(resource);
-        part.minds_others |= !a.born || a.unformatted || services::is_due(here, a)
+        // A new copy is built whatever the others do. In a burst, each of their reports would replan all of them.
+        let is_being_built = matches!(part.job.steps[..], [Step::CreateLv { .. }, ..]);
+        part.minds_others |= (!a.born || a.unformatted) && !is_being_built || services::is_due(here, a)
             // `former_copy`, `follow_leader` and `follow_copies` may come to wait.
             || a.legs.values().any(|leg| leg.had_copy)
             || !part.job.steps.is_empty() && (a.is_meta() || facts.is_some_and(Resource::has_primary))

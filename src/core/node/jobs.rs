@@ -44,15 +44,12 @@ impl Node {
         }
         let mine = &self.reports[&self.me];
         let is_primary = |resource: &str| mine.resource(resource).is_some_and(|r| r.role == Role::Primary);
-        let mut begun = Vec::new();
         for job in self.work.planned.jobs() {
             if self.work.lanes.start(job, self.now_ms) {
                 self.work.temporary.begin(job, is_primary);
                 self.out.push(Output::Run(job.clone()));
-                begun.push(job.lane.clone());
             }
         }
-        begun.into_iter().for_each(|lane| self.work.planned.job_begins(lane));
         let fences = self
             .work
             .planned
@@ -78,7 +75,6 @@ impl Node {
     }
 
     pub(super) fn job_done(&mut self, lane: &str, steps: &[Step], result: Result<(), (Step, StepError)>) {
-        self.work.planned.job_ends(lane);
         let trouble = &mut self.change_mine().trouble;
         match &result {
             Ok(()) => drop(trouble.remove(lane)),

@@ -55,8 +55,6 @@ pub struct PlanCache {
     turns: BTreeMap<String, bool>,
     /// This box's resources that [`resyncs::takes_part`].
     resyncing: BTreeSet<String>,
-    /// The lanes in which a job runs, each with its resource if that waits to be planned until the job ends.
-    running: BTreeMap<String, Option<String>>,
 }
 
 impl Default for PlanCache {
@@ -73,7 +71,6 @@ impl Default for PlanCache {
             fences: Shared::new(),
             turns: BTreeMap::new(),
             resyncing: BTreeSet::new(),
-            running: BTreeMap::new(),
         }
     }
 }
@@ -82,16 +79,6 @@ impl PlanCache {
     /// The facts of one resource changed.
     pub fn resource_changed(&mut self, resource: &str) {
         self.stale.resources.insert(resource.to_owned());
-    }
-
-    /// A job begins in this lane.
-    pub fn job_begins(&mut self, lane: String) {
-        self.running.insert(lane, None);
-    }
-
-    /// It has ended.
-    pub fn job_ends(&mut self, lane: &str) {
-        self.stale.resources.extend(self.running.remove(lane).flatten());
     }
 
     /// The facts of resources go from `old` to `new`; whether these differ.
@@ -305,15 +292,6 @@ impl PlanCache {
         let here = new_meta.as_ref().unwrap_or(here);
         let a = here.world.intent.assignment_of(&resource);
         let a: Option<(&Assignment, &Leg)> = a.and_then(|a| Some((a, a.legs.get(here.me)?)));
-        // A new volume's job has to end before another can start. In a burst, every report would replan all of them.
-        if a.is_some_and(|(a, _)| !a.born && !a.asks && !a.is_meta())
-            && removals.is_empty()
-            && let Some(deferred) =
-                self.parts.get(&resource).and_then(|part| self.running.get_mut(&part.job.lane))
-        {
-            *deferred = Some(resource);
-            return;
-        }
         let crc = a.map_or(0, |(a, _)| self.crc(here, a));
         if let Some((a, _)) = a {
             let file = here.report.conf.known().and_then(|files| files.get(&resource));
@@ -413,15 +391,12 @@ impl PlanCache {
         all.filter(|(id, lane)| idle(lane) || before.contains(*id)).map(|(id, _)| id.clone()).collect()
     }
 
-    /// It is what would be planned if nothing had been before, except where planning is deferred.
+    /// It is what would be planned if nothing had been before.
     pub fn is_right(&self, here: Here<'_>) -> bool {
         let mut anew = Self::default();
         anew.renew(here);
-        let is_due =
-            |(_, part): &(&String, &Part)| !matches!(self.running.get(&part.job.lane), Some(Some(_)));
-        self.parts.iter().filter(is_due).eq(anew.parts.iter().filter(is_due))
-            && (self.was, &self.claims, &self.rounds, &self.fallbacks)
-                == (anew.was, &anew.claims, &anew.rounds, &anew.fallbacks)
+        (self.was, &self.parts, &self.claims, &self.rounds, &self.fallbacks)
+            == (anew.was, &anew.parts, &anew.claims, &anew.rounds, &anew.fallbacks)
     }
 
     /// Something changes that DRBD sends no events for.
