@@ -1,7 +1,7 @@
 //! DRBD on this box: the .res files of our resources, their metadata, and the acts on resources in the
 //! kernel.
 //!
-//! Why: each act looks first, in the kernel and in the file, whether the resource is the one that is meant; a
+//! Why: each act looks first, at what is up and in the file, whether the resource is the one that is meant; a
 //! name alone may belong to someone else by now. drbdadm is given the one file (`-c`), so that another file
 //! that cannot be parsed, or another resource's fault, does not stop this one. What must not go in: which act
 //! is due (core), LVs (edge/lvm.rs), the stream of events (edge/drbd/events.rs).

@@ -21,7 +21,8 @@ END
 
 say "a volume: its Primary is frozen, and goes on as soon as the leader has seen that the copies parted"
 no_adjust 3 db
-make_volume 1 db "size=64M place=box2,box3"
+# --synced would wait for the votes.
+must box 1 "mkdir $V/db && echo size=64M place=box2,box3 >$V/db/spec && holdfast wait --timeout 300 db"
 until_box 2 60 "grep -q fence-peer /etc/drbd.d/db.res"
 until_box 1 60 "grep 'not now' /cluster/health"
 use 2 db

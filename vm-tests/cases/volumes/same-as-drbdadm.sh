@@ -13,7 +13,7 @@ boxes=(2 3)
 counted create make_volume 2 plain "size=16M place=box2,box3"
 count=$(median processes-create)
 ((count > 20 && count < 56)) || fail "a new volume took $count processes"
-must box 2 "mkdir $V/tuned && echo protocol=A c-min-rate=8M >$V/tuned/options && echo size=16M place=box2,box3 >$V/tuned/spec"
+must box 2 "mkdir $V/tuned && echo max-buffers=4000 c-min-rate=8M >$V/tuned/options && echo size=16M place=box2,box3 >$V/tuned/spec"
 must box 2 "holdfast wait --synced --timeout 120 tuned"
 
 say "udev leaves a copy's LV alone, but not somebody else's in the same group"
