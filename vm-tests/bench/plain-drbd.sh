@@ -1,5 +1,5 @@
 #!/bin/bash
-# holdfast beside the same work by hand, in the same boxes: time, processes and CPU. It prints a table of medians, and fails only if
+# holdfast beside the same work by hand, in turns: time, processes and CPU. It prints a table of medians, and fails only if
 # something does not work. PARTS chooses lines and ROUNDS says how often. MANY, COPIES and IDLE are numbers of volumes.
 # deadline: 7200
 . "$(dirname "$0")/../lib/common.sh"
@@ -52,8 +52,10 @@ rounds() {
     for ((round = 1; round <= ROUNDS; round++)); do "$@"; done
 }
 
-# A snapshot in a thick pool is on one box.
+# The first volume is not timed: code is slow when it is emulated for the first time. A snapshot in a thick pool is on one box.
 life() {
+    have 1
+    have 0
     counted create have 1
     counted attach must box 2 "holdfast wait --primary v1 && : >/dev/holdfast/v1"
     counted snapshot must box 2 "mkdir $V/v1/snapshots/one && holdfast wait v1@one"
@@ -61,9 +63,12 @@ life() {
     demote 2 v1
     until_box 2 60 "! ls /dev/mapper/*-cow"
     counted removal have 0
+    without_daemons life_by_hand
 }
 
 life_by_hand() {
+    make_by_hand 1 1
+    remove_by_hand 1 1
     counted create-theirs make_by_hand 1 1
     counted attach-theirs must box 2 "{ [ '$nine' ] || drbdadm primary hand1; } && : >/dev/drbd500001"
     counted snapshot-theirs must box 2 "drbdadm suspend-io hand1 &&
@@ -79,9 +84,10 @@ speed() {
     [ "$(tail -n 1 "$figures/$1")" -gt 0 ] || fail "fio wrote nothing to $2"
 }
 
+SYNCING='Sync|WFBitMap'
 resync() {
-    must box 3 "drbdadm invalidate $1 && drbdadm dstate $1 | grep -q ^Inconsistent &&
-        until drbdadm dstate $1 | grep -q ^UpToDate; do sleep 0.3; done"
+    must box 3 "drbdadm invalidate $1 && drbdsetup status $1 | grep -qE '$SYNCING' &&
+        while drbdsetup status $1 | grep -qE '$SYNCING'; do sleep 0.3; done && drbdadm dstate $1 | grep -q ^UpToDate"
 }
 
 io() {
@@ -134,16 +140,7 @@ leader() {
     healthy 300
 }
 
-if wants create; then
-    say "one volume"
-    # Code is slow when it is emulated for the first time.
-    have 1
-    have 0
-    make_by_hand 1 1
-    remove_by_hand 1 1
-    rounds life
-    without_daemons rounds life_by_hand
-fi
+! wants create || rounds life
 have 1
 ! wants leader || rounds leader leader-theirs
 if wants io; then
