@@ -84,9 +84,10 @@ speed() {
     [ "$(tail -n 1 "$figures/$1")" -gt 0 ] || fail "fio wrote nothing to $2"
 }
 
+# Unless a peer is named, DRBD 9 may choose the diskless one and do nothing.
 SYNCING='Sync|WFBitMap'
 resync() {
-    must box 3 "drbdadm invalidate $1 && drbdsetup status $1 | grep -qE '$SYNCING' &&
+    must box 3 "drbdadm invalidate $1${nine:+:box2} && drbdsetup status $1 | grep -qE '$SYNCING' &&
         while drbdsetup status $1 | grep -qE '$SYNCING'; do sleep 0.3; done && drbdadm dstate $1 | grep -q ^UpToDate"
 }
 
