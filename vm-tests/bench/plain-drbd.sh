@@ -114,7 +114,7 @@ many_by_hand() {
 # box2's DRBD is as after a boot; its LVs stay active.
 boot() {
     local all="holdfast-meta v{1..$COPIES}"
-    local down="echo $all | xargs -n 1 -P 4 drbdsetup down && rm -f /run/holdfast/{adjusted,devices}/* && udevadm settle"
+    local down="drbdadm down $all && rm -f /run/holdfast/{adjusted,devices}/* && udevadm settle"
     must box 2 "systemctl stop holdfast && $down"
     counted boot-theirs must box 2 "drbdadm up $all"
     must box 2 "$down"
