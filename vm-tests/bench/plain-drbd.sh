@@ -25,7 +25,7 @@ until_box 1 60 "[ \$(grep -lx claimed /cluster/nodes/*/disks/*/state | wc -l) = 
 must box 1 "echo 0s >/cluster/trash-keep"
 start_counting
 
-# have COUNT: creates or removes volumes until v1 to vCOUNT exist, with both copies up to date.
+# have COUNT: creates or removes volumes until v1 to vCOUNT exist, with both copies up to date. `read -t` sleeps without a process.
 volumes=0
 have() {
     if [ "$1" -gt "$volumes" ]; then
