@@ -61,7 +61,7 @@ fn holds_io_up(step: &Step) -> bool {
             | Step::Connect { .. }
             | Step::Link { .. }
             | Step::LinkAnew { .. }
-            | Step::CatchUp { .. }
+            | Step::ResyncOverlooked { .. }
             | Step::EndAttach { .. }
             | Step::DetachByForce { .. }
             | Step::ResumeIo { .. }

@@ -280,7 +280,7 @@ impl World {
                 Step::Disconnect { .. }
                 | Step::Connect { .. }
                 | Step::LinkAnew { .. }
-                | Step::CatchUp { .. }
+                | Step::ResyncOverlooked { .. }
                 | Step::Link { .. },
             ) => self.rng.within(20, 200),
             Some(
@@ -444,7 +444,7 @@ impl World {
             }
             Step::Disconnect { .. } | Step::Connect { .. } => self.link_step(at, step),
             // The model's DRBD misses no answer.
-            Step::EndAttach { .. } | Step::LinkAnew { .. } | Step::CatchUp { .. } => Ok(()),
+            Step::EndAttach { .. } | Step::LinkAnew { .. } | Step::ResyncOverlooked { .. } => Ok(()),
             Step::Link { resource, node_id, on } => {
                 let found = self.found(at, resource)?;
                 let due = found.peers.get(node_id).is_some_and(|peer| peer.is_to_be_switched(*on));

@@ -170,7 +170,7 @@ fn check_step(step: &Step) {
         | Step::Connect { resource }
         | Step::EndAttach { resource }
         | Step::LinkAnew { resource, .. }
-        | Step::CatchUp { resource, .. }
+        | Step::ResyncOverlooked { resource, .. }
         | Step::DropQuorum { resource }
         | Step::StrictQuorum { resource, .. }
         | Step::Link { resource, .. }

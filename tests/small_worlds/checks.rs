@@ -125,7 +125,7 @@ fn resource_of(step: &Step) -> Option<&str> {
         Step::Disconnect { resource }
         | Step::Connect { resource }
         | Step::LinkAnew { resource, .. }
-        | Step::CatchUp { resource, .. }
+        | Step::ResyncOverlooked { resource, .. }
         | Step::StrictQuorum { resource, .. }
         | Step::DropQuorum { resource } => Some(resource),
         Step::Verify { resource }
@@ -476,7 +476,7 @@ fn rank(step: &Step) -> u8 {
         Step::Disconnect { .. }
         | Step::Connect { .. }
         | Step::LinkAnew { .. }
-        | Step::CatchUp { .. }
+        | Step::ResyncOverlooked { .. }
         | Step::Link { .. } => 10,
         Step::DropQuorum { .. } | Step::EndAttach { .. } => 10,
         Step::Verify { .. }

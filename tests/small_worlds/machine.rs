@@ -174,7 +174,7 @@ impl Machine {
             | Step::Connect { .. }
             | Step::EndAttach { .. }
             | Step::LinkAnew { .. }
-            | Step::CatchUp { .. }
+            | Step::ResyncOverlooked { .. }
             | Step::DropQuorum { .. } => {}
             Step::Verify { .. }
             | Step::Format { .. }

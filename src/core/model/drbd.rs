@@ -395,8 +395,8 @@ impl Peer {
     }
 
     /// DRBD 9: the link stands and no resync is due, yet the peer's copy counts as stale. It gets no writes.
-    pub fn is_left_behind(&self) -> bool {
-        self.is_connected() && self.devices.values().any(PeerDevice::is_left_behind)
+    pub fn is_overlooked(&self) -> bool {
+        self.is_connected() && self.devices.values().any(PeerDevice::is_overlooked)
     }
 
     /// This box waits for the peer's bitmap of some volume, as it does for a moment before each resync.
@@ -564,8 +564,8 @@ fn is_zero(nr: &u16) -> bool {
 }
 
 impl PeerDevice {
-    /// See [`Peer::is_left_behind`].
-    pub fn is_left_behind(&self) -> bool {
+    /// See [`Peer::is_overlooked`].
+    pub fn is_overlooked(&self) -> bool {
         self.replication == ReplicationState::Established
             && matches!(self.disk, DiskState::Outdated | DiskState::Consistent)
     }

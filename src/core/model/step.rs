@@ -307,8 +307,8 @@ pub enum Step {
         resource: String,
     },
     /// DRBD 9: resyncs the marked blocks to a peer, if it is still
-    /// [left behind](super::drbd::Peer::is_left_behind).
-    CatchUp {
+    /// [overlooked](super::drbd::Peer::is_overlooked).
+    ResyncOverlooked {
         /// The resource.
         resource: String,
         /// The peer's.
@@ -495,9 +495,10 @@ impl Step {
             | Step::RepairVg { .. } => None,
             Step::WriteConf { .. } | Step::Adjust { .. } | Step::Seed { .. } | Step::Format { .. } => None,
             Step::Promote { .. } | Step::Demote { .. } | Step::Resize { .. } => None,
-            Step::Disconnect { .. } | Step::Connect { .. } | Step::LinkAnew { .. } | Step::CatchUp { .. } => {
-                None
-            }
+            Step::Disconnect { .. }
+            | Step::Connect { .. }
+            | Step::LinkAnew { .. }
+            | Step::ResyncOverlooked { .. } => None,
             Step::Link { .. } | Step::DropQuorum { .. } | Step::StrictQuorum { .. } => None,
             Step::Verify { .. } | Step::InvalidateRemote { .. } | Step::PauseSync { .. } => None,
             Step::Detach { .. } | Step::DetachByForce { .. } | Step::ResumeIo { .. } => None,
@@ -562,7 +563,7 @@ impl fmt::Display for Step {
             Step::EndAttach { resource } => {
                 write!(f, "detach the copy of {resource} if it stays Negotiating")
             }
-            Step::CatchUp { resource, node_id } => {
+            Step::ResyncOverlooked { resource, node_id } => {
                 write!(f, "send peer {node_id} the writes to {resource} that it missed")
             }
             Step::LinkAnew { resource, node_id } => write!(f, "link {resource} with peer {node_id} anew"),

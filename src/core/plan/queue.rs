@@ -226,7 +226,7 @@ fn touched(step: &Step) -> (&'static [Source], bool) {
         Step::Format { .. }
         | Step::Verify { .. }
         | Step::InvalidateRemote { .. }
-        | Step::CatchUp { .. }
+        | Step::ResyncOverlooked { .. }
         | Step::PauseSync { .. } => (&[], true),
         Step::Detach { .. } | Step::DetachByForce { .. } | Step::ResumeIo { .. } => (&[], true),
     }

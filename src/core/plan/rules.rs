@@ -63,7 +63,7 @@ const RULES: &[(Class, Rule, &str)] = &[
     (LastCopy,   last_copy::detach_vanished,       "a copy whose volume group is gone is detached"),
     (Records,    meta_split::recreate,             "a diverged copy of the cluster store is recreated"),
     (Defect,     negotiating::reconnect,           "a Primary reconnects to a peer stuck in Negotiating"),
-    (Defect,     overlooked::catch_up,             "a copy that is wrongly taken for stale gets its writes"),
+    (Defect,     overlooked::resync,               "a copy that is wrongly taken for stale gets its writes"),
     (LastCopy,   lvs::give_up_missing,             "a copy on a missing disk is dropped if another has its data"),
     (EmptyVote,  lvs::stay_down,                   "a resource whose lost copy may be the newest stays down"),
     (Voters,     lvs::make_way,                    "a box without its LV goes down if it refuses a new copy"),

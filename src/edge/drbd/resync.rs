@@ -49,17 +49,17 @@ impl Drbd {
         marked.try_for_each(|(nr, _)| self.send_marked(resource, *id, *nr))
     }
 
-    /// See [`Step::CatchUp`](crate::core::model::step::Step::CatchUp).
+    /// See [`Step::ResyncOverlooked`](crate::core::model::step::Step::ResyncOverlooked).
     ///
     /// # Errors
     /// What drbdsetup says.
-    pub fn catch_up(&self, resource: &str, node_id: u8) -> Result<(), StepError> {
+    pub fn resync_overlooked(&self, resource: &str, node_id: u8) -> Result<(), StepError> {
         let found = self.needed_each(resource)?;
+        // Another box may have become Primary since the step was planned.
         let is_source = found.devices.values().all(|device| device.disk == DiskState::UpToDate)
             && (found.role == Role::Primary || !found.has_primary());
         let peer = found.peers.get(&node_id).filter(|_| is_source);
-        let mut due =
-            peer.iter().flat_map(|peer| &peer.devices).filter(|(_, device)| device.is_left_behind());
+        let mut due = peer.iter().flat_map(|peer| &peer.devices).filter(|(_, device)| device.is_overlooked());
         due.try_for_each(|(nr, _)| self.send_marked(resource, node_id, *nr))
     }
 

@@ -107,7 +107,7 @@ fn resource_of(step: &Step) -> Option<&str> {
         Step::Disconnect { resource }
         | Step::Connect { resource }
         | Step::LinkAnew { resource, .. }
-        | Step::CatchUp { resource, .. } => Some(resource),
+        | Step::ResyncOverlooked { resource, .. } => Some(resource),
         Step::Detach { resource }
         | Step::DetachByForce { resource }
         | Step::ResumeIo { resource }

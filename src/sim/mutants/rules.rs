@@ -62,7 +62,7 @@ const BUILT: [Case; 7] = [
         "a copy that is wrongly taken for stale gets its writes",
         "box1",
         |view| other_copy(view).disk = DiskState::Outdated,
-        "CatchUp",
+        "ResyncOverlooked",
     ),
     (
         "a diskless Primary changes its addresses last",

@@ -10,8 +10,8 @@ use crate::core::{
     world::replica::Replica,
 };
 
-pub(in crate::core::plan) fn catch_up(own: &Own<'_>) -> Option<Next> {
+pub(in crate::core::plan) fn resync(own: &Own<'_>) -> Option<Next> {
     let source = Replica::new(&own.here.world, own.a, own.here.me, own.leg);
     let copy = source.overlooked_copy().filter(|_| source.is_up_to_date())?;
-    Some(Next::Do(vec![Step::CatchUp { resource: own.name(), node_id: copy.leg.node_id }]))
+    Some(Next::Do(vec![Step::ResyncOverlooked { resource: own.name(), node_id: copy.leg.node_id }]))
 }
