@@ -183,12 +183,9 @@ impl JobQueues {
         self.lanes.get(name).is_some_and(|l| (l.running || l.wedged) && l.last.iter().any(such))
     }
 
-    /// The next time at which a paused lane may go on.
+    /// The next time at which a lane may continue or becomes idle.
     pub fn next_wake_ms(&self, now_ms: u64) -> Option<u64> {
-        let waiting =
-            self.lanes.values().filter(|l| l.planned && !l.running && !l.wedged && l.awaits.is_empty());
-        let times = waiting.flat_map(|l| l.tried.iter().map(|t| t.not_before_ms).chain([l.drbd_until_ms]));
-        times.filter(|at| *at > now_ms).min()
+        self.due_ms.filter(|at| *at > now_ms)
     }
 
     /// How many jobs run.
@@ -263,6 +260,17 @@ mod tests {
         assert!(runs(&mut lanes, 60_000) <= 8, "then every half minute");
         lanes.renew("volumes/db");
         assert!(lanes.start(&job("promote"), 120_000));
+    }
+
+    #[test]
+    fn the_node_is_woken_when_a_finished_lane_becomes_idle() {
+        let (mut lanes, job) = (JobQueues::default(), job("promote"));
+        assert!(lanes.start(&job, 0));
+        lanes.done(&job.lane, &job.steps, None, 0, 1);
+        lanes.retain([].iter(), 0);
+        lanes.looked_at(0);
+        assert_eq!(lanes.next_wake_ms(0), Some(DRBD_WITHIN_MS));
+        assert_eq!([0, DRBD_WITHIN_MS].map(|at| lanes.is_idle(&job.lane, at)), [false, true]);
     }
 
     #[test]
