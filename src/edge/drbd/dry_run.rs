@@ -79,11 +79,12 @@ impl Drbd {
         let (commands, minors) = (self.dry_run(resource, file, "up")?, ResFile(text).minors());
         register(&format!("resource-{resource}"), file);
         minors.values().for_each(|minor| register(&format!("minor-{minor}"), file));
+        let within = self.patience(resource);
         for command in commands {
             let is_done = match (command.tool, &command.words[..]) {
                 // New metadata has an empty activity log. The kernel would refuse to attach with any other.
                 (Tool::Drbdmeta, [.., verb]) => is_new && verb == "apply-al",
-                (_, words) => netlink::try_command(words, &command.options)?,
+                (_, words) => netlink::try_command(words, &command.options, within)?,
             };
             if !is_done {
                 self.run_planned(resource, &command)?;

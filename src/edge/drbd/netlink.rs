@@ -9,11 +9,11 @@ use std::{
     net::SocketAddr,
     sync::mpsc::{RecvTimeoutError, channel},
     thread,
+    time::Duration,
 };
 
 use nix::{libc, sys::socket::SockProtocol::NetlinkGeneric};
 
-use super::patience::DEADLINE;
 use crate::{
     core::model::{
         step::{StepClass, StepError},
@@ -44,19 +44,15 @@ const PEER: u16 = 6;
 /// run it or say why not.
 ///
 /// # Errors
-/// The kernel has not answered by the deadline.
-pub(super) fn try_command(words: &[String], options: &[String]) -> Result<bool, StepError> {
+/// The kernel has not answered `within` that time.
+pub(super) fn try_command(words: &[String], options: &[String], within: Duration) -> Result<bool, StepError> {
     let Some(body) = encode(words, options) else { return Ok(false) };
     let (answer, answered) = channel();
     drop(thread::Builder::new().name("netlink".to_owned()).spawn(move || answer.send(send(&body))));
-    match answered.recv_timeout(DEADLINE) {
+    match answered.recv_timeout(within) {
         Err(RecvTimeoutError::Timeout) => Err(StepError {
             class: StepClass::Wedged,
-            text: format!(
-                "{}: not done after {} s: the kernel holds it",
-                words.join(" "),
-                DEADLINE.as_secs()
-            ),
+            text: format!("{}: not done after {} s: the kernel holds it", words.join(" "), within.as_secs()),
         }),
         code => {
             log::debug!("{} by netlink: {code:?}", words.join(" "));
