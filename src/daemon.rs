@@ -307,7 +307,7 @@ impl Daemon {
             self.node.keep_secret(secret);
         }
         self.outbox.note(&input);
-        self.in_burst = self.workers.is_part_of_burst(&input);
+        self.in_burst = self.workers.is_part_of_burst(&input, self.node.intent());
         for output in self.node.take(self.now_ms(), now_s(), input) {
             self.carry(output);
         }

@@ -15,7 +15,10 @@ use super::{
 };
 use crate::{
     core::{
-        model::step::{Job, Step, StepClass, StepError},
+        model::{
+            intent::Intent,
+            step::{Job, Step, StepClass, StepError},
+        },
         node::Input,
     },
     host::Host,
@@ -42,11 +45,15 @@ impl Workers {
         self.0.values().any(|(_, running)| *running > 0)
     }
 
-    /// This ends a create or a removal while other bulk jobs run, so one LVM report can serve several.
-    pub fn is_part_of_burst(&self, input: &Input) -> bool {
+    /// This ends a create or a removal while other bulk jobs run, so one LVM report can serve several. A volume that may be
+    /// in use is excluded: its failover would wait for that report.
+    pub fn is_part_of_burst(&self, input: &Input, intent: &Intent) -> bool {
         let Input::JobDone { steps, .. } = input else { return false };
-        steps.iter().any(|step| matches!(step, Step::CreateLv { .. } | Step::RemoveLv { .. }))
-            && self.0.get(&Priority::Bulk).is_some_and(|(_, running)| *running > 1)
+        let can_wait = |step: &Step| {
+            let (Step::CreateLv { lv, .. } | Step::RemoveLv { lv }) = step else { return false };
+            intent.assignments.get(&lv.id).is_none_or(|a| !a.born)
+        };
+        steps.iter().any(can_wait) && self.0.get(&Priority::Bulk).is_some_and(|(_, running)| *running > 1)
     }
 
     /// The most urgent job that may start. It counts as running.
@@ -111,9 +118,31 @@ fn work(host: &dyn Host, job: &Job, monitor: &Notes) -> Option<(Step, StepError)
 }
 
 #[cfg(test)]
+#[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
-    use crate::core::model::{drbd::numbers::META_NAME, step::lane};
+    use crate::core::model::{
+        drbd::numbers::META_NAME,
+        intent::Assignment,
+        step::{LvRef, lane},
+        values::names::PoolName,
+    };
+
+    #[test]
+    fn a_burst_does_not_delay_a_volume_that_may_be_in_use() {
+        let a: Assignment = serde_json::from_str(
+            r#"{"id":"0000000000000001","resource":"db","secret":"00","minor":1000,"port":7000,"size":1,"born":true,"legs":{}}"#,
+        )
+        .unwrap();
+        let pool = PoolName::new("main").unwrap();
+        let lv = LvRef { pool, name: "db.0".to_owned(), id: a.id.clone(), device_nr: 0, life: 0 };
+        let done = Input::JobDone { lane: lane("db"), steps: vec![Step::RemoveLv { lv }], result: Ok(()) };
+        let running = |jobs| Workers([(Priority::Bulk, (VecDeque::new(), jobs))].into());
+        let mut intent = Intent::default();
+        assert_eq!([1, 2].map(|jobs| running(jobs).is_part_of_burst(&done, &intent)), [false, true]);
+        intent.assignments.insert(a.id.clone(), a);
+        assert!(!running(2).is_part_of_burst(&done, &intent));
+    }
 
     #[test]
     fn the_store_and_a_failover_overtake_bulk_work() {
