@@ -6,7 +6,7 @@ use super::{Asker, Lead, Node, Output, Waiting};
 use crate::core::{
     leader::{admit::admit_from, voting::voted_for_away},
     model::{
-        intent::{Change, DONE_KEPT, Done, Record, Txn, aliases::Aliases},
+        intent::{Change, DONE_KEPT, Done, Record, Txn, Volume, aliases::Aliases},
         message::Message,
         refusal::{Errno, Refusal},
         report::{ErrorLine, Report},
@@ -23,8 +23,8 @@ const ANSWER_WITHIN_MS: u64 = 10_000;
 const LEADER_WITHIN_MS: u64 = 2_000;
 /// So long where another takes over when one is gone: found within two seconds, and a store is to be opened.
 const SUCCESSOR_WITHIN_MS: u64 = 6_000;
-/// A snapshot or rollback is tried for so long before it is refused as busy. The writer may know of an unmount or
-/// of the end of a sync before the leader has every box's report of it.
+/// A snapshot, a rollback or the removal of a stopped service's volume is tried for so long before it is refused as busy.
+/// The writer may know of an unmount or of the end of a sync before the leader has every box's report of it.
 const RETRY_MS: u64 = 2_000;
 /// Refusals that are kept for `errors`.
 const ERRORS_KEPT: usize = 32;
@@ -104,10 +104,11 @@ impl Node {
     /// The leader's answer to one request: refused now, or committed first. `since`: it was asked before.
     pub(super) fn grant(&mut self, asker: Asker, request: &Request, since: Option<u64>) {
         self.writes.retried.retain(|(_, other, _)| other.seed != request.seed);
+        let is_stopped = |volume: &Volume| volume.service.is_some() && volume.wanted_service().is_none();
         let is_retried = matches!(
             request.wish,
             Wish::Snap(SnapWish::Make(..) | SnapWish::SetFrom(..) | SnapWish::RollBackWithoutUndo(..))
-        );
+        ) || matches!(&request.wish, Wish::RemoveVolume(name) if self.intent.volumes.get(name).is_some_and(is_stopped));
         self.try_to_grant(asker, request, since, if is_retried { self.now_ms + RETRY_MS } else { 0 });
     }
 
