@@ -22,7 +22,7 @@ need_cluster 3
 . "$(dirname "$0")/../lib/by-hand.sh"
 for number in 2 3; do must "$LAB" add-disk box$number 100G; done
 until_box 1 60 "[ \$(grep -lx claimed /cluster/nodes/*/disks/*/state | wc -l) = 5 ]"
-must box 1 "echo 0s >/cluster/trash-keep"
+must box 1 "echo 0s >/cluster/trash-keep && echo 60s >/cluster/snapshot-pause"
 start_counting
 
 # have COUNT: creates or removes volumes until v1 to vCOUNT exist, with both copies up to date. `read -t` sleeps without a process.
