@@ -72,7 +72,7 @@ pub fn tree_text() -> String {
 pub fn manual() -> String {
     let mut text = String::from(
         "# The tree /cluster\n\n\
-         Made from the table in `src/tree/table.rs`. Do not edit: `HOLDFAST_RENEW=1 cargo test --test all tree_pure::` writes \
+         Made from the table in `src/tree/table.rs`. Do not edit: `HOLDFAST_RENEW=1 cargo test --test all tree::pure::` writes \
          it again.\n\n",
     );
     for rule in RULES {

@@ -239,10 +239,5 @@ fn what_is_asked_is_done_whatever_fails_and_leaves_nothing_over() {
     let said = fs::read_to_string(&path).unwrap();
     let (head, rest) = said.split_once("| while |").unwrap();
     let (_, tail) = rest.split_once("\n\n").unwrap();
-    let now = format!("{head}{table}\n{tail}");
-    if std::env::var_os("HOLDFAST_RENEW").is_some() {
-        fs::write(&path, &now).unwrap();
-    } else {
-        assert!(said == now, "docs/measured.md has another table than the one above");
-    }
+    crate::support::golden::golden(path, &format!("{head}{table}\n{tail}"));
 }

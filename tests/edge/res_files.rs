@@ -1,7 +1,7 @@
 //! The .res files as they are written, one golden file a case in tests/conf/, each parsed by DRBD's own
 //! tools.
 //!
-//! `HOLDFAST_RENEW=1 cargo test --test all conf::` writes the golden files anew; look at the difference then.
+//! `HOLDFAST_RENEW=1 cargo test --test all edge::res_files::` writes the golden files anew; look at the difference then.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -129,7 +129,7 @@ fn with_seconds(mut members: BTreeMap<BoxName, Member>) -> BTreeMap<BoxName, Mem
     members
 }
 
-fn golden(name: &str) -> PathBuf {
+fn golden_path(name: &str) -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR")).join(format!("tests/conf/{name}.res"))
 }
 
@@ -140,11 +140,7 @@ fn files_are_written_as_the_golden_ones() {
         let assignment = Assignment { asks: fenced, fenced, ..assignment };
         let members = if name.ends_with("-paths") { with_seconds(members(net)) } else { members(net) };
         let text = res_file::render(&assignment, &members, drbd);
-        if std::env::var_os("HOLDFAST_RENEW").is_some() {
-            fs::write(golden(name), &text).unwrap();
-        }
-        let wanted = fs::read_to_string(golden(name)).unwrap_or_default();
-        assert_eq!(text, wanted, "{name}: HOLDFAST_RENEW=1 writes it anew");
+        crate::support::golden::golden(golden_path(name), &text);
     }
 }
 
@@ -236,7 +232,7 @@ fn drbdadm_takes_each_option_with_all_that_it_may_be() {
 #[test]
 fn drbdadm_takes_every_file_and_makes_the_links_that_are_meant() {
     for (name, _, drbd, _) in cases() {
-        let Some(said) = up(drbd, &golden(name)) else { continue };
+        let Some(said) = up(drbd, &golden_path(name)) else { continue };
         assert!(said.contains("/dev/holdfast-main/"), "{name}: {said}");
         assert!(!said.contains("Missing section"), "{name}: {said}");
         let fencing = said.contains("--fencing=resource-and-stonith");

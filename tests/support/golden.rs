@@ -2,23 +2,28 @@
 
 use std::{env, fs, path::Path};
 
-/// Compares with the file, or writes it again where HOLDFAST_RENEW is set.
-pub fn golden(file: &str, text: &str) {
+/// Panics unless the file holds `text`. With `HOLDFAST_RENEW` set, it rewrites the file instead.
+///
+/// A relative path starts at the repository's root.
+#[track_caller]
+pub fn golden(file: impl AsRef<Path>, text: &str) {
     let file = Path::new(env!("CARGO_MANIFEST_DIR")).join(file);
-    if env::var_os("HOLDFAST_RENEW").is_some() {
-        fs::write(&file, text).unwrap();
-    }
     let kept = fs::read_to_string(&file).unwrap_or_default();
-    let differs = kept.lines().zip(text.lines()).position(|(a, b)| a != b);
     if kept != text {
-        let line = differs.unwrap_or_else(|| kept.lines().count().min(text.lines().count()));
-        panic!(
-            "{} differs from the current output, first in line {}:\n kept: {:?}\n made: {:?}\n\
-             If the change is meant: HOLDFAST_RENEW=1 make check, and look at the diff.",
+        assert!(
+            env::var_os("HOLDFAST_RENEW").is_some(),
+            "{}: {}\nIf the change is intended, run this test with HOLDFAST_RENEW=1 and review the diff.",
             file.display(),
-            line + 1,
-            kept.lines().nth(line).unwrap_or("(ends)"),
-            text.lines().nth(line).unwrap_or("(ends)"),
+            difference(&kept, text),
         );
+        fs::write(&file, text).expect("the golden file is writable");
     }
+}
+
+/// The first line that differs, with context.
+fn difference(expected: &str, actual: &str) -> String {
+    let [expected, actual] = [expected, actual].map(|text| Vec::from_iter(text.lines()));
+    let at = expected.iter().zip(&actual).take_while(|(a, b)| a == b).count();
+    let part = |lines: &[&str]| lines[at.saturating_sub(3)..(at + 6).min(lines.len())].join("\n    ");
+    format!("line {} differs\n  expected:\n    {}\n  actual:\n    {}", at + 1, part(&expected), part(&actual))
 }
