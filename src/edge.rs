@@ -10,7 +10,6 @@ pub mod lvm;
 pub mod outcome;
 pub mod peer;
 pub mod run;
-pub mod service;
 pub mod sink;
 pub mod socket;
 pub mod store;

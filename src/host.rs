@@ -30,11 +30,13 @@ use crate::{
         lvm::Lvm,
         outcome::refused,
         run::Programs,
-        service::{Services, Volumes},
         system::{address, mounts},
         zfs::{self, Zfs},
     },
-    serve::files,
+    serve::{
+        control::{Services, Volumes},
+        files,
+    },
 };
 
 /// A machine, real or simulated.

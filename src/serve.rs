@@ -1,9 +1,10 @@
 //! `holdfast serve RESOURCE`: the process that runs one volume's service on this box.
 //!
 //! It needs nothing of the daemon but the [`files`], and never promotes the volume or starts a run twice. The
-//! daemon's end is `edge::service`. See docs/internals/service-unit.md.
+//! daemon's end is [`control`]. See docs/internals/service-unit.md.
 
 pub mod access;
+pub mod control;
 pub mod export;
 pub mod files;
 mod holders;

@@ -7,11 +7,13 @@ use holdfast::{
         service::{Config, Phase, ServiceStep, Unit},
         step::{StepClass, StepError},
     },
-    edge::{
-        outcome::refused,
-        service::{Services, Volumes},
+    edge::outcome::refused,
+    serve::{
+        control::{Services, Volumes},
+        files::ROOT,
+        network::Network,
+        supervisor::KILLED,
     },
-    serve::{files::ROOT, network::Network, supervisor::KILLED},
 };
 
 use super::{

@@ -1,4 +1,4 @@
-//! Who may name whom: the rooms of `core`, and no long circles of files anywhere.
+//! Who may name whom: the rooms of `core`, no cycles between top-level modules, and no long circles of files anywhere.
 //!
 //! A file that others lean on can be read first, and changed without reading what leans on it. What imports
 //! say is read from the source, tests at a file's end excepted.
@@ -169,6 +169,22 @@ fn circles(arrows: &Arrows) -> Vec<Vec<String>> {
     all.into_iter().collect()
 }
 
+/// The top-level modules that depend on themselves through others.
+fn top_level_cycles(arrows: &Arrows) -> Vec<String> {
+    let top = |module: &Module| Module::from_iter(module.first().cloned());
+    let mut merged = Arrows::new();
+    for (from, named) in arrows {
+        merged.entry(top(from)).or_default().extend(named.iter().map(top).filter(|to| *to != top(from)));
+    }
+    merged.keys().filter(|module| reach(&merged, module).contains(module)).flatten().cloned().collect()
+}
+
+#[test]
+fn top_level_modules_form_no_cycle() {
+    let found = top_level_cycles(&arrows(&source()));
+    assert!(found.is_empty(), "these depend on each other: {found:?}");
+}
+
 #[test]
 fn rooms_name_only_what_they_may() {
     let arrows = arrows(&source());
@@ -202,4 +218,7 @@ fn it_would_be_seen() {
         ring.windows(2).map(|w| file(w[0], &format!("use crate::{{{}::X, y}};", w[1]))).collect();
     assert_eq!(circles(&arrows(&ring)), [["a", "b", "c", "d"]]);
     assert!(circles(&arrows(&ring[..3])).is_empty());
+    let crossed = [file("a::x", ""), file("b::y", "use crate::a::x;"), file("a::z", "use crate::b::y;")];
+    assert_eq!(top_level_cycles(&arrows(&crossed)), ["a", "b"]);
+    assert!(top_level_cycles(&arrows(&crossed[..2])).is_empty());
 }

@@ -1,6 +1,6 @@
 //! The daemon's end of services: writes their files, starts and signals their processes, and reads their state.
 //!
-//! The work is done by `holdfast serve` (`crate::serve`), which outlives the daemon and has the privileges for it.
+//! The work is done by `holdfast serve`, which outlives the daemon and has the privileges for it.
 
 mod launcher;
 mod observer;
@@ -16,20 +16,20 @@ use std::{
 use nix::sys::signal::{Signal, kill};
 
 use self::{launcher::Launcher, observer::Observer};
-use super::outcome::refused;
+use super::{
+    files::{Files, State},
+    network::Network,
+    supervisor::Stage,
+    system::call,
+    units::DEADLINE,
+};
 use crate::{
     core::model::{
         report::Known,
         service::{Phase, ServiceStep, Unit},
         step::{StepClass, StepError},
     },
-    serve::{
-        files::{Files, State},
-        network::Network,
-        supervisor::Stage,
-        system::call,
-        units::DEADLINE,
-    },
+    edge::outcome::refused,
 };
 
 const START_AGAIN: Duration = Duration::from_millis(50);
