@@ -7,18 +7,20 @@ mod clock;
 pub mod cluster_store;
 pub mod event;
 mod event_files;
+mod exports;
 pub mod monitor;
 pub mod observers;
 pub mod priority;
 pub mod recounts;
 pub mod sink;
+mod stores;
 mod udev_debounce;
 mod workers;
 
 use std::{
-    collections::{BTreeMap, VecDeque},
+    collections::BTreeMap,
     net::SocketAddr,
-    path::{Path, PathBuf},
+    path::Path,
     sync::{
         Arc,
         mpsc::{Receiver, RecvTimeoutError, Sender, SyncSender},
@@ -29,6 +31,7 @@ use std::{
 use clock::{millis, now_s};
 use cluster_store::ClusterStore;
 use event::Event;
+use exports::Exports;
 use monitor::{Note, Notes};
 use observers::Observers;
 use udev_debounce::UdevDebounce;
@@ -39,7 +42,7 @@ use crate::{
         model::{
             activity::{Activity, News},
             drbd::numbers::PEER_PORT,
-            intent::{Member, Record, Txn},
+            intent::Member,
             message::{JoinAnswer, JoinAsk, Message},
             refusal::{Errno, Refusal},
             report::Source,
@@ -62,7 +65,7 @@ use crate::{
         },
         sink::Answer,
         socket::Socket,
-        store::{StoreEvent, StoreThread, types::Records},
+        store::StoreThread,
     },
     host::Host,
     own_store::{self, Identity, Ledger, Local},
@@ -75,10 +78,6 @@ const DISKS: [Source; 2] = [Source::Disks, Source::Vgs];
 const LOOK_AGAIN: Duration = Duration::from_secs(60);
 /// The box's own addresses, of which no event tells.
 const ADDRESSES_AGAIN: Duration = Duration::from_secs(5);
-/// The stores' text exports are written so often at most.
-const EXPORT_EVERY: Duration = Duration::from_secs(5);
-/// What the box's store did not take is offered again after so long.
-const SAVE_AGAIN: Duration = Duration::from_secs(2);
 /// A leader that is asked to stop hands over in that time, or not at all.
 const HAND_OVER_WITHIN: Duration = Duration::from_secs(5);
 /// Events taken in one go before the timers and the view have their turn.
@@ -143,17 +142,8 @@ pub struct Daemon {
     members: Vec<types::Member>,
     looked: Instant,
     addressed: Instant,
-    exported: Instant,
-    export_due: bool,
-    own_exported: Instant,
-    own_export_due: bool,
-    /// Exports of the box's store on their way, in order. With the last of all that has to be written: what
-    /// is then on disk.
-    own_exports: VecDeque<Option<Input>>,
+    exports: Exports,
     identity: Identity,
-    /// What is kept of who this box is, and where.
-    who: Records,
-    who_dir: PathBuf,
     /// The box's store did not take a change: it is given everything, before any other change, from then on.
     save_all: Option<Instant>,
     /// By when the daemon ends, once it was asked to.
@@ -188,14 +178,8 @@ impl Daemon {
             members: Vec::new(),
             looked: now,
             addressed: now,
-            exported: now,
-            export_due: false,
-            own_exported: now,
-            own_export_due: true,
-            own_exports: VecDeque::new(),
+            exports: Exports::new(state_dir),
             identity: local.identity.clone(),
-            who: Records::new(),
-            who_dir: own_store::identity_dir(state_dir),
             save_all: None,
             stop_by: None,
             stopped: false,
@@ -333,7 +317,7 @@ impl Daemon {
             Output::CloseStore => self.edges.meta.close(),
             Output::Save { whole, txn } => {
                 // Not at `Commit`: what is exported has a commit only once that counts.
-                self.export_due = true;
+                self.exports.meta_due = true;
                 self.next_view_ms = 0;
                 self.save(whole, &txn);
             }
@@ -426,37 +410,6 @@ impl Daemon {
         {
             self.edges.links.send(name.as_str(), Arc::clone(&bytes));
         }
-    }
-
-    /// A copy that lacks one change and has the stamp of a later one would be taken for whole.
-    fn save(&mut self, whole: bool, txn: &Txn) {
-        if self.save_all.is_some() && !whole {
-            return;
-        }
-        let ops = self.keeper.ops(whole, txn);
-        let removed = Ledger::removed(&ops);
-        let taken = self.save_ops(ops, false);
-        if !taken {
-            self.keeper.not_taken(removed);
-            log::error!("this box's own store takes no more changes for now: its copy of the intent is old");
-        }
-        self.save_all = (!taken).then(Instant::now);
-    }
-
-    /// `noted`: that it was made is known also without the store, before anybody hears of it.
-    fn save_ops(&mut self, ops: Vec<crate::edge::store::types::Op>, noted: bool) -> bool {
-        self.own_export_due = true;
-        self.next_local += 1;
-        let ops = self.keeper.counted(ops);
-        let local = &self.edges.local;
-        let taken = match noted {
-            true => local.commit_counted(self.next_local, ops, self.keeper.count()),
-            false => local.commit(self.next_local, ops),
-        };
-        if !taken {
-            self.keeper.not_counted();
-        }
-        taken
     }
 
     fn set_members(&mut self, members: &[Member]) {
@@ -558,73 +511,6 @@ impl Daemon {
         self.node_takes(Input::FencePeer { ticket, resource });
     }
 
-    // ---- stores
-
-    fn meta(&mut self, event: StoreEvent) {
-        match event {
-            StoreEvent::Opened(Ok((records, rebuilt))) => {
-                if let Some(rebuilt) = rebuilt {
-                    let from = match rebuilt.from {
-                        Some(from) => format!("is rebuilt from {}", from.display()),
-                        None => "no export of it is good: the boxes' own copies are what is left".to_owned(),
-                    };
-                    let aside = rebuilt
-                        .broken
-                        .map_or_else(String::new, |path| format!("; it lies in {}", path.display()));
-                    let line = format!(
-                        "the store on the meta resource was damaged ({}) and {from}; compare it with what you expect{aside}",
-                        rebuilt.why
-                    );
-                    log::warn!("{line}");
-                    self.node.note(line);
-                }
-                let records: Result<Vec<Record>, _> = own_store::read_records(&records);
-                self.node_takes(Input::StoreOpened(records.map_err(|e| e.to_string())));
-            }
-            StoreEvent::Opened(Err(error)) => self.node_takes(Input::StoreOpened(Err(error.to_string()))),
-            StoreEvent::Committed { seq, result } => {
-                self.node_takes(Input::Committed { seq, result: result.map_err(|e| e.to_string()) });
-            }
-            StoreEvent::Exported(Ok(())) => {}
-            StoreEvent::Exported(Err(error)) => {
-                self.export_due = true;
-                log::warn!("the export on the meta resource was not written: {error}");
-            }
-        }
-    }
-
-    fn local(&mut self, event: StoreEvent) {
-        if let StoreEvent::Committed { seq, result } = &event
-            && let Some(seq) = self.votes.remove(seq)
-        {
-            self.node_takes(Input::VoteKept { seq, durable: result.is_ok() });
-        }
-        let error = match event {
-            StoreEvent::Opened(Ok(_)) | StoreEvent::Committed { result: Ok(()), .. } => return,
-            StoreEvent::Exported(Ok(())) => {
-                if let Some(Some(kept)) = self.own_exports.pop_front() {
-                    self.node_takes(kept);
-                }
-                return;
-            }
-            StoreEvent::Exported(Err(error)) => {
-                self.own_exports.pop_front();
-                error
-            }
-            StoreEvent::Opened(Err(error)) | StoreEvent::Committed { result: Err(error), .. } => error,
-        };
-        // Not all is on disk that was to be: it is written again, and only then said to be there.
-        self.own_exports.iter_mut().for_each(|kept| *kept = None);
-        self.who.clear();
-        self.own_export_due = true;
-        let line = format!(
-            "this box's own store failed: {error}; free space or repair {} and restart holdfast",
-            own_store::STATE_DIR
-        );
-        log::error!("{line}");
-        self.node.note(line);
-    }
-
     fn routine(&mut self) {
         if self.debounce.take_due(Instant::now(), self.workers.are_busy()) {
             DISKS.into_iter().for_each(|source| self.edges.observers.look(source, 0));
@@ -639,37 +525,8 @@ impl Daemon {
                 .into_iter()
                 .for_each(|s| self.edges.observers.look(s, 0));
         }
-        if self.save_all.is_some_and(|since| since.elapsed() >= SAVE_AGAIN) {
-            let all = self.node.intent().whole();
-            self.save(true, &all);
-        }
-        if self.export_due && self.exported.elapsed() >= EXPORT_EVERY && self.node.leads() {
-            self.export_due = false;
-            self.exported = Instant::now();
-            self.edges.meta.export(own_store::as_records(self.node.intent()));
-        }
-        if self.own_export_due && self.own_exported.elapsed() >= EXPORT_EVERY {
-            self.export_own();
-        }
-    }
-
-    /// Written by the box's store's thread, after what was saved before. What it does not take is due again.
-    /// Once all of it is on disk, the node is told which keys it has there: neither the loss of the store nor
-    /// that of an export takes them.
-    fn export_own(&mut self) {
-        self.own_exported = Instant::now();
-        let intent = self.node.intent();
-        let taken = self.edges.local.export(self.keeper.whole(intent));
-        let who = self.keeper.who(intent);
-        let kept = Input::Kept { own: self.identity.public_keys(), known: intent.keys_crc() };
-        self.own_exports.extend(taken.then_some(None));
-        let told = who == self.who || self.edges.local.export_to(self.who_dir.clone(), who.clone());
-        if told && who != self.who {
-            self.own_exports.push_back(Some(kept).filter(|_| taken && self.save_all.is_none()));
-        }
-        // What the store did not take is not kept yet.
-        self.who = if told && taken && self.save_all.is_none() { who } else { Records::new() };
-        self.own_export_due = self.who.is_empty();
+        self.retry_save();
+        self.export_if_due();
     }
 
     fn stop(self) {
