@@ -23,7 +23,7 @@ use crate::{
             report::{Known, Report, setup::Setup},
             util::hex,
         },
-        node::{Facts, Input, Node},
+        node::{Facts, Input, Node, priority::Priority::Cluster},
         world::shown::Shown,
     },
     daemon::{
@@ -31,8 +31,8 @@ use crate::{
         cluster_store::ClusterStore,
         event::Event,
         monitor::{self, Notes},
+        nice,
         observers::Observers,
-        priority::Priority::Cluster,
         recounts,
         sink::Sink,
     },
@@ -96,7 +96,7 @@ pub(super) fn run(args: &Global, options: &grammar::Daemon) -> Outcome {
     };
     let (events, queue) = sync_channel(EVENTS);
     // Its lock comes first: of two daemons the second ends here.
-    let (store, local, note) = Cluster.run(|| open_local(args, &events))?;
+    let (store, local, note) = nice::run(Cluster, || open_local(args, &events))?;
     let (held, ended) = wait_for_commands(Path::new(COMMANDS), COMMANDS_WITHIN)?;
     if !ended {
         log::warn!("commands of the daemon before this one still run after {} s", COMMANDS_WITHIN.as_secs());
@@ -119,7 +119,7 @@ pub(super) fn run(args: &Global, options: &grammar::Daemon) -> Outcome {
     stop_on_signals(events)?;
     log::info!("holdfast {} runs as {}", env!("CARGO_PKG_VERSION"), local.identity.name);
     let mut systemd = Systemd::at(std::env::var_os("NOTIFY_SOCKET").as_deref());
-    Cluster.run(|| Daemon::new(node, edges, &local, args.state_dir()).run(&queue, || systemd.alive()));
+    nice::run(Cluster, || Daemon::new(node, edges, &local, args.state_dir()).run(&queue, || systemd.alive()));
     log::info!("holdfast ends; volumes go on without it");
     Ok(())
 }
@@ -169,13 +169,13 @@ fn start_edges(
     node: &Node,
     events: &SyncSender<Event>,
 ) -> Result<(Edges, (EventStream, Monitor, FenceSocket)), Failure> {
-    let drbd = Cluster.run(|| follow_drbd(programs, version, events))?;
+    let drbd = nice::run(Cluster, || follow_drbd(programs, version, events))?;
     let to_loop = events.clone();
     let udev = Monitor::start(move |heard| drop(to_loop.send(Event::DisksChanged(heard))))?;
-    let meta = Cluster.run(|| {
+    let meta = nice::run(Cluster, || {
         ClusterStore::start(Meta::new(Arc::clone(programs)), local.rebuilt.clone(), events.clone())
     })?;
-    let links = Cluster.run(|| start_links(local, events))?;
+    let links = nice::run(Cluster, || start_links(local, events))?;
     let to_loop = events.clone();
     links.probe(move |found| drop(to_loop.send(Event::Node(Input::Facts(Facts::OnlySmall(found))))))?;
     let (monitor, notes) = Notes::channel();
@@ -192,7 +192,7 @@ fn start_edges(
     host.recover();
     let host: Arc<dyn Host> = Arc::new(host);
     let observers = Observers::start(&host, events)?;
-    let fence = Cluster.run(|| listen_to_kernel(events))?;
+    let fence = nice::run(Cluster, || listen_to_kernel(events))?;
     let recounts = recounts::start(Arc::clone(&host))?;
     let edges = Edges {
         host,

@@ -14,12 +14,14 @@
 //! | `stale` | evidence about stale copies |
 //! | `votes` | DRBD 8.4's substitute for quorum |
 //! | `jobs`, `snapshots` | the steps that this box takes |
+//! | `priority` | which jobs go first |
 
 mod input;
 mod jobs;
 mod leadership;
 mod observe;
 mod peers;
+pub mod priority;
 mod requests;
 mod snapshots;
 mod stale;

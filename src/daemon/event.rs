@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use super::priority::Priority;
 use crate::{
     core::{
         model::{
@@ -11,7 +10,7 @@ use crate::{
             refusal::Refusal,
             wish::Wish,
         },
-        node::Input,
+        node::{Input, priority::Priority},
     },
     edge::{
         disks::udev::Heard, drbd::fence_socket::FenceRequest, peer::types::JoinRequest, sink::Answer,

@@ -11,7 +11,7 @@ use super::{
     Daemon,
     event::Event,
     monitor::{Note, Notes},
-    priority::Priority,
+    nice,
 };
 use crate::{
     core::{
@@ -19,7 +19,10 @@ use crate::{
             intent::Intent,
             step::{Job, Step, StepClass, StepError},
         },
-        node::Input,
+        node::{
+            Input,
+            priority::{self, Priority},
+        },
     },
     host::Host,
 };
@@ -45,15 +48,13 @@ impl Workers {
         self.0.values().any(|(_, running)| *running > 0)
     }
 
-    /// This ends a create or a removal while other bulk jobs run, so one LVM report can serve several. A volume that may be
-    /// in use is excluded: its failover would wait for that report.
+    /// See [`priority::is_part_of_burst`].
     pub fn is_part_of_burst(&self, input: &Input, intent: &Intent) -> bool {
-        let Input::JobDone { steps, .. } = input else { return false };
-        let can_wait = |step: &Step| {
-            let (Step::CreateLv { lv, .. } | Step::RemoveLv { lv }) = step else { return false };
-            intent.assignments.get(&lv.id).is_none_or(|a| !a.born)
-        };
-        steps.iter().any(can_wait) && self.0.get(&Priority::Bulk).is_some_and(|(_, running)| *running > 1)
+        priority::is_part_of_burst(
+            input,
+            intent,
+            self.0.get(&Priority::Bulk).map_or(0, |(_, running)| *running),
+        )
     }
 
     /// The most urgent job that may start. It counts as running.
@@ -73,8 +74,9 @@ impl Daemon {
             let worker = std::thread::Builder::new().name("worker".to_owned());
             let Job { lane, steps } = job.clone();
             let spawned = worker.spawn(move || {
-                let done =
-                    priority.run(|| catch_unwind(AssertUnwindSafe(|| work(host.as_ref(), &job, &monitor))));
+                let done = nice::run(priority, || {
+                    catch_unwind(AssertUnwindSafe(|| work(host.as_ref(), &job, &monitor)))
+                });
                 // Without an end of it the lane would be taken for busy for ever.
                 let why = "a bug in holdfast ended it; the log says where";
                 let result = done.unwrap_or_else(|_| failed_at_first(&job.steps, why.to_owned()));

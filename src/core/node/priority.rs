@@ -1,32 +1,26 @@
-//! What goes first on a busy box.
-//!
-//! On Linux each thread has its own nice value, which the threads and programs that it starts inherit (setpriority(2)).
+//! Decides which work goes first on a busy box.
 
-use std::sync::LazyLock;
-
-use rustix::process::{getpriority_process, setpriority_process};
-
+use super::input::Input;
 use crate::core::model::{
     drbd::numbers::META_NAME,
+    intent::Intent,
     step::{Job, SnapStep, Step, lane},
 };
 
-/// The nice value that the daemon was started with.
-static BASE: LazyLock<i32> = LazyLock::new(|| getpriority_process(None).unwrap_or(0));
-
-/// The numbers are added to the daemon's nice value.
+/// The most urgent comes first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Priority {
     /// Heartbeats, elections, votes and the stores. If these are late, a healthy box counts as lost.
-    Cluster = -10,
+    Cluster,
     /// Readers, and steps that a volume's I/O waits for. There can be many, so they must not outrank DRBD's own threads.
-    Normal = 0,
+    Normal,
     /// All other steps.
-    Bulk = 5,
+    Bulk,
 }
 
 impl Priority {
-    pub(super) fn of(job: &Job) -> Self {
+    /// The priority with which this job is queued and run.
+    pub fn of(job: &Job) -> Self {
         // At boot a strict quorum precedes the attach of every volume with three copies.
         let comes_up =
             matches!(job.steps[..], [.., Step::StrictQuorum { on: true, .. }, Step::Adjust { .. }]);
@@ -37,17 +31,6 @@ impl Priority {
         } else {
             Self::Bulk
         }
-    }
-
-    /// Runs `work` in the calling thread with this priority. Without CAP_SYS_NICE a priority can only fall.
-    pub fn run<T>(self, work: impl FnOnce() -> T) -> T {
-        let set =
-            |nice| setpriority_process(None, nice).unwrap_or_else(|why| log::debug!("nice {nice}: {why}"));
-        let before = getpriority_process(None).unwrap_or(*BASE);
-        set(*BASE + self as i32);
-        let result = work();
-        set(before);
-        result
     }
 }
 
@@ -76,17 +59,13 @@ fn holds_io_up(step: &Step) -> bool {
     )
 }
 
-#[cfg(test)]
-#[allow(clippy::unwrap_used)]
-mod tests {
-    use std::{process::Command, thread};
-
-    use super::*;
-
-    #[test]
-    fn a_program_has_the_priority_of_the_thread_that_starts_it() {
-        let nice = || String::from_utf8(Command::new("nice").output().unwrap().stdout).unwrap();
-        let bulk = thread::spawn(move || Priority::Bulk.run(nice)).join().unwrap();
-        assert_eq!([bulk, nice()], [(*BASE + 5).min(19), *BASE].map(|nice| format!("{nice}\n")));
-    }
+/// This ends a create or a removal while other bulk jobs run, so one LVM report can serve several. A volume that may be
+/// in use is excluded: its failover would wait for that report. `bulk_jobs` counts the running ones, including this one.
+pub fn is_part_of_burst(input: &Input, intent: &Intent, bulk_jobs: usize) -> bool {
+    let Input::JobDone { steps, .. } = input else { return false };
+    let can_wait = |step: &Step| {
+        let (Step::CreateLv { lv, .. } | Step::RemoveLv { lv }) = step else { return false };
+        intent.assignments.get(&lv.id).is_none_or(|a| !a.born)
+    };
+    steps.iter().any(can_wait) && bulk_jobs > 1
 }

@@ -1,0 +1,45 @@
+//! Applies a [`Priority`] to a thread.
+//!
+//! On Linux each thread has its own nice value, which the threads and programs that it starts inherit (setpriority(2)).
+
+use std::sync::LazyLock;
+
+use rustix::process::{getpriority_process, setpriority_process};
+
+use crate::core::node::priority::Priority;
+
+/// The nice value that the daemon was started with.
+static BASE: LazyLock<i32> = LazyLock::new(|| getpriority_process(None).unwrap_or(0));
+
+/// Runs `work` in the calling thread with this priority. Without CAP_SYS_NICE a priority can only fall.
+pub fn run<T>(priority: Priority, work: impl FnOnce() -> T) -> T {
+    let set = |nice| setpriority_process(None, nice).unwrap_or_else(|why| log::debug!("nice {nice}: {why}"));
+    let before = getpriority_process(None).unwrap_or(*BASE);
+    set(*BASE + nice_offset(priority));
+    let result = work();
+    set(before);
+    result
+}
+
+fn nice_offset(priority: Priority) -> i32 {
+    match priority {
+        Priority::Cluster => -10,
+        Priority::Normal => 0,
+        Priority::Bulk => 5,
+    }
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used)]
+mod tests {
+    use std::{process::Command, thread};
+
+    use super::*;
+
+    #[test]
+    fn a_program_has_the_priority_of_the_thread_that_starts_it() {
+        let nice = || String::from_utf8(Command::new("nice").output().unwrap().stdout).unwrap();
+        let bulk = thread::spawn(move || run(Priority::Bulk, nice)).join().unwrap();
+        assert_eq!([bulk, nice()], [(*BASE + 5).min(19), *BASE].map(|nice| format!("{nice}\n")));
+    }
+}
