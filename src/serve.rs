@@ -10,7 +10,6 @@ pub mod files;
 mod holders;
 mod machine;
 pub mod mount;
-mod mountinfo;
 pub mod network;
 pub mod supervisor;
 pub mod system;

@@ -7,12 +7,14 @@ mod configfs;
 mod iscsi;
 mod nfs;
 mod nvme;
-mod sockets;
 
 use std::path::Path;
 
 use super::system::has_module;
-use crate::core::model::{service::Config, values::service::Export};
+use crate::{
+    core::model::{service::Config, values::service::Export},
+    edge::system::sockets,
+};
 
 /// An export that has started. It may hold the volume open until it is dropped, after [`stop`].
 pub struct Running(Server);

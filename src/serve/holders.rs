@@ -18,7 +18,7 @@ use nix::{
     unistd::{Pid, getpid},
 };
 
-use super::mountinfo;
+use crate::edge::system::mountinfo;
 
 const NAMED_MAX: usize = 4;
 

@@ -17,7 +17,6 @@ use super::{
     files::Files,
     holders,
     mount::{self, Filesystem, Unmounting},
-    mountinfo,
     network::Network,
     supervisor::{Machine, Stage},
     system::call,
@@ -25,7 +24,11 @@ use super::{
 };
 use crate::{
     core::model::{service::Config, step::StepClass},
-    edge::{outcome::class_of, run::NO_DEADLINE, system::mounts},
+    edge::{
+        outcome::class_of,
+        run::NO_DEADLINE,
+        system::{mountinfo, mounts},
+    },
 };
 
 /// Documentation/admin-guide/devices.txt
@@ -121,7 +124,11 @@ impl RealMachine {
     /// Refuses to start on what somebody else uses, since the stop would take it from them.
     fn check_unused(&self, units: &Units) -> Result<(), String> {
         let is_ours = |device| self.minors().any(|minor| number_of(minor) == device);
-        if let Some(mount) = mountinfo::of("self")?.iter().find(|mount| is_ours(mount.device)) {
+        if let Some(mount) = mountinfo::of("self")
+            .map_err(|error| error.to_string())?
+            .iter()
+            .find(|mount| is_ours(mount.device))
+        {
             return Err(format!("the volume is mounted on {:?} already: unmount it", mount.place));
         }
         if !units.invocations().is_empty()

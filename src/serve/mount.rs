@@ -15,10 +15,13 @@ use nix::{
     unistd::{Pid, syncfs},
 };
 
-use super::{holders, mountinfo, system::call};
+use super::{holders, system::call};
 use crate::{
     core::model::{service::Config, values::service::MountPoint},
-    edge::{run::NO_DEADLINE, system::mounts},
+    edge::{
+        run::NO_DEADLINE,
+        system::{mountinfo, mounts},
+    },
 };
 
 /// Between SIGTERM and SIGKILL.
@@ -160,7 +163,7 @@ impl Unmounting {
     /// and the error names them.
     pub fn attempt(&mut self, device: u64) -> Result<(), String> {
         loop {
-            let all = mountinfo::of("self")?;
+            let all = mountinfo::of("self").map_err(|error| error.to_string())?;
             let Some(last) = all.iter().rfind(|mount| mount.device == device) else { return Ok(()) };
             let (place, above) = (&last.place, all.iter().find(|mount| mount.parent == last.id));
             // The path would name another file system if that is mounted on top.

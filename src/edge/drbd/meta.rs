@@ -7,7 +7,7 @@
 
 use std::{
     fs, io,
-    os::unix::fs::{DirBuilderExt, PermissionsExt},
+    os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt},
     path::{Path, PathBuf},
     sync::Arc,
     time::Duration,
@@ -16,7 +16,6 @@ use std::{
 use nix::{
     errno::Errno,
     mount::{MntFlags, MsFlags, mount, umount2},
-    sys::stat::{major, minor},
 };
 
 use super::Drbd;
@@ -30,6 +29,7 @@ use crate::{
     edge::{
         disks::blkid,
         run::{Programs, RunError, Tool, run},
+        system::mountinfo::{self, Mount},
     },
 };
 
@@ -156,23 +156,16 @@ impl Meta {
 
     fn is_mounted(&self) -> Result<bool, MetaError> {
         let failed = |cause| MetaError::System { what: "finding out what is mounted", cause };
-        let mountinfo = fs::read_to_string("/proc/self/mountinfo").map_err(failed)?;
-        let Some(number) = mounted_on(&mountinfo, &self.place) else { return Ok(false) };
+        let all = mountinfo::of("self").map_err(failed)?;
+        let Some(top) = mounted_on(&all, &self.place) else { return Ok(false) };
         let device = fs::metadata(&self.device).map_err(failed)?;
-        let rdev = std::os::unix::fs::MetadataExt::rdev(&device);
-        if number == format!("{}:{}", major(rdev), minor(rdev)) {
-            Ok(true)
-        } else {
-            Err(MetaError::Taken(number))
-        }
+        if top.device == device.rdev() { Ok(true) } else { Err(MetaError::Taken(top.number())) }
     }
 }
 
-/// The number of the device that is mounted on `place`: the last one, which lies on top.
-fn mounted_on(mountinfo: &str, place: &Path) -> Option<String> {
-    let mounts = mountinfo.lines().map(|line| line.split(' ').collect::<Vec<_>>());
-    let mut mounts = mounts.filter(|fields| fields.get(4).is_some_and(|on| Path::new(on) == place));
-    mounts.next_back().and_then(|fields| fields.get(2).map(|number| (*number).to_owned()))
+/// The last mount on `place`, which hides the others.
+fn mounted_on<'a>(all: &'a [Mount], place: &Path) -> Option<&'a Mount> {
+    all.iter().rfind(|mount| mount.place == place)
 }
 
 #[cfg(test)]
@@ -185,8 +178,9 @@ mod tests {
                          2 1 147:999 / /run/holdfast/meta rw - ext4 /dev/drbd999 rw\n\
                          broken\n\
                          3 1 0:42 / /run/holdfast/meta rw - tmpfs tmpfs rw\n";
-        assert_eq!(mounted_on(mountinfo, Path::new("/")), Some("254:1".into()));
-        assert_eq!(mounted_on(mountinfo, Path::new(MOUNT_POINT)), Some("0:42".into()));
-        assert_eq!(mounted_on(mountinfo, Path::new("/run")), None);
+        let number = |place| mounted_on(&mountinfo::parse(mountinfo), Path::new(place)).map(Mount::number);
+        assert_eq!(number("/"), Some("254:1".into()));
+        assert_eq!(number(MOUNT_POINT), Some("0:42".into()));
+        assert_eq!(number("/run"), None);
     }
 }

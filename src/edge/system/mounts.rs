@@ -24,9 +24,10 @@ use std::{
 use nix::{
     errno::Errno,
     poll::{PollFd, PollFlags, PollTimeout, poll},
-    sys::stat::{major, minor},
+    sys::stat::{major, makedev, minor},
 };
 
+use super::mountinfo::{self, Mount};
 use crate::core::model::{
     report::mounts::{FstabLine, Mounts, Stopped},
     values::service::MountPoint,
@@ -35,7 +36,7 @@ use crate::core::model::{
 /// The tree, which is not looked into: its own daemon would have to answer.
 const TREE: &str = "/cluster";
 /// The kernel's major number for DRBD (Documentation/admin-guide/devices.txt).
-const DRBD_MAJOR: &str = "147:";
+const DRBD_MAJOR: u64 = 147;
 /// So many links are followed at most, as by the kernel.
 const LINKS_MOST: u8 = 40;
 const POINTS_MOST: usize = 32;
@@ -46,23 +47,21 @@ const TICK_MS: u64 = 10;
 
 /// As it is now. What cannot be read is not told.
 pub fn look() -> Mounts {
-    let read = |path: &str| fs::read(path).map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
-    let mountinfo = read("/proc/self/mountinfo").unwrap_or_default();
-    let mounted = mounted(&mountinfo);
-    let lines = read("/etc/fstab").unwrap_or_default();
+    let all = mountinfo::of("self").unwrap_or_default();
+    let mounted = on_drbd(&all);
+    let lines = fs::read("/etc/fstab").unwrap_or_default();
+    let lines = String::from_utf8_lossy(&lines);
     let lines = lines.lines().filter_map(|line| with_device(FstabLine::parse(line)?, &mounted));
-    let stopped = mounted.iter().filter(|m| has_stopped(m));
-    let stopped = stopped.map(|m| Stopped { minor: m.minor, place: m.place.clone(), kind: m.kind.clone() });
-    Mounts { lines: lines.collect(), stopped: stopped.collect(), points: points(&mountinfo) }
+    let stopped = mounted.iter().filter(|(minor, m)| has_stopped(**minor, m));
+    let stopped =
+        stopped.map(|(&minor, m)| Stopped { minor, place: m.escaped_place.clone(), kind: m.kind.clone() });
+    Mounts { lines: lines.collect(), stopped: stopped.collect(), points: points(&all) }
 }
 
 /// See [`Mounts::points`]. Containers bring hundreds, so only the shortest are told. A service's unit checks all.
-fn points(mountinfo: &str) -> Vec<(String, Option<u32>)> {
-    let point = |line: &str| {
-        let place = line.split(' ').nth(4).filter(|place| MountPoint::parse(place).is_ok())?;
-        Some((place.to_owned(), mounted(line).first().map(|mount| mount.minor)))
-    };
-    let mut points: Vec<_> = mountinfo.lines().filter_map(point).collect();
+fn points(all: &[Mount]) -> Vec<(String, Option<u32>)> {
+    let valid = all.iter().filter(|m| MountPoint::parse(&m.escaped_place).is_ok());
+    let mut points: Vec<_> = valid.map(|m| (m.escaped_place.clone(), drbd_minor(m))).collect();
     points.sort_by_key(|(place, _)| place.len());
     points.truncate(POINTS_MOST);
     points
@@ -101,63 +100,40 @@ pub fn at_boot(fstab: &str, minors: &[u32], place: Option<&str>) -> Option<Strin
 /// Where file systems on these minors can be reached, each once. One that another mount hides is left out,
 /// and so is btrfs, which is whole at any instant.
 pub fn places(minors: &[u32]) -> Vec<String> {
-    let mountinfo = fs::read("/proc/self/mountinfo").unwrap_or_default();
-    let all = mounted(&String::from_utf8_lossy(&mountinfo)).into_iter().filter(|m| minors.contains(&m.minor));
-    let place = |m: Mounted| {
-        let place = m.place.replace("\\040", " ");
-        let device = fs::metadata(&place).ok().filter(fs::Metadata::is_dir)?.dev();
-        (format!("{}:{}", major(device), minor(device)) == format!("{DRBD_MAJOR}{}", m.minor))
-            .then_some(place)
+    let all = mountinfo::of("self").unwrap_or_default();
+    let is_reachable = |(minor, m): &(u32, &Mount)| {
+        let device = makedev(DRBD_MAJOR, (*minor).into());
+        minors.contains(minor) && fs::metadata(&m.place).is_ok_and(|it| it.is_dir() && it.dev() == device)
     };
-    all.filter_map(place).collect()
+    on_drbd(&all).into_iter().filter(is_reachable).map(|(_, m)| m.place.display().to_string()).collect()
 }
 
-/// A file system on a DRBD device.
-#[derive(Debug, PartialEq, Eq)]
-struct Mounted {
-    minor: u32,
-    /// As the kernel writes it: a blank is `\040`.
-    place: String,
-    kind: String,
-    /// It may only be read, though more was asked for.
-    refuses_writes: bool,
-}
-
-/// Those in /proc/self/mountinfo, each device once: proc_pid_mountinfo(5).
-fn mounted(mountinfo: &str) -> Vec<Mounted> {
-    let mount = |line: &str| {
-        let (mount, fs) = line.split_once(" - ")?;
-        let (mount, fs): (Vec<_>, Vec<_>) = (mount.split(' ').collect(), fs.split(' ').collect());
-        let ([_, _, number, _, place, asked, ..], [kind, source, is, ..]) = (&mount[..], &fs[..]) else {
-            return None;
-        };
-        // btrfs has a number of its own.
-        let minor = number.strip_prefix(DRBD_MAJOR).or_else(|| source.strip_prefix("/dev/drbd"))?;
-        let may_write = |options: &str| options.split(',').next() == Some("rw");
-        Some(Mounted {
-            minor: minor.parse().ok()?,
-            place: (*place).to_owned(),
-            kind: (*kind).to_owned(),
-            refuses_writes: may_write(asked) && !may_write(is),
-        })
-    };
-    let mut first = BTreeMap::new();
-    for mount in mountinfo.lines().filter_map(mount) {
-        first.entry(mount.minor).or_insert(mount);
+fn drbd_minor(mount: &Mount) -> Option<u32> {
+    if major(mount.device) == DRBD_MAJOR {
+        return minor(mount.device).try_into().ok();
     }
-    first.into_values().collect()
+    // btrfs has a number of its own.
+    mount.source.strip_prefix("/dev/drbd")?.parse().ok()
+}
+
+/// The first mount of each DRBD device, by minor.
+fn on_drbd(all: &[Mount]) -> BTreeMap<u32, &Mount> {
+    all.iter().rev().filter_map(|mount| Some((drbd_minor(mount)?, mount))).collect()
 }
 
 /// The line with the path of its device; None: it is not one of DRBD's. udev has no links by tag for these,
 /// so that what a tag stands for shows only while it is mounted in its place.
-fn with_device(line: FstabLine, mounted: &[Mounted]) -> Option<FstabLine> {
+fn with_device(line: FstabLine, mounted: &BTreeMap<u32, &Mount>) -> Option<FstabLine> {
     let device = if line.tag.is_empty() {
         real(&line.device, |path| fs::read_link(path).ok())
     } else {
         let (by, value) = line.tag.split_once('=').filter(|(by, _)| ["UUID", "LABEL"].contains(by))?;
         let link = format!("/dev/disk/by-{}/{}", by.to_lowercase(), value.trim_matches('"'));
-        let there = mounted.iter().find(|m| m.place == line.place).filter(|_| !Path::new(&link).exists())?;
-        format!("/dev/drbd{}", there.minor)
+        let (minor, _) = mounted
+            .iter()
+            .find(|(_, m)| m.escaped_place == line.place)
+            .filter(|_| !Path::new(&link).exists())?;
+        format!("/dev/drbd{minor}")
     };
     let ours = ["/dev/drbd", "/dev/holdfast/", "/cluster/"].iter().any(|start| device.starts_with(start));
     ours.then_some(FstabLine { device, ..line })
@@ -189,14 +165,13 @@ fn real(path: &str, link: impl Fn(&Path) -> Option<PathBuf>) -> String {
 
 /// Whether a file system on this DRBD minor answers errors until it is mounted again.
 pub fn has_stopped_on(minor: u32) -> bool {
-    let mountinfo = fs::read("/proc/self/mountinfo").unwrap_or_default();
-    mounted(&String::from_utf8_lossy(&mountinfo)).iter().any(|m| m.minor == minor && has_stopped(m))
+    on_drbd(&mountinfo::of("self").unwrap_or_default()).get(&minor).is_some_and(|m| has_stopped(minor, m))
 }
 
-fn has_stopped(mounted: &Mounted) -> bool {
+fn has_stopped(minor: u32, mounted: &Mount) -> bool {
     match mounted.kind.as_str() {
         "ext4" => {
-            let name = format!("drbd{}", mounted.minor);
+            let name = format!("drbd{minor}");
             let read = |path: String| fs::read_to_string(path).ok();
             let told = |file: &str| read(format!("/sys/fs/ext4/{name}/{file}"));
             let options = read(format!("/proc/fs/ext4/{name}/options")).unwrap_or_default();
@@ -206,7 +181,7 @@ fn has_stopped(mounted: &Mounted) -> bool {
             since_ms.is_some_and(|since_ms| has_aborted(told, &options, since_ms))
         }
         "xfs" => {
-            let root = fs::metadata(mounted.place.replace("\\040", " "));
+            let root = fs::metadata(&mounted.place);
             root.is_err_and(|error| error.raw_os_error() == Some(Errno::EIO as i32))
         }
         "btrfs" => mounted.refuses_writes,
@@ -258,8 +233,11 @@ mod tests {
 
     #[test]
     fn a_btrfs_that_refuses_writes_by_itself_is_told_from_one_that_an_admin_made_read_only() {
-        let seen = mounted(MOUNTINFO);
-        let seen: Vec<_> = seen.iter().map(|m| (m.minor, m.place.as_str(), has_stopped(m))).collect();
+        let all = mountinfo::parse(MOUNTINFO);
+        let seen: Vec<_> = on_drbd(&all)
+            .into_iter()
+            .map(|(minor, m)| (minor, m.escaped_place.as_str(), has_stopped(minor, m)))
+            .collect();
         assert_eq!(seen, [(1000, "/srv/db", false), (1001, "/srv/web", true), (1002, "/srv/old", false)]);
     }
 
@@ -330,7 +308,8 @@ mod tests {
 
     #[test]
     fn lines_for_other_devices_are_left_out_and_a_tag_is_known_by_what_is_mounted_in_its_place() {
-        let device = |line: &str| Some(with_device(FstabLine::parse(line)?, &mounted(MOUNTINFO))?.device);
+        let all = mountinfo::parse(MOUNTINFO);
+        let device = |line: &str| Some(with_device(FstabLine::parse(line)?, &on_drbd(&all))?.device);
         assert_eq!(device("UUID=1d1f /srv/db ext4 defaults 0 2"), Some("/dev/drbd1000".into()));
         assert_eq!(device("/dev/drbd1001 /srv/web btrfs defaults 0 0"), Some("/dev/drbd1001".into()));
         for other in ["UUID=1d1f / ext4 defaults 0 1", "tmpfs /srv/db tmpfs defaults", "nas:/x /srv/db nfs"] {

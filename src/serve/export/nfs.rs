@@ -27,13 +27,12 @@ use nix::{
 };
 
 use self::tickle::Tickler;
-use super::sockets;
 use crate::{
     core::model::{
         service::Config,
         values::service::{Export, Network, Squash},
     },
-    edge::run,
+    edge::{run, system::sockets},
 };
 
 const PROGRAM: &str = "ganesha.nfsd";

@@ -8,12 +8,15 @@ use std::{
 
 use nix::libc;
 
-use crate::core::model::{
-    storage::disk::{Disk, NvmeIdents, Opinion, Standing},
-    values::{
-        names::{DiskIdent, DiskName},
-        size::Size,
+use crate::{
+    core::model::{
+        storage::disk::{Disk, NvmeIdents, Opinion, Standing},
+        values::{
+            names::{DiskIdent, DiskName},
+            size::Size,
+        },
     },
+    edge::system::mountinfo::{self, Mount},
 };
 
 /// Whole devices that are no disks: virtual, or on top of others, or with media that come and go.
@@ -273,7 +276,7 @@ fn file_systems(all: &Path) -> BTreeMap<String, String> {
 
 /// What is mounted or swapped on.
 pub struct Uses {
-    mountinfo: String,
+    mounts: Vec<Mount>,
     swaps: String,
     /// `/sys/fs/TYPE/NAME` by name: what the kernel's file systems run on, also where no mount point shows
     /// it, as below an overlay or in another mount namespace.
@@ -284,7 +287,7 @@ impl Uses {
     /// As it is now.
     pub fn read() -> io::Result<Self> {
         Ok(Self {
-            mountinfo: fs::read_to_string("/proc/self/mountinfo")?,
+            mounts: mountinfo::of("self")?,
             swaps: fs::read_to_string("/proc/swaps")?,
             file_systems: file_systems(Path::new("/sys/fs")),
         })
@@ -306,16 +309,14 @@ impl Uses {
     }
 
     fn of_device(&self, name: &str, number: &str, device: &str) -> Option<String> {
-        // proc_pid_mountinfo(5): id, parent, major:minor, root, mount point.
-        let mounts = self.mountinfo.lines().map(|line| line.split(' ').collect::<Vec<_>>());
-        let mut mounts = mounts.filter(|fields| fields.get(2) == Some(&number));
         let swap = || {
             let mut swaps = self.swaps.lines().filter_map(|line| line.split_whitespace().next());
             swaps.any(|swap| swap == device).then(|| "swap".to_owned())
         };
-        mounts
-            .next()
-            .and_then(|fields| fields.get(4).map(|place| format!("mounted on {place}")))
+        self.mounts
+            .iter()
+            .find(|mount| mount.number() == number)
+            .map(|mount| format!("mounted on {}", mount.escaped_place))
             .or_else(swap)
             .or_else(|| self.file_systems.get(name).map(|kind| format!("mounted as {kind}, out of sight")))
     }
@@ -445,7 +446,7 @@ pub(super) mod tests {
     #[test]
     fn mounts_and_swap_are_seen() {
         let uses = |mountinfo: &str, swaps: &str| Uses {
-            mountinfo: mountinfo.into(),
+            mounts: mountinfo::parse(mountinfo),
             swaps: swaps.into(),
             file_systems: BTreeMap::from([("vdz".into(), "erofs".into())]),
         };

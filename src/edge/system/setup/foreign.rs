@@ -6,14 +6,14 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use crate::core::model::drbd::{
-    foreign::{Foreign, includes},
-    numbers::PORT_FIRST,
-    res_file::ResFile,
+use crate::{
+    core::model::drbd::{
+        foreign::{Foreign, includes},
+        numbers::PORT_FIRST,
+        res_file::ResFile,
+    },
+    edge::system::sockets,
 };
-
-/// The state of a socket that listens, in /proc/net/tcp.
-const LISTEN: &str = "0A";
 
 /// Below `root`. `show`: what `drbdsetup show all` prints; asked only if a device has no file.
 pub(super) fn look(root: &Path, show: impl Fn() -> String) -> Foreign {
@@ -90,12 +90,5 @@ fn matching(dir: &Path, pattern: &str) -> Vec<PathBuf> {
 }
 
 fn listening(root: &Path) -> BTreeSet<u16> {
-    let port = |line: &str| {
-        let mut fields = line.split_whitespace().skip(1);
-        let (_, port) = fields.next()?.split_once(':')?;
-        u16::from_str_radix(port, 16).ok().filter(|port| fields.nth(1) == Some(LISTEN) && *port >= PORT_FIRST)
-    };
-    let tables =
-        ["proc/net/tcp", "proc/net/tcp6"].map(|file| fs::read_to_string(root.join(file)).unwrap_or_default());
-    tables.iter().flat_map(|table| table.lines().filter_map(port)).collect()
+    sockets::listening(root).map(|address| address.port()).filter(|port| *port >= PORT_FIRST).collect()
 }

@@ -18,7 +18,7 @@ use nix::{
     sys::socket::{self, AddressFamily, SockFlag, SockType, SockaddrStorage, sockopt::ReuseAddr},
 };
 
-use crate::{core::model::values::service::Network, serve::export::sockets};
+use crate::{core::model::values::service::Network, edge::system::sockets};
 
 /// Each takes a file descriptor during the start.
 const CLIENTS_MAX: usize = 512;

@@ -7,6 +7,7 @@ use std::{
     fs::File,
     io::{BufRead, BufReader},
     net::{IpAddr, SocketAddr},
+    path::Path,
 };
 
 const ESTABLISHED: u8 = 1;
@@ -20,23 +21,27 @@ struct Socket {
 
 /// The addresses on which this port is open.
 pub fn listeners(port: u16) -> Vec<IpAddr> {
+    listening(Path::new("/")).filter(|it| it.port() == port).map(|it| it.ip()).collect()
+}
+
+/// All listening sockets, from the `proc` below `root`.
+pub fn listening(root: &Path) -> impl Iterator<Item = SocketAddr> {
     // Listeners come first, so the connections of a busy box are not read.
-    let all = tables().flat_map(|table| table.take_while(|it| it.state == LISTENING));
-    all.filter(|it| it.local.port() == port).map(|it| it.local.ip()).collect()
+    tables(root).flat_map(|table| table.take_while(|it| it.state == LISTENING)).map(|it| it.local)
 }
 
 /// The other ends of a server's connections.
 pub fn clients(server: SocketAddr) -> BTreeSet<SocketAddr> {
-    tables()
+    tables(Path::new("/"))
         .flatten()
         .filter(|it| it.state == ESTABLISHED && it.local == server)
         .map(|it| it.remote)
         .collect()
 }
 
-fn tables() -> impl Iterator<Item = impl Iterator<Item = Socket>> {
-    let files = ["/proc/net/tcp", "/proc/net/tcp6"].into_iter().flat_map(File::open);
-    files.map(|file| BufReader::new(file).lines().skip(1).map_while(|line| socket(&line.ok()?)))
+fn tables(root: &Path) -> impl Iterator<Item = impl Iterator<Item = Socket>> {
+    let files = ["proc/net/tcp", "proc/net/tcp6"].into_iter().flat_map(|file| File::open(root.join(file)));
+    files.map(|file| BufReader::new(file).lines().map_while(Result::ok).filter_map(|line| socket(&line)))
 }
 
 fn socket(line: &str) -> Option<Socket> {
