@@ -102,8 +102,8 @@ impl Authority {
     pub fn of(credentials: &Properties) -> Result<Self, Error> {
         let parse = || {
             let (key, certificate) = credentials.get(AUTHORITY)?.split_once(':')?;
-            let key = KeyPair::try_from(bytes(key)?).ok()?;
-            Some(Self { issuer: Issuer::new(Self::params(&key), key), certificate: bytes(certificate)? })
+            let key = KeyPair::try_from(hex::bytes(key)?).ok()?;
+            Some(Self { issuer: Issuer::new(Self::params(&key), key), certificate: hex::bytes(certificate)? })
         };
         parse().ok_or(Error::Authority)
     }
@@ -152,10 +152,6 @@ impl Authority {
         params.use_authority_key_identifier_extension = true;
         Ok((params.signed_by(&key, &self.issuer)?, key))
     }
-}
-
-fn bytes(digits: &str) -> Option<Vec<u8>> {
-    (0..digits.len()).step_by(2).map(|at| u8::from_str_radix(digits.get(at..at + 2)?, 16).ok()).collect()
 }
 
 /// RFC 7468.

@@ -23,6 +23,7 @@ use super::{
     record,
     types::{Records, StoreError, io_error},
 };
+use crate::core::model::util::hex;
 use std::fmt::Write as _;
 
 /// Newest first.
@@ -183,8 +184,7 @@ fn unescape(text: &str) -> Option<Vec<u8>> {
         rest = tail;
         if first == b'\\' {
             let (escape, tail) = rest.split_at_checked(3)?;
-            let hex = std::str::from_utf8(escape.strip_prefix(b"x")?).ok()?;
-            bytes.push(u8::from_str_radix(hex, 16).ok()?);
+            bytes.extend(hex::bytes(escape.strip_prefix(b"x")?)?);
             rest = tail;
         } else {
             bytes.push(first);

@@ -10,16 +10,15 @@ pub fn text(bytes: &[u8]) -> String {
     })
 }
 
+/// The bytes that pairs of hexadecimal digits stand for, in either case.
+pub fn bytes(digits: impl AsRef<[u8]>) -> Option<Vec<u8>> {
+    let digit = |byte: &u8| char::from(*byte).to_digit(16).map(|digit| digit as u8);
+    digits.as_ref().chunks(2).map(|pair| Some(digit(&pair[0])? << 4 | digit(pair.get(1)?)?)).collect()
+}
+
 /// The 32 bytes that 64 hexadecimal digits stand for.
 pub fn key(digits: &str) -> Option<[u8; 32]> {
-    if digits.len() != 64 || !digits.bytes().all(|b| b.is_ascii_hexdigit()) {
-        return None;
-    }
-    let mut key = [0; 32];
-    for (at, byte) in key.iter_mut().enumerate() {
-        *byte = u8::from_str_radix(digits.get(at * 2..at * 2 + 2)?, 16).ok()?;
-    }
-    Some(key)
+    bytes(digits)?.try_into().ok()
 }
 
 /// The checksum by which a box compares the file it has with the one it should have.
@@ -36,7 +35,7 @@ mod tests {
     fn keys_read_back() {
         let digits = "0123456789abcdef".repeat(4);
         assert_eq!(text(&key(&digits).unwrap()), digits);
-        for bad in ["", "00", &"g".repeat(64), &"é".repeat(32)] {
+        for bad in ["", "00", &digits[1..], &"+1".repeat(32), &"g".repeat(64), &"é".repeat(32)] {
             assert!(key(bad).is_none());
         }
     }

@@ -1,16 +1,28 @@
 //! PURE: keys and values that scripts and platforms attach to objects. The daemon gives them no meaning.
 //!
-//! As text they are words `KEY=VALUE`, in which other bytes than letters, digits and [`PLAIN`] are `%XX`, as in a URL.
+//! As text they are words `KEY=VALUE`, in which the bytes of [`ESCAPED`] are `%XX`, as in a URL.
 
 use std::{collections::BTreeMap, fmt};
 
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, PercentEncode, percent_decode_str, utf8_percent_encode};
 use serde::{Deserialize, Serialize};
 
 use super::names::{BoxName, GroupName, VolumeName};
-use crate::core::model::refusal::{Errno, Refusal, quote};
+use crate::core::model::{
+    refusal::{Errno, Refusal, quote},
+    util::hex,
+};
 
-/// Signs that need no escape in a shell word or a backup file.
-const PLAIN: &[u8] = b"+,-./:@_";
+/// All but the characters that are safe in a shell word and in a backup file.
+const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC
+    .remove(b'+')
+    .remove(b',')
+    .remove(b'-')
+    .remove(b'.')
+    .remove(b'/')
+    .remove(b':')
+    .remove(b'@')
+    .remove(b'_');
 /// One word as text, so that a single write can restore it.
 pub const PAIR_MAX_BYTES: usize = 4_000;
 /// All words of one owner. Its whole record is stored and sent with each change.
@@ -86,29 +98,18 @@ impl Properties {
     }
 }
 
-fn is_plain(byte: u8) -> bool {
-    byte.is_ascii_alphanumeric() || PLAIN.contains(&byte)
-}
-
 fn pair_bytes((key, value): (&str, &str)) -> usize {
-    key.bytes().chain(value.bytes()).map(|byte| if is_plain(byte) { 1 } else { 3 }).sum::<usize>() + 1
+    escape(key).chain(escape(value)).map(str::len).sum::<usize>() + 1
 }
 
-fn escape(f: &mut fmt::Formatter<'_>, text: &str) -> fmt::Result {
-    text.bytes().try_for_each(|byte| {
-        if is_plain(byte) { write!(f, "{}", char::from(byte)) } else { write!(f, "%{byte:02X}") }
-    })
+fn escape(text: &str) -> PercentEncode<'_> {
+    utf8_percent_encode(text, ESCAPED)
 }
 
 fn unescape(text: &str) -> Option<String> {
-    let mut parts = text.split('%');
-    let mut bytes = Vec::from(parts.next()?);
-    for part in parts {
-        let (digits, rest) = part.split_at_checked(2).filter(|_| !part.starts_with('+'))?;
-        bytes.push(u8::from_str_radix(digits, 16).ok()?);
-        bytes.extend(rest.bytes());
-    }
-    String::from_utf8(bytes).ok()
+    // The decoder would pass a malformed escape through.
+    text.split('%').skip(1).try_for_each(|part| hex::bytes(part.get(..2)?).map(drop))?;
+    percent_decode_str(text).decode_utf8().ok().map(String::from)
 }
 
 impl FromIterator<(String, String)> for Properties {
@@ -124,9 +125,7 @@ impl fmt::Display for Properties {
         }
         for (at, (key, value)) in self.iter().enumerate() {
             f.write_str(if at == 0 { "" } else { " " })?;
-            escape(f, key)?;
-            f.write_str("=")?;
-            escape(f, value)?;
+            write!(f, "{}={}", escape(key), escape(value))?;
         }
         Ok(())
     }
@@ -148,7 +147,10 @@ mod tests {
         for text in ["a b", "a=b", "100%", "%41", "{\"k\":'#'}", "zwölf\r\n", "none"] {
             let all = Properties::from_iter([(text.to_owned(), text.to_owned())]);
             let word = all.to_string();
-            assert!(word.bytes().all(|byte| is_plain(byte) || b"%=".contains(&byte)), "{word}");
+            assert!(
+                word.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"+,-./:@_%=".contains(&byte)),
+                "{word}"
+            );
             assert_eq!((word.len(), Properties::parse(&word)), (all.bytes(), Ok(all)));
         }
     }
