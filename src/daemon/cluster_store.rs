@@ -194,9 +194,8 @@ mod tests {
 
     #[test]
     fn the_lost_clusters_store_is_kept_aside_once_and_the_new_one_stays() {
-        let place = std::env::temp_dir().join(format!("holdfast-way-{}", std::process::id()));
-        drop(fs::remove_dir_all(&place));
-        fs::create_dir_all(&place).unwrap();
+        let temp = tempfile::tempdir().unwrap();
+        let place = temp.path();
         let dir = place.join("store");
         let lost = Records::from([("volume/lost".to_owned(), b"1".to_vec())]);
         fs::create_dir_all(dir.join("db")).unwrap();
@@ -213,13 +212,12 @@ mod tests {
         assert_eq!(records.len(), 1, "the new one's is left where it is");
         store.close().unwrap();
         let asides =
-            || fs::read_dir(&place).unwrap().map(|entry| entry.unwrap().path()).filter(|path| *path != dir);
+            || fs::read_dir(place).unwrap().map(|entry| entry.unwrap().path()).filter(|path| *path != dir);
         let aside: Vec<_> = asides().collect();
         assert_eq!(aside.len(), 1);
         assert_eq!(fs::read(aside[0].join("db/db")).unwrap(), b"damaged");
         fs::write(dir.join("cluster"), "cut o").unwrap();
         make_way(&dir, "new").unwrap();
         assert_eq!(asides().count(), 2, "in doubt it is kept");
-        fs::remove_dir_all(place).unwrap();
     }
 }

@@ -78,22 +78,23 @@ mod tests {
 
     #[test]
     fn a_restart_after_a_torn_write_keeps_the_events_and_repeats_no_problem() -> io::Result<()> {
-        let dir = nix::unistd::mkdtemp(&std::env::temp_dir().join("holdfast-events-XXXXXX"))?;
+        let temp = tempfile::tempdir()?;
+        let dir = temp.path();
         for _ in 0..2 {
-            let (mut files, mut monitor) = EventFiles::open(dir.clone());
+            let (mut files, mut monitor) = EventFiles::open(dir.to_owned());
             for second in 0..30 {
                 monitor.observe(&View::default(), second * 1_000, second);
                 files.save(&monitor)?;
             }
             write(File::options().append(true).open(dir.join(EVENTS))?, "99 T box1 - leader . bo")?;
         }
-        let events = &EventFiles::open(dir.clone()).1.activity().events;
+        let events = &EventFiles::open(dir.to_owned()).1.activity().events;
         let kinds: Vec<_> =
             events.values().filter_map(|line| Event::parse(line)).map(|it| (it.number, it.kind)).collect();
         assert_eq!(
             kinds,
             [(1, "daemon"), (2, "redundancy"), (3, "problem"), (4, "daemon"), (5, "redundancy")]
         );
-        fs::remove_dir_all(dir)
+        Ok(())
     }
 }

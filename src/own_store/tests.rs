@@ -34,9 +34,7 @@ fn nothing(identity: Identity) -> Local {
 }
 
 /// A box with a store, its exports and a wish; and what it holds.
-fn box_with_a_store(name: &str) -> (PathBuf, Intent) {
-    let dir = std::env::temp_dir().join(format!("holdfast-{name}-{}", std::process::id()));
-    drop(fs::remove_dir_all(&dir));
+fn box_with_a_store(dir: &Path) -> Intent {
     let cluster = Cluster::new(
         "c".repeat(16),
         "home".to_owned(),
@@ -56,8 +54,8 @@ fn box_with_a_store(name: &str) -> (PathBuf, Intent) {
     intent.apply(&[pool("main")]);
     let identity = identity("box1", &"5".repeat(64));
     let local = Local { rebuilt: Some("id".to_owned()), ..Local::new(identity, intent.clone()) };
-    create(&dir, &local).unwrap();
-    (dir, intent)
+    create(dir, &local).unwrap();
+    intent
 }
 
 fn spoil(paths: &[PathBuf]) {
@@ -79,15 +77,17 @@ fn start(dir: &Path) -> Result<(Local, bool), LocalError> {
 
 #[test]
 fn a_box_whose_store_is_lost_is_itself_again_and_has_as_much_as_is_left() {
-    let (dir, intent) = box_with_a_store("own");
-    let (store, exports) = (store_dir(&dir), export_paths(&store_dir(&dir)));
+    let temp = tempfile::tempdir().unwrap();
+    let dir = &temp.path().join("state");
+    let intent = box_with_a_store(dir);
+    let (store, exports) = (store_dir(dir), export_paths(&store_dir(dir)));
     assert_eq!(fs::metadata(&exports[0]).unwrap().permissions().mode() & 0o777, 0o600);
-    assert_eq!(fs::metadata(identity_dir(&dir)).unwrap().permissions().mode() & 0o777, 0o700);
-    let (local, rebuilt) = start(&dir).unwrap();
+    assert_eq!(fs::metadata(identity_dir(dir)).unwrap().permissions().mode() & 0o777, 0o700);
+    let (local, rebuilt) = start(dir).unwrap();
     assert_eq!((&local.intent, rebuilt), (&intent, false));
     let identity = local.identity;
     fs::write(store.join("db/db"), "gone").unwrap();
-    let (local, rebuilt) = start(&dir).unwrap();
+    let (local, rebuilt) = start(dir).unwrap();
     assert_eq!((&local.identity, local.intent, rebuilt), (&identity, intent.clone(), true), "the export");
     let member = |error| matches!(error, LocalError::Member(name) if name == "home");
     for all in [false, true] {
@@ -96,8 +96,8 @@ fn a_box_whose_store_is_lost_is_itself_again_and_has_as_much_as_is_left() {
         if all {
             fs::remove_dir_all(&store).unwrap();
         }
-        assert!(check_new(&dir).is_err_and(member), "it is a member all the same");
-        let (local, rebuilt) = start(&dir).unwrap();
+        assert!(check_new(dir).is_err_and(member), "it is a member all the same");
+        let (local, rebuilt) = start(dir).unwrap();
         assert_eq!((&local.identity, rebuilt), (&identity, true), "who it is");
         assert_eq!(local.rebuilt.as_deref(), Some("id"));
         assert_eq!(local.intent.members, intent.members);
@@ -111,7 +111,6 @@ fn a_box_whose_store_is_lost_is_itself_again_and_has_as_much_as_is_left() {
             "all else is newer"
         );
     }
-    fs::remove_dir_all(dir).unwrap();
 }
 
 /// All files and directories below, and how large they are.
@@ -130,43 +129,45 @@ fn listed(dir: &Path) -> Vec<(PathBuf, u64)> {
 
 #[test]
 fn looking_makes_no_store() {
-    let (dir, intent) = box_with_a_store("look");
+    let temp = tempfile::tempdir().unwrap();
+    let dir = &temp.path().join("state");
+    let intent = box_with_a_store(dir);
     let member = |error| matches!(error, LocalError::Member(name) if name == "home");
     // Only its exports are left, then only its directory, then not even that.
-    fs::remove_dir_all(store_dir(&dir).join("db")).unwrap();
+    fs::remove_dir_all(store_dir(dir).join("db")).unwrap();
     for left in ["exports", "its directory", "nothing"] {
-        let before = listed(&dir);
-        assert!(check_new(&dir).is_err_and(member), "{left}");
-        let whole = whose(&dir).unwrap().unwrap().intent == intent;
+        let before = listed(dir);
+        assert!(check_new(dir).is_err_and(member), "{left}");
+        let whole = whose(dir).unwrap().unwrap().intent == intent;
         assert_eq!(whole, left == "exports", "{left}");
-        assert_eq!(listed(&dir), before, "{left}");
+        assert_eq!(listed(dir), before, "{left}");
         if left == "exports" {
-            export_paths(&store_dir(&dir)).iter().for_each(|path| drop(fs::remove_file(path)));
+            export_paths(&store_dir(dir)).iter().for_each(|path| drop(fs::remove_file(path)));
         } else {
-            drop(fs::remove_dir_all(store_dir(&dir)));
+            drop(fs::remove_dir_all(store_dir(dir)));
         }
     }
-    assert_eq!(start(&dir).unwrap().0.intent.members, intent.members, "nothing hides who it is");
+    assert_eq!(start(dir).unwrap().0.intent.members, intent.members, "nothing hides who it is");
     let nobody = dir.join("nobody");
     assert!(whose(&nobody).unwrap().is_none() && !nobody.exists());
-    fs::remove_dir_all(dir).unwrap();
 }
 
 #[test]
 fn a_box_that_left_is_new() {
-    let (dir, _) = box_with_a_store("left");
-    begin_join(&dir, identity("box1", "a")).unwrap();
-    forget(&dir).unwrap();
-    check_new(&dir).unwrap();
-    assert!(listed(&dir).is_empty(), "no key is left behind");
+    let temp = tempfile::tempdir().unwrap();
+    let dir = &temp.path().join("state");
+    box_with_a_store(dir);
+    begin_join(dir, identity("box1", "a")).unwrap();
+    forget(dir).unwrap();
+    check_new(dir).unwrap();
+    assert!(listed(dir).is_empty(), "no key is left behind");
     // Its store was lost before.
-    let (dir, _) = box_with_a_store("left");
-    fs::remove_dir_all(store_dir(&dir)).unwrap();
-    assert!(check_new(&dir).is_err());
-    forget(&dir).unwrap();
-    check_new(&dir).unwrap();
-    forget(&dir).unwrap();
-    fs::remove_dir_all(dir).unwrap();
+    box_with_a_store(dir);
+    fs::remove_dir_all(store_dir(dir)).unwrap();
+    assert!(check_new(dir).is_err());
+    forget(dir).unwrap();
+    check_new(dir).unwrap();
+    forget(dir).unwrap();
 }
 
 fn pair(digit: char) -> peer::Identity {
@@ -205,46 +206,48 @@ fn pairs_are_added_and_forgotten_and_none_is_lost_with_a_store() {
 
 #[test]
 fn a_store_without_the_newest_pair_has_it_from_the_folder_beside_it() {
-    let (dir, intent) = box_with_a_store("pairs");
-    let (mut local, _) = start(&dir).unwrap();
+    let temp = tempfile::tempdir().unwrap();
+    let dir = &temp.path().join("state");
+    let intent = box_with_a_store(dir);
+    let (mut local, _) = start(dir).unwrap();
     local.identity.add(&pair('b'));
     let keeper = Ledger::new(&local);
-    write_export(&identity_dir(&dir), &keeper.who(&intent)).unwrap();
-    let (store, records) = Store::open(&store_dir(&dir)).unwrap();
+    write_export(&identity_dir(dir), &keeper.who(&intent)).unwrap();
+    let (store, records) = Store::open(&store_dir(dir)).unwrap();
     store.close().unwrap();
     assert_eq!(read(&records).unwrap().identity.pairs().count(), 1);
-    assert_eq!(read_own(&dir, &records).unwrap().identity, local.identity);
+    assert_eq!(read_own(dir, &records).unwrap().identity, local.identity);
     // Who it was in another cluster is not who it is.
     let mut other = intent.clone();
     other.cluster.as_mut().unwrap().id = "d".repeat(16);
-    write_export(&identity_dir(&dir), &keeper.who(&other)).unwrap();
-    assert_eq!(read_own(&dir, &records).unwrap().identity.pairs().count(), 1);
-    fs::remove_dir_all(dir).unwrap();
+    write_export(&identity_dir(dir), &keeper.who(&other)).unwrap();
+    assert_eq!(read_own(dir, &records).unwrap().identity.pairs().count(), 1);
 }
 
 #[test]
 fn a_box_that_does_not_know_who_it_is_says_what_to_do() {
-    let (dir, _) = box_with_a_store("nobody");
-    spoil(&export_paths(&store_dir(&dir)));
-    spoil(&export_paths(&identity_dir(&dir)));
-    fs::write(store_dir(&dir).join("db/db"), "gone").unwrap();
-    for error in [start(&dir).map(drop).unwrap_err(), check_new(&dir).unwrap_err()] {
+    let temp = tempfile::tempdir().unwrap();
+    let dir = &temp.path().join("state");
+    box_with_a_store(dir);
+    spoil(&export_paths(&store_dir(dir)));
+    spoil(&export_paths(&identity_dir(dir)));
+    fs::write(store_dir(dir).join("db/db"), "gone").unwrap();
+    for error in [start(dir).map(drop).unwrap_err(), check_new(dir).unwrap_err()] {
         assert!(matches!(error, LocalError::Lost { .. }), "{error}");
         assert!(error.to_string().contains("holdfast join TOKEN"), "{error}");
     }
-    assert!(store_dir(&dir).join("db/db").exists(), "it is left as it is");
-    fs::remove_dir_all(dir).unwrap();
+    assert!(store_dir(dir).join("db/db").exists(), "it is left as it is");
 }
 
 #[test]
 fn a_join_that_is_tried_again_shows_the_same_keys() {
-    let dir = std::env::temp_dir().join(format!("holdfast-joining-{}", std::process::id()));
-    assert_eq!(begin_join(&dir, identity("box2", "a")).unwrap(), identity("box2", "a"));
-    assert_eq!(begin_join(&dir, identity("box2", "b")).unwrap(), identity("box2", "a"));
-    assert_eq!(begin_join(&dir, identity("box3", "c")).unwrap(), identity("box3", "c"));
-    end_join(&dir).unwrap();
-    assert_eq!(begin_join(&dir, identity("box3", "d")).unwrap(), identity("box3", "d"));
-    fs::remove_dir_all(dir).unwrap();
+    let temp = tempfile::tempdir().unwrap();
+    let dir = &temp.path().join("state");
+    assert_eq!(begin_join(dir, identity("box2", "a")).unwrap(), identity("box2", "a"));
+    assert_eq!(begin_join(dir, identity("box2", "b")).unwrap(), identity("box2", "a"));
+    assert_eq!(begin_join(dir, identity("box3", "c")).unwrap(), identity("box3", "c"));
+    end_join(dir).unwrap();
+    assert_eq!(begin_join(dir, identity("box3", "d")).unwrap(), identity("box3", "d"));
 }
 
 #[test]
@@ -286,35 +289,36 @@ fn votes_are_kept_beside_the_intent_and_outlast_a_whole_new_one() {
 #[test]
 fn a_store_that_lost_a_vote_is_rebuilt_and_knows_of_none() {
     use crate::core::model::drbd::vote::Grant;
-    let (dir, intent) = box_with_a_store("votes");
+    let temp = tempfile::tempdir().unwrap();
+    let dir = &temp.path().join("state");
+    let intent = box_with_a_store(dir);
     let id = VolumeId::parse("0123456789abcdef").unwrap();
     let grant = Some(Grant { side: BoxName::new("box2").unwrap(), round: 7 });
     let vote = |grant| Vote { grant, asked: 0, known: true, behind: false };
-    let (mut store, records, _) = Store::open_or_rebuild(&store_dir(&dir), OWN_CARE).unwrap();
+    let (mut store, records, _) = Store::open_or_rebuild(&store_dir(dir), OWN_CARE).unwrap();
     let mut keeper = Ledger::new(&read(&records).unwrap());
     store.commit(&keeper.counted(Ledger::vote(&id, Some(&vote(None))))).unwrap();
-    write_export(&store_dir(&dir), &keeper.whole(&intent)).unwrap();
+    write_export(&store_dir(dir), &keeper.whole(&intent)).unwrap();
     store.close().unwrap();
-    let (local, rebuilt) = start(&dir).unwrap();
+    let (local, rebuilt) = start(dir).unwrap();
     assert_eq!((local.votes, rebuilt), (BTreeMap::from([(id.clone(), vote(None))]), false));
     // The next one is in the export's count, and not in the store.
     keeper.counted(Ledger::vote(&id, Some(&vote(grant))));
-    write_export(&store_dir(&dir), &keeper.whole(&intent)).unwrap();
-    let (local, rebuilt) = start(&dir).unwrap();
+    write_export(&store_dir(dir), &keeper.whole(&intent)).unwrap();
+    let (local, rebuilt) = start(dir).unwrap();
     assert_eq!((local.votes, local.intent, rebuilt), (BTreeMap::new(), intent, true));
-    fs::remove_dir_all(dir).unwrap();
 }
 
 #[test]
 fn where_a_daemon_runs_it_is_said_so_and_nothing_of_locks() {
-    let dir = std::env::temp_dir().join(format!("holdfast-runs-{}", std::process::id()));
-    let (store, _) = Store::open(&store_dir(&dir)).unwrap();
-    let error = check_new(&dir).unwrap_err();
+    let temp = tempfile::tempdir().unwrap();
+    let dir = &temp.path().join("state");
+    let (store, _) = Store::open(&store_dir(dir)).unwrap();
+    let error = check_new(dir).unwrap_err();
     assert!(matches!(error, LocalError::Runs), "{error}");
     assert!(error.to_string().contains("runs on this box already"), "{error}");
     store.close().unwrap();
-    check_new(&dir).unwrap();
-    fs::remove_dir_all(dir).unwrap();
+    check_new(dir).unwrap();
 }
 
 #[test]

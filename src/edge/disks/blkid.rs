@@ -127,7 +127,7 @@ mod tests {
             crate::skip::skip("a program is not installed");
             return;
         };
-        let path = std::env::temp_dir().join(format!("holdfast-blkid-{}", std::process::id()));
+        let path = tempfile::NamedTempFile::new().unwrap().into_temp_path();
         let name = path.to_str().unwrap();
         let mut bytes = vec![0; 1 << 20];
         fs::write(&path, &bytes).unwrap();

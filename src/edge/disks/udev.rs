@@ -307,13 +307,13 @@ mod tests {
             crate::skip::skip("a program is not installed");
             return;
         };
-        let folder = std::env::temp_dir().join(format!("holdfast-udev-{}", std::process::id()));
-        fs::create_dir_all(&folder).unwrap();
+        let temp = tempfile::tempdir().unwrap();
+        let folder = temp.path();
         // Instead of `holdfast probe`: it answers when somebody opens the gate. Written by a process of its
         // own, since a program that is open for writing, also in another test's child, cannot be run.
         let script = "mkfifo gate; truncate -s 1M disk; printf '#!/bin/sh\nread -r line <%s/gate\necho nothing\n' $PWD >probe
             chmod +x probe";
-        assert!(Command::new("sh").args(["-c", script]).current_dir(&folder).status().unwrap().success());
+        assert!(Command::new("sh").args(["-c", script]).current_dir(folder).status().unwrap().success());
         let (to, from) = mpsc::channel();
         let programs = Arc::new(programs.with_own(folder.join("probe")));
         let disks = Disks::new(programs).telling(move || to.send(()).unwrap());
@@ -329,6 +329,5 @@ mod tests {
         fs::write(folder.join("gate"), "\n").unwrap();
         from.recv_timeout(Duration::from_secs(60)).unwrap();
         assert_eq!(said(), Opinion::Clean);
-        fs::remove_dir_all(&folder).unwrap();
     }
 }

@@ -144,51 +144,46 @@ fn samples_are_zero(file: &mut File, size_bytes: u64) -> io::Result<bool> {
 #[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
-    use std::path::PathBuf;
 
-    fn file(name: &str, bytes: usize) -> PathBuf {
-        let path = std::env::temp_dir().join(format!("holdfast-zero-{name}-{}", std::process::id()));
+    fn file(bytes: usize) -> tempfile::TempPath {
+        let path = tempfile::NamedTempFile::new().unwrap().into_temp_path();
         fs::write(&path, vec![0x55; bytes]).unwrap();
         path
     }
 
     #[test]
     fn both_ends_are_wiped_and_the_rest_is_left() {
-        let path = file("ends", 3 << 20);
+        let path = file(3 << 20);
         ends(&path).unwrap();
         let bytes = fs::read(&path).unwrap();
         assert_eq!(bytes.len(), 3 << 20);
         assert!(bytes[..1 << 20].iter().all(|b| *b == 0) && bytes[2 << 20..].iter().all(|b| *b == 0));
         assert!(bytes[1 << 20..2 << 20].iter().all(|b| *b == 0x55));
-        fs::remove_file(path).unwrap();
     }
 
     #[test]
     fn a_device_smaller_than_the_ends_is_wiped_whole() {
-        let path = file("small", 5000);
+        let path = file(5000);
         ends(&path).unwrap();
         assert!(fs::read(&path).unwrap().iter().all(|b| *b == 0));
-        fs::remove_file(path).unwrap();
     }
 
     #[test]
     fn what_is_called_zeroed_reads_as_zeroes() {
-        let path = file("cheap", 3 << 20);
+        let path = file(3 << 20);
         let zeroed = cheaply(&path).unwrap();
         let bytes = fs::read(&path).unwrap();
         assert_eq!(bytes.len(), 3 << 20);
         assert!(!zeroed || bytes.iter().all(|b| *b == 0));
-        fs::remove_file(path).unwrap();
     }
 
     #[test]
     fn one_byte_in_the_last_block_is_seen() {
-        let path = file("sample", 0);
+        let path = file(0);
         let mut bytes = vec![0; 1 << 20];
         *bytes.last_mut().unwrap() = 1;
         fs::write(&path, &bytes).unwrap();
         let (mut opened, size) = open(&path).unwrap();
         assert!(!samples_are_zero(&mut opened, size).unwrap());
-        fs::remove_file(path).unwrap();
     }
 }

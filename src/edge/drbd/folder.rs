@@ -28,9 +28,19 @@ impl<T: Copy> FolderCache<T> {
         suffix: &str,
         read: impl Fn(&Path) -> io::Result<T>,
     ) -> io::Result<BTreeMap<String, T>> {
+        let now_s = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |now| now.as_secs().cast_signed());
+        self.scan_at(now_s, folder, suffix, read)
+    }
+
+    fn scan_at(
+        &self,
+        now_s: i64,
+        folder: &Path,
+        suffix: &str,
+        read: impl Fn(&Path) -> io::Result<T>,
+    ) -> io::Result<BTreeMap<String, T>> {
         let mut cache = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let (before, mut found) = (std::mem::take(&mut *cache), BTreeMap::new());
-        let now_s = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |now| now.as_secs().cast_signed());
         for entry in fs::read_dir(folder)? {
             let entry = entry?;
             let file_name = entry.file_name();
@@ -56,30 +66,37 @@ impl<T: Copy> FolderCache<T> {
 #[cfg(test)]
 #[allow(clippy::unwrap_used)]
 mod tests {
-    use std::{cell::Cell, thread::sleep, time::Duration};
+    use std::cell::Cell;
 
     use super::*;
 
     #[test]
     fn only_changed_files_are_read_again() {
-        let folder = std::env::temp_dir().join(format!("holdfast-folder-{}", std::process::id()));
-        fs::create_dir_all(&folder).unwrap();
+        let temp = tempfile::tempdir().unwrap();
+        let folder = temp.path();
         let (cache, reads) = (FolderCache::default(), Cell::new(0));
-        let scan = || {
+        let changed_s = |name| fs::metadata(folder.join(name)).unwrap().ctime();
+        let scan = |now_s| {
             let read =
                 |path: &Path| fs::read(path).map(|bytes| bytes[0]).inspect(|_| reads.update(|n| n + 1));
-            (Vec::from_iter(cache.scan(&folder, ".res", read).unwrap().into_values()), reads.take())
+            (Vec::from_iter(cache.scan_at(now_s, folder, ".res", read).unwrap().into_values()), reads.take())
         };
         for name in ["a.res", "b.res", "c.res", "d.res.new"] {
             fs::write(folder.join(name), [1]).unwrap();
         }
-        sleep(Duration::from_secs(SETTLED_AFTER_S));
-        assert_eq!([scan(), scan()], [(vec![1; 3], 3), (vec![1; 3], 0)]);
+        let settled = changed_s("c.res") + 3_600;
+        assert_eq!([scan(settled), scan(settled)], [(vec![1; 3], 3), (vec![1; 3], 0)]);
         fs::remove_file(folder.join("c.res")).unwrap();
-        for byte in [2, 3] {
-            fs::write(folder.join("b.res"), [byte]).unwrap();
-            assert_eq!(scan(), (vec![1, byte], 1));
+        // The kernel's clock for timestamps is coarse.
+        let ctime = || fs::metadata(folder.join("b.res")).map(|it| (it.ctime(), it.ctime_nsec())).unwrap();
+        let before = ctime();
+        while ctime() == before {
+            fs::write(folder.join("b.res"), [2]).unwrap();
         }
-        fs::remove_dir_all(folder).unwrap();
+        assert_eq!(scan(settled), (vec![1, 2], 1));
+        fs::remove_file(folder.join("a.res")).unwrap();
+        let fresh = changed_s("b.res");
+        scan(fresh);
+        assert_eq!(scan(fresh), (vec![2], 1), "a recently changed file is not cached");
     }
 }

@@ -85,7 +85,7 @@ mod tests {
     #[test]
     fn a_file_system_is_made_once_and_never_over_data() {
         let programs = Programs::resolve().expect("DRBD's and LVM's programs are installed");
-        let path = std::env::temp_dir().join(format!("holdfast-format-{}", std::process::id()));
+        let path = tempfile::NamedTempFile::new().unwrap().into_temp_path();
         let formatted = |image: &[u8]| {
             fs::write(&path, image).unwrap();
             let result =
@@ -101,6 +101,5 @@ mod tests {
             image[at..][..data.len()].copy_from_slice(data);
             assert!(formatted(&image) == (false, image), "data at {at}");
         }
-        fs::remove_file(path).unwrap();
     }
 }

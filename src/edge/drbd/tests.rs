@@ -4,18 +4,18 @@ use super::{paths::strayed, *};
 use crate::core::model::drbd::res_file::{self, ConfFile};
 
 /// Files in a folder of their own; programs that do not matter here.
-fn drbd(name: &str) -> Option<Drbd> {
+fn drbd() -> Option<(Drbd, tempfile::TempDir)> {
     let programs = match Programs::resolve() {
         Ok(programs) => Arc::new(programs),
         Err(missing) => {
-            crate::skip::skip(&format!("{name}: {missing}"));
+            crate::skip::skip(&missing.to_string());
             return None;
         }
     };
-    let folder = std::env::temp_dir().join(format!("holdfast-drbd-{name}-{}", std::process::id()));
-    fs::create_dir_all(&folder).unwrap();
+    let temp = tempfile::tempdir().unwrap();
+    let folder = temp.path().to_owned();
     let [notes, devices, sys_block, dev] = ["notes", "devices", "block", "dev"].map(|name| folder.join(name));
-    Some(Drbd { folder, notes, devices, sys_block, dev, ..Drbd::new(programs) })
+    Some((Drbd { folder, notes, devices, sys_block, dev, ..Drbd::new(programs) }, temp))
 }
 
 fn device(nr: u16, minor: u32) -> String {
@@ -24,7 +24,7 @@ fn device(nr: u16, minor: u32) -> String {
 
 #[test]
 fn udev_is_told_a_volumes_name_as_long_as_it_has_a_file() {
-    let Some(drbd) = drbd("devices") else { return };
+    let Some((drbd, _temp)) = drbd() else { return };
     for name in ["db", "web"] {
         let text =
             format!("{} for volume {name} (id x)\n{}{}", res_file::MARK, device(0, 1000), device(2, 3000));
@@ -46,12 +46,11 @@ fn udev_is_told_a_volumes_name_as_long_as_it_has_a_file() {
     for minor in [999, 1000, 3000] {
         assert!(!drbd.device_file(minor).exists());
     }
-    fs::remove_dir_all(&drbd.folder).unwrap();
 }
 
 #[test]
 fn the_device_from_before_a_rollback_loses_the_name_for_good() {
-    let Some(drbd) = drbd("rollback") else { return };
+    let Some((drbd, _temp)) = drbd() else { return };
     let conf = |minor| format!("{} for volume db (id x)\n{}", res_file::MARK, device(0, minor));
     let has_name = |minor| fs::read_to_string(drbd.device_file(minor)).unwrap().contains("by-res/db/0");
     // As version 0.1 and udev left it.
@@ -66,12 +65,11 @@ fn the_device_from_before_a_rollback_loses_the_name_for_good() {
     drbd.name_devices("db", &conf(1000));
     drbd.upgrade_names();
     assert_eq!([1000, 1001].map(has_name), [false, true]);
-    fs::remove_dir_all(&drbd.folder).unwrap();
 }
 
 #[test]
 fn no_first_file_is_written_for_a_minor_that_somebody_else_has() {
-    let drbd = drbd("minors").expect("DRBD's and LVM's programs are installed");
+    let (drbd, _temp) = drbd().expect("DRBD's and LVM's programs are installed");
     let text = format!("{} for volume db (id x)\n{}{}", res_file::MARK, device(0, 1000), device(2, 3000));
     fs::create_dir_all(drbd.sys_block.join("drbd3000")).unwrap();
     let error = drbd.write_conf("not-in-the-kernel", &text).unwrap_err();
@@ -80,12 +78,11 @@ fn no_first_file_is_written_for_a_minor_that_somebody_else_has() {
     // A device of ours, whose file was lost.
     drbd.name_devices("db", &text);
     drbd.write_conf("not-in-the-kernel", &text).unwrap();
-    fs::remove_dir_all(&drbd.folder).unwrap();
 }
 
 #[test]
 fn a_file_is_replaced_whole_listed_and_removed() {
-    let Some(drbd) = drbd("files") else { return };
+    let Some((drbd, _temp)) = drbd() else { return };
     let one = format!("{} for volume db\n    device minor 1000;\n", res_file::MARK);
     let two = format!("{one}more\n");
     for text in [&one, &two, &two] {
@@ -100,12 +97,11 @@ fn a_file_is_replaced_whole_listed_and_removed() {
         drbd.remove_conf("db").unwrap();
     }
     assert_eq!(drbd.conf(), Known::Known(BTreeMap::new()));
-    fs::remove_dir_all(&drbd.folder).unwrap();
 }
 
 #[test]
 fn a_file_of_someone_else_is_neither_listed_nor_replaced_nor_removed_nor_adjusted_to() {
-    let Some(drbd) = drbd("foreign") else { return };
+    let Some((drbd, _temp)) = drbd() else { return };
     fs::write(drbd.path("web"), "resource web {}\n").unwrap();
     assert_eq!(
         drbd.write_conf("web", &format!("{} x\n", res_file::MARK)).unwrap_err().class,
@@ -115,13 +111,11 @@ fn a_file_of_someone_else_is_neither_listed_nor_replaced_nor_removed_nor_adjuste
     assert_eq!(fs::read_to_string(drbd.path("web")).unwrap(), "resource web {}\n");
     assert_eq!(drbd.conf(), Known::Known(BTreeMap::new()));
     assert_eq!(drbd.adjust("web", &[], false).unwrap_err().class, StepClass::Gone);
-    fs::remove_dir_all(&drbd.folder).unwrap();
 }
 
 #[test]
 fn a_folder_that_cannot_be_read_is_unknown_not_empty() {
-    let Some(mut drbd) = drbd("unknown") else { return };
-    fs::remove_dir_all(&drbd.folder).unwrap();
+    let Some((mut drbd, _temp)) = drbd() else { return };
     drbd.folder.push("none");
     assert!(drbd.conf().known().is_none());
 }
@@ -214,8 +208,8 @@ fn a_resources_disks_are_found_by_its_file() {
         ["/dev/holdfast-main/db.0", "/dev/holdfast-main/db.1"]
     );
     // Whatever /dev has here: only the name at the end of the path counts.
-    let folder = std::env::temp_dir().join(format!("holdfast-drbd-disks-{}", std::process::id()));
-    fs::create_dir_all(&folder).unwrap();
+    let temp = tempfile::tempdir().unwrap();
+    let folder = temp.path();
     let size_of = |name: std::ffi::OsString| {
         fs::write(folder.join(&name), "").unwrap();
         patience::bytes_of(&folder.join(&name).display().to_string())
@@ -223,5 +217,4 @@ fn a_resources_disks_are_found_by_its_file() {
     let all = fs::read_dir("/sys/class/block").unwrap().map(|entry| size_of(entry.unwrap().file_name()));
     assert!(all.max() > Some(0), "this machine has a disk");
     assert_eq!(patience::bytes_of("/dev/holdfast-none/db.0"), 0);
-    fs::remove_dir_all(&folder).unwrap();
 }

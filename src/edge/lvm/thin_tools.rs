@@ -183,41 +183,34 @@ mod tests {
         read_delta(&mut xml.lines().map(str::to_owned), with_same)
     }
 
-    fn with_locks(name: &str, test: impl FnOnce(&Path)) {
-        let dir = std::env::temp_dir().join(format!("holdfast-thin-{name}-{}", std::process::id()));
-        test(&dir);
-        fs::remove_dir_all(dir).unwrap();
-    }
-
     fn shell(script: &str) -> Cmd {
         Cmd::new("/bin/sh", DEADLINE).args(["-c", script])
     }
 
     #[test]
     fn a_delta_of_many_megabytes_is_read_unless_the_tool_fails() {
-        with_locks("long", |dir| {
-            let turn = Turn::take(dir, "vg", Priority::Command).unwrap();
-            let count =
-                |script: &str| turn.read(&shell(script), |lines| Some(read_delta(lines, false)?.len()));
-            let long = r#"echo '<superblock data_block_size="128">'
+        let temp = tempfile::tempdir().unwrap();
+        let dir = &temp.path().join("locks");
+        let turn = Turn::take(dir, "vg", Priority::Command).unwrap();
+        let count = |script: &str| turn.read(&shell(script), |lines| Some(read_delta(lines, false)?.len()));
+        let long = r#"echo '<superblock data_block_size="128">'
                 seq -f '    <different begin="%.0f" length="1"/>' 2 2 240000; echo '</superblock>'"#;
-            assert_eq!(count(long), Ok(120_000));
-            assert!(count(&format!("echo '{DELTA}'; exit 1")).is_err());
-        });
+        assert_eq!(count(long), Ok(120_000));
+        assert!(count(&format!("echo '{DELTA}'; exit 1")).is_err());
     }
 
     #[test]
     fn statistics_yield_to_a_command() {
-        with_locks("yield", |dir| {
-            let background = Turn::take(dir, "vg", Priority::Background).unwrap();
-            assert!(!background.must_yield());
-            thread::scope(|scope| {
-                let command = scope.spawn(|| Turn::take(dir, "vg", Priority::Command).unwrap());
-                let read = background.read(&shell("exec sleep 600"), |lines| Some(lines.count()));
-                drop(background);
-                assert!(read.is_err_and(|why| why.starts_with("interrupted")));
-                assert!(!command.join().unwrap().must_yield());
-            });
+        let temp = tempfile::tempdir().unwrap();
+        let dir = &temp.path().join("locks");
+        let background = Turn::take(dir, "vg", Priority::Background).unwrap();
+        assert!(!background.must_yield());
+        thread::scope(|scope| {
+            let command = scope.spawn(|| Turn::take(dir, "vg", Priority::Command).unwrap());
+            let read = background.read(&shell("exec sleep 600"), |lines| Some(lines.count()));
+            drop(background);
+            assert!(read.is_err_and(|why| why.starts_with("interrupted")));
+            assert!(!command.join().unwrap().must_yield());
         });
     }
 

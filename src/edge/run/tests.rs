@@ -145,8 +145,8 @@ fn a_failed_calls_secret_is_not_repeated() {
 
 #[test]
 fn a_command_that_outlives_its_daemon_is_waited_for_within_a_bound() {
-    let folder = std::env::temp_dir().join(format!("holdfast-held-{}", std::process::id()));
-    std::fs::create_dir_all(&folder).unwrap();
+    let temp = tempfile::tempdir().unwrap();
+    let folder = temp.path();
     let (path, gate) = (folder.join("commands"), folder.join("gate"));
     nix::unistd::mkfifo(&gate, nix::sys::stat::Mode::S_IRWXU).unwrap();
     // What it starts lives on, as a command's own children do, until somebody opens the gate.
@@ -165,5 +165,4 @@ fn a_command_that_outlives_its_daemon_is_waited_for_within_a_bound() {
     outlive(held);
     open_gate();
     assert!(wait_for_commands(&path, Duration::from_secs(30)).unwrap().1, "it ended and nobody noticed");
-    std::fs::remove_dir_all(&folder).unwrap();
 }

@@ -135,15 +135,14 @@ mod tests {
     use crate::core::model::drbd::foreign::Foreign;
 
     /// What `look` finds in a root directory with these files.
-    fn within<T>(name: &str, files: &[(&str, &str)], look: impl Fn(&Path) -> T) -> T {
-        let root = std::env::temp_dir().join(format!("holdfast-setup-{name}-{}", std::process::id()));
+    fn within<T>(files: &[(&str, &str)], look: impl Fn(&Path) -> T) -> T {
+        let temp = tempfile::tempdir().unwrap();
+        let root = temp.path();
         for (path, text) in files {
             fs::create_dir_all(root.join(path).parent().unwrap()).unwrap();
             fs::write(root.join(path), text).unwrap();
         }
-        let found = look(&root);
-        fs::remove_dir_all(root).unwrap();
-        found
+        look(root)
     }
 
     #[test]
@@ -160,10 +159,7 @@ mod tests {
                 ("lib/modules/6.1.0-10/a/drbd.ko.xz", ""),
                 ("lib/modules/6.1.0-10/a/drbd_transport_tcp.ko", ""),
             ];
-            assert_eq!(
-                within("kernel", &files, next_kernel),
-                Some(Kernel { release: "6.1.0-10".to_owned(), drbd })
-            );
+            assert_eq!(within(&files, next_kernel), Some(Kernel { release: "6.1.0-10".to_owned(), drbd }));
         }
     }
 
@@ -182,7 +178,7 @@ mod tests {
             ("wg0/mtu", "1420\n"),
         ];
         let speeds = |root: &Path| ["br0", "virtio", "wg0"].map(|name| speed_mbit(&root.join(name)));
-        assert_eq!(within("speed", &files, speeds), [Some(1_000), None, None]);
+        assert_eq!(within(&files, speeds), [Some(1_000), None, None]);
     }
 
     #[test]
@@ -219,6 +215,6 @@ mod tests {
         let kernel = || format!("{ours}resource r2 {{ device minor 1002; address 10.0.0.1:7002; }}");
         let names = ["more", "r2", "v1"].map(str::to_owned).into();
         let all = Foreign { names, minors: [1001, 1002].into(), ports: [7001, 7002, 7003].into() };
-        assert_eq!(within("foreign", &files, |root| foreign::look(root, kernel)), all);
+        assert_eq!(within(&files, |root| foreign::look(root, kernel)), all);
     }
 }

@@ -81,7 +81,8 @@ mod tests {
 
     #[test]
     fn a_socket_that_nobody_reads_holds_nobody_up_and_is_told_later() {
-        let path = std::env::temp_dir().join(format!("holdfast-systemd-{}", std::process::id()));
+        let temp = tempfile::tempdir().unwrap();
+        let path = temp.path().join("notify");
         let name = format!("@holdfast-systemd-{}", std::process::id());
         let abstract_name = SocketAddr::from_abstract_name(&name[1..]).unwrap();
         let sockets = [
@@ -108,7 +109,6 @@ mod tests {
             assert_eq!(heard(&socket), "WATCHDOG=1");
             assert!(socket.recv(&mut [0; 64]).is_err());
         }
-        fs::remove_file(path).unwrap();
         Systemd::at(None).alive();
     }
 }

@@ -112,13 +112,14 @@ fn first_data(file: &mut File, start: u64, length: u64) -> io::Result<Option<u64
 #[cfg(test)]
 #[allow(clippy::unwrap_used)]
 mod tests {
-    use std::{fs, os::unix::fs::FileExt, path::PathBuf};
+    use std::{fs, os::unix::fs::FileExt};
+
+    use tempfile::{NamedTempFile, TempPath};
 
     use super::*;
 
-    fn sparse(name: &str, size_bytes: u64) -> (PathBuf, File) {
-        let path = std::env::temp_dir().join(format!("holdfast-zeroes-{name}-{}", std::process::id()));
-        let file = File::create(&path).unwrap();
+    fn sparse(size_bytes: u64) -> (TempPath, File) {
+        let (file, path) = NamedTempFile::new().unwrap().into_parts();
         file.set_len(size_bytes).unwrap();
         (path, file)
     }
@@ -140,7 +141,7 @@ mod tests {
     #[test]
     fn one_byte_is_seen_where_copies_lie() {
         let size = 300 << 30;
-        let (path, file) = sparse("copies", size);
+        let (path, file) = sparse(size);
         assert_eq!(look(&path).unwrap(), Found::Nothing);
         let xfs = |group: u64| (size / 4096).div_ceil(4) * group * 4096;
         for at in [0, 1 << 30, (8 << 20) + 1024, 64 << 20, 128 << 20, 256 << 30, xfs(1), xfs(3), size - 1] {
@@ -149,12 +150,11 @@ mod tests {
             file.write_all_at(b"\0", at).unwrap();
         }
         assert_eq!(Found::Data(Size(64 << 20)).to_string(), "data at 64M");
-        fs::remove_file(path).unwrap();
     }
 
     #[test]
     fn what_has_no_size_or_is_not_there_is_an_error() {
-        let (path, _) = sparse("none", 0);
+        let (path, _) = sparse(0);
         assert!(look(&path).is_err());
         fs::remove_file(&path).unwrap();
         assert!(look(&path).is_err());

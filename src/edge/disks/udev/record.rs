@@ -380,7 +380,8 @@ pub(super) mod tests {
     /// USB, NVMe and virtio as seen with Debian 12's kernel; the others as udev's path_id expects them.
     #[test]
     fn what_is_plugged_in_from_outside_or_on_a_network_is_told_by_its_way() {
-        let sys = std::env::temp_dir().join(format!("holdfast-ways-{}", std::process::id()));
+        let temp = tempfile::tempdir().unwrap();
+        let sys = temp.path();
         let pci = "devices/pci0000:00/0000:00:07.0";
         let device = |path: &str, subsystem: &str, files: &[(&str, &str)]| {
             let folder = sys.join(path);
@@ -413,7 +414,6 @@ pub(super) mod tests {
         assert!(!outside("devices/virtual/nvme-subsystem/nvme-subsys0/nvme0n1"), "NVMe with two ports");
         device(&format!("{pci}/virtio1"), "virtio", &[]);
         assert!(!outside(&format!("{pci}/virtio1/block/vda")), "virtio");
-        fs::remove_dir_all(sys).unwrap();
     }
 
     #[test]
@@ -433,12 +433,12 @@ pub(super) mod tests {
 
     #[test]
     fn file_systems_name_their_devices() {
-        let folder = std::env::temp_dir().join(format!("holdfast-sysfs-{}", std::process::id()));
+        let temp = tempfile::tempdir().unwrap();
+        let folder = temp.path();
         for device in ["ext4/sda1", "btrfs/features", "btrfs/8f3a/devices/sdb", "btrfs/8f3a/devices/sdc"] {
             fs::create_dir_all(folder.join(device)).unwrap();
         }
-        let found = file_systems(&folder);
-        fs::remove_dir_all(&folder).unwrap();
+        let found = file_systems(folder);
         let kinds = ["sda1", "sdb", "sdc", "sdd"].map(|name| found.get(name).map(String::as_str));
         assert_eq!(kinds, [Some("ext4"), Some("btrfs"), Some("btrfs"), None]);
     }

@@ -296,8 +296,9 @@ mod tests {
 
     #[test]
     fn the_raw_lines_are_recorded_with_beginning_and_end() {
-        let dir = std::env::temp_dir().join(format!("holdfast-stream-record-{}", std::process::id()));
-        let recorder = Arc::new(Recording::open(&dir).unwrap().start().unwrap());
+        let temp = tempfile::tempdir().unwrap();
+        let dir = &temp.path().join("recording");
+        let recorder = Arc::new(Recording::open(dir).unwrap().start().unwrap());
         let (to, from) = channel();
         let on = Box::new(move |event| drop(to.send(event)));
         let script = "echo 'exists -'; echo 'what is this'; exit 3";
@@ -307,7 +308,6 @@ mod tests {
         let said = std::fs::read_to_string(dir.join(EVENTS_FILE)).unwrap();
         let once = format!("# drbdsetup -c {script}\nexists -\nwhat is this\n# it ended (exit status: 3)\n");
         assert!(said.starts_with(&once), "{said}");
-        std::fs::remove_dir_all(dir).unwrap();
     }
 
     fn is_changed(event: &StreamEvent, name: &str, is_there: bool) -> bool {

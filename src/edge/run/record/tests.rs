@@ -2,12 +2,6 @@ use super::*;
 use crate::edge::run::{Cmd, run};
 use std::sync::Arc;
 
-fn folder(name: &str) -> PathBuf {
-    let dir = std::env::temp_dir().join(format!("holdfast-record-{name}-{}", std::process::id()));
-    drop(fs::remove_dir_all(&dir));
-    dir
-}
-
 fn record(dir: &Path) -> Recorder {
     Recording::open(dir).unwrap().start().unwrap()
 }
@@ -35,10 +29,11 @@ fn files(dir: &Path) -> Vec<(String, String)> {
 
 #[test]
 fn a_call_is_a_file_that_reads_back() {
-    let dir = folder("call");
+    let temp = tempfile::tempdir().unwrap();
+    let dir = temp.path();
     let scripts =
         ["echo one; echo two >&2", "printf 'no end'; exit 3", "kill -9 $$", "sleep 20", "printf '\\377'"];
-    let files = recorded(&dir, &scripts);
+    let files = recorded(dir, &scripts);
     let calls: Vec<_> = files.iter().map(|(_, text)| Call::parse(text).unwrap()).collect();
     let names: Vec<_> = files.iter().map(|(name, _)| name.as_str()).collect();
     assert_eq!(names[0], "00001-sh.txt");
@@ -53,20 +48,19 @@ fn a_call_is_a_file_that_reads_back() {
     for ((_, text), call) in files.iter().zip(&calls) {
         assert_eq!(&call.to_string(), text);
     }
-    fs::remove_dir_all(dir).unwrap();
 }
 
 #[test]
 fn a_program_that_does_not_start_is_recorded_too() {
-    let dir = folder("missing");
-    let recorder = Arc::new(record(&dir));
+    let temp = tempfile::tempdir().unwrap();
+    let dir = temp.path();
+    let recorder = Arc::new(record(dir));
     let cmd = Cmd::new("/no/such/lvm", Duration::from_secs(1)).arg("vgs");
     assert!(run(&cmd.recorded_by(Some(Arc::clone(&recorder)))).is_err());
     drop(recorder);
-    let (name, text) = files(&dir).remove(0);
+    let (name, text) = files(dir).remove(0);
     assert_eq!(name, "00001-lvm-vgs.txt");
     assert!(Call::parse(&text).unwrap().ended.starts_with("not run: No such file"), "{text}");
-    fs::remove_dir_all(dir).unwrap();
 }
 
 #[test]
@@ -85,26 +79,27 @@ fn files_are_called_after_what_was_done() {
 
 #[test]
 fn no_secret_is_recorded() {
-    let dir = folder("secret");
+    let temp = tempfile::tempdir().unwrap();
+    let dir = temp.path();
     let files = recorded(
-        &dir,
+        dir,
         &["echo 'a'; echo 'net --shared-secret=0123abcd --x' >&2; exit 10 # shared-secret \"77ff\""],
     );
     let text = &files[0].1;
     assert!(text.contains("shared-secret=... --x") && text.contains("exit code 10"), "{text}");
     assert!(!text.contains("0123abcd") && !text.contains("77ff"), "{text}");
-    fs::remove_dir_all(dir).unwrap();
 }
 
 #[test]
 fn events_are_one_file_and_proc_drbd_is_written_when_it_changes() {
-    let dir = folder("events");
+    let temp = tempfile::tempdir().unwrap();
+    let dir = temp.path();
     for _ in 0..2 {
-        let recorder = record(&dir);
+        let recorder = record(dir);
         recorder.event("exists -");
         ["one", "one", "two"].into_iter().for_each(|text| recorder.proc_drbd(text));
     }
-    let found = files(&dir);
+    let found = files(dir);
     let wanted = [
         ("00001-proc-drbd.txt", "one"),
         ("00002-proc-drbd.txt", "two"),
@@ -113,27 +108,26 @@ fn events_are_one_file_and_proc_drbd_is_written_when_it_changes() {
         (EVENTS_FILE, "exists -\nexists -\n"),
     ];
     assert_eq!(found, wanted.map(|(name, text)| (name.to_owned(), text.to_owned())));
-    fs::remove_dir_all(dir).unwrap();
 }
 
 #[test]
 fn a_recording_has_a_limit_which_counts_what_is_there() {
-    let dir = folder("limit");
+    let temp = tempfile::tempdir().unwrap();
+    let dir = temp.path();
     for _ in 0..3 {
-        let recorder = Recording::with_limit(&dir, 2_500).unwrap().start().unwrap();
+        let recorder = Recording::with_limit(dir, 2_500).unwrap().start().unwrap();
         (0..40).for_each(|n| recorder.proc_drbd(&format!("{n}").repeat(100)));
     }
-    let bytes: usize = files(&dir).iter().map(|(_, text)| text.len()).sum();
+    let bytes: usize = files(dir).iter().map(|(_, text)| text.len()).sum();
     assert!((2_200..=2_500).contains(&bytes), "{bytes}");
-    fs::remove_dir_all(dir).unwrap();
 }
 
 #[test]
 fn a_full_disk_ends_the_recording_and_nothing_else() {
-    let dir = folder("full");
-    fs::create_dir_all(&dir).unwrap();
+    let temp = tempfile::tempdir().unwrap();
+    let dir = temp.path();
     std::os::unix::fs::symlink("/dev/full", dir.join(EVENTS_FILE)).unwrap();
-    let recorder = Arc::new(record(&dir));
+    let recorder = Arc::new(record(dir));
     for _ in 0..3 {
         recorder.event("exists -");
         let cmd = Cmd::new("/bin/sh", Duration::from_secs(5)).args(["-c", "echo goes on"]);
@@ -141,7 +135,6 @@ fn a_full_disk_ends_the_recording_and_nothing_else() {
         assert_eq!(output.stdout, "goes on\n");
     }
     drop(recorder);
-    fs::remove_dir_all(dir).unwrap();
 }
 
 #[test]
