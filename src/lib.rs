@@ -43,8 +43,10 @@ pub mod tree;
 #[path = "../tests/fuzz"]
 #[allow(dead_code, clippy::unwrap_used, clippy::panic)]
 mod fuzz {
-    mod random;
+    pub mod random;
     pub mod runs;
+
+    use crate::sim::Rng;
 }
 
 #[cfg(test)]

@@ -15,11 +15,13 @@ mod messages;
 mod node;
 mod paths;
 mod peer;
-mod random;
+pub mod random;
 mod report_changes;
 mod runs;
 mod system;
 mod values;
 mod words;
+
+use holdfast::sim::Rng;
 
 use crate::support::sample_cluster;

@@ -1,7 +1,9 @@
 //! Random numbers that are the same every time, and ways to damage bytes with them.
 
-/// xorshift64*, seeded so that neighbouring numbers have nothing in common.
-pub struct Random(u64);
+use super::Rng;
+
+/// Test inputs from the simulation's generator.
+pub struct Random(Rng);
 
 /// What parsers trip over.
 const TOKENS: [&[u8]; 40] = [
@@ -49,21 +51,16 @@ const TOKENS: [&[u8]; 40] = [
 
 impl Random {
     pub fn new(seed: u64) -> Self {
-        let mut z = seed.wrapping_add(1).wrapping_mul(0x9e37_79b9_7f4a_7c15);
-        z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        Self((z ^ (z >> 27)).max(1))
+        Self(Rng::new(seed))
     }
 
     pub fn next(&mut self) -> u64 {
-        self.0 ^= self.0 >> 12;
-        self.0 ^= self.0 << 25;
-        self.0 ^= self.0 >> 27;
-        self.0.wrapping_mul(0x2545_f491_4f6c_dd1d)
+        self.0.any()
     }
 
     /// From 0 to `limit` - 1; 0 where there is nothing below.
     pub fn below(&mut self, limit: usize) -> usize {
-        (self.next() >> 16) as usize % limit.max(1)
+        self.0.below(limit as u64) as usize
     }
 
     /// One time in `n`.

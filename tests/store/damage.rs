@@ -31,6 +31,7 @@ use holdfast::{
         },
     },
     own_store::{self, Identity, Ledger, Local, OWN_CARE},
+    sim::Rng,
 };
 
 /// As old as the record `n` says.
@@ -43,18 +44,6 @@ fn age(records: &Records) -> (u64, u64) {
 
 fn from_env(name: &str, otherwise: u64) -> u64 {
     std::env::var(name).ok().and_then(|text| text.parse().ok()).unwrap_or(otherwise)
-}
-
-/// Xorshift: good enough to choose places.
-struct Random(u64);
-
-impl Random {
-    fn below(&mut self, n: u64) -> u64 {
-        self.0 ^= self.0 << 13;
-        self.0 ^= self.0 >> 7;
-        self.0 ^= self.0 << 17;
-        self.0 % n.max(1)
-    }
 }
 
 struct Place(PathBuf);
@@ -156,7 +145,7 @@ fn life(name: &str, killed: bool) -> Life {
 /// One thing that is wrong: what it is, and the files as they then are.
 type Damage = (String, Files);
 
-fn damages(life: &Life, random: &mut Random, each: u64) -> Vec<Damage> {
+fn damages(life: &Life, random: &mut Rng, each: u64) -> Vec<Damage> {
     let mut all = Vec::new();
     let mut with = |what: String, change: &dyn Fn(&mut Files)| {
         let mut files = life.files.clone();
@@ -212,7 +201,7 @@ fn exported(dir: &Path) -> Option<Records> {
 #[test]
 fn no_damage_is_taken_for_a_store() {
     let (seed, each) = (from_env("HOLDFAST_SEED", 1), from_env("HOLDFAST_DAMAGES", 24));
-    let mut random = Random(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15).max(1));
+    let mut random = Rng::new(seed);
     let place = Place::new("work");
     let (mut cases, mut whole, mut older) = (0, 0, 0);
     for killed in [false, true] {
@@ -261,7 +250,7 @@ fn no_damage_is_taken_for_a_store() {
 fn without_any_good_export_a_damaged_store_is_left_or_begun_empty_and_never_half() {
     let life = life("no-export", false);
     let place = Place::new("no-export-work");
-    let mut random = Random(7);
+    let mut random = Rng::new(7);
     for (what, mut files) in damages(&life, &mut random, 6) {
         for (path, bytes) in &mut files {
             if path.starts_with("export.txt") || path.starts_with("export.1") || path.starts_with("export.2")

@@ -23,6 +23,8 @@ use holdfast::core::{
     world::World,
 };
 
+use crate::fuzz::random::Random;
+
 const NINE: DrbdVersion = DrbdVersion { major: 9, minor: 2, patch: 18 };
 const EIGHT: DrbdVersion = DrbdVersion { major: 8, minor: 4, patch: 11 };
 const DB: &str = "00000000000000db";
@@ -33,18 +35,6 @@ fn b(n: usize) -> BoxName {
 
 fn pool(name: &str) -> PoolName {
     PoolName::new(name).unwrap()
-}
-
-/// Xorshift.
-struct Random(u64);
-
-impl Random {
-    fn below(&mut self, n: usize) -> usize {
-        self.0 ^= self.0 << 13;
-        self.0 ^= self.0 >> 7;
-        self.0 ^= self.0 << 17;
-        (self.0 % n.max(1) as u64) as usize
-    }
 }
 
 /// A cluster: members, and volumes on some of them; the meta resource is on box1 and others.
@@ -162,7 +152,7 @@ fn found(seen: &Seen) -> Intent {
 
 #[test]
 fn from_its_files_and_lvs_a_box_makes_the_same_assignments() {
-    let mut random = Random(0x5eed);
+    let mut random = Random::new(0x5eed);
     for round in 0..300 {
         let drbd = if round % 2 == 0 { NINE } else { EIGHT };
         let intent = cluster(&mut random, drbd);
@@ -190,7 +180,7 @@ fn from_its_files_and_lvs_a_box_makes_the_same_assignments() {
 
 #[test]
 fn second_addresses_are_found_in_the_paths() {
-    let mut random = Random(0x2add);
+    let mut random = Random::new(0x2add);
     for _ in 0..50 {
         let mut intent = cluster(&mut random, NINE);
         for (n, member) in intent.members.values_mut().enumerate() {
@@ -219,7 +209,7 @@ fn brought(intent: &Intent, by: &Member, records: Vec<Record>) -> Result<Txn, St
 
 #[test]
 fn when_all_boxes_have_brought_theirs_everything_is_known_again() {
-    let mut random = Random(0xb0a7);
+    let mut random = Random::new(0xb0a7);
     for round in 0..100 {
         let drbd = if round % 2 == 0 { NINE } else { EIGHT };
         let intent = cluster(&mut random, drbd);
@@ -453,7 +443,7 @@ fn files_that_contradict_each_other_are_refused() {
 /// Whatever is in a file that begins with our mark: a sentence, or checked values.
 #[test]
 fn damaged_files_are_read_right_or_refused_in_a_sentence() {
-    let mut random = Random(99);
+    let mut random = Random::new(99);
     let good = seen(&three(NINE), &b(1), NINE);
     let mut refused = 0;
     for _ in 0..4_000 {

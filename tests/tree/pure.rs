@@ -462,12 +462,8 @@ const SCRAPS: [&[u8]; 16] = [
 fn nothing_that_is_written_or_named_panics() {
     let view = world::world_84();
     let paths: Vec<String> = walk(&view).into_iter().map(|(path, _)| path).collect();
-    let mut state = 1_u64;
-    let mut next = |below: usize| {
-        // Numerical Recipes' generator: the same scraps in every run.
-        state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-        usize::try_from(state >> 33).unwrap() % below
-    };
+    let mut random = crate::fuzz::random::Random::new(1);
+    let mut next = |limit| random.below(limit);
     for _ in 0..40_000 {
         let path = &paths[next(paths.len())];
         let mut bytes = Vec::new();

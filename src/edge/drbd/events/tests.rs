@@ -333,13 +333,8 @@ fn a_long_line_is_quoted_in_part() {
 fn mangled_lines_never_panic() {
     let text = fixture("9.2.18/events2-full-stream.n2.txt") + &fixture("8.4.11/events2-stream.n4.txt");
     let lines: Vec<&str> = text.lines().collect();
-    let mut random = 0x2545_f491_4f6c_dd1d_u64;
-    let mut below = |limit: usize| {
-        random ^= random << 13;
-        random ^= random >> 7;
-        random ^= random << 17;
-        (random % limit.max(1) as u64) as usize
-    };
+    let mut random = crate::fuzz::random::Random::new(1);
+    let mut below = |limit| random.below(limit);
     let mut model = Model::default();
     let mut understood = 0;
     for _ in 0..20_000 {

@@ -3,18 +3,7 @@
 //! (src/sim).
 
 use super::*;
-
-/// xorshift64*: a run is its seed.
-struct Dice(u64);
-
-impl Dice {
-    fn below(&mut self, limit: usize) -> usize {
-        self.0 ^= self.0 >> 12;
-        self.0 ^= self.0 << 25;
-        self.0 ^= self.0 >> 27;
-        usize::try_from(self.0.wrapping_mul(0x2545_f491_4f6c_dd1d) >> 33).unwrap_or(0) % limit
-    }
-}
+use crate::fuzz::random::Random;
 
 fn name(at: usize) -> BoxName {
     BoxName::new(format!("box{}", at + 1)).unwrap_or_else(|_| unreachable!())
@@ -134,8 +123,8 @@ impl Boxes {
     }
 
     /// The daemon of a box dies; what was not durable is gone.
-    fn die(&mut self, at: usize, dice: &mut Dice) {
-        if dice.below(2) == 0 {
+    fn die(&mut self, at: usize, random: &mut Random) {
+        if random.below(2) == 0 {
             self.durable[at] = self.votes[at].clone();
         }
         self.votes[at] = self.durable[at].clone();
@@ -144,21 +133,21 @@ impl Boxes {
         }
     }
 
-    fn happen(&mut self, dice: &mut Dice) {
-        let side = dice.below(2);
-        match dice.below(20) {
+    fn happen(&mut self, random: &mut Random) {
+        let side = random.below(2);
+        match random.below(20) {
             0..3 => self.ask(side),
             3 if !self.sides[side].relied => self.give_back(side),
-            4 => self.meet([dice.below(2) == 0, dice.below(2) == 0]),
+            4 => self.meet([random.below(2) == 0, random.below(2) == 0]),
             5 => {
-                let at = dice.below(self.votes.len());
-                self.die(at, dice);
+                let at = random.below(self.votes.len());
+                self.die(at, random);
             }
-            6 if !self.wire.is_empty() => drop(self.wire.swap_remove(dice.below(self.wire.len()))),
-            7 if !self.wire.is_empty() => self.wire.push(self.wire[dice.below(self.wire.len())].clone()),
+            6 if !self.wire.is_empty() => drop(self.wire.swap_remove(random.below(self.wire.len()))),
+            7 if !self.wire.is_empty() => self.wire.push(self.wire[random.below(self.wire.len())].clone()),
             8..10 => self.kernel_asks(side),
             _ if !self.wire.is_empty() => {
-                let message = self.wire.swap_remove(dice.below(self.wire.len()));
+                let message = self.wire.swap_remove(random.below(self.wire.len()));
                 self.deliver(message);
             }
             _ => {}
@@ -169,9 +158,9 @@ impl Boxes {
 fn two_at_once(n: usize, seeds: u64) -> (bool, usize) {
     let mut granted = 0;
     for seed in 1..=seeds {
-        let (mut boxes, mut dice) = (Boxes::new(n), Dice(seed));
+        let (mut boxes, mut random) = (Boxes::new(n), Random::new(seed));
         for _ in 0..150 * n {
-            boxes.happen(&mut dice);
+            boxes.happen(&mut random);
             if boxes.sides.iter().all(|side| side.goes_alone) {
                 return (true, granted);
             }
