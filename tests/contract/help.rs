@@ -59,33 +59,16 @@ pub fn assignment(b: &dyn Bench, resource: &str, minor: u32, boxes: usize) -> As
     let leg = |node_id: u8| Leg::new(node_id, (node_id < 2).then(pool), 1);
     let legs = b.members().into_keys().zip((0..).map(leg)).take(most).collect();
     Assignment {
-        id: id(),
-        resource: resource.into(),
-        called: None,
-        secret: "00112233445566778899aabbccddeeff".into(),
-        minor,
-        port: 6000 + u16::try_from(minor).unwrap(),
-        size: SIZE,
-        more: [].into(),
-        born: false,
-        asks: false,
-        asks_count: 0,
-        fenced: false,
         seed: b.members().into_keys().next(),
         legs,
-        gone: std::collections::BTreeSet::new(),
-        left_out: std::collections::BTreeMap::new(),
-        lives: 0,
-        block_bytes: 0,
-        options: Options::default(),
-        tuned: Options::default(),
-        pins: Default::default(),
-        peers: Peers::USUAL,
-        two_primaries: false,
-        check: None,
-        from: None,
-        unformatted: false,
-        served: false,
+        ..Assignment::new(
+            id(),
+            resource.into(),
+            "00112233445566778899aabbccddeeff".into(),
+            minor,
+            6000 + u16::try_from(minor).unwrap(),
+            SIZE,
+        )
     }
 }
 

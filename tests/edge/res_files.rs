@@ -47,33 +47,18 @@ fn legs(diskful: u8, diskless: u8) -> BTreeMap<BoxName, Leg> {
 
 fn volume(legs: BTreeMap<BoxName, Leg>) -> Assignment {
     Assignment {
-        id: VolumeId::parse("0123456789abcdef").unwrap(),
-        resource: "db".to_owned(),
-        called: None,
-        secret: "00112233445566778899aabbccddeeff".to_owned(),
-        minor: 1000,
-        port: 7000,
-        size: Size(20 << 30),
-        more: BTreeMap::new(),
         born: true,
         asks: true,
-        asks_count: 0,
-        fenced: false,
         seed: Some(box_name(1)),
         legs,
-        gone: BTreeSet::new(),
-        left_out: BTreeMap::new(),
-        lives: 0,
-        block_bytes: 0,
-        options: Options::default(),
-        tuned: Options::default(),
-        pins: Default::default(),
-        peers: Peers::USUAL,
-        two_primaries: false,
-        check: None,
-        from: None,
-        unformatted: false,
-        served: false,
+        ..Assignment::new(
+            VolumeId::parse("0123456789abcdef").unwrap(),
+            "db".to_owned(),
+            "00112233445566778899aabbccddeeff".to_owned(),
+            1000,
+            7000,
+            Size(20 << 30),
+        )
     }
 }
 

@@ -259,73 +259,36 @@ fn assignment(nth: Nth, order: &Order) -> Option<Assignment> {
         Some((names[n].clone(), Leg::new(u8::try_from(n).unwrap(), pool, life)))
     };
     Some(Assignment {
-        id: nth.id(order),
-        resource: nth.name(order),
-        called: None,
-        secret: "5".repeat(32),
-        minor: nth.minor(Whose::Own),
-        port: nth.port(Whose::Own),
-        size: if order.grown { GROWN } else { SMALL },
-        more: BTreeMap::new(),
         born: order.born,
-        asks: false,
-        asks_count: 0,
-        fenced: false,
         seed: Some(names[order.seed].clone()),
         legs: order.seats?.into_iter().enumerate().filter_map(leg).collect(),
-        gone: BTreeSet::new(),
-        left_out: BTreeMap::new(),
-        lives: 0,
         block_bytes: 512,
-        options: Options::default(),
-        tuned: Options::default(),
-        pins: Default::default(),
-        peers: Peers::USUAL,
-        two_primaries: false,
-        check: None,
-        from: None,
-        unformatted: false,
-        served: false,
+        ..Assignment::new(
+            nth.id(order),
+            nth.name(order),
+            "5".repeat(32),
+            nth.minor(Whose::Own),
+            nth.port(Whose::Own),
+            if order.grown { GROWN } else { SMALL },
+        )
     })
 }
 
 fn volume(nth: Nth, order: &Order) -> Option<Record> {
     (order.seats.is_some() && !order.meta).then(|| {
         Record::Volume(Volume {
-            name: VolumeName::new(nth.name(order)).unwrap(),
-            id: nth.id(order),
-            secret: "5".repeat(32),
             size: Some(if order.grown { GROWN } else { SMALL }),
-            replicas: None,
-            place: Place::Auto,
-            pool: None,
-            group: GroupName::new("default").unwrap(),
-            options: Options::default(),
             primary: match order.primary {
                 Told::Nobody => None,
                 Told::Me => Some(boxes()[ME].clone()),
                 Told::Another => Some(boxes()[0].clone()),
             },
-            clients: Default::default(),
-            spread: None,
-            hold: false,
-            two_primaries_s: 0,
-            two_primaries_at_s: 0,
-            zones: None,
-            aim: None,
-            was: None,
-            back: None,
-            growth: Default::default(),
-            peers: Peers::USUAL,
-            more: BTreeMap::new(),
-            two_primaries_always: false,
-            undeployed: false,
-            live_clone: None,
-            filesystem: None,
-            properties: Default::default(),
-            service: None,
-            service_stopped: false,
-            chap: None,
+            ..Volume::new(
+                VolumeName::new(nth.name(order)).unwrap(),
+                nth.id(order),
+                "5".repeat(32),
+                GroupName::new("default").unwrap(),
+            )
         })
     })
 }

@@ -103,68 +103,30 @@ fn leg(n: usize, diskful: bool) -> (BoxName, Leg) {
 
 fn volume(name: &str, digit: &str, size: Option<Size>) -> Volume {
     Volume {
-        name: VolumeName::new(name).unwrap(),
-        id: id(digit),
-        secret: "5".repeat(32),
         size,
-        replicas: None,
-        place: Place::Auto,
-        pool: None,
-        group: GroupName::new("default").unwrap(),
-        primary: None,
-        options: Options::default(),
-        clients: Default::default(),
-        spread: None,
-        hold: false,
-        two_primaries_s: 0,
-        two_primaries_at_s: 0,
-        zones: None,
-        aim: None,
-        was: None,
-        back: None,
-        growth: Default::default(),
-        peers: Peers::USUAL,
-        more: BTreeMap::new(),
-        two_primaries_always: false,
-        undeployed: false,
-        live_clone: None,
-        filesystem: None,
-        properties: Default::default(),
-        service: None,
-        service_stopped: false,
-        chap: None,
+        ..Volume::new(
+            VolumeName::new(name).unwrap(),
+            id(digit),
+            "5".repeat(32),
+            GroupName::new("default").unwrap(),
+        )
     }
 }
 
 fn assignment(name: &str, digit: &str, minor: u32, legs: Vec<(BoxName, Leg)>) -> Assignment {
     Assignment {
-        id: id(digit),
-        resource: name.to_owned(),
-        called: None,
-        secret: "5".repeat(32),
-        minor,
-        port: PORT_FIRST + u16::try_from(minor - MINOR_FIRST).unwrap(),
-        size: SIZE,
-        more: BTreeMap::new(),
         born: true,
-        asks: false,
-        asks_count: 0,
-        fenced: false,
         seed: Some(legs[0].0.clone()),
         legs: legs.into_iter().collect(),
-        gone: BTreeSet::new(),
-        left_out: BTreeMap::new(),
-        lives: 0,
         block_bytes: 512,
-        options: Options::default(),
-        tuned: Options::default(),
-        pins: Default::default(),
-        peers: Peers::USUAL,
-        two_primaries: false,
-        check: None,
-        from: None,
-        unformatted: false,
-        served: false,
+        ..Assignment::new(
+            id(digit),
+            name.to_owned(),
+            "5".repeat(32),
+            minor,
+            PORT_FIRST + u16::try_from(minor - MINOR_FIRST).unwrap(),
+            SIZE,
+        )
     }
 }
 

@@ -67,37 +67,22 @@ fn cluster(random: &mut Random, drbd: DrbdVersion) -> Intent {
         let step = u16::try_from(nr * 3).unwrap();
         let id = VolumeId::parse(&format!("{:016x}", nr * 77)).unwrap();
         let assignment = Assignment {
-            id: if is_meta { VolumeId::meta() } else { id },
-            resource: if is_meta { META_NAME.to_owned() } else { format!("vol-{nr}") },
-            called: None,
-            secret: format!("{:032x}", random.below(1 << 30)),
-            minor: if is_meta { META_MINOR } else { MINOR_FIRST + u32::from(step) },
-            port: if is_meta { META_PORT } else { PORT_FIRST + step },
-            size: if is_meta { META_SIZE } else { Size((1 + random.below(4000) as u64) << 22) },
             more: if nr % 3 == 1 {
                 [(2, Size(24 << 20)), (5, Size(1 << 30))].into()
             } else {
                 BTreeMap::new()
             },
             born: true,
-            asks: false,
-            asks_count: 0,
-            fenced: false,
             seed: legs.iter().find(|(_, l)| l.pool.is_some()).map(|(name, _)| name.clone()),
             legs,
-            gone: BTreeSet::new(),
-            left_out: BTreeMap::new(),
-            lives: 0,
-            block_bytes: 0,
-            options: Options::default(),
-            tuned: Options::default(),
-            pins: Default::default(),
-            peers: Peers::USUAL,
-            two_primaries: false,
-            check: None,
-            from: None,
-            unformatted: false,
-            served: false,
+            ..Assignment::new(
+                if is_meta { VolumeId::meta() } else { id },
+                if is_meta { META_NAME.to_owned() } else { format!("vol-{nr}") },
+                format!("{:032x}", random.below(1 << 30)),
+                if is_meta { META_MINOR } else { MINOR_FIRST + u32::from(step) },
+                if is_meta { META_PORT } else { PORT_FIRST + step },
+                if is_meta { META_SIZE } else { Size((1 + random.below(4000) as u64) << 22) },
+            )
         };
         intent.apply(&[Change::Put(Record::Assignment(assignment))]);
     }

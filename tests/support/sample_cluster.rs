@@ -38,36 +38,13 @@ pub fn id(number: u64) -> VolumeId {
 
 pub fn volume(name: &str, number: u64, size: Option<u64>) -> Volume {
     Volume {
-        name: VolumeName::new(name).unwrap(),
-        id: id(number),
-        secret: "0".repeat(32),
         size: size.map(Size),
-        replicas: None,
-        place: Place::Auto,
-        pool: None,
-        group: GroupName::new("default").unwrap(),
-        primary: None,
-        options: Options::default(),
-        clients: Default::default(),
-        spread: None,
-        hold: false,
-        two_primaries_s: 0,
-        two_primaries_at_s: 0,
-        zones: None,
-        aim: None,
-        was: None,
-        back: None,
-        growth: Default::default(),
-        peers: Peers::USUAL,
-        more: BTreeMap::new(),
-        two_primaries_always: false,
-        undeployed: false,
-        live_clone: None,
-        filesystem: None,
-        properties: Default::default(),
-        service: None,
-        service_stopped: false,
-        chap: None,
+        ..Volume::new(
+            VolumeName::new(name).unwrap(),
+            id(number),
+            "0".repeat(32),
+            GroupName::new("default").unwrap(),
+        )
     }
 }
 
@@ -79,33 +56,17 @@ pub fn assignment(name: &str, number: u64, size: u64, legs: &[&str]) -> Assignme
         (on(bare), Leg::new(u8::try_from(node_id).unwrap(), pool, 1))
     };
     Assignment {
-        id: id(number),
-        resource: name.to_owned(),
-        called: None,
-        secret: "0".repeat(32),
-        minor: 999 + u32::try_from(number).unwrap(),
-        port: 7000,
-        size: Size(size),
-        more: BTreeMap::new(),
         born: true,
-        asks: false,
-        asks_count: 0,
-        fenced: false,
         seed: Some(on("box1")),
         legs: legs.iter().enumerate().map(leg).collect(),
-        gone: BTreeSet::new(),
-        left_out: BTreeMap::new(),
-        lives: 0,
-        block_bytes: 0,
-        options: Options::default(),
-        tuned: Options::default(),
-        pins: Default::default(),
-        peers: Peers::USUAL,
-        two_primaries: false,
-        check: None,
-        from: None,
-        unformatted: false,
-        served: false,
+        ..Assignment::new(
+            id(number),
+            name.to_owned(),
+            "0".repeat(32),
+            999 + u32::try_from(number).unwrap(),
+            7000,
+            Size(size),
+        )
     }
 }
 

@@ -402,33 +402,10 @@ fn end_check(world: &World<'_>, a: &mut Assignment) {
 pub fn found_meta(me: &BoxName, pool: &PoolName, secret: String) -> Assignment {
     let leg = Leg::new(0, Some(pool.clone()), 1);
     Assignment {
-        id: VolumeId::meta(),
-        resource: META_NAME.to_owned(),
-        called: None,
-        secret,
-        minor: META_MINOR,
-        port: META_PORT,
-        size: META_SIZE,
-        peers: Peers::USUAL,
-        more: BTreeMap::new(),
-        pins: BTreeMap::new(),
-        born: false,
-        asks: false,
-        asks_count: 0,
-        fenced: false,
         seed: Some(me.clone()),
         legs: BTreeMap::from([(me.clone(), leg)]),
-        gone: BTreeSet::new(),
-        left_out: BTreeMap::new(),
-        lives: 0,
         block_bytes: META_BLOCK_BYTES,
-        options: Options::default(),
-        tuned: Options::default(),
-        two_primaries: false,
-        check: None,
-        from: None,
-        unformatted: false,
-        served: false,
+        ..Assignment::new(VolumeId::meta(), META_NAME.to_owned(), secret, META_MINOR, META_PORT, META_SIZE)
     }
 }
 

@@ -24,33 +24,11 @@ pub(super) fn first_assignment(
     let more: BTreeMap<_, _> = volume.more.iter().filter_map(|(nr, size)| Some((*nr, (*size)?))).collect();
     let pinned = more.iter().chain([(&0, &size)]).filter(|_| growth::can_pin(world));
     Ok(Assignment {
-        id: volume.id.clone(),
         called: (resource != volume.name.as_str()).then(|| volume.name.clone()),
-        resource,
-        secret: volume.secret.clone(),
-        minor,
-        port,
-        size,
         pins: pinned.map(|(nr, size)| (*nr, size.in_pages())).collect(),
         more,
         peers: volume.peers,
-        born: false,
-        asks: false,
-        asks_count: 0,
-        fenced: false,
-        seed: None,
-        legs: BTreeMap::new(),
-        gone: BTreeSet::new(),
-        left_out: BTreeMap::new(),
-        lives: 0,
-        block_bytes: 0,
-        options: Options::default(),
-        tuned: Options::default(),
-        two_primaries: false,
-        check: None,
-        from: None,
-        unformatted: false,
-        served: false,
+        ..Assignment::new(volume.id.clone(), resource, volume.secret.clone(), minor, port, size)
     })
 }
 

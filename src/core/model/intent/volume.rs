@@ -399,6 +399,39 @@ pub(super) fn secret<'de, D: Deserializer<'de>>(from: D) -> Result<String, D::Er
 }
 
 impl Assignment {
+    /// A resource with one device and default settings that has neither legs nor data yet.
+    pub fn new(id: VolumeId, resource: String, secret: String, minor: u32, port: u16, size: Size) -> Self {
+        Self {
+            id,
+            resource,
+            called: None,
+            secret,
+            minor,
+            port,
+            size,
+            pins: BTreeMap::new(),
+            more: BTreeMap::new(),
+            peers: Peers::USUAL,
+            born: false,
+            asks: false,
+            asks_count: 0,
+            fenced: false,
+            seed: None,
+            legs: BTreeMap::new(),
+            gone: BTreeSet::new(),
+            left_out: BTreeMap::new(),
+            lives: 0,
+            block_bytes: 0,
+            options: Options::default(),
+            tuned: Options::default(),
+            two_primaries: false,
+            check: None,
+            from: None,
+            unformatted: false,
+            served: false,
+        }
+    }
+
     /// The same with the leg that this order is to remove.
     pub fn with_copy_of(&self, order: &Removal) -> Self {
         let mut with = self.clone();
