@@ -15,7 +15,7 @@ use nix::{
         signal::{Signal, kill},
         wait::{WaitPidFlag, waitpid},
     },
-    unistd::{Pid, mkdtemp},
+    unistd::Pid,
 };
 
 use crate::skip::skip;
@@ -60,18 +60,10 @@ impl Drop for Process {
     }
 }
 
-struct Scratch(PathBuf);
-
-impl Drop for Scratch {
-    fn drop(&mut self) {
-        drop(fs::remove_dir_all(&self.0));
-    }
-}
-
 pub struct Lab {
     pub sandbox: Process,
     pub server: Process,
-    dir: Scratch,
+    dir: tempfile::TempDir,
     /// The sandbox's own listener.
     pub any: String,
     pub http: String,
@@ -84,10 +76,10 @@ impl Lab {
     pub fn start() -> Option<Self> {
         let fuse = File::options().read(true).write(true).open("/dev/fuse");
         fuse.inspect_err(|error| skip(&format!("/dev/fuse cannot be opened: {error}"))).ok()?;
-        let dir = Scratch(mkdtemp("/tmp/holdfast-api-XXXXXX").unwrap());
+        let dir = tempfile::tempdir_in("/tmp").unwrap();
         let command = |line: &str| {
             let mut command = Command::new(PROGRAM);
-            command.current_dir(&dir.0).args(line.split(' '));
+            command.current_dir(dir.path()).args(line.split(' '));
             command
         };
         let (sandbox, [any]) = Process::listening(&mut command("sandbox lab --api 127.0.0.1:0"));
@@ -96,12 +88,12 @@ impl Lab {
             "api --socket lab/sockets/box2 --http 127.0.0.1:0 --http {six} --https 127.0.0.1:0"
         ));
         let (server, [http, http6, https]) =
-            Process::listening(api.stderr(File::create(dir.0.join("log")).unwrap()));
+            Process::listening(api.stderr(File::create(dir.path().join("log")).unwrap()));
         Some(Self { sandbox, server, dir, any, http, http6, https })
     }
 
     pub fn path(&self, name: &str) -> PathBuf {
-        self.dir.0.join(name)
+        self.dir.path().join(name)
     }
 
     pub fn read(&self, name: &str) -> String {
@@ -116,7 +108,7 @@ impl Lab {
     pub fn try_on(&self, on: &str, line: &str) -> Output {
         let mut command = Command::new(PROGRAM);
         command
-            .current_dir(&self.dir.0)
+            .current_dir(self.dir.path())
             .args(line.split(' '))
             .arg(format!("--mount=lab/{on}"))
             .output()
@@ -133,7 +125,7 @@ impl Lab {
     /// A request over HTTPS. Files are relative to the lab.
     pub fn curl(&self, options: &str, path: &str) -> Answer {
         curl(
-            Command::new("curl").current_dir(&self.dir.0),
+            Command::new("curl").current_dir(self.dir.path()),
             &format!("{options} https://{}{path}", self.https),
         )
     }

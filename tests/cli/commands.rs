@@ -68,7 +68,6 @@ fn help_man_pages_and_completion_have_the_public_commands() {
     }
     assert_eq!([complete("wa"), complete("wait --sy")], ["wait\n", "--synced\n"]);
     assert_eq!(bash("grep -rl HOLDFAST_COMPLETE zsh fish | wc -l"), "2\n");
-    fs::remove_dir_all(share).unwrap();
 }
 
 /// Its exit code and its one sentence.
@@ -82,9 +81,7 @@ fn leave(state_dir: &Path, more: &[&str]) -> (Option<i32>, String) {
 }
 
 /// A box that founded a cluster, and leads it.
-fn founder(name: &str) -> PathBuf {
-    let dir = std::env::temp_dir().join(format!("holdfast-cli-{name}-{}", std::process::id()));
-    drop(fs::remove_dir_all(&dir));
+fn found_cluster(dir: &Path) {
     let me = BoxName::new("box1").unwrap();
     let identity = Identity::new(me.clone(), &peer::Identity::generate().unwrap());
     let intent = Intent::from_records([
@@ -102,16 +99,17 @@ fn founder(name: &str) -> PathBuf {
         )),
         Record::Assignment(found_meta(&me, &PoolName::new("main").unwrap(), "5".repeat(32))),
     ]);
-    own_store::create(&dir, &Local::new(identity, intent)).unwrap();
-    dir
+    own_store::create(dir, &Local::new(identity, intent)).unwrap();
 }
 
 #[test]
 fn who_cannot_leave_is_told_why_and_keeps_everything() {
-    let dir = founder("leave");
-    assert_eq!(leave(&dir, &["now"]).0, Some(2));
+    let temp = tempfile::tempdir().unwrap();
+    let dir = temp.path();
+    found_cluster(dir);
+    assert_eq!(leave(dir, &["now"]).0, Some(2));
     if !nix::unistd::geteuid().is_root() {
-        let (code, said) = leave(&dir, &[]);
+        let (code, said) = leave(dir, &[]);
         assert!(code == Some(1) && said.contains("needs root"), "{said}");
         return;
     }
@@ -120,23 +118,22 @@ fn who_cannot_leave_is_told_why_and_keeps_everything() {
     assert!(code == Some(1) && said.contains("belongs to no cluster"), "{said}");
     assert!(!nobody.exists(), "looking made a store");
     // It leads a cluster of one.
-    let (code, said) = leave(&dir, &[]);
+    let (code, said) = leave(dir, &[]);
     assert!(code == Some(1) && said.contains("box1 led its cluster last"), "{said}");
     // A daemon has its store open.
-    let (store, _) = Store::open(&own_store::store_dir(&dir)).unwrap();
-    let (code, said) = leave(&dir, &[]);
+    let (store, _) = Store::open(&own_store::store_dir(dir)).unwrap();
+    let (code, said) = leave(dir, &[]);
     assert!(code == Some(1) && said.contains("runs on this box already"), "{said}");
     store.close().unwrap();
-    assert_eq!(own_store::whose(&dir).unwrap().unwrap().identity.name.as_str(), "box1");
+    assert_eq!(own_store::whose(dir).unwrap().unwrap().identity.name.as_str(), "box1");
     // The same where only the folder beside the store is left: it is a member all the same.
-    fs::remove_dir_all(own_store::store_dir(&dir)).unwrap();
-    let (code, said) = leave(&dir, &[]);
+    fs::remove_dir_all(own_store::store_dir(dir)).unwrap();
+    let (code, said) = leave(dir, &[]);
     assert!(code == Some(1) && said.contains("box1 led its cluster last"), "{said}");
-    assert!(!own_store::store_dir(&dir).exists(), "looking made a store");
-    own_store::forget(&dir).unwrap();
-    let (_, said) = leave(&dir, &[]);
+    assert!(!own_store::store_dir(dir).exists(), "looking made a store");
+    own_store::forget(dir).unwrap();
+    let (_, said) = leave(dir, &[]);
     assert!(said.contains("belongs to no cluster"), "{said}");
-    fs::remove_dir_all(dir).unwrap();
 }
 
 #[test]
@@ -154,12 +151,12 @@ fn a_box_without_a_host_name_is_told_how_to_give_it_one() {
         server_key: [1; 32],
         secret: [2; 32],
     };
-    let (dir, token) = (std::env::temp_dir().join("holdfast-cli-nameless"), token.to_text().unwrap());
+    let (dir, token) = (tempfile::tempdir().unwrap(), token.to_text().unwrap());
     let named = |name: &str, args: &[&str]| {
         let mut command = Command::new("unshare");
         let script = "echo \"$0\" >/proc/sys/kernel/hostname && exec \"$@\"";
         command.args(["--uts", "sh", "-c", script, name, env!("CARGO_BIN_EXE_holdfast")]).args(args);
-        let output = command.arg("--state-dir").arg(&dir).output().unwrap();
+        let output = command.arg("--state-dir").arg(dir.path()).output().unwrap();
         (output.status.code(), String::from_utf8(output.stderr).unwrap())
     };
     for name in ["localhost", "localhost.localdomain", "(none)"] {
@@ -188,14 +185,13 @@ fn a_token_can_be_given_where_other_users_do_not_see_it() {
 }
 
 /// A tree of plain files, as far as `holdfast takeover` looks.
-fn tree(risks: &str) -> PathBuf {
-    static NUMBER: AtomicU32 = AtomicU32::new(0);
-    let number = NUMBER.fetch_add(1, Ordering::Relaxed);
-    let dir = std::env::temp_dir().join(format!("holdfast-cli-{}-{number}", std::process::id()));
+fn tree(risks: &str) -> tempfile::TempDir {
+    let temp = tempfile::tempdir().unwrap();
+    let dir = temp.path();
     fs::create_dir_all(dir.join("debug")).unwrap();
     fs::write(dir.join("debug/takeover"), risks).unwrap();
     fs::write(dir.join("takeover"), "box1\n").unwrap();
-    dir
+    temp
 }
 
 #[test]
@@ -208,29 +204,29 @@ fn takeover_says_what_it_risks_and_without_a_terminal_wants_the_name() {
     };
     let asked = |dir: &Path| fs::read_to_string(dir.join("takeover")).unwrap();
     let risky = tree("box2 can lead, instead of box1\nrisk: some\n");
-    let (code, said, why) = takeover(&risky, &[]);
-    assert_eq!((code, asked(&risky).as_str()), (1, "box1\n"), "{said}{why}");
+    let (code, said, why) = takeover(risky.path(), &[]);
+    assert_eq!((code, asked(risky.path()).as_str()), (1, "box1\n"), "{said}{why}");
     assert!(said.contains("risk: some") && why.contains("--yes=box2"), "{said}{why}");
-    assert_eq!(takeover(&risky, &["--yes=box1"]).0, 2, "not this box's name");
-    assert_eq!(takeover(&risky, &["--yes"]).0, 2, "the name is to be spelled out");
-    assert_eq!(asked(&risky), "box1\n");
-    let (code, said, why) = takeover(&risky, &["--yes=box2"]);
-    assert_eq!((code, asked(&risky).as_str()), (0, "box2\n"), "{said}{why}");
+    assert_eq!(takeover(risky.path(), &["--yes=box1"]).0, 2, "not this box's name");
+    assert_eq!(takeover(risky.path(), &["--yes"]).0, 2, "the name is to be spelled out");
+    assert_eq!(asked(risky.path()), "box1\n");
+    let (code, said, why) = takeover(risky.path(), &["--yes=box2"]);
+    assert_eq!((code, asked(risky.path()).as_str()), (0, "box2\n"), "{said}{why}");
 
     let refused = tree("no: box1 leads and is there\n");
-    let (code, _, why) = takeover(&refused, &["--yes=box2"]);
+    let (code, _, why) = takeover(refused.path(), &["--yes=box2"]);
     assert_eq!((code, why.as_str()), (1, "holdfast: box1 leads and is there\n"));
-    assert_eq!(asked(&refused), "box1\n");
-    [risky, refused].iter().for_each(|dir| fs::remove_dir_all(dir).unwrap());
+    assert_eq!(asked(refused.path()), "box1\n");
 }
 
 #[test]
 fn wait_here_ends_when_all_is_there_and_says_what_is_not_after_its_time() {
-    let dir = tree("");
+    let temp = tree("");
+    let dir = temp.path();
     let wait = |more: &[&str]| {
         let mut command = Command::new(env!("CARGO_BIN_EXE_holdfast"));
         let output =
-            command.args(["wait", "--here", "--timeout", "1", "--mount"]).arg(&dir).args(more).output();
+            command.args(["wait", "--here", "--timeout", "1", "--mount"]).arg(dir).args(more).output();
         let output = output.unwrap();
         (output.status.code().unwrap(), String::from_utf8(output.stderr).unwrap())
     };
@@ -251,18 +247,18 @@ fn wait_here_ends_when_all_is_there_and_says_what_is_not_after_its_time() {
     assert_eq!(wait(&["db"]), (0, String::new()));
     assert!(wait(&["none"]).1.contains("there is no volume"));
     assert_eq!(wait(&["db", "--synced"]).0, 2);
-    fs::remove_dir_all(dir).unwrap();
 }
 
 #[test]
 fn wait_goes_on_when_a_box_failed_once_since_it_tries_again() {
-    let dir = tree("");
+    let temp = tree("");
+    let dir = temp.path();
     fs::create_dir_all(dir.join("volumes/db")).unwrap();
     let state = dir.join("volumes/db/state");
     fs::write(&state, "failed: box2: adjust db: no answer within 5 seconds\n").unwrap();
     let wait = |timeout: &str| {
         let mut command = Command::new(env!("CARGO_BIN_EXE_holdfast"));
-        command.args(["wait", "--timeout", timeout, "--mount"]).arg(&dir).arg("db");
+        command.args(["wait", "--timeout", timeout, "--mount"]).arg(dir).arg("db");
         command.stderr(Stdio::piped()).spawn().unwrap()
     };
     let output = wait("1").wait_with_output().unwrap();
@@ -273,5 +269,4 @@ fn wait_goes_on_when_a_box_failed_once_since_it_tries_again() {
     assert!(waits.try_wait().unwrap().is_none(), "it waits");
     fs::write(&state, "ready\n").unwrap();
     assert!(waits.wait().unwrap().success());
-    fs::remove_dir_all(dir).unwrap();
 }

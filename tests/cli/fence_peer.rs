@@ -18,25 +18,8 @@ use holdfast::{
 };
 
 /// A folder of its own, and the socket in it.
-struct Place(PathBuf);
-
-impl Place {
-    fn new(name: &str) -> Self {
-        let folder = std::env::temp_dir().join(format!("holdfast-fence-{}-{name}", std::process::id()));
-        let _ = fs::remove_dir_all(&folder);
-        fs::create_dir_all(&folder).unwrap();
-        Self(folder)
-    }
-
-    fn socket(&self) -> PathBuf {
-        self.0.join("run/fence")
-    }
-}
-
-impl Drop for Place {
-    fn drop(&mut self) {
-        let _ = fs::remove_dir_all(&self.0);
-    }
+fn socket_in(place: &tempfile::TempDir) -> PathBuf {
+    place.path().join("run/fence")
 }
 
 /// What the kernel runs, with nothing else in its environment.
@@ -78,10 +61,10 @@ fn heard(mut stream: UnixStream) -> String {
 
 #[test]
 fn the_kernel_gets_the_code_that_the_daemon_says_for_the_resource_it_names() {
-    let place = Place::new("codes");
+    let place = tempfile::tempdir().unwrap();
     let heard = Arc::new(Mutex::new(Vec::new()));
     let asked = Arc::clone(&heard);
-    let _listening = FenceSocket::listen(&place.socket(), move |request: FenceRequest| {
+    let _listening = FenceSocket::listen(&socket_in(&place), move |request: FenceRequest| {
         assert!(request.is_waited_for());
         asked.lock().unwrap().push(request.resource.clone());
         let code = match request.resource.as_str() {
@@ -93,10 +76,10 @@ fn the_kernel_gets_the_code_that_the_daemon_says_for_the_resource_it_names() {
         true
     })
     .unwrap();
-    let code = |resource| fence_peer(&place.socket(), Some(resource)).status.code();
+    let code = |resource| fence_peer(&socket_in(&place), Some(resource)).status.code();
     assert_eq!((code("db"), code("web-2.a_b+c")), (Some(4), Some(6)));
     fails(
-        &fence_peer(&place.socket(), Some("other")),
+        &fence_peer(&socket_in(&place), Some("other")),
         "other: nothing is known about its peer, DRBD stays as it is",
     );
     assert_eq!(*heard.lock().unwrap(), ["db", "web-2.a_b+c", "other"]);
@@ -104,10 +87,10 @@ fn the_kernel_gets_the_code_that_the_daemon_says_for_the_resource_it_names() {
 
 #[test]
 fn an_answer_from_another_thread_and_later_is_as_good() {
-    let place = Place::new("later");
+    let place = tempfile::tempdir().unwrap();
     let (sender, requests) = std::sync::mpsc::channel::<FenceRequest>();
     let _listening =
-        FenceSocket::listen(&place.socket(), move |request| sender.send(request).is_ok()).unwrap();
+        FenceSocket::listen(&socket_in(&place), move |request| sender.send(request).is_ok()).unwrap();
     let loop_thread = std::thread::spawn(move || {
         // Two that ask at once are told apart, and the second is answered first.
         let mut both: Vec<FenceRequest> = (0..2).map(|_| requests.recv().unwrap()).collect();
@@ -117,36 +100,36 @@ fn an_answer_from_another_thread_and_later_is_as_good() {
             request.answer(if first { FenceCode::PeerOutdated } else { FenceCode::PeerActive });
         }
     });
-    let socket = place.socket();
+    let socket = socket_in(&place);
     let first = std::thread::spawn(move || fence_peer(&socket, Some("first")).status.code());
-    let second = fence_peer(&place.socket(), Some("second")).status.code();
+    let second = fence_peer(&socket_in(&place), Some("second")).status.code();
     assert_eq!((first.join().unwrap(), second), (Some(4), Some(6)));
     loop_thread.join().unwrap();
 }
 
 #[test]
 fn without_a_daemon_nothing_is_known() {
-    let place = Place::new("nobody");
-    fails(&fence_peer(&place.socket(), Some("db")), "No such file or directory");
+    let place = tempfile::tempdir().unwrap();
+    fails(&fence_peer(&socket_in(&place), Some("db")), "No such file or directory");
     // A daemon was killed and left its socket.
-    fs::create_dir_all(place.socket().parent().unwrap()).unwrap();
-    drop(UnixListener::bind(place.socket()).unwrap());
-    fails(&fence_peer(&place.socket(), Some("db")), "Connection refused");
+    fs::create_dir_all(socket_in(&place).parent().unwrap()).unwrap();
+    drop(UnixListener::bind(socket_in(&place)).unwrap());
+    fails(&fence_peer(&socket_in(&place), Some("db")), "Connection refused");
 }
 
 #[test]
 fn a_daemon_that_does_not_answer_is_not_waited_for_without_end() {
-    let place = Place::new("silent");
-    fs::create_dir_all(place.socket().parent().unwrap()).unwrap();
-    let _never_accepts = UnixListener::bind(place.socket()).unwrap();
-    fails(&fence_peer(&place.socket(), Some("db")), "db: nothing is known about its peer: ");
+    let place = tempfile::tempdir().unwrap();
+    fs::create_dir_all(socket_in(&place).parent().unwrap()).unwrap();
+    let _never_accepts = UnixListener::bind(socket_in(&place)).unwrap();
+    fails(&fence_peer(&socket_in(&place), Some("db")), "db: nothing is known about its peer: ");
 }
 
 #[test]
 fn a_daemon_that_dies_or_says_nonsense_has_not_answered() {
-    let place = Place::new("nonsense");
-    fs::create_dir_all(place.socket().parent().unwrap()).unwrap();
-    let listener = UnixListener::bind(place.socket()).unwrap();
+    let place = tempfile::tempdir().unwrap();
+    fs::create_dir_all(socket_in(&place).parent().unwrap()).unwrap();
+    let listener = UnixListener::bind(socket_in(&place)).unwrap();
     for said in ["", "4", "5\n", "0\n", "-4\n", "260\n", "yes\n", "\n", "4 \n"] {
         let answering = listener.try_clone().unwrap();
         let daemon = std::thread::spawn(move || {
@@ -155,19 +138,19 @@ fn a_daemon_that_dies_or_says_nonsense_has_not_answered() {
             stream.read_exact(&mut line).unwrap();
             stream.write_all(said.as_bytes()).unwrap();
         });
-        fails(&fence_peer(&place.socket(), Some("db")), "which is no answer");
+        fails(&fence_peer(&socket_in(&place), Some("db")), "which is no answer");
         daemon.join().unwrap();
     }
 }
 
 #[test]
 fn used_wrongly_it_asks_nobody() {
-    let place = Place::new("wrongly");
-    let _listening = FenceSocket::listen(&place.socket(), |_| panic!("asked")).unwrap();
-    fails(&fence_peer(&place.socket(), None), "there is no DRBD_RESOURCE in the environment");
-    fails(&fence_peer(&place.socket(), Some("")), "there is no DRBD_RESOURCE");
+    let place = tempfile::tempdir().unwrap();
+    let _listening = FenceSocket::listen(&socket_in(&place), |_| panic!("asked")).unwrap();
+    fails(&fence_peer(&socket_in(&place), None), "there is no DRBD_RESOURCE in the environment");
+    fails(&fence_peer(&socket_in(&place), Some("")), "there is no DRBD_RESOURCE");
     for name in ["two words", "line\nbreak", "tab\t"] {
-        fails(&fence_peer(&place.socket(), Some(name)), "is no name of a resource");
+        fails(&fence_peer(&socket_in(&place), Some(name)), "is no name of a resource");
     }
     let output = Command::new(env!("CARGO_BIN_EXE_holdfast")).args(["fence-peer", "db"]).output().unwrap();
     assert_eq!(output.status.code(), Some(2));
@@ -175,35 +158,35 @@ fn used_wrongly_it_asks_nobody() {
 
 #[test]
 fn nonsense_on_the_socket_is_answered_1_and_asks_nobody() {
-    let place = Place::new("socket");
-    let _listening = FenceSocket::listen(&place.socket(), |_| panic!("asked")).unwrap();
+    let place = tempfile::tempdir().unwrap();
+    let _listening = FenceSocket::listen(&socket_in(&place), |_| panic!("asked")).unwrap();
     let long = vec![b'a'; 5000];
     let cases: [&[u8]; 8] = [b"", b"\n", b"db", b"d b\n", b"../db\n", b"\xff\xfe\n", b"db\0\n", &long];
     for bytes in cases {
-        assert_eq!(raw(&place.socket(), bytes), "1\n", "{bytes:?}");
+        assert_eq!(raw(&socket_in(&place), bytes), "1\n", "{bytes:?}");
     }
 }
 
 #[test]
 fn what_is_not_taken_or_dropped_is_answered_1() {
-    let place = Place::new("dropped");
-    let _listening = FenceSocket::listen(&place.socket(), |request| request.resource != "full").unwrap();
-    assert_eq!(raw(&place.socket(), b"full\n"), "1\n");
-    assert_eq!(raw(&place.socket(), b"dropped\n"), "1\n");
+    let place = tempfile::tempdir().unwrap();
+    let _listening = FenceSocket::listen(&socket_in(&place), |request| request.resource != "full").unwrap();
+    assert_eq!(raw(&socket_in(&place), b"full\n"), "1\n");
+    assert_eq!(raw(&socket_in(&place), b"dropped\n"), "1\n");
 }
 
 #[test]
 fn so_many_askers_and_no_more() {
-    let place = Place::new("many");
+    let place = tempfile::tempdir().unwrap();
     let kept = Arc::new(Mutex::new(Vec::new()));
     let keeper = Arc::clone(&kept);
-    let _listening = FenceSocket::listen(&place.socket(), move |request| {
+    let _listening = FenceSocket::listen(&socket_in(&place), move |request| {
         keeper.lock().unwrap().push(request);
         true
     })
     .unwrap();
     let connect = || {
-        let mut stream = UnixStream::connect(place.socket()).unwrap();
+        let mut stream = UnixStream::connect(socket_in(&place)).unwrap();
         stream.write_all(b"db\n").unwrap();
         stream
     };
@@ -220,17 +203,17 @@ fn so_many_askers_and_no_more() {
 
 #[test]
 fn the_socket_is_roots_alone_and_takes_the_place_of_a_dead_daemons() {
-    let place = Place::new("mode");
+    let place = tempfile::tempdir().unwrap();
     for _ in 0..2 {
-        let listening = FenceSocket::listen(&place.socket(), |request| {
+        let listening = FenceSocket::listen(&socket_in(&place), |request| {
             request.answer(FenceCode::PeerOutdated);
             true
         })
         .unwrap();
-        let mode = fs::metadata(place.socket()).unwrap().permissions().mode();
+        let mode = fs::metadata(socket_in(&place)).unwrap().permissions().mode();
         assert_eq!(mode & 0o777, 0o600);
-        assert_eq!(fence_peer(&place.socket(), Some("db")).status.code(), Some(4));
+        assert_eq!(fence_peer(&socket_in(&place), Some("db")).status.code(), Some(4));
         drop(listening);
     }
-    assert_eq!(fs::read_dir(place.socket().parent().unwrap()).unwrap().count(), 1, "nothing beside it");
+    assert_eq!(fs::read_dir(socket_in(&place).parent().unwrap()).unwrap().count(), 1, "nothing beside it");
 }

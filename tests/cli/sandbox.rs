@@ -37,10 +37,9 @@ fn skipped(test: &str) -> bool {
     opened.is_err()
 }
 
+/// An unused path: the sandbox removes only a directory that it has created.
 fn place() -> PathBuf {
-    static COUNT: AtomicU32 = AtomicU32::new(0);
-    let number = COUNT.fetch_add(1, Ordering::Relaxed);
-    std::env::temp_dir().join(format!("holdfast-sandbox-{}-{number}", std::process::id()))
+    tempfile::tempdir().unwrap().path().to_owned()
 }
 
 fn until(what: &str, mut holds: impl FnMut() -> bool) {

@@ -52,8 +52,8 @@ fn inside(test: &str) -> bool {
         crate::support::skip::skip(&missing.to_string());
         return false;
     }
-    let folder = std::env::temp_dir().join(format!("holdfast-lvm-{test}-{}", std::process::id()));
-    fs::create_dir_all(&folder).unwrap();
+    let temp = tempfile::tempdir().unwrap();
+    let folder = temp.path();
     let mut loops = Loops(Vec::new());
     let made = (0..3).try_for_each(|nr| {
         let file = folder.join(nr.to_string()).display().to_string();
@@ -77,7 +77,6 @@ fn inside(test: &str) -> bool {
         command.output().map_err(|error| error.to_string())
     });
     drop(loops);
-    fs::remove_dir_all(&folder).unwrap();
     match output {
         Ok(output) => {
             let said = String::from_utf8_lossy(&output.stdout);

@@ -67,24 +67,16 @@ fn seen_by_the_probe_alone(size_bytes: u64, probe: Opinion) -> Evidence {
     }
 }
 
-struct Scratch(PathBuf);
-
-impl Drop for Scratch {
-    fn drop(&mut self) {
-        drop(fs::remove_file(&self.0));
-    }
-}
-
 #[test]
 fn none_of_the_zoo_is_taken_but_the_truly_blank() {
     let programs = Programs::resolve().map(|programs| programs.with_own(env!("CARGO_BIN_EXE_holdfast")));
-    let scratch = Scratch(std::env::temp_dir().join(format!("holdfast-zoo-{}", std::process::id())));
-    let device = scratch.0.to_str().unwrap();
+    let scratch = tempfile::NamedTempFile::new().unwrap().into_temp_path();
+    let device = scratch.to_str().unwrap();
     let (mut blank, mut others, mut skipped, mut wrong) = (0, 0, 0, Vec::new());
     println!("{:26}{:26}own look", "disk", "blkid");
     for (name, text) in disks() {
-        let size_bytes = unpack(&text, &scratch.0);
-        let own = zeroes::look(&scratch.0).unwrap();
+        let size_bytes = unpack(&text, &scratch);
+        let own = zeroes::look(&scratch).unwrap();
         let (signature, taken) = match &programs {
             Ok(programs) => {
                 let evidence = seen_by_the_probe_alone(size_bytes, blkid::blank(programs, device));
@@ -121,9 +113,9 @@ fn why_a_disk_without_a_signature_is_left_alone_says_what_to_do() {
         Ok(programs) => programs.with_own(env!("CARGO_BIN_EXE_holdfast")),
         Err(missing) => return crate::support::skip::skip(&missing.to_string()),
     };
-    let scratch = Scratch(std::env::temp_dir().join(format!("holdfast-zoo-why-{}", std::process::id())));
-    let device = scratch.0.to_str().unwrap();
-    unpack("size 314572800\n67108864 01", &scratch.0);
+    let scratch = tempfile::NamedTempFile::new().unwrap().into_temp_path();
+    let device = scratch.to_str().unwrap();
+    unpack("size 314572800\n67108864 01", &scratch);
     let seen = standing(&seen_by_the_probe_alone(300 << 20, blkid::blank(&programs, device)));
     let wanted = format!("foreign: data at 64M but no signature (`blkdiscard -z {device}` empties it)");
     assert_eq!(seen.to_string(), wanted);
@@ -133,7 +125,7 @@ fn why_a_disk_without_a_signature_is_left_alone_says_what_to_do() {
         programs.clone().with_own("/bin/false"),
         programs.with_own("/none"),
     ] {
-        unpack("size 314572800", &scratch.0);
+        unpack("size 314572800", &scratch);
         assert!(matches!(blkid::blank(&programs, device), Opinion::Unsure(_)));
     }
 }

@@ -240,25 +240,25 @@ fn a_dump_reads_as_it_was_and_a_damaged_line_touches_no_other_resource() {
 
 /// A program that prints what is in a file, in place of drbdsetup.
 struct Printer {
-    folder: PathBuf,
+    folder: tempfile::TempDir,
 }
 
 impl Printer {
     fn new() -> Self {
-        let folder = std::env::temp_dir().join(format!("holdfast-fuzz-drbd-{}", std::process::id()));
-        fs::create_dir_all(&folder).unwrap();
-        let script = folder.join("drbdsetup");
-        fs::write(&script, format!("#!/bin/sh\nexec cat '{}'\n", folder.join("text").display())).unwrap();
+        let folder = tempfile::tempdir().unwrap();
+        let script = folder.path().join("drbdsetup");
+        fs::write(&script, format!("#!/bin/sh\nexec cat '{}'\n", folder.path().join("text").display()))
+            .unwrap();
         fs::set_permissions(&script, fs::Permissions::from_mode(0o755)).unwrap();
         Self { folder }
     }
 
     /// What is told of a stream with that text, until it ends.
     fn told(&self, text: &[u8]) -> Vec<StreamEvent> {
-        fs::write(self.folder.join("text"), text).unwrap();
+        fs::write(self.folder.path().join("text"), text).unwrap();
         let (to, from) = channel();
         let stream =
-            EventStream::start(self.folder.join("drbdsetup"), NINE, move |event| drop(to.send(event)));
+            EventStream::start(self.folder.path().join("drbdsetup"), NINE, move |event| drop(to.send(event)));
         let stream = stream.unwrap();
         let mut told = Vec::new();
         loop {
@@ -269,12 +269,6 @@ impl Printer {
         }
         drop(stream);
         told
-    }
-}
-
-impl Drop for Printer {
-    fn drop(&mut self) {
-        let _ = fs::remove_dir_all(&self.folder);
     }
 }
 

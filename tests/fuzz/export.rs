@@ -14,35 +14,23 @@ use holdfast::{
     own_store,
 };
 
-struct Place(PathBuf);
+struct Place(tempfile::TempDir);
 
 impl Place {
-    fn new(name: &str) -> Self {
-        let path = std::env::temp_dir().join(format!("holdfast-fuzz-{name}-{}", std::process::id()));
-        fs::create_dir_all(&path).unwrap();
-        Self(path)
-    }
-
     fn newest(&self) -> PathBuf {
-        export_paths(&self.0).remove(0)
+        export_paths(self.0.path()).remove(0)
     }
 
     fn written(&self, records: &Records) -> Vec<u8> {
-        write_export(&self.0, records).unwrap();
+        write_export(self.0.path(), records).unwrap();
         fs::read(self.newest()).unwrap()
     }
 
     /// What is read from a file with these bytes.
     fn read(&self, bytes: &[u8]) -> Result<Records, String> {
-        let path = self.0.join("damaged");
+        let path = self.0.path().join("damaged");
         fs::write(&path, bytes).unwrap();
         read_export(&path).map_err(|error| error.to_string())
-    }
-}
-
-impl Drop for Place {
-    fn drop(&mut self) {
-        let _ = fs::remove_dir_all(&self.0);
     }
 }
 
@@ -79,7 +67,7 @@ fn summed(text: &[u8]) -> Vec<u8> {
 
 #[test]
 fn an_export_reads_back_as_written_and_any_damage_is_found() {
-    let place = Place::new("export");
+    let place = Place(tempfile::tempdir().unwrap());
     runs(60, |run| {
         let records = records(&mut run.random);
         let text = place.written(&records);
@@ -99,7 +87,7 @@ fn an_export_reads_back_as_written_and_any_damage_is_found() {
 
 #[test]
 fn what_reads_as_an_export_is_what_would_be_written() {
-    let place = Place::new("summed");
+    let place = Place(tempfile::tempdir().unwrap());
     let mut read = 0;
     let mut all = 0;
     runs(60, |run| {

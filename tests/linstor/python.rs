@@ -24,7 +24,8 @@ fn python_linstor_manages_a_volume_in_the_sandbox() {
     if fs::File::options().write(true).open("/dev/fuse").is_err() {
         return skip("/dev/fuse cannot be opened");
     }
-    let dir = std::env::temp_dir().join(format!("holdfast-python-{}", process::id()));
+    let temp = tempfile::tempdir().unwrap();
+    let dir = temp.path().join("sandbox");
     let mut sandbox = Command::new(env!("CARGO_BIN_EXE_holdfast"));
     sandbox
         .arg("sandbox")

@@ -17,7 +17,7 @@ use crate::support::{mounted_tree::place, skip};
 const PROMTOOL: &str = "target/prometheus/usr/bin/promtool";
 
 /// A directory, and perhaps a server on it. Both go when this is dropped.
-struct Scratch(PathBuf, Option<Child>);
+struct Scratch(tempfile::TempDir, Option<Child>);
 
 impl Scratch {
     /// None, after saying so, without Prometheus.
@@ -26,12 +26,12 @@ impl Scratch {
         if !is_there {
             skip::skip("Prometheus is missing: run tests/monitoring/get-prometheus");
         }
-        is_there.then(|| Self(place(), None))
+        is_there.then(|| Self(tempfile::tempdir().unwrap(), None))
     }
 
     fn file(&self, text: &str) -> String {
-        fs::write(self.0.join("input"), text).unwrap();
-        self.0.join("input").display().to_string()
+        fs::write(self.0.path().join("input"), text).unwrap();
+        self.0.path().join("input").display().to_string()
     }
 
     /// Exactly these alerts fire at any time while the site is scraped once a minute, and `each` is called.
@@ -67,7 +67,7 @@ impl Scratch {
 
     /// Starts a server on loopback with these samples, and returns its URL.
     fn serve(&mut self, open_metrics: &str) -> String {
-        let (data, log) = (self.0.join("data").display().to_string(), self.0.join("log"));
+        let (data, log) = (self.0.path().join("data").display().to_string(), self.0.path().join("log"));
         promtool(&["tsdb", "create-blocks-from", "openmetrics", &self.file(open_metrics), &data]);
         let mut server = Command::new(PROMTOOL.replace("promtool", "prometheus"));
         server.args([
@@ -93,7 +93,6 @@ impl Scratch {
 impl Drop for Scratch {
     fn drop(&mut self) {
         drop(self.1.as_mut().map(|server| server.kill().and_then(|()| server.wait())));
-        drop(fs::remove_dir_all(&self.0));
     }
 }
 

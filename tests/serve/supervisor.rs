@@ -74,18 +74,19 @@ struct Run {
     fake: Arc<Fake>,
     files: Files,
     post: mpsc::Sender<Event>,
+    _root: tempfile::TempDir,
 }
 
 impl Run {
     /// `state` and `marks` are written as text, since later versions have to read them.
     fn after(state: &str, marks: &[&str], timing: Timing, faults: &str) -> Self {
-        let name = format!("holdfast-serve-{}-{:?}", std::process::id(), thread::current().id());
-        let (files, (post, events)) = (Files::new(&std::env::temp_dir(), &name), mpsc::channel());
+        let root = tempfile::tempdir().unwrap();
+        let (files, (post, events)) = (Files::new(root.path(), "db"), mpsc::channel());
         files.configure(&config("mount=/srv/db")).unwrap();
         std::fs::write(files.dir().join("state"), state).unwrap();
         marks.iter().for_each(|mark| std::fs::write(files.dir().join("marks").join(mark), "").unwrap());
         let fake = Arc::new(Fake { faults: faults.to_owned().into(), ..Fake::default() });
-        let run = Self { fake: Arc::clone(&fake), files: files.clone(), post: post.clone() };
+        let run = Self { fake: Arc::clone(&fake), files: files.clone(), post: post.clone(), _root: root };
         run.drbd(Access::Writable);
         thread::spawn(move || {
             Supervisor::new(&*fake, &files, timing)?

@@ -71,8 +71,9 @@ fn ask(view: &View, wish: Result<Wish, Refusal>) -> Result<Txn, Refusal> {
 #[test]
 fn all_volumes_fit_and_what_would_fill_the_store_is_refused() {
     let mut view = cluster();
-    let dir = std::env::temp_dir().join(format!("holdfast-room-{}", std::process::id()));
-    let (mut store, _) = Store::open(&dir).unwrap();
+    let temp = tempfile::tempdir().unwrap();
+    let dir = temp.path();
+    let (mut store, _) = Store::open(dir).unwrap();
     let (mut intent, mut made, mut last) = (Intent::clone(&view.intent), 0, Txn::new());
     while intent.why_full().is_none() {
         last = (made..made + 100).flat_map(|nr| another(&intent, nr)).collect();
@@ -84,10 +85,9 @@ fn all_volumes_fit_and_what_would_fill_the_store_is_refused() {
     // As a leader does that takes another box's copy over.
     store.commit(&own_store::ops(&intent.whole())).unwrap();
     store.close().unwrap();
-    let (bare, records) = (bytes_in(&dir), own_store::as_records(&intent));
-    write_export(&dir, &records).unwrap();
-    let export = bytes_in(&dir) - bare;
-    fs::remove_dir_all(dir).unwrap();
+    let (bare, records) = (bytes_in(dir), own_store::as_records(&intent));
+    write_export(dir, &records).unwrap();
+    let export = bytes_in(dir) - bare;
     assert!(bare + 4 * export < META_SIZE.bytes() - FILE_SYSTEM_BYTES, "{bare} and 4 times {export}");
 
     view.intent = Arc::new(intent.clone());

@@ -46,23 +46,6 @@ fn from_env(name: &str, otherwise: u64) -> u64 {
     std::env::var(name).ok().and_then(|text| text.parse().ok()).unwrap_or(otherwise)
 }
 
-struct Place(PathBuf);
-
-impl Place {
-    fn new(name: &str) -> Self {
-        let path = std::env::temp_dir().join(format!("holdfast-damage-{}-{name}", std::process::id()));
-        drop(fs::remove_dir_all(&path));
-        fs::create_dir_all(&path).unwrap();
-        Self(path)
-    }
-}
-
-impl Drop for Place {
-    fn drop(&mut self) {
-        drop(fs::remove_dir_all(&self.0));
-    }
-}
-
 /// The bytes of files, by their path from the store's directory.
 type Files = BTreeMap<PathBuf, Vec<u8>>;
 
@@ -101,12 +84,12 @@ struct Life {
 
 /// `killed`: as the files are while it is open, like after a power cut; its exports are then some commits
 /// old.
-fn life(name: &str, killed: bool) -> Life {
-    let place = Place::new(name);
+fn life(killed: bool) -> Life {
+    let place = tempfile::tempdir().unwrap();
     let (mut model, mut states, mut n) = (Records::new(), BTreeMap::new(), 0);
     let mut found = BTreeMap::new();
     for session in 0..3 {
-        let (mut store, _) = Store::open(&place.0).unwrap();
+        let (mut store, _) = Store::open(place.path()).unwrap();
         for _ in 0..40 {
             n += 1;
             let mut ops = vec![
@@ -130,15 +113,15 @@ fn life(name: &str, killed: bool) -> Life {
             }
             states.insert(n, model.clone());
             if n % 40 == 35 || !killed && n % 40 == 0 {
-                write_export(&place.0, &model).unwrap();
+                write_export(place.path(), &model).unwrap();
             }
         }
         if killed && session == 2 {
-            found = files(&place.0);
+            found = files(place.path());
         }
         store.close().unwrap();
     }
-    let files = if killed { found } else { files(&place.0) };
+    let files = if killed { found } else { files(place.path()) };
     Life { files, states, last: n }
 }
 
@@ -202,10 +185,10 @@ fn exported(dir: &Path) -> Option<Records> {
 fn no_damage_is_taken_for_a_store() {
     let (seed, each) = (from_env("HOLDFAST_SEED", 1), from_env("HOLDFAST_DAMAGES", 24));
     let mut random = Rng::new(seed);
-    let place = Place::new("work");
+    let place = tempfile::tempdir().unwrap();
     let (mut cases, mut whole, mut older) = (0, 0, 0);
     for killed in [false, true] {
-        let life = life("life", killed);
+        let life = life(killed);
         for (what, mut files) in damages(&life, &mut random, each) {
             cases += 1;
             // Now and then the newest export is damaged as well.
@@ -215,10 +198,10 @@ fn no_damage_is_taken_for_a_store() {
                 let at = random.below(newest.len() as u64) as usize;
                 newest[at] ^= 1;
             }
-            put_back(&place.0, &files);
+            put_back(place.path(), &files);
             let what = format!("seed {seed}, killed {killed}, export damaged {second}: {what}");
-            let good = exported(&place.0).unwrap();
-            let (records, rebuilt) = open(&place.0, CARE).unwrap_or_else(|e| panic!("{what}: {e}"));
+            let good = exported(place.path()).unwrap();
+            let (records, rebuilt) = open(place.path(), CARE).unwrap_or_else(|e| panic!("{what}: {e}"));
             match &rebuilt {
                 Some(rebuilt) => {
                     assert_eq!(records, good, "{what}: rebuilt, and not what the export has");
@@ -236,7 +219,7 @@ fn no_damage_is_taken_for_a_store() {
                     assert!(n >= age(&good).0, "{what}: older than an export, unnoticed");
                 }
             }
-            let (again, rebuilt) = open(&place.0, CARE).unwrap();
+            let (again, rebuilt) = open(place.path(), CARE).unwrap();
             assert_eq!((again, rebuilt), (records, None), "{what}: opened once more");
         }
     }
@@ -248,8 +231,8 @@ fn no_damage_is_taken_for_a_store() {
 
 #[test]
 fn without_any_good_export_a_damaged_store_is_left_or_begun_empty_and_never_half() {
-    let life = life("no-export", false);
-    let place = Place::new("no-export-work");
+    let life = life(false);
+    let place = tempfile::tempdir().unwrap();
     let mut random = Rng::new(7);
     for (what, mut files) in damages(&life, &mut random, 6) {
         for (path, bytes) in &mut files {
@@ -259,21 +242,21 @@ fn without_any_good_export_a_damaged_store_is_left_or_begun_empty_and_never_half
                 bytes[at] ^= 4;
             }
         }
-        put_back(&place.0, &files);
-        match open(&place.0, CARE) {
+        put_back(place.path(), &files);
+        match open(place.path(), CARE) {
             Ok((records, rebuilt)) => {
                 assert_eq!(rebuilt, None, "{what}: there is nothing to build from");
                 assert!(life.states.values().any(|state| *state == records), "{what}");
             }
             Err(why) => {
                 assert!(!why.contains('\n') && why.len() < 1_000, "{what}: {why}");
-                let left: Vec<_> = files.keys().filter(|path| !place.0.join(path).exists()).collect();
+                let left: Vec<_> = files.keys().filter(|path| !place.path().join(path).exists()).collect();
                 assert!(
                     left.iter().all(|path| path.to_string_lossy().contains("snap")),
                     "{what}: {left:?} are gone"
                 );
                 let (records, rebuilt) =
-                    open(&place.0, WITH_COPIES).unwrap_or_else(|e| panic!("{what}: {e}"));
+                    open(place.path(), WITH_COPIES).unwrap_or_else(|e| panic!("{what}: {e}"));
                 assert!(records.is_empty() && rebuilt.is_some_and(|r| r.from.is_none()), "{what}");
             }
         }
@@ -282,14 +265,14 @@ fn without_any_good_export_a_damaged_store_is_left_or_begun_empty_and_never_half
 
 /// A box's own store after it granted something, as its files are while it is open; and where the box's state
 /// lies. `noted`: as the daemon does it.
-fn granted(place: &Place, id: &VolumeId, noted: bool) -> Files {
+fn granted(place: &tempfile::TempDir, id: &VolumeId, noted: bool) -> Files {
     let keys = peer::Identity { secret_key: [1; 32], public_key: [2; 32] };
     let local = Local::new(Identity::new(BoxName::new("box1").unwrap(), &keys), Intent::default());
-    own_store::create(&place.0, &local).unwrap();
+    own_store::create(place.path(), &local).unwrap();
     let mut keeper = Ledger::new(&local);
     let (sender, events) = channel();
     let tell = move |event| sender.send(event).unwrap();
-    let thread = StoreThread::start(own_store::store_dir(&place.0), OWN_CARE, tell).unwrap();
+    let thread = StoreThread::start(own_store::store_dir(place.path()), OWN_CARE, tell).unwrap();
     let next = || events.recv_timeout(Duration::from_secs(20)).unwrap();
     assert!(matches!(next(), StoreEvent::Opened(Ok((_, None)))));
     let mut commit = |ops, is_vote| {
@@ -306,7 +289,7 @@ fn granted(place: &Place, id: &VolumeId, noted: bool) -> Files {
         commit(Ledger::vote(id, Some(&Vote { grant, asked: 0, known: true, behind: false })), true);
         (0..20).for_each(|n| commit(own_store::ops(&vec![Change::Put(pool(n))]), false));
     }
-    let found = files(&own_store::store_dir(&place.0));
+    let found = files(&own_store::store_dir(place.path()));
     thread.stop().unwrap();
     found
 }
@@ -314,9 +297,9 @@ fn granted(place: &Place, id: &VolumeId, noted: bool) -> Files {
 #[test]
 fn a_grant_that_is_lost_with_the_end_of_the_log_is_noticed() {
     let id = VolumeId::parse("0123456789abcdef").unwrap();
-    let (place, work) = (Place::new("granted"), Place::new("granted-work"));
+    let (place, work) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     for noted in [true, false] {
-        drop(fs::remove_dir_all(&place.0));
+        drop(fs::remove_dir_all(place.path()));
         let whole = granted(&place, &id, noted);
         let log = Path::new("db/db");
         let end = whole[log].iter().rposition(|byte| *byte != 0).unwrap() + 1;
@@ -324,8 +307,8 @@ fn a_grant_that_is_lost_with_the_end_of_the_log_is_noticed() {
         for to in (0..end).rev().step_by(end / 60 + 1) {
             let mut files = whole.clone();
             files.get_mut(log).unwrap()[to..].fill(0);
-            put_back(&work.0, &files);
-            let Ok((records, rebuilt)) = open(&work.0, OWN_CARE) else { continue };
+            put_back(work.path(), &files);
+            let Ok((records, rebuilt)) = open(work.path(), OWN_CARE) else { continue };
             let votes = records.keys().filter(|key| key.starts_with("vote/")).count();
             let grant = records.get(&format!("vote/{id}")).is_some_and(|vote| {
                 serde_json::from_slice::<Vote>(vote).is_ok_and(|vote| vote.grant.is_some())
@@ -337,7 +320,7 @@ fn a_grant_that_is_lost_with_the_end_of_the_log_is_noticed() {
                 }
                 None => unnoticed += usize::from(!grant),
             }
-            assert_eq!(open(&work.0, OWN_CARE), Ok((records, None)), "after {to}: opened once more");
+            assert_eq!(open(work.path(), OWN_CARE), Ok((records, None)), "after {to}: opened once more");
         }
         // Without the note sled opens with what was before the grant: nothing granted, and the box takes it
         // for all that it did.

@@ -146,18 +146,18 @@ fn random_ms(below: u64) -> Duration {
 
 /// An ext4 file system on a loop device.
 struct Disk {
-    base: PathBuf,
+    base: tempfile::TempDir,
     device: String,
 }
 
 impl Disk {
-    fn new(name: &str, size_bytes: u64) -> Result<Disk, String> {
+    fn new(size_bytes: u64) -> Result<Disk, String> {
         if !nix::unistd::geteuid().is_root() {
             return Err("not root".into());
         }
-        let base = std::env::temp_dir().join(format!("holdfast-cut-{}-{name}", std::process::id()));
-        fs::create_dir_all(base.join("mnt")).map_err(|error| error.to_string())?;
-        let image = base.join("image");
+        let base = tempfile::tempdir().unwrap();
+        fs::create_dir_all(base.path().join("mnt")).map_err(|error| error.to_string())?;
+        let image = base.path().join("image");
         File::create(&image).and_then(|file| file.set_len(size_bytes)).map_err(|error| error.to_string())?;
         run("mkfs.ext4", &["-q", "-F", image.to_str().unwrap()])?;
         let device = run("losetup", &["--find", "--show", image.to_str().unwrap()])?;
@@ -167,7 +167,7 @@ impl Disk {
     }
 
     fn path(&self) -> PathBuf {
-        self.base.join("mnt")
+        self.base.path().join("mnt")
     }
 
     fn mount(&self) -> Result<(), String> {
@@ -199,7 +199,6 @@ impl Drop for Disk {
     fn drop(&mut self) {
         let _ = umount2(&self.path(), MntFlags::MNT_DETACH);
         let _ = run("losetup", &["--detach", &self.device]);
-        let _ = fs::remove_dir_all(&self.base);
     }
 }
 
@@ -234,7 +233,7 @@ fn say(line: &str) {
 
 #[test]
 fn what_was_acknowledged_survives_a_power_cut() {
-    let disk = match Disk::new("power", 64 << 20) {
+    let disk = match Disk::new(64 << 20) {
         Ok(disk) => disk,
         Err(why) => return say(&format!("SKIPPED: {why}")),
     };
@@ -260,20 +259,20 @@ fn what_was_acknowledged_survives_a_power_cut() {
 
 #[test]
 fn what_was_acknowledged_survives_kill_9() {
-    let dir = std::env::temp_dir().join(format!("holdfast-kill-{}", std::process::id()));
+    let temp = tempfile::tempdir().unwrap();
+    let dir = temp.path();
     let mut total = 0;
     for kill in 1..=10 {
-        let acked = write_until(&dir, random_ms(150), |child| child.kill().unwrap());
-        let last = check(&dir).unwrap_or_else(|error| panic!("kill {kill}: {error}"));
+        let acked = write_until(dir, random_ms(150), |child| child.kill().unwrap());
+        let last = check(dir).unwrap_or_else(|error| panic!("kill {kill}: {error}"));
         assert!(last >= acked.max(total), "kill {kill}: {acked} was acknowledged, {last} is there");
         total = last;
     }
-    fs::remove_dir_all(&dir).unwrap();
 }
 
 #[test]
 fn a_store_on_a_full_disk_still_opens() {
-    let disk = match Disk::new("full", 16 << 20) {
+    let disk = match Disk::new(16 << 20) {
         Ok(disk) => disk,
         Err(why) => return say(&format!("SKIPPED: {why}")),
     };
@@ -297,7 +296,7 @@ fn a_store_on_a_full_disk_still_opens() {
 
 #[test]
 fn a_store_whose_disk_is_frozen_keeps_no_other_from_its_own() {
-    let disk = match Disk::new("frozen", 64 << 20) {
+    let disk = match Disk::new(64 << 20) {
         Ok(disk) => disk,
         Err(why) => return say(&format!("SKIPPED: {why}")),
     };
@@ -310,7 +309,7 @@ fn a_store_whose_disk_is_frozen_keeps_no_other_from_its_own() {
     let holdfast = env!("CARGO_BIN_EXE_holdfast").into();
     let meta = StoreThread::start_apart(holdfast, disk.path().join("store"), || (), open("meta")).unwrap();
     assert!(matches!(next(), Some(("meta", StoreEvent::Opened(Ok(_))))));
-    let own = StoreThread::start(disk.base.join("own"), OWN_CARE, open("own")).unwrap();
+    let own = StoreThread::start(disk.base.path().join("own"), OWN_CARE, open("own")).unwrap();
     assert!(matches!(next(), Some(("own", StoreEvent::Opened(Ok(_))))));
     let mount_point = disk.path();
     let freeze = |how| run("fsfreeze", &[how, mount_point.to_str().unwrap()]).unwrap();

@@ -26,14 +26,6 @@ fn name(path: &Path) -> &str {
     path.file_name().unwrap().to_str().unwrap()
 }
 
-fn place() -> PathBuf {
-    static NUMBER: AtomicU32 = AtomicU32::new(0);
-    let number = NUMBER.fetch_add(1, Ordering::Relaxed);
-    let dir = std::env::temp_dir().join(format!("holdfast-units-{}-{number}", std::process::id()));
-    fs::create_dir_all(&dir).unwrap();
-    dir
-}
-
 /// A tool of the system; None, and a line that says so, where there is none.
 fn tool(tool: &str, args: impl FnOnce(&mut Command)) -> Option<Output> {
     let mut command = Command::new(tool);
@@ -75,8 +67,9 @@ fn complaints(output: &Output) -> Vec<String> {
 
 #[test]
 fn systemd_understands_the_units() {
-    let dir = place();
-    if let Some(output) = verify(&dir) {
+    let temp = tempfile::tempdir().unwrap();
+    let dir = temp.path();
+    if let Some(output) = verify(dir) {
         assert!(output.status.success() && complaints(&output).is_empty(), "{}", said(&output));
         // The same with a fault, so that a silent tool is no proof.
         let unit = dir.join("holdfast-volumes.service");
@@ -88,7 +81,6 @@ fn systemd_understands_the_units() {
         });
         assert!(said(&output.unwrap()).contains("oneshoot"));
     }
-    fs::remove_dir_all(dir).unwrap();
 }
 
 /// The values of a key, from all of its lines.
@@ -138,7 +130,8 @@ fn a_service_outlives_the_daemon_but_stops_first_at_shutdown() {
 
 #[test]
 fn everything_is_installed() {
-    let dir = place();
+    let temp = tempfile::tempdir().unwrap();
+    let dir = temp.path();
     let Some(planned) = tool("make", |command| {
         command.current_dir(repo()).args(["--dry-run", "install", "DESTDIR=/nowhere"]);
     }) else {
@@ -154,7 +147,6 @@ fn everything_is_installed() {
         assert!(by_name || planned.contains(&format!("{folder}/{kind}")), "{}:\n{planned}", path.display());
     }
     assert!(planned.contains("initramfs-tools/scripts/init-premount/holdfast"), "{planned}");
-    fs::remove_dir_all(dir).unwrap();
 }
 
 fn shell_files() -> Vec<PathBuf> {
@@ -165,7 +157,8 @@ fn shell_files() -> Vec<PathBuf> {
 /// none.
 #[test]
 fn a_mount_of_a_volume_waits_for_it_alone() {
-    let dir = place();
+    let temp = tempfile::tempdir().unwrap();
+    let dir = temp.path();
     let at = |part: &str| dir.join(part).to_str().unwrap().to_owned();
     let places = ["normal", "early", "late"].map(at);
     places.iter().for_each(|place| fs::create_dir(place).unwrap());
@@ -200,7 +193,6 @@ fn a_mount_of_a_volume_waits_for_it_alone() {
     fs::write(dir.join("normal/srv-db.mount"), text.replace("[Unit]\n", waits)).unwrap();
     let without = verified(format!("{}:{}:", places[1], places[0]));
     assert_eq!((with_ours, without), (Some(false), Some(true)));
-    fs::remove_dir_all(dir).unwrap();
 }
 
 #[test]
@@ -233,14 +225,14 @@ fn run_hook(dir: &Path) -> Output {
 
 #[test]
 fn the_hook_takes_modules_and_leaves_volume_groups_to_lvm() {
-    let dir = place();
-    let output = run_hook(&dir);
+    let temp = tempfile::tempdir().unwrap();
+    let dir = temp.path();
+    let output = run_hook(dir);
     assert!(output.status.success(), "{}", said(&output));
     assert!(fs::read_to_string(dir.join("modules")).unwrap().ends_with("dm_mod drbd\n"));
     // LVM says once that a group is complete. Rules that keep it from activating one then leave that inactive
     // for good.
     assert!(!dir.join("made").exists(), "it puts in nothing but modules");
-    fs::remove_dir_all(dir).unwrap();
 }
 
 /// A core would have the keys in it.

@@ -64,13 +64,9 @@ pub struct Site {
     worker: Option<JoinHandle<()>>,
 }
 
-/// A directory that no other test has.
+/// A new directory. It is not removed automatically, which could descend into a mounted tree.
 pub fn place() -> PathBuf {
-    static COUNT: AtomicU32 = AtomicU32::new(0);
-    let number = COUNT.fetch_add(1, Ordering::Relaxed);
-    let at = std::env::temp_dir().join(format!("holdfast-tree-{}-{number}", std::process::id()));
-    fs::create_dir_all(&at).unwrap();
-    at
+    tempfile::tempdir().unwrap().keep()
 }
 
 /// Why nothing can be mounted here; said once per test, past the capture of the test runner.
