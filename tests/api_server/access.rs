@@ -13,8 +13,8 @@ use tokio_rustls::rustls::{
     pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject},
 };
 
-use super::lab::{Lab, ask, connect, curl, exchange, request, until};
-use crate::skip::skip;
+use super::lab::{Lab, ask, connect, curl, exchange, request};
+use crate::{poll::until, skip::skip};
 
 /// Debian's nobody, of the group nogroup.
 const NOBODY: u32 = 65534;

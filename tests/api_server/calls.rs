@@ -4,8 +4,9 @@ use std::{fs, io::Write};
 
 use super::{
     access::certificate,
-    lab::{Lab, ask, connect, exchange, request, until},
+    lab::{Lab, ask, connect, exchange, request},
 };
+use crate::poll::until;
 
 const GROUPS: &str = "POST /v1/resource-groups";
 

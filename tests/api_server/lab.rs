@@ -18,19 +18,9 @@ use nix::{
     unistd::Pid,
 };
 
-use crate::skip::skip;
+use crate::{poll::TIMEOUT, skip::skip};
 
-/// Only a failing test waits this long.
-const WITHIN: Duration = Duration::from_secs(120);
 const PROGRAM: &str = env!("CARGO_BIN_EXE_holdfast");
-
-pub fn until(what: &str, mut holds: impl FnMut() -> bool) {
-    let begun = Instant::now();
-    while !holds() {
-        assert!(begun.elapsed() < WITHIN, "not within {WITHIN:?}: {what}");
-        sleep(Duration::from_millis(50));
-    }
-}
 
 pub struct Process(pub Child);
 
@@ -144,7 +134,7 @@ pub fn curl(command: &mut Command, line: &str) -> Answer {
 
 pub fn connect(address: &str) -> TcpStream {
     let stream = TcpStream::connect(address).unwrap();
-    stream.set_read_timeout(Some(WITHIN)).unwrap();
+    stream.set_read_timeout(Some(TIMEOUT)).unwrap();
     stream
 }
 

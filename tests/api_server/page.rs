@@ -5,8 +5,9 @@ use serde_json::json;
 
 use super::{
     browser::Browser,
-    lab::{Lab, ask, until},
+    lab::{Lab, ask},
 };
+use crate::poll::until;
 
 const MARKUP: &str = "<img src=x onerror=alert(1)>";
 

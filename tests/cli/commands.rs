@@ -22,6 +22,9 @@ use holdfast::{
     edge::{peer, store::db::Store},
     own_store::{self, Identity, Local},
 };
+use nix::sys::inotify::{AddWatchFlags, InitFlags, Inotify};
+
+use crate::support::poll::until;
 
 #[test]
 fn what_could_not_be_said_is_an_error_but_a_closed_pipe_is_none() {
@@ -264,9 +267,16 @@ fn wait_goes_on_when_a_box_failed_once_since_it_tries_again() {
     let output = wait("1").wait_with_output().unwrap();
     let why = String::from_utf8(output.stderr).unwrap();
     assert!(output.status.code() == Some(1) && why.contains("db is still failed: box2: adjust db"), "{why}");
-    let mut waits = wait("60");
-    std::thread::sleep(std::time::Duration::from_millis(500));
-    assert!(waits.try_wait().unwrap().is_none(), "it waits");
+    let inotify = Inotify::init(InitFlags::IN_NONBLOCK | InitFlags::IN_CLOEXEC).unwrap();
+    // The opens keep the kernel from merging the first two reads into one event.
+    inotify.add_watch(&state, AddWatchFlags::IN_ACCESS | AddWatchFlags::IN_OPEN).unwrap();
+    let (mut waits, mut reads) = (wait("60"), 0);
+    until("it finds the volume, sees the failure and reads again", || {
+        assert!(waits.try_wait().unwrap().is_none(), "it waits");
+        let events = inotify.read_events().unwrap_or_default();
+        reads += events.iter().filter(|event| event.mask == AddWatchFlags::IN_ACCESS).count();
+        reads >= 3
+    });
     fs::write(&state, "ready\n").unwrap();
     assert!(waits.wait().unwrap().success());
 }

@@ -18,8 +18,8 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// Everything that is waited for comes so soon, also on a busy machine.
-const WITHIN: Duration = Duration::from_secs(60);
+use crate::support::poll::{TIMEOUT, until};
+
 /// Who is nobody in Debian.
 const NOBODY: &str = "65534";
 
@@ -40,14 +40,6 @@ fn skipped(test: &str) -> bool {
 /// An unused path: the sandbox removes only a directory that it has created.
 fn place() -> PathBuf {
     tempfile::tempdir().unwrap().path().to_owned()
-}
-
-fn until(what: &str, mut holds: impl FnMut() -> bool) {
-    let begun = Instant::now();
-    while !holds() {
-        assert!(begun.elapsed() < WITHIN, "not within {WITHIN:?}: {what}");
-        sleep(Duration::from_millis(20));
-    }
 }
 
 fn mounts_below(dir: &Path) -> Vec<String> {
@@ -84,7 +76,7 @@ impl Sandbox {
     fn read_to(&mut self, begins: &str) -> String {
         let mut text = String::new();
         loop {
-            let line = self.out.recv_timeout(WITHIN);
+            let line = self.out.recv_timeout(TIMEOUT);
             let line = line.unwrap_or_else(|why| panic!("no line {begins:?} ({why}) after: {text}")) + "\n";
             text.push_str(&line);
             if line.starts_with(begins) {

@@ -12,7 +12,7 @@ use std::{
 use serde_json::{Value, json};
 
 use super::site::{FAULTS, Site, THIN};
-use crate::support::{mounted_tree::place, skip};
+use crate::support::{poll::until, skip};
 
 const PROMTOOL: &str = "target/prometheus/usr/bin/promtool";
 
@@ -76,17 +76,16 @@ impl Scratch {
             "--storage.tsdb.path",
             &data,
         ]);
-        self.1 = Some(server.stderr(File::create(&log).unwrap()).spawn().unwrap());
-        for _ in 0..600 {
-            let said = fs::read_to_string(&log).unwrap();
-            if let Some((_, rest)) =
-                said.split_once("\"Listening on\" address=").filter(|_| said.contains("is ready"))
-            {
-                return format!("http://{}", rest.split_whitespace().next().unwrap());
-            }
-            sleep(Duration::from_millis(100));
-        }
-        panic!("Prometheus does not start: {}", fs::read_to_string(&log).unwrap());
+        let server = self.1.insert(server.stderr(File::create(&log).unwrap()).spawn().unwrap());
+        let mut said = String::new();
+        until("Prometheus listens", || {
+            let ended = server.try_wait().unwrap();
+            said = fs::read_to_string(&log).unwrap();
+            assert_eq!(ended, None, "{said}");
+            said.contains("is ready") && said.contains("Listening on")
+        });
+        let (_, rest) = said.split_once("\"Listening on\" address=").unwrap();
+        format!("http://{}", rest.split_whitespace().next().unwrap())
     }
 }
 

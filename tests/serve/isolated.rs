@@ -19,8 +19,6 @@ use holdfast::{
 use crate::skip::skip;
 
 const INSIDE: &str = "HOLDFAST_TEST_ISOLATED";
-/// Only a failing test waits this long.
-pub const PATIENCE: Duration = Duration::from_secs(120);
 
 /// Runs the calling test again with its own network, processes and mounts, and empty /run and /srv.
 pub fn isolated(test: impl FnOnce()) {
@@ -50,15 +48,6 @@ pub fn sh(script: &str) -> String {
     let output = Command::new("sh").args(["-ec", script]).output().unwrap();
     assert!(output.status.success(), "{script}: {}", String::from_utf8_lossy(&output.stderr));
     String::from_utf8(output.stdout).unwrap().trim().to_owned()
-}
-
-#[track_caller]
-pub fn until(mut condition: impl FnMut() -> bool) {
-    let begun = Instant::now();
-    while !condition() {
-        assert!(begun.elapsed() < PATIENCE, "it never happened");
-        thread::sleep(Duration::from_millis(5));
-    }
 }
 
 #[track_caller]

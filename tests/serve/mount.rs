@@ -12,8 +12,8 @@ use holdfast::{
     serve::mount::{Filesystem, Unmounting, resolve},
 };
 
-use super::isolated::{isolated, says, sh, until};
-use crate::skip::skip;
+use super::isolated::{isolated, says, sh};
+use crate::{poll::until, skip::skip};
 
 /// A loop device on /run/NAME, which the kernel detaches at its last close.
 struct Disk {
@@ -108,12 +108,12 @@ fn only_the_users_of_a_busy_mount_are_killed() {
         let [mut bystander, users @ ..] = scripts.map(|script| {
             let child =
                 Command::new("sh").args(["-c", &format!("{script}; exec sleep 999")]).spawn().unwrap();
-            until(|| sh(&format!("cat /proc/{}/comm", child.id())) == "sleep");
+            until("the holder runs", || sh(&format!("cat /proc/{}/comm", child.id())) == "sleep");
             child
         });
         let mut unmounting = Unmounting::default();
         says(unmounting.attempt(disk.number()).err(), &format!("busy by sleep (pid {})", users[0].id()));
-        until(|| unmounting.attempt(disk.number()).is_ok());
+        until("it is unmounted", || unmounting.attempt(disk.number()).is_ok());
         assert_eq!(users.map(|mut user| user.wait().unwrap().signal().unwrap()), [15, 15, 9]);
         assert_eq!(bystander.try_wait().unwrap(), None);
     });

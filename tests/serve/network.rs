@@ -9,7 +9,8 @@ use std::{
 
 use holdfast::{edge::system::address, serve::network::Network};
 
-use super::isolated::{config, files, isolated, says, sh, until};
+use super::isolated::{config, files, isolated, says, sh};
+use crate::poll::until;
 
 const BOTH: &str = "address=192.0.2.50/24,2001:db8::50/64";
 const IPS: [&str; 2] = ["192.0.2.50", "2001:db8::50"];
@@ -26,7 +27,7 @@ pub fn wired(test: impl FnOnce()) {
             sh(&format!("{ip} address add 192.0.2.{host}/24 dev eth0; {ip} link set eth0 up"));
             sh(&format!("{ip} address add 2001:db8::{host}/64 dev eth0 nodad"));
         }
-        until(|| {
+        until("the link is up", || {
             sh("ip address show eth0 -tentative; ip -n client address show -tentative")
                 .matches("fe80")
                 .count()
@@ -55,7 +56,9 @@ fn an_address_is_announced_but_never_the_boxs_own_or_its_source() {
             sh(&format!("ip -n client neighbour add {ip} lladdr 02:00:00:00:00:09 dev eth0 nud stale"));
         }
         network.raise().and_then(|()| network.open()).unwrap();
-        until(|| IPS.iter().all(|ip| sh(&format!("ip -n client neighbour show {ip}")).contains(MAC)));
+        until("the client knows the new MAC", || {
+            IPS.iter().all(|ip| sh(&format!("ip -n client neighbour show {ip}")).contains(MAC))
+        });
         // Also when the box's address is the younger one.
         sh("ip address del 192.0.2.1/24 dev eth0; ip address add 192.0.2.1/24 dev eth0");
         assert_eq!((held(), own.len(), &own), (2, 2, &address::own().unwrap()));
@@ -115,7 +118,7 @@ fn cutting_off_resets_both_ends_of_the_services_connections_only() {
         });
         network.cut_off().unwrap();
         for (mut client, mut server) in served {
-            until(|| client.try_wait().unwrap().is_some());
+            until("the client exits", || client.try_wait().unwrap().is_some());
             assert_eq!(server.read(&mut [0]).unwrap_err().kind(), ErrorKind::ConnectionAborted);
         }
         assert!(other.1.take_error().unwrap().is_none());
@@ -134,7 +137,7 @@ fn a_withdrawn_or_removed_address_returns_and_a_lost_link_is_noticed() {
         sh("ip address del 192.0.2.50/32 dev eth0");
         assert_eq!((held(), network.check(), held()), (1, Ok(()), 2));
         sh("ip -n client link set eth0 down");
-        until(|| network.check() == Err("the link on eth0 is down".to_owned()));
+        until("the link is down", || network.check() == Err("the link on eth0 is down".to_owned()));
         says(network.lacks(), "lacks a link on eth0");
         sh("ip address del 192.0.2.50/32 dev eth0");
         says(network.check().err(), "removed the address 192.0.2.50");

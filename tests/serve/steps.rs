@@ -17,9 +17,10 @@ use holdfast::{
 };
 
 use super::{
-    isolated::{PATIENCE, config, fake_systemctl, files, isolated, says, sh, systemctl_calls},
+    isolated::{config, fake_systemctl, files, isolated, says, sh, systemctl_calls},
     network::{held, wired},
 };
+use crate::poll::TIMEOUT;
 
 #[derive(Default)]
 struct Volume {
@@ -72,7 +73,7 @@ fn a_start_that_drbd_or_systemd_refuses_leaves_nothing_active() {
         let idle = Unit { crc: config("mount=/srv/db").crc(), ..Unit::default() };
         assert_eq!(unit(&services), idle);
         services.apply(&start(1), &Volume { refuses: true, ..Volume::default() }).unwrap_err();
-        told.recv_timeout(PATIENCE).unwrap();
+        told.recv_timeout(TIMEOUT).unwrap();
         assert_eq!((unit(&services), systemctl_calls().len()), (idle, 0));
         (0..2).for_each(|_| services.apply(&start(1), &volume).unwrap());
         assert_eq!(systemctl_calls(), ["start holdfast-serve@db.service"]);
@@ -132,7 +133,7 @@ fn what_is_lacking_is_cached_and_its_remedy_noticed() {
         (0..100).for_each(|_| says(unit(&services).lacks, "lacks the unit a.service"));
         assert!(systemctl_calls().len() < 100);
         sh("sed -i s/not-found/loaded/ /run/unit");
-        told.recv_timeout(PATIENCE).unwrap();
+        told.recv_timeout(TIMEOUT).unwrap();
         assert_eq!(unit(&services).lacks, None);
     });
 }

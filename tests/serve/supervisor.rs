@@ -16,7 +16,8 @@ use holdfast::{
     },
 };
 
-use super::isolated::{config, until};
+use super::isolated::config;
+use crate::poll::until;
 
 const START: &str = "+Volume +Mount +Addresses +Export +Units +Open";
 const STOP: &str = "-Units -Addresses -Export -Mount -Volume";
@@ -39,7 +40,7 @@ impl Fake {
 
     fn call(&self, name: &str) -> Result<(), String> {
         self.calls.lock().unwrap().push(name.to_owned());
-        until(|| !self.has(&format!("{name}:hangs")));
+        until("the call is released", || !self.has(&format!("{name}:hangs")));
         if self.has(&format!("{name}:fails")) { Err(format!("{name} failed")) } else { Ok(()) }
     }
 }
@@ -128,11 +129,11 @@ impl Run {
     }
 
     fn reaches(&self, phase: Phase) {
-        until(|| self.files.state().unwrap().phase == phase);
+        until("the phase is reached", || self.files.state().unwrap().phase == phase);
     }
 
     fn is_stuck(&self, why: &str) {
-        until(|| self.files.state().unwrap().stuck.as_deref() == Some(why));
+        until("it is stuck", || self.files.state().unwrap().stuck.as_deref() == Some(why));
         assert_eq!(self.files.state().unwrap().phase, Phase::Stopping);
     }
 
@@ -186,9 +187,9 @@ fn lost_quorum_cuts_clients_off_and_then_fails_the_io_wherever_the_worker_hangs(
             run.reaches(Phase::Running);
             run.stop();
         }
-        until(|| run.calls().ends_with(hanging));
+        until("the call hangs", || run.calls().ends_with(hanging));
         run.drbd(Access::Lost("no quorum"));
-        until(|| run.calls().ends_with(&format!("{hanging} -Addresses force")));
+        until("the stop is forced", || run.calls().ends_with(&format!("{hanging} -Addresses force")));
         run.set_faults("");
         assert!(run.ends((!is_stop).then_some("no quorum")).ends_with("-Volume"));
     }
@@ -230,7 +231,7 @@ fn a_stop_during_a_freeze_cuts_clients_off_and_waits() {
     run.drbd(Access::Frozen);
     run.stop();
     run.is_stuck("the volume's I/O is frozen");
-    until(|| run.calls() == "withdraw -Addresses");
+    until("the addresses are withdrawn", || run.calls() == "withdraw -Addresses");
     run.drbd(Access::Writable);
     assert_eq!(run.ends(None), format!("withdraw -Addresses {STOP}"));
 }
@@ -248,9 +249,10 @@ fn a_busy_mount_forces_the_demotion_and_stays_stopping() {
 #[test]
 fn a_shutdown_waits_for_a_slow_stop_but_not_for_a_frozen_or_failing_one() {
     let run = Run::running(PATIENT, "-Mount:hangs");
-    let needs_time = |needs| until(|| *run.fake.needs_time.lock().unwrap() == needs);
+    let needs_time =
+        |needs| until("the timeout request changes", || *run.fake.needs_time.lock().unwrap() == needs);
     run.stop();
-    until(|| run.calls().ends_with("-Mount"));
+    until("it unmounts", || run.calls().ends_with("-Mount"));
     for access in [Access::Writable, Access::Frozen, Access::Writable] {
         run.drbd(access);
         needs_time(access == Access::Writable);

@@ -15,6 +15,7 @@ use nix::poll::{PollFd, PollFlags, poll};
 
 use crate::support::{
     mounted_tree::{Site, place, skipped},
+    poll::until,
     sample_cluster as world,
 };
 use holdfast::{
@@ -269,9 +270,9 @@ fn an_open_file_is_one_snapshot_until_it_is_read_from_the_beginning_again() {
     let mut begin = [0; 8];
     file.read_exact(&mut begin).unwrap();
     site.change(|view| world::syncing(view, "placed", "box2", "box3", Some(5000)));
-    while fs::read_to_string(site.at.join("volumes/placed/state")).unwrap() != "syncing 50%\n" {
-        sleep(Duration::from_millis(5));
-    }
+    until("the state changes", || {
+        fs::read_to_string(site.at.join("volumes/placed/state")).unwrap() == "syncing 50%\n"
+    });
     let mut rest = String::new();
     file.read_to_string(&mut rest).unwrap();
     assert_eq!((&begin, rest.as_str()), (b"syncing ", "43%\n"));
@@ -282,18 +283,14 @@ fn an_open_file_is_one_snapshot_until_it_is_read_from_the_beginning_again() {
 fn a_write_that_is_never_answered_holds_nobody_else_up() {
     let Some(site) = site("never_answered") else { return };
     site.change(|view| world::add(view, world::volume("stuck", 55, None)));
-    while !site.at.join("volumes/stuck").exists() {
-        sleep(Duration::from_millis(5));
-    }
+    until("the volume appears", || site.at.join("volumes/stuck").exists());
     let mut child = Command::new("bash")
         .args(["-c", "echo 1G > volumes/stuck/size"])
         .current_dir(&site.at)
         .stderr(Stdio::piped())
         .spawn()
         .unwrap();
-    while site.wishes().is_empty() {
-        sleep(Duration::from_millis(5));
-    }
+    until("the request arrives", || !site.wishes().is_empty());
     assert_eq!(
         site.good(
             "cat volumes/stuck/size volumes/db/size; ls volumes | wc -l; mkdir volumes/n; rmdir volumes/n"
@@ -338,13 +335,9 @@ fn a_volume_that_comes_back_is_alive_where_somebody_stood_in_the_removed_one() {
             site.good("rmdir volumes/new; mkdir volumes/new");
         } else {
             site.change(|view| world::change_intent(view, |intent| intent.volumes.remove("new")));
-            while site.at.join("volumes/new").exists() {
-                sleep(Duration::from_millis(5));
-            }
+            until("the volume disappears", || !site.at.join("volumes/new").exists());
             site.change(|view| world::add(view, world::volume("new", 78, None)));
-            while !site.at.join("volumes/new").exists() {
-                sleep(Duration::from_millis(5));
-            }
+            until("the volume reappears", || site.at.join("volumes/new").exists());
         }
         assert_eq!(site.good(look), all, "{by}");
         assert_eq!(site.good("cat volumes/new/state; echo 1G > volumes/new/size"), "unsized\n", "{by}");
@@ -383,11 +376,7 @@ fn after_a_killed_daemon_the_tree_is_mounted_again() {
         .stdout(Stdio::null())
         .spawn()
         .unwrap();
-    let begin = Instant::now();
-    while fs::read_to_string(at.join("name")).ok().as_deref() != Some("-\n") {
-        assert!(begin.elapsed() < Duration::from_secs(30), "the child did not mount");
-        sleep(Duration::from_millis(20));
-    }
+    until("the child mounts", || fs::read_to_string(at.join("name")).ok().as_deref() == Some("-\n"));
     child.kill().unwrap();
     child.wait().unwrap();
     let error = fs::read_to_string(at.join("name")).unwrap_err();
