@@ -17,7 +17,6 @@ use holdfast::{
     edge::drbd::fence_socket::{FenceRequest, FenceSocket},
 };
 
-/// A folder of its own, and the socket in it.
 fn socket_in(place: &tempfile::TempDir) -> PathBuf {
     place.path().join("run/fence")
 }

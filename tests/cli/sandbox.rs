@@ -10,12 +10,8 @@ use std::{
     os::unix::fs::PermissionsExt,
     path::{Path, PathBuf},
     process::{Child, Command, ExitStatus, Output, Stdio},
-    sync::{
-        atomic::{AtomicU32, Ordering},
-        mpsc::{Receiver, channel},
-    },
-    thread::{self, sleep},
-    time::{Duration, Instant},
+    sync::mpsc::{Receiver, channel},
+    thread::{self},
 };
 
 use crate::support::poll::{TIMEOUT, until};

@@ -6,7 +6,6 @@ use holdfast::core::{
         drbd::{
             Counters, Device, Resource,
             bitmaps::Peers,
-            options::Options,
             res_file::{self, ConfFile},
         },
         intent::{Assignment, Leg},

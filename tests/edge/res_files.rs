@@ -4,7 +4,7 @@
 //! `HOLDFAST_RENEW=1 cargo test --test all edge::res_files::` writes the golden files anew; look at the difference then.
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::BTreeMap,
     fs,
     path::{Path, PathBuf},
     process::Command,
@@ -13,7 +13,6 @@ use std::{
 use holdfast::core::model::{
     drbd::{
         DrbdVersion,
-        bitmaps::Peers,
         numbers::{META_MINOR, META_NAME, META_PORT, META_SIZE},
         options::{Options, Setting, TABLE, Values},
         res_file,

@@ -1,10 +1,7 @@
 //! DRBD's events and /proc/drbd: what is told is what was said. A broken line is an error, and a stream that
 //! is cut off anywhere has told the beginning of what the whole one tells.
 
-use std::{
-    collections::BTreeMap, fs, os::unix::fs::PermissionsExt, path::PathBuf, sync::mpsc::channel,
-    time::Duration,
-};
+use std::{collections::BTreeMap, fs, os::unix::fs::PermissionsExt, sync::mpsc::channel, time::Duration};
 
 use super::{
     make,

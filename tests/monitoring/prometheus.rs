@@ -3,10 +3,8 @@
 use std::{
     collections::BTreeMap,
     fs::{self, File},
-    path::{self, PathBuf},
+    path::{self},
     process::{Child, Command},
-    thread::sleep,
-    time::Duration,
 };
 
 use serde_json::{Value, json};

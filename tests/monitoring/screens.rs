@@ -31,7 +31,7 @@ fn after(screen: &mut Screen, keys: &[KeyCode]) -> String {
 fn each_fault_shows_its_cause_and_command() {
     for fault in FAULTS {
         let text = after(&mut screen(&mut fault.happen(), FULL), &[]);
-        golden(&format!("tests/monitoring/screens/{}.txt", fault.code), &text);
+        golden(format!("tests/monitoring/screens/{}.txt", fault.code), &text);
         assert!(
             text.lines().nth(2).unwrap().ends_with(&format!("{}  $ {}", fault.code, fault.command)),
             "{text}"
@@ -44,7 +44,7 @@ fn rates_resyncs_and_pages_need_neither_colour_nor_unicode() {
     let mut screen = screen(&mut Site::busy(), Theme::default());
     for (name, keys) in [("busy", &[][..]), ("volume", &[Down, Enter]), ("box", &[Esc, Tab, Down, Enter])] {
         let text = after(&mut screen, keys);
-        golden(&format!("tests/monitoring/screens/{name}.txt"), &text);
+        golden(format!("tests/monitoring/screens/{name}.txt"), &text);
         assert!(text.chars().all(|c| matches!(c, '\n' | ' '..='~')), "{text}");
         let mut buffer = Buffer::empty(Rect::new(0, 0, 80, 24));
         screen.draw(&mut buffer);

@@ -1,12 +1,6 @@
 //! What the tests of the service unit share: private namespaces, and a stand-in for systemctl.
 
-use std::{
-    fs,
-    path::Path,
-    process::Command,
-    thread,
-    time::{Duration, Instant},
-};
+use std::{fs, path::Path, process::Command, thread};
 
 use holdfast::{
     core::model::{

@@ -14,7 +14,6 @@ use holdfast::core::{
             Role,
             bitmaps::Peers,
             numbers::{META_NAME, MINOR_FIRST, PORT_FIRST},
-            options::Options,
             res_file::{self, ConfFile},
         },
         intent::*,

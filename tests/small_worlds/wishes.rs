@@ -16,9 +16,7 @@ use holdfast::core::{
     model::{
         drbd::{
             ConnectionState, Device, DiskState, ReplicationState, Resource, Role,
-            bitmaps::Peers,
             numbers::{MINOR_FIRST, PORT_FIRST},
-            options::Options,
         },
         intent::*,
         report::{Known, Lv, Report, Vg},

@@ -7,7 +7,6 @@ use std::{
     os::unix::fs::PermissionsExt,
     path::{Path, PathBuf},
     process::{Command, Output},
-    sync::atomic::{AtomicU32, Ordering},
 };
 
 fn repo() -> &'static Path {
@@ -130,8 +129,6 @@ fn a_service_outlives_the_daemon_but_stops_first_at_shutdown() {
 
 #[test]
 fn everything_is_installed() {
-    let temp = tempfile::tempdir().unwrap();
-    let dir = temp.path();
     let Some(planned) = tool("make", |command| {
         command.current_dir(repo()).args(["--dry-run", "install", "DESTDIR=/nowhere"]);
     }) else {

@@ -1,17 +1,14 @@
 //! A hand-made cluster of three boxes for the tests of the tree: one view of it, and the parts to change it
 //! with.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-};
+use std::{collections::BTreeMap, sync::Arc};
 
 use holdfast::{
     core::{
         model::{
             drbd::{
                 ConnectionState, Device, DiskState, DrbdVersion, Peer, PeerDevice, ReplicationState,
-                Resource, Role, bitmaps::Peers, options::Options,
+                Resource, Role,
             },
             intent::{
                 Assignment, Cluster, DiskWish, Group, Intent, Leg, Member, Place, Pool, Removal, Stamp,

@@ -24,7 +24,6 @@ use crate::core::{
             DrbdVersion,
             bitmaps::Peers,
             numbers::{META_MINOR, META_NAME, META_PORT, META_SIZE},
-            options::Options,
             res_file,
         },
         intent::{

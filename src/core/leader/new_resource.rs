@@ -1,11 +1,11 @@
 //! PURE: the DRBD resource of a new volume, before it has legs.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use super::{growth, taken};
 use crate::core::{
     model::{
-        drbd::{numbers::Numbers, options::Options},
+        drbd::numbers::Numbers,
         intent::{Assignment, Removal, Volume},
         refusal::Refusal,
         values::{names::VolumeName, size::Size},

@@ -71,7 +71,7 @@ fn send(to: &SocketAddr, text: &str) -> io::Result<()> {
 #[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
-    use std::{fs, sync::mpsc, thread};
+    use std::{sync::mpsc, thread};
 
     fn heard(socket: &UnixDatagram) -> String {
         let mut text = [0; 64];
