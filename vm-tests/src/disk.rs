@@ -11,11 +11,13 @@ use std::process::Command;
 const QCOW2_FROM_BYTES: u64 = 16 << 40;
 
 /// Commands that a disk does not support. A hard disk lacks both, a SATA SSD only write-zeroes.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, clap::Args)]
 pub struct Lacks {
-    /// It cannot free a range.
+    /// It cannot free a range, like a hard disk.
+    #[arg(long = "no-discard")]
     pub discard: bool,
-    /// It cannot zero a range unless it is sent the zeroes.
+    /// It cannot zero a range unless it is sent the zeroes, like a hard disk or a SATA SSD.
+    #[arg(long = "no-write-zeroes")]
     pub write_zeroes: bool,
 }
 

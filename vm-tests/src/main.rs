@@ -38,7 +38,8 @@ mod up;
 mod vm;
 
 use anyhow::{Context, Result};
-use args::{USAGE, Word};
+use args::Word;
+use clap::Parser;
 use client::{Input, call};
 use paths::Paths;
 use request::Request;
@@ -49,7 +50,15 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
-    match args::parse(env::args_os().skip(1)).and_then(act) {
+    let default = (env::args_os().len() == 1).then(|| "help".into());
+    let word = match Word::try_parse_from(env::args_os().chain(default)) {
+        Ok(word) => word,
+        Err(error) => {
+            drop(error.print());
+            return if error.use_stderr() { ExitCode::FAILURE } else { ExitCode::SUCCESS };
+        }
+    };
+    match act(word) {
         Ok(code) => ExitCode::from(u8::try_from(code).unwrap_or(u8::MAX)),
         Err(error) => {
             eprintln!("lab: {error:#}");
@@ -60,13 +69,9 @@ fn main() -> ExitCode {
 
 fn act(word: Word) -> Result<i32> {
     let request = match word {
-        // Three words need no repository: two are for the inside of a box.
+        // These two run inside a box and need no repository.
         Word::Agent => return agent::serve().map(|()| 0),
         Word::Network => return agent::network().map(|()| 0),
-        Word::Help => {
-            print!("{USAGE}");
-            return Ok(0);
-        }
         Word::Up { boxes, disks, disk_bytes, bare } => {
             let wish = up::Wish { boxes, disks, disk_bytes, is_bare: bare };
             return up::up(&Paths::find()?, wish).map(|()| 0);
@@ -84,10 +89,10 @@ fn act(word: Word) -> Result<i32> {
             io::copy(&mut file, &mut io::stdout())?;
             return Ok(0);
         }
-        Word::Sh { at, command: None } => return client::shell(&Paths::find()?, at),
-        Word::Sh { at, command: Some(command) } => {
+        Word::Sh { at, command } if command.is_empty() => return client::shell(&Paths::find()?, at),
+        Word::Sh { at, command } => {
             let input = if io::stdin().is_terminal() { Input::Nothing } else { Input::Ours };
-            return call(&Paths::find()?, &Request::Sh { at, command }, input);
+            return call(&Paths::find()?, &Request::Sh { at, command: command.join(" ") }, input);
         }
         Word::Log { at, arguments } => {
             Request::Sh { at, command: format!("journalctl --no-pager -u holdfast {}", arguments.join(" ")) }
