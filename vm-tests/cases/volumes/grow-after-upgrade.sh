@@ -1,10 +1,10 @@
 #!/bin/bash
-# A volume that was made beside a released version has no exact size. After the upgrade its first growth resyncs one page, and
-# the next one nothing. RELEASED names a binary of that version.
+# A volume that was made beside version 0.1.0 has no exact size. After the upgrade its first growth resyncs one page, and
+# the next one nothing. RELEASED names a binary of that version, such as `vm-tests/build-release 14cf50a` prints.
 # deadline: 900
 . "$(dirname "$0")/../../lib/common.sh"
 . "$(dirname "$0")/../../lib/growth.sh"
-[ -n "${RELEASED:-}" ] || skip "there is no binary of a released version (RELEASED=FILE)"
+[ -n "${RELEASED:-}" ] || skip "there is no binary of version 0.1.0 (RELEASED=FILE)"
 need_cluster 3
 
 # restart_box3 COMMAND: runs it while the daemon there is stopped.
