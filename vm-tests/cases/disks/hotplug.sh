@@ -17,6 +17,13 @@ claimed() {
     until_box 1 90 "grep -o '[0-9]* in pools' /cluster/status | awk '{ sum += \$1 } END { exit sum != $1 }'"
 }
 
+# claims_later_disk N: box N claims a new blank disk, so it has had time to claim any earlier one.
+claims_later_disk() {
+    must "$LAB" add-disk "box$1" 512M --serial "witness$1"
+    until_box "$1" 60 "[ -e /dev/disk/by-id/virtio-witness$1 ]"
+    until_box 1 90 "grep -x claimed $(disk_at "$1" "witness$1")/state"
+}
+
 expect_eq "the policy" "$(box 1 cat /cluster/pools/main/claim)" blank
 before=$(box 1 "grep -lx claimed /cluster/nodes/*/disks/*/state | wc -l")
 size=$(box 1 "numfmt --from=iec </cluster/pools/main/size")
@@ -36,8 +43,7 @@ must "$LAB" add-disk box2 512M --serial old --from "$file"
 rm "$file"
 old=$(disk_at 2 old)
 until_box 1 60 "grep -x foreign $old/state && grep crypto_LUKS $old/reason"
-# Longer than any blank disk waits.
-sleep 8
+claims_later_disk 2
 expect_eq "its state" "$(box 1 cat "$old/state")" foreign
 must_fail box 3 "echo main >$old/pool"
 must box 3 "tail -n 1 /cluster/errors | grep 'wipe=SERIAL'"
@@ -51,7 +57,7 @@ expect_eq "what is on it" "$(box 2 "head -c 4 /dev/$(basename "$old")")" LUKS
 
 say "until somebody names it by its serial"
 must box 3 "echo \"main wipe=\$(cat $old/serial)\" >$old/pool"
-claimed $((before + 9))
+claimed $((before + 10))
 expect_eq "its pool" "$(box 1 cat "$old/pool")" main
 healthy 60
 
@@ -62,10 +68,10 @@ mine=$(disk_at 3 mine)
 until_box 1 60 "grep -x blank $mine/state && grep 'no pool claims it' $mine/reason"
 must box 1 "echo none >$mine/pool && echo blank >/cluster/pools/main/claim"
 until_box 1 30 "grep 'handed back' $mine/reason"
-sleep 8
+claims_later_disk 3
 expect_eq "its state" "$(box 1 cat "$mine/state")" blank
 must box 2 "echo main >$mine/pool"
-claimed $((before + 10))
+claimed $((before + 12))
 
 say "one that LVM does not take stays blank, says why, and is taken as soon as LVM does"
 must box 3 "vgchange -p \$(vgs --noheadings -o pv_count holdfast-main) holdfast-main"
@@ -74,7 +80,7 @@ late=$(disk_at 3 late)
 until_box 1 90 "grep 'holds max' $late/reason"
 until_box 1 60 "grep -x blank $late/state"
 must box 3 "vgchange -p 0 holdfast-main"
-claimed $((before + 11))
+claimed $((before + 13))
 
 say "a rule of the admin's own keeps one out"
 must box 3 "echo 'ENV{ID_SERIAL}==\"apart\", ENV{HOLDFAST_IGNORE}=\"1\"' >/etc/udev/rules.d/80-apart.rules && udevadm control --reload"

@@ -15,8 +15,9 @@ until_box 3 120 "drbdsetup status db | grep SyncTarget"
 say "box3's disk is pulled"
 must "$LAB" pull-disk box3 box3-d1
 until_box 1 120 "grep 'the copy on box3 is Diskless' $V/db/state"
-# Longer than a missing disk is waited for where another box has room.
-sleep 60
+# The grace period for a missing disk is over once the state names the pool. The leader has acted on that once it has dropped box3's
+# copy of the cluster store.
+until_box 1 120 "grep -w main $V/db/state && [ \$(grep -c 'disk.*/dev/holdfast-main/' /etc/drbd.d/holdfast-meta.res) = 2 ]"
 must box 1 "grep 'the copy on box3 is Diskless' $V/db/state"
 
 say "and is given up"
