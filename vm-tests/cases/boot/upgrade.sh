@@ -1,11 +1,14 @@
 #!/bin/bash
 # A cluster that the released version made is upgraded one box after the other under a writer, and then goes back to it. Meanwhile
-# boxes of both versions work together, and each version leads. COMMIT names the release: 14cf50a or 43a7046.
-# RELEASED names its binary, if there is one.
-# deadline: 4000
+# boxes of both versions work together, and each version leads. If the release has services, one runs throughout under another writer,
+# and each version moves and stops services that the other started.
+# COMMIT names the release, a folder of tests/released. RELEASED names its binary; without it, one is built.
+# deadline: 5400
 . "$(dirname "$0")/../../lib/common.sh"
+. "$(dirname "$0")/../../lib/services.sh"
 
-COMMIT=${COMMIT:-14cf50a}
+COMMIT=${COMMIT:-7107538}
+declare -A ADDRESS=([app]=10.77.0.50 [moved]=10.77.0.51 [stopped]=10.77.0.52) started=()
 repo=$(cd "$(dirname "$0")/../../.." && pwd -P)
 git -C "$repo" cat-file -e "$COMMIT^{commit}" 2>/dev/null ||
     skip "the released version, commit $COMMIT, is not in the history of this clone"
@@ -20,12 +23,9 @@ stage() {
     rm -rf "$repo/target/stage-$version"
     must make -s -C "$tree" "$@" install "DESTDIR=$repo/target/stage-$version" >/dev/null
 }
-if [ -n "${RELEASED:-}" ]; then
-    must cp "$RELEASED" "$source/target/release/holdfast"
-    stage old "$source" -o release
-else
-    stage old "$source"
-fi
+RELEASED=${RELEASED:-$("$repo/vm-tests/build-release" "$COMMIT")}
+must cp "$RELEASED" "$source/target/release/holdfast"
+stage old "$source" -o release
 if [ -n "${LAB_DAEMON:-}" ]; then
     stage new "$repo" -o release "PROGRAM=$LAB_DAEMON"
 else
@@ -59,6 +59,79 @@ all_is_well() {
         must box "$number" "! sed '1,/^exists -/d' /run/events | grep -v conn-name:box$third | grep -E \
             -e '^destroy .*name:db( |\$)' -e '^change .*name:db .*(connection|disk):' -e '^destroy resource name:holdfast-meta'"
     done
+    if has_services; then services_undisturbed; fi
+}
+
+has_services() {
+    [ -e "$source/systemd/holdfast-serve@.service" ]
+}
+
+# `app` is left running until the end. `moved` and `stopped` are for move_and_stop.
+start_services() {
+    local volume number
+    say "the released version starts three services on box$other"
+    for number in 1 "$other"; do
+        must box "$number" "printf '[Service]\nExecStart=sleep infinity\n' >/run/systemd/system/demo@.service && systemctl daemon-reload"
+    done
+    for volume in "${!ADDRESS[@]}"; do
+        make_volume 1 "$volume" "size=32M place=box1,box$other filesystem=ext4"
+        must box 1 "echo mount=/mnt/$volume address=${ADDRESS[$volume]}/24 units=demo@$volume.service >$V/$volume/serve"
+    done
+    until_serving 'running on box.' app moved stopped
+    move_to "$other" app moved stopped
+    PACE=0.5 start_writer "$other" app
+    for volume in app moved stopped; do
+        must box "$other" "echo $volume >/mnt/$volume/letter"
+        started[$volume]=$(invocation "$volume")
+    done
+}
+
+# invocation VOLUME: identifies the current start of its service and its unit.
+invocation() {
+    local number
+    number=$(server "$1") || exit
+    box "$number" "systemctl show -P InvocationID holdfast-serve@$1 demo@$1 | xargs | grep -xE '\w{32} \w{32}'" ||
+        fail "the units of $1 are not running on box$number"
+}
+
+# No service was restarted, each has its address and its data, and the writer has had no error.
+services_undisturbed() {
+    local volume
+    until_serving 'running on box.' app moved stopped
+    for volume in app moved stopped; do
+        expect_eq "the invocation of $volume" "$(invocation "$volume")" "${started[$volume]}"
+        must box "$(server "$volume")" "grep -qx $volume /mnt/$volume/letter && ip address | grep -qF ' ${ADDRESS[$volume]}/'"
+    done
+    writer_goes_on "$other" app
+}
+
+# left_nothing N VOLUME: box N has neither the units, the mount nor the address of that service.
+left_nothing() {
+    until_box "$1" 30 "! { systemctl is-active holdfast-serve@$2 demo@$2 || findmnt /mnt/$2 || ip address | grep -F ' ${ADDRESS[$2]}/'; }"
+}
+
+# move_and_stop FROM TO: of two services on box FROM, one moves to box TO, and the other stops and is then started there.
+move_and_stop() {
+    local volume
+    say "services that the other version started are moved and stopped"
+    move_to "$2" moved
+    must box 1 "echo none >$V/stopped/serve-on"
+    until_serving 'stopped.*' stopped
+    for volume in moved stopped; do left_nothing "$1" $volume; done
+    move_to "$2" stopped
+    for volume in moved stopped; do started[$volume]=$(invocation $volume); done
+    all_is_well
+}
+
+# The other copy of `app` has every acknowledged write.
+end_services() {
+    local count
+    stop_writer "$other" app
+    count=$(acked "$other" app)
+    move_to 1 app
+    has_numbers 1 app "$count"
+    remove_served app moved stopped
+    serves_nothing 1
 }
 
 # leads N: it is asked to, and does.
@@ -86,6 +159,7 @@ wishes() {
 asked() {
     box "$1" 'cd /cluster && grep -r . name id volumes/*/spec volumes/*/id volumes/*/options pools/*/kind \
         groups/*/replicas groups/*/pool groups/*/options groups/*/spread groups/*/check-every nodes/*/disks/*/pool nodes/*/labels'
+    if has_services; then box "$1" "grep . $V/*/serve"; fi
 }
 
 # join N: with the token that there is now.
@@ -116,6 +190,7 @@ other=2 third=3
 box 2 "[ -e /etc/drbd.d/holdfast-meta.res ]" || other=3 third=2
 make_volume 1 db "size=64M place=box1,box$other"
 must box 1 "mkdir $V/later /cluster/groups/mine && echo group=mine place=box2,box3 >$V/later/spec && echo rack=a >/cluster/nodes/box1/labels"
+if has_services; then start_services; fi
 wanted=$(asked 1)
 use 1 db
 start_writer 1 db
@@ -140,6 +215,7 @@ all_is_well
 replace "$third" new
 replace 1 new
 expect_eq "what was asked for" "$(asked 1)" "$wanted"
+if has_services; then move_and_stop "$other" 1; fi
 
 say "and back"
 replace "$other" old
@@ -148,7 +224,9 @@ wishes "$third" "$other"
 replace "$third" old
 replace 1 old
 expect_eq "what was asked for" "$(asked 1)" "$wanted"
+if has_services; then move_and_stop 1 "$other"; fi
 ends_whole 1 "$other" db
+if has_services; then end_services; fi
 healthy 60
 # What comes next wants the new version.
 must "$LAB" down
