@@ -71,6 +71,21 @@ fn the_daemons_socket_refuses_other_users() {
 }
 
 #[test]
+fn credentials_that_a_release_issued_stay_valid() {
+    let Some(lab) = Lab::start() else { return };
+    let clients = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released/7107538/clients");
+    std::os::unix::fs::symlink(clients, lab.path("old")).unwrap();
+    fs::write(lab.path("lab/box2/credentials"), lab.read("old/credentials")).unwrap();
+    for (name, write_status) in [("old/platform", 200), ("old/monitoring", 403)] {
+        for options in [token(&lab, name), certificate(name)] {
+            assert_eq!(lab.curl(&options, "/metrics").0, 200, "{options}");
+            let write = format!("{options} -X PUT --json {{}}");
+            assert_eq!(lab.curl(&write, "/v1/nodes/box1").0, write_status, "{options}");
+        }
+    }
+}
+
+#[test]
 fn other_web_sites_are_refused() {
     let Some(lab) = Lab::start() else { return };
     for (call, headers, status) in [

@@ -3,6 +3,9 @@
 //!
 //! 43a7046 also has votes and messages. 14cf50a comes from vm-tests/long/capture-release.sh, and also has the tags of LVM and
 //! ZFS. Its stream and backup file are restored in tests/cli/sandbox/backup.rs.
+//!
+//! 7107538 comes from the same script, without ZFS. It adds the event log, the files of running services, and the credentials of
+//! API clients, which log in in tests/api_server/access.rs.
 
 use std::{
     collections::BTreeMap,
@@ -11,21 +14,27 @@ use std::{
 };
 
 use holdfast::{
-    core::model::{
-        drbd::res_file::ResFile,
-        intent::{Intent, Record},
-        message::Message,
-        values::size::Size,
+    core::{
+        model::{
+            activity::Event,
+            drbd::res_file::ResFile,
+            intent::{Intent, Record},
+            message::Message,
+            service::Phase,
+            values::size::Size,
+        },
+        monitor::Monitor,
     },
     edge::{
         store::{db::Store, export_paths, read_export},
         tags,
     },
     own_store,
+    serve::{files::Files, supervisor::Stage},
 };
 use serde_json::Value;
 
-const RELEASES: [&str; 2] = ["43a7046", "14cf50a"];
+const RELEASES: [&str; 3] = ["43a7046", "14cf50a", "7107538"];
 
 /// A copy to open: opening writes.
 struct Copy(PathBuf);
@@ -194,23 +203,75 @@ fn res_files_are_ours_and_read() {
 
 #[test]
 fn the_tags_of_thick_thin_and_zfs_storage_match_their_records() {
+    check_tags("14cf50a", &["lvm-tags.txt", "zfs-list.txt"], (4, 3, 1));
+    check_tags("7107538", &["lvm-tags.txt"], (8, 2, 1));
+}
+
+/// `counts`: of volumes, snapshots and volumes in the trash.
+fn check_tags(release: &str, listings: &[&str], counts: (usize, usize, usize)) {
     let records =
-        lines("14cf50a", "records.json").into_iter().map(|json| serde_json::from_value(json).unwrap());
+        lines(release, "records.json").into_iter().map(|json| serde_json::from_value(json).unwrap());
     let intent = Intent::from_records(records);
-    let [lvm, zfs] = ["lvm-tags.txt", "zfs-list.txt"]
-        .map(|name| fs::read_to_string(released().join("14cf50a").join(name)).unwrap());
+    let listed: String = listings
+        .iter()
+        .map(|name| fs::read_to_string(released().join(release).join(name)).unwrap())
+        .collect();
     let named = |line: &str| {
         let mut words = line.split_whitespace();
         let (name, tags) = (words.next().unwrap(), tags::parse(words.last().unwrap()));
         (tags::value(&tags, "holdfast.name=").unwrap_or(name).to_owned(), tags)
     };
-    let found: BTreeMap<_, _> = lvm.lines().chain(zfs.lines()).map(named).collect();
-    assert_eq!((intent.volumes.len(), intent.snapshots.len(), intent.trash.len()), (4, 3, 1));
+    let found: BTreeMap<_, _> = listed.lines().map(named).collect();
+    assert_eq!((intent.volumes.len(), intent.snapshots.len(), intent.trash.len()), counts);
     for a in intent.assignments.values().filter(|a| !a.is_meta()) {
         let lv = tags::copy(&found[&format!("{}.0", a.resource)], "", Size(0), true).unwrap();
         assert_eq!((&lv.id, lv.life, lv.fresh), (&a.id, a.legs["box1"].life, false));
     }
     for snapshot in intent.snapshots.values() {
         assert_eq!(tags::value(&found[&snapshot.lv_name(0)], tags::ROUND), Some(snapshot.round.as_str()));
+    }
+}
+
+#[test]
+fn every_captured_release_is_tested() {
+    for entry in fs::read_dir(released()).unwrap() {
+        let name = entry.unwrap().file_name();
+        assert!(RELEASES.iter().any(|release| name == *release), "{name:?} is not in RELEASES");
+    }
+}
+
+#[test]
+fn the_event_log_resumes_with_all_events_and_open_problems() {
+    let log = fs::read_to_string(released().join("7107538/box/events")).unwrap();
+    let problems = &lines("7107538", "box/problems.json")[0];
+    let monitor = Monitor::resume(log.lines(), serde_json::from_value(problems.clone()).unwrap());
+    let resumed: String = monitor.activity().events.values().flat_map(|line| [line, "\n"]).collect();
+    assert_eq!(resumed, log);
+    let kinds: Vec<_> = log.lines().map(|line| Event::parse(line).unwrap().kind).collect();
+    for kind in ["daemon", "request", "state", "serving", "problem"] {
+        assert!(kinds.contains(&kind), "no {kind} event");
+    }
+    let open: Vec<_> = monitor.open_problems().collect();
+    assert!(!open.is_empty());
+    check_whole(problems, Some(&serde_json::to_value(open).unwrap()), "open problems");
+}
+
+#[test]
+fn the_files_of_services_are_read_whole() {
+    let root = released().join("7107538/serve");
+    for (name, phase) in
+        [("app", Phase::Running), ("nfs", Phase::Running), ("iscsi", Phase::Running), ("nvme", Phase::Ended)]
+    {
+        let files = Files::new(&root, name);
+        let (config, state) = (files.config().unwrap(), files.state().unwrap());
+        let old = |file| lines("7107538", &format!("serve/{name}/{file}")).remove(0);
+        check_whole(&old("config"), Some(&serde_json::to_value(&config).unwrap()), name);
+        check_whole(&old("state"), Some(&serde_json::to_value(&state).unwrap()), name);
+        assert_eq!((state.phase, config.chap.is_some()), (phase, name == "iscsi"), "{name}");
+        // A stop undoes only the stages whose marks it recognizes.
+        for stage in [Stage::Volume, Stage::Mount, Stage::Addresses, Stage::Export, Stage::Units, Stage::Open]
+        {
+            assert!(stage.is_begun(&files), "{name}: {stage:?}");
+        }
     }
 }

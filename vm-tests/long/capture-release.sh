@@ -1,10 +1,11 @@
 #!/bin/bash
-# Collects what one version stores, for tests/released/$COMMIT: LAB_DAEMON names its binary. The cluster has thick, thin and ZFS volumes,
-# snapshots, a clone, a schedule and a volume in the trash.
-# deadline: 1200
+# Collects what one version stores, for tests/released/$COMMIT: LAB_DAEMON names its binary. The cluster has thick and thin volumes,
+# snapshots, a clone, a schedule, a volume in the trash, services, properties and credentials. ZFS_MODULES adds a ZFS volume.
+# deadline: 2400
 . "$(dirname "$0")/../lib/common.sh"
 . "$(dirname "$0")/../lib/thin.sh"
-[ -n "${ZFS_MODULES:-}" ] || skip "these boxes have no ZFS (ZFS_MODULES=DIR)"
+. "$(dirname "$0")/../lib/services.sh"
+: "${LAB_DAEMON:?name the released binary}"
 folder=$(dirname "$0")/../../tests/released/${COMMIT:?name the released commit}
 must "$LAB" down
 must "$LAB" up 1
@@ -12,25 +13,62 @@ GENERATION=$(generation)
 
 must box 1 "cd /cluster && echo 60s >snapshot-pause && echo 1 >groups/default/replicas && echo 1d >trash-keep &&
     echo rack=a >nodes/box1/labels && mkdir groups/nightly && echo 1d >groups/nightly/snapshot-every"
-for kind in thin zfs; do
-    new_pool $kind $kind
-    plug_into $kind 1 1G
+for kind in thin ${ZFS_MODULES:+zfs}; do
+    new_pool "$kind" "$kind"
+    plug_into "$kind" 1 1G
 done
-for pool in main thin zfs; do
-    make_volume 1 in-$pool "size=8M pool=$pool"
+for pool in main thin ${ZFS_MODULES:+zfs}; do
+    make_volume 1 "in-$pool" "size=8M pool=$pool"
     must box 1 "mkdir $V/in-$pool/snapshots/s && holdfast wait in-$pool@s --timeout 300"
 done
 must box 1 "mkdir $V/clone && echo in-thin@s >$V/clone/from && holdfast wait clone --timeout 300"
-make_volume 1 old size=8M
+
+say "services, properties and credentials"
+must box 1 "printf '[Service]\nExecStart=sleep infinity\n' >/run/systemd/system/app.service && systemctl daemon-reload"
+for volume in app nfs; do make_volume 1 $volume "size=16M filesystem=ext4"; done
+for volume in iscsi nvme; do make_volume 1 $volume size=8M; done
+must box 1 "set -e; cd $V
+    echo mount=/srv/app options=noatime address=10.77.0.50/24 units=app.service >app/serve
+    echo export=nfs address=10.77.0.51/24 allow=10.77.0.0/24 squash=root >nfs/serve
+    echo export=iscsi address=10.77.0.52/24 allow=iqn.2026-01.com.example:host >iscsi/serve
+    echo client example-password >iscsi/serve-chap
+    echo export=nvme address=10.77.0.53/24 allow=nqn.2026-01.com.example:host >nvme/serve
+    holdfast wait app nfs iscsi nvme --timeout 600
+    echo none >nvme/serve-on
+    mkdir undeployed; echo 0 >undeployed/deployed; echo 8M >undeployed/size
+    for owner in . nodes/box1 groups/nightly volumes/app; do echo owner=sales note=two%20words >/cluster/\$owner/properties; done
+    mkdir -p /run/out/{backup,clients,res}
+    holdfast api issue platform /run/out/clients/platform
+    holdfast api issue monitoring /run/out/clients/monitoring --read-only
+    cat /cluster/credentials >/run/out/clients/credentials"
+until_serving 'running on box1' app nfs iscsi
+until_serving 'stopped.*' nvme
+
+say "a backup"
+make_volume 1 old "size=4M pool=thin"
+promote 1 old
+must box 1 "set -e; cd /run/out/backup
+    echo first | dd of=$V/old/device conv=fsync status=none
+    echo last | dd of=$V/old/device bs=4K seek=1023 conv=fsync status=none
+    cksum <$V/old/device >old.cksum"
+demote 1 old
+must box 1 "set -e; cd /run/out/backup; mkdir $V/old/snapshots/s; holdfast wait old@s --timeout 300
+    holdfast send old@s >old.stream; holdfast backup settings; rmdir $V/old/snapshots/s"
+until_box 1 60 "[ ! -e $V/old/snapshots/s ]"
 must box 1 "rmdir $V/old"
 until_box 1 60 "[ ! -e /etc/drbd.d/old.res ] && [ -z \"\$(cat /cluster/debug/plan)\" ]"
 
+say "an open problem for the event log"
+must box 1 "echo 1% >/cluster/pools/main/warn"
+until_box 1 60 "grep pool-nearly-full /var/lib/holdfast/problems.json"
+
 # The exports follow the stores by five seconds.
-must box 1 "set -e; sleep 12; mkdir -p /run/out/res; cd /run/out; systemctl stop holdfast
-    cp -r /var/lib/holdfast box; cp /etc/drbd.d/*.res res
+must box 1 "set -e; sleep 12; cd /run/out; systemctl stop holdfast
+    cp -r /var/lib/holdfast box; cp /etc/drbd.d/*.res res; cp -rx /run/holdfast/serve serve
     drbdadm primary holdfast-meta; mount /dev/drbd999 /mnt; cp -r /mnt/store cluster
     cut -sf 2 cluster/export.txt >records.json; sed -n 's/^identity\t//p' box/identity/export.txt >identity.json
-    lvs --noheadings --separator ' ' -o lv_name,lv_tags >lvm-tags.txt
+    lvs --noheadings --separator ' ' -o lv_name,lv_tags >lvm-tags.txt"
+[ -z "${ZFS_MODULES:-}" ] || must box 1 "cd /run/out &&
     zfs list -Hp -r -t filesystem,volume,snapshot -s createtxg -o name,used,available,volsize,defer_destroy,holdfast:tags >zfs-list.txt"
 mkdir -p "$folder"
 box 1 "tar -C /run/out --exclude reserve --exclude 'export.[0-9]*' -cz ." | must tar -C "$folder" -xz

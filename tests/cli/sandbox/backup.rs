@@ -31,14 +31,18 @@ impl Lab {
         }
         let lab = Self { sandbox: Sandbox::start(&["--drbd", drbd], Stdio::null()), root: place() };
         fs::create_dir(&lab.root).unwrap();
-        let fixtures = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/14cf50a/backup");
-        for file in ["settings", "old.stream", "old.cksum"] {
-            fs::copy(fixtures.join(file), lab.root.join(file)).unwrap();
-        }
+        lab.copy_backup_of("14cf50a");
         lab.good(&format!(
             "truncate -s {OLD_BYTES} /nonexistent/drbd100{{0..9}}; head -c -10 /old.stream >/cut"
         ));
         Some(lab)
+    }
+
+    fn copy_backup_of(&self, release: &str) {
+        let fixtures = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("tests/released/{release}/backup"));
+        for file in ["settings", "old.stream", "old.cksum"] {
+            fs::copy(fixtures.join(file), self.root.join(file)).unwrap();
+        }
     }
 
     /// On box1, in /cluster: exit code, output and errors.
@@ -155,6 +159,23 @@ fn a_released_stream_fills_only_an_empty_volume() {
             lab.refused("holdfast receive old </old.stream", "old is there already, and is degraded");
         }
     }
+}
+
+#[test]
+fn a_released_backup_with_services_and_properties_is_restored_whole() {
+    let Some(lab) = Lab::start("a_released_backup", "8") else { return };
+    lab.copy_backup_of("7107538");
+    lab.good("echo none >pools/main/claim; mkdir pools/thin; echo thin >pools/thin/kind; echo blank >pools/thin/claim");
+    lab.sandbox.control("plug box1 sdc 4G");
+    until("the pool has a disk", || lab.sandbox.reads("box1/nodes/box1/disks/sdc/state") == "claimed\n");
+    let restored = lab.good("holdfast restore /settings >/dev/null; holdfast backup /again; cat /again");
+    let saved = lab.good("cat /settings");
+    assert!(saved.contains("/serve:export=") && saved.contains("/properties:"));
+    for line in saved.lines() {
+        assert!(restored.lines().any(|again| again == line), "{line} is missing from:\n{restored}");
+    }
+    lab.good("truncate -s 4M /nonexistent/drbd*; holdfast receive old </old.stream");
+    lab.has_old_data("old");
 }
 
 #[test]
