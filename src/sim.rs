@@ -8,6 +8,7 @@
 mod carry;
 pub mod check;
 mod command;
+mod condition;
 pub mod drbd;
 mod fallback;
 mod fence;
@@ -25,6 +26,7 @@ mod session;
 pub mod simulate;
 mod storage;
 mod store;
+mod streams;
 mod tail;
 mod thin;
 mod wait;
@@ -32,6 +34,7 @@ mod world;
 mod zpool;
 
 pub use command::{Command, Until, Verb};
+pub use condition::Condition;
 pub use host::ModelHost;
 pub use machine::{Eye, Machine, Records, StepFault};
 pub use rng::Rng;

@@ -2,12 +2,20 @@
 //!
 //! `plan::TOPIC::NAME` compares tests/plan/TOPIC/NAME.txt with what its commands print now;
 //! `HOLDFAST_RENEW=1` rewrites the file.
-//! `seeds::TOPIC::NAME` replays tests/seeds/TOPIC/NAME.txt, which once broke an invariant.
+//! `seeds::TOPIC::NAME` replays tests/seeds/TOPIC/NAME.txt, which once broke an invariant, with several timings.
 
-use std::{env, fs, io, path::Path, process::ExitCode};
+#[path = "support/golden.rs"]
+mod golden;
+
+use std::{fs, io, path::Path, process::ExitCode};
 
 use holdfast::sim::{script, simulate};
 use libtest_mimic::{Arguments, Failed, Trial};
+
+/// Every seed is replayed with this many timings.
+const TIMINGS_MIN: usize = 3;
+/// A seed that has not reached its situation is tried with up to this many.
+const TIMINGS_MAX: u64 = 64;
 
 fn main() -> io::Result<ExitCode> {
     let tests = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests");
@@ -33,28 +41,19 @@ fn trials(prefix: &str, folder: &Path, test: fn(&Path) -> Result<(), Failed>) ->
 }
 
 fn compare(path: &Path) -> Result<(), Failed> {
-    let said = fs::read_to_string(path)?;
-    let seen = script::transcript(&said)?;
-    if said == seen {
-        Ok(())
-    } else if env::var_os("HOLDFAST_RENEW").is_some() {
-        Ok(fs::write(path, seen)?)
-    } else {
-        Err(difference(&said, &seen).into())
-    }
+    golden::golden(path, &script::transcript(&fs::read_to_string(path)?)?);
+    Ok(())
 }
 
+/// No timing may break an invariant, and at least one has to meet every `until`.
 fn replay(path: &Path) -> Result<(), Failed> {
     let commands = script::commands(&fs::read_to_string(path)?)?;
-    simulate::repeat(&commands).map_or(Ok(()), |broken| Err(format!("{broken:?}").into()))
-}
-
-/// The first line that differs, with what is around it.
-fn difference(said: &str, seen: &str) -> String {
-    let (said, seen): (Vec<_>, Vec<_>) = (said.lines().collect(), seen.lines().collect());
-    let at = said.iter().zip(&seen).take_while(|(a, b)| a == b).count();
-    let part = |lines: &[&str]| {
-        lines[at.saturating_sub(3).min(lines.len())..(at + 6).min(lines.len())].join("\n    ")
-    };
-    format!("  line {} said:\n    {}\n  and now is:\n    {}", at + 1, part(&said), part(&seen))
+    let mut misses = Vec::new();
+    for (timing, tried) in (0..TIMINGS_MAX).zip(1..) {
+        misses.extend(simulate::replay(&commands, timing).map_err(|failure| failure.script())?);
+        if tried >= TIMINGS_MIN && misses.len() < tried {
+            return Ok(());
+        }
+    }
+    Err(format!("none of {TIMINGS_MAX} timings reaches the situation; with the first, {}", misses[0]).into())
 }

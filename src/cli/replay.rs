@@ -9,7 +9,7 @@ use crate::sim::{Command, Session, script, simulate};
 
 use super::{Failure, Outcome, fail, say};
 
-/// Prints the walk; fails where an invariant breaks.
+/// Prints the walk; fails where an invariant breaks, or the condition of an `until` does not occur.
 pub(super) fn run(file: &str) -> Outcome {
     let unfit = |why: String| Failure { text: format!("{file} cannot be replayed: {why}"), code: 2 };
     let text = fs::read_to_string(file).map_err(|error| unfit(error.to_string()))?;
@@ -40,7 +40,7 @@ fn walk(commands: &[Command], line: &mut dyn FnMut(&str)) -> Option<String> {
         }
         let seen = walk.session.command(command);
         walk.tell(seen);
-        if let Some(broken) = walk.broken() {
+        if let Some(broken) = walk.broken().or_else(|| walk.session.unmet.take()) {
             walk.show_all();
             return Some(broken);
         }
@@ -105,6 +105,12 @@ impl Walk<'_> {
 mod tests {
     use super::*;
     use crate::core::mutant;
+
+    #[test]
+    fn a_condition_that_never_occurs_fails_the_replay() {
+        let commands = script::commands("> cluster 3 9\n> until leader box2\n").unwrap_or_default();
+        assert!(walk(&commands, &mut |_| {}).is_some_and(|error| error.ends_with("leader box2")));
+    }
 
     #[test]
     fn what_breaks_is_named_with_its_step() {

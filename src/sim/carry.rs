@@ -7,6 +7,7 @@ use std::{
 
 use self::res_file::ResFile;
 use super::{
+    condition::step_kind,
     drbd::BoxId,
     machine::{DrbdEvent, Eye, MetaStore, StepFault, Unsaved},
     net::{Pair, TIMEOUT_MS, TIMEOUT_SPREAD_MS, pair},
@@ -21,6 +22,7 @@ use crate::core::{
         step::{Job, LvFrom, Only, Step, StepClass, StepError, check_forgotten, check_source},
         values::names::BoxName,
     },
+    mutant,
     node::{Facts, Input, Output},
     stale::lost_copies,
 };
@@ -44,7 +46,14 @@ impl World {
                 self.answers.insert(ticket, result);
                 self.joined(ticket, at);
             }
-            Output::Send(to, message) => self.send(at, &to, message),
+            Output::Send(to, message) => {
+                if mutant::is("send a harmless message")
+                    && matches!(message, Message::Hello { .. } | Message::Commit { .. })
+                {
+                    self.send(at, &to, Message::Answer { seed: String::new(), result: Ok(()) });
+                }
+                self.send(at, &to, message);
+            }
             Output::Commit { seq, txn } => {
                 self.check.commit(at, &txn);
                 self.store_commit(at, seq, txn);
@@ -53,7 +62,7 @@ impl World {
                 if let Some(mind) = self.boxes[at].mind.as_mut() {
                     mind.store = MetaStore::Opening;
                 }
-                let delay = self.rng.within(150, 700);
+                let delay = self.streams.of(at, &["open store"]).within(150, 700);
                 self.after(delay, Ev::StoreOpen(at, life, found));
             }
             Output::CloseStore => self.store_close(at),
@@ -90,7 +99,7 @@ impl World {
             if let Some(link) = link {
                 link.broken = link.up;
                 // What was sent a moment before may not be read any more.
-                if self.rng.percent(50) {
+                if self.streams.of(at, &["unread", name.as_str()]).percent(50) {
                     link.queues.iter_mut().for_each(VecDeque::clear);
                 }
             }
@@ -126,7 +135,7 @@ impl World {
 
     fn save(&mut self, at: BoxId, change: Unsaved) {
         self.boxes[at].unsaved.push_back(change);
-        let (life, delay) = (self.life(at), self.rng.within(5, 40));
+        let (life, delay) = (self.life(at), self.streams.of(at, &["save"]).within(5, 40));
         self.after(delay, Ev::Saved(at, life));
     }
 
@@ -145,10 +154,11 @@ impl World {
     }
 
     fn look_soon(&mut self, at: BoxId, source: Source) {
+        let rng = self.streams.of(at, &["look", &format!("{source:?}")]);
         let delay = match source {
-            Source::Vgs | Source::Disks => self.rng.within(20, 200),
-            Source::Conf | Source::Counters | Source::Links => self.rng.within(1, 20),
-            Source::Addresses | Source::Mounts | Source::Services => self.rng.within(1, 20),
+            Source::Vgs | Source::Disks => rng.within(20, 200),
+            Source::Conf | Source::Counters | Source::Links => rng.within(1, 20),
+            Source::Addresses | Source::Mounts | Source::Services => rng.within(1, 20),
         };
         self.after(delay, Ev::Look(at, self.life(at), source));
     }
@@ -167,7 +177,8 @@ impl World {
             Source::Links if machine.blind.contains(&Eye::Drbd) => Facts::Links(BTreeSet::new()),
             Source::Links | Source::Addresses | Source::Mounts | Source::Services => self.see(at, source),
         };
-        let delay = self.rng.within(5, 60) + self.boxes[at].stale_ms;
+        let delay =
+            self.streams.of(at, &["seen", &format!("{source:?}")]).within(5, 60) + self.boxes[at].stale_ms;
         let asked = self.boxes[at].mind.as_ref().and_then(|mind| mind.asked.get(&source));
         let upto = asked.copied().unwrap_or_default();
         self.after(delay, Ev::Seen(at, life, source, upto, Box::new(facts)));
@@ -212,7 +223,7 @@ impl World {
             self.tell_soon(at, state.name.clone(), Some(state), 1);
         }
         for (at, resource) in self.kernels.take_changed() {
-            let soon = self.rng.within(2, 40);
+            let soon = self.streams.of(at, &["drbd event", &resource]).within(2, 40);
             let state = self.kernels.look(at, &resource);
             self.tell_soon(at, resource, state, soon);
         }
@@ -269,20 +280,20 @@ impl World {
 
     /// As long as on a real machine, roughly.
     fn duration(&mut self, at: BoxId, job: &Job, index: usize) -> u64 {
+        let kind = job.steps.get(index).map(step_kind).unwrap_or_default();
+        let rng = self.streams.of(at, &["step", &job.lane, &kind]);
         match job.steps.get(index) {
-            Some(Step::Tail { lv, act }) => self.zeroing_ms(at, lv, *act) + self.rng.within(20, 200),
-            Some(Step::WriteConf { .. } | Step::RemoveConf { .. }) | None => self.rng.within(1, 10),
-            Some(Step::Adjust { .. } | Step::Seed { .. } | Step::Down { .. }) => self.rng.within(50, 400),
-            Some(Step::Promote { .. } | Step::Demote { .. } | Step::Resize { .. }) => {
-                self.rng.within(20, 200)
-            }
+            Some(Step::Tail { lv, act }) => rng.within(20, 200) + self.zeroing_ms(at, lv, *act),
+            Some(Step::WriteConf { .. } | Step::RemoveConf { .. }) | None => rng.within(1, 10),
+            Some(Step::Adjust { .. } | Step::Seed { .. } | Step::Down { .. }) => rng.within(50, 400),
+            Some(Step::Promote { .. } | Step::Demote { .. } | Step::Resize { .. }) => rng.within(20, 200),
             Some(
                 Step::Disconnect { .. }
                 | Step::Connect { .. }
                 | Step::LinkAnew { .. }
                 | Step::ResyncOverlooked { .. }
                 | Step::Link { .. },
-            ) => self.rng.within(20, 200),
+            ) => rng.within(20, 200),
             Some(
                 Step::Verify { .. }
                 | Step::Format { .. }
@@ -291,23 +302,23 @@ impl World {
                 | Step::PauseSync { .. }
                 | Step::StrictQuorum { .. }
                 | Step::DropQuorum { .. },
-            ) => self.rng.within(20, 200),
+            ) => rng.within(20, 200),
             Some(
                 Step::Detach { .. }
                 | Step::DetachByForce { .. }
                 | Step::ResumeIo { .. }
                 | Step::EndAttach { .. },
-            ) => self.rng.within(20, 200),
-            Some(Step::ActivateLv { .. } | Step::WipeDisk { .. }) => self.rng.within(50, 500),
+            ) => rng.within(20, 200),
+            Some(Step::ActivateLv { .. } | Step::WipeDisk { .. }) => rng.within(50, 500),
             Some(Step::ClaimDisk { .. } | Step::CreateLv { .. } | Step::CreateMd { .. }) => {
-                self.rng.within(50, 500)
+                rng.within(50, 500)
             }
-            Some(Step::TakeBack { .. } | Step::RepairVg { .. }) => self.rng.within(50, 500),
-            Some(Step::EmptyDisk { .. } | Step::ReleaseDisk { .. }) => self.rng.within(50, 500),
-            Some(Step::AdoptVg { .. } | Step::Snap(_)) => self.rng.within(50, 500),
+            Some(Step::TakeBack { .. } | Step::RepairVg { .. }) => rng.within(50, 500),
+            Some(Step::EmptyDisk { .. } | Step::ReleaseDisk { .. }) => rng.within(50, 500),
+            Some(Step::AdoptVg { .. } | Step::Snap(_)) => rng.within(50, 500),
             Some(
                 Step::GrowLv { .. } | Step::RefreshLv { .. } | Step::RemoveLv { .. } | Step::RelabelLv { .. },
-            ) => self.rng.within(50, 400),
+            ) => rng.within(50, 400),
         }
     }
 
@@ -318,7 +329,7 @@ impl World {
         let Some(step) = job.steps.get(index) else { return };
         if self.life(at) != life {
             // The daemon died; the command it had begun may have ended with it, or come to its own end.
-            if self.rng.percent(50) {
+            if self.streams.of(at, &["orphaned step", &job.lane]).percent(50) {
                 drop(self.act(at, &job.lane, step));
             }
             return;
@@ -352,6 +363,7 @@ impl World {
         let before = self.before_step(at, step);
         let result = self.apply(at, step);
         self.check_step(before, at, step, &result);
+        self.note_step(at, lane, step);
         self.steps_taken += 1;
         if self.verbose {
             let name = &self.boxes[at].name;
@@ -575,12 +587,23 @@ impl World {
             }
         }
         let Some(to) = self.find(to.as_str()) else { return };
-        let (now, delay) = (self.now_ms, self.rng.within(1, 15));
+        let (now, delay) = (self.now_ms, self.latency_ms(from, to));
         let Some((queue, last, number)) = self.net.queue(from, to) else { return };
         queue.push_back(message);
         let at_ms = (*last).max(now + delay);
         *last = at_ms;
         self.after(at_ms - now, Ev::Deliver(from, to, number));
+    }
+
+    fn latency_ms(&mut self, from: BoxId, to: BoxId) -> u64 {
+        match self.net.links.get(&pair(from, to)) {
+            Some(link) if !self.streams.has_jitter => link.latency_ms[usize::from(to > from)],
+            Some(_) | None => self.draw_latency_ms(from, to),
+        }
+    }
+
+    fn draw_latency_ms(&mut self, from: BoxId, to: BoxId) -> u64 {
+        self.streams.of(from, &["latency", self.boxes[to].name.as_str()]).within(1, 15)
     }
 
     pub(super) fn deliver(&mut self, from: BoxId, to: BoxId, number: u64) {
@@ -623,12 +646,17 @@ impl World {
         if can && !link.up && !link.rising {
             link.rising = true;
             let wait = link.not_before_ms.saturating_sub(now);
-            let delay = wait + self.rng.within(50, 400);
+            let delay = wait
+                + self.streams.of(pair.0, &["connect", self.boxes[pair.1].name.as_str()]).within(50, 400);
             self.after(delay, Ev::Rise(pair, number));
         } else if link.up && (!can || link.broken) && !link.falling {
             link.falling = true;
             // A daemon that dies closes its sockets; a cut wire says nothing.
-            let delay = if wire { self.rng.within(1, 20) } else { TIMEOUT_MS };
+            let delay = if wire {
+                self.streams.of(pair.0, &["close", self.boxes[pair.1].name.as_str()]).within(1, 20)
+            } else {
+                TIMEOUT_MS
+            };
             self.after(delay, Ev::Fall(pair, number));
         }
         // What waited on a wire that is whole again goes on.
@@ -678,6 +706,7 @@ impl World {
     pub(super) fn link_rises(&mut self, pair: Pair, number: u64) {
         let (a, b) = pair;
         let can = self.can_talk(pair);
+        let latency_ms = [self.draw_latency_ms(b, a), self.draw_latency_ms(a, b)];
         let (lives, now) = ([self.life(a), self.life(b)], self.now_ms);
         let Some(link) = self.net.links.get_mut(&pair) else { return };
         if link.number != number || link.up {
@@ -688,6 +717,7 @@ impl World {
             return;
         }
         (link.up, link.broken, link.lives, link.last_ms) = (true, false, lives, [now; 2]);
+        link.latency_ms = latency_ms;
         link.number += 1;
         let names = (self.boxes[a].name.clone(), self.boxes[b].name.clone());
         self.take(a, Input::LinkUp(names.1));
@@ -713,7 +743,7 @@ impl World {
         let lives = link.lives;
         for (me, other, life) in [(a, b, lives[0]), (b, a, lives[1])] {
             let name = self.boxes[other].name.clone();
-            let delay = self.rng.below(spread_ms);
+            let delay = self.streams.of(me, &["link down", name.as_str()]).below(spread_ms);
             self.after(delay, Ev::Tell(me, life, Box::new(Input::LinkDown(name))));
         }
         self.wires_changed = true;

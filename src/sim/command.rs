@@ -4,13 +4,16 @@
 
 use std::fmt;
 
-use super::machine::{Eye, ServiceFault, StepFault};
+use super::{
+    condition::{self, Condition},
+    machine::{Eye, ServiceFault, StepFault},
+};
 use crate::core::model::{
     refusal::quote,
     values::{date::span, names::DiskName, size::Size},
 };
 
-/// What an operator does in the tree.
+/// What an operator does in the tree. In a path, `trash/NAME@*` is the newest entry of that name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Verb {
     /// `mkdir PATH`
@@ -145,6 +148,8 @@ pub enum Command {
     /// `wait BOX [--synced|--here|--primary] WHAT`: `holdfast wait` there, for a volume, `VOL@SNAP` or the path of
     /// a snapshot.
     Wait(String, Until, String),
+    /// `until CONDITION [and CONDITION]...`: the script fails if that does not occur.
+    Until(Vec<Condition>),
     /// `run MS`
     Run(u64),
     /// `level N`: all daemons report this level of an older version.
@@ -200,6 +205,15 @@ impl Command {
         Self::from_words(&words).ok_or_else(|| {
             format!("{} is no command here: `help` in `holdfast sandbox` lists them", quote(line))
         })
+    }
+
+    /// The same command with other delays, if it makes a world. Timing 0 is the script's own.
+    #[must_use]
+    pub fn with_timing(mut self, timing: u64) -> Self {
+        if let Self::Cluster(.., seed) | Self::Boxes(.., seed) = &mut self {
+            *seed = seed.wrapping_add(timing);
+        }
+        self
     }
 
     fn from_words(words: &[&str]) -> Option<Self> {
@@ -277,6 +291,9 @@ impl Command {
             ["wait", at, "--synced", what] => Self::Wait(owned(at), Until::Synced, owned(what)),
             ["wait", at, "--here", what] => Self::Wait(owned(at), Until::Here, owned(what)),
             ["wait", at, "--primary", what] => Self::Wait(owned(at), Until::Primary, owned(what)),
+            ["until", rest @ ..] => Self::Until(
+                rest.split(|word| *word == "and").map(Condition::from_words).collect::<Option<_>>()?,
+            ),
             ["run", ms] => Self::Run(time(ms)?),
             ["level", level] => Self::Level(level.parse().ok()?),
             ["quiet"] => Self::Quiet,
@@ -363,6 +380,7 @@ impl fmt::Display for Command {
             Self::Wait(at, Until::Synced, what) => write!(f, "wait {at} --synced {what}"),
             Self::Wait(at, Until::Here, what) => write!(f, "wait {at} --here {what}"),
             Self::Wait(at, Until::Primary, what) => write!(f, "wait {at} --primary {what}"),
+            Self::Until(conditions) => write!(f, "until {}", condition::joined(conditions)),
             Self::Run(ms) => write!(f, "run {ms}ms"),
             Self::Level(level) => write!(f, "level {level}"),
             Self::Quiet => write!(f, "quiet"),

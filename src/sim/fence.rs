@@ -16,7 +16,8 @@ impl World {
     /// The kernels have begun to run handlers: each is a process that asks its box's daemon a moment later.
     pub(super) fn spread_helpers(&mut self) {
         for call in self.kernels.helper_calls() {
-            let (boot, delay) = (self.boot(call.at), self.rng.within(10, 150));
+            let (boot, delay) =
+                (self.boot(call.at), self.streams.of(call.at, &["fence", &call.resource]).within(10, 150));
             self.after(delay, Ev::FencePeer(call, boot));
         }
     }

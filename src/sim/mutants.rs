@@ -4,7 +4,7 @@
 mod rules;
 mod services;
 
-use std::{collections::BTreeSet, thread};
+use std::{collections::BTreeSet, fs, io, thread};
 
 use super::{
     script,
@@ -103,4 +103,27 @@ fn a_vote_of_a_box_that_lost_its_store_is_found() {
         "grant what is not known",
         8,
     );
+}
+
+/// Every greeting and every commit is preceded by an answer that nobody waits for.
+#[test]
+fn a_harmless_message_changes_at_most_three_transcripts() -> io::Result<()> {
+    let events = |name| {
+        mutant::set(name);
+        simulate::run(0, Operator::Scripted).map(|done| done.events).ok()
+    };
+    assert!(events("") < events("send a harmless message"), "the message is sent");
+    let mut changed = Vec::new();
+    for topic in fs::read_dir("tests/plan")? {
+        for file in fs::read_dir(topic?.path())? {
+            let path = file?.path();
+            let text = fs::read_to_string(&path)?;
+            if script::transcript(&text) != Ok(text) {
+                changed.push(path);
+            }
+        }
+    }
+    mutant::set("");
+    assert!(changed.len() <= 3, "{changed:#?}");
+    Ok(())
 }

@@ -37,7 +37,9 @@ pub struct Link {
     pub not_before_ms: u64,
     /// What is on its way, to the smaller end and to the larger one.
     pub queues: [VecDeque<Message>; 2],
-    /// When the last of them arrives.
+    /// How long a message takes to each end, in a world without jitter.
+    pub latency_ms: [u64; 2],
+    /// When the last queued message arrives.
     pub last_ms: [u64; 2],
 }
 

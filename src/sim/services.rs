@@ -62,7 +62,7 @@ impl World {
     }
 
     fn serve_soon(&mut self, at: BoxId, resource: String) {
-        let delay = self.rng.within(50, 500);
+        let delay = self.streams.of(at, &["service", &resource]).within(50, 500);
         self.after(delay, Ev::Serve(at, self.boot(at), resource));
     }
 

@@ -42,6 +42,8 @@ const QUIET_MS: u64 = 600_000;
 pub struct Session {
     /// The world.
     pub world: World,
+    /// The error of the first `until` that failed. Whoever runs a script must check it.
+    pub unmet: Option<String>,
     steps_shown: usize,
 }
 
@@ -63,7 +65,7 @@ fn no(text: impl Into<String>) -> Lines {
 impl Session {
     /// Three boxes of DRBD 9 until a command says otherwise.
     pub fn new() -> Self {
-        Self { world: World::new(3, version(9), 1), steps_shown: 0 }
+        Self { world: World::new(3, version(9), 1), unmet: None, steps_shown: 0 }
     }
 
     /// Carries it out; what there is to be seen.
@@ -80,7 +82,7 @@ impl Session {
                 if !(1..=16).contains(n) {
                     return no("there are 1 to 16 boxes");
                 }
-                *self = Self { world: World::new(*n, version(*major), *seed), steps_shown: 0 };
+                (self.world, self.steps_shown) = (World::new(*n, version(*major), *seed), 0);
                 Lines::new()
             }
             Command::Cluster(n, major, size, seed) => self.cluster(*n, *major, *size, *seed),
@@ -88,6 +90,12 @@ impl Session {
                 self.world.run(*ms);
                 self.world.check_advice();
                 Lines::new()
+            }
+            Command::Until(conditions) => {
+                let error = self.world.until(conditions).err();
+                self.world.check_advice();
+                self.unmet = self.unmet.take().or_else(|| error.clone());
+                Lines::from_iter(error)
             }
             Command::Quiet => {
                 let seen = self.quiet();
@@ -138,6 +146,7 @@ impl Session {
 
     fn quiet(&mut self) -> Lines {
         if self.world.run_until_quiet(QUIET_MS) {
+            self.world.streams.restart();
             return Lines::new();
         }
         match &self.world.check.broken {
@@ -159,7 +168,7 @@ impl Session {
             },
         };
         let Some(view) = self.world.view(at) else { return no("its daemon does not run") };
-        match verb {
+        match &expand(&view, verb) {
             Verb::Cat(path) => return cat(&view, path),
             Verb::Ls(path) => return ls(&view, path),
             Verb::Mkdir(_) | Verb::Rmdir(_) | Verb::Write(..) | Verb::Mv(..) => {}
@@ -224,6 +233,24 @@ fn refusal_line(refusal: &Refusal) -> String {
     format!("{}: {}", refusal.errno.name(), refusal.text)
 }
 
+/// Expands `NAME@*`, since a label in the trash contains the time of the removal.
+fn expand(view: &View, verb: &Verb) -> Verb {
+    let newest = |path: &str| {
+        let name = path.split_once("@*")?.0.rsplit('/').next()?;
+        let labels = ls(view, "trash").into_iter().filter(|label| label.starts_with(&format!("{name}@")));
+        Some(path.replace(&format!("{name}@*"), &labels.max()?))
+    };
+    let full = |path: &String| newest(path).unwrap_or_else(|| path.clone());
+    match verb {
+        Verb::Mkdir(path) => Verb::Mkdir(full(path)),
+        Verb::Rmdir(path) => Verb::Rmdir(full(path)),
+        Verb::Write(path, value) => Verb::Write(full(path), value.clone()),
+        Verb::Mv(from, to) => Verb::Mv(full(from), full(to)),
+        Verb::Cat(path) => Verb::Cat(full(path)),
+        Verb::Ls(path) => Verb::Ls(full(path)),
+    }
+}
+
 fn cat(view: &View, path: &str) -> Lines {
     match tree::read(view, path) {
         Some(bytes) => String::from_utf8_lossy(&bytes).lines().map(str::to_owned).collect(),
@@ -274,7 +301,8 @@ impl World {
     /// A verb in the tree of a box: its ticket, or the tree's refusal.
     pub fn ask(&mut self, at: BoxId, verb: &Verb) -> Result<u64, Refusal> {
         let Some(view) = self.view(at) else { return Ok(self.wish(at, "", Wish::SetToken(None))) };
-        let (path, wish) = match verb {
+        let verb = expand(&view, verb);
+        let (path, wish) = match &verb {
             Verb::Mkdir(path) => (path, tree::mkdir(&view, path)),
             Verb::Rmdir(path) => (path, tree::rmdir(&view, path)),
             Verb::Write(path, value) => (path, tree::write(&view, path, format!("{value}\n").as_bytes(), 0)),
@@ -458,7 +486,11 @@ impl World {
             | Command::Do(..)
             | Command::Mend
             | Command::Join(..) => {}
-            Command::Run(_) | Command::Quiet | Command::Show(_) | Command::PutMany(..) => {}
+            Command::Run(_)
+            | Command::Until(_)
+            | Command::Quiet
+            | Command::Show(_)
+            | Command::PutMany(..) => {}
         }
         Ok(Lines::new())
     }

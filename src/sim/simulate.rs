@@ -229,7 +229,21 @@ fn done(world: &World) -> Done {
 
 /// The same commands again; what breaks.
 pub fn repeat(commands: &[Command]) -> Option<Broken> {
-    play(commands, false).1.check.broken
+    play(commands, false).1.world.check.broken
+}
+
+/// Replays a regression seed with one [timing](Command::with_timing). If no invariant breaks, returns the error of the
+/// first `until` that failed: then this timing misses the seed's situation.
+pub fn replay(commands: &[Command], timing: u64) -> Result<Option<String>, Failure> {
+    let commands: Vec<_> = commands.iter().map(|command| command.clone().with_timing(timing)).collect();
+    let seed = match commands.first() {
+        Some(Command::Cluster(.., seed) | Command::Boxes(.., seed)) => *seed,
+        Some(_) | None => 0,
+    };
+    let (played, session) = play(&commands, timing != 0);
+    let untils = |all: &[Command]| all.iter().filter(|it| matches!(it, Command::Until(_))).count();
+    let skipped = (untils(&played) < untils(&commands)).then(|| "the run ended before an `until`".to_owned());
+    outcome(seed, played, session.world).map(|_| session.unmet.or(skipped))
 }
 
 /// A script once more, with the delays of another seed. What broke once is near what still can, and a script that
@@ -239,12 +253,13 @@ pub fn retime(commands: &[Command], seed: u64) -> Result<Done, Failure> {
     if let Some(Command::Cluster(.., own) | Command::Boxes(.., own)) = commands.first_mut() {
         *own = seed;
     }
-    let (commands, world) = play(&commands, true);
-    outcome(seed, commands, world)
+    let (commands, session) = play(&commands, true);
+    outcome(seed, commands, session.world)
 }
 
-/// Carries out those that may be, `in_model`: that the fault model has; with the world after them.
-fn play(commands: &[Command], in_model: bool) -> (Vec<Command>, World) {
+/// Carries out those that may be, `in_model`: that the fault model has; with the session after them. An
+/// `until` that fails ends them.
+fn play(commands: &[Command], in_model: bool) -> (Vec<Command>, Session) {
     let mut session = Session::new();
     session.world.verbose = false;
     let mut played = Vec::new();
@@ -256,19 +271,23 @@ fn play(commands: &[Command], in_model: bool) -> (Vec<Command>, World) {
         session.command(&command);
         played.push(command);
         session.world.verbose = false;
-        if session.world.check.broken.is_some() || session.world.kernels.is_ungranted() {
+        if session.unmet.is_some()
+            || session.world.check.broken.is_some()
+            || session.world.kernels.is_ungranted()
+        {
             break;
         }
     }
     finish(&mut session);
-    (played, session.world)
+    (played, session)
 }
 
 /// A label in the trash has the second of the `rmdir` in it, which other delays change.
 fn with_label_of_now(world: &World, mut command: Command) -> Command {
     if let Command::Do(_, verb) | Command::Ask(_, verb) = &mut command
         && let Verb::Mv(path, _) | Verb::Rmdir(path) = verb
-        && let Some(at) = path.find('@').filter(|_| !world.check.durable.contains_key(&*path))
+        && let Some(at) =
+            path.find('@').filter(|_| !path.ends_with('*') && !world.check.durable.contains_key(&*path))
         && let Some(now) = world.check.durable.keys().find(|key| key.starts_with(&path[..=at]))
     {
         path.clone_from(now);
@@ -316,7 +335,7 @@ pub fn shrink(mut failure: Failure) -> Failure {
         while at < failure.commands.len() && events < SHRINK_EVENTS {
             let end = (at + chunk).min(failure.commands.len());
             let shorter = [&failure.commands[..at], &failure.commands[end..]].concat();
-            let (commands, world) = play(&shorter, true);
+            let (commands, Session { world, .. }) = play(&shorter, true);
             events += world.events;
             match world.check.broken {
                 Some(broken) if words(&broken).eq(words(&failure.broken)) => {

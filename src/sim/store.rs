@@ -133,7 +133,7 @@ impl World {
         };
         queue.push_back((seq, txn));
         if !std::mem::replace(writing, true) {
-            let delay = self.rng.within(3, 30);
+            let delay = self.streams.of(at, &["commit"]).within(3, 30);
             self.after(delay, Ev::StoreWrite(at, life));
         }
     }
@@ -184,7 +184,7 @@ impl World {
                 before = after;
             }
         }
-        let next_ms = again.then(|| self.rng.within(3, 30));
+        let next_ms = again.then(|| self.streams.of(at, &["commit"]).within(3, 30));
         // The store answers in order.
         let mut delay = self.boxes[at].answers_ms.saturating_sub(self.now_ms).max(1);
         let other = || self.kernels.look(at, META_NAME)?.peers.values().next()?.disk();
@@ -192,7 +192,7 @@ impl World {
             self.after(delay, Ev::Tell(at, life, Box::new(Input::WrittenAlone)));
         }
         for (seq, _) in done {
-            delay += self.rng.below(3);
+            delay += self.streams.of(at, &["committed"]).below(3);
             let input = Input::Committed { seq, result: result.clone() };
             self.after(delay, Ev::Tell(at, life, Box::new(input)));
         }
@@ -208,7 +208,8 @@ impl World {
         };
         let mut after = records.clone();
         batch.iter().chain(queue).for_each(|(_, txn)| apply(&mut after, false, txn));
-        let reached: Vec<bool> = (0..self.boxes.len()).map(|_| self.rng.percent(50)).collect();
+        let reached: Vec<bool> =
+            (0..self.boxes.len()).map(|_| self.streams.of(at, &["torn write"]).percent(50)).collect();
         let torn = self.kernels.write_torn(at, META_NAME, &|to| reached.get(to).copied().unwrap_or(false));
         if let Some(content) = torn {
             self.contents.insert(content, after);

@@ -12,11 +12,13 @@ use std::{
 
 use super::{
     check::Checker,
+    condition::Condition,
     drbd::{BoxId, HelperCall, Kernels, Version},
     machine::{Eye, Machine, MetaStore, Mind, Records, Unsaved},
     net::{Net, Pair},
     rng::Rng,
     storage::Drive,
+    streams::Streams,
 };
 use crate::core::{
     model::{
@@ -135,7 +137,9 @@ pub struct World {
     pub check: Checker,
     /// The DRBD that daemons find when they start.
     pub version: DrbdVersion,
-    pub(super) rng: Rng,
+    pub(super) streams: Streams,
+    /// What the running `until` still waits for.
+    pub(super) awaited: Vec<Condition>,
     pub(super) wires_changed: bool,
     pub(super) next_ticket: u64,
     /// Newcomers that wait for an answer, and from whom.
@@ -153,10 +157,11 @@ pub struct World {
 impl World {
     /// `n` boxes with power, without disks, nothing set up on them.
     pub fn new(n: usize, version: DrbdVersion, seed: u64) -> Self {
-        let mut rng = Rng::new(seed);
+        let mut hardware = Rng::new(seed);
         let name = |at: usize| BoxName::new(format!("box{}", at + 1)).ok();
         // Every third box or so has disks that do not give zeroes cheaply.
-        let boxes: Vec<_> = (0..n).filter_map(name).map(|name| Machine::new(name, rng.percent(70))).collect();
+        let boxes: Vec<_> =
+            (0..n).filter_map(name).map(|name| Machine::new(name, hardware.percent(70))).collect();
         Self {
             now_ms: 0,
             boots: vec![0; boxes.len()],
@@ -171,7 +176,8 @@ impl World {
             verbose: true,
             check: Checker::default(),
             version,
-            rng,
+            streams: Streams::new(seed),
+            awaited: Vec::new(),
             wires_changed: true,
             next_ticket: 1,
             joining: BTreeMap::new(),
@@ -411,7 +417,8 @@ impl World {
     pub fn wish(&mut self, at: BoxId, about: &str, wish: Wish) -> u64 {
         let ticket = self.next_ticket;
         self.next_ticket += 1;
-        let (a, b) = (self.rng.any(), self.rng.any());
+        let ids = self.streams.of(at, &["id"]);
+        let (a, b) = (ids.any(), ids.any());
         // 64 digits: the ticket makes it differ from all others, also where a shrunken run draws other
         // numbers.
         let seed = format!("{ticket:08x}{:08x}{a:016x}{b:016x}{a:016x}", a >> 32);
@@ -486,7 +493,7 @@ impl World {
     /// Another machine comes in its place.
     pub fn replace(&mut self, at: BoxId) {
         self.power_off(at);
-        let (old, zeroes) = (&self.boxes[at], self.rng.percent(70));
+        let (old, zeroes) = (&self.boxes[at], self.streams.of(at, &["hardware"]).percent(70));
         let mut new = Machine::new(old.name.clone(), zeroes);
         (new.life, new.keys_made) = (old.life + 1, old.keys_made);
         new.be_new();
@@ -602,7 +609,7 @@ impl World {
 
     /// DRBD's events begin with everything there is, or are lost.
     pub(super) fn tell_all_drbd(&mut self, at: BoxId) {
-        let (life, delay) = (self.life(at), self.rng.within(20, 100));
+        let (life, delay) = (self.life(at), self.streams.of(at, &["all drbd events"]).within(20, 100));
         self.after(delay, Ev::AllDrbd(at, life));
     }
 
@@ -627,7 +634,7 @@ impl World {
         }
         machine.life += 1;
         machine.holds.clear();
-        let kept = self.rng.below(machine.unsaved.len() as u64 + 1);
+        let kept = self.streams.of(at, &["lost saves"]).below(machine.unsaved.len() as u64 + 1);
         for _ in 0..kept {
             let _ = machine.save_one(); // nobody is left to be told
         }
@@ -695,7 +702,7 @@ impl World {
         self.boxes[at].on = true;
         self.boxes[at].storage.boot(activates, &mut self.kernels);
         self.wires_changed = true;
-        let (boot, delay) = (self.boot(at), self.rng.within(300, 1_500));
+        let (boot, delay) = (self.boot(at), self.streams.of(at, &["boot"]).within(300, 1_500));
         self.after(delay, Ev::Start(at, boot));
     }
 

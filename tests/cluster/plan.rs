@@ -18,7 +18,8 @@ fn two_volumes_at_a_time_sync_on_a_box() {
         let tell = |session: &mut Session, line: &str| {
             assert_eq!(session.command(&Command::parse(line).unwrap()), Vec::<String>::new(), "{line}");
         };
-        tell(&mut session, &format!("cluster 4 {major} 16G"));
+        // With this seed, box4 has no copy of the cluster store. If it has one, a third sync runs for seconds.
+        tell(&mut session, &format!("cluster 4 {major} 16G 5"));
         for volume in 0..8 {
             tell(&mut session, &format!("mkdir volumes/v{volume}"));
             tell(&mut session, &format!("write volumes/v{volume}/spec size=600M place=box2,box4"));

@@ -135,7 +135,7 @@ fn upgrade(session: &mut Session, boxes: usize) {
 #[test]
 fn clients_do_not_vote_once_all_boxes_know_how() {
     let made = [
-        "cluster 5 9",
+        "cluster 5 9 4G 92", // this seed makes box4 the tie-breaker
         "mkdir volumes/db",
         "write volumes/db/spec size=64M place=box1,box2",
         "quiet",

@@ -77,7 +77,7 @@ fn no_disk_is_wiped_while_the_box_of_the_other_copy_is_being_removed() {
 > power-off box2
 > ask box5 mkdir volumes/v3
 > run 4582ms
-> ask box5 write volumes/v3/size 160M
+> ask box5 write volumes/v3/spec size=160M place=box3,box5
 > run 3801ms
 > spoil box3
 > start box3

@@ -27,11 +27,26 @@ fn after(screen: &mut Screen, keys: &[KeyCode]) -> String {
     screen.text(80, 24) + "\n"
 }
 
+/// Hides times of day and the seconds of durations, which depend on the model's delays. Columns stay in place.
+fn masked(text: &str) -> String {
+    let mut bytes = text.as_bytes().to_vec();
+    for (format, mask) in [("00:00:00", "hh:mm:ss"), ("T000000Z", "ThhmmssZ"), ("m00s", "mNNs")] {
+        let fits = |(found, wanted): (&u8, u8)| *found == wanted || wanted == b'0' && found.is_ascii_digit();
+        for end in format.len()..=bytes.len() {
+            let part = &mut bytes[end - format.len()..end];
+            if part.iter().zip(format.bytes()).all(fits) {
+                part.copy_from_slice(mask.as_bytes());
+            }
+        }
+    }
+    String::from_utf8(bytes).unwrap()
+}
+
 #[test]
 fn each_fault_shows_its_cause_and_command() {
     for fault in FAULTS {
         let text = after(&mut screen(&mut fault.happen(), FULL), &[]);
-        golden(format!("tests/monitoring/screens/{}.txt", fault.code), &text);
+        golden(format!("tests/monitoring/screens/{}.txt", fault.code), &masked(&text));
         assert!(
             text.lines().nth(2).unwrap().ends_with(&format!("{}  $ {}", fault.code, fault.command)),
             "{text}"
@@ -44,7 +59,7 @@ fn rates_resyncs_and_pages_need_neither_colour_nor_unicode() {
     let mut screen = screen(&mut Site::busy(), Theme::default());
     for (name, keys) in [("busy", &[][..]), ("volume", &[Down, Enter]), ("box", &[Esc, Tab, Down, Enter])] {
         let text = after(&mut screen, keys);
-        golden(format!("tests/monitoring/screens/{name}.txt"), &text);
+        golden(format!("tests/monitoring/screens/{name}.txt"), &masked(&text));
         assert!(text.chars().all(|c| matches!(c, '\n' | ' '..='~')), "{text}");
         let mut buffer = Buffer::empty(Rect::new(0, 0, 80, 24));
         screen.draw(&mut buffer);

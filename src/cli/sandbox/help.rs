@@ -3,7 +3,7 @@
 use std::fmt::Write;
 
 /// An example, and what it does.
-const ROWS: [(&str, &str); 53] = [
+const ROWS: [(&str, &str); 54] = [
     ("", "in the tree of the leader, as a shell would:"),
     ("mkdir volumes/db", "also rmdir, cat, ls, mv"),
     ("write volumes/db/size 1G", "echo 1G > volumes/db/size"),
@@ -56,6 +56,10 @@ const ROWS: [(&str, &str); 53] = [
     ("show volumes", "also boxes, disks, health, plan, steps (since the last time)"),
     ("run 10s", "time jumps by so much"),
     ("wait box1 --synced db", "time jumps until holdfast wait would end there"),
+    (
+        "until leader box2",
+        "advance time until then; also: step BOX LANE KIND, drbd BOX VOL STATE, file BOX PATH WORD",
+    ),
     ("quiet", "time jumps until nothing is done any more"),
     ("cluster 5 8 2G", "another one: 5 boxes, DRBD 8, a disk of 2G in each, all in one cluster"),
     ("boxes 3 9", "the same without disks and cluster; then plug, init box1 sdb, join box2"),

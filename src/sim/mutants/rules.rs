@@ -1,7 +1,7 @@
 //! Each special-case rule of the plan is switched off once, and a test has to notice.
 #![allow(clippy::unwrap_used)]
 
-use std::{collections::BTreeSet, fs, io, sync::Arc};
+use std::{collections::BTreeSet, fs, sync::Arc};
 
 use crate::{
     core::{
@@ -19,6 +19,11 @@ use crate::{
     },
     sim::{Command, Session, script, simulate, version},
 };
+
+/// A script has to need its rule with this many timings, so that it does not depend on a lucky one.
+const PROOFS: usize = 3;
+/// How many timings are tried at most.
+const TIMINGS: u64 = 200;
 
 /// A rule, the box that plans, how the state differs from a healthy one, and a part of the expected plan.
 type Case = (&'static str, &'static str, fn(&mut View), &'static str);
@@ -140,14 +145,26 @@ fn built_case_fails(rule: &str) -> bool {
     !format!("{part:?}").contains(expected)
 }
 
-/// Whether a plan script's transcript differs, or a regression seed breaks an invariant.
-fn script_fails(path: &str) -> io::Result<bool> {
-    let text = fs::read_to_string(path)?;
-    Ok(if path.starts_with("tests/plan/") {
-        script::transcript(&text).map_err(io::Error::other)? != text
-    } else {
-        simulate::repeat(&script::commands(&text).map_err(io::Error::other)?).is_some()
-    })
+/// Whether a plan script's transcript differs, or a regression seed breaks an invariant. None: an `until` failed, which
+/// shows nothing about the rule.
+fn script_fails(path: &str, timing: u64) -> Option<bool> {
+    let text = fs::read_to_string(path).unwrap();
+    let commands = script::commands(&text).unwrap();
+    if path.starts_with("tests/plan/") {
+        return script::transcript_with_timing(&text, timing).ok().map(|seen| seen != text);
+    }
+    match simulate::replay(&commands, timing) {
+        Ok(unmet) => unmet.is_none().then_some(false),
+        Err(_) => Some(true),
+    }
+}
+
+/// Whether a test fails without the rule, and passes with it.
+fn needs(rule: &'static str, fails: impl Fn() -> Option<bool>) -> bool {
+    mutant::set(rule);
+    let without = fails();
+    mutant::set("");
+    without == Some(true) && fails() == Some(false)
 }
 
 #[test]
@@ -155,11 +172,13 @@ fn each_special_case_rule_is_needed() {
     let table = fs::read_to_string("tests/rules.txt").unwrap();
     let (names, scripts): (Vec<_>, Vec<_>) = table.lines().filter_map(|line| line.split_once(" | ")).unzip();
     assert_eq!(names, Vec::from_iter(rules::special_cases()));
-    for (rule, path) in rules::special_cases().zip(scripts) {
-        let fails = ["", rule].map(|off| {
-            mutant::set(off);
-            if path == "-" { built_case_fails(rule) } else { script_fails(path).unwrap() }
-        });
-        assert_eq!(fails, [false, true], "{path} fails with and without the rule {rule:?}");
-    }
+    let is_guarded = |&(rule, path): &(&'static str, &str)| {
+        if path == "-" {
+            return needs(rule, || Some(built_case_fails(rule)));
+        }
+        let proofs = (0..TIMINGS).filter(|timing| needs(rule, || script_fails(path, *timing)));
+        proofs.take(PROOFS).count() == PROOFS
+    };
+    let unguarded: Vec<_> = rules::special_cases().zip(scripts).filter(|row| !is_guarded(row)).collect();
+    assert!(unguarded.is_empty(), "these tests do not show that their rule is needed: {unguarded:#?}");
 }
