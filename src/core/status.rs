@@ -6,6 +6,7 @@
 //! never says `ready`. What must not go in: deciding what to do about a state (plan), or reading anything.
 
 mod advised;
+pub mod cause;
 mod copies;
 mod disks;
 mod health;
@@ -28,7 +29,7 @@ mod stop;
 mod table;
 
 pub use disks::waits_for;
-pub use health::{NO_MAJORITY, advice, health, problems, problems_with, volume_health};
+pub use health::{advice, health, problems, problems_with, volume_health};
 pub use here::{down_here, open_here};
 pub use leg::{check_words, disk_word, kind_word, links_words, sync_done_hundredths};
 pub use pending::pending;

@@ -2,15 +2,22 @@
 
 use crate::core::{
     leader::admit::admit,
-    model::wish::{Request, Wish},
+    model::{
+        refusal::Refusal,
+        wish::{Request, Wish},
+    },
     world::view::View,
 };
 
+/// Why the leader would refuse this request now.
+pub(super) fn refusal(view: &View, wish: Wish) -> Option<Refusal> {
+    let request = Request { seed: "ad".repeat(32), at_s: 0, wish };
+    admit(&view.world(), view.leader.as_ref().or(view.me.as_ref())?, &request).err()
+}
+
 /// `command`, which makes this wish; or why that is not possible yet.
 pub(super) fn advised(view: &View, wish: Wish, command: String) -> String {
-    let request = Request { seed: "ad".repeat(32), at_s: 0, wish };
-    let by = view.leader.as_ref().or(view.me.as_ref());
-    let Some(refusal) = by.and_then(|by| admit(&view.world(), by, &request).err()) else { return command };
+    let Some(refusal) = refusal(view, wish) else { return command };
     // What the refusal advises in turn may be refused as well.
     let text = refusal.text;
     let first = ["echo ", "rmdir "].iter().filter_map(|verb| text.find(verb)).min();

@@ -4,8 +4,9 @@ use std::collections::BTreeSet;
 
 use super::{
     advised::advised,
+    cause::Cause,
     last_copy, mounts, network, placing,
-    problem::{Code, Problem},
+    problem::{CLUSTER, Code, Problem},
     state::{State, resource_state, spare, volume_state},
 };
 use crate::core::{
@@ -34,7 +35,7 @@ pub(super) const EARLY: &str =
     "holdfast has just started here and has heard no other box yet: look again in 20 seconds";
 
 /// The resource that the wishes lie on: its copies are the cluster's memory.
-pub(super) fn meta(view: &View) -> Vec<String> {
+pub(super) fn meta(view: &View) -> Vec<Problem> {
     let Some(meta) = view.intent.meta() else { return Vec::new() };
     let mut lines = Vec::new();
     let replicas: BTreeSet<_> = meta.replicas().collect();
@@ -80,11 +81,12 @@ pub(super) fn meta(view: &View) -> Vec<String> {
         | State::Failed(_)) => sentence(view, Some(meta), "the cluster's own state", &state),
     });
     lines.extend(network::without_link(view, meta, "the cluster's own state"));
-    lines.extend(kept(view, meta, "the cluster's own state"));
+    lines.extend(kept(view, meta, "the cluster's own state").into_iter().map(|problem| problem.text));
     lines.extend(frozen(view, meta, "the cluster's own state"));
     lines.extend(unsure(view, meta, "the cluster's own state"));
-    lines.extend(split_meta(view, meta).or_else(|| split(view, meta, "the cluster's own state")));
-    lines
+    let split = split_meta(view, meta).or_else(|| split(view, meta, "the cluster's own state"));
+    let split = split.map(|text| Code::StoreDegraded.at(CLUSTER, text).because(Cause::SplitStore));
+    Code::StoreDegraded.each(CLUSTER, lines).chain(split).collect()
 }
 
 pub(super) fn replication(view: &View, volume: &Volume) -> Vec<Problem> {
@@ -92,7 +94,8 @@ pub(super) fn replication(view: &View, volume: &Volume) -> Vec<Problem> {
     let assignment = view.intent.assignments.get(&volume.id);
     let state = volume_state(view, volume);
     let code = if matches!(state, State::Stopped(_)) { Code::VolumeStopped } else { Code::VolumeDegraded };
-    let mut lines: Vec<_> = code.each(&about, sentence(view, assignment, &about, &state)).collect();
+    let problem = |text| code.at(&about, text).because(assignment.and_then(|a| why_stopped(view, a, &state)));
+    let mut lines = Vec::from_iter(sentence(view, assignment, &about, &state).map(problem));
     if let Some(assignment) = assignment {
         lines.extend(Code::SingleCopy.each(&about, last_copy::single(view, volume, assignment, &state)));
         lines.extend(Code::CopyBlocked.each(&about, waits_for_close(view, volume, assignment, &about)));
@@ -104,7 +107,7 @@ pub(super) fn replication(view: &View, volume: &Volume) -> Vec<Problem> {
         lines.extend(Code::CopyMaybeStale.each(&about, perhaps_old(view, assignment, &about)));
         lines.extend(Code::CopiesDiffer.each(&about, differ(assignment, &about)));
         lines.extend(Code::CopyBlocked.each(&about, waited_for(view, assignment, &about)));
-        lines.extend(Code::CopyBlocked.each(&about, kept(view, assignment, &about)));
+        lines.extend(kept(view, assignment, &about));
         lines.extend(Code::VolumeFrozen.each(&about, frozen(view, assignment, &about)));
         lines.extend(Code::VoteMissing.each(&about, unsure(view, assignment, &about)));
         lines.extend(
@@ -113,6 +116,14 @@ pub(super) fn replication(view: &View, volume: &Volume) -> Vec<Problem> {
         lines.extend(Code::FilesystemStopped.each(&about, mounts::stopped(view, assignment, &about)));
     }
     lines
+}
+
+fn why_stopped(view: &View, a: &Assignment, state: &State) -> Option<Cause> {
+    let State::Stopped(why) = state else { return None };
+    let can_choose = !view.is_early
+        && sleeping(view, a).is_none()
+        && view.alive.iter().any(|on| last_copy::only(view, a, on).is_some());
+    Some(Cause::Stopped { id: a.id.clone(), why: why.clone(), can_choose })
 }
 
 /// 8.4: the role is where nobody can be asked.
@@ -273,7 +284,7 @@ fn sentence(view: &View, assignment: Option<&Assignment>, about: &str, state: &S
 
 /// A box keeps what it is to remove, since no other copy is known to be good: see
 /// [`plan`](crate::core::plan::plan).
-fn kept(view: &View, assignment: &Assignment, about: &str) -> Vec<String> {
+fn kept(view: &View, assignment: &Assignment, about: &str) -> Vec<Problem> {
     let world = view.world();
     if !assignment.born || Replica::copies(&world, assignment).any(|copy| copy.is_up_to_date()) {
         return Vec::new();
@@ -285,13 +296,15 @@ fn kept(view: &View, assignment: &Assignment, about: &str) -> Vec<String> {
         let on = &removal.on;
         let order =
             world.left_behind(assignment, removal).and_then(|_| last_copy::only(view, assignment, on));
+        let cause = order.is_some().then(|| Cause::KeptCopy(assignment.id.clone(), on.clone()));
         let order = order.map(|order| format!(", or go on with this one, which may be old: {order}"));
-        format!(
+        let text = format!(
             "{about}: {on} keeps the copy that it is to remove, which may be the last: no other is known to be UpToDate; bring \
              that on {} back{}",
             others(),
             order.unwrap_or_default()
-        )
+        );
+        Code::CopyBlocked.at(about, text).because(cause)
     };
     removals.filter(has).map(line).collect()
 }

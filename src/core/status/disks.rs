@@ -1,7 +1,8 @@
 //! What `health` says of disks that were given to a pool and are not in it.
 
 use super::{
-    advised::advised,
+    advised::{advised, refusal},
+    cause::Cause,
     problem::{Code, Problem},
 };
 use crate::core::{
@@ -21,7 +22,7 @@ pub(super) fn handed_over(view: &View) -> Vec<Problem> {
     let is_zfs = |pool: &PoolName| view.intent.pools.get(pool).is_some_and(|pool| pool.kind == PoolKind::Zfs);
     let has =
         |on: &BoxName, pool: &PoolName| view.current(on).and_then(|r| r.vgs.known()?.get(pool)).is_some();
-    let line = |wish: &DiskWish| {
+    let problem = |wish: &DiskWish| {
         let (disks, pool) = (view.current(&wish.on)?.disks.known()?, wish.pool.as_ref()?);
         let place = format!("nodes/{}/disks/{}", wish.on, wish.name);
         let disk = disks.values().find(|disk| disk.ident == wish.ident);
@@ -29,49 +30,54 @@ pub(super) fn handed_over(view: &View) -> Vec<Problem> {
             return None;
         }
         let none = give_up(view, wish);
-        match disk.map(|disk| &disk.standing) {
+        let mut cause = None;
+        let text = match disk.map(|disk| &disk.standing) {
             Some(Standing::Unfit(why)) if disk.is_some_and(|disk| disk.standing == Standing::hidden()) => {
                 let (which, concerned) = (wish.which(), concerned(view, wish, pool));
-                Some(format!(
+                format!(
                     "{place} ({which}) of pool {pool}{concerned} cannot be used: {why}; let LVM have it again"
-                ))
+                )
             }
-            Some(Standing::Unfit(why)) => Some(format!(
+            Some(Standing::Unfit(why)) => format!(
                 "{place} ({}) of pool {pool} fails: {why}{}; {}: {none}{}; then put another in its place",
                 wish.which(),
                 concerned(view, wish, pool),
                 when_to_give_up(view, &wish.on, pool),
                 instead(view, &wish.on, pool),
-            )),
-            Some(Standing::Claimed(there)) if there != pool => Some(format!(
+            ),
+            Some(Standing::Claimed(there)) if there != pool => format!(
                 "{place} was handed to pool {pool} as pool {there} took it: to leave it there, echo {there} > {place}/pool; else \
                  {none}, and when its state is blank, \"{pool}\" again"
-            )),
+            ),
             Some(Standing::Foreign(_)) if wish.wipe.is_none() && is_zfs(pool) && !has(&wish.on, pool) => {
-                Some(format!(
+                format!(
                     "{place} of pool {pool}{} is in no zpool that works: with all its disks plugged in, run there: modprobe zfs; \
                  zpool import {1} || zpool clear {1}; if the zpool is lost: {none}",
                     concerned(view, wish, pool),
                     view.intent.vg_name(pool),
-                ))
+                )
             }
-            Some(standing) => Some(match disk.and_then(|disk| waits_for(view, &wish.on, pool, disk)) {
+            Some(standing) => match disk.and_then(|disk| waits_for(view, &wish.on, pool, disk)) {
                 Some(why) => format!("{place} is not in pool {pool} yet: {why}"),
-                None if matches!(standing, Standing::Foreign(_)) && wish.wipe.is_none() => format!(
-                    "{place} was handed to pool {pool} and is not in it yet: {standing}; to do without it: {none}"
-                ),
+                None if matches!(standing, Standing::Foreign(_)) && wish.wipe.is_none() => {
+                    let release = Wish::SetDiskPool(wish.on.clone(), wish.name.clone(), None);
+                    cause = refusal(view, release)
+                        .is_none()
+                        .then(|| Cause::ForeignDisk(wish.on.clone(), wish.name.clone()));
+                    format!(
+                        "{place} was handed to pool {pool} and is not in it yet: {standing}; to do without it: {none}"
+                    )
+                }
                 None => format!("{place} was handed to pool {pool} and is not in it yet: {standing}"),
-            }),
-            None => Some(format!(
+            },
+            None => format!(
                 "{place} ({}) of pool {pool} is missing{}: plug it in again; if it is permanently lost: {none}{}",
                 wish.which(),
                 concerned(view, wish, pool),
                 instead(view, &wish.on, pool),
-            )),
-        }
-    };
-    let problem = |wish: &DiskWish| {
-        Some(Code::DiskUnusable.at(format!("nodes/{}/disks/{}", wish.on, wish.name), line(wish)?))
+            ),
+        };
+        Some(Code::DiskUnusable.at(place, text).because(cause))
     };
     view.intent.disks.values().filter_map(problem).collect()
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use super::{
     advised::advised,
+    cause::Cause,
     copies::{EARLY, meta, replication, sleeping},
     disks::handed_over,
     mounts, network, orphan_lvs, placing,
@@ -30,7 +31,7 @@ use crate::core::{
 };
 
 /// How the line ends that asks for an order though no box is away.
-pub const NO_MAJORITY: &str = "all boxes are there, and no copy of the cluster store gets a majority; writes are refused; \
+const NO_MAJORITY: &str = "all boxes are there, and no copy of the cluster store gets a majority; writes are refused; \
     plug in what disks are missing, or: `holdfast takeover` on this box";
 
 /// The text of each of the [`problems`].
@@ -55,7 +56,7 @@ pub fn problems_with(view: &View, volumes: &[&Volume]) -> Vec<Problem> {
             "this box belongs to no cluster: start one with `holdfast init`, or join one with `holdfast join TOKEN`",
         ));
     }
-    all.extend(Code::NoLeader.each(CLUSTER, leader(view)));
+    all.extend(leader(view));
     all.extend(away(view).chain(not_emptied(view)));
     for (name, report) in view.all_current() {
         box_problems(view, name, report, &mut all);
@@ -67,7 +68,7 @@ pub fn problems_with(view: &View, volumes: &[&Volume]) -> Vec<Problem> {
     all.extend(handed_over(view));
     all.extend(Code::MixedDrbd.each(CLUSTER, mixed_drbd(view)));
     all.extend(orphan_lvs::lvs(view));
-    all.extend(Code::StoreDegraded.each(CLUSTER, meta(view)));
+    all.extend(meta(view));
     all.extend(volumes.iter().flat_map(|volume| replication(view, volume)));
     all.extend(view.intent.volumes.values().flat_map(|volume| snapshots::of_volume(view, volume)));
     all.extend(view.intent.volumes.values().flat_map(|volume| services::problems(view, volume)));
@@ -155,49 +156,62 @@ pub fn volume_health(view: &View, volume: &Volume) -> Vec<String> {
     lines
 }
 
-fn leader(view: &View) -> Option<String> {
+fn leader(view: &View) -> Option<Problem> {
+    let problem = |cause: Option<Cause>, text: String| Some(Code::NoLeader.at(CLUSTER, text).because(cause));
     let last = &view.intent.cluster.as_ref()?.leader;
     if view.leader.is_some() {
         return None;
     }
     if let Some(why) = view.intent.meta().and_then(|meta| sleeping(view, meta)) {
-        return Some(format!(
-            "no leader: {last} led last; writes are refused until the cluster store is up again; its state there: {why}"
-        ));
+        return problem(
+            None,
+            format!(
+                "no leader: {last} led last; writes are refused until the cluster store is up again; its state there: {why}"
+            ),
+        );
     }
     if view.is_early {
-        return Some(format!("no leader: {last} led last; writes are refused for now; {EARLY}"));
+        return problem(None, format!("no leader: {last} led last; writes are refused for now; {EARLY}"));
     }
     let drbd = view.all_current().find_map(|(_, report)| report.drbd_version);
     if let Some((side, voters)) = view.intent.meta().and_then(|meta| voted_for_away(&view.world(), meta)) {
-        return Some(format!(
-            "no leader: {} voted for the copy of the cluster store on {side}, which is away and may have commits that the others \
+        return problem(
+            Some(Cause::LeaderLost),
+            format!(
+                "no leader: {} voted for the copy of the cluster store on {side}, which is away and may have commits that the others \
              lack; writes are refused until {side} is back; if it is permanently lost: `holdfast takeover` on a box with a copy",
-            voters.iter().map(|name| name.as_str()).collect::<Vec<_>>().join(" ")
-        ));
+                voters.iter().map(|name| name.as_str()).collect::<Vec<_>>().join(" ")
+            ),
+        );
     }
     if view.intent.meta().is_some_and(|meta| meta.elects(&view.intent.members, drbd)) {
         // Votes are divided (8.4), or too many copies lack their disks.
         let all_there = view.intent.members.keys().all(|name| view.alive.contains(name));
-        if all_there && view.takeover.first().is_some_and(|line| !line.starts_with("no: ")) {
-            return Some(format!("no leader: {last} led last; {NO_MAJORITY}"));
+        if all_there && view.can_take_over() {
+            return problem(Some(Cause::NoMajority), format!("no leader: {last} led last; {NO_MAJORITY}"));
         }
         if is_elected_now(view) {
-            return Some(format!(
-                "no leader: {last} led last; writes are refused until the boxes have made one of them the leader, which takes some \
+            return problem(
+                None,
+                format!(
+                    "no leader: {last} led last; writes are refused until the boxes have made one of them the leader, which takes some \
                  seconds; if this stays, see health on each box"
-            ));
+                ),
+            );
         }
         let boxes = if view.intent.meta().is_some_and(|meta| meta.fenced) {
             "boxes"
         } else {
             "boxes with the cluster's own store"
         };
-        return Some(format!(
-            "no leader: {last} led last; writes are refused until most of the {boxes} reach each other"
-        ));
+        return problem(
+            None,
+            format!(
+                "no leader: {last} led last; writes are refused until most of the {boxes} reach each other"
+            ),
+        );
     }
-    Some(if view.me.as_ref() == Some(last) {
+    let text = if view.me.as_ref() == Some(last) {
         format!(
             "no leader: {last}, this box, has not opened the cluster's state yet; writes are refused until it has; without \
              the other copy it waits half a minute; if this stays, see `journalctl -u holdfast`, and `holdfast takeover` on a box \
@@ -213,7 +227,8 @@ fn leader(view: &View) -> Option<String> {
             "no leader: {last} holds the cluster store and is unreachable; writes are refused until it is back; if it is gone \
              for good: `holdfast takeover` on a box that is left"
         )
-    })
+    };
+    problem(Some(Cause::LeaderLost), text)
 }
 
 /// Most of those that elect a leader are there.

@@ -3,13 +3,14 @@
 //! Nothing removes them, and they keep their names.
 
 use super::{
+    cause::Cause,
     problem::{Code, Problem},
     snapshots::ZFS_LIST,
 };
 use crate::core::{
     model::{
         intent::Assignment,
-        report::{Lv, Report},
+        report::Lv,
         values::names::{BoxName, PoolName},
     },
     world::view::View,
@@ -22,8 +23,15 @@ pub fn lvs(view: &View) -> Vec<Problem> {
     for (name, report) in view.all_current().filter(|_| view.leader.is_some()) {
         for (pool, vg) in report.vgs.known().into_iter().flatten() {
             lines.extend(vg.lvs.iter().filter_map(|lv| {
-                let (what, first) =
-                    (what_it_is(view, name, lv)?, before_removal(view, name, report, pool, lv));
+                let what = what_it_is(view, name, lv)?;
+                let resource = own_resource(view, name, pool, lv);
+                let file =
+                    resource.filter(|it| report.conf.known().is_some_and(|files| files.contains_key(*it)));
+                let down = resource
+                    .filter(|it| report.resource(it).is_some())
+                    .map(|it| format!("drbdsetup down {it}; "));
+                let first: String =
+                    down.into_iter().chain(file.map(|it| format!("rm /etc/drbd.d/{it}.res; "))).collect();
                 let path = format!("{}/{}", view.intent.vg_name(pool), lv.name);
                 let remove = match vg.zpool {
                     true => format!("find it with `{ZFS_LIST}` and zfs destroy it"),
@@ -33,7 +41,9 @@ pub fn lvs(view: &View) -> Vec<Problem> {
                 let text = format!(
                     "{name}: LV {path} is {what} (id {id}); if nothing on it is needed, {first}{remove} there"
                 );
-                Some(Code::OrphanLv.at(format!("nodes/{name}/pools/{pool}"), text))
+                let cause =
+                    Cause::OrphanLv { on: name.clone(), id: id.clone(), file: file.map(str::to_owned) };
+                Some(Code::OrphanLv.at(format!("nodes/{name}/pools/{pool}"), text).because(cause))
             }));
         }
     }
@@ -56,14 +66,10 @@ fn what_it_is(view: &View, on: &BoxName, lv: &Lv) -> Option<String> {
     })
 }
 
-/// The commands for its resource and file, unless this box has a part of a volume of that name that does
-/// not lie on this LV.
-fn before_removal(view: &View, on: &BoxName, report: &Report, pool: &PoolName, lv: &Lv) -> String {
+/// The DRBD resource to remove with the LV, unless a volume on this box uses that name with another LV.
+fn own_resource<'a>(view: &View, on: &BoxName, pool: &PoolName, lv: &'a Lv) -> Option<&'a str> {
     let lies_elsewhere =
         |a: &Assignment| a.legs.get(on).is_some_and(|leg| a.id != lv.id || leg.pool.as_ref() != Some(pool));
     let is_free = |name: &&str| !view.intent.assignment_of(name).is_some_and(lies_elsewhere);
-    let Some(name) = lv.name.strip_suffix(".0").filter(is_free) else { return String::new() };
-    let down = report.resource(name).map(|_| format!("drbdsetup down {name}; "));
-    let file = report.conf.known().and_then(|files| files.get(name));
-    down.into_iter().chain(file.map(|_| format!("rm /etc/drbd.d/{name}.res; "))).collect()
+    lv.name.strip_suffix(".0").filter(is_free)
 }

@@ -4,6 +4,7 @@ use std::fmt::Display;
 
 use serde::{Deserialize, Serialize};
 
+use super::cause::Cause;
 use crate::core::model::refusal::one_line;
 
 /// How urgent a problem is.
@@ -42,9 +43,16 @@ pub struct Problem {
     pub text: String,
     /// The next command, to be run in the tree. It contains no foreign text. A word in capitals is the operator's choice.
     pub command: String,
+    /// The typed cause, if an operator may have to decide. It is not part of the JSON.
+    #[serde(skip)]
+    pub cause: Option<Cause>,
 }
 
 impl Problem {
+    pub(super) fn because(self, cause: impl Into<Option<Cause>>) -> Self {
+        Self { cause: cause.into(), ..self }
+    }
+
     /// Whether it is of this kind.
     pub fn is(&self, code: Code) -> bool {
         self.code == code.row().0
@@ -182,7 +190,7 @@ impl Code {
         let ((code, severity, command), path) = (self.row(), path.to_string());
         let command =
             command.replace("{path}", &path).replace("{name}", path.split('/').nth(1).unwrap_or_default());
-        Problem { code: code.to_owned(), severity, path, text: one_line(text.as_ref()), command }
+        Problem { code: code.to_owned(), severity, path, text: one_line(text.as_ref()), command, cause: None }
     }
 
     /// One such problem for each text.

@@ -3,6 +3,7 @@
 use std::fmt;
 
 use super::{
+    cause::Stop,
     leg::{LegState, leg_state},
     placing::no_place,
 };
@@ -49,7 +50,7 @@ pub enum State {
     /// Usable; some copy is still smaller than asked.
     Growing,
     /// Not usable now: why.
-    Stopped(String),
+    Stopped(Stop),
     /// A command for it cannot be ended: where, and which.
     Wedged(String),
     /// A box tried and failed: which, and the reason.
@@ -93,7 +94,7 @@ impl fmt::Display for State {
             State::Waiting => f.write_str("moving (waits for its turn)"),
             State::Degraded(why) => write!(f, "degraded ({})", one_line(why)),
             State::Growing => f.write_str("growing"),
-            State::Stopped(why) => write!(f, "stopped ({})", one_line(why)),
+            State::Stopped(why) => write!(f, "stopped ({})", one_line(&why.to_string())),
             State::Wedged(what) => write!(f, "wedged ({})", one_line(what)),
             State::Failed(why) => write!(f, "failed: {}", one_line(why)),
         }
@@ -224,7 +225,7 @@ pub fn resource_state(view: &View, assignment: &Assignment, about: &str) -> Stat
     let is_away =
         |name: &&BoxName| Replica::of(&world, assignment, name).is_none_or(|it| it.waits_to_see().is_none());
     if let Some(name) = newest_is_lost(&world, assignment).filter(is_away) {
-        return State::Stopped(format!("the copy on {name} may be the newest, and its disk is away"));
+        return State::Stopped(Stop::NewestLost(name.clone()));
     }
     // A box without a copy may have turned its quorum off already. Only there can the volume be opened, for good.
     let is_held = left_out_and_counted(view, assignment).is_some()
@@ -264,7 +265,7 @@ fn frozen_in_use(view: &View, assignment: &Assignment) -> Option<State> {
     let primaries: Vec<_> = seen.filter(|(_, resource)| resource.role == Role::Primary).collect();
     let (name, resource) = primaries.iter().find(|(_, resource)| resource.is_frozen())?;
     let goes_on = primaries.iter().any(|(_, resource)| !resource.is_frozen());
-    (!goes_on).then(|| State::Stopped(frozen_words(name, resource)))
+    (!goes_on).then(|| State::Stopped(Stop::Frozen(frozen_words(name, resource))))
 }
 
 /// Why, in words, and where.
@@ -286,41 +287,39 @@ fn unusable(view: &View, assignment: &Assignment) -> State {
     let seen = Replica::all(&view.world(), assignment).filter_map(|leg| Some((leg.on, leg.resource()?)));
     let seen: Vec<_> = seen.collect();
     if let Some((name, resource)) = seen.iter().find(|(_, resource)| resource.is_frozen()) {
-        return State::Stopped(frozen_words(name, resource));
+        return State::Stopped(Stop::Frozen(frozen_words(name, resource)));
     }
     let mut copies = Replica::copies(&view.world(), assignment);
     if let Some((held, newer)) = copies.find_map(|copy| Some((copy, copy.is_held_back_for()?))) {
         let disk = Replica::of(&view.world(), assignment, &newer).and_then(|copy| copy.disk());
-        let now = if disk == Some(DiskState::Inconsistent) { "Inconsistent now" } else { "away" };
-        let went = if held.waits_to_see().is_some() { "may have gone" } else { "went" };
-        let held = held.on;
-        return State::Stopped(format!(
-            "the copy on {newer} {went} on while {held} had no disk, and is {now}"
-        ));
+        return State::Stopped(Stop::MissedWrites {
+            stale: held.on.clone(),
+            newer,
+            is_certain: held.waits_to_see().is_none(),
+            is_inconsistent: disk == Some(DiskState::Inconsistent),
+        });
     }
     if let Some(on) = left_out_and_counted(view, assignment) {
-        return State::Stopped(format!(
-            "no quorum: the copy on {on} was just given up, and may be the newest"
-        ));
+        return State::Stopped(Stop::Evicted(on.clone()));
     }
     let is_doubted =
         |copy: &Replica<'_>| copy.report().is_some_and(|it| it.doubted.contains(&assignment.resource));
     if let Some(Replica { on, .. }) = Replica::copies(&view.world(), assignment).find(is_doubted) {
-        return State::Stopped(format!("no quorum: {on} may lack writes that are on a lost disk"));
+        return State::Stopped(Stop::MaybeStale(on.clone()));
     }
     let cut_off = |d: &Device| d.quorum == Some(false) && d.disk == DiskState::UpToDate;
     if seen.iter().any(|(_, r)| r.device().is_some_and(cut_off)) {
-        return State::Stopped("no quorum".to_owned());
+        return State::Stopped(Stop::NoQuorum);
     }
     let alone = |leg: &Replica<'_>| leg.disk_by_name() == Some(DiskState::UpToDate) && leg.lacks_votes();
     if let Some(copy) = Replica::all(&view.world(), assignment).find(alone) {
-        return State::Stopped(format!("no majority votes for the copy on {}", copy.on));
+        return State::Stopped(Stop::NoVotes(copy.on.clone()));
     }
     let legs: Vec<LegState> = assignment.replicas().map(|name| leg_state(view, assignment, name)).collect();
     if legs.iter().any(|leg| matches!(leg, LegState::Unknown(_))) {
         return State::Degraded(describe(&legs));
     }
-    State::Stopped(format!("no UpToDate copy in reach: {}", describe(&legs)))
+    State::Stopped(Stop::NoCopy(describe(&legs)))
 }
 
 /// The box whose copy was given up, and is still counted by a kernel that has no quorum.

@@ -73,6 +73,11 @@ impl View {
         self.notes.iter().any(|note| note == SANDBOX)
     }
 
+    /// Whether this box would accept a takeover now.
+    pub fn can_take_over(&self) -> bool {
+        self.takeover.first().is_some_and(|line| !line.starts_with("no: "))
+    }
+
     /// The path of a block device. A model's must not be that of a real one on the machine that runs it.
     pub fn device(&self, minor: u32) -> String {
         let dir = if self.is_sandbox() { "/nonexistent" } else { "/dev" };

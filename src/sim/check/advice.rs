@@ -10,7 +10,10 @@ use crate::{
             refusal::{Errno, Refusal},
             wish::Request,
         },
-        status::health,
+        status::{
+            problem::{Code, Problem},
+            problems,
+        },
         world::{shown::Shown, view::View},
     },
     sim::world::World,
@@ -23,13 +26,6 @@ struct Advised<'a> {
     path: &'a str,
     /// The line up to the command.
     before: &'a str,
-}
-
-impl Advised<'_> {
-    /// It is advised for a later state, in which the operator has plugged a disk in.
-    fn needs_new_disk(&self) -> bool {
-        self.path.contains("/DISK/") || self.before.contains("plug another into")
-    }
 }
 
 fn path_at(text: &str) -> &str {
@@ -47,7 +43,7 @@ fn commands(line: &str) -> impl Iterator<Item = Advised<'_>> {
     let removals = after("rmdir ").map(|(before, rest)| Advised { value: None, path: path_at(rest), before });
     writes
         .chain(removals.filter(|it| it.path.contains('/')))
-        .filter(|it| !it.path.starts_with('/') && !it.needs_new_disk())
+        .filter(|it| !it.path.starts_with('/') && !it.path.contains("/DISK/"))
 }
 
 /// Why the leader refuses the command, with every box in place of `BOX`. `stored`: the view before renamed boxes
@@ -76,7 +72,8 @@ impl World {
         let leader = self.leader().filter(|_| !self.check.off);
         let Some(stored) = leader.and_then(|at| Some(self.boxes[at].node()?.view())) else { return };
         let view = Shown::default().of(stored.clone());
-        for line in health(&view) {
+        // The command for a failing disk applies once the operator has added another.
+        for Problem { text: line, .. } in problems(&view).into_iter().filter(|it| !it.is(Code::DiskFailing)) {
             if let Some(why) = commands(&line).find_map(|command| refusal(&view, &stored, &command)) {
                 self.check.fail(14, format!("advice is refused: {}; health said: {line}", why.text));
             }

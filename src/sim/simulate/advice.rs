@@ -17,8 +17,11 @@ use crate::{
             wish::Wish,
         },
         plan::waits::WaitsFor,
-        status::{NO_MAJORITY, health},
-        world::replica::Replica,
+        status::{
+            cause::{Cause, Stop},
+            problems,
+        },
+        world::{replica::Replica, view::View},
     },
     sim::{
         check::{assignments, knows_votes},
@@ -30,11 +33,24 @@ use crate::{
     },
 };
 
+/// The typed causes of the problems in `health`.
+fn causes(view: &View) -> Vec<Cause> {
+    problems(view).into_iter().filter_map(|problem| problem.cause).collect()
+}
+
+/// Why `health` says that this volume is stopped, and whether it offers `only BOX`.
+fn why_stopped(view: &View, a: &Assignment) -> Option<(Stop, bool)> {
+    causes(view).into_iter().find_map(|cause| {
+        let Cause::Stopped { id, why, can_choose } = cause else { return None };
+        (id == a.id).then_some((why, can_choose))
+    })
+}
+
 /// After a fork: volumes that only the side which lost knew of are taken down and lose their files, as
 /// `health` says.
 pub(super) fn clear_away(world: &mut World) {
     let leader = world.leader();
-    let lines = leader.and_then(|at| world.view(at)).as_ref().map(health).unwrap_or_default();
+    let causes = leader.and_then(|at| world.view(at)).as_ref().map(causes).unwrap_or_default();
     // The side with the newest stamp has lost if no daemon ever kept that commit.
     if let Some(Mind { store: MetaStore::Open { records, .. }, .. }) =
         leader.and_then(|at| world.boxes[at].mind.as_ref())
@@ -42,12 +58,11 @@ pub(super) fn clear_away(world: &mut World) {
         world.check.durable = records.clone();
     }
     for at in 0..world.boxes.len() {
-        let here = format!("{}: ", world.boxes[at].name);
+        let here = world.boxes[at].name.clone();
         let up = world.kernels.look_all(at);
         let names: BTreeSet<String> = up.keys().chain(world.boxes[at].conf.keys()).cloned().collect();
         for name in names {
-            let rm = format!("rm /etc/drbd.d/{name}.res");
-            let is_said = lines.iter().any(|line| line.starts_with(&here) && line.contains(&rm));
+            let is_said = causes.iter().any(|it| matches!(it, Cause::OrphanLv { on, file: Some(file), .. } if *on == here && *file == name));
             let is_known = assignments(&world.check.durable).any(|a| a.resource == name) && !is_said;
             let minor = up.get(&name).map(|found| found.device().map_or(0, |device| device.minor));
             if !is_known && minor.is_none_or(|minor| world.kernels.down(at, &name, minor).is_ok()) {
@@ -66,13 +81,13 @@ pub(super) fn remove_strange_lvs(world: &mut World) -> bool {
         .collect::<Vec<_>>()
     {
         let Some(view) = world.view(at) else { continue };
-        let (lines, machine) = (health(&view), &world.boxes[at]);
+        let (causes, machine) = (causes(&view), &world.boxes[at]);
         let is_to_go = |lv: &LvRef| {
-            let waits = format!("waits for {}", WaitsFor::LvName(lv.name.clone()));
+            let waits = WaitsFor::LvName(lv.name.clone()).to_string();
             let is_awaited = view.plan.iter().any(|line| line.ends_with(&waits));
-            let here = lines.iter().filter(|line| line.starts_with(&format!("{}: ", machine.name)));
-            here.filter(|line| line.contains(lv.id.as_str()) && line.contains("lvremove"))
-                .any(|line| is_awaited || world.check.forked && line.contains("has no record of"))
+            let is_orphan = |it: &Cause| matches!(it, Cause::OrphanLv { on, id, .. } if *on == machine.name && *id == lv.id);
+            causes.iter().any(is_orphan)
+                && (is_awaited || world.check.forked && view.intent.assignments.contains_key(&lv.id))
         };
         let lvs = machine.storage.groups.values().flatten().filter_map(|lv| lv.tags.clone());
         for lv in lvs.filter(is_to_go).collect::<Vec<_>>() {
@@ -90,13 +105,13 @@ pub(super) fn give_up_taken_disks(world: &mut World) -> bool {
         return false;
     };
     let seeds = || view.intent.assignments.values().filter(|a| !a.born).filter_map(|a| a.seed.as_ref());
-    let lines = health(&view);
-    let paths = lines.iter().filter_map(|line| Some(line.split_once("to do without it: echo none > ")?.1));
-    let paths: Vec<_> =
-        paths.filter(|path| seeds().any(|on| path.starts_with(&format!("nodes/{on}/")))).collect();
+    let paths = Vec::from_iter(causes(&view).iter().filter_map(|cause| {
+        let Cause::ForeignDisk(on, disk) = cause else { return None };
+        seeds().any(|seed| seed == on).then(|| format!("nodes/{on}/disks/{disk}/pool"))
+    }));
     for path in &paths {
         world.check.helped = true;
-        drop(world.ask(leader, &Verb::Write((*path).to_owned(), "none".to_owned())));
+        drop(world.ask(leader, &Verb::Write(path.clone(), "none".to_owned())));
     }
     !paths.is_empty()
 }
@@ -124,16 +139,15 @@ pub(super) fn choose_last_copies(world: &mut World) -> bool {
             .filter(|a| is_wiped(a) || is_left_out || came_back(a))?;
         let (path, value) = (format!("volumes/{}/check", a.name()), format!("only {}", removal.on));
         let mut copies = world.replicas(&a.id).filter(|(at, _)| world.boxes[*at].name == removal.on);
-        let is_said = || health(&view).iter().any(|line| line.ends_with(&format!("echo {value} > {path}")));
+        let is_said = || causes(&view).contains(&Cause::KeptCopy(a.id.clone(), removal.on.clone()));
         (copies.any(|(_, lv)| world.is_good(&a.id, lv.backing)) && is_said())
             .then_some(Verb::Write(path, value))
     });
     let others = view.intent.assignments.values().filter(|a| is_wiped(a)).filter_map(|a| {
-        let (lines, stopped) = (health(&view), format!("volumes/{}: stopped: ", a.name()));
-        let why = lines.iter().find_map(|line| line.strip_prefix(&stopped))?;
-        let awaits_wiped = why.starts_with("no quorum; ") && a.legs.values().any(|leg| leg.joins)
-            || why.contains("had no disk, and is Inconsistent now");
-        if !awaits_wiped || !why.contains("echo only BOX") {
+        let (why, can_choose) = why_stopped(&view, a)?;
+        let awaits_wiped = why == Stop::NoQuorum && a.legs.values().any(|leg| leg.joins)
+            || matches!(why, Stop::MissedWrites { is_inconsistent: true, .. });
+        if !awaits_wiped || !can_choose {
             return None;
         }
         let (at, _) = world.replicas(&a.id).find(|(_, lv)| world.is_good(&a.id, lv.backing))?;
@@ -153,11 +167,8 @@ pub(super) fn choose_last_copies(world: &mut World) -> bool {
 pub(super) fn meet_left_out(world: &mut World) -> bool {
     let stopped = |world: &World| {
         let view = world.view(world.leader()?)?;
-        let lines = health(&view);
         view.intent.assignments.values().find_map(|a| {
-            let says = |on: &BoxName| format!("volumes/{}: stopped: no quorum: the copy on {on} ", a.name());
-            let (on, _) =
-                a.left_out().find(|(on, _)| lines.iter().any(|line| line.starts_with(&says(on))))?;
+            let (Stop::Evicted(on), _) = why_stopped(&view, a)? else { return None };
             Some((a.clone(), world.find(on.as_str())?))
         })
     };
@@ -229,11 +240,8 @@ pub(super) fn end_tie(world: &mut World) {
         return;
     }
     let asks = |at: &BoxId| {
-        let is_asked =
-            |line: &String| line.ends_with(NO_MAJORITY) || is_lost && line.contains("`holdfast takeover`");
-        world.view(*at).is_some_and(|view| {
-            !view.takeover.iter().any(|line| line.starts_with("no: ")) && health(&view).iter().any(is_asked)
-        })
+        let is_asked = |cause: &Cause| *cause == Cause::NoMajority || is_lost && *cause == Cause::LeaderLost;
+        world.view(*at).is_some_and(|view| view.can_take_over() && causes(&view).iter().any(is_asked))
     };
     if let Some(at) = (0..world.boxes.len()).filter(|_| world.leader().is_none()).find(asks) {
         order_takeover(world, at);
@@ -252,13 +260,14 @@ pub(super) fn add_disks(world: &mut World) -> bool {
     let Some((leader, view)) = world.leader().and_then(|at| Some((at, world.view(at)?))) else {
         return false;
     };
-    let lines = health(&view);
     let restored = view.intent.assignments.values().filter(|a| world.check.was_removed(&a.id));
     let copies =
         restored.flat_map(|a| a.legs.iter().filter_map(move |(on, leg)| Some((a, on, leg.pool.as_ref()?))));
-    let full = copies.filter(|(a, on, pool)| {
-        let grows = format!("{on}: {}: grow LV {pool}/", lane(&a.resource));
-        lines.iter().any(|line| line.contains(&grows) && line.contains("insufficient free space"))
+    let full = copies.filter(|(a, on, _)| {
+        // This text is LVM's error, not a message of holdfast.
+        view.troubles(&lane(&a.resource))
+            .any(|(by, error)| by == *on && error.contains("insufficient free space"))
+            && Replica::of(&view.world(), a, on).is_some_and(|copy| copy.lv().is_some())
     });
     let full: BTreeSet<_> =
         full.filter_map(|(_, on, pool)| Some((world.find(on.as_str())?, on, pool))).collect();

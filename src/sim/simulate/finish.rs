@@ -13,7 +13,7 @@ use crate::{
         },
         node::TIDY_EVERY_MS,
         plan::waits::WaitsFor,
-        status::health,
+        status::{cause::Cause, problem::Code, problems},
         world::links::have_met,
     },
     sim::{
@@ -68,7 +68,9 @@ pub fn finish(session: &mut Session) {
     });
     let is_said = || {
         let view = world.leader().and_then(|at| world.view(at));
-        view.is_some_and(|view| health(&view).iter().any(|line| line.contains("split brain")))
+        view.is_some_and(|view| {
+            problems(&view).iter().any(|it| it.is(Code::SplitBrain) || it.cause == Some(Cause::SplitStore))
+        })
     };
     if is_split && (!is_quiet || is_said()) {
         world.check.split = true;
