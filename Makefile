@@ -1,27 +1,29 @@
-# Two commands do everything on a fresh Debian 12 or newer, as root:
-#   make demo    boots three virtual boxes and walks through the main job
-#   make test    checks, the program's tests, and the most telling ones in virtual boxes: 40 to 50 minutes
-# After an edit: `make check`, without root or boxes. The others are their parts, and what takes longer.
+# On Debian 12 or newer. All targets but `check` need root, and install the packages that they need.
+#   make demo     boots virtual machines and shows a failover
+#   make check    format, clippy and the fast tests; run it after an edit
+#   make test     all lints, all Rust tests, and a smoke test on real DRBD in virtual machines
+#   make qualify  all VM tests, including upgrades and Debian 13; takes hours, and resumes if interrupted
+# docs/testing.md lists the other targets.
 
 SHELL := /bin/bash
 .SHELLFLAGS := -o pipefail -c
 CARGO ?= cargo
 PROGRAM := target/release/holdfast
 VM_TESTS ?=
-# Those of `make test`: any box goes, an ordinary Debian boots, verbs in a fault. `.ci/run` names more, and `make vm-test` runs all.
-VM_FEW ?= leadership/leader-failover boot/debian-quick volumes/requests-during-daemon-crash
+# The VM smoke test of `make test`. `.ci/run` lists the scripts that CI adds.
+VM_FEW ?= volumes/create-write-failover-read
 # Tests that `make check` leaves to `make test`: they are slow, or need root.
 SLOW := sim::mutants:: cluster::simulation:: cluster::matrix:: cluster::growth:: small_worlds:: fuzz:: edge::peer:: \
 	edge::lvm_settings:: store::power_cut:: store::damage:: store::capacity:: cli::manual:: cli::sandbox:: tree::mount:: \
 	monitoring::prometheus:: api_server::page:: python::
-SCRIPTS := vm-tests/cases/*/*.sh vm-tests/{lib,bench,long,image,stock}/*.sh vm-tests/{demo,lab,matrix,run,setup} .ci/{lint,run} \
+SCRIPTS := vm-tests/cases/*/*.sh vm-tests/{lib,bench,long,image,stock}/*.sh vm-tests/{demo,lab,matrix,qualify,run,self-test,setup} .ci/{lint,run,stages} \
 	tests/manual/blocks tests/manual/run tests/manual/*.sh tests/cli/sandbox/{with-devices,*.sh} tests/monitoring/get-prometheus monitoring/mail-hook \
 	deb/{build,Satellite} tests/linstor/get-python-linstor
 SEEDS ?= 2000
 CHAOS_CUTS ?= 100
 FROM ?= 0
 
-.PHONY: check demo test build unit lint vm-test contracts chaos no-votes iscsi zoo stock stock-up soak soak-large bench release install install-linstor deb setup clean
+.PHONY: check demo test build unit lint smoke lintian qualify vm-test contracts chaos no-votes iscsi zoo stock stock-up soak soak-large bench release install install-linstor deb setup clean
 
 demo: setup
 	bash vm-tests/demo
@@ -31,15 +33,12 @@ check:
 	$(CARGO) clippy --all-targets --quiet -- -D warnings
 	$(CARGO) test --no-fail-fast --lib --test all --test scripts --test api_server --test linstor --test serve -- $(SLOW:%=--skip %) 2>&1 | tests/tally
 
-# The lints go on while all is compiled, once for the tests and for the boxes.
-test: setup
-	$(MAKE) build & $(MAKE) lint; lint=$$?; wait $$! && exit $$lint
-	$(MAKE) unit
-	$(MAKE) deb && lintian --fail-on error,warning holdfast_*.deb holdfast-linstor_*.deb
-	$(MAKE) vm-test VM_TESTS="$(VM_FEW)"
+test:
+	@.ci/stages setup lint build unit smoke
 
+# Clippy checks the examples. The time of each crate is saved in target/cargo-timings.
 build: setup
-	$(CARGO) test --release --quiet --no-run
+	$(CARGO) test --tests --quiet --no-run --timings
 
 lint: setup
 	shellcheck -x -P SCRIPTDIR $(SCRIPTS)
@@ -51,18 +50,31 @@ lint: setup
 unit: setup
 	-tests/monitoring/get-prometheus
 	-tests/linstor/get-python-linstor
-	$(CARGO) test --release --no-fail-fast 2>&1 | tests/tally
+	$(CARGO) test --tests --no-fail-fast 2>&1 | tests/tally
 	cd vm-tests && $(CARGO) test --release --quiet --target-dir ../target/lab-build
+	bash vm-tests/self-test
+
+# It uses the test profile's binary, which saves a release build.
+smoke: build
+	strip -o target/debug/holdfast-stripped target/debug/holdfast
+	LAB_DAEMON=$(CURDIR)/target/debug/holdfast-stripped VM_SKIPS=fail bash vm-tests/run $(VM_FEW)
+
+lintian: deb
+	lintian --fail-on error,warning holdfast_*.deb holdfast-linstor_*.deb
+
+# DRBD_MODULES and ZFS_MODULES add DRBD 9 and ZFS.
+qualify: release
+	bash vm-tests/qualify $(VM_TESTS)
 
 # All of vm-tests/cases, which takes hours, or the scripts and topics that VM_TESTS names.
 vm-test: release
 	bash vm-tests/run $(VM_TESTS)
 
-# What each step promises, on real LVM and DRBD: ten minutes. Where the model and the kernel part, everything else is worth less.
+# Each step's contract on real LVM and DRBD, which checks the simulator's model. Ten minutes.
 contracts: release
 	bash vm-tests/run long/contracts
 
-# Real boxes: the leader loses power, CHAOS_CUTS times, under a stream of wishes; each verb in each fault; each box goes in every way. Two hours.
+# CHAOS_CUTS power cuts of the leader under requests, each request under each fault, and every kind of box failure. Two hours.
 chaos: release
 	CHAOS_CUTS=$(CHAOS_CUTS) ALL_WAYS=yes bash vm-tests/run long/chaos long/fault-matrix leadership/leader-failover
 
