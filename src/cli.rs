@@ -1,4 +1,4 @@
-//! The commands. What can be done through the tree is done there; these are what the tree cannot do.
+//! The command line. It covers only what cannot be done through the tree.
 
 mod api;
 mod backup;

@@ -1,32 +1,33 @@
-//! PURE: what is wanted, what is, and what to do about the difference.
+//! PURE: desired state, observed state, and the decisions that reconcile them.
 //!
-//! No clock, file, process, thread, socket or random number in here; a test keeps it so (tests/structure/purity.rs).
-//! You know your room by one question, and what each may name is kept by tests/structure/rooms.rs:
+//! No clock, file, process, thread, socket or random number is used here (tests/structure/purity.rs).
+//! tests/structure/rooms.rs checks which of these modules may depend on which:
 //!
-//! | room | question |
+//! | module | contents |
 //! |---|---|
-//! | `model` | is it a noun? |
-//! | `world` | is it a fact about now? |
-//! | `stale` | is it evidence that a copy may lack writes? |
-//! | `leader` | does only the box that leads decide it? |
-//! | `plan` | does each box decide it for itself? |
-//! | `status` | is it what users read? |
-//! | `monitor` | is it an event or a rate, which only shows over time? |
-//! | `rebuild` | is it found out from what lies on the disks? |
-//! | `node` | does it turn events into calls of all these? |
+//! | `model` | data types |
+//! | `world` | queries about the current state |
+//! | `stale` | evidence that a copy may lack writes |
+//! | `leader` | decisions of the leader |
+//! | `plan` | decisions that each box makes for itself |
+//! | `status` | states and problems, as users read them |
+//! | `monitor` | events and rates |
+//! | `rebuild` | reconstruction of the cluster store from LVs and `.res` files |
+//! | `node` | the state machine that calls all of these for each event |
 //!
-//! Words, each for one thing:
+//! Terms in the code:
 //!
-//! - *leg*: a volume's part on one box. Its *life* counts: an LV of an earlier life is never taken for it.
-//! - *replica*: a leg with data. What users read calls it a copy.
-//! - *tie-breaker*: a leg without data, for DRBD 9's quorum. A *client* is one that is there to be opened.
-//! - *removal*: the order to a box to take its leg down. Only boxes *leave*.
-//! - *meta resource*: DRBD under the *cluster's own store*. A *box's own store* is on its system disk.
-//! - *voter*: a box that gives its vote to one replica of a fenced volume on DRBD 8.4, which has no quorum.
-//! - *first copy*, `seed` in code: the replica that is declared UpToDate when a volume is made.
-//! - *lane*: what a job is about, like `volumes/db`. One job of a lane runs at a time.
-//! - *settled*: udev's word, said of a disk that has stopped changing.
-//! - *generation*: which DRBD, *nine* (9) or *eight* (8.4).
+//! - *wish*: a request, or the setting that it stores.
+//! - *leg*: a volume's presence on one box. Its *life* is a generation number, so that an old LV is never reused.
+//! - *replica*: a leg with data. Messages call it a copy.
+//! - *tie-breaker*: a diskless leg for DRBD 9's quorum. A *client* is a diskless leg that applications open.
+//! - *removal*: the instruction to a box to take its leg down. A box that is being removed is *leaving*.
+//! - *meta resource*: the DRBD resource of the cluster store. A box's *own store* is its local store.
+//! - *voter*: a box that votes for one replica of a fenced volume on DRBD 8.4, which has no quorum.
+//! - *seed*: the replica that is declared UpToDate when a volume is created.
+//! - *lane*: the subject of a job, like `volumes/db`. The jobs of a lane run one at a time.
+//! - *settled*: udev has finished processing a disk's events.
+//! - *generation*: DRBD's major version, *nine* (9) or *eight* (8.4).
 
 pub mod leader;
 pub mod model;

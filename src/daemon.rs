@@ -1,7 +1,7 @@
-//! The loop: carries what happens to the node, and what the node wants to the edges. It decides nothing.
+//! The event loop: passes events to the node, and the node's outputs to the edges. It makes no decisions.
 //!
-//! One thread runs it and owns all state. Everybody else (FUSE, links, udev, DRBD's events, workers, stores,
-//! signals) posts [`Event`]s. Nothing in here sleeps or runs a command.
+//! One thread runs it and owns all state. All others (FUSE, links, udev, DRBD's events, workers, stores,
+//! signals) post [`Event`]s. Nothing here sleeps or runs a command.
 
 mod clock;
 pub mod cluster_store;

@@ -1,7 +1,7 @@
-//! The neighbours: one module for each. They carry out and report; what to do is decided in `core`.
+//! Adapters for external systems, one module each. They execute and report; `core` decides.
 //!
-//! Edges do not know each other, except that all may use `run`, `outcome`, `sink`, `tags` and `tail`, and that a few stand on
-//! another one. Which ones tests/structure/purity.rs says, and keeps it so.
+//! All may use `run`, `outcome`, `sink`, `tags` and `tail`. tests/structure/purity.rs lists and enforces the
+//! few other dependencies between them.
 
 pub mod disks;
 pub mod drbd;

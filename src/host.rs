@@ -1,10 +1,8 @@
-//! The seam to the machine, cut at the level of meaning: observe, and apply one step.
+//! The interface to the machine: observe its state, and apply one step.
 //!
-//! Why: everything above decides by pure functions and is tested against a model world; everything below is
-//! one edge a neighbour. This file only dispatches. Every command below has a deadline, so `apply` returns in
-//! bounded time; it is called from several threads, one for each volume that is worked on. What must not go
-//! in: decisions. A step that is refused because the world is not as planned is an error, and the next plan
-//! is made from what is then observed.
+//! The simulator replaces this layer, so it only dispatches to the edges and must make no decisions. Every
+//! command has a deadline, so `apply` returns in bounded time. It is called from one thread per busy volume.
+//! A step whose preconditions no longer hold fails, and the next plan starts from a new observation.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

@@ -1,28 +1,27 @@
 //! holdfast: one daemon per box turns a few Linux machines with disks into one pool of replicated block
 //! devices.
 //!
-//! The way of one write: the tree (`tree`, over `edge::fuse`) parses it into a wish; the leader's node
-//! (`core::node`) admits it, assigns boxes to it and commits both to sled on the meta resource
-//! (`edge::store`); each box plans from that and from what it observes (`core::plan`), takes the steps
-//! (`host`), observes again, and shows the view.
+//! The path of a write: the tree (`tree`, over `edge::fuse`) parses it into a request (`Wish`). The leader
+//! (`core::node`) validates it, assigns boxes, and commits both to the cluster store (`edge::store`). Each box
+//! compares that with its observed state (`core::plan`), runs the resulting steps (`host`), and observes again.
 //!
-//! | where | what |
+//! | module | purpose |
 //! |---|---|
-//! | `core` | PURE: all decisions, in rooms that its head names |
-//! | `tree` | PURE: one table of files; paths, values as text, verbs to wishes |
-//! | `daemon` | the loop: carries inputs to the node and its outputs to the edges; the threads that look, the cluster's store |
-//! | `own_store` | who this box is, and the last state that it saw |
-//! | `host` | the seam: observe, apply |
-//! | `edge` | one file a neighbour: LVM, DRBD, udev, blkid, FUSE, peers, stores, the kernel that asks about a peer |
-//! | `sim` | the model world: another host, with power, wires and time of its own |
+//! | `core` | PURE: all decisions |
+//! | `tree` | PURE: the files of `/cluster`; formats reads, and parses writes into requests |
+//! | `daemon` | the event loop between `core::node` and the edges, with its observer and worker threads |
+//! | `own_store` | the local store: this box's identity, votes and cached cluster store |
+//! | `host` | the interface to the machine: observe, and apply a step |
+//! | `edge` | one adapter per external system: LVM, DRBD, udev, blkid, FUSE, peers, sled |
+//! | `sim` | the simulator: a model of boxes, disks, DRBD, network and time |
 //! | `top` | the screen of `holdfast top`, drawn from `status.json` and `events` |
 //! | `api` | `holdfast api`: LINSTOR's REST API, metrics and the web page, over `edge::socket` |
 //! | `serve` | `holdfast serve`: the mount, addresses, units and export of one volume |
-//! | `cli` | argv; the sandbox |
-//! | `log`, `random` | lines for journald; ids, keys and secrets |
+//! | `cli` | the command line, including the sandbox |
+//! | `log`, `random` | logging for journald; ids, keys and secrets |
 //!
-//! Deliberately absent: async outside `api`; a consensus protocol of its own (DRBD's is used); records of operations in
-//! progress (everything is found out again by looking); any part in the I/O path; shrinking; forcing.
+//! Deliberately absent: async outside `api`; a consensus protocol besides DRBD's; records of operations in
+//! progress (state is observed instead); any part in the I/O path; shrinking; automatic forced promotion.
 
 pub mod api;
 pub mod cli;

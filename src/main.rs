@@ -1,4 +1,4 @@
-//! argv.
+//! The entry point; see `cli`.
 
 use std::process::ExitCode;
 

@@ -1,19 +1,17 @@
-//! A box's own store, on its system disk: who it is, and the last wishes and assignments it saw.
+//! The local store on a box's system disk: its identity, its votes, and a cache of the cluster store.
 //!
-//! From it a box serves reads and brings up its resources before any leader is heard. The meta resource's
-//! store is the truth; this is a copy, and the first to be asked when that one is lost.
+//! The cache lets a box serve reads and bring up its resources without a leader. It is also the first source
+//! for restoring a lost cluster store.
 //!
-//! What it has granted is nowhere else (`vote/ID`, core/model/drbd/vote.rs), and is in no export: these may be
-//! older. A store that was rebuilt knows nothing of it, and the box grants nothing until others have said
-//! what it needs to know. So that the loss of the newest commits is noticed, their count is written beside
-//! the store before a vote is said to be kept.
+//! Votes (`vote/ID`, core/model/drbd/vote.rs) are never exported, because an export may be stale. After a
+//! rebuild, the box does not vote until its peers have supplied the current state. To detect lost commits, the
+//! commit count is written beside the store before a vote is acknowledged.
 //!
-//! Who went on while a copy here had no disk (`went-on/ID`) is in no export either, nor that a lost copy may be
-//! the newest (`alone/RESOURCE`).
+//! Exports also omit which peers accepted writes while a copy here had no disk (`went-on/ID`), and which lost
+//! copies may be the newest (`alone/RESOURCE`).
 //!
-//! What only this box knows, who it is, is kept once more: in exports beside the store, and, with what it
-//! takes to find the others again, in a folder of its own (`identity`), which is written only when that
-//! changes.
+//! The identity exists only on this box, so it is also saved in the exports and, with the peers' addresses, in
+//! the directory `identity`, which is rewritten only when they change.
 
 mod identity;
 mod ledger;

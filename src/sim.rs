@@ -1,9 +1,8 @@
-//! The model world: whole clusters in one thread, for proof and for play.
+//! The simulator: whole clusters in one thread, for tests and the sandbox.
 //!
-//! The other host behind the seam. Each box's daemon is the real node; LVM, DRBD, udev, power, the network
-//! and the clock are models, as faithful as what was recorded on real kernels allows. docs/testing.md says
-//! what is modelled and what is not. What must not go in: decisions of holdfast's, files, threads, clocks,
-//! true randomness.
+//! Each box runs the real `core::node`. LVM, DRBD, udev, power, the network and the clock are models, based on
+//! recordings from real kernels; docs/testing.md lists their limits. This module must contain no decisions of
+//! holdfast, and use no files, threads, clocks or true randomness.
 
 mod carry;
 pub mod check;

@@ -1,12 +1,9 @@
-//! PURE: the tree /cluster: what is in it, what a read prints, what a write means.
+//! PURE: the files of /cluster, the text that a read returns, and the request that a write makes.
 //!
-//! One static [`table`] defines every file and directory; lookup, listing, reading, writing, the README and
-//! docs/tree.md all come from it. A read takes a [`View`](crate::core::world::view::View) and gives text; a
-//! write, mkdir or rmdir gives a [`Wish`](crate::core::model::wish::Wish) for the leader, or a refusal with
-//! its sentence. Here names and values are checked for what they are; whether a wish can be granted is for
-//! `admit` to say.
-//!
-//! What must not go in: FUSE, files, clocks, threads; anything that waits.
+//! One static [`table`] defines every file and directory, for lookup, listing, reading, writing, the README and
+//! docs/tree.md. A read formats a [`View`](crate::core::world::view::View). A write, mkdir or rmdir returns a
+//! [`Wish`](crate::core::model::wish::Wish) for the leader, or a refusal. This module checks syntax; `admit`
+//! decides whether a request is accepted. It must not use FUSE, files, clocks or threads, and never blocks.
 //!
 //! Paths are relative to /cluster, without a leading slash: `volumes/db/size`; the empty path is /cluster
 //! itself.
