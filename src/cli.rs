@@ -63,7 +63,7 @@ struct Failure {
 
 impl Failure {
     fn used_wrongly(text: impl fmt::Display) -> Self {
-        Self { text: format!("{text}; holdfast --help says how"), code: 2 }
+        Self { text: format!("{text}; see holdfast --help"), code: 2 }
     }
 }
 
@@ -115,7 +115,7 @@ fn start(args: &Global, how: &str) -> Outcome {
         return Ok(());
     }
     match systemctl(&["start", "holdfast"]) {
-        Ok(_) => say("the daemon runs, and will after each boot"),
+        Ok(_) => say("the daemon runs and is enabled at boot"),
         Err(error) => return fail(format!("the daemon does not start: {error}; see journalctl -u holdfast")),
     }
     // No box can join before one leads, and until then `status` looks alarming. If none does, `health` says why.

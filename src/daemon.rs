@@ -309,7 +309,7 @@ impl Daemon {
                 if !self.edges.meta.commit(seq, own_store::ops(&txn)) {
                     self.post(Event::Node(Input::Committed {
                         seq,
-                        result: Err("the store takes no more commits".to_owned()),
+                        result: Err("the store accepts no more commits".to_owned()),
                     }));
                 }
             }
@@ -325,21 +325,24 @@ impl Daemon {
                 if self.save_ops(Ledger::vote(&id, vote.as_ref()), true) {
                     self.votes.insert(self.next_local, seq);
                 } else {
-                    log::error!("this box's own store does not take its vote about {id}: nothing is granted");
+                    log::error!(
+                        "this box's local store cannot record its vote on {id}, so the vote is not granted"
+                    );
                     self.post(Event::Node(Input::VoteKept { seq, durable: false }));
                 }
             }
             Output::KeepMissedWrites { id, missed_writes } => {
                 if !self.save_ops(Ledger::missed_writes(&id, missed_writes.as_ref()), false) {
                     log::error!(
-                        "this box's own store cannot record which copies of {id} may have newer writes"
+                        "this box's local store cannot record which copies of {id} may have newer writes"
                     );
                 }
             }
             Output::KeepAlone { resource, alone } => {
                 if !self.save_ops(Ledger::alone(&resource, alone), false) {
                     log::error!(
-                        "this box's own store does not take whether its lost copy of {resource} may be the newest"
+                        "this box's local store cannot record whether its lost copy of {resource} may be \
+                         the newest"
                     );
                 }
             }
@@ -348,7 +351,7 @@ impl Daemon {
                 log::info!("the cluster is founded");
                 let founded = self.keeper.founded();
                 if !self.save_ops(founded, false) {
-                    log::error!("this box's own store does not take that the cluster is founded");
+                    log::error!("this box's local store cannot record the creation of the cluster");
                 }
             }
             Output::NewKey { than, forget_older } => self.new_key(&than, forget_older),
@@ -372,7 +375,7 @@ impl Daemon {
             }
             Output::FenceAnswer { ticket, code } => {
                 if let Some(request) = self.fences.remove(&ticket) {
-                    log::info!("{}: its kernel is told about its peer: {code:?}", request.resource);
+                    log::info!("{}: its fence-peer request was answered: {code:?}", request.resource);
                     request.answer(code);
                 }
             }
@@ -397,7 +400,7 @@ impl Daemon {
 
     fn send(&mut self, name: &BoxName, message: Message) {
         let bytes = self.outbox.write(&self.node, name, message);
-        let bytes = bytes.inspect_err(|error| log::error!("a message to {name} cannot be written: {error}"));
+        let bytes = bytes.inspect_err(|error| log::error!("a message to {name} cannot be encoded: {error}"));
         if !bytes.is_ok_and(|bytes| self.edges.links.send(name.as_str(), bytes)) {
             self.outbox.lost(name);
         }
@@ -443,9 +446,9 @@ impl Daemon {
                 }
                 self.identity.add(&pair);
             }
-            Err(error) => return log::error!("no new key: {error}"),
+            Err(error) => return log::error!("no new key could be generated: {error}"),
         }
-        log::info!("a new key pair is made: {}", self.identity.newest().public_key);
+        log::info!("a new key pair was generated: {}", self.identity.newest().public_key);
         self.keeper.set_identity(&self.identity);
         let all = self.node.intent().whole();
         self.save(true, &all);
@@ -478,7 +481,7 @@ impl Daemon {
 
     fn join(&mut self, request: JoinRequest, ask: JoinAsk) {
         let member = Member::new(ask.name, hex::text(&request.public_key), ask.address);
-        log::info!("{} at {} shows a token and wants to join", member.name, member.address);
+        log::info!("{} at {} requests to join with a token", member.name, member.address);
         let about = format!("nodes/{}", member.name);
         let shown = hex::text(&request.secret);
         let wish = match ask.found.is_empty() {
@@ -495,7 +498,7 @@ impl Daemon {
         };
         match serde_json::to_vec(&answer) {
             Ok(bytes) => drop(request.answer(bytes)),
-            Err(error) => log::error!("the answer to a newcomer cannot be written: {error}"),
+            Err(error) => log::error!("the answer to a join request cannot be encoded: {error}"),
         }
     }
 
@@ -506,7 +509,7 @@ impl Daemon {
         let ticket = self.next_ticket;
         self.next_ticket += 1;
         let resource = request.resource.clone();
-        log::info!("{resource}: its kernel asks whether its peer may be taken for outdated");
+        log::info!("{resource}: its kernel requests fencing of the peer");
         self.fences.insert(ticket, request);
         self.node_takes(Input::FencePeer { ticket, resource });
     }
@@ -552,7 +555,7 @@ impl Daemon {
             log::warn!("{error}");
         }
         if let Err(error) = local.stop() {
-            log::warn!("this box's own store: {error}");
+            log::warn!("this box's local store: {error}");
         }
     }
 }

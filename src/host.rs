@@ -186,7 +186,8 @@ impl RealHost {
             (Known::Known(groups), Ok(zpools)) => match zpools.keys().find(|pool| groups.contains_key(*pool))
             {
                 Some(pool) => Known::Unknown(format!(
-                    "a volume group and a zpool are both called holdfast-{pool}: vgrename the one, or zpool export the other"
+                    "a volume group and a zpool are both called holdfast-{pool}: vgrename the volume \
+                     group, or zpool export the zpool"
                 )),
                 None => Known::Known(groups.into_iter().chain(zpools).collect()),
             },

@@ -61,9 +61,9 @@ const SAVED: &str = "saved";
 pub enum LocalError {
     #[error(transparent)]
     Store(#[from] StoreError),
-    #[error("the record {key} of this box's own store cannot be understood: {why}")]
+    #[error("the record {key} of this box's local store cannot be parsed: {why}")]
     Record { key: String, why: String },
-    #[error("this box belongs to no cluster yet: holdfast init founds one, holdfast join TOKEN joins one")]
+    #[error("this box belongs to no cluster yet: holdfast init creates one, holdfast join TOKEN joins one")]
     NoCluster,
     #[error(
         "this box belongs to the cluster {0} already; if it was removed from it: systemctl stop holdfast, holdfast leave, then \
@@ -75,8 +75,9 @@ pub enum LocalError {
     )]
     Runs,
     #[error(
-        "who this box is is lost: {cause}, and neither an export nor {} can be read; unmount its volumes, run \
-         `drbdadm down all`, remove it from another box (rmdir /cluster/nodes/BOX), move {} away and run `holdfast join TOKEN`",
+        "who this box is (its name and keys) is no longer known: {cause}, and neither a backup of its \
+         store nor {} can be read; unmount its volumes, run `drbdadm down all`, run `rmdir \
+         /cluster/nodes/BOX` on another box, then move {} away here and run `holdfast join TOKEN`",
         identity_dir(state_dir).display(), state_dir.display()
     )]
     Lost { state_dir: PathBuf, cause: StoreError },
@@ -170,10 +171,13 @@ fn kept_identity(state_dir: &Path) -> Option<Kept> {
 /// What `health` says of a rebuilt own store.
 pub fn rebuilt_line(rebuilt: &Rebuilt) -> String {
     let from = rebuilt.from.as_ref().map_or_else(String::new, |from| format!(" from {}", from.display()));
-    let aside =
-        rebuilt.broken.as_ref().map_or_else(String::new, |path| format!("; it lies in {}", path.display()));
+    let aside = rebuilt
+        .broken
+        .as_ref()
+        .map_or_else(String::new, |path| format!("; the damaged store was moved to {}", path.display()));
     format!(
-        "this box's own store was damaged ({}) and is rebuilt{from}; the leader tells what is newer{aside}",
+        "this box's local store was damaged ({}) and is rebuilt{from}; newer changes are fetched from the \
+         leader{aside}",
         rebuilt.why
     )
 }

@@ -54,7 +54,9 @@ pub fn run(resource: &str) -> Result<(), String> {
     let files = Files::new(Path::new(files::ROOT), resource);
     let mut systemd = Systemd::at(std::env::var_os("NOTIFY_SOCKET").as_deref());
     if !files.state()?.phase.is_active() {
-        log::warn!("{resource:?} is not to be served here: write this box's name into the volume's serve-on");
+        log::warn!(
+            "{resource:?} is not assigned to this box: write this box's name into the volume's serve-on"
+        );
         systemd.alive();
         return Ok(());
     }
@@ -86,7 +88,7 @@ fn listen(resource: &str, version: DrbdVersion, post: &mpsc::Sender<Event>) -> i
             StreamEvent::Facts(all) => all.get(&name),
             StreamEvent::Changed(changed, found) if *changed == name => found.as_ref(),
             StreamEvent::Changed(..) => return,
-            StreamEvent::Lost(why) => return log::warn!("DRBD's events are lost: {why}"),
+            StreamEvent::Lost(why) => return log::warn!("DRBD's events are no longer being received: {why}"),
         };
         drop(post.send(Event::Drbd(Access::of(found, version.is_9()))));
     })

@@ -31,7 +31,8 @@ const READ_WRITE: &str = "read-write";
 pub enum Error {
     /// The file was edited by hand.
     #[error(
-        "the authority in /cluster/credentials is missing or damaged: start over with holdfast api revoke --all"
+        "the authority (CA) in /cluster/credentials is missing or damaged: start over with holdfast api \
+         revoke --all"
     )]
     Authority,
     /// rcgen failed.

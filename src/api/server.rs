@@ -140,7 +140,7 @@ impl Shared {
                 Ok((stream, from)) => {
                     // Port checks, such as golinstor's, close at once.
                     if let Err(error) = self.start(stream, from, is_tls) {
-                        log::debug!("{from} is gone: {error}");
+                        log::debug!("{from} is disconnected: {error}");
                     }
                     // A burst must not fill the lobby before anybody in it has been heard.
                     task::yield_now().await;

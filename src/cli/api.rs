@@ -49,7 +49,7 @@ fn serve(api: &Api) -> Outcome {
     crate::log::start(false);
     // Debian's kernel would give huge pages to the heap and to the stack of each call.
     if let Err(error) = nix::sys::prctl::set_thp_disable(true) {
-        log::warn!("huge pages stay on, and waste memory: {error}");
+        log::warn!("huge pages cannot be disabled, which wastes memory: {error}");
     }
     let (http, https) = (api.http.iter().copied(), api.https.iter().copied());
     let given: Vec<_> = http.map(Listen::Http).chain(https.map(Listen::Https)).collect();

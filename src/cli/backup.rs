@@ -83,11 +83,11 @@ fn check_is_no_data(tree: &Path, file: &str) -> Outcome {
     }
     let volume = file.split_once('@').map(|(volume, _)| volume).filter(|name| !name.contains('/'));
     let what = if is_stream(&start) {
-        "has a stream of holdfast send"
+        "contains a stream from holdfast send"
     } else if volume.is_some_and(|volume| tree.join("volumes").join(volume).join("spec").exists()) {
         "names a snapshot"
     } else if start.contains(&0) || kind.is_some_and(|kind| kind.is_block_device()) {
-        "has binary data"
+        "contains binary data"
     } else {
         return Ok(());
     };
@@ -234,13 +234,13 @@ fn load(file: &str) -> Result<String, String> {
     let opened = File::open(if file == "-" { "/dev/stdin" } else { file });
     opened.and_then(|file| file.take(BYTES_MAX + 1).read_to_end(&mut bytes)).map_err(|e| e.to_string())?;
     if is_stream(&bytes) {
-        return Err("it is a stream of holdfast send: holdfast receive VOLUME < FILE".to_owned());
+        return Err("it is a stream from holdfast send: use holdfast receive VOLUME < FILE".to_owned());
     }
     if bytes.len() as u64 > BYTES_MAX {
-        return Err(format!("it has more than {} MiB", BYTES_MAX >> 20));
+        return Err(format!("it is larger than {} MiB", BYTES_MAX >> 20));
     }
     let text = String::from_utf8(bytes).ok().filter(|text| !text.contains('\0'));
-    text.ok_or_else(|| "it is no text in UTF-8: save it as that".to_owned())
+    text.ok_or_else(|| "it is not UTF-8 text: save it as UTF-8".to_owned())
 }
 
 /// Files with their values, in the order of [`SETTINGS`].
@@ -248,7 +248,7 @@ fn parse(text: &str) -> Result<Vec<(&str, &str)>, String> {
     let end = if text.contains('\n') { '\n' } else { '\r' };
     let lines = || text.trim_start_matches('\u{feff}').split(end).map(str::trim);
     if lines().any(|line| line == FIRST) && !lines().any(|line| line == LAST) {
-        return Err(format!("it is cut off: the line {LAST:?} is missing"));
+        return Err(format!("it is truncated: the line {LAST:?} is missing"));
     }
     let mut settings = Vec::new();
     for (line, number) in lines().zip(1..) {
@@ -258,11 +258,11 @@ fn parse(text: &str) -> Result<Vec<(&str, &str)>, String> {
         }
         let setting = line.split_once(':').map(|(file, value)| (file.trim(), value.trim()));
         settings.push(setting.filter(|(file, value)| rank(file).is_some() && !value.is_empty()).ok_or_else(
-            || format!("line {number}, {}, is no setting: holdfast backup shows how they look", quote(line)),
+            || format!("line {number}, {}, is not a setting: holdfast backup shows the format", quote(line)),
         )?);
     }
     settings.sort_by_key(|(file, _)| rank(file));
-    if settings.is_empty() { Err("there is no setting in it".to_owned()) } else { Ok(settings) }
+    if settings.is_empty() { Err("it contains no settings".to_owned()) } else { Ok(settings) }
 }
 
 /// Its place in [`SETTINGS`]. None also for what would lead out of the tree.
@@ -286,7 +286,7 @@ fn set(tree: &Path, file: &str, value: &str, dry_run: bool) -> io::Result<Option
     let larger = no_smaller(value, &now).filter(|_| file.ends_with("/spec"));
     for (nr, size) in larger.iter().flat_map(|(grown, _)| grown) {
         let device = if *nr == 0 { String::new() } else { format!(" for device {nr}") };
-        say(format_args!("{file} keeps its size of {size}{device}: no volume shrinks"));
+        say(format_args!("{file} keeps its size of {size}{device}: volumes cannot shrink"));
     }
     let value = larger.map_or_else(|| value.to_owned(), |(_, spec)| spec);
     let has_size = || fs::read_to_string(path.with_file_name("size")).map(|size| size.trim() != "none");
@@ -302,7 +302,8 @@ fn set(tree: &Path, file: &str, value: &str, dry_run: bool) -> io::Result<Option
     if file.ends_with("/serve") && now.trim() == "none" {
         fs::write(path.with_file_name("serve-on"), "none")?;
         warn(format_args!(
-            "{file} is restored stopped; once the data and any serve-chap are back: echo auto > {file}-on"
+            "{file} is restored with its service stopped; restore the data and the serve-chap file (if \
+             used), then: echo auto > {file}-on"
         ));
     }
     fs::write(&path, &value)?;
@@ -354,8 +355,8 @@ mod tests {
     #[test]
     fn what_is_not_whole_or_no_setting_is_refused() {
         for (text, why) in [
-            ("\n", "there is no setting"),
-            ("# holdfast backup\nvolumes/db/spec:size=1", "it is cut off"),
+            ("\n", "it contains no settings"),
+            ("# holdfast backup\nvolumes/db/spec:size=1", "it is truncated"),
             ("volumes/db/spec:size=1G\ngroup=fast", "line 2"),
             ("volumes/../spec:size=1G", "line 1"),
             ("/etc/name:lab", "line 1"),

@@ -26,7 +26,7 @@ pub(super) fn run(id: &str, seconds: Option<u64>) -> Outcome {
     let wrong = || Failure::used_wrongly("holdfast before-resync takes a volume's id and seconds");
     let of = VolumeId::parse(id).ok_or_else(wrong)?;
     let Some(resource) = env::var("DRBD_RESOURCE").ok().and_then(|name| VolumeName::new(name).ok()) else {
-        return fail("before-resync is for DRBD's kernel to call: DRBD_RESOURCE names no resource");
+        return fail("before-resync is for use by DRBD only: DRBD_RESOURCE is not a resource name");
     };
     fs::create_dir_all(FOLDER)?;
     let file = File::options().create(true).append(true).open(format!("{FOLDER}/{resource}"))?;

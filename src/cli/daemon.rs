@@ -88,7 +88,7 @@ pub(super) fn run(args: &Global, options: &grammar::Daemon) -> Outcome {
     // Debian's kernel gives huge pages to every heap. Of the daemon's and of its store's, which inherits
     // this, three quarters would hold nothing.
     if let Err(error) = nix::sys::prctl::set_thp_disable(true) {
-        log::warn!("it may take 30 MiB more than it needs: {error}");
+        log::warn!("it may use 30 MiB of extra memory, because huge pages cannot be disabled: {error}");
     }
     let programs = match recording {
         Some(recording) => programs.recorded_by(recording.start()?),
@@ -99,7 +99,7 @@ pub(super) fn run(args: &Global, options: &grammar::Daemon) -> Outcome {
     let (store, local, note) = nice::run(Cluster, || open_local(args, &events))?;
     let (held, ended) = wait_for_commands(Path::new(COMMANDS), COMMANDS_WITHIN)?;
     if !ended {
-        log::warn!("commands of the daemon before this one still run after {} s", COMMANDS_WITHIN.as_secs());
+        log::warn!("commands of the previous daemon are still running after {} s", COMMANDS_WITHIN.as_secs());
     }
     let programs = Arc::new(programs.holding(Some(held)));
     let report =
@@ -120,7 +120,7 @@ pub(super) fn run(args: &Global, options: &grammar::Daemon) -> Outcome {
     log::info!("holdfast {} runs as {}", env!("CARGO_PKG_VERSION"), local.identity.name);
     let mut systemd = Systemd::at(std::env::var_os("NOTIFY_SOCKET").as_deref());
     nice::run(Cluster, || Daemon::new(node, edges, &local, args.state_dir()).run(&queue, || systemd.alive()));
-    log::info!("holdfast ends; volumes go on without it");
+    log::info!("holdfast ends; volumes stay available");
     Ok(())
 }
 
@@ -229,7 +229,7 @@ fn follow_drbd(
             StreamEvent::Facts(all) => Facts::Drbd(Known::Known(all)),
             StreamEvent::Changed(name, resource) => Facts::Resource(name, resource),
             StreamEvent::Lost(why) => {
-                log::warn!("DRBD's events are lost: {why}");
+                log::warn!("DRBD's events are no longer being received: {why}");
                 Facts::Drbd(Known::Unknown(why))
             }
         };
@@ -242,10 +242,10 @@ fn start_links(local: &Local, events: &SyncSender<Event>) -> Result<Links, Failu
     let known = local.intent.members.get(&local.identity.name).map(|me| me.public_key.as_str());
     let me = local.identity.keys(known).into_iter().next();
     let (Some(cluster), Some(me)) = (&local.intent.cluster, me) else {
-        return fail("this box's own store holds no keys; join the cluster again");
+        return fail("this box's local store holds no keys; join the cluster again");
     };
     let Some(psk) = hex::key(&cluster.link_key) else {
-        return fail("this box's own store holds no cluster key; join the cluster again");
+        return fail("this box's local store holds no cluster key; join the cluster again");
     };
     let keys = LinkKeys { me, psk, cluster: cluster.id.clone() };
     // Where IPv6 is switched off, there is no address for both.
@@ -284,14 +284,17 @@ fn peer_event(event: PeerEvent, refused: &Seldom) -> Option<Event> {
                 if let Ok(news) = serde_json::from_slice(&bytes) {
                     return Some(Event::News(news));
                 }
-                refused.warn(&format!("{name} sent what cannot be understood: {error}"));
+                refused.warn(&format!("{name} sent an invalid message: {error}"));
                 return None;
             }
         },
         PeerEvent::Join(request) => match serde_json::from_slice(&request.message) {
             Ok(ask) => return Some(Event::Join(request, ask)),
             Err(error) => {
-                refused.warn(&format!("a newcomer at {} said nonsense: {error}", request.address));
+                refused.warn(&format!(
+                    "a newcomer at {} sent an invalid join request: {error}",
+                    request.address
+                ));
                 return None;
             }
         },

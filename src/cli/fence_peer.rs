@@ -12,15 +12,15 @@ use crate::{core::model::drbd::fence::FenceCode, edge::drbd::fence_socket};
 /// Ends the process with the kernel's answer.
 pub(super) fn run(socket: &Path) -> Outcome {
     let Some(resource) = env::var("DRBD_RESOURCE").ok().filter(|name| !name.is_empty()) else {
-        return fail("fence-peer is for DRBD's kernel to call: there is no DRBD_RESOURCE in the environment");
+        return fail("fence-peer is for use by DRBD only: DRBD_RESOURCE is not set");
     };
     // The daemon takes one line, whole.
     if resource.chars().any(|c| c.is_whitespace() || c.is_control()) {
-        return fail(format!("DRBD_RESOURCE={resource:?} is no name of a resource"));
+        return fail(format!("DRBD_RESOURCE={resource:?} is not a resource name"));
     }
     match fence_socket::ask(socket, &resource) {
         Ok(FenceCode::NotKnown) => {
-            fail(format!("{resource}: nothing is known about its peer, DRBD stays as it is"))
+            fail(format!("{resource}: nothing is known about its peer, so DRBD's state is unchanged"))
         }
         Ok(code) => std::process::exit(i32::from(code.exit_code())),
         Err(why) => fail(format!("{resource}: nothing is known about its peer: {why}")),

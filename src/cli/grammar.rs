@@ -27,7 +27,7 @@ pub(super) mod api;
     args_override_self = true,
     max_term_width = 80,
     after_help = "\
-Everything else is done in the tree, see /cluster/README:
+Everything else is done with the files in /cluster, see /cluster/README:
   mkdir /cluster/volumes/db && echo 20G > /cluster/volumes/db/size
 
 Exit codes: 0 success, 1 failure, 2 usage error."
@@ -355,7 +355,7 @@ pub(super) struct Daemon {
 }
 
 fn seconds(given: &str) -> Result<u64, &'static str> {
-    given.parse().or_else(|_| span(given)).map_err(|_| "is not a number of seconds, nor like 10m")
+    given.parse().or_else(|_| span(given)).map_err(|_| "is not a number of seconds or a duration like 10m")
 }
 
 fn number(given: &str) -> Result<u64, &'static str> {

@@ -33,11 +33,11 @@ pub(super) fn run(args: &Global, disk: Option<&str>, cluster_name: &str, address
     let given = address.map(|given| network::address(Some(given))).transpose()?;
     let host = RealHost::new(Arc::new(Programs::resolve()?));
     let Facts::Disks(seen) = host.observe(Source::Disks) else {
-        return fail("this box's disks were asked for and something else was said");
+        return fail("this box's disks cannot be listed: unexpected response");
     };
     let disks = match seen {
         Known::Known(disks) => disks,
-        Known::Unknown(why) => return fail(format!("this box's disks cannot be looked at: {why}")),
+        Known::Unknown(why) => return fail(format!("this box's disks cannot be listed: {why}")),
     };
     let (disk_name, disk) = choose(&disks, disk)?;
     let address = given.map_or_else(|| network::address(None), Ok)?;
@@ -65,9 +65,8 @@ pub(super) fn run(args: &Global, disk: Option<&str>, cluster_name: &str, address
     own_store::create(args.state_dir(), &local)?;
     say(format_args!("cluster {} is founded: {name} at {address}, first disk {}", cluster.name, disk.device));
     start(args, "start it with:            systemctl enable --now holdfast")?;
-    say(
-        "other blank disks, here and on boxes that join, become part of pool main by themselves, until you say",
-    );
+    say("other blank disks, here and on boxes that join, are added to pool main automatically; to disable \
+         this:");
     say("                          echo none > /cluster/pools/main/claim");
     say("then, for each other box: cat /cluster/token, and there: holdfast join TOKEN");
     Ok(())
@@ -80,11 +79,11 @@ fn choose(disks: &BTreeMap<DiskName, Disk>, given: Option<&str>) -> Result<(Disk
     let blank = if blank.is_empty() {
         "no disk of this box is blank".to_owned()
     } else {
-        format!("blank are: {}", blank.join(" "))
+        format!("blank disks: {}", blank.join(" "))
     };
     let Some(given) = given else {
         return Err(Failure::used_wrongly(format_args!(
-            "say which disk is the first of pool main: --disk DEVICE; {blank}"
+            "say which disk to use for pool main with --disk DEVICE; {blank}"
         )));
     };
     let device = match Path::new(given).canonicalize() {

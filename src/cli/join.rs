@@ -42,7 +42,7 @@ pub(super) fn run(args: &Global, word: &str, address: Option<&str>, rebuild: boo
     let fresh = Identity::new(name.clone(), &peer::Identity::generate()?);
     let identity = own_store::begin_join(args.state_dir(), fresh)?;
     let Some(keys) = identity.first.keys() else {
-        return fail("the keys of an earlier try to join are damaged: remove /var/lib/holdfast/joining");
+        return fail("the keys of an earlier join attempt are damaged: remove /var/lib/holdfast/joining");
     };
     let ask = serde_json::to_vec(&JoinAsk { name: name.clone(), address, found: found.clone() })?;
     let mut failures = Vec::new();
@@ -52,7 +52,7 @@ pub(super) fn run(args: &Global, word: &str, address: Option<&str>, rebuild: boo
             Err(error) => failures.push(error.to_string()),
         }
     }
-    fail(format!("no member took this box in: {}", failures.join("; ")))
+    fail(format!("no member accepted the join request: {}", failures.join("; ")))
 }
 
 /// While a program runs, each local user can read its words.
@@ -86,14 +86,14 @@ fn welcome(args: &Global, identity: Identity, answer: JoinAnswer, found: &[Recor
         let Record::Assignment(a) = record else { continue };
         let Some(there) = intent.assignments.get(&a.id) else {
             say(format_args!(
-                "note: volume {} does not fit to what the cluster knows: it is left alone here",
+                "note: volume {} does not match the cluster's records, and is left unchanged on this box",
                 a.resource
             ));
             continue;
         };
         if there.legs.get(&identity.name) != a.legs.get(&identity.name) {
             say(format_args!(
-                "note: the cluster knows another copy of {} on this box: this one is left alone",
+                "note: the cluster knows a different copy of {} on this box, so this one is left unchanged",
                 a.resource
             ));
         }

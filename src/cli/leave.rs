@@ -29,15 +29,15 @@ pub(super) fn run(args: &Global, yes: bool) -> Outcome {
     }
     if yes {
         for aside in own_store::put_aside(args.state_dir())? {
-            say(format_args!("its store lies in {}", aside.display()));
+            say(format_args!("its store was moved to {}", aside.display()));
         }
     }
     own_store::forget(args.state_dir())?;
-    say(format_args!(
-        "{name} belongs to no cluster now; what lies in its volume groups holdfast-* is still there"
-    ));
+    say(format_args!("{name} belongs to no cluster now; the data in its volume groups holdfast-* is kept"));
     if local.intent.members.contains_key(name) {
-        say(format_args!("its cluster may still count on it: rmdir /cluster/nodes/{name} on a member"));
+        say(format_args!(
+            "its cluster may still list it as a member: run rmdir /cluster/nodes/{name} on another box"
+        ));
     }
     say("join again with: holdfast join TOKEN");
     Ok(())
@@ -51,8 +51,8 @@ fn check_not_needed(local: &Local, drbd: Option<DrbdVersion>) -> Outcome {
     let others_can = intent.meta().is_some_and(|meta| meta.elects(&intent.members, drbd));
     if led && !others_can && intent.members.contains_key(name) {
         return fail(format!(
-            "{name} led its cluster last, and as far as it knows no other box can: all settings would be lost; if others took it out \
-             and go on without it: holdfast leave --yes"
+            "{name} led its cluster most recently, and no other known box can become leader, so leaving \
+             would lose all settings; if the other boxes have already removed it: holdfast leave --yes"
         ));
     }
     Ok(())
@@ -103,7 +103,7 @@ mod tests {
         let [eight, nine] = [8, 9].map(|major| Some(DrbdVersion { major, minor: 0, patch: 0 }));
         for (of, drbd) in [(1, nine), (2, nine), (1, eight), (2, eight), (3, None)] {
             let failure = check_not_needed(&box1(of), drbd).unwrap_err();
-            assert!(failure.text.contains("box1 led its cluster last"), "{}", failure.text);
+            assert!(failure.text.contains("box1 led its cluster most recently"), "{}", failure.text);
         }
         check_not_needed(&box1(3), nine).unwrap();
         let mut voting = box1(2);

@@ -34,15 +34,13 @@ pub(super) fn first_box_name() -> Result<BoxName, Failure> {
 pub(super) fn new_box_name() -> Result<BoxName, Failure> {
     let name = box_name()?;
     if NAMELESS.contains(&name.as_str()) {
-        return fail(unnamed(format_args!("\"{name}\" is that of a box that was given none")));
+        return fail(unnamed(format_args!("\"{name}\" is a default host name")));
     }
     Ok(name)
 }
 
 fn unnamed(why: impl fmt::Display) -> String {
-    format!(
-        "this box cannot be named after its host name: {why}; to give it one: hostnamectl set-hostname NAME"
-    )
+    format!("this box cannot be named after its host name: {why}; to set one: hostnamectl set-hostname NAME")
 }
 
 /// What was given, if it is this box's; else the address that the kernel would talk to the world from, or,
@@ -67,7 +65,9 @@ pub(super) fn address(given: Option<&str>) -> Result<IpAddr, Failure> {
     match (found.map(|local| local.ip()), own.first()) {
         (Ok(ip), _) if own.contains(&ip) => Ok(ip),
         (_, Some(only)) if own.len() == 1 => Ok(*only),
-        (_, _) => fail(format!("this box's address cannot be told; give it as --address IP; {}", list(&own))),
+        (_, _) => {
+            fail(format!("this box's address cannot be determined; give it as --address IP; {}", list(&own)))
+        }
     }
 }
 
@@ -78,7 +78,9 @@ pub(super) fn address_as_before(had: IpAddr) -> Result<IpAddr, Failure> {
         return Ok(had);
     }
     let now = address(None)?;
-    say(format_args!("note: this box had the address {had} and has it no more: it joins with {now}"));
+    say(format_args!(
+        "note: this box had the address {had}, which is no longer configured; it joins with {now}"
+    ));
     Ok(now)
 }
 
@@ -92,7 +94,7 @@ pub(super) fn check_root() -> Result<(), Failure> {
     if nix::unistd::geteuid().is_root() {
         return Ok(());
     }
-    fail("this needs root: it works on disks, DRBD and mounts")
+    fail("this needs root, because it manages disks, DRBD and mounts")
 }
 
 /// A kernel part that has to be there, as a path that exists with it.

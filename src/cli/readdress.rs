@@ -36,7 +36,7 @@ pub(super) fn run(args: &Global, addresses: &[String]) -> Outcome {
         let is_so =
             |(name, ip)| now.get(name).map_or_else(|| now.values().any(|any| any == ip), |its| its == ip);
         if wanted.iter().all(is_so) {
-            say("the addresses are stored; the volumes follow: see holdfast status");
+            say("the addresses are stored, and the volumes are being updated: see holdfast status");
             return Ok(());
         }
         if let Some(why) = refusal().filter(|why| Some(why) != before.as_ref()) {
@@ -44,5 +44,8 @@ pub(super) fn run(args: &Global, addresses: &[String]) -> Outcome {
         }
         sleep(LOOK_EVERY);
     }
-    fail("no leader came about at these addresses: see that the boxes run and have them, then try again")
+    fail(
+        "no leader was elected at these addresses: check that the boxes are running and have these \
+         addresses, then try again",
+    )
 }

@@ -32,7 +32,8 @@ pub(super) fn run(args: &Global, name: &str, yes: bool) -> Outcome {
         Ok(()) | Err(LocalError::Lost { .. }) => {}
         Err(member @ LocalError::Member(_)) => {
             return fail(format!(
-                "{member}, and its store is good: rebuild is for when all boxes' stores are lost (start the daemon, or join)"
+                "{member}, and its store is intact: rebuild is only for the loss of all boxes' stores; \
+                 start the daemon, or join"
             ));
         }
         Err(other) => return Err(other.into()),
@@ -41,11 +42,11 @@ pub(super) fn run(args: &Global, name: &str, yes: bool) -> Outcome {
     let seen = look(&me)?;
     let found = rebuild(&seen, true).or_else(fail)?;
     let Some(address) = found.address(&me) else {
-        return fail("no .res file of ours names this box");
+        return fail("no .res file written by holdfast names this box");
     };
     show(&seen, &found);
     if !yes {
-        say("nothing was changed. If that is what there was: holdfast rebuild --yes");
+        say("nothing was changed. If this list is correct: holdfast rebuild --yes");
         return Ok(());
     }
     let name = ClusterName::new(name)?;
@@ -66,16 +67,18 @@ pub(super) fn run(args: &Global, name: &str, yes: bool) -> Outcome {
     let own = [Record::Stamp(stamp), Record::Cluster(cluster.clone()), Record::Member(member)];
     own.into_iter().for_each(|record| intent.apply(&[Change::Put(record)]));
     for aside in own_store::put_aside(args.state_dir())? {
-        say(format_args!("what was left of this box's store lies in {}", aside.display()));
+        say(format_args!("what was left of this box's store was moved to {}", aside.display()));
     }
     let others: Vec<&str> =
         intent.members.keys().filter(|n| **n != identity.name).map(BoxName::as_str).collect();
     let others = others.join(" ");
     let local = Local { rebuilt: Some(cluster.id), ..Local::new(identity, intent.clone()) };
     own_store::create(args.state_dir(), &local)?;
-    say(format_args!("cluster {} is made again, with new keys; no data was touched", cluster.name));
+    say(format_args!("cluster {} is rebuilt, with new keys; volume data is unchanged", cluster.name));
     if !others.is_empty() {
-        say(format_args!("see that DRBD runs on the others ({others}): drbdadm up all, where it does not"));
+        say(format_args!(
+            "see that DRBD runs on the other boxes ({others}); if it does not, run drbdadm up all there"
+        ));
     }
     start(args, "start it with:              systemctl enable --now holdfast")?;
     if !others.is_empty() {
@@ -91,19 +94,17 @@ pub(super) fn look(me: &BoxName) -> Result<Seen, Failure> {
     };
     let programs = Arc::new(Programs::resolve()?);
     let host = RealHost::new(Arc::clone(&programs));
-    let unknown = |what: &str, why: &str| Failure {
-        text: format!("this box's {what} cannot be looked at: {why}"),
-        code: 1,
-    };
+    let unknown =
+        |what: &str, why: &str| Failure { text: format!("this box's {what} cannot be read: {why}"), code: 1 };
     let Facts::Vgs(vgs) = host.observe(Source::Vgs) else {
-        return Err(unknown("volume groups", "something else was said"));
+        return Err(unknown("volume groups", "unexpected response"));
     };
     let vgs = match vgs {
         Known::Known(vgs) => vgs,
         Known::Unknown(why) => return Err(unknown("volume groups", &why)),
     };
     let Facts::Disks(disks) = host.observe(Source::Disks) else {
-        return Err(unknown("disks", "something else was said"));
+        return Err(unknown("disks", "unexpected response"));
     };
     let disks = match disks {
         Known::Known(disks) => disks,
@@ -131,11 +132,9 @@ fn show(seen: &Seen, found: &Found) {
     for note in &found.notes {
         say(format_args!("note: {note}"));
     }
-    say(
-        "not known from them: the cluster's name and token, groups, places that were asked for, names that were given \
-         later; volumes without a copy or a vote on this box (the other boxes bring theirs when they join), and volumes \
-         that had no size",
-    );
+    say("not known from these files: the cluster's name and token, groups, placement rules, renames, \
+         volumes without a size, and volumes without a copy or tie-breaker on this box (other boxes add \
+         theirs when they join)");
 }
 
 fn line(a: &Assignment) -> String {

@@ -60,7 +60,7 @@ fn sizes(asked: &Spec, head: &Head) -> Result<BTreeMap<u16, Size>, Failure> {
 }
 
 fn incomplete(error: io::Error) -> Failure {
-    Failure { text: format!("the stream was not received whole: {error}"), code: 1 }
+    Failure { text: format!("the stream was not received completely: {error}"), code: 1 }
 }
 
 fn advise(failure: Failure, next: &str) -> Failure {
@@ -73,7 +73,7 @@ fn create(target: &Target<'_>, asked: &Spec, head: &Head, stream: &mut Reader<im
     let (sizes, me) = (Spec::default().with_sizes(&sizes(asked, head)?), read(&mount.join("debug/box"))?);
     if !asked.is_part_of(&asked.without_filesystem()) {
         return Err(Failure::used_wrongly(format_args!(
-            "\"{asked}\" asks for a file system, and the stream brings its own: leave that out"
+            "\"{asked}\" asks for a file system, but the stream would overwrite it: leave that out"
         )));
     }
     let aside = Target { mount, name: unfinished_name(name) };
@@ -104,7 +104,7 @@ fn create(target: &Target<'_>, asked: &Spec, head: &Head, stream: &mut Reader<im
     fill().and(aside.keep_scheduled(&BTreeSet::new())).map_err(|failure| advise(failure, &again))?;
     aside.ask(|| fs::rename(aside.path(""), target.path("")))?;
     target.write("spec", &placement.to_string()).map_err(|failure| Failure {
-        text: format!("{name} has arrived, and has one copy: {}", failure.text),
+        text: format!("{name} has arrived, but has only one copy: {}", failure.text),
         ..failure
     })
 }
@@ -116,8 +116,8 @@ fn fill_empty(target: &Target<'_>, asked: &Spec, head: &Head, stream: &mut Reade
     let refuse = |why: &str| {
         let words = if words.is_part_of(&spec) { &own_words } else { &words };
         fail(format!(
-            "{name} is there already, and {why}: take another name, or send with --since; to replace it: rmdir \
-             volumes/{name}, then holdfast receive {name} {words}"
+            "{name} is there already, and {why}: choose another name, or send with --since; to replace it: \
+             rmdir volumes/{name}, then holdfast receive {name} {words}"
         ))
     };
     let (me, users) = (read(&target.mount.join("debug/box"))?, target.read("used-by")?);
@@ -127,9 +127,9 @@ fn fill_empty(target: &Target<'_>, asked: &Spec, head: &Head, stream: &mut Reade
         (!target.path("on").join(&me).exists(), format!("is not on {me}")),
         (
             !spec.sizes().or_else(fail)?.keys().eq(sizes.keys()),
-            "has other devices than the stream".to_owned(),
+            "has different devices than the stream".to_owned(),
         ),
-        (!words.is_part_of(&spec), format!("its spec does not say \"{words}\"")),
+        (!words.is_part_of(&spec), format!("its spec does not contain \"{words}\"")),
     ];
     if let Some((_, why)) = obstacles.iter().find(|(applies, _)| *applies) {
         return refuse(why);
@@ -157,7 +157,7 @@ fn fill_empty(target: &Target<'_>, asked: &Spec, head: &Head, stream: &mut Reade
                 reads_as_zeroes(file, start..length)
             };
             if !reads_as_zeroes(file, 0..start)? || start < length && !check_rest()? {
-                return refuse("does not read as zeroes (it has data, or a part of an interrupted receive)");
+                return refuse("is not empty (it contains data, or part of an interrupted receive)");
             }
             checked.insert(nr, length);
         }
@@ -169,7 +169,7 @@ fn fill_empty(target: &Target<'_>, asked: &Spec, head: &Head, stream: &mut Reade
         let filled = sink.apply(stream, false).map_err(|error| {
             let state = match sink.erase() {
                 Ok(()) => format!("{name} is empty, as before"),
-                Err(why) => format!("{name} has a part of it ({why}): rmdir volumes/{name}"),
+                Err(why) => format!("{name} has part of the stream ({why}): rmdir volumes/{name}"),
             };
             advise(incomplete(error), &state)
         });
@@ -200,13 +200,15 @@ fn update(
     target.remove_snapshot(UNFINISHED)?;
     let back = format!("echo {base} > volumes/{name}/from, holdfast wait {name}, and run it again");
     if differs? {
-        return fail(format!("{name} was written since {base}, so the changes do not fit: {back}"));
+        return fail(format!(
+            "{name} was written since {base}, so the incremental stream does not apply: {back}"
+        ));
     }
     target.grow_to(&sizes(&Spec::default(), head)?)?;
     target.with_devices(|devices| {
         let scheduled = target.scheduled()?;
         let updated = Sink::new(devices, &|| target.zeroing()).apply(stream, false);
-        let back = format!("{name} may have a part of it; to roll back: {back}");
+        let back = format!("{name} may have part of the stream; to roll back: {back}");
         updated.map_err(|error| advise(incomplete(error), &back)).and(target.keep_scheduled(&scheduled))
     })
 }
@@ -214,7 +216,7 @@ fn update(
 /// Ends when all has arrived and is on all copies.
 pub(super) fn run(args: &Global, name: &str, words: &[String]) -> Outcome {
     if io::stdin().is_terminal() {
-        return fail(format!("it reads a stream of holdfast send: holdfast receive {name} < FILE"));
+        return fail(format!("it reads a stream from standard input: holdfast receive {name} < FILE"));
     }
     let target = Target { mount: args.mount(), name: VolumeName::new(name)?.into() };
     let input = BufReader::with_capacity(1 << 20, io::stdin().lock());
@@ -224,11 +226,12 @@ pub(super) fn run(args: &Global, name: &str, words: &[String]) -> Outcome {
     let snapshot = local_name(&head.snapshot);
     if target.path("snapshots").join(&snapshot).exists() {
         return fail(format!(
-            "{name}@{snapshot} was received already; to have it again: echo {snapshot} > volumes/{name}/from"
+            "{name}@{snapshot} was received already; to roll back to it: echo {snapshot} > \
+             volumes/{name}/from"
         ));
     }
     let asked = Spec::parse(&words.join(" "))
-        .map_err(|word| Failure::used_wrongly(format_args!("{word:?} is not like pool=fast")));
+        .map_err(|word| Failure::used_wrongly(format_args!("{word:?} is not a setting like pool=fast")));
     match &head.since {
         Some(since) => update(args, &target, since, &head, &mut stream)?,
         None if target.path("").exists() => fill_empty(&target, &asked?, &head, &mut stream)?,

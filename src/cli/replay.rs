@@ -21,7 +21,7 @@ pub(super) fn run(file: &str) -> Outcome {
         .iter()
         .any(|command| matches!(command, Command::Boxes(..) | Command::Cluster(..) | Command::Init(..)))
     {
-        return Err(unfit("it makes no cluster: begin it with the line \"> cluster 3 9\"".to_owned()));
+        return Err(unfit("it creates no cluster: begin it with the line \"> cluster 3 9\"".to_owned()));
     }
     text.lines().take_while(|line| line.starts_with('#')).for_each(say);
     match walk(&commands, &mut |line| say(line)) {
@@ -45,7 +45,7 @@ fn walk(commands: &[Command], line: &mut dyn FnMut(&str)) -> Option<String> {
             return Some(broken);
         }
     }
-    (walk.line)("# everything is mended, and what has to hold in the end is checked");
+    (walk.line)("# everything is repaired, and the final invariants are checked");
     simulate::finish(&mut walk.session);
     walk.tell(Vec::new());
     let broken = walk.broken();

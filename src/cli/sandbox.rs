@@ -123,12 +123,12 @@ impl Sandbox {
         let dir = self.place.dir.display();
         let last = if boxes > 1 { format!(" to {dir}/box{boxes}") } else { String::new() };
         say(format_args!(
-            "a sandbox: {boxes} model {} with DRBD {}, a disk of {} in each; nothing of it is real",
+            "a sandbox: {boxes} simulated {} with DRBD {} and one {} disk each; no real disk is used",
             if boxes == 1 { "box" } else { "boxes" },
             version(major),
             DISK.about()
         ));
-        say(format_args!("trees     {dir}/box1{last}: what /cluster is on a real box"));
+        say(format_args!("trees     {dir}/box1{last}: the equivalent of /cluster on a real box"));
         urls.iter().for_each(|url| say(format_args!("api       {url}")));
         let here = if self.prompt == Prompt::Terminal { "here, or " } else { "" };
         say(format_args!("commands  {here}echo help > {dir}/control; `help` lists them, `quit` ends it"));
@@ -176,8 +176,9 @@ impl Sandbox {
         let world = &mut self.session.world;
         if let Some(broken) = world.check.broken.take() {
             say(format_args!(
-                "invariant {} is broken: {}; that is to be expected in a split brain, and after takeover or only BOX; otherwise it is a bug in holdfast or in the model; \
-                 nothing is checked from here on",
+                "invariant {} is broken: {}; this is expected in a split brain, and after a takeover or \
+                 `echo only BOX > check`; otherwise it is a bug in holdfast or the simulator; checks are \
+                 now disabled",
                 broken.invariant, broken.text
             ));
             world.check.off = true;
@@ -221,7 +222,7 @@ impl Sandbox {
             "help" => say(help::text()),
             line => match Command::parse(line) {
                 Ok(command) => self.command(&command),
-                Err(_) => say(format_args!("{line:?} is no command here; `help` lists them")),
+                Err(_) => say(format_args!("{line:?} is not a command; `help` lists them")),
             },
         }
         self.prompt.show();

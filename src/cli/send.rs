@@ -52,7 +52,8 @@ pub(super) fn read(path: &Path) -> Result<String, Failure> {
 impl Source {
     /// By `VOLUME@SNAPSHOT`, once it is ready. Fails where it is not on this box.
     pub(super) fn open(args: &Global, word: &str) -> Result<Self, Failure> {
-        let unlike = || Err(Failure::used_wrongly(format_args!("{word:?} is not like VOLUME@SNAPSHOT")));
+        let unlike =
+            || Err(Failure::used_wrongly(format_args!("{word:?} is not of the form VOLUME@SNAPSHOT")));
         let snapshot = Snapshot::find(args.mount(), word).unwrap_or_else(unlike)?;
         let (name, dir) = (&snapshot.name, &snapshot.dir);
         if dir.starts_with(args.mount().join("groups")) {
@@ -114,7 +115,7 @@ impl Source {
     }
 
     fn device(&self, nr: u16) -> io::Result<&Device> {
-        self.devices.get(&nr).ok_or_else(|| io::Error::other("the two have other devices"))
+        self.devices.get(&nr).ok_or_else(|| io::Error::other("the two snapshots have different devices"))
     }
 
     /// Whether it has anything else than `old`, as far as that goes.
@@ -153,7 +154,7 @@ impl Device {
 /// Writes all of the stream, or fails.
 pub(super) fn run(args: &Global, word: &str, since: Option<&str>) -> Outcome {
     if io::stdout().is_terminal() {
-        return fail(format!("the stream is not for a terminal: holdfast send {word} > FILE"));
+        return fail(format!("the stream is not written to a terminal: holdfast send {word} > FILE"));
     }
     let new = Source::open(args, word)?;
     let volume = word.split_once('@').or(word.split_once("/snapshots/")).map_or("", |(volume, _)| volume);
@@ -162,5 +163,5 @@ pub(super) fn run(args: &Global, word: &str, since: Option<&str>) -> Outcome {
     let old = since.map(|since| Source::open(args, &in_full(since))).transpose()?;
     // Not by lines, as standard output would.
     let out = BufWriter::with_capacity(1 << 20, File::from(io::stdout().as_fd().try_clone_to_owned()?));
-    new.send(old.as_ref(), out).or_else(|error| fail(format!("{word} was not sent whole: {error}")))
+    new.send(old.as_ref(), out).or_else(|error| fail(format!("{word} was not sent completely: {error}")))
 }

@@ -43,7 +43,7 @@ impl Spec {
                 Some((nr.parse().ok().filter(|nr| *nr > 0)?, size))
             });
             let named = if key == "size" { Some(vec![(0, value.as_str())]) } else { further.collect() };
-            for (nr, size) in named.ok_or_else(|| format!("{value:?} is not like 1:4G,2:512M"))? {
+            for (nr, size) in named.ok_or_else(|| format!("{value:?} is not a list like 1:4G,2:512M"))? {
                 let size = if size.eq_ignore_ascii_case("none") {
                     Size(0)
                 } else {

@@ -26,6 +26,9 @@ pub(super) fn read(mount: &Path, name: &str) -> Result<String, Failure> {
 
 pub(super) fn load(mount: &Path) -> Result<Status, Failure> {
     serde_json::from_str(&read(mount, "status.json")?).or_else(|error| {
-        fail(format!("{}/status.json is not holdfast's ({error}): check --mount", mount.display()))
+        fail(format!(
+            "{}/status.json is not a holdfast status file ({error}): check --mount",
+            mount.display()
+        ))
     })
 }

@@ -25,16 +25,16 @@ pub(super) fn run(args: &Global, yes: Option<&str>) -> Outcome {
     match yes {
         Some(name) if name == me => {}
         Some(name) => {
-            return Err(Failure::used_wrongly(format_args!("--yes={name} was given, and this box is {me}")));
+            return Err(Failure::used_wrongly(format_args!("--yes={name} was given, but this box is {me}")));
         }
         None => ask(me)?,
     }
     if let Err(error) = fs::write(mount.join("takeover"), format!("{me}\n")) {
         let why = fs::read_to_string(mount.join("errors")).unwrap_or_default();
-        let why = why.lines().last().unwrap_or("see errors in the tree").to_owned();
+        let why = why.lines().last().unwrap_or("see errors in /cluster").to_owned();
         return fail(format!("{me} did not take over ({error}): {why}"));
     }
-    say(format_args!("{me} leads; when the other box is back it follows; see health"));
+    say(format_args!("{me} leads; the previous leader rejoins as a follower when it returns; see health"));
     Ok(())
 }
 
@@ -46,7 +46,7 @@ fn read(path: &Path) -> Result<String, Failure> {
 fn ask(me: &str) -> Outcome {
     if !stdin().is_terminal() {
         return fail(format!(
-            "nobody can be asked, this is no terminal: if it is to be, holdfast takeover --yes={me}"
+            "nobody can confirm without a terminal; to proceed: holdfast takeover --yes={me}"
         ));
     }
     let mut out = stdout().lock();

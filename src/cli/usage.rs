@@ -28,7 +28,7 @@ pub(super) fn parse(words: &[OsString]) -> Result<Option<Cli>, Failure> {
     let command = partial.subcommand_name().unwrap_or_default();
     let next = suggestion(&error)
         .filter(|_| command.is_empty() || error.kind() != ErrorKind::InvalidSubcommand)
-        .unwrap_or_else(|| format!("{} --help says how", format!("holdfast {command}").trim_end()));
+        .unwrap_or_else(|| format!("see {} --help", format!("holdfast {command}").trim_end()));
     // To a monitoring system, 2 would mean that the cluster is critical.
     Err(Failure {
         text: format!("{}; {next}", cause(&error, command)),
@@ -109,7 +109,7 @@ fn suggestion(error: &clap::Error) -> Option<String> {
                     .map(|near| format!("did you mean {near}?"));
             }
         };
-    Some(format!("use the tree: {in_tree}"))
+    Some(format!("use the files in /cluster: {in_tree}"))
 }
 
 #[cfg(test)]
@@ -129,7 +129,7 @@ mod tests {
             ("STATUS", "\"STATUS\" is not a command; did you mean status?"),
             ("snapshot db", "\"snapshot\" is not a command; use the tree: mkdir "),
             ("wait --sync db", "holdfast wait knows no --sync; did you mean --synced?"),
-            ("status now", "holdfast status takes no \"now\"; holdfast status --help says how"),
+            ("status now", "holdfast status takes no \"now\"; see holdfast status --help"),
             ("status -x", "invalid option '-x'"),
             ("--nonsense", "invalid option '--nonsense'"),
             ("join", "holdfast join takes one token"),

@@ -104,9 +104,9 @@ fn copied_from_here(mount: &Path, until: Option<Instant>) -> Outcome {
         }
         if !std::mem::replace(&mut said, true) {
             say(format!(
-                "the shutdown waits: the only good copy of {copied} is on this box, and another is being made"
+                "the shutdown waits for a resync: the only UpToDate copy of {copied} is on this box"
             ));
         }
-        Ok(Some(format!("the only good copy of {copied} is on this box still")))
+        Ok(Some(format!("the only good copy of {copied} is still on this box")))
     })
 }

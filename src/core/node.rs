@@ -348,8 +348,8 @@ impl Node {
         let cluster = self.intent.cluster.as_ref()?;
         let by = self.links.unwelcome.iter().next().filter(|_| self.links.linked.is_empty());
         let why = match by {
-            _ if !self.intent.members.contains_key(&self.me) => "it is no member any more".to_owned(),
-            Some((name, why)) => format!("{name} does not let it in: {why}"),
+            _ if !self.intent.members.contains_key(&self.me) => "it is no longer a member".to_owned(),
+            Some((name, why)) => format!("{name} rejects it: {why}"),
             None => return None,
         };
         Some(format!(

@@ -94,7 +94,7 @@ pub fn rebuild(seen: &Seen, found: bool) -> Result<Found, String> {
         let usual = res_file::render(&a, &members, seen.drbd);
         if usual != *text && res_file::with_inherited_quorum(&usual) != *text {
             notes.push(format!(
-                "{}.res is not just as this version writes it: it will be written again, and adjusted to",
+                "{}.res is not in this version's format: it will be rewritten and applied",
                 a.resource
             ));
         }
@@ -128,7 +128,7 @@ fn check_unique<'a>(files: impl Iterator<Item = &'a Content>) -> Result<(), Stri
         };
         if !minor || !port {
             return Err(format!(
-                "{}.res has the minor {} and the port {}, which holdfast does not give it",
+                "{}.res has the minor {} and the port {}, which holdfast would not assign",
                 file.resource, file.minor, file.port
             ));
         }
@@ -141,7 +141,7 @@ fn check_unique<'a>(files: impl Iterator<Item = &'a Content>) -> Result<(), Stri
         ] {
             if let Some(other) = seen.insert(what.clone(), &file.resource) {
                 return Err(format!(
-                    "{other}.res and {}.res both have the {what}: put the one that is wrong elsewhere",
+                    "{other}.res and {}.res both have the {what}: move the wrong file away",
                     file.resource
                 ));
             }
@@ -164,7 +164,7 @@ fn addresses<'a>(
             let known = all.entry(name.clone()).or_insert((host.address, None));
             if known.0 != host.address {
                 return Err(format!(
-                    "{}.res has the address {} for {name}, and another file {}",
+                    "{}.res has the address {} for {name}, but another file has {}",
                     file.resource, host.address, known.0
                 ));
             }
@@ -200,7 +200,7 @@ fn assignment(seen: &Seen, file: &Content, notes: &mut Vec<String>) -> Result<As
     let legs: BTreeMap<BoxName, Leg> = legs.collect();
     if file.hosts.values().any(|host| host.life.is_none()) {
         notes.push(format!(
-            "{}.res does not say which life its legs are of: the first is assumed",
+            "{}.res does not record the generation of its copies: assuming the first",
             file.resource
         ));
     }
@@ -276,13 +276,15 @@ fn size(
     }
     let name = &file.resource;
     if leg.is_some_and(|leg| leg.pool.is_some()) {
-        notes.push(format!("{name} has no LV here, though its .res file says so: is a disk away?"));
+        notes.push(format!(
+            "{name} has no LV here, although its .res file names one: check for a missing disk"
+        ));
     }
     let device = seen.kernel.get(name).and_then(|r| r.device_of(file.minor));
     match device.and_then(|device| device.size_kib_of(device_nr)).unwrap_or_default() {
         0 => Err(format!(
-            "the size of {name} cannot be known: no LV of it is here, and its device is not up; bring it up \
-             (drbdadm up {name}, here and on the other boxes), or put {name}.res elsewhere to leave the volume out"
+            "the size of {name} is unknown: it has no LV here, and its device is down; run drbdadm up \
+             {name} on all its boxes, or move {name}.res away to skip the volume"
         )),
         kib => Ok(lv::size_for_device(Size(kib.saturating_mul(1024)), seen.drbd, file.peers)),
     }
@@ -298,8 +300,8 @@ fn check_meta(seen: &Seen, assignments: &[Assignment]) -> Result<(), String> {
     let mut peers = seen.kernel.get(META_NAME).into_iter().flat_map(|r| r.peers.values());
     if let Some(leader) = peers.find(|peer| peer.role == Role::Primary) {
         return Err(format!(
-            "{META_NAME} is Primary on {0}: a leader runs there, and its store is not lost; if it is, stop holdfast there, and run \
-             this on {0}, or switch {0} off first",
+            "{META_NAME} is Primary on {0}, so a leader is running there; if its store is really lost, \
+             stop holdfast and run this on {0}, or switch {0} off first",
             leader.name.as_deref().unwrap_or("the other box")
         ));
     }
@@ -307,7 +309,7 @@ fn check_meta(seen: &Seen, assignments: &[Assignment]) -> Result<(), String> {
         return Ok(());
     }
     let boxes: Vec<&str> = meta.replicas().map(BoxName::as_str).collect();
-    Err(format!("this box has no copy of the cluster's own store: run this on one of {}", boxes.join(" ")))
+    Err(format!("this box has no copy of the cluster store: run this on one of {}", boxes.join(" ")))
 }
 
 fn unknown_lvs(seen: &Seen, assignments: &[Assignment]) -> Vec<String> {
@@ -320,7 +322,7 @@ fn unknown_lvs(seen: &Seen, assignments: &[Assignment]) -> Vec<String> {
     unknown
         .map(|(pool, lv)| {
             format!(
-                "LV {}/{} (volume id {}, life {}) has no .res file here that names it: left alone",
+                "LV {}/{} (volume id {}, generation {}) is not in any .res file here: left unchanged",
                 lv::vg_name(pool),
                 lv.name,
                 lv.id,

@@ -234,8 +234,8 @@ impl<'a> World<'a> {
         let there = self.block_bytes(name, pool);
         (block_bytes > 0 && there > block_bytes).then(|| {
             format!(
-                "{name}: the disks of pool {pool} there write {there} bytes at least, and what is on this volume may be written \
-                 {block_bytes} at a time"
+                "{name}: the disks of pool {pool} have {there}-byte blocks, but this volume uses \
+                 {block_bytes}-byte blocks"
             )
         })
     }

@@ -82,7 +82,10 @@ impl ClusterStore {
     pub fn export(&self, records: Records) {
         let taken = lock(&self.store).as_ref().is_some_and(|store| store.export(records));
         if !taken {
-            log::warn!("the export on the meta resource was not written: the store takes no more requests");
+            log::warn!(
+                "the export (backup) of the cluster store on holdfast-meta was not written: the store \
+                 accepts no more requests"
+            );
         }
     }
 
@@ -92,7 +95,8 @@ impl ClusterStore {
         drop(self.orders.send(Order::Stop(done)));
         if let Err(RecvTimeoutError::Timeout) = wait.recv_timeout(STOP_WITHIN) {
             log::warn!(
-                "the meta resource was not given back within {} s; it stays mounted",
+                "the meta resource (holdfast-meta, the cluster store) was not released within {} s; it \
+                 stays mounted",
                 STOP_WITHIN.as_secs()
             );
         }
@@ -175,14 +179,14 @@ fn close(mount: &Meta, store: &Shared) {
     let thread = lock(store).take();
     let stopped = thread.map_or(Ok(()), StoreThread::stop);
     if let Err(error) = &stopped {
-        log::warn!("the store on the meta resource: {error}");
+        log::warn!("the store on holdfast-meta: {error}");
     }
     give_back(mount, matches!(stopped, Err(StoreError::Stuck { .. })));
 }
 
 fn give_back(mount: &Meta, stuck: bool) {
     if let Err(error) = mount.close(stuck) {
-        log::warn!("the meta resource: {error}");
+        log::warn!("the meta resource (holdfast-meta, the cluster store): {error}");
     }
 }
 

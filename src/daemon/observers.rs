@@ -130,7 +130,7 @@ impl Observers {
 }
 
 fn unknown(source: Source) -> Facts {
-    let why = "a bug in holdfast ended the look at it; the log says where".to_owned();
+    let why = "a bug in holdfast aborted the query; see journalctl -u holdfast".to_owned();
     match source {
         Source::Disks => Facts::Disks(Known::Unknown(why)),
         Source::Vgs => Facts::Vgs(Known::Unknown(why)),

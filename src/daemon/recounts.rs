@@ -18,7 +18,7 @@ pub fn start(host: Arc<dyn Host>) -> std::io::Result<Sender<String>> {
         for first in &resources {
             let batch = resources.try_iter().chain([first]).collect();
             if let Err(error) = host.have_peers_count(&batch) {
-                log::warn!("the clients of a volume may not know whether they have a quorum: {error}");
+                log::warn!("the clients of a volume may have a stale quorum state: {error}");
             }
         }
     })?;

@@ -26,7 +26,9 @@ impl Daemon {
         let taken = self.save_ops(ops, false);
         if !taken {
             self.keeper.not_taken(removed);
-            log::error!("this box's own store takes no more changes for now: its copy of the intent is old");
+            log::error!(
+                "this box's local store is not accepting changes, so its cache of the cluster store is stale"
+            );
         }
         self.save_all = (!taken).then(Instant::now);
     }
@@ -61,13 +63,16 @@ impl Daemon {
                 if let Some(rebuilt) = rebuilt {
                     let from = match rebuilt.from {
                         Some(from) => format!("is rebuilt from {}", from.display()),
-                        None => "no export of it is good: the boxes' own copies are what is left".to_owned(),
+                        None => {
+                            "has no usable backup file, so only the boxes' cached copies remain".to_owned()
+                        }
                     };
                     let aside = rebuilt
                         .broken
                         .map_or_else(String::new, |path| format!("; it lies in {}", path.display()));
                     let line = format!(
-                        "the store on the meta resource was damaged ({}) and {from}; compare it with what you expect{aside}",
+                        "the store on holdfast-meta was damaged ({}) and {from}; check that your recent \
+                         changes are present{aside}",
                         rebuilt.why
                     );
                     log::warn!("{line}");
@@ -83,7 +88,9 @@ impl Daemon {
             StoreEvent::Exported(Ok(())) => {}
             StoreEvent::Exported(Err(error)) => {
                 self.exports.meta_due = true;
-                log::warn!("the export on the meta resource was not written: {error}");
+                log::warn!(
+                    "the export (backup) of the cluster store on holdfast-meta was not written: {error}"
+                );
             }
         }
     }
@@ -110,7 +117,7 @@ impl Daemon {
         };
         self.exports.invalidate_own();
         let line = format!(
-            "this box's own store failed: {error}; free space or repair {} and restart holdfast",
+            "this box's local store failed: {error}; free space or repair {} and restart holdfast",
             own_store::STATE_DIR
         );
         log::error!("{line}");

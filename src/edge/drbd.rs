@@ -159,9 +159,8 @@ impl Drbd {
 
     /// The resources that are connected now, with both copies UpToDate (8.4). None where that cannot be told.
     pub fn met(&self) -> BTreeSet<String> {
-        let model = self
-            .dump(&[])
-            .inspect_err(|why| log::warn!("which replicas are connected cannot be told: {why}"));
+        let model =
+            self.dump(&[]).inspect_err(|why| log::warn!("which replicas are connected is unknown: {why}"));
         let all = model.iter().flat_map(|model| model.resources().values());
         all.filter(|resource| fence::has_met(resource)).map(|resource| resource.name.clone()).collect()
     }
@@ -249,7 +248,8 @@ impl Drbd {
             let other = found.devices.values().find(|device| device.minor != wanted);
             if let Some(other) = other {
                 let minor = other.minor;
-                let text = format!("{resource} has minor {minor} in the kernel, not {wanted}: left alone");
+                let text =
+                    format!("{resource} has minor {minor} in the kernel, not {wanted}: left unchanged");
                 return Err(refused(text));
             }
             let host = nix::unistd::gethostname().map_err(|e| system_error("gethostname", &e.into()))?;
@@ -265,7 +265,7 @@ impl Drbd {
                 // Refused to a Primary that would lose its quorum by that; then it is tried as it is.
                 let cut = self.drbdsetup().args(["disconnect", resource, &node_id.to_string()]);
                 if let Err(error) = call(&cut) {
-                    log::info!("{resource} is attached while it is connected: {error}");
+                    log::info!("{resource} is attached without disconnecting first: {error}");
                 }
             }
             if self.is_9() {
@@ -310,7 +310,7 @@ impl Drbd {
         adjusted?;
         self.await_links(&named);
         if is_written {
-            log::info!("{resource} is being written: its disk's settings are tried again in some minutes");
+            log::info!("{resource} is being written to: its disk options will be retried in a few minutes");
             self.keep_note(resource, res_file::crc(&text), Some(Instant::now() + DISK_AGAIN));
         } else {
             self.note(resource, res_file::crc(&text));
@@ -345,7 +345,11 @@ impl Drbd {
             if now > Some(MOST_BYTES)
                 && let Err(error) = fs::write(&limit, MOST_BYTES.to_string())
             {
-                log::warn!("a sync may fill all of {}: {}: {error}", device.display(), limit.display());
+                log::warn!(
+                    "a sync may fully allocate the thin LV {}, because {} cannot be set: {error}",
+                    device.display(),
+                    limit.display()
+                );
             }
         }
     }
@@ -360,11 +364,13 @@ impl Drbd {
         }
         let old = how == SeedHow::Only && matches!(mine, DiskState::Outdated | DiskState::Consistent);
         if mine != DiskState::Inconsistent && !old {
-            return Err(refused(format!("{resource} is {mine} here: this copy cannot be made the first")));
+            return Err(refused(format!(
+                "{resource} is {mine} here: this copy cannot be the initial sync source"
+            )));
         }
         let volumes = found.peers.values().filter_map(|peer| peer.devices.get(&0));
         if let Some(peer) = volumes.map(|volume| volume.disk).find(|disk| disk.has_data()) {
-            return Err(refused(format!("{resource} is {peer} on a peer: the data is taken from there")));
+            return Err(refused(format!("{resource} is {peer} on a peer: it resyncs from there")));
         }
         match how {
             SeedHow::ClearBitmap => {
@@ -431,7 +437,7 @@ impl Drbd {
             && self.needed(resource).is_ok_and(has_more)
             && let Err(error) = call(&self.drbdadm(resource).args([back, resource]))
         {
-            log::warn!("{resource} is {to} with some of its devices only: {error}");
+            log::warn!("{resource} is {to} on only some of its devices: {error}");
         }
         changed
     }
@@ -531,7 +537,7 @@ impl Drbd {
     pub fn down(&self, resource: &str, minor: u32, only: Only) -> Result<(), StepError> {
         let Some(found) = self.look(resource)? else { return Ok(()) };
         if let Some(other) = found.devices.values().find(|device| device.minor != minor) {
-            let text = format!("{resource} has minor {} now, not {minor}: left alone", other.minor);
+            let text = format!("{resource} has minor {} now, not {minor}: left unchanged", other.minor);
             return Err(refused(text));
         }
         if self.path(resource).exists() {
@@ -569,7 +575,7 @@ impl Drbd {
         let mut done = Vec::new();
         for resource in files.into_keys() {
             let sentence =
-                |error: StepError| format!("{resource}: {}; what came before it is done", error.text);
+                |error: StepError| format!("{resource}: {}; the preceding commands succeeded", error.text);
             let text = self.file(&resource).map_err(sentence)?;
             let minor =
                 ResFile(&text).minors().remove(&0).ok_or_else(|| format!("{resource}.res names no minor"))?;

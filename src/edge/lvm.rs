@@ -324,7 +324,7 @@ fn find_in<'r>(report: &'r VgReport, lv: &LvRef) -> Result<&'r report::Lv, StepE
     }
     let gone = |text| StepError { class: StepClass::Gone, text };
     let Some(group) = report.vgs.get(&vg) else {
-        return Err(refused(format!("there is no volume group {vg}: its disks may be away")));
+        return Err(refused(format!("there is no volume group {vg}: its disks may be missing")));
     };
     if pool_of(group).is_none() {
         return Err(foreign(&vg));
@@ -343,13 +343,13 @@ fn full_name(lv: &LvRef) -> String {
 }
 
 fn foreign(vg: &str) -> StepError {
-    refused(format!("the volume group {vg} is not there, or has no tag {OURS}: left alone"))
+    refused(format!("the volume group {vg} is missing, or has no tag {OURS}: left unchanged"))
 }
 
 fn ambiguous(vg: &str) -> StepError {
     refused(format!(
-        "there are several volume groups called {vg} (a copied disk?): left alone; `vgs -o vg_name,vg_uuid,pv_name` shows them, \
-         `vgrename UUID NAME` gives the one that is not holdfast's another name"
+        "there are several volume groups called {vg} (a copied disk?): left unchanged; `vgs -o \
+         vg_name,vg_uuid,pv_name` shows them, `vgrename UUID NAME` renames the one that is not holdfast's"
     ))
 }
 

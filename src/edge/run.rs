@@ -182,7 +182,7 @@ pub enum RunError {
         seconds: u64,
     },
     /// It did not end in time, and the kernel does not let it be killed.
-    #[error("{argv}: not done after {seconds} s and cannot be killed: the kernel holds it")]
+    #[error("{argv}: not done after {seconds} s and cannot be killed: it is blocked in the kernel")]
     Wedged {
         /// The call.
         argv: String,
@@ -347,7 +347,7 @@ fn kill(mut child: Child) -> bool {
     // Someone has to collect it when the kernel lets go, or it stays a zombie as long as the daemon lives.
     let collect = move || child.wait();
     if let Err(error) = std::thread::Builder::new().name("reap".to_string()).spawn(collect) {
-        log::warn!("process {group} is wedged and stays unreaped: {error}");
+        log::warn!("process {group} is hung and cannot be reaped: {error}");
     }
     false
 }

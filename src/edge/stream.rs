@@ -187,12 +187,15 @@ impl<R: Read> Reader<R> {
         reader.from.by_ref().take(FIRST.len() as u64).read_to_end(&mut first)?;
         if first != FIRST {
             return Err(wrong(match &first[..] {
-                [] => "it is empty; see whether holdfast send failed",
-                first if FIRST.starts_with(first) => "it is cut off",
+                [] => "it is empty; check whether holdfast send failed",
+                first if FIRST.starts_with(first) => "it is truncated",
                 first if first.starts_with(b"# holdfast backup") => {
-                    "it has settings: give it to holdfast restore"
+                    "it is a settings backup: use holdfast restore"
                 }
-                _ => "it is not what this version of holdfast send writes; unpack it if it is packed",
+                _ => {
+                    "it is not a stream from this version of holdfast send; decompress it if it is \
+                     compressed"
+                }
             }));
         }
         let json = reader.frame()?.1.data.unwrap_or_default();
@@ -210,7 +213,7 @@ impl<R: Read> Reader<R> {
     fn bytes(&mut self, count: usize) -> io::Result<Vec<u8>> {
         let mut bytes = vec![0; count];
         let cut = |error: io::Error| {
-            if error.kind() == ErrorKind::UnexpectedEof { wrong("it is cut off") } else { error }
+            if error.kind() == ErrorKind::UnexpectedEof { wrong("it is truncated") } else { error }
         };
         self.from.read_exact(&mut bytes).map_err(cut).map(|()| bytes)
     }
@@ -234,7 +237,7 @@ impl<R: Read> Reader<R> {
     pub fn next_frame(&mut self) -> io::Result<Option<Frame>> {
         match self.frame()? {
             (END, _) if self.bytes(1).is_ok() => {
-                Err(wrong("more follows its end: give each stream to a receive of its own"))
+                Err(wrong("data follows its end: run a separate receive for each stream"))
             }
             (END, _) => Ok(None),
             (DATA | ZEROES, frame)
@@ -243,7 +246,7 @@ impl<R: Read> Reader<R> {
                 (self.on_frame)(&frame);
                 Ok(Some(frame))
             }
-            _ => Err(wrong("it has a frame that belongs to none of its devices")),
+            _ => Err(wrong("it has a frame for an unknown device")),
         }
     }
 }

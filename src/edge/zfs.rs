@@ -90,7 +90,7 @@ fn link(pool: &PoolName, name: &str, dataset: &str) -> Result<(), StepError> {
     while !node(dataset).exists() {
         if begun.elapsed() > DEADLINE / 2 {
             return Err(refused(format!(
-                "udev has not made {}: is zfsutils-linux whole?",
+                "udev has not created {}: check the installation of zfsutils-linux",
                 node(dataset).display()
             )));
         }
@@ -123,7 +123,7 @@ fn find<'l>(listing: &'l Listing, lv: &LvRef) -> Result<&'l Dataset, StepError> 
 fn find_snapshot<'l>(listing: &'l Listing, lv: &SnapRef) -> Result<&'l Dataset, StepError> {
     let (found, tag) =
         (listing.named(&lv.name).ok_or_else(|| gone(&lv.name))?, format!("{ROUND}{}", lv.round));
-    let other = || refused(format!("{} has no tag {tag}: left alone", found.path));
+    let other = || refused(format!("{} has no tag {tag}: left unchanged", found.path));
     found.tags.contains(&tag).then_some(found).ok_or_else(other)
 }
 
@@ -327,7 +327,8 @@ impl Zfs {
                 "the zpool {zpool} has lost a disk: plug that in and run zpool clear {zpool}, or reboot the box"
             )));
         }
-        let other = || refused(format!("the zpool {zpool} has no property {PROPERTY}={OURS}: left alone"));
+        let other =
+            || refused(format!("the zpool {zpool} has no property {PROPERTY}={OURS}: left unchanged"));
         Some(self.list_any(pool)?).filter(|listing| listing.is_ours).ok_or_else(other)
     }
 

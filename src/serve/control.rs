@@ -128,7 +128,7 @@ fn launch(launcher: &Launcher, files: &Files, unit: &str) -> Result<(), String> 
         started?;
         sleep(START_AGAIN);
     }
-    Err(format!("{unit} does not take the run on"))
+    Err(format!("{unit} does not respond to the start request"))
 }
 
 fn stop(files: &Files, resource: &str, volumes: &dyn Volumes) -> Result<(), String> {

@@ -69,7 +69,7 @@ pub fn resolve(point: &MountPoint) -> Result<PathBuf, String> {
     let existing = path.ancestors().find(|above| above.symlink_metadata().is_ok()).unwrap_or(path);
     let Some(mut real) = existing.canonicalize().ok().filter(|real| real.is_dir()) else {
         return Err(format!(
-            "has {existing:?}, which is no directory: remove it, or choose another mount point"
+            "has {existing:?}, which is not a directory: remove it, or choose another mount point"
         ));
     };
     real.extend(path.components().skip(existing.components().count()));

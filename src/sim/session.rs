@@ -152,7 +152,7 @@ impl Session {
         match &self.world.check.broken {
             Some(broken) => no(format!("invariant {} is broken: {}", broken.invariant, broken.text)),
             None => {
-                let mut seen = no("it does not become quiet; planned are:");
+                let mut seen = no("it does not become idle; pending operations:");
                 seen.extend(self.world.plans());
                 seen
             }
@@ -218,7 +218,7 @@ impl Session {
                 self.steps_shown = self.world.steps.len();
                 steps
             }
-            _ => no("there is: show volumes, boxes, health, plan, steps, disks, drbd"),
+            _ => no("there is no such list: show takes volumes, boxes, health, plan, steps, disks or drbd"),
         }
     }
 }
@@ -426,7 +426,7 @@ impl World {
                 if matches!(command, Command::Steer(..)) {
                     storage.drives[drive].steer = Some(text.clone());
                 } else if !storage.fill(drive, text) {
-                    return Err(format!("{slot} is a pool's"));
+                    return Err(format!("{slot} is in a pool"));
                 }
                 self.drives_changed(at);
             }
@@ -448,7 +448,7 @@ impl World {
                 }
                 let ident = DiskIdent::new(serial);
                 let drive = storage.drives.iter_mut().find(|d| d.ident == ident && d.slot.is_none());
-                let drive = drive.ok_or_else(|| format!("there is no disk {serial} outside of its box"))?;
+                let drive = drive.ok_or_else(|| format!("there is no unplugged disk {serial}"))?;
                 (drive.slot, drive.failed, drive.weak) = (Some(slot.clone()), false, false);
                 self.drives_changed(at);
             }
@@ -608,7 +608,7 @@ impl World {
 
     fn data(&mut self, command: &Command, volume: &str, at: BoxId) -> Result<Lines, String> {
         if volume == META_NAME {
-            return Err("that one is holdfast's own".to_owned());
+            return Err("that resource is holdfast's own".to_owned());
         }
         let called = super::check::assignments(&self.check.durable).find(|a| a.name() == volume);
         let resource = called.map_or(volume.to_owned(), |a| a.resource.clone());
@@ -641,7 +641,10 @@ impl World {
                 let content = self.kernels.read(at, volume).map_err(|error| format!("read: {error:?}"))?;
                 let written = self.check.written.get(&id).copied().unwrap_or_default();
                 if !self.kernels.descends(content, written) {
-                    let text = format!("{volume} on {} reads without what was written", self.boxes[at].name);
+                    let text = format!(
+                        "{volume} on {} returned stale data: an earlier write is missing",
+                        self.boxes[at].name
+                    );
                     self.check.fail(8, text.clone());
                     return Err(text);
                 }
@@ -705,7 +708,9 @@ impl World {
             }
             for (pool, vg) in machine.storage.look_vgs() {
                 let fallbacks = vg.snapshots.keys().filter(|name| fallback::round_in(name).is_some());
-                lines.extend(fallbacks.map(|_| format!("{} {pool}: a fallback snapshot", machine.name)));
+                lines.extend(
+                    fallbacks.map(|_| format!("{} {pool}: a snapshot from before a resync", machine.name)),
+                );
                 for lv in vg.lvs.iter() {
                     let fresh = if lv.fresh { ", fresh" } else { "" };
                     let active = if lv.active { "" } else { ", its disk is away" };

@@ -128,7 +128,7 @@ impl World {
         let life = self.life(at);
         let Some(mind) = self.boxes[at].mind.as_mut() else { return };
         let MetaStore::Open { queue, writing, dead: false, .. } = &mut mind.store else {
-            let result = Err("the store takes no more commits".to_owned());
+            let result = Err("the store accepts no more commits".to_owned());
             return self.after(1, Ev::Tell(at, life, Box::new(Input::Committed { seq, result })));
         };
         queue.push_back((seq, txn));

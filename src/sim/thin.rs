@@ -185,7 +185,7 @@ impl World {
         held.iter().try_for_each(|one| {
             let Some(found) = self.kernels.look(at, &one.resource) else { return refused("it is down") };
             if self.kernels.used(at, &one.resource).is_some_and(|used| used.unanswered.is_some()) {
-                return refused("writes are still on their way");
+                return refused("writes are still in flight");
             }
             one.check(&found.as_one(), false).or_else(refused)
         })

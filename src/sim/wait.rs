@@ -65,7 +65,7 @@ impl World {
         let limit_ms = self.now_ms + TIMEOUT_MS;
         while let Some(why) = missing(self)? {
             if self.check.broken.is_some() || !self.step(limit_ms) {
-                return Err(format!("{why} after the given time"));
+                return Err(format!("{why} after the timeout"));
             }
         }
         Ok(())

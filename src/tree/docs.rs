@@ -13,24 +13,29 @@ use crate::core::world::view::{SANDBOX, View};
 const HEAD: &str = "\
 /cluster: a pool of replicated block devices, driven by mkdir, echo and rmdir.
 
-    mkdir volumes/db                     an inert volume
-    echo 20G > volumes/db/size           builds it: volumes/db/device
+    mkdir volumes/db                     creates an empty entry
+    echo 20G > volumes/db/size           allocates it: volumes/db/device
     cat volumes/db/state                 ready, syncing 43%, degraded, ...
-    echo 40G > volumes/db/size           grows it, in use
-    echo box1 box2 > volumes/db/place    on these boxes
-    rmdir volumes/db                     removes it and its data
-    echo none > pools/main/claim         blank disks are no longer taken by themselves
-    echo main > nodes/box1/disks/sdb/pool   hands one over
+    echo 40G > volumes/db/size           grows it online
+    echo box1 box2 > volumes/db/place    moves its copies to these boxes
+    rmdir volumes/db                     moves it to the trash
+    echo none > pools/main/claim         stops claiming blank disks automatically
+    echo main > nodes/box1/disks/sdb/pool   adds a disk to a pool
 ";
 
 const RULES: [&str; 6] = [
-    "A file is a wish (w: mode 0644, token 0600; it reads back what was asked) or a fact (0444).",
-    "One write is one value on one line, at most 4096 bytes: use echo and >, not >>. What is read may be written back.",
-    "A write returns when the wish is durable, not when the work is done: `holdfast wait`, or poll(2) on a volume's state.",
-    "A refused write changed nothing. Why: in errors, and in the volume's error.",
-    "Sizes are binary: 20G, 512M, or bytes. `default` hands a value back to the group, `-` means none or not known.",
-    "Errors: EINVAL bad value, ENOSPC no room, EBUSY in use, EEXIST, ENOENT, EPERM not a verb here, EROFS no leader, \
-     ETIMEDOUT not committed in time, EOPNOTSUPP not with this DRBD or version, EIO tried and failed.",
+    "A file is either writable (w: mode 0644, secrets 0600; it reads back the requested value) or \
+     read-only (0444).",
+    "One write is one value on one line, at most 4096 bytes: use echo and >, not >>. Any value that you \
+     read can be written back.",
+    "A write returns when the request is committed. To wait for the result, use `holdfast wait`, or \
+     poll(2) on a volume's state.",
+    "A refused write changes nothing. The reason is in `errors`, and in the volume's `error`.",
+    "Sizes are binary: 20G, 512M, or bytes. `default` selects the group's value, and `-` means none or \
+     unknown.",
+    "Errors: EINVAL bad value, ENOSPC no space, EBUSY in use, EEXIST, ENOENT, EPERM operation not allowed \
+     here, EROFS no leader, ETIMEDOUT not committed in time, EOPNOTSUPP unsupported by this DRBD or \
+     version, EIO the operation failed.",
 ];
 
 fn verbs(row: &Row) -> &'static str {
@@ -61,7 +66,7 @@ pub fn tree_text() -> String {
     };
     let rows = || TABLE.iter().skip(1);
     let width = rows().map(|row| label(row).len()).max().unwrap_or(0);
-    let _ = writeln!(text, "\nCapital words stand for your names.\n");
+    let _ = writeln!(text, "\nWords in capitals are placeholders for names.\n");
     for row in rows() {
         let _ = writeln!(text, "{:width$}  {}", label(row), row.help);
     }
@@ -78,8 +83,8 @@ pub fn manual() -> String {
     for rule in RULES {
         let _ = writeln!(text, "- {rule}");
     }
-    let _ = writeln!(text, "\nCapital words stand for users' names.\n");
-    let _ = writeln!(text, "| path | mode | verbs | what |\n|---|---|---|---|");
+    let _ = writeln!(text, "\nWords in capitals are placeholders for names.\n");
+    let _ = writeln!(text, "| path | mode | operations | meaning |\n|---|---|---|---|");
     for row in TABLE {
         let (mode, verbs) = match row.kind() {
             Kind::Dir => ("directory", verbs(row)),

@@ -20,7 +20,11 @@ type Metric<T> = (&'static str, &'static str, fn(&T) -> Option<f64>);
 
 const POOL: [Metric<Pool>; 4] = [
     ("pool_size_bytes", "Data that the pool can hold on this box.", |it| Some(it.size_bytes as f64)),
-    ("pool_used_bytes", "Allocated in a thick pool, written in others.", |it| Some(it.used_bytes as f64)),
+    (
+        "pool_used_bytes",
+        "Allocated in a thick pool, or written in a thin or ZFS pool: the space in use.",
+        |it| Some(it.used_bytes as f64),
+    ),
     ("pool_thin_metadata_ratio", "Used part of the thin pool's metadata.", |it| {
         Some(it.thin_metadata_percent? as f64 / 100.0)
     }),
@@ -143,7 +147,7 @@ fn daemon(out: &mut Exposition, view: &View) {
         || view.activity.steps.iter().map(|(kind, latency)| (kind, labels([("step", kind)]), latency));
     out.family(
         "step_failures_total",
-        "Failed steps on this box.",
+        "Failed steps (operations such as LVM and DRBD commands) on this box.",
         steps().map(|(_, step, it)| (step, it.failed)),
     );
     out.head("step_duration_seconds", "histogram", "Duration of LVM and DRBD steps on this box.");

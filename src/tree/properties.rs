@@ -31,7 +31,9 @@ pub fn write(view: &View, args: &Args<'_>, value: &str) -> Result<Wish, Refusal>
     let (owner, now) = owner(view, args);
     if value == "none" && now.is_some_and(|now| !now.is_empty()) {
         return Err(invalid(
-            "\"none\" removes no properties, since a platform may need them: write KEY= for each".to_owned(),
+            "\"none\" removes nothing here, since Proxmox, Kubernetes or Incus may need these properties: \
+             remove each one by writing KEY="
+                .to_owned(),
         ));
     }
     Ok(Wish::SetProperties(owner, Properties::parse(value)?))
@@ -47,7 +49,8 @@ pub fn set_credentials(view: &View, args: &Args<'_>, value: &str) -> Result<Wish
     let changes = changes.filter(|it| !it.is_empty() || credentials(view, args).as_deref() == Some(value));
     let unfit = || {
         invalid(
-            "what was written into \"credentials\" is not like KEY=VALUE: see holdfast help api".to_owned(),
+            "what was written into \"credentials\" is not of the form KEY=VALUE: see holdfast help api"
+                .to_owned(),
         )
     };
     Ok(Wish::SetProperties(Owner::Credentials, changes.ok_or_else(unfit)?))

@@ -324,7 +324,7 @@ pub fn disk_reason(view: &View, args: &Args<'_>) -> Text {
     let Some(disk) = args.disk(view) else {
         let wish = args.missing_disk(view)?;
         return Some(format!(
-            "{}: plug it in again; if it is gone for good, write none into pool",
+            "{}: plug it in again; if it is permanently lost, write none into pool",
             wish.ident
         ));
     };
@@ -334,7 +334,7 @@ pub fn disk_reason(view: &View, args: &Args<'_>) -> Text {
             let vg = report.and_then(|report| report.vgs.known()?.get(pool));
             let left = vg.and_then(|vg| vg.used.get(&disk.device)).copied().unwrap_or_default();
             match left.bytes() {
-                0 => "nothing is on it any more: it leaves the pool next".to_owned(),
+                0 => "nothing is left on it, and it is about to leave the pool".to_owned(),
                 _ => format!("{} are still on it", left.about()),
             }
         }
@@ -343,7 +343,7 @@ pub fn disk_reason(view: &View, args: &Args<'_>) -> Text {
             let (on, name) = (BoxName::new(args.on).ok()?, DiskName::new(args.disk).ok()?);
             let pool = disk_wish(view, args).and_then(|wish| wish.pool.as_ref());
             let twin =
-                twin(&view.world(), &on, &name, disk).map(|twin| format!("{twin} calls itself the same"));
+                twin(&view.world(), &on, &name, disk).map(|twin| format!("{twin} reports the same identity"));
             let failed = || {
                 let lane = format!("nodes/{on}/disks/{name}");
                 let failed = view.troubles(&lane).next().map(|(_, text)| state::trouble_line(text));
@@ -352,12 +352,12 @@ pub fn disk_reason(view: &View, args: &Args<'_>) -> Text {
             twin.or_else(|| status::waits_for(view, &on, pool?, disk)).unwrap_or_else(failed)
         }
         Standing::Blank if disk.ails.is_some() => {
-            format!("{}: pull it out", or_dash(disk.ails.as_deref().unwrap_or_default()))
+            format!("{}: unplug it", or_dash(disk.ails.as_deref().unwrap_or_default()))
         }
         Standing::Blank => {
             let (on, name) = (BoxName::new(args.on).ok()?, DiskName::new(args.disk).ok()?);
             let pool = pool_for(&view.world(), &on, &name, disk);
-            or_dash(&pool.map_or_else(|why| why, |pool| format!("pool {pool} takes it in a moment")))
+            or_dash(&pool.map_or_else(|why| why, |pool| format!("pool {pool} is about to claim it")))
         }
         Standing::Foreign(what) | Standing::InUse(what) | Standing::Unfit(what) => or_dash(what),
     })

@@ -80,7 +80,7 @@ pub fn make(args: &Args<'_>) -> Wished {
     let name = SnapshotName::new(args.snapshot)?;
     if name.as_str().eq_ignore_ascii_case("none") {
         return Err(invalid(format!(
-            "{} is no name for a snapshot: volumes/VOL/from says that word when it names none; take another name",
+            "{} is not a valid snapshot name: it is a reserved word in volumes/VOL/from; choose another name",
             quote(args.snapshot)
         )));
     }
@@ -106,7 +106,7 @@ pub fn state_of(view: &View, snapshot: &Snapshot) -> (u8, String) {
         SnapshotState::Failed(why) => (0, format!("failed: {}", one_line(why))),
         SnapshotState::Ready if is_unseen => (1, "away: this box has not seen its LVs yet".to_owned()),
         SnapshotState::Ready if lvs().next().is_none() => {
-            (1, "away: no box that is heard can read it".to_owned())
+            (1, "away: no reachable box can read it".to_owned())
         }
         SnapshotState::Ready if lvs().flatten().all(|lv| lv.active) => (3, "ready".to_owned()),
         SnapshotState::Ready | SnapshotState::Taking | SnapshotState::Removed => (2, "taking".to_owned()),
@@ -118,7 +118,7 @@ pub fn group_state(view: &View, args: &Args<'_>) -> Text {
     let all = named(view, args);
     let (_, first) = all.first()?;
     if all.iter().any(|(_, s)| s.round != first.round) {
-        return Some("partial: its volumes were not taken at one instant".to_owned());
+        return Some("partial: its snapshots were not taken at the same instant".to_owned());
     }
     let is_whole = first.group_size.map_or(all.len() > 1, |size| size == all.len());
     let lacks = |v: &&Volume| view.intent.is_deployed(v) && view.intent.snapshot(v, args.snapshot).is_none();
@@ -198,7 +198,8 @@ pub fn set_from(view: &View, args: &Args<'_>, value: &str) -> Wished {
     let is_made = args.assignment(view).is_some_and(|a| a.from.is_some());
     if value == "none" && is_made && !args.volume(view).is_some_and(is_going_back) {
         return Err(invalid(format!(
-            "\"none\" comes too late: {name} is being made of its snapshot; holdfast wait {name}"
+            "\"none\" comes too late: {name} is already being created from its snapshot; holdfast wait \
+             {name}"
         )));
     }
     if let Some(of) = value.strip_suffix('@') {
@@ -215,7 +216,7 @@ pub fn set_from(view: &View, args: &Args<'_>, value: &str) -> Wished {
         _ if has_undo => Ok(Wish::Snap(SnapWish::SetFrom(name, source))),
         Some((of, to)) if of == name => Ok(Wish::Snap(SnapWish::RollBackWithoutUndo(name, to))),
         Some(_) | None => Err(invalid(format!(
-            "{} is no snapshot of {name}, and undo=no is only for a rollback: leave it out",
+            "{} is not a snapshot of {name}, and undo=no is only for a rollback: leave it out",
             quote(value)
         ))),
     }
@@ -229,7 +230,10 @@ fn without_option(value: &str) -> Result<(&str, bool), Refusal> {
     };
     let has_undo = option.to_ascii_lowercase().strip_prefix("undo=").and_then(flag);
     has_undo.map(|has_undo| (source.trim_end(), has_undo)).ok_or_else(|| {
-        invalid(format!("{} is not like SNAP, SNAP undo=no or VOLUME@SNAP: write one of these", quote(value)))
+        invalid(format!(
+            "{} is not of the form SNAP, SNAP undo=no or VOLUME@SNAP: write one of these",
+            quote(value)
+        ))
     })
 }
 
@@ -240,7 +244,9 @@ pub fn pause(view: &View, _: &Args<'_>) -> Text {
 pub fn set_pause(_: &View, _: &Args<'_>, value: &str) -> Wished {
     match span(value) {
         Ok(pause_s @ 1..=PAUSE_MAX_S) => Ok(Wish::Snap(SnapWish::SetPause(pause_s))),
-        Ok(_) | Err(_) => Err(invalid(format!("{} is no pause: write 1s to {PAUSE_MAX_S}s", quote(value)))),
+        Ok(_) | Err(_) => {
+            Err(invalid(format!("{} is not a valid pause: write 1s to {PAUSE_MAX_S}s", quote(value))))
+        }
     }
 }
 
@@ -250,7 +256,7 @@ pub fn set_kind(_: &View, args: &Args<'_>, value: &str) -> Wished {
         "thin" | "lvmthin" | "lvm-thin" | "lvm_thin" => PoolKind::Thin,
         "zfs" | "zfsthin" | "zfs-thin" | "zfs_thin" | "zfspool" => PoolKind::Zfs,
         _ => {
-            return Err(invalid(format!("{} is no kind of pool here: write lvm, thin or zfs", quote(value))));
+            return Err(invalid(format!("{} is not a pool kind: write lvm, thin or zfs", quote(value))));
         }
     };
     Ok(Wish::Snap(SnapWish::SetKind(PoolName::new(args.pool)?, kind)))
@@ -278,7 +284,7 @@ pub fn set_overcommit(_: &View, args: &Args<'_>, value: &str) -> Wished {
             Ok(Wish::Snap(SnapWish::SetOvercommit(PoolName::new(args.pool)?, percent)))
         }
         Some(_) | None => {
-            Err(invalid(format!("{} is no factor from 1 to 100: write one like 1.5", quote(value))))
+            Err(invalid(format!("{} is not a factor from 1 to 100: write one like 1.5", quote(value))))
         }
     }
 }
@@ -296,7 +302,7 @@ pub fn set_every(_: &View, args: &Args<'_>, value: &str) -> Wished {
     let every_s = span_or_off(value, "never")?;
     if every_s.is_some_and(|every_s| every_s < EVERY_LEAST_S) {
         return Err(invalid(format!(
-            "{} is too often: each snapshot holds the I/O for a moment; 1m at least",
+            "{} is too often: each snapshot briefly suspends I/O; write 1m or more",
             quote(value)
         )));
     }

@@ -31,13 +31,14 @@ pub fn value(bytes: &[u8], offset: u64) -> Result<String, Refusal> {
     let lossy = || quote(&String::from_utf8_lossy(&bytes[..bytes.len().min(QUOTE_MAX_BYTES)]));
     if offset != 0 {
         return Err(invalid(format!(
-            "{} was written at offset {offset}: a value is one write at the beginning; use > and not >>, and one line",
+            "{} was written at offset {offset}, but a value must be a single write: write one line, with > \
+             instead of >>",
             lossy()
         )));
     }
     if bytes.len() > VALUE_MAX_BYTES {
         return Err(invalid(format!(
-            "{} has {} bytes, a value has at most {VALUE_MAX_BYTES}",
+            "{} has {} bytes, and the limit is {VALUE_MAX_BYTES}",
             lossy(),
             bytes.len()
         )));
@@ -54,13 +55,13 @@ pub fn value(bytes: &[u8], offset: u64) -> Result<String, Refusal> {
         return Err(invalid(format!("{} has more than one line: write one line at a time", lossy())));
     }
     if inner.is_empty() {
-        return Err(invalid(format!(
-            "{} is empty: write a value; README says what each file takes",
-            lossy()
-        )));
+        return Err(invalid(format!("{} is empty: write a value; README describes each file", lossy())));
     }
     if !inner.bytes().all(|byte| (b' '..=b'~').contains(&byte)) {
-        return Err(invalid(format!("{} is not plain ASCII text: write letters, digits and signs", lossy())));
+        return Err(invalid(format!(
+            "{} is not plain ASCII text: write letters, digits and punctuation",
+            lossy()
+        )));
     }
     Ok(inner.to_owned())
 }
@@ -133,9 +134,9 @@ pub fn replicas(value: &str) -> Result<u8, Refusal> {
         return Err(refuse("it has to be a whole number"));
     }
     match value.parse::<u8>() {
-        Ok(0) => Err(refuse("a volume has at least one; to remove it, rmdir it")),
+        Ok(0) => Err(refuse("a volume needs at least one; to remove the volume, use rmdir")),
         Ok(number) => Ok(number),
-        Err(_) => Err(refuse("that is more than DRBD can")),
+        Err(_) => Err(refuse("that is more than DRBD supports")),
     }
 }
 

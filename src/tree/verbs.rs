@@ -18,7 +18,7 @@ use crate::core::{
 };
 
 fn missing(path: &str) -> Refusal {
-    Refusal::new(Errno::NotFound, format!("there is no {}: see README for what is here", quote(path)))
+    Refusal::new(Errno::NotFound, format!("there is no {}: README lists the files", quote(path)))
 }
 
 fn not_quoted(path: &str) -> Refusal {
@@ -40,7 +40,7 @@ pub fn write(view: &View, path: &str, bytes: &[u8], offset: u64) -> Result<Wish,
         Act::Fact(_) => Err(Refusal::new(
             Errno::NotPermitted,
             format!(
-                "{} is a fact, it cannot be written: only files of mode 0644 accept requests, see README",
+                "{} is a read-only file: only files of mode 0644 accept requests, see README",
                 quote(path)
             ),
         )),
@@ -68,7 +68,10 @@ pub fn write_command(view: &View, path: &str, bytes: &[u8]) -> String {
 /// EPERM for a request that only root may make, and EOPNOTSUPP while a box runs an older version.
 pub fn transaction(view: &View, wishes: Vec<Wish>) -> Result<Wish, Refusal> {
     if !wishes.iter().all(may_ask) {
-        return Err(Refusal::new(Errno::NotPermitted, "only root may request this: use the tree"));
+        return Err(Refusal::new(
+            Errno::NotPermitted,
+            "only root may request this: use the files in /cluster",
+        ));
     }
     for_leader(view, "volumes", Wish::All(wishes))
 }
@@ -112,7 +115,7 @@ pub fn mkdir(view: &View, path: &str) -> Result<Wish, Refusal> {
     if path::exists(view, &fit) {
         return Err(Refusal::new(
             Errno::Exists,
-            format!("{} is there already: take another name", quote(path)),
+            format!("{} is there already: choose another name", quote(path)),
         ));
     }
     for_leader(view, path, verb(&fit.row().mkdir, &fit, path, "made")?)
@@ -155,7 +158,7 @@ fn renamed(view: &View, from: &str, to: &str) -> Result<Wish, Refusal> {
         // mv moves things into a directory that is there.
         (["trash" | "volumes", old], ["volumes", name, below]) if old == below => {
             let text = format!(
-                "{} cannot become {}: there is a volume of that name; take another",
+                "{} cannot become {}: there is a volume of that name; choose another",
                 quote(from),
                 quote(&format!("volumes/{name}"))
             );
@@ -195,9 +198,7 @@ fn move_copy(view: &View, name: &VolumeName, on: &BoxName, to: BoxName) -> Resul
     let a = volume.and_then(|volume| view.intent.assignments.get(&volume.id));
     let has = |name: &BoxName| a.is_some_and(|a| a.replicas().any(|holder| holder == name));
     if !has(on) {
-        let text = format!(
-            "\"volumes/{name}/on/{on}\" cannot move: there is no copy on {on}, it only votes if it is there"
-        );
+        let text = format!("\"volumes/{name}/on/{on}\" cannot move: there is no copy on {on}");
         return Err(Refusal::new(Errno::NotFound, text));
     }
     let named = volume.and_then(Volume::named).filter(|named| named.contains(on));
@@ -207,7 +208,8 @@ fn move_copy(view: &View, name: &VolumeName, on: &BoxName, to: BoxName) -> Resul
         return Err(Refusal::new(
             Errno::Busy,
             format!(
-                "\"volumes/{name}/on/{on}\" cannot move to {to}: there is a copy already; for fewer, write their number into replicas"
+                "\"volumes/{name}/on/{on}\" cannot move to {to}: that box already has a copy; to drop a \
+                 copy, lower replicas"
             ),
         ));
     }
@@ -229,12 +231,12 @@ fn never_renamed(view: &View, from: &str, to: &str) -> Refusal {
     }
     let words: Vec<&str> = from.split('/').collect();
     let why = match words[..] {
-        ["volumes", _] => "a volume gets another name within volumes/, and rmdir removes it",
-        ["trash", _] => "it can only be restored, with a name that is free: mv it to volumes/NAME",
-        ["volumes", _, "on", _] => "a copy moves to another box within its on/",
-        ["pools", _] => "a pool gets another name within pools/",
-        ["groups", _] => "a group gets another name within groups/",
-        ["nodes", _] => "a box gets another name within nodes/",
+        ["volumes", _] => "a volume can only be renamed within volumes/; to remove it, use rmdir",
+        ["trash", _] => "it can only be restored, under an unused name: mv it to volumes/NAME",
+        ["volumes", _, "on", _] => "a copy can only be moved to another box within the same on/ directory",
+        ["pools", _] => "a pool can only be renamed within pools/",
+        ["groups", _] => "a group can only be renamed within groups/",
+        ["nodes", _] => "a box can only be renamed within nodes/",
         _ => return fixed(from, "renamed"),
     };
     Refusal::new(Errno::NotPermitted, format!("{} cannot become {}: {why}", quote(from), quote(to)))
@@ -253,14 +255,14 @@ pub fn unlink(path: &str) -> Refusal {
     };
     Refusal::new(
         Errno::NotPermitted,
-        format!("{} cannot be removed: rm removes nothing here; {instead}", quote(path)),
+        format!("{} cannot be removed: rm is not supported here; {instead}", quote(path)),
     )
 }
 
 /// Why `path` gets no other mode or owner: EPERM.
 pub fn chmod(path: &str) -> Refusal {
     let text = format!(
-        "{} keeps its mode and owner: to let others than root write, echo UNIX-GROUP > operators",
+        "{} keeps its mode and owner: to let non-root users write, echo UNIX-GROUP > operators",
         quote(path)
     );
     Refusal::new(Errno::NotPermitted, text)
@@ -271,7 +273,8 @@ pub fn fixed(path: &str, done: &str) -> Refusal {
     Refusal::new(
         Errno::NotPermitted,
         format!(
-            "{} cannot be {done}: the verbs here are writing into files, mkdir and rmdir in volumes, pools and groups, rmdir in nodes, and mv of volumes, copies, groups, pools and boxes",
+            "{} cannot be {done}: /cluster supports only writes to files, mkdir and rmdir in volumes, \
+             pools and groups, rmdir in nodes, and mv of volumes, copies, groups, pools and boxes",
             quote(path)
         ),
     )

@@ -23,13 +23,13 @@ pub fn volume(name: &str, state: &str, pending: &str, synced: &mut bool) -> Opti
     } else if let Some(why) = rollback(name, pending) {
         Some(why)
     } else if has(pending, "size") {
-        Some(format!("{name} is still smaller than asked, and {state}"))
+        Some(format!("{name} is still smaller than requested (state: {state})"))
     } else if has(pending, "move") {
         Some(format!("{name} is still moving"))
     } else if *synced && has(pending, "vote") {
-        Some(format!("{name} is still without its third vote"))
+        Some(format!("{name} is still without its third quorum vote"))
     } else if has(pending, "serve") {
-        Some(format!("{name} is still starting or stopping its service: see its file serving"))
+        Some(format!("{name} is still starting or stopping its service: see its `serving` file"))
     } else {
         links(name, pending)
     }
@@ -37,7 +37,7 @@ pub fn volume(name: &str, state: &str, pending: &str, synced: &mut bool) -> Opti
 
 /// What `--here` and `--primary` wait for first, by `pending`: until then the device is the old one.
 pub fn rollback(name: &str, pending: &str) -> Option<String> {
-    has(pending, "from").then(|| format!("{name} is still being made of its snapshot"))
+    has(pending, "from").then(|| format!("{name} is still being made from its snapshot"))
 }
 
 /// What `--primary` waits for on a box that is not in the volume's `on`, by `pending`.
@@ -75,7 +75,9 @@ pub fn snapshot(name: &str, state: &str) -> Result<Option<String>, String> {
     match first_word(state) {
         "ready" => Ok(None),
         "failed" => Err(format!("{name} has {state}")),
-        "partial" => Err(format!("{name} is {state}; mkdir one with a new name in the group's snapshots")),
+        "partial" => {
+            Err(format!("{name} is {state}; take a new group snapshot: mkdir groups/GROUP/snapshots/NEW"))
+        }
         _ => Ok(Some(format!("{name} is still {state}"))),
     }
 }

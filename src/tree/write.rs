@@ -54,7 +54,7 @@ pub fn preferred_leader(_: &View, _: &Args<'_>, value: &str) -> Wished {
 pub fn heal_after(_: &View, _: &Args<'_>, value: &str) -> Wished {
     if value == "0" {
         return Err(invalid(
-            "\"0\" is no span of time: write never, or 0s to give a box up at once".to_owned(),
+            "\"0\" is not a duration: write never, or 0s to evict an unreachable box immediately".to_owned(),
         ));
     }
     Ok(Wish::SetHealAfter(span_or_off(value, "never")?))
@@ -63,7 +63,11 @@ pub fn heal_after(_: &View, _: &Args<'_>, value: &str) -> Wished {
 pub fn trash_keep(_: &View, _: &Args<'_>, value: &str) -> Wished {
     // Never to keep, or never to delete? A wrong guess would empty the trash.
     let seconds = span_or_off(value, "0s")?.ok_or_else(|| {
-        invalid(format!("{} is no span of time: write 0s to keep nothing, which empties the trash, or 365d to keep for long", quote(value)))
+        invalid(format!(
+            "{} is not a duration: write one like 365d to keep removed volumes, or 0s to empty and disable \
+             the trash",
+            quote(value)
+        ))
     })?;
     Ok(Wish::SetTrashKeep(seconds))
 }
@@ -124,14 +128,15 @@ fn set(
                 args.volume(view).and_then(|it| it.filesystem.clone()).filter(|it| it.kind().name == value);
             change.filesystem = Some(same.map_or_else(|| parse_filesystem(value), |it| Ok(Or::Set(it)))?);
         }
-        _ => return Err(invalid(format!("{} is no key of spec: they are {KEYS}", quote(key)))),
+        _ => return Err(invalid(format!("{} is not a key of spec: the keys are {KEYS}", quote(key)))),
     }
     Ok(())
 }
 
 /// Further devices in `spec`, like `1:4G,2:512M`; `none` for one that has no size yet.
 fn devices(value: &str) -> Result<BTreeMap<u16, DeviceChange>, Refusal> {
-    let wrong = || invalid(format!("{} is not like 1:4G,2:512M: number and size of each", quote(value)));
+    let wrong =
+        || invalid(format!("{} is not a list of device numbers and sizes like 1:4G,2:512M", quote(value)));
     let device = |word: &str| {
         let (nr, size) = word.split_once(':').ok_or_else(wrong)?;
         let change = if size == "none" { DeviceChange::Make } else { DeviceChange::Size(Size::parse(size)?) };
@@ -146,11 +151,12 @@ fn wished_size(view: &View, args: &Args<'_>, value: &str) -> Result<Option<Size>
     match (value, now) {
         ("none", None) => Ok(None),
         ("none", Some(size)) => Err(invalid(format!(
-            "\"none\" would take the size {size} of {} back, and no volume shrinks; to remove it with its data, rmdir it",
+            "\"none\" would unset the size {size} of {}, and volumes cannot shrink; to remove it with its \
+             data, use rmdir",
             args.volume
         ))),
         _ => match whole_size(value, now)? {
-            Size(0) => Err(invalid(format!("{} is no size: write one like 20G or 512M", quote(value)))),
+            Size(0) => Err(invalid(format!("{} is not a size: write one like 20G or 512M", quote(value)))),
             size => Ok(Some(size)),
         },
     }
@@ -161,10 +167,10 @@ fn whole_size(value: &str, now: Option<Size>) -> Result<Size, Refusal> {
     let refuse = |why: &str| Err(invalid(format!("{} is not a size: {why}", quote(value))));
     if let Some(more) = value.strip_prefix('+').and_then(|more| Size::parse(more.trim()).ok()) {
         let sum = Size(now.unwrap_or_default().bytes().saturating_add(more.bytes()));
-        return refuse(&format!("this file takes the whole size, not a difference; write {sum}"));
+        return refuse(&format!("this file takes the total size, not an increment; write {sum}"));
     }
     if value.contains('%') || value.eq_ignore_ascii_case("max") {
-        return refuse("shares of a pool are not taken; see nodes/*/pools/*/free, and write it like 20G");
+        return refuse("percentages are not supported; see nodes/*/pools/*/free, and write it like 20G");
     }
     match Size::parse(value)? {
         // The leader would accept it, as it does a VM's firmware variables.
@@ -172,7 +178,7 @@ fn whole_size(value: &str, now: Option<Size>) -> Result<Size, Refusal> {
             if size == size.in_pages() && value.ends_with(|c: char| c.is_ascii_digit()) =>
         {
             Err(invalid(format!(
-                "\"{size}\" is too small to be meant, since {} was read as bytes: write it with a unit, like {value}M",
+                "\"{size}\" is too small, since {} was read as bytes: write it with a unit, like {value}M",
                 quote(value)
             )))
         }
@@ -198,10 +204,7 @@ pub fn device_size(view: &View, args: &Args<'_>, value: &str) -> Wished {
 pub fn make_device(args: &Args<'_>) -> Wished {
     let nr = args.device_nr().filter(|nr| *nr > 0);
     let nr = nr.ok_or_else(|| {
-        invalid(format!(
-            "{} is no number of a further device: they are 1 to {DEVICES_MAX}",
-            quote(args.device)
-        ))
+        invalid(format!("{} is not a valid device number: use 1 to {DEVICES_MAX}", quote(args.device)))
     })?;
     change_device(args, nr, DeviceChange::Make)
 }
@@ -304,7 +307,7 @@ pub fn two_primaries(_: &View, args: &Args<'_>, value: &str) -> Wished {
         .filter(|for_s| *for_s <= TWO_PRIMARIES_MAX_S)
         .ok_or_else(|| {
             invalid(format!(
-                "{} is no span of time up to a day: write one like 10m, always, or none",
+                "{} is not a duration of at most one day: write one like 10m, always, or none",
                 quote(value)
             ))
         })?;
@@ -317,7 +320,9 @@ pub fn two_primaries(_: &View, args: &Args<'_>, value: &str) -> Wished {
 }
 
 pub fn spec(view: &View, args: &Args<'_>, value: &str) -> Wished {
-    let unlike = |part| invalid(format!("{} in spec is not like size=20G: the keys are {KEYS}", quote(part)));
+    let unlike = |part| {
+        invalid(format!("{} in spec is not a setting like size=20G: the keys are {KEYS}", quote(part)))
+    };
     let changes = pairs(value).map_err(unlike)?;
     for (at, (key, value)) in changes.iter().enumerate() {
         if changes[..at].iter().any(|(seen, _)| seen.eq_ignore_ascii_case(key)) {
@@ -342,8 +347,8 @@ pub fn role(view: &View, args: &Args<'_>, value: &str) -> Wished {
         return Err(Refusal::new(
             Errno::NotSupported,
             format!(
-                "{} cannot be asked of {}: DRBD 9 promotes by opening the device and demotes when it is closed; mount or \
-                 open /cluster/volumes/{}/device there",
+                "{} cannot be requested for {}: DRBD 9 promotes by opening the device and demotes when it \
+                 is closed; mount or open /cluster/volumes/{}/device there",
                 quote(value),
                 args.on,
                 args.volume
@@ -366,7 +371,8 @@ pub fn kind(view: &View, args: &Args<'_>, value: &str) -> Wished {
         _ if value == status::kind_word(view, volume, &on) => return Ok(Wish::ChangeVolume(name, change)),
         "replica" if holders.is_empty() => {
             return Err(invalid(format!(
-                "{} cannot be asked before {name} has a copy: write the boxes that are to have one into place",
+                "{} cannot be requested before {name} has a copy: list the boxes for its copies in its \
+                 `place` file",
                 quote(value)
             )));
         }
@@ -379,12 +385,12 @@ pub fn kind(view: &View, args: &Args<'_>, value: &str) -> Wished {
             change.client = Some((on, value == "client"));
             had_copy.then(|| replicas.min(u8::try_from(holders.len()).unwrap_or(u8::MAX)))
         }
-        _ => return Err(invalid(format!("{} is no kind: write replica or client", quote(value)))),
+        _ => return Err(invalid(format!("{} is not a kind: write replica or client", quote(value)))),
     };
     if replicas == Some(0) {
         return Err(Refusal::new(
             Errno::Busy,
-            format!("{} is the only box with a copy of {name}: have one made on another first", args.on),
+            format!("{} is the only box with a copy of {name}: add a copy on another box first", args.on),
         ));
     }
     if replicas.is_some() {
@@ -418,7 +424,7 @@ pub fn group_check_every(_: &View, args: &Args<'_>, value: &str) -> Wished {
     let check_every_s = match span_or_off(value, "never")? {
         Some(seconds) if seconds < CHECK_EVERY_LEAST_S => {
             return Err(invalid(format!(
-                "{} is too often: all of each copy is read; 1h at least",
+                "{} is too often: verification reads every copy in full; write 1h or more",
                 quote(value)
             )));
         }
@@ -446,7 +452,7 @@ pub fn disk_pool(view: &View, args: &Args<'_>, value: &str) -> Wished {
             Ok(Wish::WipeDisk(on, disk, PoolName::new(pool)?, order))
         }
         Some(_) | None => Err(invalid(format!(
-            "{} is neither none nor a pool, nor a pool and wipe=SERIAL (what serial beside it reads) or adopt=VG (its volume group)",
+            "{} is neither none, POOL, 'POOL wipe=SERIAL' nor 'POOL adopt=VG': write one of these",
             quote(value)
         ))),
     }
@@ -462,7 +468,10 @@ pub fn pool_warn(_: &View, args: &Args<'_>, value: &str) -> Wished {
         Err(_) if value == "default" => None,
         Err(_) if is_off(value) => Some(0),
         Ok(_) | Err(_) => {
-            return Err(invalid(format!("{} is no limit: write 1% to 100%, default or never", quote(value))));
+            return Err(invalid(format!(
+                "{} is not a valid limit: write 1% to 100%, default or never",
+                quote(value)
+            )));
         }
     };
     Ok(Wish::SetPoolWarn(PoolName::new(args.pool)?, percent))
@@ -490,8 +499,9 @@ pub fn second_address(_: &View, args: &Args<'_>, value: &str) -> Wished {
 
 pub fn duty(_: &View, args: &Args<'_>, value: &str) -> Wished {
     let duty = Duty::ALL.into_iter().find(|duty| duty.as_str() == value);
-    let duty =
-        duty.ok_or_else(|| invalid(format!("{} is no duty: write active, drain or away", quote(value))))?;
+    let duty = duty.ok_or_else(|| {
+        invalid(format!("{} is not a valid duty: write active, drain or away", quote(value)))
+    })?;
     Ok(Wish::SetDuty(BoxName::new(args.on)?, duty))
 }
 

@@ -121,7 +121,7 @@ fn who_cannot_leave_is_told_why_and_keeps_everything() {
     assert!(!nobody.exists(), "looking made a store");
     // It leads a cluster of one.
     let (code, said) = leave(dir, &[]);
-    assert!(code == Some(1) && said.contains("box1 led its cluster last"), "{said}");
+    assert!(code == Some(1) && said.contains("box1 led its cluster most recently"), "{said}");
     // A daemon has its store open.
     let (store, _) = Store::open(&own_store::store_dir(dir)).unwrap();
     let (code, said) = leave(dir, &[]);
@@ -131,7 +131,7 @@ fn who_cannot_leave_is_told_why_and_keeps_everything() {
     // The same where only the folder beside the store is left: it is a member all the same.
     fs::remove_dir_all(own_store::store_dir(dir)).unwrap();
     let (code, said) = leave(dir, &[]);
-    assert!(code == Some(1) && said.contains("box1 led its cluster last"), "{said}");
+    assert!(code == Some(1) && said.contains("box1 led its cluster most recently"), "{said}");
     assert!(!own_store::store_dir(dir).exists(), "looking made a store");
     own_store::forget(dir).unwrap();
     let (_, said) = leave(dir, &[]);

@@ -79,7 +79,7 @@ fn the_kernel_gets_the_code_that_the_daemon_says_for_the_resource_it_names() {
     assert_eq!((code("db"), code("web-2.a_b+c")), (Some(4), Some(6)));
     fails(
         &fence_peer(&socket_in(&place), Some("other")),
-        "other: nothing is known about its peer, DRBD stays as it is",
+        "other: nothing is known about its peer, so DRBD's state is unchanged",
     );
     assert_eq!(*heard.lock().unwrap(), ["db", "web-2.a_b+c", "other"]);
 }
@@ -137,7 +137,7 @@ fn a_daemon_that_dies_or_says_nonsense_has_not_answered() {
             stream.read_exact(&mut line).unwrap();
             stream.write_all(said.as_bytes()).unwrap();
         });
-        fails(&fence_peer(&socket_in(&place), Some("db")), "which is no answer");
+        fails(&fence_peer(&socket_in(&place), Some("db")), "which is invalid");
         daemon.join().unwrap();
     }
 }
@@ -146,10 +146,10 @@ fn a_daemon_that_dies_or_says_nonsense_has_not_answered() {
 fn used_wrongly_it_asks_nobody() {
     let place = tempfile::tempdir().unwrap();
     let _listening = FenceSocket::listen(&socket_in(&place), |_| panic!("asked")).unwrap();
-    fails(&fence_peer(&socket_in(&place), None), "there is no DRBD_RESOURCE in the environment");
-    fails(&fence_peer(&socket_in(&place), Some("")), "there is no DRBD_RESOURCE");
+    fails(&fence_peer(&socket_in(&place), None), "DRBD_RESOURCE is not set");
+    fails(&fence_peer(&socket_in(&place), Some("")), "DRBD_RESOURCE is not set");
     for name in ["two words", "line\nbreak", "tab\t"] {
-        fails(&fence_peer(&socket_in(&place), Some(name)), "is no name of a resource");
+        fails(&fence_peer(&socket_in(&place), Some(name)), "is not a resource name");
     }
     let output = Command::new(env!("CARGO_BIN_EXE_holdfast")).args(["fence-peer", "db"]).output().unwrap();
     assert_eq!(output.status.code(), Some(2));

@@ -161,7 +161,7 @@ fn a_volume_is_made_waited_for_and_seen_on_every_box() {
         assert!(sandbox.reads(&format!("{on}/README")).starts_with("sandbox: "));
         let health = || sandbox.reads(&format!("{on}/health"));
         until("all is well", || health().starts_with("ok\nsandbox: "));
-        assert!(health().contains("nothing here is real"), "{}", health());
+        assert!(health().contains("simulated boxes"), "{}", health());
     }
     assert_eq!(sandbox.good("readlink box1/volumes/db/device"), "/nonexistent/drbd1000\n");
     sandbox.good("rmdir box1/volumes/db");
@@ -202,7 +202,7 @@ fn what_happens_to_boxes_is_said_in_the_control_file() {
     sandbox.read_to("> show boxes");
     assert_eq!(sandbox.read_to("box4: on, follows box1").lines().count(), 4);
     sandbox.control("dance");
-    sandbox.read_to("\"dance\" is no command here");
+    sandbox.read_to("\"dance\" is not a command");
 
     // Who sits in a tree does not hold it up.
     let mut sitter =
@@ -436,7 +436,7 @@ fn settings_are_restored_in_another_cluster() {
     assert_eq!(new.holdfast("backup --mount box1"), saved);
     new.good("echo 96M > box1/volumes/db/size; echo 1 > box1/volumes/later/deployed");
     let (_, said, _) = new.shell(&format!("sed s/:2h/:120min/ {file} | {holdfast} restore --mount box1 -"));
-    assert_eq!(said, "volumes/db/spec keeps its size of 96M: no volume shrinks\n0 written\n");
+    assert_eq!(said, "volumes/db/spec keeps its size of 96M: volumes cannot shrink\n0 written\n");
     fs::remove_file(file).unwrap();
     for sandbox in [old, new] {
         sandbox.control("quit");

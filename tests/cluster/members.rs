@@ -295,7 +295,7 @@ fn the_third_box_stays_while_two_copies_that_are_voted_about_have_not_met() {
     seen.away([3]);
     let refusal = seen.remove(3).unwrap_err();
     assert_eq!(refusal.errno, Errno::Busy);
-    assert!(refusal.text.contains("the cluster's own state"), "{}", refusal.text);
+    assert!(refusal.text.contains("the cluster store"), "{}", refusal.text);
     let mut more = Seen::new(4, &[1, 2]);
     part(&mut more);
     more.away([4]);
@@ -398,7 +398,7 @@ fn removals(disk: DiskState, other: Option<DiskState>) -> (usize, Vec<String>) {
 fn a_stale_copy_that_may_be_the_last_is_kept_and_health_says_so() {
     for disk in [DiskState::Outdated, DiskState::Inconsistent] {
         let kept = |lines: &[String]| {
-            lines.iter().any(|line| line.contains("box2 keeps the copy that it is to remove"))
+            lines.iter().any(|line| line.contains("box2 keeps the copy that is due for removal"))
         };
         let (steps, lines) = removals(disk, Some(DiskState::UpToDate));
         assert!(steps > 0 && !kept(&lines), "{disk}: {lines:#?}");
@@ -426,7 +426,7 @@ fn a_box_is_not_out_while_the_trash_has_a_copy_on_it() {
     assert!(seen.has(3));
     sample_cluster::change_intent(&mut view, |intent| *intent = seen.intent.clone());
     let lines = health(&view).join("\n");
-    assert!(lines.contains("box3: is being removed, and has a copy of trash/db@"), "{lines}");
+    assert!(lines.contains("box3: is being removed, but still has a copy of trash/db@"), "{lines}");
 
     seen.intent.apply(&[Change::Delete(trash.key())]);
     seen.decide();

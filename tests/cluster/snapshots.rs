@@ -34,7 +34,10 @@ fn with_256_snapshots_the_schedule_is_reported_and_a_rollback_has_a_way() {
     let session = &mut cluster("thin");
     (1..256).for_each(|n| must(session, &format!("mkdir volumes/db/snapshots/s{n}; wait box1 db@s{n}")));
     must(session, "write groups/default/snapshot-every 1m; run 90s");
-    assert!(see(session, "cat health").contains("db: it misses its snapshot schedule: it has 256 already"));
+    assert!(
+        see(session, "cat health")
+            .contains("db: it misses its snapshot schedule: it has the maximum of 256 snapshots")
+    );
     let refusal = see(session, "write volumes/db/from s");
     assert!(refusal.contains("cannot go back") && refusal.contains("echo s undo=no >"), "{refusal}");
     must(session, "write volumes/db/from s undo=no; wait box1 db; rmdir volumes/db/snapshots/s1; run 20s");

@@ -375,7 +375,7 @@ fn who_most_have_voted_for_and_is_away_is_named() {
     node.take(60_000, 1_060, Input::Tick);
     let shown = node.view().takeover;
     assert!(
-        shown.iter().any(|line| line.starts_with("votes: box3 voted for the copy on box1")),
+        shown.iter().any(|line| line.starts_with("votes: box3 voted to continue with the copy on box1")),
         "{shown:#?}"
     );
     let lines = health(&node.view());
@@ -384,7 +384,7 @@ fn who_most_have_voted_for_and_is_away_is_named() {
     assert!(node.intent().meta().unwrap().legs.keys().eq([&on("box2")]), "it goes on with its own copy");
     let free = voted(&["box1", "box2", "box3"], BTreeMap::new()).view();
     assert!(free.takeover[0].contains("no takeover is needed"), "{:?}", free.takeover);
-    assert!(!health(&free).iter().any(|line| line.contains("voted for the copy")));
+    assert!(!health(&free).iter().any(|line| line.contains("voted to continue with the copy")));
 }
 
 #[test]

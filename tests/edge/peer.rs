@@ -264,7 +264,7 @@ fn an_unknown_key_and_the_key_of_another_name_are_refused() {
     c.refused("its key is not the one");
     // The box that answers is not the one that was dialled.
     b.links.set_members(vec![Member { public_key: a.me.public_key, ..c.member() }]);
-    b.refused("has another key");
+    b.refused("its key is different");
 }
 
 /// A key of `node` is replaced: it has both, the one that its own record names first.
@@ -354,7 +354,7 @@ fn a_stolen_key_is_worth_nothing_where_the_new_one_is_known() {
     let at_thief = Member { address: thief.links.address(), ..as_member(&a, &new) };
     let dials = Node::start("0");
     dials.links.set_members(vec![at_thief]);
-    dials.refused("has another key");
+    dials.refused("its key is different");
 }
 
 #[test]
@@ -424,9 +424,9 @@ fn too_many_at_the_door_are_turned_away() {
     let b = Node::start("b");
     let waits = |last| connect_from(last, b.links.address()).unwrap();
     let _one: Vec<_> = (0..=MAX_HANDSHAKES_FROM_ONE).map(|_| waits(2)).collect();
-    b.refused("8 connections from there are in handshake already");
+    b.refused("8 handshakes from that address are already in progress");
     let _others: Vec<_> = (3..=255).take(MAX_HANDSHAKES).map(waits).collect();
-    b.refused("64 connections are in handshake already");
+    b.refused("64 handshakes are already in progress");
     // They are sent away when their time is over.
     b.refused("did not answer in time");
 }
@@ -449,8 +449,8 @@ fn silent_strangers_keep_no_members_apart() {
             });
         }
     }
-    a.refused("64 connections are in handshake already");
-    b.refused("64 connections are in handshake already");
+    a.refused("64 handshakes are already in progress");
+    b.refused("64 handshakes are already in progress");
     a.links.set_members(members);
     a.up("b");
     b.up("a");
@@ -462,7 +462,7 @@ fn one_flipped_bit_on_the_wire_ends_the_link_and_it_comes_back() {
     relay.set(FLIP_ONE);
     assert!(a.links.send("b", b"changed on the way".to_vec()));
     let (why_a, why_b) = (a.down("b"), b.down("a"));
-    assert!([why_a, why_b].concat().contains("not what was sent"));
+    assert!([why_a, why_b].concat().contains("failed authentication"));
     a.up("b");
     b.up("a");
     assert!(a.links.send("b", b"again".to_vec()));

@@ -88,7 +88,7 @@ fn none_of_the_zoo_is_taken_but_the_truly_blank() {
             }
             Err(_) => {
                 skipped += 1;
-                ("not asked".to_owned(), own == zeroes::Found::Nothing)
+                ("not probed".to_owned(), own == zeroes::Found::Nothing)
             }
         };
         println!("{name:26}{signature:26}{own}");

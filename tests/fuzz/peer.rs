@@ -232,7 +232,7 @@ fn what_was_sent_whole_arrives_and_the_first_nonsense_ends_the_link() {
         }
         match target.event() {
             PeerEvent::Down(_, why) => {
-                assert_eq!(why.contains("sent nonsense"), talk.is_nonsense, "{why}");
+                assert_eq!(why.contains("sent invalid data"), talk.is_nonsense, "{why}");
                 assert!(is_sentence(&why), "{why}");
             }
             other => panic!("{other:?} instead of the end"),

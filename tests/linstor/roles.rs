@@ -42,7 +42,10 @@ fn a_refused_request_leaves_the_role_alone_on_84() {
     lab.ok("POST RD/db/resources/box1/make-available");
     lab.ok("POST RD/db/snapshots {'name':'s'}");
     lab.refuses("DELETE RD/db", 514);
-    assert!(lab.refuses("POST RD/db/resources/box3/make-available", 234).contains("no clients"));
+    assert!(
+        lab.refuses("POST RD/db/resources/box3/make-available", 234)
+            .contains("does not support diskless clients")
+    );
     assert!(lab.fails("POST RD/db/snapshot-rollback/s", 234).contains("thick"));
     lab.run("quiet");
     lab.write("db", "box1");

@@ -18,7 +18,7 @@ model() {
     local mark=end-$SRANDOM
     printf '%s\n' "$@" "$mark" >/tmp/lab/control
     until grep -q "$mark" /tmp/log; do sleep 0.02; done
-    ! grep -v '^"end-' /tmp/log | grep -E 'is no command|^invariant' || exit 1
+    ! grep -v '^"end-' /tmp/log | grep -E 'is not a command|^invariant' || exit 1
 }
 export -f model
 

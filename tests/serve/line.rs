@@ -35,9 +35,9 @@ fn all_spellings_mean_one_line() {
     assert_eq!(printed(&format!("{NFS} squash=none allow=192.0.2.9/32")), format!("{NFS} allow=192.0.2.9"));
     assert_eq!(printed(&ISCSI.to_uppercase()), ISCSI);
     assert_eq!(printed(NVME), NVME);
-    refused("mount=/srv/a ", "b unit=a =", "is no setting");
+    refused("mount=/srv/a ", "b unit=a =", "is not a setting");
     refused("mount=/srv/a ", "mount=/srv/b", "second value");
-    refused("mount=/srv/a", ",units=a ,ADDRESS=192.0.2.5/24", "put a blank");
+    refused("mount=/srv/a", ",units=a ,ADDRESS=192.0.2.5/24", "put a space");
     refused("mount=/srv/a ", "units=none options=none", "leave it out");
     assert_eq!(printed(&ISCSI.replace("allow=", "allow=InitiatorName=")), ISCSI);
     assert_eq!(Chap::parse("'ann' \"hunter2hunter2\"").unwrap().to_string(), "ann hunter2hunter2");
@@ -51,7 +51,7 @@ fn no_mount_point_hides_the_system() {
         "/ // /etc /etc/ssh /usr/local /var /var/lib/ /var/log /var/lib/holdfast/x /run/x /var/run/x /cluster /home /srv",
         "would hide",
     );
-    refused("mount=", "srv/db /srv/../etc /srv/./db /srv/$x /srv/a\"b /srv/ä", "is no mount point");
+    refused("mount=", "srv/db /srv/../etc /srv/./db /srv/$x /srv/a\"b /srv/ä", "is not a mount point");
     for path in ["/srv/db", "/var/lib/postgresql", "/var/www", "/etcd", "/home/ann", "/data"] {
         assert_eq!(MountPoint::parse(path).unwrap().as_str(), path);
     }
@@ -70,7 +70,7 @@ fn options_neither_leave_the_volume_nor_lose_writes() {
         "own file system",
     );
     refused("mount=/srv/a options=", "nobarrier barrier=0 noload", "lose synced writes");
-    refused("mount=/srv/a options=", "-o logdev=/dev/sda a,,b", "is no mount option");
+    refused("mount=/srv/a options=", "-o logdev=/dev/sda a,,b", "is not a mount option");
     let nfs = Spec::parse(&format!("{NFS} allow=192.0.2.9 options=noatime")).unwrap();
     assert_eq!(nfs.mount_options(), ["dirsync", "nosuid", "nodev", "noatime"]);
     refused(&format!("{NFS} allow=192.0.2.9 options="), "suid dev", "users root");
@@ -83,7 +83,7 @@ fn no_unit_takes_the_box_down() {
         "ssh holdfast holdfast-serve@db reboot.target runlevel0.target systemd-poweroff var-lib.mount",
         "belongs to the system",
     );
-    refused("units=", "--now post* a/b a;b .service -.mount", "is no systemd unit");
+    refused("units=", "--now post* a/b a;b .service -.mount", "is not a systemd unit");
     refused("units=", "a@ a@.service", "template");
     refused("units=", "system.slice", "cannot follow");
     assert_eq!(
@@ -115,7 +115,7 @@ fn an_export_names_its_address_and_its_clients() {
     refused("export=nfs allow=", "192.0.2.9", "has no address");
     refused("mount=/srv/a ", "allow=192.0.2.9 squash=root options=a,b,bind", "leave it out");
     let nfs = format!("{NFS} allow=");
-    refused(&nfs, "* host 192.0.2.0/24;}", "is no network");
+    refused(&nfs, "* host 192.0.2.0/24;}", "is not a network");
     refused(&nfs, "192.0.2.9/24", "write 192.0.2.0/24 for the network");
     refused(&nfs, "0.0.0.0", "to allow everybody");
     refused(&nfs, "::/0", "cannot reach");

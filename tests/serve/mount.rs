@@ -52,7 +52,7 @@ fn a_mount_point_must_be_free_and_outside_the_system() {
         for (names, why) in [
             ("system system/new", "not allowed"),
             ("a a/used used", "mounted already"),
-            ("file file/a dangling", "no directory"),
+            ("file file/a dangling", "not a directory"),
         ] {
             names.split(' ').for_each(|name| says(resolved(name).err(), why));
         }

@@ -153,7 +153,7 @@ fn legs_are_where_they_may_be(
         1,
         "a seed that is no replica",
     )?;
-    require(before.major >= 9 || (diskful <= 2 && tie_breakers == 0), 0, "more than DRBD 8.4 can do")?;
+    require(before.major >= 9 || (diskful <= 2 && tie_breakers == 0), 0, "more than DRBD 8.4 supports")?;
     for (on, leg) in &new.legs {
         require(before.intent.members.contains_key(on), 0, "a leg on no box")?;
         let there = old.and_then(|old| old.legs.get(on));

@@ -37,7 +37,7 @@ fn no_first_copy_is_made_while_another_box_has_data() {
         assert_eq!(planned(order, Facts { links: [link(disk); 2], ..away }), [""; 0]);
         assert_eq!(planned(order, failing(disk)), [""; 0]);
     }
-    let first = ["make this copy of db the first"];
+    let first = ["make this copy of db the initial sync source"];
     assert_eq!(planned(order, Facts { links: [CONNECTING; 2], ..away }), first);
     assert_eq!(planned(order, failing(DiskState::Inconsistent)), first);
 }
@@ -58,7 +58,7 @@ fn who_missed_an_answer_is_linked_anew_by_a_primary() {
         let others = [there(LvIs::Zeroed, Some(disk)), there(LvIs::Zeroed, Some(DiskState::UpToDate))];
         planned(order, Facts { kernel, links: [waits, GOOD.links[1]], others, ..GOOD })
     };
-    assert_eq!(missed(Role::Primary, DiskState::Negotiating), ["link db with peer 0 anew"]);
+    assert_eq!(missed(Role::Primary, DiskState::Negotiating), ["reconnect db to peer 0"]);
     assert_eq!(missed(Role::Primary, DiskState::Inconsistent), [""; 0]);
     assert_eq!(missed(Role::Secondary, DiskState::Negotiating), [""; 0]);
 }

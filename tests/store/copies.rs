@@ -167,7 +167,7 @@ impl Cluster3 {
     /// Lines of `health` of box1 that are about copies.
     fn notes(&self) -> Vec<String> {
         let notes = self.nodes["box1"].view().notes;
-        notes.into_iter().filter(|n| n.contains("taken over") || n.contains("may be lost")).collect()
+        notes.into_iter().filter(|n| n.contains("is restored from") || n.contains("may be lost")).collect()
     }
 
     /// All know the same, all follow, and the store holds it.
@@ -247,7 +247,9 @@ fn after_a_wish_was_granted_nothing_is_replaced_and_it_is_said() {
         cluster.link("box1", "box3");
         cluster.assert_one("granted");
         assert_eq!(cluster.volumes("box2"), [1, 2, 7]);
-        assert!(cluster.notes().iter().any(|n| n.contains("box2 has epoch") && n.contains("may be lost")));
+        assert!(
+            cluster.notes().iter().any(|n| n.contains("box2 has election term") && n.contains("may be lost"))
+        );
         cluster.make_volume(8);
         cluster.assert_one("goes on");
     }

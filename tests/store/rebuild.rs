@@ -326,7 +326,7 @@ fn an_lv_that_no_file_names_is_named_and_left_alone() {
     assert!(intent.volumes.is_empty() && intent.removals.is_empty());
     assert_eq!(intent.assignments.len(), 1);
     assert_eq!(found.notes.len(), 1);
-    assert!(found.notes[0].contains("holdfast-main/db.0") && found.notes[0].contains("left alone"));
+    assert!(found.notes[0].contains("holdfast-main/db.0") && found.notes[0].contains("left unchanged"));
 }
 
 #[test]
@@ -352,10 +352,10 @@ fn a_size_is_never_guessed() {
     tie_breaker.kernel.get_mut("db").unwrap().devices.get_mut(&0).unwrap().size_kib = (68 << 10) - 100;
     assert_eq!(size(&tie_breaker), Ok(Some(Size(64 << 20))));
     tie_breaker.kernel.clear();
-    assert!(size(&tie_breaker).unwrap_err().contains("the size of db cannot be known"));
+    assert!(size(&tie_breaker).unwrap_err().contains("the size of db is unknown"));
     let mut away = seen(&intent, &b(1), NINE);
     away.vgs.get_mut("main").unwrap().lvs.retain(|lv| lv.name != "db.0");
-    assert!(rebuild(&away, true).unwrap().notes[0].contains("is a disk away?"));
+    assert!(rebuild(&away, true).unwrap().notes[0].contains("check for a missing disk"));
 }
 
 #[test]
@@ -385,7 +385,7 @@ fn a_file_of_a_version_that_noted_less_is_read_and_it_is_said() {
         let found = rebuild(&seen, true).unwrap();
         let made = Intent::from_records(found.records);
         assert_eq!(made.assignments, three(drbd).assignments);
-        assert!(found.notes.iter().any(|n| n.contains("will be written again")), "{:?}", found.notes);
+        assert!(found.notes.iter().any(|n| n.contains("will be rewritten")), "{:?}", found.notes);
     }
 }
 
@@ -415,7 +415,7 @@ fn files_that_contradict_each_other_are_refused() {
     refused(&with("/dev/holdfast-main/db.0", "/dev/sda"), "/dev/sda");
     refused(&with("/dev/holdfast-main/db.0", "/dev/holdfast-main/other.0"), "other.0");
     refused(&with("shared-secret \"0123", "shared-secret \"../x"), "secret");
-    refused(&with("resource \"db\"", "resource \"holdfast-meta\""), "not about the resource db");
+    refused(&with("resource \"db\"", "resource \"holdfast-meta\""), "not define the resource db");
     refused(
         &|files| {
             let db = files["db"].replace("\"db\"", "\"copy\"").replace("db.0", "copy.0");
@@ -463,7 +463,7 @@ fn damaged_files_are_read_right_or_refused_in_a_sentence() {
                 // Another digit in the id is another id.
                 let db = made.assignments.values().find(|a| !a.is_meta()).unwrap();
                 let same = res_file::render(db, &made.members, NINE) == text;
-                assert!(same || found.notes.iter().any(|note| note.contains("written again")), "{text}");
+                assert!(same || found.notes.iter().any(|note| note.contains("rewritten")), "{text}");
             }
         }
     }

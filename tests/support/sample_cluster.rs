@@ -260,7 +260,7 @@ pub fn world() -> View {
         };
         *Arc::make_mut(&mut report.errors) = vec![
             line(1_772_366_400, "\"1X\" is not a size: the units are K, M, G, T and P; write it like 20G"),
-            line(1_772_366_460, "\"\u{e4}\" is not plain ASCII text: write letters, digits and signs"),
+            line(1_772_366_460, "\"\u{e4}\" is not plain ASCII text: write letters, digits and punctuation"),
         ];
     });
     let removal = Removal {

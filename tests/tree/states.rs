@@ -58,7 +58,7 @@ fn what_is_held_open_is_to_be_unmounted_and_the_own_state_is_not_said_to_be_usab
     let lines = health(&view);
     assert!(lines.iter().any(|l| l.contains("held open by someone; unmount it there")), "{lines:#?}");
     let own: Vec<_> = lines.iter().filter(|l| l.starts_with("the cluster's own state: degraded")).collect();
-    assert!(own.len() == 1 && !own[0].contains("it can be used"), "{lines:#?}");
+    assert!(own.len() == 1 && !own[0].contains("it is usable"), "{lines:#?}");
 }
 
 type Change = fn(&mut View);
@@ -104,7 +104,7 @@ fn each_kind_of_trouble_has_its_word() {
                 vgs.values_mut().for_each(|vg| vg.lvs.push(lv.clone()));
             });
         }),
-        ("degraded (box2 does not know its replicas: no drbdsetup)", |v| {
+        ("degraded (box2 cannot read the state of its replicas: no drbdsetup)", |v| {
             change_report(v, "box2", |r| r.drbd = Known::Unknown("no drbdsetup".to_owned()));
         }),
         ("degraded (the copy on box2 is Failed)", |v| {
@@ -122,7 +122,7 @@ fn each_kind_of_trouble_has_its_word() {
                 change_resource(v, name, "db", |r| quorum(r, false));
             }
         }),
-        ("stopped (no UpToDate copy in reach: box1 is away; box2 is away)", |v| {
+        ("stopped (no UpToDate copy is reachable: box1 is away; box2 is away)", |v| {
             for name in ["box1", "box2", "box3"] {
                 away(v, name);
             }
@@ -132,7 +132,7 @@ fn each_kind_of_trouble_has_its_word() {
             away(v, "box1");
             away(v, "box2");
         }),
-        ("degraded (box1 does not know its replicas: not looked at yet; box2 is away)", |v| {
+        ("degraded (box1 cannot read the state of its replicas: not checked yet; box2 is away)", |v| {
             change_report(v, "box1", |r| r.drbd = Known::default());
             away(v, "box2");
             away(v, "box3");
@@ -199,15 +199,15 @@ fn who_is_not_ready_says_what_is_waited_for() {
         let why = Waits { on, text: text.to_owned() };
         change_report(view, name, |r| drop(r.waits.insert("db".to_owned(), why)));
     };
-    waits(&mut view, "box1", Some("box2"), "box2: it makes the first copy");
+    waits(&mut view, "box1", Some("box2"), "box2: it creates the first copy");
     assert_eq!(line(&view), "ready");
     born(&mut view, false);
-    assert_eq!(line(&view), "creating (box1 waits for box2: it makes the first copy)");
-    waits(&mut view, "box2", None, "68M of room in pool main");
-    assert_eq!(line(&view), "creating (box2 waits for 68M of room in pool main)");
+    assert_eq!(line(&view), "creating (box1 waits for box2: it creates the first copy)");
+    waits(&mut view, "box2", None, "68M of free space in pool main");
+    assert_eq!(line(&view), "creating (box2 waits for 68M of free space in pool main)");
     born(&mut view, true);
     away(&mut view, "box1");
-    assert_eq!(line(&view), "degraded (box1 is away; box2 waits for 68M of room in pool main)");
+    assert_eq!(line(&view), "degraded (box1 is away; box2 waits for 68M of free space in pool main)");
     away(&mut view, "box2");
     assert_eq!(line(&view), state(&view), "who is away may not wait any more");
 }
@@ -261,7 +261,7 @@ fn a_copy_that_only_sleeps_is_named_and_nobody_is_told_to_give_it_up() {
     assert!(!said.contains("only BOX") && !said.contains("rmdir"), "{said}");
     change_report(&mut view, "box2", |r| r.drbd_version = None);
     assert!(line(&view).contains("the DRBD module is not loaded on box2: `modprobe drbd` there"));
-    assert!(line(&asleep(true)).contains("box1 has it on its disk and has not brought it up yet"));
+    assert!(line(&asleep(true)).contains("box1 has the copy on disk but has not brought it up yet"));
     // Without a disk on any box, `only BOX` would be refused.
     for name in ["box1", "box2"] {
         change_report(&mut view, name, |r| {
@@ -271,8 +271,8 @@ fn a_copy_that_only_sleeps_is_named_and_nobody_is_told_to_give_it_up() {
     }
     let said = line(&view);
     assert!(
-        said.contains("box1 misses the disk with its copy")
-            && said.contains("no box has a copy that can be chosen"),
+        said.contains("box1 is missing the disk with its copy")
+            && said.contains("no reachable box has a copy to recover from"),
         "{said}"
     );
 }
@@ -378,8 +378,8 @@ fn state_on_box1_only(view: &mut View) {
 #[test]
 fn each_problem_is_one_line_that_says_what_to_do() {
     let cases: &[(&str, Change)] = &[
-        ("no leader: box1 led last", |v| v.leader = None),
-        ("no leader: box1, this box, has not opened", |v| {
+        ("no leader: box1 was the last", |v| v.leader = None),
+        ("no leader: box1 (this box) has not opened", |v| {
             v.leader = None;
             two_hold_the_store(v);
         }),
@@ -389,12 +389,12 @@ fn each_problem_is_one_line_that_says_what_to_do() {
             v.me = Some(world::on("box2"));
             away(v, "box1");
         }),
-        ("no leader: box1 led last or is to lead, and does not", |v| {
+        ("no leader: box1 is the previous or designated leader, but has not", |v| {
             v.leader = None;
             two_hold_the_store(v);
             v.me = Some(world::on("box2"));
         }),
-        ("box2: away; see that it has power", |v| away(v, "box2")),
+        ("box2: away; check that it has power", |v| away(v, "box2")),
         ("box3: the DRBD module is not loaded: try `modprobe drbd`", |v| {
             change_report(v, "box3", |r| r.drbd_version = None);
         }),
@@ -414,7 +414,7 @@ fn each_problem_is_one_line_that_says_what_to_do() {
                 vgs.values_mut().for_each(|vg| vg.missing_pvs = 1);
             });
         }),
-        ("volumes/db: degraded: box2 has no quorum; it can be used", |v| {
+        ("volumes/db: degraded: box2 has no quorum; it is usable", |v| {
             change_resource(v, "box2", "db", |r| quorum(r, false));
         }),
         ("volumes/db: stopped: no quorum", |v| {
@@ -423,14 +423,22 @@ fn each_problem_is_one_line_that_says_what_to_do() {
             }
         }),
         ("box1: volumes/db: lvextend: no room", |v| trouble(v, "box1", "lvextend: no room")),
-        ("the cluster's own state has 1 of 3 copies, and box2 box3 can hold another", state_on_box1_only),
-        ("the cluster's own state has 1 of 3 copies, and box2 can hold another", |v| {
-            state_on_box1_only(v);
-            change_report(v, "box3", |r| {
-                let Known::Known(disks) = &mut r.disks else { panic!("unknown") };
-                disks.values_mut().for_each(|disk| disk.ails = Some("it gave errors".to_owned()));
-            });
-        }),
+        (
+            "the cluster's own state has 1 of 3 copies; more are being created automatically, one at a time, on box2 box3;",
+            state_on_box1_only,
+        ),
+        (
+            "the cluster's own state has 1 of 3 copies; more are being created automatically, one at a time, on box2;",
+            |v| {
+                state_on_box1_only(v);
+                change_report(v, "box3", |r| {
+                    let Known::Known(disks) = &mut r.disks else { panic!("unknown") };
+                    disks
+                        .values_mut()
+                        .for_each(|disk| disk.ails = Some("it returned repeated I/O errors".to_owned()));
+                });
+            },
+        ),
         ("volumes/db: split brain: box1 and box2 each have writes", |v| {
             change_resource(v, "box1", "db", |r| link(r, 1, ConnectionState::StandAlone));
             change_resource(v, "box2", "db", |r| link(r, 0, ConnectionState::StandAlone));
@@ -462,8 +470,8 @@ fn what_is_up_on_this_box_is_told_apart_from_what_is_not() {
     assert_eq!(down_here(&view), Vec::<String>::new(), "others are not waited for");
     assert_eq!(open_here(&view), Vec::<String>::new(), "but it cannot be opened");
     let mut view = well();
-    change_report(&mut view, "box1", |r| r.drbd = Known::Unknown("not looked at yet".to_owned()));
-    assert!(down_here(&view).iter().any(|line| line == "db: cannot be seen: not looked at yet"));
+    change_report(&mut view, "box1", |r| r.drbd = Known::Unknown("not checked yet".to_owned()));
+    assert!(down_here(&view).iter().any(|line| line == "db: cannot be read: not checked yet"));
     let mut view = well();
     view.me = Some(world::on("box3"));
     assert_eq!(open_here(&view), ["db"], "a box without a copy can, with DRBD 9");

@@ -59,8 +59,8 @@ fn what_can_mean_two_things_is_refused_with_what_to_type() {
         (SIZE, "100%FREE", "nodes/*/pools/*/free"),
         ("heal-after", "90", "write 90s, 90m, 90h or 90d"),
         ("heal-after", "0", "write never, or 0s"),
-        ("trash-keep", "never", "write 0s to keep nothing"),
-        ("trash-keep", "0", "write 0s to keep nothing"),
+        ("trash-keep", "never", "0s to empty and disable the trash"),
+        ("trash-keep", "0", "0s to empty and disable the trash"),
         ("trash-keep", "1M", "30d for a month"),
         ("volumes/db/place", "all", "write auto"),
     ] {

@@ -68,7 +68,7 @@ fn another_host_name_is_a_problem() {
 fn a_kernel_without_the_same_drbd_is_said_before_the_reboot() {
     let mut view = cluster();
     for (drbd, said) in
-        [(Some(9), "ok\n"), (Some(8), "6.12 has DRBD 8, and 9."), (None, "6.12 has no DRBD module")]
+        [(Some(9), "ok\n"), (Some(8), "6.12 has DRBD 8, but 9."), (None, "6.12 has no DRBD module")]
     {
         tell(&mut view, "box2", |setup| {
             setup.next_kernel = Some(Kernel { release: "6.12".to_owned(), drbd })
@@ -156,7 +156,7 @@ fn what_somebody_else_has_on_any_box_is_not_given_out() {
     tell(&mut view, "box2", |setup| setup.foreign.ports = [7002].into());
     assert_eq!(read(&view, "health"), "ok\n");
     let refusal = write(&mut view, "volumes/db/place", "box2", 1).unwrap_err();
-    assert!(refusal.text.contains("something else on box2 has its port 7002"), "{refusal}");
+    assert!(refusal.text.contains("something else on box2 uses its port 7002"), "{refusal}");
     tell(&mut view, "box1", |setup| setup.foreign.minors = [1002].into());
     assert!(read(&view, "health").starts_with("box1: something else there has the minor 1002 that db needs"));
 }
@@ -177,7 +177,7 @@ fn the_thousandth_volume_has_a_port_of_the_second_range_once_all_boxes_know_it()
     world::change_report(&mut older, "box2", |report| report.level = 0);
     let text = write(&mut older, "volumes/db/size", "1G", 1).unwrap_err().text;
     assert!(
-        text.contains("from 7000 to 7998 are taken") && text.contains("upgrade holdfast on box2"),
+        text.contains("from 7000 to 7998 are in use") && text.contains("upgrade holdfast on box2"),
         "{text}"
     );
     write(&mut view, "volumes/db/size", "1G", 1).unwrap();
@@ -235,7 +235,7 @@ fn an_address_that_a_box_does_not_have_is_not_changed_with_others() {
     });
     for (path, value) in [("addresses", "box1=10.78.0.1 box2=10.78.0.22"), ("nodes/box2/address", "fd00::2")]
     {
-        assert!(write(&mut view, path, value, 1).unwrap_err().text.contains("is no address of box2"));
+        assert!(write(&mut view, path, value, 1).unwrap_err().text.contains("is not configured on box2"));
     }
     write(&mut view, "addresses", "box1=10.78.0.1 box2=10.78.0.2", 1).unwrap();
 }
@@ -248,7 +248,7 @@ fn lost_large_packets_are_a_problem() {
     });
     assert!(
         read(&view, "health")
-            .starts_with("box2: small packets reach box3 at 10.77.0.3 and large ones do not")
+            .starts_with("box2: small packets reach box3 at 10.77.0.3 but large ones do not")
     );
 }
 

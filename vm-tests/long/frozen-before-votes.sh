@@ -50,7 +50,7 @@ must box 3 "holdfast join '$(box 1 cat /cluster/token)' --address 10.77.0.3 && s
 until_box 1 60 "grep -q fence-peer /etc/drbd.d/holdfast-meta.res"
 until_box 1 60 "grep 'not now' /cluster/health"
 must "$LAB" power-off box2
-until_box 1 60 "grep 'if it is gone for good: holdfast takeover on box1' /cluster/health"
+until_box 1 60 "grep 'if it is permanently lost: holdfast takeover on box1' /cluster/health"
 until_box 1 60 "grep -x -- - /cluster/leader"
 must box 1 "holdfast takeover --yes=box1"
 until_box 1 60 "grep -x box1 /cluster/leader"

@@ -126,9 +126,8 @@ pub fn delete(call: &mut Call<'_>) -> Result<Response> {
             return Err(Code::DefinitionExists.because(text));
         }
         if names::of_group(&group.name) == DEFAULT_GROUP {
-            return Err(
-                Code::InvalidRequest.because(format!("\"{name}\" is the group of new volumes: keep it"))
-            );
+            return Err(Code::InvalidRequest
+                .because(format!("\"{name}\" is the default group and cannot be deleted")));
         }
         plan.wishes.push(Wish::RemoveGroup(group.name.clone()));
         Ok(())

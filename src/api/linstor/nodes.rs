@@ -117,5 +117,5 @@ fn set_duty(call: &mut Call<'_>, duty: Duty) -> Result<Response> {
         plan.wishes.push(Wish::SetDuty(seen.member(&name)?.name.clone(), duty));
         Ok(())
     })?;
-    call.done(200, Note::Modified, &format!("Node '{name}' now has the duty {}.", duty.as_str()))
+    call.done(200, Note::Modified, &format!("Node '{name}' now has its duty file set to {}.", duty.as_str()))
 }

@@ -88,7 +88,10 @@ pub fn check(seen: &Inventory, level: Level, key: &str, value: &str) -> Result<O
             Some(false) if level == Level::Group => Ok(None),
             Some(_) if level != Level::Definition => refuse("set it on each resource definition"),
             Some(allowed) => Ok((allowed && seen.manual_roles).then(|| {
-                format!("{key} is not set: on DRBD 8.4 one box at a time opens a volume, so migrate offline.")
+                format!(
+                    "{key} is not set: on DRBD 8.4 only one box at a time can open a volume, so migrate \
+                     offline."
+                )
             })),
         },
         FILESYSTEM | MKFS_OPTIONS if !is_whole && level != Level::Device(0) => {
@@ -105,7 +108,7 @@ pub fn check(seen: &Inventory, level: Level, key: &str, value: &str) -> Result<O
         }
         _ => match fixed(seen, key) {
             Some(ours) if ours == value || flag(ours).is_some_and(|it| flag(value) == Some(it)) => Ok(None),
-            Some(ours) => refuse(&format!("holdfast's guarantees depend on {ours}; leave it out")),
+            Some(ours) => refuse(&format!("holdfast's guarantees depend on the value {ours}; leave it out")),
             None => refuse(
                 "holdfast would not apply it; leave it out, or begin the key with Aux/ to only store it",
             ),

@@ -109,7 +109,8 @@ pub fn define(plan: &mut Plan, name: &VolumeName, devices: &BTreeMap<u16, Size>)
 pub fn guard_undeployed(plan: &mut Plan, volume: &Volume) -> Result<()> {
     if volume.is_deployed() {
         return Err(Code::InvalidRequest.because(format!(
-            "\"{}\" is deployed, and keeps the volume definitions that it has: use another resource definition",
+            "\"{}\" is deployed, so volume definitions cannot be added or deleted: use another resource \
+             definition",
             volume.name
         )));
     }

@@ -114,10 +114,8 @@ pub fn create_many(call: &mut Call<'_>) -> Result<Response> {
     let volumes: Vec<_> = entries.items()?.map(|it| it.get("resource_name").text()).collect::<Result<_>>()?;
     match names.first().filter(|_| names.len() == 1) {
         Some(name) => take(call, &volumes, name),
-        None => {
-            Err(Code::InvalidSnapshotName
-                .because("\"snapshots\" of one instant share a name: give exactly one"))
-        }
+        None => Err(Code::InvalidSnapshotName
+            .because("\"snapshots\" of one request must share a name: give exactly one")),
     }
 }
 

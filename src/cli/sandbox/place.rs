@@ -28,7 +28,7 @@ impl Place {
             return Ok(Self { dir, made: true });
         };
         let failed = |error: io::Error| Failure {
-            text: format!("{given} cannot be used: {error}; it has to be a directory that can be made"),
+            text: format!("{given} cannot be used: {error}; name a directory that can be created"),
             code: 1,
         };
         let made = !Path::new(given).exists();
@@ -58,7 +58,7 @@ fn check(dir: &Path) -> Result<(), Failure> {
         let entry = entry?;
         let name = entry.file_name().to_string_lossy().into_owned();
         if name != CONTROL && name != super::sockets::DIR && !is_box(&name) {
-            return fail(format!("{} is not empty: there is {name:?} in it", dir.display()));
+            return fail(format!("{} is not empty: it contains {name:?}", dir.display()));
         }
         match fs::metadata(entry.path()) {
             Ok(found) if found.dev() != own => {

@@ -155,7 +155,7 @@ impl<'a> Volume<'a> {
             let how =
                 if nine { format!("mkdir {dir}/on/{me}") } else { format!("mv {dir}/on/BOX {dir}/on/{me}") };
             return fail(format!(
-                "{name} is not on {me}: run this on a box in {dir}/on, or bring it here: {how}"
+                "{name} is not on {me}: run this on a box in {dir}/on, or make it available here: {how}"
             ));
         }
         if nine {

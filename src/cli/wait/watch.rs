@@ -29,20 +29,20 @@ pub(super) fn watch(
         for (mut file, path) in files.iter().zip(paths) {
             let mut text = String::new();
             if let Err(error) = file.rewind().and_then(|()| file.read_to_string(&mut text)) {
-                return fail(format!("{} cannot be read any more: {error}", path.display()));
+                return fail(format!("{} cannot be read any longer: {error}", path.display()));
             }
             texts.push(text.trim_end().to_owned());
         }
         let Some(why) = missing(&texts)? else { return Ok(()) };
         if until.is_some_and(|until| Instant::now() >= until) {
-            return fail(format!("{why} after the given time"));
+            return fail(format!("{why} after the timeout"));
         }
         progress.show(&why);
         let mut fds: Vec<_> =
             files.iter().map(|file| PollFd::new(file.as_fd(), PollFlags::POLLPRI)).collect();
         match poll(&mut fds, PollTimeout::from(LOOK_EVERY_MS)) {
             Ok(_) | Err(nix::errno::Errno::EINTR) => {}
-            Err(error) => return fail(format!("the tree cannot be watched: {error}")),
+            Err(error) => return fail(format!("the tree of files in /cluster cannot be watched: {error}")),
         }
     }
 }

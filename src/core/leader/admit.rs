@@ -82,7 +82,7 @@ fn changes(world: &World<'_>, me: &BoxName, by: &BoxName, request: &Request) -> 
     // Ids and secrets are taken from it, and secrets are written into .res files; another box may have sent
     // it.
     if hex::key(&request.seed).is_none() {
-        return refuse(Errno::Invalid, "the request carries no 64 hexadecimal digits");
+        return refuse(Errno::Invalid, "the request carries no valid seed (64 hexadecimal digits)");
     }
     service::check_not_served(intent, &request.wish)?;
     match &request.wish {
@@ -133,7 +133,8 @@ fn changes(world: &World<'_>, me: &BoxName, by: &BoxName, request: &Request) -> 
         Wish::TakeOver(name) => find_box(intent, name).and(refuse(
             Errno::Busy,
             format!(
-                "{me} leads and is there, nothing is to be taken over; to move the lead: echo {name} > preferred-leader"
+                "{me} leads and is reachable, so no takeover is needed; to change the leader: echo {name} \
+                 > preferred-leader"
             ),
         )),
         Wish::SetClusterName(name) => {
@@ -145,9 +146,10 @@ fn changes(world: &World<'_>, me: &BoxName, by: &BoxName, request: &Request) -> 
         }
         Wish::SetToken(Some(secret)) => match &intent.cluster {
             Some(cluster) if &cluster.join_secret == secret => Ok(Txn::new()),
-            Some(_) | None => {
-                refuse(Errno::Invalid, "this token is not the present one; write \"new\" to make a new one")
-            }
+            Some(_) | None => refuse(
+                Errno::Invalid,
+                "this token is not the current one; write \"new\" to replace the current token",
+            ),
         },
         Wish::SetAddress(name, address) => address::set_address(intent, name, *address),
         Wish::SetNextAddress(name, address) => address::set_next(world, name, *address),
@@ -172,7 +174,7 @@ fn set_preferred_leader(intent: &Intent, name: &BoxName) -> Result<Txn, Refusal>
         return refuse(
             Errno::Invalid,
             format!(
-                "{name} cannot lead: it has no replica of the cluster's own store; these have one: {}",
+                "{name} cannot lead: it has no copy of the cluster store; boxes with a copy: {}",
                 words(holders.into_iter())
             ),
         );
@@ -187,11 +189,11 @@ fn check_all_know(world: &World<'_>, level: u32, what: &str) -> Result<(), Refus
     match world.intent.members.keys().find(lags) {
         Some(on) if world.reports.contains_key(on) => refuse(
             Errno::NotSupported,
-            format!("{on} runs an older holdfast, which does not know {what}: upgrade it first"),
+            format!("{on} runs an older holdfast, which does not support {what}: upgrade it first"),
         ),
         Some(on) => refuse(
             Errno::Busy,
-            format!("whether the holdfast on {on} knows {what} cannot be told: bring {on} back first"),
+            format!("whether the holdfast on {on} supports {what} is unknown: bring {on} back first"),
         ),
         None => Ok(()),
     }
@@ -254,7 +256,7 @@ fn find_box<'a>(intent: &'a Intent, name: &BoxName) -> Result<&'a Member, Refusa
 fn find_staying<'a>(intent: &'a Intent, name: &BoxName) -> Result<&'a Member, Refusal> {
     let member = find_box(intent, name)?;
     if member.leaving {
-        return refuse(Errno::Busy, format!("{name} is being removed: take another box"));
+        return refuse(Errno::Busy, format!("{name} is being removed: choose another box"));
     }
     Ok(member)
 }
@@ -275,7 +277,7 @@ fn remove_pool(world: &World<'_>, name: &PoolName) -> Result<Txn, Refusal> {
     let moves = || {
         let lies = |a: &&Assignment| a.legs.values().any(|leg| leg.pool.as_ref() == Some(name));
         let a = intent.assignments.values().find(lies)?;
-        Some(format!("volume {0}, which still moves away: see volumes/{0}/state", a.name()))
+        Some(format!("volume {0}, which is still moving to another pool: see volumes/{0}/state", a.name()))
     };
     let mut snapshots = intent.snapshots.values().filter(|s| s.is_kept());
     let snapshot = snapshots.find(|s| s.on.values().any(|pool| pool == name));

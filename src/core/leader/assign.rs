@@ -272,7 +272,10 @@ pub fn assign_volume(
     let pool = world.intent.pool_of(volume).ok_or_else(|| {
         Refusal::new(
             Errno::NotFound,
-            format!("{}: its group {} is gone; write another into group", volume.name, volume.group),
+            format!(
+                "{}: its group {} no longer exists; write another into its group file",
+                volume.name, volume.group
+            ),
         )
     })?;
     let old = world.intent.assignments.get(&volume.id);
@@ -325,7 +328,7 @@ pub fn assign_volume(
         if boxes.len() < replicas {
             let (why, next) = (reasons(&why), remedies(world.intent, volume, &why, boxes.len()));
             let text = format!(
-                "{} cannot be placed: {} of {replicas} replicas find room: {why}; {next}",
+                "{} cannot be placed: only {} of {replicas} replicas fit: {why}; {next}",
                 volume.name,
                 boxes.len()
             );

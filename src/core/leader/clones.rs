@@ -42,10 +42,11 @@ pub fn assignment(
     drbd: DrbdVersion,
 ) -> Result<Assignment, Refusal> {
     let refuse = |errno, why: String| {
-        Refusal::new(errno, format!("{} cannot be made of \"{}\": {why}", volume.name, snapshot.name))
+        Refusal::new(errno, format!("{} cannot be made from \"{}\": {why}", volume.name, snapshot.name))
     };
     if snapshot.resource.drbd.is_9() != drbd.is_9() {
-        let why = "that was taken under another DRBD, whose metadata have another size; holdfast send and receive copy it";
+        let why = "the snapshot was taken with another DRBD version, whose metadata size differs; copy it with \
+             holdfast send and receive";
         return Err(refuse(Errno::NotSupported, why.to_owned()));
     }
     let mut more = snapshot.resource.devices.clone();
@@ -81,7 +82,7 @@ pub fn assignment(
             snapshot.on.iter().filter_map(|(on, pool)| why_not(on, pool)).unzip();
         ways.dedup();
         let why = format!(
-            "it starts on a box that has the snapshot, and {}; {}",
+            "a clone must start on a box that has the snapshot, but {}; {}",
             causes.join(", and "),
             ways.join(", or ")
         );
@@ -117,7 +118,7 @@ fn why_not_on(
     if vg_of(world, snapshot, on).and_then(|vg| vg.thin).is_some_and(|thin| thin.full) {
         return Some((
             format!("pool {pool} is full on {on}"),
-            "plug a disk in there, or rmdir a snapshot".to_owned(),
+            "add a disk there, or rmdir a snapshot".to_owned(),
         ));
     }
     let promise = if world.intent.is_thin(pool) {
@@ -125,10 +126,18 @@ fn why_not_on(
     } else {
         String::new()
     };
-    (room < needed).then(|| (
-        format!("{on} has {} of room in pool {pool}, {} wanted", room.beside(needed), needed.beside(room)),
-        format!("{promise}move other volumes away (mv volumes/VOL/on/BOX volumes/VOL/on/OTHER), or hand over more disks"),
-    ))
+    (room < needed).then(|| {
+        (
+            format!(
+                "{on} has {} available in pool {pool}, {} needed",
+                room.beside(needed),
+                needed.beside(room)
+            ),
+            format!(
+                "{promise}move other volumes away (mv volumes/VOL/on/BOX volumes/VOL/on/OTHER), or add disks"
+            ),
+        )
+    })
 }
 
 /// The box stays, and says that it has the snapshot.
@@ -163,12 +172,8 @@ pub(super) fn go_back(world: &World<'_>, volume: &Volume, drbd: DrbdVersion) -> 
         Some(SnapshotState::Ready) => {
             to.map_err(str::to_owned).and_then(|to| replace(world, volume, to, after, at_s, drbd))
         }
-        Some(SnapshotState::Failed(why)) => {
-            Err(format!("the snapshot of what is there now has failed ({why})"))
-        }
-        Some(SnapshotState::Removed) | None => {
-            Err("the snapshot of what is there now was removed".to_owned())
-        }
+        Some(SnapshotState::Failed(why)) => Err(format!("the undo snapshot failed ({why})")),
+        Some(SnapshotState::Removed) | None => Err("the undo snapshot was removed".to_owned()),
     };
     Some(result.unwrap_or_else(|why| {
         vec![Change::Put(Record::Volume(Volume { back: Some(Back::Failed(why).into()), ..volume.clone() }))]
@@ -185,7 +190,7 @@ pub(super) fn replace(
     at_s: u64,
     drbd: DrbdVersion,
 ) -> Result<Txn, String> {
-    let old = world.intent.assignments.get(&volume.id).ok_or("it is not built")?;
+    let old = world.intent.assignments.get(&volume.id).ok_or("it has no copies yet")?;
     if let Some(on) = opener(world, old, volume) {
         return Err(format!("it was opened on {on} meanwhile"));
     }

@@ -20,22 +20,22 @@ use crate::core::{
 /// The pool that takes a blank disk of box `on` by itself, or why none does. The first by name, unless a udev
 /// rule names one.
 pub fn pool_for(world: &World<'_>, on: &BoxName, name: &DiskName, disk: &Disk) -> Result<PoolName, String> {
-    let by_hand = "echo POOL > pool takes it";
+    let by_hand = "to add it: echo POOL > pool";
     let intent = world.intent;
     let is_it = |wish: &&DiskWish| wish.ident == disk.ident && (&wish.on == on || !disk.ident.is_place());
     if intent.disks.values().filter(is_it).any(|wish| wish.pool.is_none()) {
-        return Err(format!("it was handed back: {by_hand}"));
+        return Err(format!("it was released from its pool; {by_hand}"));
     }
     if disk.ident.is_unknown() {
         return Err(format!(
-            "it tells no serial, no WWN and no slot, and could not be known again: {by_hand}"
+            "it reports no serial, WWN or slot, so it cannot be identified later; {by_hand}"
         ));
     }
     if let Some(ails) = &disk.ails {
         return Err(ails.clone());
     }
     if let Some(twin) = twin(world, on, name, disk) {
-        return Err(format!("{twin} calls itself the same: {}", disk.ident));
+        return Err(format!("{twin} reports the same identity: {}", disk.ident));
     }
     if intent.members.get(on).is_none_or(|member| member.leaving) {
         return Err(format!("{on} is being removed"));
@@ -49,8 +49,8 @@ pub fn pool_for(world: &World<'_>, on: &BoxName, name: &DiskName, disk: &Disk) -
         let pool =
             pools.find(|pool| pool.alias.iter().chain([&pool.name]).any(|name| name.as_str() == steer));
         let pool = pool.map(|pool| pool.name.clone());
-        let rule = format!("a udev rule says HOLDFAST_POOL={}, and", quote(steer));
-        let pool = pool.ok_or_else(|| format!("{rule} there is no such pool: {by_hand}"))?;
+        let rule = format!("a udev rule says HOLDFAST_POOL={}, but", quote(steer));
+        let pool = pool.ok_or_else(|| format!("{rule} there is no such pool; {by_hand}"))?;
         return fits(&pool).map(|()| pool).map_err(|why| format!("{rule} {why}"));
     }
     let mut refusals = Vec::new();
@@ -62,7 +62,7 @@ pub fn pool_for(world: &World<'_>, on: &BoxName, name: &DiskName, disk: &Disk) -
         }
     }
     let why = if refusals.is_empty() { String::new() } else { format!(" ({})", refusals.join("; ")) };
-    Err(format!("no pool claims it{why}: {by_hand}"))
+    Err(format!("no pool claims it{why}; {by_hand}"))
 }
 
 /// Another disk, of any box, that calls itself the same: its maker gave a number twice, or it is the same one
@@ -260,13 +260,13 @@ mod tests {
             taken_by(&[Disk { removable: true, ..disk.clone() }], &[Record::Pool(removable)]).unwrap(),
             "usb"
         );
-        refused(&[disk.clone(), disk.clone()], &[], "sdc of box1 calls itself the same");
-        refused(&[Disk::blank(DiskIdent::unknown(&DiskName::new("sdb").unwrap()))], &[], "tells no serial");
+        refused(&[disk.clone(), disk.clone()], &[], "sdc of box1 reports the same identity");
+        refused(&[Disk::blank(DiskIdent::unknown(&DiskName::new("sdb").unwrap()))], &[], "reports no serial");
         let (on, name) = (BoxName::new("box1").unwrap(), DiskName::new("sdx").unwrap());
         refused(
             std::slice::from_ref(&disk),
             &[Record::Disk(DiskWish::of(on, name, &disk, None))],
-            "handed back",
+            "released from its pool;",
         );
         let large = Disk { block_bytes: 4096, ..disk.clone() };
         let claimed = |pool: &str, block_bytes| Disk {
@@ -281,7 +281,7 @@ mod tests {
         refused(
             &[turns.clone(), claimed("main", 512)],
             &[],
-            "have 4096 bytes, those of the pool's disks here 512",
+            "have 4096 bytes, but the pool's disks here have 512",
         );
         assert_eq!(
             taken_by(&[turns.clone(), claimed("main", 0)], &[]).unwrap(),
@@ -328,7 +328,7 @@ mod tests {
             assert!(taken(ident.clone(), false).is_ok() && taken(ident.clone(), true).is_ok(), "{ident}");
         }
         let shared = DiskIdent::new("0x5000c500a1b2c3d4");
-        assert!(taken(shared.clone(), false).unwrap_err().contains("sdb of box2 calls itself the same"));
-        assert!(taken(shared, true).unwrap_err().contains("handed back"));
+        assert!(taken(shared.clone(), false).unwrap_err().contains("sdb of box2 reports the same identity"));
+        assert!(taken(shared, true).unwrap_err().contains("released from its pool;"));
     }
 }

@@ -38,9 +38,9 @@ pub fn why_not_kept(copy: &Replica<'_>) -> Option<&'static str> {
     } else if world.is_leaving(on) {
         Some("that box is being removed")
     } else if !copy.disk().is_some_and(DiskState::has_data) {
-        Some("that copy is not seen whole")
+        Some("that copy is not known to be complete")
     } else if has_room() != Some(true) {
-        Some("its pool has no room for it beside a new copy")
+        Some("its pool has no space for both it and a new copy")
     } else {
         let volume = world.intent.volume_of(a)?;
         first_assignment(world, volume, a.size).is_err().then_some("all ports are taken")

@@ -96,7 +96,8 @@ pub fn left_on(world: &World<'_>, a: &Assignment, on: &BoxName) -> Result<Left, 
         return refuse(
             Errno::Busy,
             format!(
-                "the copy of {name} on {other} is there, and may be the newest: {why}; to discard it, switch {other} off first"
+                "the copy of {name} on {other} still exists, and may be the newest: {why}; to discard it, \
+                 switch {other} off first"
             ),
         );
     }
@@ -111,18 +112,17 @@ pub fn left_on(world: &World<'_>, a: &Assignment, on: &BoxName) -> Result<Left, 
         }
         Some(DiskState::Inconsistent) => Ok(Left::Inconsistent),
         Some(disk) => {
-            refuse(Errno::Invalid, format!("the copy of {name} on {on} is {disk}: it is not whole"))
+            refuse(Errno::Invalid, format!("the copy of {name} on {on} is {disk}, so it cannot be used"))
         }
-        None => {
-            refuse(Errno::Busy, format!("what {on} has of {name} cannot be told now: see that {on} is up"))
-        }
+        None => refuse(Errno::Busy, format!("what {on} has of {name} is unknown: check that {on} is up")),
     }
 }
 
 pub(super) fn check_not_chosen(world: &World<'_>, a: &Assignment) -> Result<(), Refusal> {
     let Some(on) = chosen(world, a) else { return Ok(()) };
     let text = format!(
-        "{} goes on with the copy on {on}, and that recovery has already started: wait until check says none",
+        "{} goes on recovering from the copy on {on}, which was already chosen: wait until its check file \
+         reads none",
         a.name()
     );
     Err(Refusal::new(Errno::Busy, text))
@@ -133,7 +133,10 @@ pub(super) fn check_has_copy(a: &Assignment, on: &BoxName) -> Result<(), Refusal
         return Ok(());
     }
     let others = a.replicas().map(BoxName::as_str).collect::<Vec<_>>().join(" ");
-    Err(Refusal::new(Errno::NotFound, format!("{on} has no copy of {}; these have: {others}", a.name())))
+    Err(Refusal::new(
+        Errno::NotFound,
+        format!("{on} has no copy of {}; boxes with a copy: {others}", a.name()),
+    ))
 }
 
 /// The [fallback snapshot](fallback) of the copy on this box as an ordinary one, if the volume could roll back to

@@ -48,7 +48,7 @@ pub struct Passed {
 /// All reasons, as a part of a sentence.
 pub fn reasons(passed: &[Passed]) -> String {
     if passed.is_empty() {
-        return "there are no further boxes".to_owned();
+        return "there are no other boxes".to_owned();
     }
     passed.iter().map(|one| one.text.as_str()).collect::<Vec<_>>().join("; ")
 }
@@ -63,31 +63,31 @@ pub fn remedies(intent: &Intent, volume: &Volume, passed: &[Passed], fewer: usiz
         all.push(JOIN.to_owned());
     }
     if fewer > 0 && volume.zones.as_ref().is_none_or(|zones| zones.copies().is_none()) {
-        all.push(format!("ask for fewer copies (echo {fewer} > volumes/{}/replicas)", volume.name));
+        all.push(format!("request fewer copies (echo {fewer} > volumes/{}/replicas)", volume.name));
     }
     all.join(", or ")
 }
 
-const JOIN: &str = "let another box join (holdfast join)";
+const JOIN: &str = "add a box (holdfast join)";
 
 fn remedy(intent: &Intent, volume: &Volume, Passed { on, cause, .. }: &Passed) -> String {
     let name = &volume.name;
     let pool = intent.pool_of(volume).map_or_else(|| "POOL".to_owned(), |pool| pool.to_string());
     match cause {
-        Cause::Room if intent.assignments.contains_key(&volume.id) => "hand over more disks".to_owned(),
-        Cause::Room => "take a smaller size, or hand over more disks".to_owned(),
+        Cause::Room if intent.assignments.contains_key(&volume.id) => "add disks".to_owned(),
+        Cause::Room => "choose a smaller size, or add disks".to_owned(),
         Cause::NoDisk => format!("give {on} a disk (echo {pool} > nodes/{on}/disks/DISK/pool)"),
-        Cause::Blocks => "take a box whose disks have smaller blocks".to_owned(),
+        Cause::Blocks => "choose a box whose disks have a smaller block size".to_owned(),
         Cause::Unwell => format!("repair {on} (cat health)"),
-        Cause::Foreign => format!("free that on {on} (drbdadm dump, ss -ltnp)"),
+        Cause::Foreign => format!("resolve the conflict on {on} (drbdadm dump, ss -ltnp)"),
         Cause::Away => format!("bring {on} back"),
         Cause::Duty => format!("let {on} take copies (echo active > nodes/{on}/duty)"),
-        Cause::Busy => "try again in some seconds".to_owned(),
+        Cause::Busy => "try again in a few seconds".to_owned(),
         Cause::Spread => {
             format!("change nodes/{on}/labels, or spread over boxes only (echo box > volumes/{name}/spread)")
         }
         Cause::Place if volume.aim.as_ref().is_some_and(|aim| !aim.contains(on)) => {
-            format!("let its move end first (holdfast wait {name})")
+            format!("wait for its move to finish (holdfast wait {name})")
         }
         Cause::Place => format!("allow all boxes (echo auto > volumes/{name}/place)"),
         Cause::Leaves => JOIN.to_owned(),

@@ -76,7 +76,7 @@ fn stays(world: &World<'_>, name: &BoxName, _: &Want<'_>) -> Result<(), String> 
 fn is_active(world: &World<'_>, name: &BoxName, _: &Want<'_>) -> Result<(), String> {
     match world.duty(name) {
         Duty::Active => Ok(()),
-        duty @ (Duty::Drain | Duty::Away) => Err(format!("{name} has the duty {}", duty.as_str())),
+        duty @ (Duty::Drain | Duty::Away) => Err(format!("the duty of {name} is set to {}", duty.as_str())),
     }
 }
 
@@ -86,18 +86,19 @@ fn is_alive(world: &World<'_>, name: &BoxName, _: &Want<'_>) -> Result<(), Strin
 
 fn is_named(_: &World<'_>, name: &BoxName, want: &Want<'_>) -> Result<(), String> {
     let named = want.only.is_none_or(|only| only.contains(name));
-    named.then_some(()).ok_or_else(|| format!("place does not name {name}"))
+    named.then_some(()).ok_or_else(|| format!("{name} is not listed in the volume's `place` file"))
 }
 
 fn is_in_a_zone(world: &World<'_>, name: &BoxName, want: &Want<'_>) -> Result<(), String> {
     let is = fits_zone(world.intent, want.zones, name, std::iter::empty());
-    is.then_some(()).ok_or_else(|| format!("{name} has no label that place names"))
+    is.then_some(())
+        .ok_or_else(|| format!("{name} has none of the labels listed in the volume's `place` file"))
 }
 
 fn has_label(world: &World<'_>, name: &BoxName, want: &Want<'_>) -> Result<(), String> {
     match want.spread {
         Some(label) if world.intent.label(name, label).is_none() => {
-            Err(format!("{name} has no label {label}, over which the copies are spread"))
+            Err(format!("{name} lacks the label {label}, which the `spread` setting requires"))
         }
         Some(_) | None => Ok(()),
     }
@@ -105,7 +106,7 @@ fn has_label(world: &World<'_>, name: &BoxName, want: &Want<'_>) -> Result<(), S
 
 fn is_not_leaving(world: &World<'_>, name: &BoxName, want: &Want<'_>) -> Result<(), String> {
     let leaving = world.intent.removals.values().any(|l| &l.on == name && &l.id == want.id);
-    (!leaving).then_some(()).ok_or_else(|| format!("{name} still removes its old replica"))
+    (!leaving).then_some(()).ok_or_else(|| format!("{name} is still removing its old replica"))
 }
 
 fn has_same_drbd(world: &World<'_>, name: &BoxName, want: &Want<'_>) -> Result<(), String> {
@@ -118,7 +119,7 @@ fn has_same_drbd(world: &World<'_>, name: &BoxName, want: &Want<'_>) -> Result<(
 
 fn has_free_numbers(world: &World<'_>, name: &BoxName, want: &Want<'_>) -> Result<(), String> {
     let what = world.intent.assignments.get(want.id).and_then(|a| clash(world, a, name));
-    what.map_or(Ok(()), |what| Err(format!("something else on {name} has its {what}")))
+    what.map_or(Ok(()), |what| Err(format!("something else on {name} uses its {what}")))
 }
 
 fn has_all_disks(world: &World<'_>, name: &BoxName, want: &Want<'_>) -> Result<(), String> {
@@ -126,7 +127,7 @@ fn has_all_disks(world: &World<'_>, name: &BoxName, want: &Want<'_>) -> Result<(
     match vgs.and_then(|v| v.known()) {
         None => Err(format!("{name}'s volume groups could not be read")),
         Some(vgs) if vgs.get(want.pool).is_some_and(|vg| vg.missing_pvs > 0) => Err(format!(
-            "{name}: pool {} misses a disk, and accepts no new copy until that disk is back or released",
+            "{name}: pool {} is missing a disk, and accepts no new copy until that disk is back or released",
             want.pool
         )),
         Some(_) => Ok(()),
@@ -155,7 +156,7 @@ fn has_room(world: &World<'_>, name: &BoxName, want: &Want<'_>) -> Result<(), St
         return Ok(());
     }
     let (free, wanted) = (room.beside(want.size), want.size.beside(room));
-    Err(format!("{name}: pool {} has {free} free, {wanted} wanted", want.pool))
+    Err(format!("{name}: pool {} has {free} free, {wanted} needed", want.pool))
 }
 
 /// Up to `count` boxes for further replicas, best first; and why each other box was not taken.
@@ -209,8 +210,10 @@ fn choose<'a>(
             break;
         }
         if !fits_zone(world.intent, want.zones, name, want.beside.iter().chain(&taken)) {
-            let text =
-                format!("the boxes with the label of {name} have all the copies that place gives them");
+            let text = format!(
+                "the boxes with the same label as {name} already have as many copies as the `place` \
+                 setting allows"
+            );
             refusals.push(Passed { on: name.clone(), cause: Cause::Place, text });
             continue;
         }
@@ -219,7 +222,7 @@ fn choose<'a>(
         match same.and_then(|(other, label)| Some((other, label, world.intent.label(other, label)?))) {
             Some((other, label, value)) => {
                 let text = format!(
-                    "{name} has the label {label}={value}, as {other} has, which has a copy or gets one"
+                    "{name} shares the label {label}={value} with {other}, which is already assigned a copy"
                 );
                 refusals.push(Passed { on: name.clone(), cause: Cause::Spread, text });
             }

@@ -52,10 +52,16 @@ pub type Obstacle = (Errno, String);
 pub fn begin(world: &World<'_>, volume: &Volume, what: &Begin<'_>) -> Result<Snapshot, Obstacle> {
     let (name, there) = (&volume.name, world.intent.snapshots_of(volume));
     if there.clone().any(|other| &other.name == what.name) {
-        return Err((Errno::Exists, "it has one of that name; take another, or rmdir that one".to_owned()));
+        return Err((
+            Errno::Exists,
+            "a snapshot of that name exists; choose another name, or rmdir that snapshot".to_owned(),
+        ));
     }
     if there.count() >= SNAPSHOTS_MAX {
-        return Err((Errno::NoSpace, format!("it has {SNAPSHOTS_MAX} already; rmdir one of them")));
+        return Err((
+            Errno::NoSpace,
+            format!("it has the maximum of {SNAPSHOTS_MAX} snapshots; rmdir one of them"),
+        ));
     }
     if let Some(why) = world.intent.why_full() {
         return Err((Errno::NoSpace, why));
@@ -65,7 +71,7 @@ pub fn begin(world: &World<'_>, volume: &Volume, what: &Begin<'_>) -> Result<Sna
     }
     let snapshot = lay_out(world, volume, what)?;
     if world.intent.assignments.get(&volume.id).is_some_and(|a| is_to_grow(a, volume)) {
-        return Err(busy(name, "it grows"));
+        return Err(busy(name, "it is growing"));
     }
     Ok(snapshot)
 }
@@ -91,7 +97,7 @@ fn lay_out(world: &World<'_>, volume: &Volume, what: &Begin<'_>) -> Result<Snaps
         return Err((Errno::Invalid, format!("it has no copies; see volumes/{name}/state")));
     }
     let a = world.intent.assignments.get(&volume.id).filter(|a| a.born && !a.unformatted);
-    let a = a.ok_or_else(|| busy("it is being made"))?;
+    let a = a.ok_or_else(|| busy("it is being created"))?;
     if let Some(why) = why_not_now(world, a) {
         return Err(busy(why));
     }
@@ -113,7 +119,7 @@ fn lay_out(world: &World<'_>, volume: &Volume, what: &Begin<'_>) -> Result<Snaps
     let holders: BTreeSet<_> = Replica::all(world, a).filter(is_linked).map(|leg| leg.on.clone()).collect();
     let silent = holders.iter().find(|on| !world.alive.contains(*on));
     if let Some(on) = silent.or(opener(world, a, volume).filter(|on| !holders.contains(*on))) {
-        return Err((Errno::Busy, format!("{on} may write to it, and does not answer; see health")));
+        return Err((Errno::Busy, format!("{on} may be writing to it, and is unreachable; see health")));
     }
     let is_ahead = |copy: &Replica<'_>| copy.may_be_newest() || copy.went_away_ahead();
     if let Some(copy) = Replica::copies(world, a).find(|copy| !holders.contains(copy.on) && is_ahead(copy)) {
@@ -217,11 +223,11 @@ fn why_not_now(world: &World<'_>, a: &Assignment) -> Option<&'static str> {
     let is_small = |leg: Replica<'_>| leg.running().is_some_and(|(_, device)| a.is_larger_than(device));
     if Replica::copies(world, a).any(|copy| copy.disk() == Some(DiskState::Inconsistent) || is_coming(&copy))
     {
-        Some("a copy syncs")
+        Some("a copy is resyncing")
     } else if world.intent.removals_of(&a.id).any(|(_, removal)| removal.is_linked()) {
-        Some("a copy moves")
+        Some("a copy is moving")
     } else {
-        Replica::copies(world, a).any(is_small).then_some("it grows")
+        Replica::copies(world, a).any(is_small).then_some("it is growing")
     }
 }
 
@@ -241,7 +247,7 @@ fn places(
     {
         return Err((
             Errno::NoSpace,
-            format!("pool {pool} is nearly full on {}; plug a disk in there, or rmdir a snapshot", copy.on),
+            format!("pool {pool} is nearly full on {}; add a disk there, or rmdir a snapshot", copy.on),
         ));
     }
     if thin().next().is_some() {
@@ -261,7 +267,7 @@ fn places(
         }
         return Err((
             Errno::NotSupported,
-            format!("in a thick pool it can have only one; rmdir {} first", other.name),
+            format!("a thick pool allows one snapshot per volume; rmdir {} first", other.name),
         ));
     }
     let needed = |a: &Assignment| {
@@ -273,7 +279,13 @@ fn places(
     });
     best.map(|(copy, pool, _)| [(copy.on.clone(), pool.clone())].into()).ok_or_else(|| {
         let needed = good.first().map(|copy| needed(copy.a)).unwrap_or_default().about();
-        (Errno::NoSpace, format!("in a thick pool it takes {needed} beside a copy, and no box has that free; plug a disk in, {to_thin}"))
+        (
+            Errno::NoSpace,
+            format!(
+                "a thick snapshot needs {needed} on a box with a copy, and none has that much free; add a \
+             disk, {to_thin}"
+            ),
+        )
     })
 }
 
@@ -330,7 +342,7 @@ fn outcome(world: &World<'_>, round: &Round, snapshots: &[&Snapshot]) -> Option<
     }
     let (mut seen, mut called_off) = (BTreeSet::new(), None);
     for on in snapshots.iter().flat_map(|s| &s.holders) {
-        let Some(report) = world.current(on) else { return failed(format!("{on} went away")) };
+        let Some(report) = world.current(on) else { return failed(format!("{on} became unreachable")) };
         seen.insert(match report.holds.get(round) {
             Some(Hold::Failed(why)) if !why.is_empty() => return failed(format!("{on}: {why}")),
             Some(Hold::Failed(_)) => called_off.replace(on).and(None),
@@ -339,7 +351,7 @@ fn outcome(world: &World<'_>, round: &Round, snapshots: &[&Snapshot]) -> Option<
         });
     }
     if let Some(on) = called_off {
-        return failed(format!("{on} lost sight of another box"));
+        return failed(format!("{on} lost its connection to another box"));
     }
     let are_there = snapshots.iter().all(|s| s.on.keys().all(|on| lvs_on(world, s, on).is_some()));
     let are_done = seen.len() == 1 && !seen.contains(&None);

@@ -34,7 +34,7 @@ pub fn free_numbers(world: &World<'_>, volume: &Volume) -> Result<Numbers, Refus
     let older = world.reports.iter().find(|(_, report)| report.level < MORE_SINCE_LEVEL);
     let more = match (free, older) {
         (Some(free), Some((on, _))) if !PORTS.contains(&free.port) => {
-            format!("; or upgrade holdfast on {on}, then there are more")
+            format!("; or upgrade holdfast on {on} to get more ports")
         }
         (Some(free), _) => return Ok(free),
         (None, _) => String::new(),
@@ -44,7 +44,8 @@ pub fn free_numbers(world: &World<'_>, volume: &Volume) -> Result<Numbers, Refus
         ports = format!("{ports} and from {} to {}", MORE_PORTS.start, MORE_PORTS.end - 1);
     }
     let text = format!(
-        "{} cannot be made: all ports {ports} are taken; each volume has one, also in the trash: rmdir one in trash, or a volume and then that{more}",
+        "{} cannot be made: all ports {ports} are in use; each volume needs one, even in the trash: rmdir \
+         a volume in trash{more}",
         volume.name
     );
     Err(Refusal::new(Errno::NoSpace, text))

@@ -38,8 +38,9 @@ pub fn put_away(world: &World<'_>, volume: &Volume, a: &Assignment, at_s: u64) -
         return Err(Refusal::new(
             Errno::Busy,
             format!(
-                "{0} cannot go to the trash now: which of its copies is good cannot be told; bring its boxes back first, or wait while it \
-                 syncs; to remove it for good: echo 0s > trash-keep, which empties the trash, and rmdir again",
+                "{0} cannot go to the trash now: no copy is known to be UpToDate; bring its boxes back, or \
+                 wait for the resync; to remove it permanently: echo 0s > trash-keep, which empties the \
+                 whole trash, and rmdir again",
                 volume.name
             ),
         ));

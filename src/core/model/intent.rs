@@ -494,7 +494,8 @@ impl Intent {
     pub fn why_full(&self) -> Option<String> {
         (self.weight() >= RECORDS_MAX).then(|| {
             format!(
-                "the cluster's store has its {RECORDS_MAX} of records, and takes no further volume, client or snapshot; rmdir a snapshot or something in trash, or a volume and then that"
+                "the cluster's store has reached its limit of {RECORDS_MAX}, and accepts no new volume, \
+                 client or snapshot; rmdir a snapshot, or a volume in trash"
             )
         })
     }

@@ -48,7 +48,7 @@ pub enum Known<T> {
 
 impl<T> Default for Known<T> {
     fn default() -> Self {
-        Known::Unknown("not looked at yet".to_owned())
+        Known::Unknown("not checked yet".to_owned())
     }
 }
 

@@ -388,15 +388,17 @@ impl Only {
             {
                 "another copy is being synced from it"
             }
-            Self::NoBetterThan(kept) if found.is_better_than(kept) => "the copies for the trash are not good",
+            Self::NoBetterThan(kept) if found.is_better_than(kept) => {
+                "the copies for the trash are not UpToDate"
+            }
             Self::Whole if found.disk() == Some(DiskState::Inconsistent) => {
-                "the copy for the trash is not whole"
+                "the copy for the trash is incomplete"
             }
             Self::ApartFrom(id) if found.peers.get(&id).is_some_and(Peer::is_connected) => {
-                "it has met the copy that it was apart from"
+                "it has reconnected to the other copy"
             }
             Self::Spare if found.disk() == Some(DiskState::UpToDate) && !peers.any(Peer::has_same) => {
-                "no other copy is known to have all that is in this one"
+                "no other copy is known to have all of this copy's data"
             }
             Self::Closed
             | Self::NoSource
@@ -418,7 +420,8 @@ pub fn check_forgotten(found: &Resource, forget: &[u8]) -> Result<(), StepError>
     if !forget.iter().filter_map(|id| found.peers.get(id)).any(|peer| peer.role == Role::Primary) {
         return Ok(());
     }
-    let text = format!("{} keeps its links: it is in use on a box that is to do without it", found.name);
+    let text =
+        format!("{} keeps its connections: it is in use on a box that is leaving the resource", found.name);
     Err(StepError { class: StepClass::Busy, text })
 }
 
@@ -520,11 +523,13 @@ impl fmt::Display for Step {
             }
             Step::TakeBack { pool, device, .. } => write!(f, "take disk {device} back into pool {pool}"),
             Step::EmptyDisk { pool, device, .. } => {
-                write!(f, "move what is on disk {device} to other disks of pool {pool}")
+                write!(f, "move the data on disk {device} to other disks of pool {pool}")
             }
             Step::ReleaseDisk { pool, device, .. } => write!(f, "take disk {device} out of pool {pool}"),
-            Step::AdoptVg { pool, group, .. } => write!(f, "make volume group {group} that of pool {pool}"),
-            Step::RepairVg { pool } => write!(f, "have pool {pool} go on without its missing disks"),
+            Step::AdoptVg { pool, group, .. } => {
+                write!(f, "make volume group {group} the storage of pool {pool}")
+            }
+            Step::RepairVg { pool } => write!(f, "remove the missing disks from pool {pool}"),
             Step::CreateLv { lv, size, from, .. } => {
                 write!(f, "create LV {}/{} of {}", lv.pool, lv.name, size.about())?;
                 match from {
@@ -541,13 +546,13 @@ impl fmt::Display for Step {
             Step::WriteConf { resource, .. } => write!(f, "write {resource}.res"),
             Step::Adjust { resource, .. } => write!(f, "adjust {resource}"),
             Step::Seed { resource, how: SeedHow::ClearBitmap } => {
-                write!(f, "declare {resource}'s zeroed replicas equal")
+                write!(f, "declare {resource}'s zeroed replicas in sync")
             }
             Step::Seed { resource, how: SeedHow::Only } => {
-                write!(f, "go on with this copy of {resource} alone")
+                write!(f, "recover {resource} from this copy alone")
             }
             Step::Seed { resource, how: SeedHow::Force } => {
-                write!(f, "make this copy of {resource} the first")
+                write!(f, "make this copy of {resource} the initial sync source")
             }
             Step::Format { resource, filesystem, .. } => {
                 write!(f, "make {} on {resource}", filesystem.kind().name)
@@ -558,7 +563,7 @@ impl fmt::Display for Step {
             Step::Connect { resource } => write!(f, "connect {resource}"),
             Step::Detach { resource } => write!(f, "detach the copy of {resource} on a missing disk"),
             Step::DetachByForce { resource } => write!(f, "detach the frozen copy of {resource} by force"),
-            Step::ResumeIo { resource } => write!(f, "let the frozen I/O of {resource} end"),
+            Step::ResumeIo { resource } => write!(f, "let the frozen I/O of {resource} finish or fail"),
             Step::Resize { resource, .. } => write!(f, "resize {resource}"),
             Step::EndAttach { resource } => {
                 write!(f, "detach the copy of {resource} if it stays Negotiating")
@@ -566,7 +571,7 @@ impl fmt::Display for Step {
             Step::ResyncOverlooked { resource, node_id } => {
                 write!(f, "send peer {node_id} the writes to {resource} that it missed")
             }
-            Step::LinkAnew { resource, node_id } => write!(f, "link {resource} with peer {node_id} anew"),
+            Step::LinkAnew { resource, node_id } => write!(f, "reconnect {resource} to peer {node_id}"),
             Step::Link { resource, node_id, on } => {
                 write!(f, "{} the link of {resource} to peer {node_id}", if *on { "open" } else { "close" })
             }
@@ -574,17 +579,17 @@ impl fmt::Display for Step {
                 write!(
                     f,
                     "count {} for the quorum of {resource}",
-                    if *on { "only good copies" } else { "all votes" }
+                    if *on { "only UpToDate copies" } else { "all votes" }
                 )
             }
             Step::DropQuorum { resource } => write!(f, "give up the quorum of {resource}"),
             Step::PauseSync { resource, on: true } => {
-                write!(f, "have the resync of {resource} wait for others")
+                write!(f, "pause the resync of {resource}")
             }
-            Step::PauseSync { resource, on: false } => write!(f, "have the resync of {resource} go on"),
+            Step::PauseSync { resource, on: false } => write!(f, "resume the resync of {resource}"),
             Step::Verify { resource } => write!(f, "compare the replicas of {resource}"),
             Step::InvalidateRemote { resource } => {
-                write!(f, "have the other replicas of {resource} take what differs from here")
+                write!(f, "repair the other replicas of {resource} from this copy")
             }
             Step::Down { resource, .. } => write!(f, "take {resource} down"),
             Step::RemoveConf { resource } => write!(f, "remove {resource}.res"),

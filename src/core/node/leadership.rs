@@ -272,19 +272,21 @@ impl Node {
             return;
         }
         let why = if self.meta_quorum() == Some(false) {
-            "the meta resource lost its quorum"
+            "the cluster store lost quorum"
         } else if meta.is_some_and(|meta| self.keeps_others_out(meta)) {
-            "the other copies of the meta resource cannot connect while it is Primary here"
+            "the other copies of the cluster store cannot connect while it is Primary here"
         } else if !self.intent.members.contains_key(&self.me) {
-            "the store that it opened says that it was removed"
+            "the cluster store shows that this box was removed"
         } else if gone {
-            "the meta resource has no copy in reach"
+            "no copy of the cluster store is reachable"
         } else if frozen && lost {
-            "most boxes take the other copy of the meta resource for the one that counts"
+            "the majority chose to continue with the other copy of the cluster store"
         } else if frozen && for_long {
-            "the meta resource is frozen: the other copy is lost, and too few boxes are reachable to continue without it"
+            "the cluster store is frozen: the other copy is lost, and too few boxes are reachable to \
+             continue without it"
         } else if for_long {
-            "the other copy of the meta resource has lost its disk, and too few boxes have voted to go on without it"
+            "the other copy of the cluster store has lost its disk, and too few boxes have voted to \
+             continue without it"
         } else {
             self.release_held();
             if waited_ms.is_some() && !waits {
@@ -320,7 +322,11 @@ impl Node {
     /// epoch before: in one epoch, the newer revision would be taken for all that there is.
     pub(super) fn yield_to(&mut self, leader: &BoxName, with: Stamp) {
         let tie = self.intent.stamp.epoch == with.epoch;
-        let which = if tie { "the same epoch, and comes first by name" } else { "a newer epoch" };
+        let which = if tie {
+            "the same election term; the tie was decided by box name"
+        } else {
+            "a newer election term"
+        };
         self.resign(format!("{leader} leads in {which}"));
         if tie {
             let stamp = Stamp { epoch: with.epoch.saturating_sub(1), ..self.intent.stamp };

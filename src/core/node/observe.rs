@@ -588,7 +588,7 @@ mod tests {
         let world = node.world();
         assert!(world.awaited_disk(&me, node.mine(), &pool).is_none(), "it is missing");
         let (name, disk) = node.mine().disks.known().unwrap().iter().last().unwrap();
-        assert!(pool_for(&world, &me, name, disk).unwrap_err().contains("handed back"));
+        assert!(pool_for(&world, &me, name, disk).unwrap_err().contains("released from its pool;"));
     }
 
     #[test]

@@ -115,7 +115,9 @@ impl Node {
         let is_ahead = |theirs: u64, mine: u64| theirs.saturating_sub(mine) > AHEAD_MAX;
         let cannot_be = |s: &Stamp| is_ahead(s.epoch, mine.epoch) || is_ahead(s.revision, mine.revision);
         if stamps_of(&message).iter().any(cannot_be) {
-            return self.note(format!("{from} tells of a commit that there cannot be: it is not believed"));
+            return self.note(format!(
+                "{from} tells of an invalid revision number for the cluster store, which is ignored"
+            ));
         }
         if let Some(stamp) = led_with(&message).filter(|stamp| self.is_outdone(&from, *stamp)) {
             self.yield_to(&from, stamp);

@@ -131,8 +131,8 @@ impl Node {
             return self.commit(Txn::new(), vec![asker]);
         }
         if since.is_some_and(|since| revision.saturating_sub(since) >= DONE_KEPT) {
-            let text = "too much was written since it was asked first: the write may or may not be made; read the file \
-                        again before you repeat it";
+            let text = "too much was changed since the first attempt, so it is unknown whether this request was \
+                 applied; read the file before you retry";
             return self.answer(asker, Err(Refusal::new(Errno::TimedOut, text)));
         }
         let world = World { intent, reports: &self.reports, alive: &self.alive };
@@ -249,12 +249,13 @@ impl Node {
             } else if asked {
                 Refusal::new(
                     Errno::TimedOut,
-                    "no leader answered in time: the write may or may not be made; read the file again before you repeat it",
+                    "no leader answered in time, so the request may or may not have been applied; read the \
+                     file before you retry",
                 )
             } else {
                 Refusal::new(
                     Errno::ReadOnly,
-                    format!("there is no leader to take the write: {}", self.why_no_leader()),
+                    format!("there is no leader to accept the request: {}", self.why_no_leader()),
                 )
             };
             self.refuse_here(ticket, &refusal);
@@ -266,21 +267,26 @@ impl Node {
         let bound = self.intent.meta().and_then(|meta| voted_for_away(&self.world(), meta));
         if let Some((side, _)) = bound {
             return format!(
-                "too many boxes have voted for the copy of the cluster store on {side}, which is away; bring {side} back; if it is gone for good: holdfast takeover on a box with a copy"
+                "too many boxes have recorded {side} as having the current cluster store, so no other copy \
+                 can be used; bring {side} back; if it is permanently lost, run holdfast takeover on a box \
+                 with a copy"
             );
         }
         let lacks_majority = self.intent.meta().is_some_and(|meta| self.lacks_majority(meta));
         match (&self.lead, leader) {
             (Lead::Failed { why, .. }, _) if !lacks_majority => why.clone(),
             _ if self.may_succeed() => format!(
-                "nobody that {} can reach leads; one does where most of the boxes with the cluster's own store reach each \
-                 other",
+                "{} cannot reach a leader; an election needs a majority of the boxes that hold the cluster \
+                 store",
                 self.me
             ),
             (_, Some(name)) if name == &self.me => {
-                "this box is to lead and its meta resource is not up yet".to_owned()
+                "this box is the designated leader, but its copy of the cluster store is not up yet"
+                    .to_owned()
             }
-            (_, Some(name)) => format!("{name} led last and cannot be reached from {}: see health", self.me),
+            (_, Some(name)) => {
+                format!("{name} was the last leader, and cannot be reached from {}: see health", self.me)
+            }
             (_, None) => "this box belongs to no cluster".to_owned(),
         }
     }

@@ -124,11 +124,9 @@ impl SnapshotLooks {
         let limit_ms =
             ROUND_MS + world.intent.cluster.as_ref().map_or(0, |cluster| cluster.pause_s() * 1_000);
         let late = taking().filter(|s| self.rounds.get(&s.round).is_some_and(|ms| now_ms >= ms + limit_ms));
-        late.map(|s| {
-            keep(s.in_state(SnapshotState::Failed("its boxes did not get through with it".to_owned())))
-        })
-        .chain(waited.flat_map(|(round, _)| start(world, round, true)))
-        .collect()
+        late.map(|s| keep(s.in_state(SnapshotState::Failed("its boxes did not complete it".to_owned()))))
+            .chain(waited.flat_map(|(round, _)| start(world, round, true)))
+            .collect()
     }
 
     /// Snapshots go on without the boxes that have lost them.
@@ -143,7 +141,7 @@ impl SnapshotLooks {
                 [&before, &self.lacking].iter().all(|set| set.contains(&(key.clone(), on.clone())))
             };
             if snapshot.on.keys().all(is_lost) {
-                let why = "no box has it any more: its disks or its copies are gone, or it ran out of room";
+                let why = "no box has it any longer: its disks or copies are gone, or it ran out of space";
                 txn.push(keep(snapshot.in_state(SnapshotState::Failed(why.to_owned()))));
             } else if snapshot.on.keys().any(is_lost) {
                 let mut less = snapshot.clone();

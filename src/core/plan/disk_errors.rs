@@ -84,7 +84,7 @@ impl DiskErrors {
         self.failing = there;
         gone.values().flatten().for_each(|resource| self.forget_errors(resource));
         for disk in disks.values_mut().filter(|disk| self.failing.contains_key(&disk.ident)) {
-            disk.ails = Some("it gave errors again and again".to_owned());
+            disk.ails = Some("it returned repeated I/O errors".to_owned());
         }
     }
 

@@ -127,38 +127,42 @@ impl fmt::Display for WaitsFor {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Leader => f.write_str("a leader"),
-            Self::Sight(Unseen::Drbd) => f.write_str("DRBD: what it has here is not known"),
-            Self::Sight(Unseen::Lvm) => f.write_str("LVM: what it has here is not known"),
+            Self::Sight(Unseen::Drbd) => f.write_str("DRBD: its state cannot be read"),
+            Self::Sight(Unseen::Lvm) => f.write_str("LVM: its state cannot be read"),
             Self::Sight(Unseen::Files) => f.write_str("the .res files: they cannot be read"),
-            Self::Sight(Unseen::Disks) => f.write_str("udev: which disks are here is not known"),
+            Self::Sight(Unseen::Disks) => f.write_str("udev: the disks cannot be listed"),
             Self::Disk(pool) => write!(f, "a missing disk of pool {pool}"),
-            Self::Room(pool, size) => write!(f, "{size} of room in pool {pool}"),
-            Self::Full(pool) => write!(f, "room in pool {pool}, which is full"),
-            Self::Snapshot => f.write_str("the snapshot that it is made of"),
+            Self::Room(pool, size) => write!(f, "{size} of free space in pool {pool}"),
+            Self::Full(pool) => write!(f, "free space in pool {pool}, which is full"),
+            Self::Snapshot => f.write_str("the snapshot to clone from"),
             Self::Blocks(pool) => write!(f, "a disk with smaller blocks in pool {pool}"),
-            Self::LvName(name) => write!(f, "another LV to be gone that has the name {name}"),
+            Self::LvName(name) => write!(f, "removal of the conflicting LV {name}"),
             Self::ResourceName(name) => {
-                write!(f, "another DRBD resource to be gone that has the name {name}")
+                write!(f, "removal of the conflicting DRBD resource {name}")
             }
-            Self::FirstCopy(name) => write!(f, "{name}: it makes the first copy"),
-            Self::Copy(name) => write!(f, "{name}: its copy is made first"),
-            Self::Data(name) => write!(f, "an operator: the copy on {name} has data, and none was ever good"),
-            Self::GoodCopy => f.write_str("an UpToDate copy in reach"),
+            Self::FirstCopy(name) => write!(f, "{name}: it creates the first copy"),
+            Self::Copy(name) => write!(f, "{name}: its copy must be created first"),
+            Self::Data(name) => {
+                write!(f, "an operator: the copy on {name} has data, but no copy was ever UpToDate")
+            }
+            Self::GoodCopy => f.write_str("an UpToDate copy to become reachable"),
             Self::Newest(name) => write!(f, "{name}: its lost copy may be the newest"),
             Self::MissedWrites(name) => {
-                write!(f, "{name}: it may have writes that this copy missed while its disk was away")
+                write!(f, "{name}: it may have writes that this copy missed while its disk was missing")
             }
             Self::Replacement => f.write_str("another copy that has all the data of this one"),
-            Self::Compared(name) => write!(f, "{name}: its copy is compared first"),
-            Self::InStep(name) => write!(f, "{name}: its copy is to be connected and up to date first"),
-            Self::AllCopies => f.write_str("all copies to be there and connected"),
-            Self::Larger(name) => write!(f, "{name}: its LV grows first"),
-            Self::Resize(name) => write!(f, "{name}: it tells DRBD the new size"),
+            Self::Compared(name) => write!(f, "{name}: its copy must be compared first"),
+            Self::InStep(name) => write!(f, "{name}: its copy must be connected and UpToDate first"),
+            Self::AllCopies => f.write_str("all copies to be connected"),
+            Self::Larger(name) => write!(f, "{name}: its LV must grow first"),
+            Self::Resize(name) => write!(f, "{name}: it resizes the DRBD device"),
             Self::Closed(Some(name)) => write!(f, "{name}: it is in use there"),
             Self::Closed(None) => f.write_str("another box: it is in use there"),
             Self::StillOpen(name) => write!(f, "{name}: it may still be in use there"),
-            Self::Down(name) => write!(f, "{name}: it takes its old part down first"),
-            Self::Told(name) => write!(f, "{name}: its DRBD may still count a removed or evicted box"),
+            Self::Down(name) => write!(f, "{name}: it must take its old resource down first"),
+            Self::Told(name) => {
+                write!(f, "{name}: its DRBD may still count a removed or evicted box towards quorum")
+            }
             Self::Votes => f.write_str("the other boxes' votes"),
         }
     }

@@ -214,7 +214,7 @@ pub fn is_to_be_detached(resource: &Resource) -> Result<bool, String> {
     if is_covered(resource) {
         return Ok(true);
     }
-    Err(format!("no other copy of {} is known to have all that is in this one: it stays", resource.name))
+    Err(format!("no other copy of {} is known to have all of this copy's data, so it is kept", resource.name))
 }
 
 #[cfg(test)]

@@ -70,20 +70,28 @@ pub enum Stop {
 impl fmt::Display for Stop {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::NewestLost(name) => write!(f, "the copy on {name} may be the newest, and its disk is away"),
+            Self::NewestLost(name) => {
+                write!(f, "the copy on {name} may be the newest, and its disk is missing")
+            }
             Self::Frozen(text) => f.write_str(text),
             Self::MissedWrites { stale, newer, is_certain, is_inconsistent } => {
-                let has = if *is_certain { "went" } else { "may have gone" };
+                let has = if *is_certain { "has" } else { "may have" };
                 let now = if *is_inconsistent { "Inconsistent now" } else { "away" };
-                write!(f, "the copy on {newer} {has} on while {stale} had no disk, and is {now}")
+                write!(
+                    f,
+                    "the copy on {newer} {has} writes that {stale} missed while diskless; that newer copy \
+                     is {now}"
+                )
             }
             Self::Evicted(on) => {
-                write!(f, "no quorum: the copy on {on} was just given up, and may be the newest")
+                write!(f, "no quorum: the copy on {on} was just evicted, and may be the newest")
             }
-            Self::MaybeStale(on) => write!(f, "no quorum: {on} may lack writes that are on a lost disk"),
+            Self::MaybeStale(on) => {
+                write!(f, "no quorum: {on} may lack writes, because the newest copy may be on a lost disk")
+            }
             Self::NoQuorum => f.write_str("no quorum"),
-            Self::NoVotes(on) => write!(f, "no majority votes for the copy on {on}"),
-            Self::NoCopy(copies) => write!(f, "no UpToDate copy in reach: {}", copies),
+            Self::NoVotes(on) => write!(f, "no majority of boxes confirms that the copy on {on} is current"),
+            Self::NoCopy(copies) => write!(f, "no UpToDate copy is reachable: {copies}"),
         }
     }
 }

@@ -32,7 +32,7 @@ use crate::core::{
 
 /// In place of any advice to go on without other boxes.
 pub(super) const EARLY: &str =
-    "holdfast has just started here and has heard no other box yet: look again in 20 seconds";
+    "holdfast has just started here and has not reached another box yet: check again in 20 seconds";
 
 /// The resource that the wishes lie on: its copies are the cluster's memory.
 pub(super) fn meta(view: &View) -> Vec<Problem> {
@@ -56,8 +56,8 @@ pub(super) fn meta(view: &View) -> Vec<Problem> {
     let wanted = drbd.map_or(1, |drbd| META_REPLICAS.min(place::replicas_max(drbd, Peers::USUAL)));
     if replicas.len() < wanted && !others.is_empty() {
         lines.push(format!(
-            "the cluster's own state has {} of {wanted} copies, and {} can hold another: it is made by itself, one after \
-             the other; if this stays, see `errors`",
+            "the cluster's own state has {} of {wanted} copies; more are being created automatically, one \
+             at a time, on {}; if this persists, see `errors`",
             replicas.len(),
             others.join(" ")
         ));
@@ -65,8 +65,8 @@ pub(super) fn meta(view: &View) -> Vec<Problem> {
     lines.extend(match resource_state(view, meta, &lane(&meta.resource)) {
         // Whether it can be used is said by the line about the leader.
         State::Degraded(why) => Some(format!(
-            "the cluster's own state: degraded: {why}; it has fewer copies than asked: {}",
-            network::closed_port(view, meta).as_deref().unwrap_or("bring what is missing back")
+            "the cluster's own state: degraded: {why}; it has fewer copies than required: {}",
+            network::closed_port(view, meta).as_deref().unwrap_or("bring back the missing box or disk")
         )),
         state @ (State::Unsized
         | State::Undeployed
@@ -130,8 +130,8 @@ fn why_stopped(view: &View, a: &Assignment, state: &State) -> Option<Cause> {
 fn held_by_away(view: &View, volume: &Volume, about: &str) -> Option<String> {
     let on = volume.manual_primary().filter(|on| !view.alive.contains(*on))?;
     Some(format!(
-        "{about}: {on}, which is away, was made Primary: to use it on another box, see that {on} is off, then echo secondary > \
-         {about}/on/{on}/role"
+        "{about}: {on}, which is away, has the Primary role; to use the volume on another box, make sure \
+         that {on} is off, then echo secondary > {about}/on/{on}/role"
     ))
 }
 
@@ -140,8 +140,9 @@ fn contested(view: &View, volume: &Volume, assignment: &Assignment, about: &str)
     let on = volume.manual_primary().filter(|_| !assignment.fenced)?;
     let by = view.current(on)?.contested.get(&assignment.resource).filter(|by| !view.alive.contains(*by))?;
     Some(format!(
-        "{about}: {on} is not made Primary, since {by} still used it and is away: bring {by} back; or see that it is off, then \
-         write secondary, and then primary, into {about}/on/{on}/role"
+        "{about}: {on} is not made Primary, since {by} is unreachable and may still use the volume: bring \
+         {by} back; or make sure that it is off, then write `secondary` and then `primary` into \
+         {about}/on/{on}/role"
     ))
 }
 
@@ -158,7 +159,8 @@ fn unborn(view: &View, assignment: &Assignment, about: &str) -> Option<String> {
     let wish = Wish::RemoveVolume(view.intent.volume_of(assignment)?.name.clone());
     let remove = advised(view, wish, format!("rmdir {about}"));
     Some(format!(
-        "{about}: is not made yet, since {on} went away: bring {on} back, or remove it and make it again: {remove}"
+        "{about}: is not made yet, since {on} is unreachable: bring {on} back, or remove the volume and \
+         recreate it: {remove}"
     ))
 }
 
@@ -170,8 +172,9 @@ fn perhaps_old(view: &View, assignment: &Assignment, about: &str) -> Option<Stri
     let other = assignment.replicas().find(|name| *name != me && !view.reports.contains_key(*name))?;
     (!decided && assignment.born).then(|| {
         format!(
-            "{about}: {other} was not heard since holdfast started on {me}: if it was used on {other} after {me} went off, the copy \
-             here is OLD, and must not be used before {other} is back"
+            "{about}: {other} was not reachable at any time after holdfast started on {me}. If {other} \
+             used the volume while {me} was off, the copy here is STALE: do not use it until {other} is \
+             back"
         )
     })
 }
@@ -183,8 +186,8 @@ fn differ(assignment: &Assignment, about: &str) -> Option<String> {
     let differs_kib = check.differs_kib.filter(|differs_kib| *differs_kib > 0)?;
     let names: Vec<_> = assignment.replicas().map(BoxName::as_str).collect();
     Some(format!(
-        "{about}: {differs_kib}K differ between the copies on {}, though each was written without an error: look for a disk that \
-         fails; the others get what differs from the box that you write into {about}/check",
+        "{about}: {differs_kib}K differ between the copies on {}, although no write failed: check for a \
+         failing disk, then write the name of the box with the correct data into {about}/check",
         names.join(" ")
     ))
 }
@@ -199,8 +202,8 @@ fn waited_for(view: &View, assignment: &Assignment, about: &str) -> Option<Strin
         if undecided && copy.blocker().is_none() {
             let remove = advised(view, Wish::RemoveBox(name.clone()), format!("rmdir nodes/{name}"));
             return Some(format!(
-                "{about}: its copy on {name} is not recreated: without a third vote, that copy may have newer writes; bring \
-                 {name} back; if it is gone for good: {remove}"
+                "{about}: its copy on {name} is not recreated: the volume has no third quorum vote, so \
+                 that copy may have newer writes; bring {name} back; if it is permanently lost: {remove}"
             ));
         }
         let choices = last_copy::choices(view, assignment).join("; or: ");
@@ -209,12 +212,16 @@ fn waited_for(view: &View, assignment: &Assignment, about: &str) -> Option<Strin
                 format!("it is in use there; start holdfast on {name}, or switch {name} off")
             }
             Blocker::InUse => format!(
-                "it counts as used there; if {name} will stay off: echo secondary > {about}/on/{name}/role"
+                "it has the Primary role there; if {name} will stay off: echo secondary > \
+                 {about}/on/{name}/role"
             ),
             Blocker::Last if copy.went_away_ahead() && !choices.is_empty() => format!(
-                "the others may lack its latest writes; bring {name} back; if it is permanently lost, to discard them: {choices}"
+                "the others may lack its latest writes; bring {name} back; if it is permanently lost, \
+                 continue without those writes: {choices}"
             ),
-            Blocker::Last | Blocker::Voted => format!("the others may lack what is in it; bring {name} back"),
+            Blocker::Last | Blocker::Voted => {
+                format!("the other copies may lack its data; bring {name} back")
+            }
             Blocker::RunsOn | Blocker::Unborn | Blocker::Broken => return None,
         };
         Some(format!("{about}: its copy on {name} is not recreated: {why}"))
@@ -228,15 +235,16 @@ fn waits_for_close(view: &View, volume: &Volume, assignment: &Assignment, about:
         .is_some_and(|copy| copy.is_homeless() && !copy.has_disk() && copy.has_another())
     {
         return Some(format!(
-            "{about}: its lost copy is recreated only on {on}, since the volume is in use there: plug a blank disk into {on}; or unmount it, \
-             then echo secondary > {about}/on/{on}/role"
+            "{about}: its lost copy can be recreated only on {on}, since the volume is in use there: plug \
+             a blank disk into {on}; or unmount it, then echo secondary > {about}/on/{on}/role"
         ));
     }
     let waits = assignment.replicas().count() > 1 && spare(view, volume, assignment).all(|name| name == on);
     let waits = waits && spare(view, volume, assignment).next().is_some();
     waits.then(|| {
         format!(
-            "{about}: its copy on {on} is to go, and is in use there: unmount it, then echo secondary > {about}/on/{on}/role"
+            "{about}: its copy on {on} cannot be removed while it is in use there: unmount it, then echo \
+             secondary > {about}/on/{on}/role"
         )
     })
 }
@@ -249,34 +257,32 @@ fn sentence(view: &View, assignment: Option<&Assignment>, about: &str, state: &S
         State::Failed(why) if assignment.is_none() => Some(format!("{about}: it was not cloned: {why}")),
         State::Wedged(_) | State::Failed(_) => None,
         State::Degraded(why) if assignment.is_some_and(|a| split_pair(&view.world(), a).is_some()) => {
-            Some(format!("{about}: degraded: {why}; it can be used, and is not mirrored between them"))
+            Some(format!("{about}: degraded: {why}; it is usable, but not replicated between them"))
         }
         State::Degraded(why) => Some(format!(
-            "{about}: degraded: {why}; it can be used, with fewer copies than asked: {}",
+            "{about}: degraded: {why}; it is usable, with fewer copies than requested: {}",
             assignment
                 .and_then(|a| network::closed_port(view, a))
                 .as_deref()
-                .unwrap_or("bring back what is missing, or see that another box has room for it")
+                .unwrap_or("bring back the missing box or disk, or provide space on another box")
         )),
         State::Stopped(why) => {
             if let Some(asleep) = assignment.and_then(|assignment| sleeping(view, assignment)) {
-                return Some(format!(
-                    "{about}: stopped: {why}; a copy is there, and is to be brought up: {asleep}"
-                ));
+                return Some(format!("{about}: stopped: {why}; a copy exists but is inactive: {asleep}"));
             }
             if view.is_early {
                 return Some(format!("{about}: stopped: {why}; {EARLY}"));
             }
             let choices = match assignment.filter(|a| !a.is_meta()) {
                 Some(a) => last_copy::choices(view, a),
-                None => vec!["holdfast takeover on a box that is left".to_owned()],
+                None => vec!["holdfast takeover on a surviving box".to_owned()],
             };
             let way_out = match choices.is_empty() {
-                true => "no box has a copy that can be chosen now".to_owned(),
-                false => format!("if that is gone for good: {}", choices.join("; or: ")),
+                true => "no reachable box has a copy to recover from".to_owned(),
+                false => format!("if that is permanently lost: {}", choices.join("; or: ")),
             };
             Some(format!(
-                "{about}: stopped: {why}; it cannot be used before what is missing is back; {way_out}"
+                "{about}: stopped: {why}; it is unusable until the missing box or disk is back; {way_out}"
             ))
         }
     }
@@ -297,10 +303,10 @@ fn kept(view: &View, assignment: &Assignment, about: &str) -> Vec<Problem> {
         let order =
             world.left_behind(assignment, removal).and_then(|_| last_copy::only(view, assignment, on));
         let cause = order.is_some().then(|| Cause::KeptCopy(assignment.id.clone(), on.clone()));
-        let order = order.map(|order| format!(", or go on with this one, which may be old: {order}"));
+        let order = order.map(|order| format!(", or continue with this one, which may be stale: {order}"));
         let text = format!(
-            "{about}: {on} keeps the copy that it is to remove, which may be the last: no other is known to be UpToDate; bring \
-             that on {} back{}",
+            "{about}: {on} keeps the copy that is due for removal, because no other is known to be \
+             UpToDate; bring back the copy on {}{}",
             others(),
             order.unwrap_or_default()
         );
@@ -320,35 +326,35 @@ fn frozen(view: &View, assignment: &Assignment, about: &str) -> Vec<String> {
         let lost = view.all_current().filter(|(_, report)| for_other(report)).count() >= majority(members);
         if resource.is_frozen_by("fencing") && lost {
             return Some(format!(
-                "{about}: frozen on {name}: most boxes take the copy on {other} for the one that counts; what was on its way \
-                 on {name} fails"
+                "{about}: frozen on {name}: a majority of boxes chose to continue with the copy on \
+                 {other}, so pending I/O on {name} will fail"
             ));
         }
         if resource.is_frozen_by("fencing") && !view.intent.with_leaving(assignment).legs.contains_key(name) {
             return Some(format!(
-                "{about}: frozen on {name}, whose copy was given up: pending I/O there fails as soon as another copy \
-                 is good"
+                "{about}: frozen on {name}, whose copy was evicted: pending I/O there fails as soon as \
+                 another copy is UpToDate"
             ));
         }
         if resource.is_frozen_by("fencing") && !assignment.fenced {
             let how = match assignment.is_meta() {
                 true if view.alive.contains(other) => format!("the copy on {other} is up again"),
-                true => format!("{other} is back; if it is gone for good: holdfast takeover on {name}"),
-                false => format!("{name} hears of a leader, or {other} is back"),
+                true => format!("{other} is back; if it is permanently lost: holdfast takeover on {name}"),
+                false => format!("{name} reaches a leader, or {other} is back"),
             };
             return Some(format!(
-                "{about}: frozen on {name}, since {other} is lost and the boxes do not vote about it yet: I/O resumes as soon as \
-                 {how}"
+                "{about}: frozen on {name}, since {other} is lost and majority-based fencing is not \
+                 enabled for this resource yet: I/O resumes as soon as {how}"
             ));
         }
         if resource.is_frozen_by("fencing") {
             let order = match assignment.is_meta() && !view.alive.contains(other) {
-                true => format!("; if it is gone for good: holdfast takeover on {name}"),
+                true => format!("; if it is permanently lost: holdfast takeover on {name}"),
                 false => String::new(),
             };
             return Some(format!(
-                "{about}: frozen on {name}, since {other} is lost: I/O resumes as soon as {} of the {members} boxes are there \
-                 and agree, or {other} is back{order}",
+                "{about}: frozen on {name}, since {other} is lost: I/O resumes as soon as {} of the \
+                 {members} boxes are reachable and agree, or {other} is back{order}",
                 majority(members)
             ));
         }
@@ -356,8 +362,8 @@ fn frozen(view: &View, assignment: &Assignment, about: &str) -> Vec<String> {
             assignment.fenced && device.disk == DiskState::Diskless && linked_disk(resource).is_none();
         apart.then(|| {
             format!(
-                "{about}: {name} has let go of its copy, which may lack what was written on {other}: whoever has the device \
-                 open on {name} gets errors; close it there (unmount it), then the copy comes back by itself"
+                "{about}: {name} has detached its copy, which may lack writes made on {other}, so I/O on \
+                 {name} fails; unmount or close the device there, and the copy resyncs automatically"
             )
         })
     };
@@ -370,8 +376,8 @@ fn split_meta(view: &View, meta: &Assignment) -> Option<String> {
     let mut others = meta.replicas().filter(|name| *name != leader);
     let other = others.find(|other| are_split(&view.world(), meta, leader, other))?;
     Some(format!(
-        "the cluster's own state: split brain: {leader} leads, and {other} has commits that {leader} may lack; its copy is made \
-         anew: if this stays, see `errors`"
+        "the cluster's own state: split brain: {leader} leads, and {other} has commits that {leader} may \
+         lack; that copy is being recreated; if this persists, see `errors`"
     ))
 }
 
@@ -383,8 +389,8 @@ fn unsure(view: &View, assignment: &Assignment, about: &str) -> Option<String> {
     let unsure: Vec<_> = unsure.map(|(name, _)| name.as_str()).collect();
     (!unsure.is_empty()).then(|| {
         format!(
-            "{about}: whom these boxes have voted for is not known, since their own store is new: {}; they vote again when both \
-             copies are there and connected",
+            "{about}: whom these boxes ({}) chose as holder of the current copy is unknown, because their \
+             local store was recreated; reconnect both copies to let them vote again",
             unsure.join(", ")
         )
     })
@@ -403,22 +409,23 @@ fn split(view: &View, assignment: &Assignment, about: &str) -> Option<String> {
         };
         let choice = |kept, dropped| match view.alive.contains(kept) {
             true => format!("`echo only {kept} > {about}/check` {}", drops(dropped)),
-            false => format!("keeping the copy on {kept} needs that box back first"),
+            false => format!("to keep the copy on {kept}, bring that box back first"),
         };
         let nine = [one, other].iter().any(|on| view.world().drbd(on).is_some_and(|drbd| drbd.is_9()));
         let role =
             if nine { String::new() } else { format!(", and echo secondary > {about}/on/BOX/role for it") };
         return Some(format!(
-            "{about}: split brain: {one} and {other} each have writes that the other lacks; choose whose to drop, save what you \
-             need from there and unmount it{role}: {}, {}",
+            "{about}: split brain: {one} and {other} each have writes that the other lacks; choose the \
+             copy to discard, save what you need from it, and unmount it{role}: {}, {}",
             choice(one, other),
             choice(other, one)
         ));
     }
     Some(format!(
-        "{about}: split brain: {one} and {other} each have writes that the other lacks; choose whose to drop, and there run \
-         `systemctl stop holdfast; drbdadm disconnect {res}; drbdadm secondary {res}; drbdadm connect --discard-my-data {res}`, \
-         on the other `drbdadm connect {res}`, and start holdfast again when it is connected; see docs/recovery.md",
+        "{about}: split brain: {one} and {other} each have writes that the other lacks; on the box whose \
+         changes you discard, run `systemctl stop holdfast; drbdadm disconnect {res}; drbdadm secondary \
+         {res}; drbdadm connect --discard-my-data {res}`, on the other `drbdadm connect {res}`, and start \
+         holdfast again when it is connected; see docs/recovery.md",
         res = assignment.resource
     ))
 }

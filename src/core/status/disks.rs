@@ -35,24 +35,27 @@ pub(super) fn handed_over(view: &View) -> Vec<Problem> {
             Some(Standing::Unfit(why)) if disk.is_some_and(|disk| disk.standing == Standing::hidden()) => {
                 let (which, concerned) = (wish.which(), concerned(view, wish, pool));
                 format!(
-                    "{place} ({which}) of pool {pool}{concerned} cannot be used: {why}; let LVM have it again"
+                    "{place} ({which}) of pool {pool}{concerned} cannot be used: {why}; allow the disk in \
+                     those filters"
                 )
             }
             Some(Standing::Unfit(why)) => format!(
-                "{place} ({}) of pool {pool} fails: {why}{}; {}: {none}{}; then put another in its place",
+                "{place} ({}) of pool {pool} fails: {why}{}; {}: {none}{}; then replace the disk",
                 wish.which(),
                 concerned(view, wish, pool),
                 when_to_give_up(view, &wish.on, pool),
                 instead(view, &wish.on, pool),
             ),
             Some(Standing::Claimed(there)) if there != pool => format!(
-                "{place} was handed to pool {pool} as pool {there} took it: to leave it there, echo {there} > {place}/pool; else \
-                 {none}, and when its state is blank, \"{pool}\" again"
+                "{place} was handed to pool {pool}, but pool {there} claimed it first: to leave it there, \
+                 echo {there} > {place}/pool; otherwise {none}, wait until its state is blank, and write \
+                 \"{pool}\" again"
             ),
             Some(Standing::Foreign(_)) if wish.wipe.is_none() && is_zfs(pool) && !has(&wish.on, pool) => {
                 format!(
-                    "{place} of pool {pool}{} is in no zpool that works: with all its disks plugged in, run there: modprobe zfs; \
-                 zpool import {1} || zpool clear {1}; if the zpool is lost: {none}",
+                    "{place} of pool {pool}{} is not in a working zpool: with all its disks plugged in, \
+                     run there: modprobe zfs; zpool import {1} || zpool clear {1}; if the zpool is lost: \
+                     {none}",
                     concerned(view, wish, pool),
                     view.intent.vg_name(pool),
                 )
@@ -65,10 +68,11 @@ pub(super) fn handed_over(view: &View) -> Vec<Problem> {
                         .is_none()
                         .then(|| Cause::ForeignDisk(wish.on.clone(), wish.name.clone()));
                     format!(
-                        "{place} was handed to pool {pool} and is not in it yet: {standing}; to do without it: {none}"
+                        "{place} was handed to pool {pool} but cannot be added yet: {standing}; to cancel: \
+                         {none}"
                     )
                 }
-                None => format!("{place} was handed to pool {pool} and is not in it yet: {standing}"),
+                None => format!("{place} was handed to pool {pool} but has not been added yet: {standing}"),
             },
             None => format!(
                 "{place} ({}) of pool {pool} is missing{}: plug it in again; if it is permanently lost: {none}{}",
@@ -100,7 +104,7 @@ fn when_to_give_up(view: &View, on: &BoxName, pool: &PoolName) -> &'static str {
     {
         "other boxes have all of its data, so release it"
     } else {
-        "if nothing on it is needed"
+        "if its data is not needed"
     }
 }
 
@@ -111,7 +115,7 @@ fn instead(view: &View, on: &BoxName, pool: &PoolName) -> String {
     let is_spare = |disk: &Disk| disk.standing == Standing::Blank && disk.ails.is_none() && !is_wished(disk);
     let spare = disks.into_iter().flatten().find(|(_, disk)| is_spare(disk));
     spare.map_or_else(String::new, |(name, _)| {
-        format!(", and for {name}, which is blank: echo {pool} > nodes/{on}/disks/{name}/pool")
+        format!(", and to add the blank disk {name}: echo {pool} > nodes/{on}/disks/{name}/pool")
     })
 }
 
@@ -123,19 +127,21 @@ pub fn waits_for(view: &View, on: &BoxName, pool: &PoolName, disk: &Disk) -> Opt
     }
     world.misses_disk(on, report, pool).then(|| match world.awaited_disk(on, report, pool) {
         Some(wish) if world.is_plugged_in(wish) => format!(
-            "the pool cannot use {0} ({1}) here: if nothing on it is needed: {2}",
+            "the pool cannot use {0} ({1}) here: if its data is not needed: {2}",
             wish.name,
             wish.which(),
             give_up(view, wish)
         ),
         Some(wish) => format!(
-            "the pool misses {0} ({1}) here: plug that in again; if it is permanently lost: {2}",
+            "the pool is missing {0} ({1}) here: reconnect that disk; if it is permanently lost: {2}",
             wish.name,
             wish.which(),
             give_up(view, wish)
         ),
-        None => "the pool misses a disk here, and accepts no new disk until the lost copies are recreated"
-            .to_owned(),
+        None => {
+            "the pool is missing a disk here, and accepts no new disk until the lost copies are recreated"
+                .to_owned()
+        }
     })
 }
 

@@ -31,8 +31,8 @@ use crate::core::{
 };
 
 /// How the line ends that asks for an order though no box is away.
-const NO_MAJORITY: &str = "all boxes are there, and no copy of the cluster store gets a majority; writes are refused; \
-    plug in what disks are missing, or: `holdfast takeover` on this box";
+const NO_MAJORITY: &str = "all boxes are reachable, but no copy of the cluster store has a majority; writes are refused; \
+     reconnect any missing disks, or run `holdfast takeover` on this box";
 
 /// The text of each of the [`problems`].
 pub fn health(view: &View) -> Vec<String> {
@@ -102,7 +102,9 @@ fn without_vote(view: &View) -> impl Iterator<Item = String> {
     let legs = even.filter(|a| !a.is_meta()).flat_map(|a| Replica::all(&view.world(), a));
     legs.filter(|leg| leg.leg.had_copy && leg.is_in_use()).map(|leg| {
         format!(
-            "volumes/{}: {1} has used it since its copy left, and breaks no tie, so the volume stops if a copy is lost: unmount it there for a minute, or mv a copy back to {1}",
+            "volumes/{}: {1} has kept the volume open after its copy moved away, so it cannot act as \
+             tie-breaker yet. The volume stops if a copy is lost: unmount it there for a minute, or mv a \
+             copy back to {1}",
             leg.a.name(),
             leg.on
         )
@@ -115,16 +117,18 @@ fn not_emptied(view: &View) -> impl Iterator<Item = Problem> {
     let leaving = intent.members.values().filter(|it| it.leaving && view.alive.contains(&it.name));
     leaving.filter_map(move |Member { name, .. }| {
         let what = match intent.trash.iter().find(|(_, it)| it.assignment.legs.contains_key(name)) {
-            Some((label, _)) => format!("trash/{label}: restore that, or rmdir trash/{label}"),
+            Some((label, _)) => format!("trash/{label}: restore it, or rmdir trash/{label}"),
             None => {
                 let mut there = intent.assignments.values().filter(|a| a.legs.contains_key(name));
                 let volume = &there.find_map(|a| intent.volume_of(a))?.name;
-                format!("volumes/{volume}: if this stays, unmount it there, or make room on another box")
+                format!("volumes/{volume}: if this persists, unmount it there, or free space on another box")
             }
         };
         Some(
-            Code::BoxNotEmpty
-                .at(format!("nodes/{name}"), format!("{name}: is being removed, and has a copy of {what}")),
+            Code::BoxNotEmpty.at(
+                format!("nodes/{name}"),
+                format!("{name}: is being removed, but still has a copy of {what}"),
+            ),
         )
     })
 }
@@ -133,11 +137,11 @@ fn third_box(view: &View) -> Option<String> {
     let two = view.intent.members.values().filter(|member| !member.leaving).count() == 2;
     let copies = view.intent.meta().map_or(0, |meta| meta.replicas().count());
     (two && view.removed.is_none()).then(|| match copies {
-        1 => "only one of the two boxes has a disk in a pool, and with it all that the cluster knows: give the other one, too, and \
-              add a third box: cat /cluster/token, and holdfast join TOKEN there"
+        1 => "only one of the two boxes has a disk in a pool, so the cluster store has a single copy: add a \
+             disk to the other box, and add a third box: cat /cluster/token, and holdfast join TOKEN there"
             .to_owned(),
-        _ => "two boxes have no majority: when one is gone, no other leads by itself. A third needs no disks: \
-              cat /cluster/token, and holdfast join TOKEN there"
+        _ => "two boxes have no majority when one fails, so the leader cannot fail over. Add a third box, \
+             which needs no disks: cat /cluster/token, and holdfast join TOKEN there"
             .to_owned(),
     })
 }
@@ -166,20 +170,25 @@ fn leader(view: &View) -> Option<Problem> {
         return problem(
             None,
             format!(
-                "no leader: {last} led last; writes are refused until the cluster store is up again; its state there: {why}"
+                "no leader: {last} was the last leader; writes are refused until the cluster store is up \
+                 again: {why}"
             ),
         );
     }
     if view.is_early {
-        return problem(None, format!("no leader: {last} led last; writes are refused for now; {EARLY}"));
+        return problem(
+            None,
+            format!("no leader: {last} was the last leader; writes are refused for now; {EARLY}"),
+        );
     }
     let drbd = view.all_current().find_map(|(_, report)| report.drbd_version);
     if let Some((side, voters)) = view.intent.meta().and_then(|meta| voted_for_away(&view.world(), meta)) {
         return problem(
             Some(Cause::LeaderLost),
             format!(
-                "no leader: {} voted for the copy of the cluster store on {side}, which is away and may have commits that the others \
-             lack; writes are refused until {side} is back; if it is permanently lost: `holdfast takeover` on a box with a copy",
+                "no leader: {} voted to continue with the copy of the cluster store on {side}, but that \
+                 box is unreachable and may have commits that the others lack; writes are refused until \
+                 {side} is back; if it is permanently lost: `holdfast takeover` on a box with a copy",
                 voters.iter().map(|name| name.as_str()).collect::<Vec<_>>().join(" ")
             ),
         );
@@ -188,44 +197,48 @@ fn leader(view: &View) -> Option<Problem> {
         // Votes are divided (8.4), or too many copies lack their disks.
         let all_there = view.intent.members.keys().all(|name| view.alive.contains(name));
         if all_there && view.can_take_over() {
-            return problem(Some(Cause::NoMajority), format!("no leader: {last} led last; {NO_MAJORITY}"));
+            return problem(
+                Some(Cause::NoMajority),
+                format!("no leader: {last} was the last leader; {NO_MAJORITY}"),
+            );
         }
         if is_elected_now(view) {
             return problem(
                 None,
                 format!(
-                    "no leader: {last} led last; writes are refused until the boxes have made one of them the leader, which takes some \
-                 seconds; if this stays, see health on each box"
+                    "no leader: {last} was the last leader; writes are refused during the election, which \
+                     takes a few seconds; if this persists, see health on each box"
                 ),
             );
         }
         let boxes = if view.intent.meta().is_some_and(|meta| meta.fenced) {
             "boxes"
         } else {
-            "boxes with the cluster's own store"
+            "boxes with the cluster store"
         };
         return problem(
             None,
             format!(
-                "no leader: {last} led last; writes are refused until most of the {boxes} reach each other"
+                "no leader: {last} was the last leader; writes are refused until a majority of the {boxes} \
+                 is connected"
             ),
         );
     }
     let text = if view.me.as_ref() == Some(last) {
         format!(
-            "no leader: {last}, this box, has not opened the cluster's state yet; writes are refused until it has; without \
-             the other copy it waits half a minute; if this stays, see `journalctl -u holdfast`, and `holdfast takeover` on a box \
-             that can"
+            "no leader: {last} (this box) has not opened the cluster store yet, so writes are refused; it \
+             waits up to 30 seconds for the other copy; if this persists, see `journalctl -u holdfast`, or \
+             run `holdfast takeover` on a box with a copy"
         )
     } else if view.alive.contains(last) {
         format!(
-            "no leader: {last} led last or is to lead, and does not; writes are refused until it does; if this stays: `holdfast \
-             takeover` on a box that can"
+            "no leader: {last} is the previous or designated leader, but has not taken up that role, so \
+             writes are refused; if this persists: `holdfast takeover` on a box with a copy"
         )
     } else {
         format!(
-            "no leader: {last} holds the cluster store and is unreachable; writes are refused until it is back; if it is gone \
-             for good: `holdfast takeover` on a box that is left"
+            "no leader: {last} holds the cluster store and is unreachable; writes are refused until it is \
+             back; if it is permanently lost: `holdfast takeover` on a surviving box"
         )
     };
     problem(Some(Cause::LeaderLost), text)
@@ -243,7 +256,8 @@ fn away(view: &View) -> impl Iterator<Item = Problem> {
     let text = |member: &Member| {
         if member.public_key.is_empty() {
             return format!(
-                "{}: has to join again, since the stores were lost: `holdfast join TOKEN --rebuild` there (cat /cluster/token)",
+                "{}: has to join again, since the cluster store was lost and rebuilt: `holdfast join TOKEN \
+                 --rebuild` there (cat /cluster/token)",
                 member.name
             );
         }
@@ -260,7 +274,8 @@ fn away(view: &View) -> impl Iterator<Item = Problem> {
             );
         }
         format!(
-            "{}: away; see that it has power, that holdfast runs there and that {} answers on port {PEER_PORT}{}",
+            "{}: away; check that it has power, that holdfast runs there and that {} answers on port \
+             {PEER_PORT}{}",
             member.name,
             member.address,
             what_follows(view, member)
@@ -284,14 +299,17 @@ fn what_follows(view: &View, member: &Member) -> String {
         return String::new();
     }
     let names: Vec<_> = stay.iter().map(|copy| copy.a.name()).collect();
-    let but = if stay.is_empty() { String::new() } else { format!(" (but not of {})", names.join(", ")) };
+    let but =
+        if stay.is_empty() { String::new() } else { format!(" (except those of {})", names.join(", ")) };
     match view.gives_up_s.get(name) {
         _ if member.given_up && (removes || !anew.is_empty()) => format!(
-            "; its copies{but} are recreated on other boxes where there is room, and it deletes its old copies when it is back"
+            "; its copies{but} are recreated on other boxes where there is space, and it deletes its old \
+             copies when it is back"
         ),
         None if member.duty == Duty::Away => {
             format!(
-                "; its copies are not replaced meanwhile, since its duty is away: echo active > nodes/{name}/duty ends that"
+                "; its copies are not replaced while its duty file is set to `away`; to allow that: echo \
+                 active > nodes/{name}/duty"
             )
         }
         Some(_) if anew.is_empty() && !stay.is_empty() => {
@@ -328,27 +346,43 @@ fn box_problems(view: &View, name: &BoxName, report: &Report, lines: &mut Vec<Pr
     for (disk, facts) in report.disks.known().into_iter().flatten() {
         let Some(why) = Some(facts).filter(claimed).and_then(|disk| disk.ails.as_ref()) else { continue };
         let place = format!("nodes/{name}/disks/{disk}");
-        lines.push(Code::DiskFailing.at(&place, format!(
-            "{place} ({}) is about to fail: {why}{}; nothing new is put on it; plug another into {name}, then echo none > \
-             {place}/pool moves what is on it",
-            DiskWish::of(name.clone(), disk.clone(), facts, None).which(),
-            lying_on(view, report, &facts.device)
-        )));
+        lines.push(Code::DiskFailing.at(
+            &place,
+            format!(
+                "{place} ({}) is about to fail: {why}{}; no new data is placed on it; plug another into \
+             {name}, then move the data with echo none > {place}/pool",
+                DiskWish::of(name.clone(), disk.clone(), facts, None).which(),
+                lying_on(view, report, &facts.device)
+            ),
+        ));
     }
     match &report.vgs {
         Known::Unknown(why) => {
-            lines.push(Code::BoxUnreadable.at(&path, format!("{name}: its volume groups cannot be read: {}", one_line(why))));
-        }
-        Known::Known(vgs) => lines.extend(vgs.iter().filter(|(_, vg)| vg.missing_pvs > 0).map(|(pool, vg)| {
-            let is_there = view.world().awaited_disk(name, report, pool).is_some_and(|wish| view.world().is_plugged_in(wish));
-            let how = if is_there { "one is plugged in and cannot be used, see its line" } else { "put what was pulled out back in" };
-            let text = format!(
-                "{name}: pool {pool} misses {} of its disks: {how}; the lost copies are recreated where \
-                 another copy has all of it and there is room: after half a minute, or after heal-after if it went while the box was off",
-                vg.missing_pvs
+            lines.push(
+                Code::BoxUnreadable
+                    .at(&path, format!("{name}: its volume groups cannot be read: {}", one_line(why))),
             );
-            Code::PoolIncomplete.at(format!("{path}/pools/{pool}"), text)
-        })),
+        }
+        Known::Known(vgs) => {
+            lines.extend(vgs.iter().filter(|(_, vg)| vg.missing_pvs > 0).map(|(pool, vg)| {
+                let is_there = view
+                    .world()
+                    .awaited_disk(name, report, pool)
+                    .is_some_and(|wish| view.world().is_plugged_in(wish));
+                let how = if is_there {
+                    "one is connected but unusable (see that disk's problem)"
+                } else {
+                    "reconnect the missing disks"
+                };
+                let text = format!(
+                    "{name}: pool {pool} misses {} of its disks: {how}; lost copies are recreated from an \
+                 UpToDate copy if there is space: after 30 seconds, or after heal-after if the disk \
+                 vanished while the box was off",
+                    vg.missing_pvs
+                );
+                Code::PoolIncomplete.at(format!("{path}/pools/{pool}"), text)
+            }))
+        }
     }
     lines.extend(Code::FstabBroken.each(&path, mounts::never_mounted(view, name, report)));
 }

@@ -33,7 +33,7 @@ fn drbd(view: &View) -> Option<DrbdVersion> {
 fn why_down(view: &View, leg: &Replica<'_>) -> Option<String> {
     let resource = match sight(view, leg.a, leg.on) {
         Sight::There(resource) => resource,
-        Sight::Unknown(why) => return Some(format!("cannot be seen: {}", one_line(why))),
+        Sight::Unknown(why) => return Some(format!("cannot be read: {}", one_line(why))),
         Sight::Away | Sight::Absent => return Some("not in the kernel".to_owned()),
     };
     let Some(device) = resource.device() else { return Some("without a device".to_owned()) };

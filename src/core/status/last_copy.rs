@@ -33,7 +33,8 @@ pub(super) fn choices(view: &View, a: &Assignment) -> Vec<String> {
     let whole: Vec<_> = with(Left::Whole).map(BoxName::as_str).collect();
     if !whole.is_empty() {
         choices.push(format!(
-            "echo only BOX > volumes/{name}/check keeps the copy on BOX and discards newer writes (BOX: {})",
+            "echo only BOX > volumes/{name}/check, which keeps the copy on BOX and discards newer writes \
+             (BOX: {})",
             whole.join(" or ")
         ));
     }

@@ -66,13 +66,15 @@ pub(super) fn leg_state(view: &View, assignment: &Assignment, name: &BoxName) ->
     let is_awaited = || joins || leg.is_some_and(|leg| leg.is_awaited());
     let resource = match sight(view, assignment, name) {
         Sight::Away => return LegState::Bad(format!("{name} is away")),
-        Sight::Unknown(why) => return LegState::Unknown(format!("{name} does not know its replicas: {why}")),
+        Sight::Unknown(why) => {
+            return LegState::Unknown(format!("{name} cannot read the state of its replicas: {why}"));
+        }
         // It joins, and is about to be made.
         Sight::Absent if is_awaited() => {
             return LegState::Syncing(name.clone(), 0);
         }
         Sight::Absent if leg.is_some_and(|leg| leg.misses_disk()) => {
-            return LegState::Bad(format!("{name} misses the disk with its copy"));
+            return LegState::Bad(format!("{name} is missing the disk with its copy"));
         }
         Sight::Absent => return LegState::Bad(format!("{name} has no copy running")),
         Sight::There(resource) => resource,
@@ -133,7 +135,7 @@ fn unlinked(view: &View, assignment: &Assignment, name: &BoxName) -> Option<Stri
             // A change of state comes as several events: connected, and only then what has to be synced.
             Some(ConnectionState::Connected) => device
                 .is_none_or(|d| is_agreeing(d.replication))
-                .then(|| format!("{name} and {other} are finding out what to sync")),
+                .then(|| format!("{name} and {other} are preparing a resync")),
             Some(state) => Some(format!("{name} is not connected to {other}: {state}")),
             None => Some(format!("{name} is not connected to {other}")),
         }
@@ -219,7 +221,7 @@ pub fn check_words(view: &View, assignment: &Assignment) -> String {
     match running.next().map(|device| device.done_hundredths) {
         Some(Some(done)) => format!("{}%", done / 100),
         Some(None) => "begun".to_owned(),
-        None => "waits until all copies are there and connected".to_owned(),
+        None => "waits until all copies are connected".to_owned(),
     }
 }
 

@@ -35,14 +35,19 @@ fn sentence(view: &View, name: &BoxName, line: &FstabLine, harm: Harm) -> Option
         Harm::NotFound => {
             let device = if nr == 0 { "device".to_owned() } else { format!("devices/{nr}/device") };
             format!(
-                "by {}, which no boot finds: DRBD devices have no such links; write /cluster/volumes/{volume}/{device} there",
+                "by {}, which fails at boot because DRBD devices have no such links; use \
+                 /cluster/volumes/{volume}/{device} instead",
                 line.tag
             )
         }
-        Harm::Local => "without _netdev: to systemd it is a local disk, and only holdfast's generator keeps a boot from trying it \
-                        too early"
-            .to_owned(),
-        Harm::HoldsUpLogin => format!("without nofail: at a boot nobody can log in before {volume} can be opened"),
+        Harm::Local => {
+            "without _netdev, so systemd treats it as a local disk, and only holdfast's generator prevents \
+             a premature mount at boot"
+                .to_owned()
+        }
+        Harm::HoldsUpLogin => {
+            format!("without nofail, so logins are blocked at boot until {volume} can be opened")
+        }
     };
     let options = line.mended(Some(volume));
     Some(format!(

@@ -15,11 +15,13 @@ pub fn lacking(view: &View, name: &BoxName, report: &Report) -> Vec<String> {
     let Some(member) = view.intent.members.get(name) else { return Vec::new() };
     let line = |ip| {
         let how = match (member.address == ip, &view.leader) {
-            (true, None) => "if the boxes have new ones: holdfast readdress BOX=IP BOX=IP ...".to_owned(),
+            (true, None) => {
+                "if the boxes have new addresses: holdfast readdress BOX=IP BOX=IP ...".to_owned()
+            }
             (true, Some(_)) => format!("write another into nodes/{name}/address"),
             (false, _) => format!("write another into nodes/{name}/second-address"),
         };
-        format!("{name}: it does not have its address {ip}: see its network, or {how}")
+        format!("{name}: it does not have its address {ip}: check its network, or {how}")
     };
     report.lacks(member).into_iter().map(line).collect()
 }
@@ -32,7 +34,8 @@ pub fn changes_family(view: &View) -> Option<String> {
     // Where the last one without has left the cluster, any write ends it.
     let due = &members().find(|member| member.next_address.is_none()).unwrap_or(first).name;
     Some(format!(
-        "the boxes change to {family} when all have such an address, and need their old ones until then; next: echo ADDRESS > nodes/{due}/address"
+        "the boxes change to {family} once every box has an address of that family; keep the old addresses \
+         configured until then; next: echo ADDRESS > nodes/{due}/address"
     ))
 }
 
@@ -41,8 +44,8 @@ pub fn only_small(view: &View, name: &BoxName, report: &Report) -> Vec<String> {
     let all = view.intent.members.values().flat_map(|member| member.addresses().map(|ip| (&member.name, ip)));
     let line = |(other, ip)| {
         format!(
-            "{name}: small packets reach {other} at {ip} and large ones do not, so links hang: raise the MTU of what is between them, \
-             or lower it on both (ip link set DEVICE mtu BYTES)"
+            "{name}: small packets reach {other} at {ip} but large ones do not, so connections hang: raise \
+             the MTU of the network between them, or lower it on both (ip link set DEVICE mtu BYTES)"
         )
     };
     all.filter(|(_, ip)| report.only_small.contains(ip)).map(line).collect()
@@ -59,7 +62,7 @@ pub fn closed_port(view: &View, a: &Assignment) -> Option<String> {
     let (one, other) = copies().find_map(|one| {
         Some((one.on, copies().find(|other| seeks(&one, other) && seeks(other, &one))?.on))
     })?;
-    Some(format!("if this stays, see that TCP port {} is open between {one} and {other}", a.port))
+    Some(format!("if this persists, check that TCP port {} is open between {one} and {other}", a.port))
 }
 
 /// DRBD 9: a tie-breaker or a client runs, and is not connected to a good copy that runs, too. The volume's state
@@ -72,8 +75,9 @@ pub fn without_link(view: &View, a: &Assignment, about: &str) -> Option<String> 
         let is_apart = |copy: &Replica<'_>| leg.peer(copy).is_some_and(|peer| !peer.is_connected());
         let copy = Replica::copies(&world, a).find(|copy| is_apart(copy) && copy.is_up_to_date())?;
         Some(format!(
-            "{about}: {}, which has no copy, is not connected to {}, so one more fault may stop it; if this stays, see that TCP \
-             port {} is open between them, and `dmesg` on both",
+            "{about}: {}, which has no copy, is not connected to {}, so one more fault may stop the \
+             volume; if this persists, check that TCP port {} is open between them, and read `dmesg` on \
+             both",
             leg.on, copy.on, a.port
         ))
     })

@@ -39,7 +39,7 @@ pub fn lvs(view: &View) -> Vec<Problem> {
                 };
                 let id = &lv.id;
                 let text = format!(
-                    "{name}: LV {path} is {what} (id {id}); if nothing on it is needed, {first}{remove} there"
+                    "{name}: LV {path} is {what} (id {id}); if its data is not needed, {first}{remove} there"
                 );
                 let cause =
                     Cause::OrphanLv { on: name.clone(), id: id.clone(), file: file.map(str::to_owned) };
@@ -55,7 +55,8 @@ fn what_it_is(view: &View, on: &BoxName, lv: &Lv) -> Option<String> {
     let mut orders = view.intent.removals_of(&lv.id).map(|(_, order)| order);
     let Some(a) = view.intent.assignments.get(&lv.id) else {
         let is_kept = || view.intent.trash.values().any(|removed| removed.assignment.id == lv.id);
-        return (orders.next().is_none() && !is_kept()).then(|| "of no volume of this cluster".to_owned());
+        return (orders.next().is_none() && !is_kept())
+            .then(|| "not part of any volume of this cluster".to_owned());
     };
     let is_known = a.is_meta() || lv.life <= a.lives || a.legs.get(on).is_some_and(|leg| leg.life == lv.life);
     (!is_known && !orders.any(|order| &order.on == on)).then(|| {

@@ -54,7 +54,7 @@ fn kept(view: &View, volume: &Volume, a: &Assignment, about: &str) -> Option<Str
     let cause = forbidden(view, volume, a, lost)?;
     let what = match lost {
         Some(on) if homeless(on) => format!("{on} has no disk for its copy"),
-        Some(on) => format!("{on} is given up"),
+        Some(on) => format!("{on} was evicted"),
         // The volume's state says it.
         None if volume
             .place
@@ -68,17 +68,19 @@ fn kept(view: &View, volume: &Volume, a: &Assignment, about: &str) -> Option<Str
         None => "a copy is missing".to_owned(),
     };
     let (rule, remedy) = match view.intent.spread_of(volume).filter(|_| cause == Cause::Spread) {
-        Some(label) => (format!("no box with another {label} is left"), format!("echo box > {about}/spread")),
+        Some(label) => {
+            (format!("no box with a different {label} is available"), format!("echo box > {about}/spread"))
+        }
         None => {
             let change = VolumeChange { place: Some(Place::Auto), ..VolumeChange::default() };
             let wish = Wish::ChangeVolume(volume.name.clone(), change);
             (
-                format!("place names only {}", volume.place_text(" ")),
+                format!("its `place` setting allows only {}", volume.place_text(" ")),
                 advised(view, wish, format!("echo auto > {about}/place")),
             )
         }
     };
-    Some(format!("{about}: {what}, and {rule}: to have it made on another box: {remedy}"))
+    Some(format!("{about}: {what}, and {rule}: to create the copy on another box: {remedy}"))
 }
 
 /// A disk is being emptied, and the place that there was for a copy on it is gone.
@@ -117,8 +119,8 @@ fn outside(view: &View, volume: &Volume, a: &Assignment, about: &str) -> Option<
         && a.replicas().count() <= usize::from(view.intent.replicas_of(volume));
     (everywhere || !is_free(view, a, on)).then(|| {
         format!(
-            "{about}: its copy on {on} is not where place wants it ({}), and no other box may have it: change \
-             nodes/{on}/labels or {about}/place",
+            "{about}: its copy on {on} is not allowed by its `place` setting ({}), and no other box is \
+             eligible: change nodes/{on}/labels or {about}/place",
             volume.place_text(" ")
         )
     })
@@ -129,8 +131,8 @@ fn near(view: &View, volume: &Volume, assignment: &Assignment, about: &str) -> O
     let (intent, label) = (&view.intent, view.intent.spread_of(volume)?);
     if let Some(on) = assignment.replicas().find(|on| intent.label(on, label).is_none()) {
         return Some(format!(
-            "{about}: {on} has a copy and no label {label}, over which the copies are to be spread: echo {label}=VALUE > \
-             nodes/{on}/labels"
+            "{about}: {on} has a copy but lacks the label {label}, which the `spread` setting requires: \
+             echo {label}=VALUE > nodes/{on}/labels"
         ));
     }
     let pair = assignment.replicas().enumerate().find_map(|(at, one)| {
@@ -139,7 +141,7 @@ fn near(view: &View, volume: &Volume, assignment: &Assignment, about: &str) -> O
     });
     let ((other, one), value) = pair.and_then(|pair| Some((pair, intent.label(pair.1, label)?)))?;
     Some(format!(
-        "{about}: both {other} and {one} have the label {label}={value}: one copy moves as soon as a box with another {label} has \
-         room for it"
+        "{about}: both {other} and {one} have the label {label}={value}: one copy moves as soon as a box \
+         with another {label} has space for it"
     ))
 }

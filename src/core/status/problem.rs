@@ -88,7 +88,7 @@ codes! {
     NoLeader = "no-leader", Critical, "journalctl -u holdfast",
         "No box accepts requests.";
     DaemonDown = "daemon-down", Critical, "systemctl status holdfast",
-        "The tree cannot be read. Only hooks report this.";
+        "The tree of files in /cluster cannot be read. Only hooks report this.";
     BoxAway = "box-away", Critical, "ssh {name} systemctl status holdfast",
         "A box is unreachable.";
     BoxMaintenance = "box-maintenance", Warning, "cat {path}/duty",
@@ -114,11 +114,11 @@ codes! {
     DiskUnusable = "disk-unusable", Warning, "cat {path}/reason",
         "A pool's disk is missing, has failed or cannot be claimed.";
     PoolIncomplete = "pool-incomplete", Warning, "grep . nodes/{name}/disks/*/state",
-        "A pool misses a disk.";
+        "A pool is missing a disk.";
     PoolFull = "pool-full", Critical, "grep . volumes/*/snapshots/*/size",
         "A thin pool is full, and writes to its copies fail.";
     PoolNearlyFull = "pool-nearly-full", Warning, "cat {path}/free",
-        "A pool is fuller than its `warn`.";
+        "A pool's usage exceeds its `warn` threshold.";
     LvmMetadataFull = "lvm-metadata-full", Warning, "ssh {name} pvs -o +pv_mda_size",
         "LVM's metadata area is nearly full.";
     OrphanLv = "orphan-lv", Warning, "ssh {name} lvs -o +lv_tags",
@@ -126,11 +126,11 @@ codes! {
     StoreFull = "store-full", Warning, "ls trash",
         "The cluster store accepts no more records.";
     StoreDegraded = "store-degraded", Warning, "drbdadm status holdfast-meta",
-        "The cluster store lacks a copy, a link or a vote.";
+        "The cluster store lacks a copy, a connection or a quorum vote.";
     VolumeStopped = "volume-stopped", Critical, "cat {path}/status",
         "A volume cannot be used.";
     VolumeFrozen = "volume-frozen", Critical, "cat {path}/status",
-        "DRBD 8.4 holds or fails the Primary's I/O.";
+        "DRBD 8.4 has frozen or is failing the Primary's I/O.";
     SplitBrain = "split-brain", Critical, "echo only BOX_TO_KEEP > {path}/check",
         "Two copies have diverged.";
     CopiesDiffer = "copies-differ", Critical, "echo GOOD_BOX > {path}/check",
@@ -144,17 +144,17 @@ codes! {
     ServiceUnready = "service-unready", Warning, "cat {path}/status",
         "A box with a copy could not take the volume's service over.";
     VolumeDegraded = "volume-degraded", Warning, "cat {path}/status",
-        "A volume has fewer good copies than requested.";
+        "A volume has fewer UpToDate copies than requested.";
     SingleCopy = "single-copy", Warning, "cat {path}/status",
         "A replicated volume has one usable copy.";
     CopyMaybeStale = "copy-maybe-stale", Warning, "cat {path}/status",
-        "Without quorum, the other copy may be newer.";
+        "Without quorum, this box cannot tell whether the unreachable copy is newer than its own.";
     CopyBlocked = "copy-blocked", Warning, "cat {path}/status",
         "A copy cannot be created, replaced or removed yet.";
     CopyMisplaced = "copy-misplaced", Warning, "cat {path}/spec",
         "The placement rules cannot be met.";
     VoteMissing = "vote-missing", Warning, "cat {path}/status",
-        "A tie-breaker, client or voter does not take part.";
+        "A tie-breaker, client or voter is disconnected, or has lost its record of which copy is current.";
     SnapshotFailed = "snapshot-failed", Warning, "grep . {path}/snapshots/*/state",
         "A snapshot has failed or is unreadable.";
     RollbackFailed = "rollback-failed", Warning, "cat {path}/from",
@@ -168,7 +168,7 @@ codes! {
     DaemonNotice = "daemon-notice", Warning, "journalctl -u holdfast",
         "The daemon has something else to report, such as a repaired store.";
     QuorumAdvice = "quorum-advice", Advice, "cat status",
-        "Another vote would make the cluster safer.";
+        "Another vote for quorum (a third box or a tie-breaker) would make the cluster safer.";
     SystemAdvice = "system-advice", Advice, "cat health",
         "Check a kernel, clock, address, fstab or lvm.conf.";
     CapacityAdvice = "capacity-advice", Advice, "grep . nodes/*/pools/*/free",
@@ -176,7 +176,7 @@ codes! {
     ServiceAdvice = "service-advice", Advice, "cat health",
         "A service has no automatic failover, or has failed to start on a box.";
     SnapshotAdvice = "snapshot-advice", Advice, "cat health",
-        "A snapshot is forgotten, or a schedule keeps too few.";
+        "A thick snapshot is old, or a schedule keeps too few.";
 }
 
 impl Code {

@@ -91,8 +91,9 @@ fn metadata_areas(view: &View, percents: impl RangeBounds<u8>) -> impl Iterator<
     vgs.filter_map(move |(on, (pool, vg))| {
         let percent = vg.metadata_percent.filter(|percent| percents.contains(percent))?;
         let text = format!(
-            "{on}: LVM's metadata area of pool {pool} is {percent}% used, and at 100% no copy or snapshot can be created: \
-             remove snapshots, or take each disk for which `pvs -o +pv_mda_size` shows 1020k out of the pool and add it again"
+            "{on}: LVM's metadata area of pool {pool} is {percent}% used, and at 100% no copy or snapshot \
+             can be created: remove snapshots, or enlarge the area by removing and re-adding each disk \
+             that shows 1020k in `pvs -o +pv_mda_size`"
         );
         Some(Code::LvmMetadataFull.at(format!("nodes/{on}/pools/{pool}"), text))
     })
@@ -117,7 +118,8 @@ fn full(Part { on, pool, vg, idle, room }: &Part<'_>) -> Option<String> {
     let percent =
         (used * 100).checked_div(vg.size.bytes().into()).filter(|percent| *percent >= limit.into())?;
     Some(format!(
-        "{on}: pool {0} is {percent}% full, {1} are left: plug another disk in, or move a copy away; pools/{0}/warn sets the limit",
+        "{on}: pool {0} is {percent}% full, {1} are left: add a disk, or move a copy away; pools/{0}/warn \
+         sets the limit",
         pool.name,
         room.about()
     ))
@@ -138,7 +140,8 @@ fn fills(view: &View, Part { on, pool, room, .. }: &Part<'_>) -> Option<String> 
     let left_days = room.bytes().saturating_mul(7).checked_div(bytes)?.saturating_add(1);
     (days.len() > 1 && left_days <= SOON_DAYS).then(|| {
         format!(
-            "{on}: pool {} will be full within {left_days}d: its volumes grew by {} in the last week, and {} are left; plug another disk in",
+            "{on}: pool {} will be full within {left_days}d: its volumes grew by {} in the last week, and \
+             {} are left; add a disk",
             pool.name,
             Size(bytes).about(),
             room.about()
@@ -180,6 +183,10 @@ fn unhealed(view: &View, parts: &[Part<'_>], lost: &BoxName) -> Option<String> {
         stuck.splice(NAMED.., ["..."]);
     }
     (!stuck.is_empty()).then(|| {
-        format!("if {lost} were lost, no other box would have room for its copies of {}: plug more disks into the others", stuck.join(", "))
+        format!(
+            "if {lost} were lost, no other box would have space for its copies of {}: plug more disks into \
+             the others",
+            stuck.join(", ")
+        )
     })
 }

@@ -152,10 +152,10 @@ pub(super) fn problems(view: &View, volume: &Volume) -> Vec<Problem> {
 fn remedy(view: &View, a: &Assignment, about: &str) -> String {
     let remedy = obstacles(view, a).into_iter().find_map(|(on, why)| match why {
         Obstacle::Unguarded(other) => Some(format!(
-            "; if {other} is off and has no newer data, write none, and then {on}, into {about}/serve-on"
+            "; if {other} is off and has no newer data, write `none` and then `{on}` into {about}/serve-on"
         )),
         Obstacle::Newer(other) => Some(format!("; bring {other} back")),
-        Obstacle::InUse(_) => Some("; if this stays, close it there".to_owned()),
+        Obstacle::InUse(_) => Some("; if this persists, close it there".to_owned()),
         _ => None,
     });
     remedy.unwrap_or_default()
@@ -174,7 +174,7 @@ pub(super) fn advice(view: &View, volume: &Volume) -> Option<Problem> {
             format!("cannot fail over with one copy: echo 2 > {about}/replicas")
         }
         _ if view.intent.members.len() < 3 => {
-            "has planned moves only: automatic failover needs a third box".to_owned()
+            "can only be moved manually: automatic failover needs a third box".to_owned()
         }
         _ if view
             .intent

@@ -62,10 +62,10 @@ fn clashes(view: &View, name: &BoxName, setup: &Setup) -> Vec<String> {
     let found = view.intent.assignments.values().filter_map(|a| Some((a, setup.foreign.clash(a)?)));
     let here = found.filter(|(a, _)| a.legs.contains_key(name) || a.is_meta() || is_client(a));
     here.map(|(a, what)| {
-        let anew = if a.born { "" } else { ", or rmdir the volume and make it again" };
+        let anew = if a.born { "" } else { ", or rmdir the volume and recreate it" };
         format!(
-            "{name}: something else there has the {what} that {} needs: find it (drbdadm dump, drbdsetup show, ss -ltnp) and give \
-             it another{anew}",
+            "{name}: something else there has the {what} that {} needs: find it (drbdadm dump, drbdsetup \
+             show, ss -ltnp) and change it{anew}",
             a.name()
         )
     })
@@ -78,14 +78,15 @@ fn kernel(view: &View, name: &BoxName, setup: &Setup) -> Option<String> {
     let has = match next.drbd {
         None => "no DRBD module".to_owned(),
         Some(generation) if (generation == 9) == now.is_9() => return None,
-        Some(generation) => format!("DRBD {generation}, and {now} runs"),
+        Some(generation) => format!("DRBD {generation}, but {now} is running"),
     };
     let how = if now.is_9() {
         format!("install its headers, then dkms autoinstall -k {release}")
     } else {
         format!("see modinfo -k {release} drbd")
     };
-    let when = if view.alive.contains(name) { "before it reboots" } else { "if that is why it is away" };
+    let when =
+        if view.alive.contains(name) { "before it reboots" } else { "if that is why the box is unreachable" };
     Some(format!("{name}: its newest kernel {release} has {has}; {when}, {how}"))
 }
 
@@ -94,16 +95,16 @@ fn faulty_drbd(view: &View) -> Option<String> {
         Some((name, report.drbd_version.filter(|drbd| drbd.misses_generations())?))
     })?;
     Some(format!(
-        "{name} runs DRBD {drbd}, which can take an old copy for a good one in volumes with three copies or more: install \
-         9.2.19, or 9.3.3 or newer, on each box that has it"
+        "{name} runs DRBD {drbd}, which can mistake a stale copy for UpToDate in volumes with three copies \
+         or more: install 9.2.19, or 9.3.3 or newer, on each box that has it"
     ))
 }
 
 fn guests(name: &BoxName, setup: &Setup) -> Option<String> {
     setup.lvm_sees_guests.then(|| {
         format!(
-            "{name}: its LVM can activate volume groups that guests make in volumes, and then holds these open: put \
-             \"r|^/dev/drbd|\" first into global_filter in /etc/lvm/lvm.conf there"
+            "{name}: its LVM can activate volume groups that guests create inside volumes, which keeps \
+             those volumes open: put \"r|^/dev/drbd|\" first into global_filter in /etc/lvm/lvm.conf there"
         )
     })
 }
@@ -114,8 +115,8 @@ fn clocks(view: &View) -> Option<String> {
     let apart_s = Some(late_s - early_s).filter(|apart_s| *apart_s > CLOCKS_APART_S)?;
     let unit_s = [86_400, 3_600].into_iter().find(|unit_s| apart_s >= 2 * unit_s).unwrap_or(60);
     Some(format!(
-        "the clock of {late} is about {} ahead of that of {early}: volumes do not mind, but the times in errors and trash are \
-         wrong; see timedatectl on both",
+        "the clock of {late} is about {} ahead of that of {early}: volumes are not affected, but the times \
+         in errors and trash are wrong; see timedatectl on both",
         span_text(apart_s - apart_s % unit_s)
     ))
 }

@@ -51,17 +51,21 @@ fn lasts(on: &BoxName, report: &Report, pool: &Pool, vg: &Vg) -> (Size, Option<u
 
 /// Thin pools that are full or nearly so, and snapshots that belong to nothing.
 pub fn problems(view: &View) -> Vec<Problem> {
-    const REMEDY: &str = "plug another disk in there, remove snapshots, or run fstrim in its volumes";
+    const REMEDY: &str = "add a disk there, remove snapshots, or run fstrim in its volumes";
     let line = |(on, report, pool, vg): (&BoxName, &Report, &Pool, &Vg)| {
         let (name, (data, meta)) = (&pool.name, fullness(vg)?);
         let path = format!("nodes/{on}/pools/{name}");
         if vg.thin?.full {
-            return Some(Code::PoolFull.at(path, format!(
-                "{on}: pool {name} is full, and its copies fail where they are written: plug another disk in there, or remove snapshots"
-            )));
+            return Some(Code::PoolFull.at(
+                path,
+                format!(
+                    "{on}: pool {name} is full, so writes to its copies fail: add a disk there, or remove \
+                 snapshots"
+                ),
+            ));
         }
         let (left, days) = lasts(on, report, pool, vg);
-        let days = days.map_or_else(String::new, |days| format!(", for {days}d at the last week's pace"));
+        let days = days.map_or_else(String::new, |days| format!(", enough for {days}d at last week's rate"));
         let what = match meta > data {
             true => format!("the metadata of pool {name} is {meta}% full"),
             false => format!("pool {name} is {data}% full, {} can still be written{days}", left.about()),
@@ -82,10 +86,14 @@ pub fn advice(view: &View) -> impl Iterator<Item = Problem> {
 fn short_schedules(view: &View) -> impl Iterator<Item = String> {
     view.intent.groups.values().filter_map(|group| {
         let (name, schedule, span_s) = (&group.name, &group.schedule, group.schedule.replaces_within_s()?);
-        let keep = Keep::parse(&format!("{} {}", span_s.div_ceil(schedule.every_s).min(60), schedule.keep)).ok()?;
+        let keep =
+            Keep::parse(&format!("{} {}", span_s.div_ceil(schedule.every_s).min(60), schedule.keep)).ok()?;
         Some(format!(
-            "groups/{name}: a snapshot is taken every {}, and within {} each replaces the one before; to keep the newest too: echo {keep} > groups/{name}/snapshot-keep",
-            span_text(schedule.every_s), span_text(span_s)))
+            "groups/{name}: a snapshot is taken every {}, but only one per {} is kept; to keep the newest \
+             ones too: echo {keep} > groups/{name}/snapshot-keep",
+            span_text(schedule.every_s),
+            span_text(span_s)
+        ))
     })
 }
 
@@ -103,7 +111,7 @@ pub(super) fn only_on<'a>(view: &'a View, on: &'a BoxName) -> impl Iterator<Item
             count => format!(" and {count} more"),
         };
         Some(format!(
-            "volumes/{}: no other box in reach besides {on} has snapshot {first}{more}",
+            "volumes/{}: no other box besides {on} can currently provide snapshot {first}{more}",
             volume.name
         ))
     })
@@ -117,10 +125,11 @@ fn missed(view: &View, volume: &Volume) -> Option<String> {
         _ if view.leader.is_none() => "there is no leader; see health".to_owned(),
         Some(why) => why,
         None if view.intent.snapshots_of(volume).any(has_failed) => {
-            "the last attempt has failed, and is repeated".to_owned()
+            "the last attempt failed, and will be retried".to_owned()
         }
         None => format!(
-            "the volumes of a pool take turns, and its turn has not come; if this stays, write a longer time into groups/{}/snapshot-every",
+            "it is queued behind other volumes of its pool; if this persists, write a longer interval into \
+             groups/{}/snapshot-every",
             volume.group
         ),
     };
@@ -147,7 +156,8 @@ fn full_soon(view: &View) -> impl Iterator<Item = String> {
         let (left, days) = lasts(on, report, pool, vg);
         let days = days.filter(|days| *days <= SOON_DAYS)?;
         Some(format!(
-            "{on}: pool {} will be full within {days}d at the last week's pace, {} can still be written; plug another disk in",
+            "{on}: pool {} will be full within {days}d at last week's rate, {} can still be written; add a \
+             disk",
             pool.name,
             left.about()
         ))
@@ -168,7 +178,8 @@ fn orphans(view: &View) -> Vec<Problem> {
                     true => (ZFS_LIST, "zfs destroy it".to_owned()),
                     false => ("lvs -o +lv_tags", format!("lvremove {group}/{name}")),
                 };
-                let text = format!("{on}: LV {group}/{name} is no snapshot of this cluster; `{look}` there says what it was, and if that is not needed: {remove}");
+                let text = format!("{on}: LV {group}/{name} is not a snapshot of this cluster; inspect it there with \
+                     `{look}`, and if it is not needed: {remove}");
                 Code::OrphanLv.at(format!("nodes/{on}/pools/{pool}"), text)
             }));
         }
@@ -179,7 +190,10 @@ fn orphans(view: &View) -> Vec<Problem> {
 /// Why a volume did not go back, where it was asked to.
 pub fn stayed(volume: &Volume) -> Option<String> {
     let Some(Back::Failed(why)) = volume.back.as_deref() else { return None };
-    Some(format!("{STAYED}{}; write from again, or none into it", one_line(why)))
+    Some(format!(
+        "{STAYED}{}; write its `from` file again to retry, or write none there to cancel",
+        one_line(why)
+    ))
 }
 
 /// What is wrong with one volume's snapshots.
@@ -200,7 +214,8 @@ pub fn of_volume(view: &View, volume: &Volume) -> Vec<Problem> {
             SnapshotState::Ready if !snapshot.on.keys().any(|on| lvs_on(&world, snapshot, on).is_some()) => {
                 let on = snapshot.on.keys().find(misses)?;
                 Some(format!(
-                    "snapshot {} lies on a missing disk of {on}, and keeps its pool from being repaired: plug that in, or {}",
+                    "snapshot {} is on a missing disk of {on}, and blocks the repair of its pool: \
+                     reconnect the disk, or {}",
                     snapshot.name,
                     rmdir()
                 ))
@@ -213,13 +228,21 @@ pub fn of_volume(view: &View, volume: &Volume) -> Vec<Problem> {
         .intent
         .pool_of(volume)
         .filter(|pool| is_scheduled && view.intent.is_deployed(volume) && !view.intent.is_thin(pool));
-    let thick = thick.map(|pool| format!("it gets no snapshots by its group's schedule, since pool {pool} is thick: give it a thin pool, or another group"));
+    let thick = thick.map(|pool| {
+        format!(
+            "it gets no snapshots from its group's schedule, since pool {pool} is thick: move it to a thin \
+         pool or to another group"
+        )
+    });
     let missed = thick.or_else(|| missed(view, volume).filter(|_| is_scheduled));
     let is_lost =
         |a: &&Assignment| a.from.is_some() && !view.intent.source_of(a).is_some_and(Snapshot::is_kept);
     let orphan = view.intent.assignments.get(&volume.id).filter(is_lost).map(|_| {
         let remove = advised(view, Wish::RemoveVolume(name.clone()), format!("rmdir volumes/{name}"));
-        format!("the snapshot that it is to be made of is lost: write another into volumes/{name}/from, or remove it: {remove}")
+        format!(
+            "the snapshot that it is being cloned from is lost: write another into volumes/{name}/from, or \
+             remove the volume: {remove}"
+        )
     });
     let failed = view.intent.snapshots_of(volume).map(|snapshot| (Code::SnapshotFailed, line(snapshot)));
     let others = [

@@ -128,7 +128,7 @@ pub fn volume_state(view: &View, volume: &Volume) -> State {
         None if volume.size.is_none() => State::Unsized,
         None => match volume.live_clone.as_ref().map(|clone| &clone.failure) {
             Some(Some(why)) => {
-                State::Failed(format!("{why}; write from again, or rmdir volumes/{}", volume.name))
+                State::Failed(format!("{why}; write its `from` file again, or rmdir volumes/{}", volume.name))
             }
             None if volume.undeployed => State::Undeployed,
             Some(None) | None => State::Creating,
@@ -206,7 +206,10 @@ fn lacking(view: &View, volume: &Volume, assignment: &Assignment) -> Option<Stri
         Place::Boxes(boxes) => boxes.iter().find(|name| !view.intent.members.contains_key(*name)),
     };
     let why = strange.map_or(String::new(), |name| {
-        format!("; {name}, which place names, is no member: write auto into place, or another box")
+        format!(
+            "; its `place` file lists {name}, which is not a member: write auto or another box into that \
+             file"
+        )
     });
     Some(format!("{there} of {asked} copies{why}"))
 }
@@ -275,7 +278,7 @@ fn frozen_words(name: &BoxName, resource: &Resource) -> String {
     } else if resource.is_frozen_by("quorum") {
         "no quorum"
     } else if resource.is_frozen_by("no-data") {
-        "no UpToDate copy in reach"
+        "no UpToDate copy is reachable"
     } else {
         return format!("I/O is frozen on {name}: {}", resource.suspended);
     };
@@ -336,12 +339,12 @@ fn describe(legs: &[LegState]) -> String {
         LegState::Good | LegState::Small => None,
     });
     let grows = legs.iter().any(|leg| matches!(leg, LegState::Small));
-    words.chain(grows.then(|| "it grows when that is over".to_owned())).collect::<Vec<_>>().join("; ")
+    words.chain(grows.then(|| "growth resumes afterwards".to_owned())).collect::<Vec<_>>().join("; ")
 }
 
 /// What a box failed at, with what to do where the command's own words do not say it.
 pub fn trouble_line(text: &str) -> String {
     let line = one_line(text);
     let open = line.contains("(-12)") || line.contains("held open");
-    if open { format!("{line}; unmount it there, or end what else has it open") } else { line }
+    if open { format!("{line}; unmount it there, or stop the process that has it open") } else { line }
 }

@@ -18,7 +18,7 @@ use crate::core::{
 /// What could not be used any more without this box, a sentence for each; empty: nothing.
 pub fn stopping_costs(view: &View, name: &BoxName) -> Vec<String> {
     if !view.alive.contains(name) {
-        return vec![format!("{name} is away: what it has cannot be seen")];
+        return vec![format!("{name} is away, so the state of its copies is unknown")];
     }
     let (world, born) = (view.world(), view.intent.assignments.values().filter(|a| a.born));
     let costs = born.filter_map(|a| Replica::of(&world, a, name)).flat_map(|leg| costs(view, &leg));
@@ -70,7 +70,7 @@ fn costs(view: &View, leg: &Replica<'_>) -> Vec<String> {
         line(format!("it is in use on {name}"));
     }
     if leg.has_copy() && copies == 0 {
-        line(format!("no other good copy is reachable besides the one on {name}"));
+        line(format!("the only reachable UpToDate copy is on {name}"));
     }
     let drbd = view.world().drbd(name);
     let nine = drbd.is_some_and(|drbd| drbd.is_9());
@@ -81,20 +81,22 @@ fn costs(view: &View, leg: &Replica<'_>) -> Vec<String> {
     };
     let left = there(true) + there(false);
     if nine && a.legs.len() > 2 && !is_quorate(a, there(true), there(false)) {
-        line(format!("{left} of its {} boxes would be left, which is no majority", a.legs.len()));
+        line(format!("{left} of its {} boxes would be left, which is not a majority", a.legs.len()));
     }
     // See `quorum-minimum-redundancy` in `res_file`.
     let replicas = a.replicas().count();
     if nine && a.is_meta() && replicas > 2 && (1..majority(replicas)).contains(&copies) {
-        line(format!("{copies} of its {replicas} copies would be left, which is no majority"));
+        line(format!("{copies} of its {replicas} copies would be left, which is not a majority"));
     }
     let (members, others) =
         (view.intent.members.len(), view.alive.iter().filter(|other| *other != name).count());
     if a.fenced && leg.has_copy() && others < majority(members) {
-        line(format!("{others} of {members} boxes would be left to vote about it, which is no majority"));
+        line(format!("{others} of {members} boxes would be left to vote, which is not a majority"));
     }
     if a.is_meta() && view.leader.as_ref() == Some(name) && !a.elects(&view.intent.members, drbd) {
-        line(format!("{name} leads, and no other takes over by itself: echo BOX > preferred-leader first"));
+        line(format!(
+            "{name} leads, and no other box takes over automatically: echo BOX > preferred-leader first"
+        ));
     }
     lines
 }

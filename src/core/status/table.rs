@@ -59,7 +59,7 @@ pub fn status(view: &View) -> String {
         lines.extend(columns(&volumes(view)));
         let clients = view.intent.volumes.values().any(|volume| !volume.clients.is_empty());
         let client = if clients { "   [box] client" } else { "" };
-        lines.push(format!("* in use there   (box) only votes{client}"));
+        lines.push(format!("* in use there   (box) tie-breaker{client}"));
     }
     let service =
         |volume: &Volume| serving(view, volume).map(|it| vec![volume.name.to_string(), it.to_string()]);
@@ -220,11 +220,11 @@ fn votes(view: &View, assignment: &Assignment) -> Option<String> {
     let all = assignment.legs.values().filter(|leg| !leg.silent).count();
     let copies = assignment.replicas().count();
     if !nine || all == 2 {
-        return nine.then(|| "off: two boxes have no majority without each other".to_owned());
+        return nine.then(|| "off: with two boxes, neither has a majority alone".to_owned());
     }
     let good = Replica::copies(&view.world(), assignment).filter(Replica::is_up_to_date).count();
     let spare = match failures_to_lose_quorum(view, assignment)? {
-        0 => "which is no majority now".to_owned(),
+        0 => "which is not a majority now".to_owned(),
         1 => "none can be lost now".to_owned(),
         n if (1..n).contains(&good) => {
             format!("any {} can be lost now, but not the last UpToDate copy", n - 1)

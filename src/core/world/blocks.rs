@@ -35,8 +35,8 @@ pub fn other_blocks(
     let (own, there) = (disk.block_bytes, there.into_iter().collect::<Vec<_>>());
     match there[..] {
         [bytes] if bytes != own && bytes != 0 && own != 0 => Some(format!(
-            "its blocks have {own} bytes, those of the pool's disks here {bytes}, and LVM does not mix them: mkdir pools/NAME makes a \
-             pool for such disks"
+            "its blocks have {own} bytes, but the pool's disks here have {bytes}, and LVM cannot mix block \
+             sizes: create a separate pool with mkdir pools/NAME"
         )),
         _ => None,
     }

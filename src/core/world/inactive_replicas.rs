@@ -15,7 +15,7 @@ impl Replica<'_> {
             let hears =
                 |by: &&BoxName| self.world.current(by).is_some_and(|report| report.hears.contains(on));
             let by = self.world.alive.iter().find(hears)?;
-            return Some(format!("{on} runs, and {by} reaches it: mend the network"));
+            return Some(format!("{on} is running, and {by} can reach it: repair the network"));
         };
         if disk.is_some_and(|disk| !matches!(disk, DiskState::Diskless | DiskState::Failed)) {
             return None;
@@ -24,7 +24,7 @@ impl Replica<'_> {
             return None;
         }
         if let Known::Unknown(_) = report.vgs {
-            return Some(format!("what {on} has cannot be read: see health"));
+            return Some(format!("the state of {on} cannot be read: see health"));
         }
         let (lv, _) = self.lv().filter(|(lv, _)| !lv.fresh && self.has_disk())?;
         if report.drbd_version.is_none() {
@@ -35,7 +35,7 @@ impl Replica<'_> {
             return Some(format!("its LV on {on} is not active: `lvchange -ay {path}` there"));
         }
         // One that the kernel let go of lies on a disk that gives errors: it is as good as lost.
-        disk.is_none().then(|| format!("{on} has it on its disk and has not brought it up yet: see health"))
+        disk.is_none().then(|| format!("{on} has the copy on disk but has not brought it up yet: see health"))
     }
 }
 

@@ -56,7 +56,9 @@ impl fmt::Display for Obstacle<'_> {
             Self::InUse(on) => write!(f, "waits until the volume is closed on {on}"),
             Self::Newer(on) => write!(f, "may lack writes that {on} has"),
             Self::Unconfirmed(on) => write!(f, "waits for a majority to confirm the loss of {on}"),
-            Self::Unguarded(on) => write!(f, "cannot tell without a third vote whether {on} uses the volume"),
+            Self::Unguarded(on) => {
+                write!(f, "cannot tell whether {on} uses the volume, because there is no third quorum vote")
+            }
         }
     }
 }

@@ -20,8 +20,7 @@ use crate::core::model::{
 };
 
 /// The note that says that nothing of it is real: no problem, so it is not counted as one.
-pub const SANDBOX: &str =
-    "sandbox: model boxes in one process, nothing here is real; `device` points to nothing";
+pub const SANDBOX: &str = "sandbox: simulated boxes in one process; `device` points to nothing";
 
 /// Everything a read may look at. Cheap to clone: the parts are shared.
 #[derive(Clone, Debug, Default, PartialEq)]

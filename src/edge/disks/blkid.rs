@@ -46,7 +46,7 @@ pub fn data(programs: &Programs, device: &str) -> Opinion {
         Ok(Output { stdout, .. }) => match stdout.trim_end() {
             zeroes::NOTHING => Opinion::Clean,
             what if what.starts_with(zeroes::DATA) && !what.contains('\n') => Opinion::Found(what.to_owned()),
-            _ => Opinion::Unsure("holdfast probe says something else than it should".to_owned()),
+            _ => Opinion::Unsure("holdfast probe returned unexpected output".to_owned()),
         },
         Err(error) => unsure(&error),
     }

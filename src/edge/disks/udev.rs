@@ -116,7 +116,7 @@ impl Disks {
             // Checked before the records are read: the last event could end in between.
             let udev_is_done = !Path::new(QUEUE).exists();
             let records = record::all().map_err(|e| format!("udev's devices cannot be listed: {e}"))?;
-            let uses = Uses::read().map_err(|e| format!("what is mounted cannot be read: {e}"))?;
+            let uses = Uses::read().map_err(|e| format!("the mount table cannot be read: {e}"))?;
             let some_pv = records.iter().any(|record| record.opinion() == Opinion::Found(PV.to_owned()));
             let pvs = pvs(some_pv).map_err(|error| error.text)?;
             lock(&self.answers).retain(|device, _| records.iter().any(|record| record.device == *device));
@@ -135,7 +135,7 @@ impl Disks {
                 let disk = record.disk(standing(&evidence), udev_is_done);
                 let of_use = matches!(disk.standing, Standing::Claimed(_) | Standing::Blank);
                 let fails = of_use && self.smart.fails(&self.programs, record, self.late.as_ref());
-                let ails = fails.then(|| "it says itself that it fails (SMART)".to_owned());
+                let ails = fails.then(|| "SMART reports that it is failing".to_owned());
                 (record.name.clone(), Disk { ails, ..disk })
             });
             Ok(disks.collect())
@@ -167,7 +167,7 @@ impl Disks {
         }
         if disk.foreign().as_deref() != Some(foreign) {
             let text = format!(
-                "{device} was to be wiped of {}, and is {} now: left alone",
+                "{device} was not wiped: it contained {} when the wipe was requested, but is now {}",
                 foreign.trim_end(),
                 disk.standing
             );
@@ -191,7 +191,7 @@ impl Disks {
     /// One disk, if it is that one still, and no other calls itself so; nothing remembered.
     fn look_at_one(&self, device: &str, ident: &DiskIdent, pvs: &PvPools) -> Result<Disk, StepError> {
         let record = one(device, ident)?;
-        let uses = Uses::read().map_err(|e| refused(format!("what is mounted cannot be read: {e}")))?;
+        let uses = Uses::read().map_err(|e| refused(format!("the mount table cannot be read: {e}")))?;
         let opinion = blkid::blank(&self.programs, device);
         let answer = Answer { of: record.clone(), opinion: opinion.clone(), asked: false };
         lock(&self.answers).insert(device.to_owned(), answer);
@@ -258,7 +258,7 @@ fn evidence(record: &Record, uses: &Uses, pvs: &PvPools) -> Evidence {
         zoned: record.zoned,
         ignore: record.ignore(),
         udev: record.opinion(),
-        probe: Opinion::Unsure("not asked".to_owned()),
+        probe: Opinion::Unsure("not probed".to_owned()),
         partitions: record.partitions.iter().map(|part| part.name.clone()).collect(),
         partition_in_use: uses.of_partitions(record),
         holders: record.holders.clone(),
@@ -286,7 +286,7 @@ pub fn one(device: &str, ident: &DiskIdent) -> Result<Record, StepError> {
         return Err(refused(format!("{device} is now the disk {}, not {ident}", record.ident())));
     }
     if let Some(twin) = records.iter().find(|other| other.ident() == *ident && other.device != device) {
-        return Err(refused(format!("{device} and {} both call themselves {ident}", twin.device)));
+        return Err(refused(format!("{device} and {} both report the identity {ident}", twin.device)));
     }
     Ok(record.clone())
 }

@@ -65,7 +65,10 @@ pub fn cheaply(device: &Path) -> io::Result<bool> {
     }
     let zero = samples_are_zero(&mut file, size_bytes)?;
     if !zero {
-        log::warn!("{}: the disk says that it zeroed this, but it does not read as zeroes", device.display());
+        log::warn!(
+            "{}: the disk reported that it zeroed this range, but it does not read as zeroes",
+            device.display()
+        );
         wipe(&mut file, size_bytes)?;
     }
     // A disk may hold a discard back like a write: what is told to read as zeroes has to do so after a power

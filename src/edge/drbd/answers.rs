@@ -36,7 +36,7 @@ impl Drbd {
             sleep(LOOK_PAUSE);
         }
         for minor in negotiating(&self.needed_each(resource)?) {
-            log::warn!("{resource}: DRBD missed an answer when its disk was attached: detached again");
+            log::warn!("{resource}: DRBD missed a peer's reply while attaching the disk: detached again");
             // The attach that waits cannot be killed, and keeps its lock. It touches the disk no more.
             if let Err(error) = fs::remove_file(format!("{LOCK}{minor}"))
                 && error.kind() != ErrorKind::NotFound
@@ -57,13 +57,13 @@ impl Drbd {
             if self.is_9() {
                 self.end_attach(resource)?;
             }
-            let text = format!("{resource} waits for an answer of its peers since its disk was attached");
+            let text = format!("{resource} waits for its peers to reply after attaching its disk");
             return Err(StepError { class: StepClass::Busy, text });
         }
         let half_made = found.peers.iter().filter(|(_, peer)| peer.is_half_made() && self.is_9());
         let half_made: Vec<String> = half_made.map(|(id, _)| id.to_string()).collect();
         for node_id in &half_made {
-            log::warn!("{resource}: DRBD missed the state of peer {node_id}'s disk: linked anew");
+            log::warn!("{resource}: DRBD missed the state of peer {node_id}'s disk: reconnected");
             // Refused while a Primary needs that vote. It may have another once `adjust` has opened the links.
             if let Err(error) = call(&self.drbdsetup().args(["disconnect", resource, node_id])) {
                 log::info!("{resource} keeps that link for now: {error}");
@@ -82,9 +82,7 @@ impl Drbd {
             }
             sleep(LOOK_PAUSE);
         }
-        log::warn!(
-            "{resource}: DRBD of peer {node_id} missed an answer when its disk was attached: linked anew"
-        );
+        log::warn!("{resource}: DRBD on peer {node_id} missed a reply while attaching its disk: reconnected");
         // Whatever comes between: the kernel has not what the file says before it is adjusted.
         self.unadjust(resource)?;
         call(&self.drbdsetup().args(["resource-options", resource, "--on-no-quorum=suspend-io"]))?;

@@ -220,7 +220,7 @@ impl<'a> Says<'a> {
     }
 
     fn number_if_there<T: std::str::FromStr>(&self, key: &str) -> Result<Option<T>, String> {
-        let number = |text: &str| text.parse().map_err(|_| format!("{key} is not a number of its kind"));
+        let number = |text: &str| text.parse().map_err(|_| format!("{key} is not a valid number"));
         self.get(key).map(number).transpose()
     }
 

@@ -113,14 +113,14 @@ where
         let stream = match stream {
             Ok(stream) => stream,
             Err(error) => {
-                log::warn!("a kernel's question about a peer was not heard: {error}");
+                log::warn!("a fence-peer request could not be received: {error}");
                 thread::sleep(Duration::from_millis(100)); // out of descriptors: it would spin
                 continue;
             }
         };
         if open.fetch_add(1, Ordering::Relaxed) >= CONNECTIONS {
             open.fetch_sub(1, Ordering::Relaxed);
-            log::warn!("more than {CONNECTIONS} kernels' questions about peers at once: one is not answered");
+            log::warn!("more than {CONNECTIONS} concurrent fence-peer requests: one is dropped");
             reply(&stream, FenceCode::NotKnown);
             continue;
         }
@@ -131,7 +131,7 @@ where
         });
         if let Err(error) = served {
             open.fetch_sub(1, Ordering::Relaxed);
-            log::warn!("no thread for a kernel's question about a peer: {error}");
+            log::warn!("no thread could be started for a fence-peer request: {error}");
         }
     }
 }
@@ -140,7 +140,7 @@ fn serve(stream: &UnixStream, on_request: &dyn Fn(FenceRequest) -> bool) -> Fenc
     let resource = match read_resource(stream) {
         Ok(resource) => resource,
         Err(why) => {
-            log::warn!("holdfast fence-peer was not understood: {why}");
+            log::warn!("holdfast fence-peer sent an invalid request: {why}");
             return FenceCode::NotKnown;
         }
     };
@@ -148,7 +148,7 @@ fn serve(stream: &UnixStream, on_request: &dyn Fn(FenceRequest) -> bool) -> Fenc
     let asker = Arc::new(());
     let request = FenceRequest { resource: resource.clone(), answer, asker: Arc::downgrade(&asker) };
     if !on_request(request) {
-        log::error!("{resource}: the kernel's question about its peer was not taken: too much waits already");
+        log::error!("{resource}: the fence-peer request was dropped: the event queue is full");
         return FenceCode::NotKnown;
     }
     match answered.recv_timeout(ANSWER_WITHIN) {
@@ -170,11 +170,11 @@ fn read_resource(stream: &UnixStream) -> Result<String, String> {
     BufReader::new(stream.take(LINE_MAX)).read_until(b'\n', &mut line).map_err(|e| e.to_string())?;
     let said = || String::from_utf8_lossy(&line).trim_end().to_owned();
     let Some(name) = line.strip_suffix(b"\n") else {
-        return Err(format!("{:?} is not a whole line", said()));
+        return Err(format!("{:?} is not a complete line", said()));
     };
     let known = |byte: &u8| byte.is_ascii_alphanumeric() || b"_.-+".contains(byte);
     if name.is_empty() || !name.iter().all(known) {
-        return Err(format!("{:?} is no name of a resource", said()));
+        return Err(format!("{:?} is not a resource name", said()));
     }
     Ok(said())
 }
@@ -192,7 +192,7 @@ pub fn ask(path: &Path, resource: &str) -> Result<FenceCode, String> {
     let (socket, line) = (path.to_owned(), format!("{resource}\n"));
     // connect() has no limit of its own, so all of it is left behind when time is up.
     let asked = thread::Builder::new().spawn(move || drop(sender.send(ask_unbounded(&socket, &line))));
-    asked.map_err(|error| format!("no thread to ask the daemon with: {error}"))?;
+    asked.map_err(|error| format!("no thread could be started to query the daemon: {error}"))?;
     let seconds = ASK_WITHIN.as_secs();
     answered
         .recv_timeout(ASK_WITHIN)
@@ -211,7 +211,7 @@ fn ask_unbounded(path: &Path, line: &str) -> Result<FenceCode, String> {
     let read = BufReader::new(stream.take(LINE_MAX)).read_line(&mut said);
     read.map_err(|error| format!("{name}: {error}"))?;
     let code = said.strip_suffix('\n').and_then(|word| word.parse().ok()).and_then(FenceCode::from_exit_code);
-    code.ok_or_else(|| format!("the daemon answered {said:?}, which is no answer"))
+    code.ok_or_else(|| format!("the daemon answered {said:?}, which is invalid"))
 }
 
 #[cfg(test)]

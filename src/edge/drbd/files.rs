@@ -67,7 +67,12 @@ impl Drbd {
         let failed = |error: io::Error| system_error(&path.display().to_string(), &error);
         let there = path.try_exists().map_err(failed)?;
         let old = match ours(&path).map_err(failed)? {
-            None if there => return Err(refused(format!("{} is not ours: left alone", path.display()))),
+            None if there => {
+                return Err(refused(format!(
+                    "{} is not managed by holdfast: left unchanged",
+                    path.display()
+                )));
+            }
             Some(old) if old == text => return Ok(()),
             Some(old) => old,
             None => self.check_minor_is_ours(resource, text).map(|()| String::new())?,
@@ -93,7 +98,9 @@ impl Drbd {
         if shown.is_ok_and(|shown| shown.stdout.contains("/dev/holdfast-")) {
             return Ok(());
         }
-        Err(refused(format!("/dev/drbd{minor} is somebody else's: left alone; see drbdsetup status")))
+        Err(refused(format!(
+            "/dev/drbd{minor} is used by another resource: left unchanged; see drbdsetup status"
+        )))
     }
 
     /// Removes the file, if it is ours.
@@ -156,7 +163,7 @@ impl Drbd {
         let text = ours(&path).map_err(|e| system_error(&path.display().to_string(), &e))?;
         text.ok_or_else(|| StepError {
             class: StepClass::Gone,
-            text: format!("{} is not there or not ours", path.display()),
+            text: format!("{} is not present or not managed by holdfast", path.display()),
         })
     }
 

@@ -121,7 +121,7 @@ impl Holds {
         let ended = self
             .holders()
             .get(round)
-            .map_or(Ok("nothing is held".to_owned()), |holder| holder.said.try_recv());
+            .map_or(Ok("no I/O is suspended".to_owned()), |holder| holder.said.try_recv());
         ended
             .map_or_else(|_| each(items, act), |why| Err(refused(why)))
             .inspect_err(|_| drop(self.holders().remove(round)))
@@ -131,7 +131,7 @@ impl Holds {
     pub fn let_go(&self, round: &Round, all_taken: bool) -> Result<(), StepError> {
         let holder = self.holders().remove(round);
         let Some(mut holder) = holder.filter(|_| all_taken) else {
-            return if all_taken { Err(refused("nothing is held")) } else { Ok(()) };
+            return if all_taken { Err(refused("no I/O is suspended")) } else { Ok(()) };
         };
         // If it is gone, it has said why.
         drop(holder.order.write_all(b"\n"));
@@ -152,7 +152,7 @@ impl Holder {
         match self.said.recv_timeout(within) {
             Ok(said) if said == word => Ok(()),
             Ok(said) => Err(refused(said)),
-            Err(_) => Err(refused("the process that held the I/O was killed, or does not answer")),
+            Err(_) => Err(refused("the process that suspended the I/O was killed, or does not answer")),
         }
     }
 }
@@ -207,7 +207,7 @@ pub fn hold(
     (&*file).write_all(&serde_json::to_vec(&note)?)?;
     fs::rename(&new, &path)?;
     let late =
-        || format!("it took longer than {} s, so the I/O went on; see snapshot-pause", limit.as_secs());
+        || format!("it took longer than {} s, so I/O was resumed; see snapshot-pause", limit.as_secs());
     let suspended = each(&mut note, |one| drbd.suspend(one, until).inspect_err(|_| drop(drbd.release(one))));
     let outcome =
         suspended.map_err(|error| if Instant::now() < until { error.text } else { late() }).and_then(|()| {
@@ -248,9 +248,7 @@ impl Drbd {
         // Some file systems cannot be frozen, and one that somebody else has frozen is theirs to thaw.
         one.frozen.retain(|place| self.fsfreeze("--freeze", place));
         let left = || {
-            until
-                .checked_duration_since(Instant::now())
-                .ok_or_else(|| refused("writes are still on their way"))
+            until.checked_duration_since(Instant::now()).ok_or_else(|| refused("writes are still in flight"))
         };
         // The flag is the resource's. DRBD 9 returns when the writes of all its devices are done everywhere.
         let first = one.minors.iter().take(1).map(u32::to_string);
@@ -310,7 +308,10 @@ impl Drbd {
             };
             let mut note: Vec<Noted> = serde_json::from_reader(&file).unwrap_or_default();
             note.iter().for_each(|one| {
-                log::warn!("who held the I/O of {} for a snapshot was killed: it goes on", one.name)
+                log::warn!(
+                    "the process that suspended the I/O of {} for a snapshot was killed: resuming I/O",
+                    one.name
+                )
             });
             drop(each(&mut note, |one| self.release(one)));
             fs::remove_file(&path).map_err(|error| system_error(NOTES, &error))

@@ -43,19 +43,28 @@ const FILE_SYSTEM: &str = "ext4";
 #[derive(Debug, thiserror::Error)]
 pub enum MetaError {
     /// DRBD does not let this box be Primary, or not be it any more.
-    #[error("the meta resource: {0}")]
+    #[error("the meta resource (holdfast-meta, the cluster store): {0}")]
     Drbd(#[from] StepError),
     /// It has content that is not the store's.
-    #[error("the meta resource holds {0}, not the store's file system: left alone")]
+    #[error(
+        "the meta resource (holdfast-meta, the cluster store) holds {0}, not the store's file system: left \
+         unchanged"
+    )]
     Foreign(String),
     /// It should have the store on it.
-    #[error("the meta resource is empty, though this cluster was founded before: left alone")]
+    #[error(
+        "the meta resource (holdfast-meta, the cluster store) is empty, although this cluster already \
+         exists: left unchanged"
+    )]
     Empty,
     /// What it has could not be found out.
-    #[error("what the meta resource holds cannot be told: {0}")]
+    #[error("what the meta resource (holdfast-meta, the cluster store) holds is unknown: {0}")]
     Unsure(String),
     /// It cannot be given back yet.
-    #[error("the meta resource is frozen: it is given back when its I/O goes on or fails")]
+    #[error(
+        "the meta resource (holdfast-meta, the cluster store) is frozen: it is released when its I/O \
+         resumes or fails"
+    )]
     Frozen,
     /// mkfs failed.
     #[error("making the store's file system: {0}")]
@@ -108,15 +117,23 @@ impl Meta {
             Opinion::Clean => self.make(&device)?,
         }
         let folder = fs::DirBuilder::new().recursive(true).mode(0o700).create(&self.place);
-        folder.map_err(|cause| MetaError::System { what: "making the place to mount on", cause })?;
+        folder.map_err(|cause| MetaError::System { what: "making the mount point", cause })?;
         let flags = MsFlags::MS_NOATIME | MsFlags::MS_NODEV | MsFlags::MS_NOSUID | MsFlags::MS_NOEXEC;
         // After an error nothing more may be acknowledged: read-only makes the next write say so.
         let options = Some("errors=remount-ro");
-        mount(Some(&self.device), &self.place, Some(FILE_SYSTEM), flags, options)
-            .map_err(|errno| MetaError::System { what: "mounting the meta resource", cause: errno.into() })?;
+        mount(Some(&self.device), &self.place, Some(FILE_SYSTEM), flags, options).map_err(|errno| {
+            MetaError::System {
+                what: "mounting the meta resource (holdfast-meta, the cluster store)",
+                cause: errno.into(),
+            }
+        })?;
         // The mounted root's own mode counts: keys and secrets lie in there.
-        fs::set_permissions(&self.place, fs::Permissions::from_mode(0o700))
-            .map_err(|cause| MetaError::System { what: "closing the meta resource to others", cause })?;
+        fs::set_permissions(&self.place, fs::Permissions::from_mode(0o700)).map_err(|cause| {
+            MetaError::System {
+                what: "restricting access to the meta resource (holdfast-meta, the cluster store)",
+                cause,
+            }
+        })?;
         Ok(self.place.clone())
     }
 
@@ -130,7 +147,7 @@ impl Meta {
             let waits = stuck || !matches!(frozen, Ok(false));
             let flags = if waits { MntFlags::MNT_DETACH } else { MntFlags::empty() };
             umount2(&self.place, flags).map_err(|errno: Errno| MetaError::System {
-                what: "unmounting the meta resource",
+                what: "unmounting the meta resource (holdfast-meta, the cluster store)",
                 cause: errno.into(),
             })?;
         }
@@ -155,7 +172,7 @@ impl Meta {
     }
 
     fn is_mounted(&self) -> Result<bool, MetaError> {
-        let failed = |cause| MetaError::System { what: "finding out what is mounted", cause };
+        let failed = |cause| MetaError::System { what: "reading the mount table", cause };
         let all = mountinfo::of("self").map_err(failed)?;
         let Some(top) = mounted_on(&all, &self.place) else { return Ok(false) };
         let device = fs::metadata(&self.device).map_err(failed)?;

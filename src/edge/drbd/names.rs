@@ -92,7 +92,7 @@ impl Drbd {
         {
             if begun.elapsed() >= LINK_WITHIN {
                 return log::warn!(
-                    "udev has not linked /dev/{} to drbd{}: see that 90-holdfast.rules is installed",
+                    "udev has not linked /dev/{} to drbd{}: check that 90-holdfast.rules is installed",
                     name.link,
                     name.minor
                 );

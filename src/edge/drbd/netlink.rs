@@ -52,7 +52,11 @@ pub(super) fn try_command(words: &[String], options: &[String], within: Duration
     match answered.recv_timeout(within) {
         Err(RecvTimeoutError::Timeout) => Err(StepError {
             class: StepClass::Wedged,
-            text: format!("{}: not done after {} s: the kernel holds it", words.join(" "), within.as_secs()),
+            text: format!(
+                "{}: not done after {} s: it is blocked in the kernel",
+                words.join(" "),
+                within.as_secs()
+            ),
         }),
         code => {
             log::debug!("{} by netlink: {code:?}", words.join(" "));

@@ -22,7 +22,7 @@ impl Drbd {
             // back.
             let cut = self.drbdsetup().args(["disconnect", resource, &node_id.to_string()]);
             if let Err(error) = call(&cut) {
-                log::info!("{resource} keeps a path that it is not to have: {error}");
+                log::info!("{resource} keeps an obsolete network path: {error}");
             }
         }
         Ok(())
@@ -49,7 +49,7 @@ impl Drbd {
             // The file may have no link to that peer any more.
             match call(&self.drbdadm(resource).args(["new-path", &link])) {
                 Ok(()) => call(&self.drbdsetup().args(["connect", resource, &id]))?,
-                Err(error) => log::info!("{link} stays without a path: {error}"),
+                Err(error) => log::info!("{link} stays without a network path: {error}"),
             }
         }
         Ok(())

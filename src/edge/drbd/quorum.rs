@@ -62,7 +62,7 @@ impl Drbd {
             }
             // A full /run keeps no volume down.
             if let Err(error) = self.note_strict(resource, &text) {
-                log::warn!("{resource} comes up with its usual quorum: {error}");
+                log::warn!("{resource} comes up with its default quorum setting: {error}");
             }
             return Ok(());
         };

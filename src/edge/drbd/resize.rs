@@ -50,7 +50,7 @@ impl Drbd {
         let fits = pin <= in_file && pin.is_some() == in_file.is_some();
         let minor = ResFile(text).minors().remove(&device_nr).filter(|_| fits);
         let minor = minor
-            .ok_or_else(|| refused(format!("{resource}.res has another size for device {device_nr}")))?;
+            .ok_or_else(|| refused(format!("{resource}.res has a different size for device {device_nr}")))?;
         let is_small = || pin.zip(device_size(minor)).is_some_and(|(pin, now)| now < pin);
         if pin.is_some() && !is_small() {
             return Ok(());
@@ -91,7 +91,7 @@ impl Drbd {
         }
         if found.peers.values().any(|peer| peer.connection != ConnectionState::Connected) {
             return Err(refused(format!(
-                "{resource} is Primary nowhere and not connected: it is not resized"
+                "{resource} is disconnected and has no Primary, so it is not resized"
             )));
         }
         call(&self.drbdadm(resource).args(["primary", resource]))?;

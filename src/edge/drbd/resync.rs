@@ -37,7 +37,7 @@ impl Drbd {
         // Somebody may have opened it since that was decided.
         if found.peers.values().any(|peer| peer.role == Role::Primary) {
             return Err(refused(format!(
-                "{resource} is used on another box, whose data would change under it"
+                "{resource} is used on another box, and the repair would change its data"
             )));
         }
         if !self.is_9() {

@@ -73,7 +73,7 @@ fn no_first_file_is_written_for_a_minor_that_somebody_else_has() {
     let text = format!("{} for volume db (id x)\n{}{}", res_file::MARK, device(0, 1000), device(2, 3000));
     fs::create_dir_all(drbd.sys_block.join("drbd3000")).unwrap();
     let error = drbd.write_conf("not-in-the-kernel", &text).unwrap_err();
-    assert!(error.text.starts_with("/dev/drbd3000 is somebody else's"), "{error}");
+    assert!(error.text.starts_with("/dev/drbd3000 is used by another resource"), "{error}");
     assert!(drbd.files().unwrap().is_empty());
     // A device of ours, whose file was lost.
     drbd.name_devices("db", &text);

@@ -18,13 +18,13 @@ use nix::{
 #[derive(Debug, thiserror::Error)]
 pub enum FuseError {
     /// No FUSE in the kernel, or no right to use it.
-    #[error("/dev/fuse cannot be opened: {0}; try `modprobe fuse`; who is not root needs it with mode 0666")]
+    #[error("/dev/fuse cannot be opened: {0}; try `modprobe fuse`; non-root users need it to have mode 0666")]
     Device(#[source] io::Error),
     /// Only root can mount without it.
     #[error("fusermount3 cannot be run ({0}): apt-get install fuse3, or run this as root")]
     Helper(#[source] io::Error),
     /// The place to mount at.
-    #[error("{at} cannot be mounted on: {source}; it has to be a directory that can be made", at = .at.display())]
+    #[error("{at} cannot be used as a mount point: {source}; name a directory that can be created", at = .at.display())]
     Place {
         /// Where.
         at: PathBuf,
@@ -32,7 +32,7 @@ pub enum FuseError {
         source: io::Error,
     },
     /// mount(2), umount(2), or the first exchange with the kernel.
-    #[error("the tree cannot be mounted at {at}: {source}", at = .at.display())]
+    #[error("the tree of cluster files cannot be mounted at {at}: {source}", at = .at.display())]
     Mount {
         /// Where.
         at: PathBuf,
@@ -88,7 +88,7 @@ fn detach_by_helper(at: &Path) -> Result<(), FuseError> {
 fn clear(at: &Path) -> Result<(), FuseError> {
     let dead = || fs::metadata(at).is_err_and(|e| e.raw_os_error() == Some(Errno::ENOTCONN as i32));
     while dead() {
-        log::info!("unmounting what an earlier daemon left at {}", at.display());
+        log::info!("unmounting the previous daemon's stale mount at {}", at.display());
         detach(at)?;
     }
     Ok(())

@@ -45,7 +45,7 @@ fn wake(shared: &Shared) {
     }
     for waiter in woken {
         if let Err(why) = waiter.notify() {
-            log::debug!("a poll could not be woken, its file is closed by now: {why}");
+            log::debug!("a poll could not be woken, because its file is closed: {why}");
         }
     }
 }

@@ -123,7 +123,8 @@ pub(super) fn file_type(kind: Kind) -> FileType {
 pub(super) fn guarded(what: &str, handler: impl FnOnce()) {
     if catch_unwind(AssertUnwindSafe(handler)).is_err() {
         log::error!(
-            "the tree's {what} panicked: this is a bug in holdfast; the request was answered with EIO"
+            "the tree's {what} handler (FUSE) panicked: this is a bug in holdfast; the request was \
+             answered with EIO"
         );
     }
 }

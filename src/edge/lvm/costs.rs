@@ -60,7 +60,7 @@ impl Costs {
                     found.costs =
                         ids.into_iter().filter_map(|(name, id)| Some((name, *by_id.get(&id)?))).collect()
                 }
-                Err(why) => log::debug!("the costs of snapshots were not updated: {why}"),
+                Err(why) => log::debug!("the sizes of snapshots were not updated: {why}"),
             }
         };
         found.reads = thread::Builder::new().name("costs".to_owned()).spawn(read).is_ok();

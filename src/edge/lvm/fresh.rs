@@ -106,7 +106,7 @@ impl Lvm {
         } else {
             let found = self.find(lv)?;
             if !found.tags.contains(FRESH) {
-                log::debug!("{} has its metadata", full_name(lv));
+                log::debug!("{} has its metadata already", full_name(lv));
                 return Ok(());
             }
             if found.open {

@@ -53,7 +53,7 @@ impl Lvm {
                         // Refused for one that is a PV in a group, or is none.
                         let cleaned =
                             self.lvm("pvremove").arg(device).run().and_then(|()| clean(device, ident));
-                        log::debug!("{device} was not taken; PV removed: {cleaned:?}");
+                        log::debug!("{device} was not claimed; PV removed: {cleaned:?}");
                     }
                 })
         };
@@ -138,15 +138,12 @@ impl Lvm {
         }
         let found = report.vgs.get(group).filter(|vg| vg.pvs.iter().any(|pv| pv.device == device));
         let found =
-            found.ok_or_else(|| refused(format!("{device} is in no volume group {group} any more")))?;
+            found.ok_or_else(|| refused(format!("{device} is no longer in the volume group {group}")))?;
         if found.missing_pvs > 0 {
-            return Err(refused(format!("the volume group {group} misses disks: it is left alone")));
+            return Err(refused(format!("the volume group {group} is missing disks: left unchanged")));
         }
         if let Some(lv) = found.lvs.iter().find(|lv| lv.open) {
-            let text = format!(
-                "LV {group}/{} is open, and would have another name afterwards: close it first",
-                lv.name
-            );
+            let text = format!("LV {group}/{} is open, and its path would change: close it first", lv.name);
             return Err(StepError { class: StepClass::Busy, text });
         }
         check()?;
@@ -181,7 +178,7 @@ impl Lvm {
             }
             if !vg.returned.contains(device) {
                 return Err(refused(format!(
-                    "{device} is not a disk that {} went on without: left alone",
+                    "{device} is not a disk that was dropped from {}: left unchanged",
                     vg.name
                 )));
             }

@@ -64,7 +64,7 @@ impl Told {
     fn beside(said: &str) -> Result<Self, String> {
         let list = |name: &str| {
             let line = said.lines().find_map(|line| line.trim().strip_prefix(name)?.strip_prefix('='));
-            let list = line.ok_or_else(|| format!("lvmconfig says nothing of {name}"))?;
+            let list = line.ok_or_else(|| format!("lvmconfig does not report {name}"))?;
             let inner = list.strip_prefix('[').and_then(|list| list.strip_suffix(']')).unwrap_or(list);
             Ok::<_, String>(Some(inner).filter(|inner| !["", EVERYTHING].contains(inner)))
         };

@@ -85,7 +85,7 @@ fn find_snapshot<'v>(vg: &'v report::Vg, lv: &SnapRef) -> Result<&'v report::Lv,
     let (name, tag) = (format!("{}/{}", vg.name, lv.name), format!("{ROUND}{}", lv.round));
     match vg.lvs.iter().find(|found| found.name == lv.name) {
         Some(found) if found.tags.contains(&tag) => Ok(found),
-        Some(_) => Err(refused(format!("LV {name} has no tag {tag}: left alone"))),
+        Some(_) => Err(refused(format!("LV {name} has no tag {tag}: left unchanged"))),
         None => Err(StepError { class: StepClass::Gone, text: format!("there is no LV {name}") }),
     }
 }
@@ -202,7 +202,7 @@ impl Lvm {
         let is_whole = |vg: &report::Vg| Ok(vg.lvs.iter().any(|lv| lv.name == from && !lv.invalid));
         self.on_group(&lv.pool, is_whole)?
             .then_some(true)
-            .ok_or_else(|| refused(format!("{source} ran out of room while it was copied")))
+            .ok_or_else(|| refused(format!("{source} ran out of space while it was copied")))
     }
 
     /// A thin pool that lost its disk takes no writes before it is activated anew, which checks its metadata.
@@ -295,8 +295,11 @@ impl Lvm {
             Some((&vg.name, vg.lvs.iter().find(|lv| device.ends_with(&lv.name))?.thin_id?))
         };
         let Some((vg, id)) = find(device) else { return Ok(Extent::everything()) };
-        let since = since
-            .map(|old| find(old).filter(|(other, _)| *other == vg).ok_or("the two are not in one thin pool"));
+        let since = since.map(|old| {
+            find(old)
+                .filter(|(other, _)| *other == vg)
+                .ok_or("the two snapshots are not in the same thin pool")
+        });
         thin_tools::changed(&self.programs, vg, since.transpose()?.map(|(_, id)| id), id)
     }
 

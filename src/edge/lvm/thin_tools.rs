@@ -79,7 +79,7 @@ impl Turn {
                     Ok(Some(answer)) => return Ok(answer),
                     Ok(None) | Err(RecvTimeoutError::Disconnected) => break "its output cannot be read",
                     Err(_) if self.must_yield() => break "interrupted for holdfast send or receive",
-                    Err(_) if started.elapsed() > DEADLINE => break "not done in time, killed",
+                    Err(_) if started.elapsed() > DEADLINE => break "timed out and was killed",
                     Err(RecvTimeoutError::Timeout) => {}
                 }
             };
@@ -100,7 +100,7 @@ fn ask<T: Send>(
     args: &[&str],
     parse: impl FnOnce(Lines<'_>) -> Option<T> + Send,
 ) -> Result<T, String> {
-    let missing = || format!("{tool} is not there: install the package thin-provisioning-tools");
+    let missing = || format!("{tool} is not installed: install the package thin-provisioning-tools");
     let cmd = programs.optional(tool, DEADLINE).ok_or_else(missing)?.holding(None);
     let turn = Turn::take(Path::new(LOCKS), vg, priority).map_err(|error| format!("{LOCKS}: {error}"))?;
     let mapped = format!("{}-{}", vg.replace('-', "--"), THIN_LV.replace('-', "--"));

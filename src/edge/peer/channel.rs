@@ -70,7 +70,7 @@ impl Identity {
         let pair = builder()?.generate_keypair().map_err(crypto)?;
         match (pair.private.try_into(), pair.public.try_into()) {
             (Ok(secret_key), Ok(public_key)) => Ok(Identity { secret_key, public_key }),
-            _ => Err(PeerError::Crypto { what: format!("a key has not {KEY_BYTES} bytes") }),
+            _ => Err(PeerError::Crypto { what: format!("a key is not {KEY_BYTES} bytes long") }),
         }
     }
 }
@@ -387,7 +387,7 @@ impl Receiver {
             read_exact(&self.stream, self.address, &mut frame, self.deadline)?;
             let mut plain = vec![0; length];
             let read = self.noise.read_message(self.nonce, &frame, &mut plain);
-            let length = read.map_err(|_| bad("a frame is not what was sent"))?;
+            let length = read.map_err(|_| bad("a frame failed authentication"))?;
             self.nonce += 1;
             let (what, part) = plain[..length].split_first().ok_or_else(|| bad("a frame is empty"))?;
             if message.len() + part.len() > max_bytes.min(MAX_MESSAGE_BYTES) {
@@ -400,7 +400,7 @@ impl Receiver {
                     message.extend(part);
                     return Ok(message);
                 }
-                _ => return Err(bad("a frame makes no sense")),
+                _ => return Err(bad("a frame is malformed")),
             }
         }
     }
@@ -529,16 +529,16 @@ mod tests {
         let frame =
             |what, part: &'static [u8]| move |sender: &mut Sender| sender.send_frame(what, part).unwrap();
         assert!(error_of(10, |sender| sender.send(&[0; 11]).unwrap()).contains("too long"));
-        assert!(error_of(10, frame(9, b"x")).contains("makes no sense"));
-        assert!(error_of(10, frame(PART, b"")).contains("makes no sense"));
-        assert!(error_of(10, frame(PING, b"x")).contains("makes no sense"));
+        assert!(error_of(10, frame(9, b"x")).contains("is malformed"));
+        assert!(error_of(10, frame(PART, b"")).contains("is malformed"));
+        assert!(error_of(10, frame(PING, b"x")).contains("is malformed"));
         assert!(error_of(10, raw(&[0, 16])).contains("too short"));
         assert!(error_of(10, raw(&[0, 17])).contains("closed"), "cut off in a frame");
         assert!(error_of(10, raw(&[0])).contains("closed"), "cut off in a length");
         assert!(error_of(10, raw(&[0; 40])).contains("too short"));
         assert!(
             error_of(10, raw(&[0, 20, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10]))
-                .contains("not what was sent")
+                .contains("failed authentication")
         );
         let endless = |sender: &mut Sender| {
             while sender.send_frame(PART, &[0; 1_000]).is_ok() {}

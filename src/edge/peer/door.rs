@@ -27,10 +27,12 @@ impl Door {
     pub fn take(self: &Arc<Self>, from: IpAddr, is_member: bool) -> Result<HandshakeSlot, String> {
         let mut waiting = self.lock();
         if waiting.from.get(&from).is_some_and(|count| *count >= MAX_HANDSHAKES_FROM_ONE) {
-            return Err(format!("{MAX_HANDSHAKES_FROM_ONE} connections from there are in handshake already"));
+            return Err(format!(
+                "{MAX_HANDSHAKES_FROM_ONE} handshakes from that address are already in progress"
+            ));
         }
         if !is_member && waiting.strangers >= MAX_HANDSHAKES {
-            return Err(format!("{MAX_HANDSHAKES} connections are in handshake already"));
+            return Err(format!("{MAX_HANDSHAKES} handshakes are already in progress"));
         }
         *waiting.from.entry(from).or_default() += 1;
         waiting.strangers += usize::from(!is_member);

@@ -223,7 +223,7 @@ impl Links {
         let waiting_bytes = link.queued_bytes.fetch_add(size_bytes, Ordering::SeqCst);
         let queued = waiting_bytes + size_bytes <= QUEUE_BYTES && link.queue.try_send(message).is_ok();
         if !queued {
-            link.cut("it takes its messages too slowly");
+            link.cut("it reads its messages too slowly");
         }
         queued
     }
@@ -268,7 +268,7 @@ impl Shared {
         let mut state = self.lock();
         self.stopping.store(true, Ordering::SeqCst);
         state.diallers.clear();
-        state.links.values_mut().for_each(|link| link.cut("this box stops"));
+        state.links.values_mut().for_each(|link| link.cut("this box is stopping"));
         drop(state);
         self.changed.notify_all();
         // Only a counter at its limit of 2^64 would refuse one more.
@@ -285,7 +285,7 @@ impl Shared {
     /// Why a box may not link under this name and key, if it may not.
     pub(super) fn objection(&self, state: &State, name: &str, key: &[u8; 32]) -> Option<&'static str> {
         match state.members.get(name) {
-            _ if self.is_stopping() => Some("this box stops"),
+            _ if self.is_stopping() => Some("this box is stopping"),
             None => Some("no member of this name is known here"),
             Some(member) if member.public_key != *key => Some("its key is not the one known for this name"),
             Some(_) => None,
@@ -302,7 +302,7 @@ impl Shared {
         let mut state = self.lock();
         loop {
             let outdated = dialler.is_some() && state.diallers.get(name).copied() != dialler;
-            let outdated = outdated.then_some("it is no longer dialled");
+            let outdated = outdated.then_some("this box no longer connects to it");
             if let Some(why) = self.objection(&state, name, &channel.remote_key).or(outdated) {
                 return Err(PeerError::RefusedHere { name: name.to_owned(), address: channel.address, why });
             }

@@ -133,15 +133,15 @@ pub enum PeerError {
     Silent { address: SocketAddr, after_ms: u64 },
     #[error("{address} did not answer in time")]
     TooSlow { address: SocketAddr },
-    #[error("{address} sent nonsense: {what}")]
+    #[error("{address} sent invalid data: {what}")]
     BadFrame { address: SocketAddr, what: &'static str },
-    #[error("{address} does not have the same secret, or is of another cluster or version")]
+    #[error("{address} does not have the same secret, or belongs to another cluster or version")]
     NotOurs { address: SocketAddr },
-    #[error("{address} is not the box it should be: it has another key")]
+    #[error("{address} is not the expected box: its key is different")]
     WrongKey { address: SocketAddr },
     #[error(
-        "{address} is not the box that gave the token, or that has another key by now: `cat /cluster/token` there prints a \
-         new one"
+        "{address} is not the box that issued the token, or its key has changed: run `cat /cluster/token` \
+         there for a new token"
     )]
     OtherKey { address: SocketAddr },
     #[error("{address} refuses: {why}")]
@@ -153,7 +153,8 @@ pub enum PeerError {
     #[error("{address} wanted to join and was given no answer")]
     NoAnswer { address: SocketAddr },
     #[error(
-        "{address} did not let this box in: the token is not the present one; `cat /cluster/token` there prints that"
+        "{address} did not let this box join: the token is not the current one; run `cat /cluster/token` \
+         there for a new token"
     )]
     JoinRefused { address: SocketAddr },
     #[error("a message of {size_bytes} bytes is too long")]

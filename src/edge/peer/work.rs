@@ -126,7 +126,7 @@ fn dial_as(
         Some((&NOT_WELCOME, why)) => {
             Err(PeerError::RefusedThere { address, why: String::from_utf8_lossy(why).into_owned() })
         }
-        _ => Err(PeerError::BadFrame { address, what: "it does not say whether this box is welcome" }),
+        _ => Err(PeerError::BadFrame { address, what: "it neither accepted nor rejected this box" }),
     }
 }
 
@@ -166,7 +166,9 @@ pub(super) fn accept_all(shared: &Arc<Shared>, listener: &TcpListener) {
                 }
             }
             Err(why) => {
-                shared.tell(PeerEvent::Refused(format!("{address} and those after it are refused: {why}")));
+                shared.tell(PeerEvent::Refused(format!(
+                    "{address} and further connections are refused: {why}"
+                )));
             }
         }
     }
@@ -206,7 +208,7 @@ fn let_in(shared: &Shared, handshake: Handshake) -> Result<(Channel, String), Pe
     let (mut channel, name, _) = handshake.respond(&secrets, &own, &[])?;
     let address = channel.address;
     let name = String::from_utf8(name).ok().filter(|name| name.len() <= MAX_NAME_BYTES);
-    let name = name.ok_or(PeerError::BadFrame { address, what: "its name is none" })?;
+    let name = name.ok_or(PeerError::BadFrame { address, what: "its name is invalid" })?;
     let objection = shared.objection(&shared.lock(), &name, &channel.remote_key);
     let Some(why) = objection else { return Ok((channel, name)) };
     let mut refusal = vec![NOT_WELCOME];

@@ -111,7 +111,7 @@ impl Call {
         let stdout = output(&mut rest, "stdout: ")?;
         let stderr = output(&mut rest, "stderr: ")?;
         if !rest.is_empty() {
-            return Err(format!("more than a call: {}", quote(rest)));
+            return Err(format!("unexpected text after the recorded call: {}", quote(rest)));
         }
         Ok(Self { argv, at_ms, took_ms, ended, stdout, stderr })
     }
@@ -147,13 +147,13 @@ fn milliseconds(text: &str) -> Result<u64, String> {
     let whole = number.split_once('.').filter(|(_, part)| part.len() == 3);
     whole
         .and_then(|(s, ms)| s.parse::<u64>().ok()?.checked_mul(1000)?.checked_add(ms.parse().ok()?))
-        .ok_or_else(|| format!("{} is no time", quote(text)))
+        .ok_or_else(|| format!("{} is not a time", quote(text)))
 }
 
 fn output(rest: &mut &str, name: &str) -> Result<String, String> {
     let says = field(rest, name)?;
     let length = says.strip_suffix(" bytes").and_then(|number| number.parse::<usize>().ok());
-    let length = length.ok_or_else(|| format!("{name}{} is no length", quote(says)))?;
+    let length = length.ok_or_else(|| format!("{name}{} is not a length", quote(says)))?;
     let text = rest.get(..length).ok_or_else(|| format!("{name}shorter than {length} bytes"))?;
     *rest = &rest[length..];
     if !text.is_empty() && !text.ends_with('\n') {
@@ -208,7 +208,7 @@ impl Recorder {
         if let Err(TrySendError::Full(_)) = queue.try_send(item)
             && !self.dropped.swap(true, Ordering::Relaxed)
         {
-            log::warn!("the recording has gaps: its folder does not keep up");
+            log::warn!("the recording has gaps: writing to its directory is too slow");
         }
     }
 }
@@ -314,7 +314,7 @@ impl Recording {
 
     fn take(&mut self, bytes: usize) -> io::Result<()> {
         let left = self.left_bytes.checked_sub(bytes as u64);
-        self.left_bytes = left.ok_or_else(|| io::Error::other("it has as many bytes as it may have"))?;
+        self.left_bytes = left.ok_or_else(|| io::Error::other("it has reached its size limit"))?;
         Ok(())
     }
 }

@@ -65,7 +65,7 @@ impl Store {
     /// # Errors
     /// Those of [`Store::open`].
     pub fn look(dir: &Path) -> Result<Option<Records>, StoreError> {
-        let exists = |path: &Path| path.try_exists().map_err(io_error("look at", path));
+        let exists = |path: &Path| path.try_exists().map_err(io_error("inspect", path));
         if !exists(&dir.join(DB))? && !exists(&dir.join(dir::NEW))? {
             let exports = export_paths(dir).into_iter().filter(|path| path.exists());
             let mut exports = exports.map(|path| read_export(&path)).peekable();
@@ -73,7 +73,7 @@ impl Store {
                 None => Ok(None),
                 Some(_) => exports.find_map(Result::ok).map(Some).ok_or_else(|| StoreError::Damaged {
                     path: dir.to_owned(),
-                    what: format!("{DB} is missing, and so is a good export"),
+                    what: format!("{DB} is missing, and there is no usable backup file"),
                 }),
             };
         }
@@ -100,7 +100,7 @@ impl Store {
         let (why, (mut records, from)) = match (opened, good) {
             (Ok((store, records)), Some(good)) if (care.age)(&good.0) > (care.age)(&records) => {
                 store.close()?;
-                (format!("the store in {} is older than its export", dir.display()), good)
+                (format!("the store in {} is older than its backup file", dir.display()), good)
             }
             (Ok((store, records)), _) if lost_its_end(dir, (care.age)(&records), care) => {
                 store.close()?;
@@ -263,7 +263,7 @@ fn load(
         let chunk = record::parse(&entry_key, &frame)?;
         seal.add(&frame);
         let missing =
-            |key: &str| StoreError::BadRecord { key: key.to_owned(), what: "a part of it is missing".into() };
+            |key: &str| StoreError::BadRecord { key: key.to_owned(), what: "part of it is missing".into() };
         let expected = match open_record {
             Some((seen, count)) if seen < count => (seen, count),
             Some(_) | None => (0, chunk.count),

@@ -130,7 +130,7 @@ pub(super) fn broken_copies(dir: &Path) -> Result<Vec<(u64, PathBuf)>, StoreErro
 
 /// The bytes that can still be written beside `dir`.
 pub(super) fn free_bytes(dir: &Path) -> Result<u64, StoreError> {
-    let found = statvfs(dir).map_err(|errno| io_error("look at", dir)(errno.into()))?;
+    let found = statvfs(dir).map_err(|errno| io_error("inspect", dir)(errno.into()))?;
     Ok(found.blocks_available().saturating_mul(found.fragment_size()))
 }
 
@@ -140,7 +140,7 @@ pub(super) fn make_room(dir: &Path, mut free_bytes: u64) -> Result<(), StoreErro
     for (_, path) in broken_copies(dir)? {
         let bytes = fs::metadata(path.join(DB)).map_or(0, |data| data.len());
         if bytes > free_bytes {
-            log::warn!("{} is removed: the store needs its room", path.display());
+            log::warn!("{} is removed to free space for the store", path.display());
             remove_dir(&path)?;
             free_bytes += bytes;
         }

@@ -142,7 +142,7 @@ fn push_hex(text: &mut String, byte: u8) {
 }
 
 fn parse(text: &str) -> Result<Records, String> {
-    let cut_off = || "it is cut off".to_owned();
+    let cut_off = || "it is truncated".to_owned();
     let body = text.strip_suffix('\n').ok_or_else(cut_off)?;
     let (_, last) = body.rsplit_once('\n').ok_or_else(cut_off)?;
     let sum = last.strip_prefix("crc32 ").ok_or_else(cut_off)?;
@@ -153,26 +153,26 @@ fn parse(text: &str) -> Result<Records, String> {
     let mut lines = covered.lines();
     let words: Vec<&str> = lines.next().unwrap_or_default().split(' ').collect();
     let ["holdfast", "export", version, "records", count] = words[..] else {
-        return Err("its first line is not an export's".into());
+        return Err("its first line is not an export header".into());
     };
     if version != VERSION.to_string() {
-        return Err(format!("it has version {version}, this program knows version {VERSION}"));
+        return Err(format!("it has version {version}, but this program supports version {VERSION}"));
     }
     let mut records = Records::new();
     for line in lines {
         let (key, payload) = line.split_once('\t').ok_or_else(|| format!("line {line:?} has no key"))?;
         record::check_key(key).map_err(|e| e.to_string())?;
-        let payload = unescape(payload).ok_or_else(|| format!("the payload of {key} is not as written"))?;
+        let payload = unescape(payload).ok_or_else(|| format!("the payload of {key} is corrupt"))?;
         record::check_payload(key, &payload).map_err(|e| e.to_string())?;
         records.insert(key.to_owned(), payload);
     }
     if count != records.len().to_string() {
-        return Err(format!("it promises {count} records and has {}", records.len()));
+        return Err(format!("it declares {count} records but has {}", records.len()));
     }
     // Lines in another order, other words for the same byte: nobody but us writes exports, and we do not
     // write these.
     if render(&records) != text {
-        return Err("it is not as it was written".into());
+        return Err("it was modified after it was written".into());
     }
     Ok(records)
 }
@@ -243,7 +243,7 @@ mod tests {
     #[test]
     fn another_version_or_count_is_refused_by_name() {
         for (from, to, says) in
-            [("export 1", "export 9", "version 9"), ("records 3", "records 4", "promises 4 records")]
+            [("export 1", "export 9", "version 9"), ("records 3", "records 4", "declares 4 records")]
         {
             let text = render(&sample()).replacen(from, to, 1);
             let body = &text[..text.rfind("crc32").unwrap()];

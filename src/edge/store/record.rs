@@ -99,23 +99,26 @@ fn frame_sum(frame: &[u8]) -> u32 {
 pub(super) fn parse<'a>(entry_key: &[u8], frame: &'a [u8]) -> Result<Chunk<'a>, StoreError> {
     let bad = |what: &str| StoreError::BadRecord { key: shown(entry_key), what: what.to_owned() };
     if frame.len() < HEADER_BYTES {
-        return Err(bad("it is cut off"));
+        return Err(bad("it is truncated"));
     }
     if frame[0] != VERSION {
-        return Err(bad(&format!("it has version {}, this program knows version {VERSION}", frame[0])));
+        return Err(bad(&format!(
+            "it has version {}, but this program supports version {VERSION}",
+            frame[0]
+        )));
     }
     let number = |at: usize| u16::from_be_bytes([frame[at], frame[at + 1]]);
     if stored_sum(frame) != frame_sum(frame) {
         return Err(bad("its checksum is wrong"));
     }
     let key_end = HEADER_BYTES + usize::from(number(5));
-    let key = frame.get(HEADER_BYTES..key_end).ok_or_else(|| bad("it is cut off"))?;
+    let key = frame.get(HEADER_BYTES..key_end).ok_or_else(|| bad("it is truncated"))?;
     let key = std::str::from_utf8(key).map_err(|_| bad("its key is not text"))?;
     let chunk = Chunk { key, index: number(7), count: number(9), payload: &frame[key_end..] };
     let mut expected = entry_prefix(key);
     expected.extend(chunk.index.to_be_bytes());
     if expected != entry_key || chunk.index >= chunk.count {
-        return Err(bad(&format!("it says it is part {} of {} of {key}", chunk.index, chunk.count)));
+        return Err(bad(&format!("it is marked as part {} of {} of {key}", chunk.index, chunk.count)));
     }
     Ok(chunk)
 }

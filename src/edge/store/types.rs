@@ -52,13 +52,16 @@ pub enum StoreError {
     Damaged { path: PathBuf, what: String },
     #[error("the record {key} in the store is damaged: {what}")]
     BadRecord { key: String, what: String },
-    #[error("the export {} is not usable: {what}", path.display())]
+    #[error("the export (store backup) {} is not usable: {what}", path.display())]
     BadExport { path: PathBuf, what: String },
-    #[error("{key:?} is no key for a record: 1 to {MAX_KEY_BYTES} printable ASCII characters without spaces")]
+    #[error(
+        "{key:?} is not a valid record key: use 1 to {MAX_KEY_BYTES} printable ASCII characters without \
+         spaces"
+    )]
     BadKey { key: String },
-    #[error("the record {key} has {size_bytes} bytes, {MAX_PAYLOAD_BYTES} are the limit")]
+    #[error("the record {key} has {size_bytes} bytes, and the limit is {MAX_PAYLOAD_BYTES}")]
     TooLong { key: String, size_bytes: usize },
-    #[error("the store is out of use since an error: {since}")]
+    #[error("the store is disabled after an error: {since}")]
     Dead { since: String },
     #[error("the store was stopped before this was committed")]
     Stopped,

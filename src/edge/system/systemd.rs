@@ -40,7 +40,7 @@ impl Systemd {
         if let Some(Err(error)) =
             self.socket.as_ref().map(|socket| send(socket, "EXTEND_TIMEOUT_USEC=60000000"))
         {
-            log::debug!("systemd is not asked for more time: {error}");
+            log::debug!("systemd cannot be asked for more time: {error}");
         }
     }
 
@@ -55,7 +55,7 @@ impl Systemd {
         };
         match send(socket, text) {
             Ok(()) => self.told = Some(Instant::now()),
-            Err(error) => log::debug!("systemd is not told {text}: {error}"),
+            Err(error) => log::debug!("systemd cannot be notified of {text}: {error}"),
         }
     }
 }

@@ -24,7 +24,7 @@ impl Zfs {
             None if self.is_sparse(&new) == Some(true) => self.extents(&["send", &new]),
             None => Ok(Extent::everything()),
             Some(Some(old)) => self.extents(&["send", "-i", &old, &new]),
-            Some(None) => Err("the two are not in one pool".to_owned()),
+            Some(None) => Err("the two snapshots are not in the same pool".to_owned()),
         })
     }
 

@@ -99,7 +99,7 @@ impl Zfs {
             Err(error) if error.class != StepClass::Wedged => {
                 drop(self.tell("udevadm", &["settle"], "--timeout=60"));
                 let Some(made) = partition(disk) else { return Err(error) };
-                log::info!("{error}; it is tried with {made}");
+                log::info!("{error}; retrying with {made}");
                 self.tell("zpool", how, &lasting(&made))
             }
             result => result,

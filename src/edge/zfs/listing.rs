@@ -107,7 +107,7 @@ impl Listing {
     pub fn parse(zpool: &str, said: &str) -> Result<Self, String> {
         let (mut root, mut all, mut names) = (None, Vec::new(), BTreeSet::new());
         for line in said.lines() {
-            let unreadable = || format!("what zfs list says cannot be read: {line:.200}");
+            let unreadable = || format!("the output of zfs list cannot be parsed: {line:.200}");
             let [path, used, available, size, deferred, list] = line.split('\t').collect::<Vec<_>>()[..]
             else {
                 return Err(unreadable());
@@ -122,12 +122,13 @@ impl Listing {
             let dataset = Dataset { path: path.to_owned(), used, size, deferred: deferred == "on", tags };
             if let Some(name) = dataset.name().filter(|name| !names.insert((*name).to_owned())) {
                 return Err(format!(
-                    "two datasets of {zpool} call themselves {name} (zfs receive?): zfs inherit {PROPERTY} {path}"
+                    "two datasets of {zpool} are tagged as {name} (zfs receive?): zfs inherit {PROPERTY} \
+                     {path}"
                 ));
             }
             all.push(dataset);
         }
-        let (is_ours, used, available) = root.ok_or_else(|| format!("zfs list says nothing of {zpool}"))?;
+        let (is_ours, used, available) = root.ok_or_else(|| format!("zfs list does not report {zpool}"))?;
         Ok(Self { is_ours, used, available, all })
     }
 

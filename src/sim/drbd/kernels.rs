@@ -204,7 +204,9 @@ impl Kernels {
         }
         let old = how == SeedHow::Only && matches!(mine, DiskState::Outdated | DiskState::Consistent);
         if mine != DiskState::Inconsistent && !old {
-            return Err(refused(format!("{resource} is {mine} here: this copy cannot be made the first")));
+            return Err(refused(format!(
+                "{resource} is {mine} here: this copy cannot be the initial sync source"
+            )));
         }
         let has_data = |disk: &DiskState| {
             matches!(disk, DiskState::UpToDate | DiskState::Consistent | DiskState::Outdated)
@@ -214,7 +216,7 @@ impl Kernels {
         };
         let mut disks = node.iter().flat_map(|node| &node.links).filter(told).map(|link| link.disk);
         if let Some(peer) = disks.find(has_data) {
-            return Err(refused(format!("{resource} is {peer} on a peer: the data is taken from there")));
+            return Err(refused(format!("{resource} is {peer} on a peer: it resyncs from there")));
         }
         match how {
             SeedHow::ClearBitmap => {

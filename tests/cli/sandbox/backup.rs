@@ -88,7 +88,7 @@ fn settings_never_take_the_place_of_data() {
     let Some(lab) = Lab::start("settings_never", "9") else { return };
     lab.good("mkdir volumes/db; echo size=8M devices=1:8M >volumes/db/spec; holdfast wait --synced db; holdfast backup /f");
     lab.refused("cd /; holdfast backup db@s", "holdfast send VOLUME@SNAPSHOT");
-    lab.refused("holdfast backup /old.stream", "has a stream");
+    lab.refused("holdfast backup /old.stream", "contains a stream");
     lab.refused("gzip -k /old.stream; holdfast backup /old.stream.gz", "binary data");
     lab.refused("holdfast restore /old.stream", "holdfast receive");
     lab.refused("echo volumes/bd/hold:1 | holdfast restore -", "there is no volume bd");
@@ -101,7 +101,10 @@ fn settings_never_take_the_place_of_data() {
 
     let said =
         lab.good("echo 16M >volumes/db/devices/1/size; holdfast wait --synced db; holdfast restore /f");
-    assert_eq!(said, "volumes/db/spec keeps its size of 16M for device 1: no volume shrinks\n0 written\n");
+    assert_eq!(
+        said,
+        "volumes/db/spec keeps its size of 16M for device 1: volumes cannot shrink\n0 written\n"
+    );
 
     let said = lab.refused("rmdir volumes/db; holdfast restore /f", "db is in the trash");
     assert_eq!(lab.good("ls volumes"), "");
@@ -148,7 +151,7 @@ fn a_released_stream_fills_only_an_empty_volume() {
             lab.good("holdfast receive old </old.stream; cat volumes/old/{size,used-by}"),
             "8152K\n-\n"
         );
-        let said = lab.refused("holdfast receive old </cut", "does not read as zeroes");
+        let said = lab.refused("holdfast receive old </cut", "is not empty");
         lab.has_old_data("old");
         let advice = said.trim().rsplit(": ").next().unwrap().replace(", then", ";");
         assert_eq!(lab.good(&format!("{advice} </old.stream; cat volumes/old/place")), "box1 box2\n");
@@ -186,7 +189,7 @@ fn an_interrupted_receive_starts_over_and_touches_no_other() {
     until("the pool has disks", || {
         (1..=3).all(|n| lab.sandbox.reads(&format!("box1/nodes/box{n}/disks/sdc/state")) == "claimed\n")
     });
-    lab.refused("holdfast receive new pool=fast </cut", "it is cut off");
+    lab.refused("holdfast receive new pool=fast </cut", "it is truncated");
     // As after a kill.
     lab.good("holdfast wait --primary new.receiving");
     lab.good("echo 5 >groups/default/snapshot-keep; echo 1m >groups/default/snapshot-every");
@@ -197,7 +200,7 @@ fn an_interrupted_receive_starts_over_and_touches_no_other() {
     lab.has_old_data("new");
 
     for end in ["a", "b"] {
-        lab.refused(&format!("holdfast receive {}{end} </cut", "x".repeat(38)), "it is cut off");
+        lab.refused(&format!("holdfast receive {}{end} </cut", "x".repeat(38)), "it is truncated");
     }
     assert_eq!(lab.good("ls -d volumes/*.receiving").lines().count(), 2);
 }

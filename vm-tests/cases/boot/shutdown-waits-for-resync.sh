@@ -18,5 +18,5 @@ must box 2 "systemctl --no-block --job-mode=replace-irreversibly start reboot.ta
 until_box 1 120 "grep '^box2 *away' /cluster/status"
 expect_eq "the copy on box3" "$(box 3 cat $V/db/on/box3/disk)" UpToDate
 healthy 300
-must box 2 "journalctl -u holdfast | grep 'the shutdown waits: the only good copy of db'"
+must box 2 "journalctl -u holdfast | grep 'the shutdown waits for a resync: the only UpToDate copy of db'"
 remove_volume 1 db

@@ -34,7 +34,7 @@ must "$LAB" add-disk box1 256M --serial twin1
 two_claimed="[ \$(cat /cluster/nodes/box1/disks/*/state | grep -cx claimed) = 2 ]"
 until_box 1 60 "$two_claimed"
 must "$LAB" add-disk box1 256M --serial twin2
-until_box 1 30 "grep 'calls itself the same' /cluster/nodes/box1/disks/*/reason"
+until_box 1 30 "grep 'reports the same identity' /cluster/nodes/box1/disks/*/reason"
 
 say "two boxes send jumbo frames, which the switch drops"
 for number in 1 3; do must box $number "ip link set eth0 mtu 9000"; done
@@ -71,7 +71,7 @@ for number in 1 2 3; do must box $number "echo 10.78.0.$number/24 >/etc/lab/addr
 for number in 1 2 3; do must "$LAB" power-off box$number; done
 for number in 1 2 3; do must "$LAB" power-on box$number; done
 says 3 60 "holdfast readdress"
-must box 3 "holdfast readdress box1=10.78.0.1 oak=10.78.0.2 box3=10.78.0.33 2>&1 | grep 'is no address of box3'"
+must box 3 "holdfast readdress box1=10.78.0.1 oak=10.78.0.2 box3=10.78.0.33 2>&1 | grep 'is not configured on box3'"
 must box 3 "holdfast readdress box1=10.78.0.1 oak=10.78.0.2 box3=10.78.0.3"
 must box 3 "holdfast wait --synced --timeout 5m db"
 says 1 30 "mv nodes/box3 nodes/elm"

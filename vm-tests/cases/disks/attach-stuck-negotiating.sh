@@ -45,7 +45,7 @@ miss_answer "head -c 4096 /dev/urandom >/run/newest && dd if=/run/newest of=/dev
 must box 1 "(dd if=/dev/drbd$minor of=/run/read iflag=direct bs=4k count=1; touch /run/done) >/dev/null 2>&1 &"
 must box 1 "systemctl start holdfast"
 is_whole 2
-must box 1 "journalctl -u holdfast | grep 'db: DRBD missed an answer'"
+must box 1 "journalctl -u holdfast | grep 'db: DRBD missed a peer.s reply'"
 until_box 1 30 "[ -e /run/done ]"
 # The read that waited fails if the detach costs the link to box2, and with that the quorum.
 must box 1 "[ ! -s /run/read ] || cmp /run/read /run/newest"

@@ -30,7 +30,7 @@ until_box 1 60 "[ ! -e /cluster/nodes/box2/disks/$first ]"
 must "$LAB" add-disk box2 4G --serial box2-d1
 first=$(disk_of box2-d1)
 say "it stays out until somebody hands it over"
-until_box 1 60 "grep 'handed back' /cluster/nodes/box2/disks/$first/reason"
+until_box 1 60 "grep 'released from its pool' /cluster/nodes/box2/disks/$first/reason"
 # Longer than any blank disk waits.
 sleep 8
 expect_eq "its state" "$(box 1 "cat /cluster/nodes/box2/disks/$first/state")" blank

@@ -67,7 +67,7 @@ must "$LAB" add-disk box3 512M --serial mine
 mine=$(disk_at 3 mine)
 until_box 1 60 "grep -x blank $mine/state && grep 'no pool claims it' $mine/reason"
 must box 1 "echo none >$mine/pool && echo blank >/cluster/pools/main/claim"
-until_box 1 30 "grep 'handed back' $mine/reason"
+until_box 1 30 "grep 'released from its pool' $mine/reason"
 claims_later_disk 3
 expect_eq "its state" "$(box 1 cat "$mine/state")" blank
 must box 2 "echo main >$mine/pool"

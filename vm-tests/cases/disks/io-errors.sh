@@ -43,7 +43,7 @@ expect_eq "the disk that db is on" "$(disk_of_lv)" "$bad"
 give_errors
 until_box 1 240 "grep -x UpToDate $V/db/on/box2/disk"
 expect_eq "its state" "$(box 1 cat "$place/state")" failing
-must box 1 "grep '$(basename "$place") .*$bad.* is about to fail: it gave errors' /cluster/health"
+must box 1 "grep '$(basename "$place") .*$bad.* is about to fail: it returned repeated' /cluster/health"
 [ "$(disk_of_lv)" != "$bad" ] || fail "db is still on $bad"
 writer_goes_on 1 db
 
@@ -52,7 +52,7 @@ good=$(disk_of_lv)
 must box 2 "echo '{\"smart_status\":{\"passed\":false}}' >/run/smart
     printf '#!/bin/sh\ncase \"\$*\" in *%s) cat /run/smart; exit 8 ;; esac\n' \$(readlink -f /dev/disk/by-id/virtio-$good) >/usr/sbin/smartctl
     chmod +x /usr/sbin/smartctl && systemctl restart holdfast"
-until_box 1 90 "grep '$good.* is about to fail: it says itself that it fails (SMART) (on it: .*db' /cluster/health"
+until_box 1 90 "grep '$good.* is about to fail: SMART reports that it is failing (on it: .*db' /cluster/health"
 must box 2 "rm /usr/sbin/smartctl && systemctl restart holdfast"
 until_box 1 90 "! grep SMART /cluster/health"
 writer_goes_on 1 db
@@ -66,7 +66,7 @@ must "$LAB" pull-disk box2 "$bad"
 until_box 1 60 "[ ! -e $place ]"
 must "$LAB" add-disk box2 4G --serial "$bad"
 place=/cluster/nodes/box2/disks/$(box 2 "udevadm settle; basename \$(readlink -f /dev/disk/by-id/virtio-$bad)")
-until_box 1 60 "grep 'handed back' $place/reason"
+until_box 1 60 "grep 'released from its pool' $place/reason"
 must box 1 "echo main >$place/pool"
 until_box 1 60 "grep -x claimed $place/state"
 healthy 240

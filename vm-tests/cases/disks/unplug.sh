@@ -45,7 +45,7 @@ healthy 240
 say "$serial is pulled out and does not come back: what was on it is made anew on another disk"
 pull "$serial"
 blank=$("$LAB" add-disk box2 4G)
-until_box 2 60 "grep 'the pool misses' /cluster/nodes/box2/disks/\$(basename \$(readlink -f /dev/disk/by-id/virtio-$blank))/reason"
+until_box 2 60 "grep 'the pool is missing' /cluster/nodes/box2/disks/\$(basename \$(readlink -f /dev/disk/by-id/virtio-$blank))/reason"
 until_box 1 60 "grep 'box2: pool main misses 1 of its disks' /cluster/health"
 whole_again
 [ "$(disk_of_lv db.0)" != "$serial" ] || fail "db is still on $serial"

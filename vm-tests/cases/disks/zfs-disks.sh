@@ -27,7 +27,7 @@ esac
 exec $real "$@"
 END
 thin_pool 384M
-must box 3 "journalctl -u holdfast | grep 'it is tried with' && mv /usr/sbin/zpool.real /usr/sbin/zpool"
+must box 3 "journalctl -u holdfast | grep 'retrying with' && mv /usr/sbin/zpool.real /usr/sbin/zpool"
 
 make_volume 1 db "size=64M pool=fast place=box2,box3"
 use 2 db

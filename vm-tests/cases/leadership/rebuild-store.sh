@@ -7,7 +7,7 @@ need_cluster 3
 
 say "the own store of one box is damaged: it is put aside and made again, and health says so"
 must box 3 "systemctl stop holdfast && truncate -s 100 /var/lib/holdfast/store/db/db && systemctl start holdfast"
-until_box 3 90 "grep \"this box's own store was damaged .* is rebuilt from .*export\" /cluster/health"
+until_box 3 90 "grep \"this box's local store was damaged .* is rebuilt from .*export\" /cluster/health"
 must box 3 "ls -d /var/lib/holdfast/store/db.broken-* && systemctl restart holdfast"
 healthy 120 3
 
@@ -29,7 +29,7 @@ must box 1 "drbdadm primary holdfast-meta && mkdir -p /run/lost && mount /dev/dr
 all_boxes "systemctl start holdfast"
 until_box 1 120 "grep -xE 'box[123]' /cluster/leader"
 leader=$(box 1 "cat /cluster/leader")
-must box "${leader#box}" "grep 'the store on the meta resource was damaged' /cluster/health && systemctl restart holdfast"
+must box "${leader#box}" "grep 'the store on holdfast-meta was damaged' /cluster/health && systemctl restart holdfast"
 healthy 240
 expect_eq "what was wished" "$(box 1 "cat $V/db/id $V/other/id")" "$ids"
 writer_goes_on 2 db

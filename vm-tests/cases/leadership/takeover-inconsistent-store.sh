@@ -12,7 +12,7 @@ must box 2 "systemctl stop holdfast && drbdadm down holdfast-meta && drbdadm inv
 until_box 2 60 "drbdsetup status holdfast-meta | grep ' disk:Inconsistent'"
 
 say "box2 takes over"
-until_box 2 120 "grep 'one is made here in pool main' /cluster/debug/takeover"
+until_box 2 120 "grep 'one is created here in pool main' /cluster/debug/takeover"
 # It says how it went, or that it may still lead: emulated boxes are slow.
 box 2 "holdfast takeover --yes=box2" || true
 until_box 2 120 "grep -x box2 /cluster/leader"

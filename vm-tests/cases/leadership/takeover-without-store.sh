@@ -16,7 +16,7 @@ must_fail box "$last" "dd if=/dev/holdfast-main/holdfast-meta of=/dev/null count
 
 say "all but box$last burn down"
 for ((number = 1; number < last; number++)); do must "$LAB" power-off "box$number"; done
-until_box "$last" 120 "grep 'one is made here in pool main' /cluster/debug/takeover"
+until_box "$last" 120 "grep 'one is created here in pool main' /cluster/debug/takeover"
 # It says how it went, or that it may still lead: emulated boxes are slow.
 box "$last" "holdfast takeover --yes=box$last" || true
 until_box "$last" 120 "grep -x box$last /cluster/leader"

@@ -88,7 +88,7 @@ until_box 1 30 "rmdir /cluster/nodes/box2"
 gone 2 10
 writer_goes_on 1 db
 until_state 1 db degraded 30
-must box 1 "cat $V/db/state | grep 'box2, which place names, is no member'"
+must box 1 "cat $V/db/state | grep 'lists box2, which is not a member'"
 
 say "it comes back: a stranger, that leads nothing and says what to do"
 must "$LAB" power-on box2
@@ -106,7 +106,7 @@ must join 2 "$token"
 until_box 1 90 "grep -x up /cluster/nodes/box2/state"
 said=$(box 2 "systemctl stop holdfast; holdfast leave; holdfast join '$token' --address 10.77.0.2" 2>&1) && fail "joined twice"
 echo "$said"
-[[ $said == *"used already, by box2"* ]] || fail "the used token is refused with: $said"
+[[ $said == *"already used by box2"* ]] || fail "the used token is refused with: $said"
 until_box 1 90 "grep -x away /cluster/nodes/box2/state"
 until_box 1 30 "rmdir /cluster/nodes/box2"
 gone 2 10

@@ -6,7 +6,7 @@ need_cluster 3
 
 if [ "$GENERATION" = 8 ]; then
     must_fail box 1 "echo 10.78.0.1 >/cluster/nodes/box1/second-address"
-    must box 1 "tail -n 1 /cluster/errors | grep 'that takes DRBD 9'"
+    must box 1 "tail -n 1 /cluster/errors | grep 'that requires DRBD 9'"
     skip "a second address takes DRBD 9"
 fi
 

@@ -32,7 +32,7 @@ must "$LAB" power-off box3
 say "all are told, and the old copy is not used"
 must box 1 "umount /etc/drbd.d/db.res"
 must "$LAB" power-on box2
-until_box 1 240 "grep 'the copy on box3 was just given up' $V/db/state"
+until_box 1 240 "grep 'the copy on box3 was just evicted' $V/db/state"
 until_box 1 120 "! drbdsetup status db | grep -w box3"
 for number in 1 2; do
     must_fail box $number "dd if=/dev/zero of=/dev/holdfast/db count=0 conv=notrunc"

@@ -17,8 +17,8 @@ say "box3 loses its disk, and box2's daemon starts"
 must "$LAB" pull-disk box3 box3-d1
 must box 3 "drbdsetup detach \$(drbdadm sh-minor db) --force"
 must box 2 "systemctl start holdfast"
-until_box 2 120 "grep 'box3 may have gone on' $V/db/state"
-until_box 2 60 "grep 'volumes/db: waits for box3: it went on' /cluster/debug/plan"
+until_box 2 120 "grep 'box3 may have writes that' $V/db/state"
+until_box 2 60 "grep 'volumes/db: waits for box3: it may have writes' /cluster/debug/plan"
 must box 2 "drbdsetup status db | grep ' disk:Diskless'"
 
 say "the disk comes back"

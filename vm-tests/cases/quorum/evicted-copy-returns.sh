@@ -22,7 +22,7 @@ mount_on 3 db
 must box 3 "echo newest >/mnt/db/letter && sync"
 must "$LAB" power-off box3
 must "$LAB" add-disk box4 4G --serial box4-d1
-until_box 1 120 "grep 'box4 keeps the copy that it is to remove' /cluster/health"
+until_box 1 120 "grep 'box4 keeps the copy that is due for removal' /cluster/health"
 
 say "box3 comes back"
 must box 1 "echo none >$V/db/options"

@@ -18,7 +18,7 @@ until_box 2 90 "drbdsetup status db | grep Connecting"
 
 say "the disk comes back, and is not attached"
 must "$LAB" add-disk box2 4G --serial box2-d1
-until_box 2 120 "grep 'box1 went on' /cluster/volumes/db/state"
+until_box 2 120 "grep 'box1 has writes that' /cluster/volumes/db/state"
 until_box 2 60 "grep 'volumes/db: waits for.*box1' /cluster/debug/plan"
 must box 2 "drbdsetup status db | grep ' disk:Diskless'"
 

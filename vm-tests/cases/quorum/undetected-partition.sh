@@ -39,7 +39,7 @@ until_box 1 30 "drbdsetup events2 --now db | grep 'device .* quorum:no'"
 must_fail box 1 "dd if=/dev/holdfast/db of=/dev/null count=1"
 until_box 1 120 "grep -x 'box[12]' /cluster/leader"
 must_fail box 1 "rmdir /cluster/nodes/box3"
-must box 1 "grep 'last one that is known to be good of: db' /cluster/errors"
+must box 1 "grep 'last known UpToDate copy of db' /cluster/errors"
 
 say "box3 comes back"
 must "$LAB" power-on box3

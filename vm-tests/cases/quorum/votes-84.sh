@@ -80,7 +80,7 @@ must box 2 "grep -qx kept /mnt/db/letter && echo newer >/mnt/db/letter && sync"
 
 say "mended: the one that has lost is taken apart, and says what is to be done"
 must "$LAB" mend
-until_box 1 120 "grep 'volumes/db: box3 has let go of its copy' /cluster/health"
+until_box 1 120 "grep 'volumes/db: box3 has detached its copy' /cluster/health"
 # Read-only: where something else of the file system's met the error first.
 until_box 3 60 "grep -E 'Input/output error|Read-only file system' /run/lost"
 must box 3 "umount -l /mnt/db"

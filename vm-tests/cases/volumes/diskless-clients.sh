@@ -8,7 +8,7 @@ make_volume 1 db "size=64M place=box1,box2"
 if [ "$GENERATION" = 8 ]; then
     say "no clients"
     must_fail box 1 "mkdir $V/db/on/box3"
-    must box 1 "grep 'DRBD 8.* has no clients' $V/db/error"
+    must box 1 "grep 'DRBD 8.* does not support diskless clients' $V/db/error"
     remove_volume 1 db
     exit 0
 fi

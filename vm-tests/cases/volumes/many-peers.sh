@@ -7,7 +7,7 @@ need_cluster 3
 if [ "$GENERATION" = 8 ]; then
     must box 1 "mkdir $V/wide"
     must_fail box 1 "echo 31 >$V/wide/peers"
-    must box 1 "grep -q 'take DRBD 9' $V/wide/error && rmdir $V/wide"
+    must box 1 "grep -q 'require DRBD 9' $V/wide/error && rmdir $V/wide"
     exit 0
 fi
 

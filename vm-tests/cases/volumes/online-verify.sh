@@ -20,7 +20,7 @@ say "some blocks on box2 change, and nobody is told"
 must box 2 "head -c 40960 /dev/urandom | dd of=/dev/holdfast-main/db.0 bs=4k seek=9000 oflag=direct conv=notrunc status=none"
 healthy 30
 must box 3 "echo verify >$V/db/check"
-until_box 3 120 "grep ' differ ' $V/db/checked && grep 'look for a disk that fails' /cluster/health"
+until_box 3 120 "grep ' differ ' $V/db/checked && grep 'check for a failing disk' /cluster/health"
 box 3 "cat $V/db/checked"
 must_fail box 3 "echo box2 >$V/db/check"
 

@@ -65,11 +65,11 @@ refused 1 "echo 0 >$V/other/replicas" volumes/other/error '"0"'
 refused 2 "echo nogroup >$V/other/group" volumes/other/error 'there is no group nogroup'
 refused 2 "echo nopool >$V/other/pool" volumes/other/error 'there is no pool nopool'
 refused 2 "echo box1 >$V/db/place" volumes/db/error 'would leave 1 of 2 copies of db'
-refused 1 "mv $V/db/on/box2 $V/db/on/box3" volumes/db/error 'there is a copy already'
+refused 1 "mv $V/db/on/box2 $V/db/on/box3" volumes/db/error 'already has a copy'
 refused 3 "echo size=64M replicas=4 >$V/other/spec" volumes/other/error '4'
 
 say "spec: all or nothing"
-refused 1 "echo size=96M colour=red >$V/db/spec" volumes/db/error '"colour" is no key of spec'
+refused 1 "echo size=96M colour=red >$V/db/spec" volumes/db/error '"colour" is not a key of spec'
 refused 1 "echo size=96M replicas=99 >$V/db/spec" volumes/db/error '"99"'
 refused 1 "echo size=96M size=128M >$V/db/spec" volumes/db/error 'twice'
 refused 1 "echo 96M >$V/db/spec" volumes/db/error '"96M"'
@@ -99,8 +99,8 @@ must_fail box 1 "rmdir /cluster/pools/main"
 refused 1 "echo upwards >$V/db/on/box2/role" volumes/db/error '"upwards" is not a role'
 
 say "which disks a pool takes"
-refused 2 "echo all >/cluster/pools/main/claim" errors '"all" is no policy'
-refused 1 "echo blank colour=red >/cluster/pools/main/claim" errors '"colour=red" is no condition'
+refused 2 "echo all >/cluster/pools/main/claim" errors '"all" is not a disk claim policy'
+refused 1 "echo blank colour=red >/cluster/pools/main/claim" errors '"colour=red" is not a condition'
 refused 3 "echo blank 'size>=lots' >/cluster/pools/main/claim" errors '"lots" is not a size'
 
 say "disks"

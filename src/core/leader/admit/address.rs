@@ -50,8 +50,10 @@ fn check_has(world: &World<'_>, name: &BoxName, address: IpAddr) -> Result<(), R
     if has.is_none_or(|has| has.is_empty() || has.contains(&address)) {
         return Ok(());
     }
-    let text =
-        format!("\"{address}\" is no address of {name}: ip address add it there, and try again in 5 seconds");
+    let text = format!(
+        "\"{address}\" is not configured on {name}: add it there with ip address add, and try again in \
+             5 seconds"
+    );
     refuse(Errno::Invalid, text)
 }
 
@@ -73,7 +75,8 @@ pub(super) fn set_second_address(
         Some(drbd) if !drbd.is_9() && second.is_some() => refuse(
             Errno::NotSupported,
             format!(
-                "{name} cannot have a second address: that takes DRBD 9, and this is {drbd}; a bond of both networks has one"
+                "{name} cannot have a second address: that requires DRBD 9, and this is {drbd}; use a \
+                 bonded interface instead"
             ),
         ),
         Some(_) | None => readdress(world.intent, old, Member { second, ..old.clone() }),
@@ -87,7 +90,10 @@ pub(super) fn readdress(intent: &Intent, old: &Member, new: Member) -> Result<Tx
     if new.second == Some(new.address) {
         return refuse(
             Errno::Exists,
-            format!("{} would have {} twice; give it one of another network", new.name, new.address),
+            format!(
+                "{} would have {} as both of its addresses; use an address in another network",
+                new.name, new.address
+            ),
         );
     }
     check_addresses(intent, &new)?;
@@ -105,7 +111,8 @@ fn check_usable(intent: &Intent, name: &BoxName, address: IpAddr) -> Result<(), 
         return refuse(
             Errno::Invalid,
             format!(
-                "\"{address}\" is no address at which other boxes could reach {name}; give one of its network"
+                "\"{address}\" is not an address at which other boxes can reach {name}; use one in its \
+                 network"
             ),
         );
     }
@@ -132,7 +139,8 @@ pub(super) fn check_addresses(intent: &Intent, new: &Member) -> Result<(), Refus
             refuse(
                 Errno::Invalid,
                 format!(
-                    "\"{address}\" is an {family} address and {other} has {there}: DRBD links boxes of one family; give {name} one like that"
+                    "\"{address}\" is an {family} address, but {other} has {there}: DRBD requires one IP \
+                     family; give {name} an address of that family"
                 ),
             )
         }

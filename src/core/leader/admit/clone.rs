@@ -47,8 +47,8 @@ pub(super) fn live(
 fn with_sizes(intent: &Intent, old: &Volume, source: &BTreeMap<u16, Size>) -> Result<Volume, Refusal> {
     if intent.is_deployed(old) || old.more.keys().any(|nr| !old.undeployed || !source.contains_key(nr)) {
         let text = format!(
-            "{0} has a size or devices already, and only a new volume is made of another's snapshot: mkdir volumes/NEW, write \
-             from there, and then a larger size",
+            "{0} has a size or devices already, and only a new volume can become a clone: mkdir \
+             volumes/NEW, and write volumes/NEW/from before you set its size",
             old.name
         );
         return refuse(Errno::Exists, text);
@@ -73,7 +73,8 @@ pub(in crate::core::leader) fn make_clone(
     let peers = snapshot.resource.peers;
     if !old.peers.is_usual() && old.peers != peers {
         let text = format!(
-            "{0} has \"{1}\" peers, and a clone keeps the {peers} of its snapshot: echo default > volumes/{0}/peers",
+            "{0} has \"{1}\" in its peers file, but a clone inherits {peers} from its snapshot: echo \
+             default > volumes/{0}/peers",
             old.name, old.peers
         );
         return refuse(Errno::NotSupported, text);
@@ -88,7 +89,7 @@ pub(in crate::core::leader) fn make_clone(
     }
     check_legs(world.intent, &new)?;
     check_clone_places(world, &a, &new, drbd).map_err(|Refusal { errno, text }| {
-        Refusal::new(errno, format!("{} cannot be made of \"{}\": {text}", new.name, snapshot.name))
+        Refusal::new(errno, format!("{} cannot be made from \"{}\": {text}", new.name, snapshot.name))
     })?;
     let txn: Txn = [Record::Volume(new.clone()), Record::Assignment(a.clone())].map(Change::Put).into();
     let (mut intent, mut grown) = (world.intent.clone(), Assignment { from: None, ..a.clone() });
@@ -106,13 +107,13 @@ fn check_clone_places(
     drbd: DrbdVersion,
 ) -> Result<(), Refusal> {
     let Err(refusal) = check_places(world, a, new, drbd, false) else { return Ok(()) };
-    let mut text = refusal.text.replace("it has one on", "it would start on");
+    let mut text = refusal.text.replace("it has a copy on", "it would start on");
     let first = u8::try_from(a.replicas().count()).unwrap_or(u8::MAX);
     if check_places(world, a, &Volume { replicas: Some(first), ..new.clone() }, drbd, false).is_ok() {
         if world.intent.members.keys().any(|on| !world.alive.contains(on)) {
             return Ok(());
         }
-        text += &format!(", or ask for fewer copies (echo {first} > volumes/{}/replicas)", new.name);
+        text += &format!(", or request fewer copies (echo {first} > volumes/{}/replicas)", new.name);
     }
     refuse(refusal.errno, text)
 }

@@ -44,8 +44,8 @@ pub(super) fn check_place(
         return refuse(
             Errno::Invalid,
             format!(
-                "place \"{}\" would leave {} of {copies} copies of {}; if that is meant, write both into spec: \
-                 echo replicas={} place={} > volumes/{}/spec",
+                "place \"{}\" would leave {} of {copies} copies of {}; if that is intended, set both \
+                 values: echo replicas={} place={} > volumes/{}/spec",
                 words(boxes.iter()),
                 boxes.len(),
                 new.name,
@@ -61,11 +61,11 @@ pub(super) fn check_place(
     refuse(
         Errno::Invalid,
         format!(
-            "place \"{}\" names {} {} for {replicas} replicas; name more{}",
+            "place \"{}\" names only {} {}, but replicas is {replicas}; name more boxes{}",
             words(boxes.iter()),
             boxes.len(),
             if boxes.len() == 1 { "box" } else { "boxes" },
-            if built.is_some() { ", or write auto" } else { ", write auto, or write fewer into replicas" }
+            if built.is_some() { ", or write auto" } else { ", write auto, or lower replicas" }
         ),
     )
 }
@@ -84,7 +84,8 @@ pub(super) fn check_zones(intent: &Intent, old: &Volume, new: &Volume) -> Result
         Some(copies) => refuse(
             Errno::Invalid,
             format!(
-                "place \"{}\" sets replicas to {copies}: for {replicas} copies write their numbers into volumes/{}/place",
+                "place \"{}\" sets replicas to {copies}: for {replicas} copies, change the counts in \
+                 volumes/{}/place",
                 new.place_text(" "),
                 new.name
             ),
@@ -108,7 +109,8 @@ pub(super) fn check_growth(
         return refuse(
             Errno::Failed,
             format!(
-                "{} cannot grow now: what room {name} has is not known, or its pool misses a disk; try again when that is back",
+                "{} cannot grow now: the free space on {name} is unknown, or a disk of its pool is \
+                 missing; see health, then try again",
                 a.name()
             ),
         );
@@ -126,7 +128,8 @@ pub(super) fn check_growth(
         return refuse(
             Errno::NoSpace,
             format!(
-                "{what} cannot grow to \"{size}\" while {name} is away: no other box has room for so large a copy, should {name} not come back"
+                "{what} cannot grow to \"{size}\" while {name} is away: no other box would have space to \
+                 replace its copy; bring {name} back first"
             ),
         );
     }
@@ -135,7 +138,7 @@ pub(super) fn check_growth(
     let short = |(name, pool): (&BoxName, &PoolName)| {
         let room = world.last_room(name, pool)?;
         (room < more).then(|| {
-            format!("{name}: pool {pool} has {} free, {} more wanted", room.beside(more), more.beside(room))
+            format!("{name}: pool {pool} has {} free, {} more needed", room.beside(more), more.beside(room))
         })
     };
     let lacking: Vec<_> = legs.filter_map(short).collect();
@@ -144,7 +147,7 @@ pub(super) fn check_growth(
     }
     refuse(
         Errno::NoSpace,
-        format!("{what} cannot grow to \"{size}\": {}; hand over more disks there", lacking.join("; ")),
+        format!("{what} cannot grow to \"{size}\": {}; add disks there", lacking.join("; ")),
     )
 }
 
@@ -188,12 +191,12 @@ pub(super) fn check_places(
     let (mut why, next) = (reasons(&passed), remedies(world.intent, new, &passed, 0));
     let moves = a.legs.values().any(|leg| leg.pool.as_ref().is_some_and(|there| there != &pool));
     if moves {
-        why += "; from pool to pool a copy moves by way of a further box with a disk there";
+        why += "; moving a copy between pools requires another box with a disk in the target pool";
     }
     refuse(
         Errno::NoSpace,
         format!(
-            "\"{}\" replicas of {} find no room{}: it has one on {}; {why}; {next}",
+            "\"{}\" replicas of {} do not fit{}: it has a copy on {}; {why}; {next}",
             wanted.replicas,
             new.name,
             if moves { format!(" in pool {pool}") } else { String::new() },
@@ -223,8 +226,8 @@ pub(super) fn check(
             return refuse(
                 Errno::Invalid,
                 format!(
-                    "{name} was to go on with the copy on {on}, which is incomplete: choose another with \
-                     echo only BOX > volumes/{name}/check"
+                    "{name} was to be recovered from the copy on {on}, which is incomplete: choose another \
+                     with echo only BOX > volumes/{name}/check"
                 ),
             );
         }
@@ -248,7 +251,7 @@ pub(super) fn check(
     let Some(a) = a.filter(|a| a.born && a.replicas().count() > 1) else {
         return refuse(
             Errno::Invalid,
-            format!("{name} has no two copies that could be compared; write more into replicas"),
+            format!("{name} has no second copy to verify against; increase replicas"),
         );
     };
     if let Some((one, other)) = split_pair(world, a) {
@@ -256,8 +259,8 @@ pub(super) fn check(
         return refuse(
             Errno::Invalid,
             format!(
-                "{name} is in split brain between {one} and {other}: to keep what {stays} has, and lose what only the other \
-                 has: echo only {stays} > volumes/{name}/check"
+                "{name} is in split brain between {one} and {other}; to keep the data on {stays} and \
+                 discard the other copy's changes: echo only {stays} > volumes/{name}/check"
             ),
         );
     }
@@ -276,7 +279,8 @@ pub(super) fn check(
             return refuse(
                 Errno::Busy,
                 format!(
-                    "{name} is in use on {other}, whose data would change under it: unmount it there first"
+                    "{name} is in use on {other}, and the repair would change its data: unmount it there \
+                     first"
                 ),
             );
         }
@@ -308,7 +312,7 @@ fn go_on_with(
             Errno::Busy,
             format!(
                 "{name} is in use on {user}: unmount it there first{}",
-                role.as_deref().unwrap_or("; if that is done, try again in a moment")
+                role.as_deref().unwrap_or("; if you already did, try again in a moment")
             ),
         );
     }
@@ -318,7 +322,7 @@ fn go_on_with(
             let advice = last_copy::force_advice(name.as_str(), on);
             return refuse(
                 Errno::Invalid,
-                format!("the copy of {name} on {on} is Inconsistent: it is not whole; {advice}"),
+                format!("the copy of {name} on {on} is Inconsistent (incomplete); {advice}"),
             );
         };
         let mut txn = roll_back(world, volume, a, snapshot, request)?;
@@ -363,7 +367,8 @@ fn go_on_with(
 fn fail_snapshots(intent: &Intent, volume: &Volume) -> Txn {
     let is_hit =
         |s: &&Snapshot| intent.taking().any(|own| own.round == s.round && own.resource.id == volume.id);
-    let failed = SnapshotState::Failed(format!("{} lost copies meanwhile", volume.name));
+    let failed =
+        SnapshotState::Failed(format!("{} lost copies while the snapshot was being taken", volume.name));
     intent
         .taking()
         .filter(is_hit)

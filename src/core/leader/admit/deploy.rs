@@ -36,7 +36,8 @@ pub(super) fn change(
         && !a.replicas().any(|on| on == near)
     {
         let text = format!(
-            "\"on={near}\" comes too late, since {name} has its copies: mv volumes/{name}/on/BOX volumes/{name}/on/{near}"
+            "\"on={near}\" comes too late, since {name} is already deployed: mv volumes/{name}/on/BOX \
+             volumes/{name}/on/{near}"
         );
         return refuse(Errno::Exists, text);
     }
@@ -53,10 +54,10 @@ fn undeploy(world: &World<'_>, old: &Volume, a: &Assignment, request: &Request) 
     let name = &old.name;
     let busy = |why: String| refuse(Errno::Busy, format!("{name} keeps its copies while {why}"));
     if old.hold {
-        return busy(format!("it is held: echo 0 > volumes/{name}/hold"));
+        return busy(format!("it is held (protected from removal): echo 0 > volumes/{name}/hold"));
     }
     if is_under_way(world.intent, old) {
-        return busy("a snapshot of it is being taken: try again in some seconds".to_owned());
+        return busy("a snapshot of it is being taken: try again in a few seconds".to_owned());
     }
     if let Some(thick) = thick_snapshot(world.intent, old) {
         return busy(format!(
@@ -82,12 +83,16 @@ pub(super) fn check(intent: &Intent, old: &Volume, new: &Volume) -> Result<(), R
     if new.size.is_none() && built.is_some() {
         return refuse(
             Errno::Invalid,
-            format!("{name} keeps its size while it has copies: echo 0 > volumes/{name}/deployed"),
+            format!(
+                "{name} keeps its size while it has copies; to unset the size, first move them to the \
+                 trash: echo 0 > volumes/{name}/deployed"
+            ),
         );
     }
     if old.live_clone.is_some() && !new.undeployed {
         let text = format!(
-            "{name} is to be a clone: holdfast wait {name}, or cancel that with echo none > volumes/{name}/from"
+            "{name} is to become a clone: wait with holdfast wait {name}, or cancel with echo none > \
+             volumes/{name}/from"
         );
         return refuse(Errno::Busy, text);
     }
@@ -95,7 +100,8 @@ pub(super) fn check(intent: &Intent, old: &Volume, new: &Volume) -> Result<(), R
     let is_empty = built.is_none_or(|a| a.unformatted);
     if !is_empty && new.filesystem != old.filesystem {
         let text = format!(
-            "\"{filesystem}\" comes too late: {name} may have data; run mkfs yourself, or write filesystem before a new volume's size"
+            "\"{filesystem}\" comes too late: {name} may have data; run mkfs yourself, or create a new \
+             volume and set its filesystem before its size"
         );
         return refuse(Errno::Exists, text);
     }

@@ -35,7 +35,7 @@ fn find_disk<'a>(
     let Some(report) = world.current(on) else {
         return refuse(
             Errno::Failed,
-            format!("{on} is away: its disk {name} cannot be looked at; try again when it is back"),
+            format!("{on} is away, so its disk {name} cannot be checked; try again when it is back"),
         );
     };
     let Some(disk) = report.disks.known().and_then(|disks| disks.get(name)) else {
@@ -53,7 +53,8 @@ fn check_twin(world: &World<'_>, on: &BoxName, name: &DiskName, disk: &Disk) -> 
     refuse(
         Errno::NotPermitted,
         format!(
-            "nodes/{on}/disks/{name} and {twin} both call themselves {}, and which of them is meant cannot be told: take one of them out",
+            "nodes/{on}/disks/{name} and {twin} both report the identity {}, and cannot be distinguished: \
+             unplug one of them",
             disk.ident
         ),
     )
@@ -87,8 +88,8 @@ pub(super) fn hand_back(world: &World<'_>, on: &BoxName, name: &DiskName) -> Res
         Standing::Foreign(what) | Standing::InUse(what) if in_pool && what.contains("LVM") => refuse(
             Errno::Failed,
             format!(
-                "{path} may hold data of the pool that it was handed to and stays there: it is {what}, and LVM does \
-                 not show it in the pool; see what `vgs` and `pvs` say on {on}"
+                "{path} may hold pool data, so it is not released: it is {what}, and LVM does not list it \
+                 in its pool; check `vgs` and `pvs` on {on}"
             ),
         ),
         Standing::Foreign(_) | Standing::Unfit(_) | Standing::InUse(_) | Standing::Blank => {
@@ -103,7 +104,7 @@ pub(super) fn hand_back(world: &World<'_>, on: &BoxName, name: &DiskName) -> Res
 /// Nobody says by the way that the last copy of something is gone for good.
 fn check_not_last(world: &World<'_>, wish: &DiskWish) -> Result<(), Refusal> {
     let is = if world.is_plugged_in(wish) {
-        "cannot be used: see its reason"
+        "cannot be used: see its reason file"
     } else {
         "is missing: plug it in again"
     };
@@ -117,7 +118,8 @@ fn check_not_last(world: &World<'_>, wish: &DiskWish) -> Result<(), Refusal> {
         return refuse(
             Errno::Busy,
             format!(
-                "the only copy of trash/{0} is on nodes/{1}/disks/{2}, which {is}, or rmdir trash/{0} first",
+                "the only copy of trash/{0} is on nodes/{1}/disks/{2}, which {is}; if that volume is not \
+                 needed, rmdir trash/{0} first",
                 removed.label(),
                 wish.on,
                 wish.name
@@ -127,9 +129,9 @@ fn check_not_last(world: &World<'_>, wish: &DiskWish) -> Result<(), Refusal> {
     refuse(
         Errno::Busy,
         format!(
-            "no other copy of {0} is known to be good than the one on nodes/{1}/disks/{2}, which {is}, or \
-             bring the other boxes of {0} back; if it is lost: echo only BOX > volumes/{0}/check keeps the copy on BOX, or \
-             rmdir volumes/{0}",
+            "no other copy of {0} is known to be UpToDate; the last one is on nodes/{1}/disks/{2}, which \
+             {is}. Alternatively, bring the other boxes of {0} back. If the disk is lost, recover from \
+             another copy (echo only BOX > volumes/{0}/check), or remove the volume (rmdir volumes/{0})",
             a.name(),
             wish.on,
             wish.name
@@ -153,7 +155,8 @@ fn check_emptying(
         return refuse(
             Errno::Failed,
             format!(
-                "{path} cannot be emptied now: another disk of pool {pool} on {on} is missing, or it cannot be looked at: see health"
+                "{path} cannot be emptied now: another disk of pool {pool} on {on} is missing or \
+                 unreadable: see health"
             ),
         );
     };
@@ -170,15 +173,15 @@ fn check_emptying(
     let mut snapshots = world.intent.snapshots.values().filter(|s| s.is_kept() && s.on.get(on) == Some(pool));
     if let Some(snapshot) = snapshots.next() {
         let text = format!(
-            "{path} cannot be emptied: the other disks of pool {pool} on {on} have no room for it, and snapshots like {} do not move \
-             to other boxes; hand over more disks, or rmdir the snapshots",
+            "{path} cannot be emptied: the other disks of pool {pool} on {on} have no space for it, and \
+             snapshots like {} do not move to other boxes; add disks, or rmdir the snapshots",
             snapshot.name
         );
         return refuse(Errno::NoSpace, text);
     }
     let (names, used) = (vg.lying.get(&disk.device), vg.used.get(&disk.device).copied().unwrap_or_default());
     let lvs = vg.lvs.iter().filter(|lv| names.is_some_and(|names| names.contains(&lv.name)));
-    let (mut stuck, mut next) = (Vec::new(), vec!["hand over more disks".to_owned()]);
+    let (mut stuck, mut next) = (Vec::new(), vec!["add disks".to_owned()]);
     let ids: BTreeSet<_> = lvs.map(|lv| &lv.id).collect();
     for a in ids.into_iter().filter_map(|id| world.intent.assignments.get(id)) {
         if world.follows(on, report, pool, &disk.device, a) {
@@ -192,7 +195,7 @@ fn check_emptying(
         let (boxes, why) =
             find_places(world, a, &Wanted { replicas, only, zones, pool, drbd, spread, clients }, 1);
         if boxes.is_empty() {
-            let what = if a.is_meta() { "the cluster's own state" } else { a.name() };
+            let what = if a.is_meta() { "the cluster store" } else { a.name() };
             if let Some(volume) = volume.filter(|_| stuck.is_empty()) {
                 let rules: Vec<_> = why.iter().filter(|one| one.cause != Cause::Room).cloned().collect();
                 next.extend((!rules.is_empty()).then(|| remedies(world.intent, volume, &rules, 0)));
@@ -207,10 +210,11 @@ fn check_emptying(
     refuse(
         Errno::NoSpace,
         format!(
-            "{path} cannot be emptied: {} are on it, the other disks of pool {pool} on {on} have {} free, and no other box takes {}; {}",
+            "{path} cannot be emptied: it holds {}, the other disks of pool {pool} on {on} have {} free, \
+             and no other box can take {}; {}",
             used.beside(room),
             room.beside(used),
-            if stuck.is_empty() { "what is there".to_owned() } else { stuck.join(" / ") },
+            if stuck.is_empty() { "its copies".to_owned() } else { stuck.join(" / ") },
             next.join(", or ")
         ),
     )
@@ -245,7 +249,8 @@ pub(super) fn hand_over(
             return refuse(
                 Errno::Busy,
                 format!(
-                    "{path} belongs to pool {there}: echo none > {path}/pool first, and when its state is blank, \"{pool}\" again"
+                    "{path} belongs to pool {there}: echo none > {path}/pool, wait until its state is \
+                     blank, then write \"{pool}\" again"
                 ),
             );
         }
@@ -253,8 +258,9 @@ pub(super) fn hand_over(
         Standing::InUse(what) => {
             let group = what.strip_prefix(VOLUME_GROUP).map(|group| {
                 format!(
-                    "; to make that group a pool with all that is in it: mkdir pools/NAME, echo \"NAME adopt={group}\" > \
-                     {path}/pool; if nothing in it is needed: vgremove {group} there first"
+                    "; to adopt that volume group as a pool and keep its LVs: mkdir pools/NAME, echo \
+                     \"NAME adopt={group}\" > {path}/pool; if its data is not needed: run vgremove {group} \
+                     there first"
                 )
             });
             let text = format!(
@@ -272,7 +278,8 @@ pub(super) fn hand_over(
             return refuse(
                 Errno::Busy,
                 format!(
-                    "{path} has just changed: it is {what} now; if nothing on it is needed, write it again"
+                    "{path} has just changed: it is {what} now; if its data is not needed, repeat the \
+                     request"
                 ),
             );
         }
@@ -280,7 +287,7 @@ pub(super) fn hand_over(
             return refuse(
                 Errno::NotPermitted,
                 format!(
-                    "{path} is not blank: {what}; if nothing on it is needed, add its serial, as {path}/serial reads: \
+                    "{path} is not blank: {what}; to erase it, confirm with the serial from {path}/serial: \
                      echo \"{pool} wipe=SERIAL\" > {path}/pool"
                 ),
             );
@@ -293,7 +300,7 @@ pub(super) fn hand_over(
     if let Some(why) = other.filter(|_| !matches!(standing, Standing::Claimed(_))) {
         return refuse(
             Errno::NotPermitted,
-            format!("{path} does not go into pool {pool}: {why}, and then echo NAME > {path}/pool"),
+            format!("{path} does not fit pool {pool}: {why}, then echo NAME > {path}/pool"),
         );
     }
     let wish = DiskWish { wipe, ..DiskWish::of(on.clone(), name.clone(), disk, Some(pool.clone())) };
@@ -313,7 +320,8 @@ pub(super) fn adopt(
     let (disk, _) = find_disk(world, on, name)?;
     if find_pool(world.intent, pool)?.kind == PoolKind::Zfs {
         let text = format!(
-            "pool {pool} is of kind zfs, and adopts no volume group {}: mkdir pools/NAME for it",
+            "pool {pool} is of kind zfs, and cannot adopt the volume group {}: create a pool for it with \
+             mkdir pools/NAME",
             quote(group)
         );
         return refuse(Errno::NotSupported, text);
@@ -335,8 +343,8 @@ pub(super) fn adopt(
         return refuse(
             Errno::Busy,
             format!(
-                "{on} has disks in pool {pool}, and one volume group for each pool: make another pool (mkdir pools/NAME) and \
-                 adopt {group} as that"
+                "{on} has disks in pool {pool} already, and a pool has one volume group per box: mkdir \
+                 pools/NAME, and adopt {group} into that pool"
             ),
         );
     }
@@ -362,8 +370,8 @@ fn check_serial(
         return refuse(
             Errno::NotPermitted,
             format!(
-                "{path} tells no serial, so that {0} names nothing; empty it by hand: `wipefs -a {1} && blkdiscard -z {1}` \
-                 on {on}",
+                "{path} tells holdfast no serial, so {0} cannot be checked; erase it manually: `wipefs -a \
+                 {1} && blkdiscard -z {1}` on {on}",
                 quote(serial),
                 disk.device
             ),
@@ -372,14 +380,14 @@ fn check_serial(
     if is != serial {
         return refuse(
             Errno::Invalid,
-            format!("{} is not the serial of {path}: write what {path}/serial reads", quote(serial)),
+            format!("{} is not the serial of {path}: copy it from {path}/serial", quote(serial)),
         );
     }
     match twin(world, on, name, disk) {
         Some(twin) => refuse(
             Errno::NotPermitted,
             format!(
-                "{path} is left alone: {twin} calls itself the same, {}; which of them is meant cannot be told",
+                "{path} is left alone: {twin} reports the same identity, {}; unplug one of them",
                 disk.ident
             ),
         ),

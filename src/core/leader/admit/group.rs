@@ -34,7 +34,7 @@ pub(super) fn make(intent: &Intent, name: &GroupName) -> Result<Txn, Refusal> {
 pub(super) fn remove(intent: &Intent, name: &GroupName) -> Result<Txn, Refusal> {
     let group = find_group(intent, name)?;
     if name.as_str() == "default" {
-        return refuse(Errno::Busy, "group default is the one that new volumes are in; it stays");
+        return refuse(Errno::Busy, "group default is required for new volumes, and cannot be removed");
     }
     match intent.volumes.values().find(|v| &v.group == name) {
         Some(volume) => refuse(
@@ -99,11 +99,11 @@ pub(super) fn rename(intent: &Intent, name: &GroupName, to: &GroupName) -> Resul
     if name.as_str() == "default" {
         return refuse(
             Errno::Busy,
-            format!("group default is the one that new volumes are in; it stays: mkdir groups/{to}"),
+            format!("group default is required for new volumes, and cannot be renamed: mkdir groups/{to}"),
         );
     }
     if intent.groups.contains_key(to) {
-        return refuse(Errno::Exists, format!("group {to} exists: take another name"));
+        return refuse(Errno::Exists, format!("group {to} exists: choose another name"));
     }
     check_is_no_word("group", to.as_str()).or_else(|refusal| refuse(Errno::NotPermitted, refusal.text))?;
     let moved =

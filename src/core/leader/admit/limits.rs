@@ -31,17 +31,18 @@ pub(super) fn check_replicas(
     };
     let max = replicas_max(drbd, peers);
     match replicas {
-        0 => refuse(Errno::Invalid, "\"0\" replicas would be no volume; rmdir removes one"),
+        0 => refuse(Errno::Invalid, "\"0\" replicas would leave no data; to remove a volume, use rmdir"),
         n if usize::from(n) <= max => Ok(drbd),
         n if drbd.is_9() && n < NODE_IDS => refuse(
             Errno::NotSupported,
             format!(
-                "\"{n}\" replicas are more than DRBD {drbd} can do here: at most {max}; for more in a new volume, echo {n} > volumes/VOL/peers before its size"
+                "\"{n}\" replicas are more than DRBD {drbd} supports here: at most {max}; for more in a \
+                 new volume, echo {n} > volumes/VOL/peers before you set its size"
             ),
         ),
         n => refuse(
             Errno::NotSupported,
-            format!("\"{n}\" replicas are more than DRBD {drbd} can do here: at most {max}"),
+            format!("\"{n}\" replicas are more than DRBD {drbd} supports here: at most {max}"),
         ),
     }
 }
@@ -55,7 +56,8 @@ pub(super) fn check_legs(intent: &Intent, new: &Volume) -> Result<(), Refusal> {
     refuse(
         Errno::NotSupported,
         format!(
-            "{0} would have {replicas} replicas and {clients} clients, and DRBD has node ids for {most} together: write fewer into volumes/{0}/replicas, or rmdir a client",
+            "{0} would have {replicas} replicas and {clients} clients, but DRBD supports {most} in total: \
+             lower volumes/{0}/replicas, or rmdir a client",
             new.name
         ),
     )

@@ -48,12 +48,13 @@ pub(super) fn join(
     let again = again.filter(|m| m.token.as_deref() == Some(shown) && !m.leaving);
     if again.is_none() && shown != cluster.join_secret {
         let mut used = intent.join_secrets().filter(|(secret, _)| *secret == shown);
-        let by = used.find_map(|(_, by)| Some(format!("was used already, by {}", by?.name)));
+        let by = used.find_map(|(_, by)| Some(format!("was already used by {}", by?.name)));
         return refuse(
             Errno::NotPermitted,
             format!(
-                "the token that {name} shows {}: each lets one box in; cat /cluster/token on a member prints the present one",
-                by.unwrap_or_else(|| "is not the present one".to_owned())
+                "the token that {name} presented {}: each token admits one box; run cat /cluster/token on \
+                 a member for the current one",
+                by.unwrap_or_else(|| "is not the current one".to_owned())
             ),
         );
     }
@@ -63,8 +64,9 @@ pub(super) fn join(
         return refuse(
             Errno::Exists,
             format!(
-                "a box named {name} belongs to the cluster already; if this one takes its place, rmdir nodes/{name}, wait until it is \
-                 gone, and join with the token that there is then; else give it another host name: its token is still good"
+                "a box named {name} belongs to the cluster already; to replace it, rmdir nodes/{name}, \
+                 wait until it is gone, and join with a new token; otherwise change this box's host name \
+                 and reuse the token"
             ),
         );
     }
@@ -101,7 +103,7 @@ pub(super) fn set_key(
             return refuse(
                 Errno::Invalid,
                 format!(
-                    "this is not the key of {name}: each box makes its own; write \"new\" to have it make another"
+                    "this is not the key of {name}: each box generates its own; write \"new\" to rotate it"
                 ),
             );
         }
@@ -109,12 +111,13 @@ pub(super) fn set_key(
             return refuse(
                 Errno::Busy,
                 format!(
-                    "{name} has to join again first, since the stores were lost; it makes a new key for that"
+                    "{name} has to join again first, since the cluster store was lost and rebuilt; joining \
+                     generates a new key"
                 ),
             );
         }
         None if old.leaving => {
-            return refuse(Errno::Busy, format!("{name} is being removed: its key is worth nothing soon"));
+            return refuse(Errno::Busy, format!("{name} is being removed, so its key cannot be changed"));
         }
         None => true,
     };
@@ -130,7 +133,7 @@ pub(super) fn set_key(
 pub(super) fn set_duty(world: &World<'_>, name: &BoxName, duty: Duty) -> Result<Txn, Refusal> {
     let old = find_box(world.intent, name)?;
     if old.leaving {
-        return refuse(Errno::Busy, format!("{name} is being removed: that empties it, too"));
+        return refuse(Errno::Busy, format!("{name} is being removed, which already moves its copies away"));
     }
     if old.duty == duty {
         return Ok(Txn::new());
@@ -177,7 +180,7 @@ fn check_room(world: &World<'_>, name: &BoxName, txn: &Txn) -> Result<(), Refusa
     let Some(next) = next else { return Ok(()) };
     refuse(
         Errno::NoSpace,
-        format!("{name} cannot be emptied: these find no room on other boxes: {}; {next}", stuck.join(" / ")),
+        format!("{name} cannot be emptied: no other box has space for {}; {next}", stuck.join(" / ")),
     )
 }
 
@@ -196,7 +199,8 @@ pub(super) fn remove(
         return refuse(
             Errno::Busy,
             format!(
-                "{name} leads, and who leads is not removed: let another box lead first (echo BOX > /cluster/preferred-leader)"
+                "{name} leads, and the leader cannot be removed: choose another leader first (echo BOX > \
+                 /cluster/preferred-leader)"
             ),
         );
     }
@@ -212,7 +216,8 @@ pub(super) fn remove(
         return refuse(
             Errno::Busy,
             format!(
-                "{name} cannot be removed while {0} is: wait until there is no nodes/{0} any more, or see health",
+                "{name} cannot be removed while {0} is being removed: wait until nodes/{0} is gone, or see \
+                 health",
                 other.name
             ),
         );
@@ -233,7 +238,7 @@ pub(super) fn remove(
         return refuse(
             Errno::Busy,
             format!(
-                "{name} cannot be removed: no other copy can be seen of what is in trash/{0}: rmdir trash/{0} first",
+                "{name} cannot be removed: no other copy of trash/{0} is reachable: rmdir trash/{0} first",
                 removed.label()
             ),
         );
@@ -314,8 +319,8 @@ fn check_majority(world: &World<'_>, name: &BoxName) -> Result<(), Refusal> {
     refuse(
         Errno::ReadOnly,
         format!(
-            "{name} cannot be removed now: of the boxes that would stay, {} cannot be reached, and that is half of them or \
-             more; bring them back first",
+            "{name} cannot be removed now: at least half of the remaining boxes are unreachable ({}); \
+             bring them back first",
             words(away.into_iter())
         ),
     )
@@ -330,8 +335,9 @@ fn check_known(world: &World<'_>, name: &BoxName) -> Result<(), Refusal> {
     refuse(
         Errno::Busy,
         format!(
-            "{name} cannot be removed yet: the last change of who belongs to the cluster may not have reached {}, and two changes at \
-             once could make two majorities; try again, and bring back those that are away, or let another box join",
+            "{name} cannot be removed yet: the last membership change may not have reached {}, and \
+             overlapping changes could cause a split brain; bring back the unreachable boxes or add a box, \
+             then try again",
             words(behind.into_iter())
         ),
     )
@@ -341,12 +347,12 @@ fn check_known(world: &World<'_>, name: &BoxName) -> Result<(), Refusal> {
 fn check_votes(world: &World<'_>, name: &BoxName) -> Result<(), Refusal> {
     let others = world.intent.members.keys().filter(|other| *other != name).collect();
     let Some(a) = outvoted(world, &others) else { return Ok(()) };
-    let what = if a.is_meta() { "the cluster's own state" } else { a.name() };
+    let what = if a.is_meta() { "the cluster store" } else { a.name() };
     refuse(
         Errno::Busy,
         format!(
-            "{name} cannot be removed now: boxes have voted for one copy of {what}, and without {name} those that have not could \
-             be most of them; connect {} first, or wait until they are",
+            "{name} cannot be removed now: without {name}, there might be no majority to decide which copy \
+             of {what} is current; reconnect {} first",
             words(a.replicas())
         ),
     )
@@ -355,13 +361,13 @@ fn check_votes(world: &World<'_>, name: &BoxName) -> Result<(), Refusal> {
 /// Two boxes have no majority that can lose one: votes have to end with the third box.
 fn check_met(world: &World<'_>, name: &BoxName) -> Result<(), Refusal> {
     let Some(a) = left_to_vote(world, name) else { return Ok(()) };
-    let what = if a.is_meta() { "the cluster's own state" } else { a.name() };
+    let what = if a.is_meta() { "the cluster store" } else { a.name() };
     refuse(
         Errno::Busy,
         format!(
-            "{name} cannot be removed now: with two boxes nobody votes about copies that lose each other, and those of {what}, \
-             on {}, are not both UpToDate and connected; bring them back first, or remove the one of these boxes that is gone \
-             for good",
+            "{name} cannot be removed now: the two remaining boxes could not decide by majority which copy \
+             is current, and the copies of {what} on {} are not both UpToDate and connected; bring them \
+             back first, or remove the box that is permanently lost",
             words(a.replicas())
         ),
     )
@@ -389,40 +395,40 @@ fn check_legs(world: &World<'_>, name: &BoxName) -> Result<(), Refusal> {
 fn refuse_held(world: &World<'_>, name: &BoxName, held: &[(Blocker, &Assignment)]) -> Result<(), Refusal> {
     let Some(first) = held.iter().map(|(blocker, _)| *blocker).min() else { return Ok(()) };
     let of = held.iter().filter(|(blocker, _)| *blocker == first).map(|(_, a)| *a);
-    let what = of.map(|a| if a.is_meta() { "the cluster's own state" } else { a.name() });
+    let what = of.map(|a| if a.is_meta() { "the cluster store" } else { a.name() });
     let what = what.collect::<Vec<_>>().join(", ");
     let why = match first {
         Blocker::InUse => format!(
-            "in use there: {what}; unmount it (with DRBD 8.4 then, and if {name} is off at once: echo secondary > \
-             volumes/VOL/on/{name}/role), then rmdir again"
+            "in use there: {what}; unmount it, then rmdir again (on DRBD 8.4, first demote it, once it is \
+             unmounted or {name} is off: echo secondary > volumes/VOL/on/{name}/role)"
         ),
         Blocker::RunsOn => format!(
-            "holdfast does not run there, but DRBD does, and would not notice the removal for: {what}; start holdfast \
-             there, or switch {name} off (or there: drbdadm down all)"
+            "holdfast is stopped there, but DRBD still runs {what}; start holdfast there, power {name} \
+             off, or run drbdadm down all there"
         ),
         Blocker::Unborn => {
-            format!("not made yet: {what}; wait until its state is ready, or rmdir the volume")
+            format!("still being created: {what}; wait until its state is ready, or rmdir the volume")
         }
         Blocker::Last => {
             let without = match world.alive.contains(name) {
                 true => String::new(),
                 false => format!(
-                    "; if {name} is gone for good: echo only BOX > volumes/VOL/check keeps the copy on BOX, and where no \
-                     other has any, rmdir volumes/VOL says what to do"
+                    "; if {name} is permanently lost, recover from another copy (echo only BOX > \
+                     volumes/VOL/check); if there is none, rmdir volumes/VOL"
                 ),
             };
             format!(
-                "its copy is the last one that is known to be good of: {what}; bring the other boxes of it back, or \
-                 have a copy made elsewhere (mv volumes/VOL/on/{name} volumes/VOL/on/BOX), and wait until it is ready{without}"
+                "it has the last known UpToDate copy of {what}; bring the other copies back, or move this \
+                 one (mv volumes/VOL/on/{name} volumes/VOL/on/BOX), and wait until the volume is \
+                 ready{without}"
             )
         }
         Blocker::Voted => format!(
-            "boxes have voted for its copy, or do not know whether they have, and the others' may be older, of: {what}; bring it \
-             back first"
+            "its copy of {what} may be the newest, according to the boxes' votes; bring it back first"
         ),
         Blocker::Broken => format!(
-            "the other boxes of a volume are not all there, UpToDate and connected, and without this one it might stop: \
-             {what}; bring them back first, or wait if a copy is on its way"
+            "{what} might stop without it, because the other boxes are not all connected and UpToDate; \
+             bring them back first, or wait for the resync"
         ),
     };
     refuse(Errno::Busy, format!("{name} cannot be removed: {why}"))

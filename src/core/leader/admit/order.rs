@@ -25,7 +25,7 @@ pub(super) fn check(world: &World<'_>, wish: &Wish, txn: &Txn) -> Result<(), Ref
     {
         return refuse(
             Errno::Busy,
-            format!("{clone} is being made of \"{source}\": holdfast wait {clone}, then try again"),
+            format!("{clone} is being made from \"{source}\": holdfast wait {clone}, then try again"),
         );
     }
     if intent.snapshots.is_empty() {
@@ -47,7 +47,8 @@ pub(super) fn check(world: &World<'_>, wish: &Wish, txn: &Txn) -> Result<(), Ref
         return refuse(
             Errno::Busy,
             format!(
-                "\"{name}\" is being taken, and this would fail it: holdfast wait {name}, then try again"
+                "\"{name}\" is being taken, and this request would make it fail: holdfast wait {name}, \
+                 then try again"
             ),
         );
     }

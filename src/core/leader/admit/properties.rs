@@ -77,9 +77,9 @@ fn change<T: Clone>(
 fn why_no_room(intent: &Intent, old_bytes: usize, new_bytes: usize) -> Option<String> {
     match new_bytes.saturating_sub(old_bytes) {
         0 => None,
-        _ if new_bytes > ALL_MAX_BYTES => {
-            Some(format!("all of one file have at most {ALL_MAX_BYTES} bytes; write KEY= to remove one"))
-        }
+        _ if new_bytes > ALL_MAX_BYTES => Some(format!(
+            "one file holds at most {ALL_MAX_BYTES} bytes of properties; write KEY= to remove one"
+        )),
         ..=SMALL_BYTES if intent.weight() < RECORDS_MAX.plus(RESERVE) => None,
         _ => intent.why_full(),
     }

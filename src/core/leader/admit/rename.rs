@@ -24,7 +24,7 @@ pub(super) fn pool(world: &World<'_>, name: &PoolName, to: &PoolName) -> Result<
         if let Some((on, _)) = reports.find(|(_, r)| r.vgs.known().is_some_and(|vgs| vgs.contains_key(to))) {
             return refuse(
                 Errno::Exists,
-                format!("{on} still has disks of a pool \"{to}\": take another name"),
+                format!("{on} still has disks of a pool \"{to}\": choose another name"),
             );
         }
     }
@@ -35,14 +35,15 @@ pub(super) fn member(intent: &Intent, name: &BoxName, to: &BoxName) -> Result<Tx
     let old = find_box(intent, name)?;
     if to != name && old.alias.as_ref() != Some(to) {
         if intent.members.contains_key(to) {
-            return refuse(Errno::Exists, format!("box {to} exists: take another name"));
+            return refuse(Errno::Exists, format!("box {to} exists: choose another name"));
         }
         check_no_alias(intent, to)?;
         check_word("box", to.as_str())?;
         let names_it = |volume: &&Volume| volume.place.boxes().is_some_and(|boxes| boxes.contains(to));
         if let Some(Volume { name, .. }) = intent.volumes.values().find(names_it) {
             let text = format!(
-                "\"{to}\" was another box, which {name} still waits for: echo auto > volumes/{name}/place first"
+                "\"{to}\" was another box's name, and is still in the place file of {name}: echo auto > \
+                 volumes/{name}/place first"
             );
             return refuse(Errno::Busy, text);
         }
@@ -59,7 +60,9 @@ pub(super) fn check_pool_name(intent: &Intent, new: &PoolName) -> Result<(), Ref
         |Pool { name, .. }| {
             refuse(
                 Errno::Exists,
-                format!("\"{new}\" is the first name of pool {name}, and LVM keeps it: take another"),
+                format!(
+                    "\"{new}\" is the original name of pool {name}, which LVM still uses: choose another"
+                ),
             )
         },
     )
@@ -71,7 +74,7 @@ pub(super) fn check_no_alias(intent: &Intent, new: &BoxName) -> Result<(), Refus
         |Member { name, .. }| {
             refuse(
                 Errno::Exists,
-                format!("\"{new}\" is the first name of {name}, and DRBD keeps it: take another"),
+                format!("\"{new}\" is the original name of {name}, which DRBD still uses: choose another"),
             )
         },
     )

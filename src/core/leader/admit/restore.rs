@@ -30,7 +30,7 @@ pub(super) fn bring_back(
         check_other_name(name)?;
     }
     if intent.volumes.contains_key(name) {
-        return refuse(Errno::Exists, format!("volume {name} exists: take another name"));
+        return refuse(Errno::Exists, format!("volume {name} exists: choose another name"));
     }
     // DRBD may be on its way down, under who opens it. One without a node id waits only for a disk.
     let open = || {
@@ -43,7 +43,7 @@ pub(super) fn bring_back(
         let others = world.trash_that_spares(order).into_iter().flat_map(|it| it.assignment.legs.keys());
         let next = match others.chain([on]).find(|name| !world.alive.contains(*name)) {
             Some(away) => format!("bring {away} back first"),
-            None => "try again in some seconds".to_owned(),
+            None => "try again in a few seconds".to_owned(),
         };
         return refuse(Errno::Busy, format!("{label} is still being taken down on {on}: {next}"));
     }

@@ -69,8 +69,9 @@ fn restart(world: &World<'_>, volume: &Volume) -> Option<Run> {
 }
 
 fn move_to(world: &World<'_>, volume: &Volume, to: &BoxName) -> Result<Run, Refusal> {
-    find_box(world.intent, to)
-        .or_else(|it| refuse(it.errno, format!("{it}; none stops the service, and auto starts it")))?;
+    find_box(world.intent, to).or_else(|it| {
+        refuse(it.errno, format!("{it}; write `none` to stop the service, or `auto` to start it"))
+    })?;
     let (name, holder) = (&volume.name, holder(world, volume));
     if let Some((_, run)) =
         holder.filter(|(leg, run)| leg.on == to && (run.ordered || leg.unit_in(run).is_some()))
@@ -97,12 +98,13 @@ fn move_to(world: &World<'_>, volume: &Volume, to: &BoxName) -> Result<Run, Refu
     }
     match holder.map(|(from, _)| from).filter(|from| from.on != to) {
         Some(from @ Replica { on, .. }) if !from.is_heard() && from.is_seen_in_use() => {
-            cannot(Errno::Busy, format!("it runs on {on}, whose daemon is away; start holdfast there"))
+            cannot(Errno::Busy, format!("it runs on {on}, whose daemon is unreachable; start holdfast there"))
         }
         Some(from @ Replica { on, .. }) if !from.is_heard() && !leg.is_guarded() => cannot(
             Errno::Busy,
             format!(
-                "it may still run on {on}; see that {on} is off, then write none, and then {to}, into volumes/{name}/serve-on"
+                "it may still run on {on}; make sure that {on} is off, then write `none` and then `{to}` \
+                 into volumes/{name}/serve-on"
             ),
         ),
         Some(from) if from.is_heard() && from.is_seen_in_use() && !from.sees_good(&leg) => cannot(
@@ -132,7 +134,8 @@ fn check_fit(world: &World<'_>, new: &Volume) -> Result<(), Refusal> {
         return refuse(
             Errno::Busy,
             format!(
-                "{name} may be open on two boxes, and a service needs it alone: echo none > volumes/{name}/two-primaries"
+                "{name} may be open on two boxes, and a service needs exclusive access: echo none > \
+                 volumes/{name}/two-primaries"
             ),
         );
     }
@@ -141,7 +144,10 @@ fn check_fit(world: &World<'_>, new: &Volume) -> Result<(), Refusal> {
     {
         return refuse(
             Errno::Invalid,
-            format!("CHAP protects only export=iscsi: serve that, or keep none in volumes/{name}/serve-chap"),
+            format!(
+                "CHAP protects only export=iscsi: use that export, or write none into \
+                 volumes/{name}/serve-chap"
+            ),
         );
     }
     let is_new = |volume: &Volume| volume.service.is_some() || volume.chap.is_some();

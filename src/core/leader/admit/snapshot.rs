@@ -62,9 +62,7 @@ pub(super) fn decide(
             }
             _ => refuse(
                 Errno::NotSupported,
-                format!(
-                    "pool {name} is thick, and cannot promise more than it has: that takes one of kind thin"
-                ),
+                format!("pool {name} is thick, and only a pool of kind thin can be overcommitted"),
             ),
         },
         SnapWish::SetPause(pause_s) => change_cluster(intent, |cluster| {
@@ -76,7 +74,8 @@ pub(super) fn decide(
             let volumes = volumes_of(intent, whose, false)?;
             if let (Whose::Group(group), false) = (whose, (1..=TOGETHER_MAX).contains(&volumes.len())) {
                 let text = format!(
-                    "group {group} has {} volumes, and a snapshot of one instant takes 1 to {TOGETHER_MAX}: echo GROUP > volumes/VOL/group",
+                    "group {group} has {} volumes, but a group snapshot needs 1 to {TOGETHER_MAX}: echo \
+                     GROUP > volumes/VOL/group",
                     volumes.len()
                 );
                 return refuse(Errno::NotSupported, text);
@@ -166,16 +165,19 @@ fn find_ready<'a>(intent: &'a Intent, of: &VolumeName, name: &SnapshotName) -> R
     let Some(snapshot) = intent.snapshot(volume, name.as_str()) else {
         let next = match intent.volumes.keys().any(|other| other.as_str() == name.as_str()) {
             true => {
-                format!("{name} is a volume; write {name}@SNAPSHOT, with one of: ls volumes/{name}/snapshots")
+                format!(
+                    "{name} is a volume, not a snapshot; write {name}@SNAPSHOT; to list them: ls \
+                     volumes/{name}/snapshots"
+                )
             }
-            false => format!("ls volumes/{of}/snapshots; that of another volume is VOLUME@{name}"),
+            false => format!("ls volumes/{of}/snapshots; for another volume's snapshot, write VOLUME@{name}"),
         };
         return refuse(Errno::NotFound, format!("{of} has no snapshot \"{name}\": {next}"));
     };
     match &snapshot.state {
         SnapshotState::Ready => Ok(snapshot),
         SnapshotState::Failed(why) => {
-            refuse(Errno::Failed, format!("\"{of}@{name}\" has failed ({why}): take another"))
+            refuse(Errno::Failed, format!("\"{of}@{name}\" has failed ({why}): choose another"))
         }
         SnapshotState::Taking | SnapshotState::Removed => refuse(
             Errno::Busy,
@@ -201,8 +203,8 @@ fn set_kind(world: &World<'_>, name: &PoolName, kind: PoolKind) -> Result<Txn, R
         return refuse(
             Errno::Busy,
             format!(
-                "pool {name} cannot become \"{kind}\" while anything lies in it: mkdir pools/NEW, echo {kind} > pools/NEW/kind, \
-                 give that disks, and echo NEW > volumes/VOL/pool"
+                "pool {name} cannot become \"{kind}\" while it holds data: mkdir pools/NEW, echo {kind} > \
+                 pools/NEW/kind, add disks to it, and echo NEW > volumes/VOL/pool"
             ),
         );
     }
@@ -225,7 +227,7 @@ fn check_unused(intent: &Intent, volume: &Volume, snapshot: &Snapshot) -> Result
         Some(user) => refuse(
             Errno::Busy,
             format!(
-                "{user} is being made of \"{}@{}\": holdfast wait {user}, then rmdir again",
+                "{user} is being made from \"{}@{}\": holdfast wait {user}, then rmdir again",
                 volume.name, snapshot.name
             ),
         ),
@@ -301,12 +303,13 @@ fn go_back(
         |errno, why: String| refuse(errno, format!("{name} cannot go back to \"{}\": {why}", to.name));
     let a = intent.assignments.get(&old.id).filter(|_| !is_going_back(old));
     let Some(a) = a else {
-        return cannot(Errno::Busy, format!("it is going back to another; holdfast wait {name}"));
+        return cannot(Errno::Busy, format!("another rollback is in progress; holdfast wait {name}"));
     };
     let mut pools = to.on.values().chain(a.legs.values().filter_map(|leg| leg.pool.as_ref()));
     if let Some(pool) = pools.find(|pool| !intent.is_thin(pool)) {
         let why = format!(
-            "pool {pool} is thick; for a copy: mkdir volumes/NEW, echo {name}@{} > volumes/NEW/from",
+            "pool {pool} is thick; clone the snapshot instead: mkdir volumes/NEW, echo {name}@{} > \
+             volumes/NEW/from",
             to.name
         );
         return cannot(Errno::NotSupported, why);
@@ -328,7 +331,7 @@ fn go_back(
         if is_under_way(intent, old) {
             return cannot(
                 Errno::Busy,
-                "a snapshot of it is being taken; try again in some seconds".to_owned(),
+                "a snapshot of it is being taken; try again in a few seconds".to_owned(),
             );
         }
         return clones::replace(world, old, to, round, at_s, drbd).or_else(|why| cannot(Errno::Busy, why));
@@ -343,8 +346,9 @@ fn go_back(
         Err((errno, why)) => cannot(
             errno,
             format!(
-                "it gets no undo snapshot ({why}); to discard what it has now: echo {0} undo=no > volumes/{name}/from; to keep \
-             that, clone it: mkdir volumes/NEW, echo {name}@{0} > volumes/NEW/from",
+                "the undo snapshot cannot be taken ({why}); to discard the current data: echo {0} undo=no \
+                 > volumes/{name}/from; to keep it, clone the snapshot instead: mkdir volumes/NEW, echo \
+                 {name}@{0} > volumes/NEW/from",
                 to.name
             ),
         ),

@@ -52,7 +52,7 @@ pub(super) fn unchanged(intent: &Intent, name: &VolumeName, fingerprint: u32) ->
         Aliases::of(intent).volume(&mut shown);
     }
     if shown.fingerprint() != fingerprint {
-        return refuse(Errno::Busy, format!("{name} was changed meanwhile: try again"));
+        return refuse(Errno::Busy, format!("{name} was changed by another request: try again"));
     }
     Ok(Txn::new())
 }

@@ -59,7 +59,7 @@ pub(super) fn remove(world: &World<'_>, name: &VolumeName, request: &Request) ->
     if volume.hold {
         return refuse(
             Errno::Busy,
-            format!("{name} is held: if it is to go, echo 0 > volumes/{name}/hold, then rmdir again"),
+            format!("{name} is held: to remove it, echo 0 > volumes/{name}/hold, then rmdir again"),
         );
     }
     let mut txn = snapshot::remove_with(world.intent, volume)?;
@@ -81,22 +81,20 @@ pub(super) fn remove_copies(
     if let Some((on, why)) = a.legs.keys().find_map(|on| Some((on, world.current(on)?.drbd.why()?))) {
         return refuse(
             Errno::Busy,
-            format!(
-                "whether {name} is in use cannot be told: {on} does not know its DRBD ({why}); try again"
-            ),
+            format!("whether {name} is in use is unknown: {on} cannot read DRBD's state ({why}); try again"),
         );
     }
     if let Some(on) = opener(world, a, volume) {
         let text = match (world.drbd(on).is_some_and(DrbdVersion::is_9), &volume.primary) {
             (true, _) => format!("{name} is in use on {on}: unmount it there, then rmdir again"),
             (false, Some(_)) => format!(
-                "{name} is in use on {on}: unmount it there, or see that {on} is off; then echo secondary > \
-                     volumes/{name}/on/{on}/role, and rmdir again"
+                "{name} is in use on {on}: unmount it there, or make sure that {on} is off; then echo \
+                 secondary > volumes/{name}/on/{on}/role, and rmdir again"
             ),
             (false, None) if !world.alive.contains(on) => {
                 format!("{name} may be in use on {on}, which is away: bring {on} back, then rmdir again")
             }
-            (false, None) => format!("{name} is still being closed on {on}: try again in some seconds"),
+            (false, None) => format!("{name} is still being closed on {on}: try again in a few seconds"),
         };
         return refuse(Errno::Busy, text);
     }
@@ -110,7 +108,7 @@ pub(super) fn remove_copies(
 pub(super) fn rename(intent: &Intent, name: &VolumeName, to: &VolumeName) -> Result<Txn, Refusal> {
     let volume = find_volume(intent, name)?;
     if intent.volumes.contains_key(to) {
-        return refuse(Errno::Exists, format!("volume {to} exists: take another name"));
+        return refuse(Errno::Exists, format!("volume {to} exists: choose another name"));
     }
     check_other_name(to)?;
     let mut txn = vec![Change::Delete(Record::Volume(volume.clone()).key())];
@@ -131,8 +129,8 @@ fn check_replicas_of(world: &World<'_>, me: &BoxName, new: &Volume) -> Result<Dr
         return refuse(
             Errno::NotSupported,
             format!(
-                "place \"{}\" names {} boxes, and each would get a replica: DRBD {drbd} can do at most {max} here; \
-                 name {max} or fewer, or write {max} into replicas first",
+                "place \"{}\" names {} boxes, but DRBD {drbd} supports at most {max} replicas here; name \
+                 {max} or fewer, or write {max} into replicas first",
                 words(boxes.iter()),
                 boxes.len(),
                 max = replicas_max(drbd, new.peers)
@@ -149,12 +147,13 @@ fn check_peers(world: &World<'_>, me: &BoxName, old: &Volume, peers: Peers) -> R
         _ if peers == old.peers => Ok(()),
         Some(drbd) if !drbd.is_9() && !peers.is_usual() => refuse(
             Errno::NotSupported,
-            format!("\"{peers}\" peers take DRBD 9, and this is {drbd}; leave it out"),
+            format!("\"{peers}\" peers require DRBD 9, and this is {drbd}; leave it out"),
         ),
         _ if world.intent.is_deployed(old) => refuse(
             Errno::NotSupported,
             format!(
-                "\"{peers}\" peers come too late: the metadata of {name} are made for {}; mkdir another volume, and write its peers before its size",
+                "\"{peers}\" peers can no longer be set: the metadata of {name} was created for {}; mkdir \
+                 another volume, and set peers before you set its size",
                 old.peers
             ),
         ),
@@ -222,8 +221,8 @@ pub(super) fn change(
         return refuse(
             Errno::Invalid,
             format!(
-                "{name} is built with all its devices at once, and number {nr} has no size yet: write volumes/{name}/devices/{nr}/size \
-                 first, or rmdir volumes/{name}/devices/{nr}"
+                "{name} is built with all its devices at once, and device {nr} has no size yet: write \
+                 volumes/{name}/devices/{nr}/size first, or rmdir volumes/{name}/devices/{nr}"
             ),
         );
     }
@@ -269,7 +268,7 @@ pub(super) fn check_options(world: &World<'_>, me: &BoxName, options: &Options) 
     match (options.only_9(), world.drbd(me)) {
         (Some(option), Some(drbd)) if !drbd.is_9() => refuse(
             Errno::NotSupported,
-            format!("{} takes DRBD 9, and this is {drbd}; leave it out", quote(&option)),
+            format!("{} takes effect only on DRBD 9, and this is {drbd}; leave it out", quote(&option)),
         ),
         (_, _) => Ok(()),
     }
@@ -281,7 +280,8 @@ pub(super) fn check_spread(intent: &Intent, spread: &Spread) -> Result<(), Refus
         Some(label) if !intent.members.keys().any(|name| intent.label(name, label).is_some()) => refuse(
             Errno::Invalid,
             format!(
-                "no box has the label {label}: echo {label}=VALUE > nodes/BOX/labels for each of them first; to spread over boxes only, write box"
+                "no box has the label {label}: echo {label}=VALUE > nodes/BOX/labels for each box first; \
+                 to spread over boxes only, write box"
             ),
         ),
         Some(_) | None => Ok(()),
@@ -293,7 +293,8 @@ fn check_two_primaries(world: &World<'_>, me: &BoxName, name: &VolumeName) -> Re
         Some(drbd) if !drbd.is_9() => refuse(
             Errno::NotSupported,
             format!(
-                "{name} cannot be open on two boxes at once: that takes DRBD 9, and this is {drbd}; close it on one box, then open it on the other"
+                "{name} cannot be open on two boxes at once: that requires DRBD 9, and this is {drbd}; \
+                 close it on one box, then open it on the other"
             ),
         ),
         Some(_) | None => Ok(()),
@@ -316,16 +317,15 @@ fn check_client(
             return refuse(
                 Errno::NotSupported,
                 format!(
-                    "{on} cannot use {name} without a copy: DRBD {drbd} has no clients; move a copy there (mv)"
+                    "{on} cannot use {name} without a copy: DRBD {drbd} does not support diskless clients; \
+                     move a copy there (mv)"
                 ),
             );
         }
         if old.clients.len() >= CLIENTS_MAX && !old.clients.contains(on) {
             return refuse(
                 Errno::NotSupported,
-                format!(
-                    "{name} has {CLIENTS_MAX} clients, which is as many as there can be: rmdir one of them first"
-                ),
+                format!("{name} has {CLIENTS_MAX} clients, which is the maximum: rmdir one of them first"),
             );
         }
         return Ok(());
@@ -336,14 +336,15 @@ fn check_client(
         Some(leg) if leg.has_copy() && !is_client => refuse(
             Errno::NotSupported,
             format!(
-                "{on} has a copy of {name}: write fewer into replicas, or the boxes that are to have a copy into place, or mv it to \
-                 another box"
+                "{on} has a copy of {name}: lower replicas, remove this box from the `place` file, or mv \
+                 the copy to another box"
             ),
         ),
         _ if !old.clients.contains(on) => refuse(
             Errno::NotSupported,
             format!(
-                "{on} only votes about {name}: a tie-breaker comes and goes by itself, where it is needed"
+                "{on} only votes as a tie-breaker for {name}: tie-breakers are added and removed \
+                 automatically"
             ),
         ),
         Some(leg) if leg.is_in_use() => {
@@ -351,9 +352,7 @@ fn check_client(
         }
         Some(_) if world.current(on).is_some_and(|report| report.drbd.known().is_none()) => refuse(
             Errno::Busy,
-            format!(
-                "whether {name} is in use on {on} cannot be told: {on} does not know its DRBD; try again"
-            ),
+            format!("whether {name} is in use on {on} is unknown: {on} cannot read DRBD's state; try again"),
         ),
         Some(_) | None => Ok(()),
     }
@@ -365,18 +364,17 @@ fn check_device(intent: &Intent, old: &Volume, nr: u16, change: &DeviceChange) -
     let (name, there) = (&old.name, old.more.get(&nr));
     let built = intent.assignments.contains_key(&old.id);
     match (change, there) {
-        _ if !(1..=DEVICES_MAX).contains(&nr) => refuse(
-            Errno::Invalid,
-            format!("\"{nr}\" is no number of a further device: they are 1 to {DEVICES_MAX}"),
-        ),
+        _ if !(1..=DEVICES_MAX).contains(&nr) => {
+            refuse(Errno::Invalid, format!("\"{nr}\" is not a valid device number: use 1 to {DEVICES_MAX}"))
+        }
         (DeviceChange::Size(size), Some(now)) if built => {
             check_size(&format!("device {nr} of {name}"), *now, *size)
         }
         _ if built => refuse(
             Errno::NotSupported,
             format!(
-                "{name} is built, and keeps the devices that it has: they are made and removed only before a volume's size is written; \
-                 make another volume"
+                "{name} is built already, and devices can only be added or removed before a volume's size \
+                 is set; create another volume"
             ),
         ),
         (DeviceChange::Size(size), _) => check_size(name.as_str(), None, *size),
@@ -388,12 +386,15 @@ fn check_size(name: &str, old: Option<Size>, size: Size) -> Result<(), Refusal> 
     match old {
         Some(now) if size < now && !mutant::is("shrink") => refuse(
             Errno::Invalid,
-            format!("\"{size}\" is smaller than {name} is now ({now}){}; no volume shrinks", as_bytes(size)),
+            format!(
+                "\"{size}\" is smaller than {name} is now ({now}){}; volumes cannot shrink",
+                as_bytes(size)
+            ),
         ),
         _ if size == Size(0) || size < VOLUME_MIN && size != size.in_pages() => refuse(
             Errno::Invalid,
             format!(
-                "\"{size}\" is too small: a volume has at least {VOLUME_MIN} or a multiple of 4K{}",
+                "\"{size}\" is too small: use at least {VOLUME_MIN}, or a multiple of 4K{}",
                 as_bytes(size)
             ),
         ),
@@ -406,7 +407,7 @@ fn as_bytes(size: Size) -> String {
     let number = size.to_string();
     match number.parse::<u64>() {
         Ok(1..) if size < VOLUME_MIN => {
-            format!(", and it was read as bytes: for 2^30 of them write {number}G")
+            format!(", and it was read as bytes: for GiB, write {number}G")
         }
         Ok(_) | Err(_) => String::new(),
     }
@@ -430,7 +431,7 @@ pub(super) fn set_role(
         Some(v) if v.is_9() => {
             return refuse(
                 Errno::NotSupported,
-                format!("{on} runs DRBD {v}: it makes the box Primary that opens the device"),
+                format!("{on} runs DRBD {v}, which promotes a box automatically when it opens the device"),
             );
         }
         Some(_) => {}
@@ -457,7 +458,8 @@ pub(super) fn set_role(
             return refuse(
                 Errno::Busy,
                 format!(
-                    "the copy of {name} on {lost} may be the newest, and its disk is away: plug that in again"
+                    "the copy of {name} on {lost} may be the newest, and its disk is missing: reconnect \
+                     the disk"
                 ),
             );
         }

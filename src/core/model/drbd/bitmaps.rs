@@ -45,7 +45,7 @@ fn no_number(text: &str) -> Refusal {
     let (least, most) = (Peers::USUAL, NODE_IDS - 1);
     Refusal::new(
         Errno::Invalid,
-        format!("{} is no number of peers: write {least} to {most}, or default", quote(text)),
+        format!("{} is not a valid number of peers: write {least} to {most}, or default", quote(text)),
     )
 }
 

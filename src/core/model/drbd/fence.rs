@@ -63,7 +63,7 @@ pub fn is_to_be_detached(resource: &Resource) -> Result<bool, String> {
         return Ok(false);
     }
     if resource.role != Role::Primary || !resource.is_frozen_by("fencing") {
-        return Err(format!("{name} is {} and not frozen: its copy stays", resource.role));
+        return Err(format!("{name} is {} and not frozen: its copy stays attached", resource.role));
     }
     Ok(true)
 }
@@ -81,7 +81,7 @@ pub fn is_to_be_resumed(resource: &Resource, asks: bool) -> Result<bool, String>
     }
     match resource.devices.values().find(|device| !device.is_diskless()) {
         Some(device) if device.torn => {
-            Err(format!("{name} has a part of its copy here: its I/O stays frozen"))
+            Err(format!("{name} has some devices still attached here: its I/O stays frozen"))
         }
         Some(device) => Err(format!("{name} is {} here: its I/O stays frozen", device.disk)),
         None => Ok(true),

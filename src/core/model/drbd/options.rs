@@ -61,7 +61,7 @@ const fn both(name: &'static str, section: Section, values: Values) -> Setting {
     Setting { name, section, values, only_9: &[] }
 }
 
-const LIKE: &str = "write none, or words like max-buffers=8000 with blanks between them";
+const LIKE: &str = "write none, or space-separated options like max-buffers=8000";
 const YES_NO: Values = Values::Words(&["yes", "no"]);
 /// What DRBD counts rates and buffers in.
 const KIB: u64 = 1 << 10;
@@ -150,16 +150,14 @@ impl Setting {
     fn about(&self) -> String {
         match self.values {
             Values::Number(least, most) if self.name == AL_EXTENTS => {
-                format!(
-                    "it is a whole number from {least} to {most}, which is all that DRBD's activity log has room for"
-                )
+                format!("use a whole number from {least} to {most}, the limit of DRBD's activity log")
             }
-            Values::Number(least, most) => format!("it is a whole number from {least} to {most}"),
+            Values::Number(least, most) => format!("use a whole number from {least} to {most}"),
             Values::Size(unit, least, most) => {
                 let unit = if unit == 1 { "bytes".to_owned() } else { format!("units of {unit} bytes") };
-                format!("it is {least} to {most} {unit}, or written like 1M")
+                format!("use {least} to {most} {unit}, or a size like 1M")
             }
-            Values::Words(words) => format!("it is one of {}", words.join(" ")),
+            Values::Words(words) => format!("use one of {}", words.join(" ")),
         }
     }
 
@@ -231,16 +229,16 @@ impl Options {
         let (name, value) = word.split_once('=').ok_or(LIKE)?;
         let Some(known) = TABLE.iter().find(|known| known.name == name) else {
             return Err(if OURS.iter().any(|ours| name.starts_with(ours)) {
-                format!("what holdfast promises hangs on {name}, so it sets that itself; leave it out")
+                format!("holdfast sets {name} itself, because its guarantees depend on it; leave it out")
             } else {
-                format!("the options here are {}", names())
+                format!("the supported options are {}", names())
             });
         };
         if !known.may_be(value) {
             return Err(known.about());
         }
         match self.0.insert(known.name, value.to_owned()) {
-            Some(_) => Err(format!("{name} is there twice; name each once")),
+            Some(_) => Err(format!("{name} is given twice; name each option once")),
             None => Ok(()),
         }
     }
@@ -333,15 +331,15 @@ mod tests {
         for (text, word, why) in [
             ("protocol=C x", "x", "write none"),
             ("none protocol=C", "none", "write none"),
-            ("speed=1", "speed=1", "the options here are al-extents "),
-            ("quorum=off", "quorum=off", "holdfast promises hangs on quorum"),
-            ("ping-int=1", "ping-int=1", "holdfast promises"),
+            ("speed=1", "speed=1", "the supported options are al-extents "),
+            ("quorum=off", "quorum=off", "holdfast sets quorum itself"),
+            ("ping-int=1", "ping-int=1", "its guarantees depend"),
             ("on-no-quorum=panic", "on-no-quorum=panic", "one of io-error suspend-io"),
-            ("on-no-data-accessible=suspend-io", "on-no-data-accessible=suspend-io", "holdfast promises"),
+            ("on-no-data-accessible=suspend-io", "on-no-data-accessible=suspend-io", "its guarantees depend"),
             ("protocol=D", "protocol=D", "one of A B C"),
             ("protocol=", "protocol=", "one of A B C"),
             ("al-extents=66", "al-extents=66", "67 to 6433"),
-            ("al-extents=6434", "al-extents=6434", "all that DRBD's activity log has room for"),
+            ("al-extents=6434", "al-extents=6434", "the limit of DRBD's activity log"),
             ("al-extents=7K", "al-extents=7K", "a whole number"),
             ("c-max-rate=249", "c-max-rate=249", "250 to 4194304 units of 1024 bytes"),
             ("c-max-rate=5000G", "c-max-rate=5000G", "250 to"),

@@ -92,12 +92,12 @@ impl fmt::Display for SnapStep {
             Self::RemoveThin(pool) => write!(f, "remove the empty thin pool of {pool}"),
             Self::Prepare { held, .. } => write!(f, "prepare a snapshot of {}", names(held)),
             Self::Hold { held, .. } => write!(f, "hold the I/O of {}", names(held)),
-            Self::Take { takes, .. } if takes.is_empty() => f.write_str("go on holding"),
+            Self::Take { takes, .. } if takes.is_empty() => f.write_str("keep I/O suspended"),
             Self::Take { takes, .. } => {
                 f.write_str("take a snapshot of")?;
                 takes.iter().try_for_each(|take| write!(f, " {}/{}", take.lv.pool, take.of.name))
             }
-            Self::LetGo { .. } => f.write_str("let the I/O go on"),
+            Self::LetGo { .. } => f.write_str("resume I/O"),
             Self::Activate(lv) => write!(f, "activate snapshot {}/{}", lv.pool, lv.name),
             Self::Remove(lv) => write!(f, "remove snapshot {}/{}", lv.pool, lv.name),
         }

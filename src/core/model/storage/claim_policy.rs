@@ -61,10 +61,9 @@ impl Conditions {
             "removable" => Ok(!std::mem::replace(&mut self.removable, true)),
             // What a shell leaves of size>=100G: it takes the rest for the name of a file.
             "size" => {
-                Err("> and < are signs for the shell: put all of it in quotes, like 'blank size>=100G'"
-                    .to_owned())
+                Err("the shell interprets > and <: quote the whole value, like 'blank size>=100G'".to_owned())
             }
-            _ => Err(format!("{} is no condition: they are {CONDITIONS}", quote(word))),
+            _ => Err(format!("{} is not a condition: the conditions are {CONDITIONS}", quote(word))),
         }
     }
 }
@@ -77,30 +76,34 @@ impl Policy {
     /// EINVAL, with the input and the reason, for what is no policy.
     pub fn parse(text: &str) -> Result<Self, Refusal> {
         let refuse = |why: String| {
-            let text = format!("{} is no policy for disks: {why}", quote(text));
+            let text = format!("{} is not a disk claim policy: {why}", quote(text));
             Err(Refusal::new(Errno::Invalid, text))
         };
         let mut words = words(text);
         let mut wanted = Conditions::default();
         match words.next() {
             Some("none") if words.next().is_none() => return Ok(Self::None),
-            Some("none") => return refuse("none stands alone".to_owned()),
+            Some("none") => return refuse("`none` cannot be combined with conditions".to_owned()),
             Some("blank") => {}
             Some(_) | None => {
-                return refuse("write none, or blank and conditions, like 'blank rotational=0'".to_owned());
+                return refuse(
+                    "write `none`, or `blank` with optional conditions, like 'blank rotational=0'".to_owned(),
+                );
             }
         }
         for word in words {
             match wanted.add(word) {
                 Ok(true) => {}
                 Ok(false) => {
-                    return refuse(format!("{} is the second of its kind: name each once", quote(word)));
+                    return refuse(format!("{} is a repeated condition: name each once", quote(word)));
                 }
                 Err(why) => return refuse(why),
             }
         }
         match (wanted.at_least, wanted.at_most) {
-            (Some(least), Some(most)) if least > most => refuse("no disk has both sizes".to_owned()),
+            (Some(least), Some(most)) if least > most => {
+                refuse("the minimum size is above the maximum".to_owned())
+            }
             _ => Ok(Self::Blank(wanted)),
         }
     }
@@ -113,7 +116,7 @@ impl Policy {
         }
         match wanted.rotational {
             Some(true) if !disk.rotational => return Err("it is not a rotating disk".to_owned()),
-            Some(false) if disk.rotational => return Err("it turns".to_owned()),
+            Some(false) if disk.rotational => return Err("it is a rotating disk".to_owned()),
             Some(_) | None => {}
         }
         match (wanted.at_least, wanted.at_most) {
@@ -173,14 +176,14 @@ mod tests {
     #[test]
     fn nonsense_is_refused_and_quoted() {
         for (text, why) in [
-            ("", "write none"),
-            ("all", "write none"),
-            ("none blank", "stands alone"),
+            ("", "write `none`"),
+            ("all", "write `none`"),
+            ("none blank", "cannot be combined with conditions"),
             ("blank size", "quotes"),
             ("blank size>=x", "\"x\" is not a size"),
-            ("blank rotational=2", "is no condition"),
-            ("blank rotational=0 rotational=1", "second of its kind"),
-            ("blank size>=2T size<=1T", "no disk has both"),
+            ("blank rotational=2", "is not a condition"),
+            ("blank rotational=0 rotational=1", "a repeated condition"),
+            ("blank size>=2T size<=1T", "the minimum size is above the maximum"),
         ] {
             let refusal = Policy::parse(text).unwrap_err();
             assert!(refusal.text.starts_with(&format!("{text:?} is no policy")), "{}", refusal.text);

@@ -138,7 +138,7 @@ impl Disk {
             Ok(false) => {}
             Ok(true) => self.standing = Standing::hidden(),
             Err(why) => {
-                self.standing = Standing::Unfit(format!("LVM cannot say whether it may use it: {why}"))
+                self.standing = Standing::Unfit(format!("LVM cannot determine whether it is usable: {why}"))
             }
         }
     }
@@ -207,8 +207,7 @@ pub fn standing(e: &Evidence) -> Standing {
     if is_blank(e) {
         return Standing::Blank;
     }
-    taken(e)
-        .unwrap_or_else(|| Standing::Unfit("not all that is known of it says that it is blank".to_owned()))
+    taken(e).unwrap_or_else(|| Standing::Unfit("not all checks confirm that it is blank".to_owned()))
 }
 
 fn is_blank(e: &Evidence) -> bool {
@@ -254,17 +253,17 @@ fn taken(e: &Evidence) -> Option<Standing> {
     match (&e.udev, &e.probe) {
         (Opinion::Found(a), Opinion::Found(b)) if a == b => foreign(with_partitions(a, e)),
         (Opinion::Found(a), Opinion::Found(b)) => foreign(format!("{a} (udev), {b} (probe)")),
-        (Opinion::Found(a), Opinion::Clean) => {
-            unsure(format!("udev finds {a}, the probe nothing; udevadm trigger has it look again"))
-        }
+        (Opinion::Found(a), Opinion::Clean) => unsure(format!(
+            "udev finds {a}, but a direct probe finds nothing; run udevadm trigger to refresh udev"
+        )),
         // udev knows signatures only.
         (Opinion::Clean, Opinion::Found(b)) => foreign(b.clone()),
         (Opinion::Found(a), Opinion::Unsure(why)) => foreign(format!("{a} (udev); probe: {why}")),
         (Opinion::Unsure(why), Opinion::Found(b)) => foreign(format!("{b} (probe); udev: {why}")),
         (Opinion::Unsure(why), Opinion::Clean | Opinion::Unsure(_)) => {
-            unsure(format!("udev cannot say: {why}"))
+            unsure(format!("udev cannot identify it: {why}"))
         }
-        (Opinion::Clean, Opinion::Unsure(why)) => unsure(format!("the probe cannot say: {why}")),
+        (Opinion::Clean, Opinion::Unsure(why)) => unsure(format!("the probe cannot identify it: {why}")),
         (Opinion::Clean, Opinion::Clean) => {
             let part = e.partitions.first().map(|part| format!("partition {part}"));
             part.or_else(|| e.open_error.clone()).map(Standing::InUse)
@@ -281,10 +280,10 @@ pub fn unfit(e: &Evidence) -> Option<String> {
         return Some("it is read-only".to_owned());
     }
     if e.zoned {
-        return Some("it is zoned: it has to be written in order".to_owned());
+        return Some("it is zoned, and supports only sequential writes".to_owned());
     }
     if e.size == Size(0) {
-        return Some("it has no size: it is broken, or without a medium".to_owned());
+        return Some("it has no size: it is broken or has no medium".to_owned());
     }
     (e.size < DISK_MIN).then(|| format!("it is smaller than {DISK_MIN}"))
 }
@@ -417,7 +416,7 @@ mod tests {
         e.udev = Opinion::Found("ext4".into());
         assert_eq!(
             standing(&e).to_string(),
-            "left alone: udev finds ext4, the probe nothing; udevadm trigger has it look again"
+            "left alone: udev finds ext4, but a direct probe finds nothing; run udevadm trigger to refresh udev"
         );
         e.probe = Opinion::Found("xfs".into());
         assert_eq!(standing(&e).to_string(), "foreign: ext4 (udev), xfs (probe)");

@@ -32,7 +32,7 @@ const UNITS: [(&str, u64); 4] = [("d", 86_400), ("h", 3_600), ("m", 60), ("s", 1
 /// number without a unit, and for `M`, which may be months.
 pub fn span(text: &str) -> Result<u64, Refusal> {
     let refuse =
-        |why: &str| Refusal::new(Errno::Invalid, format!("{} is no span of time: {why}", quote(text)));
+        |why: &str| Refusal::new(Errno::Invalid, format!("{} is not a duration: {why}", quote(text)));
     let unlike = || refuse("write one like 90m, 1h30m or 7d (the units are s, m, h, d and w)");
     if let Ok(number) = text.parse::<u32>() {
         return Err(refuse(&format!("it lacks a unit; write {number}s, {number}m, {number}h or {number}d")));

@@ -51,13 +51,14 @@ impl Filesystem {
         let mut words = text.split_ascii_whitespace();
         let name = words.next().unwrap_or_default();
         let kind = [&EXT4, &XFS].into_iter().find(|kind| kind.name.eq_ignore_ascii_case(name));
-        let kind = kind
-            .ok_or_else(|| invalid(name, "is no file system that holdfast makes: write ext4, xfs or none"))?;
+        let kind =
+            kind.ok_or_else(|| invalid(name, "is not a supported file system: write ext4, xfs or none"))?;
         let mut options = Vec::new();
         while let Some(word) = words.next() {
             options.push(option(kind, word, &mut words).ok_or_else(|| {
                 let Kind { name, flags, valued, .. } = kind;
-                invalid(word, &format!("is not passed to mkfs.{name}: use -[{flags}], or -[{valued}] with one plain word that names no file; or run mkfs yourself"))
+                invalid(word, &format!("is not passed to mkfs.{name}: the allowed options are -[{flags}] without a value, and \
+                     -[{valued}] with a one-word value that is not a path; for others, run mkfs yourself"))
             })?);
         }
         Some(Self { kind, options }).filter(|it| it.to_string().len() <= TEXT_MAX_BYTES).ok_or_else(|| {

@@ -30,10 +30,8 @@ impl Labels {
             return Ok(labels);
         }
         let unlike = |part: &str| {
-            let text = format!(
-                "{} is no label: write none, or words like rack=r1 with blanks between them",
-                quote(part)
-            );
+            let text =
+                format!("{} is not a label: write none, or space-separated pairs like rack=r1", quote(part));
             Refusal::new(Errno::Invalid, text)
         };
         for (name, value) in pairs(text).map_err(unlike)? {
@@ -43,10 +41,10 @@ impl Labels {
                 return Err(unlike(more));
             }
             if name == BOX {
-                return Err(refuse("cannot be set: copies are spread over boxes always; take another name"));
+                return Err(refuse("cannot be set: this label name is reserved; choose another name"));
             }
             if labels.0.insert(LabelName::new(name)?, LabelName::new(value)?).is_some() {
-                return Err(refuse("gives a label its second value; name each once"));
+                return Err(refuse("gives a label a second value; name each label once"));
             }
         }
         Ok(labels)
@@ -103,7 +101,8 @@ impl Spread {
             let place =
                 counted.map_or_else(|| format!("{label}:a:2 {label}:b:1"), |zones| zones.words().join(" "));
             let text = format!(
-                "{} is not a label name: spread takes only {label}, for one copy each; to count copies: echo {place:.200} > volumes/VOL/place",
+                "{} is not a label name: write only {label} into spread, for one copy per value; to set \
+                 copy counts: echo {place:.200} > volumes/VOL/place",
                 quote(text)
             );
             return Err(Refusal::new(Errno::Invalid, text));

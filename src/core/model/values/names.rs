@@ -34,7 +34,7 @@ fn check(kind: &str, text: &str) -> Result<(), Refusal> {
     Err(Refusal::new(
         Errno::Invalid,
         format!(
-            "{} is not a {kind} name: it has to begin with a letter or digit, go on with letters, digits, \
+            "{} is not a {kind} name: it must begin with a letter or digit, contain only letters, digits, \
              '_', '.' or '-', and have at most {NAME_MAX_BYTES} characters",
             quote(text)
         ),
@@ -52,7 +52,7 @@ fn check_lvm(kind: &str, text: &str) -> Result<(), Refusal> {
 
 fn kept_back(kind: &str, text: &str) -> Refusal {
     let text =
-        format!("{text:?} is not a {kind} name: LVM, DRBD or holdfast keeps it to itself; take another");
+        format!("{text:?} is not a {kind} name: it is reserved by LVM, DRBD or holdfast; choose another");
     Refusal::new(Errno::Invalid, text)
 }
 
@@ -218,7 +218,7 @@ pub struct VolumeId(Text);
 impl TryFrom<String> for VolumeId {
     type Error = String;
     fn try_from(text: String) -> Result<Self, String> {
-        Self::parse(&text).ok_or_else(|| format!("{text:?} is not an id: it has 16 hexadecimal digits"))
+        Self::parse(&text).ok_or_else(|| format!("{text:?} is not an id: an id has 16 hexadecimal digits"))
     }
 }
 

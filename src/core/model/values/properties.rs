@@ -56,8 +56,9 @@ impl Properties {
             let pair = word.split_once('=').filter(|(key, value)| !key.is_empty() && !is_list(value));
             pair.and_then(|(key, value)| unescape(key).zip(unescape(value))).ok_or_else(|| {
                 let how =
-                    "put blanks between pairs, and in a value write %20 for a blank, %3D for = and %25 for %";
-                Refusal::new(Errno::Invalid, format!("{} is not like KEY=VALUE: {how}", quote(word)))
+                    "separate pairs with spaces, and in a value write %20 for a space, %3D for = and %25 \
+                     for %";
+                Refusal::new(Errno::Invalid, format!("{} is not of the form KEY=VALUE: {how}", quote(word)))
             })
         };
         if text == "none" { Ok(Self::default()) } else { text.split_ascii_whitespace().map(pair).collect() }

@@ -67,7 +67,8 @@ impl Keep {
         for word in words(text).map(str::to_ascii_lowercase) {
             let unit = UNITS.iter().position(|(letter, _)| word.ends_with(*letter));
             let count = word[..word.len() - usize::from(unit.is_some())].parse();
-            let count = count.map_err(|_| refuse("is no number of snapshots to keep by h, d, w or y"))?;
+            let count =
+                count.map_err(|_| refuse("is not a number of snapshots with the unit h, d, w or y"))?;
             if std::mem::replace(unit.map_or(&mut keep.last, |unit| &mut keep.spans[unit]), count) > 0 {
                 return Err(refuse(if unit.is_some() { "gives a unit twice" } else { "lacks units" }));
             }

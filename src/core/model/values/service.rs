@@ -90,7 +90,7 @@ impl Spec {
         } else if is_nfs && options.iter().any(|option| option.as_str() == "ro") {
             "mounts read-only, and the NFS server records its clients on the volume: leave ro out"
         } else if is_nfs && options.iter().any(|option| ["suid", "dev"].contains(&option.as_str())) {
-            "would let NFS clients make the box's users root: leave suid and dev out"
+            "would let NFS clients give local users root access: leave suid and dev out"
         } else if matches!(export, Some(Export::Nfs { allow, .. }) if !allow.iter().all(is_reachable)) {
             "allows a network that cannot reach the address: use IPv4 for both, or IPv6 for both"
         } else {
@@ -124,7 +124,7 @@ fn refuse_secrets(text: &str) -> Result<(), Refusal> {
     let before_values = text.rsplit('=').skip(1).map(str::trim_end);
     let mut keys = before_values.filter_map(|part| part.rsplit(|c: char| !c.is_ascii_alphabetic()).next());
     match keys.find(|key| SECRET_KEYS.iter().any(|secret| secret.eq_ignore_ascii_case(key))) {
-        Some(key) => Err(invalid(&format!("{key}="), "is no setting: write USER PASSWORD to serve-chap")),
+        Some(key) => Err(invalid(&format!("{key}="), "is not a setting: write USER PASSWORD to serve-chap")),
         None => Ok(()),
     }
 }
@@ -149,17 +149,20 @@ fn values_by_key(text: &str) -> Result<[Vec<&str>; KEYS.len()], Refusal> {
         }
         let (word, after) = rest.split_once(char::is_whitespace).unwrap_or((rest, ""));
         let (key, _) = open.ok_or_else(|| {
-            invalid(word, &format!("is no setting: write {}=, with commas in lists", KEYS.join("=, ")))
+            invalid(word, &format!("is not a setting: write {}=, with commas in lists", KEYS.join("=, ")))
         })?;
         for value in unquoted(word.trim_end_matches([',', ';'])).split(',') {
             if value
                 .split_once('=')
                 .is_some_and(|(name, _)| KEYS.iter().any(|key| key.eq_ignore_ascii_case(name)))
             {
-                return Err(invalid(value, "is a setting of its own: put a blank before it"));
+                return Err(invalid(value, "is a separate setting: put a space before it"));
             }
             if value.eq_ignore_ascii_case("none") && KEYS[key] != "squash" {
-                return Err(invalid(&format!("{}={value}", KEYS[key]), "names nothing: leave it out"));
+                return Err(invalid(
+                    &format!("{}={value}", KEYS[key]),
+                    "names nothing: to disable a setting, leave it out",
+                ));
             }
             values[key].push(value);
         }

@@ -28,7 +28,7 @@ impl Size {
         let like = |why: &str| refuse(&format!("{why}; write it like 20G, 512M or a number of bytes"));
         let is_unit = |(_, unit): &(Number<'_>, &str)| unit.bytes().all(|b| b.is_ascii_alphabetic());
         let (number, unit) = Number::leading(text).filter(is_unit).ok_or_else(|| {
-            like("it has to be one number, without marks between thousands, and perhaps a unit")
+            like("it must be one number without thousands separators, and an optional unit")
         })?;
         let unit = unit.to_ascii_uppercase();
         let known = UNITS.iter().find_map(|(letter, shift)| Some((*shift, unit.strip_prefix(*letter)?)));
@@ -43,12 +43,12 @@ impl Size {
         let size = Size(bytes.checked_next_multiple_of(step).ok_or_else(too_large)?);
         if let Some(thousands) = number.as_thousands() {
             let letter = if shift == 0 { "" } else { &unit[..1] };
-            return Err(refuse(&format!("it can be read in two ways; write {thousands}{letter} or {size}")));
+            return Err(refuse(&format!("it is ambiguous; write {thousands}{letter} or {size}")));
         }
         if end == "B" {
             let (decimal, _) = number.times(1_000_u64.pow(shift / 10)).ok_or_else(too_large)?;
             return Err(refuse(&format!(
-                "{unit} means two things; write {size} for powers of 1024, or {decimal} for powers of 1000"
+                "{unit} is ambiguous; write {size} for powers of 1024, or {decimal} for powers of 1000"
             )));
         }
         if shift == 0 && !exact { Err(like("it lacks a unit")) } else { Ok(size) }

@@ -47,17 +47,17 @@ impl fmt::Debug for Token {
     }
 }
 
-/// Why a word is no token.
+/// Why a word is not a token.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[allow(missing_docs)] // The sentences say it.
 pub enum TokenError {
-    #[error("this is no token: it does not start with {PREFIX}")]
+    #[error("this is not a token: it does not start with {PREFIX}")]
     NotAToken,
-    #[error("the token is of another version ({version}); this program knows {PREFIX} only")]
+    #[error("the token is of another version ({version}); this program supports {PREFIX} only")]
     Version { version: String },
     #[error("the token is cut off: {is} characters of {should}")]
     CutOff { is: usize, should: usize },
-    #[error("the token has a character that is none of 0-9 a-f at place {place}")]
+    #[error("the token has a character other than 0-9 and a-f at position {place}")]
     Character { place: usize },
     #[error("the token has a typing error, or too much was pasted: its checksum is wrong")]
     Checksum,
@@ -208,15 +208,15 @@ mod tests {
     fn errors_say_what_is_wrong() {
         let text = sample().to_text().unwrap();
         let cases = [
-            ("hello".to_owned(), "no token"),
+            ("hello".to_owned(), "not a token"),
             (text.replacen("hf1", "hf2", 1), "another version (hf2)"),
             (text[..50].to_owned(), "cut off: 50 characters"),
-            (text.replacen("hf1.0", "hf1.x", 1), "at place 5"),
+            (text.replacen("hf1.0", "hf1.x", 1), "at position 5"),
             (format!("{}0", &text[..text.len() - 1]), "checksum"),
-            ("hf1.ü".to_owned(), "at place 5"),
+            ("hf1.ü".to_owned(), "at position 5"),
             // Found by tests/fuzz: what is shown as a version went to the terminal as it was.
-            ("hf\u{1b}[2j1.00".to_owned(), "no token"),
-            ("hf\n1.00".to_owned(), "no token"),
+            ("hf\u{1b}[2j1.00".to_owned(), "not a token"),
+            ("hf\n1.00".to_owned(), "not a token"),
         ];
         for (word, says) in cases {
             if word == text {

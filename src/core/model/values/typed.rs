@@ -82,9 +82,6 @@ pub fn check_is_no_word(kind: &str, name: &str) -> Result<(), Refusal> {
     if !["default", "none", "auto", "all"].contains(&name) {
         return Ok(());
     }
-    let text = format!(
-        "{} is not a {kind} name: in the files here that word means something else; take another",
-        quote(name)
-    );
+    let text = format!("{} is not a {kind} name: it is a reserved word; choose another", quote(name));
     Err(Refusal::new(Errno::Invalid, text))
 }

@@ -83,7 +83,7 @@ fn cluster_id(intent: &Intent) -> Option<&str> {
 }
 
 fn shown(stamp: Stamp) -> String {
-    format!("epoch {} revision {}", stamp.epoch, stamp.revision)
+    format!("election term {}, revision {}", stamp.epoch, stamp.revision)
 }
 
 impl Node {
@@ -96,7 +96,9 @@ impl Node {
         let (known, own) = (self.intent.stamp, Arc::clone(&self.intent));
         let is_empty = stored == Intent::default();
         if !is_empty && cluster_id(&stored) != cluster_id(&own) {
-            return Err("the store on the meta resource belongs to another cluster: left alone".to_owned());
+            return Err(
+                "the store on holdfast-meta belongs to another cluster, and is left unchanged".to_owned()
+            );
         }
         // A store that is opened by order may end with commits that nobody was told of, and another has led since.
         let is_takeover = self.takeover.before_order.is_some() || self.is_ordered();
@@ -105,19 +107,26 @@ impl Node {
         if is_empty && !takes_own {
             // Whoever has a copy answers, and with it the next try succeeds.
             self.tell_others(&Message::Recall);
-            return Err("the store on the meta resource is empty, and this box has no copy of it: other boxes are asked for theirs".to_owned());
+            return Err(
+                "the store on holdfast-meta is empty, and this box has no cached copy: requesting one from \
+                 the other boxes"
+                    .to_owned(),
+            );
         }
         let by_order = self.takeover.before_order.take().is_some();
         if takes_own && (!self.founding || by_order) {
             let had = if is_empty { "was empty".to_owned() } else { format!("had {}", shown(stored.stamp)) };
             self.note(format!(
-                "the store on the meta resource {had}, this box's own copy has {}: the copy is taken over; compare it with what you expect",
+                "the store on holdfast-meta {had}, and is restored from this box's cached copy ({}): check \
+                 that your recent changes are present",
                 shown(known)
             ));
         } else if stored.stamp < known {
             self.note(format!(
-                "the store on the meta resource has {}, this box's own copy {}: acknowledged writes may be lost",
-                shown(stored.stamp), shown(known)
+                "the store on holdfast-meta has {}, but this box's cached copy has {}: acknowledged writes \
+                 may be lost",
+                shown(stored.stamp),
+                shown(known)
             ));
         }
         let mut txn = if takes_own { difference(&stored, &own) } else { Txn::new() };
@@ -134,11 +143,11 @@ impl Node {
         tip.stamp = base;
         if is_left_behind(&tip, &self.me) {
             self.take_over(tip);
-            return Err("the store that it opened shows that this copy has missed commits".to_owned());
+            return Err("this copy of the cluster store has missed commits".to_owned());
         }
         if let Some(leader) = self.leads_unelected(&tip).filter(|_| !by_order).cloned() {
             self.take_over(tip);
-            return Err(format!("the store that it opened says that {leader} leads without an election"));
+            return Err(format!("the cluster store names {leader} as the fixed leader"));
         }
         self.replace_intent(tip.clone());
         // Without a majority to ask it is who led last that leads.
@@ -209,11 +218,13 @@ impl Node {
                 let (had, has) = (shown(base), shown(copy.stamp));
                 let note = if granted {
                     format!(
-                        "{from} has {has}, which is missing in the store that was opened with {had}, and writes were granted since: acknowledged writes may be lost"
+                        "{from} has {has}, but the leader started from an older cluster store ({had}) and \
+                         has accepted requests since: acknowledged writes may be lost"
                     )
                 } else {
                     format!(
-                        "{from} has {has}, which was missing in the store that was opened with {had}: its copy is taken over; compare it with what you expect"
+                        "{from} has {has}, but the leader started from an older cluster store ({had}), so \
+                         the store is restored from that box: check that your recent changes are present"
                     )
                 };
                 self.push_commit(txn, Vec::new());
@@ -267,7 +278,8 @@ impl Node {
                 return offer.until_ms.is_some();
             }
             self.note(format!(
-                "{from} leads with {} and did not have this box's {}: it is shown it",
+                "{from} leads with a cluster store ({}) that lacks changes cached on this box ({}): \
+                 sending them to the leader",
                 shown(new),
                 shown(mine)
             ));

@@ -57,7 +57,8 @@ impl Node {
             return no(
                 Errno::Invalid,
                 format!(
-                    "this is {0}: only {name} itself can take over; run `holdfast takeover` there, or here to let {0} lead",
+                    "this is {0}, not {name}: run `holdfast takeover` on the box that should become \
+                     leader; running it here makes {0} the leader",
                     self.me
                 ),
             );
@@ -70,7 +71,7 @@ impl Node {
     pub(in crate::core::node) fn takeover(&self) -> Result<(Means, Vec<String>), Refusal> {
         let me = &self.me;
         let (Some(cluster), Some(meta)) = (&self.intent.cluster, self.intent.meta()) else {
-            return no(Errno::NotPermitted, format!("{me} knows no cluster yet: it has nothing to lead"));
+            return no(Errno::NotPermitted, format!("{me} knows no cluster yet, so it cannot take over"));
         };
         if let Some(removed) = self.removed() {
             return no(Errno::NotPermitted, removed);
@@ -79,7 +80,8 @@ impl Node {
             return no(
                 Errno::Busy,
                 format!(
-                    "{leader} leads and is there, nothing is to be taken over; to move the lead: echo BOX > preferred-leader; if it went off just now, try again in 20 seconds"
+                    "{leader} leads and is reachable, so no takeover is needed; to change the leader: echo \
+                     BOX > preferred-leader; if it failed just now, try again in 20 seconds"
                 ),
             );
         }
@@ -88,7 +90,7 @@ impl Node {
         if let Some((by, leader)) = heard.into_iter().find(|(_, leader)| *leader != me) {
             return no(
                 Errno::Busy,
-                format!("{by} hears {leader}, which leads: repair the network between {leader} and {me}"),
+                format!("{by} hears from the leader, {leader}: repair the network between {leader} and {me}"),
             );
         }
         let no_copy = self.has_lost_copies(meta);
@@ -101,16 +103,17 @@ impl Node {
                 return no(
                     Errno::NotPermitted,
                     format!(
-                        "no takeover is possible yet: these boxes have just lost their majority, and may find it again: \
-                         {voters}; if those that are away are gone for good, run holdfast takeover again in 15 seconds"
+                        "no takeover is possible yet: the voters ({voters}) have just lost their majority, \
+                         and may regain it; if the unreachable ones are permanently lost, run holdfast \
+                         takeover again in 15 seconds"
                     ),
                 );
             }
             return no(
                 Errno::NotPermitted,
                 format!(
-                    "no takeover is needed: most of these boxes choose a leader by themselves as soon as they reach each \
-                     other: {voters}"
+                    "no takeover is needed: a leader is elected automatically once a majority of these \
+                     boxes is connected: {voters}"
                 ),
             );
         }
@@ -123,15 +126,15 @@ impl Node {
         } else if others.is_empty() {
             return no(
                 Errno::NotPermitted,
-                format!("{me} is the only box that can lead, and does by itself"),
+                format!("{me} is the only box that can lead, and becomes leader automatically"),
             );
         }
         if let Some((other, why)) = asleep(&self.world(), meta, Some(me)).into_iter().next() {
             return no(
                 Errno::Busy,
                 format!(
-                    "the copy of the cluster's own store on {other} is there, and may be the newest: {why}; to discard it, \
-                     switch {other} off first"
+                    "the copy of the cluster store on {other} still exists, and may be the newest: {why}; \
+                     to discard it, switch {other} off first"
                 ),
             );
         }
@@ -139,7 +142,7 @@ impl Node {
         let last = &cluster.leader;
         let instead = match last == me {
             true => "without waiting for the other copy".to_owned(),
-            false => format!("instead of {last}, which led last or was to lead"),
+            false => format!("instead of {last}, the last or designated leader"),
         };
         let mut lines = vec![format!("{me} can lead, {instead}")];
         let one_of = if others.len() > 1 { "one of " } else { "" };
@@ -153,38 +156,39 @@ impl Node {
         let disk = self.meta_disk(meta).unwrap_or_default();
         lines.push(match &means {
             Means::Copy => format!(
-                "copy: this box's copy of the cluster's own store is {disk} as far as it knows; {}",
+                "copy: this box's copy of the cluster store is {disk} as far as this box knows; {}",
                 self.met_words(meta, &others)
             ),
             Means::OldCopy => format!(
-                "copy: no good copy of the cluster's own store is in reach; this box's, which is {disk}, is taken, with what the boxes \
-                 that are there know besides"
+                "copy: no UpToDate copy of the cluster store is reachable; this box's {disk} copy is used, \
+                 and updated from the caches of the reachable boxes"
             ),
             Means::NewCopy(pool) => format!(
-                "copy: no good copy of the cluster's own store is in reach; one is made here in pool {pool}, of what the boxes that are \
-                 there know"
+                "copy: no UpToDate copy of the cluster store is reachable; a new one is created here in \
+                 pool {pool}, from the caches of the reachable boxes"
             ),
         });
         if let Some((side, voters)) = voted_for_away(&self.world(), meta) {
             lines.push(format!(
-                "votes: {} voted for the copy on {side}: it was written after this one was not connected any more",
+                "votes: {} voted to continue with the copy on {side}, which received writes after this \
+                 box's copy disconnected",
                 words(voters.into_iter())
             ));
         }
         lines.push(format!(
-            "risk: what {others} acknowledged and this copy does not have is lost: volumes made, grown or removed, boxes \
-             taken in"
+            "risk: requests that {others} acknowledged and this copy lacks are lost, such as created, \
+             grown or removed volumes and added boxes"
         ));
         lines.push(format!(
-            "risk: if {one_of}{others} runs and is only not reached from here, both lead, and each takes writes that the other \
-             does not have (split brain of the cluster's own store): first see that it is off"
+            "risk: if {one_of}{others} is running but unreachable from here, there will be two leaders \
+             (split brain of the cluster store): first make sure that it is off"
         ));
         if let Some(preferred) = cluster.preferred.as_ref().filter(|name| *name != me) {
             lines.push(format!(
                 "later: {preferred} is in preferred-leader, so it leads again when it is back"
             ));
         }
-        lines.push("what is in the volumes is not touched".to_owned());
+        lines.push("what is in the volumes is not changed".to_owned());
         Ok((means, lines))
     }
 
@@ -214,7 +218,10 @@ impl Node {
     fn means(&self, meta: &Assignment) -> Result<Means, Refusal> {
         let me = &self.me;
         if self.intent.members.get(me).is_none_or(|member| member.leaving) {
-            return no(Errno::NotPermitted, format!("{me} is no member that stays: it cannot lead"));
+            return no(
+                Errno::NotPermitted,
+                format!("{me} is not a member, or is being removed, so it cannot lead"),
+            );
         }
         if self.has_lost_copies(meta) {
             self.means_without_copy(meta)
@@ -231,10 +238,7 @@ impl Node {
             resource.is_some_and(|resource| resource.role == Role::Primary)
         };
         if let Some(name) = others.find(uses) {
-            return no(
-                Errno::Busy,
-                format!("{name} has the cluster's own store in use: switch it off first"),
-            );
+            return no(Errno::Busy, format!("{name} has the cluster store in use: switch it off first"));
         }
         let own = meta.legs.get(me).and_then(|leg| leg.pool.as_ref());
         let mut peers = self.mine().resource(&meta.resource).into_iter().flat_map(|r| r.peers.values());
@@ -251,8 +255,9 @@ impl Node {
                 return no(
                     Errno::NotPermitted,
                     format!(
-                        "no good copy of the cluster's own store is in reach, and that on {me} is {}: bring back the box or the disk \
-                         with a good one, or take over on another box that has a disk",
+                        "no good copy of the cluster store is reachable, and the copy on {me} is {}: bring \
+                         back a box or disk with an UpToDate copy, or take over on another box that has a \
+                         disk",
                         disk.unwrap_or_default()
                     ),
                 );
@@ -273,8 +278,8 @@ impl Node {
             None => no(
                 Errno::NoSpace,
                 format!(
-                    "no good copy of the cluster's own store is in reach, and {me} has no room for one ({META_SIZE} in a pool): take \
-                     over on another box that has a disk"
+                    "no good copy of the cluster store is reachable, and {me} has no space for a new one \
+                     ({META_SIZE} in a pool): take over on another box that has a disk"
                 ),
             ),
         }
@@ -288,7 +293,7 @@ impl Node {
             return no(
                 Errno::NotPermitted,
                 format!(
-                    "{me} has no copy of the cluster's own store; these have one: {}",
+                    "{me} has no copy of the cluster store; boxes with a copy: {}",
                     words(meta.replicas())
                 ),
             );
@@ -300,7 +305,7 @@ impl Node {
             let why = why.unwrap_or_else(|| "see health".to_owned());
             return no(
                 Errno::Failed,
-                format!("{me}'s copy of the cluster's own store is not up, or cannot be seen: {why}"),
+                format!("{me}'s copy of the cluster store is down, or its state is unknown: {why}"),
             );
         };
         // With fencing a copy that came back alone is UpToDate only once its kernel was told so, which is
@@ -311,8 +316,8 @@ impl Node {
             return no(
                 Errno::NotPermitted,
                 format!(
-                    "{me}'s copy of the cluster's own store is {}, not UpToDate: it lacks what another box has: \
-                     bring that box back, or its disk",
+                    "{me}'s copy of the cluster store is {}, and another box has newer data: bring back \
+                     that box or its disk",
                     device.disk
                 ),
             );
@@ -320,7 +325,7 @@ impl Node {
         if device.quorum == Some(false) && !lost {
             return no(
                 Errno::NotPermitted,
-                format!("{me} has no quorum of {META_NAME}: bring back the boxes that have a part in it"),
+                format!("{me} has no quorum for {META_NAME}: bring back the other boxes of that resource"),
             );
         }
         let used = |(name, _): &(&BoxName, u8)| {
@@ -333,7 +338,8 @@ impl Node {
             return no(
                 Errno::Busy,
                 format!(
-                    "{name} is there and has the cluster's own store in use: start holdfast on {name} again, or switch it off"
+                    "{name} is still connected and has the cluster store open: restart holdfast on {name}, \
+                     or switch it off"
                 ),
             );
         }
@@ -429,11 +435,11 @@ impl Node {
     fn away_lines(&self) -> Vec<String> {
         let others = self.intent.members.keys().filter(|name| *name != &self.me);
         let line = |name: &BoxName| match self.takeover.gone_s.get(name) {
-            _ if self.alive.contains(name) => format!("away: {name} is heard, and does not lead"),
-            Some(at_s) => format!("away: {name} is not heard since {}", utc(*at_s)),
+            _ if self.alive.contains(name) => format!("away: {name} is reachable, but is not the leader"),
+            Some(at_s) => format!("away: {name} has been unreachable since {}", utc(*at_s)),
             None => {
                 format!(
-                    "away: {name} was not heard since holdfast started here, {}",
+                    "away: {name} has been unreachable since holdfast started here, {}",
                     utc(self.mine().since_s)
                 )
             }
@@ -444,12 +450,13 @@ impl Node {
     /// How new this box's copy is, as far as can be known without the other.
     fn met_words(&self, meta: &Assignment, others: &str) -> String {
         match self.takeover.met_s {
-            _ if self.meets_all(meta) => format!("it is connected to that of {others}, and lacks nothing"),
+            _ if self.meets_all(meta) => format!("it is connected to the copy on {others}, and in sync"),
             Some(at_s) => {
-                format!("until {} it was connected to that of {others}, and had all of it", utc(at_s))
+                format!("it was in sync with the copy on {others} until {}", utc(at_s))
             }
             None => format!(
-                "it was not connected to that of {others} since holdfast started here, {}: it may be OLD",
+                "it has not connected to the copy on {others} since holdfast started here, {}: it may be \
+                 STALE",
                 utc(self.mine().since_s)
             ),
         }
@@ -473,7 +480,8 @@ impl Node {
             (Lead::No | Lead::Opening { .. } | Lead::Yes { .. }, _) => Refusal::new(
                 Errno::TimedOut,
                 format!(
-                    "{} does not lead yet, and may still; look at `leader` before you repeat it",
+                    "{} does not lead yet, but the takeover may still succeed; check `leader` before you \
+                     retry",
                     self.me
                 ),
             ),

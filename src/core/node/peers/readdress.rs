@@ -34,7 +34,8 @@ impl Node {
         self.writes.waiting.iter_mut().for_each(|w| w.seeks = w.ticket == ticket);
         self.writes.expire_ms = self.now_ms;
         let text = format!(
-            "no leader has the addresses yet: for {} the boxes look for each other there, and the first leader stores them; cat addresses shows when",
+            "no leader has stored the addresses yet: the boxes try them for {}, and the next leader stores \
+             them; check with cat addresses",
             span_text(SEEK_FOR_S)
         );
         let refusal = Refusal::new(Errno::TimedOut, text);

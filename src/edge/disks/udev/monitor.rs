@@ -69,7 +69,7 @@ impl Monitor {
                 .and_then(|builder| builder.match_subsystem("block"))
                 .and_then(udev::MonitorBuilder::listen);
             if let Err(error) = socket.and_then(|socket| hear(&socket, &stopped, &on)) {
-                log::warn!("udev's events are not heard: {error}");
+                log::warn!("udev's events cannot be received: {error}");
             }
         };
         let thread = thread::Builder::new().name("udev".to_owned()).spawn(listen)?;
@@ -81,7 +81,7 @@ impl Drop for Monitor {
     fn drop(&mut self) {
         drop(self.stop.take());
         if self.thread.take().is_some_and(|thread| thread.join().is_err()) {
-            log::warn!("the thread that heard udev's events had panicked");
+            log::warn!("the thread that receives udev's events panicked");
         }
     }
 }

@@ -318,7 +318,11 @@ impl Uses {
             .find(|mount| mount.number() == number)
             .map(|mount| format!("mounted on {}", mount.escaped_place))
             .or_else(swap)
-            .or_else(|| self.file_systems.get(name).map(|kind| format!("mounted as {kind}, out of sight")))
+            .or_else(|| {
+                self.file_systems
+                    .get(name)
+                    .map(|kind| format!("mounted as {kind}, at an unknown mount point"))
+            })
     }
 }
 
@@ -456,7 +460,7 @@ pub(super) mod tests {
         assert_eq!(uses("", swap).of(&record(&[])), Some("swap".into()));
         assert_eq!(uses("36 35 254:17 / /mnt rw", "/dev/vdb1 x").of(&record(&[])), None);
         let root = Record { name: DiskName::new("vdz").unwrap(), ..record(&[]) };
-        assert_eq!(uses("", "").of(&root), Some("mounted as erofs, out of sight".into()));
+        assert_eq!(uses("", "").of(&root), Some("mounted as erofs, at an unknown mount point".into()));
         let part = |name: &str, number: &str, holders: &[&str]| Partition {
             name: name.into(),
             number: number.into(),

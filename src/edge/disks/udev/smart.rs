@@ -101,7 +101,7 @@ impl Verdicts {
                 late.filter(|_| is_new).iter().for_each(|late| late());
             };
             if let Err(error) = thread::Builder::new().name("smart".to_owned()).spawn(ask) {
-                log::warn!("{} is not asked whether it fails: {error}", record.device);
+                log::warn!("{} is not checked with SMART: {error}", record.device);
             }
         }
         fails

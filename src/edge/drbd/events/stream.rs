@@ -127,7 +127,7 @@ impl Drop for EventStream {
         self.shared.changed.notify_all();
         let waited = self.shared.changed.wait_timeout_while(state, STOP_LIMIT, |state| !state.stopped);
         if waited.is_ok_and(|(_, timeout)| timeout.timed_out()) {
-            log::warn!("drbdsetup events2 was killed but does not end: left behind");
+            log::warn!("drbdsetup events2 was killed but has not exited: abandoning it");
         }
     }
 }
@@ -157,7 +157,7 @@ impl Follower {
             if self.shared.lock().stopping {
                 break;
             }
-            log::debug!("drbdsetup events2: {why}; again in {} ms", pause.as_millis());
+            log::debug!("drbdsetup events2: {why}; retrying in {} ms", pause.as_millis());
             (self.on)(StreamEvent::Lost(why));
             let until = Instant::now() + pause;
             let is_waiting = |state: &mut State| !state.stopping && Instant::now() < until;
@@ -213,7 +213,7 @@ impl Follower {
             self.record(&format!("# {why}"));
         }
         if let Some(error) = reading.last_error {
-            why = format!("{why}; last complaint: {error}");
+            why = format!("{why}; last error: {error}");
         }
         (reading.model.ready(), why)
     }
@@ -268,7 +268,7 @@ fn for_each_line(from: impl Read, mut take: impl FnMut(Result<&str, String>)) ->
         let text = String::from_utf8_lossy(&line);
         if line.last() != Some(&b'\n') {
             let start: String = text.chars().take(200).collect();
-            take(Err(format!("drbdsetup events2: a line too long or cut off: {start:?}")));
+            take(Err(format!("drbdsetup events2: a line is too long or truncated: {start:?}")));
             from.skip_until(b'\n')?;
         } else if !text.trim().is_empty() {
             take(Ok(text.trim_end()));
@@ -350,7 +350,7 @@ mod tests {
         let StreamEvent::Facts(facts) = events.recv_timeout(LIMIT).unwrap() else { panic!() };
         assert_eq!(facts.len(), 2);
         let StreamEvent::Lost(why) = events.recv_timeout(LIMIT).unwrap() else { panic!() };
-        assert!(why.contains("cut off") && why.contains("destroy resource name:db"), "{why}");
+        assert!(why.contains("truncated") && why.contains("destroy resource name:db"), "{why}");
     }
 
     #[test]

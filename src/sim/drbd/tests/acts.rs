@@ -103,7 +103,7 @@ fn a_forced_first_copy_is_synced_from() {
         assert_eq!(lab.disk(2), DiskState::Inconsistent);
         assert_eq!(lab.volume(1, 2).replication, ReplicationState::SyncSource);
         assert_eq!(lab.volume(2, 1).replication, ReplicationState::SyncTarget);
-        assert!(lab.k.seed(2, DB, SeedHow::Force).unwrap_err().text.contains("taken from there"));
+        assert!(lab.k.seed(2, DB, SeedHow::Force).unwrap_err().text.contains("it resyncs from there"));
         let first = lab.primary(1);
         lab.run(3000);
         let told = lab.volume(1, 2).done_hundredths;

@@ -122,21 +122,21 @@ impl ResFile<'_> {
     pub fn content(self, name: &str) -> Result<Content, String> {
         let text = self.0;
         if text.len() > MAX_BYTES {
-            return Err(format!("it has {} bytes, which none of ours has", text.len()));
+            return Err(format!("at {} bytes, it is too large for a holdfast file", text.len()));
         }
         let first = text.lines().next().unwrap_or_default();
         let id = first.strip_prefix(MARK).and_then(|rest| rest.split_once("(id ")?.1.split_once(')'));
-        let id = id.and_then(|(id, _)| VolumeId::parse(id)).ok_or("its first line names no volume's id")?;
+        let id = id.and_then(|(id, _)| VolumeId::parse(id)).ok_or("its first line has no volume id")?;
         let is_meta = name == META_NAME;
         if !is_meta && VolumeName::new(name).is_err() || is_meta != (id == VolumeId::meta()) {
-            return Err(format!("{} with the id {id} is no resource's name", quote(name)));
+            return Err(format!("{} with the id {id} is not a resource name", quote(name)));
         }
         let (mut resource, mut secret, mut lives) = (None, None, BTreeMap::new());
         let (mut options, mut tuned) = (Options::default(), Options::default());
         let mut parts: BTreeMap<String, Part> = BTreeMap::new();
         let (mut host, mut device_nr, mut more) = (None, 0, BTreeSet::new());
         for (number, line) in text.lines().enumerate().map(|(at, line)| (at + 1, line.trim())) {
-            let bad = || format!("line {number} is not as we write it: {}", quote(line));
+            let bad = || format!("line {number} is not in holdfast's format: {}", quote(line));
             let words: Vec<&str> = line.split(' ').collect();
             match words[..] {
                 ["#", "Legs:", ..] => lives = self::lives(line).ok_or_else(bad)?,
@@ -205,11 +205,11 @@ impl ResFile<'_> {
             }
         }
         if resource != Some(name) {
-            return Err(format!("it is not about the resource {name}"));
+            return Err(format!("it does not define the resource {name}"));
         }
         let secret =
             secret.filter(|s| !s.is_empty() && s.len() <= 64 && s.bytes().all(|b| b.is_ascii_hexdigit()));
-        let secret = secret.ok_or("it has no secret of hexadecimal digits")?.to_owned();
+        let secret = secret.ok_or("it has no hexadecimal shared secret")?.to_owned();
         parts.remove(NOBODY);
         whole(
             Content {
@@ -227,7 +227,7 @@ impl ResFile<'_> {
                 asks: self.asks(),
                 options,
                 tuned,
-                peers: self.peers().ok_or("its line on peers is not as we write it")?,
+                peers: self.peers().ok_or("its peers line is not in holdfast's format")?,
                 hosts: BTreeMap::new(),
             },
             parts,

@@ -32,20 +32,29 @@ impl Zones {
                 [label, value] => (label, value, None),
                 [label, value, copies] => match copies.parse() {
                     Ok(copies @ 1..) => (label, value, Some(copies)),
-                    Ok(_) | Err(_) => return Err(refuse("the third part counts copies, like zone:a:2")),
+                    Ok(_) | Err(_) => {
+                        return Err(refuse("the third field is the number of copies, like zone:a:2"));
+                    }
                 },
                 _ => return Err(refuse("write only boxes, like box1 box2, or only labels, like zone:a")),
             };
             labels.insert(LabelName::new(label)?);
             if values.insert(LabelName::new(value)?, copies).is_some() && labels.len() == 1 {
-                return Err(refuse(&format!("for two copies there write {label}:{value}:2")));
+                return Err(refuse(&format!(
+                    "for two copies with the same label, write {label}:{value}:2 instead of repeating it"
+                )));
             }
         }
         let Some(label) = labels.pop_first().filter(|_| labels.is_empty()) else {
-            return Err(refuse("name values of one label, like zone:a zone:b; spread takes a second label"));
+            return Err(refuse(
+                "use values of one label, like zone:a zone:b; a second label can go into spread",
+            ));
         };
         if values.values().any(Option::is_some) && values.values().any(Option::is_none) {
-            return Err(refuse("give all of them a number of copies, like zone:a:2 zone:b:1, or none"));
+            return Err(refuse(
+                "give a number of copies for every value (like zone:a:2 zone:b:1), or leave all the \
+                 numbers out",
+            ));
         }
         Ok(Self { label, values })
     }

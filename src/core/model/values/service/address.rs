@@ -23,7 +23,7 @@ impl Address {
         let Some((ip, Some(prefix @ 1..))) = cidr(text) else {
             return Err(invalid(
                 text,
-                "is no address with a prefix length: write it like 192.0.2.50/24 or 2001:db8::50/64",
+                "is not an address with a prefix length: write it like 192.0.2.50/24 or 2001:db8::50/64",
             ));
         };
         let is_special = match ip {
@@ -33,7 +33,8 @@ impl Address {
         if is_special {
             return Err(invalid(
                 text,
-                "is a loopback, link-local, multicast or reserved address: take an unused one in a subnet of the boxes",
+                "is a loopback, link-local, multicast or reserved address: choose an unused one in a \
+                 subnet of the boxes",
             ));
         }
         // Subnets of one or two addresses reserve none (RFC 3021, RFC 6164).
@@ -41,7 +42,7 @@ impl Address {
         if hosts > 1 && (bits(ip) & hosts == 0 || ip.is_ipv4() && bits(ip) & hosts == hosts) {
             return Err(invalid(
                 text,
-                "is the network or broadcast address of its subnet: take an unused host address",
+                "is the network or broadcast address of its subnet: choose an unused host address",
             ));
         }
         Ok(Self { ip, prefix })
@@ -66,7 +67,8 @@ impl Network {
         let (ip, prefix) = cidr(text).filter(|(ip, _)| ip.to_canonical() == *ip).ok_or_else(|| {
             invalid(
                 text,
-                "is no network: write it like 192.0.2.0/24, one client's address, or 0.0.0.0/0 for everybody",
+                "is not a network: write it like 192.0.2.0/24, one client's address, or 0.0.0.0/0 for \
+                 everybody",
             )
         })?;
         let network = Self::around(ip, prefix.unwrap_or(width(ip)));
@@ -77,7 +79,10 @@ impl Network {
             ));
         }
         if ip.is_unspecified() && network.prefix != 0 {
-            return Err(invalid(text, &format!("is no client's address: write {ip}/0 to allow everybody")));
+            return Err(invalid(
+                text,
+                &format!("is not a client's address: write {ip}/0 to allow everybody"),
+            ));
         }
         if (100..128).contains(&network.prefix) {
             return Err(invalid(

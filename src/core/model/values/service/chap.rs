@@ -28,16 +28,16 @@ impl Chap {
     pub fn parse(text: &str) -> Result<Self, Refusal> {
         let why = match text.split_ascii_whitespace().take(3).map(unquoted).collect::<Vec<_>>()[..] {
             [user, _] if !is_plain(user, "._-:@", MAX_BYTES) => {
-                "the CHAP user is no plain name: use at most 255 letters, digits and ._-:@"
+                "the CHAP user name is invalid: use at most 255 letters, digits and ._-:@"
             }
             [_, it] if !PASSWORD_BYTES.contains(&it.len()) || !it.bytes().all(|b| b.is_ascii_graphic()) => {
-                "the CHAP password does not fit: use 12 to 255 printable ASCII characters"
+                "the CHAP password is invalid: use 12 to 255 printable ASCII characters"
             }
             [_, password] if unquoted(password) != password => {
                 "the CHAP password is quoted twice: quote it once"
             }
             [user, password] if user.starts_with("NULL") || password.starts_with("NULL") => {
-                "the kernel takes a CHAP user or password that begins with NULL as unset: choose another"
+                "the kernel treats a CHAP user or password that begins with NULL as unset: choose another"
             }
             [user, password] => return Ok(Self { user: user.to_owned(), password: password.to_owned() }),
             _ => "CHAP takes two words: write USER PASSWORD, or none",

@@ -52,7 +52,7 @@ impl Squash {
     fn parse(text: &str) -> Result<Self, Refusal> {
         let found =
             [Self::None, Self::Root, Self::All].into_iter().find(|it| it.name().eq_ignore_ascii_case(text));
-        found.ok_or_else(|| invalid(text, "is no value for squash=: write none, root or all"))
+        found.ok_or_else(|| invalid(text, "is not a valid value for squash=: write none, root or all"))
     }
 
     /// As typed after `squash=`.
@@ -83,7 +83,7 @@ impl Export {
             return Err(invalid(&format!("squash={squash}"), "is only for export=nfs: leave it out"));
         }
         let Some(name) = name else {
-            let why = "limits only an export: add export=, or leave it out";
+            let why = "applies only to an export: add export=, or leave it out";
             return allow.first().map_or(Ok(None), |first| Err(invalid(&format!("allow={first}"), why)));
         };
         let squash = squash.map_or(Ok(Squash::None), Squash::parse)?;
@@ -99,7 +99,7 @@ impl Export {
             "nvme" => {
                 (Self::Nvme { allow: list(allow, ALLOW_MAX, Nqn::parse)? }, "names from /etc/nvme/hostnqn")
             }
-            _ => return Err(invalid(name, "is no export: write nfs, iscsi or nvme")),
+            _ => return Err(invalid(name, "is not an export type: write nfs, iscsi or nvme")),
         };
         if allow.is_empty() {
             let why = format!("does not say who may connect: add allow= with the clients' {clients}");
@@ -197,7 +197,8 @@ impl Iqn {
             _ if is_qualified(&lower, "iqn") => Ok(Self(lower)),
             _ => Err(invalid(
                 text,
-                "is no iSCSI name like iqn.2026-01.com.example:host1: copy it from the client's /etc/iscsi/initiatorname.iscsi",
+                "is not an iSCSI name like iqn.2026-01.com.example:host1: copy it from the client's \
+                 /etc/iscsi/initiatorname.iscsi",
             )),
         }
     }
@@ -217,7 +218,11 @@ impl Nqn {
     /// EINVAL for another form.
     pub fn parse(text: &str) -> Result<Self, Refusal> {
         is_qualified(text, "nqn").then(|| Self(text.to_owned())).ok_or_else(|| {
-            invalid(text, "is no NVMe name like nqn.2026-01.com.example:host1: copy it from the client's /etc/nvme/hostnqn")
+            invalid(
+                text,
+                "is not an NVMe name like nqn.2026-01.com.example:host1: copy it from the client's \
+                 /etc/nvme/hostnqn",
+            )
         })
     }
 

@@ -49,7 +49,8 @@ impl MountPoint {
             return Err(invalid(
                 text,
                 &format!(
-                    "is no mount point: write a full path like /srv/db, of at most {WORD_MAX_BYTES} letters, digits and ._-+@: without . or .. in it"
+                    "is not a mount point: write a full path like /srv/db, of at most {WORD_MAX_BYTES} \
+                     letters, digits and ._-+@: without . or .. in it"
                 ),
             ));
         }
@@ -58,7 +59,9 @@ impl MountPoint {
         match SYSTEM_TREES.split(' ').chain(parents).find(|system| path.overlaps(system)) {
             Some(system) => Err(invalid(
                 text,
-                &format!("would hide files in {system}, which the box needs: take a directory like /srv/db"),
+                &format!(
+                    "would hide files in {system}, which the box needs: choose a directory like /srv/db"
+                ),
             )),
             None => Ok(path),
         }
@@ -80,9 +83,9 @@ impl MountOption {
     pub fn parse(text: &str) -> Result<Self, Refusal> {
         let name = text.split('=').next().unwrap_or(text).to_ascii_lowercase();
         let why = if !is_plain(text, "=._-:", WORD_MAX_BYTES) || !is_plain(&name, "._-", WORD_MAX_BYTES) {
-            "is no mount option: write them like options=noatime,commit=5"
+            "is not a mount option: write them like options=noatime,commit=5"
         } else if is_among(FOREIGN_OPTIONS, &name) || name.starts_with("x-") || name.starts_with("verity.") {
-            "is no option for mounting the volume's own file system: leave it out"
+            "is not an option for mounting the volume's own file system: leave it out"
         } else if is_among(UNSAFE_OPTIONS, text) {
             "would lose synced writes in a failover: leave it out"
         } else {
@@ -110,11 +113,11 @@ impl UnitName {
             is_among(SYSTEM_UNITS, stem) || SYSTEM_UNIT_PREFIXES.split(' ').any(|it| stem.starts_with(it))
         };
         let why = if !is_plain(&name, ":-_.@\\", WORD_MAX_BYTES) || name.starts_with(['.', '@']) {
-            "is no systemd unit: write a name like postgresql.service"
+            "is not a systemd unit: write a name like postgresql.service"
         } else if stem.ends_with('@') {
             "is a template: name an instance, like postgresql@15-main.service"
         } else if !is_among(UNIT_TYPES, kind) {
-            "cannot follow a volume: name a service, target, socket, timer, path or mount unit"
+            "cannot follow a volume in a failover: name a service, target, socket, timer, path or mount unit"
         } else if is_system && !stem.starts_with("systemd-nspawn@") {
             "belongs to the system or to holdfast: name only units that use the volume"
         } else {

@@ -46,7 +46,7 @@ pub(super) fn list<T: PartialEq>(
     parse: fn(&str) -> Result<T, Refusal>,
 ) -> Result<Vec<T>, Refusal> {
     if let Some(extra) = words.get(max) {
-        return Err(invalid(extra, &format!("is past its list's limit of {max}: leave some out")));
+        return Err(invalid(extra, &format!("is past the limit of {max} entries: shorten the list")));
     }
     let mut all = Vec::new();
     for word in words {
