@@ -34,7 +34,10 @@ pub(super) fn run(args: &Global, api: &Api) -> Outcome {
     match verb {
         Verb::Issue { name, dir, read_only } => issue(&file, &all, name, dir, *read_only),
         Verb::Revoke { name: Some(name), .. } if clients(&all).all(|client| client.name != name) => {
-            fail(format!("there are no credentials {}: holdfast api list", quote(name)))
+            fail(format!(
+                "there are no credentials {}: to see the existing names, run holdfast api list",
+                quote(name)
+            ))
         }
         Verb::Revoke { name: Some(name), .. } => file.set(&format!("{CLIENT}{name}"), ""),
         Verb::Revoke { name: None, .. } => all.iter().try_for_each(|(key, _)| file.set(key, "")),

@@ -93,7 +93,8 @@ fn welcome(args: &Global, identity: Identity, answer: JoinAnswer, found: &[Recor
         };
         if there.legs.get(&identity.name) != a.legs.get(&identity.name) {
             say(format_args!(
-                "note: the cluster knows a different copy of {} on this box, so this one is left unchanged",
+                "note: the cluster knows {}, but its records do not match this box's copy, which is left \
+                 unchanged",
                 a.resource
             ));
         }

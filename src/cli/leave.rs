@@ -29,7 +29,10 @@ pub(super) fn run(args: &Global, yes: bool) -> Outcome {
     }
     if yes {
         for aside in own_store::put_aside(args.state_dir())? {
-            say(format_args!("its store was moved to {}", aside.display()));
+            say(format_args!(
+                "its store (this box's keys and cluster records) was moved to {}",
+                aside.display()
+            ));
         }
     }
     own_store::forget(args.state_dir())?;

@@ -52,7 +52,10 @@ fn sizes(asked: &Spec, head: &Head) -> Result<BTreeMap<u16, Size>, Failure> {
     for (nr, length) in head.devices.iter().map(|(nr, length)| (*nr, Size(*length))) {
         let size = sizes.entry(nr).or_insert(length);
         if *size < length {
-            warn(format_args!("device {nr} gets the stream's size of {length}: \"{size}\" is too small"));
+            warn(format_args!(
+                "device {nr} gets the stream's size of {length}, because the requested \"{size}\" is too \
+                 small"
+            ));
             *size = length;
         }
     }

@@ -144,7 +144,10 @@ impl Device {
         };
         Programs::resolve().map(Arc::new).map_err(|error| error.to_string()).and_then(ask).unwrap_or_else(
             |why| {
-                warn(format_args!("all of {} is read: {why}", self.path.display()));
+                warn(format_args!(
+                    "all of {} is read, because its used or changed blocks cannot be listed: {why}",
+                    self.path.display()
+                ));
                 Extent::everything()
             },
         )

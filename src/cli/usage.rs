@@ -83,7 +83,7 @@ fn operands(command: &str) -> Option<&'static str> {
         "meta-store" | "manuals" => "takes one directory",
         "hold" => "takes seconds and resources",
         "before-resync" => "takes a volume's id and seconds",
-        "generator" => "takes systemd's three directories",
+        "generator" => "takes systemd's three generator output directories; only systemd runs it",
         _ => return None,
     })
 }

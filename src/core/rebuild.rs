@@ -200,7 +200,7 @@ fn assignment(seen: &Seen, file: &Content, notes: &mut Vec<String>) -> Result<As
     let legs: BTreeMap<BoxName, Leg> = legs.collect();
     if file.hosts.values().any(|host| host.life.is_none()) {
         notes.push(format!(
-            "{}.res does not record the generation of its copies: assuming the first",
+            "{}.res does not record how often its copies were recreated: assuming never",
             file.resource
         ));
     }

@@ -67,9 +67,9 @@ impl Daemon {
                             "has no usable backup file, so only the boxes' cached copies remain".to_owned()
                         }
                     };
-                    let aside = rebuilt
-                        .broken
-                        .map_or_else(String::new, |path| format!("; it lies in {}", path.display()));
+                    let aside = rebuilt.broken.map_or_else(String::new, |path| {
+                        format!("; the damaged store was moved to {}", path.display())
+                    });
                     let line = format!(
                         "the store on holdfast-meta was damaged ({}) and {from}; check that your recent \
                          changes are present{aside}",

@@ -310,7 +310,10 @@ impl Drbd {
         adjusted?;
         self.await_links(&named);
         if is_written {
-            log::info!("{resource} is being written to: its disk options will be retried in a few minutes");
+            log::info!(
+                "{resource} is being written to, so its disk options cannot be changed now: retrying in a \
+                 few minutes"
+            );
             self.keep_note(resource, res_file::crc(&text), Some(Instant::now() + DISK_AGAIN));
         } else {
             self.note(resource, res_file::crc(&text));
@@ -370,7 +373,10 @@ impl Drbd {
         }
         let volumes = found.peers.values().filter_map(|peer| peer.devices.get(&0));
         if let Some(peer) = volumes.map(|volume| volume.disk).find(|disk| disk.has_data()) {
-            return Err(refused(format!("{resource} is {peer} on a peer: it resyncs from there")));
+            return Err(refused(format!(
+                "{resource} is {peer} on a peer, so this copy cannot be the initial sync source: it \
+                 resyncs from there"
+            )));
         }
         match how {
             SeedHow::ClearBitmap => {

@@ -43,7 +43,7 @@ pub fn lacks(config: &Config) -> Option<String> {
         let has_ipv4 = config.spec.addresses.iter().any(|address| address.ip.is_ipv4());
         let is_taken =
             sockets::listeners(port).iter().any(|ip| ip.is_unspecified() && (ip.is_ipv6() || has_ipv4));
-        is_taken.then(|| format!("has another server on port {port} of all its addresses: {remedy}"))
+        is_taken.then(|| format!("has another server on port {port}, listening on all addresses: {remedy}"))
     })
 }
 

@@ -92,8 +92,8 @@ pub static TABLE: &[Row] = &[
     ),
     wish(
         "takeover",
-        "the last leader; if no majority is left, write a surviving box's name on that box to make it \
-         leader (`holdfast takeover` shows the risks first)",
+        "the last leader; to force a new one when no majority is left, write a surviving box's name here, \
+         on that box (`holdfast takeover` shows the risks first)",
         read::takeover,
         write::takeover,
     ),
@@ -389,7 +389,11 @@ pub static TABLE: &[Row] = &[
         "the space that rmdir would free on one box; - if not known yet",
         snapshots::cost,
     ),
-    link("volumes/VOL/snapshots/SNAP/device", "the block device, read-only, on its boxes", snapshots::device),
+    link(
+        "volumes/VOL/snapshots/SNAP/device",
+        "the block device of the snapshot, read-only; exists on the boxes that have the snapshot",
+        snapshots::device,
+    ),
     fact(
         "volumes/VOL/snapshots/SNAP/length",
         "the length of the volume's data in `device`, in bytes; DRBD's metadata follows it",
@@ -649,7 +653,7 @@ pub static TABLE: &[Row] = &[
     dir("debug", "internal state for debugging; the format may change"),
     fact("debug/box", "the name of this box", read::me),
     fact("debug/revision", "the latest revision of the cluster store that this box knows", read::revision),
-    fact("debug/epoch", "the leader's epoch at that revision", read::epoch),
+    fact("debug/epoch", "the leader's epoch (election term) at debug/revision", read::epoch),
     fact(
         "debug/down",
         "this box's replicas that are not up yet, one per line with the reason",
@@ -678,12 +682,13 @@ pub static TABLE: &[Row] = &[
     ),
     fact(
         "debug/votes",
-        "DRBD 8.4: this box's votes, one per line: resource, box and round, if known",
+        "DRBD 8.4: this box's votes on which copy is current, one per line: resource, chosen box and \
+         voting round, if known",
         read::votes,
     ),
     fact(
         "debug/problems",
-        "the problems that `events` has not cleared yet, for hooks: code, path, text; - during startup",
+        "the problems that are still open in `events`, as read by hooks: code, path, text; - during startup",
         read::open_problems,
     ),
     fact("debug/counters", "name and value, one per line", read::counters),

@@ -161,7 +161,7 @@ pub fn place(view: &View, value: &str) -> Result<Place, Refusal> {
         }
         let name = BoxName::new(word).map_err(|refusal| {
             invalid(format!(
-                "{} is not a place: {}; write auto, or boxes like box1 box2",
+                "{} is not a place setting: {}; write auto, or boxes like box1 box2",
                 quote(value),
                 refusal.text
             ))

@@ -70,7 +70,7 @@ pub fn transaction(view: &View, wishes: Vec<Wish>) -> Result<Wish, Refusal> {
     if !wishes.iter().all(may_ask) {
         return Err(Refusal::new(
             Errno::NotPermitted,
-            "only root may request this: use the files in /cluster",
+            "only root may request this, and not through the API: use the files in /cluster",
         ));
     }
     for_leader(view, "volumes", Wish::All(wishes))

@@ -54,7 +54,8 @@ pub fn preferred_leader(_: &View, _: &Args<'_>, value: &str) -> Wished {
 pub fn heal_after(_: &View, _: &Args<'_>, value: &str) -> Wished {
     if value == "0" {
         return Err(invalid(
-            "\"0\" is not a duration: write never, or 0s to evict an unreachable box immediately".to_owned(),
+            "\"0\" is not a duration: write never, or 0s to replace an unreachable box's copies immediately"
+                .to_owned(),
         ));
     }
     Ok(Wish::SetHealAfter(span_or_off(value, "never")?))

@@ -120,7 +120,8 @@ pub fn spawn(call: &mut Call<'_>) -> Result<Response> {
         if !numbers.is_empty() && numbers.len() != sizes.len() && !is_partial {
             let (given, wanted) = (sizes.len(), numbers.len());
             let text = format!(
-                "\"{given}\" sizes do not match the {wanted} volume groups: give {wanted}, or use --partial"
+                "\"{given}\" sizes do not match the {wanted} volume groups of the resource group: give \
+                 {wanted}, or use --partial"
             );
             return Err(Code::InvalidSizes.because(text));
         }

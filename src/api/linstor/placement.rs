@@ -35,7 +35,10 @@ pub fn group_of<'a>(seen: &'a Inventory, volume: &Volume) -> Result<&'a Group> {
 }
 
 pub fn check_not_held(volume: &Volume) -> Result<()> {
-    let text = format!("\"{0}\" is held: echo 0 > /cluster/volumes/{0}/hold, then try again", volume.name);
+    let text = format!(
+        "\"{0}\" is held (protected from removal): echo 0 > /cluster/volumes/{0}/hold, then try again",
+        volume.name
+    );
     if volume.hold { Err(Code::InvalidRequest.because(text)) } else { Ok(()) }
 }
 

@@ -114,16 +114,18 @@ pub fn create_many(call: &mut Call<'_>) -> Result<Response> {
     let volumes: Vec<_> = entries.items()?.map(|it| it.get("resource_name").text()).collect::<Result<_>>()?;
     match names.first().filter(|_| names.len() == 1) {
         Some(name) => take(call, &volumes, name),
-        None => Err(Code::InvalidSnapshotName
-            .because("\"snapshots\" of one request must share a name: give exactly one")),
+        None => {
+            Err(Code::InvalidSnapshotName.because("\"snapshots\" of one request must all have the same name"))
+        }
     }
 }
 
 fn take(call: &mut Call<'_>, volumes: &[String], name: &SnapshotName) -> Result<Response> {
     call.refs.insert("Snapshot", name.to_string());
     if volumes.len() > TOGETHER_MAX {
-        return Err(Code::InvalidRequest
-            .because(format!("\"{name}\" is for more than {TOGETHER_MAX} volumes: name fewer")));
+        return Err(Code::InvalidRequest.because(format!(
+            "\"{name}\" is for more than {TOGETHER_MAX} volumes, the limit for one snapshot: name fewer"
+        )));
     }
     let scope = Scope::Named(volumes.to_vec());
     // Incus orders snapshots by their times, and deletes the later ones for a rollback. Times are whole seconds.

@@ -59,7 +59,7 @@ const ROWS: [(&str, &str); 54] = [
     ("show volumes", "also boxes, disks, health, plan, steps (since last shown)"),
     ("run 10s", "advance the simulated time"),
     ("wait box1 --synced db", "advance until holdfast wait would return on that box"),
-        "until leader box2",
+    ("until leader box2", "advance until this holds; docs/testing.md lists the conditions"),
     ("quiet", "advance until the cluster is idle"),
     ("cluster 5 8 2G", "start a new cluster: 5 boxes, DRBD 8, one 2G disk each"),
     ("boxes 3 9", "the same without disks or a cluster; then plug, init box1 sdb, join box2"),

@@ -40,10 +40,12 @@ pub fn why_not_kept(copy: &Replica<'_>) -> Option<&'static str> {
     } else if !copy.disk().is_some_and(DiskState::has_data) {
         Some("that copy is not known to be complete")
     } else if has_room() != Some(true) {
-        Some("its pool has no space for both it and a new copy")
+        Some("its pool has no space to keep the discarded copy in the trash")
     } else {
         let volume = world.intent.volume_of(a)?;
-        first_assignment(world, volume, a.size).is_err().then_some("all ports are taken")
+        first_assignment(world, volume, a.size)
+            .is_err()
+            .then_some("all ports are taken, and a copy in the trash needs one")
     }
 }
 

@@ -114,7 +114,9 @@ pub fn left_on(world: &World<'_>, a: &Assignment, on: &BoxName) -> Result<Left, 
         Some(disk) => {
             refuse(Errno::Invalid, format!("the copy of {name} on {on} is {disk}, so it cannot be used"))
         }
-        None => refuse(Errno::Busy, format!("what {on} has of {name} is unknown: check that {on} is up")),
+        None => {
+            refuse(Errno::Busy, format!("what {on} has on disk for {name} is unknown: check that {on} is up"))
+        }
     }
 }
 

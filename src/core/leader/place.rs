@@ -119,7 +119,9 @@ fn has_same_drbd(world: &World<'_>, name: &BoxName, want: &Want<'_>) -> Result<(
 
 fn has_free_numbers(world: &World<'_>, name: &BoxName, want: &Want<'_>) -> Result<(), String> {
     let what = world.intent.assignments.get(want.id).and_then(|a| clash(world, a, name));
-    what.map_or(Ok(()), |what| Err(format!("something else on {name} uses its {what}")))
+    what.map_or(Ok(()), |what| {
+        Err(format!("something else on {name} uses its {what}, which this volume needs"))
+    })
 }
 
 fn has_all_disks(world: &World<'_>, name: &BoxName, want: &Want<'_>) -> Result<(), String> {
@@ -210,10 +212,8 @@ fn choose<'a>(
             break;
         }
         if !fits_zone(world.intent, want.zones, name, want.beside.iter().chain(&taken)) {
-            let text = format!(
-                "the boxes with the same label as {name} already have as many copies as the `place` \
-                 setting allows"
-            );
+            let text =
+                format!("the boxes with {name}'s label already have all the copies that `place` allows");
             refusals.push(Passed { on: name.clone(), cause: Cause::Place, text });
             continue;
         }

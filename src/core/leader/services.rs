@@ -87,7 +87,7 @@ fn failure(world: &World<'_>, a: &Assignment, run: &Run, age_ms: u64) -> Option<
                 report
                     .trouble
                     .get(&lane(&a.resource))
-                    .map_or("it did not start in time: see debug/plan there", String::as_str)
+                    .map_or("it did not start in time: see /cluster/debug/plan on that box", String::as_str)
                     .to_owned(),
             )
         }

@@ -389,10 +389,10 @@ impl Only {
                 "another copy is being synced from it"
             }
             Self::NoBetterThan(kept) if found.is_better_than(kept) => {
-                "the copies for the trash are not UpToDate"
+                "the copies to be kept in the trash are not UpToDate"
             }
             Self::Whole if found.disk() == Some(DiskState::Inconsistent) => {
-                "the copy for the trash is incomplete"
+                "the copy to be kept in the trash is incomplete"
             }
             Self::ApartFrom(id) if found.peers.get(&id).is_some_and(Peer::is_connected) => {
                 "it has reconnected to the other copy"

@@ -116,7 +116,7 @@ impl Node {
         let cannot_be = |s: &Stamp| is_ahead(s.epoch, mine.epoch) || is_ahead(s.revision, mine.revision);
         if stamps_of(&message).iter().any(cannot_be) {
             return self.note(format!(
-                "{from} tells of an invalid revision number for the cluster store, which is ignored"
+                "{from} tells of an impossibly high revision of the cluster store: its message is ignored"
             ));
         }
         if let Some(stamp) = led_with(&message).filter(|stamp| self.is_outdone(&from, *stamp)) {

@@ -267,9 +267,9 @@ impl Node {
         let bound = self.intent.meta().and_then(|meta| voted_for_away(&self.world(), meta));
         if let Some((side, _)) = bound {
             return format!(
-                "too many boxes have recorded {side} as having the current cluster store, so no other copy \
-                 can be used; bring {side} back; if it is permanently lost, run holdfast takeover on a box \
-                 with a copy"
+                "too many boxes voted for the copy of the cluster store on {side}, so no other copy can be \
+                 used; bring {side} back; if it is permanently lost, run holdfast takeover on a box with a \
+                 copy"
             );
         }
         let lacks_majority = self.intent.meta().is_some_and(|meta| self.lacks_majority(meta));

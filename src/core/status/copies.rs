@@ -332,8 +332,8 @@ fn frozen(view: &View, assignment: &Assignment, about: &str) -> Vec<String> {
         }
         if resource.is_frozen_by("fencing") && !view.intent.with_leaving(assignment).legs.contains_key(name) {
             return Some(format!(
-                "{about}: frozen on {name}, whose copy was evicted: pending I/O there fails as soon as \
-                 another copy is UpToDate"
+                "{about}: frozen on {name}, whose copy was evicted (given up as lost): pending I/O there \
+                 fails as soon as another copy is UpToDate"
             ));
         }
         if resource.is_frozen_by("fencing") && !assignment.fenced {
@@ -354,7 +354,8 @@ fn frozen(view: &View, assignment: &Assignment, about: &str) -> Vec<String> {
             };
             return Some(format!(
                 "{about}: frozen on {name}, since {other} is lost: I/O resumes as soon as {} of the \
-                 {members} boxes are reachable and agree, or {other} is back{order}",
+                 {members} boxes are reachable and vote to continue with this copy, or {other} is \
+                 back{order}",
                 majority(members)
             ));
         }
@@ -389,8 +390,8 @@ fn unsure(view: &View, assignment: &Assignment, about: &str) -> Option<String> {
     let unsure: Vec<_> = unsure.map(|(name, _)| name.as_str()).collect();
     (!unsure.is_empty()).then(|| {
         format!(
-            "{about}: whom these boxes ({}) chose as holder of the current copy is unknown, because their \
-             local store was recreated; reconnect both copies to let them vote again",
+            "{about}: whom these boxes ({}) chose as holder of the current copy is unknown: they lost the \
+             record of their votes; reconnect both copies to let them vote again",
             unsure.join(", ")
         )
     })

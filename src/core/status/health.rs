@@ -375,9 +375,9 @@ fn box_problems(view: &View, name: &BoxName, report: &Report, lines: &mut Vec<Pr
                     "reconnect the missing disks"
                 };
                 let text = format!(
-                    "{name}: pool {pool} misses {} of its disks: {how}; lost copies are recreated from an \
-                 UpToDate copy if there is space: after 30 seconds, or after heal-after if the disk \
-                 vanished while the box was off",
+                    "{name}: pool {pool} misses {} of its disks: {how}; if there is space, lost copies are \
+                     recreated from an UpToDate copy after 30 seconds (if the disk vanished while the box \
+                     was off: after the time in heal-after)",
                     vg.missing_pvs
                 );
                 Code::PoolIncomplete.at(format!("{path}/pools/{pool}"), text)

@@ -176,7 +176,7 @@ codes! {
     ServiceAdvice = "service-advice", Advice, "cat health",
         "A service has no automatic failover, or has failed to start on a box.";
     SnapshotAdvice = "snapshot-advice", Advice, "cat health",
-        "A thick snapshot is old, or a schedule keeps too few.";
+        "A thick snapshot is old, or a schedule keeps too few snapshots.";
 }
 
 impl Code {

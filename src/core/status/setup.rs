@@ -45,8 +45,9 @@ fn renamed(view: &View, name: &BoxName, setup: &Setup) -> Option<String> {
     let host = setup.host_name.as_str();
     (!["", name.as_str(), alias.as_str()].contains(&host)).then(|| {
         let free = BoxName::new(host).ok().filter(|host| !view.intent.members.contains_key(host));
-        let or =
-            free.map(|host| format!(", or to keep it: mv nodes/{name} nodes/{host}")).unwrap_or_default();
+        let or = free
+            .map(|host| format!(", or to rename the box instead: mv nodes/{name} nodes/{host}"))
+            .unwrap_or_default();
         format!(
             "{name}: its host name is {} now: hostnamectl set-hostname {name} there{or}",
             quote(&setup.host_name)

@@ -111,7 +111,7 @@ pub(super) fn only_on<'a>(view: &'a View, on: &'a BoxName) -> impl Iterator<Item
             count => format!(" and {count} more"),
         };
         Some(format!(
-            "volumes/{}: no other box besides {on} can currently provide snapshot {first}{more}",
+            "volumes/{}: no other box besides {on} has a readable copy of snapshot {first}{more}",
             volume.name
         ))
     })

@@ -66,7 +66,9 @@ impl Drbd {
             log::warn!("{resource}: DRBD missed the state of peer {node_id}'s disk: reconnected");
             // Refused while a Primary needs that vote. It may have another once `adjust` has opened the links.
             if let Err(error) = call(&self.drbdsetup().args(["disconnect", resource, node_id])) {
-                log::info!("{resource} keeps that link for now: {error}");
+                log::info!(
+                    "{resource} keeps that peer connection for now, because disconnecting failed: {error}"
+                );
             }
         }
         if half_made.is_empty() { Ok(found) } else { self.needed_each(resource) }

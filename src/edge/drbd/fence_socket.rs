@@ -156,7 +156,10 @@ fn serve(stream: &UnixStream, on_request: &dyn Fn(FenceRequest) -> bool) -> Fenc
         Err(RecvTimeoutError::Disconnected) => FenceCode::NotKnown,
         Err(RecvTimeoutError::Timeout) => {
             let seconds = ANSWER_WITHIN.as_secs();
-            log::warn!("{resource}: nothing is known about its peer after {seconds} s");
+            log::warn!(
+                "{resource}: nothing is known about its peer after {seconds} s: the fence-peer request \
+                 timed out"
+            );
             FenceCode::NotKnown
         }
     }

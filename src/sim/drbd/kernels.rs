@@ -216,7 +216,10 @@ impl Kernels {
         };
         let mut disks = node.iter().flat_map(|node| &node.links).filter(told).map(|link| link.disk);
         if let Some(peer) = disks.find(has_data) {
-            return Err(refused(format!("{resource} is {peer} on a peer: it resyncs from there")));
+            return Err(refused(format!(
+                "{resource} is {peer} on a peer, so this copy cannot be the initial sync source: it \
+                 resyncs from there"
+            )));
         }
         match how {
             SeedHow::ClearBitmap => {

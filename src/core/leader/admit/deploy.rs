@@ -36,8 +36,8 @@ pub(super) fn change(
         && !a.replicas().any(|on| on == near)
     {
         let text = format!(
-            "\"on={near}\" comes too late, since {name} is already deployed: mv volumes/{name}/on/BOX \
-             volumes/{name}/on/{near}"
+            "\"on={near}\" comes too late, since {name} already has copies; to move one: mv \
+             volumes/{name}/on/BOX volumes/{name}/on/{near}"
         );
         return refuse(Errno::Exists, text);
     }

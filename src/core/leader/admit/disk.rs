@@ -370,8 +370,8 @@ fn check_serial(
         return refuse(
             Errno::NotPermitted,
             format!(
-                "{path} tells holdfast no serial, so {0} cannot be checked; erase it manually: `wipefs -a \
-                 {1} && blkdiscard -z {1}` on {on}",
+                "{path} tells holdfast no serial number, so the serial {0} cannot be checked; erase it \
+                 manually: `wipefs -a {1} && blkdiscard -z {1}` on {on}",
                 quote(serial),
                 disk.device
             ),

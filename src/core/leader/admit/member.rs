@@ -42,7 +42,7 @@ pub(super) fn join(
     };
     let name = &newcomer.name;
     if hex::key(&newcomer.public_key).is_none() {
-        return refuse(Errno::Invalid, format!("{name} shows no public key"));
+        return refuse(Errno::Invalid, format!("{name} shows no valid public key in its join request"));
     }
     let again = intent.members.get(name).filter(|m| m.public_key == newcomer.public_key);
     let again = again.filter(|m| m.token.as_deref() == Some(shown) && !m.leaving);
@@ -365,9 +365,9 @@ fn check_met(world: &World<'_>, name: &BoxName) -> Result<(), Refusal> {
     refuse(
         Errno::Busy,
         format!(
-            "{name} cannot be removed now: the two remaining boxes could not decide by majority which copy \
-             is current, and the copies of {what} on {} are not both UpToDate and connected; bring them \
-             back first, or remove the box that is permanently lost",
+            "{name} cannot be removed now: only two boxes would remain, so the copies of {what} on {} must \
+             both be UpToDate and connected; bring them back first, or remove the box that is permanently \
+             lost",
             words(a.replicas())
         ),
     )

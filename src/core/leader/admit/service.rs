@@ -113,7 +113,10 @@ fn move_to(world: &World<'_>, volume: &Volume, to: &BoxName) -> Result<Run, Refu
         ),
         Some(from) if is_to_be_left(volume, &leg) && !is_to_be_left(volume, &from) => cannot(
             Errno::Busy,
-            format!("the box is not active, or its copy is moving away; see nodes/{to}/duty"),
+            format!(
+                "the box is not active (its duty is drain or away), or its copy is moving to another box; \
+                 see nodes/{to}/duty"
+            ),
         ),
         Some(_) | None => Ok(Run {
             ordered: true,

@@ -83,7 +83,10 @@ pub(super) fn decide(
             if volumes.len() > TOGETHER_MAX {
                 return refuse(
                     Errno::NotSupported,
-                    format!("\"{name}\" is for more than {TOGETHER_MAX} volumes: name fewer"),
+                    format!(
+                        "\"{name}\" is for more than {TOGETHER_MAX} volumes, the limit for one snapshot: \
+                         name fewer"
+                    ),
                 );
             }
             let group_size = matches!(whose, Whose::Group(_)).then_some(volumes.len());
@@ -315,7 +318,10 @@ fn go_back(
         return cannot(Errno::NotSupported, why);
     }
     if old.hold {
-        return cannot(Errno::Busy, format!("it is held; echo 0 > volumes/{name}/hold"));
+        return cannot(
+            Errno::Busy,
+            format!("it is held (protected from removal and rollback); echo 0 > volumes/{name}/hold"),
+        );
     }
     if let Some(on) = opener(world, a, old).or(old.primary.as_ref()) {
         let role = if old.primary.is_some() {

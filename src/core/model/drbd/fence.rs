@@ -83,7 +83,7 @@ pub fn is_to_be_resumed(resource: &Resource, asks: bool) -> Result<bool, String>
         Some(device) if device.torn => {
             Err(format!("{name} has some devices still attached here: its I/O stays frozen"))
         }
-        Some(device) => Err(format!("{name} is {} here: its I/O stays frozen", device.disk)),
+        Some(device) => Err(format!("{name} is {} here, not Diskless: its I/O stays frozen", device.disk)),
         None => Ok(true),
     }
 }

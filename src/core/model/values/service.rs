@@ -88,11 +88,12 @@ impl Spec {
         } else if is_nfs && addresses.len() > 1 {
             "has several addresses, and the NFS server listens on one: leave the others out"
         } else if is_nfs && options.iter().any(|option| option.as_str() == "ro") {
-            "mounts read-only, and the NFS server records its clients on the volume: leave ro out"
+            "mounts read-only, but the NFS server must write its client list to the volume: leave ro out"
         } else if is_nfs && options.iter().any(|option| ["suid", "dev"].contains(&option.as_str())) {
             "would let NFS clients give local users root access: leave suid and dev out"
         } else if matches!(export, Some(Export::Nfs { allow, .. }) if !allow.iter().all(is_reachable)) {
-            "allows a network that cannot reach the address: use IPv4 for both, or IPv6 for both"
+            "allows a network (allow=) of a different IP family than address=: use IPv4 for both, or IPv6 \
+             for both"
         } else {
             return None;
         })

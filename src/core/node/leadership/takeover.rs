@@ -90,7 +90,10 @@ impl Node {
         if let Some((by, leader)) = heard.into_iter().find(|(_, leader)| *leader != me) {
             return no(
                 Errno::Busy,
-                format!("{by} hears from the leader, {leader}: repair the network between {leader} and {me}"),
+                format!(
+                    "{by} hears from the leader, {leader}, so it is still running: repair the network \
+                     between {leader} and {me}"
+                ),
             );
         }
         let no_copy = self.has_lost_copies(meta);

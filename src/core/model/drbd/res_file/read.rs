@@ -246,7 +246,7 @@ fn whole(
         let Part { node_id, address: Some((address, port)), second, minor: Some(minor), disk: Some(pool) } =
             part
         else {
-            return Err(format!("its section on {} lacks address, minor or disk", quote(&name)));
+            return Err(format!("its section on host {} lacks an address, minor or disk line", quote(&name)));
         };
         if *common.get_or_insert((minor, port)) != (minor, port) {
             return Err("its sections have different minors or ports".to_owned());

@@ -24,7 +24,7 @@ impl Zones {
     /// and where only some have a number.
     pub fn parse(words: &[&str]) -> Result<Self, Refusal> {
         let refuse = |why: &str| {
-            Refusal::new(Errno::Invalid, format!("{} is not a place: {why}", quote(&words.join(" "))))
+            Refusal::new(Errno::Invalid, format!("{} is not a place setting: {why}", quote(&words.join(" "))))
         };
         let (mut labels, mut values) = (BTreeSet::new(), BTreeMap::new());
         for word in words {
