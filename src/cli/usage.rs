@@ -127,7 +127,7 @@ mod tests {
         for (line, begins) in [
             ("staus", "\"staus\" is not a command; did you mean status?"),
             ("STATUS", "\"STATUS\" is not a command; did you mean status?"),
-            ("snapshot db", "\"snapshot\" is not a command; use the tree: mkdir "),
+            ("snapshot db", "\"snapshot\" is not a command; use the files in /cluster: mkdir "),
             ("wait --sync db", "holdfast wait knows no --sync; did you mean --synced?"),
             ("status now", "holdfast status takes no \"now\"; see holdfast status --help"),
             ("status -x", "invalid option '-x'"),

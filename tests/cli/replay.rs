@@ -45,7 +45,7 @@ fn what_is_no_script_is_refused_in_one_sentence() {
         (file(""), "no line in it begins with \"> \""),
         (file("# a comment\nand a line\n"), "no line in it begins with \"> \""),
         (file("> mkdir volumes/db\n"), "it creates no cluster"),
-        (file("> boxes 3 9\n> dance box1\n"), "line 2: \"dance box1\" is no command"),
+        (file("> boxes 3 9\n> dance box1\n"), "line 2: \"dance box1\" is not a command"),
     ];
     for (at, sentence) in cases {
         let (code, out, err) = replay(&at);

@@ -118,7 +118,7 @@ fn an_export_names_its_address_and_its_clients() {
     refused(&nfs, "* host 192.0.2.0/24;}", "is not a network");
     refused(&nfs, "192.0.2.9/24", "write 192.0.2.0/24 for the network");
     refused(&nfs, "0.0.0.0", "to allow everybody");
-    refused(&nfs, "::/0", "cannot reach");
+    refused(&nfs, "::/0", "different IP family");
     refused(&nfs, "2001:db8::/112", "cannot read");
     refused(&format!("{nfs}192.0.2.9 "), "address=192.0.2.6/24 options=ro", "the NFS server");
     for line in [ISCSI, NVME] {

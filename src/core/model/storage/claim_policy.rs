@@ -73,7 +73,7 @@ impl Policy {
     pub const BLANK: Self =
         Self::Blank(Conditions { rotational: None, at_least: None, at_most: None, removable: false });
 
-    /// EINVAL, with the input and the reason, for what is no policy.
+    /// EINVAL, with the input and the reason, for what is not a disk claim policy.
     pub fn parse(text: &str) -> Result<Self, Refusal> {
         let refuse = |why: String| {
             let text = format!("{} is not a disk claim policy: {why}", quote(text));
@@ -179,14 +179,18 @@ mod tests {
             ("", "write `none`"),
             ("all", "write `none`"),
             ("none blank", "cannot be combined with conditions"),
-            ("blank size", "quotes"),
+            ("blank size", "quote the whole value"),
             ("blank size>=x", "\"x\" is not a size"),
             ("blank rotational=2", "is not a condition"),
             ("blank rotational=0 rotational=1", "a repeated condition"),
             ("blank size>=2T size<=1T", "the minimum size is above the maximum"),
         ] {
             let refusal = Policy::parse(text).unwrap_err();
-            assert!(refusal.text.starts_with(&format!("{text:?} is no policy")), "{}", refusal.text);
+            assert!(
+                refusal.text.starts_with(&format!("{text:?} is not a disk claim policy")),
+                "{}",
+                refusal.text
+            );
             assert!(refusal.text.contains(why), "{}", refusal.text);
         }
         assert!(Policy::parse(&"x".repeat(4_096)).unwrap_err().text.len() < 500);
