@@ -509,7 +509,7 @@ impl Daemon {
         let ticket = self.next_ticket;
         self.next_ticket += 1;
         let resource = request.resource.clone();
-        log::info!("{resource}: its kernel requests fencing of the peer");
+        log::info!("{resource}: its DRBD fence-peer handler asks holdfast to fence the peer");
         self.fences.insert(ticket, request);
         self.node_takes(Input::FencePeer { ticket, resource });
     }

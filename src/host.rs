@@ -111,7 +111,7 @@ impl RealHost {
             Known::Unknown(why) => return Err(refused(why)),
         };
         let in_time = || {
-            let late = || refused("the snapshot took longer than snapshot-pause");
+            let late = || refused("the snapshot took longer than the limit in /cluster/snapshot-pause");
             self.drbd.pending_resync(resource)?.map(drop).ok_or_else(late)
         };
         let taken = in_time().and_then(|()| takes.iter().try_for_each(|take| self.take(take)));

@@ -66,8 +66,8 @@ pub enum LocalError {
     #[error("this box belongs to no cluster yet: holdfast init creates one, holdfast join TOKEN joins one")]
     NoCluster,
     #[error(
-        "this box belongs to the cluster {0} already; if it was removed from it: systemctl stop holdfast, holdfast leave, then \
-         join again"
+        "this box belongs to the cluster {0} already; if the box was removed from that cluster: systemctl \
+         stop holdfast, holdfast leave, then join again"
     )]
     Member(String),
     #[error(
@@ -76,8 +76,9 @@ pub enum LocalError {
     Runs,
     #[error(
         "who this box is (its name and keys) is no longer known: {cause}, and neither a backup of its \
-         store nor {} can be read; unmount its volumes, run `drbdadm down all`, run `rmdir \
-         /cluster/nodes/BOX` on another box, then move {} away here and run `holdfast join TOKEN`",
+         store nor {} can be read; to rejoin as a new box: unmount its volumes, run `drbdadm down all`, \
+         run `rmdir /cluster/nodes/BOX` on another box, then move {} away here and run `holdfast join \
+         TOKEN`",
         identity_dir(state_dir).display(), state_dir.display()
     )]
     Lost { state_dir: PathBuf, cause: StoreError },

@@ -55,7 +55,8 @@ pub fn run(resource: &str) -> Result<(), String> {
     let mut systemd = Systemd::at(std::env::var_os("NOTIFY_SOCKET").as_deref());
     if !files.state()?.phase.is_active() {
         log::warn!(
-            "{resource:?} is not assigned to this box: write this box's name into the volume's serve-on"
+            "{resource:?} is not assigned to this box: to run its service here, write this box's name into \
+             the volume's serve-on file"
         );
         systemd.alive();
         return Ok(());

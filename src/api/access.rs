@@ -94,7 +94,10 @@ impl Gate {
             let name = quote(client.name);
             return Err(error(
                 403,
-                &format!("the credentials {name} are read-only: holdfast api issue NAME DIR"),
+                &format!(
+                    "the credentials {name} are read-only: to get credentials that can write, run holdfast \
+                     api issue NAME DIR"
+                ),
             ));
         }
         Ok(Caller::Client(client.name.to_owned()))

@@ -32,7 +32,7 @@ pub enum Error {
     /// The file was edited by hand.
     #[error(
         "the authority (CA) in /cluster/credentials is missing or damaged: start over with holdfast api \
-         revoke --all"
+         revoke --all, then issue new credentials to every client"
     )]
     Authority,
     /// rcgen failed.

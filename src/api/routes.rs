@@ -80,7 +80,7 @@ async fn in_thread(
         work()
     });
     done.await
-        .map_err(|_| error(500, "the request failed on a bug in holdfast: journalctl -u holdfast-api"))?
+        .map_err(|_| error(500, "the request failed on a bug in holdfast: see journalctl -u holdfast-api"))?
 }
 
 async fn file(mut link: Link, head: &Parts, file: File, kind: &'static str) -> Result<Reply, Response> {

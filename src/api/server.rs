@@ -103,7 +103,8 @@ impl Server {
             let address = listener.local_addr()?;
             if !is_tls && let Err(error) = owner::uid(address, SocketAddr::new(address.ip(), 0)) {
                 return Err(io::Error::other(format!(
-                    "cannot identify local users ({error}): modprobe tcp_diag"
+                    "cannot identify local users ({error}): load the kernel module for this with modprobe \
+                     tcp_diag"
                 )));
             }
             runtime.spawn(Arc::clone(&shared).accept(listener, is_tls));

@@ -41,8 +41,9 @@ impl Tls {
         let start = LazyConfigAcceptor::new(Acceptor::default(), stream).await?;
         let host = start.client_hello().server_name().map_or_else(|| address.to_string(), str::to_owned);
         let credentials = gate.access().await?.credentials;
-        let record =
-            credentials.get(AUTHORITY).ok_or("there are no credentials: holdfast api issue NAME DIR")?;
+        let record = credentials
+            .get(AUTHORITY)
+            .ok_or("there are no credentials: create them with holdfast api issue NAME DIR")?;
         let config = {
             let (authority, configs) = &mut *self.0.lock().unwrap_or_else(PoisonError::into_inner);
             if authority != record {

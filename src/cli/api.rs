@@ -71,7 +71,8 @@ fn issue(file: &Credentials, all: &Properties, name: &str, dir: &Path, read_only
     }
     if clients(all).any(|client| client.name == name) {
         return fail(format!(
-            "the credentials {name:?} exist: choose another name, or holdfast api revoke {name}"
+            "the credentials {name:?} exist: choose another name, or first revoke them with holdfast api \
+             revoke {name}"
         ));
     }
     let unwritable = |error| fail(format!("{dir:?} cannot be created ({error}): name a new directory"));
@@ -112,7 +113,7 @@ impl Credentials {
         let change = Properties::from_iter([(key.to_owned(), value.to_owned())]);
         fs::write(&self.0, change.to_string()).or_else(|error| {
             fail(format!(
-                "{key:?} cannot be changed ({error}): tail {}",
+                "{key:?} cannot be changed ({error}): for the reason, run tail {}",
                 self.0.with_file_name("errors").display()
             ))
         })

@@ -159,7 +159,7 @@ pub(super) fn restore(args: &Global, file: &str, dry_run: bool) -> Outcome {
     let tree = args.mount();
     let leader = fs::read_to_string(tree.join("leader")).map_err(|error| unreadable(tree, &error))?;
     if leader.trim() == "-" {
-        return Err(unfit("no box leads: see health".to_owned()));
+        return Err(unfit("no box leads: see /cluster/health".to_owned()));
     }
     let errors = || fs::read_to_string(tree.join("errors")).unwrap_or_default();
     let (mut written, mut refused) = (0, 0);
@@ -199,7 +199,9 @@ pub(super) fn restore(args: &Global, file: &str, dry_run: bool) -> Outcome {
     }
     let written = format!("{written} {}", if dry_run { "would be written" } else { "written" });
     if refused > 0 {
-        return fail(format!("{written}, {refused} refused: fix that, and run holdfast restore again"));
+        return fail(format!(
+            "{written}, {refused} refused: fix the errors above, and run holdfast restore again"
+        ));
     }
     say(written);
     Ok(())
@@ -224,8 +226,11 @@ fn why_not_create(tree: &Path, volume: &str, has_spec: bool) -> io::Result<Optio
             newest.display(),
             dir.display()
         )),
-        None => (!has_spec)
-            .then(|| format!("there is no volume {volume}, and no line volumes/{volume}/spec to create it")),
+        None => (!has_spec).then(|| {
+            format!(
+                "there is no volume {volume}, and the backup has no line volumes/{volume}/spec to create it"
+            )
+        }),
     })
 }
 
@@ -303,7 +308,7 @@ fn set(tree: &Path, file: &str, value: &str, dry_run: bool) -> io::Result<Option
         fs::write(path.with_file_name("serve-on"), "none")?;
         warn(format_args!(
             "{file} is restored with its service stopped; restore the data and the serve-chap file (if \
-             used), then: echo auto > {file}-on"
+             used), then start the service: echo auto > {file}-on"
         ));
     }
     fs::write(&path, &value)?;

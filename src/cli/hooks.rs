@@ -40,7 +40,10 @@ pub(super) fn run(args: &Global, dir: &Path, timeout: Duration) -> Outcome {
     let timeout = if timeout.is_zero() { NO_DEADLINE } else { timeout.min(NO_DEADLINE) };
     let hooks = Hooks { mount: args.mount(), dir: path::absolute(dir)?, timeout };
     hooks.executables().or_else(|error| {
-        fail(format!("{dir:?} cannot be read ({error}): hooks need a directory, which mkdir -p creates"))
+        fail(format!(
+            "{dir:?} cannot be read ({error}): if this directory for hooks is missing, create it with \
+             mkdir -p"
+        ))
     })?;
     say(format_args!("following the problems of {}", hooks.mount.display()));
     let (mut reported, mut answered, mut was_leader) = (BTreeSet::new(), Instant::now(), false);

@@ -68,7 +68,7 @@ pub(super) fn run(args: &Global, disk: Option<&str>, cluster_name: &str, address
     say("other blank disks, here and on boxes that join, are added to pool main automatically; to disable \
          this:");
     say("                          echo none > /cluster/pools/main/claim");
-    say("then, for each other box: cat /cluster/token, and there: holdfast join TOKEN");
+    say("then, for each other box: cat /cluster/token here, and on that box: holdfast join TOKEN");
     Ok(())
 }
 

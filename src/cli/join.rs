@@ -42,7 +42,10 @@ pub(super) fn run(args: &Global, word: &str, address: Option<&str>, rebuild: boo
     let fresh = Identity::new(name.clone(), &peer::Identity::generate()?);
     let identity = own_store::begin_join(args.state_dir(), fresh)?;
     let Some(keys) = identity.first.keys() else {
-        return fail("the keys of an earlier join attempt are damaged: remove /var/lib/holdfast/joining");
+        return fail(
+            "the keys of an earlier join attempt are damaged: remove /var/lib/holdfast/joining, then join \
+             again",
+        );
     };
     let ask = serde_json::to_vec(&JoinAsk { name: name.clone(), address, found: found.clone() })?;
     let mut failures = Vec::new();
@@ -93,8 +96,8 @@ fn welcome(args: &Global, identity: Identity, answer: JoinAnswer, found: &[Recor
         };
         if there.legs.get(&identity.name) != a.legs.get(&identity.name) {
             say(format_args!(
-                "note: the cluster knows {}, but its records do not match this box's copy, which is left \
-                 unchanged",
+                "note: the cluster knows {}, but the cluster's records do not match this box's copy, which \
+                 is left unchanged",
                 a.resource
             ));
         }

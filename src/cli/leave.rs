@@ -25,7 +25,7 @@ pub(super) fn run(args: &Global, yes: bool) -> Outcome {
     }
     let drbd = Drbd::new(Arc::new(Programs::resolve()?));
     for resource in drbd.take_down_all().map_err(|why| super::Failure { text: why, code: 1 })? {
-        say(format_args!("{resource} is down and its file removed"));
+        say(format_args!("{resource} is down and its .res file removed"));
     }
     if yes {
         for aside in own_store::put_aside(args.state_dir())? {
@@ -55,7 +55,8 @@ fn check_not_needed(local: &Local, drbd: Option<DrbdVersion>) -> Outcome {
     if led && !others_can && intent.members.contains_key(name) {
         return fail(format!(
             "{name} led its cluster most recently, and no other known box can become leader, so leaving \
-             would lose all settings; if the other boxes have already removed it: holdfast leave --yes"
+             would lose all settings; if the other boxes have already removed this box: holdfast leave \
+             --yes"
         ));
     }
     Ok(())

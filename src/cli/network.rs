@@ -40,7 +40,10 @@ pub(super) fn new_box_name() -> Result<BoxName, Failure> {
 }
 
 fn unnamed(why: impl fmt::Display) -> String {
-    format!("this box cannot be named after its host name: {why}; to set one: hostnamectl set-hostname NAME")
+    format!(
+        "this box cannot be named after its host name: {why}; to change the host name: hostnamectl \
+         set-hostname NAME"
+    )
 }
 
 /// What was given, if it is this box's; else the address that the kernel would talk to the world from, or,
@@ -79,7 +82,7 @@ pub(super) fn address_as_before(had: IpAddr) -> Result<IpAddr, Failure> {
     }
     let now = address(None)?;
     say(format_args!(
-        "note: this box had the address {had}, which is no longer configured; it joins with {now}"
+        "note: this box had the address {had}, which is no longer configured; the box joins with {now}"
     ));
     Ok(now)
 }

@@ -25,7 +25,9 @@ pub(super) fn run(args: &Global, addresses: &[String]) -> Outcome {
     read()?;
     match fs::write(&path, line).map_err(|error| (error.kind(), error.to_string())) {
         Ok(()) => return Ok(()),
-        Err((ErrorKind::TimedOut, _)) => say("the boxes look for each other at these addresses"),
+        Err((ErrorKind::TimedOut, _)) => {
+            say("the boxes are now trying to reach each other at these addresses")
+        }
         Err((ErrorKind::PermissionDenied, _)) => return fail("this needs root"),
         Err((_, error)) => return fail(refusal().unwrap_or(error)),
     }

@@ -33,7 +33,7 @@ pub(super) fn run(args: &Global, name: &str, yes: bool) -> Outcome {
         Err(member @ LocalError::Member(_)) => {
             return fail(format!(
                 "{member}, and its store is intact: rebuild is only for the loss of all boxes' stores; \
-                 start the daemon, or join"
+                 start the daemon, or run holdfast join"
             ));
         }
         Err(other) => return Err(other.into()),
@@ -77,12 +77,13 @@ pub(super) fn run(args: &Global, name: &str, yes: bool) -> Outcome {
     say(format_args!("cluster {} is rebuilt, with new keys; volume data is unchanged", cluster.name));
     if !others.is_empty() {
         say(format_args!(
-            "see that DRBD runs on the other boxes ({others}); if it does not, run drbdadm up all there"
+            "see that DRBD runs on the other boxes ({others}); run drbdadm up all on each box where it \
+             does not"
         ));
     }
     start(args, "start it with:              systemctl enable --now holdfast")?;
     if !others.is_empty() {
-        say("then cat /cluster/token, and on each of the others: holdfast join TOKEN --rebuild");
+        say("then cat /cluster/token here, and on each other box: holdfast join TOKEN --rebuild");
     }
     Ok(())
 }

@@ -76,7 +76,8 @@ fn create(target: &Target<'_>, asked: &Spec, head: &Head, stream: &mut Reader<im
     let (sizes, me) = (Spec::default().with_sizes(&sizes(asked, head)?), read(&mount.join("debug/box"))?);
     if !asked.is_part_of(&asked.without_filesystem()) {
         return Err(Failure::used_wrongly(format_args!(
-            "\"{asked}\" asks for a file system, but the stream would overwrite it: leave that out"
+            "\"{asked}\" asks for a file system, but the stream would overwrite it: leave the file system \
+             setting out"
         )));
     }
     let aside = Target { mount, name: unfinished_name(name) };
@@ -103,7 +104,10 @@ fn create(target: &Target<'_>, asked: &Spec, head: &Head, stream: &mut Reader<im
             Sink::new(devices, &|| aside.zeroing()).apply(stream, zero_gaps).map_err(incomplete)
         })
     };
-    let again = format!("run it again, which starts over, or rmdir volumes/{}", aside.name);
+    let again = format!(
+        "run holdfast receive again, which starts over, or discard the partial volume with rmdir volumes/{}",
+        aside.name
+    );
     fill().and(aside.keep_scheduled(&BTreeSet::new())).map_err(|failure| advise(failure, &again))?;
     aside.ask(|| fs::rename(aside.path(""), target.path("")))?;
     target.write("spec", &placement.to_string()).map_err(|failure| Failure {
@@ -119,8 +123,8 @@ fn fill_empty(target: &Target<'_>, asked: &Spec, head: &Head, stream: &mut Reade
     let refuse = |why: &str| {
         let words = if words.is_part_of(&spec) { &own_words } else { &words };
         fail(format!(
-            "{name} is there already, and {why}: choose another name, or send with --since; to replace it: \
-             rmdir volumes/{name}, then holdfast receive {name} {words}"
+            "{name} is there already, and {why}: choose another name, or send with --since; to replace the \
+             volume: rmdir volumes/{name}, then holdfast receive {name} {words}"
         ))
     };
     let (me, users) = (read(&target.mount.join("debug/box"))?, target.read("used-by")?);
@@ -142,7 +146,8 @@ fn fill_empty(target: &Target<'_>, asked: &Spec, head: &Head, stream: &mut Reade
     let state = target.read_after("state", is_degraded)?;
     if is_degraded(&state) {
         return fail(format!(
-            "{name} is there already, and is {state}: holdfast wait --synced {name}, then run it again"
+            "{name} is there already, and is {state}: run holdfast wait --synced {name}, then repeat \
+             holdfast receive"
         ));
     }
     target.wait(false)?;
@@ -172,7 +177,10 @@ fn fill_empty(target: &Target<'_>, asked: &Spec, head: &Head, stream: &mut Reade
         let filled = sink.apply(stream, false).map_err(|error| {
             let state = match sink.erase() {
                 Ok(()) => format!("{name} is empty, as before"),
-                Err(why) => format!("{name} has part of the stream ({why}): rmdir volumes/{name}"),
+                Err(why) => format!(
+                    "{name} has part of the stream, which could not be erased ({why}): remove the volume \
+                     with rmdir volumes/{name}"
+                ),
             };
             advise(incomplete(error), &state)
         });
@@ -201,10 +209,12 @@ fn update(
     let differs =
         Source::open(args, &format!("{name}@{UNFINISHED}")).and_then(|now| now.differs_from(&before));
     target.remove_snapshot(UNFINISHED)?;
-    let back = format!("echo {base} > volumes/{name}/from, holdfast wait {name}, and run it again");
+    let back =
+        format!("echo {base} > volumes/{name}/from, holdfast wait {name}, and repeat holdfast receive");
     if differs? {
         return fail(format!(
-            "{name} was written since {base}, so the incremental stream does not apply: {back}"
+            "{name} was written since {base}, so the incremental stream does not apply; to discard those \
+             writes: {back}"
         ));
     }
     target.grow_to(&sizes(&Spec::default(), head)?)?;

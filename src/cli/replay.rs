@@ -21,7 +21,9 @@ pub(super) fn run(file: &str) -> Outcome {
         .iter()
         .any(|command| matches!(command, Command::Boxes(..) | Command::Cluster(..) | Command::Init(..)))
     {
-        return Err(unfit("it creates no cluster: begin it with the line \"> cluster 3 9\"".to_owned()));
+        return Err(unfit(
+            "it creates no cluster: begin the file with the line \"> cluster 3 9\"".to_owned(),
+        ));
     }
     text.lines().take_while(|line| line.starts_with('#')).for_each(say);
     match walk(&commands, &mut |line| say(line)) {

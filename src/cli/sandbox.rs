@@ -131,7 +131,9 @@ impl Sandbox {
         say(format_args!("trees     {dir}/box1{last}: the equivalent of /cluster on a real box"));
         urls.iter().for_each(|url| say(format_args!("api       {url}")));
         let here = if self.prompt == Prompt::Terminal { "here, or " } else { "" };
-        say(format_args!("commands  {here}echo help > {dir}/control; `help` lists them, `quit` ends it"));
+        say(format_args!(
+            "commands  {here}echo help > {dir}/control; `help` lists the commands, `quit` ends it"
+        ));
         self.prompt.show();
     }
 
@@ -222,7 +224,7 @@ impl Sandbox {
             "help" => say(help::text()),
             line => match Command::parse(line) {
                 Ok(command) => self.command(&command),
-                Err(_) => say(format_args!("{line:?} is not a command; `help` lists them")),
+                Err(_) => say(format_args!("{line:?} is not a command; `help` lists the commands")),
             },
         }
         self.prompt.show();

@@ -59,7 +59,8 @@ impl Source {
         if dir.starts_with(args.mount().join("groups")) {
             let volumes = read(&dir.join("volumes"))?;
             return fail(format!(
-                "{word:?} belongs to a group: name one volume, as VOLUME@SNAPSHOT; its volumes are {volumes}"
+                "{word:?} belongs to a group: name one volume, as VOLUME@SNAPSHOT; the group's volumes are \
+                 {volumes}"
             ));
         }
         let is_decided =
@@ -69,7 +70,7 @@ impl Source {
         }
         let (on, me) = (read(&dir.join("on"))?, read(&args.mount().join("debug/box"))?);
         if on != "-" && !on.split(' ').any(|on| on == me) {
-            return fail(format!("{name} is not on {me}: run this on one of its boxes, {on}"));
+            return fail(format!("{name} is not on {me}: run this on a box that has the snapshot ({on})"));
         }
         snapshot.wait(Some(Instant::now() + AWAY_FOR))?;
         let mut devices = BTreeMap::new();
@@ -157,7 +158,9 @@ impl Device {
 /// Writes all of the stream, or fails.
 pub(super) fn run(args: &Global, word: &str, since: Option<&str>) -> Outcome {
     if io::stdout().is_terminal() {
-        return fail(format!("the stream is not written to a terminal: holdfast send {word} > FILE"));
+        return fail(format!(
+            "the stream is not written to a terminal: redirect it, as in holdfast send {word} > FILE"
+        ));
     }
     let new = Source::open(args, word)?;
     let volume = word.split_once('@').or(word.split_once("/snapshots/")).map_or("", |(volume, _)| volume);

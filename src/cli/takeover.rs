@@ -34,7 +34,9 @@ pub(super) fn run(args: &Global, yes: Option<&str>) -> Outcome {
         let why = why.lines().last().unwrap_or("see errors in /cluster").to_owned();
         return fail(format!("{me} did not take over ({error}): {why}"));
     }
-    say(format_args!("{me} leads; the previous leader rejoins as a follower when it returns; see health"));
+    say(format_args!(
+        "{me} leads; the previous leader rejoins as a follower when it returns; see /cluster/health"
+    ));
     Ok(())
 }
 

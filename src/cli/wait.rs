@@ -21,7 +21,7 @@ const SYSTEMD_WITHIN: Duration = Duration::from_secs(10);
 /// Waits for each volume in turn.
 pub(super) fn run(mount: &Path, args: &Wait) -> Outcome {
     if [args.here, args.synced, args.shutdown].into_iter().filter(|given| *given).count() > 1 {
-        return Err(Failure::used_wrongly("holdfast wait takes one of --here, --synced and --shutdown"));
+        return Err(Failure::used_wrongly("holdfast wait takes only one of --here, --synced and --shutdown"));
     }
     if args.primary && (args.here || args.shutdown) {
         return Err(Failure::used_wrongly("holdfast wait --primary takes neither --here nor --shutdown"));

@@ -349,7 +349,7 @@ impl Node {
         let by = self.links.unwelcome.iter().next().filter(|_| self.links.linked.is_empty());
         let why = match by {
             _ if !self.intent.members.contains_key(&self.me) => "it is no longer a member".to_owned(),
-            Some((name, why)) => format!("{name} rejects it: {why}"),
+            Some((name, why)) => format!("{name} rejects its connection: {why}"),
             None => return None,
         };
         Some(format!(

@@ -200,7 +200,8 @@ fn assignment(seen: &Seen, file: &Content, notes: &mut Vec<String>) -> Result<As
     let legs: BTreeMap<BoxName, Leg> = legs.collect();
     if file.hosts.values().any(|host| host.life.is_none()) {
         notes.push(format!(
-            "{}.res does not record how often its copies were recreated: assuming never",
+            "{}.res does not record how often the volume's copies were recreated: assuming that they never \
+             were",
             file.resource
         ));
     }
@@ -294,14 +295,15 @@ fn size(
 fn check_meta(seen: &Seen, assignments: &[Assignment]) -> Result<(), String> {
     let Some(meta) = assignments.iter().find(|a| a.is_meta()) else {
         return Err(format!(
-            "there is no {META_NAME}.res here: run this on a box that has one, and an LV of that name"
+            "there is no {META_NAME}.res here: run this on a box that has both that file and the LV of the \
+             cluster store"
         ));
     };
     let mut peers = seen.kernel.get(META_NAME).into_iter().flat_map(|r| r.peers.values());
     if let Some(leader) = peers.find(|peer| peer.role == Role::Primary) {
         return Err(format!(
-            "{META_NAME} is Primary on {0}, so a leader is running there; if its store is really lost, \
-             stop holdfast and run this on {0}, or switch {0} off first",
+            "{META_NAME} is Primary on {0}, so a leader is running there; if the cluster store is really \
+             lost, stop holdfast and run this on {0}, or switch {0} off first",
             leader.name.as_deref().unwrap_or("the other box")
         ));
     }

@@ -160,7 +160,7 @@ fn make_way(dir: &Path, cluster: &str) -> Result<(), StoreError> {
         return Ok(());
     }
     if let Some(aside) = Store::put_all_aside(dir)? {
-        log::warn!("the lost cluster's store is kept in {}", aside.display());
+        log::warn!("the lost cluster's store was moved aside to {}", aside.display());
     }
     let failed = |cause| StoreError::Io { doing: "write", path: mark.clone(), cause: Arc::new(cause) };
     let made = fs::DirBuilder::new().mode(0o700).create(dir);

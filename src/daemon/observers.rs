@@ -130,7 +130,8 @@ impl Observers {
 }
 
 fn unknown(source: Source) -> Facts {
-    let why = "a bug in holdfast aborted the query; see journalctl -u holdfast".to_owned();
+    let why =
+        "a bug in holdfast aborted the query of this box's state; see journalctl -u holdfast".to_owned();
     match source {
         Source::Disks => Facts::Disks(Known::Unknown(why)),
         Source::Vgs => Facts::Vgs(Known::Unknown(why)),

@@ -33,7 +33,9 @@ impl Sink {
     /// Never waits: a write that finds the channel full is dropped, which answers EIO.
     fn post(&self, event: Event) {
         if self.0.try_send(event).is_err() {
-            log::error!("a write was not accepted: the event queue is full");
+            log::error!(
+                "a write was not accepted: the daemon's event queue is full; retry the change in /cluster"
+            );
         }
     }
 }

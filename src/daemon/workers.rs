@@ -78,16 +78,16 @@ impl Daemon {
                     catch_unwind(AssertUnwindSafe(|| work(host.as_ref(), &job, &monitor)))
                 });
                 // Without an end of it the lane would be taken for busy for ever.
-                let why = "a bug in holdfast aborted it; see journalctl -u holdfast";
+                let why = "a bug in holdfast aborted this operation; see journalctl -u holdfast";
                 let result = done.unwrap_or_else(|_| failed_at_first(&job.steps, why.to_owned()));
                 let result = result.map_or(Ok(()), Err);
                 drop(events.send(Event::Node(Input::JobDone { lane: job.lane, steps: job.steps, result })));
                 drop(events.send(Event::WorkerFree(priority)));
             });
             if let Err(error) = spawned {
-                log::error!("{lane}: no thread could be started for its steps: {error}");
+                log::error!("{lane}: no thread could be started for its pending operations: {error}");
                 self.workers.free(priority);
-                let text = format!("no thread could be started for it: {error}");
+                let text = format!("no thread could be started for this operation: {error}");
                 let result = failed_at_first(&steps, text).map_or(Ok(()), Err);
                 self.post(Event::Node(Input::JobDone { lane, steps, result }));
             }

@@ -159,8 +159,9 @@ impl Drbd {
 
     /// The resources that are connected now, with both copies UpToDate (8.4). None where that cannot be told.
     pub fn met(&self) -> BTreeSet<String> {
-        let model =
-            self.dump(&[]).inspect_err(|why| log::warn!("which replicas are connected is unknown: {why}"));
+        let model = self
+            .dump(&[])
+            .inspect_err(|why| log::warn!("which replicas are connected could not be read from DRBD: {why}"));
         let all = model.iter().flat_map(|model| model.resources().values());
         all.filter(|resource| fence::has_met(resource)).map(|resource| resource.name.clone()).collect()
     }
@@ -248,8 +249,10 @@ impl Drbd {
             let other = found.devices.values().find(|device| device.minor != wanted);
             if let Some(other) = other {
                 let minor = other.minor;
-                let text =
-                    format!("{resource} has minor {minor} in the kernel, not {wanted}: left unchanged");
+                let text = format!(
+                    "{resource} has minor {minor} in the kernel, not {wanted} as in its .res file: \
+                         left unchanged"
+                );
                 return Err(refused(text));
             }
             let host = nix::unistd::gethostname().map_err(|e| system_error("gethostname", &e.into()))?;
@@ -265,7 +268,10 @@ impl Drbd {
                 // Refused to a Primary that would lose its quorum by that; then it is tried as it is.
                 let cut = self.drbdsetup().args(["disconnect", resource, &node_id.to_string()]);
                 if let Err(error) = call(&cut) {
-                    log::info!("{resource} is attached without disconnecting first: {error}");
+                    log::info!(
+                        "{resource} is attached while still connected to a peer, because disconnecting \
+                         failed: {error}"
+                    );
                 }
             }
             if self.is_9() {
@@ -305,7 +311,9 @@ impl Drbd {
             && self.is_9()
             && let Err(error) = self.renew_paths(resource, &text)
         {
-            log::warn!("{resource} has a link that did not get its new addresses: {error}");
+            log::warn!(
+                "{resource} has a DRBD connection that could not be switched to its new addresses: {error}"
+            );
         }
         adjusted?;
         self.await_links(&named);
@@ -443,7 +451,9 @@ impl Drbd {
             && self.needed(resource).is_ok_and(has_more)
             && let Err(error) = call(&self.drbdadm(resource).args([back, resource]))
         {
-            log::warn!("{resource} is {to} on only some of its devices: {error}");
+            log::warn!(
+                "{resource} is {to} on only some of its devices, and undoing the role change failed: {error}"
+            );
         }
         changed
     }
@@ -543,7 +553,8 @@ impl Drbd {
     pub fn down(&self, resource: &str, minor: u32, only: Only) -> Result<(), StepError> {
         let Some(found) = self.look(resource)? else { return Ok(()) };
         if let Some(other) = found.devices.values().find(|device| device.minor != minor) {
-            let text = format!("{resource} has minor {} now, not {minor}: left unchanged", other.minor);
+            let text =
+                format!("{resource} has minor {} now, not the expected {minor}: left unchanged", other.minor);
             return Err(refused(text));
         }
         if self.path(resource).exists() {

@@ -343,7 +343,9 @@ fn full_name(lv: &LvRef) -> String {
 }
 
 fn foreign(vg: &str) -> StepError {
-    refused(format!("the volume group {vg} is missing, or has no tag {OURS}: left unchanged"))
+    refused(format!(
+        "the volume group {vg} is missing, or has no tag {OURS} to mark it as holdfast's: left unchanged"
+    ))
 }
 
 fn ambiguous(vg: &str) -> StepError {

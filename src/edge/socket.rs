@@ -87,7 +87,9 @@ fn accept(listener: &UnixListener, views: &Arc<Views>, sink: Arc<dyn Sink>) {
         }
         // Each session holds one reference.
         if Arc::strong_count(&sink) > CONNECTIONS {
-            return Err(io::Error::other(format!("{CONNECTIONS} are open already")));
+            return Err(io::Error::other(format!(
+                "{CONNECTIONS} are open already, which is the connection limit"
+            )));
         }
         let session = Session::new(Arc::clone(views), Arc::clone(&sink));
         thread::Builder::new().name("api".to_owned()).spawn(move || {

@@ -56,7 +56,9 @@ pub fn of_snapshot(take: &Take) -> [String; 2] {
 /// Refuses unless they are this copy's. `what` is its name in the refusal.
 pub fn check(tags: &Tags, lv: &LvRef, what: &str) -> Result<(), StepError> {
     let lacking = whose(lv).into_iter().find(|tag| !tags.contains(tag));
-    lacking.map_or(Ok(()), |tag| Err(refused(format!("{what} has no tag {tag}: left unchanged"))))
+    lacking.map_or(Ok(()), |tag| {
+        Err(refused(format!("{what} has no tag {tag}, so it is not the expected copy: left unchanged")))
+    })
 }
 
 /// The copy that has them. None: it is no copy of ours.

@@ -109,7 +109,10 @@ impl Backing<'_> {
         let moved = Superblock::read(&file, self.size)?.filter(|found| found.device() <= from);
         let old = Superblock::read(&file, self.tail.old_lv)?;
         let Some(metadata) = moved.as_ref().or(old.as_ref()).filter(|metadata| to <= metadata.start()) else {
-            return Err(io::Error::other("DRBD has not moved its metadata yet: nothing is zeroed"));
+            return Err(io::Error::other(
+                "DRBD has not moved its metadata to the end of the grown LV yet, so the added space is not \
+                 zeroed",
+            ));
         };
         let zero_unused = |bytes: Range<u64>| {
             let is_unused = match is_attached {
@@ -118,7 +121,9 @@ impl Backing<'_> {
             };
             match is_unused {
                 true => zero(&file, bytes.start..bytes.end.min(end.0)),
-                false => Err(io::Error::other("the range may hold data by now: it is not zeroed")),
+                false => Err(io::Error::other(
+                    "the range added by growing the volume may hold data by now, so it is not zeroed",
+                )),
             }
         };
         let until = Instant::now() + Duration::from_millis(TailStep::ZERO_FOR_MS);

@@ -123,7 +123,12 @@ fn find<'l>(listing: &'l Listing, lv: &LvRef) -> Result<&'l Dataset, StepError> 
 fn find_snapshot<'l>(listing: &'l Listing, lv: &SnapRef) -> Result<&'l Dataset, StepError> {
     let (found, tag) =
         (listing.named(&lv.name).ok_or_else(|| gone(&lv.name))?, format!("{ROUND}{}", lv.round));
-    let other = || refused(format!("{} has no tag {tag}: left unchanged", found.path));
+    let other = || {
+        refused(format!(
+            "{} has no tag {tag}, so it is not the expected snapshot: left unchanged",
+            found.path
+        ))
+    };
     found.tags.contains(&tag).then_some(found).ok_or_else(other)
 }
 
@@ -249,7 +254,7 @@ impl Zfs {
         let listing = self.list(&lv.pool)?;
         let Some(found) = find_closed(&listing, lv)? else { return Ok(()) };
         if let Some(other) = listing.named(name).filter(|other| other.path != found.path) {
-            return Err(refused(format!("zvol {} is called {name} already", other.path)));
+            return Err(refused(format!("zvol {} is already tagged with the name {name}", other.path)));
         }
         drop(fs::remove_file(lv::lv_path(&lv.pool, &lv.name)));
         let stays = |tag: &str| !tag.starts_with(ID) && !tag.starts_with(NAME);
@@ -324,11 +329,16 @@ impl Zfs {
         let zpool = lv::vg_name(pool);
         if !works(pool) {
             return Err(refused(format!(
-                "the zpool {zpool} has lost a disk: plug that in and run zpool clear {zpool}, or reboot the box"
+                "the zpool {zpool} has lost a disk: reconnect the disk and run zpool clear {zpool}, or \
+                 reboot the box"
             )));
         }
-        let other =
-            || refused(format!("the zpool {zpool} has no property {PROPERTY}={OURS}: left unchanged"));
+        let other = || {
+            refused(format!(
+                "the zpool {zpool} has no property {PROPERTY}={OURS} to mark it as holdfast's: left \
+                 unchanged"
+            ))
+        };
         Some(self.list_any(pool)?).filter(|listing| listing.is_ours).ok_or_else(other)
     }
 

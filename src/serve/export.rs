@@ -34,7 +34,9 @@ pub fn lacks(config: &Config) -> Option<String> {
         Some(format!("lacks the kernel module {missing}: boot a kernel that has it, such as Debian's"))
     };
     let (missing, remedy) = match export {
-        Export::Nfs { .. } => (nfs::lacks(), "systemctl disable --now nfs-ganesha (or nfs-server)"),
+        Export::Nfs { .. } => {
+            (nfs::lacks(), "to free the port, run systemctl disable --now nfs-ganesha (or nfs-server)")
+        }
         Export::Iscsi { .. } => (module(iscsi::MODULES), "bind that iSCSI target to one address"),
         Export::Nvme { .. } => (module(nvme::MODULES), "bind that NVMe target to one address"),
     };

@@ -95,7 +95,7 @@ pub fn named(pids: &[Pid]) -> String {
     let name = |pid: &Pid| format!("{} (pid {pid})", read(*pid, "comm").trim_end().escape_debug());
     let names = pids.iter().take(NAMED_MAX).map(name).collect::<Vec<_>>().join(", ");
     match pids.len() {
-        0 => "the kernel: see losetup, lsblk, swapon and exportfs".to_owned(),
+        0 => "the kernel: see losetup, lsblk, swapon and exportfs to find what uses it".to_owned(),
         1..=NAMED_MAX => names,
         all => format!("{names} and {} more", all - NAMED_MAX),
     }

@@ -111,7 +111,8 @@ impl Filesystem {
         let read = File::open(device).and_then(|mut file| file.read_exact(&mut head).and(file.metadata()));
         let number = read.map_err(|error| format!("{} cannot be read: {error}", device.display()))?.rdev();
         let (kind, size_bytes) = identify(&head).ok_or(
-            "the volume has no ext4 or XFS file system: write none into serve-on, and run mkfs if it is new",
+            "the volume has no ext4 or XFS file system: write none into serve-on to stop the service, then \
+             run mkfs if the volume is new",
         )?;
         // A clone has its origin's UUID.
         let (mut flags, mut data) = (MsFlags::empty(), if kind == "xfs" { vec!["nouuid"] } else { vec![] });
@@ -124,7 +125,11 @@ impl Filesystem {
         let data = data.join(",");
         fs::create_dir_all(place).map_err(|error| format!("{place:?} cannot be created: {error}"))?;
         mount(Some(device), place, Some(kind), flags, Some(data.as_str())).map_err(|error| {
-            format!("the volume's {kind} cannot be mounted ({}): see dmesg, and check options=", error.desc())
+            format!(
+                "the volume's {kind} cannot be mounted ({}): see dmesg, and check options= in the volume's \
+                 `serve` file",
+                error.desc()
+            )
         })?;
         let size_bytes = if flags.contains(MsFlags::MS_RDONLY) { u64::MAX } else { size_bytes };
         Ok(Self { device: device.into(), number, kind, size_bytes, place: place.into() })
@@ -144,7 +149,7 @@ impl Filesystem {
                 "xfs" => call("xfs_growfs", &["-d", &self.place.to_string_lossy()], NO_DEADLINE),
                 _ => call("resize2fs", &[&self.device.to_string_lossy()], NO_DEADLINE),
             }?;
-            log::info!("the file system fills {device_bytes} bytes now");
+            log::info!("the file system has grown to {device_bytes} bytes");
             self.size_bytes = device_bytes;
         }
         Ok(())

@@ -65,7 +65,7 @@ impl Network {
         let (ip, unknown) = (wanted.ip, |error| format!("cannot list its addresses: {error}"));
         let all = address::all().map_err(unknown)?;
         if all.iter().any(|one| one.ip == ip && !self.owns(one)) {
-            return Err(format!("has the address {ip} already: serve on an unused one"));
+            return Err(format!("has the address {ip} already: give the service an unused address"));
         }
         let prefix_on = |link: &Link| {
             let own = all.iter().filter(|one| one.service.is_none() && one.interface == link.index);
@@ -79,7 +79,10 @@ impl Network {
         match fitting.max_by_key(|link| (prefix_on(link), link.is_up)) {
             Some(link) if link.is_up => Ok(link),
             Some(link) => Err(format!("lacks a link on {}, which {ip} needs: check its cable", link.name)),
-            None => Err(format!("lacks an address in the subnet {}: give it one there", wanted.network())),
+            None => Err(format!(
+                "lacks an address in the subnet {}: give that box its own address in this subnet",
+                wanted.network()
+            )),
         }
     }
 
@@ -102,7 +105,9 @@ impl Network {
             match link.is_taken(ip) {
                 Ok(false) => Ok(()),
                 Ok(true) => Err(format!("{ip} is in use by another host: serve on an unused address")),
-                Err(error) => Err(format!("{ip} cannot be probed on {}: {error}", link.name)),
+                Err(error) => {
+                    Err(format!("{ip} cannot be checked for an address conflict on {}: {error}", link.name))
+                }
             }
         })
     }
@@ -138,9 +143,10 @@ impl Network {
         if self.addresses.is_empty() || !self.files.is_marked(WANTED) {
             Ok(())
         } else if self.is_away() {
-            self.take_down().map_err(|error| format!("clients cannot be cut off: {error}"))
+            self.take_down()
+                .map_err(|error| format!("clients cannot be cut off from the service's address: {error}"))
         } else {
-            self.bring_up().map_err(|error| format!("the address cannot be set up: {error}"))
+            self.bring_up().map_err(|error| format!("the address of the service cannot be set up: {error}"))
         }
     }
 
@@ -176,7 +182,7 @@ impl Network {
         if !held.is_empty()
             && let Err(error) = self.set_blocked(true).and_then(|()| reset())
         {
-            log::warn!("clients are not told to reconnect: {error}");
+            log::warn!("clients are not told to reconnect, so they may wait until they time out: {error}");
         }
         held.iter().try_for_each(|one| address::remove(one.ip, one.interface))?;
         reset()?;
@@ -192,7 +198,10 @@ impl Network {
                 thread::sleep(Duration::from_millis(pause_ms));
                 for (ip, link) in links.iter().filter(|_| !network.is_away()) {
                     if let Err(error) = link.announce(*ip) {
-                        log::warn!("{ip} cannot be announced on {}: {error}", link.name);
+                        log::warn!(
+                            "{ip} cannot be announced on {}: {error}; clients may be slow to find this box",
+                            link.name
+                        );
                     }
                 }
             }
@@ -214,8 +223,9 @@ impl Network {
         }
         let Ok(held) = self.held_on() else { return Ok(()) };
         if let Some(ip) = self.ips().into_iter().find(|ip| held.iter().all(|(held, _)| held != ip)) {
-            self.bring_up()
-                .map_err(|error| format!("something else removed the address {ip}, and {error}"))?;
+            self.bring_up().map_err(|error| {
+                format!("something else removed the address {ip}, and restoring it failed: {error}")
+            })?;
             log::warn!("restored the address {ip}, which something else had removed");
         }
         let down = held.iter().find(|(_, link)| !link.is_up);

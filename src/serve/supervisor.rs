@@ -289,7 +289,11 @@ impl<'a> Supervisor<'a> {
                 is_withdrawn = is_long_freeze;
                 log::warn!(
                     "the volume {}",
-                    if is_withdrawn { "is frozen: addresses withdrawn" } else { "has thawed" }
+                    if is_withdrawn {
+                        "is frozen: the service's IP addresses are removed until I/O resumes"
+                    } else {
+                        "has thawed"
+                    }
                 );
                 self.machine.withdraw(is_withdrawn).unwrap_or_else(|why| self.stop(Some(why)));
             }

@@ -125,11 +125,17 @@ impl Units {
                 "loaded"
                     if unit.get("UnitFileState") == "enabled" && self.listed.iter().any(|it| it == id) =>
                 {
-                    format!("starts {id} at boot, without the volume: systemctl disable --now {id}")
+                    format!(
+                        "starts {id} at boot, without the volume: systemctl disable --now {id} lets \
+                         holdfast control the unit"
+                    )
                 }
                 "loaded" if unit.is_down() => return None,
-                "loaded" => format!("runs {id} without the volume: systemctl disable --now {id}"),
-                _ => format!("cannot load the unit {id}: systemctl status {id}"),
+                "loaded" => format!(
+                    "runs {id} without the volume: systemctl disable --now {id} lets holdfast control the \
+                     unit"
+                ),
+                _ => format!("cannot load the unit {id}: see systemctl status {id}"),
             })
         }))
     }

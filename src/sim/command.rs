@@ -203,7 +203,7 @@ impl Command {
     pub fn parse(line: &str) -> Result<Self, String> {
         let words: Vec<&str> = line.split_ascii_whitespace().collect();
         Self::from_words(&words).ok_or_else(|| {
-            format!("{} is not a command: `help` in `holdfast sandbox` lists them", quote(line))
+            format!("{} is not a command: `help` in `holdfast sandbox` lists the commands", quote(line))
         })
     }
 

@@ -80,7 +80,7 @@ impl Session {
         match command {
             Command::Boxes(n, major, seed) => {
                 if !(1..=16).contains(n) {
-                    return no("there are 1 to 16 boxes");
+                    return no("there are too few or too many boxes: use 1 to 16");
                 }
                 (self.world, self.steps_shown) = (World::new(*n, version(*major), *seed), 0);
                 Lines::new()
@@ -407,7 +407,7 @@ impl World {
                 let storage = &mut self.boxes[at].storage;
                 let filled =
                     storage.fill_thin(&pool, &mut self.kernels).or_else(|| storage.fill_snapshots(&pool));
-                filled.ok_or_else(|| format!("there is no thin pool in {pool}, and no snapshot"))?;
+                filled.ok_or_else(|| format!("there is no thin pool or snapshot to fill in pool {pool}"))?;
             }
             Command::Weaken(at, slot) => {
                 let at = self.named(at)?;
@@ -543,7 +543,7 @@ impl World {
         let at = self.named(name)?;
         let disks = self.boxes[at].storage.look_disks();
         let disk = disks.get(slot).filter(|d| d.standing == Standing::Blank);
-        let disk = disk.ok_or_else(|| format!("{slot} of {name} is not there or not blank"))?;
+        let disk = disk.ok_or_else(|| format!("{slot} of {name} is missing or not blank"))?;
         let member = self.member(at).ok_or("there is no such box")?;
         let invalid = |refusal: Refusal| refusal.text;
         let pool = PoolName::new("main").map_err(invalid)?;
@@ -608,7 +608,7 @@ impl World {
 
     fn data(&mut self, command: &Command, volume: &str, at: BoxId) -> Result<Lines, String> {
         if volume == META_NAME {
-            return Err("that resource is holdfast's own".to_owned());
+            return Err("that resource is the cluster store, not a volume".to_owned());
         }
         let called = super::check::assignments(&self.check.durable).find(|a| a.name() == volume);
         let resource = called.map_or(volume.to_owned(), |a| a.resource.clone());
@@ -621,7 +621,7 @@ impl World {
         let id = super::check::assignments(&self.check.durable)
             .find(|a| a.resource == volume && Some(a.minor) == minor && !is_of_other(&a.id))
             .map(|a| a.id.clone());
-        let Some(id) = id else { return Err(format!("there is no device of {volume}")) };
+        let Some(id) = id else { return Err(format!("there is no device of {volume} on that box")) };
         match command {
             Command::Use(..) => match self.kernels.open(at, volume) {
                 Ok(()) => {}
@@ -713,7 +713,7 @@ impl World {
                 );
                 for lv in vg.lvs.iter() {
                     let fresh = if lv.fresh { ", fresh" } else { "" };
-                    let active = if lv.active { "" } else { ", its disk is away" };
+                    let active = if lv.active { "" } else { ", its disk is unavailable" };
                     lines.push(format!(
                         "{} {pool}/{} {}{fresh}{active}",
                         machine.name,

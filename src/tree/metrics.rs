@@ -46,13 +46,19 @@ const VOLUME: [Metric<Volume>; 7] = [
     ("volume_last_snapshot_timestamp_seconds", "Time of the newest usable snapshot.", |it| {
         Some(it.snapshots.iter().rfind(|snapshot| snapshot.state == "ready")?.created as f64)
     }),
-    ("volume_last_verify_timestamp_seconds", "Start of the last verification, once it has finished.", |it| {
-        Some(it.verified? as f64)
-    }),
+    (
+        "volume_last_verify_timestamp_seconds",
+        "Start of the last verification; absent until that verification has finished.",
+        |it| Some(it.verified? as f64),
+    ),
 ];
 
 const LEG: [Metric<Leg>; 8] = [
-    ("copy_healthy", "1 if connected, and UpToDate unless diskless.", |it| Some(it.healthy.into())),
+    (
+        "copy_healthy",
+        "1 if the copy is connected and UpToDate; a diskless box only has to be connected.",
+        |it| Some(it.healthy.into()),
+    ),
     ("copy_primary", "1 if the volume is in use on this box.", |it| Some(it.primary.into())),
     ("copy_out_of_sync_bytes", "Data that this copy lacks.", |it| Some(it.out_of_sync_bytes? as f64)),
     ("copy_resync_bytes_per_second", "Speed of the resync to this copy.", |it| {

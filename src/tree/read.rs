@@ -324,7 +324,7 @@ pub fn disk_reason(view: &View, args: &Args<'_>) -> Text {
     let Some(disk) = args.disk(view) else {
         let wish = args.missing_disk(view)?;
         return Some(format!(
-            "{}: plug it in again; if it is permanently lost, write none into pool",
+            "{}: plug it in again; if it is permanently lost, write none into the disk's `pool` file",
             wish.ident
         ));
     };
@@ -334,16 +334,17 @@ pub fn disk_reason(view: &View, args: &Args<'_>) -> Text {
             let vg = report.and_then(|report| report.vgs.known()?.get(pool));
             let left = vg.and_then(|vg| vg.used.get(&disk.device)).copied().unwrap_or_default();
             match left.bytes() {
-                0 => "nothing is left on it, and it is about to leave the pool".to_owned(),
-                _ => format!("{} are still on it", left.about()),
+                0 => "nothing is left on this disk, and it is about to leave the pool".to_owned(),
+                _ => format!("{} are still to be moved off this disk", left.about()),
             }
         }
         Standing::Claimed(_) => or_dash(disk.ails.as_deref().unwrap_or_default()),
         Standing::Blank if disk_wish(view, args).is_some_and(|wish| wish.pool.is_some()) => {
             let (on, name) = (BoxName::new(args.on).ok()?, DiskName::new(args.disk).ok()?);
             let pool = disk_wish(view, args).and_then(|wish| wish.pool.as_ref());
-            let twin =
-                twin(&view.world(), &on, &name, disk).map(|twin| format!("{twin} reports the same identity"));
+            let twin = twin(&view.world(), &on, &name, disk).map(|twin| {
+                format!("{twin} reports the same identity as this disk, so holdfast cannot tell them apart")
+            });
             let failed = || {
                 let lane = format!("nodes/{on}/disks/{name}");
                 let failed = view.troubles(&lane).next().map(|(_, text)| state::trouble_line(text));
@@ -357,7 +358,7 @@ pub fn disk_reason(view: &View, args: &Args<'_>) -> Text {
         Standing::Blank => {
             let (on, name) = (BoxName::new(args.on).ok()?, DiskName::new(args.disk).ok()?);
             let pool = pool_for(&view.world(), &on, &name, disk);
-            or_dash(&pool.map_or_else(|why| why, |pool| format!("pool {pool} is about to claim it")))
+            or_dash(&pool.map_or_else(|why| why, |pool| format!("pool {pool} is about to claim this disk")))
         }
         Standing::Foreign(what) | Standing::InUse(what) | Standing::Unfit(what) => or_dash(what),
     })

@@ -104,9 +104,11 @@ pub fn state_of(view: &View, snapshot: &Snapshot) -> (u8, String) {
     let is_unseen = mine.is_some_and(|me| view.world().current(me).is_none_or(|r| r.vgs.known().is_none()));
     match &snapshot.state {
         SnapshotState::Failed(why) => (0, format!("failed: {}", one_line(why))),
-        SnapshotState::Ready if is_unseen => (1, "away: this box has not seen its LVs yet".to_owned()),
+        SnapshotState::Ready if is_unseen => {
+            (1, "away: this box has not seen the snapshot's LVs yet".to_owned())
+        }
         SnapshotState::Ready if lvs().next().is_none() => {
-            (1, "away: no reachable box can read it".to_owned())
+            (1, "away: no reachable box can read the snapshot".to_owned())
         }
         SnapshotState::Ready if lvs().flatten().all(|lv| lv.active) => (3, "ready".to_owned()),
         SnapshotState::Ready | SnapshotState::Taking | SnapshotState::Removed => (2, "taking".to_owned()),
@@ -118,7 +120,7 @@ pub fn group_state(view: &View, args: &Args<'_>) -> Text {
     let all = named(view, args);
     let (_, first) = all.first()?;
     if all.iter().any(|(_, s)| s.round != first.round) {
-        return Some("partial: its snapshots were not taken at the same instant".to_owned());
+        return Some("partial: its volumes' snapshots were not taken at the same instant".to_owned());
     }
     let is_whole = first.group_size.map_or(all.len() > 1, |size| size == all.len());
     let lacks = |v: &&Volume| view.intent.is_deployed(v) && view.intent.snapshot(v, args.snapshot).is_none();
@@ -198,8 +200,8 @@ pub fn set_from(view: &View, args: &Args<'_>, value: &str) -> Wished {
     let is_made = args.assignment(view).is_some_and(|a| a.from.is_some());
     if value == "none" && is_made && !args.volume(view).is_some_and(is_going_back) {
         return Err(invalid(format!(
-            "\"none\" comes too late: {name} is already being created from its snapshot; holdfast wait \
-             {name}"
+            "\"none\" comes too late: {name} is already being created from its snapshot; to wait for the \
+             result, run holdfast wait {name}"
         )));
     }
     if let Some(of) = value.strip_suffix('@') {
@@ -216,7 +218,7 @@ pub fn set_from(view: &View, args: &Args<'_>, value: &str) -> Wished {
         _ if has_undo => Ok(Wish::Snap(SnapWish::SetFrom(name, source))),
         Some((of, to)) if of == name => Ok(Wish::Snap(SnapWish::RollBackWithoutUndo(name, to))),
         Some(_) | None => Err(invalid(format!(
-            "{} is not a snapshot of {name}, and undo=no is only for a rollback: leave it out",
+            "{} is not a snapshot of {name}, and undo=no is only for a rollback: to clone, leave out undo=no",
             quote(value)
         ))),
     }

@@ -92,8 +92,8 @@ pub static TABLE: &[Row] = &[
     ),
     wish(
         "takeover",
-        "the last leader; to force a new one when no majority is left, write a surviving box's name here, \
-         on that box (`holdfast takeover` shows the risks first)",
+        "the last leader; if no majority is left, log in to a surviving box and write its name here to \
+         make it leader; `holdfast takeover` shows the risks first",
         read::takeover,
         write::takeover,
     ),
@@ -182,8 +182,8 @@ pub static TABLE: &[Row] = &[
     ),
     wish(
         "volumes/VOL/peers",
-        "the maximum number of copies on DRBD 9: 7 (default) to 31; set it before size; each costs 32M per \
-         1T, on disk and in memory",
+        "the maximum number of copies on DRBD 9: 7 (default) to 31; set it before size; each possible copy \
+         costs 32M of DRBD bitmap per 1T, on disk and in memory",
         read_volume::peers,
         write::peers,
     ),
@@ -210,15 +210,15 @@ pub static TABLE: &[Row] = &[
     ),
     wish(
         "volumes/VOL/filesystem",
-        "ext4 or xfs with mkfs options, or none; set it before size, or with it in spec; created once, and \
-         never on a clone",
+        "ext4 or xfs with mkfs options, or none; set it before size, or with it in spec; mkfs runs once, \
+         and never on a clone",
         read_volume::filesystem,
         write::filesystem,
     ),
     wish(
         "volumes/VOL/deployed",
-        "1 creates the copies, and '1 on=BOX' puts one on that box; 0 moves them to the trash, and keeps \
-         the settings and thin snapshots",
+        "1 creates the copies, and '1 on=BOX' puts one on that box; 0 moves all copies to the trash, and \
+         keeps the volume's settings and thin snapshots",
         read_volume::deployed,
         write::deployed,
     ),
@@ -232,8 +232,8 @@ pub static TABLE: &[Row] = &[
     wish("volumes/VOL/hold", "1 protects the volume from rmdir; 0 does not", read_volume::hold, write::hold),
     wish(
         "volumes/VOL/two-primaries",
-        "how long two boxes may have it open at once for live migration (DRBD 9): a duration like 10m, \
-         always, or none",
+        "how long two boxes may have the volume open at once for live migration (DRBD 9): a duration like \
+         10m, always, or none",
         read_volume::two_primaries,
         write::two_primaries,
     ),
@@ -276,9 +276,9 @@ pub static TABLE: &[Row] = &[
     ),
     wish(
         "volumes/VOL/check",
-        "verify compares all copies; a box name repairs the others from that box; `only BOX` recovers a \
-         stopped or split-brain volume from that copy, and discards the others' changes; `force BOX` does \
-         so with an Inconsistent, possibly corrupt copy; none cancels",
+        "verify compares all copies; a box name repairs the other copies from that box's copy; `only BOX` \
+         recovers a stopped or split-brain volume from that copy, and discards the others' changes; `force \
+         BOX` does so with an Inconsistent, possibly corrupt copy; none cancels",
         read_volume::check,
         write::check,
     ),
@@ -295,11 +295,15 @@ pub static TABLE: &[Row] = &[
         read_volume::error,
     ),
     fact("volumes/VOL/status", "a table of the volume's copies", read_volume::status),
-    link("volumes/VOL/device", "the block device; the same name on each of its boxes", read_volume::device),
+    link(
+        "volumes/VOL/device",
+        "the block device; its name is the same on each of the volume's boxes",
+        read_volume::device,
+    ),
     fact("volumes/VOL/id", "the volume's permanent id", read_volume::id),
     fact(
         "volumes/VOL/used-by",
-        "the boxes where it is Primary: open or promoted there; - if none",
+        "the boxes where the volume is Primary, because it is open or was promoted; - if none",
         read_volume::used_by,
     ),
     dir(
@@ -350,8 +354,8 @@ pub static TABLE: &[Row] = &[
     ),
     wish(
         "volumes/VOL/on/BOX/role",
-        "primary or secondary; on DRBD 8.4, write it to promote or demote; DRBD 9 promotes when the device \
-         is opened",
+        "primary or secondary; on DRBD 8.4, write the role to promote or demote the volume; DRBD 9 \
+         promotes when the device is opened",
         read_volume::leg_role,
         write::role,
     ),
@@ -383,7 +387,7 @@ pub static TABLE: &[Row] = &[
     ),
     fact("volumes/VOL/snapshots/SNAP/created", "when it was requested, UTC", snapshots::created),
     fact("volumes/VOL/snapshots/SNAP/id", "the snapshot's id, which names its LVs", snapshots::id),
-    fact("volumes/VOL/snapshots/SNAP/on", "the boxes that have it", snapshots::on),
+    fact("volumes/VOL/snapshots/SNAP/on", "the boxes that have the snapshot", snapshots::on),
     fact(
         "volumes/VOL/snapshots/SNAP/size",
         "the space that rmdir would free on one box; - if not known yet",
@@ -420,7 +424,7 @@ pub static TABLE: &[Row] = &[
     fact("trash/VOL@TIME/spec", "the volume's settings when it was removed", read_volume::removed_spec),
     fact(
         "trash/VOL@TIME/kept",
-        "how long it has been in the trash, updated periodically",
+        "how long the volume has been in the trash, updated periodically",
         read_volume::removed_kept,
     ),
     dir("pools", "pools of disks: mkdir creates one, mv renames it, rmdir removes an empty one"),
@@ -451,8 +455,8 @@ pub static TABLE: &[Row] = &[
     ),
     wish(
         "pools/POOL/claim",
-        "which blank disks it claims automatically: none, or blank with optional conditions, like 'blank \
-         rotational=0 size>=100G'; the first matching pool by name gets the disk",
+        "which blank disks the pool claims automatically: none, or blank with optional conditions, like \
+         'blank rotational=0 size>=100G'; if several pools match a disk, the first by name gets it",
         read::pool_claim,
         write::pool_claim,
     ),
@@ -480,7 +484,7 @@ pub static TABLE: &[Row] = &[
         Verb::Asks(write::remove_group),
     ),
     wish("groups/GROUP/replicas", "the number of copies", read::group_replicas, write::group_replicas),
-    wish("groups/GROUP/pool", "the pool for its volumes", read::group_pool, write::group_pool),
+    wish("groups/GROUP/pool", "the pool for the group's volumes", read::group_pool, write::group_pool),
     wish(
         "groups/GROUP/options",
         "DRBD options, in the same format as a volume's",
@@ -520,7 +524,7 @@ pub static TABLE: &[Row] = &[
     ),
     dir(
         "groups/GROUP/snapshots",
-        "its volumes' snapshots, by name; mkdir snapshots all its volumes at the same instant",
+        "its volumes' snapshots, by name; mkdir snapshots all volumes of the group at the same instant",
     ),
     verbs(
         each(
@@ -532,14 +536,14 @@ pub static TABLE: &[Row] = &[
     ),
     fact(
         "groups/GROUP/snapshots/SNAP/state",
-        "the state of the least ready snapshot; partial if a volume lacks one, or they were not taken at \
-         the same instant",
+        "the state of the least ready snapshot; partial if a volume lacks its snapshot, or the snapshots \
+         were not taken at the same instant",
         snapshots::group_state,
     ),
     fact("groups/GROUP/snapshots/SNAP/volumes", "the volumes that have this snapshot", snapshots::of_volumes),
     wish(
         "groups/GROUP/operators",
-        "the Unix group that may change its volumes, in place of the cluster's operators; or none",
+        "the Unix group that may change this group's volumes, in place of the cluster's operators; or none",
         read::operators,
         write::operators,
     ),
@@ -552,7 +556,7 @@ pub static TABLE: &[Row] = &[
     dir("nodes", "the boxes"),
     verbs(
         each(dir("nodes/BOX", "one box; mv renames it, rmdir removes it from the cluster"), names::BOXES),
-        Verb::Never(Errno::NotPermitted, "to add a box, run `holdfast join TOKEN` on it"),
+        Verb::Never(Errno::NotPermitted, "to add a box, run `holdfast join TOKEN` on the new box"),
         Verb::Asks(write::remove_box),
     ),
     wish(
@@ -577,8 +581,8 @@ pub static TABLE: &[Row] = &[
     ),
     wish(
         "nodes/BOX/duty",
-        "active; drain moves its copies to other boxes; away marks planned downtime, during which its \
-         copies are not replaced",
+        "active; drain moves the box's copies to other boxes; away marks planned downtime, during which \
+         its copies are not replaced",
         read::box_duty,
         write::duty,
     ),
@@ -607,12 +611,12 @@ pub static TABLE: &[Row] = &[
     ),
     fact(
         "nodes/BOX/drbd",
-        "the version of its DRBD module; none if it is not loaded, - if unknown",
+        "the version of the box's DRBD module; none if it is not loaded, - if unknown",
         read::box_drbd,
     ),
     fact("nodes/BOX/kernel", "its kernel's release", read::box_kernel),
     fact("nodes/BOX/version", "holdfast's version there", read::box_version),
-    fact("nodes/BOX/since", "when holdfast started there, UTC", read::box_since),
+    fact("nodes/BOX/since", "when holdfast started on the box, UTC", read::box_since),
     dir("nodes/BOX/pools", "the pools on this box"),
     each(dir("nodes/BOX/pools/POOL", "its volume group holdfast-POOL"), names::VGS),
     fact("nodes/BOX/pools/POOL/size", "the total size", read::vg_size),
@@ -672,7 +676,7 @@ pub static TABLE: &[Row] = &[
     ),
     fact(
         "debug/takeover",
-        "the consequences of a takeover on this box; or no, with the reason",
+        "the consequences of forcing this box to become leader; or no, with the reason why it cannot",
         read::takeover_risks,
     ),
     fact(
@@ -688,8 +692,9 @@ pub static TABLE: &[Row] = &[
     ),
     fact(
         "debug/problems",
-        "the problems that are still open in `events`, as read by hooks: code, path, text; - during startup",
+        "the problems that `events` has reported and not yet cleared, for hook scripts: code, path, text; \
+         - during startup",
         read::open_problems,
     ),
-    fact("debug/counters", "name and value, one per line", read::counters),
+    fact("debug/counters", "name and value of each internal counter, one per line", read::counters),
 ];

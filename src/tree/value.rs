@@ -134,7 +134,7 @@ pub fn replicas(value: &str) -> Result<u8, Refusal> {
         return Err(refuse("it has to be a whole number"));
     }
     match value.parse::<u8>() {
-        Ok(0) => Err(refuse("a volume needs at least one; to remove the volume, use rmdir")),
+        Ok(0) => Err(refuse("a volume needs at least one copy; to remove the volume, use rmdir")),
         Ok(number) => Ok(number),
         Err(_) => Err(refuse("that is more than DRBD supports")),
     }

@@ -88,7 +88,7 @@ fn known_to_all(view: &View, path: &str, wish: Wish) -> Result<Wish, Refusal> {
         Some((old, _)) => Err(Refusal::new(
             Errno::NotSupported,
             format!(
-                "{} cannot be changed in this way yet: {old} runs an older holdfast; upgrade it first",
+                "{} cannot be changed in this way yet: {old} runs an older holdfast; upgrade that box first",
                 quote(path)
             ),
         )),
@@ -149,7 +149,11 @@ fn renamed(view: &View, from: &str, to: &str) -> Result<Wish, Refusal> {
         // `mv trash/db@... volumes/`
         (["trash", label], ["volumes", name]) if name == label => {
             let (old, _) = label.split_once('@').unwrap_or((label, ""));
-            let text = format!("it needs a name: mv {} {}", quote(from), quote(&format!("volumes/{old}")));
+            let text = format!(
+                "it needs a volume name to be restored from the trash: mv {} {}",
+                quote(from),
+                quote(&format!("volumes/{old}"))
+            );
             return Err(Refusal::new(Errno::NotPermitted, text));
         }
         (["trash" | "volumes", _], ["volumes", _]) if path::find(view, to).is_some() => {
@@ -209,7 +213,7 @@ fn move_copy(view: &View, name: &VolumeName, on: &BoxName, to: BoxName) -> Resul
             Errno::Busy,
             format!(
                 "\"volumes/{name}/on/{on}\" cannot move to {to}: that box already has a copy; to drop a \
-                 copy, lower replicas"
+                 copy, lower the number in the volume's `replicas` file"
             ),
         ));
     }
@@ -232,7 +236,9 @@ fn never_renamed(view: &View, from: &str, to: &str) -> Refusal {
     let words: Vec<&str> = from.split('/').collect();
     let why = match words[..] {
         ["volumes", _] => "a volume can only be renamed within volumes/; to remove it, use rmdir",
-        ["trash", _] => "it can only be restored, under an unused name: mv it to volumes/NAME",
+        ["trash", _] => {
+            "a volume in the trash can only be restored, under an unused name: mv it to volumes/NAME"
+        }
         ["volumes", _, "on", _] => "a copy can only be moved to another box within the same on/ directory",
         ["pools", _] => "a pool can only be renamed within pools/",
         ["groups", _] => "a group can only be renamed within groups/",

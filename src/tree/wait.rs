@@ -25,7 +25,7 @@ pub fn volume(name: &str, state: &str, pending: &str, synced: &mut bool) -> Opti
     } else if has(pending, "size") {
         Some(format!("{name} is still smaller than requested (state: {state})"))
     } else if has(pending, "move") {
-        Some(format!("{name} is still moving"))
+        Some(format!("{name} is still moving its copies to other boxes"))
     } else if *synced && has(pending, "vote") {
         Some(format!("{name} is still without its third quorum vote"))
     } else if has(pending, "serve") {
@@ -42,7 +42,7 @@ pub fn rollback(name: &str, pending: &str) -> Option<String> {
 
 /// What `--primary` waits for on a box that is not in the volume's `on`, by `pending`.
 pub fn links(name: &str, pending: &str) -> Option<String> {
-    has(pending, "link").then(|| format!("{name} is still connecting its boxes"))
+    has(pending, "link").then(|| format!("{name} is still waiting for its DRBD connections or device links"))
 }
 
 /// What `--here` and `--primary` wait for last, by `debug/usable`.
@@ -62,9 +62,10 @@ pub fn check_rolled_back(name: &str, error: &str) -> Result<(), String> {
 pub fn check_served(name: &str, serving: &str, serve_on: &str) -> Result<(), String> {
     let line = serving.lines().next().unwrap_or_default();
     match line.strip_prefix("running on ") {
-        Some(on) if !["auto", "none", on].contains(&serve_on) => {
-            Err(format!("the service of {name} did not start on {serve_on}, and is {line}: see health"))
-        }
+        Some(on) if !["auto", "none", on].contains(&serve_on) => Err(format!(
+            "the service of {name} did not start on {serve_on}, and is {line}: see /cluster/health for \
+                 the reason"
+        )),
         None if first_word(line) == "failed" => Err(format!("the service of {name} {line}")),
         Some(_) | None => Ok(()),
     }

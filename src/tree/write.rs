@@ -152,8 +152,8 @@ fn wished_size(view: &View, args: &Args<'_>, value: &str) -> Result<Option<Size>
     match (value, now) {
         ("none", None) => Ok(None),
         ("none", Some(size)) => Err(invalid(format!(
-            "\"none\" would unset the size {size} of {}, and volumes cannot shrink; to remove it with its \
-             data, use rmdir",
+            "\"none\" would unset the size {size} of {}, and volumes cannot shrink; to remove the volume \
+             with its data, use rmdir",
             args.volume
         ))),
         _ => match whole_size(value, now)? {
@@ -171,7 +171,10 @@ fn whole_size(value: &str, now: Option<Size>) -> Result<Size, Refusal> {
         return refuse(&format!("this file takes the total size, not an increment; write {sum}"));
     }
     if value.contains('%') || value.eq_ignore_ascii_case("max") {
-        return refuse("percentages are not supported; see nodes/*/pools/*/free, and write it like 20G");
+        return refuse(
+            "percentages are not supported; see nodes/*/pools/*/free for the free space, and write it like \
+             20G",
+        );
     }
     match Size::parse(value)? {
         // The leader would accept it, as it does a VM's firmware variables.
@@ -329,7 +332,7 @@ pub fn spec(view: &View, args: &Args<'_>, value: &str) -> Wished {
         if changes[..at].iter().any(|(seen, _)| seen.eq_ignore_ascii_case(key)) {
             let word = quote(&format!("{key}={value}"));
             return Err(invalid(format!(
-                "{word} gives {key:.20} twice: name each key once, nothing was changed"
+                "{word} gives {key:.20} twice: name each key once; nothing was changed"
             )));
         }
     }
@@ -349,7 +352,7 @@ pub fn role(view: &View, args: &Args<'_>, value: &str) -> Wished {
             Errno::NotSupported,
             format!(
                 "{} cannot be requested for {}: DRBD 9 promotes by opening the device and demotes when it \
-                 is closed; mount or open /cluster/volumes/{}/device there",
+                 is closed; to promote, mount or open /cluster/volumes/{}/device on that box",
                 quote(value),
                 args.on,
                 args.volume

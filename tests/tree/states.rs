@@ -260,7 +260,7 @@ fn a_copy_that_only_sleeps_is_named_and_nobody_is_told_to_give_it_up() {
     assert!(said.contains("its LV on box1 is not active: `lvchange -ay holdfast-main/db.0` there"), "{said}");
     assert!(!said.contains("only BOX") && !said.contains("rmdir"), "{said}");
     change_report(&mut view, "box2", |r| r.drbd_version = None);
-    assert!(line(&view).contains("the DRBD module is not loaded on box2: `modprobe drbd` there"));
+    assert!(line(&view).contains("the DRBD module is not loaded on box2: run `modprobe drbd` there"));
     assert!(line(&asleep(true)).contains("box1 has the copy on disk but has not brought it up yet"));
     // Without a disk on any box, `only BOX` would be refused.
     for name in ["box1", "box2"] {

@@ -182,8 +182,11 @@ pub fn delete(call: &mut Call<'_>) -> Result<Response> {
     roles::while_closed(call, &name, None, |seen, plan| {
         let Some(volume) = plan.if_found(seen.volume(&name)) else { return Ok(()) };
         if let Some(snapshot) = volume.snapshots.iter().find(|snapshot| !snapshot.automatic) {
-            let text =
-                format!("\"{name}\" has snapshots: run linstor snapshot delete {name} {}", snapshot.name);
+            let text = format!(
+                "\"{name}\" has snapshots: run linstor snapshot delete {name} {}, and likewise for any \
+                     others, then try again",
+                snapshot.name
+            );
             return Err(Code::SnapshotExists.because(text));
         }
         placement::check_not_held(volume)?;

@@ -87,7 +87,9 @@ fn only(list: Field<'_>, rule: &str) -> Result<Option<String>> {
 
 /// 0 means that it is not set.
 fn count(field: Field<'_>) -> Result<Option<u8>> {
-    let invalid =
-        |n| Code::InvalidPlaceCount.because(format!("\"{n}\" is not a number of copies: use one like 2"));
+    let invalid = |n| {
+        Code::InvalidPlaceCount
+            .because(format!("\"{n}\" is not a number of copies: give a small positive number, such as 2"))
+    };
     field.number()?.filter(|n| *n != 0).map(|n| u8::try_from(n).map_err(|_| invalid(n))).transpose()
 }

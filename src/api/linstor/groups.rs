@@ -122,7 +122,10 @@ pub fn delete(call: &mut Call<'_>) -> Result<Response> {
     call.change(&Scope::OnePerGroup, |seen, plan| {
         let Some(group) = plan.if_found(seen.group(&name)) else { return Ok(()) };
         if let Some(user) = seen.volumes.iter().find(|volume| volume.group == group.name) {
-            let text = format!("Resource group \"{name}\" is used by {}: delete that first", user.name);
+            let text = format!(
+                "Resource group \"{name}\" is used by {}: delete that resource definition first",
+                user.name
+            );
             return Err(Code::DefinitionExists.because(text));
         }
         if names::of_group(&group.name) == DEFAULT_GROUP {

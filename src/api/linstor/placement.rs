@@ -36,7 +36,8 @@ pub fn group_of<'a>(seen: &'a Inventory, volume: &Volume) -> Result<&'a Group> {
 
 pub fn check_not_held(volume: &Volume) -> Result<()> {
     let text = format!(
-        "\"{0}\" is held (protected from removal): echo 0 > /cluster/volumes/{0}/hold, then try again",
+        "\"{0}\" is held (protected from removal): release it with echo 0 > /cluster/volumes/{0}/hold, \
+         then try again",
         volume.name
     );
     if volume.hold { Err(Code::InvalidRequest.because(text)) } else { Ok(()) }
@@ -65,7 +66,8 @@ pub fn choose_pool(
     let Some(pool) = pool.filter(|pool| volume.pool.as_ref() != Some(pool)) else { return Ok(()) };
     if !is_first {
         return Err(Code::InvalidRequest.because(format!(
-            "\"{pool}\" is not the pool of {0}, and a volume has only one: to move it, echo {pool} > /cluster/volumes/{0}/pool",
+            "\"{pool}\" is not the pool of {0}, and a volume has only one pool: to move the volume, echo \
+             {pool} > /cluster/volumes/{0}/pool",
             volume.name
         )));
     }
@@ -94,7 +96,8 @@ pub fn candidates(
     let all: BTreeSet<_> = allowed.map(|it| &it.name).chain(holders).cloned().collect();
     if all.len() < count.into() {
         return Err(Code::NotEnoughNodes.because(format!(
-            "Not enough available nodes: \"{count}\" copies are requested, and {} boxes can have one; see linstor node list",
+            "Not enough available nodes: \"{count}\" copies are requested, but only {} boxes can hold a \
+             copy; see linstor node list",
             all.len()
         )));
     }
@@ -206,7 +209,8 @@ pub fn automatically(
         boxes.retain(|on| holders.contains(on) || fits(on) && is_allowed(on));
         if boxes.len() < count.into() {
             return Err(Code::NotEnoughNodes.because(format!(
-                "Not enough available nodes: too few of those requested can hold \"{name}\"; see linstor storage-pool list"
+                "Not enough available nodes: too few of the requested nodes can hold \"{name}\"; see \
+                 linstor storage-pool list"
             )));
         }
         (change.place, change.once) = (Some(Place::Boxes(boxes.clone())), true);

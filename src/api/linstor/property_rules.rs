@@ -108,9 +108,12 @@ pub fn check(seen: &Inventory, level: Level, key: &str, value: &str) -> Result<O
         }
         _ => match fixed(seen, key) {
             Some(ours) if ours == value || flag(ours).is_some_and(|it| flag(value) == Some(it)) => Ok(None),
-            Some(ours) => refuse(&format!("holdfast's guarantees depend on the value {ours}; leave it out")),
+            Some(ours) => {
+                refuse(&format!("holdfast's guarantees depend on the value {ours}; leave the property out"))
+            }
             None => refuse(
-                "holdfast would not apply it; leave it out, or begin the key with Aux/ to only store it",
+                "holdfast would not apply this property; leave it out, or begin the key with Aux/ to store \
+                 it without effect",
             ),
         },
     }

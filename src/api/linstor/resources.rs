@@ -57,7 +57,10 @@ fn withdraw(call: &mut Call<'_>, name: &str, added: &BTreeSet<BoxName>, mut fail
         added.difference(&volume.holders()).try_for_each(|on| remove(seen, plan, volume, on))
     });
     if let Err(second) = withdrawn {
-        failure.message += &format!("; a new client may remain: {}", second.message);
+        failure.message += &format!(
+            "; a diskless resource that this request added could not be removed: {}",
+            second.message
+        );
     }
     failure
 }
@@ -273,7 +276,7 @@ pub fn remove_disk(call: &mut Call<'_>) -> Result<Response> {
         let mut holders = volume.holders();
         holders.remove(on);
         if holders.is_empty() {
-            let text = format!("\"{on}\" has the only copy of {name}: create one on another node first");
+            let text = format!("\"{on}\" has the only copy of {name}: create a copy on another node first");
             return Err(Code::InvalidRequest.because(text));
         }
         placement::check_no_thick_snapshot(volume, Some(on), "lose this copy")?;
@@ -302,7 +305,8 @@ fn remove(seen: &Inventory, plan: &mut Plan, volume: &Volume, on: &BoxName) -> R
     }
     if let Some((client, _)) = volume.legs.iter().find(|(other, leg)| *other != on && leg.client) {
         return Err(Code::InUse.because(format!(
-            "\"{on}\" has the last copy of {name}, which {client} needs: run linstor resource delete {client} {name} first"
+            "\"{on}\" has the last copy of {name}, which the diskless resource on {client} needs: run \
+             linstor resource delete {client} {name} first"
         )));
     }
 

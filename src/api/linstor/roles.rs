@@ -20,8 +20,10 @@ use crate::{
 const DEMOTION: Duration = Duration::from_secs(10);
 
 fn in_use(volume: &Volume, on: &BoxName) -> Failure {
-    Code::InUse
-        .because(format!("\"{}\" is in use on {on}: stop what uses it there, then try again", volume.name))
+    Code::InUse.because(format!(
+        "\"{}\" is in use on {on}: stop what uses the volume on that box, then try again",
+        volume.name
+    ))
 }
 
 /// If two Primaries are allowed and one exists, waits until the kernels would accept the second.

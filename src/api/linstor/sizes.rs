@@ -152,7 +152,8 @@ fn check_resize(seen: &Inventory, volume: &Volume, old: Size, new: Size) -> Resu
     placement::check_no_thick_snapshot(volume, None, "grow")?;
     if volume.verifying {
         return Err(Code::InUse.because(format!(
-            "\"{name}\" cannot grow while its copies are verified: wait, or echo none > /cluster/volumes/{name}/check"
+            "\"{name}\" cannot grow while its copies are being verified: wait, or cancel the verification \
+             with echo none > /cluster/volumes/{name}/check"
         )));
     }
     expect(volume, volume.is_synced(), "able to grow")
@@ -162,9 +163,8 @@ pub fn modify(call: &mut Call<'_>) -> Result<Response> {
     let body = call.body.object(&format!("{EDIT} size_kib flags"), "")?;
     // The `linstor` command clears GROSS_SIZE with each resize.
     if body.get("flags").names()?.iter().any(|flag| !flag.starts_with('-')) {
-        return Err(
-            Code::InvalidRequest.because("holdfast cannot apply \"flags\": give the net size without them")
-        );
+        return Err(Code::InvalidRequest
+            .because("holdfast cannot apply \"flags\": give the net size and leave that field out"));
     }
     let (name, nr, edit) = (call.arg("RscDfn"), call.arg("VlmNr"), Edit::read(body)?);
     let size = Some(body.get("size_kib")).filter(|size| size.is_present()).map(read).transpose()?;

@@ -32,11 +32,17 @@ impl Snapshot {
             let all = kind.join(GroupName::new(whose)?.as_str()).join("snapshots");
             if !all.exists() {
                 let what = if kind.ends_with("groups") { "group" } else { "volume" };
-                return fail(format!("there is no {what} \"{whose}\": ls {}", kind.display()));
+                return fail(format!(
+                    "there is no {what} \"{whose}\": to see the existing names, run ls {}",
+                    kind.display()
+                ));
             }
             let dir = all.join(SnapshotName::new(name)?.as_str());
             if !dir.exists() {
-                return fail(format!("there is no snapshot \"{whose}@{name}\": ls {}", all.display()));
+                return fail(format!(
+                    "there is no snapshot \"{whose}@{name}\": to see the existing names, run ls {}",
+                    all.display()
+                ));
             }
             Ok(Self { name: format!("{whose}@{name}"), dir })
         };

@@ -56,7 +56,7 @@ impl<'a> Volume<'a> {
         }
         fail(match volume.error().as_str() {
             _ if read(&volume.dir.join("state")) == "undeployed" => {
-                format!("{name} has no copies: echo 1 > {}/deployed", volume.dir.display())
+                format!("{name} has no copies: to create them, echo 1 > {}/deployed", volume.dir.display())
             }
             "" => format!("{name} has no size yet: echo 20G > {}/size", volume.dir.display()),
             why => format!("{name} has no size yet: {why}"),
@@ -74,7 +74,7 @@ impl<'a> Volume<'a> {
         let refused = time("error").filter(|at| Some(*at) > time("id"));
         let just_now = refused.and_then(|at| at.elapsed().ok()).is_some_and(|ago| ago <= JUST_NOW);
         match just_now.then(|| self.error()).filter(|why| !why.is_empty()) {
-            Some(why) => fail(format!("the last write to {} was refused: {why}", self.name)),
+            Some(why) => fail(format!("the last write to a setting of {} was refused: {why}", self.name)),
             None => Ok(()),
         }
     }
@@ -155,7 +155,8 @@ impl<'a> Volume<'a> {
             let how =
                 if nine { format!("mkdir {dir}/on/{me}") } else { format!("mv {dir}/on/BOX {dir}/on/{me}") };
             return fail(format!(
-                "{name} is not on {me}: run this on a box in {dir}/on, or make it available here: {how}"
+                "{name} is not on {me}: run this on a box listed in {dir}/on, or make the volume available \
+                 here: {how}"
             ));
         }
         if nine {

@@ -189,11 +189,17 @@ fn check_all_know(world: &World<'_>, level: u32, what: &str) -> Result<(), Refus
     match world.intent.members.keys().find(lags) {
         Some(on) if world.reports.contains_key(on) => refuse(
             Errno::NotSupported,
-            format!("{on} runs an older holdfast, which does not support {what}: upgrade it first"),
+            format!(
+                "{on} runs an older holdfast, which does not support {what}: upgrade holdfast on that box \
+                 first"
+            ),
         ),
         Some(on) => refuse(
             Errno::Busy,
-            format!("whether the holdfast on {on} supports {what} is unknown: bring {on} back first"),
+            format!(
+                "whether the holdfast on {on} supports {what} is unknown, because that box has not \
+                 reported to the leader: bring {on} back first"
+            ),
         ),
         None => Ok(()),
     }

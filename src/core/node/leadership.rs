@@ -274,7 +274,7 @@ impl Node {
         let why = if self.meta_quorum() == Some(false) {
             "the cluster store lost quorum"
         } else if meta.is_some_and(|meta| self.keeps_others_out(meta)) {
-            "the other copies of the cluster store cannot connect while it is Primary here"
+            "the other copies of the cluster store cannot connect while this box's copy is Primary"
         } else if !self.intent.members.contains_key(&self.me) {
             "the cluster store shows that this box was removed"
         } else if gone {

@@ -132,7 +132,7 @@ impl Node {
         }
         if since.is_some_and(|since| revision.saturating_sub(since) >= DONE_KEPT) {
             let text = "too much was changed since the first attempt, so it is unknown whether this request was \
-                 applied; read the file before you retry";
+                 applied; read the file that you wrote to before you retry";
             return self.answer(asker, Err(Refusal::new(Errno::TimedOut, text)));
         }
         let world = World { intent, reports: &self.reports, alive: &self.alive };
@@ -250,7 +250,7 @@ impl Node {
                 Refusal::new(
                     Errno::TimedOut,
                     "no leader answered in time, so the request may or may not have been applied; read the \
-                     file before you retry",
+                     file that you wrote to before you retry",
                 )
             } else {
                 Refusal::new(

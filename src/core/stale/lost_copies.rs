@@ -214,7 +214,10 @@ pub fn is_to_be_detached(resource: &Resource) -> Result<bool, String> {
     if is_covered(resource) {
         return Ok(true);
     }
-    Err(format!("no other copy of {} is known to have all of this copy's data, so it is kept", resource.name))
+    Err(format!(
+        "no other copy of {} is known to have all of this copy's data, so this copy is kept",
+        resource.name
+    ))
 }
 
 #[cfg(test)]

@@ -130,8 +130,8 @@ fn why_stopped(view: &View, a: &Assignment, state: &State) -> Option<Cause> {
 fn held_by_away(view: &View, volume: &Volume, about: &str) -> Option<String> {
     let on = volume.manual_primary().filter(|on| !view.alive.contains(*on))?;
     Some(format!(
-        "{about}: {on}, which is away, has the Primary role; to use the volume on another box, make sure \
-         that {on} is off, then echo secondary > {about}/on/{on}/role"
+        "{about}: {on}, which is unreachable, has the Primary role; to use the volume on another box, make \
+         sure that {on} is off, then echo secondary > {about}/on/{on}/role"
     ))
 }
 
@@ -187,7 +187,8 @@ fn differ(assignment: &Assignment, about: &str) -> Option<String> {
     let names: Vec<_> = assignment.replicas().map(BoxName::as_str).collect();
     Some(format!(
         "{about}: {differs_kib}K differ between the copies on {}, although no write failed: check for a \
-         failing disk, then write the name of the box with the correct data into {about}/check",
+         failing disk, then write the name of the box with the correct data into {about}/check to resync \
+         the other copies from it",
         names.join(" ")
     ))
 }
@@ -203,21 +204,22 @@ fn waited_for(view: &View, assignment: &Assignment, about: &str) -> Option<Strin
             let remove = advised(view, Wish::RemoveBox(name.clone()), format!("rmdir nodes/{name}"));
             return Some(format!(
                 "{about}: its copy on {name} is not recreated: the volume has no third quorum vote, so \
-                 that copy may have newer writes; bring {name} back; if it is permanently lost: {remove}"
+                 that copy may have newer writes; bring {name} back; if that box is permanently lost, \
+                 remove it: {remove}"
             ));
         }
         let choices = last_copy::choices(view, assignment).join("; or: ");
         let why = match copy.blocker()? {
             Blocker::InUse if view.intent.volume_of(assignment)?.manual_primary() != Some(name) => {
-                format!("it is in use there; start holdfast on {name}, or switch {name} off")
+                format!("the volume is in use on that box; start holdfast on {name}, or switch {name} off")
             }
             Blocker::InUse => format!(
-                "it has the Primary role there; if {name} will stay off: echo secondary > \
-                 {about}/on/{name}/role"
+                "that box has the Primary role; if {name} will stay off, release the role: echo secondary \
+                 > {about}/on/{name}/role"
             ),
             Blocker::Last if copy.went_away_ahead() && !choices.is_empty() => format!(
-                "the others may lack its latest writes; bring {name} back; if it is permanently lost, \
-                 continue without those writes: {choices}"
+                "the other copies may lack its latest writes; bring {name} back; if that box is \
+                 permanently lost, continue without those writes: {choices}"
             ),
             Blocker::Last | Blocker::Voted => {
                 format!("the other copies may lack its data; bring {name} back")
@@ -236,15 +238,16 @@ fn waits_for_close(view: &View, volume: &Volume, assignment: &Assignment, about:
     {
         return Some(format!(
             "{about}: its lost copy can be recreated only on {on}, since the volume is in use there: plug \
-             a blank disk into {on}; or unmount it, then echo secondary > {about}/on/{on}/role"
+             a blank disk into {on}; or, to let another box take the copy, unmount the volume, then echo \
+             secondary > {about}/on/{on}/role"
         ));
     }
     let waits = assignment.replicas().count() > 1 && spare(view, volume, assignment).all(|name| name == on);
     let waits = waits && spare(view, volume, assignment).next().is_some();
     waits.then(|| {
         format!(
-            "{about}: its copy on {on} cannot be removed while it is in use there: unmount it, then echo \
-             secondary > {about}/on/{on}/role"
+            "{about}: its copy on {on} cannot be removed while it is in use there: unmount the volume, \
+             then release the Primary role with echo secondary > {about}/on/{on}/role"
         )
     })
 }
@@ -257,7 +260,10 @@ fn sentence(view: &View, assignment: Option<&Assignment>, about: &str, state: &S
         State::Failed(why) if assignment.is_none() => Some(format!("{about}: it was not cloned: {why}")),
         State::Wedged(_) | State::Failed(_) => None,
         State::Degraded(why) if assignment.is_some_and(|a| split_pair(&view.world(), a).is_some()) => {
-            Some(format!("{about}: degraded: {why}; it is usable, but not replicated between them"))
+            Some(format!(
+                "{about}: degraded: {why}; it is usable, but writes are not replicated between the \
+                 diverged copies"
+            ))
         }
         State::Degraded(why) => Some(format!(
             "{about}: degraded: {why}; it is usable, with fewer copies than requested: {}",
@@ -279,7 +285,7 @@ fn sentence(view: &View, assignment: Option<&Assignment>, about: &str, state: &S
             };
             let way_out = match choices.is_empty() {
                 true => "no reachable box has a copy to recover from".to_owned(),
-                false => format!("if that is permanently lost: {}", choices.join("; or: ")),
+                false => format!("if that box or disk is permanently lost: {}", choices.join("; or: ")),
             };
             Some(format!(
                 "{about}: stopped: {why}; it is unusable until the missing box or disk is back; {way_out}"
@@ -303,7 +309,8 @@ fn kept(view: &View, assignment: &Assignment, about: &str) -> Vec<Problem> {
         let order =
             world.left_behind(assignment, removal).and_then(|_| last_copy::only(view, assignment, on));
         let cause = order.is_some().then(|| Cause::KeptCopy(assignment.id.clone(), on.clone()));
-        let order = order.map(|order| format!(", or continue with this one, which may be stale: {order}"));
+        let order =
+            order.map(|order| format!(", or continue with the kept copy, which may be stale: {order}"));
         let text = format!(
             "{about}: {on} keeps the copy that is due for removal, because no other is known to be \
              UpToDate; bring back the copy on {}{}",
@@ -378,7 +385,7 @@ fn split_meta(view: &View, meta: &Assignment) -> Option<String> {
     let other = others.find(|other| are_split(&view.world(), meta, leader, other))?;
     Some(format!(
         "the cluster's own state: split brain: {leader} leads, and {other} has commits that {leader} may \
-         lack; that copy is being recreated; if this persists, see `errors`"
+         lack; the leader's copy is kept, and the other is being recreated; if this persists, see `errors`"
     ))
 }
 
@@ -390,8 +397,8 @@ fn unsure(view: &View, assignment: &Assignment, about: &str) -> Option<String> {
     let unsure: Vec<_> = unsure.map(|(name, _)| name.as_str()).collect();
     (!unsure.is_empty()).then(|| {
         format!(
-            "{about}: whom these boxes ({}) chose as holder of the current copy is unknown: they lost the \
-             record of their votes; reconnect both copies to let them vote again",
+            "{about}: whom these boxes ({}) chose as holder of the current copy is unknown, because they \
+             lost the record of their votes; reconnect both copies to let them vote again",
             unsure.join(", ")
         )
     })
@@ -413,11 +420,14 @@ fn split(view: &View, assignment: &Assignment, about: &str) -> Option<String> {
             false => format!("to keep the copy on {kept}, bring that box back first"),
         };
         let nine = [one, other].iter().any(|on| view.world().drbd(on).is_some_and(|drbd| drbd.is_9()));
-        let role =
-            if nine { String::new() } else { format!(", and echo secondary > {about}/on/BOX/role for it") };
+        let role = if nine {
+            String::new()
+        } else {
+            format!(", then demote its box with echo secondary > {about}/on/BOX/role")
+        };
         return Some(format!(
             "{about}: split brain: {one} and {other} each have writes that the other lacks; choose the \
-             copy to discard, save what you need from it, and unmount it{role}: {}, {}",
+             copy to discard, save what you need from it, and unmount it{role}; then choose one: {}; {}",
             choice(one, other),
             choice(other, one)
         ));
@@ -426,7 +436,7 @@ fn split(view: &View, assignment: &Assignment, about: &str) -> Option<String> {
         "{about}: split brain: {one} and {other} each have writes that the other lacks; on the box whose \
          changes you discard, run `systemctl stop holdfast; drbdadm disconnect {res}; drbdadm secondary \
          {res}; drbdadm connect --discard-my-data {res}`, on the other `drbdadm connect {res}`, and start \
-         holdfast again when it is connected; see docs/recovery.md",
+         holdfast again when the copies are connected; see docs/recovery.md",
         res = assignment.resource
     ))
 }

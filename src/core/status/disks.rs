@@ -48,14 +48,14 @@ pub(super) fn handed_over(view: &View) -> Vec<Problem> {
             ),
             Some(Standing::Claimed(there)) if there != pool => format!(
                 "{place} was handed to pool {pool}, but pool {there} claimed it first: to leave it there, \
-                 echo {there} > {place}/pool; otherwise {none}, wait until its state is blank, and write \
-                 \"{pool}\" again"
+                 echo {there} > {place}/pool; otherwise release the disk: {none}, wait until its state is \
+                 blank, and write \"{pool}\" into that file again"
             ),
             Some(Standing::Foreign(_)) if wish.wipe.is_none() && is_zfs(pool) && !has(&wish.on, pool) => {
                 format!(
-                    "{place} of pool {pool}{} is not in a working zpool: with all its disks plugged in, \
-                     run there: modprobe zfs; zpool import {1} || zpool clear {1}; if the zpool is lost: \
-                     {none}",
+                    "{place} of pool {pool}{} is not in a working zpool: plug in all disks of the zpool, \
+                     then run on that box: modprobe zfs; zpool import {1} || zpool clear {1}; if the zpool \
+                     is lost, release the disk: {none}",
                     concerned(view, wish, pool),
                     view.intent.vg_name(pool),
                 )
@@ -75,7 +75,8 @@ pub(super) fn handed_over(view: &View) -> Vec<Problem> {
                 None => format!("{place} was handed to pool {pool} but has not been added yet: {standing}"),
             },
             None => format!(
-                "{place} ({}) of pool {pool} is missing{}: plug it in again; if it is permanently lost: {none}{}",
+                "{place} ({}) of pool {pool} is missing{}: plug it in again; if it is permanently lost, \
+                 remove it from the pool: {none}{}",
                 wish.which(),
                 concerned(view, wish, pool),
                 instead(view, &wish.on, pool),
@@ -104,7 +105,7 @@ fn when_to_give_up(view: &View, on: &BoxName, pool: &PoolName) -> &'static str {
     {
         "other boxes have all of its data, so release it"
     } else {
-        "if its data is not needed"
+        "if its data is not needed, release it"
     }
 }
 
@@ -127,13 +128,15 @@ pub fn waits_for(view: &View, on: &BoxName, pool: &PoolName, disk: &Disk) -> Opt
     }
     world.misses_disk(on, report, pool).then(|| match world.awaited_disk(on, report, pool) {
         Some(wish) if world.is_plugged_in(wish) => format!(
-            "the pool cannot use {0} ({1}) here: if its data is not needed: {2}",
+            "the pool cannot use {0} ({1}) here: if the data on that disk is not needed, release the disk: \
+             {2}",
             wish.name,
             wish.which(),
             give_up(view, wish)
         ),
         Some(wish) => format!(
-            "the pool is missing {0} ({1}) here: reconnect that disk; if it is permanently lost: {2}",
+            "the pool is missing {0} ({1}) here: reconnect that disk; if it is permanently lost, remove it \
+             from the pool: {2}",
             wish.name,
             wish.which(),
             give_up(view, wish)

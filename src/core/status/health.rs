@@ -103,8 +103,8 @@ fn without_vote(view: &View) -> impl Iterator<Item = String> {
     legs.filter(|leg| leg.leg.had_copy && leg.is_in_use()).map(|leg| {
         format!(
             "volumes/{}: {1} has kept the volume open after its copy moved away, so it cannot act as \
-             tie-breaker yet. The volume stops if a copy is lost: unmount it there for a minute, or mv a \
-             copy back to {1}",
+             tie-breaker yet. The volume stops if a copy is lost; to prevent that, unmount it on that box \
+             for a minute, or mv a copy back to {1}",
             leg.a.name(),
             leg.on
         )
@@ -117,11 +117,16 @@ fn not_emptied(view: &View) -> impl Iterator<Item = Problem> {
     let leaving = intent.members.values().filter(|it| it.leaving && view.alive.contains(&it.name));
     leaving.filter_map(move |Member { name, .. }| {
         let what = match intent.trash.iter().find(|(_, it)| it.assignment.legs.contains_key(name)) {
-            Some((label, _)) => format!("trash/{label}: restore it, or rmdir trash/{label}"),
+            Some((label, _)) => format!(
+                "trash/{label}: restore that volume, or delete it permanently with rmdir trash/{label}"
+            ),
             None => {
                 let mut there = intent.assignments.values().filter(|a| a.legs.contains_key(name));
                 let volume = &there.find_map(|a| intent.volume_of(a))?.name;
-                format!("volumes/{volume}: if this persists, unmount it there, or free space on another box")
+                format!(
+                    "volumes/{volume}: if this persists, unmount the volume on that box, or free space for \
+                     the copy on another box"
+                )
             }
         };
         Some(
@@ -138,10 +143,11 @@ fn third_box(view: &View) -> Option<String> {
     let copies = view.intent.meta().map_or(0, |meta| meta.replicas().count());
     (two && view.removed.is_none()).then(|| match copies {
         1 => "only one of the two boxes has a disk in a pool, so the cluster store has a single copy: add a \
-             disk to the other box, and add a third box: cat /cluster/token, and holdfast join TOKEN there"
+             disk to the other box, and add a third box: cat /cluster/token, and holdfast join TOKEN on \
+             the new box"
             .to_owned(),
         _ => "two boxes have no majority when one fails, so the leader cannot fail over. Add a third box, \
-             which needs no disks: cat /cluster/token, and holdfast join TOKEN there"
+             which needs no disks: cat /cluster/token, and holdfast join TOKEN on the new box"
             .to_owned(),
     })
 }
@@ -256,15 +262,15 @@ fn away(view: &View) -> impl Iterator<Item = Problem> {
     let text = |member: &Member| {
         if member.public_key.is_empty() {
             return format!(
-                "{}: has to join again, since the cluster store was lost and rebuilt: `holdfast join TOKEN \
-                 --rebuild` there (cat /cluster/token)",
+                "{}: has to join again, since the cluster store was lost and rebuilt: get a token with cat \
+                 /cluster/token, then run `holdfast join TOKEN --rebuild` on that box",
                 member.name
             );
         }
         if member.leaving {
             return format!(
-                "{0}: is being removed, but is unreachable: the removal resumes when it is back; if it does not come \
-                 back, {1}",
+                "{0}: is being removed, but is unreachable: the removal resumes when it is back; if it \
+                 does not come back, finish the removal without it: {1}",
                 member.name,
                 advised(
                     view,
@@ -308,8 +314,8 @@ fn what_follows(view: &View, member: &Member) -> String {
         ),
         None if member.duty == Duty::Away => {
             format!(
-                "; its copies are not replaced while its duty file is set to `away`; to allow that: echo \
-                 active > nodes/{name}/duty"
+                "; its copies are not replaced while its duty file is set to `away`; to have them \
+                 replaced: echo active > nodes/{name}/duty"
             )
         }
         Some(_) if anew.is_empty() && !stay.is_empty() => {
@@ -349,8 +355,8 @@ fn box_problems(view: &View, name: &BoxName, report: &Report, lines: &mut Vec<Pr
         lines.push(Code::DiskFailing.at(
             &place,
             format!(
-                "{place} ({}) is about to fail: {why}{}; no new data is placed on it; plug another into \
-             {name}, then move the data with echo none > {place}/pool",
+                "{place} ({}) is about to fail: {why}{}; no new data is placed on it; plug another disk \
+                 into {name}, then move the data with echo none > {place}/pool",
                 DiskWish::of(name.clone(), disk.clone(), facts, None).which(),
                 lying_on(view, report, &facts.device)
             ),
@@ -376,8 +382,8 @@ fn box_problems(view: &View, name: &BoxName, report: &Report, lines: &mut Vec<Pr
                 };
                 let text = format!(
                     "{name}: pool {pool} misses {} of its disks: {how}; if there is space, lost copies are \
-                     recreated from an UpToDate copy after 30 seconds (if the disk vanished while the box \
-                     was off: after the time in heal-after)",
+                     recreated from an UpToDate copy after 30 seconds; for a disk that vanished while the \
+                     box was off, the heal-after setting gives the delay",
                     vg.missing_pvs
                 );
                 Code::PoolIncomplete.at(format!("{path}/pools/{pool}"), text)

@@ -41,8 +41,8 @@ pub(super) fn choices(view: &View, a: &Assignment) -> Vec<String> {
     for on in with(Left::Inconsistent) {
         if view.intent.volume_of(a).and_then(|volume| snapshot(&world, volume, on, 0)).is_some() {
             choices.push(format!(
-                "{on} has a snapshot from before its resync, which lacks all writes since that copy was last UpToDate; to \
-                 roll back to it: echo only {on} > volumes/{name}/check"
+                "{on} has a snapshot from before its resync; to roll back to that snapshot, losing all \
+                 writes since that copy was last UpToDate: echo only {on} > volumes/{name}/check"
             ));
         }
         let force =
@@ -68,8 +68,11 @@ pub(super) fn only(view: &View, a: &Assignment, on: &BoxName) -> Option<String> 
 fn unmount_on(view: &View, a: &Assignment, by: &BoxName) -> String {
     match view.intent.volume_of(a).filter(|volume| volume.manual_primary() == Some(by)) {
         Some(_) => {
-            format!("unmount it on {by}, echo secondary > volumes/{}/on/{by}/role, and then: ", a.name())
+            format!(
+                "unmount the volume on {by}, echo secondary > volumes/{}/on/{by}/role, and then: ",
+                a.name()
+            )
         }
-        None => format!("unmount it on {by}, and then: "),
+        None => format!("unmount the volume on {by}, and then: "),
     }
 }

@@ -35,14 +35,14 @@ fn sentence(view: &View, name: &BoxName, line: &FstabLine, harm: Harm) -> Option
         Harm::NotFound => {
             let device = if nr == 0 { "device".to_owned() } else { format!("devices/{nr}/device") };
             format!(
-                "by {}, which fails at boot because DRBD devices have no such links; use \
+                "by {}, which fails at boot because DRBD devices have no such links in /dev/disk; use \
                  /cluster/volumes/{volume}/{device} instead",
                 line.tag
             )
         }
         Harm::Local => {
-            "without _netdev, so systemd treats it as a local disk, and only holdfast's generator prevents \
-             a premature mount at boot"
+            "without _netdev, so systemd treats it as a local disk, and only holdfast's systemd generator \
+             prevents a premature mount at boot"
                 .to_owned()
         }
         Harm::HoldsUpLogin => {
@@ -51,7 +51,7 @@ fn sentence(view: &View, name: &BoxName, line: &FstabLine, harm: Harm) -> Option
     };
     let options = line.mended(Some(volume));
     Some(format!(
-        "{name}: /etc/fstab mounts volumes/{volume} on {} {why}; the options it needs are {options}",
+        "{name}: /etc/fstab mounts volumes/{volume} on {} {why}; the options that line needs are {options}",
         line.place
     ))
 }

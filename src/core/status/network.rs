@@ -18,8 +18,8 @@ pub fn lacking(view: &View, name: &BoxName, report: &Report) -> Vec<String> {
             (true, None) => {
                 "if the boxes have new addresses: holdfast readdress BOX=IP BOX=IP ...".to_owned()
             }
-            (true, Some(_)) => format!("write another into nodes/{name}/address"),
-            (false, _) => format!("write another into nodes/{name}/second-address"),
+            (true, Some(_)) => format!("write a new address into nodes/{name}/address"),
+            (false, _) => format!("write a new address into nodes/{name}/second-address"),
         };
         format!("{name}: it does not have its address {ip}: check its network, or {how}")
     };
@@ -35,7 +35,7 @@ pub fn changes_family(view: &View) -> Option<String> {
     let due = &members().find(|member| member.next_address.is_none()).unwrap_or(first).name;
     Some(format!(
         "the boxes change to {family} once every box has an address of that family; keep the old addresses \
-         configured until then; next: echo ADDRESS > nodes/{due}/address"
+         configured until then; to set the next box's address: echo ADDRESS > nodes/{due}/address"
     ))
 }
 

@@ -39,7 +39,8 @@ pub fn lvs(view: &View) -> Vec<Problem> {
                 };
                 let id = &lv.id;
                 let text = format!(
-                    "{name}: LV {path} is {what} (id {id}); if its data is not needed, {first}{remove} there"
+                    "{name}: LV {path} is {what} (id {id}); if its data is not needed, remove it on that \
+                     box: {first}{remove}"
                 );
                 let cause =
                     Cause::OrphanLv { on: name.clone(), id: id.clone(), file: file.map(str::to_owned) };
@@ -61,7 +62,8 @@ fn what_it_is(view: &View, on: &BoxName, lv: &Lv) -> Option<String> {
     let is_known = a.is_meta() || lv.life <= a.lives || a.legs.get(on).is_some_and(|leg| leg.life == lv.life);
     (!is_known && !orders.any(|order| &order.on == on)).then(|| {
         format!(
-            "a copy of volumes/{} that this cluster has no record of, and may be the newest: dd can copy it to a new volume",
+            "a copy of volumes/{} that this cluster has no record of, and may be the newest: to save its \
+             data, dd it to a new volume",
             a.name()
         )
     })

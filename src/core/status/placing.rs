@@ -80,7 +80,9 @@ fn kept(view: &View, volume: &Volume, a: &Assignment, about: &str) -> Option<Str
             )
         }
     };
-    Some(format!("{about}: {what}, and {rule}: to create the copy on another box: {remedy}"))
+    Some(format!(
+        "{about}: {what}, and {rule}; to create the copy on another box, lift that restriction: {remedy}"
+    ))
 }
 
 /// A disk is being emptied, and the place that there was for a copy on it is gone.

@@ -86,13 +86,13 @@ codes! {
     NoCluster = "no-cluster", Critical, "holdfast init --help",
         "This box has not joined a cluster.";
     NoLeader = "no-leader", Critical, "journalctl -u holdfast",
-        "No box accepts requests.";
+        "No box is leader, so changes in /cluster are refused.";
     DaemonDown = "daemon-down", Critical, "systemctl status holdfast",
         "The tree of files in /cluster cannot be read. Only hooks report this.";
     BoxAway = "box-away", Critical, "ssh {name} systemctl status holdfast",
         "A box is unreachable.";
     BoxMaintenance = "box-maintenance", Warning, "cat {path}/duty",
-        "A box is unreachable, and its duty is `away`.";
+        "A box is unreachable, and is marked for maintenance (`away` in its duty file).";
     BoxNotEmpty = "box-not-empty", Warning, "ls {path}/volumes",
         "A box that is being removed still has copies.";
     BoxUnreadable = "box-unreadable", Critical, "ssh {name} journalctl -u holdfast",
@@ -142,7 +142,7 @@ codes! {
     ServiceDown = "service-down", Critical, "cat {path}/serving",
         "A volume's service does not run.";
     ServiceUnready = "service-unready", Warning, "cat {path}/status",
-        "A box with a copy could not take the volume's service over.";
+        "A box with a copy would be unable to run the volume's service after a failover.";
     VolumeDegraded = "volume-degraded", Warning, "cat {path}/status",
         "A volume has fewer UpToDate copies than requested.";
     SingleCopy = "single-copy", Warning, "cat {path}/status",
@@ -170,7 +170,7 @@ codes! {
     QuorumAdvice = "quorum-advice", Advice, "cat status",
         "Another vote for quorum (a third box or a tie-breaker) would make the cluster safer.";
     SystemAdvice = "system-advice", Advice, "cat health",
-        "Check a kernel, clock, address, fstab or lvm.conf.";
+        "Check a box's kernel, clock, address, fstab or lvm.conf.";
     CapacityAdvice = "capacity-advice", Advice, "grep . nodes/*/pools/*/free",
         "A pool is filling up.";
     ServiceAdvice = "service-advice", Advice, "cat health",

@@ -139,7 +139,8 @@ pub(super) fn problems(view: &View, volume: &Volume) -> Vec<Problem> {
     for leg in Replica::copies(&view.world(), a).filter(|_| volume.wanted_service().is_some()) {
         let unit = leg.unit().filter(|_| serving.on.as_deref() != Some(leg.on.as_str()));
         let stuck = unit.filter(|unit| unit.phase == Phase::Stopping).and_then(|unit| unit.why.as_ref());
-        let why = stuck.map(|why| format!("is still stopping it: {why}")).or_else(|| unit?.lacks.clone());
+        let why =
+            stuck.map(|why| format!("is still stopping the service: {why}")).or_else(|| unit?.lacks.clone());
         all.extend(why.map(|why| {
             Code::ServiceUnready
                 .at(&about, format!("{about}: its service cannot fail over to {}, which {why}", leg.on))
@@ -152,10 +153,13 @@ pub(super) fn problems(view: &View, volume: &Volume) -> Vec<Problem> {
 fn remedy(view: &View, a: &Assignment, about: &str) -> String {
     let remedy = obstacles(view, a).into_iter().find_map(|(on, why)| match why {
         Obstacle::Unguarded(other) => Some(format!(
-            "; if {other} is off and has no newer data, write `none` and then `{on}` into {about}/serve-on"
+            "; if {other} is off and has no newer data, force a start: write `none` and then `{on}` into \
+             {about}/serve-on"
         )),
         Obstacle::Newer(other) => Some(format!("; bring {other} back")),
-        Obstacle::InUse(_) => Some("; if this persists, close it there".to_owned()),
+        Obstacle::InUse(_) => {
+            Some("; if this persists, unmount or close the volume on the box that uses it".to_owned())
+        }
         _ => None,
     });
     remedy.unwrap_or_default()
@@ -171,7 +175,7 @@ pub(super) fn advice(view: &View, volume: &Volume) -> Option<Problem> {
             format!("failed to start on {on}: {why}; fix that, then echo auto > {about}/serve-on")
         }
         _ if view.intent.replicas_of(volume) < 2 => {
-            format!("cannot fail over with one copy: echo 2 > {about}/replicas")
+            format!("cannot fail over with one copy: echo 2 > {about}/replicas to add a second")
         }
         _ if view.intent.members.len() < 3 => {
             "can only be moved manually: automatic failover needs a third box".to_owned()
@@ -182,7 +186,10 @@ pub(super) fn advice(view: &View, volume: &Volume) -> Option<Problem> {
             .all()
             .any(|(option, value)| option.name == "protocol" && value != "C") =>
         {
-            format!("can lose writes in a failover: write protocol=C into {about}/options")
+            format!(
+                "can lose writes in a failover: write protocol=C into {about}/options to make replication \
+                 synchronous"
+            )
         }
         _ => return None,
     };

@@ -49,7 +49,8 @@ fn renamed(view: &View, name: &BoxName, setup: &Setup) -> Option<String> {
             .map(|host| format!(", or to rename the box instead: mv nodes/{name} nodes/{host}"))
             .unwrap_or_default();
         format!(
-            "{name}: its host name is {} now: hostnamectl set-hostname {name} there{or}",
+            "{name}: its host name is {} now, which differs from its name in the cluster; to change it \
+             back, run hostnamectl set-hostname {name} there{or}",
             quote(&setup.host_name)
         )
     })
@@ -65,8 +66,8 @@ fn clashes(view: &View, name: &BoxName, setup: &Setup) -> Vec<String> {
     here.map(|(a, what)| {
         let anew = if a.born { "" } else { ", or rmdir the volume and recreate it" };
         format!(
-            "{name}: something else there has the {what} that {} needs: find it (drbdadm dump, drbdsetup \
-             show, ss -ltnp) and change it{anew}",
+            "{name}: something else there has the {what} that {} needs: find the other DRBD resource or \
+             program (drbdadm dump, drbdsetup show, ss -ltnp) and reconfigure it{anew}",
             a.name()
         )
     })
@@ -82,9 +83,9 @@ fn kernel(view: &View, name: &BoxName, setup: &Setup) -> Option<String> {
         Some(generation) => format!("DRBD {generation}, but {now} is running"),
     };
     let how = if now.is_9() {
-        format!("install its headers, then dkms autoinstall -k {release}")
+        format!("install that kernel's headers, then build DRBD with dkms autoinstall -k {release}")
     } else {
-        format!("see modinfo -k {release} drbd")
+        format!("check the module with modinfo -k {release} drbd")
     };
     let when =
         if view.alive.contains(name) { "before it reboots" } else { "if that is why the box is unreachable" };
@@ -97,7 +98,7 @@ fn faulty_drbd(view: &View) -> Option<String> {
     })?;
     Some(format!(
         "{name} runs DRBD {drbd}, which can mistake a stale copy for UpToDate in volumes with three copies \
-         or more: install 9.2.19, or 9.3.3 or newer, on each box that has it"
+         or more: install 9.2.19, or 9.3.3 or newer, on each box that runs this version"
     ))
 }
 
@@ -105,7 +106,8 @@ fn guests(name: &BoxName, setup: &Setup) -> Option<String> {
     setup.lvm_sees_guests.then(|| {
         format!(
             "{name}: its LVM can activate volume groups that guests create inside volumes, which keeps \
-             those volumes open: put \"r|^/dev/drbd|\" first into global_filter in /etc/lvm/lvm.conf there"
+             those volumes open: put \"r|^/dev/drbd|\" first into global_filter in /etc/lvm/lvm.conf on \
+             that box"
         )
     })
 }
@@ -116,8 +118,8 @@ fn clocks(view: &View) -> Option<String> {
     let apart_s = Some(late_s - early_s).filter(|apart_s| *apart_s > CLOCKS_APART_S)?;
     let unit_s = [86_400, 3_600].into_iter().find(|unit_s| apart_s >= 2 * unit_s).unwrap_or(60);
     Some(format!(
-        "the clock of {late} is about {} ahead of that of {early}: volumes are not affected, but the times \
-         in errors and trash are wrong; see timedatectl on both",
+        "the clock of {late} is about {} ahead of that of {early}: volumes are not affected, but the \
+         timestamps in /cluster/errors and /cluster/trash are wrong; see timedatectl on both",
         span_text(apart_s - apart_s % unit_s)
     ))
 }
@@ -129,7 +131,8 @@ fn large_packets(view: &View) -> Option<String> {
     let away = view.intent.members.values().find(|member| !view.alive.contains(&member.name))?;
     let headers = if away.address.is_ipv4() { 28 } else { 48 };
     Some(format!(
-        "{} has an MTU of {mtu}: if {} answers ping, but not ping -M do -s {} {}, the network drops large packets",
+        "{} has an MTU of {mtu}: if {} answers ping, but not ping -M do -s {} {}, the network drops large \
+         packets, which makes that box appear offline",
         me.name,
         away.name,
         mtu.saturating_sub(headers),

@@ -51,7 +51,7 @@ fn lasts(on: &BoxName, report: &Report, pool: &Pool, vg: &Vg) -> (Size, Option<u
 
 /// Thin pools that are full or nearly so, and snapshots that belong to nothing.
 pub fn problems(view: &View) -> Vec<Problem> {
-    const REMEDY: &str = "add a disk there, remove snapshots, or run fstrim in its volumes";
+    const REMEDY: &str = "add a disk there, remove snapshots, or run fstrim in the pool's volumes";
     let line = |(on, report, pool, vg): (&BoxName, &Report, &Pool, &Vg)| {
         let (name, (data, meta)) = (&pool.name, fullness(vg)?);
         let path = format!("nodes/{on}/pools/{name}");
@@ -59,8 +59,8 @@ pub fn problems(view: &View) -> Vec<Problem> {
             return Some(Code::PoolFull.at(
                 path,
                 format!(
-                    "{on}: pool {name} is full, so writes to its copies fail: add a disk there, or remove \
-                 snapshots"
+                    "{on}: pool {name} is full, so writes to the copies in it fail: add a disk there, or \
+                     remove snapshots"
                 ),
             ));
         }
@@ -71,7 +71,10 @@ pub fn problems(view: &View) -> Vec<Problem> {
             false => format!("pool {name} is {data}% full, {} can still be written{days}", left.about()),
         };
         (pool.warn_percent != Some(0) && is_crowded(pool, vg)).then(|| {
-            Code::PoolNearlyFull.at(path, format!("{on}: {what}: {REMEDY}; pools/{name}/warn sets the limit"))
+            Code::PoolNearlyFull.at(
+                path,
+                format!("{on}: {what}: {REMEDY}; pools/{name}/warn sets the threshold for this warning"),
+            )
         })
     };
     parts(view).filter_map(line).chain(orphans(view)).collect()
@@ -128,8 +131,8 @@ fn missed(view: &View, volume: &Volume) -> Option<String> {
             "the last attempt failed, and will be retried".to_owned()
         }
         None => format!(
-            "it is queued behind other volumes of its pool; if this persists, write a longer interval into \
-             groups/{}/snapshot-every",
+            "its snapshot is queued behind those of other volumes in the pool; if this persists, write a \
+             longer interval into groups/{}/snapshot-every",
             volume.group
         ),
     };
@@ -146,7 +149,11 @@ fn left_behind(view: &View) -> impl Iterator<Item = String> {
     };
     view.intent.volumes.values().filter_map(move |volume| {
         let (name, old) = (&volume.name, &view.intent.snapshots_of(volume).find(is_old)?.name);
-        Some(format!("volumes/{name}: snapshot {old} in a thick pool is over a day old, slows writes, and blocks growth, moves and the next snapshot: rmdir volumes/{name}/snapshots/{old}"))
+        Some(format!(
+            "volumes/{name}: snapshot {old} in a thick pool is over a day old; it slows writes, and blocks \
+             growing, moving and snapshotting the volume; to remove it: rmdir \
+             volumes/{name}/snapshots/{old}"
+        ))
     })
 }
 
@@ -191,7 +198,8 @@ fn orphans(view: &View) -> Vec<Problem> {
 pub fn stayed(volume: &Volume) -> Option<String> {
     let Some(Back::Failed(why)) = volume.back.as_deref() else { return None };
     Some(format!(
-        "{STAYED}{}; write its `from` file again to retry, or write none there to cancel",
+        "{STAYED}{}; write the snapshot's name into the volume's `from` file to retry the rollback, or \
+         none to cancel it",
         one_line(why)
     ))
 }
@@ -230,8 +238,8 @@ pub fn of_volume(view: &View, volume: &Volume) -> Vec<Problem> {
         .filter(|pool| is_scheduled && view.intent.is_deployed(volume) && !view.intent.is_thin(pool));
     let thick = thick.map(|pool| {
         format!(
-            "it gets no snapshots from its group's schedule, since pool {pool} is thick: move it to a thin \
-         pool or to another group"
+            "it gets no snapshots from its group's schedule, since pool {pool} is thick: move the volume \
+             to a thin pool or to another group"
         )
     });
     let missed = thick.or_else(|| missed(view, volume).filter(|_| is_scheduled));
@@ -240,8 +248,8 @@ pub fn of_volume(view: &View, volume: &Volume) -> Vec<Problem> {
     let orphan = view.intent.assignments.get(&volume.id).filter(is_lost).map(|_| {
         let remove = advised(view, Wish::RemoveVolume(name.clone()), format!("rmdir volumes/{name}"));
         format!(
-            "the snapshot that it is being cloned from is lost: write another into volumes/{name}/from, or \
-             remove the volume: {remove}"
+            "the snapshot that it is being cloned from is lost: write another VOLUME@SNAPSHOT into \
+             volumes/{name}/from, or remove the volume: {remove}"
         )
     });
     let failed = view.intent.snapshots_of(volume).map(|snapshot| (Code::SnapshotFailed, line(snapshot)));

@@ -127,9 +127,10 @@ pub fn volume_state(view: &View, volume: &Volume) -> State {
         }
         None if volume.size.is_none() => State::Unsized,
         None => match volume.live_clone.as_ref().map(|clone| &clone.failure) {
-            Some(Some(why)) => {
-                State::Failed(format!("{why}; write its `from` file again, or rmdir volumes/{}", volume.name))
-            }
+            Some(Some(why)) => State::Failed(format!(
+                "{why}; write its `from` file again to retry the clone, or rmdir volumes/{}",
+                volume.name
+            )),
             None if volume.undeployed => State::Undeployed,
             Some(None) | None => State::Creating,
         },

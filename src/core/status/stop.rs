@@ -95,7 +95,8 @@ fn costs(view: &View, leg: &Replica<'_>) -> Vec<String> {
     }
     if a.is_meta() && view.leader.as_ref() == Some(name) && !a.elects(&view.intent.members, drbd) {
         line(format!(
-            "{name} leads, and no other box takes over automatically: echo BOX > preferred-leader first"
+            "{name} leads, and no other box takes over automatically: echo BOX > preferred-leader first, \
+             to make another box the leader"
         ));
     }
     lines

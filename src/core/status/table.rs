@@ -59,7 +59,7 @@ pub fn status(view: &View) -> String {
         lines.extend(columns(&volumes(view)));
         let clients = view.intent.volumes.values().any(|volume| !volume.clients.is_empty());
         let client = if clients { "   [box] client" } else { "" };
-        lines.push(format!("* in use there   (box) tie-breaker{client}"));
+        lines.push(format!("* in use on that box   (box) tie-breaker{client}"));
     }
     let service =
         |volume: &Volume| serving(view, volume).map(|it| vec![volume.name.to_string(), it.to_string()]);
@@ -224,7 +224,7 @@ fn votes(view: &View, assignment: &Assignment) -> Option<String> {
     }
     let good = Replica::copies(&view.world(), assignment).filter(Replica::is_up_to_date).count();
     let spare = match failures_to_lose_quorum(view, assignment)? {
-        0 => "which is not a majority now".to_owned(),
+        0 => "but too few are reachable for a majority".to_owned(),
         1 => "none can be lost now".to_owned(),
         n if (1..n).contains(&good) => {
             format!("any {} can be lost now, but not the last UpToDate copy", n - 1)

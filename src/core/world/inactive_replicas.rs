@@ -15,7 +15,10 @@ impl Replica<'_> {
             let hears =
                 |by: &&BoxName| self.world.current(by).is_some_and(|report| report.hears.contains(on));
             let by = self.world.alive.iter().find(hears)?;
-            return Some(format!("{on} is running, and {by} can reach it: repair the network"));
+            return Some(format!(
+                "{on} is running, and {by} can reach it, but its status reports do not arrive: repair the \
+                 network"
+            ));
         };
         if disk.is_some_and(|disk| !matches!(disk, DiskState::Diskless | DiskState::Failed)) {
             return None;
@@ -28,7 +31,7 @@ impl Replica<'_> {
         }
         let (lv, _) = self.lv().filter(|(lv, _)| !lv.fresh && self.has_disk())?;
         if report.drbd_version.is_none() {
-            return Some(format!("the DRBD module is not loaded on {on}: `modprobe drbd` there"));
+            return Some(format!("the DRBD module is not loaded on {on}: run `modprobe drbd` there"));
         }
         if !lv.active {
             let path = format!("{}/{}", self.world.intent.vg_name(self.leg.pool.as_ref()?), lv.name);

@@ -20,7 +20,8 @@ use crate::core::model::{
 };
 
 /// The note that says that nothing of it is real: no problem, so it is not counted as one.
-pub const SANDBOX: &str = "sandbox: simulated boxes in one process; `device` points to nothing";
+pub const SANDBOX: &str =
+    "sandbox: simulated boxes in one process; a volume's `device` link points to nothing";
 
 /// Everything a read may look at. Cheap to clone: the parts are shared.
 #[derive(Clone, Debug, Default, PartialEq)]

@@ -283,7 +283,10 @@ pub fn one(device: &str, ident: &DiskIdent) -> Result<Record, StepError> {
     let gone = || StepError { class: StepClass::Gone, text: format!("there is no disk {device} any more") };
     let record = records.iter().find(|record| record.device == device).ok_or_else(gone)?;
     if record.ident() != *ident {
-        return Err(refused(format!("{device} is now the disk {}, not {ident}", record.ident())));
+        return Err(refused(format!(
+            "{device} is now the disk {}, not the expected disk {ident}",
+            record.ident()
+        )));
     }
     if let Some(twin) = records.iter().find(|other| other.ident() == *ident && other.device != device) {
         return Err(refused(format!("{device} and {} both report the identity {ident}", twin.device)));

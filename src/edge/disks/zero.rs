@@ -66,7 +66,7 @@ pub fn cheaply(device: &Path) -> io::Result<bool> {
     let zero = samples_are_zero(&mut file, size_bytes)?;
     if !zero {
         log::warn!(
-            "{}: the disk reported that it zeroed this range, but it does not read as zeroes",
+            "{}: the disk reported that it zeroed this device, but sample reads still return data",
             device.display()
         );
         wipe(&mut file, size_bytes)?;

@@ -36,7 +36,10 @@ impl Drbd {
             sleep(LOOK_PAUSE);
         }
         for minor in negotiating(&self.needed_each(resource)?) {
-            log::warn!("{resource}: DRBD missed a peer's reply while attaching the disk: detached again");
+            log::warn!(
+                "{resource}: DRBD missed a peer's reply while attaching the disk: detaching the disk to \
+                 retry"
+            );
             // The attach that waits cannot be killed, and keeps its lock. It touches the disk no more.
             if let Err(error) = fs::remove_file(format!("{LOCK}{minor}"))
                 && error.kind() != ErrorKind::NotFound
@@ -63,11 +66,14 @@ impl Drbd {
         let half_made = found.peers.iter().filter(|(_, peer)| peer.is_half_made() && self.is_9());
         let half_made: Vec<String> = half_made.map(|(id, _)| id.to_string()).collect();
         for node_id in &half_made {
-            log::warn!("{resource}: DRBD missed the state of peer {node_id}'s disk: reconnected");
+            log::warn!(
+                "{resource}: DRBD missed the state of peer {node_id}'s disk: reconnecting to that peer"
+            );
             // Refused while a Primary needs that vote. It may have another once `adjust` has opened the links.
             if let Err(error) = call(&self.drbdsetup().args(["disconnect", resource, node_id])) {
                 log::info!(
-                    "{resource} keeps that peer connection for now, because disconnecting failed: {error}"
+                    "{resource} keeps its half-established peer connection for now, because disconnecting \
+                     failed: {error}"
                 );
             }
         }
@@ -84,7 +90,10 @@ impl Drbd {
             }
             sleep(LOOK_PAUSE);
         }
-        log::warn!("{resource}: DRBD on peer {node_id} missed a reply while attaching its disk: reconnected");
+        log::warn!(
+            "{resource}: DRBD on peer {node_id} missed a reply while attaching its disk: reconnecting to \
+             that peer"
+        );
         // Whatever comes between: the kernel has not what the file says before it is adjusted.
         self.unadjust(resource)?;
         call(&self.drbdsetup().args(["resource-options", resource, "--on-no-quorum=suspend-io"]))?;

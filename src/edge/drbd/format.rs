@@ -60,7 +60,8 @@ fn format(programs: &Programs, device: &str, filesystem: &Filesystem) -> Result<
         *name == "xfs" && head.starts_with(b"XFSB") && head.get(XFS_IN_PROGRESS) == Some(&1);
     let kept = |what: &str| {
         Err(refused(format!(
-            "{device} has {what}, so mkfs was not run: write none into the volume's filesystem file"
+            "{device} has {what}, so mkfs was not run: to keep that data, write none into the volume's \
+             filesystem file"
         )))
     };
     match blkid::probe(programs, device) {

@@ -121,7 +121,7 @@ impl Holds {
         let ended = self
             .holders()
             .get(round)
-            .map_or(Ok("no I/O is suspended".to_owned()), |holder| holder.said.try_recv());
+            .map_or(Ok("no I/O is suspended for this snapshot".to_owned()), |holder| holder.said.try_recv());
         ended
             .map_or_else(|_| each(items, act), |why| Err(refused(why)))
             .inspect_err(|_| drop(self.holders().remove(round)))
@@ -131,7 +131,7 @@ impl Holds {
     pub fn let_go(&self, round: &Round, all_taken: bool) -> Result<(), StepError> {
         let holder = self.holders().remove(round);
         let Some(mut holder) = holder.filter(|_| all_taken) else {
-            return if all_taken { Err(refused("no I/O is suspended")) } else { Ok(()) };
+            return if all_taken { Err(refused("no I/O is suspended for this snapshot")) } else { Ok(()) };
         };
         // If it is gone, it has said why.
         drop(holder.order.write_all(b"\n"));
@@ -206,8 +206,13 @@ pub fn hold(
     let mut note = look()?;
     (&*file).write_all(&serde_json::to_vec(&note)?)?;
     fs::rename(&new, &path)?;
-    let late =
-        || format!("it took longer than {} s, so I/O was resumed; see snapshot-pause", limit.as_secs());
+    let late = || {
+        format!(
+            "it took longer than {} s to take the snapshot, so I/O was resumed; /cluster/snapshot-pause \
+             sets this limit",
+            limit.as_secs()
+        )
+    };
     let suspended = each(&mut note, |one| drbd.suspend(one, until).inspect_err(|_| drop(drbd.release(one))));
     let outcome =
         suspended.map_err(|error| if Instant::now() < until { error.text } else { late() }).and_then(|()| {
@@ -276,7 +281,9 @@ impl Drbd {
         loop {
             match self.look(name) {
                 Ok(found) if !found.as_ref().is_some_and(|found| found.is_frozen_by("user")) => {
-                    outcome = Err(refused(format!("something else has resumed the I/O of {name}")));
+                    outcome = Err(refused(format!(
+                        "something else has resumed the I/O of {name} before the snapshot was complete"
+                    )));
                     if found.is_some() && self.freezes_by_itself() == Some(true) {
                         break;
                     }
@@ -284,7 +291,9 @@ impl Drbd {
                 }
                 Ok(Some(found)) if !found.is_frozen_by("fencing") => break,
                 Err(_) if self.is_9() => break,
-                Ok(_) | Err(_) => outcome = Err(refused(format!("{name} lost its link"))),
+                Ok(_) | Err(_) => {
+                    outcome = Err(refused(format!("{name} lost its link to a DRBD peer during the snapshot")))
+                }
             }
             sleep(FENCED_EVERY);
         }

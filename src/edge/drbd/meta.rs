@@ -58,12 +58,14 @@ pub enum MetaError {
     )]
     Empty,
     /// What it has could not be found out.
-    #[error("what the meta resource (holdfast-meta, the cluster store) holds is unknown: {0}")]
+    #[error(
+        "what the meta resource (holdfast-meta, the cluster store) contains could not be determined: {0}"
+    )]
     Unsure(String),
     /// It cannot be given back yet.
     #[error(
-        "the meta resource (holdfast-meta, the cluster store) is frozen: it is released when its I/O \
-         resumes or fails"
+        "the meta resource (holdfast-meta, the cluster store) is frozen: this box can demote it only when \
+         its I/O resumes or fails"
     )]
     Frozen,
     /// mkfs failed.
@@ -117,7 +119,10 @@ impl Meta {
             Opinion::Clean => self.make(&device)?,
         }
         let folder = fs::DirBuilder::new().recursive(true).mode(0o700).create(&self.place);
-        folder.map_err(|cause| MetaError::System { what: "making the mount point", cause })?;
+        folder.map_err(|cause| MetaError::System {
+            what: "making the mount point for the cluster store",
+            cause,
+        })?;
         let flags = MsFlags::MS_NOATIME | MsFlags::MS_NODEV | MsFlags::MS_NOSUID | MsFlags::MS_NOEXEC;
         // After an error nothing more may be acknowledged: read-only makes the next write say so.
         let options = Some("errors=remount-ro");

@@ -22,7 +22,10 @@ impl Drbd {
             // back.
             let cut = self.drbdsetup().args(["disconnect", resource, &node_id.to_string()]);
             if let Err(error) = call(&cut) {
-                log::info!("{resource} keeps an obsolete network path: {error}");
+                log::info!(
+                    "{resource} keeps an obsolete network path, because disconnecting the peer failed: \
+                     {error}"
+                );
             }
         }
         Ok(())

@@ -62,7 +62,10 @@ impl Drbd {
             }
             // A full /run keeps no volume down.
             if let Err(error) = self.note_strict(resource, &text) {
-                log::warn!("{resource} comes up with its default quorum setting: {error}");
+                log::warn!(
+                    "{resource} comes up with its default quorum setting, because the stricter one could \
+                     not be saved: {error}"
+                );
             }
             return Ok(());
         };

@@ -49,8 +49,12 @@ impl Drbd {
         let in_file = res_file::pins(text).remove(&device_nr);
         let fits = pin <= in_file && pin.is_some() == in_file.is_some();
         let minor = ResFile(text).minors().remove(&device_nr).filter(|_| fits);
-        let minor = minor
-            .ok_or_else(|| refused(format!("{resource}.res has a different size for device {device_nr}")))?;
+        let minor = minor.ok_or_else(|| {
+            refused(format!(
+                "{resource}.res has a size for device {device_nr} that does not match the requested size, \
+                 so the device is not resized"
+            ))
+        })?;
         let is_small = || pin.zip(device_size(minor)).is_some_and(|(pin, now)| now < pin);
         if pin.is_some() && !is_small() {
             return Ok(());

@@ -37,7 +37,8 @@ impl Drbd {
         // Somebody may have opened it since that was decided.
         if found.peers.values().any(|peer| peer.role == Role::Primary) {
             return Err(refused(format!(
-                "{resource} is used on another box, and the repair would change its data"
+                "{resource} is used on another box, and resyncing from this copy would change the data in \
+                 use there"
             )));
         }
         if !self.is_9() {
@@ -72,7 +73,10 @@ impl Drbd {
     /// generation, and sends only the marked blocks when it reconnects.
     fn reconnect_as_newer(&self, resource: &str, found: &Resource) -> Result<(), StepError> {
         if !fence::has_met(found) {
-            return Err(refused(format!("the copies of {resource} are not connected and UpToDate")));
+            return Err(refused(format!(
+                "the copies of {resource} are not connected and UpToDate, so their out-of-sync blocks \
+                 cannot be repaired now"
+            )));
         }
         self.promote(resource)?;
         let tell = |verb| call(&self.drbdadm(resource).args([verb, resource]));

@@ -53,7 +53,10 @@ pub(super) fn note_unknown(view: &mut Arc<View>, gids: &Gids) {
     const BEGINS: &str = "operators: ";
     let unknown = gids.iter().filter(|(_, gid)| gid.is_none());
     let lines = unknown.map(|(name, _)| {
-        format!("{BEGINS}this box knows no Unix group {name}: addgroup {name}, or name another")
+        format!(
+            "{BEGINS}this box knows no Unix group {name}: create it with addgroup {name}, or write another \
+             group into the `operators` file"
+        )
     });
     let notes: Vec<_> =
         view.notes.iter().filter(|note| !note.starts_with(BEGINS)).cloned().chain(lines).collect();

@@ -143,7 +143,11 @@ impl Lvm {
             return Err(refused(format!("the volume group {group} is missing disks: left unchanged")));
         }
         if let Some(lv) = found.lvs.iter().find(|lv| lv.open) {
-            let text = format!("LV {group}/{} is open, and its path would change: close it first", lv.name);
+            let text = format!(
+                "LV {group}/{} is open, and renaming its volume group would change its path: close the LV \
+                 first",
+                lv.name
+            );
             return Err(StepError { class: StepClass::Busy, text });
         }
         check()?;
@@ -220,7 +224,10 @@ impl Lvm {
         self.on_group(pool, |vg| {
             check()?;
             if vg.pvs.iter().any(|pv| pv.device == device && pv.used_bytes > 0) {
-                return Err(refused(format!("{device} is not empty: it stays in {}", vg.name)));
+                return Err(refused(format!(
+                    "{device} is not empty: it stays in the volume group {}",
+                    vg.name
+                )));
             }
             match &vg.pvs[..] {
                 [only] if only.device == device => self.lvm("vgremove").arg(&vg.name).run()?,

@@ -85,7 +85,9 @@ fn find_snapshot<'v>(vg: &'v report::Vg, lv: &SnapRef) -> Result<&'v report::Lv,
     let (name, tag) = (format!("{}/{}", vg.name, lv.name), format!("{ROUND}{}", lv.round));
     match vg.lvs.iter().find(|found| found.name == lv.name) {
         Some(found) if found.tags.contains(&tag) => Ok(found),
-        Some(_) => Err(refused(format!("LV {name} has no tag {tag}: left unchanged"))),
+        Some(_) => Err(refused(format!(
+            "LV {name} has no tag {tag}, so it is not the expected snapshot: left unchanged"
+        ))),
         None => Err(StepError { class: StepClass::Gone, text: format!("there is no LV {name}") }),
     }
 }

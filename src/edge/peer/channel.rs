@@ -171,7 +171,7 @@ impl Handshake {
             .into_iter()
             .find(|kind| kind.byte() == byte[0])
             .map(Some)
-            .ok_or_else(|| self.bad_frame("it does not speak this protocol"))
+            .ok_or_else(|| self.bad_frame("it does not speak holdfast's protocol"))
     }
 
     /// The connecting side: proves itself to the owner of `server_key` and to nobody else, and tells it

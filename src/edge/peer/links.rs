@@ -307,7 +307,7 @@ impl Shared {
                 return Err(PeerError::RefusedHere { name: name.to_owned(), address: channel.address, why });
             }
             let Some(old) = state.links.get_mut(name) else { break };
-            old.cut("a new connection replaces it");
+            old.cut("a new connection replaces the old one");
             state = self.changed.wait(state).unwrap_or_else(PoisonError::into_inner);
         }
         state.last_id += 1;

@@ -135,7 +135,7 @@ pub enum PeerError {
     TooSlow { address: SocketAddr },
     #[error("{address} sent invalid data: {what}")]
     BadFrame { address: SocketAddr, what: &'static str },
-    #[error("{address} does not have the same secret, or belongs to another cluster or version")]
+    #[error("{address} does not have the same secret as this box, or belongs to another cluster or version")]
     NotOurs { address: SocketAddr },
     #[error("{address} is not the expected box: its key is different")]
     WrongKey { address: SocketAddr },

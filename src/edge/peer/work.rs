@@ -167,7 +167,7 @@ pub(super) fn accept_all(shared: &Arc<Shared>, listener: &TcpListener) {
             }
             Err(why) => {
                 shared.tell(PeerEvent::Refused(format!(
-                    "{address} and further connections are refused: {why}"
+                    "{address} and further incoming connections are refused: {why}"
                 )));
             }
         }

@@ -208,7 +208,7 @@ impl Recorder {
         if let Err(TrySendError::Full(_)) = queue.try_send(item)
             && !self.dropped.swap(true, Ordering::Relaxed)
         {
-            log::warn!("the recording has gaps: writing to its directory is too slow");
+            log::warn!("the recording has gaps: writing to the --record directory is too slow");
         }
     }
 }

@@ -140,7 +140,11 @@ pub(super) fn make_room(dir: &Path, mut free_bytes: u64) -> Result<(), StoreErro
     for (_, path) in broken_copies(dir)? {
         let bytes = fs::metadata(path.join(DB)).map_or(0, |data| data.len());
         if bytes > free_bytes {
-            log::warn!("{} is removed to free space for the store", path.display());
+            log::warn!(
+                "{} is removed to free space for the store in use; it held an old store that had been \
+                 moved aside",
+                path.display()
+            );
             remove_dir(&path)?;
             free_bytes += bytes;
         }

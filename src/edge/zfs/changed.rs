@@ -46,7 +46,9 @@ impl Zfs {
             parse(BufReader::new(said).lines().map_while(Result::ok))
         });
         let ended = [send.wait(), dump.wait()].iter().all(|end| end.as_ref().is_ok_and(|end| end.success()));
-        ranges.filter(|_| ended).ok_or_else(|| "zfs send cannot tell what has changed".to_owned())
+        ranges
+            .filter(|_| ended)
+            .ok_or_else(|| "zfs send cannot list the snapshot's changed blocks".to_owned())
     }
 }
 

@@ -144,7 +144,7 @@ impl Zfs {
             // LVM would make no volume group of that name.
             drop(fs::remove_dir_all(lv::lv_path(pool, "")));
         } else {
-            return Err(refused(format!("{device} is not empty: it stays in {zpool}")));
+            return Err(refused(format!("{device} is not empty: it stays in the zpool {zpool}")));
         }
         check()?;
         let wipe = self.programs.cmd(Tool::Wipefs, DEADLINE).args(["-a", device]);

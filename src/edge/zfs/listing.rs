@@ -122,8 +122,8 @@ impl Listing {
             let dataset = Dataset { path: path.to_owned(), used, size, deferred: deferred == "on", tags };
             if let Some(name) = dataset.name().filter(|name| !names.insert((*name).to_owned())) {
                 return Err(format!(
-                    "two datasets of {zpool} are tagged as {name} (zfs receive?): zfs inherit {PROPERTY} \
-                     {path}"
+                    "two datasets of {zpool} are tagged as {name}, perhaps after a zfs receive; untag the \
+                     duplicate, for example: zfs inherit {PROPERTY} {path}"
                 ));
             }
             all.push(dataset);

@@ -63,7 +63,7 @@ impl Lacks {
 fn missing_software(config: &Config, network: &Network) -> Option<String> {
     let has_unit = |dir: &&str| Path::new(dir).join("systemd/system/holdfast-serve@.service").is_file();
     if !Path::new("/run/systemd/system").is_dir() {
-        Some("lacks systemd, which runs services: boot with it".to_owned())
+        Some("lacks systemd, which runs services: boot that box with systemd".to_owned())
     } else if !["/etc", "/run", "/usr/local/lib", "/usr/lib", "/lib"].iter().any(has_unit) {
         Some("lacks the unit holdfast-serve@.service: install holdfast's package".to_owned())
     } else if let Some(module) = network.missing_module() {
@@ -104,7 +104,10 @@ impl Observer {
                 && let Err(error) = inotify.add_watch(&entry.path(), AddWatchFlags::IN_MOVED_TO)
                 && error != nix::Error::ENOENT
             {
-                log::warn!("changes in {} are noticed late: {error}", entry.path().display());
+                log::warn!(
+                    "changes in {} will be noticed late, since inotify cannot watch that directory: {error}",
+                    entry.path().display()
+                );
             }
             let resource = entry.file_name().to_string_lossy().into_owned();
             units.insert(resource.clone(), self.unit(&resource)?);
@@ -169,7 +172,13 @@ impl Observer {
             let events = Arc::clone(&inotify);
             self.repeat(move |_| events.read_events().is_ok()).map(|()| inotify)
         };
-        start().inspect_err(|error| log::warn!("changes of services are noticed late: {error}")).ok()
+        start()
+            .inspect_err(|error| {
+                log::warn!(
+                    "changes of service state will be noticed late, since the watcher did not start: {error}"
+                )
+            })
+            .ok()
     }
 
     /// Starts a thread for the rest of the process's life. `wait` blocks, and says whether to look.

@@ -88,7 +88,9 @@ impl Layout {
                 Entry::Switch => write(path, "1"),
                 Entry::Link(to) => symlink(to, path),
             };
-            done.map_err(|error| format!("the kernel refused {}: {error}; see dmesg", path.display()))
+            done.map_err(|error| {
+                format!("the kernel refused to set up {}: {error}; see dmesg", path.display())
+            })
         })
     }
 
@@ -100,7 +102,7 @@ impl Layout {
             Entry::SharedDir | Entry::Value(_) => false,
         });
         gone.map_or(Ok(()), |(path, _)| {
-            Err(format!("another program removed or disabled {}", path.display()))
+            Err(format!("another program removed or disabled {}, which the export needs", path.display()))
         })
     }
 

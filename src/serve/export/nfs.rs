@@ -58,8 +58,8 @@ pub fn lacks() -> Option<String> {
     // Ganesha opens an IPv6 socket if the kernel has them, but resolves Bind_Addr with AI_ADDRCONFIG.
     let addresses = fs::read_to_string("/proc/net/if_inet6").ok()?;
     addresses.lines().all(|line| line.starts_with(&format!("{:032x}", 1))).then(|| {
-        "lacks an IPv6 address, without which Ganesha listens on all addresses: enable link-local IPv6 on one \
-         interface, or boot with ipv6.disable=1"
+        "lacks an IPv6 address, which the NFS server Ganesha needs to listen on the export's address only: \
+         enable link-local IPv6 on one interface, or boot with ipv6.disable=1"
             .to_owned()
     })
 }
@@ -113,7 +113,10 @@ fn bind(volume: &Path, view: &Path) -> std::io::Result<()> {
 fn spawn(run_dir: &Path) -> Result<(Child, PipeReader), String> {
     let program = run::find(PROGRAM).ok_or_else(|| format!("{PROGRAM} is not installed"))?;
     // Clients resend unsynced writes only if the epoch has changed. Its default, the time in seconds, can repeat.
-    let epoch = (getrandom::u32().map_err(|error| format!("no random number: {error}"))? >> 1).to_string();
+    let epoch = (getrandom::u32()
+        .map_err(|error| format!("no random number is available to start the NFS server: {error}"))?
+        >> 1)
+        .to_string();
     let [program, conf, pid] =
         [program, run_dir.join(CONF_FILE), run_dir.join(PID_FILE)].map(|path| path.display().to_string());
     let command = [&program, "-F", "-L", "STDERR", "-f", &conf, "-p", &pid, "-E", &epoch];
@@ -148,7 +151,9 @@ pub fn stop(run_dir: &Path) -> Result<(), String> {
     let (view, begin) = (run_dir.join(VIEW), Instant::now());
     loop {
         let why = match kill_server(run_dir)? {
-            Some(pid) => format!("{PROGRAM} (pid {pid}) still waits for I/O"),
+            Some(pid) => {
+                format!("{PROGRAM} (pid {pid}) still waits for I/O, so it has not exited after SIGKILL")
+            }
             None => match umount(&view) {
                 Ok(()) | Err(Errno::EINVAL | Errno::ENOENT) => break,
                 Err(errno) => format!("cannot unmount {}: {}", view.display(), errno.desc()),

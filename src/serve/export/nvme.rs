@@ -75,7 +75,8 @@ impl Subsystem {
         for namespace in &self.namespaces {
             if let Err(error) = configfs::write(&namespace.join("revalidate_size"), "1") {
                 log::warn!(
-                    "cannot announce the size of {}: {error}; run nvme ns-rescan on clients",
+                    "cannot announce the size of {}: {error}; run nvme ns-rescan on clients so that they \
+                     see the new size",
                     namespace.display()
                 );
             }
@@ -118,7 +119,9 @@ fn reserve_port(ip: IpAddr) -> Result<PathBuf, String> {
         {
             Ok(()) => return Ok(port),
             Err(error) if error.kind() == ErrorKind::AlreadyExists => {}
-            Err(error) => return Err(format!("the kernel refused {}: {error}", port.display())),
+            Err(error) => {
+                return Err(format!("the kernel refused to set up the NVMe port {}: {error}", port.display()));
+            }
         }
     }
     Err("nvmet has no free port number".to_owned())

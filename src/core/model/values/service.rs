@@ -78,15 +78,16 @@ impl Spec {
         Some(if export.is_some() && addresses.is_empty() {
             "has no address for clients: add an unused one, like address=192.0.2.50/24"
         } else if mount.is_none() && addresses.is_empty() && units.is_empty() {
-            "serves nothing: write mount=, address=, units= or export=, or write none"
+            "serves nothing: write mount=, address=, units= or export=, or write none to remove the service"
         } else if export.is_some() && !is_nfs && mount.is_some() {
-            "mounts a device that clients write to, which would corrupt it: leave mount= out, or use export=nfs"
+            "mounts a device that clients write to directly, which would corrupt its file system: leave \
+             mount= out, or use export=nfs"
         } else if !options.is_empty() && !self.needs_filesystem() {
             "has mount options but mounts nothing: add mount=, or leave options= out"
         } else if addresses.iter().any(is_repeated) {
             "has one address with two prefix lengths: name it once"
         } else if is_nfs && addresses.len() > 1 {
-            "has several addresses, and the NFS server listens on one: leave the others out"
+            "has several addresses, and the NFS server listens on only one: leave the others out"
         } else if is_nfs && options.iter().any(|option| option.as_str() == "ro") {
             "mounts read-only, but the NFS server must write its client list to the volume: leave ro out"
         } else if is_nfs && options.iter().any(|option| ["suid", "dev"].contains(&option.as_str())) {
@@ -125,7 +126,10 @@ fn refuse_secrets(text: &str) -> Result<(), Refusal> {
     let before_values = text.rsplit('=').skip(1).map(str::trim_end);
     let mut keys = before_values.filter_map(|part| part.rsplit(|c: char| !c.is_ascii_alphabetic()).next());
     match keys.find(|key| SECRET_KEYS.iter().any(|secret| secret.eq_ignore_ascii_case(key))) {
-        Some(key) => Err(invalid(&format!("{key}="), "is not a setting: write USER PASSWORD to serve-chap")),
+        Some(key) => Err(invalid(
+            &format!("{key}="),
+            "is not a setting: write USER PASSWORD to serve-chap, the volume's file for CHAP credentials",
+        )),
         None => Ok(()),
     }
 }

@@ -82,7 +82,7 @@ impl Node {
         if let Lead::Yes { heir: Some(heir), queue, .. } = &self.lead
             && queue.is_empty()
         {
-            let why = format!("it handed over to {heir}");
+            let why = format!("it handed over leadership to {heir}");
             self.resign(why);
         }
     }

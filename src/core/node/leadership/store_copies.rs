@@ -218,14 +218,14 @@ impl Node {
                 let (had, has) = (shown(base), shown(copy.stamp));
                 let note = if granted {
                     format!(
-                        "{from} has {has} of the cluster store, but the leader started from an older one \
-                         ({had}) and has accepted requests since: acknowledged writes may be lost"
+                        "{from} has {has} of the cluster store, but the leader started from an older \
+                         revision ({had}) and has accepted requests since: acknowledged writes may be lost"
                     )
                 } else {
                     format!(
-                        "{from} has {has} of the cluster store, but the leader started from an older one \
-                         ({had}), so the store is restored from that box: check that your recent changes \
-                         are present"
+                        "{from} has {has} of the cluster store, but the leader started from an older \
+                         revision ({had}), so the store is restored from the newer one: check that your \
+                         recent changes are present"
                     )
                 };
                 self.push_commit(txn, Vec::new());

@@ -81,7 +81,7 @@ impl Node {
                 Errno::Busy,
                 format!(
                     "{leader} leads and is reachable, so no takeover is needed; to change the leader: echo \
-                     BOX > preferred-leader; if it failed just now, try again in 20 seconds"
+                     BOX > preferred-leader; if the leader failed just now, try again in 20 seconds"
                 ),
             );
         }
@@ -91,8 +91,8 @@ impl Node {
             return no(
                 Errno::Busy,
                 format!(
-                    "{by} hears from the leader, {leader}, so it is still running: repair the network \
-                     between {leader} and {me}"
+                    "{by} hears from the leader, {leader}, so the leader is still running: repair the \
+                     network between {leader} and {me}"
                 ),
             );
         }
@@ -137,7 +137,7 @@ impl Node {
                 Errno::Busy,
                 format!(
                     "the copy of the cluster store on {other} still exists, and may be the newest: {why}; \
-                     to discard it, switch {other} off first"
+                     to discard that copy, switch {other} off first"
                 ),
             );
         }
@@ -163,12 +163,12 @@ impl Node {
                 self.met_words(meta, &others)
             ),
             Means::OldCopy => format!(
-                "copy: no UpToDate copy of the cluster store is reachable; this box's {disk} copy is used, \
-                 and updated from the caches of the reachable boxes"
+                "copy: no UpToDate copy of the cluster store is reachable; a takeover uses this box's \
+                 {disk} copy, and updates it from the records cached on the reachable boxes"
             ),
             Means::NewCopy(pool) => format!(
-                "copy: no UpToDate copy of the cluster store is reachable; a new one is created here in \
-                 pool {pool}, from the caches of the reachable boxes"
+                "copy: no UpToDate copy of the cluster store is reachable; in a takeover, a new one is \
+                 created here in pool {pool}, from the records cached on the reachable boxes"
             ),
         });
         if let Some((side, voters)) = voted_for_away(&self.world(), meta) {
@@ -179,8 +179,8 @@ impl Node {
             ));
         }
         lines.push(format!(
-            "risk: requests that {others} acknowledged and this copy lacks are lost, such as created, \
-             grown or removed volumes and added boxes"
+            "risk: requests that {others} acknowledged are lost if they did not reach this box; examples \
+             are creating, growing or removing a volume, and adding a box"
         ));
         lines.push(format!(
             "risk: if {one_of}{others} is running but unreachable from here, there will be two leaders \
@@ -191,7 +191,7 @@ impl Node {
                 "later: {preferred} is in preferred-leader, so it leads again when it is back"
             ));
         }
-        lines.push("what is in the volumes is not changed".to_owned());
+        lines.push("what is stored in the volumes is not changed by a takeover".to_owned());
         Ok((means, lines))
     }
 
@@ -241,7 +241,10 @@ impl Node {
             resource.is_some_and(|resource| resource.role == Role::Primary)
         };
         if let Some(name) = others.find(uses) {
-            return no(Errno::Busy, format!("{name} has the cluster store in use: switch it off first"));
+            return no(
+                Errno::Busy,
+                format!("{name} has the cluster store in use: switch that box off before a takeover"),
+            );
         }
         let own = meta.legs.get(me).and_then(|leg| leg.pool.as_ref());
         let mut peers = self.mine().resource(&meta.resource).into_iter().flat_map(|r| r.peers.values());
@@ -328,7 +331,10 @@ impl Node {
         if device.quorum == Some(false) && !lost {
             return no(
                 Errno::NotPermitted,
-                format!("{me} has no quorum for {META_NAME}: bring back the other boxes of that resource"),
+                format!(
+                    "{me} has no quorum for {META_NAME}, the DRBD resource of the cluster store: bring \
+                     back the other boxes of that resource"
+                ),
             );
         }
         let used = |(name, _): &(&BoxName, u8)| {
@@ -483,8 +489,8 @@ impl Node {
             (Lead::No | Lead::Opening { .. } | Lead::Yes { .. }, _) => Refusal::new(
                 Errno::TimedOut,
                 format!(
-                    "{} does not lead yet, but the takeover may still succeed; check `leader` before you \
-                     retry",
+                    "{} does not lead yet, but the takeover may still succeed; check /cluster/leader \
+                     before you retry",
                     self.me
                 ),
             ),

@@ -170,7 +170,7 @@ impl Record {
     /// udev's view of its content.
     pub fn opinion(&self) -> Opinion {
         if !self.initialized {
-            return Opinion::Unsure("udev has no record of it".to_owned());
+            return Opinion::Unsure("udev has no record of this disk".to_owned());
         }
         if self.property("ID_FS_AMBIVALENT").is_some() {
             return Opinion::Found("ambiguous".to_owned());

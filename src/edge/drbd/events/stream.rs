@@ -181,7 +181,7 @@ impl Follower {
                     state.child = Some(child);
                     reader
                 }
-                Err(error) => return (false, format!("cannot run it: {error}")),
+                Err(error) => return (false, format!("cannot run drbdsetup events2: {error}")),
             }
         };
         let mut reading = Reading { model: Model::default(), last_error: None, on: &self.on };
@@ -204,7 +204,7 @@ impl Follower {
             child.kill().and_then(|()| child.wait())
         });
         let mut why = match (cut, ended) {
-            (Err(error), _) => format!("cannot read from it: {error}"),
+            (Err(error), _) => format!("cannot read the output of drbdsetup events2: {error}"),
             (Ok(()), Some(Ok(status))) => format!("it ended ({status})"),
             (Ok(()), Some(Err(error))) => format!("it ended: {error}"),
             (Ok(()), None) => "it ended".to_string(),

@@ -40,8 +40,11 @@ impl Tickler {
         let entries = fs::read_dir(&dir).into_iter().flatten().flatten();
         let recorded = allowed(entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok()), allow);
         let prepared: nix::Result<_> = recorded.iter().map(|client| Ok((bound(server)?, *client))).collect();
-        let prepared =
-            prepared.inspect_err(|errno| log::warn!("cannot wake NFS clients: {errno}")).unwrap_or_default();
+        let prepared = prepared
+            .inspect_err(|errno| {
+                log::warn!("cannot wake NFS clients: {errno}; they may be slow to reconnect")
+            })
+            .unwrap_or_default();
         Self { dir, server, allow: allow.to_vec(), recorded, recorded_at: Instant::now(), prepared }
     }
 
@@ -49,9 +52,13 @@ impl Tickler {
     pub fn tickle(&mut self) {
         for (socket, client) in self.prepared.drain(..) {
             match socket::connect(socket.as_raw_fd(), &SockaddrStorage::from(client)) {
-                Ok(()) | Err(Errno::EINPROGRESS) => log::info!("woke the NFS client {client}"),
-                Err(Errno::EADDRNOTAVAIL) => log::info!("the NFS client {client} is back already"),
-                Err(errno) => log::warn!("cannot wake the NFS client {client}: {errno}"),
+                Ok(()) | Err(Errno::EINPROGRESS) => {
+                    log::info!("woke the NFS client {client} so that it reconnects now")
+                }
+                Err(Errno::EADDRNOTAVAIL) => log::info!("the NFS client {client} has already reconnected"),
+                Err(errno) => {
+                    log::warn!("cannot wake the NFS client {client}: {errno}; it may be slow to reconnect")
+                }
             }
         }
     }
@@ -66,7 +73,11 @@ impl Tickler {
         let clients = allowed(sockets::clients(self.server).into_iter(), &self.allow);
         if !clients.is_subset(&self.recorded) {
             if let Err(error) = self.write(&clients) {
-                log::warn!("cannot update {}: {error}", self.dir.display());
+                log::warn!(
+                    "cannot update the list of NFS clients in {}: {error}; they may be slow to reconnect \
+                     after a failover",
+                    self.dir.display()
+                );
             }
             self.recorded = clients;
         }

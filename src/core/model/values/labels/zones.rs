@@ -47,7 +47,8 @@ impl Zones {
         }
         let Some(label) = labels.pop_first().filter(|_| labels.is_empty()) else {
             return Err(refuse(
-                "use values of one label, like zone:a zone:b; a second label can go into spread",
+                "use values of one label, like zone:a zone:b; to separate copies by a second label, use \
+                 the `spread` setting",
             ));
         };
         if values.values().any(Option::is_some) && values.values().any(Option::is_none) {

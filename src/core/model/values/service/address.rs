@@ -67,8 +67,8 @@ impl Network {
         let (ip, prefix) = cidr(text).filter(|(ip, _)| ip.to_canonical() == *ip).ok_or_else(|| {
             invalid(
                 text,
-                "is not a network: write it like 192.0.2.0/24, one client's address, or 0.0.0.0/0 for \
-                 everybody",
+                "is not a network: write a network like 192.0.2.0/24, one client's address, or 0.0.0.0/0 \
+                 for everybody",
             )
         })?;
         let network = Self::around(ip, prefix.unwrap_or(width(ip)));

@@ -40,7 +40,7 @@ impl Chap {
                 "the kernel treats a CHAP user or password that begins with NULL as unset: choose another"
             }
             [user, password] => return Ok(Self { user: user.to_owned(), password: password.to_owned() }),
-            _ => "CHAP takes two words: write USER PASSWORD, or none",
+            _ => "CHAP takes two words: write USER PASSWORD, or none to disable CHAP",
         };
         Err(Refusal::new(Errno::Invalid, why))
     }

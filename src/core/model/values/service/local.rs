@@ -50,7 +50,7 @@ impl MountPoint {
                 text,
                 &format!(
                     "is not a mount point: write a full path like /srv/db, of at most {WORD_MAX_BYTES} \
-                     letters, digits and ._-+@: without . or .. in it"
+                     letters, digits and ._-+@: characters, with no . or .. component"
                 ),
             ));
         }
@@ -83,7 +83,7 @@ impl MountOption {
     pub fn parse(text: &str) -> Result<Self, Refusal> {
         let name = text.split('=').next().unwrap_or(text).to_ascii_lowercase();
         let why = if !is_plain(text, "=._-:", WORD_MAX_BYTES) || !is_plain(&name, "._-", WORD_MAX_BYTES) {
-            "is not a mount option: write them like options=noatime,commit=5"
+            "is not a mount option: write options like options=noatime,commit=5"
         } else if is_among(FOREIGN_OPTIONS, &name) || name.starts_with("x-") || name.starts_with("verity.") {
             "is not an option for mounting the volume's own file system: leave it out"
         } else if is_among(UNSAFE_OPTIONS, text) {
