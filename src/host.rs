@@ -268,6 +268,7 @@ impl Host for RealHost {
             Step::AdoptVg { pool, group, device, ident } => {
                 self.lvm.adopt(pool, group, device, || udev::one(device, ident).map(drop))
             }
+            Step::Wipe { pool, act } => self.lvm.wipe(pool, act),
             Step::RepairVg { pool } => self.lvm.repair(pool),
             Step::WipeDisk { device, ident, foreign } => {
                 self.disks.wipe(device, ident, foreign, || self.pools_by_device(true))

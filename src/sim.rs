@@ -29,6 +29,7 @@ mod streams;
 mod tail;
 mod thin;
 mod wait;
+mod wipe;
 mod world;
 mod zpool;
 

@@ -14,3 +14,4 @@ mod snapshots;
 mod takeover;
 mod transactions;
 mod votes_begin;
+mod wipe;

@@ -17,7 +17,7 @@ use crate::{
 
 /// What is saved, in an order in which it can be written. Addresses, keys, disks and roles are left out: they
 /// belong to the machines.
-const SETTINGS: [&str; 32] = [
+const SETTINGS: [&str; 33] = [
     "name",
     "heal-after",
     "trash-keep",
@@ -30,6 +30,7 @@ const SETTINGS: [&str; 32] = [
     "pools/*/overcommit",
     "pools/*/claim",
     "pools/*/warn",
+    "pools/*/wipe",
     "groups/*/pool",
     "groups/*/replicas",
     "groups/*/spread",
@@ -122,6 +123,7 @@ fn saved(file: &str, value: &str) -> Vec<String> {
         "kind" if file.starts_with("volumes/") => only("client"),
         "deployed" => only("0"),
         "serve" if value == "none" => Vec::new(),
+        "wipe" if value == "freed" => Vec::new(),
         "serve-on" => only("none"),
         "two-primaries" => only("always"),
         // Together they may be longer than one write.

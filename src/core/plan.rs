@@ -21,6 +21,7 @@ mod running;
 mod services;
 mod snapshots;
 pub mod waits;
+mod wipe;
 
 use std::collections::BTreeMap;
 
@@ -195,11 +196,21 @@ fn counts(here: &Here<'_>, a: &Assignment, resource: &Resource) -> bool {
     grows || !events_tell && peers.any(|d| d.replication.has_progress())
 }
 
-/// The disks that were handed over and are not claimed yet, and the groups that miss disks, in order of
-/// lanes. A disk that is to be wiped first is claimed when it is seen to be blank.
+/// The jobs for disks and pools, in order of lanes. Wiping needs no leader, and gives way to the others.
 pub fn claims(here: &Here<'_>) -> Vec<Job> {
+    let mut jobs = disk_jobs(here);
+    let vgs = here.report.vgs.known().into_iter().flatten();
+    for (lane, step) in vgs.flat_map(|(pool, vg)| wipe::steps(here, pool, vg)) {
+        jobs.entry(lane).or_insert_with(|| vec![step]);
+    }
+    jobs.into_iter().map(|(lane, steps)| Job { lane, steps }).collect()
+}
+
+/// The disks that were handed over and are not claimed yet, and the groups that miss disks, by lane. A disk
+/// that is to be erased first is claimed when it is seen to be blank.
+fn disk_jobs(here: &Here<'_>) -> BTreeMap<String, Vec<Step>> {
     let mut jobs = BTreeMap::new();
-    let Some(disks) = here.report.disks.known().filter(|_| here.current) else { return Vec::new() };
+    let Some(disks) = here.report.disks.known().filter(|_| here.current) else { return jobs };
     for wish in here.world.intent.disks.values().filter(|w| &w.on == here.me) {
         let mut with_ident = disks.iter().filter(|(_, d)| d.ident == wish.ident);
         let (Some((name, disk)), None) = (with_ident.next(), with_ident.next()) else { continue };
@@ -252,7 +263,7 @@ pub fn claims(here: &Here<'_>) -> Vec<Job> {
             jobs.insert(format!("nodes/{}/pools/{pool}", here.me), vec![step]);
         }
     }
-    jobs.into_iter().map(|(lane, steps)| Job { lane, steps }).collect()
+    jobs
 }
 
 /// A disk that is in a pool, and that the operator wants to have back. Where its group has no room for what
@@ -260,11 +271,10 @@ pub fn claims(here: &Here<'_>) -> Vec<Job> {
 fn give_back(here: &Here<'_>, disk: &Disk) -> Option<Step> {
     let Standing::Claimed(pool) = &disk.standing else { return None };
     let vg = here.report.vgs.known()?.get(pool).filter(|vg| vg.missing_pvs == 0)?;
-    vg.pvs.get(&disk.device)?;
+    vg.pvs.get(&disk.device).filter(|_| vg.unwiped.held_on(&disk.device) == Size(0))?;
     let (pool, device, ident) = (pool.clone(), disk.device.clone(), disk.own_ident().clone());
-    if !vg.used.contains_key(&device) {
-        return Some(Step::ReleaseDisk { pool, device, ident });
-    }
-    let fits = here.world.fits_elsewhere(here.me, here.report, &pool, &device);
+    let Some(used) = vg.used.get(&device) else { return Some(Step::ReleaseDisk { pool, device, ident }) };
+    let fits = here.world.fits_elsewhere(here.me, here.report, &pool, &device)
+        && !here.world.lacks_wiped(here.me, here.report, &pool, || *used);
     fits.then_some(Step::EmptyDisk { pool, device, ident })
 }

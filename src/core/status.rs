@@ -27,6 +27,7 @@ pub mod snapshots;
 pub mod state;
 mod stop;
 mod table;
+mod wipe;
 
 pub use disks::waits_for;
 pub use health::{advice, health, problems, problems_with, volume_health};

@@ -12,6 +12,7 @@ pub mod snapshots;
 mod trash;
 pub mod usage;
 pub mod view;
+mod wipe;
 
 use std::{
     collections::{BTreeMap, BTreeSet},

@@ -1,5 +1,6 @@
 //! Block devices: finding, probing and zeroing them.
 
 pub mod blkid;
+pub mod residue;
 pub mod udev;
 pub mod zero;

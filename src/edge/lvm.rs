@@ -16,6 +16,7 @@ mod settings;
 mod tail;
 mod thin;
 mod thin_tools;
+mod wipe;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -62,8 +63,9 @@ pub struct Lvm {
     programs: Arc<Programs>,
     settings: Settings,
     locks: Mutex<BTreeMap<String, Arc<Mutex<()>>>>,
-    /// Groups that were seen to be ours: a name is not looked up again for each new LV.
-    ours: Mutex<BTreeSet<String>>,
+    /// Groups that were seen to be ours: a name is not looked up again for each new LV. With each, its
+    /// [`wipe::clean_devices`].
+    ours: Mutex<BTreeMap<String, Option<Vec<String>>>>,
     /// Disks that wait to be claimed.
     claims: Mutex<Claims>,
     /// Devices that this daemon began to empty.
@@ -189,7 +191,11 @@ impl Lvm {
         if let Some(group) = report.vgs.get(&vg).filter(|_| found.kind == Kind::Thin) {
             self.fit(group, Size(more))?;
         }
-        self.lvm("lvextend").args(["-L", &size_arg(size), &full_name(lv)]).run()?;
+        let pvs = if found.kind == Kind::Thin { Vec::new() } else { self.allocatable(&vg, None)? };
+        self.lvm("lvextend")
+            .args(["-L", &size_arg(size), &full_name(lv)])
+            .args(pvs.iter().map(String::as_str))
+            .run()?;
         tail::clear_new_end(lv, found)
     }
 
@@ -211,30 +217,45 @@ impl Lvm {
         self.lvm("lvchange").args(["--deltag", &old, "--addtag", &new, &format!("{vg}/{name}")]).run()
     }
 
-    /// Wipes both ends and removes it, if it is not open. One that is not there is removed already.
+    /// Removes it with its thick snapshots, if none is open. Extents that cannot be zeroed at once are left to
+    /// [`Lvm::wipe`]. An LV that does not exist is no error.
     pub fn remove(&self, lv: &LvRef) -> Result<(), StepError> {
         let vg = lv::vg_name(&lv.pool);
         let lock = self.lock(&vg);
-        let _turn = lock.lock().unwrap_or_else(PoisonError::into_inner);
-        let found = match self.find(lv) {
+        let turn = lock.lock().unwrap_or_else(PoisonError::into_inner);
+        self.fresh.forget(lv);
+        let report = self.report()?;
+        let found = match find_in(&report, lv) {
             Err(error) if error.class == StepClass::Gone => return Ok(()),
             found => found?,
         };
-        if found.open {
+        let group = report.vgs.get(&vg).ok_or_else(|| foreign(&vg))?;
+        let snapshots = || group.lvs.iter().filter(|it| it.kind == Kind::Thick && it.origin == lv.name);
+        if found.open || snapshots().any(|snapshot| snapshot.open) {
             return Err(busy(lv));
         }
-        // What a thin one had reads as zeroes in the next.
-        if !found.partial && found.kind != Kind::Thin {
-            if !found.active {
-                self.switch_on(lv, found.kind)?;
-            }
-            let device = lv::lv_path(&lv.pool, &lv.name);
-            // A stale DRBD signature in reused space would be taken for a replica's.
-            let wipe = || zero::ends(Path::new(&device)).map_err(|e| system_error(&device, &e));
-            // Its disk may have been away: then the kernel still has the one that was pulled out.
-            wipe().or_else(|_| self.refresh(lv).and_then(|()| wipe()))?;
+        // A thin pool zeroes each chunk before it is reused.
+        if found.kind == Kind::Thin {
+            return self.remove_lv(&vg, found);
         }
-        self.remove_lv(&vg, &found)
+        snapshots().try_for_each(|snapshot| self.retire(group, snapshot))?;
+        if found.partial {
+            return self.retire(group, found);
+        }
+        if !found.active {
+            self.switch_on(lv, found.kind)?;
+        }
+        // Zeroing may take seconds, and a snapshot waits for this lock with I/O suspended.
+        drop(turn);
+        let device = lv::lv_path(&lv.pool, &lv.name);
+        // At least both ends: with wiping off, a stale DRBD signature in reused space would be taken for a replica's.
+        let zero = || zero::cheaply(Path::new(&device)).map_err(|e| system_error(&device, &e));
+        // If its disk was unplugged, the kernel still maps the old device.
+        if zero().or_else(|_| self.refresh(lv).and_then(|()| zero()))? {
+            let _turn = lock.lock().unwrap_or_else(PoisonError::into_inner);
+            return self.remove_lv(&vg, found);
+        }
+        self.on_group(&lv.pool, |group| self.retire(group, found))
     }
 
     fn find(&self, lv: &LvRef) -> Result<report::Lv, StepError> {
@@ -244,7 +265,7 @@ impl Lvm {
     }
 
     fn is_ours(&self, vg: &str) -> Result<bool, StepError> {
-        let seen = self.ours.lock().unwrap_or_else(PoisonError::into_inner).contains(vg);
+        let seen = self.ours.lock().unwrap_or_else(PoisonError::into_inner).contains_key(vg);
         Ok(seen || self.report()?.vgs.get(vg).is_some_and(|vg| pool_of(vg).is_some()))
     }
 
@@ -267,7 +288,12 @@ impl Lvm {
         let output = self.settings.run(cmd)?;
         let mut report = VgReport::parse(&output.stdout).map_err(refused)?;
         report.take_returned(&output.stderr);
-        let ours = report.vgs.values().filter(|vg| pool_of(vg).is_some()).map(|vg| vg.name.clone()).collect();
+        let ours = report
+            .vgs
+            .values()
+            .filter(|vg| pool_of(vg).is_some())
+            .map(|vg| (vg.name.clone(), wipe::clean_devices(vg)))
+            .collect();
         *self.ours.lock().unwrap_or_else(PoisonError::into_inner) = ours;
         Ok(report)
     }
@@ -374,8 +400,11 @@ fn facts(report: &VgReport) -> Known<BTreeMap<PoolName, Vg>> {
 
 fn vg_facts(vg: &report::Vg) -> Vg {
     let there = || vg.pvs.iter().filter(|pv| !pv.missing);
-    let pvs: BTreeMap<_, _> = there().map(|pv| (pv.device.clone(), Size(pv.free_bytes))).collect();
-    let used = there().filter(|pv| pv.used_bytes > 0).map(|pv| (pv.device.clone(), Size(pv.used_bytes)));
+    let unwiped = wipe::facts(vg);
+    let held = |pv: &report::Pv| unwiped.held_on(&pv.device);
+    let pvs: BTreeMap<_, _> =
+        there().map(|pv| (pv.device.clone(), Size(pv.free_bytes).plus(held(pv)))).collect();
+    let used = there().map(|pv| (pv.device.clone(), Size(pv.used_bytes).minus(held(pv))));
     let mut lying: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
     for lv in vg.lvs.iter().filter(|lv| lv_facts(lv).is_some()) {
         for device in &lv.devices {
@@ -388,7 +417,7 @@ fn vg_facts(vg: &report::Vg) -> Vg {
         free: Size(pvs.values().fold(0, |sum, free| sum.saturating_add(free.bytes()))),
         extent: Size(vg.extent_bytes),
         pvs,
-        used: used.collect(),
+        used: used.filter(|(_, used)| used.bytes() > 0).collect(),
         lying,
         missing_pvs: vg.missing_pvs,
         partial: vg.lvs.iter().filter(|lv| lv.partial).map(|lv| lv.name.clone()).collect(),
@@ -398,6 +427,7 @@ fn vg_facts(vg: &report::Vg) -> Vg {
         zpool: false,
         metadata_percent: vg.metadata_percent,
         snapshots: thin::snapshot_facts(vg),
+        unwiped,
     }
 }
 
@@ -414,6 +444,7 @@ mod tests {
     fn vg(name: &str, tags: &[&str], lvs: Vec<report::Lv>) -> report::Vg {
         let pv = |device: &str, missing| report::Pv {
             device: device.into(),
+            uuid: String::new(),
             free_bytes: 40,
             used_bytes: 0,
             missing,
@@ -456,6 +487,7 @@ mod tests {
         huge.pvs = ["/dev/vdb", "/dev/vdc"]
             .map(|device| report::Pv {
                 device: device.into(),
+                uuid: String::new(),
                 free_bytes: u64::MAX,
                 used_bytes: 0,
                 missing: false,

@@ -144,7 +144,7 @@ impl Backing<'_> {
 }
 
 /// The disk unmaps the range if it can promise zeroes that way; else the kernel writes them (`blkdev_fallocate`).
-fn zero(file: &File, range: Range<u64>) -> io::Result<()> {
+pub(super) fn zero(file: &File, range: Range<u64>) -> io::Result<()> {
     if range.is_empty() {
         return Ok(());
     }

@@ -283,6 +283,9 @@ impl World {
         let kind = job.steps.get(index).map(step_kind).unwrap_or_default();
         let rng = self.streams.of(at, &["step", &job.lane, &kind]);
         match job.steps.get(index) {
+            Some(Step::Wipe { act, .. }) => {
+                rng.within(50, 400) + super::wipe::work(act, self.boxes[at].zeroes).1
+            }
             Some(Step::Tail { lv, act }) => rng.within(20, 200) + self.zeroing_ms(at, lv, *act),
             Some(Step::WriteConf { .. } | Step::RemoveConf { .. }) | None => rng.within(1, 10),
             Some(Step::Adjust { .. } | Step::Seed { .. } | Step::Down { .. }) => rng.within(50, 400),
@@ -428,7 +431,8 @@ impl World {
                 Ok(())
             }
             Step::RelabelLv { lv, name, id } => machine.storage.relabel(lv, name, id, kernels),
-            Step::RemoveLv { lv } => machine.storage.remove(lv, kernels),
+            Step::RemoveLv { lv } => machine.storage.remove(lv, zeroes, kernels),
+            Step::Wipe { pool, act } => machine.storage.wipe_step(pool, act, zeroes, kernels),
             Step::Down { resource, .. } if machine.readers.contains(resource) => {
                 Err(failed(StepClass::Busy, format!("{resource} is open")))
             }

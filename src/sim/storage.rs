@@ -87,7 +87,7 @@ impl Drive {
     }
 
     /// LVM has it.
-    fn is_shown(&self) -> bool {
+    pub(super) fn is_shown(&self) -> bool {
         self.works() && !self.hidden
     }
 
@@ -107,6 +107,8 @@ pub enum Part {
     /// Nothing.
     #[default]
     Linear,
+    /// It holds freed extents until they are zeroed.
+    Freed,
     /// The thin pool.
     Pool(Thin),
     /// It lies in that.
@@ -180,6 +182,12 @@ pub struct Storage {
     pub groups: BTreeMap<PoolName, Vec<LogicalVolume>>,
     /// Those of them that are zpools.
     pub zpools: BTreeSet<PoolName>,
+    /// The drives whose free space has old data, also after they have left their pool.
+    pub dirty: BTreeSet<usize>,
+    /// The groups whose free space has an unknown history.
+    pub unknown: BTreeSet<PoolName>,
+    /// How many LVs were created for wiping.
+    pub wipes: u64,
     /// The time, as the world last said.
     pub now_ms: u64,
 }
@@ -297,7 +305,7 @@ impl Storage {
         self.pvs(pool).any(|(_, d)| d.works()) && (!self.zpools.contains(pool) || is_whole())
     }
 
-    fn free_on(&self, drive: usize) -> u64 {
+    pub(super) fn free_on(&self, drive: usize) -> u64 {
         let used: u64 = self
             .groups
             .values()
@@ -315,11 +323,12 @@ impl Storage {
         let is_shown = |lv: &LogicalVolume| lv.on.iter().all(|(on, _)| self.drives[*on].is_shown());
         for pool in self.groups.keys().filter(|pool| self.pvs(pool).any(|(_, drive)| drive.is_shown())) {
             let (mut size, mut pvs, mut missing) = (0, BTreeMap::new(), 0);
+            let unwiped = if self.zpools.contains(pool) { Default::default() } else { self.unwiped(pool) };
             let (mut used, mut lying) = (BTreeMap::new(), BTreeMap::new());
             for (number, drive) in self.pvs(pool) {
                 size += drive.pv_bytes();
                 if drive.is_shown() {
-                    let free = self.free_on(number);
+                    let free = self.free_on(number) + unwiped.held_on(&drive.device()).bytes();
                     pvs.insert(drive.device(), Size(free));
                     if free < drive.pv_bytes() {
                         used.insert(drive.device(), Size(drive.pv_bytes() - free));
@@ -358,6 +367,7 @@ impl Storage {
                 snapshots: all().filter(|lv| matches!(lv.part, Part::Snapshot(..))).map(snapshot).collect(),
                 zpool: false,
                 metadata_percent: None,
+                unwiped,
             };
             let vg = if self.zpools.contains(pool) { zpool::seen(vg) } else { Some(vg) };
             found.extend(vg.map(|vg| (pool.clone(), vg)));
@@ -442,6 +452,7 @@ impl Storage {
             return refused(format!("the volume group {group} is not there, or is open"));
         }
         drives.iter_mut().for_each(|drive| drive.content = Content::Pv(pool.clone()));
+        self.unknown.insert(pool.clone());
         self.groups.entry(pool.clone()).or_default();
         Ok(())
     }
@@ -468,6 +479,7 @@ impl Storage {
             return refused(format!("{device} is not a disk that pool {pool} went on without"));
         }
         drive.left_behind = false;
+        self.dirty.insert(self.member(pool, device, ident)?);
         Ok(())
     }
 
@@ -482,6 +494,7 @@ impl Storage {
         }) else {
             return Ok(());
         };
+        self.dirty.insert(from);
         let others: Vec<_> = self.pvs(pool).map(|(number, _)| number).filter(|n| *n != from).collect();
         let (mut left, mut to) = (bytes, Vec::new());
         for number in others {
@@ -507,6 +520,7 @@ impl Storage {
         if self.groups.values().flatten().any(|lv| lv.on.iter().any(|(on, _)| *on == number)) {
             return refused(format!("{device} is still in use"));
         }
+        self.dirty.insert(number);
         if let Some(drive) = self.drives.get_mut(number) {
             (drive.content, drive.since_ms) = (Content::Blank, self.now_ms);
         }
@@ -560,6 +574,7 @@ impl Storage {
             ));
         }
         (drive.content, drive.since_ms) = (Content::Blank, self.now_ms);
+        self.dirty.extend(self.drives.iter().position(|drive| drive.device() == device));
         Ok(())
     }
 
@@ -591,24 +606,33 @@ impl Storage {
         }
         self.must_be_whole(&lv.pool)?;
         let size = Size(size.bytes().next_multiple_of(EXTENT));
-        let on = self.allocate(&lv.pool, size.bytes(), pv)?;
+        let on = self.allocate_clean(&lv.pool, size.bytes(), pv)?;
         let made = LogicalVolume::new(&lv.name, size, kernels.new_backing(size), self.now_ms);
         let made = LogicalVolume { tags: Some(lv.clone()), fresh: true, on, ..made };
         self.groups.entry(lv.pool.clone()).or_default().push(made);
         Ok(())
     }
 
-    pub(super) fn allocate(
+    /// Extents for a thick copy, which never come from a dirty drive.
+    pub(super) fn allocate_clean(
         &self,
         pool: &PoolName,
         bytes: u64,
         pv: Option<&str>,
     ) -> Result<Vec<(usize, u64)>, StepError> {
+        self.allocate(pool, bytes, |number| {
+            !self.dirty.contains(&number) && pv.is_none_or(|pv| pv == self.drives[number].device())
+        })
+    }
+
+    pub(super) fn allocate(
+        &self,
+        pool: &PoolName,
+        bytes: u64,
+        may_use: impl Fn(usize) -> bool,
+    ) -> Result<Vec<(usize, u64)>, StepError> {
         let (mut left, mut on) = (bytes, Vec::new());
-        for (number, drive) in self.pvs(pool).filter(|(_, d)| d.works()) {
-            if pv.is_some_and(|pv| pv != drive.device()) {
-                continue;
-            }
+        for (number, _) in self.pvs(pool).filter(|(number, drive)| drive.works() && may_use(*number)) {
             let take = left.min(self.free_on(number));
             if take > 0 {
                 on.push((number, take));
@@ -677,7 +701,7 @@ impl Storage {
         let on = if is_thin {
             self.fit(&lv.pool, Size(more), kernels).map(|()| Vec::new())
         } else {
-            self.allocate(&lv.pool, more, None)
+            self.allocate_clean(&lv.pool, more, None)
         }?;
         let found = self.find(lv)?;
         found.size = size;
@@ -689,8 +713,8 @@ impl Storage {
         Ok(())
     }
 
-    /// Removes an LV that nothing uses.
-    pub fn remove(&mut self, lv: &LvRef, kernels: &mut Kernels) -> Result<(), StepError> {
+    /// Removes an LV that nothing uses. `zeroes`: its space is free at once.
+    pub fn remove(&mut self, lv: &LvRef, zeroes: bool, kernels: &mut Kernels) -> Result<(), StepError> {
         let (backing, held) = match self.find(lv) {
             Err(error) if error.class == StepClass::Gone => return Ok(()),
             found => found.map(|found| (found.backing, found.held))?,
@@ -699,13 +723,11 @@ impl Storage {
             return Err(failed(StepClass::Busy, format!("LV {} is open", lv.name)));
         }
         kernels.drop_backing(backing);
-        if let Some(lvs) = self.groups.get_mut(&lv.pool) {
-            // Its thick snapshots go with it.
-            lvs.retain(|there| {
-                there.backing != backing
-                    && !matches!(&there.part, Part::Snapshot(_, Some(of)) if *of == lv.name)
-            });
-        }
+        // Its thick snapshots go with it.
+        let goes = |it: &LogicalVolume| {
+            it.backing == backing || matches!(&it.part, Part::Snapshot(_, Some(of)) if *of == lv.name)
+        };
+        self.retire(&lv.pool, goes, zeroes, kernels);
         Ok(())
     }
 

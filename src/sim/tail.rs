@@ -8,7 +8,7 @@ use crate::core::model::{
 };
 
 /// A hard disk without write-zeroes: about 150 MB/s.
-const BYTES_PER_MS: u64 = 148 << 10;
+pub(super) const BYTES_PER_MS: u64 = 148 << 10;
 
 impl World {
     /// How long the disk is busy with this step.

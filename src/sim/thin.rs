@@ -69,7 +69,7 @@ impl Storage {
             return refused(format!("insufficient free space in pool {pool}"));
         }
         let bytes = |thin: Thin| thin.data.bytes() + 2 * thin.meta.bytes();
-        let on = self.allocate(pool, bytes(wanted) - bytes(now), None)?;
+        let on = self.allocate(pool, bytes(wanted) - bytes(now), |_| true)?;
         if vg.thin.is_none() {
             let made = LogicalVolume::new(THIN_LV, Size(0), kernels.new_backing(Size(0)), self.now_ms);
             self.lvs(pool).push(made);
@@ -97,7 +97,7 @@ impl Storage {
         let on = if is_thin {
             self.fit(&lv.pool, size, kernels).map(|()| Vec::new())
         } else {
-            self.allocate(&lv.pool, size.bytes(), None)
+            self.allocate_clean(&lv.pool, size.bytes(), None)
         }?;
         let backing = source.as_ref().map_or_else(|| None, |of| kernels.copy_backing(of.backing));
         let made = LogicalVolume::new(
@@ -137,7 +137,9 @@ impl Storage {
             return refused(format!("LV {} is there already, or its origin is not", take.lv.name));
         };
         let on =
-            self.allocate(pool, take.room.map_or(0, |room| room.bytes().next_multiple_of(4 << 20)), None)?;
+            self.allocate(pool, take.room.map_or(0, |room| room.bytes().next_multiple_of(4 << 20)), |_| {
+                true
+            })?;
         let part = Part::Snapshot(take.lv.round.clone(), take.room.map(|_| take.of.name.clone()));
         let made = LogicalVolume::new(&take.lv.name, size, backing, self.now_ms);
         self.lvs(pool).push(LogicalVolume { on, part, active: take.room.is_some(), ..made });
@@ -212,7 +214,7 @@ impl World {
         match step {
             SnapStep::FitThin(pool) if storage.thin(pool).is_some() => storage.fit(pool, Size(0), kernels)?,
             SnapStep::RemoveThin(pool) if !storage.lvs(pool).iter().any(LogicalVolume::is_thin) => {
-                storage.lvs(pool).retain(|lv| lv.name != THIN_LV);
+                storage.abandon(pool, THIN_LV);
             }
             SnapStep::Prepare { takes, .. } => {
                 let mut thin = takes.iter().filter(|take| take.room.is_none());
@@ -239,7 +241,7 @@ impl World {
                     .for_each(|there| there.active = true);
             }
             SnapStep::Remove(lv) => {
-                storage.lvs(&lv.pool).retain(|there| there.name != lv.name);
+                storage.retire(&lv.pool, |there| there.name == lv.name, false, kernels);
                 storage.trim_thin(&lv.pool);
             }
             SnapStep::FitThin(_)

@@ -123,6 +123,10 @@ pub fn pool_claim(view: &View, args: &Args<'_>) -> Text {
     Some(args.pool(view)?.claim.to_string())
 }
 
+pub fn pool_wipe(view: &View, args: &Args<'_>) -> Text {
+    Some(args.pool(view)?.wipe.as_str().to_owned())
+}
+
 pub fn pool_warn(view: &View, args: &Args<'_>) -> Text {
     Some(match args.pool(view)?.warn_percent {
         None => "default".to_owned(),

@@ -111,7 +111,14 @@ pub fn state_of(view: &View, snapshot: &Snapshot) -> (u8, String) {
             (1, "away: no reachable box can read the snapshot".to_owned())
         }
         SnapshotState::Ready if lvs().flatten().all(|lv| lv.active) => (3, "ready".to_owned()),
-        SnapshotState::Ready | SnapshotState::Taking | SnapshotState::Removed => (2, "taking".to_owned()),
+        SnapshotState::Ready | SnapshotState::Taking | SnapshotState::Removed => {
+            match snapshot.is_queued().then(|| view.world().snapshot_awaits_wipe(snapshot)).flatten() {
+                Some((on, pool)) => {
+                    (2, format!("taking ({on} waits for freed space in pool {pool} to be wiped)"))
+                }
+                None => (2, "taking".to_owned()),
+            }
+        }
     }
 }
 

@@ -467,6 +467,13 @@ pub static TABLE: &[Row] = &[
         read::pool_warn,
         write::pool_warn,
     ),
+    wish(
+        "pools/POOL/wipe",
+        "which space a thick pool zeroes before reuse: freed (default; that of removed copies and snapshots), \
+         all (also the existing free space, once), or none",
+        read::pool_wipe,
+        write::pool_wipe,
+    ),
     fact("pools/POOL/size", "the total size on all boxes, as last reported", read::pool_size),
     fact("pools/POOL/free", "unallocated space (thin pools: unwritten space) on all boxes", read::pool_free),
     fact("pools/POOL/allocated", "used space: size minus free", read::pool_allocated),

@@ -15,7 +15,7 @@ use crate::core::{
         drbd::{bitmaps::Peers, numbers::DEVICES_MAX, options::Options},
         intent::{Checking, Duty, Place},
         refusal::{Errno, Refusal, quote},
-        storage::{claim_policy::Policy, disk::Disk},
+        storage::{claim_policy::Policy, disk::Disk, wipe::Wipe},
         util::hex,
         values::{
             addresses::{self, ip},
@@ -464,6 +464,19 @@ pub fn disk_pool(view: &View, args: &Args<'_>, value: &str) -> Wished {
 
 pub fn pool_claim(_: &View, args: &Args<'_>, value: &str) -> Wished {
     Ok(Wish::SetPoolClaim(PoolName::new(args.pool)?, Policy::parse(value)?.to_string()))
+}
+
+pub fn pool_wipe(_: &View, args: &Args<'_>, value: &str) -> Wished {
+    let wipe = match value.to_ascii_lowercase().as_str() {
+        "all" => Wipe::All,
+        "freed" | "default" => Wipe::Freed,
+        _ if flag(value) == Some(true) => Wipe::Freed,
+        _ if is_off(value) => Wipe::None,
+        _ => {
+            return Err(invalid(format!("{} is not a wipe setting: write freed, all or none", quote(value))));
+        }
+    };
+    Ok(Wish::SetPoolWipe(PoolName::new(args.pool)?, wipe))
 }
 
 pub fn pool_warn(_: &View, args: &Args<'_>, value: &str) -> Wished {

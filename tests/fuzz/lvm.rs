@@ -35,6 +35,7 @@ fn pv(random: &mut Random) -> Pv {
     Pv {
         device: format!("/dev/{}", make::text(random)),
         free_bytes: random.number(),
+        uuid: make::name(random),
         used_bytes: random.number(),
         missing: random.one_in(3),
     }
@@ -61,7 +62,7 @@ fn section(vg: &Vg) -> Value {
     let pv = |pv: &Pv| {
         let missing = if pv.missing { "missing" } else { "" };
         json!({"pv_name": pv.device, "pv_free": pv.free_bytes.to_string(), "pv_used": pv.used_bytes.to_string(),
-               "pv_missing": missing})
+               "pv_missing": missing, "pv_uuid": pv.uuid})
     };
     let lv = |lv: &Lv| {
         let active = if lv.active { "active" } else { "" };

@@ -508,6 +508,7 @@ fn vg(random: &mut Random) -> Vg {
         returned: BTreeSet::new(),
         lvs: some(random, 3, lv).into_iter().collect(),
         zpool: random.one_in(9),
+        unwiped: Default::default(),
         metadata_percent: random.one_in(2).then(|| random.below(256) as u8),
         thin: random.one_in(3).then(|| {
             let [data, used, meta, meta_used] = [(); 4].map(|()| size(random));

@@ -192,6 +192,7 @@ fn check_step(step: &Step) {
         | Step::TakeBack { .. }
         | Step::Snap(_)
         | Step::RepairVg { .. }
+        | Step::Wipe { .. }
         | Step::ActivateLv { .. }
         | Step::RefreshLv { .. } => {}
         Step::ClaimDisk { .. }

@@ -155,6 +155,7 @@ fn granted(view: &View, wish: &Wish) -> Intent {
             member.new_key = key.is_none();
             member.public_key = key.clone().unwrap_or(member.public_key.clone());
         }
+        Wish::SetPoolWipe(name, wipe) => intent.pools.get_mut(name).unwrap().wipe = *wipe,
         Wish::SetPoolWarn(name, percent) => intent.pools.get_mut(name).unwrap().warn_percent = *percent,
         Wish::SetOperators(Some(name), who) => intent.groups.get_mut(name).unwrap().operators.clone_from(who),
         Wish::SetOperators(None, who) => intent.cluster.as_mut().unwrap().operators.clone_from(who),

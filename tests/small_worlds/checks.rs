@@ -143,6 +143,7 @@ fn resource_of(step: &Step) -> Option<&str> {
         | Step::TakeBack { .. }
         | Step::Snap(_)
         | Step::RepairVg { .. }
+        | Step::Wipe { .. }
         | Step::ActivateLv { .. }
         | Step::RefreshLv { .. } => None,
         Step::Down { resource, .. } | Step::RemoveConf { resource } => Some(resource),
@@ -492,7 +493,8 @@ fn rank(step: &Step) -> u8 {
         | Step::ReleaseDisk { .. }
         | Step::AdoptVg { .. }
         | Step::Snap(_)
-        | Step::RepairVg { .. } => 11,
+        | Step::RepairVg { .. }
+        | Step::Wipe { .. } => 11,
     }
 }
 

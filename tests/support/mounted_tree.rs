@@ -200,6 +200,7 @@ fn grant(view: &mut View, wish: Wish) {
         Wish::SetRole(..)
         | Wish::Serve(..)
         | Wish::SetPoolWarn(..)
+        | Wish::SetPoolWipe(..)
         | Wish::RenameGroup(..)
         | Wish::SetAddresses(_)
         | Wish::SetNextAddress(..)

@@ -169,6 +169,7 @@ fn changes_nothing(view: &View, wish: &Wish) -> bool {
             member.new_key == key.is_none() && key.as_ref().is_none_or(|key| key == &member.public_key)
         }
         Wish::SetClusterName(name) => &intent.cluster.as_ref().unwrap().name == name,
+        Wish::SetPoolWipe(name, wipe) => intent.pools[name].wipe == *wipe,
         Wish::SetPoolWarn(name, percent) => &intent.pools[name].warn_percent == percent,
         Wish::SetOperators(Some(name), who) => &intent.groups[name].operators == who,
         Wish::SetOperators(None, who) => &intent.cluster.as_ref().unwrap().operators == who,

@@ -108,6 +108,10 @@ fn changes(world: &World<'_>, me: &BoxName, by: &BoxName, request: &Request) -> 
             let (old, claim) = (find_pool(intent, name)?, Policy::parse(claim)?);
             Ok(put_changed(Record::Pool, old, Pool { claim, ..old.clone() }))
         }
+        Wish::SetPoolWipe(name, wipe) => {
+            let old = find_pool(intent, name)?;
+            Ok(put_changed(Record::Pool, old, Pool { wipe: *wipe, ..old.clone() }))
+        }
         Wish::SetPoolWarn(name, percent) => {
             let old = find_pool(intent, name)?;
             Ok(put_changed(Record::Pool, old, Pool { warn_percent: *percent, ..old.clone() }))

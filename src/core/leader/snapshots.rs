@@ -160,7 +160,9 @@ pub fn is_under_way(intent: &Intent, volume: &Volume) -> bool {
 
 /// The records of a new round. It is queued unless it can start now.
 pub fn in_turn(world: &World<'_>, mut round: Vec<Snapshot>) -> Txn {
-    if round.iter().any(|s| world.intent.taking().any(|other| other.of == s.of) || is_unsettled(world, s)) {
+    let is_behind = |s: &Snapshot| world.intent.taking().any(|other| other.of == s.of);
+    if round.iter().any(|s| is_behind(s) || is_unsettled(world, s) || world.snapshot_awaits_wipe(s).is_some())
+    {
         round.iter_mut().for_each(|s| s.holders.clear());
     }
     round.into_iter().map(keep).collect()
@@ -193,6 +195,7 @@ pub fn start(world: &World<'_>, round: &Round, is_late: bool) -> Txn {
         Ok(keep(Snapshot { scheduled: s.scheduled, temporary: s.temporary, group_size: s.group_size, ..now }))
     };
     match queued().map(started).collect::<Result<Txn, _>>() {
+        Ok(_) if queued().any(|s| world.snapshot_awaits_wipe(s).is_some()) => Txn::new(),
         Ok(txn) if is_late || !queued().any(|s| is_unsettled(world, s)) => txn,
         Err(why) if is_late => {
             queued().map(|s| keep(s.in_state(SnapshotState::Failed(why.clone())))).collect()

@@ -20,7 +20,7 @@ use super::{
     drbd::{DrbdVersion, Peer, Resource, numbers::is_zero, res_file::ConfFile, vote::Grant},
     intent::{Member, PoolKind, Round},
     service::Unit,
-    storage::{disk::Disk, lvs::Lvs, thin::Thin},
+    storage::{disk::Disk, lvs::Lvs, thin::Thin, wipe::Unwiped},
     util::shared::Shared,
     values::{
         addresses::Addresses,
@@ -34,7 +34,7 @@ use mounts::Mounts;
 use setup::Setup;
 
 /// [`Report::level`] of this version.
-pub const LEVEL: u32 = 7;
+pub const LEVEL: u32 = 8;
 
 /// A fact, or why it could not be had.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -151,7 +151,7 @@ pub struct SnapLv {
 pub struct Vg {
     /// All extents.
     pub size: Size,
-    /// Free extents.
+    /// Free extents, including those that are still [`Vg::unwiped`]. So does `pvs`.
     pub free: Size,
     /// Bytes in one extent.
     pub extent: Size,
@@ -185,6 +185,9 @@ pub struct Vg {
     /// Our snapshots in it, by the names of their LVs.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub snapshots: BTreeMap<String, SnapLv>,
+    /// The free space that may hold old data.
+    #[serde(default, skip_serializing_if = "Unwiped::is_default")]
+    pub unwiped: Unwiped,
 }
 
 impl Vg {

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::{
     drbd::{DiskState, Peer, Resource, Role, bitmaps::Peers},
     service::ServiceStep,
+    storage::wipe::WipeStep,
     values::{
         filesystem::Filesystem,
         names::{DiskIdent, PoolName, VolumeId},
@@ -62,6 +63,13 @@ pub enum SeedHow {
 /// One act. Doing it again when it was done does nothing.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Step {
+    /// Zeroes freed space.
+    Wipe {
+        /// Whose volume group.
+        pool: PoolName,
+        /// What to do.
+        act: WipeStep,
+    },
     /// Make the disk a PV of the pool's VG, which is made if there is none. Both probes are asked again right
     /// before.
     ClaimDisk {
@@ -495,6 +503,7 @@ impl Step {
             | Step::EmptyDisk { .. }
             | Step::ReleaseDisk { .. }
             | Step::AdoptVg { .. }
+            | Step::Wipe { .. }
             | Step::RepairVg { .. } => None,
             Step::WriteConf { .. } | Step::Adjust { .. } | Step::Seed { .. } | Step::Format { .. } => None,
             Step::Promote { .. } | Step::Demote { .. } | Step::Resize { .. } => None,
@@ -529,6 +538,7 @@ impl fmt::Display for Step {
             Step::AdoptVg { pool, group, .. } => {
                 write!(f, "make volume group {group} the storage of pool {pool}")
             }
+            Step::Wipe { pool, act } => write!(f, "{act} in pool {pool}"),
             Step::RepairVg { pool } => write!(f, "remove the missing disks from pool {pool}"),
             Step::CreateLv { lv, size, from, .. } => {
                 write!(f, "create LV {}/{} of {}", lv.pool, lv.name, size.about())?;

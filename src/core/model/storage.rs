@@ -8,3 +8,4 @@ pub mod lv;
 pub mod lvs;
 pub mod tail;
 pub mod thin;
+pub mod wipe;

@@ -9,6 +9,7 @@ use super::{
     drbd::{bitmaps::Peers, options::Options},
     intent::{Checking, Duty, Group, Member, Place, PoolKind, Record, Volume},
     service,
+    storage::wipe::{self, Wipe},
     values::{
         addresses::Addresses,
         filesystem::Filesystem,
@@ -286,6 +287,8 @@ pub enum Wish {
     SetPoolClaim(PoolName, String),
     /// A write into `pools/POOL/warn`: see [`Pool::warn_percent`](super::intent::Pool::warn_percent).
     SetPoolWarn(PoolName, Option<u8>),
+    /// A write into `pools/POOL/wipe`.
+    SetPoolWipe(PoolName, Wipe),
     /// A write into the `operators` of a group, or of the cluster (None); `none` is None.
     SetOperators(Option<GroupName>, Option<UnixGroup>),
     /// `mv groups/GROUP groups/NAME`
@@ -358,6 +361,9 @@ pub const PLATFORMS_SINCE_LEVEL: u32 = 6;
 impl Wish {
     /// The lowest [`Report::level`](super::report::Report::level) of a box that knows it.
     pub fn level(&self) -> u32 {
+        if matches!(self, Self::SetPoolWipe(..)) {
+            return wipe::SINCE_LEVEL;
+        }
         if matches!(self, Self::Serve(..)) {
             return service::SINCE_LEVEL;
         }

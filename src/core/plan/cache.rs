@@ -160,7 +160,10 @@ impl PlanCache {
                     Some(_) | None => self.intent_replaced(),
                 },
                 Change::Put(Record::Pool(new)) => match intent.pools.get(&new.name) {
-                    Some(old) if (old.kind, old.overcommit()) != (new.kind, new.overcommit()) => {
+                    Some(old)
+                        if (old.kind, old.overcommit(), old.wipe)
+                            != (new.kind, new.overcommit(), new.wipe) =>
+                    {
                         self.intent_replaced()
                     }
                     Some(_) | None => {}
@@ -221,7 +224,20 @@ impl PlanCache {
         let current_changed = std::mem::replace(&mut self.was, now) != now;
         let Stale { all, others, claims: disks, snapshots, mut resources } = std::mem::take(&mut self.stale);
         let all = all || current_changed;
-        if all || disks {
+        // During a wipe, each request changes what the others wait for.
+        let is_wiping = || {
+            here.report
+                .vgs
+                .known()
+                .into_iter()
+                .flatten()
+                .any(|(pool, vg)| vg.unwiped.is_pending() && !here.world.intent.is_thin(pool))
+        };
+        let competes = (disks || snapshots || !resources.is_empty()) && is_wiping();
+        if competes {
+            resources.extend(self.parts.keys().cloned());
+        }
+        if all || disks || competes {
             (self.claims, self.disks_planned) = (claims(&here), true);
         }
         if all || disks || snapshots || !resources.is_empty() && !self.fallbacks.is_empty() {

@@ -258,6 +258,8 @@ fn cannot_make(
     } else if here.world.free(pool, vg) < needed && (a.from.is_none() || vg.thin.is_none()) {
         // One that goes back is promised twice until its old copy is gone.
         Some(WaitsFor::Room(pool.clone(), needed))
+    } else if here.world.copies_await_wipe(here.me, here.report, pool) {
+        Some(WaitsFor::Wipe(pool.clone()))
     } else if a.from.is_some()
         && here.world.intent.source_of(a).and_then(|s| lvs_on(&here.world, s, here.me)).is_none()
     {
@@ -305,9 +307,11 @@ pub(super) fn build_lvs(
     }
     let mut steps = LvSteps::default();
     let avoided = here.world.avoided(here.me, here.report, pool);
+    let awaited_wipe =
+        || here.world.copies_await_wipe(here.me, here.report, pool).then(|| WaitsFor::Wipe(pool.clone()));
+    let mut room = vg.unwiped.ready(&vg.pvs);
     // All on one disk, if they fit.
-    let together = one_disk(&vg.pvs, &avoided, total(&lacking));
-    let mut room = vg.pvs.clone();
+    let together = one_disk(&room, &avoided, total(&lacking));
     for (nr, wanted) in lvs_wanted(a, drbd) {
         let Some((_, lv)) = lv_of(here, a, leg, nr) else {
             let name = lv::lv_name_in(pool, &a.id, &a.resource, nr);
@@ -332,7 +336,10 @@ pub(super) fn build_lvs(
         if lv.fresh {
             // The volume became larger before anything was on this LV: it begins with the size that the
             // others have.
-            steps.make.extend((lv.size < wanted).then(|| Step::GrowLv { lv: this.clone(), size: wanted }));
+            if lv.size < wanted {
+                awaited_wipe().map_or(Ok(()), Err)?;
+                steps.make.push(Step::GrowLv { lv: this.clone(), size: wanted });
+            }
             steps.make.extend(format(here, a, this));
         } else if is_small(lv, wanted) {
             let tail = |act| Step::Tail { lv: this.clone(), act };
@@ -342,10 +349,11 @@ pub(super) fn build_lvs(
             if is_outgrown && !is_attached(here, &a.resource) {
                 // The others grew without this copy, and DRBD attaches no LV that is smaller than the pin.
                 here.current.then_some(()).ok_or(WaitsFor::Leader)?;
+                awaited_wipe().map_or(Ok(()), Err)?;
                 let mark = tail(TailStep::Mark { device: Size(0) });
                 steps.make.extend(move_metadata(pool, lv));
                 steps.make.extend([mark, extend, tail(TailStep::MoveMetadata)]);
-            } else if let Some(why) = cannot_grow(here, a, drbd) {
+            } else if let Some(why) = cannot_grow(here, a, drbd).or_else(awaited_wipe) {
                 steps.grow = Some(Next::Wait(why));
             } else if pin.is_none() {
                 steps.grow = Some(Next::Do(vec![extend]));

@@ -34,6 +34,8 @@ pub enum WaitsFor {
     Disk(PoolName),
     /// The pool has less room than this.
     Room(PoolName, Size),
+    /// The space that it needs is being zeroed.
+    Wipe(PoolName),
     /// The thin pool is full.
     Full(PoolName),
     /// The snapshot that its first copy is to be made of cannot be read here.
@@ -113,7 +115,7 @@ impl WaitsFor {
             Self::StillOpen(_) => None,
             Self::Leader | Self::Sight(_) | Self::Disk(_) | Self::Room(..) | Self::Blocks(_) => None,
             Self::LvName(_) | Self::ResourceName(_) | Self::GoodCopy | Self::Replacement => None,
-            Self::AllCopies | Self::Votes | Self::Full(_) | Self::Snapshot => None,
+            Self::AllCopies | Self::Votes | Self::Full(_) | Self::Wipe(_) | Self::Snapshot => None,
         }
     }
 
@@ -133,6 +135,7 @@ impl fmt::Display for WaitsFor {
             Self::Sight(Unseen::Disks) => f.write_str("udev: the disks cannot be listed"),
             Self::Disk(pool) => write!(f, "a missing disk of pool {pool}"),
             Self::Room(pool, size) => write!(f, "{size} of free space in pool {pool}"),
+            Self::Wipe(pool) => write!(f, "freed space in pool {pool} to be wiped"),
             Self::Full(pool) => write!(f, "free space in pool {pool}, which is full"),
             Self::Snapshot => f.write_str("the snapshot to clone from"),
             Self::Blocks(pool) => write!(f, "a disk with smaller blocks in pool {pool}"),
@@ -192,7 +195,9 @@ impl Standstills {
         // good.
         let is_news = |(name, why): &(&String, &WaitsFor)| *name != META_NAME && **why != WaitsFor::GoodCopy;
         self.0 = now.filter(is_news).map(since).collect();
-        let stands = self.0.iter().filter(|(_, (_, since_ms))| now_ms >= since_ms + STANDS_MS);
+        let stands = self.0.iter().filter(|(_, (why, since_ms))| {
+            now_ms >= since_ms + STANDS_MS || matches!(why, WaitsFor::Wipe(_))
+        });
         stands.map(|(name, (why, _))| (name.clone(), why.told())).collect()
     }
 
@@ -218,7 +223,8 @@ mod tests {
             Some(W::Sight(Unseen::Files)) => W::Sight(Unseen::Disks),
             Some(W::Sight(Unseen::Disks)) => W::Disk(pool()?),
             Some(W::Disk(_)) => W::Room(pool()?, Size(68 << 20)),
-            Some(W::Room(..)) => W::Full(pool()?),
+            Some(W::Room(..)) => W::Wipe(pool()?),
+            Some(W::Wipe(_)) => W::Full(pool()?),
             Some(W::Full(_)) => W::Snapshot,
             Some(W::Snapshot) => W::Blocks(pool()?),
             Some(W::Blocks(_)) => W::LvName("db.0".to_owned()),

@@ -11,6 +11,7 @@ use super::{
     problem::{CLUSTER, Code, Problem},
     room, services, setup, snapshots,
     state::{WEDGED, trouble_line},
+    wipe,
 };
 use crate::core::{
     leader::voting::voted_for_away,
@@ -91,6 +92,7 @@ pub fn advice(view: &View) -> Vec<Problem> {
         .chain(Code::QuorumAdvice.each(CLUSTER, without_vote(view)))
         .chain(Code::SystemAdvice.each(CLUSTER, setup::advice(view)))
         .chain(Code::CapacityAdvice.each(CLUSTER, room::advice(view)))
+        .chain(wipe::advice(view))
         .chain(snapshots::advice(view))
         .chain(view.intent.volumes.values().filter_map(|volume| services::advice(view, volume)))
         .collect()

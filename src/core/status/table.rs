@@ -8,6 +8,7 @@ use super::{
     redundancy::failures_to_lose_quorum,
     services::serving,
     state::{State, state_line, volume_state},
+    wipe,
 };
 use crate::core::{
     leader::assign::meta_has_place,
@@ -68,10 +69,10 @@ pub fn status(view: &View) -> String {
         lines.push(String::new());
         lines.extend(columns(&[vec![header(&["SERVICE", "STATE"])], services].concat()));
     }
-    let dying = dying(view);
-    if !dying.is_empty() {
+    let removed = Vec::from_iter(dying(view).into_iter().chain(wipe::progress(view)));
+    if !removed.is_empty() {
         lines.push(String::new());
-        lines.extend(dying);
+        lines.extend(removed);
     }
     lines.join("\n")
 }

@@ -28,7 +28,7 @@ use std::{
 
 use record::{Record, Uses};
 
-use super::{blkid, zero};
+use super::{blkid, residue};
 use crate::{
     core::model::{
         report::Known,
@@ -177,7 +177,7 @@ impl Disks {
         // The next look is at the device, also where udev has not seen yet that it changed.
         lock(&self.answers).remove(device);
         wiped.map_err(|error| step_error(&error))?;
-        zero::at(Path::new(device), blkid::zeroes::areas).map_err(|error| system_error(device, &error))
+        residue::make_blank(Path::new(device)).map_err(|error| system_error(device, &error))
     }
 
     /// Wipes what is left on a disk that was a PV until now, so that it is found blank: LVM leaves the texts
@@ -185,7 +185,7 @@ impl Disks {
     pub fn clean(&self, device: &str, ident: &DiskIdent) -> Result<(), StepError> {
         one(device, ident)?;
         lock(&self.answers).remove(device);
-        zero::at(Path::new(device), blkid::zeroes::areas).map_err(|error| system_error(device, &error))
+        residue::make_blank(Path::new(device)).map_err(|error| system_error(device, &error))
     }
 
     /// One disk, if it is that one still, and no other calls itself so; nothing remembered.

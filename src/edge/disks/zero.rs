@@ -11,6 +11,7 @@ use std::{
     io::{self, BufWriter, ErrorKind, Read, Seek, SeekFrom, Write},
     os::unix::fs::{FileTypeExt, MetadataExt, OpenOptionsExt},
     path::Path,
+    thread,
     time::{Duration, Instant},
 };
 
@@ -31,7 +32,7 @@ const SAMPLES: u64 = 64;
 const SAMPLE_BYTES: usize = 4096;
 
 /// Opens a device of ours for writing; EBUSY while anything else has it.
-fn open(device: &Path) -> io::Result<(File, u64)> {
+pub(super) fn open(device: &Path) -> io::Result<(File, u64)> {
     let flags = (OFlag::O_EXCL | OFlag::O_CLOEXEC).bits();
     let mut file = OpenOptions::new().read(true).write(true).custom_flags(flags).open(device)?;
     let size_bytes = file.seek(SeekFrom::End(0))?;
@@ -111,12 +112,31 @@ fn punch(file: &File, size_bytes: u64) -> bool {
     true
 }
 
-/// Wipes the first and the last MiB.
-pub fn ends(device: &Path) -> io::Result<()> {
+/// Zeroes a device backwards from its end for about `time`, and returns how many bytes are left: a multiple of
+/// `extent_bytes`. Unless `is_urgent`, each write is followed by a pause of equal length, because most I/O
+/// schedulers ignore priorities.
+///
+/// # Errors
+/// An I/O error, or EBUSY if the device is in use.
+pub fn from_end(device: &Path, extent_bytes: u64, time: Duration, is_urgent: bool) -> io::Result<u64> {
+    /// A hard disk takes a tenth of a second.
+    const CHUNK_BYTES: u64 = 16 << 20;
     let (mut file, size_bytes) = open(device)?;
-    wipe(&mut file, size_bytes)
+    // Since LVM 2.03.17, lvreduce refuses an LV that begins with a file system.
+    wipe(&mut file, size_bytes)?;
+    let (until, mut left) = (Instant::now() + time, size_bytes);
+    while left > 0 && (left == size_bytes || Instant::now() < until || !left.is_multiple_of(extent_bytes)) {
+        let (start, begun) = ((left - 1) / CHUNK_BYTES * CHUNK_BYTES, Instant::now());
+        crate::edge::tail::zero(&file, start..left)?;
+        left = start;
+        if !is_urgent {
+            thread::sleep(begun.elapsed());
+        }
+    }
+    file.sync_all().map(|()| left)
 }
 
+/// Wipes the first and the last MiB.
 fn wipe(file: &mut File, size_bytes: u64) -> io::Result<()> {
     let length = END_BYTES.min(size_bytes);
     let zeroes = vec![0; usize::try_from(length).unwrap_or_default()];
@@ -147,6 +167,11 @@ fn samples_are_zero(file: &mut File, size_bytes: u64) -> io::Result<bool> {
 #[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
+
+    fn ends(device: &Path) -> io::Result<()> {
+        let (mut file, size_bytes) = open(device)?;
+        wipe(&mut file, size_bytes)
+    }
 
     fn file(bytes: usize) -> tempfile::TempPath {
         let path = tempfile::NamedTempFile::new().unwrap().into_temp_path();

@@ -82,7 +82,8 @@ impl Lvm {
         for tag in &tags::of_new(lv, volume) {
             cmd = cmd.args(["--addtag", tag]);
         }
-        match self.fresh.create(cmd.arg(&vg).args(pv.iter().copied()), lv, Some(Kind::Thick)) {
+        let pvs = self.allocatable(&vg, pv)?;
+        match self.fresh.create(cmd.arg(&vg).args(pvs.iter().map(String::as_str)), lv, Some(Kind::Thick)) {
             Err(error) if error.text.contains("already exists") => self.reuse(lv),
             result => result,
         }

@@ -2,7 +2,10 @@
 
 use std::{fs, path::Path, sync::PoisonError, thread};
 
-use super::{DEADLINE, Lvm, METADATA_AREA, TOGETHER, ambiguous, foreign, pool_of};
+use super::{
+    DEADLINE, Lvm, METADATA_AREA, TOGETHER, ambiguous, foreign, pool_of,
+    wipe::{CLEAN, DIRTY},
+};
 use crate::{
     core::model::{
         step::{StepClass, StepError},
@@ -10,6 +13,7 @@ use crate::{
         values::names::{DiskIdent, PoolName},
     },
     edge::{
+        disks::residue::is_marked,
         outcome::{refused, step_error, system_error},
         run::{Tool, run},
         tags::OURS,
@@ -57,13 +61,21 @@ impl Lvm {
                     }
                 })
         };
+        let extend = |disks: &[(&str, &DiskIdent)]| {
+            let used = disks.iter().map(|(device, _)| *device).filter(|device| is_marked(Path::new(device)));
+            self.extending(&vg, &Vec::from_iter(used), || take(&["vgextend"], disks))
+        };
         let report = self.report()?;
         match report.vgs.get(&vg) {
             _ if report.ambiguous.contains(&vg) => Err(ambiguous(&vg)),
             None => {
                 check(device, ident)?;
                 self.clear_away(&vg)?;
-                take(&["vgcreate", "--addtag", OURS], &[(device, ident)])
+                let mut how = vec!["vgcreate", "--addtag", OURS, "--addtag", CLEAN];
+                if is_marked(Path::new(device)) {
+                    how.extend(["--addtag", DIRTY]);
+                }
+                take(&how, &[(device, ident)])
             }
             Some(found) if pool_of(found).is_none() => Err(foreign(&vg)),
             Some(found) if found.pvs.iter().any(|pv| pv.device == device) => Ok(()),
@@ -85,16 +97,14 @@ impl Lvm {
                 });
                 mine?;
                 let all = [&[(device, ident)], &others[..]].concat();
-                let extended = take(&["vgextend"], &all);
+                let extended = extend(&all);
                 if others.is_empty() {
                     return extended;
                 }
                 // One that does not fit is in the others' way.
                 let alone = extended.is_err();
-                let mine = if alone { take(&["vgextend"], &all[..1]) } else { Ok(()) };
-                for other in
-                    others.into_iter().filter(|other| !alone || take(&["vgextend"], &[*other]).is_ok())
-                {
+                let mine = if alone { extend(&all[..1]) } else { Ok(()) };
+                for other in others.into_iter().filter(|other| !alone || extend(&[*other]).is_ok()) {
                     claims().remove(other.0);
                 }
                 mine
@@ -152,7 +162,7 @@ impl Lvm {
         }
         check()?;
         // In this order: a group with the pool's name and without the tag would be in the way.
-        self.lvm("vgchange").args(["--addtag", OURS, group]).run()?;
+        self.lvm("vgchange").args(["--addtag", OURS, "--deltag", CLEAN, group]).run()?;
         self.lvm("vgrename").args([group, &vg]).run()
     }
 
@@ -187,7 +197,9 @@ impl Lvm {
                 )));
             }
             wipe()?;
-            self.lvm("vgextend").args(METADATA_AREA).args([&vg.name, device]).run()
+            self.extending(&vg.name, &[device], || {
+                self.lvm("vgextend").args(METADATA_AREA).args([&vg.name, device]).run()
+            })
         })
     }
 
@@ -200,17 +212,24 @@ impl Lvm {
         check: impl FnOnce() -> Result<(), StepError>,
     ) -> Result<(), StepError> {
         self.on_group(pool, |vg| {
-            let moves = self.lvm("lvs").args(["-a", "--noheadings", "-o", "move_pv", &vg.name]).ask()?;
+            let is_moving = self.is_moving(&vg.name, device)?;
             let mut begun = self.moves.lock().unwrap_or_else(PoisonError::into_inner);
             // One that a daemon before this one began, or that a loss of power cut off, has nobody who ends
             // it.
-            if moves.stdout.split_whitespace().any(|from| from == device) && begun.contains(device) {
+            if is_moving && begun.contains(device) {
                 return Ok(());
             }
             check()?;
+            self.mark_dirty(vg, |pv| pv.device == device)?;
             begun.insert(device.to_owned());
             self.lvm("pvmove").args(["--background", device]).run()
         })
+    }
+
+    /// Whether a pvmove from this device is unfinished.
+    pub(super) fn is_moving(&self, vg: &str, device: &str) -> Result<bool, StepError> {
+        let moves = self.lvm("lvs").args(["-a", "--noheadings", "-o", "move_pv", vg]).ask()?;
+        Ok(moves.stdout.split_whitespace().any(|from| from == device))
     }
 
     /// Takes an empty disk out of the group, which goes with its last one; LVM refuses if anything lies on

@@ -25,7 +25,7 @@ pub const ARGS: [&str; 23] = [
     "--configreport",
     "pv",
     "-o",
-    "pv_name,pv_free,pv_used,pv_missing",
+    "pv_name,pv_free,pv_used,pv_missing,pv_uuid",
     "--configreport",
     "lv",
     "-o",
@@ -34,7 +34,7 @@ pub const ARGS: [&str; 23] = [
     "--configreport",
     "seg",
     "-o",
-    "lv_name,devices,thin_id",
+    "lv_name,devices,thin_id,seg_size",
     "--configreport",
     "pvseg",
 ];
@@ -80,6 +80,8 @@ pub struct Vg {
 pub struct Pv {
     /// Path of the device; `[unknown]` if it is missing.
     pub device: String,
+    /// LVM's identifier, which a missing disk has too.
+    pub uuid: String,
     /// Free extents together.
     pub free_bytes: u64,
     /// The others together; all there could be where LVM does not say.
@@ -117,6 +119,10 @@ pub struct Lv {
     pub partial: bool,
     /// The devices that it lies on; LVM's hidden volumes are left out.
     pub devices: BTreeSet<String>,
+    /// The bytes of its linear segments, by device.
+    pub bytes_on: BTreeMap<String, u64>,
+    /// Its permission forbids writes.
+    pub read_only: bool,
     /// What it is.
     pub kind: Kind,
     /// LVM's word for what ails it; empty: nothing.
@@ -220,6 +226,8 @@ struct PvRow {
     pv_free: String,
     pv_used: Option<String>,
     pv_missing: String,
+    #[serde(default)]
+    pv_uuid: String,
 }
 
 #[derive(Deserialize)]
@@ -230,6 +238,8 @@ struct SegRow {
     devices: String,
     #[serde(default)]
     thin_id: String,
+    #[serde(default)]
+    seg_size: String,
 }
 
 #[derive(Deserialize)]
@@ -317,6 +327,7 @@ impl PvRow {
     fn read(&self) -> Result<Pv, String> {
         Ok(Pv {
             device: self.pv_name.clone(),
+            uuid: self.pv_uuid.clone(),
             free_bytes: number("pv_free", &self.pv_free)?,
             used_bytes: self.pv_used.as_ref().map_or(Ok(u64::MAX), |used| number("pv_used", used))?,
             missing: !self.pv_missing.is_empty(),
@@ -330,6 +341,13 @@ impl LvRow {
         // Like `/dev/vdc(0),/dev/vdd(17)`: with the extent where it begins.
         let own = segs.iter().flat_map(|seg| seg.devices.split(','));
         let devices = own.filter_map(|part| Some(part.split_once('(')?.0));
+        let mut bytes_on: BTreeMap<String, u64> = BTreeMap::new();
+        for seg in segs.iter().filter(|seg| seg.devices.starts_with('/')) {
+            if let (Some((device, _)), Ok(bytes)) = (seg.devices.split_once('('), seg.seg_size.parse()) {
+                let sum = bytes_on.entry(device.to_owned()).or_default();
+                *sum = sum.saturating_add(bytes);
+            }
+        }
         let thin = &self.thin;
         // Like `17.61`, always with two decimals.
         let hundredths = |percent: &str| percent.replace('.', "").parse().unwrap_or(0);
@@ -343,6 +361,8 @@ impl LvRow {
             open: self.lv_device_open == "open" || (active && !self.lv_device_open.is_empty()),
             partial: self.lv_health_status == "partial",
             devices: devices.filter(|device| device.starts_with('/')).map(str::to_owned).collect(),
+            bytes_on,
+            read_only: thin.lv_attr.chars().nth(1) == Some('r'),
             kind: match thin.lv_attr.chars().next() {
                 Some('t') => Kind::ThinPool,
                 _ if !thin.pool_lv.is_empty() && segs.iter().any(|seg| !seg.thin_id.is_empty()) => Kind::Thin,

@@ -144,6 +144,8 @@ impl Lvm {
             if pool_in(vg).is_none() || vg.lvs.iter().any(|lv| lv.pool == THIN_LV) {
                 return Ok(());
             }
+            // The pool may become thick.
+            self.mark_dirty(vg, |pv| pv.used_bytes > 0)?;
             self.lvm("lvremove").args(["-y", &format!("{}/{THIN_LV}", vg.name)]).run()
         })
     }
@@ -171,7 +173,9 @@ impl Lvm {
                 Some(of) if of.kind == Kind::Thin => {
                     cmd.args(["-s", "-kn", "-ay", "-prw", &format!("{}/{}", vg.name, of.name)])
                 }
-                Some(of) => cmd.args(["-Wn", "-Zn", "-L", &size_arg(Size(of.origin_bytes)), &vg.name]),
+                Some(of) => cmd
+                    .args(["-Wn", "-Zn", "-L", &size_arg(Size(of.origin_bytes)), &vg.name])
+                    .args(self.allocatable(&vg.name, None)?.iter().map(String::as_str)),
             };
             if source.is_none_or(|of| of.kind == Kind::Thin) {
                 self.fit(vg, size)?;
@@ -284,6 +288,7 @@ impl Lvm {
                 let text = format!("{} is open: unmount it", lv::lv_path(&lv.pool, &lv.name));
                 Err(StepError { class: StepClass::Busy, text })
             }
+            Ok(found) if found.kind == Kind::Thick => self.retire(vg, found),
             found => self.remove_lv(&vg.name, found?),
         })
     }

@@ -333,6 +333,7 @@ fn explains(wish: &Wish, id: &str, change: &Change) -> bool {
         (Wish::SetPoolClaim(name, claim), Change::Put(Record::Pool(p))) => {
             &p.name == name && p.claim.to_string() == *claim
         }
+        (Wish::SetPoolWipe(name, wipe), Change::Put(Record::Pool(p))) => (&p.name, &p.wipe) == (name, wipe),
         (Wish::SetPoolWarn(name, percent), Change::Put(Record::Pool(p))) => {
             (&p.name, &p.warn_percent) == (name, percent)
         }
@@ -475,9 +476,11 @@ fn holds(wish: &Wish, id: &str, records: &Records) -> bool {
             Some(Record::Member(member)) => member.leaving,
             _ => true,
         },
-        Wish::SetTrashKeep(_) | Wish::SetPoolWarn(..) | Wish::SetOperators(..) | Wish::RenameGroup(..) => {
-            records.values().any(|r| there(&Change::Put(r.clone())))
-        }
+        Wish::SetTrashKeep(_)
+        | Wish::SetPoolWarn(..)
+        | Wish::SetPoolWipe(..)
+        | Wish::SetOperators(..)
+        | Wish::RenameGroup(..) => records.values().any(|r| there(&Change::Put(r.clone()))),
         Wish::SetPreferredLeader(_) | Wish::SetClusterName(_) | Wish::SetHealAfter(_) => {
             records.values().any(|r| there(&Change::Put(r.clone())))
         }

@@ -91,7 +91,7 @@ pub(super) fn remove_strange_lvs(world: &mut World) -> bool {
         };
         let lvs = machine.storage.groups.values().flatten().filter_map(|lv| lv.tags.clone());
         for lv in lvs.filter(is_to_go).collect::<Vec<_>>() {
-            any |= world.boxes[at].storage.remove(&lv, &mut world.kernels).is_ok();
+            any |= world.boxes[at].storage.remove(&lv, true, &mut world.kernels).is_ok();
             world.ask_to_look(at, Source::Vgs, 0);
         }
     }

@@ -202,7 +202,7 @@ fn leg(view: &View, leg: &Replica<'_>, primary: bool) -> Leg {
 }
 
 fn snapshot(view: &View, snapshot: &intent::Snapshot) -> Snapshot {
-    let is_taking = snapshots::state_of(view, snapshot).1 == "taking";
+    let is_taking = snapshots::state_of(view, snapshot).1.starts_with("taking");
     Snapshot {
         name: snapshot.name.clone(),
         at_s: snapshot.at_s,

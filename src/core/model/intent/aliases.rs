@@ -126,7 +126,9 @@ impl Aliases {
                 self.pools([pool]);
             }
             Wish::RemovePool(pool) | Wish::RenamePool(pool, _) => self.pools([pool]),
-            Wish::SetPoolClaim(pool, _) | Wish::SetPoolWarn(pool, _) => self.pools([pool]),
+            Wish::SetPoolClaim(pool, _) | Wish::SetPoolWarn(pool, _) | Wish::SetPoolWipe(pool, _) => {
+                self.pools([pool])
+            }
             Wish::Snap(SnapWish::SetKind(pool, _) | SnapWish::SetOvercommit(pool, _)) => self.pools([pool]),
             Wish::SetAddresses(all) => *all = self.keys(all),
             Wish::SetPreferredLeader(on) => self.boxes(on),

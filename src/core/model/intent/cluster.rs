@@ -12,6 +12,7 @@ use crate::core::model::{
         claim_policy::Policy,
         disk::{Disk, NvmeIdents},
         thin::OVERCOMMIT_PERCENT,
+        wipe::Wipe,
     },
     values::{
         addresses::Addresses,
@@ -270,6 +271,9 @@ pub struct Pool {
     /// See [`Pool::overcommit`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub overcommit_percent: Option<u16>,
+    /// Which free space is zeroed, if the pool is thick.
+    #[serde(default, skip_serializing_if = "Wipe::is_default")]
+    pub wipe: Wipe,
     /// Of a thin one: what was written into each box's part in the last week.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub filled: BTreeMap<BoxName, Growth>,
@@ -285,6 +289,7 @@ impl Pool {
             claim: Policy::None,
             warn_percent: None,
             overcommit_percent: None,
+            wipe: Wipe::default(),
             filled: BTreeMap::new(),
         }
     }

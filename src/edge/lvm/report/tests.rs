@@ -21,7 +21,13 @@ fn a_group_is_read_with_its_disks_and_volumes() {
     assert_eq!(vg.name, "main");
     assert_eq!((vg.size_bytes, vg.free_bytes, vg.extent_bytes), (2_139_095_040, 864_026_624, 4 << 20));
     assert_eq!((&vg.tags, vg.missing_pvs), (&tags(&["holdfast"]), 0));
-    let second = Pv { device: "/dev/vdd".to_string(), free_bytes: 0, used_bytes: u64::MAX, missing: false };
+    let second = Pv {
+        device: "/dev/vdd".to_string(),
+        uuid: vg.pvs[1].uuid.clone(),
+        free_bytes: 0,
+        used_bytes: u64::MAX,
+        missing: false,
+    };
     assert_eq!((vg.pvs.len(), &vg.pvs[1]), (2, &second));
     let db = Lv {
         name: "db".to_string(),
