@@ -13,5 +13,6 @@ mod api_server {
     mod installed;
     mod lab;
     mod limits;
+    mod memory;
     mod page;
 }

@@ -1,7 +1,7 @@
 //! The API's end of the daemon's socket. Everything here blocks.
 
 use std::{
-    io::{self, BufReader, Write},
+    io::{self, BufReader, Read, Write},
     os::unix::net::UnixStream,
     path::{Path, PathBuf},
     thread,
@@ -9,8 +9,12 @@ use std::{
 };
 
 use serde::de::DeserializeOwned;
+use tokio::runtime::Handle;
 
-use super::linstor::Cluster;
+use super::{
+    linstor::Cluster,
+    memory::{Budget, INVENTORY_BYTES, Lease},
+};
 use crate::{
     core::model::{
         refusal::{Errno, Refusal},
@@ -27,11 +31,15 @@ use crate::{
 const ANSWER_WITHIN: Duration = Duration::from_secs(20);
 /// The pause between attempts to reach a daemon that is restarting.
 const RETRY: Duration = Duration::from_millis(250);
+/// A parsed inventory takes about this many times the bytes of its JSON.
+const EXPANSION: usize = 8;
 
 /// A connection that is opened when needed.
 pub(super) struct Link {
     path: PathBuf,
     open: Option<BufReader<UnixStream>>,
+    /// The length of the last answer.
+    answer_bytes: usize,
 }
 
 fn unreachable(error: io::Error) -> Refusal {
@@ -40,7 +48,7 @@ fn unreachable(error: io::Error) -> Refusal {
 
 impl Link {
     pub fn to(path: &Path) -> Self {
-        Self { path: path.to_owned(), open: None }
+        Self { path: path.to_owned(), open: None, answer_bytes: 0 }
     }
 
     /// For queries that change nothing: they are repeated if the daemon has restarted since the last one.
@@ -67,7 +75,9 @@ impl Link {
 
     /// The connection is kept only after a complete answer, so a late one is never taken for the next.
     fn answer<T: DeserializeOwned>(&mut self, mut stream: BufReader<UnixStream>) -> io::Result<T> {
-        let answer = receive(&mut stream, u64::MAX)?;
+        let mut counted = (&mut stream).take(u64::MAX);
+        let answer = receive(&mut counted, u64::MAX)?;
+        self.answer_bytes = (u64::MAX - counted.limit()) as usize;
         self.open = Some(stream);
         Ok(answer)
     }
@@ -80,11 +90,21 @@ pub(super) struct Call {
     /// The method and path.
     pub command: String,
     pub arrived: Instant,
+    /// For its inventories.
+    pub budget: &'static Budget,
+    /// For the last inventory, which a call drops before it waits or looks again.
+    pub lease: Option<Lease>,
 }
 
 impl Cluster for Call {
     fn look(&mut self, scope: &Scope) -> Result<Inventory, Refusal> {
-        self.link.ask(&Query::Look(scope.clone()))
+        self.lease = None;
+        let lease = Handle::current().block_on(self.budget.lease(INVENTORY_BYTES, ANSWER_WITHIN));
+        let mut lease =
+            lease.ok_or_else(|| unreachable(io::Error::other("earlier calls still wait for it")))?;
+        let seen = self.link.ask(&Query::Look(scope.clone()))?;
+        self.lease = lease.split(self.link.answer_bytes.saturating_mul(EXPANSION).min(INVENTORY_BYTES));
+        Ok(seen)
     }
 
     fn commit(&mut self, wishes: Vec<Wish>) -> Result<(), Refusal> {
@@ -98,6 +118,7 @@ impl Cluster for Call {
     }
 
     fn wait(&mut self, at_most: Duration) {
+        self.lease = None;
         // The next look reports the error.
         if self.link.ask::<()>(&Query::Wait(at_most.min(ANSWER_WITHIN / 2))).is_err() {
             thread::sleep(at_most.min(RETRY));

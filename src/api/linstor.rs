@@ -37,6 +37,7 @@ use crate::{
 /// One call's connection to the daemon.
 pub trait Cluster {
     /// The newest state that this box knows. Fails if the daemon does not answer.
+    /// Its memory is accounted for only until the next look or wait, so drop it before then.
     fn look(&mut self, scope: &Scope) -> Result<Inventory, Refusal>;
     /// Commits all of these or none. The next [`look`](Self::look) shows the result.
     fn commit(&mut self, wishes: Vec<Wish>) -> Result<(), Refusal>;

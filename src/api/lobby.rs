@@ -1,6 +1,6 @@
-//! Connections that have not made an authorised request yet. They are limited in number and time.
+//! Limits the number of connections, each of which has buffers, and the time until their first authorised request.
 //!
-//! A full lobby closes a connection of the source that has the most, so silent callers cannot lock others out.
+//! One too many closes a connection of the source that has the most, so silent callers cannot lock others out.
 
 use std::{
     collections::BTreeMap,
@@ -11,7 +11,10 @@ use std::{
 
 use tokio::task::{AbortHandle, Id};
 
+/// For connections that have not made an authorised request yet.
 const SEATS: usize = 512;
+/// For those that have.
+const ADMITTED: usize = 1_024;
 const STAY: Duration = Duration::from_secs(30);
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -26,35 +29,46 @@ struct Seat {
     task: AbortHandle,
 }
 
-/// The oldest first.
 #[derive(Default)]
-pub(super) struct Lobby(Mutex<Vec<Seat>>);
+pub(super) struct Lobby {
+    /// The oldest first.
+    waiting: Mutex<Vec<Seat>>,
+    /// In the order of their last requests.
+    admitted: Mutex<Vec<Seat>>,
+}
+
+fn lock(seats: &Mutex<Vec<Seat>>) -> MutexGuard<'_, Vec<Seat>> {
+    seats.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+fn add(seats: &mut Vec<Seat>, seat: Seat, limit: usize) {
+    seats.retain(|seat| !seat.task.is_finished());
+    seats.push(seat);
+    if seats.len() > limit {
+        let mut counts = BTreeMap::<_, usize>::new();
+        seats.iter().for_each(|seat| *counts.entry(seat.source).or_default() += 1);
+        let most = counts.values().max();
+        let oldest = seats.iter().position(|seat| counts.get(&seat.source) == most).unwrap_or(0);
+        seats.remove(oldest).task.abort();
+    }
+}
 
 impl Lobby {
-    fn seats(&self) -> MutexGuard<'_, Vec<Seat>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub fn enter(&self, source: Source, task: AbortHandle) {
-        let mut seats = self.seats();
-        seats.retain(|seat| !seat.task.is_finished());
-        seats.push(Seat { source, since: Instant::now(), task });
-        if seats.len() > SEATS {
-            let mut counts = BTreeMap::<_, usize>::new();
-            seats.iter().for_each(|seat| *counts.entry(seat.source).or_default() += 1);
-            let most = counts.values().max();
-            let oldest = seats.iter().position(|seat| counts.get(&seat.source) == most).unwrap_or(0);
-            seats.remove(oldest).task.abort();
-        }
+        add(&mut lock(&self.waiting), Seat { source, since: Instant::now(), task }, SEATS);
     }
 
-    pub fn leave(&self, task: Id) {
-        self.seats().retain(|seat| seat.task.id() != task);
+    /// For each authorised request.
+    pub fn admit(&self, task: Id) {
+        let take = |seats| lock(seats).extract_if(.., |seat| seat.task.id() == task).next();
+        if let Some(seat) = take(&self.waiting).or_else(|| take(&self.admitted)) {
+            add(&mut lock(&self.admitted), seat, ADMITTED);
+        }
     }
 
     /// Closes connections whose time is up. Returns the time until the next one's is.
     pub fn expire(&self) -> Duration {
-        let mut seats = self.seats();
+        let mut seats = lock(&self.waiting);
         seats.extract_if(.., |seat| seat.since.elapsed() >= STAY).for_each(|seat| seat.task.abort());
         seats.first().map_or(STAY, |seat| STAY.saturating_sub(seat.since.elapsed()))
     }

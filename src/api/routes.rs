@@ -9,13 +9,14 @@ use hyper::{
     body::{Bytes, Incoming},
     http::{HeaderValue, request::Parts},
 };
-use tokio::{sync::Semaphore, task::spawn_blocking};
+use tokio::{runtime::Handle, sync::Semaphore, task::spawn_blocking};
 
 use super::{
     access::header,
     body,
     link::{Call, Link},
     linstor::{self, Request, Response, error},
+    memory::{self, SEEN_BY_CHANGES, SEEN_BY_READS},
 };
 use crate::edge::{
     sink::Caller,
@@ -44,7 +45,7 @@ pub(super) async fn answer(
     body: Incoming,
 ) -> Result<Reply, Response> {
     let (arrived, link) = (Instant::now(), Link::to(socket));
-    let body = body::read(body).await?;
+    let (body, lease) = body::read(&head, body).await?;
     // hyper leaves the body out.
     let method = if head.method == Method::HEAD { "GET" } else { head.method.as_str() };
     match (method, head.uri.path()) {
@@ -62,11 +63,25 @@ pub(super) async fn answer(
         (_, path) => {
             let query = head.uri.query().unwrap_or_default().to_owned();
             let request = Request { method: method.to_owned(), path: path.to_owned(), query, body };
-            let mut call = Call { link, caller, command: format!("{method} {path:.500}"), arrived };
-            let limit = if method == "GET" { &READS } else { &CHANGES };
-            in_thread(limit, move || Ok(json(linstor::serve(&mut call, &request)))).await
+            let (limit, budget) =
+                if head.method.is_safe() { (&READS, &SEEN_BY_READS) } else { (&CHANGES, &SEEN_BY_CHANGES) };
+            let command = format!("{method} {path:.500}");
+            let mut call = Call { link, caller, command, arrived, budget, lease: None };
+            let serve = move || {
+                let Response { status, body } = linstor::serve(&mut call, &request);
+                drop((call, request));
+                let body = counted(body);
+                drop(lease);
+                Ok(with_status(reply(JSON, body?), status))
+            };
+            in_thread(limit, serve).await
         }
     }
+}
+
+/// Blocks the call's thread, so that further calls do not pile up more answers.
+fn counted(answer: Vec<u8>) -> Result<Bytes, Response> {
+    Handle::current().block_on(memory::until_sent(answer))
 }
 
 /// Once begun, the work finishes even if the client hangs up.
@@ -91,18 +106,21 @@ async fn file(mut link: Link, head: &Parts, file: File, kind: &'static str) -> R
         let mut packed = Vec::new();
         if takes_gzip && GzEncoder::new(text.as_bytes(), Compression::fast()).read_to_end(&mut packed).is_ok()
         {
-            return Ok(with(reply(kind, packed), ("content-encoding", "gzip")));
+            return Ok(with(reply(kind, counted(packed)?), ("content-encoding", "gzip")));
         }
-        Ok(reply(kind, text))
+        Ok(reply(kind, counted(text.into())?))
     };
     in_thread(&READS, read).await
 }
 
 pub(super) fn json(response: Response) -> Reply {
-    let mut reply = reply(JSON, response.body);
-    *reply.status_mut() = StatusCode::from_u16(response.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
+    with_status(reply(JSON, response.body), response.status)
+}
+
+fn with_status(mut reply: Reply, status: u16) -> Reply {
+    *reply.status_mut() = StatusCode::from_u16(status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
     // This makes a browser ask for the token.
-    if response.status == 401 { with(reply, ("www-authenticate", "Basic realm=\"API\"")) } else { reply }
+    if status == 401 { with(reply, ("www-authenticate", "Basic realm=\"API\"")) } else { reply }
 }
 
 fn reply(kind: &'static str, body: impl Into<Bytes>) -> Reply {

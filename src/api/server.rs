@@ -191,6 +191,8 @@ impl Shared {
         http.timer(TokioTimer::new())
             .header_read_timeout(IDLE)
             .max_buf_size(HEAD_BYTES)
+            // Otherwise hyper may copy an answer into a buffer that no lease covers.
+            .writev(true)
             .title_case_headers(true);
         if let Err(error) = http.serve_connection(TokioIo::new(stream), service).await {
             log::debug!("the connection from {from} ended: {error}");
@@ -206,7 +208,7 @@ impl Shared {
         let (head, body) = request.into_parts();
         Ok(match self.gate.admit(peer, &head).await {
             Ok(caller) => {
-                self.lobby.leave(task::id());
+                self.lobby.admit(task::id());
                 routes::answer(&self.socket, caller, head, body).await.unwrap_or_else(routes::json)
             }
             Err(refusal) => {

@@ -62,19 +62,25 @@ pub struct Lab {
 
 impl Lab {
     pub fn start() -> Option<Self> {
+        Self::start_under(&[])
+    }
+
+    /// The server runs under `env` with these arguments: variables, then a wrapper.
+    pub fn start_under(env: &[&str]) -> Option<Self> {
         let fuse = File::options().read(true).write(true).open("/dev/fuse");
         fuse.inspect_err(|error| skip(&format!("/dev/fuse cannot be opened: {error}"))).ok()?;
         let dir = tempfile::tempdir_in("/tmp").unwrap();
-        let command = |line: &str| {
-            let mut command = Command::new(PROGRAM);
-            command.current_dir(dir.path()).args(line.split(' '));
+        let command = |env: &[&str], line: &str| {
+            let mut command = Command::new("env");
+            command.current_dir(dir.path()).args(env).arg(PROGRAM).args(line.split(' '));
             command
         };
-        let (sandbox, [any]) = Process::listening(&mut command("sandbox lab --api 127.0.0.1:0"));
+        let (sandbox, [any]) = Process::listening(&mut command(&[], "sandbox lab --api 127.0.0.1:0"));
         let six = TcpListener::bind("[::1]:0").map_or("127.0.0.1:0", |_| "[::1]:0");
-        let mut api = command(&format!(
-            "api --socket lab/sockets/box2 --http 127.0.0.1:0 --http {six} --https 127.0.0.1:0"
-        ));
+        let mut api = command(
+            env,
+            &format!("api --socket lab/sockets/box2 --http 127.0.0.1:0 --http {six} --https 127.0.0.1:0"),
+        );
         let (server, [http, http6, https]) =
             Process::listening(api.stderr(File::create(dir.path().join("log")).unwrap()));
         Some(Self { sandbox, server, dir, any, http, http6, https })

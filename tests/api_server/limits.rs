@@ -15,7 +15,7 @@ use super::{
 
 const POST: &str = "POST /v1/resource-groups";
 
-fn raise_file_limit() {
+pub fn raise_file_limit() {
     getrlimit(RLIMIT_NOFILE).and_then(|(_, most)| setrlimit(RLIMIT_NOFILE, most, most)).unwrap();
 }
 

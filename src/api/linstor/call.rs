@@ -142,7 +142,7 @@ impl Call<'_> {
         mut make: impl FnMut(&Inventory, &mut Plan) -> Result<T>,
     ) -> Result<T> {
         let (mut unconfirmed, mut pause) = (None, SECOND / 8);
-        self.retry(scope, DEADLINE - COMMIT, |call, seen| {
+        self.retry(scope, DEADLINE - COMMIT, |call, seen, delay| {
             let mut plan = Plan::default();
             let value = match make(seen, &mut plan) {
                 Ok(value) => value,
@@ -160,7 +160,7 @@ impl Call<'_> {
                 }
                 let failure = Failure::from(refusal);
                 // A refusal changes the view, so waiting for a newer one would not slow the retries down.
-                call.sleep(pause.min(failure.patience));
+                *delay = pause.min(failure.patience);
                 pause = (pause * 2).min(SECOND * 2);
                 return Err(failure);
             }
@@ -171,7 +171,7 @@ impl Call<'_> {
 
     /// Waits until `check` accepts the volume, for as long as its failure's patience allows.
     pub fn until<T>(&mut self, name: &str, check: impl Fn(&Volume) -> Result<T>) -> Result<T> {
-        self.retry(&names::scope(name), DEADLINE, |_, seen| check(seen.volume(name)?))
+        self.retry(&names::scope(name), DEADLINE, |_, seen, _| check(seen.volume(name)?))
     }
 
     /// Waits until the device has its data, its file system and its links, on this box or on any.
@@ -187,18 +187,21 @@ impl Call<'_> {
         }
     }
 
+    /// A failed attempt may set a delay, which passes after its inventory is dropped.
     fn retry<T>(
         &mut self,
         scope: &Scope,
         deadline: Duration,
-        mut attempt: impl FnMut(&mut Self, &Inventory) -> Result<T>,
+        mut attempt: impl FnMut(&mut Self, &Inventory, &mut Duration) -> Result<T>,
     ) -> Result<T> {
         let mut first_seen = BTreeMap::new();
         loop {
-            let failure = match self.look(scope).and_then(|seen| attempt(self, &seen)) {
+            let mut delay = Duration::ZERO;
+            let failure = match self.look(scope).and_then(|seen| attempt(self, &seen, &mut delay)) {
                 Ok(value) => return Ok(value),
                 Err(failure) => failure,
             };
+            self.sleep(delay);
             let now = self.cluster.elapsed();
             let end = deadline.min(*first_seen.entry(failure.patience).or_insert(now) + failure.patience);
             if now >= end {

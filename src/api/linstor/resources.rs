@@ -71,7 +71,14 @@ fn is_client(volume: &Volume, on: &BoxName) -> bool {
 
 pub fn autoplace(call: &mut Call<'_>) -> Result<Response> {
     let (name, filter) = (call.arg("RscDfn"), Filter::read(read(call.body, "select_filter")?)?);
-    let storage = call.change(&Scope::Storage, |seen, _| Ok(seen.clone()))?;
+    // It is kept while the call waits, so everything that can be large is left out.
+    let storage = call.change(&Scope::Storage, |seen, _| {
+        let mut storage = Inventory { groups: Vec::new(), properties: Default::default(), ..seen.clone() };
+        for member in &mut storage.members {
+            (member.properties, member.labels) = Default::default();
+        }
+        Ok(storage)
+    })?;
     // A retry must not add `additional_place_count` again.
     let mut count = None;
     let is_deployed = call.change(&names::scope(&name), |seen, plan| {
