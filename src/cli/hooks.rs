@@ -3,6 +3,8 @@
 //! It is a process of its own for two reasons. The daemon's unit forbids the changes of user and group that sending mail
 //! needs, and the daemon could not report its own death.
 
+mod trust;
+
 use std::{
     collections::{BTreeMap, BTreeSet},
     fs, io,
@@ -11,8 +13,6 @@ use std::{
     thread::sleep,
     time::{Duration, Instant},
 };
-
-use nix::unistd::geteuid;
 
 use super::{Global, Outcome, fail, say, status, warn};
 use crate::{
@@ -104,14 +104,17 @@ impl Hooks<'_> {
             if name.starts_with(['.', '#']) || name.ends_with('~') || name.contains(".dpkg-") {
                 continue;
             }
-            match fs::metadata(&path).ok().filter(|file| file.is_file() && file.mode() & 0o111 != 0) {
-                Some(file) if file.mode() & 0o022 == 0 && [0, geteuid().as_raw()].contains(&file.uid()) => {
-                    found.push(path)
-                }
-                Some(_) => warn(format_args!(
-                    "{path:?} is skipped, since others can change it: chown root and chmod 755 it"
+            let is_executable =
+                || fs::metadata(&path).is_ok_and(|file| file.is_file() && file.mode() & 0o111 != 0);
+            match trust::weak_point(&path) {
+                Ok(None) if is_executable() => found.push(path),
+                Ok(Some(weak)) => warn(format_args!(
+                    "{path:?} is skipped, since others can change it through {weak:?}: move the hook, or \
+                     chown -h root and chmod go-w that path"
                 )),
-                None => warn(format_args!("{path:?} is skipped, since it is not executable: chmod 755 it")),
+                Ok(None) | Err(_) => {
+                    warn(format_args!("{path:?} is skipped, since it is not executable: chmod 755 it"))
+                }
             }
         }
         found.sort();

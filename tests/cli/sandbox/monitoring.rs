@@ -28,6 +28,19 @@ fn the_mail_hook_runs_even_after_one_that_hangs() {
 }
 
 #[test]
+fn a_hook_that_others_can_replace_does_not_run() {
+    run("writable_hooks");
+}
+
+#[test]
+fn a_hook_behind_another_users_symlink_or_directory_does_not_run() {
+    if !nix::unistd::geteuid().is_root() {
+        return crate::support::skip::skip("only root can give files to another user");
+    }
+    run("foreign_hooks");
+}
+
+#[test]
 fn top_takes_keys_and_survives_a_restart() {
     run("screen");
 }

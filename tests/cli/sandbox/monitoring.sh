@@ -1,6 +1,7 @@
 #!/bin/bash
 # `monitoring.sh HOLDFAST FUNCTION`, in the directory of a sandbox. Any output on standard error fails the test.
 set -eEu
+umask 022
 PATH=$(dirname "$1"):$PATH
 repo=$(realpath "$(dirname "$0")/../../..")
 lab=$PWD
@@ -65,6 +66,59 @@ hooks() {
     model 'weaken box3 sdb' 'run 90s'
     eventually grep 'cleared: pool-nearly-full' "$work/mail.log"
     eventually grep -x 'Next, in /cluster: echo none > nodes/box3/disks/sdb/pool' "$work/mail.log"
+}
+
+# Creates DIR/hook in each of these directories.
+make_hooks() {
+    for dir; do
+        mkdir -p "$dir"
+        printf '#!/bin/sh\necho "$0" >>%s/ran.log\n' "$work" >"$dir/hook"
+        chmod 755 "$dir/hook"
+    done
+}
+
+# Of DIR/hook in these directories, each is skipped. Only a safe chain of symlinks to good/hook runs.
+none_runs() {
+    mkdir safe
+    ln -s "$work/good" alias
+    ln -s ../alias/hook safe/hook
+    ln -s loop safe/loop
+    for dir in "$@" safe; do
+        holdfast hooks --mount "$lab/box1" "$work/$dir" >"${dir//\//-}.log" 2>&1 &
+    done
+    echo 1% >"$lab/box2/pools/main/warn"
+    model 'run 20s'
+    # The first message is from the start, and the second from the problem.
+    for dir; do
+        eventually awk '/is skipped, since others can change it/ { n++ } END { exit n < 2 }' "${dir//\//-}.log"
+    done
+    eventually test -s ran.log
+    [ "$(sort -u ran.log)" = "$work/safe/hook" ]
+}
+
+writable_hooks() {
+    cd "$work"
+    make_hooks good file open open/below group sticky
+    mkdir target detour
+    chmod 777 open file/hook
+    chmod 775 group
+    chmod 1777 sticky
+    ln -s ../open/below/hook target/hook
+    ln -s ../good open/link
+    ln -s ../open/link/hook detour/hook
+    none_runs file open open/below group sticky target detour
+    grep -F "through \"$work/open\"" open-below.log
+}
+
+foreign_hooks() {
+    cd "$work"
+    make_hooks good file theirs theirs/below
+    mkdir link chain
+    ln -s ../good/hook link/hook
+    ln -s ../link/hook chain/hook
+    ln -s good linked-dir
+    chown -h 65534 file/hook theirs link/hook linked-dir
+    none_runs file theirs theirs/below link chain linked-dir
 }
 
 screen() {
