@@ -26,6 +26,7 @@ mod setup;
 pub mod snapshots;
 pub mod state;
 mod stop;
+mod store;
 mod table;
 mod wipe;
 

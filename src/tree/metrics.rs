@@ -10,7 +10,7 @@ use super::{
     document::{Leg, Pool, Status, Volume},
 };
 use crate::core::{
-    model::{activity::Latency, util::ascii},
+    model::{activity::Latency, drbd::numbers::RECORDS_MAX, util::ascii},
     status::problem::Severity,
     world::view::View,
 };
@@ -74,6 +74,7 @@ const LEG: [Metric<Leg>; 8] = [
 pub fn text(view: &View, _: &Args<'_>) -> Option<String> {
     let (status, mut out) = (Status::of(view), Exposition::default());
     cluster(&mut out, &status);
+    store(&mut out, view);
     boxes(&mut out, &status);
     let states = status.volumes.iter().map(|it| (labels([("volume", &it.name), ("state", &it.state)]), 1));
     out.family("volume_state", "1 for the state that the volume is in.", states);
@@ -104,6 +105,15 @@ fn cluster(out: &mut Exposition, status: &Status) {
         .iter()
         .map(|it| (labels([("code", &it.code), ("severity", it.severity.as_str()), ("path", &it.path)]), 1));
     out.family("problem", "1 for each current problem.", problems.collect::<BTreeSet<_>>());
+}
+
+fn store(out: &mut Exposition, view: &View) {
+    out.family(
+        "store_used_bytes",
+        "Size of all records in the cluster store.",
+        [("", view.intent.weight().bytes())],
+    );
+    out.family("store_limit_bytes", "Size at which the cluster store is full.", [("", RECORDS_MAX.bytes())]);
 }
 
 fn boxes(out: &mut Exposition, status: &Status) {

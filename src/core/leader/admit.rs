@@ -9,6 +9,7 @@ pub(super) mod clone;
 mod copies;
 mod deploy;
 mod disk;
+mod full_store;
 mod group;
 mod limits;
 mod member;
@@ -74,6 +75,7 @@ fn decide(world: &World<'_>, me: &BoxName, by: &BoxName, request: &Request) -> R
     {
         return Err(refusal);
     }
+    full_store::check(world.intent, &request.wish, &txn)?;
     order::check(world, &request.wish, &txn).map(|()| txn)
 }
 

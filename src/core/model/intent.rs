@@ -30,7 +30,6 @@ use super::{
     util::{hex, memo::Memo, shared::Shared},
     values::{
         names::{BoxName, GroupName, LabelName, PoolName, VolumeId, VolumeName},
-        properties::Properties,
         size::Size,
     },
 };
@@ -495,21 +494,15 @@ impl Intent {
         (self.weight() >= RECORDS_MAX).then(|| {
             format!(
                 "the cluster's store has reached its limit of {RECORDS_MAX}, and accepts no new volume, \
-                 client or snapshot; rmdir a snapshot, or a volume in trash"
+                 client or snapshot, and no further groups or settings; rmdir a snapshot, a group, or a \
+                 volume in trash"
             )
         })
     }
 
-    /// What counts towards [`RECORDS_MAX`].
+    /// All records, which count towards [`RECORDS_MAX`].
     pub fn weight(&self) -> Size {
-        let cluster = self.cluster.iter().flat_map(|it| [&it.properties, &it.credentials]);
-        let others = self
-            .groups
-            .values()
-            .map(|it| &it.properties)
-            .chain(self.members.values().map(|it| &it.properties));
-        let properties: usize = cluster.chain(others).map(Properties::bytes).sum();
-        Size((self.weight.with(|weight| weight.of(self)) + properties) as u64)
+        Size(self.weight.with(|weight| weight.of(self)) as u64)
     }
 
     fn tallied<R>(&self, ask: impl FnOnce(&Tally) -> R) -> R {

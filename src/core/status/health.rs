@@ -11,7 +11,7 @@ use super::{
     problem::{CLUSTER, Code, Problem},
     room, services, setup, snapshots,
     state::{WEDGED, trouble_line},
-    wipe,
+    store, wipe,
 };
 use crate::core::{
     leader::voting::voted_for_away,
@@ -64,7 +64,7 @@ pub fn problems_with(view: &View, volumes: &[&Volume]) -> Vec<Problem> {
     }
     all.extend(setup::problems(view));
     all.extend(room::problems(view));
-    all.extend(Code::StoreFull.each(CLUSTER, view.intent.why_full()));
+    all.extend(store::problem(&view.intent));
     all.extend(snapshots::problems(view));
     all.extend(handed_over(view));
     all.extend(Code::MixedDrbd.each(CLUSTER, mixed_drbd(view)));

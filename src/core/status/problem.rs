@@ -125,6 +125,8 @@ codes! {
         "A copy or snapshot belongs to no known volume.";
     StoreFull = "store-full", Warning, "ls trash",
         "The cluster store accepts no more records.";
+    StoreNearlyFull = "store-nearly-full", Warning, "ls trash",
+        "The cluster store has reached 80% of its limit.";
     StoreDegraded = "store-degraded", Warning, "drbdadm status holdfast-meta",
         "The cluster store lacks a copy, a connection or a quorum vote.";
     VolumeStopped = "volume-stopped", Critical, "cat {path}/status",

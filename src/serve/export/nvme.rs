@@ -120,7 +120,10 @@ fn reserve_port(ip: IpAddr) -> Result<PathBuf, String> {
             Ok(()) => return Ok(port),
             Err(error) if error.kind() == ErrorKind::AlreadyExists => {}
             Err(error) => {
-                return Err(format!("the kernel refused to set up the NVMe port {}: {error}", port.display()));
+                return Err(format!(
+                    "the kernel refused to set up the NVMe port {}: {error}",
+                    port.display()
+                ));
             }
         }
     }

@@ -2,19 +2,10 @@
 
 use super::{find_box, find_group, find_volume, put, refuse};
 use crate::core::model::{
-    drbd::numbers::RECORDS_MAX,
     intent::{Intent, Record, Txn},
     refusal::{Errno, Refusal, quote},
-    values::{
-        properties::{ALL_MAX_BYTES, Owner, PAIR_MAX_BYTES, Properties},
-        size::Size,
-    },
+    values::properties::{ALL_MAX_BYTES, Owner, PAIR_MAX_BYTES, Properties},
 };
-
-/// A full store still takes additions of so many bytes: Kubernetes marks a volume before it deletes it.
-const SMALL_BYTES: usize = 256;
-/// All such additions together.
-const RESERVE: Size = Size(128 << 10);
 
 pub(super) fn set(intent: &Intent, owner: &Owner, changes: &Properties) -> Result<Txn, Refusal> {
     if let Some(key) = changes.unfit_key() {
@@ -29,18 +20,18 @@ pub(super) fn set(intent: &Intent, owner: &Owner, changes: &Properties) -> Resul
     };
     match owner {
         Owner::Volume(name) => {
-            change(intent, changes, Record::Volume, find_volume(intent, name)?, |it| &mut it.properties)
+            change(changes, Record::Volume, find_volume(intent, name)?, |it| &mut it.properties)
         }
         Owner::Group(name) => {
-            change(intent, changes, Record::Group, find_group(intent, name)?, |it| &mut it.properties)
+            change(changes, Record::Group, find_group(intent, name)?, |it| &mut it.properties)
         }
         Owner::Member(name) => {
-            change(intent, changes, Record::Member, find_box(intent, name)?, |it| &mut it.properties)
+            change(changes, Record::Member, find_box(intent, name)?, |it| &mut it.properties)
         }
-        Owner::Cluster => change(intent, changes, Record::Cluster, cluster()?, |it| &mut it.properties),
+        Owner::Cluster => change(changes, Record::Cluster, cluster()?, |it| &mut it.properties),
         Owner::Credentials => {
             check_none_replaced(&cluster()?.credentials, changes)?;
-            change(intent, changes, Record::Cluster, cluster()?, |it| &mut it.credentials)
+            change(changes, Record::Cluster, cluster()?, |it| &mut it.credentials)
         }
     }
 }
@@ -54,7 +45,6 @@ fn check_none_replaced(now: &Properties, changes: &Properties) -> Result<(), Ref
 }
 
 fn change<T: Clone>(
-    intent: &Intent,
     changes: &Properties,
     record: fn(T) -> Record,
     owner: &T,
@@ -66,21 +56,12 @@ fn change<T: Clone>(
     if new == *old {
         return Ok(Txn::new());
     }
-    if let Some(why) = why_no_room(intent, old.bytes(), new.bytes()) {
+    if new.bytes() > old.bytes().max(ALL_MAX_BYTES) {
+        let why =
+            format!("one file holds at most {ALL_MAX_BYTES} bytes of properties; write KEY= to remove one");
         let (key, _) = changes.iter().max_by_key(|(_, value)| value.len()).unwrap_or_default();
         return refuse(Errno::NoSpace, format!("property {} does not fit: {why}", quote(key)));
     }
     *old = new;
     Ok(put(record(owner)))
-}
-
-fn why_no_room(intent: &Intent, old_bytes: usize, new_bytes: usize) -> Option<String> {
-    match new_bytes.saturating_sub(old_bytes) {
-        0 => None,
-        _ if new_bytes > ALL_MAX_BYTES => Some(format!(
-            "one file holds at most {ALL_MAX_BYTES} bytes of properties; write KEY= to remove one"
-        )),
-        ..=SMALL_BYTES if intent.weight() < RECORDS_MAX.plus(RESERVE) => None,
-        _ => intent.why_full(),
-    }
 }
