@@ -8,10 +8,12 @@
 //! Paths are relative to /cluster, without a leading slash: `volumes/db/size`; the empty path is /cluster
 //! itself.
 
+mod access;
 pub mod args;
 mod docs;
 pub mod document;
 pub mod inventory;
+mod lines;
 mod metrics;
 mod names;
 mod operators;
@@ -20,6 +22,7 @@ mod properties;
 mod read;
 mod read_volume;
 mod row;
+mod secrets;
 mod services;
 mod snapshots;
 mod table;
@@ -28,10 +31,13 @@ mod verbs;
 pub mod wait;
 mod write;
 
+pub use access::{Role, authorise};
 pub use docs::{manual, tree_text};
+pub use lines::Lines;
 pub use operators::{all_operators, operators};
 pub use path::{Entry, NodeRef, about, is_costly, list, read, resolve, target};
 pub use read::room;
 pub use row::Kind;
-pub use value::is_blank_rest;
+pub use secrets::has_secret;
+pub use value::{is_blank_rest, takes_lines};
 pub use verbs::{chmod, fixed, mkdir, rename, rmdir, transaction, unlink, write, write_command};

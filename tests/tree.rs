@@ -1,5 +1,6 @@
 //! The files of /cluster.
 
+mod access;
 mod mount;
 mod pure;
 mod renamed;

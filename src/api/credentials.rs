@@ -16,7 +16,10 @@ use rcgen::{
 use ring::digest::{SHA256, digest};
 
 use crate::{
-    core::model::{util::hex, values::properties::Properties},
+    core::model::{
+        util::hex,
+        values::properties::{Properties, READ_WRITE},
+    },
     random,
 };
 
@@ -24,7 +27,6 @@ use crate::{
 pub const AUTHORITY: &str = "authority";
 /// What the key of a client begins with.
 pub const CLIENT: &str = "client/";
-const READ_WRITE: &str = "read-write";
 
 /// Why credentials cannot be made.
 #[derive(Debug, thiserror::Error)]

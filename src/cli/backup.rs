@@ -1,8 +1,10 @@
 //! `holdfast backup` and `holdfast restore`: the settings in the tree as lines `FILE:VALUE`, the form in which
 //! `grep -H .` prints them.
 
+mod chap;
+
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     fs::{self, File},
     io::{self, Read, Write},
     os::unix::fs::FileTypeExt,
@@ -11,13 +13,18 @@ use std::{
 
 use super::{Failure, Global, Outcome, fail, say, spec::Spec, unreadable, warn};
 use crate::{
-    core::model::{refusal::quote, values::size::Size},
+    core::model::{
+        refusal::quote,
+        util::ascii,
+        values::{size::Size, typed::masked},
+    },
     edge::stream::is_stream,
+    tree::has_secret,
 };
 
 /// What is saved, in an order in which it can be written. Addresses, keys, disks and roles are left out: they
 /// belong to the machines.
-const SETTINGS: [&str; 33] = [
+const SETTINGS: [&str; 34] = [
     "name",
     "heal-after",
     "trash-keep",
@@ -49,6 +56,7 @@ const SETTINGS: [&str; 33] = [
     "volumes/*/hold",
     "volumes/*/on/*/kind",
     "volumes/*/serve-on",
+    "volumes/*/serve-chap",
     "volumes/*/serve",
     "preferred-leader",
 ];
@@ -100,6 +108,10 @@ fn check_is_no_data(tree: &Path, file: &str) -> Outcome {
 
 fn collect(tree: &Path, pattern: &str, lines: &mut Vec<String>) -> io::Result<()> {
     let Some((dir, rest)) = pattern.split_once('*') else {
+        if pattern.ends_with("/serve-chap") {
+            lines.extend(chap::saved(&tree.join(pattern))?.map(|value| format!("{pattern}:{value}")));
+            return Ok(());
+        }
         let value = fs::read_to_string(tree.join(pattern))?;
         lines.extend(saved(pattern, value.trim()).iter().map(|value| format!("{pattern}:{value}")));
         return Ok(());
@@ -170,6 +182,8 @@ pub(super) fn restore(args: &Global, file: &str, dry_run: bool) -> Outcome {
         .filter(|(file, _)| file.ends_with("/spec"))
         .filter_map(|(file, _)| volume_of(file))
         .collect();
+    let chaps: BTreeMap<_, _> =
+        settings.iter().filter_map(|(file, value)| Some((file.strip_suffix("-chap")?, *value))).collect();
     let mut left_out = BTreeSet::new();
     for (file, value) in settings {
         if let Some(volume) = volume_of(file)
@@ -182,10 +196,10 @@ pub(super) fn restore(args: &Global, file: &str, dry_run: bool) -> Outcome {
             continue;
         }
         let before = errors();
-        match set(tree, file, value, dry_run) {
+        match set(tree, file, value, chaps.get(file).copied(), dry_run) {
             Ok(None) => {}
             Ok(Some(value)) => {
-                say(format_args!("{file}:{value}"));
+                say(ascii::line(&format!("{file}:{value}")));
                 written += 1;
             }
             Err(error) => {
@@ -259,31 +273,60 @@ fn parse(text: &str) -> Result<Vec<(&str, &str)>, String> {
     }
     let mut settings = Vec::new();
     for (line, number) in lines().zip(1..) {
-        let line = line.split('#').next().unwrap_or_default();
+        let line = without_comment(line);
         if line.is_empty() {
             continue;
         }
         let setting = line.split_once(':').map(|(file, value)| (file.trim(), value.trim()));
+        if setting
+            .is_some_and(|(file, value)| file.ends_with("/serve-chap") && !chap::VALUES.contains(&value))
+        {
+            return Err(format!(
+                "line {number} has neither required nor none: write the password into serve-chap itself"
+            ));
+        }
+        let shown = || quote(if has_secret(line.as_bytes()) { "..." } else { line });
         settings.push(setting.filter(|(file, value)| rank(file).is_some() && !value.is_empty()).ok_or_else(
-            || format!("line {number}, {}, is not a setting: holdfast backup shows the format", quote(line)),
+            || format!("line {number}, {}, is not a setting: holdfast backup shows the format", shown()),
         )?);
     }
     settings.sort_by_key(|(file, _)| rank(file));
     if settings.is_empty() { Err("it contains no settings".to_owned()) } else { Ok(settings) }
 }
 
+/// Only a property can contain `#`. There a comment begins after a blank, outside of quotes.
+fn without_comment(line: &str) -> &str {
+    let start = match line.split_once(':') {
+        Some((file, value)) if file.trim_end().ends_with("properties") && !file.contains('#') => {
+            masked(value).replace('\t', " ").find(" #").map(|at| file.len() + 1 + at)
+        }
+        Some(_) | None => line.find('#'),
+    };
+    &line[..start.unwrap_or(line.len())]
+}
+
 /// Its place in [`SETTINGS`]. None also for what would lead out of the tree.
 fn rank(file: &str) -> Option<usize> {
-    let is_name = |part: &str| part.starts_with(char::is_alphanumeric);
+    let is_name = |part: &str| part.starts_with(char::is_alphanumeric) && !part.contains(char::is_control);
     let shape = || {
         file.split('/').enumerate().map(|(at, part)| if at % 2 == 1 && is_name(part) { "*" } else { part })
     };
     SETTINGS.iter().position(|pattern| pattern.split('/').eq(shape()))
 }
 
-/// What was written or would be, if anything. No copy that exists by now is given up.
-fn set(tree: &Path, file: &str, value: &str, dry_run: bool) -> io::Result<Option<String>> {
+/// What was written or would be, if anything. No copy that exists by now is given up. `saved_chap`: for `serve`, the
+/// value of its line for `serve-chap`.
+fn set(
+    tree: &Path,
+    file: &str,
+    value: &str,
+    saved_chap: Option<&str>,
+    dry_run: bool,
+) -> io::Result<Option<String>> {
     let path = tree.join(file);
+    if file.ends_with("/serve-chap") {
+        return Ok(chap::restore(&path, value, dry_run)?.then(|| value.to_owned()));
+    }
     let missing = path.parent().filter(|dir| !dir.exists());
     if dry_run && missing.is_some() {
         return Ok(Some(value.to_owned()));
@@ -304,6 +347,9 @@ fn set(tree: &Path, file: &str, value: &str, dry_run: bool) -> io::Result<Option
     }
     if dry_run {
         return Ok(Some(value));
+    }
+    if file.ends_with("/serve") {
+        chap::protect(&path, &value, saved_chap)?;
     }
     // Its volume may be empty, and a backup has no CHAP password.
     if file.ends_with("/serve") && now.trim() == "none" {

@@ -10,6 +10,7 @@ mod costly;
 mod gids;
 mod handles;
 mod inodes;
+mod lines;
 mod mount;
 mod polls;
 mod refused;
@@ -41,14 +42,14 @@ use crate::{
         },
         world::view::View,
     },
-    tree::{self, args},
+    tree::{self, Role, args},
 };
 use fuser::{
     BackgroundSession, BsdFileFlags, Config, Errno as Code, FileHandle, FileType, Filesystem, FopenFlags,
-    Generation, INodeNo, InitFlags, KernelConfig, LockOwner, MountOption, OpenFlags, PollEvents, PollFlags,
-    PollNotifier, RenameFlags, ReplyAttr, ReplyCreate, ReplyData, ReplyDirectory, ReplyEmpty, ReplyEntry,
-    ReplyIoctl, ReplyOpen, ReplyPoll, ReplyStatfs, ReplyWrite, ReplyXattr, Request, Session, SessionACL,
-    TimeOrNow, WriteFlags,
+    Generation, INodeNo, InitFlags, KernelConfig, LockOwner, MountOption, OpenAccMode, OpenFlags, PollEvents,
+    PollFlags, PollNotifier, RenameFlags, ReplyAttr, ReplyCreate, ReplyData, ReplyDirectory, ReplyEmpty,
+    ReplyEntry, ReplyIoctl, ReplyOpen, ReplyPoll, ReplyStatfs, ReplyWrite, ReplyXattr, Request, Session,
+    SessionACL, TimeOrNow, WriteFlags,
 };
 
 /// Requests up to this size: a value has 4096 bytes, and longer writes must arrive whole to be refused.
@@ -190,25 +191,30 @@ struct Tree<S> {
 }
 
 impl<S: Sink> Tree<S> {
-    /// Hands a wish or a refusal on, with the way to answer it.
-    fn ask(&self, path: &str, asked: Result<Wish, Refusal>, answer: Answer) {
+    /// Hands an authorised wish or a refusal on, with the way to answer it.
+    fn ask(&self, role: &Role, path: &str, asked: Result<Wish, Refusal>, answer: Answer) {
         let about = tree::about(path);
-        match asked {
+        match asked.and_then(|wish| tree::authorise(&self.shared.view().intent, role, &wish).map(|()| wish)) {
             Ok(wish) => self.sink.wish(about, wish, answer),
             Err(refusal) => self.sink.refused(about, refusal, answer),
         }
     }
 
-    /// The same for a write or a move, for which somebody may wait next.
-    fn ask_and_note(&self, path: &str, asked: Result<Wish, Refusal>, answer: Answer) {
+    /// The same for a mkdir, rmdir or rename of `path`.
+    fn ask_in_dir(&self, request: &Request, path: &str, asked: Result<Wish, Refusal>, answer: Answer) {
+        let dir = path.rsplit_once('/').map_or("", |(dir, _)| dir);
+        self.ask(&self.shared.role(request, dir), path, asked, answer);
+    }
+
+    /// An answer that also notes a refusal of a write or a move, for which somebody may wait next.
+    fn noted(&self, path: &str, answer: Answer) -> Answer {
         let (shared, about) = (Arc::clone(&self.shared), tree::about(path));
-        let answer: Answer = Box::new(move |result| {
+        Box::new(move |result| {
             // One that timed out may still be made.
             let refused = result.as_ref().is_err_and(|refusal| refusal.errno != Errno::TimedOut);
             lock(&shared.refused).answered(about, refused);
             answer(result);
-        });
-        self.ask(path, asked, answer);
+        })
     }
 
     /// An answer that also tells the sink who made the request, if it is granted.
@@ -225,14 +231,14 @@ impl<S: Sink> Tree<S> {
     /// Refuses what a program may try on each file of the tree.
     fn refuse_once(&self, request: &Request, path: &str, refusal: Refusal, answer: Answer) {
         let is_first = lock(&self.shared.refused).is_first_of(request.pid());
-        if is_first { self.ask(path, Err(refusal), answer) } else { answer(Err(refusal)) }
+        if is_first { self.sink.refused(tree::about(path), refusal, answer) } else { answer(Err(refusal)) }
     }
 
     /// Something that is no verb here.
     fn never(&self, parent: INodeNo, name: &OsStr, done: &str, reply: impl FnOnce(Code) + Send + 'static) {
         let Some(path) = self.shared.child(parent, name) else { return reply(Code::ENOENT) };
         let answer: Answer = Box::new(move |_| reply(Code::EPERM));
-        self.ask(&path, Err(tree::fixed(&path, done)), answer);
+        self.sink.refused(tree::about(&path), tree::fixed(&path, done), answer);
     }
 
     fn listing(&self, path: &str) -> Option<Vec<Listed>> {
@@ -357,7 +363,7 @@ impl<S: Sink> Filesystem for Tree<S> {
         });
     }
 
-    fn open(&self, request: &Request, ino: INodeNo, _: OpenFlags, reply: ReplyOpen) {
+    fn open(&self, request: &Request, ino: INodeNo, flags: OpenFlags, reply: ReplyOpen) {
         guarded("open", || {
             let path = self.shared.path(ino);
             match path.filter(|path| tree::resolve(&self.shared.view(), path).is_some()) {
@@ -367,7 +373,9 @@ impl<S: Sink> Filesystem for Tree<S> {
                         .operators(&self.shared.view(), &path)
                         .filter(|_| !self.shared.is_owner(request));
                     let weight = if tree::is_costly(&path) { costly::WEIGHT } else { 1 };
-                    let file = OpenFile { path, by_group, text: None, waiter: None };
+                    let writer = (flags.acc_mode() != OpenAccMode::O_RDONLY)
+                        .then(|| (self.shared.role(request, &path), Arc::default()));
+                    let file = OpenFile { path, by_group, writer, text: None, waiter: None };
                     match lock(&self.shared.files).add(file, weight, self.shared.is_owner(request)) {
                         Some(handle) => reply.opened(FileHandle(handle), FopenFlags::FOPEN_DIRECT_IO),
                         None => reply.error(Code::ENFILE),
@@ -408,22 +416,30 @@ impl<S: Sink> Filesystem for Tree<S> {
             let Some(path) = self.shared.path(ino) else { return reply.error(Code::ENOENT) };
             // Not more than was accepted by `init`.
             let length = u32::try_from(data.len()).unwrap_or(u32::MAX);
-            if tree::is_blank_rest(data, offset) {
+            if tree::is_blank_rest(data, offset) && !tree::takes_lines(&path) {
                 return reply.written(length);
             }
             let view = self.shared.view();
             // The kernel asked when it was opened. Since then the name may have gone to somebody else's volume.
-            let by_group = lock(&self.shared.files).get(handle.0).and_then(|file| file.by_group);
+            let file =
+                lock(&self.shared.files).get(handle.0).map(|file| (file.by_group, file.writer.clone()));
+            let Some((by_group, Some((role, lines)))) = file else { return reply.error(Code::EBADF) };
             if by_group.is_some() && by_group != self.shared.operators(&view, &path) {
                 return reply.error(Code::EACCES);
             }
-            let asked = tree::write(&view, &path, data, offset);
             let answer: Answer = Box::new(move |answer| match answer {
                 Ok(()) => reply.written(length),
                 Err(refusal) => reply.error(code(refusal.errno)),
             });
+            let answer = self.noted(&path, answer);
+            if tree::takes_lines(&path) {
+                let (shared, sink) = (Arc::clone(&self.shared), Arc::clone(&self.sink));
+                let write = lines::Write { shared, sink, lines, path, role, uid: request.uid() };
+                return Arc::new(write).start(data, offset, answer);
+            }
+            let asked = tree::write(&view, &path, data, offset);
             let command = tree::write_command(&view, &path, data);
-            self.ask_and_note(&path, asked, self.logged(request, &path, command, answer));
+            self.ask(&role, &path, asked, self.logged(request, &path, command, answer));
         });
     }
 
@@ -505,7 +521,12 @@ impl<S: Sink> Filesystem for Tree<S> {
                 }
                 Err(refusal) => reply.error(code(refusal.errno)),
             });
-            self.ask(&path, asked, self.logged(request, &path, format!("mkdir {path}"), answer));
+            self.ask_in_dir(
+                request,
+                &path,
+                asked,
+                self.logged(request, &path, format!("mkdir {path}"), answer),
+            );
         });
     }
 
@@ -525,7 +546,12 @@ impl<S: Sink> Filesystem for Tree<S> {
                 }
                 answer(result);
             });
-            self.ask(&path, asked, self.logged(request, &path, format!("rmdir {path}"), answer));
+            self.ask_in_dir(
+                request,
+                &path,
+                asked,
+                self.logged(request, &path, format!("rmdir {path}"), answer),
+            );
         });
     }
 
@@ -543,11 +569,8 @@ impl<S: Sink> Filesystem for Tree<S> {
             let (from, to) = (self.shared.child(parent, name), self.shared.child(new_parent, new_name));
             let (Some(from), Some(to)) = (from, to) else { return reply.error(Code::ENOENT) };
             let asked = tree::rename(&self.shared.view(), &from, &to);
-            self.ask_and_note(
-                &from,
-                asked,
-                self.logged(request, &from, format!("mv {from} {to}"), empty(reply)),
-            );
+            let answer = self.logged(request, &from, format!("mv {from} {to}"), empty(reply));
+            self.ask_in_dir(request, &from, asked, self.noted(&from, answer));
         });
     }
 

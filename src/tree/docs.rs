@@ -27,7 +27,7 @@ const RULES: [&str; 6] = [
     "A file is either writable (w: mode 0644, secrets 0600; it reads back the requested value) or \
      read-only (0444).",
     "One write is one value on one line, at most 4096 bytes: use echo and >, not >>. Any value that you \
-     read can be written back.",
+     read can be written back. spec, serve, options and properties also take several lines.",
     "A write returns when the request is committed. To wait for the result, use `holdfast wait`, or \
      poll(2) on a volume's state.",
     "A refused write changes nothing. The reason is in `errors`, and in the volume's `error`.",

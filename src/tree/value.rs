@@ -10,7 +10,7 @@ use crate::core::{
         values::{
             date::span,
             names::{BoxName, LabelName},
-            typed::{flag, unquoted, words},
+            typed::{flag, masked, unquoted, words},
         },
         wish::Or,
     },
@@ -28,6 +28,26 @@ pub fn invalid(text: String) -> Refusal {
 /// The value in one write(2): blanks, empty lines and quotation marks around it do not belong to it, nor does
 /// a byte order mark. A tab or a no-break space in it is a blank.
 pub fn value(bytes: &[u8], offset: u64) -> Result<String, Refusal> {
+    decode(bytes, offset, false)
+}
+
+/// Whether the file is a list of settings, which may have several lines and comments.
+pub fn takes_lines(path: &str) -> bool {
+    matches!(path.rsplit('/').next(), Some("spec" | "serve" | "options" | "properties"))
+}
+
+/// The [`value`] for the file at `path`. If that [takes lines](takes_lines), they are joined.
+pub fn value_for(path: &str, bytes: &[u8], offset: u64) -> Result<String, Refusal> {
+    decode(bytes, offset, takes_lines(path))
+}
+
+/// After a setting, only a `#` between blanks begins a comment: `note=bug #123` must not lose its number.
+fn without_comment(line: &str) -> &str {
+    let line = line.trim_ascii();
+    if line.starts_with('#') { "" } else { (masked(line) + " ").find(" # ").map_or(line, |at| &line[..at]) }
+}
+
+fn decode(bytes: &[u8], offset: u64, is_list: bool) -> Result<String, Refusal> {
     let lossy = || quote(&String::from_utf8_lossy(&bytes[..bytes.len().min(QUOTE_MAX_BYTES)]));
     if offset != 0 {
         return Err(invalid(format!(
@@ -50,7 +70,11 @@ pub fn value(bytes: &[u8], offset: u64) -> Result<String, Refusal> {
         )));
     }
     let text = String::from_utf8_lossy(bytes).replace(['\t', '\u{a0}', '\u{202f}'], " ");
-    let inner = unquoted(text.trim_start_matches('\u{feff}').trim_ascii());
+    let mut text = text.trim_start_matches('\u{feff}').to_owned();
+    if is_list {
+        text = text.split(['\n', '\r']).map(without_comment).collect::<Vec<_>>().join(" ");
+    }
+    let inner = unquoted(text.trim_ascii());
     if inner.contains(['\n', '\r']) {
         return Err(invalid(format!("{} has more than one line: write one line at a time", lossy())));
     }
@@ -60,6 +84,12 @@ pub fn value(bytes: &[u8], offset: u64) -> Result<String, Refusal> {
     if !inner.bytes().all(|byte| (b' '..=b'~').contains(&byte)) {
         return Err(invalid(format!(
             "{} is not plain ASCII text: write letters, digits and punctuation",
+            lossy()
+        )));
+    }
+    if is_list && ["=\"", "='"].iter().any(|opening| masked(inner).contains(opening)) {
+        return Err(invalid(format!(
+            "{} has a quotation mark that is not closed: close it, or leave it out",
             lossy()
         )));
     }

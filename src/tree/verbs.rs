@@ -1,10 +1,11 @@
 //! The verbs: write, mkdir, rmdir and rename. Each gives a wish for the leader, or a refusal.
 
 use super::{
-    operators::may_ask,
+    access::{Role, authorise, check_api_needs},
     path::{self, Fit},
     row::{Act, Verb},
-    value::{keyword, value},
+    secrets::{has_secret, redacted},
+    value::{keyword, value, value_for},
 };
 use crate::core::{
     model::{
@@ -28,11 +29,31 @@ fn not_quoted(path: &str) -> Refusal {
 
 /// What writing `bytes` at `offset` into the file at `path` asks for. One write is one value.
 pub fn write(view: &View, path: &str, bytes: &[u8], offset: u64) -> Result<Wish, Refusal> {
+    // USER PASSWORD may have gone into a neighbour of `serve-chap`. The parser of `serve` looks out for that itself.
+    let may_be_chap = || {
+        path.ends_with("/serve") && value_for(path, bytes, offset).is_err()
+            || path.ends_with("/serve-on") && bytes.trim_ascii().iter().any(u8::is_ascii_whitespace)
+    };
+    // Refusals of the secret files quote only their own words.
+    parse(view, path, bytes, offset).map_err(|refusal| {
+        if is_public(view, path) && (has_secret(bytes) || may_be_chap()) {
+            redacted(refusal)
+        } else {
+            refusal
+        }
+    })
+}
+
+fn is_public(view: &View, path: &str) -> bool {
+    path::find(view, path).is_some_and(|fit| matches!(fit.row().act, Act::Wish(..)))
+}
+
+fn parse(view: &View, path: &str, bytes: &[u8], offset: u64) -> Result<Wish, Refusal> {
     let fit = path::find(view, path).ok_or_else(|| missing(path))?;
     match fit.row().act {
         // A name that is given, not chosen, stays as it was typed.
         Act::Wish(_, write) if path == "name" => write(view, &fit.args, &value(bytes, offset)?),
-        Act::Wish(_, write) => write(view, &fit.args, keyword(view, &value(bytes, offset)?))
+        Act::Wish(_, write) => write(view, &fit.args, keyword(view, &value_for(path, bytes, offset)?))
             .and_then(|wish| for_leader(view, path, wish)),
         // Everyone may read the errors, and what is quoted there may be a part of the secret.
         Act::Secret(_, write) => write(view, &fit.args, &value(bytes, offset).map_err(|_| not_quoted(path))?)
@@ -50,10 +71,9 @@ pub fn write(view: &View, path: &str, bytes: &[u8], offset: u64) -> Result<Wish,
 
 /// That write as a shell command for `events`, which everyone may read. A secret is left out.
 pub fn write_command(view: &View, path: &str, bytes: &[u8]) -> String {
-    let is_public = path::find(view, path).is_some_and(|fit| matches!(fit.row().act, Act::Wish(..)));
-    let value = value(bytes, 0)
+    let value = value_for(path, bytes, 0)
         .ok()
-        .filter(|_| is_public)
+        .filter(|_| is_public(view, path))
         .map_or_else(|| "...".to_owned(), |value| value.to_string());
     if value.chars().all(|c| c.is_ascii_alphanumeric() || " %+,-./:=@_".contains(c)) {
         format!("echo {value} > {path}")
@@ -62,22 +82,19 @@ pub fn write_command(view: &View, path: &str, bytes: &[u8]) -> String {
     }
 }
 
-/// Several requests as one, for a service that acts for operators.
+/// Several requests as one, with the rights of [`Role::Client`].
 ///
 /// # Errors
 /// EPERM for a request that only root may make, and EOPNOTSUPP while a box runs an older version.
 pub fn transaction(view: &View, wishes: Vec<Wish>) -> Result<Wish, Refusal> {
-    if !wishes.iter().all(may_ask) {
-        return Err(Refusal::new(
-            Errno::NotPermitted,
-            "only root may request this, and not through the API: use the files in /cluster",
-        ));
-    }
-    for_leader(view, "volumes", Wish::All(wishes))
+    wishes.iter().try_for_each(check_api_needs)?;
+    let all = Wish::All(wishes);
+    authorise(&view.intent, &Role::Client, &all)?;
+    for_leader(view, "volumes", all)
 }
 
 /// The leader knows boxes and pools by their first names.
-fn for_leader(view: &View, path: &str, wish: Wish) -> Result<Wish, Refusal> {
+pub(super) fn for_leader(view: &View, path: &str, wish: Wish) -> Result<Wish, Refusal> {
     known_to_all(view, path, Aliases::of(&view.intent).wish(wish))
 }
 

@@ -55,6 +55,19 @@ fn loopback_serves_only_root_and_the_operators() {
 }
 
 #[test]
+fn an_operator_has_no_more_rights_on_loopback_than_in_the_tree() {
+    let Some(lab) = lab_as_root() else { return };
+    fs::write(lab.path("lab/box2/operators"), "nogroup").unwrap();
+    fs::create_dir(lab.path("lab/box2/volumes/payroll")).unwrap();
+    for (operators, status) in [("daemon", 403), ("nogroup", 200)] {
+        fs::write(lab.path("lab/box2/groups/default/operators"), operators).unwrap();
+        let request = format!("-X DELETE http://{}/v1/resource-definitions/payroll", lab.http);
+        assert_eq!(curl(Command::new("curl").uid(NOBODY).gid(NOBODY), &request).0, status);
+        assert_eq!(lab.path("lab/box2/volumes/payroll").exists(), status == 403);
+    }
+}
+
+#[test]
 fn the_daemons_socket_refuses_other_users() {
     let Some(lab) = lab_as_root() else { return };
     for dir in ["", "lab", "lab/sockets"] {

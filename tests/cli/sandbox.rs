@@ -1,8 +1,11 @@
 //! `holdfast sandbox`, as a person uses it: the built program, real mounts. Where nothing can be mounted it
 //! prints SKIPPED.
 
+mod access;
 mod backup;
+mod lines;
 mod monitoring;
+mod settings;
 
 use std::{
     fs::{self, File},

@@ -31,9 +31,16 @@ const FORBIDDEN: [(&str, &str); 19] = [
 
 /// Edges may use these of each other.
 const SHARED_EDGES: [&str; 5] = ["run", "outcome", "sink", "tags", "tail"];
-/// Besides, these edges (first) use these others: to probe or zero a device, for netlink, or for the mount table.
-const EDGES_ON_EDGES: [(&str, &str); 5] =
-    [("disks", "system"), ("drbd", "system"), ("drbd", "disks"), ("lvm", "disks"), ("zfs", "disks")];
+/// Besides, these edges (first) use these others: to probe or zero a device, for netlink, for the mount table, or for
+/// a user's groups.
+const EDGES_ON_EDGES: [(&str, &str); 6] = [
+    ("socket", "system"),
+    ("disks", "system"),
+    ("drbd", "system"),
+    ("drbd", "disks"),
+    ("lvm", "disks"),
+    ("zfs", "disks"),
+];
 
 pub fn sources(dir: &Path) -> Vec<PathBuf> {
     let mut found = Vec::new();

@@ -458,7 +458,7 @@ fn operators_write_what_is_theirs_and_root_stays_root() {
     denied("users", "rmdir volumes/db");
     denied("users", "echo 1 > groups/default/replicas");
     // A file that was opened while the volume was theirs.
-    denied("users", "exec 3> volumes/db/size; echo other > volumes/db/group; echo 40G >&3");
+    denied("users,staff", "exec 3> volumes/db/size; echo other > volumes/db/group; echo 40G >&3");
     assert_eq!(site.good("cat volumes/db/size"), "30G\n");
 
     site.good("echo no-such-group > operators; until grep -q 'knows no Unix group no-such-group' health; do sleep 0.05; done");

@@ -35,6 +35,19 @@ fn what_can_mean_one_thing_is_the_same_as_its_plain_form() {
             &["SIZE = 30 GiB, place=box1, box2", "size=30G;place='box1 box2'"],
         ),
         ("volumes/db/spec", "place=zone:a pool=default", &["place=zone=a\tpool=Default"]),
+        (
+            "volumes/db/spec",
+            "size=30G replicas=2",
+            &["# Bob's \u{e4}\r\nsize=30G, # it's big\r\n\r\nreplicas=2\r\n"],
+        ),
+        (
+            "properties",
+            "a=1 b=2",
+            &["a=1, b=2", "a=1; b=2;", "a=\"1\" b='2'", "\"a=1\" \"b=2\"", "a=1,\nb=2 # two"],
+        ),
+        ("properties", "a=%23123 b=x%2C%20%23%20y%3D", &["a=#123 b=\"x, # y=\""]),
+        ("volumes/db/serve", "units=a,b", &["units=\"a, b\"", "units='a','b'", "units=a.Service,\nb"]),
+        ("volumes/fresh/filesystem", "ext4 -L data", &["ext4 -L \"data\"", "ext4 -L'data'"]),
     ];
     for (path, plain, others) in cases {
         let wish = tree::write(&view, path, plain.as_bytes(), 0).unwrap();
@@ -63,6 +76,8 @@ fn what_can_mean_two_things_is_refused_with_what_to_type() {
         ("trash-keep", "0", "0s to empty and disable the trash"),
         ("trash-keep", "1M", "30d for a month"),
         ("volumes/db/place", "all", "write auto"),
+        ("properties", "a=\"1 b=2", "not closed"),
+        ("properties", "a=1,b=2", "separate pairs with spaces"),
     ] {
         let text = tree::write(&view, path, typed.as_bytes(), 0).unwrap_err().text;
         assert!(text.contains(&format!("{typed:?}")) && text.contains(advice), "{path}: {text}");
@@ -79,4 +94,44 @@ fn a_name_is_not_taken_for_a_word_in_another_case() {
         intent.pools.insert(world::pool("Default"), pool);
     });
     assert_ne!(write(&view, "volumes/db/pool", "Default"), write(&view, "volumes/db/pool", "default"));
+}
+
+#[test]
+fn options_of_mkfs_are_not_taken_for_keys_of_spec() {
+    let view = world::world();
+    let write = |file, value: &str| {
+        tree::write(&view, &format!("volumes/fresh/{file}"), value.as_bytes(), 0).unwrap()
+    };
+    for value in ["ext4 -E stride=4", "ext4 -Ediscard,stride=4", "xfs -i size=512", "ext4 -L 'data'"] {
+        for typed in [format!("filesystem={value}"), format!("filesystem=\"{value}\"")] {
+            assert_eq!(write("spec", &typed), write("filesystem", value), "{typed}");
+        }
+    }
+    for value in ["ext4 -F ", "ext4 -m 0,", "ext4 -m0,", "ext4 -E stride=4 "] {
+        assert_eq!(
+            write("spec", &format!("filesystem={value}size=1G")),
+            write("spec", &format!("size=1G filesystem={value}"))
+        );
+    }
+}
+
+#[test]
+fn no_refusal_of_any_file_quotes_a_secret() {
+    const SECRET: &str = "5ec2e75ec2e75ec2e7";
+    let view = world::world();
+    let mut refused = 0;
+    for (path, _) in world::walk(&view) {
+        let mut forms =
+            vec!["password=@", "a=1\nPassword = @", "\"secret\": \"@\"", "pass=\u{e4}@", "hf1.@@@@"];
+        if path.contains("/serve") {
+            forms.extend(["ann @", "mount=/srv/a pw=@", "mount=/srv/a\n@", "ann \u{e4}@"]);
+        }
+        for (form, offset) in forms.iter().flat_map(|form| [(form, 0), (form, 9)]) {
+            if let Err(refusal) = tree::write(&view, &path, form.replace('@', SECRET).as_bytes(), offset) {
+                assert!(!refusal.text.contains(&SECRET[..6]), "{path}: {refusal}");
+                refused += 1;
+            }
+        }
+    }
+    assert!(refused > 1000);
 }

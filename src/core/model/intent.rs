@@ -29,7 +29,7 @@ use super::{
     storage::lv,
     util::{hex, memo::Memo, shared::Shared},
     values::{
-        names::{BoxName, GroupName, LabelName, PoolName, VolumeId, VolumeName},
+        names::{BoxName, GroupName, LabelName, PoolName, UnixGroup, VolumeId, VolumeName},
         size::Size,
     },
 };
@@ -280,6 +280,15 @@ impl Intent {
     /// The group of a volume, if it still exists.
     pub fn group_of(&self, volume: &Volume) -> Option<&Group> {
         self.groups.get(&volume.group)
+    }
+
+    /// The Unix group that manages the volumes of this group: its own operators, or else the cluster's.
+    pub fn operators_of(&self, group: &str) -> Option<&UnixGroup> {
+        self.groups.get(group).and_then(|it| it.operators.as_ref()).or(self
+            .cluster
+            .as_ref()?
+            .operators
+            .as_ref())
     }
 
     /// How many replicas a volume is to have: its own wish, the boxes it names, or its group's

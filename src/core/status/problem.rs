@@ -145,6 +145,10 @@ codes! {
         "A volume's service does not run.";
     ServiceUnready = "service-unready", Warning, "cat {path}/status",
         "A box with a copy would be unable to run the volume's service after a failover.";
+    ChapMissing = "chap-missing", Warning, "echo USER PASSWORD > {path}/serve-chap",
+        "A restored iSCSI export lacks its CHAP password.";
+    MountUnsafe = "mount-unsafe", Warning, "cat {path}/serve",
+        "A service mounts a volume that others than root manage, without `nosuid,nodev`.";
     VolumeDegraded = "volume-degraded", Warning, "cat {path}/status",
         "A volume has fewer UpToDate copies than requested.";
     SingleCopy = "single-copy", Warning, "cat {path}/status",

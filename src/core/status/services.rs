@@ -12,7 +12,7 @@ use crate::core::{
         refusal::one_line,
         service::{Failure, Phase, Service},
         step::lane,
-        values::names::BoxName,
+        values::{names::BoxName, properties::READ_WRITE},
     },
     world::{replica::Replica, services::Obstacle, view::View},
 };
@@ -112,13 +112,37 @@ fn down(view: &View, a: &Assignment, service: &Service) -> Serving {
     Serving::new("waiting", None, Some(&why))
 }
 
+/// Settings that lock clients out, or could make a user root.
+fn access_problems(view: &View, volume: &Volume) -> Vec<Problem> {
+    let Some(service) = &volume.service else { return Vec::new() };
+    let (about, options) = (lane(volume.name.as_str()), service.spec.mount_options());
+    let chap = volume.chap.as_ref().filter(|it| it.is_placeholder()).map(|_| {
+        format!("{about}: its export was restored without its CHAP password: write USER PASSWORD, or none, into {about}/serve-chap")
+    });
+    // An explicit `suid` or `dev` is root's decision.
+    let is_decided =
+        [["nosuid", "suid"], ["nodev", "dev"]].iter().all(|both| both.iter().any(|it| options.contains(it)));
+    let mut credentials = view.intent.cluster.iter().flat_map(|it| it.credentials.iter());
+    let clients =
+        credentials.any(|(_, value)| value.starts_with(READ_WRITE)).then(|| "API clients".to_owned());
+    let others =
+        view.intent.operators_of(volume.group.as_str()).map(|it| format!("the Unix group {it}")).or(clients);
+    let mount = service.spec.mount.as_ref().zip(others).filter(|_| !is_decided).map(|(mount, others)| {
+        format!(
+            "{about}: its service mounts {mount} without nosuid,nodev, and {others} can influence its contents: \
+             add options=nosuid,nodev to {about}/serve, or options=suid,dev to accept that"
+        )
+    });
+    Code::ChapMissing.each(&about, chap).chain(Code::MountUnsafe.each(&about, mount)).collect()
+}
+
 /// A service that is down, and boxes that could not take it over.
 pub(super) fn problems(view: &View, volume: &Volume) -> Vec<Problem> {
+    let mut all = access_problems(view, volume);
     let (Some(serving), Some(a)) = (serving(view, volume), view.intent.assignments.get(&volume.id)) else {
-        return Vec::new();
+        return all;
     };
     let about = lane(volume.name.as_str());
-    let mut all = Vec::new();
     let is_new = || {
         !a.born || a.unformatted || obstacles(view, a).iter().any(|(_, why)| *why == Obstacle::Unconfigured)
     };

@@ -1,8 +1,13 @@
 //! What is open: one snapshot per open file or directory, and who waits for a file to change.
 
-use std::collections::HashMap;
+use std::{
+    collections::HashMap,
+    sync::{Arc, Mutex},
+};
 
 use fuser::{Errno, ReplyData};
+
+use crate::tree::{Lines, Role};
 
 /// A read(2) that waits for its answer.
 pub struct Read {
@@ -28,6 +33,8 @@ pub struct OpenFile<W> {
     pub path: String,
     /// Where it was opened by another user than the owner: the number of the group that could write it then.
     pub by_group: Option<u32>,
+    /// If it is open for writing: who opened it, and what was written.
+    pub writer: Option<(Role, Arc<Mutex<Lines>>)>,
     /// What was last read through it; None before the first read, and where the file was gone.
     pub text: Option<Vec<u8>>,
     /// Somebody polls and is told when the text changes.

@@ -3,6 +3,7 @@
 use std::{
     collections::BTreeMap,
     ffi::OsStr,
+    fs,
     panic::{AssertUnwindSafe, catch_unwind},
     sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock},
     time::SystemTime,
@@ -17,7 +18,7 @@ use super::{
 };
 use crate::{
     core::{model::values::names::UnixGroup, world::view::View},
-    tree::{self, Kind},
+    tree::{self, Kind, Role},
 };
 
 /// The numbers of the operators' groups; None: this box knows no such group, and then only root writes.
@@ -57,6 +58,23 @@ impl Shared {
     pub(super) fn operators(&self, view: &View, path: &str) -> Option<u32> {
         let name = tree::operators(view, path)?;
         *lock(&self.gids).get(name)?
+    }
+
+    /// The role of a caller whom the kernel has allowed to write at `path`. FUSE does not pass supplementary
+    /// groups. If /proc hides them too, only the group of that path counts.
+    pub(super) fn role(&self, request: &Request, path: &str) -> Role {
+        if self.is_owner(request) {
+            return Role::Root;
+        }
+        let status = fs::read(format!("/proc/{}/status", request.pid())).unwrap_or_default();
+        let mut gids = vec![request.gid()];
+        match String::from_utf8_lossy(&status).lines().find_map(|line| line.strip_prefix("Groups:")) {
+            Some(groups) => gids.extend(groups.split_whitespace().filter_map(|gid| gid.parse::<u32>().ok())),
+            None => gids.extend(self.operators(&self.view(), path)),
+        }
+        let known = lock(&self.gids);
+        let own = known.iter().filter(|(_, gid)| gid.is_some_and(|gid| gids.contains(&gid)));
+        Role::User(own.map(|(name, _)| name.clone()).collect())
     }
 
     pub(super) fn path(&self, ino: INodeNo) -> Option<String> {

@@ -7,6 +7,8 @@ use std::{
     time::Duration,
 };
 
+use nix::unistd::geteuid;
+
 use super::{
     protocol::{Access, File, Query, encode, receive},
     views::{Seen, Views},
@@ -21,8 +23,11 @@ use crate::{
         status::problem::CLUSTER,
         world::view::View,
     },
-    edge::sink::{Answer, Caller, Sink},
-    tree::{self, inventory::Inventory},
+    edge::{
+        sink::{Answer, Caller, Sink},
+        system::users,
+    },
+    tree::{self, Role, inventory::Inventory},
 };
 
 /// Several times the API's largest request body.
@@ -71,11 +76,29 @@ impl Session {
         let about = wishes.iter().find_map(object).unwrap_or_else(|| CLUSTER.to_owned());
         let (sender, result) = sync_channel(1);
         let answer: Answer = Box::new(move |result| drop(sender.try_send(result)));
-        match tree::transaction(&self.views.newest()?.1, wishes) {
+        let role = role(&self.views.newest()?.1, &caller);
+        // The user database may have taken long.
+        let view = self.views.newest()?.1;
+        let asked = tree::transaction(&view, wishes);
+        match asked.and_then(|wish| tree::authorise(&view.intent, &role, &wish).map(|()| wish)) {
             Ok(wish) => self.sink.wish(about.clone(), wish, answer),
             Err(refusal) => self.sink.refused(about.clone(), refusal, answer),
         }
         Some(result.recv().ok()?.inspect(|()| self.sink.accepted(caller, about, command)))
+    }
+}
+
+/// Even root is only a client here: the API's process names the caller, and is not trusted with more.
+fn role(view: &View, caller: &Caller) -> Role {
+    match *caller {
+        Caller::User(uid) if ![0, geteuid().as_raw()].contains(&uid) => Role::User(
+            tree::all_operators(view)
+                .into_iter()
+                .filter(|it| users::is_member(uid, it.as_str()))
+                .cloned()
+                .collect(),
+        ),
+        Caller::User(_) | Caller::Client(_) => Role::Client,
     }
 }
 

@@ -36,6 +36,17 @@ pub(super) fn remove(intent: &Intent, name: &GroupName) -> Result<Txn, Refusal> 
     if name.as_str() == "default" {
         return refuse(Errno::Busy, "group default is required for new volumes, and cannot be removed");
     }
+    // The cluster's operators would inherit that data.
+    if let Some((label, _)) =
+        intent.trash.iter().find(|(_, it)| group.operators.is_some() && &it.volume.group == name)
+    {
+        return refuse(
+            Errno::Busy,
+            format!(
+                "group {name} is used by {label} in the trash, which belongs to its operators: rmdir trash/{label}"
+            ),
+        );
+    }
     match intent.volumes.values().find(|v| &v.group == name) {
         Some(volume) => refuse(
             Errno::Busy,

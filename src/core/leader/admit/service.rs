@@ -55,6 +55,17 @@ pub(super) fn decide(world: &World<'_>, name: &VolumeName, wish: &ServeWish) -> 
             (new.service_stopped, now.run, now.failures) = (false, Some(move_to(world, old, to)?), 0)
         }
     }
+    if new.chap.as_ref().is_some_and(|it| it.is_placeholder())
+        && old.wanted_service().is_none()
+        && new.wanted_service().is_some()
+    {
+        return refuse(
+            Errno::Invalid,
+            format!(
+                "{name} was restored without its CHAP password: write USER PASSWORD, or none, into volumes/{name}/serve-chap first"
+            ),
+        );
+    }
     let new = with_role(world, old, new);
     check_fit(world, &new)?;
     Ok(put_changed(Record::Volume, old, new))

@@ -6,7 +6,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::size::Size;
+use super::{size::Size, typed::unquoted};
 use crate::core::model::refusal::{Errno, Refusal, quote};
 
 const TEXT_MAX_BYTES: usize = 256;
@@ -103,8 +103,9 @@ fn option<'a>(
     if kind.flags.contains(letter) && rest.is_empty() {
         return Some((letter, None));
     }
-    let value = if rest.is_empty() { next.next()? } else { rest };
-    let is_plain = value.chars().all(|c| c.is_ascii_alphanumeric() || ",-.:=^_".contains(c));
+    let value = unquoted(if rest.is_empty() { next.next()? } else { rest });
+    let is_plain =
+        !value.is_empty() && value.chars().all(|c| c.is_ascii_alphanumeric() || ",-.:=^_".contains(c));
     let leaves_device = letter != 'L'
         && value.split([',', '=']).any(|part| ["file", "name", "logdev", "offset"].contains(&part));
     (kind.valued.contains(letter) && is_plain && !leaves_device).then(|| (letter, Some(value.to_owned())))

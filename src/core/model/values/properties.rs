@@ -7,7 +7,10 @@ use std::{collections::BTreeMap, fmt};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, PercentEncode, percent_decode_str, utf8_percent_encode};
 use serde::{Deserialize, Serialize};
 
-use super::names::{BoxName, GroupName, VolumeName};
+use super::{
+    names::{BoxName, GroupName, VolumeName},
+    typed::{masked, split_unquoted, unquoted},
+};
 use crate::core::model::{
     refusal::{Errno, Refusal, quote},
     util::hex,
@@ -27,6 +30,9 @@ const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC
 pub const PAIR_MAX_BYTES: usize = 4_000;
 /// All words of one owner. Its whole record is stored and sent with each change.
 pub const ALL_MAX_BYTES: usize = 64 << 10;
+
+/// What the value in `credentials` begins with for an API client that may make changes.
+pub const READ_WRITE: &str = "read-write";
 
 /// Whose properties a request changes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -49,19 +55,26 @@ pub enum Owner {
 pub struct Properties(BTreeMap<String, String>);
 
 impl Properties {
-    /// Reads words `KEY=VALUE`, or `none`. EINVAL quotes the first bad word.
+    /// Reads words `KEY=VALUE`, or `none`. A value may be quoted, and a comma or semicolon may precede the blank
+    /// between two words. EINVAL quotes the first bad word.
     pub fn parse(text: &str) -> Result<Self, Refusal> {
-        let is_list = |value: &str| value.split_once([',', ';']).is_some_and(|(_, rest)| rest.contains('='));
-        let pair = |word: &str| {
-            let pair = word.split_once('=').filter(|(key, value)| !key.is_empty() && !is_list(value));
-            pair.and_then(|(key, value)| unescape(key).zip(unescape(value))).ok_or_else(|| {
-                let how =
+        let mut words = split_unquoted(text, |c| c.is_ascii_whitespace());
+        words.retain(|word| !word.is_empty());
+        // Otherwise a comma at the very end belongs to the value, as it does in a backup file.
+        let has_commas = words.iter().rev().skip(1).any(|word| word.ends_with([',', ';']));
+        let parse = |word: &str| {
+            let bare = word.strip_suffix([',', ';']).filter(|bare| has_commas || bare.ends_with(['"', '\'']));
+            pair(unquoted(bare.unwrap_or(word))).ok_or_else(|| {
+                let how = if word.starts_with('#') {
+                    "put a space after the # of a comment, and quote a value that has spaces"
+                } else {
                     "separate pairs with spaces, and in a value write %20 for a space, %3D for = and %25 \
-                     for %";
+                     for %"
+                };
                 Refusal::new(Errno::Invalid, format!("{} is not of the form KEY=VALUE: {how}", quote(word)))
             })
         };
-        if text == "none" { Ok(Self::default()) } else { text.split_ascii_whitespace().map(pair).collect() }
+        if text == "none" { Ok(Self::default()) } else { words.into_iter().map(parse).collect() }
     }
 
     /// The value of a key. Letter case matters.
@@ -99,6 +112,17 @@ impl Properties {
     }
 }
 
+fn pair(word: &str) -> Option<(String, String)> {
+    let plain = |text: &str| match text.chars().next() {
+        Some(mark @ ('"' | '\'')) => unescape(text[1..].strip_suffix(mark).filter(|it| !it.contains(mark))?),
+        Some(_) | None => unescape(text),
+    };
+    let is_list = |value| masked(value).split_once([',', ';']).is_some_and(|(_, rest)| rest.contains('='));
+    let (key, value) =
+        word.split_once('=').filter(|(key, value)| !key.starts_with('#') && !is_list(*value))?;
+    plain(key).filter(|key| !key.is_empty()).zip(plain(value))
+}
+
 fn pair_bytes((key, value): (&str, &str)) -> usize {
     escape(key).chain(escape(value)).map(str::len).sum::<usize>() + 1
 }
@@ -126,7 +150,11 @@ impl fmt::Display for Properties {
         }
         for (at, (key, value)) in self.iter().enumerate() {
             f.write_str(if at == 0 { "" } else { " " })?;
-            write!(f, "{}={}", escape(key), escape(value))?;
+            // Before a blank, a comma would be read as a separator.
+            match value.strip_suffix(',').filter(|_| at + 1 < self.0.len()) {
+                Some(value) => write!(f, "{}={}%2C", escape(key), escape(value))?,
+                None => write!(f, "{}={}", escape(key), escape(value))?,
+            }
         }
         Ok(())
     }

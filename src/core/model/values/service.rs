@@ -13,14 +13,20 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use self::word::{KEYS, invalid, joined, list};
 pub use self::{
     address::{Address, Network},
     chap::Chap,
     export::{Export, Iqn, Nqn, Squash},
     local::{MountOption, MountPoint, UnitName},
 };
-use super::{names::VolumeId, typed::unquoted};
+use self::{
+    chap::PASSWORD_BYTES,
+    word::{KEYS, invalid, joined, list},
+};
+use super::{
+    names::VolumeId,
+    typed::{masked, split_unquoted, unquoted},
+};
 use crate::core::model::refusal::Refusal;
 
 /// The longest line, both as typed and as printed.
@@ -121,11 +127,34 @@ impl Spec {
     }
 }
 
+/// A key in `text` that announces a secret, as in `password=...` or `"password": ...`.
+pub fn secret_key(text: &str) -> Option<&str> {
+    key_before(text, &['=', ':'])
+}
+
+fn key_before<'a>(text: &'a str, marks: &[char]) -> Option<&'a str> {
+    let before_values = text.rsplit(marks).skip(1).map(|part| part.trim_end().trim_end_matches(['"', '\'']));
+    let mut keys = before_values.filter_map(|part| part.rsplit(|c: char| !c.is_ascii_alphabetic()).next());
+    keys.find(|key| SECRET_KEYS.iter().any(|secret| secret.eq_ignore_ascii_case(key)))
+}
+
+/// What a refusal shows of a word that is no setting. It may be a password, with or without a key.
+fn shown(word: &str) -> String {
+    let is_value = word.starts_with("iqn.")
+        || word.starts_with("nqn.")
+        || word.ends_with(".service")
+        || Address::parse(word).is_ok()
+        || Network::parse(word).is_ok();
+    match word.split_once('=') {
+        Some((key, _)) if key.len() < *PASSWORD_BYTES.start() => format!("{key}="),
+        None if is_value || word.len() < *PASSWORD_BYTES.start() => word.to_owned(),
+        Some(_) | None => "...".to_owned(),
+    }
+}
+
 /// Comes before any refusal that quotes a value, since everyone may read the errors.
 fn refuse_secrets(text: &str) -> Result<(), Refusal> {
-    let before_values = text.rsplit('=').skip(1).map(str::trim_end);
-    let mut keys = before_values.filter_map(|part| part.rsplit(|c: char| !c.is_ascii_alphabetic()).next());
-    match keys.find(|key| SECRET_KEYS.iter().any(|secret| secret.eq_ignore_ascii_case(key))) {
+    match key_before(text, &['=']) {
         Some(key) => Err(invalid(
             &format!("{key}="),
             "is not a setting: write USER PASSWORD to serve-chap, the volume's file for CHAP credentials",
@@ -152,11 +181,21 @@ fn values_by_key(text: &str) -> Result<[Vec<&str>; KEYS.len()], Refusal> {
             rest = after.trim_start();
             continue;
         }
-        let (word, after) = rest.split_once(char::is_whitespace).unwrap_or((rest, ""));
+        let (word, after) = rest.split_at(masked(rest).find(char::is_whitespace).unwrap_or(rest.len()));
         let (key, _) = open.ok_or_else(|| {
-            invalid(word, &format!("is not a setting: write {}=, with commas in lists", KEYS.join("=, ")))
+            invalid(
+                &shown(word),
+                &format!("is not a setting: write {}=, with commas in lists", KEYS.join("=, ")),
+            )
         })?;
-        for value in unquoted(word.trim_end_matches([',', ';'])).split(',') {
+        let parts = split_unquoted(word.trim_end_matches([',', ';']), |c| c == ',');
+        for value in parts.into_iter().flat_map(|part| unquoted(part).split(',')).map(str::trim) {
+            if value.contains(' ') && KEYS[key] != "mount" {
+                return Err(invalid(
+                    &format!("{}=", KEYS[key]),
+                    "has a space in a value: separate the entries of a list with commas",
+                ));
+            }
             if value
                 .split_once('=')
                 .is_some_and(|(name, _)| KEYS.iter().any(|key| key.eq_ignore_ascii_case(name)))

@@ -13,7 +13,7 @@ use std::{fmt, net::SocketAddr};
 use crate::core::model::util::hex;
 
 /// What stands before the hex; the digit is the format's version.
-const PREFIX: &str = "hf1.";
+pub const PREFIX: &str = "hf1.";
 /// Bytes of a key or a secret.
 const KEY_BYTES: usize = 32;
 /// Of the whole, at the front.

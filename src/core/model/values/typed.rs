@@ -18,12 +18,54 @@ pub fn unquoted(text: &str) -> &str {
     ['"', '\''].into_iter().find_map(inner).map_or(text, str::trim)
 }
 
+/// The text with `_` for each byte of a quotation, so that separators are found only outside of them. A
+/// quotation begins where a word or a value does.
+pub fn masked(text: &str) -> String {
+    let mut mask = String::with_capacity(text.len());
+    while let Some(c) = text[mask.len()..].chars().next() {
+        let opens =
+            matches!(c, '"' | '\'') && (mask.is_empty() || mask.ends_with(BETWEEN) || mask.ends_with('='));
+        match opens.then(|| text[mask.len() + 1..].find(c)).flatten() {
+            Some(length) => mask += &"_".repeat(length + 2),
+            None => mask.push(c),
+        }
+    }
+    mask
+}
+
+/// The parts between the separators that are outside of quotations.
+pub fn split_unquoted(text: &str, is_separator: fn(char) -> bool) -> Vec<&str> {
+    let (mut parts, mut begin) = (Vec::new(), 0);
+    for (at, separator) in masked(text).match_indices(is_separator) {
+        parts.push(&text[begin..at]);
+        begin = at + separator.len();
+    }
+    parts.push(&text[begin..]);
+    parts
+}
+
+/// Also masks the `=` in an option of mkfs, like `-i size=512`: the shell has removed the quotes around it.
+fn masked_with_options(text: &str) -> String {
+    const OPTIONS: [&str; 8] = ["-E", "-b", "-d", "-i", "-l", "-m", "-n", "-s"];
+    let (mut mask, quotes) = (String::new(), masked(text));
+    for word in quotes.split_inclusive([' ', ';']) {
+        let last = mask.split_ascii_whitespace().next_back();
+        let is_option = OPTIONS.iter().any(|option| last == Some(option) || word.starts_with(option));
+        // After a number, as in `-m 0,size=1G`, the next setting begins.
+        let is_number =
+            word.split(',').next().is_some_and(|it| !it.contains('=') && it.ends_with(char::is_numeric));
+        mask += &word.replace('=', if is_option && !is_number { "_" } else { "=" });
+    }
+    mask
+}
+
 /// Names and values of a list like `size=20 G, place = box1,box2`: a value goes on up to the next name. The
 /// error is a part that is not like NAME=VALUE.
 pub fn pairs(text: &str) -> Result<Vec<(&str, &str)>, &str> {
     let mut pairs = Vec::new();
     let mut rest = text.trim_matches(BETWEEN);
-    while let Some((before, _)) = rest.rsplit_once('=') {
+    let mask = masked_with_options(rest);
+    while let Some((before, _)) = mask[..rest.len()].rsplit_once('=') {
         let begin = before.trim_end().rfind(BETWEEN).map_or(0, |at| at + 1);
         let (name, value) = rest[begin..].split_once('=').ok_or(rest)?;
         pairs.insert(0, (name.trim(), unquoted(value.trim_matches(BETWEEN))));

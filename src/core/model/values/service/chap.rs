@@ -13,7 +13,7 @@ use crate::core::model::{
 /// LIO's buffers hold 256 bytes with the terminator.
 const MAX_BYTES: usize = 255;
 /// RFC 7143, 9.2.1, asks for at least 96 bits.
-const PASSWORD_BYTES: RangeInclusive<usize> = 12..=MAX_BYTES;
+pub(super) const PASSWORD_BYTES: RangeInclusive<usize> = 12..=MAX_BYTES;
 
 /// `USER PASSWORD`. `Display` shows the password, `Debug` does not.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -24,6 +24,15 @@ pub struct Chap {
 }
 
 impl Chap {
+    /// The user that `holdfast restore` sets, with a random password. Under a leader of an older version the export
+    /// can start with it, but no client can log in.
+    pub const PLACEHOLDER: &str = "holdfast-not-restored";
+
+    /// The real credentials have yet to be written.
+    pub fn is_placeholder(&self) -> bool {
+        self.user == Self::PLACEHOLDER
+    }
+
     /// EINVAL unless it is a plain name and a password of 12 to 255 printable ASCII characters.
     pub fn parse(text: &str) -> Result<Self, Refusal> {
         let why = match text.split_ascii_whitespace().take(3).map(unquoted).collect::<Vec<_>>()[..] {

@@ -103,9 +103,11 @@ checked_word! {
 impl UnitName {
     /// Adds `.service` as systemctl does. EINVAL for a pattern, a template, or a unit that the box depends on.
     pub fn parse(text: &str) -> Result<Self, Refusal> {
-        let is_type = |kind| is_among(UNIT_TYPES, kind) || is_among(OTHER_UNIT_TYPES, kind);
-        let (stem, kind) =
-            text.rsplit_once('.').filter(|(_, kind)| is_type(kind)).unwrap_or((text, "service"));
+        let types = || UNIT_TYPES.split(' ').chain(OTHER_UNIT_TYPES.split(' '));
+        let typed = text
+            .rsplit_once('.')
+            .and_then(|(stem, kind)| Some((stem, types().find(|it| it.eq_ignore_ascii_case(kind))?)));
+        let (stem, kind) = typed.unwrap_or((text, "service"));
         let name = format!("{stem}.{kind}");
         let is_system = if kind == "mount" {
             MountPoint::parse(&format!("/{}", stem.replace('-', "/").replace("\\x2d", "-"))).is_err()
