@@ -10,7 +10,7 @@ impl Site {
     /// A volume of size `old` has just been removed, and is in the trash.
     fn new(disk: &str, old: &str) -> Self {
         let mut site = Self(Session::new());
-        site.tell(&format!("cluster 2 9 {disk}"));
+        site.tell(&format!("cluster 2 9 {disk}; write trash-keep 1d"));
         site.0.world.boxes.iter_mut().for_each(|machine| machine.zeroes = false);
         site.create("old", old);
         site.tell("quiet; rmdir volumes/old; quiet");
