@@ -20,7 +20,7 @@ use crate::core::{
 /// The pool that takes a blank disk of box `on` by itself, or why none does. The first by name, unless a udev
 /// rule names one.
 pub fn pool_for(world: &World<'_>, on: &BoxName, name: &DiskName, disk: &Disk) -> Result<PoolName, String> {
-    let by_hand = "to add it: echo POOL > pool";
+    let by_hand = "to add it: echo POOL > pool in this disk's directory";
     let intent = world.intent;
     let is_it = |wish: &&DiskWish| wish.ident == disk.ident && (&wish.on == on || !disk.ident.is_place());
     if intent.disks.values().filter(is_it).any(|wish| wish.pool.is_none()) {

@@ -96,8 +96,8 @@ pub fn left_on(world: &World<'_>, a: &Assignment, on: &BoxName) -> Result<Left, 
         return refuse(
             Errno::Busy,
             format!(
-                "the copy of {name} on {other} still exists, and may be the newest: {why}; to discard it, \
-                 switch {other} off first"
+                "the copy of {name} on {other} still exists, and may be the newest: {why}; to discard that \
+                 copy, switch {other} off first"
             ),
         );
     }
@@ -123,8 +123,8 @@ pub fn left_on(world: &World<'_>, a: &Assignment, on: &BoxName) -> Result<Left, 
 pub(super) fn check_not_chosen(world: &World<'_>, a: &Assignment) -> Result<(), Refusal> {
     let Some(on) = chosen(world, a) else { return Ok(()) };
     let text = format!(
-        "{} goes on recovering from the copy on {on}, which was already chosen: wait until its check file \
-         reads none",
+        "{} goes on recovering from the copy on {on}, which was already chosen: wait until the volume's \
+         check file reads none",
         a.name()
     );
     Err(Refusal::new(Errno::Busy, text))

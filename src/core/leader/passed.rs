@@ -78,16 +78,19 @@ fn remedy(intent: &Intent, volume: &Volume, Passed { on, cause, .. }: &Passed) -
         Cause::Room => "choose a smaller size, or add disks".to_owned(),
         Cause::NoDisk => format!("give {on} a disk (echo {pool} > nodes/{on}/disks/DISK/pool)"),
         Cause::Blocks => "choose a box whose disks have a smaller block size".to_owned(),
-        Cause::Unwell => format!("repair {on} (cat health)"),
-        Cause::Foreign => format!("resolve the conflict on {on} (drbdadm dump, ss -ltnp)"),
+        Cause::Unwell => format!("repair {on} (cat health shows the problem)"),
+        Cause::Foreign => format!("resolve the conflict on {on} (find it with drbdadm dump or ss -ltnp)"),
         Cause::Away => format!("bring {on} back"),
         Cause::Duty => format!("let {on} take copies (echo active > nodes/{on}/duty)"),
         Cause::Busy => "try again in a few seconds".to_owned(),
         Cause::Spread => {
-            format!("change nodes/{on}/labels, or spread over boxes only (echo box > volumes/{name}/spread)")
+            format!(
+                "change nodes/{on}/labels, or place copies regardless of labels (echo box > \
+                 volumes/{name}/spread)"
+            )
         }
         Cause::Place if volume.aim.as_ref().is_some_and(|aim| !aim.contains(on)) => {
-            format!("wait for its move to finish (holdfast wait {name})")
+            format!("wait for the move of a copy to finish (holdfast wait {name})")
         }
         Cause::Place => format!("allow all boxes (echo auto > volumes/{name}/place)"),
         Cause::Leaves => JOIN.to_owned(),

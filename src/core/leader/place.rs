@@ -106,7 +106,7 @@ fn has_label(world: &World<'_>, name: &BoxName, want: &Want<'_>) -> Result<(), S
 
 fn is_not_leaving(world: &World<'_>, name: &BoxName, want: &Want<'_>) -> Result<(), String> {
     let leaving = world.intent.removals.values().any(|l| &l.on == name && &l.id == want.id);
-    (!leaving).then_some(()).ok_or_else(|| format!("{name} is still removing its old replica"))
+    (!leaving).then_some(()).ok_or_else(|| format!("{name} is still removing its old replica of this volume"))
 }
 
 fn has_same_drbd(world: &World<'_>, name: &BoxName, want: &Want<'_>) -> Result<(), String> {
@@ -212,8 +212,10 @@ fn choose<'a>(
             break;
         }
         if !fits_zone(world.intent, want.zones, name, want.beside.iter().chain(&taken)) {
-            let text =
-                format!("the boxes with {name}'s label already have all the copies that `place` allows");
+            let text = format!(
+                "the boxes with the same label as {name} already have all the copies that the volume's \
+                     `place` file allows"
+            );
             refusals.push(Passed { on: name.clone(), cause: Cause::Place, text });
             continue;
         }

@@ -110,7 +110,7 @@ fn lay_out(world: &World<'_>, volume: &Volume, what: &Begin<'_>) -> Result<Snaps
     {
         return Err((
             Errno::NotSupported,
-            format!("DRBD {drbd} needs protocol C for that; see volumes/{name}/options"),
+            format!("DRBD {drbd} needs protocol C for snapshots; see volumes/{name}/options"),
         ));
     }
     let is_linked = |leg: &Replica<'_>| {
@@ -119,11 +119,17 @@ fn lay_out(world: &World<'_>, volume: &Volume, what: &Begin<'_>) -> Result<Snaps
     let holders: BTreeSet<_> = Replica::all(world, a).filter(is_linked).map(|leg| leg.on.clone()).collect();
     let silent = holders.iter().find(|on| !world.alive.contains(*on));
     if let Some(on) = silent.or(opener(world, a, volume).filter(|on| !holders.contains(*on))) {
-        return Err((Errno::Busy, format!("{on} may be writing to it, and is unreachable; see health")));
+        return Err((
+            Errno::Busy,
+            format!("{on} may be writing to the volume, and is unreachable; see health"),
+        ));
     }
     let is_ahead = |copy: &Replica<'_>| copy.may_be_newest() || copy.went_away_ahead();
     if let Some(copy) = Replica::copies(world, a).find(|copy| !holders.contains(copy.on) && is_ahead(copy)) {
-        return Err((Errno::Busy, format!("the copy on {} may be newer, and is away; see health", copy.on)));
+        return Err((
+            Errno::Busy,
+            format!("the copy on {} may be newer, and that box is away; see health", copy.on),
+        ));
     }
     let snapshot = Snapshot {
         of: volume.first_id().clone(),
@@ -142,7 +148,7 @@ fn lay_out(world: &World<'_>, volume: &Volume, what: &Begin<'_>) -> Result<Snaps
         let found = Replica::of(world, a, on).and_then(|leg| leg.resource());
         let checked = held_by(world, &snapshot, on).zip(found).map(|(held, found)| held.check(found, false));
         checked
-            .unwrap_or_else(|| Err("it is not up".to_owned()))
+            .unwrap_or_else(|| Err("the DRBD resource is not up".to_owned()))
             .map_err(|why| busy(&format!("on {on} {why}")))?;
     }
     Ok(snapshot)
@@ -256,7 +262,7 @@ fn places(
     if thin().next().is_some() {
         return Ok(thin().map(|(copy, pool, _)| (copy.on.clone(), pool.clone())).collect());
     }
-    let to_thin = format!("or move it to a pool of kind thin: echo POOL > volumes/{name}/pool");
+    let to_thin = format!("or move the volume to a pool of kind thin: echo POOL > volumes/{name}/pool");
     if let Some(other) = good
         .iter()
         .flat_map(|copy| copy.world.intent.snapshots_of(volume))
@@ -270,7 +276,7 @@ fn places(
         }
         return Err((
             Errno::NotSupported,
-            format!("a thick pool allows one snapshot per volume; rmdir {} first", other.name),
+            format!("a thick pool allows one snapshot per volume; rmdir the snapshot {} first", other.name),
         ));
     }
     let needed = |a: &Assignment| {

@@ -39,8 +39,8 @@ pub fn put_away(world: &World<'_>, volume: &Volume, a: &Assignment, at_s: u64) -
             Errno::Busy,
             format!(
                 "{0} cannot go to the trash now: no copy is known to be UpToDate; bring its boxes back, or \
-                 wait for the resync; to remove it permanently: echo 0s > trash-keep, which empties the \
-                 whole trash, and rmdir again",
+                 wait for the resync; to remove the volume permanently: echo 0s > trash-keep, which turns \
+                 the trash off and empties all of it, and rmdir again",
                 volume.name
             ),
         ));

@@ -394,7 +394,7 @@ impl Only {
             Self::NoSource
                 if found.disk() == Some(DiskState::UpToDate) && peers.any(Peer::is_sync_target) =>
             {
-                "another copy is being synced from it"
+                "another copy is being synced from this copy"
             }
             Self::NoBetterThan(kept) if found.is_better_than(kept) => {
                 "the copies to be kept in the trash are not UpToDate"
@@ -403,7 +403,7 @@ impl Only {
                 "the copy to be kept in the trash is incomplete"
             }
             Self::ApartFrom(id) if found.peers.get(&id).is_some_and(Peer::is_connected) => {
-                "it has reconnected to the other copy"
+                "this copy has reconnected to the other copy"
             }
             Self::Spare if found.disk() == Some(DiskState::UpToDate) && !peers.any(Peer::has_same) => {
                 "no other copy is known to have all of this copy's data"

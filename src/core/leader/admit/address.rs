@@ -31,7 +31,8 @@ pub(super) fn set_next(world: &World<'_>, name: &BoxName, address: IpAddr) -> Re
     let (old, members) = (find_box(world.intent, name)?, &world.intent.members);
     if let Some(Member { name, .. }) = members.values().find(|member| member.second.is_some()) {
         let text = format!(
-            "\"{address}\" is of another IP family than the second address of {name}: echo none > nodes/{name}/second-address first"
+            "\"{address}\" is of another IP family than the second address of {name}: remove that second \
+             address first, with echo none > nodes/{name}/second-address"
         );
         return refuse(Errno::Invalid, text);
     }

@@ -73,8 +73,8 @@ pub(in crate::core::leader) fn make_clone(
     let peers = snapshot.resource.peers;
     if !old.peers.is_usual() && old.peers != peers {
         let text = format!(
-            "{0} has \"{1}\" in its peers file, but a clone inherits {peers} from its snapshot: echo \
-             default > volumes/{0}/peers",
+            "{0} has \"{1}\" in its peers file, but a clone inherits {peers} from its snapshot; to accept \
+             that: echo default > volumes/{0}/peers",
             old.name, old.peers
         );
         return refuse(Errno::NotSupported, text);

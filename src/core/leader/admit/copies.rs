@@ -76,8 +76,10 @@ pub(super) fn check_zones(intent: &Intent, old: &Volume, new: &Volume) -> Result
     let (label, replicas) = (&zones.label, intent.replicas_of(new));
     let is_known = |value| intent.members.keys().any(|on| intent.label(on, label) == Some(value));
     if let Some(value) = zones.values.keys().find(|value| old.zones != new.zones && !is_known(*value)) {
-        let text =
-            format!("no box has the label {label}={value}: echo {label}={value} > nodes/BOX/labels first");
+        let text = format!(
+            "no box has the label {label}={value}: label a box first, with echo {label}={value} > \
+                 nodes/BOX/labels"
+        );
         return refuse(Errno::Invalid, text);
     }
     match zones.copies().filter(|copies| new.replicas != Some(*copies)) {
@@ -270,7 +272,8 @@ pub(super) fn check(
             return refuse(
                 Errno::Invalid,
                 format!(
-                    "no difference between the copies of {name} is known: echo verify > volumes/{name}/check first"
+                    "no difference between the copies of {name} is known: echo verify > \
+                     volumes/{name}/check first, to compare them"
                 ),
             );
         }

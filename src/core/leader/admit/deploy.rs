@@ -54,7 +54,9 @@ fn undeploy(world: &World<'_>, old: &Volume, a: &Assignment, request: &Request) 
     let name = &old.name;
     let busy = |why: String| refuse(Errno::Busy, format!("{name} keeps its copies while {why}"));
     if old.hold {
-        return busy(format!("it is held (protected from removal): echo 0 > volumes/{name}/hold"));
+        return busy(format!(
+            "it is held (protected from removal); to release the hold: echo 0 > volumes/{name}/hold"
+        ));
     }
     if is_under_way(world.intent, old) {
         return busy("a snapshot of it is being taken: try again in a few seconds".to_owned());
@@ -91,8 +93,8 @@ pub(super) fn check(intent: &Intent, old: &Volume, new: &Volume) -> Result<(), R
     }
     if old.live_clone.is_some() && !new.undeployed {
         let text = format!(
-            "{name} is to become a clone: wait with holdfast wait {name}, or cancel with echo none > \
-             volumes/{name}/from"
+            "{name} is to be created as a clone, which is not finished: wait with holdfast wait {name}, or \
+             cancel with echo none > volumes/{name}/from"
         );
         return refuse(Errno::Busy, text);
     }

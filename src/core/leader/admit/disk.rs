@@ -88,8 +88,8 @@ pub(super) fn hand_back(world: &World<'_>, on: &BoxName, name: &DiskName) -> Res
         Standing::Foreign(what) | Standing::InUse(what) if in_pool && what.contains("LVM") => refuse(
             Errno::Failed,
             format!(
-                "{path} may hold pool data, so it is not released: it is {what}, and LVM does not list it \
-                 in its pool; check `vgs` and `pvs` on {on}"
+                "{path} may hold pool data, so it is not released: the disk shows as {what}, but LVM does \
+                 not list it in the pool's volume group; check `vgs` and `pvs` on {on}"
             ),
         ),
         Standing::Foreign(_) | Standing::Unfit(_) | Standing::InUse(_) | Standing::Blank => {
@@ -130,8 +130,9 @@ fn check_not_last(world: &World<'_>, wish: &DiskWish) -> Result<(), Refusal> {
         Errno::Busy,
         format!(
             "no other copy of {0} is known to be UpToDate; the last one is on nodes/{1}/disks/{2}, which \
-             {is}. Alternatively, bring the other boxes of {0} back. If the disk is lost, recover from \
-             another copy (echo only BOX > volumes/{0}/check), or remove the volume (rmdir volumes/{0})",
+             {is}. If another box with a copy of {0} is away, bring that box back. If the disk is lost, \
+             recover from another copy (echo only BOX > volumes/{0}/check), or remove the volume (rmdir \
+             volumes/{0})",
             a.name(),
             wish.on,
             wish.name
@@ -249,8 +250,8 @@ pub(super) fn hand_over(
             return refuse(
                 Errno::Busy,
                 format!(
-                    "{path} belongs to pool {there}: echo none > {path}/pool, wait until its state is \
-                     blank, then write \"{pool}\" again"
+                    "{path} belongs to pool {there}: release the disk with echo none > {path}/pool, wait \
+                     until its state is blank, then write \"{pool}\" again"
                 ),
             );
         }
@@ -260,7 +261,7 @@ pub(super) fn hand_over(
                 format!(
                     "; to adopt that volume group as a pool and keep its LVs: mkdir pools/NAME, echo \
                      \"NAME adopt={group}\" > {path}/pool; if its data is not needed: run vgremove {group} \
-                     there first"
+                     on that box first"
                 )
             });
             let text = format!(
@@ -278,8 +279,8 @@ pub(super) fn hand_over(
             return refuse(
                 Errno::Busy,
                 format!(
-                    "{path} has just changed: it is {what} now; if its data is not needed, repeat the \
-                     request"
+                    "{path} has just changed: it now contains {what}, so it was not erased; if that data \
+                     is not needed, repeat the request"
                 ),
             );
         }
@@ -334,7 +335,7 @@ pub(super) fn adopt(
     if disk.standing != standing {
         return refuse(
             Errno::Invalid,
-            format!("{path} is in no volume group {}: it is {}", quote(group), disk.standing),
+            format!("{path} is in no volume group {}: the disk's state is {}", quote(group), disk.standing),
         );
     }
     let there = world.current(on).and_then(|report| report.vgs.known());
@@ -370,8 +371,8 @@ fn check_serial(
         return refuse(
             Errno::NotPermitted,
             format!(
-                "{path} tells holdfast no serial number, so the serial {0} cannot be checked; erase it \
-                 manually: `wipefs -a {1} && blkdiscard -z {1}` on {on}",
+                "{path} tells holdfast no serial number, so the serial {0} cannot be checked; erase the \
+                 disk manually: `wipefs -a {1} && blkdiscard -z {1}` on {on}",
                 quote(serial),
                 disk.device
             ),
@@ -380,7 +381,7 @@ fn check_serial(
     if is != serial {
         return refuse(
             Errno::Invalid,
-            format!("{} is not the serial of {path}: copy it from {path}/serial", quote(serial)),
+            format!("{} is not the serial of {path}: copy the serial from {path}/serial", quote(serial)),
         );
     }
     match twin(world, on, name, disk) {

@@ -50,7 +50,11 @@ pub(super) fn remove(intent: &Intent, name: &GroupName) -> Result<Txn, Refusal> 
     match intent.volumes.values().find(|v| &v.group == name) {
         Some(volume) => refuse(
             Errno::Busy,
-            format!("group {name} is used by volume {0}: echo default > volumes/{0}/group", volume.name),
+            format!(
+                "group {name} is used by volume {0}: move that volume to another group first, with echo \
+                 default > volumes/{0}/group",
+                volume.name
+            ),
         ),
         None => Ok(vec![Change::Delete(Record::Group(group.clone()).key())]),
     }
@@ -110,7 +114,10 @@ pub(super) fn rename(intent: &Intent, name: &GroupName, to: &GroupName) -> Resul
     if name.as_str() == "default" {
         return refuse(
             Errno::Busy,
-            format!("group default is required for new volumes, and cannot be renamed: mkdir groups/{to}"),
+            format!(
+                "group default is required for new volumes, and cannot be renamed; to create another \
+                 group: mkdir groups/{to}"
+            ),
         );
     }
     if intent.groups.contains_key(to) {

@@ -57,7 +57,7 @@ pub(super) fn check_legs(intent: &Intent, new: &Volume) -> Result<(), Refusal> {
         Errno::NotSupported,
         format!(
             "{0} would have {replicas} replicas and {clients} clients, but DRBD supports {most} in total: \
-             lower volumes/{0}/replicas, or rmdir a client",
+             lower volumes/{0}/replicas, or rmdir a diskless client in the volume's on/ directory",
             new.name
         ),
     )

@@ -238,7 +238,8 @@ pub(super) fn remove(
         return refuse(
             Errno::Busy,
             format!(
-                "{name} cannot be removed: no other copy of trash/{0} is reachable: rmdir trash/{0} first",
+                "{name} cannot be removed: no other copy of trash/{0} is reachable; if that volume is not \
+                 needed, rmdir trash/{0} first",
                 removed.label()
             ),
         );
@@ -399,15 +400,15 @@ fn refuse_held(world: &World<'_>, name: &BoxName, held: &[(Blocker, &Assignment)
     let what = what.collect::<Vec<_>>().join(", ");
     let why = match first {
         Blocker::InUse => format!(
-            "in use there: {what}; unmount it, then rmdir again (on DRBD 8.4, first demote it, once it is \
-             unmounted or {name} is off: echo secondary > volumes/VOL/on/{name}/role)"
+            "in use there: {what}; unmount it, then rmdir again. On DRBD 8.4, the order is: unmount it or \
+             power {name} off, echo secondary > volumes/VOL/on/{name}/role, rmdir"
         ),
         Blocker::RunsOn => format!(
             "holdfast is stopped there, but DRBD still runs {what}; start holdfast there, power {name} \
              off, or run drbdadm down all there"
         ),
         Blocker::Unborn => {
-            format!("still being created: {what}; wait until its state is ready, or rmdir the volume")
+            format!("still being created: {what}; wait until that volume is ready, or rmdir the volume")
         }
         Blocker::Last => {
             let without = match world.alive.contains(name) {
@@ -424,11 +425,11 @@ fn refuse_held(world: &World<'_>, name: &BoxName, held: &[(Blocker, &Assignment)
             )
         }
         Blocker::Voted => format!(
-            "its copy of {what} may be the newest, according to the boxes' votes; bring it back first"
+            "its copy of {what} may be the newest, according to the other boxes; bring the box back first"
         ),
         Blocker::Broken => format!(
-            "{what} might stop without it, because the other boxes are not all connected and UpToDate; \
-             bring them back first, or wait for the resync"
+            "{what} might stop without that box, because the other boxes are not all connected and \
+             UpToDate; bring them back first, or wait for the resync"
         ),
     };
     refuse(Errno::Busy, format!("{name} cannot be removed: {why}"))

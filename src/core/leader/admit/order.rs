@@ -36,7 +36,10 @@ pub(super) fn check(world: &World<'_>, wish: &Wish, txn: &Txn) -> Result<(), Ref
     {
         return refuse(
             Errno::Busy,
-            format!("{name} is being rolled back: run holdfast wait --primary {name} on {on}"),
+            format!(
+                "{name} is being rolled back: to wait for that and then make it Primary, run holdfast wait \
+                 --primary {name} on {on}"
+            ),
         );
     }
     let mut after = intent.clone();
@@ -47,8 +50,8 @@ pub(super) fn check(world: &World<'_>, wish: &Wish, txn: &Txn) -> Result<(), Ref
         return refuse(
             Errno::Busy,
             format!(
-                "\"{name}\" is being taken, and this request would make it fail: holdfast wait {name}, \
-                 then try again"
+                "\"{name}\" is being taken, and this request would make that snapshot fail: holdfast wait \
+                 {name}, then try again"
             ),
         );
     }

@@ -10,7 +10,8 @@ use crate::core::model::{
 pub(super) fn set(intent: &Intent, owner: &Owner, changes: &Properties) -> Result<Txn, Refusal> {
     if let Some(key) = changes.unfit_key() {
         let text = format!(
-            "property {} does not fit: it needs a key, and at most {PAIR_MAX_BYTES} bytes with its value",
+            "property {} does not fit: the key must not be empty, and key and value together can have at \
+             most {PAIR_MAX_BYTES} bytes",
             quote(key)
         );
         return refuse(Errno::Invalid, text);
@@ -39,7 +40,10 @@ pub(super) fn set(intent: &Intent, owner: &Owner, changes: &Properties) -> Resul
 /// Of two boxes that each generate the same key at once, one has to lose.
 fn check_none_replaced(now: &Properties, changes: &Properties) -> Result<(), Refusal> {
     if changes.iter().any(|(key, new)| !new.is_empty() && now.get(key).is_some_and(|old| old != new)) {
-        return refuse(Errno::Exists, "a credential of this name exists: write KEY= to remove it first");
+        return refuse(
+            Errno::Exists,
+            "a credential of this name exists: write KEY= with no value to remove it first",
+        );
     }
     Ok(())
 }
@@ -57,8 +61,10 @@ fn change<T: Clone>(
         return Ok(Txn::new());
     }
     if new.bytes() > old.bytes().max(ALL_MAX_BYTES) {
-        let why =
-            format!("one file holds at most {ALL_MAX_BYTES} bytes of properties; write KEY= to remove one");
+        let why = format!(
+            "one file holds at most {ALL_MAX_BYTES} bytes of properties; write KEY= with no value to \
+                 remove a property"
+        );
         let (key, _) = changes.iter().max_by_key(|(_, value)| value.len()).unwrap_or_default();
         return refuse(Errno::NoSpace, format!("property {} does not fit: {why}", quote(key)));
     }

@@ -42,8 +42,8 @@ pub(super) fn member(intent: &Intent, name: &BoxName, to: &BoxName) -> Result<Tx
         let names_it = |volume: &&Volume| volume.place.boxes().is_some_and(|boxes| boxes.contains(to));
         if let Some(Volume { name, .. }) = intent.volumes.values().find(names_it) {
             let text = format!(
-                "\"{to}\" was another box's name, and is still in the place file of {name}: echo auto > \
-                 volumes/{name}/place first"
+                "\"{to}\" was another box's name, and is still in the place file of {name}: reset that \
+                 file first, with echo auto > volumes/{name}/place"
             );
             return refuse(Errno::Busy, text);
         }

@@ -96,7 +96,10 @@ fn move_to(world: &World<'_>, volume: &Volume, to: &BoxName) -> Result<Run, Refu
     let Some(leg) = Replica::of(world, a, to).filter(Replica::has_copy) else {
         return cannot(
             Errno::Invalid,
-            format!("it has no copy there; name one of {}, or mv a copy there", words(a.replicas())),
+            format!(
+                "that box has no copy of the volume; name one of {}, or mv a copy there",
+                words(a.replicas())
+            ),
         );
     };
     if let Some(why) = leg.unfit_to_serve().filter(|why| *why != Obstacle::Unconfigured) {
@@ -108,19 +111,20 @@ fn move_to(world: &World<'_>, volume: &Volume, to: &BoxName) -> Result<Run, Refu
         return cannot(Errno::Busy, format!("{to} {why}{next}"));
     }
     match holder.map(|(from, _)| from).filter(|from| from.on != to) {
-        Some(from @ Replica { on, .. }) if !from.is_heard() && from.is_seen_in_use() => {
-            cannot(Errno::Busy, format!("it runs on {on}, whose daemon is unreachable; start holdfast there"))
-        }
+        Some(from @ Replica { on, .. }) if !from.is_heard() && from.is_seen_in_use() => cannot(
+            Errno::Busy,
+            format!("the service runs on {on}, whose holdfast daemon is unreachable; start holdfast there"),
+        ),
         Some(from @ Replica { on, .. }) if !from.is_heard() && !leg.is_guarded() => cannot(
             Errno::Busy,
             format!(
-                "it may still run on {on}; make sure that {on} is off, then write `none` and then `{to}` \
-                 into volumes/{name}/serve-on"
+                "the service may still run on {on}; make sure that {on} is off, then write `none` and then \
+                 `{to}` into volumes/{name}/serve-on"
             ),
         ),
         Some(from) if from.is_heard() && from.is_seen_in_use() && !from.sees_good(&leg) => cannot(
             Errno::Busy,
-            format!("its copy is not in sync with {}; holdfast wait --synced {name}", from.on),
+            format!("the copy on that box is not in sync with {}; holdfast wait --synced {name}", from.on),
         ),
         Some(from) if is_to_be_left(volume, &leg) && !is_to_be_left(volume, &from) => cannot(
             Errno::Busy,
@@ -148,8 +152,8 @@ fn check_fit(world: &World<'_>, new: &Volume) -> Result<(), Refusal> {
         return refuse(
             Errno::Busy,
             format!(
-                "{name} may be open on two boxes, and a service needs exclusive access: echo none > \
-                 volumes/{name}/two-primaries"
+                "{name} may be opened on two boxes at once, but a service needs exclusive access; to allow \
+                 only one box: echo none > volumes/{name}/two-primaries"
             ),
         );
     }
@@ -236,7 +240,8 @@ pub(super) fn check_not_served(intent: &Intent, wish: &Wish) -> Result<(), Refus
         Some(_) => refuse(
             Errno::Busy,
             format!(
-                "{name} is in use by its service: echo none > volumes/{name}/serve-on, holdfast wait {name}, then try again"
+                "{name} is in use by its service: stop the service with echo none > \
+                 volumes/{name}/serve-on, holdfast wait {name}, then try again"
             ),
         ),
         None => Ok(()),

@@ -74,8 +74,8 @@ pub(super) fn decide(
             let volumes = volumes_of(intent, whose, false)?;
             if let (Whose::Group(group), false) = (whose, (1..=TOGETHER_MAX).contains(&volumes.len())) {
                 let text = format!(
-                    "group {group} has {} volumes, but a group snapshot needs 1 to {TOGETHER_MAX}: echo \
-                     GROUP > volumes/VOL/group",
+                    "group {group} has {} volumes, but a group snapshot needs 1 to {TOGETHER_MAX}; to move \
+                     a volume into or out of a group: echo GROUP > volumes/VOL/group",
                     volumes.len()
                 );
                 return refuse(Errno::NotSupported, text);
@@ -169,11 +169,14 @@ fn find_ready<'a>(intent: &'a Intent, of: &VolumeName, name: &SnapshotName) -> R
         let next = match intent.volumes.keys().any(|other| other.as_str() == name.as_str()) {
             true => {
                 format!(
-                    "{name} is a volume, not a snapshot; write {name}@SNAPSHOT; to list them: ls \
+                    "{name} is a volume, not a snapshot; write {name}@SNAPSHOT; to list its snapshots: ls \
                      volumes/{name}/snapshots"
                 )
             }
-            false => format!("ls volumes/{of}/snapshots; for another volume's snapshot, write VOLUME@{name}"),
+            false => format!(
+                "list its snapshots with ls volumes/{of}/snapshots; for another volume's snapshot, write \
+                 VOLUME@{name}"
+            ),
         };
         return refuse(Errno::NotFound, format!("{of} has no snapshot \"{name}\": {next}"));
     };
@@ -184,7 +187,7 @@ fn find_ready<'a>(intent: &'a Intent, of: &VolumeName, name: &SnapshotName) -> R
         }
         SnapshotState::Taking | SnapshotState::Removed => refuse(
             Errno::Busy,
-            format!("\"{of}@{name}\" is being taken: holdfast wait {of}@{name}, then write it again"),
+            format!("\"{of}@{name}\" is being taken: holdfast wait {of}@{name}, then try again"),
         ),
     }
 }
@@ -206,8 +209,9 @@ fn set_kind(world: &World<'_>, name: &PoolName, kind: PoolKind) -> Result<Txn, R
         return refuse(
             Errno::Busy,
             format!(
-                "pool {name} cannot become \"{kind}\" while it holds data: mkdir pools/NEW, echo {kind} > \
-                 pools/NEW/kind, add disks to it, and echo NEW > volumes/VOL/pool"
+                "pool {name} cannot become \"{kind}\" while it holds data; to move the volumes to a new \
+                 pool: mkdir pools/NEW, echo {kind} > pools/NEW/kind, add disks to it, and echo NEW > \
+                 volumes/VOL/pool"
             ),
         );
     }
@@ -216,7 +220,8 @@ fn set_kind(world: &World<'_>, name: &PoolName, kind: PoolKind) -> Result<Txn, R
         && (has_other_disks || intent.disks.values().any(|disk| disk.pool.as_ref() == Some(name)))
     {
         let text = format!(
-            "pool {name} cannot become \"{}\" while it has disks: echo none > nodes/BOX/disks/DISK/pool for each first",
+            "pool {name} cannot become \"{}\" while it has disks: release each disk first, with echo none \
+             > nodes/BOX/disks/DISK/pool",
             kind.as_str()
         );
         return refuse(Errno::Busy, text);
@@ -265,7 +270,8 @@ pub(super) fn check_none_only_on(world: &World<'_>, on: &BoxName) -> Result<(), 
         Some((Volume { name, .. }, s)) => refuse(
             Errno::Busy,
             format!(
-                "{on} cannot be removed: no other box has {name}@{0}; rmdir volumes/{name}/snapshots/{0} first",
+                "{on} cannot be removed: no other box has {name}@{0}; if that snapshot is not needed, \
+                 rmdir volumes/{name}/snapshots/{0} first",
                 s.name
             ),
         ),
@@ -311,8 +317,8 @@ fn go_back(
     let mut pools = to.on.values().chain(a.legs.values().filter_map(|leg| leg.pool.as_ref()));
     if let Some(pool) = pools.find(|pool| !intent.is_thin(pool)) {
         let why = format!(
-            "pool {pool} is thick; clone the snapshot instead: mkdir volumes/NEW, echo {name}@{} > \
-             volumes/NEW/from",
+            "pool {pool} is thick, and a rollback requires a thin pool; clone the snapshot instead: mkdir \
+             volumes/NEW, echo {name}@{} > volumes/NEW/from",
             to.name
         );
         return cannot(Errno::NotSupported, why);
@@ -320,7 +326,10 @@ fn go_back(
     if old.hold {
         return cannot(
             Errno::Busy,
-            format!("it is held (protected from removal and rollback); echo 0 > volumes/{name}/hold"),
+            format!(
+                "the volume is held (protected from removal and rollback); to release the hold: echo 0 > \
+                 volumes/{name}/hold"
+            ),
         );
     }
     if let Some(on) = opener(world, a, old).or(old.primary.as_ref()) {
@@ -329,7 +338,7 @@ fn go_back(
         } else {
             String::new()
         };
-        return cannot(Errno::Busy, format!("it is in use on {on}; unmount it there{role}"));
+        return cannot(Errno::Busy, format!("the volume is in use on {on}; unmount it there{role}"));
     }
     let drbd = check_replicas(world, me, intent.replicas_of(old), old.peers)?;
     clones::assignment(world, old, to, Some(a), drbd)?;
@@ -337,7 +346,7 @@ fn go_back(
         if is_under_way(intent, old) {
             return cannot(
                 Errno::Busy,
-                "a snapshot of it is being taken; try again in a few seconds".to_owned(),
+                "a snapshot of the volume is being taken; try again in a few seconds".to_owned(),
             );
         }
         return clones::replace(world, old, to, round, at_s, drbd).or_else(|why| cannot(Errno::Busy, why));
@@ -352,9 +361,9 @@ fn go_back(
         Err((errno, why)) => cannot(
             errno,
             format!(
-                "the undo snapshot cannot be taken ({why}); to discard the current data: echo {0} undo=no \
-                 > volumes/{name}/from; to keep it, clone the snapshot instead: mkdir volumes/NEW, echo \
-                 {name}@{0} > volumes/NEW/from",
+                "the current data cannot be saved in an undo snapshot ({why}); to roll back and discard \
+                 that data: echo {0} undo=no > volumes/{name}/from; to keep it, clone the older snapshot \
+                 instead: mkdir volumes/NEW, echo {name}@{0} > volumes/NEW/from",
                 to.name
             ),
         ),

@@ -59,7 +59,10 @@ pub(super) fn remove(world: &World<'_>, name: &VolumeName, request: &Request) ->
     if volume.hold {
         return refuse(
             Errno::Busy,
-            format!("{name} is held: to remove it, echo 0 > volumes/{name}/hold, then rmdir again"),
+            format!(
+                "{name} is held (protected from removal): to remove it, echo 0 > volumes/{name}/hold, then \
+                 rmdir again"
+            ),
         );
     }
     let mut txn = snapshot::remove_with(world.intent, volume)?;
@@ -147,13 +150,13 @@ fn check_peers(world: &World<'_>, me: &BoxName, old: &Volume, peers: Peers) -> R
         _ if peers == old.peers => Ok(()),
         Some(drbd) if !drbd.is_9() && !peers.is_usual() => refuse(
             Errno::NotSupported,
-            format!("\"{peers}\" peers require DRBD 9, and this is {drbd}; leave it out"),
+            format!("\"{peers}\" peers require DRBD 9, and this is {drbd}; leave peers at its default"),
         ),
         _ if world.intent.is_deployed(old) => refuse(
             Errno::NotSupported,
             format!(
-                "\"{peers}\" peers can no longer be set: the metadata of {name} was created for {}; mkdir \
-                 another volume, and set peers before you set its size",
+                "\"{peers}\" peers can no longer be set: the metadata of {name} was created for {} peers; \
+                 mkdir another volume, and set peers before you set its size",
                 old.peers
             ),
         ),
@@ -268,7 +271,10 @@ pub(super) fn check_options(world: &World<'_>, me: &BoxName, options: &Options) 
     match (options.only_9(), world.drbd(me)) {
         (Some(option), Some(drbd)) if !drbd.is_9() => refuse(
             Errno::NotSupported,
-            format!("{} takes effect only on DRBD 9, and this is {drbd}; leave it out", quote(&option)),
+            format!(
+                "{} takes effect only on DRBD 9, and this is {drbd}; leave that option out",
+                quote(&option)
+            ),
         ),
         (_, _) => Ok(()),
     }
@@ -281,7 +287,7 @@ pub(super) fn check_spread(intent: &Intent, spread: &Spread) -> Result<(), Refus
             Errno::Invalid,
             format!(
                 "no box has the label {label}: echo {label}=VALUE > nodes/BOX/labels for each box first; \
-                 to spread over boxes only, write box"
+                 to ignore labels, write the word box into the spread file"
             ),
         ),
         Some(_) | None => Ok(()),
@@ -325,7 +331,10 @@ fn check_client(
         if old.clients.len() >= CLIENTS_MAX && !old.clients.contains(on) {
             return refuse(
                 Errno::NotSupported,
-                format!("{name} has {CLIENTS_MAX} clients, which is the maximum: rmdir one of them first"),
+                format!(
+                    "{name} has {CLIENTS_MAX} clients, which is the maximum: rmdir one of them in the \
+                     volume's on/ directory first"
+                ),
             );
         }
         return Ok(());
@@ -336,8 +345,8 @@ fn check_client(
         Some(leg) if leg.has_copy() && !is_client => refuse(
             Errno::NotSupported,
             format!(
-                "{on} has a copy of {name}: lower replicas, remove this box from the `place` file, or mv \
-                 the copy to another box"
+                "{on} has a copy of {name}, which rmdir does not remove: lower replicas, remove that box \
+                 from the `place` file, or mv the copy to another box"
             ),
         ),
         _ if !old.clients.contains(on) => refuse(
@@ -407,7 +416,7 @@ fn as_bytes(size: Size) -> String {
     let number = size.to_string();
     match number.parse::<u64>() {
         Ok(1..) if size < VOLUME_MIN => {
-            format!(", and it was read as bytes: for GiB, write {number}G")
+            format!(", and the number was read as bytes: for GiB, write {number}G")
         }
         Ok(_) | Err(_) => String::new(),
     }
@@ -431,7 +440,10 @@ pub(super) fn set_role(
         Some(v) if v.is_9() => {
             return refuse(
                 Errno::NotSupported,
-                format!("{on} runs DRBD {v}, which promotes a box automatically when it opens the device"),
+                format!(
+                    "{on} runs DRBD {v}, which promotes a box automatically when it opens the device: \
+                     there is no role to set"
+                ),
             );
         }
         Some(_) => {}
@@ -448,8 +460,9 @@ pub(super) fn set_role(
             return refuse(
                 Errno::Busy,
                 format!(
-                    "{now} was made Primary for {name}; make sure that nothing uses it there (or that {now} is switched off), \
-                     then echo secondary > volumes/{name}/on/{now}/role"
+                    "{now} was made Primary for {name}; make sure that nothing uses the volume there, or \
+                     that {now} is switched off, then demote it: echo secondary > \
+                     volumes/{name}/on/{now}/role"
                 ),
             );
         }

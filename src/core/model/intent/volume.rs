@@ -395,7 +395,7 @@ pub(super) fn resource<'de, D: Deserializer<'de>>(from: D) -> Result<String, D::
 pub(super) fn secret<'de, D: Deserializer<'de>>(from: D) -> Result<String, D::Error> {
     let digits = String::deserialize(from)?;
     let good = !digits.is_empty() && digits.len() <= 64 && digits.bytes().all(|b| b.is_ascii_hexdigit());
-    if good { Ok(digits) } else { Err(Error::custom("a secret has hexadecimal digits only")) }
+    if good { Ok(digits) } else { Err(Error::custom("a secret must consist of 1 to 64 hexadecimal digits")) }
 }
 
 impl Assignment {

@@ -58,7 +58,7 @@ impl Standing {
 
     /// The admin's settings hide it from LVM.
     pub fn hidden() -> Self {
-        Standing::Unfit("lvm.conf hides it from LVM: see global_filter and filter there".to_owned())
+        Standing::Unfit("lvm.conf hides it from LVM: see global_filter and filter in that file".to_owned())
     }
 }
 
@@ -261,7 +261,7 @@ fn taken(e: &Evidence) -> Option<Standing> {
         (Opinion::Found(a), Opinion::Unsure(why)) => foreign(format!("{a} (udev); probe: {why}")),
         (Opinion::Unsure(why), Opinion::Found(b)) => foreign(format!("{b} (probe); udev: {why}")),
         (Opinion::Unsure(why), Opinion::Clean | Opinion::Unsure(_)) => {
-            unsure(format!("udev cannot identify it: {why}"))
+            unsure(format!("udev cannot identify its contents: {why}"))
         }
         (Opinion::Clean, Opinion::Unsure(why)) => unsure(format!("the probe cannot identify it: {why}")),
         (Opinion::Clean, Opinion::Clean) => {

@@ -101,8 +101,8 @@ impl Spread {
             let place =
                 counted.map_or_else(|| format!("{label}:a:2 {label}:b:1"), |zones| zones.words().join(" "));
             let text = format!(
-                "{} is not a label name: write only {label} into spread, for one copy per value; to set \
-                 copy counts: echo {place:.200} > volumes/VOL/place",
+                "{} is not a label name: write only {label} into spread, for at most one copy per value of \
+                 that label; to set the number of copies per value: echo {place:.200} > volumes/VOL/place",
                 quote(text)
             );
             return Err(Refusal::new(Errno::Invalid, text));
