@@ -37,6 +37,7 @@ fn cluster() -> View {
     let mut session = Session::new();
     for line in [
         "cluster 4 9",
+        "write trash-keep 1d",
         "mkdir volumes/empty",
         "mkdir volumes/a",
         "write volumes/a/spec size=64M place=box1,box2",
@@ -100,7 +101,8 @@ fn all_volumes_fit_and_what_would_fill_the_store_is_refused() {
     for wish in [
         tree::mkdir(&view, "volumes/new"),
         tree::write(&view, "volumes/empty/size", b"64M", 0),
-        tree::mkdir(&view, "volumes/a/on/box3"),
+        // One of these boxes has the tie-breaker.
+        tree::mkdir(&view, "volumes/a/on/box3").or_else(|_| tree::mkdir(&view, "volumes/a/on/box4")),
         tree::mkdir(&view, "volumes/a/snapshots/now"),
         tree::write(&view, "volumes/a/properties", format!("long={:0300}", 0).as_bytes(), 0),
     ] {
@@ -193,7 +195,7 @@ fn a_store_over_its_limit_refuses_growth_but_allows_removal_and_recovery() {
         tree::mkdir(&view, "groups/new"),
         tree::mkdir(&view, "pools/new"),
         tree::mkdir(&view, "volumes/new"),
-        tree::mkdir(&view, "volumes/a/devices/1"),
+        tree::mkdir(&view, "volumes/empty/devices/1"),
         write("volumes/a/options", "max-buffers=8000"),
         write("volumes/a/serve", "mount=/srv/a"),
         write("volumes/a/properties", "a=b"),
