@@ -337,3 +337,12 @@ pub fn walk(view: &View) -> Vec<(String, Kind)> {
     }
     all
 }
+
+/// [`world`] with boxes that know every request.
+pub fn upgraded() -> View {
+    let mut view = world();
+    for name in ["box1", "box2", "box3"] {
+        change_report(&mut view, name, |report| report.level = holdfast::core::model::report::LEVEL);
+    }
+    view
+}

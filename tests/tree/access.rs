@@ -41,7 +41,7 @@ fn allowed(view: &View, wish: &Wish) -> String {
 
 /// All volumes, and one in the trash, belong to `dev`.
 fn cluster() -> View {
-    let mut view = world::world();
+    let mut view = world::upgraded();
     world::change_intent(&mut view, |intent| {
         intent.cluster.as_mut().unwrap().operators = UnixGroup::new("ops").ok();
         intent.groups.get_mut("default").unwrap().operators = UnixGroup::new("dev").ok();

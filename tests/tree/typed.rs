@@ -7,7 +7,7 @@ const SIZE: &str = "volumes/db/size";
 
 #[test]
 fn what_can_mean_one_thing_is_the_same_as_its_plain_form() {
-    let view = world::world();
+    let view = world::upgraded();
     let cases: &[(&str, &str, &[&str])] = &[
         (SIZE, "20G", &["20GiB", "20Gi", "20 G", "20 gib", "20.0G", "size=20G", "\"20G\"", "21474836480B"]),
         (SIZE, "20G", &["\u{feff}20G\r\n", "20G\n\n", "\n20G", "20\u{a0}G", "20\tG"]),
@@ -63,7 +63,7 @@ fn what_can_mean_one_thing_is_the_same_as_its_plain_form() {
 
 #[test]
 fn what_can_mean_two_things_is_refused_with_what_to_type() {
-    let view = world::world();
+    let view = world::upgraded();
     for (path, typed, advice) in [
         (SIZE, "20 GB", "write 20G for powers of 1024, or 20000000000"),
         (SIZE, "1,000M", "write 1000M or 1M"),
@@ -86,7 +86,7 @@ fn what_can_mean_two_things_is_refused_with_what_to_type() {
 
 #[test]
 fn a_name_is_not_taken_for_a_word_in_another_case() {
-    let mut view = world::world();
+    let mut view = world::upgraded();
     let write = |view: &_, path, value: &str| tree::write(view, path, value.as_bytes(), 0).unwrap();
     assert_ne!(write(&view, "name", "Primary"), write(&view, "name", "primary"));
     world::change_intent(&mut view, |intent| {
@@ -98,7 +98,7 @@ fn a_name_is_not_taken_for_a_word_in_another_case() {
 
 #[test]
 fn options_of_mkfs_are_not_taken_for_keys_of_spec() {
-    let view = world::world();
+    let view = world::upgraded();
     let write = |file, value: &str| {
         tree::write(&view, &format!("volumes/fresh/{file}"), value.as_bytes(), 0).unwrap()
     };
@@ -118,7 +118,7 @@ fn options_of_mkfs_are_not_taken_for_keys_of_spec() {
 #[test]
 fn no_refusal_of_any_file_quotes_a_secret() {
     const SECRET: &str = "5ec2e75ec2e75ec2e7";
-    let view = world::world();
+    let view = world::upgraded();
     let mut refused = 0;
     for (path, _) in world::walk(&view) {
         let mut forms =
