@@ -190,6 +190,12 @@ fn health_warns_at_80_percent_and_metrics_have_the_figure() {
 fn a_store_over_its_limit_refuses_growth_but_allows_removal_and_recovery() {
     let mut view = cluster();
     fill(&mut view, 110);
+    // A record below the minimum weight could grow without counting for more.
+    let padding = ask(
+        &cluster(),
+        tree::write(&view, "groups/default/properties", format!("a={:0128}", 0).as_bytes(), 0),
+    );
+    Arc::make_mut(&mut view.intent).apply(&padding.unwrap());
     let write = |path, text: &str| tree::write(&view, path, text.as_bytes(), 0);
     for wish in [
         tree::mkdir(&view, "groups/new"),
