@@ -27,7 +27,7 @@ use holdfast::{
             numbers::{META_MINOR, META_NAME, META_PORT, META_SIZE},
         },
         step::{LvFrom, LvRef, SeedHow, Step, StepClass},
-        storage::lv,
+        storage::{lv, wipe::WipeStep},
         values::names::VolumeId,
     },
     edge::{disks::udev::Monitor, drbd::meta::Meta, run::Programs},
@@ -67,6 +67,8 @@ fn the_stores_place_is_made_once_and_kept() {
     let place = Meta::new(Arc::new(Programs::resolve().unwrap()));
     let disk = disk(b, &b.disks()[0]);
     twice(b, contract::help::claim(&disk.device, disk.ident));
+    // An earlier test may have released this disk, which makes it dirty.
+    twice(b, Step::Wipe { pool: contract::help::pool(), act: WipeStep::Forget });
     let lv = LvRef { id: VolumeId::meta(), ..lv_ref(&lv::lv_name(META_NAME, 0)) };
     let size = contract::help::lv_size(b, META_SIZE);
     twice(b, Step::CreateLv { lv: lv.clone(), volume: META_NAME.into(), size, from: LvFrom::Disks(None) });

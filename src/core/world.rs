@@ -289,8 +289,13 @@ impl<'a> World<'a> {
     /// Bytes that the LVs of assigned legs will take of a box's group: those that are not there yet, and what
     /// others still have to grow.
     pub fn promised(&self, name: &BoxName, report: &Report, pool: &PoolName) -> u64 {
+        self.needs(name, report, pool).into_iter().map(|(_, bytes)| bytes).fold(0, u64::saturating_add)
+    }
+
+    /// The same for each resource that still needs space.
+    fn needs(&self, name: &BoxName, report: &Report, pool: &PoolName) -> Vec<(&'a VolumeId, u64)> {
         let vg = report.vgs.known().and_then(|vgs| vgs.get(pool));
-        let Some((vg, drbd)) = vg.zip(report.drbd_version) else { return 0 };
+        let Some((vg, drbd)) = vg.zip(report.drbd_version) else { return Vec::new() };
         let lacks = |a: &Assignment| {
             let Some(leg) = a.legs.get(name).filter(|leg| leg.pool.as_ref() == Some(pool)) else { return 0 };
             let lacks = lv::lv_sizes(a, drbd).map(|(nr, size)| {
@@ -301,7 +306,7 @@ impl<'a> World<'a> {
         };
         let site = (name.clone(), pool.clone(), drbd);
         let unmet = vg.lvs.unmet(&self.intent.assignments, site, |a| lacks(a) > 0);
-        unmet.into_iter().map(lacks).fold(0, u64::saturating_add)
+        unmet.into_iter().map(|a| (&a.id, lacks(a))).collect()
     }
 
     /// Bytes of LVs in a group that are in the trash.

@@ -25,7 +25,7 @@ fn nice_offset(priority: Priority) -> i32 {
     match priority {
         Priority::Cluster => -10,
         Priority::Normal => 0,
-        Priority::Bulk => 5,
+        Priority::Bulk | Priority::Wipe => 5,
     }
 }
 

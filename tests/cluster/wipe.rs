@@ -50,9 +50,12 @@ const WAITS: &str = "box2 waits for freed space in pool main to be wiped";
 fn a_volume_that_fits_beside_ten_unwiped_tebibytes_is_created_at_once() {
     let mut site = Site::new("12T", "10T");
     site.tell("rmdir trash/old@*; run 5s");
+    site.create("large", "8T");
+    site.tell("run 5s");
     site.create("old", "1T");
     site.tell("run 5s");
     site.shows("volumes/old/state", "ready");
+    site.shows("volumes/large/state", WAITS);
     assert!(site.is_wiping());
     assert!(site.ask("cat health").starts_with("ok"));
 }

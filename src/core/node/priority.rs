@@ -16,6 +16,8 @@ pub enum Priority {
     Normal,
     /// All other steps.
     Bulk,
+    /// Zeroing freed space. With many disks, it would otherwise occupy all bulk workers for hours.
+    Wipe,
 }
 
 impl Priority {
@@ -28,6 +30,8 @@ impl Priority {
             Self::Cluster
         } else if job.steps.iter().any(holds_io_up) && !comes_up {
             Self::Normal
+        } else if matches!(job.steps[..], [Step::Wipe { .. }]) {
+            Self::Wipe
         } else {
             Self::Bulk
         }

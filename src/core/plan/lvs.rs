@@ -258,7 +258,7 @@ fn cannot_make(
     } else if here.world.free(pool, vg) < needed && (a.from.is_none() || vg.thin.is_none()) {
         // One that goes back is promised twice until its old copy is gone.
         Some(WaitsFor::Room(pool.clone(), needed))
-    } else if here.world.copies_await_wipe(here.me, here.report, pool) {
+    } else if here.world.copy_awaits_wipe(here.me, here.report, pool, &a.id) {
         Some(WaitsFor::Wipe(pool.clone()))
     } else if a.from.is_some()
         && here.world.intent.source_of(a).and_then(|s| lvs_on(&here.world, s, here.me)).is_none()
@@ -307,8 +307,9 @@ pub(super) fn build_lvs(
     }
     let mut steps = LvSteps::default();
     let avoided = here.world.avoided(here.me, here.report, pool);
-    let awaited_wipe =
-        || here.world.copies_await_wipe(here.me, here.report, pool).then(|| WaitsFor::Wipe(pool.clone()));
+    let awaited_wipe = || {
+        here.world.copy_awaits_wipe(here.me, here.report, pool, &a.id).then(|| WaitsFor::Wipe(pool.clone()))
+    };
     let mut room = vg.unwiped.ready(&vg.pvs);
     // All on one disk, if they fit.
     let together = one_disk(&room, &avoided, total(&lacking));

@@ -6,10 +6,14 @@ use crate::core::model::{
     report::Report,
     storage::lv::snapshot_room,
     values::{
-        names::{BoxName, PoolName},
+        names::{BoxName, PoolName, VolumeId},
         size::Size,
     },
 };
+
+fn sum_up_to(needs: &[(&VolumeId, u64)], limit: u64) -> Size {
+    needs.iter().filter(|(_, bytes)| *bytes <= limit).map(|(_, bytes)| Size(*bytes)).fold(Size(0), Size::plus)
+}
 
 impl<'a> World<'a> {
     /// Whether a wipe keeps the box from allocating `needed` now.
@@ -31,10 +35,13 @@ impl<'a> World<'a> {
         ready.into_values().fold(Size(0), Size::plus) < needed()
     }
 
-    /// Whether new and growing copies wait. They wait together, since their steps run in parallel and would
-    /// compete for the same extents.
-    pub fn copies_await_wipe(&self, on: &BoxName, report: &'a Report, pool: &PoolName) -> bool {
-        self.lacks_wiped(on, report, pool, || Size(self.promised(on, report, pool)))
+    /// Whether this resource's new or growing copy waits. Steps run in parallel, so there must also be space for all
+    /// copies that need no more. A large request therefore never delays a small one.
+    pub fn copy_awaits_wipe(&self, on: &BoxName, report: &'a Report, pool: &PoolName, id: &VolumeId) -> bool {
+        self.lacks_wiped(on, report, pool, || {
+            let needs = self.needs(on, report, pool);
+            sum_up_to(&needs, needs.iter().find(|(of, _)| *of == id).map_or(0, |(_, bytes)| *bytes))
+        })
     }
 
     /// The box and pool in which a snapshot that is not taken yet waits for a wipe.
@@ -43,9 +50,9 @@ impl<'a> World<'a> {
             self.current(on).is_some_and(|report| {
                 let vg = report.vgs.known().and_then(|vgs| vgs.get(*pool));
                 let origins = vg.into_iter().flat_map(|vg| vg.lvs.of(&snapshot.resource.id));
-                let promised = || Size(self.promised(on, report, pool));
                 self.lacks_wiped(on, report, pool, || {
-                    origins.map(|lv| snapshot_room(lv.size)).fold(promised(), Size::plus)
+                    let own = origins.map(|lv| snapshot_room(lv.size)).fold(Size(0), Size::plus);
+                    own.plus(sum_up_to(&self.needs(on, report, pool), own.bytes()))
                 })
             })
         })
@@ -54,6 +61,7 @@ impl<'a> World<'a> {
     /// Whether any request waits for the wipe of this box's pool.
     pub fn is_wipe_urgent(&self, on: &BoxName, report: &'a Report, pool: &PoolName) -> bool {
         let waits = |it: &Snapshot| it.is_queued() && self.snapshot_awaits_wipe(it) == Some((on, pool));
-        self.copies_await_wipe(on, report, pool) || self.intent.taking().any(waits)
+        self.lacks_wiped(on, report, pool, || Size(self.promised(on, report, pool)))
+            || self.intent.taking().any(waits)
     }
 }

@@ -31,14 +31,15 @@ pub fn make_blank(device: &Path) -> io::Result<()> {
     zero::at(device, areas)
 }
 
-/// Whether a blank disk may have old data: the mark's place is unreadable or not zero.
+/// Whether a blank disk may have old data: it has the mark, or is unreadable. Versions before 0.3.0 left no mark, so
+/// this also looks halfway between the probe's samples.
 pub fn is_marked(device: &Path) -> bool {
-    let mut found = [0; MARK.len()];
-    let read = File::open(device).and_then(|mut file| {
-        let size_bytes = file.seek(SeekFrom::End(0))?;
-        file.read_exact_at(&mut found, offset(size_bytes))
+    let is_zero = File::open(device).and_then(|mut file| {
+        let (size_bytes, mut block) = (file.seek(SeekFrom::End(0))?, [0; 4096]);
+        let mut places = (1..64).step_by(2).map(|part| size_bytes / 64 * part).chain([offset(size_bytes)]);
+        Ok(places.all(|at| file.read_exact_at(&mut block, at).is_ok() && block == [0; 4096]))
     });
-    read.is_err() || found != [0; MARK.len()]
+    !is_zero.unwrap_or(false)
 }
 
 #[cfg(test)]

@@ -189,9 +189,13 @@ impl Lvm {
     fn zero(&self, pool: &PoolName, name: &str, is_urgent: bool) -> Result<(), StepError> {
         let path = format!("{}/{name}", lv::vg_name(pool));
         let extent_bytes = self.on_group(pool, |vg| {
-            // A crash interrupted `retire`, and a new copy may need the name.
-            if let Some(lv) = retired(vg).find(|lv| !lv.name.starts_with(LV_PREFIX)) {
-                return self.retire(vg, lv).map(|()| None);
+            // A crash or a pvmove interrupted `retire`, and a new copy may need the name.
+            for lv in retired(vg).filter(|lv| !lv.name.starts_with(LV_PREFIX)) {
+                let result = self.retire(vg, lv);
+                // Another LV's error is reported by its own step.
+                if lv.name == name {
+                    return result.map(|()| None);
+                }
             }
             let found = retired(vg).find(|lv| lv.name == name);
             if found.is_some_and(|lv| !lv.active) {
