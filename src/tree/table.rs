@@ -202,9 +202,9 @@ pub static TABLE: &[Row] = &[
     ),
     wish(
         "volumes/VOL/from",
-        "OTHER@SNAP clones that snapshot into this new volume, and OTHER@ clones that volume's current \
-         data; SNAP rolls this volume back after taking a snapshot undo-TIME (skip that with SNAP \
-         undo=no); reads none when done",
+        "OTHER@SNAP clones snapshot SNAP of volume OTHER into this new volume. OTHER@ clones OTHER's \
+         current data. SNAP rolls this volume back, after saving it in a snapshot named undo-TIME. SNAP \
+         undo=no rolls back without saving. The file shows none when done",
         snapshots::from,
         snapshots::set_from,
     ),
@@ -239,8 +239,8 @@ pub static TABLE: &[Row] = &[
     ),
     fact(
         "volumes/VOL/state",
-        "unsized undeployed creating ready syncing moving degraded growing stopped wedged (hung in the \
-         kernel) failed: one of these words, followed by details; poll(2) wakes on change",
+        "unsized, undeployed, creating, ready, syncing, moving, degraded, growing, stopped, wedged (hung \
+         in the kernel) or failed. Details follow that word; poll(2) wakes on change",
         read_volume::state,
     ),
     fact(
@@ -469,8 +469,8 @@ pub static TABLE: &[Row] = &[
     ),
     wish(
         "pools/POOL/wipe",
-        "which space a thick pool zeroes before reuse: freed (default; that of removed copies and snapshots), \
-         all (also the existing free space, once), or none",
+        "which space a thick pool zeroes before reuse. freed (default): space left by removed copies and \
+         snapshots; all: the same, plus one pass over the current free space; none: no zeroing",
         read::pool_wipe,
         write::pool_wipe,
     ),
@@ -673,7 +673,7 @@ pub static TABLE: &[Row] = &[
     fact("debug/usable", "the volumes that can be opened on this box now; - if none", read::open_here),
     fact(
         "debug/copied",
-        "the volumes that are resyncing from their only UpToDate copy on this box; - if none",
+        "the volumes that are resyncing from this box, which has their only UpToDate copy; - if none",
         read::copied_from_here,
     ),
     fact(

@@ -552,7 +552,9 @@ impl fmt::Display for Step {
             Step::GrowLv { lv, size } => write!(f, "grow LV {}/{} to {}", lv.pool, lv.name, size.about()),
             Step::Tail { lv, act } => write!(f, "{act} LV {}/{}", lv.pool, lv.name),
             Step::ActivateLv { lv } => write!(f, "activate LV {}/{}", lv.pool, lv.name),
-            Step::RefreshLv { lv } => write!(f, "look for the disks of LV {}/{} again", lv.pool, lv.name),
+            Step::RefreshLv { lv } => {
+                write!(f, "look for the disks of LV {}/{} again (lvchange --refresh)", lv.pool, lv.name)
+            }
             Step::WriteConf { resource, .. } => write!(f, "write {resource}.res"),
             Step::Adjust { resource, .. } => write!(f, "adjust {resource}"),
             Step::Seed { resource, how: SeedHow::ClearBitmap } => {

@@ -166,7 +166,7 @@ impl fmt::Display for WaitsFor {
             Self::Told(name) => {
                 write!(f, "{name}: its DRBD may still count a removed or evicted box towards quorum")
             }
-            Self::Votes => f.write_str("the other boxes' votes"),
+            Self::Votes => f.write_str("the other boxes' votes on which copy is current"),
         }
     }
 }

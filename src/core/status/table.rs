@@ -230,7 +230,7 @@ fn votes(view: &View, assignment: &Assignment) -> Option<String> {
         n if (1..n).contains(&good) => {
             format!("any {} can be lost now, but not the last UpToDate copy", n - 1)
         }
-        n => format!("any {} can be lost now", n - 1),
+        n => format!("any {} can be lost now without losing quorum", n - 1),
     };
     Some(format!("{}, {spare}", if copies.is_multiple_of(2) { all } else { copies }))
 }

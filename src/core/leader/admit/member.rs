@@ -400,8 +400,9 @@ fn refuse_held(world: &World<'_>, name: &BoxName, held: &[(Blocker, &Assignment)
     let what = what.collect::<Vec<_>>().join(", ");
     let why = match first {
         Blocker::InUse => format!(
-            "in use there: {what}; unmount it, then rmdir again. On DRBD 8.4, the order is: unmount it or \
-             power {name} off, echo secondary > volumes/VOL/on/{name}/role, rmdir"
+            "in use there: {what}; unmount it, then repeat rmdir nodes/{name}. DRBD 8.4 also needs a \
+             demotion, once the volume is unmounted or {name} is off: echo secondary > \
+             volumes/VOL/on/{name}/role"
         ),
         Blocker::RunsOn => format!(
             "holdfast is stopped there, but DRBD still runs {what}; start holdfast there, power {name} \
