@@ -31,7 +31,7 @@ mod verbs;
 pub mod wait;
 mod write;
 
-pub use access::{Role, authorise};
+pub use access::{Role, authorise, authorised};
 pub use docs::{manual, tree_text};
 pub use lines::Lines;
 pub use operators::{all_operators, operators};

@@ -194,7 +194,7 @@ impl<S: Sink> Tree<S> {
     /// Hands an authorised wish or a refusal on, with the way to answer it.
     fn ask(&self, role: &Role, path: &str, asked: Result<Wish, Refusal>, answer: Answer) {
         let about = tree::about(path);
-        match asked.and_then(|wish| tree::authorise(&self.shared.view().intent, role, &wish).map(|()| wish)) {
+        match asked.and_then(|wish| tree::authorised(&self.shared.view(), role, wish)) {
             Ok(wish) => self.sink.wish(about, wish, answer),
             Err(refusal) => self.sink.refused(about, refusal, answer),
         }
@@ -424,7 +424,9 @@ impl<S: Sink> Filesystem for Tree<S> {
             let file =
                 lock(&self.shared.files).get(handle.0).map(|file| (file.by_group, file.writer.clone()));
             let Some((by_group, Some((role, lines)))) = file else { return reply.error(Code::EBADF) };
-            if by_group.is_some() && by_group != self.shared.operators(&view, &path) {
+            // An earlier line may have changed the group; `Lines` checks that the volume is the same.
+            let is_later_line = offset > 0 && tree::takes_lines(&path);
+            if !is_later_line && by_group.is_some() && by_group != self.shared.operators(&view, &path) {
                 return reply.error(Code::EACCES);
             }
             let answer: Answer = Box::new(move |answer| match answer {

@@ -2,16 +2,22 @@
 //!
 //! File modes cover only the path that is written; [`operators`](super::operators) gives those.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    slice,
+};
 
-use crate::core::model::{
-    intent::{Intent, Volume},
-    refusal::{Errno, Refusal},
-    values::{
-        names::{UnixGroup, VolumeName},
-        properties::Owner,
+use crate::core::{
+    model::{
+        intent::{Intent, Volume},
+        refusal::{Errno, Refusal},
+        values::{
+            names::{UnixGroup, VolumeName},
+            properties::Owner,
+        },
+        wish::{PLATFORMS_SINCE_LEVEL, ServeWish, SnapWish, VolumeChange, Whose, Wish},
     },
-    wish::{ServeWish, SnapWish, VolumeChange, Whose, Wish},
+    world::view::View,
 };
 
 /// Whose rights a request has.
@@ -30,6 +36,30 @@ type Verdict = Result<(), Refusal>;
 /// EPERM unless `role` may make the whole request; ENOENT if it names a volume whose owner is unknown here.
 pub fn authorise(intent: &Intent, role: &Role, wish: &Wish) -> Verdict {
     if *role == Role::Root { Ok(()) } else { Check { intent, role, changed: BTreeMap::new() }.wish(wish) }
+}
+
+/// The request to send to the leader, if [`authorise`] allows it. This box's view may be behind, so a request that
+/// clones, replaces or removes data fails with EBUSY if one of its names now stands for something else.
+pub fn authorised(view: &View, role: &Role, wish: Wish) -> Result<Wish, Refusal> {
+    authorise(&view.intent, role, &wish)?;
+    let parts = if let Wish::All(all) = &wish { all.as_slice() } else { slice::from_ref(&wish) };
+    let volumes = parts.iter().flat_map(data_at_stake).filter_map(|name| view.intent.volumes.get(name));
+    let guards = Vec::from_iter(volumes.map(|it| Wish::Unchanged(it.name.clone(), it.fingerprint())));
+    let is_supported = view.reports.values().all(|report| report.level >= PLATFORMS_SINCE_LEVEL);
+    if *role == Role::Root || guards.is_empty() || !is_supported {
+        return Ok(wish);
+    }
+    Ok(Wish::All([&guards[..], parts].concat()))
+}
+
+#[allow(clippy::wildcard_enum_match_arm)] // `Check::wish` decides about every kind
+fn data_at_stake(wish: &Wish) -> Vec<&VolumeName> {
+    match wish {
+        Wish::RemoveVolume(name) => vec![name],
+        Wish::ChangeVolume(name, change) if change.deployed.is_some() || change.group.is_some() => vec![name],
+        Wish::Snap(SnapWish::SetFrom(name, Some((of, _))) | SnapWish::Clone(name, of)) => vec![name, of],
+        _ => Vec::new(),
+    }
 }
 
 fn deny(text: String) -> Verdict {

@@ -83,7 +83,13 @@ impl Lines {
 
     /// Notes the result of a write. After a refusal, returns the requests that undo the earlier lines.
     pub fn answered(&mut self, view: &View, path: &str, refusal: Option<&Refusal>) -> Vec<Wish> {
-        let may_be_applied = refusal.is_none_or(|it| it.errno == Errno::TimedOut && self.applied.is_some());
+        let is_unknown = refusal.is_some_and(|it| it.errno == Errno::TimedOut);
+        if is_unknown && self.applied.is_none() && self.refusal.is_none() {
+            // The first line may still commit. It is undone only if another line follows.
+            self.refusal = refusal.cloned();
+            return Vec::new();
+        }
+        let may_be_applied = refusal.is_none() || is_unknown;
         self.applied = self.asked.take().filter(|_| may_be_applied).or(self.applied.take());
         let Some(refusal) = refusal else { return Vec::new() };
         self.refusal.get_or_insert_with(|| refusal.clone());

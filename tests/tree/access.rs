@@ -3,6 +3,7 @@
 use crate::support::sample_cluster as world;
 use holdfast::{
     core::{
+        leader::admit::admit,
         model::{
             intent::{Group, Removed},
             refusal::Errno,
@@ -12,10 +13,11 @@ use holdfast::{
                 properties::Owner,
                 service::Spec,
             },
-            wish::{ServeWish, SnapWish, Whose, Wish},
+            wish::{Request, ServeWish, SnapWish, Whose, Wish},
         },
         world::view::View,
     },
+    sim::{Command, Session},
     tree::{self, Role},
 };
 
@@ -160,4 +162,27 @@ fn a_request_needs_the_rights_to_all_that_it_touches() {
     let wishes = vec![request(&view, "rmdir volumes/db"), rename, request(&view, "volumes/db/deployed 0")];
     assert!(tree::transaction(&view, wishes[..2].to_vec()).is_ok());
     assert!(tree::transaction(&view, wishes).unwrap_err().text.contains("has a service"));
+}
+
+#[test]
+fn the_leader_refuses_a_clone_whose_source_is_another_volume_by_then() {
+    let mut session = Session::new();
+    let mut view_after = |lines: &str| {
+        for line in lines.split("; ") {
+            assert!(session.command(&Command::parse(line).unwrap()).is_empty(), "{line}");
+        }
+        session.world.view(0).unwrap()
+    };
+    let seen = view_after(
+        "cluster 3 9; mkdir volumes/a; mkdir volumes/b; mkdir volumes/new; write volumes/a/size 64M; write volumes/b/size 64M; quiet",
+    );
+    let wish = tree::authorised(&seen, &Role::Client, request(&seen, "volumes/new/from a@")).unwrap();
+    let request = Request { seed: "ab".repeat(32), at_s: 0, wish };
+    let refusal =
+        |view: &View| admit(&view.world(), view.me.as_ref().unwrap(), &request).err().map(|it| it.errno);
+    assert_eq!(refusal(&seen), None);
+    assert_eq!(
+        refusal(&view_after("mv volumes/a volumes/c; mv volumes/b volumes/a; quiet")),
+        Some(Errno::Busy)
+    );
 }

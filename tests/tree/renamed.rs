@@ -9,10 +9,10 @@ use holdfast::{
 /// Paths and texts of all below `path`, but for what does not stay the same over a write.
 fn all(view: &View, path: &str) -> Vec<String> {
     let Some(entries) = tree::list(view, path) else {
-        return vec![format!(
-            "{path}: {}",
-            String::from_utf8(tree::read(view, path).unwrap_or_default()).unwrap()
-        )];
+        let text = String::from_utf8(tree::read(view, path).unwrap_or_default()).unwrap();
+        // The store keeps both names, so it grows.
+        let lines = text.split_inclusive('\n').filter(|line| !line.starts_with("holdfast_store_used_bytes"));
+        return vec![format!("{path}: {}", String::from_iter(lines))];
     };
     let names = entries.into_iter().map(|entry| entry.name);
     let names =

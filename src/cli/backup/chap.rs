@@ -41,6 +41,17 @@ pub(super) fn restore(file: &Path, value: &str, dry_run: bool) -> io::Result<boo
     Ok(changes)
 }
 
+/// Refuses a line that would lock the clients of a running export out.
+pub(super) fn check_not_running(file: &Path, value: &str) -> io::Result<()> {
+    let serving = fs::read_to_string(file.with_file_name("serving")).unwrap_or_default();
+    if serving.starts_with("running") && restore(file, value, true)? {
+        return Err(io::Error::other(
+            "the export is running without CHAP: write USER PASSWORD into that file",
+        ));
+    }
+    Ok(())
+}
+
 /// Comes before `line` is written into `serve`. A new iSCSI export needs CHAP unless the backup says otherwise.
 pub(super) fn protect(serve: &Path, line: &str, saved: Option<&str>) -> io::Result<()> {
     if is_iscsi(line) && !is_iscsi(&fs::read_to_string(serve)?) {

@@ -39,9 +39,10 @@ impl Write {
     /// Stops at the first refusal.
     fn ask(self: Arc<Self>, mut wishes: vec::IntoIter<Wish>, answer: Answer) {
         let Some(wish) = wishes.next() else { return answer(Ok(())) };
-        if let Err(refusal) = tree::authorise(&self.shared.view().intent, &self.role, &wish) {
-            return self.refuse(refusal, answer);
-        }
+        let wish = match tree::authorised(&self.shared.view(), &self.role, wish) {
+            Ok(wish) => wish,
+            Err(refusal) => return self.refuse(refusal, answer),
+        };
         let this = Arc::clone(&self);
         let next: Answer =
             Box::new(move |result| if result.is_ok() { this.ask(wishes, answer) } else { answer(result) });

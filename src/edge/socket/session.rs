@@ -80,7 +80,7 @@ impl Session {
         // The user database may have taken long.
         let view = self.views.newest()?.1;
         let asked = tree::transaction(&view, wishes);
-        match asked.and_then(|wish| tree::authorise(&view.intent, &role, &wish).map(|()| wish)) {
+        match asked.and_then(|wish| tree::authorised(&view, &role, wish)) {
             Ok(wish) => self.sink.wish(about.clone(), wish, answer),
             Err(refusal) => self.sink.refused(about.clone(), refusal, answer),
         }
