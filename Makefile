@@ -47,6 +47,8 @@ lint: setup
 	$(CARGO) clippy --all-targets --quiet -- -D warnings
 	cd vm-tests && $(CARGO) fmt --check && $(CARGO) clippy --all-targets --quiet -- -D warnings
 
+# Many tests mostly wait for a sandbox or a timeout, so two run on each core.
+unit: export RUST_TEST_THREADS ?= $(shell echo $$((2 * $$(nproc))))
 unit: setup
 	-tests/monitoring/get-prometheus
 	-tests/linstor/get-python-linstor
