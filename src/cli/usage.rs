@@ -138,7 +138,7 @@ mod tests {
             ("takeover --yes", "missing argument for option '--yes'"),
             ("leave --yes=1", "unexpected argument for option '--yes': \"1\""),
             ("wait --timeout -1 db", "--timeout \"-1\" is not a number of seconds"),
-            ("api create", "\"create\" is not a command; holdfast api --help"),
+            ("api create", "\"create\" is not a command; see holdfast api --help"),
             ("api issue x", "holdfast api takes issue NAME DIR"),
             ("api revoke", "holdfast api takes issue NAME DIR"),
             ("api revoke --all x", "holdfast api takes issue NAME DIR"),

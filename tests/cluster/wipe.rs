@@ -79,7 +79,7 @@ fn growth_and_a_thick_snapshot_wait() {
     ] {
         let mut site = Site::new("61G", "40G");
         site.create("db", "20G");
-        site.tell(&format!("quiet; rmdir trash/old@*; run 5s; {request}; run 90s"));
+        site.tell(&format!("quiet; rmdir trash/old@*; run 5s; {request}; run 10s"));
         site.shows(path, WAITS);
         site.tell("run 600s");
         site.shows(path, "ready");

@@ -6,8 +6,11 @@ use super::{
 };
 use holdfast::core::model::{
     step::{LvFrom, Step, StepClass},
-    storage::disk::Standing,
-    values::names::{DiskIdent, PoolName},
+    storage::{disk::Standing, wipe::WipeStep},
+    values::{
+        names::{DiskIdent, PoolName},
+        size::Size,
+    },
 };
 
 pub fn a_disk_is_taken_only_as_the_one_that_was_seen(b: &dyn Bench) {
@@ -65,6 +68,7 @@ pub fn another_disk_makes_the_pool_larger(b: &dyn Bench) {
     let before = vg(b);
     twice(b, claim(second, disk(b, second).ident));
     until(b, "claimed", || standing(b, second) == Standing::Claimed(pool()));
+    zero_all(b);
     let after = vg(b);
     assert_eq!(after.pvs.len(), 2);
     assert_eq!(after.size.bytes(), before.size.bytes() + after.pvs[second].bytes());
@@ -83,7 +87,28 @@ pub fn another_disk_makes_the_pool_larger(b: &dyn Bench) {
     assert_eq!(filled.pvs[first], after.pvs[first]);
     assert_eq!(filled.pvs[second].bytes(), after.pvs[second].bytes() - size.bytes());
     twice(b, remove(&lv));
+    zero_all(b);
     assert_eq!(vg(b), after);
+
+    twice(b, wipe(WipeStep::MarkAll));
+    refused(b, create(&lv, size), StepClass::Refused);
+    b.disks().into_iter().for_each(|device| twice(b, wipe(WipeStep::Collect(device))));
+    assert_eq!((vg(b).free, vg(b).unwiped.held_on(second)), (after.free, after.pvs[second]));
+    zero_all(b);
+    assert_eq!(vg(b), after);
+}
+
+fn wipe(act: WipeStep) -> Step {
+    Step::Wipe { pool: pool(), act }
+}
+
+/// Each step has to make progress.
+fn zero_all(b: &dyn Bench) {
+    while let Some((lv, parts)) = vg(b).unwiped.lvs.pop_first() {
+        let left = parts.values().copied().fold(Size(0), Size::plus);
+        twice(b, wipe(WipeStep::Zero { lv: lv.clone(), left, is_urgent: true }));
+        assert_ne!(vg(b).unwiped.lvs.get(&lv), Some(&parts));
+    }
 }
 
 pub fn a_disk_of_one_pool_is_not_anothers(b: &dyn Bench) {

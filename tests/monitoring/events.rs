@@ -73,7 +73,7 @@ fn a_split_brain_offers_no_copy_on_a_box_that_is_away() {
     site.run("power-off box1; run 20s");
     let health = site.read("health");
     assert!(
-        health.contains("to keep the copy on box1, bring that box back first, `echo only box2 >"),
+        health.contains("to keep the copy on box1, bring that box back first; `echo only box2 >"),
         "{health}"
     );
 }

@@ -141,7 +141,7 @@ fn a_released_stream_fills_only_an_empty_volume() {
     for drbd in ["8", "9"] {
         let Some(lab) = Lab::start("a_released_stream_fills", drbd) else { return };
         lab.good("sed s/place=auto/place=box1,box2/ /settings | holdfast restore -");
-        lab.refused("holdfast receive old </cut", "it is cut off; old is empty, as before");
+        lab.refused("holdfast receive old </cut", "it is truncated; old is empty, as before");
         lab.refused(
             "sed s/last/lost/ /old.stream | holdfast receive old",
             "a checksum is wrong; old is empty",
