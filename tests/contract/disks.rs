@@ -2,7 +2,7 @@
 
 use super::{
     Bench, Spoil,
-    help::{claim, create, disk, lv_ref, pool, refused, remove, standing, twice, until, vg, vg_of},
+    help::{claim, create, disk, lv_ref, pool, refused, remove, standing, take, twice, until, vg, vg_of},
 };
 use holdfast::core::model::{
     step::{LvFrom, Step, StepClass},
@@ -103,10 +103,10 @@ fn wipe(act: WipeStep) -> Step {
 }
 
 /// Each step has to make progress.
-fn zero_all(b: &dyn Bench) {
+pub fn zero_all(b: &dyn Bench) {
     while let Some((lv, parts)) = vg(b).unwiped.lvs.pop_first() {
         let left = parts.values().copied().fold(Size(0), Size::plus);
-        twice(b, wipe(WipeStep::Zero { lv: lv.clone(), left, is_urgent: true }));
+        take(b, &wipe(WipeStep::Zero { lv: lv.clone(), left, is_urgent: true })).unwrap();
         assert_ne!(vg(b).unwiped.lvs.get(&lv), Some(&parts));
     }
 }

@@ -157,4 +157,5 @@ pub fn what_is_removed_leaves_nothing(b: &dyn Bench) {
     twice(b, create(&next, lv_size(b, SIZE)));
     assert!(lv(b, "db.0").unwrap().fresh);
     twice(b, remove(&next));
+    super::disks::zero_all(b);
 }

@@ -9,7 +9,8 @@ HDD=(256M --no-discard --no-write-zeroes)
 
 # mark N DEVICE FIRST LAST WORD: writes the word into each of these MiB.
 mark() {
-    must box "$1" "perl -e 'open F, q(+<), q($2) or die; for ($3 .. $4) { sysseek F, (\$_ << 20) + 8192, 0; syswrite F, q($5) or die }' && sync $2"
+    must box "$1" "perl -MIO::Handle -e 'open F, q(+<), q($2) or die;
+        for ($3 .. $4) { sysseek F, (\$_ << 20) + 8192, 0; syswrite F, q($5) or die } F->sync or die'"
 }
 
 # count N DEVICE WORD: how many MiB have it.
