@@ -60,3 +60,5 @@ promote 3 db
 expect_eq "what box3 has got" "$(checksum 3 db)" "$sum"
 demote 3 db
 remove_volume 1 db
+# box2 is left with only its small disk.
+must "$LAB" down
