@@ -30,7 +30,7 @@ const RULES: [&str; 6] = [
      read can be written back. spec, serve, options and properties also take several lines.",
     "A write returns when the request is committed. To wait for the result, use `holdfast wait`, or \
      poll(2) on a volume's state.",
-    "A refused write changes nothing. The reason is in `errors`, and in the volume's `error`.",
+    "A refused write changes nothing, but growth by an earlier line stays. The reason is in `errors`, and in the volume's `error`.",
     "Sizes are binary: 20G, 512M, or bytes. `default` selects the group's value, and `-` means none or \
      unknown.",
     "Errors: EINVAL bad value, ENOSPC no space, EBUSY in use, EEXIST, ENOENT, EPERM operation not allowed \
