@@ -391,6 +391,7 @@ impl Node {
             linking: self.recent.linking.clone(),
             missed: self.timers.missed.volumes.clone(),
             promoting: self.work.temporary.asked.clone(),
+            demoting: self.work.temporary.demoting.clone(),
             notes,
             activity: Arc::default(),
             disk_errors: self.work.errors.detached,

@@ -106,7 +106,7 @@ impl Node {
             self.note_formatted(steps);
         }
         self.note_hold(steps, &result);
-        self.work.temporary.end(steps, self.now_ms);
+        self.work.temporary.end(steps, result.is_err(), self.now_ms);
         let class = result.as_ref().err().map(|(_, e)| e.class);
         let request = self.next_look();
         let mut sources = self.work.lanes.done(lane, steps, class, self.now_ms, request);

@@ -52,8 +52,9 @@ pub fn open_here(view: &View) -> Vec<String> {
     }
     let opens = |leg: &Replica<'_>| {
         let by_opening = drbd(view).is_some_and(DrbdVersion::is_9);
-        let primary =
-            leg.resource().is_some_and(Resource::is_used) && !view.promoting.contains(&leg.a.resource);
+        let primary = leg.resource().is_some_and(Resource::is_used)
+            && !view.promoting.contains(&leg.a.resource)
+            && !view.demoting.contains(&leg.a.resource);
         !is_replaced(view, leg)
             && !leg.a.is_meta()
             && !leg.a.unformatted

@@ -53,6 +53,8 @@ pub struct View {
     pub joining: BTreeSet<(VolumeId, u8)>,
     /// Resources that this box is making Primary (8.4). DRBD says so before their devices can be written.
     pub promoting: BTreeSet<String>,
+    /// Resources that this box is making Secondary. DRBD may still say Primary.
+    pub demoting: BTreeSet<String>,
     /// The volumes that miss their snapshot schedule.
     pub missed: Arc<BTreeSet<VolumeId>>,
     /// Its own lines for `health`, each a sentence with what to do.

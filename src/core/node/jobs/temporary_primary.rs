@@ -27,6 +27,8 @@ pub(in crate::core::node) struct TemporaryPrimaries {
     own: BTreeMap<String, Moment>,
     /// Resources that are being made Primary for somebody.
     pub(in crate::core::node) asked: BTreeSet<String>,
+    /// Resources whose demotion has begun, until it fails or DRBD reports it.
+    pub(in crate::core::node) demoting: BTreeSet<String>,
 }
 
 impl TemporaryPrimaries {
@@ -36,6 +38,9 @@ impl TemporaryPrimaries {
             if let Some(resource) = step.promotes() {
                 self.own.remove(resource); // that one is for who asked for it
                 self.asked.insert(resource.clone());
+                self.demoting.remove(resource);
+            } else if let Step::Demote { resource } = step {
+                self.demoting.insert(resource.clone());
             }
         }
         let promoted = job.steps.iter().filter_map(promoted);
@@ -44,10 +49,12 @@ impl TemporaryPrimaries {
     }
 
     /// These steps have ended, or were not taken.
-    pub(in crate::core::node) fn end(&mut self, steps: &[Step], now_ms: u64) {
+    pub(in crate::core::node) fn end(&mut self, steps: &[Step], failed: bool, now_ms: u64) {
         for step in steps {
             if let Some(resource) = step.promotes() {
                 self.asked.remove(resource);
+            } else if failed && let Step::Demote { resource } = step {
+                self.demoting.remove(resource);
             }
         }
         for resource in steps.iter().filter_map(promoted) {
@@ -60,6 +67,9 @@ impl TemporaryPrimaries {
     /// Marks what DRBD says of a resource. Once it was Primary and is not any more, that is over.
     pub(in crate::core::node) fn mark(&mut self, name: &str, resource: &mut Resource) {
         let is_primary = resource.role == Role::Primary;
+        if !is_primary {
+            self.demoting.remove(name);
+        }
         if let Some(moment) = self.own.get_mut(name) {
             resource.only_by_daemon = is_primary;
             moment.seen |= is_primary;
