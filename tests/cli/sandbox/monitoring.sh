@@ -72,6 +72,7 @@ hooks() {
 make_hooks() {
     for dir; do
         mkdir -p "$dir"
+        # shellcheck disable=SC2016 # the hook expands $0
         printf '#!/bin/sh\necho "$0" >>%s/ran.log\n' "$work" >"$dir/hook"
         chmod 755 "$dir/hook"
     done
