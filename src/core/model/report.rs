@@ -34,7 +34,7 @@ use mounts::Mounts;
 use setup::Setup;
 
 /// [`Report::level`] of this version.
-pub const LEVEL: u32 = 8;
+pub const LEVEL: u32 = 9;
 
 /// A fact, or why it could not be had.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
