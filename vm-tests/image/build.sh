@@ -15,6 +15,8 @@ meta_kernel=linux-image-cloud-amd64
 packages=systemd-sysv,dbus,udev,lvm2,thin-provisioning-tools,drbd-utils,fuse3,e2fsprogs,xfsprogs,kmod,iproute2,iputils-ping,procps,util-linux,libudev1,psmisc,less,python3
 # Servers and clients for cases/services.
 packages=$packages,nftables,nfs-ganesha,nfs-ganesha-vfs,nfs-common,open-iscsi,nvme-cli,libiscsi-bin,postgresql
+# For docs/encryption.md.
+packages=$packages,cryptsetup,wireguard-tools
 # What it takes to reach the root file system and the lab. lvm2, drbd and fuse are loaded later, as on a real box.
 early_modules='virtio_pci virtio_blk virtio_console virtio_net erofs overlay'
 
@@ -43,6 +45,7 @@ sources() {
 base() {
     out=$1 kernel=$2 packages=$packages${3:+,$3}
     suite=$(resolve | cut -d ' ' -f 1)
+    [ "$suite" = bookworm ] || packages=$packages,systemd-cryptsetup
     scratch=$out/scratch
     trap 'rm -rf --one-file-system "$out"' EXIT
     mkdir -p "$scratch"

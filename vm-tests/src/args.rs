@@ -37,6 +37,9 @@ pub enum Word {
         /// Do not form a cluster.
         #[arg(long)]
         bare: bool,
+        /// Make pool main thin.
+        #[arg(long, conflicts_with = "bare")]
+        thin: bool,
     },
     /// Run a command in a box as root; without one, an interactive shell.
     #[command(disable_help_flag = true)]
@@ -103,6 +106,8 @@ pub enum Word {
         #[arg(value_name = "BOX", value_parser = box_number)]
         other: Option<usize>,
     },
+    /// Write all frames that the boxes send to a file, without separators; without a file, stop.
+    Capture { file: Option<PathBuf> },
     /// Pause a box.
     Freeze {
         #[arg(value_name = "BOX", value_parser = box_number)]
@@ -194,7 +199,9 @@ mod tests {
 
     #[test]
     fn up_knows_its_options_in_any_order() {
-        let up = |boxes, disks, disk_bytes, bare| Word::Up { boxes, disks, disk_bytes, bare };
+        let up = |boxes, disks, disk_bytes, bare| Word::Up { boxes, disks, disk_bytes, bare, thin: false };
+        assert!(matches!(parsed("up 3 --thin").unwrap(), Word::Up { thin: true, .. }));
+        assert!(parsed("up 3 --thin --bare").is_err());
         assert_eq!(parsed("up 3").unwrap(), up(3, 1, 4 << 30, false));
         assert_eq!(parsed("up --bare 3 --disks 2").unwrap(), up(3, 2, 4 << 30, true));
         assert_eq!(parsed("up --disk-size 512M 2 --bare").unwrap(), up(2, 1, 512 << 20, true));

@@ -36,7 +36,8 @@ impl Cluster<'_> {
         } else {
             String::new()
         };
-        self.check(1, &format!("holdfast init --name lab --address {} {first_disk}", address(1)))?;
+        let thin = if self.config.is_thin { " --thin" } else { "" };
+        self.check(1, &format!("holdfast init --name lab --address {} {first_disk}{thin}", address(1)))?;
         self.check(1, "systemctl enable --now holdfast")?;
         self.until(1, HEALTH_LIMIT, "cat /cluster/leader", |leader| leader == name(1))?;
         for number in 2..=self.config.boxes {

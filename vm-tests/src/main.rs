@@ -72,8 +72,8 @@ fn act(word: Word) -> Result<i32> {
         // These two run inside a box and need no repository.
         Word::Agent => return agent::serve().map(|()| 0),
         Word::Network => return agent::network().map(|()| 0),
-        Word::Up { boxes, disks, disk_bytes, bare } => {
-            let wish = up::Wish { boxes, disks, disk_bytes, is_bare: bare };
+        Word::Up { boxes, disks, disk_bytes, bare, thin } => {
+            let wish = up::Wish { boxes, disks, disk_bytes, is_bare: bare, is_thin: thin };
             return up::up(&Paths::find()?, wish).map(|()| 0);
         }
         Word::Image => {
@@ -106,6 +106,7 @@ fn act(word: Word) -> Result<i32> {
         Word::PowerOn { at, cold } => Request::PowerOn { at, cold },
         Word::Cut { at, other } => Request::Cut { at, other },
         Word::Mend { at, other } => Request::Mend { at, other },
+        Word::Capture { file } => Request::Capture { file: file.map(std::path::absolute).transpose()? },
         Word::Freeze { at } => Request::Freeze { at },
         Word::Thaw { at } => Request::Thaw { at },
         Word::Install => Request::Install,

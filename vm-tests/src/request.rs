@@ -26,6 +26,8 @@ pub enum Request {
     Cut { at: usize, other: Option<usize> },
     /// Mend two, one with all, or everything.
     Mend { at: Option<usize>, other: Option<usize> },
+    /// Write all frames to a file, or stop doing so.
+    Capture { file: Option<PathBuf> },
     /// Stop a box's time.
     Freeze { at: usize },
     /// Let it go on.
@@ -49,6 +51,8 @@ pub struct Config {
     pub disks: usize,
     /// The size of each.
     pub disk_bytes: u64,
+    /// Whether pool main is thin.
+    pub is_thin: bool,
     /// What boxes are.
     pub machine: Machine,
     /// The saved state they start from.

@@ -96,6 +96,7 @@ impl Server {
             Request::PowerOn { at, cold } => self.boxes.power_on(at, cold)?,
             Request::Cut { at, other } => self.cut(at, other)?,
             Request::Mend { at, other } => self.mend(at, other)?,
+            Request::Capture { file } => self.switch.capture(file.as_deref())?,
             Request::Freeze { at } => self.boxes.freeze(at, true)?,
             Request::Thaw { at } => self.boxes.freeze(at, false)?,
             Request::Install => self.install()?,

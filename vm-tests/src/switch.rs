@@ -7,10 +7,12 @@
 use crate::identity::{BOXES_MAX, mac, name};
 use anyhow::{Context, Result};
 use std::collections::BTreeSet;
+use std::fs::File;
+use std::io::{self, Write};
 use std::os::unix::net::UnixDatagram;
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use std::thread;
 
 /// QEMU sends no larger frames.
@@ -82,9 +84,13 @@ pub fn route(from: usize, frame: &[u8], boxes: usize, cuts: &Cuts) -> Vec<usize>
     (1..=boxes).filter(|&to| to != from && !cuts.has(from, to) && (is_group || target == mac(to))).collect()
 }
 
+/// The file that frames are written to, or the error that ended the capture.
+type Capture = Mutex<Option<io::Result<File>>>;
+
 /// The running switch. Its threads live as long as the process.
 pub struct Switch {
     cuts: Arc<RwLock<Cuts>>,
+    capture: Arc<Capture>,
 }
 
 /// The socket that box `number` sends to.
@@ -101,6 +107,7 @@ impl Switch {
     /// Opens a port for each of `boxes` boxes, with their sockets under `run`.
     pub fn start(run: &Path, boxes: usize) -> Result<Switch> {
         let cuts = Arc::new(RwLock::new(Cuts::default()));
+        let capture = Arc::new(Capture::default());
         let mut sockets = Vec::new();
         let mut queues = Vec::new();
         for number in 1..=boxes {
@@ -114,10 +121,21 @@ impl Switch {
             queues.push(queue);
         }
         for (index, socket) in sockets.into_iter().enumerate() {
-            let (queues, cuts) = (queues.clone(), Arc::clone(&cuts));
-            thread::spawn(move || forward(index + 1, &socket, &queues, &cuts));
+            let (queues, cuts, capture) = (queues.clone(), Arc::clone(&cuts), Arc::clone(&capture));
+            thread::spawn(move || forward(index + 1, &socket, &queues, &cuts, &capture));
         }
-        Ok(Switch { cuts })
+        Ok(Switch { cuts, capture })
+    }
+
+    /// Starts or stops writing all frames to a file. Fails if the previous capture missed a frame.
+    pub fn capture(&self, path: Option<&Path>) -> Result<()> {
+        let mut capture = self.capture.lock().unwrap_or_else(PoisonError::into_inner);
+        capture.take().transpose().context("the capture is incomplete")?;
+        if let Some(path) = path {
+            let file = File::create(path).with_context(|| format!("cannot write {}", path.display()))?;
+            *capture = Some(Ok(file));
+        }
+        Ok(())
     }
 
     /// Changes what is cut.
@@ -131,16 +149,32 @@ impl Switch {
     }
 }
 
-fn forward(from: usize, socket: &UnixDatagram, queues: &[SyncSender<Vec<u8>>], cuts: &RwLock<Cuts>) {
+fn forward(
+    from: usize,
+    socket: &UnixDatagram,
+    queues: &[SyncSender<Vec<u8>>],
+    cuts: &RwLock<Cuts>,
+    capture: &Capture,
+) {
     let mut buffer = vec![0u8; FRAME_MAX_BYTES];
     loop {
         // An error here is about one datagram; the port itself stays.
         let Ok(length @ ..=PASSES_BYTES) = socket.recv(&mut buffer) else { continue };
         let frame = &buffer[..length];
+        record(capture, frame);
         let targets = route(from, frame, queues.len(), &cuts.read().unwrap_or_else(PoisonError::into_inner));
         for to in targets {
             let _ = queues[to - 1].try_send(frame.to_vec());
         }
+    }
+}
+
+fn record(capture: &Capture, frame: &[u8]) {
+    let mut capture = capture.lock().unwrap_or_else(PoisonError::into_inner);
+    if let Some(Ok(file)) = capture.as_mut()
+        && let Err(error) = file.write_all(frame)
+    {
+        *capture = Some(Err(error));
     }
 }
 

@@ -31,6 +31,8 @@ pub struct Wish {
     pub disk_bytes: u64,
     /// Without a cluster.
     pub is_bare: bool,
+    /// With a thin pool main.
+    pub is_thin: bool,
 }
 
 /// Image, initramfs, saved state: everything boxes start from.
@@ -81,10 +83,21 @@ pub fn up(paths: &Paths, wish: Wish) -> Result<()> {
         nix::unistd::mkdtemp(Path::new("/tmp/lab.XXXXXX")).context("cannot make a directory in /tmp")?;
     std::os::unix::fs::symlink(&run, paths.run_link())?;
     let accel = machine.accel;
-    let Wish { boxes, disks, disk_bytes, is_bare } = wish;
+    let Wish { boxes, disks, disk_bytes, is_bare, is_thin } = wish;
     let kept = (!is_bare).then(|| kept(paths, &wish, &template, daemon.as_deref())).transpose()?;
-    let config =
-        Config { boxes, disks, disk_bytes, machine, template, kernel: image.kernel, drbd, kept, daemon, run };
+    let config = Config {
+        boxes,
+        disks,
+        disk_bytes,
+        is_thin,
+        machine,
+        template,
+        kernel: image.kernel,
+        drbd,
+        kept,
+        daemon,
+        run,
+    };
     fs::write(paths.config(), serde_json::to_vec_pretty(&config)?)?;
 
     let built = begin.elapsed();

@@ -7,7 +7,7 @@
 #
 # The only addition is a root shell on the second serial port, by which box.py speaks.
 set -eu
-packages=systemd-sysv,udev,dbus,initramfs-tools,lvm2,drbd-utils,e2fsprogs,iproute2,ifupdown,fuse3,zstd,apparmor,linux-image-cloud-amd64
+packages=systemd-sysv,udev,dbus,initramfs-tools,lvm2,thin-provisioning-tools,mdadm,drbd-utils,e2fsprogs,iproute2,ifupdown,fuse3,zstd,apparmor,linux-image-cloud-amd64
 
 # sources OWN RELEASE: where the host's apt has Debian's packages from, for another release.
 sources() {
