@@ -11,7 +11,7 @@ CARGO ?= cargo
 PROGRAM := target/release/holdfast
 VM_TESTS ?=
 # The VM smoke test of `make test`. `.ci/run` lists the scripts that CI adds.
-VM_FEW ?= volumes/create-write-failover-read
+VM_FEW ?= snapshots/one-disk
 # Tests that `make check` leaves to `make test`: they are slow, or need root.
 SLOW := sim::mutants:: cluster::simulation:: cluster::matrix:: cluster::growth:: small_worlds:: fuzz:: edge::peer:: \
 	edge::lvm_settings:: store::power_cut:: store::damage:: store::capacity:: cli::manual:: cli::sandbox:: tree::mount:: \

@@ -41,10 +41,10 @@ mapped() {
     esac
 }
 
-# nothing_is_left N: in pool fast on that box.
+# nothing_is_left N: in pool fast on that box, except the empty thin pool or zpool.
 nothing_is_left() {
     case ${KIND:-thin} in
-    thin) until_box "$1" 120 "[ -z \"\$(lvs --noheadings holdfast-fast)\" ]" ;;
+    thin) until_box "$1" 120 "[ \"\$(lvs --noheadings -o lv_name holdfast-fast | xargs)\" = holdfast-thin ]" ;;
     zfs) until_box "$1" 120 "[ \"\$(zfs list -Ht all -o name)\" = holdfast-fast ]" ;;
     esac
 }

@@ -23,9 +23,13 @@ slow_freeze() {
 large_thin_pool() {
     new_pool fast thin
     plug_into fast 1 1T
+    until_box 1 60 "lvs --noheadings -o lv_attr holdfast-fast/holdfast-thin | grep twi-a"
+    must box 1 "systemctl stop holdfast && lvremove -qqy holdfast-fast/holdfast-thin"
     # This is what an interrupted lvcreate leaves.
     must box 1 "lvcreate -qq -L 300M --addtag holdfast -n holdfast-thin holdfast-fast"
     must "$LAB" throttle box1 fast1 4M
+    must box 1 "systemctl start holdfast"
+    until_box 1 60 "grep -x box1 /cluster/leader"
     must box 1 "mkdir $V/big && echo size=300G replicas=1 pool=fast >$V/big/spec"
     until_box 1 40 "[ -e /dev/holdfast-fast/big.0 ]"
     must "$LAB" throttle box1 fast1 off

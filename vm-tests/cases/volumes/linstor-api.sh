@@ -45,6 +45,8 @@ say "ext4, under a name that is still in the trash"
 new_pool fast thin
 plug_into fast 1 1G
 block 1 proxmox#set-up/1
+# The cluster that the scripts share has a thick pool main.
+must box 1 "echo fast >/cluster/groups/pve/pool"
 must box 1 "mkdir $V/db && echo size=16M group=pve replicas=1 filesystem=ext4 >$V/db/spec"
 link_is_right db
 mounted db ext4 "echo before >/mnt/letter"
