@@ -263,6 +263,7 @@ impl Node {
         self.check_order();
         self.start_jobs();
         self.look_at_counters();
+        self.look_at_usage();
         self.check_stop();
         let world = World { intent: &self.intent, reports: &self.reports, alive: &self.alive };
         self.recent.forget(&world, self.now_ms);

@@ -9,6 +9,7 @@ pub mod replica;
 pub mod services;
 pub mod shown;
 pub mod snapshots;
+mod thin;
 mod trash;
 pub mod usage;
 pub mod view;
@@ -271,7 +272,7 @@ impl<'a> World<'a> {
         if vg.thin.is_some_and(|thin| thin.full) {
             return Size(0);
         }
-        let limit = (vg.thin_room().bytes() / 100).saturating_mul(pool.overcommit().into());
+        let limit = (vg.thin_room().bytes() / 100).saturating_mul(self.overcommit(pool).into());
         let limit = limit - limit % vg.extent.bytes().max(1);
         Size(vg.lvs.iter().fold(limit, |left, lv| left.saturating_sub(lv.size.bytes())))
     }

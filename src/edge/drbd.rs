@@ -373,6 +373,10 @@ impl Drbd {
         if mine == DiskState::UpToDate {
             return Ok(());
         }
+        if how == SeedHow::Outdated {
+            self.invalidate_outdated(resource, &each)?;
+            return self.force_up_to_date(resource);
+        }
         let old = how == SeedHow::Only && matches!(mine, DiskState::Outdated | DiskState::Consistent);
         if mine != DiskState::Inconsistent && !old {
             return Err(refused(format!(
@@ -396,11 +400,13 @@ impl Drbd {
                     call(&cmd.args(["new-current-uuid", &device.minor.to_string(), "--clear-bitmap"]))
                 })
             }
-            SeedHow::Force | SeedHow::Only => {
-                call(&self.drbdadm(resource).args(["primary", "--force", resource]))?;
-                self.step_down(resource)
-            }
+            SeedHow::Force | SeedHow::Only | SeedHow::Outdated => self.force_up_to_date(resource),
         }
+    }
+
+    fn force_up_to_date(&self, resource: &str) -> Result<(), StepError> {
+        call(&self.drbdadm(resource).args(["primary", "--force", resource]))?;
+        self.step_down(resource)
     }
 
     /// After a promotion of our own. That somebody uses it already is no error: then it is Primary rightly.

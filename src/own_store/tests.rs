@@ -269,6 +269,7 @@ fn votes_are_kept_beside_the_intent_and_outlast_a_whole_new_one() {
         used: true,
         apart: true,
         voted_for: [2].into(),
+        primary: Some(2),
     };
     applied(&mut records, Ledger::missed_writes(&id, Some(&missed_writes)));
     for (resource, alone) in [("db", true), ("web", true), ("web", false)] {

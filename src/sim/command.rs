@@ -111,6 +111,8 @@ pub enum Command {
     Weaken(String, DiskName),
     /// `overflow BOX POOL`: its thin pool there runs full, or its thick snapshots do.
     Overflow(String, String),
+    /// `occupy VOLUME SIZE`: its thin copies take that much more space, or fail.
+    Occupy(String, Size),
     /// `pull BOX SLOT`
     Pull(String, DiskName),
     /// `replug BOX SERIAL SLOT`: a disk that was pulled comes back in this slot, and works.
@@ -268,6 +270,7 @@ impl Command {
             ["break-disk", at, in_slot] => Self::BreakDisk(owned(at), slot(in_slot)?),
             ["rot", volume, at] => Self::Rot(owned(volume), owned(at)),
             ["weaken", at, in_slot] => Self::Weaken(owned(at), slot(in_slot)?),
+            ["occupy", volume, more] => Self::Occupy(owned(volume), size(more)?),
             ["overflow", at, pool] => Self::Overflow(owned(at), owned(pool)),
             ["pull", at, in_slot] => Self::Pull(owned(at), slot(in_slot)?),
             ["replug", at, serial, in_slot] => Self::Replug(owned(at), owned(serial), slot(in_slot)?),
@@ -357,6 +360,7 @@ impl fmt::Display for Command {
             Self::BreakDisk(at, slot) => write!(f, "break-disk {at} {slot}"),
             Self::Rot(volume, at) => write!(f, "rot {volume} {at}"),
             Self::Weaken(at, slot) => write!(f, "weaken {at} {slot}"),
+            Self::Occupy(volume, more) => write!(f, "occupy {volume} {more}"),
             Self::Overflow(at, pool) => write!(f, "overflow {at} {pool}"),
             Self::Pull(at, slot) => write!(f, "pull {at} {slot}"),
             Self::Replug(at, serial, slot) => write!(f, "replug {at} {serial} {slot}"),

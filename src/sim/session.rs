@@ -401,6 +401,7 @@ impl World {
                 let at = self.named(at)?;
                 self.kernels.rot(at, volume);
             }
+            Command::Occupy(volume, more) => self.occupy(volume, *more),
             Command::Overflow(at, pool) => {
                 let (at, pool) =
                     (self.named(at)?, PoolName::new(pool.as_str()).map_err(|refusal| refusal.text)?);

@@ -146,6 +146,8 @@ pub struct LogicalVolume {
     pub stale: bool,
     /// A thick snapshot that ran out of room. It cannot be read any more.
     pub invalid: bool,
+    /// What it takes of its thin pool.
+    pub written: Size,
     /// What it has to do with a thin pool or a snapshot.
     pub part: Part,
 }
@@ -168,6 +170,7 @@ impl LogicalVolume {
             since_ms,
             stale: false,
             invalid: false,
+            written: Size(0),
             part,
         }
     }

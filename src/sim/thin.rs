@@ -1,8 +1,7 @@
 //! Thin pools and snapshots on a model box, and the holds that they are taken under.
 //!
-//! A thin pool is an LV without tags; what lies in it lies on all of its disks, and takes no room there. How
-//! much is written into it is not modelled: it is full when a script says so, until it grows or loses a
-//! snapshot.
+//! A thin pool is an LV without tags; what lies in it lies on all of its disks, and takes no room there. Only
+//! `occupy` writes into it. After `overflow` it is full until it grows or loses a snapshot.
 
 use super::{
     drbd::{BoxId, Kernels},
@@ -13,7 +12,10 @@ use super::{
 use crate::core::model::{
     report::hold::Held,
     step::{LvRef, SnapRef, SnapStep, StepClass, StepError, Take},
-    storage::thin::{THIN_LV, Thin},
+    storage::{
+        lv::lv_name,
+        thin::{THIN_LV, Thin},
+    },
     values::{names::PoolName, size::Size},
 };
 
@@ -154,8 +156,7 @@ impl Storage {
         for lv in
             self.groups.get(pool)?.iter().filter(|lv| lv.part == Part::Thin && self.usable(lv) && !lv.stale)
         {
-            kernels.fail_backing(lv.backing);
-            kernels.mend_backing(lv.backing);
+            kernels.fail_write(&[lv.backing]);
         }
         Some(())
     }
@@ -168,6 +169,13 @@ impl Storage {
         Some(())
     }
 
+    /// An LV that took so much is gone.
+    pub(super) fn free_thin(&mut self, pool: &PoolName, written: Size) {
+        if let Some(thin) = self.thin(pool).filter(|_| written > Size(0)) {
+            self.set_thin(pool, Thin { used: thin.used.minus(written), full: false, ..thin });
+        }
+    }
+
     /// Half of what was written is not needed any more.
     pub(super) fn trim_thin(&mut self, pool: &PoolName) {
         if let Some(thin) = self.thin(pool) {
@@ -177,6 +185,28 @@ impl Storage {
 }
 
 impl World {
+    /// The attached thin copies of a resource take more space. Those that find too little fail at the same instant.
+    pub(super) fn occupy(&mut self, resource: &str, more: Size) {
+        let mut failing = Vec::new();
+        let is_copy = |lv: &&mut LogicalVolume| {
+            lv.name == lv_name(resource, 0)
+                && self.kernels.replica(lv.backing).is_some_and(|it| it.attached.is_some())
+        };
+        for storage in self.boxes.iter_mut().map(|machine| &mut machine.storage) {
+            for pool in Vec::from_iter(storage.groups.keys().cloned()) {
+                let Some((thin, lv)) = storage.thin(&pool).zip(storage.lvs(&pool).iter_mut().find(is_copy))
+                else {
+                    continue;
+                };
+                let taken = more.min(thin.data.minus(thin.used));
+                lv.written = lv.written.plus(taken);
+                failing.extend((taken < more).then_some(lv.backing));
+                storage.set_thin(&pool, Thin { used: thin.used.plus(taken), full: taken < more, ..thin });
+            }
+        }
+        self.kernels.fail_write(&failing);
+    }
+
     /// A write to this resource on this box waits.
     pub(super) fn is_held(&self, at: BoxId, resource: &str) -> bool {
         let mut holds = self.boxes[at].holds.values().filter(|hold| self.now_ms < hold.until_ms);

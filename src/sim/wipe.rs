@@ -57,6 +57,7 @@ impl Storage {
         kernels: &mut Kernels,
     ) {
         for lv in Vec::from_iter(self.lvs(pool).extract_if(.., |lv| which(lv))) {
+            self.free_thin(pool, lv.written);
             if lv.is_thin() || zeroes && lv.part == Part::Linear && self.usable(&lv) {
                 continue;
             }

@@ -108,7 +108,7 @@ pub struct Pool {
 pub struct Space {
     /// How much data it can hold.
     pub size: Size,
-    /// Thick: unallocated or in the trash. Thin: not written.
+    /// Thick: unallocated or in the trash. Thin: not written, as far as it can be allocated.
     pub free: Size,
     /// The largest device that still fits, after the trash is reclaimed.
     pub largest: Size,

@@ -272,7 +272,7 @@ pub fn set_kind(_: &View, args: &Args<'_>, value: &str) -> Wished {
 }
 
 pub fn overcommit(view: &View, args: &Args<'_>) -> Text {
-    let percent = args.pool(view)?.overcommit();
+    let percent = view.world().overcommit(args.pool(view)?);
     Some(
         format!("{}.{:02}", percent / 100, percent % 100)
             .trim_end_matches('0')

@@ -133,3 +133,39 @@ fn a_failed_attach_leaves_no_client() {
     lab.run("power-on box2; quiet");
     assert_eq!(lab.say("ls volumes/db/on"), "box2");
 }
+
+#[test]
+fn a_thin_pool_takes_a_fleecing_image_and_fifty_clones_of_a_large_disk() {
+    let mut lab = Lab::new(3, 9);
+    for name in ["image", "fleece"] {
+        lab.ok(&format!("POST RG/g/spawn {{'resource_definition_name':'{name}','volume_sizes':[3276800]}}"));
+    }
+    lab.run("quiet; occupy image 3000M; mkdir volumes/image/snapshots/base; quiet");
+    for n in 0..50 {
+        lab.run(&format!("mkdir volumes/clone{n}; write volumes/clone{n}/from image@base"));
+    }
+    lab.run("quiet");
+    for n in 0..50 {
+        assert_eq!(lab.say(&format!("cat volumes/clone{n}/state")).trim(), "ready");
+    }
+}
+
+#[test]
+fn a_thin_pool_reports_only_what_can_be_allocated() {
+    let mut lab = Lab::new(2, 9);
+    let free = |lab: &mut Lab| {
+        let pools = lab.ok("GET /v1/view/storage-pools?storage_pools=thin");
+        let group = lab.ok("POST RG/g/query-size-info");
+        assert_eq!(pools[0]["free_capacity"], group["space_info"]["available_size_in_kib"]);
+        pools[0]["free_capacity"].as_u64().unwrap()
+    };
+    let spawn =
+        |name, kib| format!("POST RG/g/spawn {{'resource_definition_name':'{name}','volume_sizes':[{kib}]}}");
+    lab.ok(&spawn("first", 3 << 20));
+    assert!((3900 << 10..4 << 20).contains(&free(&mut lab)), "the unwritten space");
+    lab.run("write pools/thin/overcommit 1.5");
+    let left = free(&mut lab);
+    lab.refuses(&spawn("second", left + 8192), 996);
+    lab.ok(&spawn("second", left));
+    assert_eq!(free(&mut lab), 0);
+}

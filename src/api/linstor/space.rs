@@ -49,7 +49,7 @@ fn show(seen: &Inventory, member: &Member, name: &str) -> Value {
             "Provisioning": pool.map(|pool| if pool.kind.is_thin() { "Thin" } else { "Fat" }),
             "SupportsSnapshots": pool.is_some().to_string(),
         },
-        "free_capacity": space.filter(|_| member.reachable).map_or(0, |space| kib(space.free)),
+        "free_capacity": space.filter(|_| member.is_active()).map_or(0, |space| kib(space.free)),
         "total_capacity": space.map_or(0, |space| kib(space.size)),
         "free_space_mgr_name": format!("{};{name}", member.name),
         "uuid": uuid(&format!("{}/pool/{}/{name}", seen.id, member.name)),

@@ -16,9 +16,9 @@ use super::{
 use crate::core::{
     model::{
         drbd::DrbdVersion,
-        intent::{Assignment, Back, Change, Duty, Record, Round, Snapshot, SnapshotState, Txn, Volume},
+        intent::{Assignment, Back, Change, Duty, Pool, Record, Round, Snapshot, SnapshotState, Txn, Volume},
         refusal::{Errno, Refusal},
-        storage::lv::lvs_size_for,
+        storage::{lv::lvs_size_for, thin::OVERCOMMIT_PERCENT},
         values::{
             names::{BoxName, PoolName},
             size::Size,
@@ -121,7 +121,8 @@ fn why_not_on(
             "add a disk there, or rmdir a snapshot".to_owned(),
         ));
     }
-    let promise = if world.intent.is_thin(pool) {
+    let can_rise = |it: &Pool| it.kind.is_thin() && world.overcommit(it) < OVERCOMMIT_PERCENT;
+    let promise = if world.intent.pools.get(pool).is_some_and(can_rise) {
         format!("raise pools/{pool}/overcommit, or ")
     } else {
         String::new()

@@ -48,6 +48,8 @@ fn cannot_have(world: &World<'_>, volume: &Volume, a: &Assignment, on: &BoxName,
         .removals
         .values()
         .any(|removal| &removal.on == on && (removal.is_linked() || removal.reserve));
-    let room = world.intent.pool_of(volume).and_then(|pool| world.room(on, &pool)).unwrap_or_default();
-    member.duty != Duty::Active || sees && !frees && room < lvs_size_for(a, drbd)
+    let fits = world.intent.pool_of(volume).is_some_and(|pool| {
+        world.room(on, &pool) >= Some(lvs_size_for(a, drbd)) && world.sync_may_fill(a, on, &pool).is_none()
+    });
+    member.duty != Duty::Active || sees && !frees && !fits
 }

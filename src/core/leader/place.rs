@@ -51,7 +51,7 @@ pub struct Want<'a> {
 type Filter = fn(&World<'_>, &BoxName, &Want<'_>) -> Result<(), String>;
 
 /// In this order: the first that refuses is the reason given.
-const FILTERS: [(Filter, Cause); 14] = [
+const FILTERS: [(Filter, Cause); 15] = [
     (stays, Cause::Leaves),
     (is_named, Cause::Place),
     (is_in_a_zone, Cause::Place),
@@ -66,6 +66,7 @@ const FILTERS: [(Filter, Cause); 14] = [
     (has_pool, Cause::NoDisk),
     (has_small_blocks, Cause::Blocks),
     (has_room, Cause::Room),
+    (holds_data, Cause::Room),
 ];
 
 fn stays(world: &World<'_>, name: &BoxName, _: &Want<'_>) -> Result<(), String> {
@@ -161,6 +162,17 @@ fn has_room(world: &World<'_>, name: &BoxName, want: &Want<'_>) -> Result<(), St
     Err(format!("{name}: pool {} has {free} free, {wanted} needed", want.pool))
 }
 
+fn holds_data(world: &World<'_>, name: &BoxName, want: &Want<'_>) -> Result<(), String> {
+    let short = world.intent.assignments.get(want.id).and_then(|a| world.sync_may_fill(a, name, want.pool));
+    short.map_or(Ok(()), |(free, data)| {
+        let (pool, free, data) = (want.pool, free.beside(data), data.beside(free));
+        Err(format!(
+            "{name}: pool {pool} has {free} free, and the sync may write {data} (if the volume holds less, \
+             set a ratio below 100 in pools/{pool}/overcommit)"
+        ))
+    })
+}
+
 /// Up to `count` boxes for further replicas, best first; and why each other box was not taken.
 pub fn place(world: &World<'_>, want: &Want<'_>, count: usize) -> (Vec<BoxName>, Vec<Passed>) {
     let mut fit = Vec::new();
@@ -172,7 +184,7 @@ pub fn place(world: &World<'_>, want: &Want<'_>, count: usize) -> (Vec<BoxName>,
         }
     }
     fit.sort_by_cached_key(|name| {
-        (Reverse(world.room(name, want.pool)), world.intent.legs_on(name), name.clone())
+        (Reverse(world.rank(name, want.pool)), world.intent.legs_on(name), name.clone())
     });
     let (taken, why) = of_one_kind(world, want, count, &fit);
     refusals.extend(why);

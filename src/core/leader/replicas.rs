@@ -233,7 +233,7 @@ fn next(
         fit < replicas && find_free(world, a, wanted, &others, usize::MAX).0.contains(name)
     };
     spare.sort_by_cached_key(|name| {
-        (!returns(name), !is_idle(world, a, name), world.room(name, wanted.pool), Reverse(name.clone()))
+        (!returns(name), !is_idle(world, a, name), world.rank(name, wanted.pool), Reverse(name.clone()))
     });
     if let Some(order) = spare.iter().find_map(|name| let_go(world, a, name, drbd)) {
         return Some(Removal { reserve: !drbd.is_9() && !a.is_meta() && replicas > 1, ..order });

@@ -18,6 +18,9 @@ use crate::core::{
     world::{World, links::have_met, replica::Replica},
 };
 
+/// How many purged entries a pool remembers: more than go between two looks of a monitor.
+const PURGES_KEPT: usize = 16;
+
 /// The orders to take a volume down everywhere, and what is kept of it: the copies that are known to be good.
 /// Another could be taken for a good one when the volume is restored.
 pub fn put_away(world: &World<'_>, volume: &Volume, a: &Assignment, at_s: u64) -> Result<Txn, Refusal> {
@@ -193,9 +196,20 @@ fn forget_empty(world: &World<'_>) -> Option<Txn> {
     world.intent.trash.values().find(is_empty).map(clear)
 }
 
+/// Purges an entry because a pool needs its space.
+fn give_way(intent: &Intent, removed: &Removed, pool: &PoolName) -> Txn {
+    let mut txn = clear(removed);
+    if let Some(mut pool) = intent.pools.get(pool).cloned() {
+        pool.purged.push(removed.label());
+        pool.purged.drain(..pool.purged.len().saturating_sub(PURGES_KEPT));
+        txn.push(Change::Put(Record::Pool(pool)));
+    }
+    txn
+}
+
 /// What the trash is in the way of: a disk that is gone is not waited for because of it; and where copies
-/// that are to be made or to grow lack room, or a disk is to be emptied, the oldest that lies there goes, if
-/// that helps.
+/// that are to be made or to grow lack room, a thin pool is running out, or a disk is to be emptied, the oldest
+/// that lies there goes, if that helps.
 pub fn tidy(world: &World<'_>) -> Txn {
     if let Some(txn) = keep_better(world).or_else(|| spare_worse(world)).or_else(|| forget_empty(world)) {
         return txn;
@@ -224,13 +238,18 @@ pub fn tidy(world: &World<'_>) -> Txn {
             let needed = world.promised(name, report, pool);
             let mut emptied = world.given_back(name, report, pool).into_iter();
             let stuck = emptied.find(|device| !world.fits_elsewhere(name, report, pool, device));
+            let has_writers = kept().count() < vg.lvs.iter().filter(|lv| lv.id != VolumeId::meta()).count()
+                || vg.thin.is_some_and(|thin| thin.has_others);
+            let is_running_out = has_writers && world.is_running_out(name, report, vg);
             let is_in_the_way = |lv: &Lv| {
                 let on_disk = stuck.and_then(|device| vg.lying.get(device));
-                soon < needed && needed <= there || on_disk.is_some_and(|lvs| lvs.contains(&lv.name))
+                is_running_out
+                    || soon < needed && needed <= there
+                    || on_disk.is_some_and(|lvs| lvs.contains(&lv.name))
             };
             let in_the_way = kept().filter(|(lv, _)| is_in_the_way(lv)).map(|(_, removed)| removed);
             if let Some(oldest) = in_the_way.max_by_key(|r| (r.unseen, r.kept_s, Reverse(r.at_s))) {
-                return clear(oldest);
+                return give_way(intent, oldest, pool);
             }
         }
     }

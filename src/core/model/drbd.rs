@@ -479,6 +479,17 @@ impl Resource {
         self.role == Role::Primary || self.peers.values().any(|peer| peer.role == Role::Primary)
     }
 
+    /// DRBD 9: nobody uses it, and the copy here and those of all peers are Outdated. They are connected without a
+    /// resync, so DRBD has found them to be of one generation.
+    pub fn is_outdated_everywhere(&self) -> bool {
+        let is_alike = |it: &PeerDevice| {
+            it.client || (it.disk, it.replication) == (DiskState::Outdated, ReplicationState::Established)
+        };
+        self.disk() == Some(DiskState::Outdated)
+            && !self.has_primary()
+            && self.peers.values().all(|peer| peer.device().is_some_and(is_alike))
+    }
+
     /// Nobody uses the copy here, and it has a quorum with no other good copy.
     pub fn has_quorum_alone(&self) -> bool {
         let is_idle = self.disk() == Some(DiskState::UpToDate) && !self.has_primary();

@@ -211,6 +211,11 @@ impl Vg {
         self.thin.unwrap_or_default().room(self.size, self.free)
     }
 
+    /// How much can still be written into its thin pool.
+    pub fn unwritten(&self) -> Size {
+        self.thin_room().minus(self.thin.unwrap_or_default().used)
+    }
+
     /// What its thin pool is to be, with `more` bytes of LVs or snapshots than there are.
     pub fn thin_wanted(&self, more: Size) -> Thin {
         let sizes = self.lvs.iter().map(|lv| lv.size).chain(self.snapshots.values().map(|lv| lv.size));

@@ -58,6 +58,9 @@ pub enum SeedHow {
     Force,
     /// The same with a copy that has data, perhaps old data: by the operator's order.
     Only,
+    /// DRBD 9: all copies are Outdated and of one generation. The others are resynced from this one in full
+    /// (`invalidate-remote`), and it becomes UpToDate as with `Force`.
+    Outdated,
 }
 
 /// One act. Doing it again when it was done does nothing.
@@ -562,6 +565,9 @@ impl fmt::Display for Step {
             }
             Step::Seed { resource, how: SeedHow::Only } => {
                 write!(f, "recover {resource} from this copy alone")
+            }
+            Step::Seed { resource, how: SeedHow::Outdated } => {
+                write!(f, "resync the Outdated copies of {resource} from this one")
             }
             Step::Seed { resource, how: SeedHow::Force } => {
                 write!(f, "make this copy of {resource} the initial sync source")

@@ -1,6 +1,6 @@
 //! Changes of the leader, of redundancy, and of the states of boxes and volumes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::Entry;
 use crate::core::{
@@ -27,6 +27,8 @@ pub(super) struct Changes {
     volumes: BTreeMap<VolumeName, (&'static str, String)>,
     /// The last failure and the state of each service.
     services: BTreeMap<VolumeName, [Option<Serving>; 2]>,
+    /// The trash entries that were purged for space. None before the first view.
+    purged: Option<BTreeSet<String>>,
     /// None before the first view.
     redundancy: Option<&'static str>,
 }
@@ -53,6 +55,7 @@ impl Changes {
                 view.leader.as_ref().map_or("-", BoxName::as_str).to_owned(),
             ));
         }
+        self.observe_purges(view, &mut entries);
         let redundancy = if self.observe_volumes(view, volumes, &mut entries) { "reduced" } else { "full" };
         if self.redundancy.replace(redundancy) != Some(redundancy) {
             entries.push(("redundancy", CLUSTER.to_owned(), redundancy.to_owned()));
@@ -65,6 +68,17 @@ impl Changes {
             self.volumes.retain(|name, _| view.intent.volumes.contains_key(name));
         }
         entries
+    }
+
+    fn observe_purges(&mut self, view: &View, entries: &mut Vec<Entry>) {
+        let all =
+            || view.intent.pools.values().flat_map(|it| it.purged.iter().map(|label| (label, &it.name)));
+        let Some(before) = self.purged.replace(all().map(|(label, _)| label.clone()).collect()) else {
+            return;
+        };
+        for (label, pool) in all().filter(|(label, _)| !before.contains(*label)) {
+            entries.push(("purged", format!("trash/{label}"), format!("pool {pool} needed its space")));
+        }
     }
 
     /// A failure is an event even if the service has moved on between two views.

@@ -2,6 +2,7 @@
 
 pub(super) mod missed_schedules;
 pub(super) mod recent;
+mod usage;
 
 use std::{
     collections::{BTreeMap, BTreeSet},

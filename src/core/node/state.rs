@@ -220,6 +220,8 @@ pub(super) struct Looks {
     /// Looks that were asked for up to then may have counted a device that is gone.
     pub(super) count_after: u64,
     pub(super) counted_ms: u64,
+    /// When it was last decided whether to look at the thin pools' usage, and when that was last done.
+    pub(super) usage_ms: (u64, u64),
 }
 
 impl Default for Looks {
@@ -233,6 +235,7 @@ impl Default for Looks {
             counted: Default::default(),
             count_after: Default::default(),
             counted_ms: Default::default(),
+            usage_ms: Default::default(),
         }
     }
 }

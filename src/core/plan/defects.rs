@@ -2,4 +2,5 @@
 
 pub(super) mod addresses;
 pub(super) mod negotiating;
+pub(super) mod outdated;
 pub(super) mod overlooked;

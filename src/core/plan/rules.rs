@@ -7,7 +7,7 @@ use Class::{Defect, EmptyVote, LastCopy, NoQuorum, Records, Routine, TieBreaker,
 
 use super::{
     bring_up,
-    defects::{addresses, negotiating, overlooked},
+    defects::{addresses, negotiating, outdated, overlooked},
     growth::{grow, resize, zero},
     here::{Here, Own},
     last_copy,
@@ -64,6 +64,7 @@ const RULES: &[(Class, Rule, &str)] = &[
     (Records,    meta_split::recreate,             "a diverged copy of the cluster store is recreated"),
     (Defect,     negotiating::reconnect,           "a Primary reconnects to a peer stuck in Negotiating"),
     (Defect,     overlooked::resync,               "a copy that is wrongly taken for stale gets its writes"),
+    (Defect,     outdated::revive,                 "copies that outdated each other continue"),
     (LastCopy,   lvs::give_up_missing,             "a copy on a missing disk is dropped if another has its data"),
     (EmptyVote,  lvs::stay_down,                   "a resource whose lost copy may be the newest stays down"),
     (Voters,     lvs::make_way,                    "a box without its LV goes down if it refuses a new copy"),

@@ -45,7 +45,7 @@ impl Records<'_> {
         let a = self.tracked(&new.name)?;
         let (own, known) = (a.legs.get(self.me)?, self.mine.missed_writes.get(&a.id));
         let covered = old.filter(|_| !self.lost.alone().contains(&a.resource));
-        let now = after(known, a, old, new).or_else(|| apart(a, own, covered?, new));
+        let now = after(known, a, own, old, new).or_else(|| apart(a, own, covered?, new));
         (now.as_ref() != known).then(|| (a.id.clone(), now))
     }
 
@@ -160,6 +160,7 @@ impl Records<'_> {
 fn after(
     known: Option<&MissedWrites>,
     a: &Assignment,
+    own: &Leg,
     old: Option<&Resource>,
     new: &Resource,
 ) -> Option<MissedWrites> {
@@ -201,7 +202,17 @@ fn after(
     if !is_lost || new.lacks_quorum() || voted_for == copies {
         voted_for.clear();
     }
-    (!copies.is_empty()).then_some(MissedWrites { copies, whole, unwitnessed, used, apart, voted_for })
+    let mut roles = new.peers.iter().map(|(id, peer)| (*id, peer.role)).chain([(own.node_id, new.role)]);
+    let primary = roles.find(|(_, role)| *role == Role::Primary).map(|(id, _)| id).or_else(|| known?.primary);
+    (!copies.is_empty()).then_some(MissedWrites {
+        copies,
+        whole,
+        unwitnessed,
+        used,
+        apart,
+        voted_for,
+        primary,
+    })
 }
 
 /// The disk goes while no good copy is linked. Some other copy has all that was on it; of several, it is not

@@ -279,6 +279,9 @@ fn sentence(view: &View, assignment: Option<&Assignment>, about: &str, state: &S
             if view.is_early {
                 return Some(format!("{about}: stopped: {why}; {EARLY}"));
             }
+            if let Some(remedy) = assignment.and_then(|a| last_copy::after_failed_writes(view, a)) {
+                return Some(format!("{about}: stopped: {why}; {remedy}"));
+            }
             let choices = match assignment.filter(|a| !a.is_meta()) {
                 Some(a) => last_copy::choices(view, a),
                 None => vec!["holdfast takeover on a surviving box".to_owned()],

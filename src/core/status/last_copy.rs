@@ -8,7 +8,7 @@ use crate::core::{
         values::names::BoxName,
         wish::Wish,
     },
-    world::view::View,
+    world::{replica::Replica, usage::primaries, view::View},
 };
 
 /// The volume asks for two copies or more, and depends on one.
@@ -22,6 +22,22 @@ pub(super) fn single(view: &View, volume: &Volume, a: &Assignment, state: &State
         "volumes/{}: only one usable copy of {asked}, on {on}: keep {on} running until another is UpToDate",
         volume.name
     ))
+}
+
+/// What a stopped volume waits for if no box or disk is missing, but its thin copies were detached.
+pub(super) fn after_failed_writes(view: &View, a: &Assignment) -> Option<String> {
+    let world = view.world();
+    let thin = |copy: Replica<'_>| copy.lv().filter(|_| copy.has_disk() && !a.is_meta())?.1.thin;
+    let pools: Vec<_> = Replica::copies(&world, a).map(thin).collect::<Option<_>>()?;
+    let has_failed = |on: &&BoxName| {
+        Replica::copies(&world, a).all(|copy| !copy.is_up_to_date()) && view.alive.contains(*on)
+    };
+    match primaries(&world, a).into_iter().find(has_failed) {
+        Some(on) => {
+            Some(format!("writes failed on all copies; unmount or close it on {on}, and it continues"))
+        }
+        None => pools.iter().all(|pool| pool.full).then(|| "it continues when its pool has space".to_owned()),
+    }
 }
 
 /// The commands by which a stopped volume can continue, each with what it costs. Empty: there is none now.

@@ -40,7 +40,7 @@ fn parts(view: &View) -> impl Iterator<Item = (&BoxName, &Report, &Pool, &Vg)> {
 /// What can still be written, and for how many days that lasts at the pace of the last week. What was
 /// written on one single day is somebody moving in, and no pace.
 fn lasts(on: &BoxName, report: &Report, pool: &Pool, vg: &Vg) -> (Size, Option<u64>) {
-    let left = vg.thin_room().bytes().saturating_sub(vg.thin.unwrap_or_default().used.bytes());
+    let left = vg.unwritten().bytes();
     let week = pool.filled.get(on).zip(report.setup.as_ref());
     let week: Vec<_> = week.iter().flat_map(|(filled, setup)| filled.last_week(setup.at_s)).collect();
     let bytes = week.iter().fold(0, |sum: u64, (_, size)| sum.saturating_add(size.bytes()));
@@ -55,12 +55,19 @@ pub fn problems(view: &View) -> Vec<Problem> {
     let line = |(on, report, pool, vg): (&BoxName, &Report, &Pool, &Vg)| {
         let (name, (data, meta)) = (&pool.name, fullness(vg)?);
         let path = format!("nodes/{on}/pools/{name}");
+        let trash = match view.world().kept(vg) {
+            0 => String::new(),
+            bytes => format!(
+                "; the trash holds up to {} there, and is purged when volumes need the space (ls trash)",
+                Size(bytes).about()
+            ),
+        };
         if vg.thin?.full {
             return Some(Code::PoolFull.at(
                 path,
                 format!(
                     "{on}: pool {name} is full, so writes to the copies in it fail: add a disk there, or \
-                     remove snapshots"
+                     remove snapshots{trash}"
                 ),
             ));
         }
@@ -73,7 +80,9 @@ pub fn problems(view: &View) -> Vec<Problem> {
         (pool.warn_percent != Some(0) && is_crowded(pool, vg)).then(|| {
             Code::PoolNearlyFull.at(
                 path,
-                format!("{on}: {what}: {REMEDY}; pools/{name}/warn sets the threshold for this warning"),
+                format!(
+                    "{on}: {what}: {REMEDY}{trash}; pools/{name}/warn sets the threshold for this warning"
+                ),
             )
         })
     };

@@ -64,6 +64,25 @@ impl Drbd {
         due.try_for_each(|(nr, _)| self.send_marked(resource, node_id, *nr))
     }
 
+    /// Starts a full resync of the Outdated devices to all other copies. Without it, those would become UpToDate
+    /// together with this one (`sanitize_state` in drbd_state.c), whatever differs.
+    pub(super) fn invalidate_outdated(&self, resource: &str, each: &Resource) -> Result<(), StepError> {
+        if !each.clone().as_one().is_outdated_everywhere() {
+            return Err(refused(format!("the copies of {resource} are no longer all Outdated and unused")));
+        }
+        for (id, peer) in &each.peers {
+            for (nr, _) in peer.devices.iter().filter(|(_, device)| device.disk == DiskState::Outdated) {
+                call(&self.drbdsetup().args([
+                    "invalidate-remote",
+                    resource,
+                    &id.to_string(),
+                    &nr.to_string(),
+                ]))?;
+            }
+        }
+        Ok(())
+    }
+
     fn send_marked(&self, resource: &str, node_id: u8, device_nr: u16) -> Result<(), StepError> {
         let cmd = self.drbdsetup().args(["invalidate-remote", resource]);
         call(&cmd.args([&node_id.to_string(), &device_nr.to_string(), "--reset-bitmap=no"]))

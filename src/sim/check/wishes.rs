@@ -133,7 +133,7 @@ impl Checker {
                 goes_back || tip.contains_key(&Record::Trash(new.clone()).key())
             }
             Change::Put(Record::Pool(new)) => {
-                matches!(tip.get(&format!("pool/{}", new.name)), Some(Record::Pool(old)) if *new == Pool { filled: new.filled.clone(), ..old.clone() })
+                matches!(tip.get(&format!("pool/{}", new.name)), Some(Record::Pool(old)) if *new == Pool { filled: new.filled.clone(), purged: new.purged.clone(), ..old.clone() })
             }
             Change::Put(_) => false,
         };

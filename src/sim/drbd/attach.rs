@@ -91,15 +91,23 @@ impl Cluster {
     /// The replica is let go of, in order (`client`) or because its disk died. Its metadata keeps what it
     /// says.
     pub(super) fn detach(&mut self, at: BoxId, client: bool, world: &mut World) {
+        if self.drop_disk(at, client, world) {
+            self.bump(at, world);
+        }
+        self.settle(world);
+    }
+
+    /// The same before any peer hears of it. True: it is Primary, and goes on with a peer's copy.
+    fn drop_disk(&mut self, at: BoxId, client: bool, world: &mut World) -> bool {
         for peer in
             self.nodes.get(&at).map_or(Vec::new(), |n| n.links.iter().filter_map(|l| l.peer).collect())
         {
             self.stop_run(at, peer, world);
         }
-        let Some(node) = self.nodes.get_mut(&at) else { return };
+        let Some(node) = self.nodes.get_mut(&at) else { return false };
         let Some(backing) = node.release(&mut world.disks).and_then(|id| world.disks.get_mut(id)) else {
             node.client = client;
-            return self.settle(world);
+            return false;
         };
         let primary = node.role == Role::Primary;
         if let Some(md) = backing.md.as_mut() {
@@ -114,10 +122,32 @@ impl Cluster {
         node.disk = DiskState::Diskless;
         node.client = client;
         node.path.clear();
-        if primary && node.links.iter().any(|link| link.disk == DiskState::UpToDate && link.is_up()) {
-            self.bump(at, world);
+        primary && node.links.iter().any(|link| link.disk == DiskState::UpToDate && link.is_up())
+    }
+
+    /// One write fails on these boxes, and none has heard of the others. 9: each that sees a Primary and a good peer
+    /// notes that it is Outdated (`primary_and_data_present`). A Primary begins a generation, even if no copy is left
+    /// to store it (`drbd_uuid_new_current`).
+    pub(super) fn write_failed(&mut self, boxes: &[BoxId], world: &mut World) {
+        let mut primaries = Vec::new();
+        for &at in boxes {
+            let Some(node) = self.nodes.get(&at) else { continue };
+            let links = || node.links.iter().filter(|link| link.is_up());
+            let is_used = node.role == Role::Primary || links().any(|link| link.role == Role::Primary);
+            let is_outdated = world.nine && is_used && links().any(|link| link.disk == DiskState::UpToDate);
+            if let Some(md) = world.disks.md_mut(node.backing) {
+                md.up_to_date &= !is_outdated;
+            }
+            primaries.extend(self.drop_disk(at, false, world).then_some(at));
         }
-        self.settle(world);
+        for at in primaries {
+            let is_unheard = world.nine && self.good(at, world).is_empty();
+            match self.nodes.get_mut(&at) {
+                Some(node) if is_unheard => node.exposed = world.new_id(),
+                Some(_) | None => self.bump(at, world),
+            }
+        }
+        boxes.iter().for_each(|at| self.disk_failed(*at, world));
     }
 
     /// The disk below failed: DRBD lets go of it, and a Primary that hears of it begins a new generation

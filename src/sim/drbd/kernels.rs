@@ -112,6 +112,15 @@ impl Kernels {
         }
     }
 
+    /// One write finds no space on these copies of a resource. Their metadata can still be written.
+    pub fn fail_write(&mut self, ids: &[BackingId]) {
+        let attached: Vec<_> = ids.iter().filter_map(|id| self.world.disks.get(*id)?.attached).collect();
+        let boxes: Vec<_> = attached.iter().map(|(_, at)| *at).collect();
+        if let Some((index, _)) = attached.first() {
+            self.with(*index, |cluster, world| cluster.write_failed(&boxes, world));
+        }
+    }
+
     /// Some resync or comparison goes on, or waits for another.
     pub fn is_syncing(&self) -> bool {
         self.clusters.iter().any(|cluster| !cluster.runs.is_empty() || !cluster.checks.is_empty())
@@ -202,6 +211,15 @@ impl Kernels {
         if mine == DiskState::UpToDate {
             return Ok(());
         }
+        if how == SeedHow::Outdated {
+            if !self.look(at, resource).is_some_and(|found| found.as_one().is_outdated_everywhere()) {
+                return Err(refused(format!(
+                    "the copies of {resource} are no longer all Outdated and unused"
+                )));
+            }
+            self.with(index, |cluster, world| cluster.invalidate_peers(at, world));
+            return self.force_up_to_date(index, at, resource);
+        }
         let old = how == SeedHow::Only && matches!(mine, DiskState::Outdated | DiskState::Consistent);
         if mine != DiskState::Inconsistent && !old {
             return Err(refused(format!(
@@ -226,15 +244,17 @@ impl Kernels {
                 let answer = self.with(index, |cluster, world| cluster.clear_bitmap(at, world));
                 done("drbdadm new-current-uuid --clear-bitmap", resource, answer.unwrap_or(Ok(())))
             }
-            SeedHow::Force | SeedHow::Only => {
-                let answer = self.with(index, |cluster, world| cluster.force_primary(at, world));
-                done("drbdadm primary --force", resource, answer.unwrap_or(Ok(())))?;
-                self.passes(at, resource);
-                match self.demote(at, resource) {
-                    Err(error) if error.class == StepClass::Busy => Ok(()),
-                    result => result,
-                }
-            }
+            SeedHow::Force | SeedHow::Only | SeedHow::Outdated => self.force_up_to_date(index, at, resource),
+        }
+    }
+
+    fn force_up_to_date(&mut self, index: usize, at: BoxId, resource: &str) -> Result<(), StepError> {
+        let answer = self.with(index, |cluster, world| cluster.force_primary(at, world));
+        done("drbdadm primary --force", resource, answer.unwrap_or(Ok(())))?;
+        self.passes(at, resource);
+        match self.demote(at, resource) {
+            Err(error) if error.class == StepClass::Busy => Ok(()),
+            result => result,
         }
     }
 

@@ -160,6 +160,12 @@ impl Cluster {
         Ok(())
     }
 
+    /// `invalidate-remote` of whole devices, for all peers.
+    pub(super) fn invalidate_peers(&mut self, at: BoxId, world: &mut World) {
+        self.compared(at, world).into_iter().for_each(|peer| self.start_run(at, peer, true, world));
+        self.settle(world);
+    }
+
     /// The peers with a disk between which and this box nothing goes on.
     fn compared(&self, at: BoxId, world: &World) -> Vec<BoxId> {
         let idle = |peer: &BoxId| {

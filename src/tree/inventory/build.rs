@@ -55,7 +55,7 @@ impl Inventory {
         let pool = |it: &intent::Pool| Pool {
             kind: it.kind,
             vg: intent.vg_name(&it.name),
-            overcommit_percent: it.overcommit(),
+            overcommit_percent: view.world().overcommit(it),
         };
         let drbd = view.leader.iter().chain(view.reports.keys()).find_map(|on| view.world().drbd(on));
         Self {
@@ -113,7 +113,7 @@ fn space(view: &View, on: &BoxName, pool: &PoolName, vg: &Vg) -> Space {
     let largest =
         view.world().drbd(on).map(|drbd| lv::size_for_lv(room, drbd, Peers::USUAL).minus(Size::PAGE));
     let (size, free) = if view.intent.is_thin(pool) {
-        (vg.thin_room(), vg.thin_room().minus(vg.thin.unwrap_or_default().used))
+        (vg.thin_room(), vg.unwritten().min(largest.unwrap_or_default()))
     } else {
         (vg.size, room)
     };

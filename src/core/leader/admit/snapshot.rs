@@ -56,7 +56,7 @@ pub(super) fn decide(
     match wish {
         SnapWish::SetKind(name, kind) => set_kind(world, name, *kind),
         SnapWish::SetOvercommit(name, percent) => match find_pool(intent, name)? {
-            pool if pool.overcommit() == *percent => Ok(Txn::new()),
+            pool if world.overcommit(pool) == *percent => Ok(Txn::new()),
             pool if pool.kind.is_thin() => {
                 Ok(put(Record::Pool(Pool { overcommit_percent: Some(*percent), ..pool.clone() })))
             }

@@ -277,6 +277,9 @@ pub struct Pool {
     /// Of a thin one: what was written into each box's part in the last week.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub filled: BTreeMap<BoxName, Growth>,
+    /// The last entries of the trash that were purged for its space, oldest first. Each box logs them as events.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub purged: Vec<String>,
 }
 
 impl Pool {
@@ -291,6 +294,7 @@ impl Pool {
             overcommit_percent: None,
             wipe: Wipe::default(),
             filled: BTreeMap::new(),
+            purged: Vec::new(),
         }
     }
 

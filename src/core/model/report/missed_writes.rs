@@ -26,4 +26,7 @@ pub struct MissedWrites {
     /// daemon hears of that, so after a boot only they count.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub voted_for: BTreeSet<u8>,
+    /// The node id of the last Primary that was seen at the loss or since.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub primary: Option<u8>,
 }

@@ -11,8 +11,9 @@ use crate::core::model::values::size::Size;
 pub const THIN_LV: &str = "holdfast-thin";
 /// The unit in which it gives room out, in bytes: LVM's smallest, so that a snapshot costs least.
 pub const CHUNK_BYTES: u64 = 64 << 10;
-/// How much may be promised where nobody has said it, in percent of the room that there is.
-pub const OVERCOMMIT_PERCENT: u16 = 150;
+/// How much may be promised where nobody has said it, in percent of the room that there is. Clones and
+/// backup images count in full although they take next to nothing, so it is the highest that can be set.
+pub const OVERCOMMIT_PERCENT: u16 = 10_000;
 
 /// The kernel's thin-provisioning.rst reckons with 48 bytes of metadata for a chunk; this is 64.
 const DATA_PER_META: u64 = CHUNK_BYTES / 64;

@@ -90,7 +90,7 @@ impl TemporaryPrimaries {
 }
 
 fn promoted(step: &Step) -> Option<&str> {
-    let (Step::Seed { resource, how: SeedHow::Force | SeedHow::Only }
+    let (Step::Seed { resource, how: SeedHow::Force | SeedHow::Only | SeedHow::Outdated }
     | Step::Format { resource, .. }
     | Step::Resize { resource, .. }
     | Step::InvalidateRemote { resource }) = step

@@ -1,0 +1,71 @@
+//! Space in thin pools, where what is promised says little about what is written.
+
+use super::{World, replica::Replica, snapshots::fullness};
+use crate::core::model::{
+    intent::{Assignment, Pool, Removal},
+    report::{Report, Vg},
+    step::lane,
+    values::{
+        names::{BoxName, PoolName},
+        size::Size,
+    },
+};
+
+/// Boxes below this [level](Report::level) create no LV beyond [`FORMER_PERCENT`], unless `overcommit` is set.
+const SINCE_LEVEL: u32 = 9;
+const FORMER_PERCENT: u16 = 150;
+/// From this usage on, the trash is purged. It is not `warn`: changing a warning must not delete data.
+const PURGE_PERCENT: u64 = 80;
+
+impl World<'_> {
+    /// The [overcommit](Pool::overcommit) that all boxes apply.
+    pub fn overcommit(&self, pool: &Pool) -> u16 {
+        let is_former =
+            pool.overcommit_percent.is_none() && self.reports.values().any(|it| it.level < SINCE_LEVEL);
+        if is_former { pool.overcommit().min(FORMER_PERCENT) } else { pool.overcommit() }
+    }
+
+    /// Ranks boxes for a copy: their [room](Self::room) without overcommit, less what is written. With overcommit,
+    /// a slightly larger pool would get all copies.
+    pub fn rank(&self, on: &BoxName, pool: &PoolName) -> Option<i128> {
+        let (room, vg) = (self.room(on, pool)?, self.current(on)?.vgs.known()?.get(pool)?);
+        let percent = self.intent.pools.get(pool).map_or(100, |pool| self.overcommit(pool));
+        let unbacked = i128::from(vg.thin_room().bytes() / 100) * (i128::from(percent) - 100);
+        Some(i128::from(room.bytes()) - unbacked - i128::from(vg.thin.unwrap_or_default().used.bytes()))
+    }
+
+    /// The sync of a further copy could fill this box's thin pool: what can be written there, and the most that the
+    /// sync writes. An operator who sets `overcommit` decides that by the ratio alone.
+    pub fn sync_may_fill(&self, a: &Assignment, on: &BoxName, pool: &PoolName) -> Option<(Size, Size)> {
+        self.intent
+            .pools
+            .get(pool)
+            .filter(|it| a.born && it.kind.is_thin() && it.overcommit_percent.is_none())?;
+        let vg = self.current(on)?.vgs.known()?.get(pool)?;
+        let free = vg.unwritten().plus(Size(self.kept(vg))).min(vg.thin_room());
+        let size = a.devices().map(|(_, size)| size).fold(Size(0), Size::plus);
+        let sources = Replica::copies(self, a).filter(Replica::is_up_to_date);
+        let data = sources.filter_map(|copy| Some(copy.lv()?.1.thin?.used)).fold(size, Size::min);
+        (free < data).then_some((free, data))
+    }
+
+    /// Writes may soon fail in this thin pool, even if the volumes that are being deleted free their whole size.
+    pub fn is_running_out(&self, on: &BoxName, report: &Report, vg: &Vg) -> bool {
+        let Some((thin, (_, meta_percent))) = vg.thin.zip(fullness(vg)) else { return false };
+        // Other removals may wait for hours.
+        let is_prompt = |it: &&Removal| {
+            &it.on == on
+                && !self.intent.assignments.contains_key(&it.id)
+                && !self.intent.trash.values().any(|kept| kept.assignment.id == it.id)
+                && it.becomes.is_none()
+                && !report.trouble.contains_key(&lane(&it.resource))
+        };
+        let deleted = self.intent.removals.values().filter(is_prompt).flat_map(|it| vg.lvs.of(&it.id));
+        let deleted = deleted.map(|lv| lv.size).fold(Size(0), Size::plus);
+        let sizes = vg.lvs.iter().map(|lv| lv.size).chain(vg.snapshots.values().map(|lv| lv.size));
+        let can_fill =
+            vg.zpool || thin.has_others || sizes.fold(Size(0), Size::plus).minus(deleted) > vg.thin_room();
+        can_fill && thin.used.minus(deleted).bytes() >= vg.thin_room().bytes() / 100 * PURGE_PERCENT
+            || meta_percent >= PURGE_PERCENT && deleted == Size(0)
+    }
+}
