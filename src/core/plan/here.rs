@@ -74,8 +74,9 @@ impl<'a> Here<'a> {
             res_file::render_without(&intent.seen_by(self.me, a), &members, drbd, &lacks.unwrap_or_default());
         let inherits = intent.inherits_quorum(self.me, a, drbd);
         let text = if inherits { res_file::with_inherited_quorum(&text) } else { text };
-        let is_thin =
-            a.legs.get(self.me).and_then(|leg| leg.pool.as_ref()).is_some_and(|pool| intent.is_thin(pool));
+        // The store's LV is thick in a thin pool, too.
+        let is_thin = !a.is_meta()
+            && a.legs.get(self.me).and_then(|leg| leg.pool.as_ref()).is_some_and(|pool| intent.is_thin(pool));
         let text = if is_thin { thin::with_discards(&text) } else { text };
         let text = match intent.volume_of(a).filter(|_| is_thin).zip(intent.cluster.as_ref()) {
             Some((volume, cluster)) => fallback::with_handler(&text, volume.first_id(), cluster.pause_s()),
