@@ -24,7 +24,7 @@ use crate::{
 
 /// What is saved, in an order in which it can be written. Addresses, keys, disks and roles are left out: they
 /// belong to the machines.
-const SETTINGS: [&str; 34] = [
+const SETTINGS: [&str; 35] = [
     "name",
     "heal-after",
     "trash-keep",
@@ -49,6 +49,7 @@ const SETTINGS: [&str; 34] = [
     "groups/*/operators",
     "groups/*/properties",
     "volumes/*/deployed",
+    "volumes/*/sector-size",
     "volumes/*/spec",
     "volumes/*/properties",
     "volumes/*/two-primaries",
@@ -136,6 +137,8 @@ fn saved(file: &str, value: &str) -> Vec<String> {
         "deployed" => only("0"),
         "serve" if value == "none" => Vec::new(),
         "wipe" if value == "freed" => Vec::new(),
+        // Older versions refuse a backup with this line, so the usual size has none.
+        "sector-size" if ["auto", "512"].contains(&value) => Vec::new(),
         "serve-on" => only("none"),
         "two-primaries" => only("always"),
         // Together they may be longer than one write.

@@ -31,6 +31,8 @@ use crate::{
 
 /// What a volume is called after its name, and a snapshot of it, until all has arrived.
 const UNFINISHED: &str = "receiving";
+/// A file of a volume, and a key of its spec.
+const SECTOR_SIZE: &str = "sector-size";
 
 /// What a received snapshot is called here.
 fn local_name(of: &Named) -> String {
@@ -62,6 +64,15 @@ fn sizes(asked: &Spec, head: &Head) -> Result<BTreeMap<u16, Size>, Failure> {
     Ok(sizes)
 }
 
+/// The sector size that the volume must have: the stream's, unless the operator overrides it.
+fn sector_bytes(asked: &Spec, head: &Head) -> Option<u32> {
+    head.sector_bytes.filter(|_| !asked.has(SECTOR_SIZE))
+}
+
+fn other_sectors(bytes: u32) -> String {
+    format!("the stream has {bytes}-byte sectors; if its content works with others, add {SECTOR_SIZE}=auto")
+}
+
 fn incomplete(error: io::Error) -> Failure {
     Failure { text: format!("the stream was not received completely: {error}"), code: 1 }
 }
@@ -90,8 +101,18 @@ fn create(target: &Target<'_>, asked: &Spec, head: &Head, stream: &mut Reader<im
         if aside.path("").exists() {
             aside.remove()?;
         }
+        let sectors = sector_bytes(asked, head);
+        if let Some(Err(failure)) = sectors.map(|bytes| target.write(SECTOR_SIZE, &bytes.to_string())) {
+            // An older leader does not know the setting.
+            warn(format_args!("{name} may get another sector size than the stream: {}", failure.text));
+        }
         // Its first copy is here, to be written.
-        target.write("spec", &format!("{sizes} replicas=1 place={me} spread=box"))?;
+        target.write("spec", &format!("{sizes} replicas=1 place={me} spread=box")).map_err(|failure| {
+            match sectors.filter(|_| failure.text.contains(SECTOR_SIZE)) {
+                Some(bytes) => advise(failure, &other_sectors(bytes)),
+                None => failure,
+            }
+        })?;
         Ok(placement)
     };
     let placement = build().inspect_err(|_| drop(fs::remove_dir(target.path(""))))?;
@@ -119,7 +140,8 @@ fn create(target: &Target<'_>, asked: &Spec, head: &Head, stream: &mut Reader<im
 /// A volume that exists, as after `holdfast restore`. It is written only if all of it reads as zeroes.
 fn fill_empty(target: &Target<'_>, asked: &Spec, head: &Head, stream: &mut Reader<impl Read>) -> Outcome {
     let (name, spec, sizes) = (&target.name, target.spec()?, sizes(asked, head)?);
-    let (words, own_words) = (asked.split(&Spec::SIZES).1, spec.without_filesystem().split(&Spec::SIZES).1);
+    let words = asked.split(&Spec::SIZES).1.split(&[SECTOR_SIZE]).1;
+    let own_words = spec.without_filesystem().split(&Spec::SIZES).1;
     let refuse = |why: &str| {
         let words = if words.is_part_of(&spec) { &own_words } else { &words };
         fail(format!(
@@ -140,6 +162,10 @@ fn fill_empty(target: &Target<'_>, asked: &Spec, head: &Head, stream: &mut Reade
     ];
     if let Some((_, why)) = obstacles.iter().find(|(applies, _)| *applies) {
         return refuse(why);
+    }
+    let own_bytes = target.read(SECTOR_SIZE).ok().and_then(|text| text.parse::<u32>().ok());
+    if let Some((bytes, own)) = sector_bytes(asked, head).zip(own_bytes).filter(|(bytes, own)| bytes != own) {
+        return refuse(&format!("has {own}-byte sectors ({})", other_sectors(bytes)));
     }
     // This box's copy may be stale: it may be empty while another is not, and promoting it risks a split brain.
     let is_degraded = |state: &str| state.starts_with("degraded") || state.starts_with("stopped");

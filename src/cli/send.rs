@@ -34,6 +34,7 @@ const CHECK_EVERY: Duration = Duration::from_millis(200);
 /// A snapshot whose devices are open: nothing removes them meanwhile.
 pub(super) struct Source {
     named: Named,
+    sector_bytes: Option<u32>,
     devices: BTreeMap<u16, Device>,
 }
 
@@ -83,13 +84,15 @@ impl Source {
             devices.insert(entry.file_name().to_string_lossy().parse()?, Device { path, file, length });
         }
         let name = SnapshotName::new(name.rsplit('@').next().unwrap_or_default())?;
-        Ok(Self { named: Named { name, id: read(&dir.join("id"))? }, devices })
+        let sector_bytes = read(&dir.join("../../sector-size")).ok().and_then(|text| text.parse().ok());
+        Ok(Self { named: Named { name, id: read(&dir.join("id"))? }, sector_bytes, devices })
     }
 
     /// Writes a stream of it: whole, or what differs from `old`.
     fn send(&self, old: Option<&Self>, to: impl Write) -> io::Result<()> {
         let devices = self.devices.iter().map(|(nr, device)| (*nr, device.length)).collect();
-        let head = Head { snapshot: self.named.clone(), since: old.map(|old| old.named.clone()), devices };
+        let since = old.map(|old| old.named.clone());
+        let head = Head { snapshot: self.named.clone(), since, devices, sector_bytes: self.sector_bytes };
         let mut writer = Writer::begin(to, &head)?;
         for (nr, new) in &self.devices {
             let old = old.map(|old| old.device(*nr)).transpose()?;

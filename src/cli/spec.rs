@@ -29,6 +29,11 @@ impl Spec {
         self.split(&["filesystem"]).1
     }
 
+    /// Whether it has a word with this key.
+    pub(super) fn has(&self, key: &str) -> bool {
+        self.0.iter().any(|(its, _)| its == key)
+    }
+
     /// Whether `other` has each of its words.
     pub(super) fn is_part_of(&self, other: &Self) -> bool {
         self.0.iter().all(|word| other.0.contains(word))

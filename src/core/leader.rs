@@ -15,6 +15,7 @@ pub mod passed;
 pub mod place;
 pub mod replicas;
 pub mod schedule;
+pub mod sectors;
 pub mod services;
 pub mod snapshots;
 pub mod split;

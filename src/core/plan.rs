@@ -172,7 +172,7 @@ fn is_homeless(here: &Here<'_>, a: &Assignment, leg: &Leg) -> bool {
     match vgs.get(pool) {
         Some(vg) => {
             let size = total(&lacking(here, a, leg, drbd));
-            let takes = here.world.too_large_blocks(here.me, pool, a.block_bytes).is_none();
+            let takes = here.world.wrong_blocks(here.me, pool, a.block_bytes, a.exact_blocks).is_none();
             vg.missing_pvs == 0 && (!has_room(here, pool, vg, size) || size.bytes() > 0 && !takes)
         }
         None => {

@@ -238,6 +238,7 @@ fn assignment(seen: &Seen, file: &Content, notes: &mut Vec<String>) -> Result<As
         left_out: BTreeMap::new(),
         lives: 0,
         block_bytes: 0,
+        exact_blocks: false,
         options: file.options.clone(),
         tuned: file.tuned.clone(),
         two_primaries: false,

@@ -231,10 +231,16 @@ impl<'a> World<'a> {
         of_pool.map(|(_, disk)| disk.block_bytes).max().unwrap_or_default()
     }
 
-    /// Why a copy of what may be written in such blocks cannot be on a box's disks in a pool.
-    pub fn too_large_blocks(&self, name: &BoxName, pool: &PoolName, block_bytes: u32) -> Option<String> {
+    /// Why a volume with this sector size cannot have a copy in a box's pool. Unless `exact`, smaller sectors will do.
+    pub fn wrong_blocks(
+        &self,
+        name: &BoxName,
+        pool: &PoolName,
+        block_bytes: u32,
+        exact: bool,
+    ) -> Option<String> {
         let there = self.block_bytes(name, pool);
-        (block_bytes > 0 && there > block_bytes).then(|| {
+        (block_bytes > 0 && there > block_bytes || exact && (1..block_bytes).contains(&there)).then(|| {
             format!(
                 "{name}: the disks of pool {pool} have {there}-byte blocks, but this volume uses \
                  {block_bytes}-byte blocks"

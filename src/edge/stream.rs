@@ -77,6 +77,9 @@ pub struct Head {
     pub since: Option<Named>,
     /// The length of each device in bytes, by number.
     pub devices: BTreeMap<u16, u64>,
+    /// The volume's sector size. None: it is `mixed`, or an older version wrote the stream.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sector_bytes: Option<u32>,
 }
 
 /// A snapshot, told from all others.
@@ -271,9 +274,11 @@ mod tests {
     pub(super) fn send(new: &[u8], old: Option<&[u8]>) -> Vec<u8> {
         let snapshot = Named { name: SnapshotName::new("new").unwrap(), id: "1".to_owned() };
         let (mut stream, length) = (Vec::new(), new.len() as u64);
-        let mut writer =
-            Writer::begin(&mut stream, &Head { snapshot, since: None, devices: [(0, length)].into() })
-                .unwrap();
+        let mut writer = Writer::begin(
+            &mut stream,
+            &Head { snapshot, since: None, sector_bytes: None, devices: [(0, length)].into() },
+        )
+        .unwrap();
         let old = old.map(|old| (file(old), old.len() as u64));
         writer.changes(0, 0..length, &file(new), old.as_ref().map(|(file, length)| (file, *length))).unwrap();
         writer.end().unwrap();

@@ -103,6 +103,7 @@ mod tests {
             left_out: std::collections::BTreeMap::new(),
             lives: 0,
             block_bytes: 0,
+            exact_blocks: false,
             options: Options::default(),
             tuned: Options::default(),
             peers: Peers::USUAL,

@@ -191,6 +191,7 @@ fn undo_creation(old: &Volume, change: &VolumeChange, is_deployed: bool) -> [Vol
             size: old.size,
             no_size: true,
             peers: change.peers.map(|_| old.peers),
+            sector_size: change.sector_size.map(|_| old.sector_size),
             devices: change.devices.keys().map(device).collect(),
             ..undo_settings(old, change)
         },

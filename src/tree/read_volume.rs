@@ -10,7 +10,7 @@ use crate::core::{
         intent::{Assignment, Checking, Volume},
         refusal,
         step::lane,
-        values::{date::span_text, names::BoxName, size::Size},
+        values::{date::span_text, names::BoxName, sector_size::SectorSize, size::Size},
     },
     status::{self, state},
     world::{
@@ -52,6 +52,14 @@ pub fn group(view: &View, args: &Args<'_>) -> Text {
 
 pub fn spread(view: &View, args: &Args<'_>) -> Text {
     Some(or_default(args.volume(view)?.spread.as_ref()))
+}
+
+pub fn sector_size(view: &View, args: &Args<'_>) -> Text {
+    let volume = args.volume(view)?;
+    Some(match view.intent.assignments.get(&volume.id) {
+        Some(a) if a.block_bytes > 0 && volume.sector_size != SectorSize::Mixed => a.block_bytes.to_string(),
+        Some(_) | None => volume.sector_size.to_string(),
+    })
 }
 
 pub fn peers(view: &View, args: &Args<'_>) -> Text {

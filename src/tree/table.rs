@@ -195,6 +195,13 @@ pub static TABLE: &[Row] = &[
         write::spec,
     ),
     wish(
+        "volumes/VOL/sector-size",
+        "512 or 4096, for life: copies go only to such disks; set it before size, or auto (default) takes it from \
+         the first disks; mixed also allows disks with smaller sectors, which is safe only for a plain file system",
+        read_volume::sector_size,
+        write::sector_size,
+    ),
+    wish(
         "volumes/VOL/options",
         "DRBD options, like 'protocol=B max-buffers=8000', or none; they override the group's",
         read_volume::options,

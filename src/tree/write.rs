@@ -26,6 +26,7 @@ use crate::core::{
             filesystem::Filesystem,
             labels::{Labels, Spread, Zones},
             names::{BoxName, ClusterName, DiskName, GroupName, PoolName, UnixGroup, VolumeName},
+            sector_size::SectorSize,
             size::Size,
             token::Token,
             typed::{flag, pairs, words},
@@ -38,7 +39,7 @@ use crate::core::{
 
 type Wished = Result<Wish, Refusal>;
 
-const KEYS: &str = "size, devices, peers, replicas, place, pool, group, spread and filesystem";
+const KEYS: &str = "size, devices, peers, replicas, place, pool, group, spread, filesystem and sector-size";
 /// A smaller size needs its unit.
 const BYTES_LEAST: u64 = 4 << 20;
 /// Two boxes that write at once are an exception: a day is enough for any migration.
@@ -116,6 +117,7 @@ fn set(
         }
         "size" => change.size = wished_size(view, args, value)?,
         "devices" => change.devices = devices(value)?,
+        "sector-size" => change.sector_size = Some(SectorSize::parse(value)?),
         "peers" => change.peers = Some(Peers::parse(value)?),
         "replicas" => change.replicas = Some(or_default(value, parse_replicas)?),
         "place" if value.contains([':', '=']) => {
@@ -237,6 +239,10 @@ fn change_device(args: &Args<'_>, nr: u16, change: DeviceChange) -> Wished {
 
 pub fn replicas(view: &View, args: &Args<'_>, value: &str) -> Wished {
     change(view, args, &[("replicas", value)])
+}
+
+pub fn sector_size(view: &View, args: &Args<'_>, value: &str) -> Wished {
+    change(view, args, &[("sector-size", value)])
 }
 
 pub fn peers(view: &View, args: &Args<'_>, value: &str) -> Wished {

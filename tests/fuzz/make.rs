@@ -210,6 +210,7 @@ pub fn volume(random: &mut Random) -> Volume {
         back: random.one_in(5).then(|| Back::Waits { to: id(random), after: id(random) }.into()),
         growth: Default::default(),
         peers: Peers::USUAL,
+        sector_size: Default::default(),
         more: some(random, 2, |random| (1 + random.below(9) as u16, maybe(random, size)))
             .into_iter()
             .collect(),
@@ -266,6 +267,7 @@ pub fn assignment(random: &mut Random) -> Assignment {
         left_out: (0..random.below(2)).map(|_| (on(random), random.next() as u8)).collect(),
         lives: random.below(3) as u32,
         block_bytes: *random.pick(&[0, 512, 4096]),
+        exact_blocks: false,
         options: word(random, &OPTIONS),
         tuned: word(random, &OPTIONS),
         pins: Default::default(),
@@ -723,6 +725,7 @@ fn wish(random: &mut Random) -> Wish {
         1 => Wish::RemoveVolume(volume_name(random)),
         2 | 3 => {
             let change = VolumeChange {
+                sector_size: None,
                 size: maybe(random, size),
                 replicas: maybe(random, |random| or(random, |random| random.below(4) as u8)),
                 place: maybe(random, place),

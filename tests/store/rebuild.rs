@@ -245,6 +245,7 @@ fn three(drbd: DrbdVersion) -> Intent {
             left_out: BTreeMap::new(),
             lives: 0,
             block_bytes: 0,
+            exact_blocks: false,
             options: Options::default(),
             tuned: Options::default(),
             pins: Default::default(),

@@ -238,7 +238,7 @@ mod tests {
     #[test]
     fn disks_have_sane_serials_and_sizes() {
         let word = parsed("add-disk box1 1G --serial d9 --from f --no-discard").unwrap();
-        let lacks = Lacks { discard: true, write_zeroes: false };
+        let lacks = Lacks { discard: true, ..Lacks::default() };
         let expected =
             Word::AddDisk { at: 1, bytes: 1 << 30, serial: Some("d9".into()), from: Some("f".into()), lacks };
         assert_eq!(word, expected);

@@ -10,7 +10,7 @@ use std::process::Command;
 /// ext4 holds no file of this size, so such disks are qcow2 images.
 const QCOW2_FROM_BYTES: u64 = 16 << 40;
 
-/// Commands that a disk does not support. A hard disk lacks both, a SATA SSD only write-zeroes.
+/// What a disk does not support.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, clap::Args)]
 pub struct Lacks {
     /// It cannot free a range, like a hard disk.
@@ -19,6 +19,10 @@ pub struct Lacks {
     /// It cannot zero a range unless it is sent the zeroes, like a hard disk or a SATA SSD.
     #[arg(long = "no-write-zeroes")]
     pub write_zeroes: bool,
+    /// Its sectors have 4096 bytes, and it does not emulate smaller ones.
+    #[arg(long = "4kn")]
+    #[serde(default)]
+    pub small_sectors: bool,
 }
 
 /// QEMU's name for the file format of a disk of this size.

@@ -96,10 +96,12 @@ impl Vm {
                 "cache": { "no-flush": true },
                 "file": { "driver": "file", "filename": file, "discard": "unmap", "cache": { "no-flush": true } } }),
         )?;
+        let sector_bytes = if lacks.small_sectors { 4096 } else { 512 };
         let plugged = self.qmp.execute(
             "device_add",
             json!({ "driver": "virtio-blk-pci", "id": device_name(slot), "drive": node_name(slot),
                 "bus": slot_name(slot), "serial": serial, "werror": "report", "rerror": "report",
+                "logical_block_size": sector_bytes, "physical_block_size": sector_bytes,
                 "discard": !lacks.discard, "write-zeroes": !lacks.write_zeroes }),
         );
         if plugged.is_err() {

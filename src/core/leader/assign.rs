@@ -12,7 +12,7 @@ use super::{
     passed::{reasons, remedies},
     place::{Clients, Wanted, are_near, misplaced, replicas_max},
     replicas::{self, add_client, add_replicas, check_tie_breaker, find_places, removal, tie_breakers},
-    snapshots,
+    sectors, snapshots,
     sync_turns::SyncTurns,
     touched::LastLook,
     trash, tuning,
@@ -228,7 +228,7 @@ fn is_decided(intent: &Intent, volume: &Volume, drbd: DrbdVersion) -> bool {
         && !a.replicas().enumerate().any(is_near);
     a == &grown
         && !a.is_growing()
-        && a.block_bytes > 0
+        && sectors::is_final(a)
         && a.options == intent.options_of(volume)
         && a.two_primaries == (volume.two_primaries_always && drbd.is_9())
         && !a.unformatted
@@ -308,6 +308,7 @@ pub fn assign_volume(
         growth::take_sizes(world, &mut a, volume);
     }
     begin_votes(world, &mut a, drbd);
+    sectors::settle(world, &mut a, volume);
     if awaits_snapshot {
         return Ok(changed(old, a, Txn::new()));
     }
@@ -340,7 +341,7 @@ pub fn assign_volume(
         check_tie_breaker(world, &mut a, &wanted);
     }
     replicas::check_silence(world, &mut a, wanted.clients);
-    note_blocks(world, &mut a);
+    sectors::settle(world, &mut a, volume);
     end_check(world, &mut a);
     choose_seed(world, &mut a);
     if mutant::is("drop a leg that is needed") && a.born && old.is_some_and(|old| !old.born) {
@@ -365,16 +366,6 @@ fn assign_votes(world: &World<'_>, volume: &Volume, drbd: DrbdVersion) -> Txn {
     let mut a = old.clone();
     begin_votes(world, &mut a, drbd);
     changed(Some(old), a, Txn::new())
-}
-
-/// Its first copies say in which blocks it is written; of one that an older version made, those that are
-/// good.
-fn note_blocks(world: &World<'_>, a: &mut Assignment) {
-    if a.block_bytes == 0 {
-        let copies = Replica::copies(world, a).filter(|copy| !a.born || copy.is_up_to_date());
-        let blocks = copies.filter_map(|copy| Some(world.block_bytes(copy.on, copy.leg.pool.as_ref()?)));
-        a.block_bytes = blocks.max().unwrap_or_default();
-    }
 }
 
 /// Who compares its copies says that it is through, or there are none left to compare; or the copy that was
@@ -416,8 +407,7 @@ fn assign_meta(world: &World<'_>, drbd: DrbdVersion) -> Txn {
     let Some(pool) = old.legs.values().find_map(|leg| leg.pool.clone()) else { return Txn::new() };
     let replicas = META_REPLICAS.min(replicas_max(drbd, Peers::USUAL));
     let clients = Clients::new();
-    let wanted =
-        Wanted { replicas, only: None, zones: None, pool: &pool, drbd, spread: None, clients: &clients };
+    let wanted = Wanted::of_meta(replicas, &pool, drbd);
     if is_complete(world.intent, old, replicas, drbd, &clients)
         && !replicas::has_stray(world, old, &wanted)
         && !old.legs.values().any(|leg| leg.had_copy)
@@ -428,7 +418,7 @@ fn assign_meta(world: &World<'_>, drbd: DrbdVersion) -> Txn {
     }
     let mut a = old.clone();
     a.born = a.born || has_up_to_date(world, &a);
-    note_blocks(world, &mut a);
+    sectors::note(world, &mut a);
     end_check(world, &mut a);
     begin_votes(world, &mut a, drbd);
     // It is small, and waits for nobody.
@@ -444,8 +434,7 @@ pub fn meta_has_place(world: &World<'_>, a: &Assignment) -> bool {
     let pool = a.legs.values().find_map(|leg| leg.pool.as_ref());
     drbd.zip(pool).is_some_and(|(drbd, pool)| {
         let replicas = META_REPLICAS.min(replicas_max(drbd, Peers::USUAL));
-        let wanted =
-            Wanted { replicas, only: None, zones: None, pool, drbd, spread: None, clients: &Clients::new() };
+        let wanted = Wanted::of_meta(replicas, pool, drbd);
         a.replicas().filter(stays).count() >= replicas || !find_places(world, a, &wanted, 1).0.is_empty()
     })
 }

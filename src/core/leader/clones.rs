@@ -9,6 +9,7 @@ use super::{
     new_resource::first_assignment,
     place::Wanted,
     replicas::{add_client, add_replicas, check_tie_breaker, removal, take_leg},
+    sectors,
     snapshots::is_going_back,
     trash::put_away,
     tuning,
@@ -49,6 +50,15 @@ pub fn assignment(
              holdfast send and receive";
         return Err(refuse(Errno::NotSupported, why.to_owned()));
     }
+    let block_bytes = sectors::common(world, snapshot.on.iter()).unwrap_or(snapshot.resource.block_bytes);
+    if let Some(asked) = volume.sector_size.bytes().filter(|asked| old.is_none() && *asked != block_bytes) {
+        let why = format!(
+            "the snapshot has {block_bytes}-byte sectors, not {asked}; to accept that: echo auto > \
+             volumes/{}/sector-size",
+            volume.name
+        );
+        return Err(refuse(Errno::Invalid, why));
+    }
     let mut more = snapshot.resource.devices.clone();
     let size = more.remove(&0).unwrap_or_default();
     let mut a = Assignment {
@@ -56,7 +66,7 @@ pub fn assignment(
         pins: snapshot.resource.pins.clone(),
         // Larger metadata would lie over the end of its data.
         peers: snapshot.resource.peers,
-        block_bytes: snapshot.resource.block_bytes,
+        block_bytes,
         options: world.intent.options_of(volume),
         from: Some(Snapshot::key(&snapshot.of, &snapshot.round)),
         ..first_assignment(world, volume, size)?

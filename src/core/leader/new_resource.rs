@@ -28,6 +28,7 @@ pub(super) fn first_assignment(
         pins: pinned.map(|(nr, size)| (*nr, size.in_pages())).collect(),
         more,
         peers: volume.peers,
+        block_bytes: volume.sector_size.bytes().unwrap_or_default(),
         ..Assignment::new(volume.id.clone(), resource, volume.secret.clone(), minor, port, size)
     })
 }

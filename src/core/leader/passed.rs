@@ -14,7 +14,7 @@ pub enum Cause {
     Room,
     /// It has no disk in the pool.
     NoDisk,
-    /// Its disks have too large blocks.
+    /// Its disks have another sector size.
     Blocks,
     /// Its disks, LVM or DRBD are not in order.
     Unwell,
@@ -77,7 +77,9 @@ fn remedy(intent: &Intent, volume: &Volume, Passed { on, cause, .. }: &Passed) -
         Cause::Room if intent.assignments.contains_key(&volume.id) => "add disks".to_owned(),
         Cause::Room => "choose a smaller size, or add disks".to_owned(),
         Cause::NoDisk => format!("give {on} a disk (echo {pool} > nodes/{on}/disks/DISK/pool)"),
-        Cause::Blocks => "choose a box whose disks have a smaller block size".to_owned(),
+        Cause::Blocks => {
+            "use disks with the same sector size (see sector-size in /cluster/README)".to_owned()
+        }
         Cause::Unwell => format!("repair {on} (cat health shows the problem)"),
         Cause::Foreign => format!("resolve the conflict on {on} (find it with drbdadm dump or ss -ltnp)"),
         Cause::Away => format!("bring {on} back"),

@@ -18,6 +18,7 @@ use crate::core::{
         values::{
             labels::Zones,
             names::{BoxName, LabelName, PoolName, VolumeId},
+            sector_size::SectorSize,
             size::Size,
         },
     },
@@ -38,6 +39,8 @@ pub struct Want<'a> {
     pub size: Size,
     /// [`Assignment::block_bytes`]
     pub block_bytes: u32,
+    /// [`Wanted::mixed_sectors`]
+    pub mixed_sectors: bool,
     /// The pool that the LV goes to.
     pub pool: &'a PoolName,
     /// The DRBD that the resource's other boxes run.
@@ -64,7 +67,7 @@ const FILTERS: [(Filter, Cause); 15] = [
     (has_all_disks, Cause::Unwell),
     (sees_disks, Cause::Unwell),
     (has_pool, Cause::NoDisk),
-    (has_small_blocks, Cause::Blocks),
+    (has_sector_size, Cause::Blocks),
     (has_room, Cause::Room),
     (holds_data, Cause::Room),
 ];
@@ -149,8 +152,8 @@ fn has_pool(world: &World<'_>, name: &BoxName, want: &Want<'_>) -> Result<(), St
     vg.map(drop).ok_or_else(|| format!("{name} has no disk in pool {}", want.pool))
 }
 
-fn has_small_blocks(world: &World<'_>, name: &BoxName, want: &Want<'_>) -> Result<(), String> {
-    world.too_large_blocks(name, want.pool, want.block_bytes).map_or(Ok(()), Err)
+fn has_sector_size(world: &World<'_>, name: &BoxName, want: &Want<'_>) -> Result<(), String> {
+    world.wrong_blocks(name, want.pool, want.block_bytes, !want.mixed_sectors).map_or(Ok(()), Err)
 }
 
 fn has_room(world: &World<'_>, name: &BoxName, want: &Want<'_>) -> Result<(), String> {
@@ -191,8 +194,7 @@ pub fn place(world: &World<'_>, want: &Want<'_>, count: usize) -> (Vec<BoxName>,
     (taken, refusals)
 }
 
-/// First copies are on disks with the same blocks where there are enough of these: else the blocks of the
-/// device would hang on which copies are there. Later ones may be on finer ones.
+/// A volume without a sector size gets the one with which most of its copies fit.
 fn of_one_kind(
     world: &World<'_>,
     want: &Want<'_>,
@@ -200,14 +202,22 @@ fn of_one_kind(
     fit: &[BoxName],
 ) -> (Vec<BoxName>, Vec<Passed>) {
     let blocks = |name: &BoxName| world.block_bytes(name, want.pool);
-    let kinds: BTreeSet<u32> = fit.iter().map(blocks).filter(|bytes| *bytes > 0).collect();
     let is_of = |name: &BoxName, kind: u32| [0, kind].contains(&blocks(name));
-    let of_kind = |kind: u32| choose(world, want, count, fit.iter().filter(|name| is_of(name, kind)));
+    let mut kinds: BTreeSet<u32> = fit.iter().chain(want.beside).map(blocks).collect();
+    kinds.retain(|kind| want.block_bytes == 0 && *kind > 0 && want.beside.iter().all(|on| is_of(on, *kind)));
+    let of_kind = |kind: u32| {
+        let (taken, mut passed) = choose(world, want, count, fit.iter().filter(|name| is_of(name, kind)));
+        passed.extend(fit.iter().filter_map(|on| {
+            let text = world.wrong_blocks(on, want.pool, kind, true)?;
+            Some(Passed { on: on.clone(), cause: Cause::Blocks, text })
+        }));
+        (taken, passed)
+    };
     // Of two kinds the one with the best box.
-    let rank = |taken: &[BoxName]| fit.iter().position(|name| taken.contains(name));
-    let alike = kinds.into_iter().filter(|_| want.block_bytes == 0).map(of_kind);
-    let alike = alike.filter(|(taken, _)| taken.len() == count).min_by_key(|(taken, _)| rank(taken));
-    alike.unwrap_or_else(|| choose(world, want, count, fit.iter()))
+    let rank = |taken: &[BoxName]| (Reverse(taken.len()), fit.iter().position(|name| taken.contains(name)));
+    let best = kinds.into_iter().map(of_kind).min_by_key(|(taken, _)| rank(taken));
+    best.filter(|(taken, _)| taken.len() == count || !want.mixed_sectors)
+        .unwrap_or_else(|| choose(world, want, count, fit.iter()))
 }
 
 /// The first of these boxes, best first, that are not too near to each other; and why others were passed
@@ -316,6 +326,8 @@ pub struct Wanted<'a> {
     pub spread: Option<&'a LabelName>,
     /// Boxes that are to have a leg, with a replica or without.
     pub clients: &'a Clients,
+    /// Their disks may have smaller sectors than the resource.
+    pub mixed_sectors: bool,
 }
 
 /// Boxes that are to have a leg of a resource, with a replica or without.
@@ -326,7 +338,14 @@ impl<'a> Wanted<'a> {
     pub fn of(intent: &'a Intent, volume: &'a Volume, pool: &'a PoolName, drbd: DrbdVersion) -> Self {
         let replicas = usize::from(intent.replicas_of(volume)).min(replicas_max(drbd, volume.peers));
         let (only, spread) = (volume.named(), intent.spread_of(volume));
-        Self { replicas, only, zones: volume.zones.as_deref(), pool, drbd, spread, clients: &volume.clients }
+        let (zones, mixed_sectors) = (volume.zones.as_deref(), volume.sector_size == SectorSize::Mixed);
+        Self { replicas, only, zones, pool, drbd, spread, clients: &volume.clients, mixed_sectors }
+    }
+
+    /// Of the meta resource, whose file system does not depend on the sector size.
+    pub fn of_meta(replicas: usize, pool: &'a PoolName, drbd: DrbdVersion) -> Self {
+        let clients = const { &Clients::new() };
+        Self { replicas, only: None, zones: None, pool, drbd, spread: None, clients, mixed_sectors: true }
     }
 }
 

@@ -351,13 +351,25 @@ fn find_free(
     taken: &BTreeSet<BoxName>,
     count: usize,
 ) -> (Vec<BoxName>, Vec<Passed>) {
-    let Wanted { only, zones, pool, drbd, spread, .. } = *wanted;
+    let Wanted { only, zones, pool, drbd, spread, mixed_sectors, .. } = *wanted;
     let beside = staying(world, a, wanted);
     let (id, size) = (&a.id, lv::lvs_size_for(a, drbd));
     let block_bytes = a.block_bytes;
     place(
         world,
-        &Want { id, taken, only, zones, size, block_bytes, pool, drbd, spread, beside: &beside },
+        &Want {
+            id,
+            taken,
+            only,
+            zones,
+            size,
+            block_bytes,
+            mixed_sectors,
+            pool,
+            drbd,
+            spread,
+            beside: &beside,
+        },
         count,
     )
 }

@@ -7,6 +7,7 @@ pub mod labels;
 pub mod names;
 pub mod properties;
 pub mod schedule;
+pub mod sector_size;
 pub mod service;
 pub mod size;
 pub mod token;

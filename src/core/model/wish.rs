@@ -17,6 +17,7 @@ use super::{
         names::{BoxName, DiskName, GroupName, PoolName, SnapshotName, UnixGroup, VolumeName},
         properties::{Owner, Properties},
         schedule::Keep,
+        sector_size::{self, SectorSize},
         service::{Chap, Spec},
         size::Size,
     },
@@ -70,6 +71,9 @@ pub struct VolumeChange {
     /// `peers`
     #[serde(skip_serializing_if = "Option::is_none")]
     pub peers: Option<Peers>,
+    /// `sector-size`
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub sector_size: Option<SectorSize>,
     /// `hold`
     pub hold: Option<bool>,
     /// `two-primaries`, in seconds.
@@ -136,6 +140,7 @@ impl VolumeChange {
             to.aim = None; // the newer word counts
         }
         to.peers = self.peers.unwrap_or(to.peers);
+        to.sector_size = self.sector_size.unwrap_or(to.sector_size);
         to.hold = self.hold.unwrap_or(to.hold);
         to.two_primaries_s = self.two_primaries_s.unwrap_or(to.two_primaries_s);
         for (nr, change) in &self.devices {
@@ -363,6 +368,10 @@ impl Wish {
     pub fn level(&self) -> u32 {
         if matches!(self, Self::SetPoolWipe(..)) {
             return wipe::SINCE_LEVEL;
+        }
+        if matches!(self, Self::ChangeVolume(_, change) if change.sector_size.is_some_and(|it| !it.is_auto()))
+        {
+            return sector_size::SINCE_LEVEL;
         }
         if matches!(self, Self::Serve(..)) {
             return service::SINCE_LEVEL;

@@ -266,7 +266,7 @@ fn cannot_make(
         Some(WaitsFor::Snapshot)
     } else if a.born && here.report.disks.known().is_none() {
         Some(WaitsFor::Sight(Unseen::Disks))
-    } else if here.world.too_large_blocks(here.me, pool, a.block_bytes).is_some() {
+    } else if here.world.wrong_blocks(here.me, pool, a.block_bytes, a.exact_blocks).is_some() {
         Some(WaitsFor::Blocks(pool.clone()))
     } else {
         lacking.iter().find_map(named).map(|other| WaitsFor::LvName(other.name.clone()))

@@ -40,7 +40,7 @@ pub enum WaitsFor {
     Full(PoolName),
     /// The snapshot that its first copy is to be made of cannot be read here.
     Snapshot,
-    /// The pool's disks write larger blocks than the volume was made for.
+    /// The pool's disks have another sector size than the volume.
     Blocks(PoolName),
     /// An LV that is no part of this copy has the name.
     LvName(String),
@@ -138,7 +138,7 @@ impl fmt::Display for WaitsFor {
             Self::Wipe(pool) => write!(f, "freed space in pool {pool} to be wiped"),
             Self::Full(pool) => write!(f, "free space in pool {pool}, which is full"),
             Self::Snapshot => f.write_str("the snapshot to clone from"),
-            Self::Blocks(pool) => write!(f, "a disk with smaller blocks in pool {pool}"),
+            Self::Blocks(pool) => write!(f, "a disk with the volume's sector size in pool {pool}"),
             Self::LvName(name) => write!(f, "removal of the conflicting LV {name}"),
             Self::ResourceName(name) => {
                 write!(f, "removal of the conflicting DRBD resource {name}")

@@ -92,6 +92,7 @@ pub fn advice(view: &View) -> Vec<Problem> {
         .chain(Code::QuorumAdvice.each(CLUSTER, without_vote(view)))
         .chain(Code::SystemAdvice.each(CLUSTER, setup::advice(view)))
         .chain(Code::CapacityAdvice.each(CLUSTER, room::advice(view)))
+        .chain(Code::SystemAdvice.each(CLUSTER, placing::mixed_sectors(view)))
         .chain(wipe::advice(view))
         .chain(snapshots::advice(view))
         .chain(view.intent.volumes.values().filter_map(|volume| services::advice(view, volume)))

@@ -6,10 +6,11 @@ use crate::core::{
         passed::{Cause, Passed, reasons, remedies},
         place::{Wanted, are_near, fits_zone, labels_forbid},
         replicas::{find_places, staying},
+        sectors,
     },
     model::{
         intent::{Assignment, Duty, Place, Volume},
-        values::names::BoxName,
+        values::{names::BoxName, sector_size::SectorSize},
         wish::{VolumeChange, Wish},
     },
     world::{replica::Replica, view::View},
@@ -146,4 +147,20 @@ fn near(view: &View, volume: &Volume, assignment: &Assignment, about: &str) -> O
         "{about}: both {other} and {one} have the label {label}={value}: one copy moves as soon as a box \
          with another {label} has space for it"
     ))
+}
+
+/// Copies with another sector size than their volume, as older versions placed them.
+pub fn mixed_sectors(view: &View) -> impl Iterator<Item = String> {
+    let strict = view.intent.volumes.values().filter(|volume| volume.sector_size != SectorSize::Mixed);
+    strict.filter_map(|Volume { id, name, .. }| {
+        let (world, a) = (view.world(), view.intent.assignments.get(id).filter(|a| !sectors::is_final(a))?);
+        let why = a
+            .legs
+            .iter()
+            .find_map(|(on, leg)| world.wrong_blocks(on, leg.pool.as_ref()?, a.block_bytes, true))?;
+        Some(format!(
+            "volumes/{name}: its sector size can change at a failover ({why}): move that copy, or accept it \
+             by writing mixed into volumes/{name}/sector-size"
+        ))
+    })
 }

@@ -77,6 +77,7 @@ impl Lab {
             left_out: BTreeMap::new(),
             lives: 0,
             block_bytes: 0,
+            exact_blocks: false,
             options: Options::default(),
             tuned: Options::default(),
             peers: Peers::USUAL,

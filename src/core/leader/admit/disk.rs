@@ -17,6 +17,7 @@ use crate::core::{
         storage::disk::{Disk, Standing, VOLUME_GROUP},
         values::{
             names::{BoxName, DiskName, PoolName},
+            sector_size::SectorSize,
             size::Size,
         },
         wish::WipeOrder,
@@ -193,8 +194,9 @@ fn check_emptying(
         let zones = volume.and_then(|volume| volume.zones.as_deref());
         let spread = volume.and_then(|volume| world.intent.spread_of(volume));
         let (replicas, clients) = (a.replicas().count(), &Clients::new());
-        let (boxes, why) =
-            find_places(world, a, &Wanted { replicas, only, zones, pool, drbd, spread, clients }, 1);
+        let mixed_sectors = volume.is_none_or(|volume| volume.sector_size == SectorSize::Mixed);
+        let wanted = Wanted { replicas, only, zones, pool, drbd, spread, clients, mixed_sectors };
+        let (boxes, why) = find_places(world, a, &wanted, 1);
         if boxes.is_empty() {
             let what = if a.is_meta() { "the cluster store" } else { a.name() };
             if let Some(volume) = volume.filter(|_| stuck.is_empty()) {

@@ -8,7 +8,7 @@ use super::{
     put, refuse, snapshot, words,
 };
 use crate::core::{
-    leader::{assign::assign_volume, dropped, place::replicas_max, trash},
+    leader::{assign::assign_volume, dropped, place::replicas_max, sectors, trash},
     model::{
         drbd::{DrbdVersion, bitmaps::Peers, numbers::DEVICES_MAX, options::Options},
         intent::{Assignment, Change, Intent, Place, Record, Txn, Volume},
@@ -213,6 +213,9 @@ pub(super) fn change(
     }
     let mut new = old.clone();
     change.apply(&mut new);
+    if let Some(asked) = change.sector_size {
+        new.sector_size = sectors::admit(world, old, asked)?;
+    }
     if change.two_primaries_s.is_some_and(|for_s| for_s > 0) {
         new.two_primaries_at_s = at_s;
     }

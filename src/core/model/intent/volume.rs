@@ -24,6 +24,7 @@ use crate::core::model::{
         labels::{Spread, Zones},
         names::{BoxName, GroupName, PoolName, VolumeId, VolumeName},
         properties::Properties,
+        sector_size::SectorSize,
         service::Chap,
         size::Size,
     },
@@ -112,6 +113,9 @@ pub struct Volume {
     /// For so many other copies its metadata have room. It is not changed once it has a size.
     #[serde(default, skip_serializing_if = "Peers::is_usual")]
     pub peers: Peers,
+    /// Which disks may hold its copies. [`Assignment::block_bytes`] has the resulting size.
+    #[serde(default, skip_serializing_if = "SectorSize::is_auto")]
+    pub sector_size: SectorSize,
     /// What was added to its sizes lately.
     #[serde(default, skip_serializing_if = "Growth::is_none")]
     pub growth: Growth,
@@ -212,6 +216,7 @@ impl Volume {
             two_primaries_at_s: 0,
             more: BTreeMap::new(),
             peers: Peers::USUAL,
+            sector_size: SectorSize::Auto,
             growth: Growth::default(),
             two_primaries_always: false,
             undeployed: false,
@@ -323,11 +328,14 @@ pub struct Assignment {
     /// The highest life of a leg that was taken away: later ones have higher ones.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub lives: u32,
-    /// What is on it may be written in blocks of so many bytes, as the disks of its first copies have them: a
-    /// copy on a disk with larger ones gives errors, and DRBD 9 hands them to whoever writes. 0: not known
-    /// yet.
+    /// Its sector size, which is that of its first disks. A copy with larger sectors would fail its writes. 0: not
+    /// known yet.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub block_bytes: u32,
+    /// All copies were seen to have that size, and no box may create one with smaller sectors. Never set for 512
+    /// bytes. An older leader, which places such copies, drops it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub exact_blocks: bool,
     /// DRBD's options, as the volume and its group have them. Some have to be the same at both ends of a
     /// link.
     #[serde(default, skip_serializing_if = "Options::is_none")]
@@ -422,6 +430,7 @@ impl Assignment {
             left_out: BTreeMap::new(),
             lives: 0,
             block_bytes: 0,
+            exact_blocks: false,
             options: Options::default(),
             tuned: Options::default(),
             two_primaries: false,
