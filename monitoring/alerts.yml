@@ -34,7 +34,7 @@ groups:
           summary: "{{ $labels.path }} is full"
 
       - alert: HoldfastDiskFailing
-        expr: max without (instance) (holdfast_problem{code=~"disk-failing|disk-unusable|pool-incomplete"})
+        expr: max without (instance) (holdfast_problem{code=~"disk-failing|disk-unusable|storage-unusable|pool-incomplete"})
         for: 2m
         annotations:
           summary: "{{ $labels.path }} needs attention: {{ $labels.code }}"
@@ -57,7 +57,7 @@ groups:
         expr: |
           max without (instance) (holdfast_problem{severity!="advice",
             code!~"box-away|no-leader|volume-stopped|volume-frozen|filesystem-stopped|primary-away|service-down|split-brain|pool-full",
-            code!~"disk-failing|disk-unusable|pool-incomplete|schedule-missed|volume-degraded|single-copy|box-maintenance"})
+            code!~"disk-failing|disk-unusable|storage-unusable|pool-incomplete|schedule-missed|volume-degraded|single-copy|box-maintenance"})
         for: 15m
         annotations:
           summary: "{{ $labels.path }}: {{ $labels.code }}"

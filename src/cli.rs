@@ -30,6 +30,7 @@ mod send;
 mod serve;
 mod spec;
 mod status;
+mod storage;
 mod takeover;
 mod top;
 mod usage;
@@ -146,8 +147,12 @@ fn dispatch(args: &Global, command: &Command) -> Result<u8, Failure> {
         Command::Top { once } => top::run(args, *once),
         Command::Events { follow, after } => events::run(args, *follow, *after),
         Command::Wait(wait) => wait::run(args.mount(), wait),
-        Command::Init { disk, name, address } => init::run(args, disk.as_deref(), name, address.as_deref()),
-        Command::Join { token, address, rebuild } => join::run(args, token, address.as_deref(), *rebuild),
+        Command::Init { disk, storage, thin, name, address } => {
+            init::run(args, disk.as_deref(), storage.as_deref(), *thin, name, address.as_deref())
+        }
+        Command::Join { token, address, storage, rebuild } => {
+            join::run(args, token, address.as_deref(), storage.as_deref(), *rebuild)
+        }
         Command::Leave { yes } => leave::run(args, *yes),
         Command::Backup { file } => backup::backup(args, file.as_deref()),
         Command::Restore { file, dry_run } => backup::restore(args, file, *dry_run),

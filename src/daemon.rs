@@ -480,7 +480,8 @@ impl Daemon {
     }
 
     fn join(&mut self, request: JoinRequest, ask: JoinAsk) {
-        let member = Member::new(ask.name, hex::text(&request.public_key), ask.address);
+        let member =
+            Member { uses: ask.uses, ..Member::new(ask.name, hex::text(&request.public_key), ask.address) };
         log::info!("{} at {} requests to join with a token", member.name, member.address);
         let about = format!("nodes/{}", member.name);
         let shown = hex::text(&request.secret);

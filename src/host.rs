@@ -15,6 +15,7 @@ use crate::{
             report::{Known, Source, Vg},
             step::{LvFrom, SnapStep, Step, StepError, Take},
             storage::{
+                backing::Form,
                 disk::{Disk, PvOf},
                 fallback,
             },
@@ -29,7 +30,7 @@ use crate::{
         outcome::refused,
         run::Programs,
         system::{address, mounts},
-        zfs::{self, Zfs},
+        zfs::Zfs,
     },
     serve::{
         control::{Services, Volumes},
@@ -121,12 +122,12 @@ impl RealHost {
                 .try_for_each(|take| self.snap(&SnapStep::Remove(take.lv)))
                 .and(Err(error));
         }
-        let pool = takes.first().map(|take| &take.lv.pool).filter(|pool| !zfs::has(pool));
+        let pool = takes.first().map(|take| &take.lv.pool).filter(|pool| !self.zfs.has(pool));
         pool.map_or(Ok(()), |pool| self.lvm.fit_thin(pool))
     }
 
     fn take(&self, take: &Take) -> Result<(), StepError> {
-        if zfs::has(&take.lv.pool) { self.zfs.take_snapshot(take) } else { self.lvm.take_snapshot(take) }
+        if self.zfs.has(&take.lv.pool) { self.zfs.take_snapshot(take) } else { self.lvm.take_snapshot(take) }
     }
 
     fn snap(&self, step: &SnapStep) -> Result<(), StepError> {
@@ -134,7 +135,8 @@ impl RealHost {
             SnapStep::FitThin(pool) => self.lvm.fit_thin(pool),
             SnapStep::RemoveThin(pool) => self.lvm.remove_thin(pool),
             SnapStep::Prepare { held, takes, .. } => {
-                let (zvols, lvs): (Vec<_>, Vec<_>) = takes.iter().partition(|take| zfs::has(&take.lv.pool));
+                let (zvols, lvs): (Vec<_>, Vec<_>) =
+                    takes.iter().partition(|take| self.zfs.has(&take.lv.pool));
                 self.lvm.prepare_snapshots(&lvs)?;
                 self.holds.prepare(held, mounts::places)?;
                 zvols.into_iter().try_for_each(|take| self.zfs.prepare_snapshot(take))
@@ -142,8 +144,8 @@ impl RealHost {
             SnapStep::Hold { round, held, limit_s } => self.holds.hold(round, held, *limit_s),
             SnapStep::Take { round, takes, .. } => self.holds.within(round, takes, |take| self.take(take)),
             SnapStep::LetGo { round, all_taken } => self.holds.let_go(round, *all_taken),
-            SnapStep::Activate(lv) if zfs::has(&lv.pool) => self.zfs.activate(&lv.pool, &lv.name),
-            SnapStep::Remove(lv) if zfs::has(&lv.pool) => self.zfs.remove_snapshot(lv),
+            SnapStep::Activate(lv) if self.zfs.has(&lv.pool) => self.zfs.activate(&lv.pool, &lv.name),
+            SnapStep::Remove(lv) if self.zfs.has(&lv.pool) => self.zfs.remove_snapshot(lv),
             SnapStep::Activate(lv) => self.lvm.activate_snapshot(lv),
             SnapStep::Remove(lv) => self.lvm.remove_snapshot(lv),
         }
@@ -157,25 +159,27 @@ impl RealHost {
                 self.zfs.claim(pool, device, || self.disks.must_be_blank(device, ident))
             }
             Step::EmptyDisk { pool, device, ident } | Step::ReleaseDisk { pool, device, ident }
-                if zfs::has(pool) =>
+                if self.zfs.has(pool) =>
             {
                 let released = self.zfs.release(pool, device, || udev::one(device, ident).map(drop));
                 released.and_then(|released| if released { self.disks.clean(device, ident) } else { Ok(()) })
             }
-            Step::CreateLv { lv, volume, size, from } if zfs::has(&lv.pool) => {
+            Step::Share { pool, backing: Some(it) } if it.form == Form::Dataset => self.zfs.share(pool, it),
+            Step::Share { pool, backing: None } if self.zfs.has(pool) => self.zfs.unshare(pool),
+            Step::CreateLv { lv, volume, size, from } if self.zfs.has(&lv.pool) => {
                 let of = if let LvFrom::Snapshot(of) = from { Some(of) } else { None };
                 self.zfs.create(lv, volume, *size, of)
             }
-            Step::CreateMd { lv, minor, peers } if zfs::has(&lv.pool) => {
+            Step::CreateMd { lv, minor, peers } if self.zfs.has(&lv.pool) => {
                 self.zfs.make_md(lv, |device| self.drbd.create_md(*minor, device, *peers))
             }
-            Step::GrowLv { lv, size } if zfs::has(&lv.pool) => self.zfs.grow(lv, *size),
-            Step::Tail { lv, act } if zfs::has(&lv.pool) => self.zfs.on_tail(lv, *act),
-            Step::ActivateLv { lv } | Step::RefreshLv { lv } if zfs::has(&lv.pool) => {
+            Step::GrowLv { lv, size } if self.zfs.has(&lv.pool) => self.zfs.grow(lv, *size),
+            Step::Tail { lv, act } if self.zfs.has(&lv.pool) => self.zfs.on_tail(lv, *act),
+            Step::ActivateLv { lv } | Step::RefreshLv { lv } if self.zfs.has(&lv.pool) => {
                 self.zfs.activate(&lv.pool, &lv.name)
             }
-            Step::RelabelLv { lv, name, id } if zfs::has(&lv.pool) => self.zfs.relabel(lv, name, id),
-            Step::RemoveLv { lv } if zfs::has(&lv.pool) => self.zfs.remove(lv),
+            Step::RelabelLv { lv, name, id } if self.zfs.has(&lv.pool) => self.zfs.relabel(lv, name, id),
+            Step::RemoveLv { lv } if self.zfs.has(&lv.pool) => self.zfs.remove(lv),
             _ => return None,
         })
     }
@@ -239,7 +243,7 @@ impl Host for RealHost {
     fn observe(&self, source: Source) -> Facts {
         match source {
             Source::Disks => Facts::Disks(self.look_at_disks()),
-            Source::Vgs => Facts::Vgs(self.vgs()),
+            Source::Vgs => Facts::Vgs(self.vgs(), [self.lvm.candidates(), self.zfs.candidates()].concat()),
             Source::Conf => Facts::Conf(self.drbd.conf()),
             Source::Counters => Facts::Counters(self.drbd.counters()),
             Source::Links => Facts::Links(self.drbd.met()),
@@ -268,6 +272,8 @@ impl Host for RealHost {
             Step::AdoptVg { pool, group, device, ident } => {
                 self.lvm.adopt(pool, group, device, || udev::one(device, ident).map(drop))
             }
+            Step::Share { pool, backing: Some(backing) } => self.lvm.share(pool, backing),
+            Step::Share { pool, backing: None } => self.lvm.unshare(pool),
             Step::Wipe { pool, act } => self.lvm.wipe(pool, act),
             Step::RepairVg { pool } => self.lvm.repair(pool),
             Step::WipeDisk { device, ident, foreign } => {

@@ -4,6 +4,7 @@
 //! recordings from real kernels; docs/testing.md lists their limits. This module must contain no decisions of
 //! holdfast, and use no files, threads, clocks or true randomness.
 
+mod backings;
 mod carry;
 pub mod check;
 mod command;

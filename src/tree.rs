@@ -10,6 +10,7 @@
 
 mod access;
 pub mod args;
+mod backings;
 mod docs;
 pub mod document;
 pub mod inventory;

@@ -34,6 +34,7 @@ const SETTINGS: [&str; 35] = [
     "nodes/*/labels",
     "nodes/*/properties",
     "pools/*/kind",
+    "nodes/*/use",
     "pools/*/overcommit",
     "pools/*/claim",
     "pools/*/warn",
@@ -142,7 +143,7 @@ fn saved(file: &str, value: &str) -> Vec<String> {
         "serve-on" => only("none"),
         "two-primaries" => only("always"),
         // Together they may be longer than one write.
-        "properties" => value.split(' ').filter(|word| *word != "none").map(str::to_owned).collect(),
+        "properties" | "use" => value.split(' ').filter(|word| *word != "none").map(str::to_owned).collect(),
         "spec" => vec![
             Spec::parse(value)
                 .map_or_else(|_| value.to_owned(), |spec| spec.without_filesystem().to_string()),

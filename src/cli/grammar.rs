@@ -117,11 +117,19 @@ pub(super) enum Command {
     #[command(after_help = examples!("holdfast wait --synced --timeout 10m db web", "holdfast wait --primary db && mount /cluster/volumes/db/device /srv/db", "holdfast wait db@nightly"))]
     Wait(Wait),
     /// Create a cluster on this box
-    #[command(after_help = examples!("holdfast init --disk /dev/sdb --name lab"))]
+    ///
+    /// Without --disk or --use, it lists what it could use.
+    #[command(after_help = examples!("holdfast init --disk /dev/sdb --thin --name lab", "holdfast init --use pve/data"))]
     Init {
-        /// A blank disk, the first of pool main (required)
+        /// A blank disk, the first of pool main
         #[arg(long, value_name = "DEVICE", value_hint = ValueHint::AnyPath)]
         disk: Option<String>,
+        /// Existing storage for pool main: a volume group, VG/THINPOOL or a ZFS dataset
+        #[arg(long = "use", value_name = "STORAGE", conflicts_with = "disk")]
+        storage: Option<String>,
+        /// Create a thin pool in the disk or volume group, for rollback, schedules and incremental backups
+        #[arg(long)]
+        thin: bool,
         /// The cluster's name
         #[arg(long, default_value = "holdfast")]
         name: String,
@@ -137,6 +145,9 @@ pub(super) enum Command {
         /// The address at which other boxes reach this one
         #[arg(long, value_name = "IP")]
         address: Option<String>,
+        /// Existing storage for pool main: a volume group, VG/THINPOOL or a ZFS dataset
+        #[arg(long = "use", value_name = "STORAGE", conflicts_with = "rebuild")]
+        storage: Option<String>,
         /// Bring this box's volumes into a cluster that `holdfast rebuild` has recreated
         #[arg(long)]
         rebuild: bool,

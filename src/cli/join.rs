@@ -1,20 +1,21 @@
 //! `holdfast join TOKEN`: asks a member to take this box in, and writes what it answers into this box's own
 //! store.
 
-use std::{
-    io::{Read, stdin},
-    net::IpAddr,
-};
+use std::io::{Read, stdin};
 
-use super::{Failure, Global, Outcome, fail, network, say, start};
+use super::{Failure, Global, Outcome, fail, network, say, start, storage::Survey, warn};
 use crate::{
     core::{
         model::{
             intent::{Intent, Record},
             message::{JoinAnswer, JoinAsk},
-            values::{names::BoxName, token::Token},
+            storage::backing::STORE_POOL,
+            values::{
+                names::{BoxName, PoolName},
+                token::Token,
+            },
         },
-        rebuild::rebuild,
+        rebuild::{Found, rebuild},
     },
     edge::{peer, run::Programs},
     own_store::{self, Identity, Local},
@@ -24,7 +25,13 @@ use crate::{
 const TOKEN_MAX_BYTES: u64 = 1 << 20;
 
 /// Tries each address of the token until a member answers.
-pub(super) fn run(args: &Global, word: &str, address: Option<&str>, rebuild: bool) -> Outcome {
+pub(super) fn run(
+    args: &Global,
+    word: &str,
+    address: Option<&str>,
+    storage: Option<&str>,
+    rebuild: bool,
+) -> Outcome {
     network::check_root()?;
     let token = if word == "-" { Token::parse(&read_token()?)? } else { Token::parse(word)? };
     own_store::check_new(args.state_dir())?;
@@ -33,8 +40,11 @@ pub(super) fn run(args: &Global, word: &str, address: Option<&str>, rebuild: boo
     Programs::resolve()?;
     // What was given is looked at first.
     let given = address.map(|given| network::address(Some(given))).transpose()?;
-    let (found, had) = if rebuild { bring(&name)? } else { (Vec::new(), None) };
-    let address = match (given, had) {
+    let mut found = if rebuild { bring(&name)? } else { Found::default() };
+    if let Some(given) = storage {
+        found.uses.insert(PoolName::new(STORE_POOL)?, Survey::take()?.backing(given, true)?);
+    }
+    let address = match (given, found.address(&name)) {
         (Some(given), _) => given,
         (None, Some(had)) => network::address_as_before(had)?,
         (None, None) => network::address(None)?,
@@ -47,7 +57,12 @@ pub(super) fn run(args: &Global, word: &str, address: Option<&str>, rebuild: boo
              again",
         );
     };
-    let ask = serde_json::to_vec(&JoinAsk { name: name.clone(), address, found: found.clone() })?;
+    let ask = serde_json::to_vec(&JoinAsk {
+        name: name.clone(),
+        address,
+        found: found.records.clone(),
+        uses: found.uses.clone(),
+    })?;
     let mut failures = Vec::new();
     for at in &token.addresses {
         match peer::join(*at, &token.cluster, token.server_key, token.secret, &keys, &ask) {
@@ -65,15 +80,14 @@ fn read_token() -> Result<String, Failure> {
     Ok(text)
 }
 
-/// What this box knows of volumes, for a cluster that was made again elsewhere; and the address that it had.
-fn bring(name: &BoxName) -> Result<(Vec<Record>, Option<IpAddr>), Failure> {
+/// What this box knows of volumes, for a cluster that was made again elsewhere.
+fn bring(name: &BoxName) -> Result<Found, Failure> {
     let found = rebuild(&super::rebuild::look(name)?, false).or_else(fail)?;
     found.notes.iter().for_each(|note| say(format_args!("note: {note}")));
-    let address = found.address(name);
-    Ok((found.records, address))
+    Ok(found)
 }
 
-fn welcome(args: &Global, identity: Identity, answer: JoinAnswer, found: &[Record]) -> Outcome {
+fn welcome(args: &Global, identity: Identity, answer: JoinAnswer, found: &Found) -> Outcome {
     let records = match answer {
         JoinAnswer::Welcome(records) => records,
         JoinAnswer::Refused(refusal) => return fail(refusal.text),
@@ -85,7 +99,19 @@ fn welcome(args: &Global, identity: Identity, answer: JoinAnswer, found: &[Recor
     if let Err(error) = own_store::end_join(args.state_dir()) {
         log::warn!("{error}");
     }
-    for record in found {
+    let name = &identity.name;
+    for (pool, backing) in found.uses.iter().filter(|(pool, it)| intent.backing(name, pool) != Some(it)) {
+        warn(format_args!(
+            "{backing} is not in use yet; once all boxes run this version: echo {pool}={} > /cluster/nodes/{name}/use",
+            backing.name
+        ));
+    }
+    if found.uses.is_empty() && intent.members.values().any(|member| member.uses.contains_key(STORE_POOL)) {
+        say(format_args!(
+            "note: to use existing storage on this box too: echo main=STORAGE > /cluster/nodes/{name}/use"
+        ));
+    }
+    for record in &found.records {
         let Record::Assignment(a) = record else { continue };
         let Some(there) = intent.assignments.get(&a.id) else {
             say(format_args!(

@@ -36,7 +36,7 @@ pub(super) fn run(args: &Global, yes: bool) -> Outcome {
         }
     }
     own_store::forget(args.state_dir())?;
-    say(format_args!("{name} belongs to no cluster now; the data in its volume groups holdfast-* is kept"));
+    say(format_args!("{name} belongs to no cluster now; the data in its pools is kept"));
     if local.intent.members.contains_key(name) {
         say(format_args!(
             "its cluster may still list it as a member: run rmdir /cluster/nodes/{name} on another box"

@@ -60,7 +60,8 @@ pub(super) fn run(args: &Global, name: &str, yes: bool) -> Outcome {
     );
     let mut intent = Intent::from_records(found.records);
     let second = intent.members.get(&me).and_then(|known| known.second);
-    let member = Member { second, ..Member::new(me, identity.first.public_key.clone(), address) };
+    let member =
+        Member { second, uses: found.uses, ..Member::new(me, identity.first.public_key.clone(), address) };
     // A stamp of its own: the first leadership takes this copy over, since the store on the meta resource
     // begins empty.
     let stamp = Stamp { epoch: 1, revision: 1 };
@@ -97,7 +98,7 @@ pub(super) fn look(me: &BoxName) -> Result<Seen, Failure> {
     let host = RealHost::new(Arc::clone(&programs));
     let unknown =
         |what: &str, why: &str| Failure { text: format!("this box's {what} cannot be read: {why}"), code: 1 };
-    let Facts::Vgs(vgs) = host.observe(Source::Vgs) else {
+    let Facts::Vgs(vgs, _) = host.observe(Source::Vgs) else {
         return Err(unknown("volume groups", "unexpected response"));
     };
     let vgs = match vgs {
@@ -126,6 +127,9 @@ fn show(seen: &Seen, found: &Found) {
     say(format_args!("found on {}, from its .res files and LVs:", seen.me));
     for (name, address) in boxes {
         say(format_args!("  box     {name} at {address}"));
+    }
+    for (pool, backing) in &found.uses {
+        say(format_args!("  pool    {pool} in {backing}"));
     }
     for a in intent.assignments.values() {
         say(format_args!("  {}", line(a)));

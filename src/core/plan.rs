@@ -12,6 +12,7 @@ pub mod here;
 mod last_copy;
 mod lvs;
 pub mod missing_disks;
+mod pools;
 pub mod queue;
 mod quorum;
 mod removal;
@@ -173,7 +174,7 @@ fn is_homeless(here: &Here<'_>, a: &Assignment, leg: &Leg) -> bool {
         Some(vg) => {
             let size = total(&lacking(here, a, leg, drbd));
             let takes = here.world.wrong_blocks(here.me, pool, a.block_bytes, a.exact_blocks).is_none();
-            vg.missing_pvs == 0 && (!has_room(here, pool, vg, size) || size.bytes() > 0 && !takes)
+            vg.missing_pvs == 0 && (!has_room(here, a, pool, vg, size) || size.bytes() > 0 && !takes)
         }
         None => {
             here.world.pool_is_gone(here.me, here.report, pool)
@@ -183,7 +184,10 @@ fn is_homeless(here: &Here<'_>, a: &Assignment, leg: &Leg) -> bool {
 }
 
 /// There is room for it, or will be when LVs are gone that are about to be removed, or that are in the trash.
-fn has_room(here: &Here<'_>, pool: &PoolName, vg: &Vg, size: Size) -> bool {
+fn has_room(here: &Here<'_>, a: &Assignment, pool: &PoolName, vg: &Vg, size: Size) -> bool {
+    if let Some(room) = here.world.store_room(here.me, here.report, pool, &a.id) {
+        return room >= size;
+    }
     let soon = here.world.kept(vg).saturating_add(here.world.leaving(here.me, vg));
     here.world.free(pool, vg).bytes().saturating_add(soon) >= size.bytes()
 }
@@ -256,12 +260,8 @@ fn disk_jobs(here: &Here<'_>) -> BTreeMap<String, Vec<Step>> {
         };
         jobs.insert(format!("nodes/{}/disks/{name}", here.me), vec![step]);
     }
-    for (pool, vg) in here.report.vgs.known().into_iter().flatten() {
-        let is_spare = vg.missing_pvs > 0 && vg.partial.is_empty() && here.missing.is_given_up(pool);
-        let repair = is_spare.then(|| Step::RepairVg { pool: pool.clone() });
-        if let Some(step) = repair.or_else(|| snapshots::thin_pool(pool, vg)) {
-            jobs.insert(format!("nodes/{}/pools/{pool}", here.me), vec![step]);
-        }
+    for (pool, step) in pools::steps(here) {
+        jobs.insert(format!("nodes/{}/pools/{pool}", here.me), vec![step]);
     }
     jobs
 }
@@ -270,7 +270,7 @@ fn disk_jobs(here: &Here<'_>) -> BTreeMap<String, Vec<Step>> {
 /// lies on it, the leader has other boxes take it: see [`is_homeless`].
 fn give_back(here: &Here<'_>, disk: &Disk) -> Option<Step> {
     let Standing::Claimed(pool) = &disk.standing else { return None };
-    let vg = here.report.vgs.known()?.get(pool).filter(|vg| vg.missing_pvs == 0)?;
+    let vg = here.report.vgs.known()?.get(pool).filter(|vg| vg.missing_pvs == 0 && !vg.has_empty_thin())?;
     vg.pvs.get(&disk.device).filter(|_| vg.unwiped.held_on(&disk.device) == Size(0))?;
     let (pool, device, ident) = (pool.clone(), disk.device.clone(), disk.own_ident().clone());
     let Some(used) = vg.used.get(&device) else { return Some(Step::ReleaseDisk { pool, device, ident }) };

@@ -22,6 +22,7 @@ use super::{
         intent::{Assignment, DiskWish, Group, Leg, Member, Pool, PoolKind, Record, Volume},
         report::Vg,
         storage::{
+            backing::Backing,
             disk::{Disk, Standing},
             lv,
         },
@@ -50,11 +51,13 @@ pub struct Seen {
 }
 
 /// What could be made of it.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Found {
     /// Members (without keys), pools, the default group, disks, volumes, assignments: all but cluster and
     /// stamp.
     pub records: Vec<Record>,
+    /// The existing storage that this box's pools live in.
+    pub uses: BTreeMap<PoolName, Backing>,
     /// Sentences for the person: what is left alone, and what could not be known.
     pub notes: Vec<String>,
 }
@@ -114,7 +117,9 @@ pub fn rebuild(seen: &Seen, found: bool) -> Result<Found, String> {
         }
         records.push(Record::Assignment(a));
     }
-    Ok(Found { records, notes })
+    let uses =
+        seen.vgs.iter().filter_map(|(pool, vg)| Some((pool.clone(), vg.shared.clone()?.backing))).collect();
+    Ok(Found { records, uses, notes })
 }
 
 /// Two files for one minor, port or id: one of them is a copy or was edited, and nobody can tell which.
@@ -325,9 +330,8 @@ fn unknown_lvs(seen: &Seen, assignments: &[Assignment]) -> Vec<String> {
     unknown
         .map(|(pool, lv)| {
             format!(
-                "LV {}/{} (volume id {}, generation {}) is not in any .res file here: left unchanged",
-                lv::vg_name(pool),
-                lv.name,
+                "LV {} (volume id {}, generation {}) is not in any .res file here: left unchanged",
+                seen.vgs[pool].lvm_name(&lv::vg_name(pool), &lv.name),
                 lv.id,
                 lv.life
             )

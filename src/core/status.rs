@@ -6,6 +6,7 @@
 //! never says `ready`. What must not go in: deciding what to do about a state (plan), or reading anything.
 
 mod advised;
+mod backings;
 pub mod cause;
 mod copies;
 mod disks;

@@ -1,5 +1,6 @@
 //! A fact about now: what is wanted, and what each box last said of itself.
 
+mod backings;
 pub mod blocker;
 pub mod blocks;
 pub mod inactive_replicas;
@@ -25,6 +26,7 @@ use super::model::{
     intent::{Assignment, DiskWish, Duty, Intent, Leg, Removal},
     report::{Lv, Report, Vg},
     storage::{
+        backing::STORE_LV,
         disk::{Disk, Standing},
         lv,
     },
@@ -94,6 +96,9 @@ impl<'a> World<'a> {
     pub fn waits_for_disk(&self, name: &BoxName, report: &Report, pool: &PoolName) -> bool {
         let Some(disks) = report.disks.known() else { return true };
         let vg = report.vgs.known().and_then(|vgs| vgs.get(pool));
+        if self.intent.backing(name, pool).is_some() {
+            return vg.is_none_or(|vg| vg.missing_pvs > 0);
+        }
         // Disks and groups are looked at apart. One that has just come back must not pass for one that is given up.
         let is_just_back = |disk: &Disk| {
             let lacks = |vg: &Vg| {
@@ -137,7 +142,7 @@ impl<'a> World<'a> {
         };
         let mut wishes =
             self.intent.disks.values().filter(|w| &w.on == name && w.pool.as_ref() == Some(pool));
-        let expected = wishes.any(|wish| !is_elsewhere(wish));
+        let expected = wishes.any(|wish| !is_elsewhere(wish)) || self.intent.backing(name, pool).is_some();
         !expected && report.vgs.known().is_some_and(|vgs| !vgs.contains_key(pool))
     }
 
@@ -184,7 +189,12 @@ impl<'a> World<'a> {
         let removals = |lv: &&Lv| self.intent.assignments.get(&lv.id).is_some_and(|a| !a.is_meta());
         let leaving = vg.lvs.iter().filter(lies_there).filter(removals).map(|lv| lv.size.bytes());
         let used = vg.used.get(device).map_or(0, |used| used.bytes());
-        let rest = used.saturating_sub(leaving.fold(0, u64::saturating_add));
+        // A thin pool is removed with its last volume.
+        let rest = if vg.thin.is_some() {
+            STORE_LV.bytes()
+        } else {
+            used.saturating_sub(leaving.fold(0, u64::saturating_add))
+        };
         a.is_meta() && rest <= self.room_beside(name, report, pool, vg, device)
     }
 
@@ -221,6 +231,9 @@ impl<'a> World<'a> {
         let vg = self.reports.get(name).and_then(|report| report.vgs.known()?.get(pool));
         if vg.is_some_and(|vg| vg.zpool) {
             return 512;
+        }
+        if let Some(shared) = vg.and_then(|vg| vg.shared.as_ref()) {
+            return shared.block_bytes;
         }
         let disks = self.reports.get(name).and_then(|report| report.disks.known()).into_iter().flatten();
         // LVM may tell of a disk that was just taken before udev does.
@@ -280,7 +293,7 @@ impl<'a> World<'a> {
         }
         let limit = (vg.thin_room().bytes() / 100).saturating_mul(self.overcommit(pool).into());
         let limit = limit - limit % vg.extent.bytes().max(1);
-        Size(vg.lvs.iter().fold(limit, |left, lv| left.saturating_sub(lv.size.bytes())))
+        Size(limit).minus(vg.promised())
     }
 
     fn room_by(&self, name: &BoxName, report: &'a Report, pool: &PoolName) -> Option<Size> {

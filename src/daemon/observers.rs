@@ -134,7 +134,7 @@ fn unknown(source: Source) -> Facts {
         "a bug in holdfast aborted the query of this box's state; see journalctl -u holdfast".to_owned();
     match source {
         Source::Disks => Facts::Disks(Known::Unknown(why)),
-        Source::Vgs => Facts::Vgs(Known::Unknown(why)),
+        Source::Vgs => Facts::Vgs(Known::Unknown(why), Vec::new()),
         Source::Conf => Facts::Conf(Known::Unknown(why)),
         Source::Services => Facts::Services(Known::Unknown(why)),
         Source::Counters => Facts::Counters(BTreeMap::new()),

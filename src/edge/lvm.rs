@@ -8,11 +8,15 @@
 //! not go in: what lies on a logical volume (edge/drbd.rs, edge/disks/zero.rs), whether a disk is blank
 //! (edge/disks/udev.rs).
 
+mod call;
+mod candidates;
 mod costs;
 mod fresh;
 mod pvs;
 pub mod report;
 mod settings;
+mod shared;
+mod site;
 mod tail;
 mod thin;
 mod thin_tools;
@@ -25,20 +29,26 @@ use std::{
     time::{Duration, Instant},
 };
 
+use call::Call;
 use costs::Costs;
 use fresh::Fresh;
 use settings::Settings;
+use site::Site;
 
 use super::{
     disks::zero,
     outcome::{refused, system_error},
-    run::{Cmd, NO_DEADLINE, Output, Programs, Tool},
+    run::{NO_DEADLINE, Programs, Tool},
     tags::{self, ID, OURS},
 };
 use crate::core::model::{
     report::{Known, Lv, Vg},
     step::{LvRef, StepClass, StepError},
-    storage::{disk::PvOf, lv},
+    storage::{
+        backing::{Candidate, STORE_POOL},
+        disk::PvOf,
+        lv,
+    },
     values::{
         names::{DiskIdent, PoolName, VolumeId},
         size::Size,
@@ -58,14 +68,20 @@ pub(crate) type Report = Result<Arc<VgReport>, StepError>;
 /// By device: the group that it is to be in, and which disk it is.
 type Claims = BTreeMap<String, (String, DiskIdent)>;
 
+/// What the last report said of a pool's group.
+struct Ours {
+    site: Site,
+    /// See [`wipe::clean_devices`].
+    clean: Option<Vec<String>>,
+}
+
 /// LVM on this box.
 pub struct Lvm {
     programs: Arc<Programs>,
     settings: Settings,
     locks: Mutex<BTreeMap<String, Arc<Mutex<()>>>>,
-    /// Groups that were seen to be ours: a name is not looked up again for each new LV. With each, its
-    /// [`wipe::clean_devices`].
-    ours: Mutex<BTreeMap<String, Option<Vec<String>>>>,
+    /// Groups that were seen to be ours: a name is not looked up again for each new LV.
+    ours: Mutex<BTreeMap<String, Ours>>,
     /// Disks that wait to be claimed.
     claims: Mutex<Claims>,
     /// Devices that this daemon began to empty.
@@ -115,10 +131,18 @@ impl Lvm {
         }
     }
 
+    /// The groups and thin pools that a pool could share, by the last report.
+    pub fn candidates(&self) -> Vec<Candidate> {
+        match &*self.last.lock().unwrap_or_else(PoisonError::into_inner) {
+            Some((_, Ok(report))) => candidates::all(report),
+            Some((_, Err(_))) | None => Vec::new(),
+        }
+    }
+
     /// The group of each device that is in one, of a pool or somebody else's.
     pub fn pools_by_device(&self) -> Result<BTreeMap<String, PvOf>, StepError> {
         let report = self.report()?;
-        let pools = report.vgs.values().flat_map(|vg| {
+        let pools = report.vgs.values().filter(|vg| vg.shared.is_none()).flat_map(|vg| {
             let group = pool_of(vg).map_or_else(|| PvOf::Other(vg.name.clone()), PvOf::Pool);
             vg.pvs.iter().filter(|pv| !pv.missing).map(move |pv| (pv.device.clone(), group.clone()))
         });
@@ -140,8 +164,8 @@ impl Lvm {
         let kind = find_in(&report, lv)?.kind;
         let lvs = report.vgs.get(&vg).into_iter().flat_map(|group| &group.lvs);
         let idle = lvs.filter(|l| l.name == lv.name || !l.active && !l.partial && lv_facts(l).is_some());
-        let names: Vec<_> = idle.map(|idle| format!("{vg}/{}", idle.name)).collect();
-        self.lvm_on(kind, "lvchange").arg("-ay").args(names.iter().map(String::as_str)).run()
+        idle.fold(self.lvm_on(kind, "lvchange").arg("-ay"), |cmd, idle| cmd.lv(&vg, &idle.name))
+            .run_in_kernel()
     }
 
     fn reuse(&self, lv: &LvRef) -> Result<(), StepError> {
@@ -155,7 +179,7 @@ impl Lvm {
         if self.find(lv)?.kind == Kind::Thin && self.revive(lv)? {
             return Ok(());
         }
-        self.lvm("lvchange").args(["--refresh", &full_name(lv)]).run()
+        self.lvm("lvchange").arg("--refresh").copy(lv).run_in_kernel()
     }
 
     /// Does something to a group of ours as it is now, in its turn.
@@ -175,7 +199,7 @@ impl Lvm {
     }
 
     fn switch_on(&self, lv: &LvRef, kind: Kind) -> Result<(), StepError> {
-        self.lvm_on(kind, "lvchange").args(["-ay", &full_name(lv)]).run()
+        self.lvm_on(kind, "lvchange").arg("-ay").copy(lv).run_in_kernel()
     }
 
     /// Makes it at least so large.
@@ -193,7 +217,8 @@ impl Lvm {
         }
         let pvs = if found.kind == Kind::Thin { Vec::new() } else { self.allocatable(&vg, None)? };
         self.lvm("lvextend")
-            .args(["-L", &size_arg(size), &full_name(lv)])
+            .args(["-L", &size_arg(size)])
+            .copy(lv)
             .args(pvs.iter().map(String::as_str))
             .run()?;
         tail::clear_new_end(lv, found)
@@ -211,10 +236,11 @@ impl Lvm {
             found => drop(found?),
         }
         if lv.name != name {
-            self.lvm("lvrename").args([&vg, &lv.name, name]).run()?;
+            self.lvm("lvrename").copy(lv).lv(&vg, name).run()?;
+            self.link(&lv.pool, name)?;
         }
         let [old, new] = [&lv.id, id].map(|id| format!("{ID}{id}"));
-        self.lvm("lvchange").args(["--deltag", &old, "--addtag", &new, &format!("{vg}/{name}")]).run()
+        self.lvm("lvchange").args(["--deltag", &old, "--addtag", &new]).lv(&vg, name).run()
     }
 
     /// Removes it with its thick snapshots, if none is open. Extents that cannot be zeroed at once are left to
@@ -264,6 +290,18 @@ impl Lvm {
         find_in(&report, lv).cloned()
     }
 
+    fn site(&self, vg: &str) -> Site {
+        let ours = self.ours.lock().unwrap_or_else(PoisonError::into_inner);
+        ours.get(vg).map_or_else(|| Site { vg: vg.to_owned(), ..Site::default() }, |it| it.site.clone())
+    }
+
+    /// See [`Site::link`].
+    fn link(&self, pool: &PoolName, name: &str) -> Result<(), StepError> {
+        self.site(&lv::vg_name(pool))
+            .link(name)
+            .map_err(|error| system_error(&lv::lv_path(pool, name), &error))
+    }
+
     fn is_ours(&self, vg: &str) -> Result<bool, StepError> {
         let seen = self.ours.lock().unwrap_or_else(PoisonError::into_inner).contains_key(vg);
         Ok(seen || self.report()?.vgs.get(vg).is_some_and(|vg| pool_of(vg).is_some()))
@@ -285,14 +323,18 @@ impl Lvm {
 
     fn ask(&self) -> Result<VgReport, StepError> {
         let cmd = self.programs.cmd(Tool::Lvm, DEADLINE).arg("fullreport").unsaid(report::ARGS);
-        let output = self.settings.run(cmd)?;
+        let output = self.settings.run(cmd, false)?;
         let mut report = VgReport::parse(&output.stdout).map_err(refused)?;
         report.take_returned(&output.stderr);
+        shared::project(&mut report);
+        for vg in report.vgs.values().filter(|vg| vg.shared.is_some()) {
+            shared::link_all(vg).map_err(|error| system_error(&format!("/dev/{}", vg.name), &error))?;
+        }
         let ours = report
             .vgs
             .values()
             .filter(|vg| pool_of(vg).is_some())
-            .map(|vg| (vg.name.clone(), wipe::clean_devices(vg)))
+            .map(|vg| (vg.name.clone(), Ours { site: Site::of(vg), clean: wipe::clean_devices(vg) }))
             .collect();
         *self.ours.lock().unwrap_or_else(PoisonError::into_inner) = ours;
         Ok(report)
@@ -316,29 +358,7 @@ impl Lvm {
     /// version 0.9 needs minutes for each TiB with snapshots. If it were killed it would start over for ever.
     fn lvm_on(&self, kind: Kind, command: &str) -> Call<'_> {
         let deadline = if kind == Kind::Thick { DEADLINE } else { NO_DEADLINE };
-        Call(self.programs.cmd(Tool::Lvm, deadline).arg(command), &self.settings)
-    }
-}
-
-/// A call of one of LVM's commands.
-struct Call<'a>(Cmd, &'a Settings);
-
-impl Call<'_> {
-    fn arg(self, arg: &str) -> Self {
-        Self(self.0.arg(arg), self.1)
-    }
-
-    fn args<'a>(self, args: impl IntoIterator<Item = &'a str>) -> Self {
-        Self(self.0.args(args), self.1)
-    }
-
-    /// What a writing command prints is of no interest if it succeeds.
-    fn run(self) -> Result<(), StepError> {
-        self.ask().map(drop)
-    }
-
-    fn ask(self) -> Result<Output, StepError> {
-        self.1.run(self.0)
+        Call::new(self, self.programs.cmd(Tool::Lvm, deadline).arg(command))
     }
 }
 
@@ -377,7 +397,8 @@ fn foreign(vg: &str) -> StepError {
 fn ambiguous(vg: &str) -> StepError {
     refused(format!(
         "there are several volume groups called {vg} (a copied disk?): left unchanged; `vgs -o \
-         vg_name,vg_uuid,pv_name` shows them, `vgrename UUID NAME` renames the one that is not holdfast's"
+         vg_name,vg_uuid,pv_name` shows them, `vgrename UUID NAME` renames the one that is not holdfast's; a shared group \
+         counts too if it has the LV {vg}+pool, which lvremove removes"
     ))
 }
 
@@ -428,7 +449,10 @@ fn vg_facts(vg: &report::Vg) -> Vg {
         metadata_percent: vg.metadata_percent,
         snapshots: thin::snapshot_facts(vg),
         unwiped,
+        shared: None,
+        is_for_store: pool_of(vg).is_some_and(|pool| pool.as_str() == STORE_POOL),
     }
+    .within(vg.shared.clone())
 }
 
 /// None: not ours.
@@ -459,7 +483,7 @@ mod tests {
             metadata_percent: None,
             pvs: vec![pv("/dev/vdb", false), pv("[unknown]", true)],
             lvs,
-            returned: BTreeSet::new(),
+            ..report::Vg::default()
         }
     }
 

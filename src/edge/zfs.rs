@@ -9,6 +9,7 @@
 mod changed;
 mod disks;
 mod listing;
+mod shared;
 
 use std::{
     collections::BTreeMap,
@@ -53,27 +54,31 @@ const ZVOLS: &str = "/dev/zvol";
 pub struct Zfs {
     programs: Arc<Programs>,
     turn: Mutex<()>,
+    datasets: Mutex<Arc<shared::Datasets>>,
 }
 
-/// Of the pool's zpool, like `ONLINE`. None: there is none, or it is not imported.
-fn state(pool: &PoolName) -> Option<String> {
-    let text = fs::read_to_string(Path::new(KSTAT).join(lv::vg_name(pool)).join("state")).ok()?;
+fn zpool_of(dataset: &str) -> &str {
+    dataset.split('/').next().unwrap_or_default()
+}
+
+/// Of a dataset's zpool, like `ONLINE`. None: there is none, or it is not imported.
+fn state(dataset: &str) -> Option<String> {
+    let text = fs::read_to_string(Path::new(KSTAT).join(zpool_of(dataset)).join("state")).ok()?;
     Some(text.trim_end().to_owned())
 }
 
-/// The pool is a zpool on this box.
-pub fn has(pool: &PoolName) -> bool {
-    state(pool).is_some()
-}
-
 /// One that has lost a disk is suspended, and whatever asks about it may never return.
-fn works(pool: &PoolName) -> bool {
-    state(pool).is_some_and(|state| state == "ONLINE" || state == "DEGRADED")
+fn works(dataset: &str) -> bool {
+    state(dataset).is_some_and(|state| state == "ONLINE" || state == "DEGRADED")
 }
 
-fn working() -> impl Iterator<Item = PoolName> {
+fn working() -> impl Iterator<Item = String> {
     let names = fs::read_dir(KSTAT).into_iter().flatten().flatten().map(|entry| entry.file_name());
-    names.filter_map(|name| PoolName::new(name.to_str()?.strip_prefix("holdfast-")?).ok()).filter(works)
+    names.filter_map(|name| name.into_string().ok()).filter(|zpool| works(zpool))
+}
+
+fn own_pool(name: &str) -> Option<PoolName> {
+    PoolName::new(name.strip_prefix("holdfast-")?).ok()
 }
 
 fn node(dataset: &str) -> PathBuf {
@@ -146,19 +151,38 @@ fn find_closed<'l>(listing: &'l Listing, lv: &LvRef) -> Result<Option<&'l Datase
 impl Zfs {
     /// Its programs are looked for when they are needed.
     pub fn new(programs: Arc<Programs>) -> Self {
-        Self { programs, turn: Mutex::default() }
+        Self { programs, turn: Mutex::default(), datasets: Mutex::default() }
+    }
+
+    /// The pool is in ZFS on this box. A shared one is known after [`Zfs::vgs`].
+    pub fn has(&self, pool: &PoolName) -> bool {
+        state(&self.root(pool)).is_some()
+    }
+
+    /// The dataset that has the pool's zvols.
+    fn root(&self, pool: &PoolName) -> String {
+        let datasets = self.datasets();
+        let found = datasets.pools.iter().find(|(name, _)| name == pool);
+        found.map_or_else(|| lv::vg_name(pool), |(_, it)| shared::child(&it.backing, pool))
     }
 
     /// The zpools that are ours and work. One that is suspended is as a group whose disks are all gone.
     pub fn vgs(&self) -> Result<BTreeMap<PoolName, Vg>, StepError> {
         let mut vgs = BTreeMap::new();
-        for pool in working() {
+        self.refresh();
+        let own = working().filter_map(|zpool| Some((own_pool(&zpool)?, None)));
+        let shared = self.datasets().pools.clone().into_iter().filter(|(_, it)| works(&it.backing.name));
+        for (pool, shared) in own.chain(shared.map(|(pool, it)| (pool, Some(it)))) {
             let listing = self.list_any(&pool)?;
             if listing.is_ours {
                 let is_active =
                     |one: &Dataset| one.name().is_some_and(|name| is_linked(&pool, name, &one.path));
-                let vg = listing.facts(&self.disks(&pool)?, is_active);
-                vgs.insert(pool, vg);
+                let disks = if shared.is_some() { Vec::new() } else { self.disks(&pool)? };
+                if vgs.insert(pool.clone(), listing.facts(&disks, is_active).within(shared)).is_some() {
+                    return Err(refused(format!(
+                        "two datasets are called holdfast-{pool}: find them with zfs list, and rename the stale one"
+                    )));
+                }
             }
         }
         Ok(vgs)
@@ -178,12 +202,16 @@ impl Zfs {
             return link(&lv.pool, &lv.name, &find(&listing, lv)?.path);
         }
         let unique = random::key().map_err(|error| refused(format!("no random numbers: {error}")))?;
-        let path = format!("{}/{}:{unique:.8}", lv::vg_name(&lv.pool), lv.name);
+        let path = format!("{}/{}:{unique:.8}", self.root(&lv.pool), lv.name);
         let tags = property(tags::of_new(lv, volume).into_iter().chain([format!("{NAME}{}", lv.name)]));
         // Partitions in it are the users' business.
         let options = ["-o", "volmode=dev", "-o", "snapdev=visible", "-o", &tags];
         let bytes = size.bytes().next_multiple_of(EXTENT_BYTES).to_string();
         let how = match of {
+            // Reserved, so that a full zpool does not stop the cluster store.
+            None if lv.id == VolumeId::meta() => {
+                [&["create", "-b", "16K", "-V", &bytes], &options[..]].concat()
+            }
             // The default block is 8K before ZFS 2.2, and 16K since.
             None => [&["create", "-s", "-b", "16K", "-V", &bytes], &options[..]].concat(),
             Some(of) => [&["clone"], &options[..], &[&find_snapshot(&listing, of)?.path]].concat(),
@@ -281,7 +309,7 @@ impl Zfs {
     /// Sees that it is of a copy of ours, and has what was written go to the disks: a snapshot waits for that.
     pub fn prepare_snapshot(&self, take: &Take) -> Result<(), StepError> {
         find(&self.list(&take.of.pool)?, &take.of)?;
-        self.tell("zpool", &["sync"], &lv::vg_name(&take.of.pool))
+        self.tell("zpool", &["sync"], zpool_of(&self.root(&take.of.pool)))
     }
 
     /// Takes one. I/O is held meanwhile, so this is one command: the copy is where its link says.
@@ -326,8 +354,9 @@ impl Zfs {
 
     /// A zpool of ours as it is now.
     fn list(&self, pool: &PoolName) -> Result<Listing, StepError> {
-        let zpool = lv::vg_name(pool);
-        if !works(pool) {
+        let root = self.root(pool);
+        let zpool = zpool_of(&root);
+        if !works(zpool) {
             return Err(refused(format!(
                 "the zpool {zpool} has lost a disk: reconnect the disk and run zpool clear {zpool}, or \
                  reboot the box"
@@ -335,7 +364,7 @@ impl Zfs {
         }
         let other = || {
             refused(format!(
-                "the zpool {zpool} has no property {PROPERTY}={OURS} to mark it as holdfast's: left \
+                "the dataset {root} has no property {PROPERTY}={OURS} to mark it as holdfast's: left \
                  unchanged"
             ))
         };
@@ -343,8 +372,8 @@ impl Zfs {
     }
 
     fn list_any(&self, pool: &PoolName) -> Result<Listing, StepError> {
-        let zpool = lv::vg_name(pool);
-        Listing::parse(&zpool, &self.ask("zfs", &listing::DATASETS, &zpool)?).map_err(refused)
+        let root = self.root(pool);
+        Listing::parse(&root, &self.ask("zfs", &listing::DATASETS, &root)?).map_err(refused)
     }
 
     fn turn(&self) -> MutexGuard<'_, ()> {

@@ -170,7 +170,7 @@ impl World {
         }
         let why = || "the model's look at it failed".to_owned();
         let facts = match source {
-            Source::Vgs if machine.blind.contains(&Eye::Vgs) => Facts::Vgs(Known::Unknown(why())),
+            Source::Vgs if machine.blind.contains(&Eye::Vgs) => Facts::Vgs(Known::Unknown(why()), Vec::new()),
             Source::Disks if machine.blind.contains(&Eye::Disks) => Facts::Disks(Known::Unknown(why())),
             Source::Conf if machine.blind.contains(&Eye::Conf) => Facts::Conf(Known::Unknown(why())),
             Source::Vgs | Source::Disks | Source::Conf | Source::Counters => self.see(at, source),
@@ -188,7 +188,7 @@ impl World {
     pub fn see(&self, at: BoxId, source: Source) -> Facts {
         let machine = &self.boxes[at];
         match source {
-            Source::Vgs => Facts::Vgs(Known::Known(machine.storage.look_vgs())),
+            Source::Vgs => Facts::Vgs(Known::Known(machine.storage.look_vgs()), machine.storage.candidates()),
             Source::Disks => Facts::Disks(Known::Known(machine.storage.look_disks())),
             Source::Conf => Facts::Conf(Known::Known(machine.look_conf())),
             Source::Counters => Facts::Counters(self.kernels.counters(at)),
@@ -316,7 +316,7 @@ impl World {
             Some(Step::ClaimDisk { .. } | Step::CreateLv { .. } | Step::CreateMd { .. }) => {
                 rng.within(50, 500)
             }
-            Some(Step::TakeBack { .. } | Step::RepairVg { .. }) => rng.within(50, 500),
+            Some(Step::TakeBack { .. } | Step::RepairVg { .. } | Step::Share { .. }) => rng.within(50, 500),
             Some(Step::EmptyDisk { .. } | Step::ReleaseDisk { .. }) => rng.within(50, 500),
             Some(Step::AdoptVg { .. } | Step::Snap(_)) => rng.within(50, 500),
             Some(
@@ -395,6 +395,8 @@ impl World {
             Step::EmptyDisk { pool, device, ident } => machine.storage.empty(pool, device, ident),
             Step::ReleaseDisk { pool, device, ident } => machine.storage.release(pool, device, ident),
             Step::AdoptVg { pool, group, .. } => machine.storage.adopt(pool, group),
+            Step::Share { pool, backing: Some(backing) } => machine.storage.share(pool, backing, kernels),
+            Step::Share { pool, backing: None } => machine.storage.unshare(pool, kernels),
             Step::RepairVg { pool } => machine.storage.repair(pool),
             Step::ActivateLv { lv } => machine.storage.activate(lv),
             Step::RefreshLv { lv } => machine.storage.refresh(lv, kernels),

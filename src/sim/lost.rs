@@ -3,8 +3,10 @@
 use super::{drbd::BoxId, world::World};
 use crate::core::{
     model::{
-        intent::{Change, Cluster, Intent, Record, Stamp},
+        intent::{Change, Cluster, Intent, Member, Record, Stamp},
         report::{Known, Source},
+        storage::backing::{Backing, STORE_POOL},
+        values::names::PoolName,
         wish::Wish,
     },
     node::Facts,
@@ -28,7 +30,7 @@ impl World {
     fn seen_there(&self, at: BoxId) -> Result<Seen, String> {
         let machine = &self.boxes[at];
         let unseen = || format!("{} cannot see all of itself", machine.name);
-        let (Facts::Vgs(Known::Known(vgs)), Facts::Disks(Known::Known(disks))) =
+        let (Facts::Vgs(Known::Known(vgs), _), Facts::Disks(Known::Known(disks))) =
             (self.see(at, Source::Vgs), self.see(at, Source::Disks))
         else {
             return Err(unseen());
@@ -51,7 +53,7 @@ impl World {
         }
         let found = rebuild(&self.seen_there(at)?, true)?;
         let mut intent = Intent::from_records(found.records);
-        let member = self.member(at).ok_or("there is no such box")?;
+        let member = Member { uses: found.uses, ..self.member(at).ok_or("there is no such box")? };
         let cluster = Cluster::new(
             "c0ffee0000000002".to_owned(),
             "model".to_owned(),
@@ -77,8 +79,20 @@ impl World {
         let is_lost = known.is_some_and(|there| there.public_key.is_empty());
         let seen = is_lost.then(|| self.seen_there(at).ok()).flatten();
         Some(match seen.and_then(|seen| rebuild(&seen, false).ok()) {
-            Some(found) => Wish::Bring(member, shown, found.records),
-            None => Wish::Join(member, shown),
+            Some(found) => Wish::Bring(Member { uses: found.uses, ..member }, shown, found.records),
+            None => Wish::Join(
+                Member { uses: self.first_backing(at, via).into_iter().collect(), ..member },
+                shown,
+            ),
         })
+    }
+
+    /// `join --use`, if the cluster store is in existing storage on the other box.
+    fn first_backing(&self, at: BoxId, via: BoxId) -> Option<(PoolName, Backing)> {
+        let other = self.boxes[via].node()?.intent().members.get(&self.boxes[via].name)?;
+        Some((
+            other.uses.get_key_value(STORE_POOL)?.0.clone(),
+            self.boxes[at].storage.candidates().pop()?.backing,
+        ))
     }
 }

@@ -539,15 +539,22 @@ impl World {
         self.drives_changed(at);
     }
 
-    /// `holdfast init`: the same records, and the daemon starts.
+    /// `holdfast init`: the same records, and the daemon starts. Without a blank disk it is `--use`.
     fn init(&mut self, name: &str, slot: &DiskName) -> Result<Lines, String> {
         let at = self.named(name)?;
         let disks = self.boxes[at].storage.look_disks();
         let disk = disks.get(slot).filter(|d| d.standing == Standing::Blank);
-        let disk = disk.ok_or_else(|| format!("{slot} of {name} is missing or not blank"))?;
-        let member = self.member(at).ok_or("there is no such box")?;
+        let mut member = self.member(at).ok_or("there is no such box")?;
         let invalid = |refusal: Refusal| refusal.text;
         let pool = PoolName::new("main").map_err(invalid)?;
+        let wish = disk.map(|disk| DiskWish::of(member.name.clone(), slot.clone(), disk, Some(pool.clone())));
+        let mut main = Pool { claim: Policy::BLANK, ..Pool::new(pool.clone()) };
+        if wish.is_none() {
+            let found = self.boxes[at].storage.candidates().pop();
+            let backing = found.ok_or_else(|| format!("{slot} of {name} is missing or not blank"))?.backing;
+            (main.kind, main.claim) = (main.kind.within(backing.form), Policy::None);
+            member.uses.insert(pool.clone(), backing);
+        }
         let records = [
             // What is removed goes at once: who wants a trash writes trash-keep.
             Record::Cluster(Cluster {
@@ -560,14 +567,14 @@ impl World {
                     member.name.clone(),
                 )
             }),
-            Record::Pool(Pool { claim: Policy::BLANK, ..Pool::new(pool.clone()) }),
+            Record::Pool(main),
             Record::Group(Group::new(GroupName::new("default").map_err(invalid)?, 2, pool.clone())),
-            Record::Disk(DiskWish::of(member.name.clone(), slot.clone(), disk, Some(pool.clone()))),
             Record::Assignment(found_meta(&member.name, &pool, "5".repeat(32))),
             Record::Member(member),
         ];
         let machine = &mut self.boxes[at];
-        machine.saved = Some(records.into_iter().map(|r| (r.key(), r)).collect());
+        machine.saved =
+            Some(records.into_iter().chain(wish.map(Record::Disk)).map(|r| (r.key(), r)).collect());
         machine.founding = true;
         self.start(at);
         Ok(Lines::new())

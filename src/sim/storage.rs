@@ -16,6 +16,7 @@ use crate::core::model::{
     report::{Lv, SnapLv, Tail, Vg},
     step::{LvRef, StepClass, StepError},
     storage::{
+        backing::STORE_POOL,
         disk::{Disk, Evidence, Opinion, PvOf, Standing, standing},
         lv,
         thin::Thin,
@@ -79,6 +80,8 @@ pub struct Drive {
     pub block_bytes: u32,
     /// lvm.conf hides it from LVM. The kernel uses it as before.
     pub hidden: bool,
+    /// It is in this existing storage, which its pool shares.
+    pub shared: Option<String>,
 }
 
 impl Drive {
@@ -225,6 +228,7 @@ impl Storage {
             left_behind,
             block_bytes: 512,
             hidden: false,
+            shared: None,
         });
         true
     }
@@ -278,7 +282,7 @@ impl Storage {
     /// The drive's content is gone, and with it what LVs had on it.
     pub fn wipe(&mut self, drive: usize, kernels: &mut Kernels) {
         if let Some(d) = self.drives.get_mut(drive) {
-            (d.content, d.since_ms, d.left_behind) = (Content::Blank, self.now_ms, false);
+            (d.content, d.since_ms, d.left_behind, d.shared) = (Content::Blank, self.now_ms, false, None);
         }
         for group in self.groups.values_mut() {
             group.retain(|lv| {
@@ -371,7 +375,10 @@ impl Storage {
                 zpool: false,
                 metadata_percent: None,
                 unwiped,
+                shared: None,
+                is_for_store: pool.as_str() == STORE_POOL,
             };
+            let vg = vg.within(self.pvs(pool).find_map(|(_, drive)| self.candidate(drive.shared.as_ref()?)));
             let vg = if self.zpools.contains(pool) { zpool::seen(vg) } else { Some(vg) };
             found.extend(vg.map(|vg| (pool.clone(), vg)));
         }
@@ -609,7 +616,12 @@ impl Storage {
         }
         self.must_be_whole(&lv.pool)?;
         let size = Size(size.bytes().next_multiple_of(EXTENT));
-        let on = self.allocate_clean(&lv.pool, size.bytes(), pv)?;
+        let on = match lv.id == VolumeId::meta() {
+            true => {
+                self.allocate(&lv.pool, size.bytes(), |at| pv.is_none_or(|pv| pv == self.drives[at].device()))
+            }
+            false => self.allocate_clean(&lv.pool, size.bytes(), pv),
+        }?;
         let made = LogicalVolume::new(&lv.name, size, kernels.new_backing(size), self.now_ms);
         let made = LogicalVolume { tags: Some(lv.clone()), fresh: true, on, ..made };
         self.groups.entry(lv.pool.clone()).or_default().push(made);
@@ -771,7 +783,10 @@ fn disk(drive: &Drive) -> Disk {
     let (opinion, pv_of) = match &drive.content {
         Content::Blank => (Opinion::Clean, None),
         Content::Foreign(what) => (Opinion::Found(what.clone()), None),
-        Content::Pv(pool) => (Opinion::Found("LVM2_member".to_owned()), Some(PvOf::Pool(pool.clone()))),
+        Content::Pv(pool) => (
+            Opinion::Found("LVM2_member".to_owned()),
+            Some(drive.shared.clone().map_or_else(|| PvOf::Pool(pool.clone()), PvOf::Other)),
+        ),
         Content::Group(name) => (Opinion::Found("LVM2_member".to_owned()), Some(PvOf::Other(name.clone()))),
     };
     let unread = || Opinion::Unsure("Input/output error".to_owned());

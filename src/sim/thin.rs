@@ -63,7 +63,7 @@ impl Storage {
         let Some(vg) = self.look_vgs().remove(pool) else {
             return refused(format!("pool {pool} is not there"));
         };
-        if vg.zpool {
+        if !vg.manages_thin() {
             return Ok(());
         }
         let (now, mut wanted) = (vg.thin.unwrap_or_default(), vg.thin_wanted(more));
@@ -242,7 +242,7 @@ impl World {
         let (machine, kernels) = (&mut self.boxes[at], &mut self.kernels);
         let storage = &mut machine.storage;
         match step {
-            SnapStep::FitThin(pool) if storage.thin(pool).is_some() => storage.fit(pool, Size(0), kernels)?,
+            SnapStep::FitThin(pool) => storage.fit(pool, Size(0), kernels)?,
             SnapStep::RemoveThin(pool) if !storage.lvs(pool).iter().any(LogicalVolume::is_thin) => {
                 storage.abandon(pool, THIN_LV);
             }
@@ -274,10 +274,7 @@ impl World {
                 storage.retire(&lv.pool, |there| there.name == lv.name, false, kernels);
                 storage.trim_thin(&lv.pool);
             }
-            SnapStep::FitThin(_)
-            | SnapStep::RemoveThin(_)
-            | SnapStep::Hold { .. }
-            | SnapStep::LetGo { .. } => {}
+            SnapStep::RemoveThin(_) | SnapStep::Hold { .. } | SnapStep::LetGo { .. } => {}
         }
         Ok(())
     }

@@ -121,6 +121,7 @@ impl<'a> Check<'a> {
             | Wish::SetDiskPool(..)
             | Wish::WipeDisk(..)
             | Wish::AdoptGroup(..)
+            | Wish::Use(..)
             | Wish::MakePool(_)
             | Wish::RemovePool(_)
             | Wish::RenamePool(..)

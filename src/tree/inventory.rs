@@ -81,6 +81,9 @@ pub struct Member {
     pub properties: Properties,
     /// Its parts of the pools, as last reported. Only with [`Scope::Storage`].
     pub space: BTreeMap<PoolName, Space>,
+    /// The names of the existing storage that its pools live in.
+    #[serde(default)]
+    pub uses: BTreeMap<PoolName, String>,
     /// Only with [`Scope::Storage`].
     pub blank_disks: Vec<Disk>,
 }

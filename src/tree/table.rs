@@ -5,7 +5,7 @@
 //! from it.
 
 use super::{
-    docs, document, metrics, names, properties, read, read_volume,
+    backings, docs, document, metrics, names, properties, read, read_volume,
     row::{Act, Names, Read, Row, Target, Verb, Write},
     services, snapshots, write,
 };
@@ -607,6 +607,18 @@ pub static TABLE: &[Row] = &[
         write::labels,
     ),
     wish(
+        "nodes/BOX/use",
+        "existing storage that pools live in on this box, like 'main=pve/data'; a write changes only the pools that it \
+         names, and POOL=none ends one",
+        backings::read,
+        backings::write,
+    ),
+    fact(
+        "nodes/BOX/storage",
+        "its volume groups, thin pools and ZFS datasets for `use`, one a line",
+        backings::storage,
+    ),
+    wish(
         "nodes/BOX/properties",
         "KEY=VALUE properties, in the same format as a volume's",
         properties::read,
@@ -632,7 +644,13 @@ pub static TABLE: &[Row] = &[
     fact("nodes/BOX/version", "holdfast's version there", read::box_version),
     fact("nodes/BOX/since", "when holdfast started on the box, UTC", read::box_since),
     dir("nodes/BOX/pools", "the pools on this box"),
-    each(dir("nodes/BOX/pools/POOL", "its volume group holdfast-POOL"), names::VGS),
+    each(
+        dir(
+            "nodes/BOX/pools/POOL",
+            "its part of a pool: the volume group holdfast-POOL, or what `use` names",
+        ),
+        names::VGS,
+    ),
     fact("nodes/BOX/pools/POOL/size", "the total size", read::vg_size),
     fact("nodes/BOX/pools/POOL/free", "unallocated space (thin pools: unwritten space)", read::vg_free),
     fact(

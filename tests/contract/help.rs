@@ -208,7 +208,7 @@ pub fn standing(b: &dyn Bench, device: &str) -> Standing {
 }
 
 pub fn vg_of(b: &dyn Bench, pool: &PoolName) -> Option<Vg> {
-    let Facts::Vgs(Known::Known(mut vgs)) = b.host().observe(Source::Vgs) else { panic!("not known") };
+    let Facts::Vgs(Known::Known(mut vgs), _) = b.host().observe(Source::Vgs) else { panic!("not known") };
     vgs.remove(pool)
 }
 

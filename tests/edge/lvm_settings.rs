@@ -15,8 +15,12 @@ use std::{
 use holdfast::{
     core::model::{
         report::{Known, Vg},
-        step::StepError,
-        values::names::{DiskIdent, PoolName},
+        step::{LvRef, StepError},
+        storage::wipe::WipeStep,
+        values::{
+            names::{DiskIdent, PoolName, VolumeId},
+            size::Size,
+        },
     },
     edge::{disks::zero, lvm::Lvm, run::Programs},
 };
@@ -279,4 +283,47 @@ fn a_small_metadata_area_is_reported_and_grows_when_its_disk_is_added_again() {
     claim(&PoolName::new("new").unwrap(), &third);
     fill("holdfast-new", "a").and_then(|_| fill("holdfast-new", "b")).unwrap();
     assert_eq!(sh(&format!("pvs --noheadings -o pe_start {third}")).unwrap(), "16.00m");
+}
+
+#[test]
+fn a_shared_group_is_changed_only_in_our_own_lvs() {
+    if !inside("a_shared_group_is_changed_only_in_our_own_lvs") {
+        return;
+    }
+    let [first, second, third] = disks();
+    settings("");
+    sh(&format!("vgcreate vg0 {first} {second}; lvcreate -Zn -n db.0 -L 8m vg0")).unwrap();
+    let state =
+        || sh("vgs -o vg_name,vg_tags,pv_count; pvs -o pv_attr; lvs -o lv_name,lv_size,lv_tags").unwrap();
+    let (lvm, pool, before) = (lvm(), PoolName::new("main").unwrap(), state());
+    assert!(lvm.vgs().known().unwrap().is_empty());
+    let found = lvm.candidates().remove(0);
+    assert_eq!((found.to_string().as_str(), found.block_bytes), ("vg0 (volume group, 584M free)", 512));
+    (0..2).for_each(|_| lvm.share(&pool, &found.backing).unwrap());
+
+    let id = VolumeId::parse("0123456789abcdef").unwrap();
+    let lv = LvRef { pool: pool.clone(), name: "db.0".to_owned(), id, device_nr: 0, life: 1 };
+    lvm.create(&lv, "db", Size(16 << 20), None).unwrap();
+    lvm.grow(&lv, Size(32 << 20)).unwrap();
+    lvm.wipe(&pool, &WipeStep::MarkAll).unwrap();
+    let vg = group(&lvm);
+    assert_eq!((vg.lvs.len(), vg.lvs[0].size, vg.unwiped.dirty.len()), (1, Size(32 << 20), 2));
+    assert_eq!(fs::read_link("/dev/holdfast-main/db.0").unwrap(), Path::new("/dev/vg0/holdfast-main+db.0"));
+    assert!(fs::read_to_string("/etc/lvm/backup/vg0").unwrap().contains("holdfast.dirty"));
+
+    let sequence = || sh("vgs -o vg_seqno vg0").unwrap();
+    let (unchanged, ident) = (sequence(), DiskIdent::new("third"));
+    lvm.unshare(&pool).unwrap_err();
+    lvm.claim(&pool, &third, &ident, |_, _| Ok(()), |_, _| Ok(())).unwrap_err();
+    lvm.empty(&pool, &first, || Ok(())).unwrap_err();
+    lvm.release(&pool, &second, || Ok(())).unwrap_err();
+    sh(&format!("mv {second} /run")).unwrap();
+    lvm.repair(&pool).unwrap_err();
+    assert!(lvm.wipe(&pool, &WipeStep::Forget).unwrap_err().text.contains("missing a device"));
+    sh("mv /run/loop* /dev").unwrap();
+    assert_eq!(sequence(), unchanged);
+
+    sh("lvremove -y vg0/holdfast-main+db.0").unwrap();
+    (0..2).for_each(|_| lvm.unshare(&pool).unwrap());
+    assert_eq!(state(), before);
 }

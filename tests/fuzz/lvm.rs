@@ -52,7 +52,7 @@ fn vg(random: &mut Random) -> Vg {
         missing_pvs: random.below(3) as u32,
         pvs: (0..=random.below(3)).map(|_| pv(random)).collect(),
         lvs: (0..random.below(4)).map(|_| lv(random)).collect(),
-        returned: BTreeSet::new(),
+        ..Vg::default()
     }
 }
 

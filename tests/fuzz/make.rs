@@ -401,6 +401,7 @@ fn member(random: &mut Random) -> Member {
         duty: Duty::ALL[random.below(3)],
         given_up: random.one_in(5),
         labels: labels(random),
+        uses: BTreeMap::new(),
         address: address(random),
         second: maybe(random, address),
         properties: properties(random),
@@ -511,10 +512,12 @@ fn vg(random: &mut Random) -> Vg {
         lvs: some(random, 3, lv).into_iter().collect(),
         zpool: random.one_in(9),
         unwiped: Default::default(),
+        shared: None,
+        is_for_store: false,
         metadata_percent: random.one_in(2).then(|| random.below(256) as u8),
         thin: random.one_in(3).then(|| {
             let [data, used, meta, meta_used] = [(); 4].map(|()| size(random));
-            Thin { data, used, meta, meta_used, full: random.one_in(3), has_others: false }
+            Thin { data, used, meta, meta_used, full: random.one_in(3), ..Thin::default() }
         }),
         snapshots: some(random, 2, |random| {
             (snapshot(random).lv_name(0), SnapLv { size: size(random), ..SnapLv::default() })
@@ -633,6 +636,7 @@ fn vote(random: &mut Random) -> VoteMessage {
 
 pub fn report(random: &mut Random) -> Report {
     Report {
+        candidates: Vec::new(),
         only_small: Default::default(),
         sought: Default::default(),
         level: 2,

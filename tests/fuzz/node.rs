@@ -192,6 +192,7 @@ fn check_step(step: &Step) {
         | Step::TakeBack { .. }
         | Step::Snap(_)
         | Step::RepairVg { .. }
+        | Step::Share { .. }
         | Step::Wipe { .. }
         | Step::ActivateLv { .. }
         | Step::RefreshLv { .. } => {}
@@ -235,7 +236,7 @@ fn fitting_message(random: &mut Random, mind: &Mind) -> Message {
 fn facts(random: &mut Random, mind: &Mind) -> Facts {
     match random.below(6) {
         0 => Facts::Disks(make::disks(random)),
-        1 => Facts::Vgs(make::vgs(random)),
+        1 => Facts::Vgs(make::vgs(random), Vec::new()),
         2 => {
             let file = ConfFile {
                 two_primaries: false,

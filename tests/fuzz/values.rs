@@ -177,7 +177,7 @@ fn granted(view: &View, wish: &Wish) -> Intent {
             };
             *now = now.with(changes);
         }
-        Wish::SetToken(None) | Wish::Snap(SnapWish::SetFrom(..) | SnapWish::Clone(..)) => {}
+        Wish::SetToken(None) | Wish::Use(..) | Wish::Snap(SnapWish::SetFrom(..) | SnapWish::Clone(..)) => {}
         other => panic!("no write asks for {other:?}"),
     }
     intent
@@ -200,6 +200,7 @@ fn reads_back(view: &View, path: &str, wish: &Wish) {
         Wish::Snap(SnapWish::SetFrom(..) | SnapWish::Clone(..))
             | Wish::WipeDisk(..)
             | Wish::AdoptGroup(..)
+            | Wish::Use(..)
             | Wish::SetToken(None)
             | Wish::Check(..)
     );

@@ -143,6 +143,7 @@ fn resource_of(step: &Step) -> Option<&str> {
         | Step::TakeBack { .. }
         | Step::Snap(_)
         | Step::RepairVg { .. }
+        | Step::Share { .. }
         | Step::Wipe { .. }
         | Step::ActivateLv { .. }
         | Step::RefreshLv { .. } => None,
@@ -494,6 +495,7 @@ fn rank(step: &Step) -> u8 {
         | Step::AdoptVg { .. }
         | Step::Snap(_)
         | Step::RepairVg { .. }
+        | Step::Share { .. }
         | Step::Wipe { .. } => 11,
     }
 }

@@ -188,6 +188,7 @@ impl Machine {
             | Step::TakeBack { .. }
             | Step::Snap(_)
             | Step::RepairVg { .. }
+            | Step::Share { .. }
             | Step::Wipe { .. }
             | Step::RefreshLv { .. } => {}
             Step::ActivateLv { lv } => self.lv(lv)?.active = true,

@@ -215,6 +215,7 @@ fn grant(view: &mut View, wish: Wish) {
         | Wish::SetDiskPool(..)
         | Wish::WipeDisk(..)
         | Wish::AdoptGroup(..)
+        | Wish::Use(..)
         | Wish::SetPoolClaim(..)
         | Wish::MakePool(_)
         | Wish::RemovePool(_)

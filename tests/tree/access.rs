@@ -86,7 +86,7 @@ fn row(wish: &Wish) -> &'static str {
         SetProperties(Owner::Member(_) | Owner::Cluster, _) => CLUSTER,
         Serve(_, Line(_) | Chap(_)) | SetProperties(Owner::Credentials, _) | SetOperators(..) => ROOT,
         SetDiskPool(..) | WipeDisk(..) | AdoptGroup(..) | SetPoolClaim(..) | SetPoolWipe(..) => ROOT,
-        MakePool(_) | RemovePool(_) | RenamePool(..) => ROOT,
+        MakePool(_) | RemovePool(_) | RenamePool(..) | Use(..) => ROOT,
         Snap(SetKind(..) | SetOvercommit(..) | SetPause(_)) => ROOT,
         RenameBox(..) | RemoveBox(_) | TakeOver(_) | Join(..) | Bring(..) => ROOT,
         SetAddress(..) | SetNextAddress(..) | SetAddresses(_) | SetSecondAddress(..) => ROOT,
@@ -114,6 +114,7 @@ fn each_kind_of_request_is_allowed_to_its_roles() {
         "nodes/box1/address fd00::1",
         "nodes/box1/disks/vdd/pool main wipe=1",
         "nodes/box1/disks/vdd/pool main adopt=vg",
+        "nodes/box1/use main=pve/data",
     ];
     wishes.extend(commands.map(|command| request(&view, command)));
     let (db, member) = (VolumeName::new("db").unwrap(), &view.intent.members["box1"]);

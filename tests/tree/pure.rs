@@ -192,6 +192,7 @@ fn changes_nothing(view: &View, wish: &Wish) -> bool {
         | Wish::Purge(_)
         | Wish::WipeDisk(..)
         | Wish::AdoptGroup(..)
+        | Wish::Use(..)
         | Wish::MakePool(_)
         | Wish::RemovePool(_)
         | Wish::MakeGroup(_)

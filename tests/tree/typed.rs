@@ -23,6 +23,11 @@ fn what_can_mean_one_thing_is_the_same_as_its_plain_form() {
         ("volumes/db/hold", "0", &["no", "OFF", "false"]),
         ("volumes/db/place", "box1 box2", &["box1\tbox2", "box1; box2", "box2,box1,"]),
         ("volumes/db/place", "auto", &["Auto", "any", "default"]),
+        (
+            "nodes/box1/use",
+            "main=pve/data old=none",
+            &["main=pve/data,old=None", "main = \"pve/data\"; old=none"],
+        ),
         ("nodes/box1/labels", "rack=r1 room=a", &["rack=r1,room=a", "rack = r1; room=\"a\""]),
         ("nodes/box1/duty", "away", &["Away"]),
         ("nodes/box1/address", "fd00::1", &["[fd00::1]"]),

@@ -32,10 +32,11 @@ pub fn provider(pool: Option<&Pool>) -> &'static str {
     }
 }
 
-fn props(pool: Option<&Pool>) -> Props {
-    let name =
+fn props(seen: &Inventory, member: &Member, pool: &str) -> Props {
+    let own =
         |it: &Pool| if it.kind == PoolKind::Thin { format!("{}/{THIN_LV}", it.vg) } else { it.vg.clone() };
-    pool.map(|pool| ("StorDriver/StorPoolName".to_owned(), name(pool))).into_iter().collect()
+    let name = member.uses.get(pool).cloned().or_else(|| seen.pools.get(pool).map(own));
+    name.map(|name| ("StorDriver/StorPoolName".to_owned(), name)).into_iter().collect()
 }
 
 fn show(seen: &Inventory, member: &Member, name: &str) -> Value {
@@ -44,7 +45,7 @@ fn show(seen: &Inventory, member: &Member, name: &str) -> Value {
         "storage_pool_name": name,
         "node_name": member.name,
         "provider_kind": provider(pool),
-        "props": props(pool),
+        "props": props(seen, member, name),
         "static_traits": {
             "Provisioning": pool.map(|pool| if pool.kind.is_thin() { "Thin" } else { "Fat" }),
             "SupportsSnapshots": pool.is_some().to_string(),
@@ -67,7 +68,7 @@ pub fn pools(call: &mut Call<'_>) -> Result<Response> {
         let real =
             member.space.keys().map(|name| name.as_str()).filter(|name| seen.pools.contains_key(*name));
         let names = [DISKLESS_POOL].into_iter().chain(real);
-        let names = names.filter(|name| is_pool(name) && call.query.admits(&props(seen.pools.get(*name))));
+        let names = names.filter(|name| is_pool(name) && call.query.admits(&props(&seen, member, name)));
         all.extend(names.map(|name| show(&seen, member, name)));
     }
     call.query.list(all)

@@ -37,7 +37,7 @@ const ROWS: [(&str, &str); 54] = [
     ("replace box3", "replace it with a new machine of that name, without disks"),
     ("join box3 box1", "join with a token from box1; add `again` to reuse the last token"),
     ("", "disks:"),
-    ("plug box1 sdc 4G", "add a blank disk; for a used one, add its content: ext4, vg=vg0"),
+    ("plug box1 sdc 4G", "add a blank disk; for a used one, add its content: ext4, vg=vg0, vg=pve/data"),
     ("pull box1 sdc", "unplug the disk"),
     ("replug box1 disk4 sdc", "plug a disk in again, by its serial (show disks)"),
     ("break-disk box1 sdc", "all I/O on the disk fails"),

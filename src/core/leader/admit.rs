@@ -5,6 +5,7 @@
 //! nothing.
 
 mod address;
+mod backing;
 pub(super) mod clone;
 mod copies;
 mod deploy;
@@ -100,6 +101,7 @@ fn changes(world: &World<'_>, me: &BoxName, by: &BoxName, request: &Request) -> 
         Wish::SetDiskPool(on, disk, Some(pool)) => disk::hand_over(world, on, disk, pool, None),
         Wish::WipeDisk(on, disk, pool, order) => disk::hand_over(world, on, disk, pool, Some(order)),
         Wish::AdoptGroup(on, disk, pool, group) => disk::adopt(world, on, disk, pool, group),
+        Wish::Use(on, changes) => backing::set(world, on, changes),
         Wish::MakePool(name) => {
             rename::check_pool_name(intent, name)?;
             check_is_no_word("pool", name.as_str()).map(|()| put(Record::Pool(Pool::new(name.clone()))))
@@ -163,7 +165,10 @@ fn changes(world: &World<'_>, me: &BoxName, by: &BoxName, request: &Request) -> 
         Wish::SetSecondAddress(name, address) => address::set_second_address(world, me, name, *address),
         Wish::SetKey(name, key) => member::set_key(intent, name, key.as_deref(), request),
         Wish::RemoveBox(name) => member::remove(world, me, name, request),
-        Wish::Join(newcomer, shown) => member::join(intent, newcomer, shown, request),
+        Wish::Join(newcomer, shown) => {
+            let txn = member::join(intent, newcomer, shown, request)?;
+            backing::check_newcomer(world, newcomer).map(|()| txn)
+        }
         Wish::Bring(newcomer, shown, records) => member::bring(intent, newcomer, shown, records, request),
         Wish::SetProperties(owner, changes) => properties::set(intent, owner, changes),
         Wish::All(wishes) => transaction::all(world, me, by, wishes, request),
@@ -286,6 +291,8 @@ fn remove_pool(world: &World<'_>, name: &PoolName) -> Result<Txn, Refusal> {
     let volume = volume.map(|v| format!("volume {0}: write another pool into volumes/{0}/pool", v.name));
     let disk = intent.disks.values().find(|d| d.pool.as_ref() == Some(name));
     let disk = disk.map(|d| format!("disk {0} of {1}: echo none > nodes/{1}/disks/{0}/pool", d.name, d.on));
+    let shares = intent.members.values().find(|m| m.uses.contains_key(name));
+    let shares = shares.map(|m| format!("storage of {0}: echo {name}=none > nodes/{0}/use", m.name));
     let moves = || {
         let lies = |a: &&Assignment| a.legs.values().any(|leg| leg.pool.as_ref() == Some(name));
         let a = intent.assignments.values().find(lies)?;
@@ -295,7 +302,7 @@ fn remove_pool(world: &World<'_>, name: &PoolName) -> Result<Txn, Refusal> {
     let snapshot = snapshots.find(|s| s.on.values().any(|pool| pool == name));
     let snapshot =
         snapshot.map(|s| format!("snapshot {0}: find it with ls -d volumes/*/snapshots/{0}", s.name));
-    match group.or(volume).or(disk).or_else(moves).or(snapshot) {
+    match group.or(volume).or(disk).or(shares).or_else(moves).or(snapshot) {
         Some(user) => refuse(Errno::Busy, format!("pool {name} is used by {user}")),
         None => Ok(vec![Change::Delete(Record::Pool(pool.clone()).key())]),
     }

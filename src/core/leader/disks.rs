@@ -42,6 +42,9 @@ pub fn pool_for(world: &World<'_>, on: &BoxName, name: &DiskName, disk: &Disk) -
     }
     let report = world.current(on);
     let fits = |pool: &PoolName| {
+        if let Some(backing) = world.backing(on, pool) {
+            return Err(format!("the pool lives in {backing} on this box"));
+        }
         report.and_then(|report| other_blocks(world, on, report, pool, disk)).map_or(Ok(()), Err)
     };
     if let Some(steer) = &disk.steer {

@@ -149,7 +149,11 @@ fn sees_disks(world: &World<'_>, name: &BoxName, _: &Want<'_>) -> Result<(), Str
 
 fn has_pool(world: &World<'_>, name: &BoxName, want: &Want<'_>) -> Result<(), String> {
     let vg = world.current(name).and_then(|report| report.vgs.known()?.get(want.pool));
-    vg.map(drop).ok_or_else(|| format!("{name} has no disk in pool {}", want.pool))
+    match (vg, world.intent.backing(name, want.pool)) {
+        (Some(vg), _) => world.why_closed(name, want.pool, vg).map_or(Ok(()), Err),
+        (None, Some(backing)) => Err(format!("{name}: pool {} waits for {backing}", want.pool)),
+        (None, None) => Err(format!("{name} has no disk in pool {}", want.pool)),
+    }
 }
 
 fn has_sector_size(world: &World<'_>, name: &BoxName, want: &Want<'_>) -> Result<(), String> {
@@ -157,7 +161,8 @@ fn has_sector_size(world: &World<'_>, name: &BoxName, want: &Want<'_>) -> Result
 }
 
 fn has_room(world: &World<'_>, name: &BoxName, want: &Want<'_>) -> Result<(), String> {
-    let room = world.room(name, want.pool).unwrap_or_default();
+    let for_store = world.current(name).and_then(|report| world.store_room(name, report, want.pool, want.id));
+    let room = for_store.or_else(|| world.room(name, want.pool)).unwrap_or_default();
     if room >= want.size {
         return Ok(());
     }

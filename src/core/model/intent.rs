@@ -26,7 +26,7 @@ use super::{
         options::Options,
     },
     service::Config,
-    storage::lv,
+    storage::{backing::Backing, lv},
     util::{hex, memo::Memo, shared::Shared},
     values::{
         names::{BoxName, GroupName, LabelName, PoolName, UnixGroup, VolumeId, VolumeName},
@@ -425,6 +425,11 @@ impl Intent {
     /// It is a pool of kind `thin`.
     pub fn is_thin(&self, pool: &PoolName) -> bool {
         self.pools.get(pool).is_some_and(|pool| pool.kind.is_thin())
+    }
+
+    /// The existing storage that a pool is to live in on a box.
+    pub fn backing(&self, on: &BoxName, pool: &PoolName) -> Option<&Backing> {
+        self.members.get(on)?.uses.get(pool)
     }
 
     /// The boxes that are to stay.

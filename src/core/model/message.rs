@@ -1,7 +1,7 @@
 //! What boxes say to each other: JSON, so that two versions understand each other's known parts. What several
 //! are told is shared until it is written.
 
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
 use serde::{Deserialize, Serialize};
 
@@ -10,7 +10,8 @@ use super::{
     intent::{Record, Stamp, Txn},
     refusal::Refusal,
     report::{Report, changes::ReportChanges},
-    values::names::BoxName,
+    storage::backing::Backing,
+    values::names::{BoxName, PoolName},
     wish::Request,
 };
 
@@ -84,6 +85,9 @@ pub struct JoinAsk {
     /// What it found on itself (`rebuild`), with `holdfast join --rebuild`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub found: Vec<Record>,
+    /// The existing storage that its pools live in.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub uses: BTreeMap<PoolName, Backing>,
 }
 
 /// What it is told.

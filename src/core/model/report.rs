@@ -20,7 +20,14 @@ use super::{
     drbd::{DrbdVersion, Peer, Resource, numbers::is_zero, res_file::ConfFile, vote::Grant},
     intent::{Member, PoolKind, Round},
     service::Unit,
-    storage::{disk::Disk, lvs::Lvs, thin::Thin, wipe::Unwiped},
+    storage::{
+        backing::{Candidate, Form, STORE_LV},
+        disk::Disk,
+        lv,
+        lvs::Lvs,
+        thin::Thin,
+        wipe::Unwiped,
+    },
     util::shared::Shared,
     values::{
         addresses::Addresses,
@@ -173,7 +180,7 @@ pub struct Vg {
     pub returned: BTreeSet<String>,
     /// Our LVs in it.
     pub lvs: Lvs,
-    /// Its thin pool, if it has one: then all our LVs and snapshots lie in that.
+    /// Its thin pool, if it has one: then all our LVs and snapshots lie in that, except the cluster store.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub thin: Option<Thin>,
     /// It is a zpool. That is a thin pool with all of the room, and is gone as a whole when a disk is.
@@ -188,10 +195,16 @@ pub struct Vg {
     /// The free space that may hold old data.
     #[serde(default, skip_serializing_if = "Unwiped::is_default")]
     pub unwiped: Unwiped,
+    /// The existing storage that it lives in. Of a thin pool or dataset, `size` is that alone and `free` is 0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub shared: Option<Candidate>,
+    /// Its thin pool leaves space for a copy of the cluster store.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_for_store: bool,
 }
 
 impl Vg {
-    /// What it is now. That of a thin pool without copies has no thin pool.
+    /// What it is now.
     pub fn kind(&self) -> PoolKind {
         match self.thin {
             _ if self.zpool => PoolKind::Zfs,
@@ -206,9 +219,60 @@ impl Vg {
         Size(self.free.bytes().saturating_add(unwritten))
     }
 
+    /// Sets [`Vg::shared`].
+    #[must_use]
+    pub fn within(mut self, shared: Option<Candidate>) -> Self {
+        self.shared = shared;
+        match self.thin.filter(|_| !self.manages_thin()) {
+            Some(thin) => Self { size: thin.data, free: Size(0), ..self },
+            None => self,
+        }
+    }
+
+    /// Whether it has a copy or snapshot of any volume. The cluster store is none.
+    pub fn has_volumes(&self) -> bool {
+        self.lvs.len() > self.lvs.of(&VolumeId::meta()).count() || !self.snapshots.is_empty()
+    }
+
+    /// The total size of the volumes in its thin pool, including other programs'.
+    pub fn promised(&self) -> Size {
+        let store = VolumeId::meta();
+        let sizes = self.lvs.iter().filter(|lv| lv.id != store).map(|lv| lv.size);
+        sizes.fold(self.thin.unwrap_or_default().others, Size::plus)
+    }
+
+    /// The space that a thick LV or a reserved zvol can get.
+    pub fn thick_free(&self) -> Size {
+        self.shared.as_ref().map_or(self.free, |shared| shared.thick_free)
+    }
+
+    /// Whether holdfast creates, grows and removes a thin pool in it.
+    pub fn manages_thin(&self) -> bool {
+        !self.zpool && self.shared.as_ref().is_none_or(|shared| shared.backing.form == Form::Group)
+    }
+
+    /// Whether it has such a thin pool, with nothing in it.
+    pub fn has_empty_thin(&self) -> bool {
+        self.manages_thin() && self.thin.is_some_and(|thin| !thin.has_others) && !self.has_volumes()
+    }
+
+    /// `VG/LV` for LVM's commands. `vg`: the pool's [`lv::vg_name`].
+    pub fn lvm_name(&self, vg: &str, name: &str) -> String {
+        match self.shared.as_ref().filter(|_| !self.zpool) {
+            Some(shared) => format!("{}/{}", shared.backing.group(), lv::shared_name(vg, name)),
+            None => format!("{vg}/{name}"),
+        }
+    }
+
+    /// The free extents that its thin pool may take.
+    pub fn free_for_thin(&self) -> Size {
+        let awaits_store = self.is_for_store && self.lvs.of(&VolumeId::meta()).next().is_none();
+        if awaits_store { self.free.minus(STORE_LV) } else { self.free }
+    }
+
     /// How much data its thin pool can come to hold.
     pub fn thin_room(&self) -> Size {
-        self.thin.unwrap_or_default().room(self.size, self.free)
+        self.thin.unwrap_or_default().room(self.size, self.free_for_thin())
     }
 
     /// How much can still be written into its thin pool.
@@ -220,7 +284,8 @@ impl Vg {
     pub fn thin_wanted(&self, more: Size) -> Thin {
         let sizes = self.lvs.iter().map(|lv| lv.size).chain(self.snapshots.values().map(|lv| lv.size));
         let promised = sizes.fold(more.bytes(), |sum, size| sum.saturating_add(size.bytes()));
-        self.thin.unwrap_or_default().fitted(self.size, self.free, self.extent, Size(promised))
+        let promised = Size(promised).max(Thin::DATA_LEAST);
+        self.thin.unwrap_or_default().fitted(self.size, self.free_for_thin(), self.extent, promised)
     }
 
     /// A copy's first LV counts for one on a missing disk where any of its LVs is: without that the copy is
@@ -304,6 +369,9 @@ pub struct Report {
     pub disks: Known<Shared<DiskName, Disk>>,
     /// Its volume groups of pools.
     pub vgs: Known<Shared<PoolName, Vg>>,
+    /// Its existing storage that a pool could live in.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub candidates: Vec<Candidate>,
     /// Its DRBD resources, also those of others.
     pub drbd: Known<Shared<String, Resource>>,
     /// The .res files that are there, by resource. The default: an older version, which does not tell.

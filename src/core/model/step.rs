@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::{
     drbd::{DiskState, Peer, Resource, Role, bitmaps::Peers},
     service::ServiceStep,
-    storage::wipe::WipeStep,
+    storage::{backing::Backing, wipe::WipeStep},
     values::{
         filesystem::Filesystem,
         names::{DiskIdent, PoolName, VolumeId},
@@ -134,6 +134,13 @@ pub enum Step {
         device: String,
         /// It has to be this disk still.
         ident: DiskIdent,
+    },
+    /// Create the pool's marker in existing storage, or remove the marker of an empty pool.
+    Share {
+        /// Which pool.
+        pool: PoolName,
+        /// Where it lives from now on. None: nowhere.
+        backing: Option<Backing>,
     },
     /// Have the pool's VG go on without the PVs that are missing; refused by LVM while an LV lies on one.
     RepairVg {
@@ -507,6 +514,7 @@ impl Step {
             | Step::ReleaseDisk { .. }
             | Step::AdoptVg { .. }
             | Step::Wipe { .. }
+            | Step::Share { .. }
             | Step::RepairVg { .. } => None,
             Step::WriteConf { .. } | Step::Adjust { .. } | Step::Seed { .. } | Step::Format { .. } => None,
             Step::Promote { .. } | Step::Demote { .. } | Step::Resize { .. } => None,
@@ -542,6 +550,10 @@ impl fmt::Display for Step {
                 write!(f, "make volume group {group} the storage of pool {pool}")
             }
             Step::Wipe { pool, act } => write!(f, "{act} in pool {pool}"),
+            Step::Share { pool, backing: Some(backing) } => write!(f, "set up pool {pool} in {backing}"),
+            Step::Share { pool, backing: None } => {
+                write!(f, "remove the empty pool {pool} from its shared storage")
+            }
             Step::RepairVg { pool } => write!(f, "remove the missing disks from pool {pool}"),
             Step::CreateLv { lv, size, from, .. } => {
                 write!(f, "create LV {}/{} of {}", lv.pool, lv.name, size.about())?;

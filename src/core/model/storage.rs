@@ -1,5 +1,6 @@
 //! Disks, volume groups, LVs and thin pools.
 
+pub mod backing;
 pub mod claim_policy;
 pub mod disk;
 pub mod extent;

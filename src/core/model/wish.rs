@@ -9,7 +9,10 @@ use super::{
     drbd::{bitmaps::Peers, options::Options},
     intent::{Checking, Duty, Group, Member, Place, PoolKind, Record, Volume},
     service,
-    storage::wipe::{self, Wipe},
+    storage::{
+        backing,
+        wipe::{self, Wipe},
+    },
     values::{
         addresses::Addresses,
         filesystem::Filesystem,
@@ -284,6 +287,8 @@ pub enum Wish {
     WipeDisk(BoxName, DiskName, PoolName, WipeOrder),
     /// `echo "POOL adopt=VG" > nodes/BOX/disks/DISK/pool`: the volume group that it is in becomes the pool's.
     AdoptGroup(BoxName, DiskName, PoolName, String),
+    /// `echo POOL=STORAGE > nodes/BOX/use`: the pools that change; `none` is None.
+    Use(BoxName, BTreeMap<PoolName, Option<String>>),
     /// `mkdir pools/POOL`
     MakePool(PoolName),
     /// `rmdir pools/POOL`
@@ -366,6 +371,9 @@ pub const PLATFORMS_SINCE_LEVEL: u32 = 6;
 impl Wish {
     /// The lowest [`Report::level`](super::report::Report::level) of a box that knows it.
     pub fn level(&self) -> u32 {
+        if matches!(self, Self::Use(..)) {
+            return backing::SINCE_LEVEL;
+        }
         if matches!(self, Self::SetPoolWipe(..)) {
             return wipe::SINCE_LEVEL;
         }

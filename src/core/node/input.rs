@@ -13,7 +13,7 @@ use crate::core::model::{
     report::{Known, Source, Vg, missed_writes::MissedWrites, mounts::Mounts, setup::Setup},
     service::Unit,
     step::{Job, Step, StepError},
-    storage::disk::Disk,
+    storage::{backing::Candidate, disk::Disk},
     values::names::{BoxName, DiskName, PoolName, VolumeId},
     wish::Request,
 };
@@ -24,8 +24,8 @@ use crate::core::model::{
 pub enum Facts {
     /// [`Source::Disks`]
     Disks(Known<BTreeMap<DiskName, Disk>>),
-    /// [`Source::Vgs`]
-    Vgs(Known<BTreeMap<PoolName, Vg>>),
+    /// [`Source::Vgs`]: the pools, and the existing storage that one could live in.
+    Vgs(Known<BTreeMap<PoolName, Vg>>, Vec<Candidate>),
     /// [`Source::Conf`]
     Conf(Known<BTreeMap<String, ConfFile>>),
     /// [`Source::Counters`], by minor; what cannot be looked at stays as it was.

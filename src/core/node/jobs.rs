@@ -187,8 +187,12 @@ impl Node {
         let is_hidden = |wish: &&DiskWish| {
             disks().any(|disk| disk.ident == wish.ident && disk.standing == Standing::hidden())
         };
-        let hidden = own().filter(is_hidden).filter_map(|wish| wish.pool.as_ref()).collect();
-        let pools = own().filter_map(|wish| wish.pool.as_ref());
+        // A device of a shared group may only be locked, and repairing that group is its owner's decision.
+        let shared = mine.vgs.known().into_iter().flatten().filter(|(_, vg)| vg.shared.is_some());
+        let hidden = own().filter(is_hidden).filter_map(|wish| wish.pool.as_ref());
+        let hidden = hidden.chain(shared.map(|(pool, _)| pool)).collect();
+        let used = self.intent.members.get(&self.me).into_iter().flat_map(|me| me.uses.keys());
+        let pools = own().filter_map(|wish| wish.pool.as_ref()).chain(used);
         if self.work.missing.look(&mine.vgs, pools, &hidden, heal_after_ms, self.now_ms) {
             self.work.planned.all_changed();
         }

@@ -18,7 +18,10 @@ use crate::core::model::{
     intent::{Checking, DiskWish},
     report::{Known, Source, Vg},
     step::{Step, lane},
-    storage::disk::{Disk, Standing},
+    storage::{
+        backing,
+        disk::{Disk, Standing},
+    },
     util::shared::Shared,
     values::names::{DiskIdent, DiskName, PoolName},
 };
@@ -37,7 +40,14 @@ impl Node {
                     disks.known().is_none_or(|disks| disks.values().all(|disk| disk.settled));
                 self.disks(disks.shared())
             }
-            Facts::Vgs(vgs) => self.vgs(vgs.shared()),
+            Facts::Vgs(vgs, mut candidates) => {
+                candidates.truncate(backing::REPORTED_MAX);
+                if self.mine().candidates != candidates {
+                    self.change_mine().candidates = candidates;
+                    self.work.planned.claims_changed();
+                }
+                self.vgs(vgs.shared())
+            }
             Facts::Conf(conf) => self.conf(conf.shared()),
             Facts::Counters(counters) => {
                 self.looks.counted = counters;
@@ -145,7 +155,7 @@ impl Node {
         let (mine, pool) = (self.mine(), leg.pool.as_ref()?);
         let lv = mine.lvs(pool, &a.id, leg.life).find(|lv| lv.device_nr == device_nr)?;
         // In a thin pool errors may come of a lack of room, and nothing tells on which disk a chunk lies.
-        let vg = mine.vgs.known()?.get(pool).filter(|vg| vg.thin.is_none())?;
+        let vg = mine.vgs.known()?.get(pool).filter(|vg| vg.thin.is_none() && vg.shared.is_none())?;
         let mut below = vg.lying.iter().filter(|(_, lvs)| lvs.contains(&lv.name));
         let (device, _) = below.next().filter(|_| below.next().is_none())?;
         mine.disks.known()?.values().find(|disk| &disk.device == device).map(|disk| disk.ident.clone())
@@ -202,6 +212,7 @@ impl Node {
             let is_full = |vg: &Vg| vg.thin.is_some_and(|thin| thin.full);
             if !is_whole(old)
                 || is_full(old) != is_full(new)
+                || old.kind() != new.kind()
                 || !is_whole(new)
                 || !self.world().avoided(&self.me, self.mine(), pool).is_empty()
             {

@@ -119,7 +119,7 @@ pub(super) fn detach_vanished(own: &Own<'_>) -> Option<Next> {
 /// the same: it can be read, and files can be removed from it. Roles change meanwhile as ever.
 pub(super) fn wait_for_room(own: &Own<'_>) -> Option<Next> {
     let Own { here, a, leg, .. } = *own;
-    let pool = leg.pool.as_ref().filter(|_| is_detached(own) && !is_stale(own))?;
+    let pool = leg.pool.as_ref().filter(|_| !a.is_meta() && is_detached(own) && !is_stale(own))?;
     let is_full = here.report.vgs.known()?.get(pool)?.thin?.full;
     let is_linked = own.resource.is_some_and(|r| r.peers.values().any(Peer::has_good_copy));
     let role = || role(own).filter(|next| here.current && matches!(next, Next::Do(_)));

@@ -245,6 +245,9 @@ fn cannot_make(
 ) -> Option<WaitsFor> {
     let vg = here.report.vgs.known()?.get(pool)?;
     let needed = total(lacking);
+    let free = || {
+        here.world.store_room(here.me, here.report, pool, &a.id).unwrap_or_else(|| here.world.free(pool, vg))
+    };
     let named = |(nr, _): &(u16, Size)| {
         let name = lv::lv_name_in(pool, &a.id, &a.resource, *nr);
         vg.lvs.iter().find(|other| other.name == name)
@@ -255,7 +258,7 @@ fn cannot_make(
         Some(WaitsFor::Leader)
     } else if vg.missing_pvs > 0 {
         Some(WaitsFor::Disk(pool.clone()))
-    } else if here.world.free(pool, vg) < needed && (a.from.is_none() || vg.thin.is_none()) {
+    } else if free() < needed && (a.from.is_none() || vg.thin.is_none()) {
         // One that goes back is promised twice until its old copy is gone.
         Some(WaitsFor::Room(pool.clone(), needed))
     } else if here.world.copy_awaits_wipe(here.me, here.report, pool, &a.id) {
@@ -310,7 +313,7 @@ pub(super) fn build_lvs(
     let awaited_wipe = || {
         here.world.copy_awaits_wipe(here.me, here.report, pool, &a.id).then(|| WaitsFor::Wipe(pool.clone()))
     };
-    let mut room = vg.unwiped.ready(&vg.pvs);
+    let mut room = if here.world.intent.is_thin(pool) { vg.pvs.clone() } else { vg.unwiped.ready(&vg.pvs) };
     // All on one disk, if they fit.
     let together = one_disk(&room, &avoided, total(&lacking));
     for (nr, wanted) in lvs_wanted(a, drbd) {
@@ -323,7 +326,8 @@ pub(super) fn build_lvs(
             let volume = a.resource.clone();
             let from = match here.world.intent.source_of(a) {
                 Some(snapshot) => LvFrom::Snapshot(snap_ref(snapshot, pool, nr)),
-                None if here.world.intent.is_thin(pool) => LvFrom::Thin,
+                // A full thin pool must not stop the cluster store.
+                None if here.world.intent.is_thin(pool) && !a.is_meta() => LvFrom::Thin,
                 None => LvFrom::Disks(pv),
             };
             steps.make.push(Step::CreateLv { lv: lv.clone(), volume, size: wanted, from });

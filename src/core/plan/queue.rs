@@ -200,9 +200,11 @@ fn touched(step: &Step) -> (&'static [Source], bool) {
         Step::ClaimDisk { .. } | Step::TakeBack { .. } | Step::ReleaseDisk { .. } | Step::AdoptVg { .. } => {
             (&[Source::Vgs, Source::Disks], false)
         }
-        Step::RepairVg { .. } | Step::Wipe { .. } | Step::EmptyDisk { .. } | Step::Tail { .. } => {
-            (&[Source::Vgs], false)
-        }
+        Step::RepairVg { .. }
+        | Step::Share { .. }
+        | Step::Wipe { .. }
+        | Step::EmptyDisk { .. }
+        | Step::Tail { .. } => (&[Source::Vgs], false),
         Step::ActivateLv { .. } | Step::RefreshLv { .. } | Step::RelabelLv { .. } => (&[Source::Vgs], false),
         // No look is waited for while I/O is held.
         Step::Snap(SnapStep::Prepare { .. } | SnapStep::Hold { .. } | SnapStep::Take { .. }) => (&[], false),

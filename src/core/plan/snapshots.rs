@@ -1,5 +1,5 @@
 //! This box's part in snapshots: it holds I/O and takes them in step with the others, makes them readable,
-//! and removes them. And its thin pools grow and go.
+//! and removes them.
 
 use std::collections::BTreeMap;
 
@@ -10,17 +10,11 @@ use super::{
 use crate::core::{
     model::{
         intent::{Round, Snapshot, SnapshotState},
-        report::{
-            Vg,
-            hold::{Held, Hold, PAUSE_S},
-        },
+        report::hold::{Held, Hold, PAUSE_S},
         step::{Job, SnapStep, Step, Take},
         storage::lv::snapshot_room,
         util::hex,
-        values::{
-            names::{BoxName, PoolName},
-            size::Size,
-        },
+        values::names::BoxName,
     },
     mutant,
     world::{
@@ -160,14 +154,4 @@ fn is_cleared(here: &Here<'_>, snapshot: &Snapshot) -> bool {
         Some(vg) => !snapshot.lv_names().any(|name| vg.snapshots.contains_key(&name)),
         None => here.world.pool_is_gone(here.me, here.report, pool),
     }
-}
-
-/// What a group's thin pool needs. An empty one goes, since it would keep its disks from being taken out.
-pub(super) fn thin_pool(pool: &PoolName, vg: &Vg) -> Option<Step> {
-    let thin = vg.thin.filter(|_| !vg.zpool)?;
-    if vg.lvs.is_empty() && vg.snapshots.is_empty() && !thin.has_others {
-        return Some(Step::Snap(SnapStep::RemoveThin(pool.clone())));
-    }
-    (vg.missing_pvs == 0 && vg.thin_wanted(Size(0)) != thin)
-        .then(|| Step::Snap(SnapStep::FitThin(pool.clone())))
 }

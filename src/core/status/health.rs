@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use super::{
     advised::advised,
+    backings,
     cause::Cause,
     copies::{EARLY, meta, replication, sleeping},
     disks::handed_over,
@@ -67,6 +68,7 @@ pub fn problems_with(view: &View, volumes: &[&Volume]) -> Vec<Problem> {
     all.extend(store::problem(&view.intent));
     all.extend(snapshots::problems(view));
     all.extend(handed_over(view));
+    all.extend(backings::problems(view));
     all.extend(Code::MixedDrbd.each(CLUSTER, mixed_drbd(view)));
     all.extend(orphan_lvs::lvs(view));
     all.extend(meta(view));
@@ -372,8 +374,8 @@ fn box_problems(view: &View, name: &BoxName, report: &Report, lines: &mut Vec<Pr
                     .at(&path, format!("{name}: its volume groups cannot be read: {}", one_line(why))),
             );
         }
-        Known::Known(vgs) => {
-            lines.extend(vgs.iter().filter(|(_, vg)| vg.missing_pvs > 0).map(|(pool, vg)| {
+        Known::Known(vgs) => lines.extend(
+            vgs.iter().filter(|(_, vg)| vg.missing_pvs > 0 && vg.shared.is_none()).map(|(pool, vg)| {
                 let is_there = view
                     .world()
                     .awaited_disk(name, report, pool)
@@ -390,8 +392,8 @@ fn box_problems(view: &View, name: &BoxName, report: &Report, lines: &mut Vec<Pr
                     vg.missing_pvs
                 );
                 Code::PoolIncomplete.at(format!("{path}/pools/{pool}"), text)
-            }))
-        }
+            }),
+        ),
     }
     lines.extend(Code::FstabBroken.each(&path, mounts::never_mounted(view, name, report)));
 }

@@ -32,7 +32,7 @@ pub fn lvs(view: &View) -> Vec<Problem> {
                     .map(|it| format!("drbdsetup down {it}; "));
                 let first: String =
                     down.into_iter().chain(file.map(|it| format!("rm /etc/drbd.d/{it}.res; "))).collect();
-                let path = format!("{}/{}", view.intent.vg_name(pool), lv.name);
+                let path = vg.lvm_name(&view.intent.vg_name(pool), &lv.name);
                 let remove = match vg.zpool {
                     true => format!("find it with `{ZFS_LIST}` and zfs destroy it"),
                     false => format!("lvremove {path}"),

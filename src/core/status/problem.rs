@@ -113,6 +113,8 @@ codes! {
         "A disk reports errors.";
     DiskUnusable = "disk-unusable", Warning, "cat {path}/reason",
         "A pool's disk is missing, has failed or cannot be claimed.";
+    StorageUnusable = "storage-unusable", Warning, "cat {path}/use {path}/storage",
+        "The existing storage that a pool lives in is absent, incomplete or unsuitable.";
     PoolIncomplete = "pool-incomplete", Warning, "grep . nodes/{name}/disks/*/state",
         "A pool is missing a disk.";
     PoolFull = "pool-full", Critical, "grep . volumes/*/snapshots/*/size",

@@ -189,15 +189,23 @@ fn orphans(view: &View) -> Vec<Problem> {
             let here = view.intent.snapshots.values().filter(|snapshot| snapshot.on.contains_key(on));
             let known: BTreeSet<String> = here.flat_map(Snapshot::lv_names).collect();
             let group = view.intent.vg_name(pool);
-            lines.extend(vg.snapshots.keys().filter(|name| !known.contains(*name) && fallback::round_in(name).is_none()).map(|name| {
-                let (look, remove) = match vg.zpool {
-                    true => (ZFS_LIST, "zfs destroy it".to_owned()),
-                    false => ("lvs -o +lv_tags", format!("lvremove {group}/{name}")),
-                };
-                let text = format!("{on}: LV {group}/{name} is not a snapshot of this cluster; inspect it there with \
-                     `{look}`, and if it is not needed: {remove}");
-                Code::OrphanLv.at(format!("nodes/{on}/pools/{pool}"), text)
-            }));
+            lines.extend(
+                vg.snapshots
+                    .keys()
+                    .filter(|name| !known.contains(*name) && fallback::round_in(name).is_none())
+                    .map(|name| {
+                        let path = vg.lvm_name(&group, name);
+                        let (look, remove) = match vg.zpool {
+                            true => (ZFS_LIST, "zfs destroy it".to_owned()),
+                            false => ("lvs -o +lv_tags", format!("lvremove {path}")),
+                        };
+                        let text = format!(
+                            "{on}: LV {path} is not a snapshot of this cluster; inspect it there with \
+                     `{look}`, and if it is not needed: {remove}"
+                        );
+                        Code::OrphanLv.at(format!("nodes/{on}/pools/{pool}"), text)
+                    }),
+            );
         }
     }
     lines

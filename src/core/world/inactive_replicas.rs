@@ -29,12 +29,12 @@ impl Replica<'_> {
         if let Known::Unknown(_) = report.vgs {
             return Some(format!("the state of {on} cannot be read: see health"));
         }
-        let (lv, _) = self.lv().filter(|(lv, _)| !lv.fresh && self.has_disk())?;
+        let (lv, vg) = self.lv().filter(|(lv, _)| !lv.fresh && self.has_disk())?;
         if report.drbd_version.is_none() {
             return Some(format!("the DRBD module is not loaded on {on}: run `modprobe drbd` there"));
         }
         if !lv.active {
-            let path = format!("{}/{}", self.world.intent.vg_name(self.leg.pool.as_ref()?), lv.name);
+            let path = vg.lvm_name(&self.world.intent.vg_name(self.leg.pool.as_ref()?), &lv.name);
             return Some(format!("its LV on {on} is not active: `lvchange -ay {path}` there"));
         }
         // One that the kernel let go of lies on a disk that gives errors: it is as good as lost.

@@ -40,7 +40,7 @@ impl World<'_> {
         self.intent
             .pools
             .get(pool)
-            .filter(|it| a.born && it.kind.is_thin() && it.overcommit_percent.is_none())?;
+            .filter(|it| a.born && !a.is_meta() && it.kind.is_thin() && it.overcommit_percent.is_none())?;
         let vg = self.current(on)?.vgs.known()?.get(pool)?;
         let free = vg.unwritten().plus(Size(self.kept(vg))).min(vg.thin_room());
         let size = a.devices().map(|(_, size)| size).fold(Size(0), Size::plus);
@@ -62,9 +62,10 @@ impl World<'_> {
         };
         let deleted = self.intent.removals.values().filter(is_prompt).flat_map(|it| vg.lvs.of(&it.id));
         let deleted = deleted.map(|lv| lv.size).fold(Size(0), Size::plus);
-        let sizes = vg.lvs.iter().map(|lv| lv.size).chain(vg.snapshots.values().map(|lv| lv.size));
-        let can_fill =
-            vg.zpool || thin.has_others || sizes.fold(Size(0), Size::plus).minus(deleted) > vg.thin_room();
+        let sizes = vg.snapshots.values().map(|lv| lv.size);
+        let can_fill = vg.zpool
+            || thin.has_others
+            || sizes.fold(vg.promised(), Size::plus).minus(deleted) > vg.thin_room();
         can_fill && thin.used.minus(deleted).bytes() >= vg.thin_room().bytes() / 100 * PURGE_PERCENT
             || meta_percent >= PURGE_PERCENT && deleted == Size(0)
     }

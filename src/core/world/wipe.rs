@@ -3,7 +3,7 @@
 use super::World;
 use crate::core::model::{
     intent::Snapshot,
-    report::Report,
+    report::{Report, Vg},
     storage::lv::snapshot_room,
     values::{
         names::{BoxName, PoolName, VolumeId},
@@ -25,6 +25,10 @@ impl<'a> World<'a> {
         needed: impl FnOnce() -> Size,
     ) -> bool {
         let vg = report.vgs.known().and_then(|vgs| vgs.get(pool));
+        // The pool has just become thick, and its thin pool is about to be freed.
+        if !self.intent.is_thin(pool) && vg.is_some_and(Vg::has_empty_thin) {
+            return true;
+        }
         let Some(vg) = vg.filter(|vg| vg.unwiped.is_pending()) else { return false };
         if self.intent.is_thin(pool) {
             // A thin pool zeroes each chunk on first use, so it can grow onto dirty devices.

@@ -8,7 +8,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use super::{report, thin::is_snapshot, thin_tools};
+use super::{report, site::Site, thin::is_snapshot, thin_tools};
 use crate::{
     core::model::{report::Vg, values::size::Size},
     edge::run::Programs,
@@ -35,7 +35,9 @@ impl Costs {
     pub(super) fn tell(&self, programs: &Arc<Programs>, vg: &report::Vg, facts: &mut Vg) {
         let snapshots = vg.lvs.iter().filter(|lv| is_snapshot(lv) && lv.active && !lv.partial);
         let ids: Vec<_> = snapshots.filter_map(|lv| Some((lv.name.clone(), lv.thin_id?))).collect();
-        if ids.is_empty() {
+        let site = Site::of(vg);
+        // A pool has one metadata snapshot, and its owner may need it.
+        if ids.is_empty() || site.foreign_thin().is_some() {
             return;
         }
         let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
@@ -50,7 +52,7 @@ impl Costs {
         let (all, programs, vg) = (Arc::clone(&self.0), Arc::clone(programs), vg.name.clone());
         let read = move || {
             let begun = Instant::now();
-            let by_id = thin_tools::exclusive(&programs, &vg);
+            let by_id = thin_tools::exclusive(&programs, &site);
             let mut all = all.lock().unwrap_or_else(PoisonError::into_inner);
             let found = all.entry(vg).or_default();
             found.reads = false;

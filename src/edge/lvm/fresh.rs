@@ -13,7 +13,10 @@ use crate::{
     core::model::{
         step::{LvRef, StepClass, StepError},
         storage::lv,
-        values::{names::PoolName, size::Size},
+        values::{
+            names::{PoolName, VolumeId},
+            size::Size,
+        },
     },
     edge::{
         disks::zero,
@@ -44,18 +47,6 @@ impl Fresh {
         Arc::clone(batches.entry(pool.clone()).or_default())
     }
 
-    /// Runs the lvcreate of a copy. `blank`: its kind, unless it is made of a snapshot.
-    pub fn create(&self, lvcreate: Call<'_>, lv: &LvRef, blank: Option<Kind>) -> Result<(), StepError> {
-        let note = format!("{NEW_LVS}/{}:{}", lv::vg_name(&lv.pool), lv.name);
-        // An LV that has this name already may be somebody else's. Without the note it only takes longer.
-        if !Path::new(&lv::lv_path(&lv.pool, &lv.name)).exists() {
-            drop(fs::create_dir_all(NEW_LVS).and_then(|()| fs::write(&note, "")));
-        }
-        let result = lvcreate.run();
-        drop(fs::remove_file(note));
-        result.map(|()| self.made().extend(blank.map(|kind| (lv.clone(), (Instant::now(), kind)))))
-    }
-
     /// lvcreate's word about an LV of this name no longer counts.
     pub fn forget(&self, lv: &LvRef) {
         self.made().retain(|made, (at, _)| made.name != lv.name && at.elapsed() < JUST_NOW);
@@ -67,6 +58,26 @@ impl Fresh {
 }
 
 impl Lvm {
+    /// Runs the lvcreate of a copy, adding its name. `blank`: its kind, unless it is made of a snapshot.
+    pub(super) fn run_create(
+        &self,
+        lvcreate: Call<'_>,
+        lv: &LvRef,
+        blank: Option<Kind>,
+    ) -> Result<(), StepError> {
+        let site = self.site(&lv::vg_name(&lv.pool));
+        let note = format!("{NEW_LVS}/{}:{}", site.group(), site.name(&lv.name));
+        // An LV that has this name already may be somebody else's. Without the note it only takes longer.
+        if !Path::new(&lv::lv_path(&lv.pool, &lv.name)).exists() {
+            drop(fs::create_dir_all(NEW_LVS).and_then(|()| fs::write(&note, "")));
+        }
+        let result = lvcreate.arg("-n").name(&site.vg, &lv.name).run();
+        drop(fs::remove_file(note));
+        result?;
+        self.fresh.made().extend(blank.map(|kind| (lv.clone(), (Instant::now(), kind))));
+        self.link(&lv.pool, &lv.name)
+    }
+
     /// Makes the LV, or activates it if it is there with these very tags.
     pub fn create(&self, lv: &LvRef, volume: &str, size: Size, pv: Option<&str>) -> Result<(), StepError> {
         let vg = lv::vg_name(&lv.pool);
@@ -78,12 +89,19 @@ impl Lvm {
         }
         // Neither zeroing nor wiping by lvcreate: create_md overwrites both ends, and more where that is
         // cheap.
-        let mut cmd = self.lvm("lvcreate").args(["-y", "-Wn", "-Zn", "-n", &lv.name, "-L", &size_arg(size)]);
+        let mut cmd = self.lvm("lvcreate").args(["-y", "-Wn", "-Zn", "-L", &size_arg(size)]);
         for tag in &tags::of_new(lv, volume) {
             cmd = cmd.args(["--addtag", tag]);
         }
-        let pvs = self.allocatable(&vg, pv)?;
-        match self.fresh.create(cmd.arg(&vg).args(pvs.iter().map(String::as_str)), lv, Some(Kind::Thick)) {
+        // A shared group keeps its owner's allocation policy.
+        let pv = pv.filter(|_| self.site(&vg).backing.is_none());
+        // No user can read the cluster store, and the space beside a thin pool is never wiped.
+        let pvs = if lv.id == VolumeId::meta() {
+            Vec::from_iter(pv.map(str::to_owned))
+        } else {
+            self.allocatable(&vg, pv)?
+        };
+        match self.run_create(cmd.group(&vg).args(pvs.iter().map(String::as_str)), lv, Some(Kind::Thick)) {
             Err(error) if error.text.contains("already exists") => self.reuse(lv),
             result => result,
         }
@@ -140,7 +158,7 @@ impl Lvm {
         let change = |others: &BTreeMap<LvRef, bool>| {
             let cmd = self.lvm("lvchange").args(["--deltag", FRESH]);
             let cmd = if zeroed { cmd.args(["--addtag", ZEROED]) } else { cmd };
-            others.keys().chain([lv]).fold(cmd, |cmd, lv| cmd.arg(&full_name(lv))).run()
+            others.keys().chain([lv]).fold(cmd, Call::copy).run()
         };
         match change(&others) {
             // It may be another's fault; each of them tries by itself.

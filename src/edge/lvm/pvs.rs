@@ -4,6 +4,7 @@ use std::{fs, path::Path, sync::PoisonError, thread};
 
 use super::{
     DEADLINE, Lvm, METADATA_AREA, TOGETHER, ambiguous, foreign, pool_of,
+    report::Vg,
     wipe::{CLEAN, DIRTY},
 };
 use crate::{
@@ -20,7 +21,21 @@ use crate::{
     },
 };
 
+fn shared(vg: &str) -> StepError {
+    refused(format!(
+        "{vg} lives in a shared volume group, whose devices holdfast does not manage: left unchanged"
+    ))
+}
+
 impl Lvm {
+    fn on_own_group<T>(
+        &self,
+        pool: &PoolName,
+        act: impl FnOnce(&Vg) -> Result<T, StepError>,
+    ) -> Result<T, StepError> {
+        self.on_group(pool, |vg| if vg.shared.is_some() { Err(shared(&vg.name)) } else { act(vg) })
+    }
+
     /// Makes `device` a PV of the pool's group, which is made if there is none. Without `-y`: LVM itself asks
     /// about signatures that it finds, and nobody says yes. `check` is asked last of all: the turn and the
     /// report may take minutes, in which another disk may have come by that name. Who has the turn takes the
@@ -78,6 +93,7 @@ impl Lvm {
                 take(&how, &[(device, ident)])
             }
             Some(found) if pool_of(found).is_none() => Err(foreign(&vg)),
+            Some(found) if found.shared.is_some() => Err(shared(&vg)),
             Some(found) if found.pvs.iter().any(|pv| pv.device == device) => Ok(()),
             Some(_) => {
                 let mut others = claims().clone();
@@ -117,6 +133,10 @@ impl Lvm {
     fn clear_away(&self, vg: &str) -> Result<(), StepError> {
         let Ok(left) = fs::read_dir(Path::new("/dev").join(vg)) else { return Ok(()) };
         for link in left.flatten() {
+            // udev's links are relative. Ours led to shared storage.
+            if fs::read_link(link.path()).is_ok_and(|target| target.is_absolute()) {
+                drop(fs::remove_file(link.path()));
+            }
             let Ok(device) = fs::canonicalize(link.path()) else { continue };
             let sys = Path::new("/sys/block").join(device.file_name().unwrap_or_default());
             let name =
@@ -124,6 +144,7 @@ impl Lvm {
             let cmd = self.programs.cmd(Tool::Dmsetup, DEADLINE).args(["remove", "--retry", name.trim_end()]);
             run(&cmd).map_err(|error| step_error(&error))?;
         }
+        drop(fs::remove_dir(Path::new("/dev").join(vg)));
         Ok(())
     }
 
@@ -169,7 +190,7 @@ impl Lvm {
     /// Has the pool's group go on without the disks that are missing. LVM refuses while an LV lies on one,
     /// and is not forced.
     pub fn repair(&self, pool: &PoolName) -> Result<(), StepError> {
-        self.on_group(pool, |vg| {
+        self.on_own_group(pool, |vg| {
             if vg.missing_pvs == 0 {
                 return Ok(());
             }
@@ -186,7 +207,7 @@ impl Lvm {
         device: &str,
         wipe: impl FnOnce() -> Result<(), StepError>,
     ) -> Result<(), StepError> {
-        self.on_group(pool, |vg| {
+        self.on_own_group(pool, |vg| {
             if vg.pvs.iter().any(|pv| pv.device == device) {
                 return Ok(());
             }
@@ -211,7 +232,7 @@ impl Lvm {
         device: &str,
         check: impl FnOnce() -> Result<(), StepError>,
     ) -> Result<(), StepError> {
-        self.on_group(pool, |vg| {
+        self.on_own_group(pool, |vg| {
             let is_moving = self.is_moving(&vg.name, device)?;
             let mut begun = self.moves.lock().unwrap_or_else(PoisonError::into_inner);
             // One that a daemon before this one began, or that a loss of power cut off, has nobody who ends
@@ -228,7 +249,7 @@ impl Lvm {
 
     /// Whether a pvmove from this device is unfinished.
     pub(super) fn is_moving(&self, vg: &str, device: &str) -> Result<bool, StepError> {
-        let moves = self.lvm("lvs").args(["-a", "--noheadings", "-o", "move_pv", vg]).ask()?;
+        let moves = self.lvm("lvs").args(["-a", "--noheadings", "-o", "move_pv"]).group(vg).ask()?;
         Ok(moves.stdout.split_whitespace().any(|from| from == device))
     }
 
@@ -240,7 +261,7 @@ impl Lvm {
         device: &str,
         check: impl FnOnce() -> Result<(), StepError>,
     ) -> Result<bool, StepError> {
-        self.on_group(pool, |vg| {
+        self.on_own_group(pool, |vg| {
             check()?;
             if vg.pvs.iter().any(|pv| pv.device == device && pv.used_bytes > 0) {
                 return Err(refused(format!(

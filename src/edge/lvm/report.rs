@@ -8,7 +8,7 @@
 use serde::Deserialize;
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::edge::tags;
+use crate::{core::model::storage::backing::Candidate, edge::tags};
 
 /// What `lvm fullreport` is asked, so that its standard output is what `VgReport::parse` reads. Its report of
 /// disks' segments is not wanted.
@@ -21,7 +21,8 @@ pub const ARGS: [&str; 23] = [
     "--configreport",
     "vg",
     "-o",
-    "vg_name,vg_tags,vg_size,vg_free,vg_extent_size,vg_missing_pv_count,vg_mda_size,vg_mda_free",
+    "vg_name,vg_tags,vg_size,vg_free,vg_extent_size,vg_missing_pv_count,vg_mda_size,vg_mda_free,\
+     vg_uuid,vg_attr,vg_systemid",
     "--configreport",
     "pv",
     "-o",
@@ -30,11 +31,11 @@ pub const ARGS: [&str; 23] = [
     "lv",
     "-o",
     "lv_name,lv_size,lv_tags,lv_active,lv_device_open,lv_health_status,lv_attr,pool_lv,origin,origin_size,data_percent,\
-     metadata_percent,lv_metadata_size,lv_when_full",
+     metadata_percent,lv_metadata_size,lv_when_full,lv_uuid",
     "--configreport",
     "seg",
     "-o",
-    "lv_name,devices,thin_id,seg_size",
+    "lv_name,devices,thin_id,seg_size,discards",
     "--configreport",
     "pvseg",
 ];
@@ -51,10 +52,18 @@ pub struct VgReport {
 }
 
 /// A volume group.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Vg {
     /// Its name.
     pub name: String,
+    /// LVM's identifier.
+    pub uuid: String,
+    /// The attribute letters of vgs(8).
+    pub attr: String,
+    /// The host that owns it, as in lvmsystemid(7). Empty: none.
+    pub system_id: String,
+    /// It is not a group of LVM's, but a pool's part of this storage.
+    pub shared: Option<Candidate>,
     /// Its tags.
     pub tags: BTreeSet<String>,
     /// All extents together.
@@ -145,6 +154,12 @@ pub struct Lv {
     pub meta_bytes: u64,
     /// A write that finds no room in it fails, and does not wait.
     pub errors_when_full: bool,
+    /// LVM's identifier.
+    pub uuid: String,
+    /// Of a thin pool: it zeroes a chunk before its first use.
+    pub zeroes: bool,
+    /// Of a thin pool: a discard frees nothing.
+    pub ignores_discards: bool,
 }
 
 impl VgReport {
@@ -218,6 +233,12 @@ struct VgRow {
     vg_missing_pv_count: String,
     vg_mda_size: Option<String>,
     vg_mda_free: Option<String>,
+    #[serde(default)]
+    vg_uuid: String,
+    #[serde(default)]
+    vg_attr: String,
+    #[serde(default)]
+    vg_systemid: String,
 }
 
 #[derive(Deserialize)]
@@ -240,6 +261,8 @@ struct SegRow {
     thin_id: String,
     #[serde(default)]
     seg_size: String,
+    #[serde(default)]
+    discards: String,
 }
 
 #[derive(Deserialize)]
@@ -267,6 +290,7 @@ struct ThinRow {
     metadata_percent: String,
     lv_metadata_size: String,
     lv_when_full: String,
+    lv_uuid: String,
 }
 
 impl Section {
@@ -289,6 +313,10 @@ fn group(vg: &VgRow, pvs: &[PvRow], lvs: &[LvRow], segs: &[SegRow]) -> Result<Vg
     segs.iter().for_each(|seg| by_lv.entry(&seg.lv_name).or_default().push(seg));
     let mut group = Vg {
         name: vg.vg_name.clone(),
+        uuid: vg.vg_uuid.clone(),
+        attr: vg.vg_attr.clone(),
+        system_id: vg.vg_systemid.clone(),
+        shared: None,
         tags: tags::parse(&vg.vg_tags),
         size_bytes: number("vg_size", &vg.vg_size)?,
         free_bytes: number("vg_free", &vg.vg_free)?,
@@ -378,6 +406,9 @@ impl LvRow {
             meta_hundredths: hundredths(&thin.metadata_percent),
             meta_bytes: thin.lv_metadata_size.parse().unwrap_or(0),
             errors_when_full: thin.lv_when_full == "error",
+            uuid: thin.lv_uuid.clone(),
+            zeroes: thin.lv_attr.chars().nth(7) == Some('z'),
+            ignores_discards: segs.iter().any(|seg| seg.discards == "ignore"),
         })
     }
 }

@@ -34,15 +34,19 @@ const NO_DRBD_BY_ANY_NAME: &str =
 const EVERYTHING: &str = r#""a|.*|""#;
 
 /// After the filter. Logical volumes are not scanned, for the same reason as DRBD's devices. Disks have the
-/// kernel's names, also where a filter accepts them by another. LVM's own backup of a group's metadata in
-/// /etc is not written at each change, which costs an fsync; vgcfgbackup makes it when it is wanted. The rest
+/// kernel's names, also where a filter accepts them by another. The rest
 /// is LVM's default: the form of a report, and warnings on standard error.
 const REST: &str = concat!(
-    r#"scan_lvs=0 preferred_names=["^/dev/[^/]*$"] } backup { backup=0 archive=0 } "#,
+    r#"scan_lvs=0 preferred_names=["^/dev/[^/]*$"] } "#,
     r#"log { report_command_log=0 command_names=0 indent=0 prefix="  " silent=0 } "#,
     r#"report { output_format="basic" compact_output=0 compact_output_cols="" binary_values_as_numeric=0 list_item_separator="," "#,
     r#"aligned=1 buffered=1 columns_as_rows=0 headings=1 prefixes=0 quoted=1 separator=" " }"#,
 );
+
+/// LVM's backup of a group's metadata in /etc costs an fsync at each change; vgcfgbackup writes it on demand.
+const NO_BACKUP: &str = "backup { backup=0 archive=0 }";
+/// A shared group's backup stays current. An archive file for each snapshot would fill /etc.
+const NO_ARCHIVE: &str = "backup { archive=0 }";
 
 /// LVM's words for a device that a filter keeps from it (2.03.16 to 2.03.39).
 const REJECTED: &str = "device is rejected by filter config";
@@ -109,9 +113,10 @@ impl Settings {
     }
 
     /// Runs a command of LVM. An error also where LVM cannot read its own settings: it would do nothing else,
-    /// either.
-    pub fn run(&self, cmd: Cmd) -> Result<Output, StepError> {
-        run(&cmd.unsaid(["--config", &self.now()?.config])).map_err(|error| step_error(&error))
+    /// either. `is_shared`: it works on a group that is not ours.
+    pub fn run(&self, cmd: Cmd, is_shared: bool) -> Result<Output, StepError> {
+        let config = format!("{} {}", self.now()?.config, if is_shared { NO_ARCHIVE } else { NO_BACKUP });
+        run(&cmd.unsaid(["--config", &config])).map_err(|error| step_error(&error))
     }
 
     fn now(&self) -> Result<Arc<Told>, StepError> {
@@ -148,7 +153,7 @@ impl Settings {
             .programs
             .cmd(Tool::Lvm, DEADLINE)
             .args(["pvs", device])
-            .unsaid(["--config", &told.config]))
+            .unsaid(["--config", &format!("{} {NO_BACKUP}", told.config)]))
         {
             Ok(_) => false,
             Err(RunError::Failed { stderr, .. }) => stderr.contains(REJECTED),

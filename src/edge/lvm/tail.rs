@@ -7,7 +7,7 @@ use std::{
 };
 
 use super::{
-    Lvm, full_name,
+    Lvm,
     report::{self, Kind},
 };
 use crate::{
@@ -37,7 +37,7 @@ impl Lvm {
         let _turn = lock.lock().unwrap_or_else(PoisonError::into_inner);
         let stale = found.tags.iter().filter(|tag| tag.starts_with(tags::TAIL));
         let cmd = stale.fold(self.lvm("lvchange"), |cmd, tag| cmd.args(["--deltag", tag]));
-        cmd.args(["--addtag", &tags::of_tail(new), &full_name(lv)]).run()
+        cmd.args(["--addtag", &tags::of_tail(new)]).copy(lv).run()
     }
 }
 

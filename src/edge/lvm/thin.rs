@@ -12,8 +12,9 @@ use std::{
 };
 
 use super::{
-    Lvm, find_in, foreign, full_name, lv_facts,
+    Lvm, find_in, foreign, lv_facts,
     report::{self, Kind},
+    site::Site,
     size_arg, thin_tools, vg_facts,
 };
 use crate::{
@@ -43,11 +44,16 @@ fn pool_in(vg: &report::Vg) -> Option<&report::Lv> {
     vg.lvs.iter().find(|lv| lv.name == THIN_LV && lv.kind == Kind::ThinPool && lv.tags.contains(OURS))
 }
 
+/// The same, unless it belongs to another program.
+fn own_pool_in(vg: &report::Vg) -> Option<&report::Lv> {
+    pool_in(vg).filter(|_| Site::of(vg).foreign_thin().is_none())
+}
+
 pub(super) fn is_snapshot(lv: &report::Lv) -> bool {
     tags::value(&lv.tags, ROUND).is_some()
 }
 
-fn part(bytes: u64, hundredths: u16) -> Size {
+pub(super) fn part(bytes: u64, hundredths: u16) -> Size {
     Size(u64::try_from(u128::from(bytes) * u128::from(hundredths) / 10_000).unwrap_or(bytes))
 }
 
@@ -55,6 +61,7 @@ fn part(bytes: u64, hundredths: u16) -> Size {
 pub(super) fn pool_facts(vg: &report::Vg) -> Option<Thin> {
     let pool = pool_in(vg)?;
     let is_others = |lv: &report::Lv| lv.pool == THIN_LV && lv_facts(lv).is_none() && !is_snapshot(lv);
+    let others = vg.lvs.iter().filter(|lv| vg.shared.is_some() && is_others(lv) && !lv.read_only);
     Some(Thin {
         data: Size(pool.size_bytes),
         used: part(pool.size_bytes, pool.data_hundredths),
@@ -62,6 +69,7 @@ pub(super) fn pool_facts(vg: &report::Vg) -> Option<Thin> {
         meta_used: part(pool.meta_bytes, pool.meta_hundredths),
         full: pool.health == "out_of_data" || pool.health == "metadata_read_only" && !needs_check(pool),
         has_others: vg.lvs.iter().any(is_others),
+        others: others.map(|lv| Size(lv.size_bytes)).fold(Size(0), Size::plus),
     })
 }
 
@@ -93,34 +101,45 @@ fn find_snapshot<'v>(vg: &'v report::Vg, lv: &SnapRef) -> Result<&'v report::Lv,
 }
 
 impl Lvm {
-    /// Has the group's thin pool grow to what is promised in it.
+    /// Creates the group's thin pool, or grows it to what is promised in it.
     pub fn fit_thin(&self, pool: &PoolName) -> Result<(), StepError> {
-        self.on_group(pool, |vg| if pool_in(vg).is_some() { self.fit(vg, Size(0)) } else { Ok(()) })
+        self.on_group(pool, |vg| self.fit(vg, Size(0)))
     }
 
     /// Makes the thin pool, or has it grow, for `more` bytes of LVs than there are. In the group's turn.
     pub(super) fn fit(&self, vg: &report::Vg, more: Size) -> Result<(), StepError> {
         let facts = vg_facts(vg);
-        let (wanted, name) = (facts.thin_wanted(more), format!("{}/{THIN_LV}", vg.name));
+        if !facts.manages_thin() {
+            return Ok(());
+        }
+        let wanted = facts.thin_wanted(more);
         let now = match facts.thin {
             Some(now) => now,
             None => self.create_pool(
                 vg,
-                Thin::default().fitted(facts.size, facts.free, facts.extent, wanted.data.min(FIRST_DATA)),
+                Thin::default().fitted(
+                    facts.size,
+                    facts.free_for_thin(),
+                    facts.extent,
+                    wanted.data.min(FIRST_DATA),
+                ),
             )?,
         };
         for (option, wanted, now) in
             [("--poolmetadatasize", wanted.meta, now.meta), ("-L", wanted.data, now.data)]
         {
             if wanted > now {
-                self.lvm_on(Kind::ThinPool, "lvextend").args([option, &size_arg(wanted), &name]).run()?;
+                self.lvm_on(Kind::ThinPool, "lvextend")
+                    .args([option, &size_arg(wanted)])
+                    .lv(&vg.name, THIN_LV)
+                    .run()?;
             }
         }
         if pool_in(vg).is_some_and(|pool| pool.errors_when_full) {
             return Ok(());
         }
         // Else writes wait for a minute when it is full, and with them the writer on another box.
-        self.lvm("lvchange").args(["--errorwhenfull", "y", &name]).run()
+        self.lvm("lvchange").args(["--errorwhenfull", "y"]).lv(&vg.name, THIN_LV).run()
     }
 
     /// Creates the thin pool with these sizes, and returns them.
@@ -135,18 +154,25 @@ impl Lvm {
         let how = ["-y", "--type", "thin-pool", "-Zy", "--discards", "passdown", "--addtag", OURS];
         let [data, meta, chunk] = [thin.data, thin.meta, Size(CHUNK_BYTES)].map(size_arg);
         let sizes = ["-L", &data, "--poolmetadatasize", &meta, "-c", &chunk];
-        self.lvm("lvcreate").args(how).args(sizes).args(["-n", THIN_LV, &vg.name]).run().map(|()| thin)
+        self.lvm("lvcreate")
+            .args(how)
+            .args(sizes)
+            .arg("-n")
+            .name(&vg.name, THIN_LV)
+            .group(&vg.name)
+            .run()
+            .map(|()| thin)
     }
 
     /// Removes the group's thin pool if nothing lies in it.
     pub fn remove_thin(&self, pool: &PoolName) -> Result<(), StepError> {
         self.on_group(pool, |vg| {
-            if pool_in(vg).is_none() || vg.lvs.iter().any(|lv| lv.pool == THIN_LV) {
+            if own_pool_in(vg).is_none() || vg.lvs.iter().any(|lv| lv.pool == THIN_LV) {
                 return Ok(());
             }
             // The pool may become thick.
             self.mark_dirty(vg, |pv| pv.used_bytes > 0)?;
-            self.lvm("lvremove").args(["-y", &format!("{}/{THIN_LV}", vg.name)]).run()
+            self.lvm("lvremove").arg("-y").lv(&vg.name, THIN_LV).run()
         })
     }
 
@@ -165,16 +191,19 @@ impl Lvm {
             if vg.lvs.iter().any(|there| there.name == lv.name) {
                 return self.reuse(lv);
             }
+            if let Some((shared, why)) = vg.shared.as_ref().and_then(|it| Some((it, it.unfit.as_ref()?))) {
+                return Err(refused(format!("{} cannot be used: {why}", shared.backing)));
+            }
             let source = of.map(|of| find_snapshot(vg, of)).transpose()?;
-            let cmd =
-                self.lvm_on(source.map_or(Kind::Thin, |of| of.kind), "lvcreate").args(["-y", "-n", &lv.name]);
+            let cmd = self.lvm_on(source.map_or(Kind::Thin, |of| of.kind), "lvcreate").arg("-y");
             let mut cmd = match source {
-                None => cmd.args(["-Wn", "-V", &size_arg(size), "--thinpool", THIN_LV, &vg.name]),
+                None => cmd.args(["-Wn", "-V", &size_arg(size)]).in_thin_pool(&vg.name).group(&vg.name),
                 Some(of) if of.kind == Kind::Thin => {
-                    cmd.args(["-s", "-kn", "-ay", "-prw", &format!("{}/{}", vg.name, of.name)])
+                    cmd.args(["-s", "-kn", "-ay", "-prw"]).lv(&vg.name, &of.name)
                 }
                 Some(of) => cmd
-                    .args(["-Wn", "-Zn", "-L", &size_arg(Size(of.origin_bytes)), &vg.name])
+                    .args(["-Wn", "-Zn", "-L", &size_arg(Size(of.origin_bytes))])
+                    .group(&vg.name)
                     .args(self.allocatable(&vg.name, None)?.iter().map(String::as_str)),
             };
             if source.is_none_or(|of| of.kind == Kind::Thin) {
@@ -183,7 +212,7 @@ impl Lvm {
             for tag in tags::of_new(lv, volume).into_iter().chain(of.map(|of| format!("{FROM}{}", of.name))) {
                 cmd = cmd.args(["--addtag", &tag]);
             }
-            self.fresh.create(cmd, lv, of.is_none().then_some(Kind::Thin))
+            self.run_create(cmd, lv, of.is_none().then_some(Kind::Thin))
         })
     }
 
@@ -215,20 +244,16 @@ impl Lvm {
     /// LVM refuses that while an LV in it is open. False: it is not such a one.
     pub(super) fn revive(&self, lv: &LvRef) -> Result<bool, StepError> {
         self.on_group(&lv.pool, |vg| {
-            if !pool_in(vg).is_some_and(needs_check) {
+            if !own_pool_in(vg).is_some_and(needs_check) {
                 return Ok(false);
             }
-            let name = |lv: &report::Lv| format!("{}/{}", vg.name, lv.name);
-            let active: Vec<_> =
-                vg.lvs.iter().filter(|lv| lv.pool == THIN_LV && lv.active).map(name).collect();
-            let (names, pool) = (|| active.iter().map(String::as_str), format!("{}/{THIN_LV}", vg.name));
-            self.lvm_on(Kind::Thin, "lvchange").arg("-an").args(names()).arg(&pool).run()?;
-            self.lvm_on(Kind::Thin, "lvchange")
-                .arg("-ay")
-                .args(names())
-                .arg(&full_name(lv))
-                .run()
-                .map(|()| true)
+            let change = |how| {
+                let active = vg.lvs.iter().filter(|lv| lv.pool == THIN_LV && lv.active);
+                active
+                    .fold(self.lvm_on(Kind::Thin, "lvchange").arg(how), |cmd, lv| cmd.lv(&vg.name, &lv.name))
+            };
+            change("-an").lv(&vg.name, THIN_LV).run_in_kernel()?;
+            change("-ay").copy(lv).run_in_kernel().and(Ok(true))
         })
     }
 
@@ -252,22 +277,13 @@ impl Lvm {
             return Err(foreign(&vg));
         }
         let [round, called] = tags::of_snapshot(take);
-        let cmd = self.lvm("lvcreate").args([
-            "-s",
-            "-pr",
-            "-n",
-            &take.lv.name,
-            "--addtag",
-            &round,
-            "--addtag",
-            &called,
-        ]);
+        let cmd = self.lvm("lvcreate").args(["-s", "-pr", "--addtag", &round, "--addtag", &called]);
         let cmd = match take.room {
             // With chunks of 4 KiB, LVM's default, writes to the copy take five times as long.
             Some(room) => cmd.args(["-L", &size_arg(room), "-c", &size_arg(Size(CHUNK_BYTES))]),
             None => cmd.args(["-kn", "-an"]),
         };
-        cmd.arg(&full_name(&take.of)).run()
+        cmd.arg("-n").name(&vg, &take.lv.name).copy(&take.of).run()
     }
 
     /// Gives a snapshot its device node.
@@ -276,7 +292,7 @@ impl Lvm {
             let found = find_snapshot(vg, lv)?;
             // A thick one is active together with its copy.
             let name = if found.kind == Kind::Thin { &found.name } else { &found.origin };
-            self.lvm_on(found.kind, "lvchange").args(["-ay", &format!("{}/{name}", vg.name)]).run()
+            self.lvm_on(found.kind, "lvchange").arg("-ay").lv(&vg.name, name).run_in_kernel()
         })
     }
 
@@ -307,13 +323,13 @@ impl Lvm {
                 .filter(|(other, _)| *other == vg)
                 .ok_or("the two snapshots are not in the same thin pool")
         });
-        thin_tools::changed(&self.programs, vg, since.transpose()?.map(|(_, id)| id), id)
+        thin_tools::changed(&self.programs, &self.site(vg), since.transpose()?.map(|(_, id)| id), id)
     }
 
     /// LVM tells a thin pool of each LV that goes. Where that lies on a missing disk it has to be forced to go
     /// on without.
     pub(super) fn remove_lv(&self, vg: &str, lv: &report::Lv) -> Result<(), StepError> {
         let force = (lv.kind == Kind::Thin && lv.partial).then_some("-ff");
-        self.lvm_on(lv.kind, "lvremove").arg("-y").args(force).arg(&format!("{vg}/{}", lv.name)).run()
+        self.lvm_on(lv.kind, "lvremove").arg("-y").args(force).lv(vg, &lv.name).run()
     }
 }

@@ -15,11 +15,9 @@ use std::{
     time::{Duration, Instant},
 };
 
+use super::site::Site;
 use crate::{
-    core::model::{
-        storage::{extent::Extent, thin::THIN_LV},
-        values::size::Size,
-    },
+    core::model::{storage::extent::Extent, values::size::Size},
     edge::run::{Cmd, Programs, Tool, run},
 };
 
@@ -94,7 +92,7 @@ impl Turn {
 /// What `tool` prints of the thin pool in a volume group, parsed. The error is a sentence.
 fn ask<T: Send>(
     programs: &Programs,
-    vg: &str,
+    site: &Site,
     priority: Priority,
     tool: &str,
     args: &[&str],
@@ -102,42 +100,53 @@ fn ask<T: Send>(
 ) -> Result<T, String> {
     let missing = || format!("{tool} is not installed: install the package thin-provisioning-tools");
     let cmd = programs.optional(tool, DEADLINE).ok_or_else(missing)?.holding(None);
-    let turn = Turn::take(Path::new(LOCKS), vg, priority).map_err(|error| format!("{LOCKS}: {error}"))?;
-    let mapped = format!("{}-{}", vg.replace('-', "--"), THIN_LV.replace('-', "--"));
+    let turn =
+        Turn::take(Path::new(LOCKS), site.group(), priority).map_err(|error| format!("{LOCKS}: {error}"))?;
+    let mapped = format!("{}-{}", site.group().replace('-', "--"), site.thin_pool().replace('-', "--"));
     let tell = |word: &str| {
         let cmd =
             programs.cmd(Tool::Dmsetup, DEADLINE).args(["message", &format!("{mapped}-tpool"), "0", word]);
         run(&cmd).map(drop).map_err(|error| error.to_string())
     };
-    // One that was killed may have left its own.
-    tell("reserve_metadata_snap")
-        .or_else(|_| tell("release_metadata_snap").and_then(|()| tell("reserve_metadata_snap")))?;
+    // One that was killed may have left its own. In a shared pool, only its note tells that from another program's.
+    let note = Path::new(LOCKS).join(format!("{mapped}.reserved"));
+    if let Err(why) = tell("reserve_metadata_snap") {
+        if site.foreign_thin().is_some() && !note.exists() {
+            return Err(format!(
+                "{why}; if no other program is reading the thin pool's metadata: dmsetup message {mapped}-tpool 0 \
+                 release_metadata_snap"
+            ));
+        }
+        tell("release_metadata_snap").and_then(|()| tell("reserve_metadata_snap"))?;
+    }
+    drop(fs::write(&note, ""));
     let cmd = cmd.arg("-m").args(args.iter().copied()).arg(format!("/dev/mapper/{mapped}_tmeta"));
     let answer = turn.read(&cmd, parse);
+    drop(fs::remove_file(note));
     tell("release_metadata_snap")?;
     answer.map_err(|why| format!("{}: {why}", cmd.text()))
 }
 
 /// The room that each thin LV shares with no other, by its `thin_id`. The error is a sentence.
-pub(super) fn exclusive(programs: &Programs, vg: &str) -> Result<BTreeMap<u32, Size>, String> {
+pub(super) fn exclusive(programs: &Programs, site: &Site) -> Result<BTreeMap<u32, Size>, String> {
     let row = |line: String| {
         let mut words = line.split_whitespace();
         Some((words.next()?.parse().ok()?, Size(words.next()?.parse().ok()?)))
     };
     let args = ["--no-headers", "-o", "DEV,EXCLUSIVE_BYTES"];
-    ask(programs, vg, Priority::Background, "thin_ls", &args, |lines| Some(lines.filter_map(row).collect()))
+    ask(programs, site, Priority::Background, "thin_ls", &args, |lines| Some(lines.filter_map(row).collect()))
 }
 
 /// The bytes in which a thin LV may differ from another, or from zeroes, in order. The error is a sentence.
 pub(super) fn changed(
     programs: &Programs,
-    vg: &str,
+    site: &Site,
     since: Option<u32>,
     id: u32,
 ) -> Result<Vec<Extent>, String> {
     let (old, new) = (since.unwrap_or(id).to_string(), id.to_string());
     let args = ["--snap1", &old, "--snap2", &new];
-    ask(programs, vg, Priority::Command, "thin_delta", &args, |lines| read_delta(lines, since.is_none()))
+    ask(programs, site, Priority::Command, "thin_delta", &args, |lines| read_delta(lines, since.is_none()))
 }
 
 /// None for anything that is not known: a range that is left out would be lost without a word.

@@ -6,6 +6,7 @@ use std::{path::Path, sync::PoisonError, time::Duration};
 use super::{
     Lvm, foreign,
     report::{Lv, Pv, Vg},
+    shared::MARKER,
     size_arg,
 };
 use crate::{
@@ -88,7 +89,7 @@ impl Lvm {
     /// The PV arguments that keep a thick copy off dirty devices, and on `wanted` if that is given.
     pub(super) fn allocatable(&self, vg: &str, wanted: Option<&str>) -> Result<Vec<String>, StepError> {
         let ours = self.ours.lock().unwrap_or_else(PoisonError::into_inner);
-        let Some(mut clean) = ours.get(vg).ok_or_else(|| foreign(vg))?.clone() else {
+        let Some(mut clean) = ours.get(vg).ok_or_else(|| foreign(vg))?.clean.clone() else {
             return Ok(Vec::from_iter(wanted.map(str::to_owned)));
         };
         clean.retain(|device| wanted.is_none_or(|wanted| wanted == device));
@@ -104,18 +105,18 @@ impl Lvm {
         if vg.missing_pvs > 0 {
             return self.abandon(vg, lv);
         }
-        let path = format!("{}/{}", vg.name, lv.name);
+        let on_lv = |command| self.lvm(command).lv(&vg.name, &lv.name);
         if !lv.tags.contains(WIPE) {
             let old = lv.tags.iter().flat_map(|tag| ["--deltag", tag]);
-            self.lvm("lvchange").args(old).args(["--addtag", WIPE, &path]).run()?;
+            on_lv("lvchange").args(old).args(["--addtag", WIPE]).run()?;
         }
         if !lv.origin.is_empty() {
-            self.lvm("lvconvert").args(["-y", "--splitsnapshot", &path]).run()?;
+            on_lv("lvconvert").args(["-y", "--splitsnapshot"]).run()?;
         }
         if lv.read_only {
-            self.lvm("lvchange").args(["-prw", &path]).run()?;
+            on_lv("lvchange").arg("-prw").run()?;
         }
-        self.lvm("lvrename").args([vg.name.as_str(), &lv.name, &new_name()?]).run()
+        on_lv("lvrename").lv(&vg.name, &new_name()?).run()
     }
 
     fn abandon(&self, vg: &Vg, lv: &Lv) -> Result<(), StepError> {
@@ -125,6 +126,10 @@ impl Lvm {
 
     /// To be called before extents with data are freed on these PVs, with the group's lock.
     pub(super) fn mark_dirty(&self, vg: &Vg, which: impl Fn(&Pv) -> bool) -> Result<(), StepError> {
+        // Wiping a dirty PV reserves all its free extents. In a shared group, the operator has to ask for that.
+        if vg.shared.is_some() {
+            return self.set_marks(vg, false, |pv| is_dirty(vg, pv));
+        }
         self.set_marks(vg, vg.tags.contains(CLEAN), |pv| is_dirty(vg, pv) || which(pv))
     }
 
@@ -163,7 +168,11 @@ impl Lvm {
         }
         let remove = old.difference(&new).flat_map(|tag| ["--deltag", tag]);
         let add = new.difference(&old).flat_map(|tag| ["--addtag", tag]);
-        self.lvm("vgchange").args(remove).args(add).arg(&vg.name).run()?;
+        let cmd = match vg.shared {
+            Some(_) => self.lvm("lvchange").lv(&vg.name, MARKER),
+            None => self.lvm("vgchange").arg(&vg.name),
+        };
+        cmd.args(remove).args(add).run()?;
         // `allocatable` answers from the last report.
         self.report().map(drop)
     }
@@ -179,15 +188,15 @@ impl Lvm {
             };
             if found.free_bytes > 0 {
                 let (name, size) = (new_name()?, size_arg(Size(found.free_bytes)));
-                let how = ["-y", "-Wn", "-Zn", "--addtag", WIPE, "-n", &name, "-L", &size, &vg.name, device];
-                self.lvm("lvcreate").args(how).run()?;
+                let how = ["-y", "-Wn", "-Zn", "--addtag", WIPE, "-L", &size, "-n"];
+                self.lvm("lvcreate").args(how).name(&vg.name, &name).group(&vg.name).arg(device).run()?;
             }
             self.set_marks(vg, vg.tags.contains(CLEAN), |pv| pv != found && is_dirty(vg, pv))
         })
     }
 
     fn zero(&self, pool: &PoolName, name: &str, is_urgent: bool) -> Result<(), StepError> {
-        let path = format!("{}/{name}", lv::vg_name(pool));
+        let on_lv = |command| self.lvm(command).lv(&lv::vg_name(pool), name);
         let extent_bytes = self.on_group(pool, |vg| {
             // A crash or a pvmove interrupted `retire`, and a new copy may need the name.
             for lv in retired(vg).filter(|lv| !lv.name.starts_with(LV_PREFIX)) {
@@ -199,7 +208,7 @@ impl Lvm {
             }
             let found = retired(vg).find(|lv| lv.name == name);
             if found.is_some_and(|lv| !lv.active) {
-                self.lvm("lvchange").args(["-ay", &path]).run()?;
+                on_lv("lvchange").arg("-ay").run_in_kernel()?;
             }
             Ok(found.map(|_| vg.extent_bytes))
         })?;
@@ -210,12 +219,12 @@ impl Lvm {
                 .map_err(|error| system_error(&device, &error))
         };
         // If its disk was unplugged, the kernel still maps the old device.
-        let left = zero()
-            .or_else(|_| self.lvm("lvchange").args(["--refresh", &path]).run().and_then(|()| zero()))?;
+        let left =
+            zero().or_else(|_| on_lv("lvchange").arg("--refresh").run_in_kernel().and_then(|()| zero()))?;
         self.on_group(pool, |vg| match retired(vg).find(|lv| lv.name == name) {
             Some(lv) if left == 0 => self.remove_lv(&vg.name, lv),
             Some(lv) if left < lv.size_bytes => {
-                self.lvm("lvreduce").args(["-f", "-L", &size_arg(Size(left)), &path]).run()
+                on_lv("lvreduce").args(["-f", "-L", &size_arg(Size(left))]).run()
             }
             Some(_) | None => Ok(()),
         })

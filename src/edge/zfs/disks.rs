@@ -9,7 +9,6 @@ use std::{
 use super::{
     DEADLINE, Zfs,
     listing::{self, Leaf, PROPERTY},
-    state,
 };
 use crate::{
     core::model::{
@@ -78,7 +77,7 @@ impl Zfs {
     ) -> Result<(), StepError> {
         let (_turn, zpool) = (self.turn(), lv::vg_name(pool));
         // Blocks of 4 KiB suit all disks, and only one that is like the others can be taken out again.
-        if state(pool).is_none() {
+        if !self.has(pool) {
             let tag = format!("{PROPERTY}={OURS}");
             let how = ["create", "-m", "none", "-o", "ashift=12", "-o", "failmode=continue"];
             let how = [&how[..], &["-O", "compression=on", "-O", &tag, &zpool]].concat();

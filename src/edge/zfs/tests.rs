@@ -3,6 +3,7 @@
 use super::{
     changed,
     listing::{Leaf, Listing, REMOVED, leaves},
+    shared::Datasets,
 };
 use crate::{
     core::model::{storage::extent::Extent, values::size::Size},
@@ -124,4 +125,26 @@ fn a_damaged_dump_has_ranges_only_if_it_has_an_end() {
                 && ranges.iter().all(|extent| extent.range.start <= extent.range.end)
         );
     });
+}
+
+#[test]
+fn only_an_unlocked_dataset_with_a_local_tag_is_a_shared_pool() {
+    let dataset = |name: &str, more: &[&str]| -> String {
+        let rows = ["guid\t7\t-", "available\t841527296\t-"];
+        rows.iter().chain(more).flat_map(|row| [name, "\t", row, "\n"]).collect()
+    };
+    let (tag, locked) = ("holdfast:tags\tholdfast\tlocal", "keystatus\tunavailable\t-");
+    let said = [
+        dataset("tank", &["holdfast:tags\t-\t-"]),
+        dataset("tank/holdfast-main", &[tag]),
+        dataset("tank/copy", &["sync\tdisabled\tlocal"]),
+        dataset("tank/copy/holdfast-main", &["holdfast:tags\tholdfast\treceived"]),
+        dataset("tank/safe", &[locked]),
+        dataset("tank/safe/holdfast-fast", &[tag, locked]),
+    ];
+    let found = Datasets::parse(&said.concat());
+    let pools = found.pools.iter().map(|(pool, it)| format!("{pool}={it}"));
+    assert_eq!(Vec::from_iter(pools), ["main=tank (ZFS dataset, 800M free)"]);
+    let fixes = found.candidates.iter().filter_map(|it| it.unfit.as_ref()?.split(": ").nth(1));
+    assert_eq!(Vec::from_iter(fixes), ["zfs set sync=standard tank/copy", "zfs load-key tank/safe"]);
 }

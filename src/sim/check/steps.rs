@@ -82,6 +82,7 @@ fn resource_of(step: &Step) -> Option<&str> {
         | Step::ReleaseDisk { .. }
         | Step::AdoptVg { .. }
         | Step::RepairVg { .. }
+        | Step::Share { .. }
         | Step::Wipe { .. }
         | Step::Snap(_) => None,
         Step::CreateLv { volume, .. } => Some(volume),

@@ -365,6 +365,10 @@ fn explains(wish: &Wish, id: &str, change: &Change) -> bool {
         (Wish::SetHealAfter(after_s), Change::Put(Record::Cluster(c))) => &c.heal_after_s == after_s,
         (Wish::SetTrashKeep(keep_s), Change::Put(Record::Cluster(c))) => &c.trash_keep_s == keep_s,
         (Wish::SetDuty(name, duty), Change::Put(Record::Member(m))) => (&m.name, &m.duty) == (name, duty),
+        (Wish::Use(on, uses), Change::Put(Record::Member(m))) => {
+            &m.name == on && uses.iter().all(|(pool, typed)| m.uses.contains_key(pool) == typed.is_some())
+        }
+        (Wish::Use(_, uses), Change::Put(Record::Pool(p))) => uses.contains_key(&p.name),
         (Wish::SetLabels(name, labels), Change::Put(Record::Member(m))) => {
             (&m.name, &m.labels) == (name, labels)
         }
@@ -469,6 +473,7 @@ fn holds(wish: &Wish, id: &str, records: &Records) -> bool {
         | Wish::SetNextAddress(name, _)
         | Wish::SetDuty(name, _)
         | Wish::SetLabels(name, _)
+        | Wish::Use(name, _)
         | Wish::SetSecondAddress(name, _) => {
             records.get(&format!("member/{name}")).is_some_and(|r| there(&Change::Put(r.clone())))
         }

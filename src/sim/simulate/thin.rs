@@ -28,17 +28,33 @@ pub(super) fn first_volume(world: &World, nine: bool, rng: &mut Rng) -> Vec<Comm
         25..45 => "thick",
         _ => "thin",
     };
+    // Existing storage: a volume group, or a thin pool in one.
+    let shared = (kind != "zfs" && rng.percent(40))
+        .then(|| if kind == "thin" && rng.percent(50) { "pve/data" } else { "vg0" });
     let pool = [
+        write("pools/main/kind", if rng.percent(50) { "thin" } else { "lvm" }),
         Verb::Mkdir("pools/thin".to_owned()),
         write("pools/thin/kind", kind),
         write("groups/default/pool", "thin"),
         write("pools/main/claim", "none"),
         write("pools/thin/claim", "blank"),
     ];
-    let plug = |name: String| Some(Command::Plug(name, DiskName::new("sde").ok()?, Size(1 << 30), None));
+    let plug = |name: String| {
+        Some(Command::Plug(
+            name,
+            DiskName::new("sde").ok()?,
+            Size(1 << 30),
+            shared.map(|it| format!("vg={it}")),
+        ))
+    };
     let disks = world.boxes.iter().filter_map(|m| plug(m.name.to_string()));
     let pool = pool.into_iter().map(|verb| Command::Do(None, verb));
-    pool.chain(disks).chain([Command::Quiet]).chain(hurry::first_volume(nine)).collect()
+    let uses = world
+        .boxes
+        .iter()
+        .filter_map(|m| Some(write(&format!("nodes/{}/use", m.name), &format!("thin={}", shared?))));
+    let uses = uses.flat_map(|verb| [Command::Quiet, Command::Do(None, verb)]);
+    pool.chain(disks).chain(uses).chain([Command::Quiet]).chain(hurry::first_volume(nine)).collect()
 }
 
 /// What the operator does next. None: there is nothing to do it with.

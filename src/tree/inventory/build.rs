@@ -93,6 +93,7 @@ fn member(view: &View, member: &intent::Member, scope: &Scope) -> Member {
     let vgs = report.and_then(|report| report.vgs.known()).into_iter().flatten();
     let disks = report.and_then(|report| report.disks.known()).into_iter().flatten();
     Member {
+        uses: member.uses.iter().map(|(pool, backing)| (pool.clone(), backing.name.clone())).collect(),
         name: member.name.clone(),
         address: member.address,
         reachable: view.alive.contains(&member.name),

@@ -109,34 +109,41 @@ fn check_not_last(world: &World<'_>, wish: &DiskWish) -> Result<(), Refusal> {
     } else {
         "is missing: plug it in again"
     };
-    let lost = wish.pool.iter().flat_map(|pool| world.lost_with(&wish.on, pool));
+    let place = format!("nodes/{}/disks/{}, which {is}", wish.on, wish.name);
+    wish.pool.iter().try_for_each(|pool| check_no_last_copy(world, &wish.on, pool, &place))
+}
+
+/// The same for all that is missing of a box's pool. `place` names that, and how to get it back.
+pub(super) fn check_no_last_copy(
+    world: &World<'_>,
+    on: &BoxName,
+    pool: &PoolName,
+    place: &str,
+) -> Result<(), Refusal> {
+    let lost = world.lost_with(on, pool);
     let is_last =
-        |a: &&Assignment| a.born && Replica::of(world, a, &wish.on).is_some_and(|copy| !copy.has_another());
+        |a: &&Assignment| a.born && Replica::of(world, a, on).is_some_and(|copy| !copy.has_another());
     let Some(a) = lost.filter(|a| !a.is_meta()).find(is_last) else {
-        let Some(removed) = wish.pool.iter().find_map(|pool| trash::last_on(world, &wish.on, pool)) else {
+        let Some(removed) = trash::last_on(world, on, pool) else {
             return Ok(());
         };
         return refuse(
             Errno::Busy,
             format!(
-                "the only copy of trash/{0} is on nodes/{1}/disks/{2}, which {is}; if that volume is not \
+                "the only copy of trash/{0} is on {place}; if that volume is not \
                  needed, rmdir trash/{0} first",
-                removed.label(),
-                wish.on,
-                wish.name
+                removed.label()
             ),
         );
     };
     refuse(
         Errno::Busy,
         format!(
-            "no other copy of {0} is known to be UpToDate; the last one is on nodes/{1}/disks/{2}, which \
-             {is}. If another box with a copy of {0} is away, bring that box back. If the disk is lost, \
+            "no other copy of {0} is known to be UpToDate; the last one is on \
+             {place}. If another box with a copy of {0} is away, bring that box back. If the disk is lost, \
              recover from another copy (echo only BOX > volumes/{0}/check), or remove the volume (rmdir \
              volumes/{0})",
-            a.name(),
-            wish.on,
-            wish.name
+            a.name()
         ),
     )
 }
@@ -206,7 +213,7 @@ fn check_emptying(
             stuck.push(format!("{what}: {}", reasons(&why)));
         }
     }
-    if stuck.is_empty() && !vg.lvs.is_empty() {
+    if stuck.is_empty() && (!vg.lvs.is_empty() || vg.has_empty_thin()) {
         return Ok(());
     }
     let room = Size(world.room_beside(on, report, pool, vg, &disk.device));
@@ -231,6 +238,15 @@ fn missing<'a>(world: &World<'a>, on: &BoxName, name: &DiskName) -> Option<&'a D
     wishes.find(|wish| wish.pool.is_some() && !disks.values().any(|disk| disk.ident == wish.ident))
 }
 
+fn check_takes_disks(world: &World<'_>, on: &BoxName, pool: &PoolName) -> Result<(), Refusal> {
+    let Some(backing) = world.backing(on, pool) else { return Ok(()) };
+    let text = format!(
+        "pool {pool} takes no disks on {on}, where it lives in {backing}: extend that yourself, or create another pool \
+         with mkdir pools/NAME"
+    );
+    refuse(Errno::NotSupported, text)
+}
+
 /// It becomes the pool's if it is blank. With an order, what is on it goes first.
 pub(super) fn hand_over(
     world: &World<'_>,
@@ -242,6 +258,7 @@ pub(super) fn hand_over(
     let (disk, there) = find_disk(world, on, name)?;
     check_twin(world, on, name, disk)?;
     find_pool(world.intent, pool)?;
+    check_takes_disks(world, on, pool)?;
     let path = format!("nodes/{on}/disks/{name}");
     if let Some(order) = order {
         check_serial(world, on, name, disk, &order.serial)?;
@@ -261,8 +278,8 @@ pub(super) fn hand_over(
         Standing::InUse(what) => {
             let group = what.strip_prefix(VOLUME_GROUP).map(|group| {
                 format!(
-                    "; to adopt that volume group as a pool and keep its LVs: mkdir pools/NAME, echo \
-                     \"NAME adopt={group}\" > {path}/pool; if its data is not needed: run vgremove {group} \
+                    "; to use that volume group for a pool and keep its LVs: mkdir pools/NAME, echo \
+                     NAME={group} > nodes/{on}/use; if its data is not needed: run vgremove {group} \
                      on that box first"
                 )
             });
@@ -339,6 +356,15 @@ pub(super) fn adopt(
             Errno::Invalid,
             format!("{path} is in no volume group {}: the disk's state is {}", quote(group), disk.standing),
         );
+    }
+    check_takes_disks(world, on, pool)?;
+    let shares = |other: &&PoolName| world.backing(on, other).is_some_and(|backing| backing.group() == group);
+    if let Some(other) = world.intent.pools.keys().find(shares) {
+        let text = format!(
+            "{} cannot be adopted, because pool {other} lives in it; to share it: echo {pool}={group} > nodes/{on}/use",
+            quote(group)
+        );
+        return refuse(Errno::Busy, text);
     }
     let there = world.current(on).and_then(|report| report.vgs.known());
     let handed = world.intent.disks.values().any(|wish| &wish.on == on && wish.pool.as_ref() == Some(pool));

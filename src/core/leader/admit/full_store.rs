@@ -69,6 +69,7 @@ fn recovers(intent: &Intent, wish: &Wish) -> bool {
             | Wish::SetDiskPool(..)
             | Wish::WipeDisk(..)
             | Wish::AdoptGroup(..)
+            | Wish::Use(..)
             | Wish::SetPoolWipe(..)
             | Wish::SetPreferredLeader(_)
             | Wish::SetHealAfter(_)

@@ -19,9 +19,10 @@ use crate::core::{
             Assignment, Back, Intent, Pool, PoolKind, Record, Round, Snapshot, SnapshotState, Txn, Volume,
         },
         refusal::{Errno, Refusal},
+        storage::backing,
         values::{
             date::stamp,
-            names::{BoxName, PoolName, SnapshotName, VolumeName},
+            names::{BoxName, PoolName, SnapshotName, VolumeId, VolumeName},
         },
         wish::{Request, SnapWish, Whose, Wish},
     },
@@ -196,12 +197,16 @@ fn find_ready<'a>(intent: &'a Intent, of: &VolumeName, name: &SnapshotName) -> R
 fn set_kind(world: &World<'_>, name: &PoolName, kind: PoolKind) -> Result<Txn, Refusal> {
     let (intent, old) = (world.intent, find_pool(world.intent, name)?);
     let all = intent.assignments.values().chain(intent.trash.values().map(|removed| &removed.assignment));
-    let legs = all.flat_map(|a| a.legs.values()).chain(intent.removals.values().map(|removal| &removal.leg));
+    // The cluster store is a thick LV in both kinds of volume group.
+    let stays_lvm = old.kind != PoolKind::Zfs && kind != PoolKind::Zfs;
+    let counts = |id: &VolumeId| !stays_lvm || *id != VolumeId::meta();
+    let leaving = intent.removals.values().filter(|removal| counts(&removal.id)).map(|removal| &removal.leg);
+    let legs = all.filter(|a| counts(&a.id)).flat_map(|a| a.legs.values()).chain(leaving);
     let mut pools =
         legs.filter_map(|leg| leg.pool.as_ref()).chain(intent.snapshots.values().flat_map(|s| s.on.values()));
     let vgs = world.reports.values().filter_map(|report| report.vgs.known()?.get(name));
     let has_other_disks = vgs.clone().any(|vg| vg.zpool != (kind == PoolKind::Zfs));
-    let vgs: Vec<_> = vgs.filter(|vg| !vg.lvs.is_empty()).collect();
+    let vgs: Vec<_> = vgs.filter(|vg| vg.lvs.iter().any(|lv| counts(&lv.id))).collect();
     // `holdfast rebuild` on a box without a copy in it could not tell.
     let is_so = kind.is_thin() && !vgs.is_empty() && vgs.iter().all(|vg| vg.kind() == kind);
     if old.kind != kind && !is_so && (pools.any(|pool| pool == name) || !vgs.is_empty()) {
@@ -214,6 +219,17 @@ fn set_kind(world: &World<'_>, name: &PoolName, kind: PoolKind) -> Result<Txn, R
                  volumes/VOL/pool"
             ),
         );
+    }
+    let mut backings = intent.members.values().filter_map(|it| Some((&it.name, it.uses.get(name)?)));
+    if let Some((on, backing)) = backings.find(|(_, it)| old.kind != kind && kind.within(it.form) != kind) {
+        let text = format!(
+            "pool {name} cannot become \"{}\" while it lives in {backing} on {on}: create another pool with mkdir pools/NEW",
+            kind.as_str()
+        );
+        return refuse(Errno::Busy, text);
+    }
+    if old.kind != kind && name.as_str() == backing::STORE_POOL {
+        check_all_know(world, backing::SINCE_LEVEL, "the cluster store beside a thin pool")?;
     }
     let changes_tools = (old.kind == PoolKind::Zfs) != (kind == PoolKind::Zfs) && !is_so;
     if changes_tools

@@ -130,6 +130,7 @@ impl Aliases {
                 self.pools([pool])
             }
             Wish::Snap(SnapWish::SetKind(pool, _) | SnapWish::SetOvercommit(pool, _)) => self.pools([pool]),
+            Wish::Use(on, uses) => (*on, *uses) = (self.of_box(on), self.pool_keys(uses)),
             Wish::SetAddresses(all) => *all = self.keys(all),
             Wish::SetPreferredLeader(on) => self.boxes(on),
             Wish::SetRole(_, on, _)
@@ -163,10 +164,17 @@ impl Aliases {
         names.into_iter().for_each(|name| *name = self.of_pool(name));
     }
 
+    fn pool_keys<V: Clone>(&self, map: &BTreeMap<PoolName, V>) -> BTreeMap<PoolName, V> {
+        map.iter().map(|(name, value)| (self.of_pool(name), value.clone())).collect()
+    }
+
     fn record(&self, record: &mut Record) {
         match record {
             Record::Cluster(cluster) => self.boxes(cluster.preferred.iter_mut().chain([&mut cluster.leader])),
-            Record::Member(m) => m.alias.iter_mut().for_each(|alias| std::mem::swap(alias, &mut m.name)),
+            Record::Member(m) => {
+                m.alias.iter_mut().for_each(|alias| std::mem::swap(alias, &mut m.name));
+                m.uses = self.pool_keys(&m.uses);
+            }
             Record::Pool(p) => {
                 p.alias.iter_mut().for_each(|alias| std::mem::swap(alias, &mut p.name));
                 p.filled = self.keys(&p.filled);

@@ -9,6 +9,7 @@ use crate::core::model::{
     drbd::{numbers::is_none_s, options::Options},
     report::hold::{PAUSE_MAX_S, PAUSE_S},
     storage::{
+        backing::{Backing, Form},
         claim_policy::Policy,
         disk::{Disk, NvmeIdents},
         thin::OVERCOMMIT_PERCENT,
@@ -173,6 +174,9 @@ pub struct Member {
     /// Where it stands, or what else it has in common with others.
     #[serde(default, skip_serializing_if = "Labels::is_none")]
     pub labels: Labels,
+    /// The existing storage that pools live in on this box, in place of disks.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub uses: BTreeMap<PoolName, Backing>,
     /// What scripts and platforms attached to it.
     #[serde(default, skip_serializing_if = "Properties::is_empty")]
     pub properties: Properties,
@@ -195,6 +199,7 @@ impl Member {
             duty,
             given_up,
             labels,
+            uses: BTreeMap::new(),
             properties: Properties::default(),
         }
     }
@@ -237,6 +242,17 @@ pub enum PoolKind {
 }
 
 impl PoolKind {
+    /// The kind that a pool of this kind must have to live in such storage.
+    #[must_use]
+    pub fn within(self, form: Form) -> Self {
+        match form {
+            Form::Group if self == Self::Zfs => Self::Lvm,
+            Form::Group => self,
+            Form::ThinPool => Self::Thin,
+            Form::Dataset => Self::Zfs,
+        }
+    }
+
     /// A copy takes the room that is written, and snapshots are cheap.
     pub fn is_thin(self) -> bool {
         self != Self::Lvm

@@ -38,7 +38,7 @@ pub struct Take {
 /// See the module.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SnapStep {
-    /// Have the group's thin pool grow to what is promised in it.
+    /// Create the group's thin pool, or grow it to what is promised in it.
     FitThin(PoolName),
     /// Remove the group's thin pool; refused while anything lies in it.
     RemoveThin(PoolName),

@@ -17,6 +17,11 @@ pub fn vg_name(pool: &PoolName) -> String {
     format!("holdfast-{pool}")
 }
 
+/// The name of an LV in a [backing](super::backing)'s volume group. `vg`: the pool's [`vg_name`].
+pub fn shared_name(vg: &str, lv_name: &str) -> String {
+    format!("{vg}+{lv_name}")
+}
+
 /// The LV of a resource's device: `RESOURCE.N`; the meta resource's has the resource's name.
 pub fn lv_name(resource: &str, device_nr: u16) -> String {
     if resource == META_NAME { META_NAME.to_owned() } else { format!("{resource}.{device_nr}") }

@@ -35,9 +35,13 @@ pub struct Thin {
     pub full: bool,
     /// Somebody has made LVs of their own in it.
     pub has_others: bool,
+    /// In a shared group: the total size of those that are writable.
+    pub others: Size,
 }
 
 impl Thin {
+    /// The data of an empty one.
+    pub const DATA_LEAST: Size = Size(16 << 20);
     /// Bytes of metadata at most: the kernel uses no more than 15.8 GiB.
     pub const META_MOST: u64 = 15 << 30;
     /// The most data that this metadata maps: 15 TiB. `lvcreate` refuses much more; `lvextend` does not check.

@@ -278,7 +278,7 @@ impl Node {
         }
         let needed = self.mine().drbd_version.map(|drbd| lv_size_for(META_SIZE, drbd, Peers::USUAL));
         let mut vgs = self.mine().vgs.known().into_iter().flatten();
-        let fits = |vg: &Vg| vg.missing_pvs == 0 && needed.is_some_and(|needed| vg.free >= needed);
+        let fits = |vg: &Vg| vg.missing_pvs == 0 && needed.is_some_and(|needed| vg.thick_free() >= needed);
         match vgs.find(|(_, vg)| fits(vg)) {
             Some((pool, _)) => Ok(Means::NewCopy(pool.clone())),
             None => no(
