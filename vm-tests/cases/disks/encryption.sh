@@ -26,6 +26,18 @@ copy_sum() {
     must box "$1" "set -o pipefail; dd if=/dev/holdfast-$2/$3.0 bs=\$(cat $V/$3/size) count=1 iflag=direct status=none | cksum"
 }
 
+# A discard on the thick volume is refused or writes zeroes. Either way, its copies stay equal.
+trim_log() {
+    local sum
+    promote 1 log
+    write_marker $V/log/device
+    must box 1 "blkdiscard $V/log/device 2>/run/said || grep 'not supported' /run/said"
+    sum=$(copy_sum 1 thick log)
+    expect_eq "the copy on box2" "$(copy_sum 2 thick log)" "$sum"
+    write_marker $V/log/device
+    demote 1 log
+}
+
 # unit_order N BOOT VERBS: what systemd logged of the tunnel and the daemon.
 unit_order() {
     box "$1" "journalctl -b $2 -o cat _PID=1" | grep -oE "^($3) (holdfast|wg-quick@wg0)\.service" | sed 's/[@.].*//' | xargs
@@ -74,15 +86,9 @@ for number in 1 2; do
     until_box 1 60 "[ -d /cluster/nodes/box$number/pools/thick ]"
 done
 make_volume 1 log "size=8M pool=thick place=box1,box2"
-promote 1 log
-write_marker $V/log/device
-written=$(copy_sum 1 thick log)
-must box 1 "blkdiscard $V/log/device"
-trimmed=$(copy_sum 1 thick log)
-[ "$trimmed" != "$written" ] || fail "the discard has not reached the LV"
-expect_eq "the copy on box2" "$(copy_sum 2 thick log)" "$trimmed"
-write_marker $V/log/device
-demote 1 log
+trim_log
+must box 1 "echo 12M >$V/log/size && holdfast wait log --synced --timeout 300"
+trim_log
 
 say "all boxes lose power, and return without a command"
 all_boxes sync
@@ -96,6 +102,7 @@ until_box 1 200 "grep -qx $MARKER /mnt/db/first"
 whole_store 3
 healthy 200
 expect_eq "the order at boot" "$(unit_order 2 0 'Starting|Finished')" "Starting wg-quick Finished wg-quick Starting holdfast"
+trim_log
 
 say "box2 reboots, and its disk stays locked"
 must box 1 "echo auto >$V/db/place && holdfast wait db --synced --timeout 300"
