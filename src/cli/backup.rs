@@ -24,7 +24,7 @@ use crate::{
 
 /// What is saved, in an order in which it can be written. Addresses, keys, disks and roles are left out: they
 /// belong to the machines.
-const SETTINGS: [&str; 35] = [
+const SETTINGS: [&str; 36] = [
     "name",
     "heal-after",
     "trash-keep",
