@@ -177,8 +177,11 @@ impl Zfs {
             if listing.is_ours {
                 let is_active =
                     |one: &Dataset| one.name().is_some_and(|name| is_linked(&pool, name, &one.path));
+                let freeing = self.freeing(&pool)?;
                 let disks = if shared.is_some() { Vec::new() } else { self.disks(&pool)? };
-                if vgs.insert(pool.clone(), listing.facts(&disks, is_active).within(shared)).is_some() {
+                let mut vg = listing.facts(&disks, is_active).within(shared);
+                vg.thin.iter_mut().for_each(|thin| thin.freeing = freeing);
+                if vgs.insert(pool.clone(), vg).is_some() {
                     return Err(refused(format!(
                         "two datasets are called holdfast-{pool}: find them with zfs list, and rename the stale one"
                     )));
@@ -374,6 +377,14 @@ impl Zfs {
     fn list_any(&self, pool: &PoolName) -> Result<Listing, StepError> {
         let root = self.root(pool);
         Listing::parse(&root, &self.ask("zfs", &listing::DATASETS, &root)?).map_err(refused)
+    }
+
+    fn freeing(&self, pool: &PoolName) -> Result<Size, StepError> {
+        let said = self.ask("zpool", &["get", "-Hpo", "value", "freeing"], zpool_of(&self.root(pool)))?;
+        said.trim()
+            .parse()
+            .map(Size)
+            .map_err(|_| refused(format!("zpool's freeing {said:?} is not a number")))
     }
 
     fn turn(&self) -> MutexGuard<'_, ()> {

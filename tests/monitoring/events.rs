@@ -2,7 +2,7 @@
 
 use holdfast::core::model::activity::Event;
 
-use super::site::{FAULTS, Site};
+use super::site::{FAULTS, Site, THIN};
 
 /// Kind, path and first word of each event.
 fn story(site: &mut Site) -> Vec<String> {
@@ -76,4 +76,16 @@ fn a_split_brain_offers_no_copy_on_a_box_that_is_away() {
         health.contains("to keep the copy on box1, bring that box back first; `echo only box2 >"),
         "{health}"
     );
+}
+
+#[test]
+fn a_purge_for_space_is_logged_once() {
+    let mut site = Site::new(THIN);
+    site.run("write trash-keep 1d; mkdir volumes/old; write volumes/old/spec size=3G place=box1,box2; quiet");
+    site.run("occupy old 3G; rmdir volumes/old; quiet; use db box1; run 10s");
+    let purges =
+        |site: &mut Site| story(site).iter().filter(|it| it.starts_with("purged trash/old@")).count();
+    assert_eq!(purges(&mut site), 0);
+    site.run("occupy db 500M; run 10s; crash box2; start box2; run 1m");
+    assert_eq!(purges(&mut site), 1);
 }

@@ -61,7 +61,7 @@ impl World<'_> {
                 && !report.trouble.contains_key(&lane(&it.resource))
         };
         let deleted = self.intent.removals.values().filter(is_prompt).flat_map(|it| vg.lvs.of(&it.id));
-        let deleted = deleted.map(|lv| lv.size).fold(Size(0), Size::plus);
+        let deleted = deleted.map(|lv| lv.size).fold(thin.freeing, Size::plus);
         let sizes = vg.snapshots.values().map(|lv| lv.size);
         let can_fill = vg.zpool
             || thin.has_others

@@ -68,6 +68,7 @@ pub(super) fn pool_facts(vg: &report::Vg) -> Option<Thin> {
         meta: Size(pool.meta_bytes),
         meta_used: part(pool.meta_bytes, pool.meta_hundredths),
         full: pool.health == "out_of_data" || pool.health == "metadata_read_only" && !needs_check(pool),
+        freeing: Size(0),
         has_others: vg.lvs.iter().any(is_others),
         others: others.map(|lv| Size(lv.size_bytes)).fold(Size(0), Size::plus),
     })

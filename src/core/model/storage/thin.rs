@@ -37,6 +37,8 @@ pub struct Thin {
     pub has_others: bool,
     /// In a shared group: the total size of those that are writable.
     pub others: Size,
+    /// ZFS: what destroyed zvols still hold. It comes free in the background.
+    pub freeing: Size,
 }
 
 impl Thin {
