@@ -480,6 +480,9 @@ impl Daemon {
     }
 
     fn join(&mut self, request: JoinRequest, ask: JoinAsk) {
+        if let Err(refusal) = ask.check_level(self.node.intent()) {
+            return self.welcome(request, Err(refusal));
+        }
         let member =
             Member { uses: ask.uses, ..Member::new(ask.name, hex::text(&request.public_key), ask.address) };
         log::info!("{} at {} requests to join with a token", member.name, member.address);

@@ -9,6 +9,7 @@ use crate::{
         model::{
             intent::{Intent, Record},
             message::{JoinAnswer, JoinAsk},
+            report::LEVEL,
             storage::backing::STORE_POOL,
             values::{
                 names::{BoxName, PoolName},
@@ -62,6 +63,7 @@ pub(super) fn run(
         address,
         found: found.records.clone(),
         uses: found.uses.clone(),
+        level: LEVEL,
     })?;
     let mut failures = Vec::new();
     for at in &token.addresses {

@@ -397,8 +397,8 @@ fn foreign(vg: &str) -> StepError {
 fn ambiguous(vg: &str) -> StepError {
     refused(format!(
         "there are several volume groups called {vg} (a copied disk?): left unchanged; `vgs -o \
-         vg_name,vg_uuid,pv_name` shows them, `vgrename UUID NAME` renames the one that is not holdfast's; a shared group \
-         counts too if it has the LV {vg}+pool, which lvremove removes"
+         vg_name,vg_uuid,pv_name` shows them, `vgrename UUID NAME` renames the one that is not holdfast's; if the pool \
+         shares a group, that group's name or its LV {vg}+pool exists twice"
     ))
 }
 
@@ -457,7 +457,10 @@ fn vg_facts(vg: &report::Vg) -> Vg {
 
 /// None: not ours.
 fn lv_facts(lv: &report::Lv) -> Option<Lv> {
-    tags::copy(&lv.tags, &lv.name, Size(lv.size_bytes), lv.active)
+    let is_measured = lv.kind == Kind::Thin && lv.active && lv.health.is_empty();
+    let unwritten =
+        if is_measured { u32::from(10_000_u16.saturating_sub(lv.data_hundredths)) / 625 } else { 0 };
+    tags::copy(&lv.tags, &lv.name, Size(lv.size_bytes), lv.active).map(|copy| Lv { unwritten, ..copy })
 }
 
 #[cfg(test)]

@@ -73,6 +73,7 @@ pub fn copy(tags: &Tags, name: &str, size: Size, active: bool) -> Option<Lv> {
         zeroed: tags.contains(ZEROED),
         active,
         tail: tail(tags),
+        unwritten: 0,
     })
 }
 

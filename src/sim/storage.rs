@@ -396,6 +396,11 @@ impl Storage {
             fresh: lv.fresh,
             zeroed: lv.zeroed,
             tail: lv.tail,
+            unwritten: if lv.is_thin() {
+                (lv.size.minus(lv.written).0 / (lv.size.0 / 16).max(1)) as u32
+            } else {
+                0
+            },
             active: lv.active && self.usable(lv),
         })
     }

@@ -343,6 +343,7 @@ fn removals(disk: DiskState, other: Option<DiskState>) -> (usize, Vec<String>) {
         fresh: false,
         zeroed: false,
         tail: Default::default(),
+        unwritten: Default::default(),
         active: true,
     };
     let vgs = BTreeMap::from([(pool, Vg { lvs: [lv].into_iter().collect(), ..Vg::default() })]);

@@ -86,6 +86,7 @@ pub fn an_lv_is_made_once_and_is_fresh(b: &dyn Bench) {
         fresh: true,
         zeroed: false,
         tail: Default::default(),
+        unwritten: Default::default(),
         active: true,
     };
     assert_eq!(*after.lvs, [wanted]);

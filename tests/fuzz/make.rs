@@ -492,6 +492,7 @@ fn lv(random: &mut Random) -> Lv {
         fresh: random.one_in(3),
         zeroed: random.one_in(2),
         tail: Default::default(),
+        unwritten: Default::default(),
         active: random.one_in(2),
     }
 }

@@ -136,6 +136,7 @@ impl Machine {
                     fresh: true,
                     zeroed: false,
                     tail: Default::default(),
+                    unwritten: Default::default(),
                     active: true,
                 };
                 self.vg(&lv.pool)?.lvs.push(made);

@@ -320,6 +320,7 @@ fn lv(a: &Assignment, major: u8) -> Lv {
         fresh: false,
         zeroed: true,
         tail: Default::default(),
+        unwritten: Default::default(),
         active: true,
     }
 }

@@ -122,6 +122,7 @@ fn seen(intent: &Intent, me: &BoxName, drbd: DrbdVersion) -> Seen {
             fresh: false,
             zeroed: false,
             tail: Default::default(),
+            unwritten: Default::default(),
             active: true,
         });
         seen.vgs.entry(in_pool.clone()).or_default().lvs.extend(lvs);

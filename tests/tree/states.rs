@@ -96,6 +96,7 @@ fn each_kind_of_trouble_has_its_word() {
                 fresh: false,
                 zeroed: false,
                 tail: Default::default(),
+                unwritten: Default::default(),
                 active: true,
             };
             change_report(v, "box2", |r| {
@@ -236,6 +237,7 @@ fn asleep(active: bool) -> View {
             fresh: false,
             zeroed: false,
             tail: Default::default(),
+            unwritten: Default::default(),
             active,
         };
         change_report(&mut view, name, |r| {

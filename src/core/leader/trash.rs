@@ -224,7 +224,8 @@ pub fn tidy(world: &World<'_>) -> Txn {
                 lvs.filter(|(_, removed)| removed.assignment.legs.contains_key(name))
             };
             if vg.missing_pvs > 0 {
-                let mut lost = kept().filter(|(lv, _)| vg.partial.contains(&lv.name));
+                // A shared group's device may only be late.
+                let mut lost = kept().filter(|(lv, _)| vg.shared.is_none() && vg.partial.contains(&lv.name));
                 if let Some(txn) = lost.find_map(|(_, removed)| without(world, removed, name)) {
                     return txn;
                 }

@@ -115,6 +115,16 @@ pub struct Lv {
     /// What is behind the end of its device.
     #[serde(default, skip_serializing_if = "Tail::is_unknown")]
     pub tail: Tail,
+    /// Of an LV in an LVM thin pool: how many whole sixteenths of it take no space. Coarse, so that it rarely changes.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub unwritten: u32,
+}
+
+impl Lv {
+    /// The most data that it holds.
+    pub fn written(&self) -> Size {
+        self.size.minus(Size(self.size.bytes() / 16 * u64::from(self.unwritten.min(16))))
+    }
 }
 
 /// What a tag says of an LV's [tail](super::storage::tail). All is 0 until the volume first grows.
@@ -270,9 +280,19 @@ impl Vg {
         if awaits_store { self.free.minus(STORE_LV) } else { self.free }
     }
 
+    /// The size of the group, as far as its thin pool is concerned: without other programs' LVs.
+    pub fn size_for_thin(&self) -> Size {
+        let Thin { data, meta, .. } = self.thin.unwrap_or_default();
+        if self.shared.is_some() {
+            [data, meta, meta].into_iter().fold(self.free, Size::plus)
+        } else {
+            self.size
+        }
+    }
+
     /// How much data its thin pool can come to hold.
     pub fn thin_room(&self) -> Size {
-        self.thin.unwrap_or_default().room(self.size, self.free_for_thin())
+        self.thin.unwrap_or_default().room(self.size_for_thin(), self.free_for_thin())
     }
 
     /// How much can still be written into its thin pool.
@@ -285,7 +305,12 @@ impl Vg {
         let sizes = self.lvs.iter().map(|lv| lv.size).chain(self.snapshots.values().map(|lv| lv.size));
         let promised = sizes.fold(more.bytes(), |sum, size| sum.saturating_add(size.bytes()));
         let promised = Size(promised).max(Thin::DATA_LEAST);
-        self.thin.unwrap_or_default().fitted(self.size, self.free_for_thin(), self.extent, promised)
+        self.thin.unwrap_or_default().fitted(
+            self.size_for_thin(),
+            self.free_for_thin(),
+            self.extent,
+            promised,
+        )
     }
 
     /// A copy's first LV counts for one on a missing disk where any of its LVs is: without that the copy is

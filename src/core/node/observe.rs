@@ -155,7 +155,11 @@ impl Node {
         let (mine, pool) = (self.mine(), leg.pool.as_ref()?);
         let lv = mine.lvs(pool, &a.id, leg.life).find(|lv| lv.device_nr == device_nr)?;
         // In a thin pool errors may come of a lack of room, and nothing tells on which disk a chunk lies.
-        let vg = mine.vgs.known()?.get(pool).filter(|vg| vg.thin.is_none() && vg.shared.is_none())?;
+        let vg = mine
+            .vgs
+            .known()?
+            .get(pool)
+            .filter(|vg| (vg.thin.is_none() || a.is_meta()) && vg.shared.is_none())?;
         let mut below = vg.lying.iter().filter(|(_, lvs)| lvs.contains(&lv.name));
         let (device, _) = below.next().filter(|_| below.next().is_none())?;
         mine.disks.known()?.values().find(|disk| &disk.device == device).map(|disk| disk.ident.clone())

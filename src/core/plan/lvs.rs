@@ -199,7 +199,12 @@ pub(super) fn has_room_beside_bad_disk(
     drbd: DrbdVersion,
 ) -> Option<bool> {
     let (pool, _) = lv_of(here, a, leg, 0).filter(|_| here.errors.has_errors(&a.resource))?;
-    let vg = here.report.vgs.known()?.get(pool).filter(|vg| vg.missing_pvs == 0 && vg.thin.is_none())?;
+    let vg = here
+        .report
+        .vgs
+        .known()?
+        .get(pool)
+        .filter(|vg| vg.missing_pvs == 0 && (vg.thin.is_none() || a.is_meta()))?;
     let avoided = here.world.avoided(here.me, here.report, pool);
     let lies_on = |device: &&str| vg.has_part_on(device, &a.id, leg.life);
     avoided.iter().any(lies_on).then(|| one_disk(&vg.pvs, &avoided, lv::lvs_size_for(a, drbd)).is_some())

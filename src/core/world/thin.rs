@@ -2,8 +2,9 @@
 
 use super::{World, replica::Replica, snapshots::fullness};
 use crate::core::model::{
+    drbd::DiskState,
     intent::{Assignment, Pool, Removal},
-    report::{Report, Vg},
+    report::{Lv, Report, Vg},
     step::lane,
     values::{
         names::{BoxName, PoolName},
@@ -16,6 +17,13 @@ const SINCE_LEVEL: u32 = 9;
 const FORMER_PERCENT: u16 = 150;
 /// From this usage on, the trash is purged. It is not `warn`: changing a warning must not delete data.
 const PURGE_PERCENT: u64 = 80;
+
+/// With more than this left, a pool of any size has time to react.
+const PURGE_BELOW: Size = Size(100 << 30);
+
+fn written(copy: &Replica<'_>) -> Size {
+    copy.lvs().map(Lv::written).fold(Size(0), Size::plus)
+}
 
 impl World<'_> {
     /// The [overcommit](Pool::overcommit) that all boxes apply.
@@ -42,11 +50,23 @@ impl World<'_> {
             .get(pool)
             .filter(|it| a.born && !a.is_meta() && it.kind.is_thin() && it.overcommit_percent.is_none())?;
         let vg = self.current(on)?.vgs.known()?.get(pool)?;
+        let still_to_sync = |other: &Assignment| {
+            let copy = Replica::of(self, other, on).filter(|it| it.leg.pool.as_ref() == Some(pool))?;
+            let is_target =
+                copy.disk().is_none_or(|disk| disk == DiskState::Inconsistent) || copy.lv().is_none();
+            (is_target && other.born && !other.is_meta() && other.id != a.id)
+                .then(|| self.data_of(other).minus(written(&copy)))
+        };
         let free = vg.unwritten().plus(Size(self.kept(vg))).min(vg.thin_room());
+        let free = self.intent.assignments.values().filter_map(still_to_sync).fold(free, Size::minus);
+        Some((free, self.data_of(a))).filter(|(free, data)| free < data)
+    }
+
+    /// The most that a full sync of the volume writes.
+    fn data_of(&self, a: &Assignment) -> Size {
         let size = a.devices().map(|(_, size)| size).fold(Size(0), Size::plus);
         let sources = Replica::copies(self, a).filter(Replica::is_up_to_date);
-        let data = sources.filter_map(|copy| Some(copy.lv()?.1.thin?.used)).fold(size, Size::min);
-        (free < data).then_some((free, data))
+        sources.filter_map(|copy| Some(copy.lv()?.1.thin?.used.min(written(&copy)))).fold(size, Size::min)
     }
 
     /// Writes may soon fail in this thin pool, even if the volumes that are being deleted free their whole size.
@@ -66,7 +86,7 @@ impl World<'_> {
         let can_fill = vg.zpool
             || thin.has_others
             || sizes.fold(vg.promised(), Size::plus).minus(deleted) > vg.thin_room();
-        can_fill && thin.used.minus(deleted).bytes() >= vg.thin_room().bytes() / 100 * PURGE_PERCENT
-            || meta_percent >= PURGE_PERCENT && deleted == Size(0)
+        let limit = Size(vg.thin_room().bytes() / 100 * PURGE_PERCENT).max(vg.thin_room().minus(PURGE_BELOW));
+        can_fill && thin.used.minus(deleted) >= limit || meta_percent >= PURGE_PERCENT && deleted == Size(0)
     }
 }

@@ -40,6 +40,9 @@ pub const ARGS: [&str; 23] = [
     "pvseg",
 ];
 
+/// In a shared group: the name of the LV that marks a pool, after the pool's prefix. A copy's name has a dot.
+pub const MARKER: &str = "pool";
+
 /// All volume groups of a box.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct VgReport {
@@ -162,6 +165,13 @@ pub struct Lv {
     pub ignores_discards: bool,
 }
 
+impl Lv {
+    /// `holdfast-POOL`, if it has the name of that pool's marker.
+    pub fn marks(&self) -> Option<&str> {
+        self.name.split_once('+').filter(|(_, rest)| *rest == MARKER).map(|(vg, _)| vg)
+    }
+}
+
 impl VgReport {
     /// Reads the report. The error is a sentence.
     pub fn parse(json: &str) -> Result<VgReport, String> {
@@ -177,6 +187,8 @@ impl VgReport {
             }
             report.ambiguous.insert(vg.name.clone());
             for vg in twin.into_iter().chain([vg]) {
+                // So are the pools that share such a group.
+                report.ambiguous.extend(vg.lvs.iter().filter_map(Lv::marks).map(str::to_owned));
                 let pvs = vg.pvs.into_iter().filter(|pv| !pv.missing);
                 report.ambiguous_pvs.extend(pvs.map(|pv| (pv.device, vg.name.clone())));
             }

@@ -7,7 +7,7 @@ use std::{collections::BTreeSet, fs, io};
 
 use super::{
     Lvm, ambiguous, candidates, pool_of,
-    report::{Kind, Lv, Vg, VgReport},
+    report::{Kind, Lv, MARKER, Vg, VgReport},
     site::Site,
 };
 use crate::{
@@ -23,9 +23,6 @@ use crate::{
     },
 };
 
-/// The marker's name after the pool's prefix. A copy's name has a dot.
-pub(super) const MARKER: &str = "pool";
-
 /// Adds a group for each marker.
 pub(super) fn project(report: &mut VgReport) {
     let foreign = report.vgs.values().filter(|vg| pool_of(vg).is_none());
@@ -40,7 +37,7 @@ pub(super) fn project(report: &mut VgReport) {
 }
 
 fn pool_at(vg: &Vg, marker: &Lv) -> Option<Vg> {
-    let (name, _) = marker.name.split_once('+').filter(|(_, rest)| *rest == MARKER)?;
+    let name = marker.marks()?;
     let thin_pool = vg.lvs.iter().find(|lv| lv.kind == Kind::ThinPool && lv.name == marker.pool);
     let prefix = lv::shared_name(name, "");
     let ours = |name: &str| match thin_pool {

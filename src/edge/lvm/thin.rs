@@ -119,7 +119,7 @@ impl Lvm {
             None => self.create_pool(
                 vg,
                 Thin::default().fitted(
-                    facts.size,
+                    facts.size_for_thin(),
                     facts.free_for_thin(),
                     facts.extent,
                     wanted.data.min(FIRST_DATA),

@@ -5,8 +5,7 @@ use std::{path::Path, sync::PoisonError, time::Duration};
 
 use super::{
     Lvm, foreign,
-    report::{Lv, Pv, Vg},
-    shared::MARKER,
+    report::{Lv, MARKER, Pv, Vg},
     size_arg,
 };
 use crate::{

@@ -3,7 +3,7 @@
 //! Format: zfs-get(8) of OpenZFS 2.1 to 2.3, with `-Hp`.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     fs,
     sync::{Arc, PoisonError},
     time::{Duration, Instant},
@@ -39,8 +39,10 @@ pub(super) struct Datasets {
     pub candidates: Vec<Candidate>,
     /// Where each pool lives; several places are an error.
     pub pools: Vec<(PoolName, Candidate)>,
-    zpools: Vec<String>,
-    at: Option<Instant>,
+    /// The last answer about each zpool.
+    said: BTreeMap<String, String>,
+    /// When the search began, and when the next is due.
+    times: Option<(Instant, Instant)>,
 }
 
 impl Datasets {
@@ -109,24 +111,31 @@ impl Zfs {
         self.datasets().candidates.clone()
     }
 
-    /// Searches again if that is due. After an error the last result stays: a foreign zpool must not hide our pools.
+    /// Searches again if that is due.
     pub(super) fn refresh(&self) {
         let last = self.datasets();
-        let is_due = last.zpools != foreign_zpools() || last.at.is_none_or(|at| at.elapsed() > FRESH_FOR);
-        if is_due && let Err(error) = self.search() {
-            log::warn!("ZFS datasets cannot be listed: {error}");
+        if !last.said.keys().eq(&foreign_zpools()) || last.times.is_none_or(|(_, due)| Instant::now() > due) {
+            self.search();
         }
     }
 
-    fn search(&self) -> Result<(), StepError> {
-        let (at, zpools, depth) = (Some(Instant::now()), foreign_zpools(), (DEPTH + 1).to_string());
-        let how = ["get", "-Hp", "-t", "filesystem", "-d", &depth, PROPERTIES];
-        let said = zpools.iter().map(|zpool| self.ask("zfs", &how, zpool)).collect::<Result<String, _>>()?;
+    /// A zpool that fails keeps its last answer, and a slow one is rarely asked: neither must affect our other pools.
+    fn search(&self) {
+        let (begun, before, depth) = (Instant::now(), self.datasets(), (DEPTH + 1).to_string());
+        let ask = |zpool: String| {
+            let said = self.ask("zfs", &["get", "-Hp", "-t", "filesystem", "-d", &depth, PROPERTIES], &zpool);
+            let said =
+                said.inspect_err(|error| log::warn!("the datasets of {zpool} cannot be listed: {error}"));
+            let said = said.unwrap_or_else(|_| before.said.get(&zpool).cloned().unwrap_or_default());
+            (zpool, said)
+        };
+        let said = BTreeMap::from_iter(foreign_zpools().into_iter().map(ask));
+        let found = Datasets::parse(&String::from_iter(said.values().map(String::as_str)));
+        let times = Some((begun, Instant::now() + FRESH_FOR.max(begun.elapsed() * 10)));
         let mut last = self.datasets.lock().unwrap_or_else(PoisonError::into_inner);
-        if last.at < at {
-            *last = Arc::new(Datasets { zpools, at, ..Datasets::parse(&said) });
+        if last.times < times {
+            *last = Arc::new(Datasets { said, times, ..found });
         }
-        Ok(())
     }
 
     /// Creates the pool's dataset in a backing, unless the pool exists.
@@ -134,7 +143,7 @@ impl Zfs {
     /// # Errors
     /// The backing is absent or unsuitable, or ZFS fails.
     pub fn share(&self, pool: &PoolName, backing: &Backing) -> Result<(), StepError> {
-        self.search()?;
+        self.search();
         if self.has(pool) {
             return Ok(());
         }
@@ -144,8 +153,7 @@ impl Zfs {
         // zfs-auto-snapshot would keep the space of removed volumes.
         let tag = format!("{PROPERTY}={OURS}");
         let how = ["create", "-o", "mountpoint=none", "-o", "com.sun:auto-snapshot=false", "-o", &tag];
-        self.tell("zfs", &how, &child(backing, pool))?;
-        self.search()
+        self.tell("zfs", &how, &child(backing, pool)).inspect(|()| self.search())
     }
 
     /// Destroys the pool's dataset in a backing.
@@ -157,10 +165,11 @@ impl Zfs {
         self.sweep(pool)?;
         self.tell("zfs", &["destroy"], &self.root(pool))?;
         drop(fs::remove_dir_all(lv::lv_path(pool, "")));
-        self.search()
+        self.search();
+        Ok(())
     }
 }
 
-fn foreign_zpools() -> Vec<String> {
+fn foreign_zpools() -> BTreeSet<String> {
     working().filter(|zpool| own_pool(zpool).is_none()).collect()
 }

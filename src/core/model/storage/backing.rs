@@ -130,6 +130,12 @@ pub fn find<'c>(candidates: &'c [Candidate], typed: &str) -> Result<&'c Candidat
             Errno::Invalid,
             format!("{typed} exists in both LVM and ZFS: name a thin pool or a dataset inside it"),
         )),
+        (None, _) if candidates.len() >= REPORTED_MAX => Err(Refusal::new(
+            Errno::NotFound,
+            format!(
+                "{typed} is not among the {REPORTED_MAX} places that a box offers: name its parent or its zpool"
+            ),
+        )),
         (None, _) => {
             let names = Vec::from_iter(candidates.iter().take(8).map(|it| it.backing.name.as_str()));
             let names = if names.is_empty() { "none".to_owned() } else { names.join(" ") };

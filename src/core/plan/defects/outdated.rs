@@ -23,6 +23,8 @@ pub(in crate::core::plan) fn revive(own: &Own<'_>) -> Option<Next> {
     let is_copy = |id: &u8| copies().any(|copy| copy.leg.node_id == *id);
     let agrees = |copy: Replica<'_>| {
         copy.disk() == Some(DiskState::Outdated)
+            // A resync into a full pool would only destroy a whole copy.
+            && copy.lv().is_some_and(|(_, vg)| copy.on == here.me || !vg.thin.is_some_and(|thin| thin.full))
             && (copy.on == here.me || resource.peers.contains_key(&copy.leg.node_id))
             && copy
                 .missed_writes()
