@@ -25,7 +25,11 @@ fn group_of(drive: &Drive) -> Option<&str> {
 
 impl Storage {
     fn drives_of(&self, name: &str) -> Vec<usize> {
-        (0..self.drives.len()).filter(|at| group_of(&self.drives[*at]) == Some(name)).collect()
+        // A drive that is plugged in after a pool's were lost is in another group of that name.
+        let is_used =
+            self.drives.iter().any(|drive| drive.is_shown() && drive.shared.as_deref() == Some(name));
+        let is_in = |drive: &Drive| group_of(drive) == Some(name) && drive.shared.is_some() == is_used;
+        (0..self.drives.len()).filter(|at| is_in(&self.drives[*at])).collect()
     }
 
     pub(super) fn candidates(&self) -> Vec<Candidate> {
@@ -101,7 +105,9 @@ impl Storage {
 
     fn forget_pool(&mut self, pool: &PoolName, kernels: &mut Kernels) {
         for drive in self.drives.iter_mut().filter(|drive| drive.content == Content::Pv(pool.clone())) {
-            drive.content = Content::Group(drive.shared.take().unwrap_or_else(|| "old".to_owned()));
+            drive.content = Content::Group(
+                drive.shared.take().filter(|_| drive.is_shown()).unwrap_or_else(|| "old".to_owned()),
+            );
         }
         self.groups.remove(pool).into_iter().flatten().for_each(|lv| kernels.drop_backing(lv.backing));
     }

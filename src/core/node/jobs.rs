@@ -192,8 +192,8 @@ impl Node {
         let hidden = own().filter(is_hidden).filter_map(|wish| wish.pool.as_ref());
         let hidden = hidden.chain(shared.map(|(pool, _)| pool)).collect();
         let used = self.intent.members.get(&self.me).into_iter().flat_map(|me| me.uses.keys());
-        let pools = own().filter_map(|wish| wish.pool.as_ref()).chain(used);
-        if self.work.missing.look(&mine.vgs, pools, &hidden, heal_after_ms, self.now_ms) {
+        let pools = own().filter_map(|wish| wish.pool.as_ref());
+        if self.work.missing.look(&mine.vgs, pools, &hidden, &used.collect(), heal_after_ms, self.now_ms) {
             self.work.planned.all_changed();
         }
     }

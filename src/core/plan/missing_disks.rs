@@ -33,12 +33,13 @@ impl MissingDisks {
     /// Time went on, or groups were looked at. Whether more or fewer disks are given up now. `expected`: the
     /// pools that this box has disks for; a disk may have gone while it was off. `hidden`: those of which LVM
     /// is kept from a disk that is there, which is not gone. `heal_after_ms`: how long a box that is away is
-    /// waited for.
+    /// waited for. So are the `shared` pools, whose storage may only be locked or late.
     pub fn look<'a>(
         &mut self,
         vgs: &'a Known<Shared<PoolName, Vg>>,
         expected: impl Iterator<Item = &'a PoolName>,
         hidden: &BTreeSet<&PoolName>,
+        shared: &BTreeSet<&'a PoolName>,
         heal_after_ms: Option<u64>,
         now_ms: u64,
     ) -> bool {
@@ -46,7 +47,7 @@ impl MissingDisks {
         // One that has missing all its disks is not there any more.
         let misses =
             |pool: &PoolName| !hidden.contains(pool) && vgs.get(pool).is_none_or(|vg| vg.missing_pvs > 0);
-        let all = vgs.keys().chain(expected);
+        let all = vgs.keys().chain(expected).chain(shared.iter().copied());
         self.seen.extend(all.filter(|pool| !self.seen.contains(*pool)).cloned().collect::<Vec<_>>());
         self.since_ms.retain(|pool, _| misses(pool));
         for pool in self.seen.iter().filter(|pool| misses(pool)) {
@@ -56,8 +57,9 @@ impl MissingDisks {
             let for_long = self.since_ms.iter().filter(|(_, since_ms)| now_ms >= since_ms.saturating_add(ms));
             for_long.map(|(pool, _)| pool.clone()).collect()
         };
-        let now =
+        let mut now =
             (missed_for(WAIT_MS), heal_after_ms.map(|ms| missed_for(ms.max(WAIT_MS))).unwrap_or_default());
+        now.0.retain(|pool| !shared.contains(pool) || now.1.contains(pool));
         let changed = (&now.0, &now.1) != (&self.given_up, &self.overdue);
         (self.given_up, self.overdue) = now;
         changed
@@ -91,8 +93,14 @@ mod tests {
             |missing_pvs| Known::Known(Shared::from([(pool.clone(), Vg { missing_pvs, ..Vg::default() })]));
         let mut missing = MissingDisks::default();
         let look = |missing: &mut MissingDisks, vgs, now_ms| {
-            let changed =
-                missing.look(&vgs, [&pool].into_iter(), &BTreeSet::new(), Some(2 * WAIT_MS), now_ms);
+            let changed = missing.look(
+                &vgs,
+                [&pool].into_iter(),
+                &BTreeSet::new(),
+                &BTreeSet::new(),
+                Some(2 * WAIT_MS),
+                now_ms,
+            );
             (changed, missing.is_given_up(&pool), missing.is_overdue(&pool))
         };
         assert_eq!(look(&mut missing, vgs(1), 5), (false, false, false));
@@ -113,7 +121,7 @@ mod tests {
         let mut missing = MissingDisks::default();
         let mut look = |hidden: &[&PoolName], now_ms| {
             let (vgs, hidden) = (Known::Known(Shared::new()), hidden.iter().copied().collect());
-            missing.look(&vgs, [&pool].into_iter(), &hidden, Some(WAIT_MS), now_ms);
+            missing.look(&vgs, [&pool].into_iter(), &hidden, &BTreeSet::new(), Some(WAIT_MS), now_ms);
             missing.is_given_up(&pool) || missing.is_overdue(&pool)
         };
         assert!(!look(&[&pool], 0) && !look(&[&pool], 2 * WAIT_MS));

@@ -5,7 +5,6 @@ use crate::core::model::{
     intent::DiskWish,
     report::Vg,
     step::{SnapStep, Step},
-    storage::disk::Standing,
     values::{names::PoolName, size::Size},
 };
 
@@ -29,7 +28,7 @@ fn maintain(here: &Here<'_>, pool: &PoolName, vg: &Vg) -> Option<Step> {
     }
     let is_stray = here.world.is_stray(here.me, pool, vg);
     // An empty thin pool would keep its disks from leaving.
-    let wants_thin = here.world.intent.is_thin(pool) && !is_stray && !loses_disk(here, pool);
+    let wants_thin = here.world.intent.is_thin(pool) && !is_stray && !loses_disk(here, pool, vg);
     if remove_thin.is_some() && !wants_thin {
         return remove_thin;
     }
@@ -43,10 +42,10 @@ fn maintain(here: &Here<'_>, pool: &PoolName, vg: &Vg) -> Option<Step> {
 }
 
 /// One of the pool's disks was released, or assigned to another pool.
-fn loses_disk(here: &Here<'_>, pool: &PoolName) -> bool {
+fn loses_disk(here: &Here<'_>, pool: &PoolName, vg: &Vg) -> bool {
     let disks = here.report.disks.known().into_iter().flatten().map(|(_, disk)| disk);
     disks
-        .filter(|disk| matches!(&disk.standing, Standing::Claimed(there) if there == pool))
+        .filter(|disk| vg.shared.is_none() && vg.pvs.contains_key(&disk.device))
         .filter_map(|disk| here.world.intent.disks.get(&DiskWish::key(here.me, &disk.ident)))
         .any(|wish| wish.pool.as_ref() != Some(pool))
 }
