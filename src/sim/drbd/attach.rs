@@ -127,7 +127,7 @@ impl Cluster {
 
     /// One write fails on these boxes, and none has heard of the others. 9: each that sees a Primary and a good peer
     /// notes that it is Outdated (`primary_and_data_present`). A Primary begins a generation, even if no copy is left
-    /// to store it (`drbd_uuid_new_current`).
+    /// to store it (`drbd_uuid_new_current`). [`Cluster::disk_failed`] is to follow.
     pub(super) fn write_failed(&mut self, boxes: &[BoxId], world: &mut World) {
         let mut primaries = Vec::new();
         for &at in boxes {
@@ -147,7 +147,6 @@ impl Cluster {
                 Some(_) | None => self.bump(at, world),
             }
         }
-        boxes.iter().for_each(|at| self.disk_failed(*at, world));
     }
 
     /// The disk below failed: DRBD lets go of it, and a Primary that hears of it begins a new generation

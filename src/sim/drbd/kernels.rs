@@ -116,9 +116,11 @@ impl Kernels {
     pub fn fail_write(&mut self, ids: &[BackingId]) {
         let attached: Vec<_> = ids.iter().filter_map(|id| self.world.disks.get(*id)?.attached).collect();
         let boxes: Vec<_> = attached.iter().map(|(_, at)| *at).collect();
-        if let Some((index, _)) = attached.first() {
-            self.with(*index, |cluster, world| cluster.write_failed(&boxes, world));
-        }
+        let Some(&(index, _)) = attached.first() else { return };
+        self.with(index, |cluster, world| cluster.write_failed(&boxes, world));
+        let resource = self.clusters[index].name.clone();
+        boxes.iter().for_each(|at| self.passes(*at, &resource));
+        self.with(index, |cluster, world| boxes.iter().for_each(|at| cluster.disk_failed(*at, world)));
     }
 
     /// Some resync or comparison goes on, or waits for another.
