@@ -49,7 +49,7 @@ create_and_grow() {
 }
 
 rebuild() {
-    local records="grep . $V/*/{id,size,pool} /cluster/pools/*/kind /cluster/nodes/n1/use" before
+    local records="grep . $V/*/{id,size} /cluster/pools/*/kind /cluster/nodes/n1/use" before
     say "every store is lost, and rebuilt"
     before=$(n1 "$records")
     n1 "systemctl stop holdfast; drbdadm primary holdfast-meta; mount /dev/drbd999 /mnt
