@@ -2,7 +2,6 @@
 
 use super::{World, replica::Replica, snapshots::fullness};
 use crate::core::model::{
-    drbd::DiskState,
     intent::{Assignment, Pool, Removal},
     report::{Lv, Report, Vg},
     step::lane,
@@ -52,10 +51,11 @@ impl World<'_> {
         let vg = self.current(on)?.vgs.known()?.get(pool)?;
         let still_to_sync = |other: &Assignment| {
             let copy = Replica::of(self, other, on).filter(|it| it.leg.pool.as_ref() == Some(pool))?;
-            let is_target =
-                copy.disk().is_none_or(|disk| disk == DiskState::Inconsistent) || copy.lv().is_none();
-            (is_target && other.born && !other.is_meta() && other.id != a.id)
-                .then(|| self.data_of(other).minus(written(&copy)))
+            // The end of a sync is reported before the space that it took.
+            let thin =
+                Replica::copies(self, other).filter(|it| it.has_data() && it.leg.pool == copy.leg.pool);
+            let data = if copy.has_data() { thin.map(|it| written(&it)).max()? } else { self.data_of(other) };
+            (other.born && !other.is_meta() && other.id != a.id).then(|| data.minus(written(&copy)))
         };
         let free = vg.unwritten().plus(Size(self.kept(vg))).min(vg.thin_room());
         let free = self.intent.assignments.values().filter_map(still_to_sync).fold(free, Size::minus);
