@@ -70,7 +70,8 @@ def sh(d, name, command, timeout=None):
         try:
             s = s or connect(f"{d}/{name}.shell")
             mark = f"@{time.time_ns()}"
-            s.sendall(f"\nprintf '%s\\n' {mark[0]}{mark[1:]}\n".encode())
+            # No quotes: a booting box may get only a part of the line, and its shell would wait for the closing one.
+            s.sendall(f"\necho {mark}\n".encode())
             if read(s, mark + "\n", min(until, time.time() + 4)) is not None:
                 break
         except OSError:
