@@ -131,7 +131,7 @@ fn seen(intent: &Intent, me: &BoxName, drbd: DrbdVersion) -> Seen {
 }
 
 fn found(seen: &Seen) -> Intent {
-    let Found { records, notes } = rebuild(seen, true).unwrap();
+    let Found { records, notes, .. } = rebuild(seen, true).unwrap();
     assert_eq!(notes, Vec::<String>::new());
     Intent::from_records(records)
 }

@@ -125,7 +125,7 @@ fn built_case_fails(rule: &str) -> bool {
     change(&mut view);
     let (me, report) = view.reports.get_key_value(*on).unwrap();
     for now_ms in [0, WAIT_MS] {
-        missing.look(&report.vgs, view.intent.pools.keys(), &BTreeSet::new(), None, now_ms);
+        missing.look(&report.vgs, view.intent.pools.keys(), &BTreeSet::new(), &BTreeSet::new(), None, now_ms);
     }
     let (errors, stale, verdicts) = &Default::default();
     let here = Here {
