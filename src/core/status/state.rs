@@ -127,6 +127,10 @@ pub fn volume_state(view: &View, volume: &Volume) -> State {
         }
         None if volume.size.is_none() => State::Unsized,
         None => match volume.live_clone.as_ref().map(|clone| &clone.failure) {
+            // Its own snapshots would prevent the removal.
+            Some(Some(why)) if view.intent.snapshots_of(volume).next().is_some() => {
+                State::Failed(format!("{why}; write its `from` file again to retry the clone"))
+            }
             Some(Some(why)) => State::Failed(format!(
                 "{why}; write its `from` file again to retry the clone, or rmdir volumes/{}",
                 volume.name
