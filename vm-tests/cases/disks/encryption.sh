@@ -1,7 +1,7 @@
 #!/bin/bash
 # docs/encryption.md as printed, in three boxes. Trimmed thick copies stay equal. The cluster returns unattended from a power cut, and
 # waits for a disk that is unlocked late. A marker is on no disk and in no frame, until a disk and a link are left unencrypted.
-# deadline: 2400
+# deadline: 3600
 . "$(dirname "$0")/../../lib/common.sh"
 . "$(dirname "$0")/../../lib/thin.sh"
 MARKER=plaintext-marker-$SRANDOM
@@ -72,7 +72,8 @@ for number in 2 3; do
     block $number encryption#start-the-cluster/2 "vault=${GROUP[number]}" 10.99.0.2=10.99.0.$number "TOKEN=$(box 1 cat /cluster/token)"
 done
 GENERATION=$(generation)
-whole_store 3
+# Emulated boxes encrypt slowly, and this syncs the whole store.
+PATIENCE=$((3 * PATIENCE)) whole_store 3
 make_volume 1 db "size=16M place=box1,box2"
 use 1 db
 write_marker /mnt/db/first

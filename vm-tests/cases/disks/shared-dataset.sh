@@ -27,7 +27,8 @@ n1 "zpool create -m none tank mirror /dev/disk/by-id/virtio-{first,second}
     zfs create -o their:note=kept tank/data; zfs create -o mountpoint=/foreign/files tank/data/files; zfs create -V 8M tank/data/db.0
     head -c 2M /dev/urandom >/foreign/files/file; zvol_wait; mkfs.ext4 -q -d /foreign/files /dev/zvol/tank/data/db.0
     zfs set readonly=on tank/data/files; zfs snapshot -r tank/data@old
-    echo '/dev/zvol/tank/data/db.0 /foreign/zvol ext4 ro 0 0' >>/etc/fstab; mkdir /foreign/zvol; mount -a"
+    echo '/dev/zvol/tank/data/db.0 /foreign/zvol ext4 ro,x-systemd.device-timeout=600 0 0' >>/etc/fstab
+    mkdir /foreign/zvol; mount -a"
 datasets=$(n1 "zfs list -Ht all -o name")
 
 say "a dataset that ignores flushes is refused"

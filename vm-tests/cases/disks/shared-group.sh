@@ -31,7 +31,8 @@ n1 "mdadm --create /dev/md0 --run --level 1 --raid-devices 2 --assume-clean /dev
     lvcreate -L 8M --addtag theirs -n db.0 vg; lvcreate -L 400M -Zn -T vg/thin; lvcreate -V 8M -n guest -T vg/thin"
 n1 'mkdir /run/data; head -c 2M /dev/urandom >/run/data/file
     for lv in db.0 guest; do
-        mkfs.ext4 -q -d /run/data /dev/vg/$lv; mkdir -p /foreign/$lv; echo "/dev/vg/$lv /foreign/$lv ext4 ro 0 0" >>/etc/fstab
+        mkfs.ext4 -q -d /run/data /dev/vg/$lv; mkdir -p /foreign/$lv
+        echo "/dev/vg/$lv /foreign/$lv ext4 ro,x-systemd.device-timeout=600 0 0" >>/etc/fstab
     done
     lvcreate -s -n old vg/guest; mount -a'
 
