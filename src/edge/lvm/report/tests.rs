@@ -35,6 +35,7 @@ fn a_group_is_read_with_its_disks_and_volumes() {
         tags: tags(&["hf.minor=1000", "hf.volume=db"]),
         active: true,
         open: true,
+        uuid: "HY1tpP-C2Wi-6m8D-isYw-MHIc-BWh9-SfqofZ".to_owned(),
         ..Lv::default()
     };
     assert_eq!((vg.lvs.len(), &vg.lvs[1]), (3, &db));
