@@ -107,7 +107,7 @@ trim_log
 
 say "box2 reboots, and its disk stays locked"
 must box 1 "echo auto >$V/db/place && holdfast wait db --synced --timeout 300"
-lvs="lvs --noheadings -o lv_name,lv_uuid -S 'lv_name=~[.]0'"
+lvs="lvs --noheadings -o lv_name,lv_uuid -S 'lv_name!~holdfast-meta'"
 before=$(all_boxes "$lvs")
 must box 2 "sed -i s/nofail/noauto/ /etc/crypttab && systemctl --no-block --job-mode=replace-irreversibly start reboot.target"
 until_box 1 200 "grep 'waits for.*safe' /cluster/health"
@@ -137,6 +137,8 @@ plug_into plain 1 256M
 make_volume 1 control "size=8M replicas=1 pool=plain"
 promote 1 control
 write_marker $V/control/device
+# The boxes that are still in the tunnel must accept those that have left it.
+all_boxes 'wg show wg0 allowed-ips | while read -r key ip; do wg set wg0 peer $key allowed-ips $ip,${ip/.99./.77.}; done'
 for number in 1 2; do
     until_box 1 60 "echo 10.77.0.$number >/cluster/nodes/box$number/address"
     until_box 1 120 "drbdsetup show log | grep -F 10.77.0.$number: && grep -x ready $V/log/state"
