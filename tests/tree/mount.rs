@@ -77,7 +77,7 @@ fn modes_owners_and_links_are_the_tables() {
     assert_eq!(site.good("cat nodes/box1/volumes/db/size"), "20G\n");
     assert!(site.bad("readlink -e volumes/fresh/device; cat volumes/fresh/device").contains("No such file"));
     assert_eq!(
-        site.good("stat -c %i volumes/db/size; stat -c %i volumes/db/size; ls -i volumes/db | grep size")
+        site.good("stat -c %i volumes/db/size; stat -c %i volumes/db/size; ls -i volumes/db | grep ' size'")
             .lines()
             .count(),
         3
