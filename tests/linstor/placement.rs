@@ -163,7 +163,7 @@ fn a_thin_pool_reports_only_what_can_be_allocated() {
         |name, kib| format!("POST RG/g/spawn {{'resource_definition_name':'{name}','volume_sizes':[{kib}]}}");
     lab.ok(&spawn("first", 3 << 20));
     assert!((3900 << 10..4 << 20).contains(&free(&mut lab)), "the unwritten space");
-    lab.run("write pools/thin/overcommit 1.5");
+    lab.run("write pools/thin/overcommit 1.5; quiet");
     let left = free(&mut lab);
     lab.refuses(&spawn("second", left + 8192), 996);
     lab.ok(&spawn("second", left));

@@ -95,6 +95,7 @@ fn an_open_volume_in_a_thick_pool_is_cloned_twice() {
 #[test]
 fn a_clone_without_space_is_an_error_and_frees_its_name() {
     let mut lab = Lab::new(3, 9);
+    lab.run("write pools/thin/overcommit 1.5; quiet");
     lab.ok("POST RG/g/spawn {'resource_definition_name':'db','volume_sizes':[4000000]}");
     assert_eq!(lab.call("POST RD/db/clone {'name':'copy'}").0, 500);
     lab.run("quiet; ls volumes/db/snapshots");
