@@ -40,6 +40,8 @@ has_sectors 2 loose 4096
 must "$LAB" power-off box2
 must box 3 "holdfast wait --primary db --timeout 300"
 expect_eq "the sectors of db" "$(box 3 blockdev --getss $V/db/device)" 4096
+# A tie-breaker passes the old size on until it is restarted.
+[ "$GENERATION" = 8 ] || must box 3 "drbdsetup down loose"
 has_sectors 1 loose 512
 [ "$GENERATION" = 8 ] || has_sectors 1 db 4096
 must "$LAB" down

@@ -5,7 +5,11 @@
 . "$(dirname "$0")/../../lib/thin.sh"
 need_cluster 3
 new_pool fast thin
-for number in 2 3; do plug_into fast $number 136M; done
+# The smallest disk that a pool accepts, half taken, so that it fills quickly.
+for number in 2 3; do
+    plug_into fast $number 256M
+    must box $number "lvcreate -an -Zn -L 120M -n taken holdfast-fast"
+done
 
 # fill VOLUME FROM COUNT: box3 writes these MiB.
 fill() {
