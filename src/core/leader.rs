@@ -13,6 +13,7 @@ mod new_resource;
 mod pairs;
 pub mod passed;
 pub mod place;
+pub mod recreate;
 pub mod replicas;
 pub mod schedule;
 pub mod sectors;

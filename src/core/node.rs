@@ -251,6 +251,7 @@ impl Node {
         }
         self.retry();
         self.check_silent();
+        self.check_creators();
         self.check_trash();
         self.check_two_primaries();
         self.schedule_verification();

@@ -237,6 +237,7 @@ fn leg(random: &mut Random) -> Leg {
         silent: random.one_in(9),
         joins: random.one_in(9),
         counted: random.one_in(9),
+        detached: random.one_in(9),
     }
 }
 

@@ -66,6 +66,25 @@ fn the_role_leaves_an_offline_box_only_where_boxes_vote_on_84() {
 }
 
 #[test]
+fn a_volume_with_its_role_on_an_evicted_box_is_deleted_on_84() {
+    let mut lab = open_on_box1(3, 8);
+    lab.run("write heal-after 20s; power-off box1; run 40s");
+    lab.ok("DELETE RD/db");
+    assert!(lab.say("ls trash").contains("db@"));
+}
+
+#[test]
+fn a_dead_client_loses_its_vote_when_it_is_detached() {
+    let mut lab = Lab::with_db(5, 9);
+    lab.ok("POST RD/db/resources/box5/make-available");
+    lab.run("quiet; use db box5; put db box5; power-off box5; run 20s");
+    lab.ok("DELETE RD/db/resources/box5");
+    lab.run("run 20s");
+    assert!(!lab.say("ls volumes/db/on").contains("box5"));
+    lab.run("use db box1; power-off box2; run 20s; get db box1; put db box1");
+}
+
+#[test]
 fn two_primaries_are_a_warning_on_84() {
     let mut lab = open_on_box1(3, 8);
     let answer = lab.ok(ALLOW);

@@ -61,6 +61,7 @@ fn cluster(random: &mut Random, drbd: DrbdVersion) -> Intent {
             silent: false,
             joins: false,
             counted: false,
+            detached: false,
         };
         let legs: BTreeMap<BoxName, Leg> =
             (0..all).map(|at| (b(1 + (first + at) % boxes), leg(at))).collect();

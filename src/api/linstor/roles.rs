@@ -96,9 +96,17 @@ fn restore(
 pub fn hand_over(call: &mut Call<'_>, name: &str, to: Option<&BoxName>) -> Result<Option<BoxName>> {
     let old = call.change(&names::scope(name), |seen, plan| {
         let volume = seen.volume(name)?;
-        // An offline Primary may still write. Only the votes that a new Primary needs rule that out.
-        if let Some(old) = holder(volume).filter(|_| to.is_none() || !volume.fenced) {
+        // An offline Primary may still write. Only the votes that a new Primary needs rule that out. An evicted one
+        // may lose the role if no other box gets it.
+        let is_evicted = |on: &BoxName| seen.member(on.as_str()).is_ok_and(|member| member.evicted);
+        if let Some(old) =
+            holder(volume).filter(|on| if to.is_some() { !volume.fenced } else { !is_evicted(on) })
+        {
             seen.online(old.as_str()).map_err(|mut failure| {
+                failure.message += &format!(
+                    "; if it is powered off: echo secondary > /cluster/volumes/{}/on/{old}/role",
+                    volume.name
+                );
                 if volume.fenced {
                     failure.message += &alternative(volume);
                 }

@@ -234,7 +234,7 @@ fn is_decided(intent: &Intent, volume: &Volume, drbd: DrbdVersion) -> bool {
         && !a.unformatted
         && !a.served
         && a.to_check().is_none()
-        && !a.legs.values().any(|leg| leg.had_copy || leg.joins)
+        && !a.legs.values().any(|leg| leg.had_copy || leg.joins || leg.detached)
         && seeded
         && placed
         && a.legs.keys().all(|name| intent.members.get(name).is_none_or(Member::is_in_service))
@@ -285,6 +285,7 @@ pub fn assign_volume(
     };
     a.unformatted = a.unformatted && volume.filesystem.is_some() && !is_formatted(world, &a);
     a.served = volume.wanted_service().is_some();
+    replicas::note_detached(world, &mut a, &volume.clients);
     let awaits_snapshot = snapshots::is_under_way(world.intent, volume);
     if !awaits_snapshot {
         growth::take_sizes(world, &mut a, volume);

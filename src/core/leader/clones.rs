@@ -8,7 +8,7 @@
 use super::{
     new_resource::first_assignment,
     place::Wanted,
-    replicas::{add_client, add_replicas, check_tie_breaker, removal, take_leg},
+    replicas::{add_client, add_replicas, check_tie_breaker, take_leg},
     sectors,
     snapshots::is_going_back,
     trash::put_away,
@@ -226,9 +226,7 @@ pub(super) fn replace_unused(
             .map(Change::Put)
             .into());
     }
-    let kept = put_away(world, &removed, old, at_s);
-    let orders = old.legs.iter().map(|(on, leg)| Change::Put(Record::Removal(removal(old, on, leg.clone()))));
-    let mut txn = kept.unwrap_or_else(|_| orders.collect());
+    let mut txn = put_away(world, &removed, old, at_s);
     txn.push(Change::Delete(Record::Assignment(old.clone()).key()));
     txn.extend([Record::Volume(new), Record::Assignment(a)].map(Change::Put));
     Ok(txn)

@@ -1,5 +1,5 @@
 //! PURE: a copy that a volume goes on without, and that may have writes of its own, becomes a volume in the
-//! trash: it loses a split brain, is out of sight and needs no quorum as the volume is removed, or was never seen to
+//! trash: it loses a split brain, cannot be compared as the volume is removed, or was never seen to
 //! go down before the volume was restored.
 //!
 //! From then on it is kept, restored and cleared away like any other there. Its box gives the LVs the new
@@ -8,7 +8,7 @@
 use super::{
     new_resource::first_assignment,
     replicas::{go_on_alone, removal},
-    trash::is_kept,
+    trash::keeps_a_copy,
 };
 use crate::core::{
     model::{
@@ -62,13 +62,19 @@ pub(super) fn keep(
 }
 
 /// To follow the removal of a volume in its transaction: a copy that may have been written out of sight goes to
-/// the trash by itself. Beside the copies that are kept it would be taken for as good as those.
+/// the trash by itself. Beside the copies that are kept it would be taken for as good as those. If none is
+/// kept, so does each copy that may have data.
 pub fn keep_apart(world: &World<'_>, volume: &Volume, a: &Assignment, request: &Request) -> Txn {
     // Also one that was to be removed: its box may not know of that.
     let all = world.intent.with_leaving(a);
     let leaving = Replica::copies(world, &all).filter(|copy| a.legs.get(copy.on) != Some(copy.leg));
     let copies = Replica::copies(world, a).chain(leaving);
-    let apart = copies.filter(|copy| is_kept(world.intent, a) && copy.may_go_on_unseen());
+    let has_trash = world.intent.cluster.as_ref().is_some_and(|cluster| cluster.trash_keep_s > 0);
+    let has_good = keeps_a_copy(world, a);
+    let apart = copies.filter(|_| has_trash).filter(|copy| match has_good {
+        true => copy.may_go_on_unseen() || a.fenced && !copy.is_heard() && !copy.is_outvoted(),
+        false => copy.has_data() || copy.is_out_of_sight(),
+    });
     to_trash(world, volume, a, apart.map(|copy| removal(a, copy.on, copy.leg.clone())), true, request)
 }
 

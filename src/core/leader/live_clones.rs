@@ -45,6 +45,9 @@ fn step(world: &World<'_>, me: &BoxName, volume: &Volume, clone: &LiveClone) -> 
         SnapshotState::Ready if snapshot.on.keys().any(|on| lvs_on(world, snapshot, on).is_some()) => {
             make_clone(world, me, volume, snapshot).map_err(|refusal| refusal.text)
         }
+        SnapshotState::Ready if snapshot.on.keys().any(|on| world.is_given_up(on)) => {
+            Err("the box with the snapshot of its source was evicted".to_owned())
+        }
         SnapshotState::Ready | SnapshotState::Taking => Ok(Txn::new()),
         SnapshotState::Failed(why) => Err(format!("the snapshot of its source has failed ({why})")),
         SnapshotState::Removed => Err("the snapshot of its source was removed".to_owned()),

@@ -145,9 +145,18 @@ fn next(
     // Nothing is taken away for a copy that would have to wait.
     let may_go = fit >= replicas || place.is_some();
     let lost = |copy: &Replica<'_>| copy.is_homeless() && copy.has_no_lv() && copy.has_another();
-    // Where the operator wants it elsewhere, one that is away is not waited for. With 8.4 it is: a Primary
-    // there may be frozen.
-    let ordered = |name: &BoxName| drbd.is_9() && strays.contains(name) && !world.alive.contains(name);
+    // A leg that is away does not hold up what the operator asked for. With 8.4 it does: a Primary there may be
+    // frozen.
+    let is_changing = !a.is_meta() && may_go && (all, fit) != (replicas, replicas);
+    let is_in_the_way = |name: &BoxName, leg: &Leg| match leg.pool {
+        Some(_) => strays.contains(name) || is_changing && fit > replicas,
+        None => !leg.had_copy && (leg.detached || is_changing && !wanted.clients.contains(name)),
+    };
+    let ordered = |name: &BoxName| {
+        drbd.is_9()
+            && !world.alive.contains(name)
+            && a.legs.get(name).is_some_and(|leg| is_in_the_way(name, leg))
+    };
     let without = |name: &BoxName| world.is_given_up(name) || ordered(name);
     // The box would come up without a disk from then on, and a copy that is not told would count it as one.
     let are_told = a.replicas().all(|name| world.alive.contains(name) || without(name));
@@ -170,7 +179,7 @@ fn next(
         return let_go(world, a, &name, drbd);
     }
     let given_up = Replica::all(world, a)
-        .find(|leg| without(leg.on) && (!leg.has_copy() || may_go) && leg.is_done_without());
+        .find(|leg| without(leg.on) && (!leg.has_copy() || has_place) && leg.is_done_without());
     if let Some((name, tie_breaker)) = given_up.map(|leg| (leg.on.clone(), !leg.has_copy())) {
         let needed = usize::from(all.is_multiple_of(2));
         let spare = a.legs.len() - all > needed || place_tie_breaker(world, a, wanted).is_some();
@@ -540,7 +549,11 @@ fn knows_silence(world: &World<'_>, a: &Assignment, name: &BoxName) -> bool {
 /// There is a leg for its vote only, on a box that is not given up.
 fn has_tie_breaker(world: &World<'_>, a: &Assignment, clients: &Clients) -> bool {
     let is_one = |(name, leg): (&BoxName, &Leg)| {
-        leg.pool.is_none() && !leg.had_copy && !clients.contains(name) && !world.is_given_up(name)
+        leg.pool.is_none()
+            && !leg.had_copy
+            && !leg.detached
+            && !clients.contains(name)
+            && !world.is_given_up(name)
     };
     a.legs.iter().any(is_one)
 }
@@ -553,12 +566,21 @@ fn can_silence(world: &World<'_>, a: &Assignment, wanted: &Wanted<'_>) -> bool {
         && (has_tie_breaker(world, a, wanted.clients) || tie_breaker())
 }
 
+/// Sets [`Leg::detached`] in the request that leaves these `clients`, and clears it when the box is back.
+pub(super) fn note_detached(world: &World<'_>, a: &mut Assignment, clients: &Clients) {
+    let before = world.intent.volume_of(a).map(|volume| &volume.clients);
+    for (name, leg) in a.legs.iter_mut().filter(|(_, leg)| leg.pool.is_none()) {
+        let was_client = leg.detached || before.is_some_and(|before| before.contains(name));
+        leg.detached = was_client && !clients.contains(name) && !world.alive.contains(name);
+    }
+}
+
 /// Clients do not vote where another breaks ties: their boxes may come and go.
 pub fn check_silence(world: &World<'_>, a: &mut Assignment, clients: &Clients) {
     let silent =
         has_tie_breaker(world, a, clients) && a.legs.keys().all(|name| knows_silence(world, a, name));
     for (name, leg) in a.legs.iter_mut().filter(|(_, leg)| leg.pool.is_none()) {
-        leg.silent = silent && clients.contains(name);
+        leg.silent = silent && (leg.detached || clients.contains(name));
     }
 }
 

@@ -23,7 +23,7 @@ const PURGES_KEPT: usize = 16;
 
 /// The orders to take a volume down everywhere, and what is kept of it: the copies that are known to be good.
 /// Another could be taken for a good one when the volume is restored.
-pub fn put_away(world: &World<'_>, volume: &Volume, a: &Assignment, at_s: u64) -> Result<Txn, Refusal> {
+pub fn put_away(world: &World<'_>, volume: &Volume, a: &Assignment, at_s: u64) -> Txn {
     let keeps = is_kept(world.intent, a);
     let mut kept = a.clone();
     let mut txn = Txn::new();
@@ -34,19 +34,8 @@ pub fn put_away(world: &World<'_>, volume: &Volume, a: &Assignment, at_s: u64) -
         }
         txn.push(Change::Put(Record::Removal(Removal { keep, ..removal(a, on, leg.clone()) })));
     }
-    if !keeps {
-        return Ok(txn);
-    }
     if kept.legs.is_empty() {
-        return Err(Refusal::new(
-            Errno::Busy,
-            format!(
-                "{0} cannot go to the trash now: no copy is known to be UpToDate; bring its boxes back, or \
-                 wait for the resync; to remove the volume permanently: echo 0s > trash-keep, which turns \
-                 the trash off and empties all of it, and rmdir again",
-                volume.name
-            ),
-        ));
+        return txn;
     }
     let volume = Volume {
         primary: None,
@@ -61,7 +50,12 @@ pub fn put_away(world: &World<'_>, volume: &Volume, a: &Assignment, at_s: u64) -
         removed.at_s += 1;
     }
     txn.push(Change::Put(Record::Trash(removed)));
-    Ok(txn)
+    txn
+}
+
+/// [`put_away`] keeps some copy.
+pub(super) fn keeps_a_copy(world: &World<'_>, a: &Assignment) -> bool {
+    is_kept(world.intent, a) && Replica::copies(world, a).any(|copy| is_surely_good(&copy))
 }
 
 /// If it is removed, it goes to the trash.
@@ -77,7 +71,11 @@ fn is_surely_good(copy: &Replica<'_>) -> bool {
     let mut devices = copy.resource().into_iter().flat_map(|resource| resource.devices.values());
     let cut_off = devices.any(|device| device.quorum == Some(false));
     let is_source = copy.resource().is_some_and(|resource| resource.peers.values().any(Peer::is_sync_target));
-    good && !cut_off && !may_be_old(copy) && (nine || only || is_source || have_met(&copy.world, copy.a))
+    let cannot_go_on = |other: Replica<'_>| copy.a.fenced && !other.is_heard() && !other.may_have_votes();
+    let is_left = Replica::copies(&copy.world, copy.a).any(cannot_go_on);
+    good && !cut_off
+        && !may_be_old(copy)
+        && (nine || only || is_source || is_left || have_met(&copy.world, copy.a))
 }
 
 /// Whatever DRBD calls it: another copy went on without it, or may have.

@@ -79,7 +79,7 @@ fn changes_tie_breaker(world: &World<'_>, volume: &Volume, a: &Assignment) -> bo
 /// come is a fault, and is waited for no longer than [`View::linking`] lasts.
 fn is_linking(view: &View, volume: &Volume, a: &Assignment) -> bool {
     let world = view.world();
-    let awaits_leg = volume.clients.iter().any(|on| !a.legs.contains_key(on));
+    let awaits_leg = volume.clients.iter().any(|on| !a.legs.contains_key(on) && view.alive.contains(on));
     let heard = || Replica::all(&world, a).filter(Replica::is_heard);
     let is_misjudged = |copy: Replica<'_>| {
         let peers = heard().filter(|by| by.on != copy.on).filter_map(|by| by.peer(&copy));

@@ -4,6 +4,10 @@ use super::{
     links::{has_no_strangers, is_linked},
     replica::Replica,
 };
+use crate::core::model::{
+    drbd::{DiskState, Peer},
+    intent::cluster::is_majority_of_use,
+};
 
 /// What keeps a leg where it is, in the order in which it is said.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -73,9 +77,29 @@ impl Replica<'_> {
         };
         let is_known =
             self.is_heard() || !rest.legs.values().any(|leg| leg.joins) && !self.may_count_given_up();
-        let elected = if drbd.is_9() { rest.legs.len() > 1 && is_known } else { self.a.fenced };
+        let elected = if drbd.is_9() {
+            rest.legs.len() > 1 && is_known
+        } else {
+            self.a.fenced || self.was_never_filled()
+        };
         let sure = !self.has_copy() || elected;
         sure && is_linked(&self.world, &rest, drbd) && self.blocker().is_none()
+    }
+
+    /// 8.4: its box was lost before the first sync ended, and so before votes could begin. The other copy's kernel
+    /// says that, or the box's own last report does.
+    fn was_never_filled(&self) -> bool {
+        let Self { world, a, on, .. } = self;
+        let link = Self::copies(world, a).filter(|other| other.on != *on).find_map(|other| other.peer(self));
+        let was_empty = world.reports.get(*on).is_some_and(|last| match last.resource(&a.resource) {
+            Some(resource) => resource.disk_of(a.minor) == Some(DiskState::Inconsistent),
+            None => last.conf.known().is_some_and(|files| !files.contains_key(&a.resource)),
+        });
+        let awaits_votes = !a.is_meta() && !a.asks && is_majority_of_use(&world.intent.members);
+        awaits_votes
+            && !self.is_heard()
+            && link.is_some_and(|link| !link.is_connected())
+            && (was_empty || link.and_then(Peer::disk) == Some(DiskState::Inconsistent))
     }
 
     /// DRBD 9: another copy was given up and is not removed yet, and this box has not said that its kernel knows.

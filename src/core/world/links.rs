@@ -79,17 +79,21 @@ fn are_connected(there: Vec<Replica<'_>>, drbd: DrbdVersion) -> bool {
     })
 }
 
-/// A client that is off holds nothing up where there are two replicas or more: one that is seldom on would
-/// for ever. DRBD's quorum counts replicas, and asks the legs without one only when just half of those are
+/// A client that is off, or an evicted tie-breaker, holds nothing up where there are two replicas or more: it
+/// might for ever. DRBD's quorum counts replicas, and asks the legs without one only when just half of those are
 /// left. As long as all replicas are connected, nobody asks them, and one that joins and is not there yet is
 /// no half of three. What is missing is what breaks the tie if a replica is lost, too; it is missing whether
 /// or not anything changes meanwhile. The box is told of all changes when it is back. One whose kernel goes
 /// on without its daemon cannot be told, and is waited for.
 fn may_miss(leg: &Replica<'_>) -> bool {
-    let is_client =
-        || leg.world.intent.volume_of(leg.a).is_some_and(|volume| volume.clients.contains(leg.on));
+    let is_optional = || {
+        let volume = leg.world.intent.volume_of(leg.a);
+        volume.is_some_and(|it| {
+            it.clients.contains(leg.on) || leg.leg.detached || leg.world.is_given_up(leg.on)
+        })
+    };
     let off = || !leg.is_heard() && !leg.runs_on();
-    !leg.has_copy() && leg.a.replicas().count() > 1 && off() && is_client()
+    !leg.has_copy() && leg.a.replicas().count() > 1 && off() && is_optional()
 }
 
 /// DRBD 9: each copy says that all others are good. One that saw another Inconsistent last has it as outdated in

@@ -2,7 +2,7 @@
 
 #![allow(clippy::wildcard_enum_match_arm)] // most records and steps do not concern a check
 
-use super::{Checker, stamp_of};
+use super::{Checker, assignment, stamp_of, volumes};
 use crate::{
     core::{
         leader::snapshots::is_going_back,
@@ -81,6 +81,7 @@ impl Checker {
             Change::Put(record) => matches!(record, Record::Member(_)),
             Change::Delete(key) => key.starts_with("member/"),
         });
+        let is_creating = |v: &Volume| assignment(tip, &v.id).is_some_and(|a| a.creator().is_some());
         let by_itself = |change: &Change| match change {
             // It has nothing left.
             Change::Delete(key) => matches!(tip.get(key), Some(Record::Member(m)) if m.leaving),
@@ -97,6 +98,7 @@ impl Checker {
                     *new == Volume { two_primaries_s: 0, ..old.clone() }
                         || *new == Volume { aim: None, ..old.clone() }
                         || is_cloned(old, new)
+                        || is_creating(old) && is_recreated(old, new)
                         || is_service_placed(old, new)
                         || is_going_back(old)
                             && *new
@@ -130,7 +132,10 @@ impl Checker {
             // It was there for longer, or one of its copies is gone; or it is what a volume had before it went back.
             Change::Put(Record::Trash(new)) => {
                 let goes_back = matches!(tip.get(&format!("volume/{}", new.volume.name)), Some(Record::Volume(v)) if is_going_back(v));
-                goes_back || tip.contains_key(&Record::Trash(new.clone()).key())
+                let is_its = |v: &Volume| v.name == new.volume.name || is_dropped(&new.volume, &v.name);
+                goes_back
+                    || volumes(tip).any(|v| is_creating(v) && is_its(v))
+                    || tip.contains_key(&Record::Trash(new.clone()).key())
             }
             Change::Put(Record::Pool(new)) => {
                 matches!(tip.get(&format!("pool/{}", new.name)), Some(Record::Pool(old)) if *new == Pool { filled: new.filled.clone(), purged: new.purged.clone(), ..old.clone() })
@@ -417,6 +422,12 @@ fn is_cloned(old: &Volume, new: &Volume) -> bool {
 /// It is made of a copy that the volume of this name goes on without.
 fn is_dropped(volume: &Volume, name: &VolumeName) -> bool {
     volume.name.as_str() == format!("{:.40}.dropped", name.as_str())
+}
+
+/// It has a new resource, and the same settings.
+fn is_recreated(old: &Volume, new: &Volume) -> bool {
+    let primary = new.primary.as_ref().and(old.primary.clone());
+    *new == Volume { aim: None, primary, ..old.start_over(&new.id).0 }
 }
 
 fn agrees(change: &VolumeChange, volume: &Volume) -> bool {

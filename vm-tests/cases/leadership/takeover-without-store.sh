@@ -25,8 +25,7 @@ say "it goes on with what it has, and gives up what it has nothing of"
 until_state "$last" db stopped 30
 must box "$last" "echo 'only box$last' >$V/db/check"
 until_state "$last" db degraded 60
-must_fail box "$last" "rmdir $V/lost"
-must box "$last" "echo 0s >/cluster/trash-keep && rmdir $V/lost && echo 1d >/cluster/trash-keep"
+must box "$last" "rmdir $V/lost"
 for ((number = 1; number < last; number++)); do until_box "$last" 30 "rmdir /cluster/nodes/box$number"; done
 mount_on "$last" db
 expect_eq letter "$(box "$last" cat /mnt/db/letter)" kept

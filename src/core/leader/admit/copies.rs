@@ -124,14 +124,15 @@ pub(super) fn check_growth(
         wanted.is_some_and(|wanted| !find_places(world, a, &wanted, 1).0.is_empty())
     };
     if let Some((name, _)) = legs.clone().find(|(name, _)| world.current(name).is_none())
-        && fits(a)
+        && (fits(a) || world.is_given_up(name))
         && !fits(later)
     {
         return refuse(
             Errno::NoSpace,
             format!(
                 "{what} cannot grow to \"{size}\" while {name} is away: no other box would have space to \
-                 replace its copy; bring {name} back first"
+                 replace its copy; bring {name} back first, or provide a box with space that `place` \
+                 allows, or lower replicas"
             ),
         );
     }

@@ -8,7 +8,9 @@ use super::{
     put, refuse, snapshot, words,
 };
 use crate::core::{
-    leader::{assign::assign_volume, dropped, place::replicas_max, sectors, trash},
+    leader::{
+        assign::assign_volume, dropped, new_resource::first_assignment, place::replicas_max, sectors, trash,
+    },
     model::{
         drbd::{DrbdVersion, bitmaps::Peers, numbers::DEVICES_MAX, options::Options},
         intent::{Assignment, Change, Intent, Place, Record, Txn, Volume},
@@ -87,23 +89,46 @@ pub(super) fn remove_copies(
             format!("whether {name} is in use is unknown: {on} cannot read DRBD's state ({why}); try again"),
         );
     }
-    if let Some(on) = opener(world, a, volume) {
+    // An evicted box is not waited for. If it does have the device open, it keeps its copy up until that is closed.
+    let seen = || Replica::all(world, a).find(Replica::is_seen_in_use).map(|leg| leg.on);
+    if let Some(on) = opener(world, a, volume).filter(|on| !world.is_given_up(on)).or_else(seen) {
+        let evict = format!("if {on} is dead, rmdir again once it is evicted (see heal-after)");
         let text = match (world.drbd(on).is_some_and(DrbdVersion::is_9), &volume.primary) {
+            (true, _) if seen().is_none() => {
+                format!("{name} is in use on {on}: unmount it there, then rmdir again; {evict}")
+            }
             (true, _) => format!("{name} is in use on {on}: unmount it there, then rmdir again"),
             (false, Some(_)) => format!(
                 "{name} is in use on {on}: unmount it there, or make sure that {on} is off; then echo \
                  secondary > volumes/{name}/on/{on}/role, and rmdir again"
             ),
             (false, None) if !world.alive.contains(on) => {
-                format!("{name} may be in use on {on}, which is away: bring {on} back, then rmdir again")
+                format!(
+                    "{name} may be in use on {on}, which is away: bring {on} back, then rmdir again; {evict}"
+                )
             }
             (false, None) => format!("{name} is still being closed on {on}: try again in a few seconds"),
         };
         return refuse(Errno::Busy, text);
     }
+    if trash::is_kept(world.intent, a) && !trash::keeps_a_copy(world, a) {
+        if Replica::copies(world, a).all(|copy| copy.has_disk()) {
+            return refuse(
+                Errno::Busy,
+                format!(
+                    "{name} cannot go to the trash now: no copy is known to be UpToDate; wait until its \
+                     copies have connected, or follow volumes/{name}/health, then rmdir again"
+                ),
+            );
+        }
+        // A copy that goes to the trash by itself needs a port.
+        first_assignment(world, volume, a.size)?;
+    }
     let mut txn = vec![Change::Delete(Record::Assignment(a.clone()).key())];
-    txn.extend(trash::put_away(world, volume, a, request.at_s)?);
-    txn.extend(dropped::keep_apart(world, volume, a, request));
+    txn.extend(trash::put_away(world, volume, a, request.at_s));
+    if a.born {
+        txn.extend(dropped::keep_apart(world, volume, a, request));
+    }
     Ok(txn)
 }
 

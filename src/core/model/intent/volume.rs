@@ -255,6 +255,9 @@ pub struct Leg {
     /// It [joins](Leg::joins), and the kernels of all other copies have counted it for their quorum.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub counted: bool,
+    /// A client that was detached while its box was away. It is removed without waiting for that box.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub detached: bool,
 }
 
 impl Leg {
@@ -265,7 +268,16 @@ impl Leg {
 
     /// The first life of one.
     pub fn new(node_id: u8, pool: Option<PoolName>, life: u32) -> Self {
-        Self { node_id, pool, life, had_copy: false, silent: false, joins: false, counted: false }
+        Self {
+            node_id,
+            pool,
+            life,
+            had_copy: false,
+            silent: false,
+            joins: false,
+            counted: false,
+            detached: false,
+        }
     }
 }
 
@@ -407,6 +419,11 @@ pub(super) fn secret<'de, D: Deserializer<'de>>(from: D) -> Result<String, D::Er
 }
 
 impl Assignment {
+    /// The box that has yet to create the first copy or the file system. None: the volume is created.
+    pub fn creator(&self) -> Option<&BoxName> {
+        self.seed.as_ref().filter(|_| !self.born || self.unformatted)
+    }
+
     /// A resource with one device and default settings that has neither legs nor data yet.
     pub fn new(id: VolumeId, resource: String, secret: String, minor: u32, port: u16, size: Size) -> Self {
         Self {

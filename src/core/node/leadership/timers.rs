@@ -2,10 +2,13 @@
 //! never shorter.
 
 use crate::core::{
-    leader::trash::grow_older,
-    model::intent::{Assignment, Change, Check, Checking, Record, Volume},
+    leader::{recreate, trash::grow_older},
+    model::{
+        intent::{Assignment, Change, Check, Checking, Record, Volume},
+        values::names::BoxName,
+    },
     node::{Lead, Node},
-    world::links::is_whole,
+    world::{World, links::is_whole},
 };
 
 /// The age of what is in the trash is counted so often at least.
@@ -16,7 +19,31 @@ const COUNTS: u64 = 24;
 /// Which volumes are to be compared is looked at so often.
 const CHECKS_EVERY_MS: u64 = 60_000;
 
+/// A new volume waits this long for the box that creates it.
+const CREATOR_AWAY_MS: u64 = 60_000;
+
 impl Node {
+    /// A volume whose creating box is lost starts over on the others.
+    pub(in crate::core::node) fn check_creators(&mut self) {
+        if self.leadership.silent.is_empty() || self.awaits_copy() || self.awaits_votes() {
+            return;
+        }
+        let Lead::Yes { tip, durable: true, heir: None, .. } = &self.lead else { return };
+        let world = World { intent: &tip.intent, ..self.world() };
+        let is_lost = |on: &BoxName| {
+            let silent = self.leadership.silent.get(on);
+            world.is_given_up(on)
+                || silent.is_some_and(|(since_ms, _)| self.now_ms >= since_ms + CREATOR_AWAY_MS)
+        };
+        let txn = self.mine().drbd_version.and_then(|drbd| {
+            tip.open_volumes()
+                .find_map(|it| recreate::without_lost_box(&world, it, is_lost, self.now_s, drbd))
+        });
+        if let Some(txn) = txn {
+            self.commit(txn, Vec::new());
+        }
+    }
+
     /// Removed volumes that have been kept for long enough go.
     pub(in crate::core::node) fn check_trash(&mut self) {
         let counted_ms = std::mem::replace(&mut self.timers.trash_ms, self.now_ms);
