@@ -2,6 +2,8 @@
 //! fault lasts is the table in docs/measured.md (`HOLDFAST_RENEW=1` writes it); once it is over, all is done
 //! and nothing is left over.
 
+mod dead_box;
+
 use std::{fmt::Write, fs, path::Path, thread};
 
 use holdfast::{

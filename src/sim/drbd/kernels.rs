@@ -74,6 +74,11 @@ impl Kernels {
         }
     }
 
+    /// Sets the speed of resyncs and verifications, while none runs.
+    pub fn set_sync_rate(&mut self, kib_per_s: u64) {
+        self.world.kib_per_s = kib_per_s;
+    }
+
     /// A new LV: zeroes, no metadata.
     pub fn new_backing(&mut self, size: Size) -> BackingId {
         self.world.disks.add(size.bytes() / 1024)
