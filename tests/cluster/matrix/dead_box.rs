@@ -69,7 +69,8 @@ impl Request {
         let mut session = Session::new();
         say(&mut session, &format!("cluster {} {major} 400G", self.boxes));
         session.world.kernels.set_sync_rate(SYNC_KIB_PER_S);
-        let mut lines = "write trash-keep 1d; write heal-after 20s;".to_owned();
+        // Wiping 50G on a hard disk takes longer than `finish` waits.
+        let mut lines = "write trash-keep 1d; write pools/main/wipe none; write heal-after 20s;".to_owned();
         if is_thin {
             lines += "mkdir pools/t; write pools/t/kind thin; write pools/main/claim none; write pools/t/claim blank;";
             lines.extend((1..=self.boxes).map(|n| format!("plug box{n} sdc 400G;")));
@@ -122,7 +123,7 @@ fn create() {
 
 #[test]
 fn grow() {
-    Request { ask: "write volumes/db/size 60G", ..CHANGE }.check();
+    Request { ask: "write volumes/db/size 52G", ..CHANGE }.check();
 }
 
 #[test]
@@ -150,6 +151,17 @@ fn move_a_copy() {
         ..CHANGE
     }
     .check();
+}
+
+#[test]
+fn drain() {
+    Request { boxes: 4, ask: "write nodes/box3/duty drain", waits_for: &[2, 3], ..CHANGE }.check();
+}
+
+#[test]
+fn change_the_pool() {
+    Request { boxes: 4, thin_only: true, ask: "write volumes/db/pool main", waits_for: &[2, 3], ..CHANGE }
+        .check();
 }
 
 #[test]
