@@ -48,7 +48,10 @@ use std::{
 
 use grammar::{Command, Global, Internal};
 
-use crate::edge::run::{Cmd, run};
+use crate::edge::{
+    drbd,
+    run::{Cmd, run},
+};
 
 /// A box that has just started has a leader by then, also a slow one.
 const LEADS_WITHIN: Duration = Duration::from_secs(60);
@@ -78,9 +81,10 @@ impl<E: std::error::Error> From<E> for Failure {
 fn unreadable(path: &Path, error: &std::io::Error) -> Failure {
     let path = path.display();
     let sandbox = if Path::new(mount::DEFAULT).exists() { "" } else { "; in a sandbox, add --mount DIR/BOX" };
-    let text =
-        format!("{path} cannot be read ({error}): is the daemon running? systemctl status holdfast{sandbox}");
-    Failure { text, code: 1 }
+    let why = drbd::module_version()
+        .and_then(|loaded| drbd::generation::mismatch(loaded).ok()?)
+        .unwrap_or_else(|| format!("is the daemon running? systemctl status holdfast{sandbox}"));
+    Failure { text: format!("{path} cannot be read ({error}): {why}"), code: 1 }
 }
 
 type Outcome = Result<(), Failure>;

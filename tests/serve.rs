@@ -14,4 +14,5 @@ mod serve {
     mod steps;
     mod supervisor;
     mod units;
+    mod upgrades;
 }

@@ -75,11 +75,7 @@ pub(super) fn run(args: &Global, options: &grammar::Daemon) -> Outcome {
     network::check_root()?;
     network::check_kernel("/dev/fuse", "fuse", "it is in Debian's kernel")?;
     let programs = Programs::resolve()?;
-    let Some(version) = drbd::module_version() else {
-        return fail(
-            "the kernel module drbd is not loaded: modprobe drbd (8.4 is in Debian's kernel; 9 is LINBIT's module)",
-        );
-    };
+    let version = network::check_drbd()?;
     let recording = options.record.as_deref().map(Recording::open).transpose()?;
     if options.detach {
         // Before any thread exists. Without its user and group options: see Cargo.toml.

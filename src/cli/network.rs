@@ -1,4 +1,4 @@
-//! This box's name and address.
+//! This box's name and address, and what commands require of it.
 
 use std::{
     collections::BTreeSet,
@@ -9,8 +9,15 @@ use std::{
 
 use super::{Failure, fail, say};
 use crate::{
-    core::model::{drbd::res_file::ResFile, values::names::BoxName},
-    edge::{drbd::Drbd, run::Programs, system::address},
+    core::model::{
+        drbd::{DrbdVersion, res_file::ResFile},
+        values::names::BoxName,
+    },
+    edge::{
+        drbd::{self, Drbd},
+        run::Programs,
+        system::address,
+    },
 };
 
 /// The host name of a box that was never given one (hostname(5)).
@@ -106,6 +113,16 @@ pub(super) fn check_kernel(path: &str, module: &str, package: &str) -> Result<()
         return Ok(());
     }
     fail(format!("the kernel module {module} is not loaded: modprobe {module} ({package})"))
+}
+
+/// The version of the loaded DRBD module. Fails unless this box's resources are known to be of its generation.
+pub(super) fn check_drbd() -> Result<DrbdVersion, Failure> {
+    let Some(version) = drbd::module_version() else {
+        return fail(
+            "the kernel module drbd is not loaded: modprobe drbd (8.4 is in Debian's kernel; 9 is LINBIT's module)",
+        );
+    };
+    drbd::generation::mismatch(version)?.map_or(Ok(version), fail)
 }
 
 #[cfg(test)]

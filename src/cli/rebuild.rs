@@ -15,11 +15,7 @@ use crate::{
         node::Facts,
         rebuild::{Found, Seen, rebuild},
     },
-    edge::{
-        drbd::{self, Drbd},
-        peer,
-        run::Programs,
-    },
+    edge::{drbd::Drbd, peer, run::Programs},
     host::{Host, RealHost},
     own_store::{self, Identity, Local, LocalError},
     random,
@@ -91,9 +87,7 @@ pub(super) fn run(args: &Global, name: &str, yes: bool) -> Outcome {
 
 /// What this box sees of itself; all of it, or why not.
 pub(super) fn look(me: &BoxName) -> Result<Seen, Failure> {
-    let Some(version) = drbd::module_version() else {
-        return fail("the kernel module drbd is not loaded: modprobe drbd");
-    };
+    let version = network::check_drbd()?;
     let programs = Arc::new(Programs::resolve()?);
     let host = RealHost::new(Arc::clone(&programs));
     let unknown =

@@ -13,6 +13,7 @@ pub mod fence_socket;
 mod files;
 mod folder;
 mod format;
+pub mod generation;
 mod hold;
 pub mod meta;
 mod names;

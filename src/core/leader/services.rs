@@ -55,8 +55,10 @@ pub(super) fn new_run(world: &World<'_>, on: &BoxName, alone: bool) -> Run {
 /// On DRBD 8.4 the role follows a service, unless that is and stays stopped.
 pub(super) fn with_role(world: &World<'_>, old: &Volume, mut new: Volume) -> Volume {
     if old.wanted_service().or(new.wanted_service()).is_some() {
-        let has_roles =
-            world.reports.values().filter_map(|report| report.drbd_version).any(|drbd| !drbd.is_9());
+        // The leader's generation counts: a box without resources may run the other one.
+        let leader = world.intent.cluster.iter().map(|cluster| &cluster.leader);
+        let drbd = leader.chain(world.reports.keys()).find_map(|on| world.drbd(on));
+        let has_roles = drbd.is_some_and(|drbd| !drbd.is_9());
         new.primary = new.wanted_service().and_then(Service::on).filter(|_| has_roles).cloned();
     }
     new

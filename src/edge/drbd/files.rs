@@ -49,16 +49,7 @@ impl Drbd {
     /// # Errors
     /// What the system says of the folder or of a file.
     pub fn files(&self) -> io::Result<BTreeMap<String, String>> {
-        let mut found = BTreeMap::new();
-        for entry in fs::read_dir(&self.folder)? {
-            let path = entry?.path();
-            let resource = path.file_name().and_then(|name| name.to_str()?.strip_suffix(".res"));
-            let Some(resource) = resource else { continue };
-            if let Some(text) = ours(&path)? {
-                found.insert(resource.to_owned(), text);
-            }
-        }
-        Ok(found)
+        texts(&self.folder)
     }
 
     /// Puts the file in place, whole or not at all. A file that is not ours stays.
@@ -170,6 +161,20 @@ impl Drbd {
     pub(super) fn path(&self, resource: &str) -> PathBuf {
         self.folder.join(format!("{resource}.res"))
     }
+}
+
+/// The texts of our .res files in a folder, by resource.
+pub(super) fn texts(folder: &Path) -> io::Result<BTreeMap<String, String>> {
+    let mut found = BTreeMap::new();
+    for entry in fs::read_dir(folder)? {
+        let path = entry?.path();
+        let resource = path.file_name().and_then(|name| name.to_str()?.strip_suffix(".res"));
+        let Some(resource) = resource else { continue };
+        if let Some(text) = ours(&path)? {
+            found.insert(resource.to_owned(), text);
+        }
+    }
+    Ok(found)
 }
 
 fn read_note(path: &Path) -> Option<u32> {

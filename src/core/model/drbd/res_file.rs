@@ -67,6 +67,11 @@ impl<'a> ResFile<'a> {
         rest.split_once(' ').map(|(name, _)| name)
     }
 
+    /// It was written for DRBD 9, which requires node ids. 8.4 rejects them.
+    pub fn is_for_9(self) -> bool {
+        self.0.lines().any(|line| line.trim_start().starts_with("node-id "))
+    }
+
     /// 8.4's kernel asks the boxes' daemons before it goes on without its peer.
     pub fn asks(self) -> bool {
         self.0.contains(FENCING)
