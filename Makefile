@@ -129,6 +129,7 @@ install: release
 	install -D -m 0755 initramfs/hooks/holdfast $(DESTDIR)/usr/share/initramfs-tools/hooks/holdfast
 	install -D -m 0755 initramfs/scripts/init-premount/holdfast $(DESTDIR)/usr/share/initramfs-tools/scripts/init-premount/holdfast
 	install -D -m 0644 -t $(DESTDIR)/usr/lib/udev/rules.d udev-rules/*.rules
+	install -D -m 0644 -t $(DESTDIR)/etc/needrestart/conf.d needrestart/holdfast.conf
 	umask 022 && $(PROGRAM) manuals $(DESTDIR)/usr/share
 	install -d $(DESTDIR)/etc/holdfast/hooks.d
 	install -D -m 0644 -t $(DESTDIR)/usr/share/holdfast monitoring/alerts.yml monitoring/dashboard.json

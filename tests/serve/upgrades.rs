@@ -1,6 +1,6 @@
 //! What a system upgrade brings: another DRBD module, and needrestart.
 
-use super::isolated::{isolated, says, sh};
+use super::isolated::{config, fake_systemctl, files, isolated, says, sh, systemctl_calls};
 
 const REPO: &str = env!("CARGO_MANIFEST_DIR");
 
@@ -33,5 +33,24 @@ fn the_daemon_does_not_start_with_the_other_drbd_generation() {
         sh("mkdir /etc/drbd.d/unreadable.res");
         says(run("9.3.3", daemon), "the .res files cannot be read");
         assert_eq!(sh("ls /run | grep -vx mount || true"), "");
+    });
+}
+
+#[test]
+fn needrestart_defers_services_and_their_units() {
+    // needrestart evaluates the file, and matches units against the keys of override_rc.
+    const DEFERRED: &str = r#"use strict; my %nrconf = (override_rc => {qr(^dbus) => 0});
+        eval join "", <STDIN>; die $@ if $@; my $rules = $nrconf{override_rc};
+        print join " ", grep { my $unit = "$_.service"; grep { $unit =~ /$_/ && !$rules->{$_} } keys %$rules } @ARGV"#;
+    isolated(|| {
+        let units = "dbus holdfast holdfast-serve@db pg pg@main pgbouncer";
+        let deferred =
+            || sh(&format!("perl -we '{DEFERRED}' {units} <{REPO}/needrestart/holdfast.conf 2>&1"));
+        fake_systemctl("echo pg.service; echo pg@main.service pg@other.service");
+        files().configure(&config("mount=/srv/db")).unwrap();
+        assert_eq!(deferred(), "dbus holdfast-serve@db");
+        files().configure(&config("mount=/srv/db units=pg.service,web.service")).unwrap();
+        assert_eq!(deferred(), "dbus holdfast-serve@db pg pg@main");
+        says(systemctl_calls().pop(), "-- pg.service web.service");
     });
 }
