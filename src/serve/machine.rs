@@ -270,6 +270,10 @@ impl Machine for RealMachine {
         Ok(())
     }
 
+    fn flush(&self) -> Result<(), String> {
+        self.minors().try_for_each(|minor| mount::flush(&path_of(minor)))
+    }
+
     fn withdraw(&self, on: bool) -> Result<(), String> {
         self.network.withdraw(on)?;
         if !export::expires_clients(&self.config) {

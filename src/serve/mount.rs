@@ -12,7 +12,7 @@ use std::{
 use nix::{
     mount::{MntFlags, MsFlags, mount, umount2},
     sys::signal::Signal,
-    unistd::{Pid, syncfs},
+    unistd::Pid,
 };
 
 use super::{holders, system::call};
@@ -156,6 +156,12 @@ impl Filesystem {
     }
 }
 
+/// Writes back the cache of a device and of its file system. Unlike syncfs(2), BLKFLSBUF needs no mount point, so it
+/// also reaches a file system that only another mount namespace still has.
+pub fn flush(device: &Path) -> Result<(), String> {
+    call("blockdev", &["--flushbufs", &device.to_string_lossy()], NO_DEADLINE).map(drop)
+}
+
 /// Repeated attempts to unmount a device.
 #[derive(Default)]
 pub struct Unmounting {
@@ -179,10 +185,6 @@ impl Unmounting {
                 Err(error) => return Err(format!("{place:?} cannot be unmounted: {}", error.desc())),
             }
             let users = self.evict(device);
-            // A forced demotion may follow, and would lose what is only in the cache.
-            if let Err(error) = File::open(place).and_then(|dir| Ok(syncfs(dir)?)) {
-                log::debug!("{place:?} cannot be synced: {error}");
-            }
             let holder = above.map_or(users, |above| format!("the mount on {:?}", above.place));
             return Err(format!("{place:?} is kept busy by {holder}"));
         }

@@ -70,6 +70,8 @@ pub trait Machine: Sync {
     fn undo(&self, stage: Stage) -> Result<(), String>;
     /// Follows growth, and fails if a part of the running service is gone.
     fn check(&self) -> Result<(), String>;
+    /// Writes cached data to the volume, and blocks until it is there.
+    fn flush(&self) -> Result<(), String>;
     /// Takes the addresses away, or restores them.
     fn withdraw(&self, on: bool) -> Result<(), String>;
     /// systemd then stops listed units by itself, which is no failure.
@@ -208,6 +210,10 @@ impl<'a> Supervisor<'a> {
         while !self.awaits(|shared| shared.is_stopping) {
             self.machine.check()?;
         }
+        // Clients are still served, and would otherwise wait while the unmount writes all of it.
+        if self.shared().access == Access::Writable {
+            warn(self.machine.flush());
+        }
         Ok(())
     }
 
@@ -224,7 +230,10 @@ impl<'a> Supervisor<'a> {
                 // After a refused start, the volume is held by somebody who had it first.
                 let may_force = is_begun(Stage::Mount) && self.shared().access == Access::Writable;
                 if may_force && failing_for >= self.timing.force_after {
-                    warn(self.cut_off().and_then(|()| self.machine.force_demotion()));
+                    warn(self.cut_off().and_then(|()| {
+                        warn(self.machine.flush());
+                        self.machine.force_demotion()
+                    }));
                 }
                 thread::sleep(pause);
                 pause = self.timing.tick.min(2 * pause);

@@ -9,7 +9,7 @@ use std::{
 
 use holdfast::{
     core::model::values::service::MountPoint,
-    serve::mount::{Filesystem, Unmounting, resolve},
+    serve::mount::{Filesystem, Unmounting, flush, resolve},
 };
 
 use super::isolated::{isolated, says, sh};
@@ -129,5 +129,25 @@ fn a_holder_that_must_stay_is_named() {
         sh("mount -t tmpfs other /srv/db; touch /srv/db/other");
         says(Unmounting::default().attempt(disk.number()).err(), "the mount on \"/srv/db\"");
         assert!(mounted.check().is_ok() && Path::new("/srv/db/other").exists());
+    });
+}
+
+#[test]
+fn a_flush_reaches_a_file_system_that_only_a_container_has() {
+    with_disks(|| {
+        for kind in ["ext4", "xfs"] {
+            let disk = Disk::new(kind, &format!("mkfs.{kind} -q"));
+            disk.mount("/srv/db", &[]).unwrap();
+            let mut container = Command::new("unshare").args(["--mount", "sleep", "999"]).spawn().unwrap();
+            until("the container runs", || sh(&format!("cat /proc/{}/comm", container.id())) == "sleep");
+            fs::write("/srv/db/file", "cached").unwrap();
+            Unmounting::default().attempt(disk.number()).unwrap();
+            flush(Path::new(&disk.path)).unwrap();
+            let peer = Disk::new(&format!("{kind}-peer"), &format!("cp {kind}"));
+            peer.mount(&format!("/srv/{kind}"), &[]).unwrap();
+            assert_eq!(sh(&format!("cat /srv/{kind}/file")), "cached");
+            container.kill().unwrap();
+            container.wait().unwrap();
+        }
     });
 }

@@ -58,6 +58,10 @@ impl Machine for Fake {
         if self.has("check") { self.call("check") } else { Ok(()) }
     }
 
+    fn flush(&self) -> Result<(), String> {
+        self.call("flush")
+    }
+
     fn withdraw(&self, on: bool) -> Result<(), String> {
         self.call(if on { "withdraw" } else { "restore" })
     }
@@ -181,8 +185,9 @@ fn the_successor_of_a_killed_process_only_undoes() {
 
 #[test]
 fn lost_quorum_cuts_clients_off_and_then_fails_the_io_wherever_the_worker_hangs() {
-    for hanging in ["+Mount", "+Export", "+Units", "check", "-Units", "-Mount"] {
-        let (run, is_stop) = (Run::new(PATIENT, &format!("{hanging}:hangs")), hanging.starts_with('-'));
+    for hanging in ["+Mount", "+Export", "+Units", "check", "flush", "-Units", "-Mount"] {
+        let (run, is_stop) =
+            (Run::new(PATIENT, &format!("{hanging}:hangs")), hanging.starts_with('-') || hanging == "flush");
         if is_stop {
             run.reaches(Phase::Running);
             run.stop();
@@ -212,7 +217,7 @@ fn a_brief_freeze_or_a_snapshot_changes_nothing() {
         run.drbd(access);
         run.drbd(Access::Writable);
         run.stop();
-        assert_eq!(run.ends(None), STOP);
+        assert_eq!(run.ends(None), format!("flush {STOP}"));
     }
 }
 
@@ -222,7 +227,7 @@ fn a_long_freeze_withdraws_the_address_until_it_thaws() {
     run.drbd(Access::Frozen);
     run.drbd(Access::Writable);
     run.stop();
-    assert_eq!(run.ends(None), format!("withdraw restore {STOP}"));
+    assert_eq!(run.ends(None), format!("withdraw restore flush {STOP}"));
 }
 
 #[test]
@@ -238,10 +243,10 @@ fn a_stop_during_a_freeze_cuts_clients_off_and_waits() {
 
 #[test]
 fn a_busy_mount_forces_the_demotion_and_stays_stopping() {
-    let run = Run::running(HASTY, "-Mount:fails");
+    let run = Run::running(HASTY, "-Mount:fails flush:fails");
     run.stop();
     run.is_stuck("-Mount failed");
-    assert!(run.calls().contains("-Mount -Addresses force"));
+    assert!(run.calls().contains("-Mount -Addresses flush force"));
     run.set_faults("");
     run.ends(None);
 }
