@@ -344,6 +344,9 @@ pub(super) struct Wait {
     /// For boot units: wait until this box can open the volumes; without any, until its own copies are up
     #[arg(long)]
     pub here: bool,
+    /// For holdfast-guests.service: wait for a leader, and until this box can open its volumes
+    #[arg(long)]
+    pub boot: bool,
     /// For holdfast.service: during a shutdown, wait for resyncs whose only source is this box
     #[arg(long)]
     pub shutdown: bool,

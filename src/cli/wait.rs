@@ -26,8 +26,14 @@ pub(super) fn run(mount: &Path, args: &Wait) -> Outcome {
     if args.primary && (args.here || args.shutdown) {
         return Err(Failure::used_wrongly("holdfast wait --primary takes neither --here nor --shutdown"));
     }
+    if args.boot && (args.here || args.synced || args.shutdown || args.primary || !args.words.is_empty()) {
+        return Err(Failure::used_wrongly("holdfast wait --boot takes no volume, and only --timeout"));
+    }
     let until =
         args.timeout.filter(|s| *s > 0).and_then(|s| Instant::now().checked_add(Duration::from_secs(s)));
+    if args.boot {
+        return ready_for_guests(mount, until);
+    }
     if args.shutdown {
         return if goes_down() {
             served_here(mount, until).and(copied_from_here(mount, until))
@@ -77,6 +83,17 @@ fn own_replicas(mount: &Path, until: Option<Instant>) -> Outcome {
     watch(&[path], until, |texts| match texts[0].as_str() {
         "" => Ok(None),
         down => Ok(Some(format!("this box's own replicas are not all up: {}", down.replace('\n', "; ")))),
+    })
+}
+
+/// Platforms need a leader to activate a disk.
+fn ready_for_guests(mount: &Path, until: Option<Instant>) -> Outcome {
+    watch(&["leader", "debug/awaited"].map(|file| mount.join(file)), until, |texts| {
+        Ok(match (texts[0].as_str(), texts[1].as_str()) {
+            ("-", _) => Some("this box reaches no leader".to_owned()),
+            (_, "-") => None,
+            (_, volumes) => Some(format!("this box cannot use {volumes}")),
+        })
     })
 }
 

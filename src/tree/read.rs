@@ -428,6 +428,10 @@ pub fn open_here(view: &View, _: &Args<'_>) -> Text {
     Some(if names.is_empty() { "-".to_owned() } else { names.join(" ") })
 }
 
+pub fn awaited_here(view: &View, _: &Args<'_>) -> Text {
+    Some(or_dash(&status::awaited_here(view).join(" ")))
+}
+
 pub fn copied_from_here(view: &View, _: &Args<'_>) -> Text {
     Some(or_dash(&status::copied_from_here(view).join(" ")))
 }

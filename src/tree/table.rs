@@ -697,6 +697,11 @@ pub static TABLE: &[Row] = &[
     ),
     fact("debug/usable", "the volumes that can be opened on this box now; - if none", read::open_here),
     fact(
+        "debug/awaited",
+        "the volumes that guests on this box would wait for at boot; - if none",
+        read::awaited_here,
+    ),
+    fact(
         "debug/copied",
         "the volumes that are resyncing from this box, which has their only UpToDate copy; - if none",
         read::copied_from_here,

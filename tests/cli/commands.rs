@@ -252,6 +252,22 @@ fn wait_here_ends_when_all_is_there_and_says_what_is_not_after_its_time() {
 }
 
 #[test]
+fn wait_boot_needs_a_leader_and_the_volumes() {
+    let temp = tree("");
+    for (leader, awaited, code, why) in
+        [("-", "-", 1, "no leader"), ("box1", "db", 1, "cannot use db"), ("box1", "-", 0, "")]
+    {
+        fs::write(temp.path().join("leader"), leader).unwrap();
+        fs::write(temp.path().join("debug/awaited"), awaited).unwrap();
+        let mut command = Command::new(env!("CARGO_BIN_EXE_holdfast"));
+        let output =
+            command.args(["wait", "--boot", "--timeout", "1", "--mount"]).arg(temp.path()).output().unwrap();
+        let said = String::from_utf8(output.stderr).unwrap();
+        assert!(output.status.code() == Some(code) && said.contains(why), "{said}");
+    }
+}
+
+#[test]
 fn wait_goes_on_when_a_box_failed_once_since_it_tries_again() {
     let temp = tree("");
     let dir = temp.path();

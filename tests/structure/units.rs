@@ -96,7 +96,7 @@ fn only_who_asks_for_volumes_waits_for_them_and_for_a_bounded_time() {
     assert!(has(waits, "After", "holdfast.service"));
     // Logins wait for remote-fs.target, and that for what is ordered before remote-fs-pre.target: only the
     // daemon itself may be.
-    for unit in [waits, "holdfast-volume@.service"] {
+    for unit in [waits, "holdfast-volume@.service", "holdfast-guests.service"] {
         assert!(!values(unit, "Before").iter().any(|target| target.contains("-fs")), "{unit}");
     }
     assert!(has("holdfast-volumes.target", "After", waits) && has("holdfast-volumes.target", "Wants", waits));
@@ -104,7 +104,7 @@ fn only_who_asks_for_volumes_waits_for_them_and_for_a_bounded_time() {
         has("holdfast.service", "Wants", "holdfast-volumes.target"),
         "systemctl enable holdfast is enough"
     );
-    for unit in [waits, "holdfast-volume@.service"] {
+    for unit in [waits, "holdfast-volume@.service", "holdfast-guests.service"] {
         assert!(has(unit, "ExecStart", "--timeout") && !values(unit, "TimeoutStartSec").is_empty(), "{unit}");
         assert!(values(unit, "Requires").is_empty(), "{unit}: nothing else may fail with the daemon");
     }
@@ -113,6 +113,24 @@ fn only_who_asks_for_volumes_waits_for_them_and_for_a_bounded_time() {
         let conditions = values(unit, "ConditionPathExists");
         assert_eq!(conditions, ["|/var/lib/holdfast/store", "|/var/lib/holdfast/identity"], "{unit}");
     }
+}
+
+#[test]
+fn guests_start_after_their_volumes_and_stop_before_the_daemon() {
+    let of = |key| values("holdfast-guests.service", key);
+    for manager in ["pve-guests", "pve-ha-lrm", "libvirtd", "libvirt-guests", "incus-startup", "pacemaker"] {
+        assert!(of("Before").contains(&format!("{manager}.service")), "{manager}");
+    }
+    assert!(
+        ["holdfast.service", "holdfast-api.service"]
+            .iter()
+            .all(|unit| of("After").iter().any(|it| it == unit))
+    );
+    assert!(values("holdfast.service", "Wants").iter().any(|unit| unit == "holdfast-guests.service"));
+    assert!(
+        of("RemainAfterExit") == ["yes"] && of("ExecStart")[0].starts_with('-'),
+        "only an active unit orders a stop"
+    );
 }
 
 #[test]

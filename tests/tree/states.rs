@@ -11,7 +11,7 @@ use holdfast::core::{
         values::{names::BoxName, size::Size},
     },
     status::{
-        down_here, health, open_here,
+        awaited_here, down_here, health, open_here,
         state::{state_line, volume_state},
     },
     world::view::View,
@@ -471,6 +471,7 @@ fn what_is_up_on_this_box_is_told_apart_from_what_is_not() {
     change_resource(&mut view, "box1", "db", |r| quorum(r, false));
     assert_eq!(down_here(&view), Vec::<String>::new(), "others are not waited for");
     assert_eq!(open_here(&view), Vec::<String>::new(), "but it cannot be opened");
+    assert_eq!((awaited_here(&well()), awaited_here(&view)), (vec![], vec!["db".to_owned()]));
     let mut view = well();
     change_report(&mut view, "box1", |r| r.drbd = Known::Unknown("not checked yet".to_owned()));
     assert!(down_here(&view).iter().any(|line| line == "db: cannot be read: not checked yet"));
@@ -487,7 +488,14 @@ fn with_8_4_a_volume_is_open_to_its_primary() {
     world::add(&mut view, world::volume("db", 1, Some(G)));
     world::assign(&mut view, world::assignment("db", 1, G, &["box1", "box2"]), EIGHT);
     assert_eq!(open_here(&view), Vec::<String>::new());
+    assert_eq!(awaited_here(&view), Vec::<String>::new(), "guests do not wait for a Secondary");
+    std::sync::Arc::make_mut(&mut view.intent)
+        .volumes
+        .values_mut()
+        .for_each(|volume| volume.primary = Some(world::on("box1")));
+    assert_eq!(awaited_here(&view), ["db"]);
     change_resource(&mut view, "box1", "db", |r| r.role = Role::Primary);
+    assert_eq!(awaited_here(&view), Vec::<String>::new());
     let used_by = |view: &View| holdfast::tree::read(view, "volumes/db/used-by").unwrap();
     view.promoting.insert("db".to_owned());
     assert_eq!((open_here(&view), used_by(&view)), (vec![], b"-\n".to_vec()), "it may be read-only still");

@@ -1,5 +1,4 @@
-//! What of this box can be used now, for those who wait for it while the box boots. Other boxes are not
-//! waited for.
+//! What of this box can be used now, for those who wait for it while the box boots.
 
 use super::{
     leg::{Sight, sight},
@@ -14,7 +13,7 @@ use crate::core::{
 };
 
 /// This box's own parts of resources that should be in the kernel and are not, or not with their disk: each
-/// with why.
+/// with why. Other boxes are not waited for.
 pub fn down_here(view: &View) -> Vec<String> {
     own(view).filter_map(|leg| Some(format!("{}: {}", leg.a.name(), why_down(view, &leg)?))).collect()
 }
@@ -63,6 +62,22 @@ pub fn open_here(view: &View) -> Vec<String> {
     };
     let volume = |leg: Replica<'_>| Some(view.intent.volume_of(leg.a)?.name.to_string());
     let mut names: Vec<_> = own(view).filter(opens).filter_map(volume).collect();
+    names.sort();
+    names
+}
+
+/// The volumes that a guest on this box might need, and cannot use yet. With 8.4, a copy that is not to be Primary
+/// only has to be up. Services start by themselves.
+pub fn awaited_here(view: &View) -> Vec<String> {
+    let open = open_here(view);
+    let awaited = |leg: Replica<'_>| {
+        let volume = view.intent.volume_of(leg.a).filter(|volume| volume.wanted_service().is_none())?;
+        let name = volume.name.to_string();
+        let opens = drbd(view).is_some_and(DrbdVersion::is_9) || volume.primary.as_ref() == Some(leg.on);
+        let waits = if opens { open.binary_search(&name).is_err() } else { why_down(view, &leg).is_some() };
+        waits.then_some(name)
+    };
+    let mut names: Vec<_> = own(view).filter_map(awaited).collect();
     names.sort();
     names
 }
