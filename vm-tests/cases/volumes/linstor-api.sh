@@ -44,7 +44,8 @@ must box 1 "$client delete db && [ ! -e $V/db ]"
 say "ext4, under a name that is still in the trash"
 new_pool fast thin
 plug_into fast 1 1G
-block 1 proxmox#set-up/1
+ONLY=1,2 block 1 proxmox#set-up/1
+[ "$GENERATION" = 8 ] || ONLY=3 block 1 proxmox#set-up/1
 # The cluster that the scripts share has a thick pool main.
 must box 1 "echo fast >/cluster/groups/pve/pool"
 must box 1 "mkdir $V/db && echo size=16M group=pve replicas=1 filesystem=ext4 >$V/db/spec"
