@@ -1,7 +1,8 @@
 //! What `health` says of pools that live in existing storage.
 
 use super::{
-    advised::advised,
+    advised::{advised, refusal},
+    cause::Cause,
     problem::{Code, Problem},
 };
 use crate::core::{
@@ -19,15 +20,15 @@ pub(super) fn problems(view: &View) -> Vec<Problem> {
     for (on, report) in view.all_current() {
         let Some((vgs, member)) = report.vgs.known().zip(view.intent.members.get(on)) else { continue };
         let absent = member.uses.iter().filter(|(pool, _)| !vgs.contains_key(*pool));
-        let absent = absent.map(|(pool, backing)| awaited(view, on, report, pool, backing));
+        problems.extend(absent.map(|(pool, backing)| awaited(view, on, report, pool, backing)));
         let closed = vgs.iter().filter_map(|(pool, vg)| view.world().why_closed(on, pool, vg));
-        problems
-            .extend(absent.chain(closed).map(|text| Code::StorageUnusable.at(format!("nodes/{on}"), text)));
+        problems.extend(Code::StorageUnusable.each(format!("nodes/{on}"), closed));
     }
     problems
 }
 
-fn awaited(view: &View, on: &BoxName, report: &Report, pool: &PoolName, backing: &Backing) -> String {
+fn awaited(view: &View, on: &BoxName, report: &Report, pool: &PoolName, backing: &Backing) -> Problem {
+    let mut cause = None;
     let why = match report.candidates.iter().find(|it| it.backing.id == backing.id) {
         Some(found) => found.unfit.clone().unwrap_or_else(|| "it is being set up".to_owned()),
         None => {
@@ -39,9 +40,14 @@ fn awaited(view: &View, on: &BoxName, report: &Report, pool: &PoolName, backing:
                 Form::Dataset => "import its zpool",
             };
             let release = Wish::Use(on.clone(), [(pool.clone(), None)].into());
+            cause = refusal(view, release.clone())
+                .is_none()
+                .then(|| Cause::AbsentStorage(on.clone(), pool.clone()));
             let release = advised(view, release, format!("echo {pool}=none > nodes/{on}/use"));
             format!("{fix}; if it is permanently lost: {release}")
         }
     };
-    format!("{on}: pool {pool} waits for {backing}: {why}")
+    Code::StorageUnusable
+        .at(format!("nodes/{on}"), format!("{on}: pool {pool} waits for {backing}: {why}"))
+        .because(cause)
 }

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::core::model::values::names::{BoxName, DiskName, VolumeId};
+use crate::core::model::values::names::{BoxName, DiskName, PoolName, VolumeId};
 
 /// The cause of a problem that may need an operator's decision.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -15,6 +15,8 @@ pub enum Cause {
     SplitStore,
     /// A disk that was assigned to a pool now holds foreign data, and may be released.
     ForeignDisk(BoxName, DiskName),
+    /// The storage that a pool shares on this box is absent, and may be released.
+    AbsentStorage(BoxName, PoolName),
     /// This box keeps a departing copy that may be the last, and `only BOX` would select it.
     KeptCopy(VolumeId, BoxName),
     /// A volume is stopped.

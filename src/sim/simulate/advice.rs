@@ -98,22 +98,27 @@ pub(super) fn remove_strange_lvs(world: &mut World) -> bool {
     any
 }
 
-/// The box that is to make a first copy has lost its disk to other data. No daemon knows that the copy was not made
+/// The box that is to make a first copy has lost its shared storage, or its disk to other data. No daemon knows that the copy was not made
 /// and used: the operator does without the disk, if `health` says how. Whether there was one.
 pub(super) fn give_up_taken_disks(world: &mut World) -> bool {
     let Some((leader, view)) = world.leader().and_then(|at| Some((at, world.view(at)?))) else {
         return false;
     };
     let seeds = || view.intent.assignments.values().filter(|a| !a.born).filter_map(|a| a.seed.as_ref());
-    let paths = Vec::from_iter(causes(&view).iter().filter_map(|cause| {
+    let release = |cause: Cause| {
+        if let Cause::AbsentStorage(on, pool) = &cause {
+            return Some((Verb::Write(format!("nodes/{on}/use"), format!("{pool}=none")), on.clone()));
+        }
         let Cause::ForeignDisk(on, disk) = cause else { return None };
-        seeds().any(|seed| seed == on).then(|| format!("nodes/{on}/disks/{disk}/pool"))
-    }));
-    for path in &paths {
+        Some((Verb::Write(format!("nodes/{on}/disks/{disk}/pool"), "none".to_owned()), on))
+    };
+    let orders = causes(&view).into_iter().filter_map(release);
+    let orders = Vec::from_iter(orders.filter(|(_, on)| seeds().any(|seed| seed == on)));
+    for (order, _) in &orders {
         world.check.helped = true;
-        drop(world.ask(leader, &Verb::Write(path.clone(), "none".to_owned())));
+        drop(world.ask(leader, order));
     }
-    !paths.is_empty()
+    !orders.is_empty()
 }
 
 /// A volume went on without a copy, and then the disk of the one that stayed was wiped. Or it was restored without
