@@ -24,7 +24,7 @@ use super::{
         storage::{
             backing::Backing,
             disk::{Disk, Standing},
-            lv,
+            fallback, lv, thin,
         },
         values::{
             names::{BoxName, DiskName, GroupName, PoolName, VolumeId, VolumeName},
@@ -95,7 +95,8 @@ pub fn rebuild(seen: &Seen, found: bool) -> Result<Found, String> {
     for (file, text) in files {
         let a = assignment(seen, &file, &mut notes)?;
         let usual = res_file::render(&a, &members, seen.drbd);
-        if usual != *text && res_file::with_inherited_quorum(&usual) != *text {
+        let thin = fallback::with_handler_of(&thin::with_discards(&usual), text);
+        if ![res_file::with_inherited_quorum(&usual), thin, usual].iter().any(|it| *it == *text) {
             notes.push(format!(
                 "{}.res is not in this version's format: it will be rewritten and applied",
                 a.resource

@@ -285,15 +285,22 @@ impl<'a> World<'a> {
     /// Bytes for which LVs can still be made in a group. In a thin pool that is what its overcommit leaves,
     /// and none once it is full.
     pub fn free(&self, pool: &PoolName, vg: &Vg) -> Size {
-        let Some(pool) = self.intent.pools.get(pool).filter(|pool| pool.kind.is_thin()) else {
-            return vg.free;
-        };
-        if vg.thin.is_some_and(|thin| thin.full) {
-            return Size(0);
+        match self.thin_limit(pool, vg) {
+            Some(_) if vg.thin.is_some_and(|thin| thin.full) => Size(0),
+            Some(limit) => limit.minus(vg.promised()),
+            None => vg.free,
         }
+    }
+
+    /// By how many bytes a thin pool exceeds its overcommit. That much has to be deleted before any is [free](Self::free).
+    pub fn excess(&self, pool: &PoolName, vg: &Vg) -> u64 {
+        self.thin_limit(pool, vg).map_or(0, |limit| vg.promised().minus(limit).bytes())
+    }
+
+    fn thin_limit(&self, pool: &PoolName, vg: &Vg) -> Option<Size> {
+        let pool = self.intent.pools.get(pool).filter(|pool| pool.kind.is_thin())?;
         let limit = (vg.thin_room().bytes() / 100).saturating_mul(self.overcommit(pool).into());
-        let limit = limit - limit % vg.extent.bytes().max(1);
-        Size(limit).minus(vg.promised())
+        Some(Size(limit - limit % vg.extent.bytes().max(1)))
     }
 
     fn room_by(&self, name: &BoxName, report: &'a Report, pool: &PoolName) -> Option<Size> {
@@ -302,7 +309,7 @@ impl<'a> World<'a> {
         let back = self.avoided(name, report, pool);
         let lost = back.iter().filter_map(|device| vg.pvs.get(*device)).map(|free| free.bytes());
         let free = self.free(pool, vg).bytes().saturating_sub(lost.fold(0, u64::saturating_add));
-        let free = free.saturating_add(self.kept(vg));
+        let free = free.saturating_add(self.kept(vg)).saturating_sub(self.excess(pool, vg));
         Some(Size(free.saturating_sub(self.promised(name, report, pool))))
     }
 

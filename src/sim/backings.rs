@@ -71,7 +71,10 @@ impl Storage {
         let drives = self.drives_of(&backing.name);
         let is_fit =
             self.candidate(&backing.name).is_some_and(|it| it.backing == *backing && it.unfit.is_none());
-        if !is_fit || drives.iter().any(|at| self.drives[*at].shared.is_some()) {
+        if drives.iter().any(|at| self.drives[*at].shared.is_some()) {
+            return refused(format!("the simulator cannot put two pools into {backing}"));
+        }
+        if !is_fit {
             return refused(format!("{backing} cannot be used"));
         }
         self.forget_pool(pool, kernels);

@@ -450,7 +450,7 @@ pub static TABLE: &[Row] = &[
     wish(
         "pools/POOL/kind",
         "the storage type: lvm (linear logical volumes), thin (a thin pool) or zfs (a zpool); set it \
-         before adding disks",
+         before creating volumes, and zfs before adding disks",
         read::pool_kind,
         snapshots::set_kind,
     ),

@@ -204,6 +204,14 @@ scene_lost_boxes() {
     ends_with leader box2
 }
 
+scene_existing_storage() {
+    model 'plug box2 sdc 4G vg=pve/data' quiet
+    block storage#add-or-release-storage/1
+    ends_with pools/fast/kind thin
+    block storage#add-or-release-storage/2
+    ends_with nodes/box2/use none
+}
+
 scene_trash() {
     volume db
     BETWEEN="model 'run 5s'" block volumes#remove-and-undo/1 '20260301T120000Z=*'

@@ -128,7 +128,7 @@ fn why_not_on(
     if vg_of(world, snapshot, on).and_then(|vg| vg.thin).is_some_and(|thin| thin.full) {
         return Some((
             format!("pool {pool} is full on {on}"),
-            "add a disk there, or rmdir a snapshot".to_owned(),
+            format!("{}, or rmdir a snapshot", world.how_to_enlarge(on, pool)),
         ));
     }
     let can_rise = |it: &Pool| it.kind.is_thin() && world.overcommit(it) < OVERCOMMIT_PERCENT;

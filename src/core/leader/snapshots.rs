@@ -256,7 +256,11 @@ fn places(
     {
         return Err((
             Errno::NoSpace,
-            format!("pool {pool} is nearly full on {}; add a disk there, or rmdir a snapshot", copy.on),
+            format!(
+                "pool {pool} is nearly full on {}; {}, or rmdir a snapshot",
+                copy.on,
+                copy.world.how_to_enlarge(copy.on, pool)
+            ),
         ));
     }
     if thin().next().is_some() {

@@ -234,6 +234,7 @@ pub fn tidy(world: &World<'_>) -> Txn {
             }
             let soon = world.free(pool, vg).bytes().saturating_add(world.leaving(name, vg));
             let there = kept().map(|(lv, _)| lv.size.bytes()).fold(soon, u64::saturating_add);
+            let [soon, there] = [soon, there].map(|bytes| bytes.saturating_sub(world.excess(pool, vg)));
             let needed = world.promised(name, report, pool);
             let mut emptied = world.given_back(name, report, pool).into_iter();
             let stuck = emptied.find(|device| !world.fits_elsewhere(name, report, pool, device));

@@ -51,7 +51,6 @@ fn lasts(on: &BoxName, report: &Report, pool: &Pool, vg: &Vg) -> (Size, Option<u
 
 /// Thin pools that are full or nearly so, and snapshots that belong to nothing.
 pub fn problems(view: &View) -> Vec<Problem> {
-    const REMEDY: &str = "add a disk there, remove snapshots, or run fstrim in the pool's volumes";
     let line = |(on, report, pool, vg): (&BoxName, &Report, &Pool, &Vg)| {
         let (name, (data, meta)) = (&pool.name, fullness(vg)?);
         let path = format!("nodes/{on}/pools/{name}");
@@ -62,11 +61,12 @@ pub fn problems(view: &View) -> Vec<Problem> {
                 Size(bytes).about()
             ),
         };
+        let enlarge = view.world().how_to_enlarge(on, name);
         if vg.thin?.full {
             return Some(Code::PoolFull.at(
                 path,
                 format!(
-                    "{on}: pool {name} is full, so writes to the copies in it fail: add a disk there, or \
+                    "{on}: pool {name} is full, so writes to the copies in it fail: {enlarge}, or \
                      remove snapshots{trash}"
                 ),
             ));
@@ -81,7 +81,8 @@ pub fn problems(view: &View) -> Vec<Problem> {
             Code::PoolNearlyFull.at(
                 path,
                 format!(
-                    "{on}: {what}: {REMEDY}{trash}; pools/{name}/warn sets the threshold for this warning"
+                    "{on}: {what}: {enlarge}, remove snapshots, or run fstrim in the pool's volumes{trash}; \
+                     pools/{name}/warn sets the threshold for this warning"
                 ),
             )
         })

@@ -32,6 +32,13 @@ impl World<'_> {
         if is_former { pool.overcommit().min(FORMER_PERCENT) } else { pool.overcommit() }
     }
 
+    /// The advice for a pool that is running full on this box.
+    pub fn how_to_enlarge(&self, on: &BoxName, pool: &PoolName) -> String {
+        self.intent
+            .backing(on, pool)
+            .map_or_else(|| "add a disk there".to_owned(), |it| format!("enlarge {it}"))
+    }
+
     /// Ranks boxes for a copy: their [room](Self::room) without overcommit, less what is written. With overcommit,
     /// a slightly larger pool would get all copies.
     pub fn rank(&self, on: &BoxName, pool: &PoolName) -> Option<i128> {

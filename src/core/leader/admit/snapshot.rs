@@ -59,7 +59,9 @@ pub(super) fn decide(
         SnapWish::SetOvercommit(name, percent) => match find_pool(intent, name)? {
             pool if world.overcommit(pool) == *percent => Ok(Txn::new()),
             pool if pool.kind.is_thin() => {
-                Ok(put(Record::Pool(Pool { overcommit_percent: Some(*percent), ..pool.clone() })))
+                let unset = Pool { overcommit_percent: None, ..pool.clone() };
+                let is_default = unset.overcommit() == *percent && world.overcommit(&unset) == *percent;
+                Ok(put(Record::Pool(Pool { overcommit_percent: (!is_default).then_some(*percent), ..unset })))
             }
             _ => refuse(
                 Errno::NotSupported,
@@ -211,13 +213,18 @@ fn set_kind(world: &World<'_>, name: &PoolName, kind: PoolKind) -> Result<Txn, R
     let is_so = kind.is_thin() && !vgs.is_empty() && vgs.iter().all(|vg| vg.kind() == kind);
     if old.kind != kind && !is_so && (pools.any(|pool| pool == name) || !vgs.is_empty()) {
         let kind = kind.as_str();
+        let mut live = intent.assignments.values().filter(|a| counts(&a.id)).flat_map(|a| a.legs.values());
+        let fix = match live.any(|leg| leg.pool.as_ref() == Some(name)) {
+            true => format!(
+                "to move the volumes to a new pool: mkdir pools/NEW, echo {kind} > pools/NEW/kind, add \
+                 disks to it, and echo NEW > volumes/VOL/pool"
+            ),
+            false => "remove its snapshots and its entries in trash/, and try again once they are deleted"
+                .to_owned(),
+        };
         return refuse(
             Errno::Busy,
-            format!(
-                "pool {name} cannot become \"{kind}\" while it holds data; to move the volumes to a new \
-                 pool: mkdir pools/NEW, echo {kind} > pools/NEW/kind, add disks to it, and echo NEW > \
-                 volumes/VOL/pool"
-            ),
+            format!("pool {name} cannot become \"{kind}\" while it holds data; {fix}"),
         );
     }
     let mut backings = intent.members.values().filter_map(|it| Some((&it.name, it.uses.get(name)?)));

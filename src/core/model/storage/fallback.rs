@@ -47,6 +47,15 @@ pub fn with_handler(res_file: &str, of: &VolumeId, pause_s: u64) -> String {
     }
 }
 
+/// The same with the handler that `other` has, if any.
+pub fn with_handler_of(res_file: &str, other: &str) -> String {
+    let pause_s =
+        other.split_once(HANDLER).and_then(|(_, rest)| rest.split_whitespace().nth(1)?.parse().ok());
+    handled(other)
+        .zip(pause_s)
+        .map_or_else(|| res_file.to_owned(), |(of, pause_s)| with_handler(res_file, &of, pause_s))
+}
+
 /// The volume's first id, if the file has the handler.
 pub fn handled(res_file: &str) -> Option<VolumeId> {
     VolumeId::parse(res_file.split_once(HANDLER)?.1.split_whitespace().next()?)
