@@ -3,6 +3,7 @@
 mod api;
 mod backup;
 mod before_resync;
+mod continue_without;
 mod daemon;
 mod events;
 mod fence_peer;
@@ -38,7 +39,7 @@ mod wait;
 
 use std::{
     fmt, fs,
-    io::{ErrorKind, Write},
+    io::{ErrorKind, IsTerminal, Write, stdin},
     path::Path,
     process::ExitCode,
     sync::OnceLock,
@@ -109,6 +110,19 @@ fn warn(text: impl fmt::Display) {
     drop(writeln!(std::io::stderr().lock(), "holdfast: {text}"));
 }
 
+/// Asks on the terminal before `action`. `unattended` is the command that does not ask.
+fn confirm(action: &str, unattended: &str) -> Outcome {
+    if !stdin().is_terminal() {
+        return fail(format!("nobody can confirm without a terminal; to proceed: {unattended}"));
+    }
+    let mut out = std::io::stdout().lock();
+    write!(out, "type yes to {action}: ")?;
+    out.flush()?;
+    let mut typed = String::new();
+    stdin().read_line(&mut typed)?;
+    if typed.trim() == "yes" { Ok(()) } else { fail("nothing was changed") }
+}
+
 /// The last step of a new member: its daemon. It is started where its unit is enabled, as the Debian package
 /// leaves it; elsewhere `how` is said.
 fn start(args: &Global, how: &str) -> Outcome {
@@ -163,6 +177,7 @@ fn dispatch(args: &Global, command: &Command) -> Result<u8, Failure> {
         Command::Send { snapshot, since } => send::run(args, snapshot, since.as_deref()),
         Command::Receive { volume, spec } => receive::run(args, volume, spec),
         Command::Takeover { yes } => takeover::run(args, yes.as_deref()),
+        Command::ContinueWithout { dead, yes } => continue_without::run(args, dead, *yes),
         Command::Readdress { addresses } => readdress::run(args, addresses),
         Command::Rebuild { name, yes } => rebuild::run(args, name, *yes),
         Command::Report { file } => report::run(args, file.as_deref()),

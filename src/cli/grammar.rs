@@ -213,6 +213,18 @@ pub(super) enum Command {
         #[arg(long, value_name = "BOX")]
         yes: Option<String>,
     },
+    /// Continue the volumes that wait for a dead box
+    ///
+    /// The box must be off. The command lists the volumes and what may be lost, and asks for confirmation.
+    #[command(after_help = examples!("holdfast continue-without box3", "holdfast continue-without box3 --yes"))]
+    ContinueWithout {
+        /// The dead box
+        #[arg(value_name = "BOX")]
+        dead: String,
+        /// Do not ask
+        #[arg(long)]
+        yes: bool,
+    },
     /// Reconnect boxes that have come up with new addresses
     #[command(after_help = examples!("holdfast readdress box1=192.0.2.1 box2=192.0.2.2"))]
     Readdress {

@@ -3,13 +3,9 @@
 //! The daemon knows what it would mean and whether it can be (`debug/takeover`), and carries it out
 //! (`takeover`). This asks.
 
-use std::{
-    fs,
-    io::{IsTerminal, Write, stdin, stdout},
-    path::Path,
-};
+use std::{fs, path::Path};
 
-use super::{Failure, Global, Outcome, fail, say, unreadable};
+use super::{Failure, Global, Outcome, confirm, fail, say, unreadable};
 
 /// Says what it risks, asks, and does it.
 pub(super) fn run(args: &Global, yes: Option<&str>) -> Outcome {
@@ -27,7 +23,7 @@ pub(super) fn run(args: &Global, yes: Option<&str>) -> Outcome {
         Some(name) => {
             return Err(Failure::used_wrongly(format_args!("--yes={name} was given, but this box is {me}")));
         }
-        None => ask(me)?,
+        None => confirm(&format!("let {me} lead"), &format!("holdfast takeover --yes={me}"))?,
     }
     if let Err(error) = fs::write(mount.join("takeover"), format!("{me}\n")) {
         let why = fs::read_to_string(mount.join("errors")).unwrap_or_default();
@@ -43,18 +39,4 @@ pub(super) fn run(args: &Global, yes: Option<&str>) -> Outcome {
 fn read(path: &Path) -> Result<String, Failure> {
     let text = fs::read_to_string(path).map_err(|error| unreadable(path, &error))?;
     Ok(text.trim_end().to_owned())
-}
-
-fn ask(me: &str) -> Outcome {
-    if !stdin().is_terminal() {
-        return fail(format!(
-            "nobody can confirm without a terminal; to proceed: holdfast takeover --yes={me}"
-        ));
-    }
-    let mut out = stdout().lock();
-    write!(out, "type yes to let {me} lead: ")?;
-    out.flush()?;
-    let mut typed = String::new();
-    stdin().read_line(&mut typed)?;
-    if typed.trim() == "yes" { Ok(()) } else { fail("nothing was changed") }
 }

@@ -212,6 +212,24 @@ scene_existing_storage() {
     ends_with nodes/box2/use none
 }
 
+scene_power_failure() {
+    volume db place=box1,box3
+    volume web place=box1,box3
+    { holdfast continue-without box3 2>&1 || true; } | grep '"box3" is running'
+    model 'use db box3' 'put db box3' 'run 2s' 'power-off box2' 'power-off box3' 'power-off box1'
+    model 'power-on box1' 'power-on box2' 'run 60s'
+    on box1
+    ends_with volumes/web/state 'degraded*'
+    { holdfast continue-without box3 </dev/null 2>&1 || true; } | grep 'nobody can confirm'
+    ends_with volumes/db/state 'stopped*'
+    export -f block fail
+    script -qec 'block recovery#power-failure/1' /dev/null <<<yes | grep '^db: continues on box1'
+    ends_with volumes/db/state 'degraded*'
+    model 'power-on box3' 'run 60s'
+    ends_with volumes/db/state ready
+    ends_with trash 'db.dropped@*'
+}
+
 scene_trash() {
     volume db
     BETWEEN="model 'run 5s'" block volumes#remove-and-undo/1 '20260301T120000Z=*'

@@ -290,8 +290,9 @@ fn sentence(view: &View, assignment: Option<&Assignment>, about: &str, state: &S
                 true => "no reachable box has a copy to recover from".to_owned(),
                 false => format!("if that box or disk is permanently lost: {}", choices.join("; or: ")),
             };
+            let all = assignment.and_then(|a| last_copy::for_whole_box(view, a)).unwrap_or_default();
             Some(format!(
-                "{about}: stopped: {why}; it is unusable until the missing box or disk is back; {way_out}"
+                "{about}: stopped: {why}; it is unusable until the missing box or disk is back; {way_out}{all}"
             ))
         }
     }

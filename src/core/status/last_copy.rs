@@ -73,6 +73,14 @@ pub(super) fn choices(view: &View, a: &Assignment) -> Vec<String> {
     choices
 }
 
+/// Follows [`choices`], if one of two copies is on a box that is away.
+pub(super) fn for_whole_box(view: &View, a: &Assignment) -> Option<String> {
+    let (there, away): (Vec<_>, Vec<_>) = a.replicas().partition(|on| view.alive.contains(*on));
+    let ([there], [away]) = (&there[..], &away[..]) else { return None };
+    only(view, a, there).filter(|_| !a.is_meta() && view.leader.is_some())?;
+    Some(format!("; for all volumes of {away}: holdfast continue-without {away}"))
+}
+
 /// `echo only BOX`, after what has to be done before it. None: it would be refused.
 pub(super) fn only(view: &View, a: &Assignment, on: &BoxName) -> Option<String> {
     let world = view.world();

@@ -300,7 +300,10 @@ fn frozen_words(name: &BoxName, resource: &Resource) -> String {
 fn unusable(view: &View, assignment: &Assignment) -> State {
     let seen = Replica::all(&view.world(), assignment).filter_map(|leg| Some((leg.on, leg.resource()?)));
     let seen: Vec<_> = seen.collect();
-    if let Some((name, resource)) = seen.iter().find(|(_, resource)| resource.is_frozen()) {
+    // Without quorum, DRBD also calls a resource suspended where nothing is open.
+    let has_waiters =
+        |it: &Resource| it.is_frozen() && (it.role == Role::Primary || !it.is_frozen_by("quorum"));
+    if let Some((name, resource)) = seen.iter().find(|(_, resource)| has_waiters(resource)) {
         return State::Stopped(Stop::Frozen(frozen_words(name, resource)));
     }
     let mut copies = Replica::copies(&view.world(), assignment);

@@ -354,7 +354,7 @@ fn go_on_with(
     } else if left == Left::Inconsistent {
         txn.extend(keep_others(world, &txn, volume, a, on, request));
         txn.extend(snapshot.map(|snapshot| Change::Put(Record::Snapshot(snapshot))));
-    } else if is_fallback {
+    } else if is_fallback || Replica::copies(world, a).any(|copy| !copy.is_heard()) {
         txn.extend(keep_others(world, &txn, volume, a, on, request));
     }
     txn.push(Change::Put(Record::Assignment(Assignment { check, ..alone })));
@@ -398,7 +398,7 @@ fn roll_back(
     Ok([put(Record::Snapshot(to)), txn].concat())
 }
 
-/// To follow `txn`, which chooses a box whose copy is Inconsistent or a fallback. Any other copy may be better, should it come
+/// To follow `txn`, which chooses a box whose copy is Inconsistent or a fallback, or gives up a box that is away. Any other copy may be better, should it come
 /// back: it goes to the trash instead of being deleted.
 fn keep_others(
     world: &World<'_>,
