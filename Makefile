@@ -102,7 +102,7 @@ stock-up: release
 
 # Simulated clusters under faults, as many as asked for, on all cores. HURRY=yes: with an operator in a hurry. THIN=yes: with snapshots.
 # MOVES=yes: with one volume that moves all the time. REMOVALS=yes: with boxes that are removed and come back.
-# SERVICES=yes: with a served volume.
+# SERVICES=yes: with a served volume. OUTAGES=yes: with a network outage, a power failure and a dead box.
 # DISKS=yes: with disks that are pulled out while boxes are off. AGAIN='tests/seeds/*/*': these scripts, with other delays.
 soak: setup
 	SEEDS=$(SEEDS) FROM=$(FROM) AGAIN="$$(echo $(AGAIN))" $(CARGO) run --quiet --release --example soak

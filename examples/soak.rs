@@ -4,6 +4,7 @@
 //! `THIN=yes`: has a thin pool, and takes snapshots. `MOVES=yes`: moves one volume all the time.
 //! `REMOVALS=yes`: removes boxes, which come back. `DISKS=yes`: pulls disks out while boxes are off.
 //! `SERVICES=yes`: serves a volume, through one failure at a time.
+//! `OUTAGES=yes`: a network outage, a power failure and a dead box.
 //! `SCRIPTED=yes`: no faults; valid requests back to back, which all have to succeed.
 //! `AGAIN="FILE..."`: these scripts in turn instead of generated ones, with the delays of each seed.
 //! The exit code is 1 if any broke, and 2 for a setting that cannot be read.
@@ -54,6 +55,7 @@ fn operator() -> Operator {
         ("MOVES", Operator::Moving),
         ("REMOVALS", Operator::Removing),
         ("SERVICES", Operator::Serving),
+        ("OUTAGES", Operator::Outages),
         ("DISKS", Operator::Pulling),
         ("SCRIPTED", Operator::Scripted),
     ];

@@ -15,6 +15,7 @@ pub mod recounts;
 pub mod sink;
 mod stores;
 mod udev_debounce;
+pub mod vouches;
 mod workers;
 
 use std::{
@@ -45,7 +46,7 @@ use crate::{
             intent::Member,
             message::{JoinAnswer, JoinAsk, Message},
             refusal::{Errno, Refusal},
-            report::Source,
+            report::{Source, vouch::Vouches},
             step::{Step, StepClass},
             util::hex,
             values::names::BoxName,
@@ -94,6 +95,8 @@ pub struct Edges {
     pub observers: Observers,
     /// See [`recounts::start`].
     pub recounts: Sender<String>,
+    /// See [`vouches::start`].
+    pub vouches: Sender<Vouches>,
     /// Other boxes.
     pub links: Links,
     /// The tree.
@@ -346,6 +349,7 @@ impl Daemon {
                     );
                 }
             }
+            Output::KeepVouches(records) => drop(self.edges.vouches.send(records)),
             Output::Stopped => self.stopped = true,
             Output::Founded => {
                 log::info!("the cluster is founded");

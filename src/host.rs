@@ -302,6 +302,7 @@ impl Host for RealHost {
             Step::Demote { resource } => self.drbd.demote(resource),
             Step::Disconnect { resource } => self.drbd.disconnect(resource),
             Step::Connect { resource } => self.drbd.connect(resource),
+            Step::RegainQuorum { resource } => self.drbd.regain_quorum(resource),
             Step::DropQuorum { resource } => self.drbd.drop_quorum(resource),
             Step::StrictQuorum { resource, on } => self.drbd.strict_quorum(resource, *on),
             Step::EndAttach { resource } => self.drbd.end_attach(resource),

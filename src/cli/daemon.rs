@@ -35,6 +35,7 @@ use crate::{
         observers::Observers,
         recounts,
         sink::Sink,
+        vouches,
     },
     edge::{
         disks::udev::{Heard, Monitor},
@@ -104,6 +105,7 @@ pub(super) fn run(args: &Global, options: &grammar::Daemon) -> Outcome {
     node.remember_votes(local.votes.clone());
     node.remember_missed_writes(local.missed_writes.clone());
     node.remember_alone(local.alone.clone());
+    node.remember_vouches(vouches::path().as_deref().map(vouches::read).unwrap_or_default());
     note.into_iter().for_each(|line| node.note(line));
     let (edges, _kept) = start_edges(args, &programs, version, store, &local, &node, &events)?;
     let to_loop = events.clone();
@@ -194,6 +196,7 @@ fn start_edges(
         host,
         observers,
         recounts,
+        vouches: nice::run(Cluster, || vouches::start(vouches::path()))?,
         links,
         tree,
         socket,

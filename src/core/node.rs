@@ -301,6 +301,7 @@ impl Node {
     fn replace_intent(&mut self, new: Intent) {
         self.intent = Arc::new(new);
         self.work.planned.intent_replaced();
+        self.review_all_vouches();
         self.name_disks();
     }
 
@@ -308,6 +309,7 @@ impl Node {
     fn apply(&mut self, txn: &Txn) {
         self.work.planned.intent_changes(&self.intent, txn);
         self.recent.note(&self.intent, txn, self.now_ms);
+        self.note_changed_legs(txn);
         Arc::make_mut(&mut self.intent).apply(txn);
         for change in txn {
             match change {

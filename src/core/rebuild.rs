@@ -96,7 +96,8 @@ pub fn rebuild(seen: &Seen, found: bool) -> Result<Found, String> {
         let a = assignment(seen, &file, &mut notes)?;
         let usual = res_file::render(&a, &members, seen.drbd);
         let thin = fallback::with_handler_of(&thin::with_discards(&usual), text);
-        if ![res_file::with_inherited_quorum(&usual), thin, usual].iter().any(|it| *it == *text) {
+        let client = res_file::with_waiting_client(&res_file::with_inherited_quorum(&usual), seen.drbd);
+        if ![client, thin, usual].contains(text) {
             notes.push(format!(
                 "{}.res is not in this version's format: it will be rewritten and applied",
                 a.resource

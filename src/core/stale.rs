@@ -1,6 +1,6 @@
 //! Protection against stale copies.
 //!
-//! **A copy that may lack acknowledged writes must not gain quorum.**
+//! **A copy that may lack acknowledged writes must not gain quorum. One that provably has them all regains it.**
 //!
 //! DRBD 9 does not ensure this by itself: a box that has lost its disk still has a full vote, and a tie-breaker stores
 //! nothing. A stale copy that still calls itself UpToDate can form a majority with either. So each daemon collects the
@@ -18,6 +18,7 @@
 //! | [`UntrustedVotes`] | a peer votes without its disk, which may have been newer | memory, report | this copy meets a good one, serves a Primary or goes down, or the peer's daemon clears the doubt |
 //! | [`unnoticed_partition::primaries_by_tie`] | a box was last heard as Primary with only this tie-breaker's vote | report | that box is heard again, or is removed |
 //! | [`LastLinks`] | a silent box last reported a link to this copy | memory | this copy meets a good one, is used, loses quorum or goes down |
+//! | [`witness`] | which of two copies cannot have been left behind with this diskless box's vote | a file, report | the other copy could be written alone, the legs change, or DRBD events were lost |
 //!
 //! All of it is recorded after the fact, so each piece leaves a short window: docs/internals/known-cases.md lists them.
 //! DRBD 8.4 has no quorum. There, [`LostCopies`] feeds the votes of `node::votes` instead.
@@ -26,10 +27,12 @@ pub mod lost_copies;
 pub mod missed_writes;
 pub mod unnoticed_partition;
 pub mod untrusted_votes;
+pub mod witness;
 
 use lost_copies::LostCopies;
 use unnoticed_partition::LastLinks;
 use untrusted_votes::UntrustedVotes;
+use witness::Witness;
 
 use super::model::drbd::Resource;
 
@@ -42,6 +45,8 @@ pub struct Evidence {
     pub votes: UntrustedVotes,
     /// About partitions that only the other side noticed.
     pub links: LastLinks,
+    /// About the copies of volumes that have none here.
+    pub witness: Witness,
 }
 
 impl Evidence {
@@ -60,6 +65,7 @@ impl Evidence {
         new: Option<&Resource>,
         now_ms: u64,
     ) {
+        self.witness.due.insert(name.to_owned());
         self.votes.resource_changes(name, old, new);
         self.links.resource_changes(name, old, new);
         self.lost.resource_changes(name, old, new, now_ms);

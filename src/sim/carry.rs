@@ -69,6 +69,11 @@ impl World {
             Output::Save { whole, txn } => self.save(at, Unsaved::Change { whole, txn }),
             Output::Founded => self.save(at, Unsaved::Founded),
             Output::KeepVote { seq, id, vote } => self.save(at, Unsaved::Vote { seq, id, vote }),
+            Output::KeepVouches(records) => {
+                self.boxes[at].unsaved_vouches.push_back(records);
+                let delay = self.streams.of(at, &["save vouches"]).within(5, 40);
+                self.after(delay, Ev::VouchesSaved(at, life));
+            }
             Output::KeepAlone { resource, alone } => self.save(at, Unsaved::Alone { resource, alone }),
             Output::KeepMissedWrites { id, missed_writes } => {
                 self.save(at, Unsaved::MissedWrites { id, missed_writes })
@@ -304,7 +309,8 @@ impl World {
                 | Step::InvalidateRemote { .. }
                 | Step::PauseSync { .. }
                 | Step::StrictQuorum { .. }
-                | Step::DropQuorum { .. },
+                | Step::DropQuorum { .. }
+                | Step::RegainQuorum { .. },
             ) => rng.within(20, 200),
             Some(
                 Step::Detach { .. }
@@ -475,6 +481,10 @@ impl World {
                 self.boxes[at].adjusted.remove(resource);
                 self.kernels.drop_quorum(at, resource)
             }
+            Step::RegainQuorum { resource } => match self.found(at, resource)?.is_stranded() {
+                true => self.kernels.regain_quorum(at, resource),
+                false => Ok(()),
+            },
             Step::StrictQuorum { resource, on } => self.strict_quorum(at, resource, *on),
             Step::PauseSync { resource, on } => self.with_file(at, resource)?.pause_sync(at, resource, *on),
             Step::Verify { resource } => self.with_file(at, resource)?.verify(at, resource),

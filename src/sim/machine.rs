@@ -8,7 +8,7 @@ use crate::core::{
     model::{
         drbd::{Resource, res_file, vote::Vote},
         intent::{Change, Intent, Record, Round, Txn},
-        report::{LEVEL, Source, hold::Held, missed_writes::MissedWrites, mounts::Mounts},
+        report::{LEVEL, Source, hold::Held, missed_writes::MissedWrites, mounts::Mounts, vouch::Vouches},
         service::Unit,
         util::{hex, memo::Memo, shared::Shared},
         values::names::{BoxName, VolumeId},
@@ -117,6 +117,10 @@ pub struct Machine {
     pub missed_writes: BTreeMap<VolumeId, MissedWrites>,
     /// The resources whose lost copies may be the newest, as its store has it.
     pub alone: BTreeSet<String>,
+    /// The file of `daemon::vouches`.
+    pub vouches: Vouches,
+    /// Its versions that are not on disk yet.
+    pub unsaved_vouches: VecDeque<Vouches>,
     /// The system disk: this box founds the cluster and has not done so yet.
     pub founding: bool,
     /// Written to the box's store and not yet durable.
@@ -257,6 +261,8 @@ impl Machine {
             votes: BTreeMap::new(),
             missed_writes: BTreeMap::new(),
             alone: BTreeSet::new(),
+            vouches: Vouches::new(),
+            unsaved_vouches: VecDeque::new(),
             founding: false,
             unsaved: VecDeque::new(),
             busy_until_ms: 0,

@@ -40,6 +40,7 @@ mod finish;
 mod generate;
 mod hurry;
 mod moves;
+mod outages;
 mod removals;
 mod scripted;
 mod serving;
@@ -147,6 +148,8 @@ pub enum Operator {
     Serving,
     /// Meets no fault, and never sleeps: see `scripted`.
     Scripted,
+    /// Meets only what is in `outages`.
+    Outages,
 }
 
 /// One whole run of [`LENGTH`] generated commands. Even seeds have DRBD 9, odd ones 8.4.
@@ -163,8 +166,9 @@ pub fn run(seed: u64, operator: Operator) -> Result<Done, Failure> {
     let over = |world: &World| world.check.broken.is_some() || world.kernels.is_ungranted();
     let mut next = match operator {
         Operator::Calm => Vec::new(),
-        Operator::Scripted => {
-            commands.extend(scripted::run(&mut session, rng, major >= 9));
+        Operator::Scripted | Operator::Outages => {
+            let run = if operator == Operator::Outages { outages::run } else { scripted::run };
+            commands.extend(run(&mut session, rng, major >= 9));
             finish(&mut session);
             return outcome(seed, commands, session.world);
         }
@@ -190,7 +194,9 @@ pub fn run(seed: u64, operator: Operator) -> Result<Done, Failure> {
             Operator::Removing => Some(removals::next(world, &mut rng)),
             Operator::Serving => Some(serving::next(world, &mut rng)),
             Operator::Pulling => Some(disks::next(world, &mut rng)),
-            Operator::Calm | Operator::Hurried | Operator::Thin | Operator::Scripted => None,
+            Operator::Calm | Operator::Hurried | Operator::Thin | Operator::Scripted | Operator::Outages => {
+                None
+            }
         };
         next = own.unwrap_or_else(|| {
             let command = generate::generate(world, &mut rng, major);
@@ -325,7 +331,7 @@ fn words(broken: &Broken) -> impl Iterator<Item = &str> {
 
 /// Takes away what is not needed to break the same thing.
 pub fn shrink(mut failure: Failure) -> Failure {
-    if failure.broken.invariant == scripted::INVARIANT {
+    if [scripted::INVARIANT, outages::INVARIANT].contains(&failure.broken.invariant) {
         return failure; // without the requests before it, one is not valid any more
     }
     let mut events = 0;

@@ -56,9 +56,16 @@ pub(super) enum Ev {
     /// DRBD's events begin anew.
     AllDrbd(BoxId, u64),
     /// A step ends: of a job of this life of the daemon and this boot of the box.
-    Step { at: BoxId, life: u64, boot: u64, job: Arc<Job>, index: usize },
+    Step {
+        at: BoxId,
+        life: u64,
+        boot: u64,
+        job: Arc<Job>,
+        index: usize,
+    },
     /// The box's store's oldest write is durable.
     Saved(BoxId, u64),
+    VouchesSaved(BoxId, u64),
     /// The daemon is told which keys are on its disk.
     Kept(BoxId, u64),
     /// The meta resource is mounted and its store opened.
@@ -301,6 +308,11 @@ impl World {
                 }
             }
             Ev::Error(at, drive) => self.give_error(at, drive),
+            Ev::VouchesSaved(at, life) => {
+                if self.life(at) == life {
+                    self.boxes[at].vouches = self.boxes[at].unsaved_vouches.pop_front().unwrap_or_default();
+                }
+            }
             Ev::End(at, life) => {
                 if self.life(at) == life {
                     self.store_close(at);
@@ -576,6 +588,7 @@ impl World {
         node.remember_votes(machine.votes.clone());
         node.remember_missed_writes(machine.missed_writes.clone());
         node.remember_alone(machine.alone.clone());
+        node.remember_vouches(machine.vouches.clone());
         let machine = &mut self.boxes[at];
         machine.life += 1;
         machine.mind = Some(Mind {
@@ -634,6 +647,8 @@ impl World {
         }
         machine.life += 1;
         machine.holds.clear();
+        machine.vouches.clear();
+        machine.unsaved_vouches.clear();
         let kept = self.streams.of(at, &["lost saves"]).below(machine.unsaved.len() as u64 + 1);
         for _ in 0..kept {
             let _ = machine.save_one(); // nobody is left to be told
@@ -675,7 +690,9 @@ impl World {
             return;
         }
         self.tear_store(at);
+        let vouches = self.boxes[at].vouches.clone();
         self.crash(at);
+        self.boxes[at].vouches = vouches;
         self.boxes[at].on = false;
         (self.boxes[at].mounted, self.boxes[at].lingers) = (false, false);
         self.boxes[at].readers.clear();

@@ -15,6 +15,15 @@ fn no_client_loses_a_write_or_sees_an_error_through_single_failures() {
     }
 }
 
+#[test]
+fn volumes_and_services_survive_the_site_outages() {
+    for seed in 0..24 {
+        let done = simulate::run(seed, simulate::Operator::Outages)
+            .unwrap_or_else(|failure| panic!("{}", failure.script()));
+        assert!(done.steps > 50, "the run does little: {done:?}");
+    }
+}
+
 /// On the model's clock. Nothing is repaired, so no wait for the dead box goes unnoticed.
 #[test]
 fn ten_services_leave_a_dead_box_within_ten_seconds() {

@@ -638,6 +638,7 @@ fn vote(random: &mut Random) -> VoteMessage {
 
 pub fn report(random: &mut Random) -> Report {
     Report {
+        vouches: Default::default(),
         candidates: Vec::new(),
         only_small: Default::default(),
         sought: Default::default(),

@@ -172,6 +172,7 @@ fn check_step(step: &Step) {
         | Step::LinkAnew { resource, .. }
         | Step::ResyncOverlooked { resource, .. }
         | Step::DropQuorum { resource }
+        | Step::RegainQuorum { resource }
         | Step::StrictQuorum { resource, .. }
         | Step::Link { resource, .. }
         | Step::Verify { resource }

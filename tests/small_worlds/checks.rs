@@ -127,7 +127,8 @@ fn resource_of(step: &Step) -> Option<&str> {
         | Step::LinkAnew { resource, .. }
         | Step::ResyncOverlooked { resource, .. }
         | Step::StrictQuorum { resource, .. }
-        | Step::DropQuorum { resource } => Some(resource),
+        | Step::DropQuorum { resource }
+        | Step::RegainQuorum { resource } => Some(resource),
         Step::Verify { resource }
         | Step::Format { resource, .. }
         | Step::Link { resource, .. }
@@ -480,7 +481,7 @@ fn rank(step: &Step) -> u8 {
         | Step::LinkAnew { .. }
         | Step::ResyncOverlooked { .. }
         | Step::Link { .. } => 10,
-        Step::DropQuorum { .. } | Step::EndAttach { .. } => 10,
+        Step::DropQuorum { .. } | Step::RegainQuorum { .. } | Step::EndAttach { .. } => 10,
         Step::Verify { .. }
         | Step::Format { .. }
         | Step::Service(_)

@@ -176,7 +176,8 @@ impl Machine {
             | Step::EndAttach { .. }
             | Step::LinkAnew { .. }
             | Step::ResyncOverlooked { .. }
-            | Step::DropQuorum { .. } => {}
+            | Step::DropQuorum { .. }
+            | Step::RegainQuorum { .. } => {}
             Step::Verify { .. }
             | Step::Format { .. }
             | Step::Service(_)

@@ -124,6 +124,7 @@ impl Cluster3 {
             | Output::Founded
             | Output::KeepMissedWrites { .. }
             | Output::KeepAlone { .. }
+            | Output::KeepVouches(_)
             | Output::NewKey { .. }
             | Output::Stopped
             | Output::Run(_)

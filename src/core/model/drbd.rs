@@ -223,6 +223,12 @@ impl DrbdVersion {
         matches!((self.major, self.minor, self.patch), (9, 2, 18) | (9, 3, 2))
     }
 
+    /// A diskless Primary that waited for its copies leaves none of them stale and UpToDate. That needs DRBD's commits
+    /// 1eac40e06 and 3ca8621a0, which followed 9.2.19 and 9.3.3.
+    pub fn resumes_clients_safely(self) -> bool {
+        matches!((self.major, self.minor, self.patch), (9, 2, 20..) | (9, 3, 4..) | (9, 4.., _) | (10.., ..))
+    }
+
     /// Reads the first line of `/proc/drbd`: `version: 9.2.18 (api:2/proto:118-124)`. None is anything else.
     pub fn parse_proc_drbd(text: &str) -> Option<DrbdVersion> {
         let line = text.lines().find_map(|line| line.strip_prefix("version:"))?;
@@ -496,6 +502,16 @@ impl Resource {
         (is_idle || self.disk() == Some(DiskState::Consistent) && self.role != Role::Primary)
             && self.device().is_some_and(|device| device.quorum == Some(true))
             && !self.peers.values().any(Peer::has_good_copy)
+    }
+
+    /// DRBD 9: the copy here is UpToDate and unused, reaches only diskless boxes, and has no quorum.
+    pub fn is_stranded(&self) -> bool {
+        let linked = || self.peers.values().filter(|peer| peer.is_connected());
+        self.lacks_quorum()
+            && self.disk() == Some(DiskState::UpToDate)
+            && !self.has_primary()
+            && linked().count() > 0
+            && linked().all(|peer| peer.device().is_some_and(|device| device.client))
     }
 
     /// The connected peers that have no disk, with their node ids.

@@ -7,6 +7,7 @@ pub mod hold;
 pub mod missed_writes;
 pub mod mounts;
 pub mod setup;
+pub mod vouch;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -39,6 +40,7 @@ use hold::Hold;
 use missed_writes::MissedWrites;
 use mounts::Mounts;
 use setup::Setup;
+use vouch::Vouches;
 
 /// [`Report::level`] of this version.
 pub const LEVEL: u32 = 9;
@@ -432,6 +434,9 @@ pub struct Report {
     /// was last heard here.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub ahead: BTreeMap<VolumeId, BoxName>,
+    /// DRBD 9: its records for the resources that have no quorum here, and reach only a copy that it vouches for.
+    #[serde(skip_serializing_if = "Shared::is_empty")]
+    pub vouches: Vouches,
     /// DRBD 8.4: resources that are to be Primary here, while this other box lived on as their Primary. So the
     /// operator's word did not mean that it is off.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]

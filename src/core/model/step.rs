@@ -278,6 +278,12 @@ pub enum Step {
         /// The resource.
         resource: String,
     },
+    /// DRBD 9: the kernel asks for one vote, and at once for a majority again, which the tie-breaker then keeps. Only if it
+    /// [is stranded](Resource::is_stranded).
+    RegainQuorum {
+        /// The resource.
+        resource: String,
+    },
     /// DRBD 9: only UpToDate copies make a quorum, also after `adjust`; or all votes count again. It ends with a
     /// reboot, and does not begin where there is a quorum.
     StrictQuorum {
@@ -522,7 +528,10 @@ impl Step {
             | Step::Connect { .. }
             | Step::LinkAnew { .. }
             | Step::ResyncOverlooked { .. } => None,
-            Step::Link { .. } | Step::DropQuorum { .. } | Step::StrictQuorum { .. } => None,
+            Step::Link { .. }
+            | Step::DropQuorum { .. }
+            | Step::RegainQuorum { .. }
+            | Step::StrictQuorum { .. } => None,
             Step::Verify { .. } | Step::InvalidateRemote { .. } | Step::PauseSync { .. } => None,
             Step::Detach { .. } | Step::DetachByForce { .. } | Step::ResumeIo { .. } => None,
             Step::EndAttach { .. }
@@ -612,6 +621,7 @@ impl fmt::Display for Step {
                     if *on { "only UpToDate copies" } else { "all votes" }
                 )
             }
+            Step::RegainQuorum { resource } => write!(f, "restore the quorum of {resource}"),
             Step::DropQuorum { resource } => write!(f, "give up the quorum of {resource}"),
             Step::PauseSync { resource, on: true } => {
                 write!(f, "pause the resync of {resource}")

@@ -10,7 +10,7 @@ use crate::core::model::{
     intent::{Member, Record, Txn},
     message::Message,
     refusal::Refusal,
-    report::{Known, Source, Vg, missed_writes::MissedWrites, mounts::Mounts, setup::Setup},
+    report::{Known, Source, Vg, missed_writes::MissedWrites, mounts::Mounts, setup::Setup, vouch::Vouches},
     service::Unit,
     step::{Job, Step, StepError},
     storage::{backing::Candidate, disk::Disk},
@@ -190,6 +190,8 @@ pub enum Output {
         /// False: forget it.
         alone: bool,
     },
+    /// Replace the stored [vouches](crate::core::stale::witness). They must not outlive the daemon, except in a power cut.
+    KeepVouches(Vouches),
     /// The cluster is founded: it never will be again.
     Founded,
     /// Make another key pair, if the newest is still this one, and tell of it with [`Input::Kept`].

@@ -261,6 +261,7 @@ impl Node {
             self.looks.counters.clear();
             self.looks.count_after = self.newest_look;
         }
+        self.void_vouches(&drbd);
         let changed = self.work.planned.facts_change(&self.reports[&self.me].drbd, &drbd);
         if changed {
             self.work.stale.lost.forget();

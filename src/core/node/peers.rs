@@ -183,9 +183,11 @@ impl Node {
             Message::Report(report) => {
                 if self.links.linked.contains(&from) && self.alive.insert(from.clone()) {
                     self.forget_ahead(&from);
+                    self.review_all_vouches();
                 }
                 self.note_contested(&from, &report);
                 self.hear_ahead(&from, &report);
+                self.hear_of_copies(&from, &report);
                 self.reports.insert(from, report);
                 self.work.planned.others_changed();
                 self.facts_changed = true;

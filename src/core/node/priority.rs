@@ -53,6 +53,7 @@ fn holds_io_up(step: &Step) -> bool {
             | Step::DetachByForce { .. }
             | Step::ResumeIo { .. }
             | Step::DropQuorum { .. }
+            | Step::RegainQuorum { .. }
             | Step::StrictQuorum { .. }
             | Step::Snap(
                 SnapStep::Prepare { .. }

@@ -1,6 +1,7 @@
 //! Feeds [`core::stale`](crate::core::stale), and puts its results into this box's report and own store.
 
 pub(super) mod recount;
+mod vouches;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -44,6 +45,7 @@ impl Node {
             self.work.planned.resource_changed(&a.resource);
         }
         self.keep_missed_writes(inherited);
+        self.review_vouches();
     }
 
     /// The kernel has this resource, and no event has told its history.
@@ -135,6 +137,7 @@ impl Node {
         self.change_mine().ahead.extend(ahead);
         let world = World { intent: &self.intent, reports: &self.reports, alive: &self.alive };
         self.work.stale.links.box_goes(&world, &self.me, gone);
+        self.review_all_vouches();
     }
 
     /// Another box has just said this. A copy here may have to give up its quorum for it.

@@ -74,6 +74,8 @@ impl<'a> Here<'a> {
             res_file::render_without(&intent.seen_by(self.me, a), &members, drbd, &lacks.unwrap_or_default());
         let inherits = intent.inherits_quorum(self.me, a, drbd);
         let text = if inherits { res_file::with_inherited_quorum(&text) } else { text };
+        let is_client = a.legs.get(self.me).is_some_and(|leg| leg.pool.is_none());
+        let text = if is_client { res_file::with_waiting_client(&text, drbd) } else { text };
         // The store's LV is thick in a thin pool, too.
         let is_thin = !a.is_meta()
             && a.legs.get(self.me).and_then(|leg| leg.pool.as_ref()).is_some_and(|pool| intent.is_thin(pool));

@@ -223,7 +223,9 @@ fn touched(step: &Step) -> (&'static [Source], bool) {
         Step::Disconnect { .. } | Step::Connect { .. } | Step::Link { .. } | Step::EndAttach { .. } => {
             (&[], true)
         }
-        Step::LinkAnew { .. } | Step::DropQuorum { .. } => (&[Source::Conf], true),
+        Step::LinkAnew { .. } | Step::DropQuorum { .. } | Step::RegainQuorum { .. } => {
+            (&[Source::Conf], true)
+        }
         Step::Format { .. }
         | Step::Verify { .. }
         | Step::InvalidateRemote { .. }

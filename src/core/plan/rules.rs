@@ -32,7 +32,7 @@ enum Class {
     EmptyVote,
     /// While legs are added or removed, the kernels disagree on who votes.
     Voters,
-    /// A tie-breaker acts on old knowledge.
+    /// A tie-breaker acts on old knowledge, and stores none.
     TieBreaker,
     /// DRBD 8.4 has no quorum.
     NoQuorum,
@@ -87,6 +87,7 @@ const RULES: &[(Class, Rule, &str)] = &[
     (Voters,     evicted::drop_last,               "a copy drops an evicted box last, and only with quorum"),
     (Voters,     leaving::keep_links,              "links and quorum stay until a removed leg is down"),
     (Voters,     leaving::drop_given_up_copy,      "a tie-breaker detaches its evicted copy"),
+    (TieBreaker, tie_breaker::regain,              "a copy that is proven current regains its quorum"),
     (Routine,    bring_up::bring_up,               "LVs, .res file and kernel are brought to the wanted state"),
 ];
 

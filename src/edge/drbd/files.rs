@@ -191,8 +191,9 @@ fn ours(path: &Path) -> io::Result<Option<String>> {
 }
 
 /// Written beside, synced, renamed. The name ends so that drbdadm's `*.res` does not match it.
-pub(super) fn replace(path: &Path, text: &str) -> io::Result<()> {
-    let beside = path.with_extension("res.new");
+pub(crate) fn replace(path: &Path, text: &str) -> io::Result<()> {
+    let mut beside = path.as_os_str().to_owned();
+    beside.push(".new");
     match fs::remove_file(&beside) {
         Err(error) if error.kind() != ErrorKind::NotFound => return Err(error),
         Ok(()) | Err(_) => {}

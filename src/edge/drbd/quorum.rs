@@ -1,4 +1,4 @@
-//! DRBD 9: the quorum of a resource, where it is stricter for a time than the .res file says.
+//! DRBD 9: the quorum of a resource, where it differs for a time from what the .res file says.
 //!
 //! The kernel counts anew when `quorum` or `on-no-quorum` changes, and not for `quorum-minimum-redundancy`
 //! (`set_resource_options` in drbd_main.c).
@@ -25,6 +25,23 @@ impl Drbd {
         }
         self.unadjust(resource)?;
         self.set_options(resource, &["--quorum=32"])
+    }
+
+    /// See [`Step::RegainQuorum`](crate::core::model::step::Step::RegainQuorum).
+    ///
+    /// # Errors
+    /// What drbdsetup says. `adjust` then sets the quorum of the file.
+    pub fn regain_quorum(&self, resource: &str) -> Result<(), StepError> {
+        let crc = res_file::crc(&self.file(resource)?);
+        if !self.needed(resource)?.is_stranded() || !self.is_noted(resource, crc) {
+            return Ok(());
+        }
+        self.unadjust(resource)?;
+        // Both run in any case: a command that fails may have had its effect.
+        self.set_options(resource, &["--quorum=1"])
+            .and(self.set_options(resource, &["--quorum=majority"]))?;
+        self.note(resource, crc);
+        Ok(())
     }
 
     /// Has the peers without a disk count their quorum anew. They do that when their resync is paused or resumed, and

@@ -5,7 +5,7 @@
 use super::{assignments, knows_votes};
 use crate::{
     core::model::{
-        drbd::{Role, vote::majority},
+        drbd::{Role, options::Section, vote::majority},
         intent::Record,
         values::names::BoxName,
     },
@@ -94,7 +94,20 @@ impl World {
         // A daemon wakes each second. Without any event for longer, none has run.
         let none_ran = now > before + 2_000;
         let frozen = self.kernels.uses().filter(|(_, _, used)| used.suspended_since_ms.is_some());
-        let hopeless = frozen.filter(|(at, resource, _)| none_ran || !self.may_be_granted(*at, resource));
+        // The operator chose to wait, and a copy is out of reach.
+        let may_wait = |at: BoxId, name: &str| {
+            let is_away = |on: &BoxName| {
+                self.find(on.as_str()).is_none_or(|to| !self.boxes[to].on || !self.net.whole(at, to))
+            };
+            assignments(&self.check.durable).any(|a| {
+                let chosen =
+                    || a.options.of(Section::Options, self.version).any(|(_, it)| it == "suspend-io");
+                a.resource == name && chosen() && a.replicas().any(is_away)
+            })
+        };
+        let hopeless = frozen.filter(|(at, resource, _)| {
+            none_ran || may_wait(*at, resource) || !self.may_be_granted(*at, resource)
+        });
         let hopeless: Vec<_> = hopeless.map(|(at, resource, _)| ((at, resource.to_owned()), now)).collect();
         self.check.alone_ms.extend(hopeless);
         let alone = &self.check.alone_ms;

@@ -114,9 +114,10 @@ fn resource_of(step: &Step) -> Option<&str> {
         | Step::DetachByForce { resource }
         | Step::ResumeIo { resource }
         | Step::EndAttach { resource } => Some(resource),
-        Step::Down { resource, .. } | Step::RemoveConf { resource } | Step::DropQuorum { resource } => {
-            Some(resource)
-        }
+        Step::Down { resource, .. }
+        | Step::RemoveConf { resource }
+        | Step::DropQuorum { resource }
+        | Step::RegainQuorum { resource } => Some(resource),
     }
 }
 

@@ -346,6 +346,12 @@ impl Kernels {
         self.set_options(at, resource, |options| options.out_of_reach = true)
     }
 
+    /// `drbdsetup resource-options --quorum=1`, and then `--quorum=majority`
+    pub fn regain_quorum(&mut self, at: BoxId, resource: &str) -> Result<(), StepError> {
+        self.set_options(at, resource, |options| options.majority = false)?;
+        self.set_options(at, resource, |options| options.majority = true)
+    }
+
     /// `drbdsetup resource-options --quorum-minimum-redundancy=majority`, or `off`
     pub fn strict_quorum(&mut self, at: BoxId, resource: &str, on: bool) -> Result<(), StepError> {
         self.set_options(at, resource, |options| options.redundancy = on)

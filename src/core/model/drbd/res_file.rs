@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use super::bitmaps::Peers;
+use super::{DrbdVersion, bitmaps::Peers};
 use crate::core::model::{
     util::hex,
     values::{names::BoxName, size::Size},
@@ -178,6 +178,15 @@ pub fn with_inherited_quorum(text: &str) -> String {
     if text.contains(PING_OFTEN) { text.replacen(PING_TIMEOUT, NOTICE_LAST, 1) } else { text }
 }
 
+/// The same file of a volume (DRBD 9), for a box without a copy: if its I/O waits for quorum, it also waits for a copy. DRBD
+/// fails a request if either option says so.
+pub fn with_waiting_client(text: &str, drbd: DrbdVersion) -> String {
+    match drbd.resumes_clients_safely() && ResFile(text).suspends() {
+        true => text.replacen("on-no-data-accessible io-error;", "on-no-data-accessible suspend-io;", 1),
+        false => text.to_owned(),
+    }
+}
+
 /// CRC-32 of a file's text without what says where boxes are reached, and under which host names.
 pub fn crc_but_addresses(text: &str) -> u32 {
     let mut hasher = crc32fast::Hasher::new();
@@ -258,6 +267,16 @@ mod tests {
         assert_ne!(crc(text), crc(&moved));
         assert_eq!(crc_but_addresses(text), crc_but_addresses(&moved));
         assert_ne!(crc_but_addresses(text), crc_but_addresses(&other));
+    }
+
+    #[test]
+    fn a_client_waits_for_its_copies_only_where_drbd_resumes_it_safely() {
+        let waits = |on_no_quorum: &str, minor, patch| {
+            let text = format!("on-no-quorum {on_no_quorum};\non-no-data-accessible io-error;\n");
+            with_waiting_client(&text, DrbdVersion { major: 9, minor, patch }).ends_with(" suspend-io;\n")
+        };
+        assert!(waits("suspend-io", 3, 4) && waits("suspend-io", 2, 20));
+        assert!(!waits("suspend-io", 3, 3) && !waits("suspend-io", 2, 19) && !waits("io-error", 3, 4));
     }
 
     #[test]

@@ -1,0 +1,93 @@
+//! Feeds [`witness`], stores its records, and reports those that a copy waits for.
+
+use crate::core::{
+    model::{
+        drbd::Resource,
+        intent::{Change, Record, Txn},
+        report::{Known, Report, vouch::Vouches},
+        util::shared::Shared,
+        values::names::BoxName,
+    },
+    node::{Node, Output},
+    stale::witness,
+    world::replica::Replica,
+};
+
+impl Node {
+    /// Restores the records from before a power cut.
+    pub fn remember_vouches(&mut self, records: Vouches) {
+        self.work.stale.witness.records = records;
+    }
+
+    /// Runs after each input, so no state of the kernel is skipped.
+    pub(super) fn review_vouches(&mut self) {
+        let mut changed = false;
+        for name in std::mem::take(&mut self.work.stale.witness.due) {
+            let own = self.intent.assignment_of(&name).and_then(|a| Replica::of(&self.world(), a, &self.me));
+            let old = self.work.stale.witness.records.get(&name);
+            let new = own.and_then(|own| witness::review(&own, old));
+            let told = new.clone().filter(|_| own.as_ref().is_some_and(witness::is_awaited));
+            if new.as_ref() != old {
+                self.work.stale.witness.records.set(name.clone(), new);
+                changed = true;
+            }
+            if told.as_ref() != self.mine().vouches.get(&name) {
+                self.change_mine().vouches.set(name, told);
+            }
+        }
+        if changed {
+            self.keep_vouches();
+        }
+    }
+
+    /// A box is gone, or any assignment may have changed.
+    pub(in crate::core::node) fn review_all_vouches(&mut self) {
+        let up = self.reports[&self.me].drbd.known().into_iter().flat_map(Shared::keys);
+        let witness = &mut self.work.stale.witness;
+        witness.due.extend(up.chain(witness.records.keys()).cloned());
+    }
+
+    /// DRBD's events have ended or begun. Whatever was or is up may have changed unseen.
+    pub(in crate::core::node) fn void_vouches(&mut self, now: &Known<Shared<String, Resource>>) {
+        let up = [&self.reports[&self.me].drbd, now].into_iter().filter_map(Known::known);
+        let witness = &mut self.work.stale.witness;
+        let before = witness.records.len();
+        for name in up.flat_map(Shared::keys) {
+            witness.records.remove(name);
+            witness.due.insert(name.clone());
+        }
+        if witness.records.len() < before {
+            self.keep_vouches();
+        }
+    }
+
+    /// Another box has just sent this report.
+    pub(in crate::core::node) fn hear_of_copies(&mut self, from: &BoxName, new: &Report) {
+        let Some(old) =
+            self.reports.get(from).filter(|old| old.doubted == new.doubted && old.alone == new.alone)
+        else {
+            return self.review_all_vouches();
+        };
+        let due = &mut self.work.stale.witness.due;
+        due.extend(changed(&old.drbd, &new.drbd).into_iter().chain(changed(&old.conf, &new.conf)));
+    }
+
+    /// `txn` is about to be applied.
+    pub(in crate::core::node) fn note_changed_legs(&mut self, txn: &Txn) {
+        let resources = txn.iter().filter_map(|change| match change {
+            Change::Put(Record::Assignment(a)) => Some(a.resource.clone()),
+            Change::Put(_) => None,
+            Change::Delete(key) => self.intent.removals.get(key).map(|order| order.resource.clone()),
+        });
+        self.work.stale.witness.due.extend(resources);
+    }
+
+    fn keep_vouches(&mut self) {
+        self.out.push(Output::KeepVouches(self.work.stale.witness.records.clone()));
+    }
+}
+
+fn changed<V: PartialEq>(old: &Known<Shared<String, V>>, new: &Known<Shared<String, V>>) -> Vec<String> {
+    let [old, new] = [old, new].map(|facts| facts.known().cloned().unwrap_or_default());
+    old.changes(&new).map(|(name, ..)| name.clone()).collect()
+}
