@@ -314,7 +314,7 @@ impl Host for RealHost {
             Step::ResumeIo { resource } => self.drbd.resume_io(resource),
             Step::Resize { resource, sizes } => self.drbd.resize(resource, sizes),
             Step::PauseSync { resource, on } => self.drbd.pause_sync(resource, *on),
-            Step::Verify { resource } => self.drbd.verify(resource),
+            Step::Verify { resource, range } => self.drbd.verify(resource, *range),
             Step::InvalidateRemote { resource } => self.drbd.invalidate_remote(resource),
             Step::Down { resource, minor, only } => self.drbd.down(resource, *minor, *only),
             Step::RemoveConf { resource } => self.drbd.remove_conf(resource),

@@ -6,3 +6,4 @@ mod prometheus;
 mod scope;
 mod screens;
 mod site;
+mod verify;

@@ -25,4 +25,5 @@ pub mod taken;
 mod touched;
 pub mod trash;
 mod tuning;
+pub mod verify;
 pub mod voting;

@@ -134,7 +134,7 @@ pub fn plan(
             || here.report.missed_writes.contains_key(&a.id)
             || facts.is_some_and(|r| r.lacks_quorum() && r.peers.values().any(Peer::has_lost_disk))
             || facts.is_some_and(Resource::is_stranded)
-            || a.to_check().is_some()
+            || a.to_verify().is_some()
             || removals_elsewhere(here, a).next().is_some()
             || facts.is_some_and(|r| waits_for_role(here, a, r) || r.peers.values().any(Peer::lacks_bitmap))
             || facts.is_some_and(|r| r.peers.values().any(Peer::is_overlooked))

@@ -253,6 +253,7 @@ fn assignment(seen: &Seen, file: &Content, notes: &mut Vec<String>) -> Result<As
         from: None,
         unformatted: false,
         served: false,
+        pass: None,
     })
 }
 

@@ -24,6 +24,7 @@ mod quorum;
 mod resize;
 mod resync;
 pub mod sampler;
+mod verify;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -548,12 +549,6 @@ impl Drbd {
             }
         }
         Ok(())
-    }
-
-    /// Begins to compare all replicas with the one here.
-    pub fn verify(&self, resource: &str) -> Result<(), StepError> {
-        self.needed(resource)?;
-        call(&self.drbdadm(resource).args(["verify", resource]))
     }
 
     /// Takes it out of the kernel, if it has this minor and nothing has it open.

@@ -487,7 +487,7 @@ impl World {
             },
             Step::StrictQuorum { resource, on } => self.strict_quorum(at, resource, *on),
             Step::PauseSync { resource, on } => self.with_file(at, resource)?.pause_sync(at, resource, *on),
-            Step::Verify { resource } => self.with_file(at, resource)?.verify(at, resource),
+            Step::Verify { resource, range } => self.with_file(at, resource)?.verify(at, resource, *range),
             Step::InvalidateRemote { resource } => {
                 self.with_file(at, resource)?.invalidate_remote(at, resource)
             }

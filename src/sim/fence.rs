@@ -112,6 +112,7 @@ mod tests {
             from: None,
             unformatted: false,
             served: false,
+            pass: None,
         };
         let members = (0..3).filter_map(|at| world.member(at)).map(|m| (m.name.clone(), m)).collect();
         let text = res_file::render(&a, &members, EIGHT);

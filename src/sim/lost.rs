@@ -53,6 +53,7 @@ impl World {
         }
         let found = rebuild(&self.seen_there(at)?, true)?;
         let mut intent = Intent::from_records(found.records);
+        intent.groups.values_mut().for_each(|group| group.check_every_s = Some(0)); // as in `init`
         let member = Member { uses: found.uses, ..self.member(at).ok_or("there is no such box")? };
         let cluster = Cluster::new(
             "c0ffee0000000002".to_owned(),

@@ -568,7 +568,11 @@ impl World {
                 )
             }),
             Record::Pool(main),
-            Record::Group(Group::new(GroupName::new("default").map_err(invalid)?, 2, pool.clone())),
+            // A script that wants scheduled verification asks for it.
+            Record::Group(Group {
+                check_every_s: Some(0),
+                ..Group::new(GroupName::new("default").map_err(invalid)?, 2, pool.clone())
+            }),
             Record::Assignment(found_meta(&member.name, &pool, "5".repeat(32))),
             Record::Member(member),
         ];

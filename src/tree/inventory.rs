@@ -159,7 +159,7 @@ pub struct Volume {
     pub role: Option<BoxName>,
     /// DRBD 8.4: a copy needs the votes of most boxes to continue alone.
     pub fenced: bool,
-    /// Its copies are being verified or repaired.
+    /// Its copies are being verified or repaired on request.
     pub verifying: bool,
     /// It lacks a copy, and a box can take one.
     pub gets_copy: bool,

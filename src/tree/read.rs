@@ -201,7 +201,7 @@ pub fn group_spread(view: &View, args: &Args<'_>) -> Text {
 }
 
 pub fn group_check_every(view: &View, args: &Args<'_>) -> Text {
-    let every_s = args.group(view)?.check_every_s;
+    let every_s = args.group(view)?.check_every_s.unwrap_or_default();
     Some(if every_s == 0 { "never".to_owned() } else { span_text(every_s) })
 }
 

@@ -204,6 +204,7 @@ pub fn volume(random: &mut Random) -> Volume {
         hold: random.one_in(9),
         two_primaries_s: random.below(2) as u64,
         two_primaries_at_s: 0,
+        check_from_s: 0,
         zones: None,
         aim: None,
         was: random.one_in(5).then(|| id(random)),
@@ -287,6 +288,7 @@ pub fn assignment(random: &mut Random) -> Assignment {
         }),
         unformatted: random.one_in(9),
         served: false,
+        pass: None,
     }
 }
 
@@ -426,7 +428,7 @@ pub fn record(random: &mut Random) -> Record {
             pool: pool(random),
             options: word(random, &OPTIONS),
             spread: spread(random),
-            check_every_s: random.next(),
+            check_every_s: Some(random.next()),
             schedule: Schedule { every_s: random.number(), yields: random.one_in(2), ..Schedule::default() },
             operators: None,
             properties: properties(random),

@@ -175,7 +175,7 @@ fn check_step(step: &Step) {
         | Step::RegainQuorum { resource }
         | Step::StrictQuorum { resource, .. }
         | Step::Link { resource, .. }
-        | Step::Verify { resource }
+        | Step::Verify { resource, .. }
         | Step::Format { resource, .. }
         | Step::PauseSync { resource, .. }
         | Step::InvalidateRemote { resource }

@@ -129,7 +129,7 @@ fn resource_of(step: &Step) -> Option<&str> {
         | Step::StrictQuorum { resource, .. }
         | Step::DropQuorum { resource }
         | Step::RegainQuorum { resource } => Some(resource),
-        Step::Verify { resource }
+        Step::Verify { resource, .. }
         | Step::Format { resource, .. }
         | Step::Link { resource, .. }
         | Step::InvalidateRemote { resource }

@@ -257,6 +257,7 @@ fn three(drbd: DrbdVersion) -> Intent {
             from: None,
             unformatted: false,
             served: false,
+            pass: None,
         }))]);
     }
     intent

@@ -15,7 +15,7 @@ use super::{
     sectors, snapshots,
     sync_turns::SyncTurns,
     touched::LastLook,
-    trash, tuning,
+    trash, tuning, verify,
     voting::{begin_votes, votes_over},
 };
 use crate::core::{
@@ -235,6 +235,7 @@ fn is_decided(intent: &Intent, volume: &Volume, drbd: DrbdVersion) -> bool {
         && !a.served
         && a.to_check().is_none()
         && !a.legs.values().any(|leg| leg.had_copy || leg.joins || leg.detached)
+        && a.pass.is_none()
         && seeded
         && placed
         && a.legs.keys().all(|name| intent.members.get(name).is_none_or(Member::is_in_service))
@@ -286,6 +287,7 @@ pub fn assign_volume(
     a.unformatted = a.unformatted && volume.filesystem.is_some() && !is_formatted(world, &a);
     a.served = volume.wanted_service().is_some();
     replicas::note_detached(world, &mut a, &volume.clients);
+    verify::advance(world, &mut a, volume, drbd);
     let awaits_snapshot = snapshots::is_under_way(world.intent, volume);
     if !awaits_snapshot {
         growth::take_sizes(world, &mut a, volume);

@@ -419,7 +419,7 @@ pub fn are_compared(world: &World<'_>, a: &Assignment, drbd: DrbdVersion) -> boo
     let mut resources = Replica::all(world, a).filter_map(|leg| leg.resource());
     let compares = |peer: &Peer| peer.devices.values().any(|d| d.replication.is_comparing());
     resources.any(|resource| resource.peers.values().any(compares))
-        || a.to_check().is_some() && is_whole(world, a, drbd)
+        || a.to_verify().is_some() && is_whole(world, a, drbd)
 }
 
 /// The node id and the life of a leg that comes now. DRBD 9 has node ids from 0 to 31.

@@ -48,6 +48,11 @@ impl SyncTurns {
         self.0.iter().filter(|(_, syncing)| **syncing >= AT_ONCE).map(|(name, _)| name)
     }
 
+    /// Nothing syncs on the boxes that have its copies.
+    pub fn are_idle(&self, a: &Assignment) -> bool {
+        a.replicas().all(|name| !self.0.contains_key(name))
+    }
+
     /// None of the boxes that it could be copied from is busy.
     pub fn has_come(&self, world: &World<'_>, a: &Assignment) -> bool {
         !self.busy().any(|name| world.alive.contains(name) && a.replicas().any(|holder| holder == name))

@@ -436,6 +436,12 @@ pub fn minor_of(first: u32, device_nr: u16) -> u32 {
 }
 
 impl Resource {
+    /// A verification that this box began is running.
+    pub fn is_verify_source(&self) -> bool {
+        let mut devices = self.peers.values().flat_map(|peer| peer.devices.values());
+        devices.any(|device| device.replication == ReplicationState::VerifyS)
+    }
+
     /// The same with its further devices in the first one, which then is as bad as the worst: a copy is good
     /// when all of it is. One with another minor than it would have here ([`minor_of`]) stays by itself.
     #[must_use]

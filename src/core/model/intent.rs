@@ -9,6 +9,7 @@ pub(crate) mod cluster;
 pub mod growth_history;
 mod snapshot;
 mod tally;
+mod verify;
 mod volume;
 mod weight;
 
@@ -37,6 +38,7 @@ use super::{
 pub use cluster::{Cluster, DiskWish, Duty, Group, Member, Pool, PoolKind, moved};
 pub use snapshot::{Back, LiveClone, Round, Snapshot, SnapshotState, Taken};
 pub use tally::Tally;
+pub use verify::{VerifyPass, VerifyRange};
 pub use volume::{Assignment, Check, Checking, Leg, Place, Removal, Removed, Volume};
 pub use weight::Weight;
 
@@ -280,6 +282,11 @@ impl Intent {
     /// The group of a volume, if it still exists.
     pub fn group_of(&self, volume: &Volume) -> Option<&Group> {
         self.groups.get(&volume.group)
+    }
+
+    /// How often the volume is verified. None: only on request.
+    pub fn check_every_s(&self, volume: &Volume) -> Option<u64> {
+        self.group_of(volume)?.check_every_s.filter(|every_s| *every_s > 0)
     }
 
     /// The Unix group that manages the volumes of this group: its own operators, or else the cluster's.

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     drbd::{DiskState, Peer, Resource, Role, bitmaps::Peers},
+    intent::VerifyRange,
     service::ServiceStep,
     storage::{backing::Backing, wipe::WipeStep},
     values::{
@@ -324,11 +325,13 @@ pub enum Step {
         /// One for each device that grows.
         sizes: Vec<NewSize>,
     },
-    /// `drbdadm verify`: compare all replicas with this one, block by block. That takes its time, and goes on
+    /// `drbdsetup verify`: compare all replicas with this one, block by block. That takes its time, and goes on
     /// by itself.
     Verify {
         /// The resource.
         resource: String,
+        /// None: stop the verification that is running.
+        range: Option<VerifyRange>,
     },
     /// DRBD 9: resyncs the marked blocks to a peer, if it is still
     /// [overlooked](super::drbd::Peer::is_overlooked).
@@ -627,7 +630,11 @@ impl fmt::Display for Step {
                 write!(f, "pause the resync of {resource}")
             }
             Step::PauseSync { resource, on: false } => write!(f, "resume the resync of {resource}"),
-            Step::Verify { resource } => write!(f, "compare the replicas of {resource}"),
+            Step::Verify { resource, range } => match range {
+                None => write!(f, "stop comparing the replicas of {resource}"),
+                Some(VerifyRange::ALL) => write!(f, "compare the replicas of {resource}"),
+                Some(range) => write!(f, "compare the replicas of {resource} from {}", range.from),
+            },
             Step::InvalidateRemote { resource } => {
                 write!(f, "repair the other replicas of {resource} from this copy")
             }

@@ -190,7 +190,7 @@ impl GroupChange {
         self.pool.iter().for_each(|pool| to.pool.clone_from(pool));
         self.options.iter().for_each(|options| to.options.clone_from(options));
         self.spread.iter().for_each(|spread| to.spread.clone_from(spread));
-        to.check_every_s = self.check_every_s.unwrap_or(to.check_every_s);
+        to.check_every_s = self.check_every_s.or(to.check_every_s);
         to.schedule.every_s = self.snapshot_every_s.unwrap_or(to.schedule.every_s);
         self.snapshot_keep.iter().for_each(|keep| to.schedule.keep.clone_from(keep));
         to.schedule.yields = self.snapshot_yields.unwrap_or(to.schedule.yields);

@@ -47,6 +47,11 @@ impl Node {
         for job in self.work.planned.jobs() {
             if self.work.lanes.start(job, self.now_ms) {
                 self.work.temporary.begin(job, is_primary);
+                for step in &job.steps {
+                    if let Step::Verify { resource, range } = step {
+                        self.looks.verifying.insert(resource.clone(), *range);
+                    }
+                }
                 self.out.push(Output::Run(job.clone()));
             }
         }
@@ -86,6 +91,9 @@ impl Node {
                 drop(trouble.insert(lane.to_owned(), text));
             }
         }
+        if let Err((Step::Verify { resource, .. }, _)) = &result {
+            self.looks.verifying.insert(resource.clone(), None);
+        }
         // What is tried next hangs on which of the two failed last: see `release`.
         if let Err((Step::Adjust { resource, .. } | Step::Demote { resource }, _)) = &result {
             self.work.planned.resource_changed(resource);
@@ -117,7 +125,7 @@ impl Node {
         self.out.extend(sources.into_iter().map(|source| Output::Observe(source, request)));
         for step in steps {
             // The comparison may have ended before the command did.
-            if let Step::Verify { resource } = step
+            if let Step::Verify { resource, .. } = step
                 && let Some(found) = self.mine().resource(resource).cloned()
             {
                 self.check_check(resource, &found, &found);

@@ -15,7 +15,7 @@ use crate::core::model::{
         Counters, Device, DiskState, DrbdVersion, Peer, PeerDevice, ReplicationState, Resource,
         res_file::ConfFile,
     },
-    intent::{Checking, DiskWish},
+    intent::DiskWish,
     report::{Known, Source, Vg},
     step::{Step, lane},
     storage::{
@@ -344,15 +344,16 @@ impl Node {
     /// get what is here, it ends when nothing differs.
     pub(super) fn check_check(&mut self, name: &str, old: &Resource, new: &Resource) {
         let Some(a) = self.intent.assignment_of(name) else { return };
-        let Some((check, _)) = a.to_check().filter(|(_, by)| *by == &self.me) else { return };
+        let Some((wanted, range, _)) = a.to_verify().filter(|(.., by)| *by == &self.me) else { return };
+        // DRBD's events do not tell a stopped run from a complete one. Only slices are ever stopped.
+        if self.looks.verifying.get(name).map_or(a.pass.is_some(), |begun| *begun != Some(range)) {
+            self.looks.compared.remove(&a.id);
+            return;
+        }
         let device = |resource: &Resource, id: &u8| resource.peers.get(id)?.device().cloned();
-        let mut compared = self
-            .looks
-            .compared
-            .remove(&a.id)
-            .filter(|(number, _)| *number == check.number)
-            .unwrap_or_default();
-        compared.0 = check.number;
+        let mut compared =
+            self.looks.compared.remove(&a.id).filter(|(number, _)| *number == wanted).unwrap_or_default();
+        compared.0 = wanted;
         for id in new.peers.keys() {
             let (was, is) = (device(old, id).map(|d| d.replication), device(new, id).map(|d| d.replication));
             match (was, is) {
@@ -378,9 +379,12 @@ impl Node {
         // Until the command is through, the next device may still begin.
         let begins = self.work.lanes.takes(&lane(name), |step| matches!(step, Step::Verify { .. }));
         let most_kib = differ.filter(|_| !begins).and_then(|differ| differ.into_iter().max());
-        let (id, number) = (a.id.clone(), check.number);
-        match most_kib.filter(|kib| *kib == 0 || check.what == Checking::Verify) {
-            Some(kib) => self.change_mine().checked.insert(id, (number, kib)),
+        let id = a.id.clone();
+        match most_kib.filter(|kib| *kib == 0 || !a.is_repairing()) {
+            Some(kib) => {
+                self.looks.verifying.remove(name);
+                self.change_mine().checked.insert(id, (wanted, kib));
+            }
             None => drop(self.looks.compared.insert(id, compared)),
         }
     }

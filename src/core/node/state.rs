@@ -14,7 +14,7 @@ use crate::core::{
             Counters,
             vote::{Tally, Verdict, Vote, VoteMessage},
         },
-        intent::{Intent, Member, Round, Stamp, Txn},
+        intent::{Intent, Member, Round, Stamp, Txn, VerifyRange},
         service::Service,
         values::{
             addresses::Addresses,
@@ -207,6 +207,8 @@ pub(super) struct SnapshotLooks {
 pub(super) struct Looks {
     /// Comparisons of copies that this box makes: by their numbers, with the peers that it is through with.
     pub(super) compared: BTreeMap<VolumeId, (u32, BTreeSet<u8>)>,
+    /// By resource, the range that this daemon last told DRBD to verify. None: it was stopped, or failed to start.
+    pub(super) verifying: BTreeMap<String, Option<VerifyRange>>,
     /// This box's own, at the last look.
     pub(super) addresses: BTreeSet<IpAddr>,
     /// Blank disks of this box that came or changed a moment ago, and when they will have been there for long
@@ -228,6 +230,7 @@ impl Default for Looks {
     fn default() -> Self {
         Self {
             compared: Default::default(),
+            verifying: Default::default(),
             addresses: Default::default(),
             settling: Default::default(),
             udev_is_done: true,

@@ -11,7 +11,7 @@ use crate::core::{
             ConnectionState, Device, DiskState, Peer, PeerDevice, ReplicationState, Resource, Role, fence,
             vote::Verdict,
         },
-        intent::{Assignment, Checking, Leg},
+        intent::{Assignment, Leg},
         report::Report,
         step::{SeedHow, Step, lane},
         values::names::{BoxName, PoolName},
@@ -146,8 +146,11 @@ fn is_left_alone(own: &Own<'_>, device: &Device) -> bool {
 pub(super) fn check(own: &Own<'_>) -> Option<Next> {
     let Own { here, a, drbd, .. } = *own;
     let (resource, _) = own.running()?;
-    let (check, _) = a.to_check().filter(|(_, by)| *by == here.me)?;
-    let ended = here.report.checked.get(&a.id).is_some_and(|(number, _)| *number == check.number);
+    if a.pass.is_some_and(|pass| pass.paused) && resource.is_verify_source() {
+        return Some(Next::Do(vec![Step::Verify { resource: own.name(), range: None }]));
+    }
+    let (wanted, range, _) = a.to_verify().filter(|(.., by)| *by == here.me)?;
+    let ended = here.report.checked.get(&a.id).is_some_and(|(number, _)| *number == wanted);
     let ids: Vec<u8> = a.replicas().filter_map(|name| Some(a.legs.get(name)?.node_id)).collect();
     let peers = resource.peers.iter().filter(|(id, _)| !drbd.is_9() || ids.contains(id));
     let devices: Vec<_> = peers.filter_map(|(_, peer)| peer.devices.get(&0)).collect();
@@ -160,8 +163,8 @@ pub(super) fn check(own: &Own<'_>) -> Option<Next> {
         return Some(Next::Wait(WaitsFor::AllCopies));
     }
     let differs = devices.iter().any(|device| device.out_of_sync_kib > 0);
-    if check.what == Checking::Verify || !differs {
-        return Some(Next::Do(vec![Step::Verify { resource: own.name() }]));
+    if !a.is_repairing() || !differs {
+        return Some(Next::Do(vec![Step::Verify { resource: own.name(), range: Some(range) }]));
     }
     // What others read must not change under them.
     Some(match primary_peer(here, &a.id, resource) {

@@ -96,9 +96,24 @@ pub fn advice(view: &View) -> Vec<Problem> {
         .chain(Code::CapacityAdvice.each(CLUSTER, room::advice(view)))
         .chain(Code::SystemAdvice.each(CLUSTER, placing::mixed_sectors(view)))
         .chain(wipe::advice(view))
+        .chain(unverified(view))
         .chain(snapshots::advice(view))
         .chain(view.intent.volumes.values().filter_map(|volume| services::advice(view, volume)))
         .collect()
+}
+
+/// Groups with replicated volumes for which nobody has chosen `check-every`.
+fn unverified(view: &View) -> impl Iterator<Item = Problem> {
+    let intent = &view.intent;
+    intent.groups.values().filter(|group| group.check_every_s.is_none()).filter_map(|group| {
+        intent.volumes.values().find(|it| it.group == group.name && intent.replicas_of(it) > 1)?;
+        let path = format!("groups/{}", group.name);
+        let text = format!(
+            "{path}: its volumes are never verified, so copies could differ unnoticed: echo 30d > \
+             {path}/check-every, or write never to accept that"
+        );
+        Some(Code::VerifyAdvice.at(path, text))
+    })
 }
 
 /// DRBD 9: see [`Leg::had_copy`](crate::core::model::intent::Leg).

@@ -204,6 +204,10 @@ pub fn kind_word(view: &View, volume: &Volume, name: &BoxName) -> &'static str {
 
 /// `checked`: what came of the newest comparison of the copies.
 pub fn check_words(view: &View, assignment: &Assignment) -> String {
+    if let Some(pass) = assignment.pass {
+        let percent = pass.done.bytes() / (assignment.largest_device().bytes() / 100).max(1);
+        return format!("{percent}%{}", if pass.paused { " (paused)" } else { "" });
+    }
     let check =
         assignment.check.as_ref().filter(|check| !matches!(check.what, Checking::None | Checking::Only(_)));
     let Some(check) = check else { return "-".to_owned() };

@@ -100,7 +100,7 @@ fn resource_of(step: &Step) -> Option<&str> {
         Step::Promote { resource } | Step::Demote { resource } | Step::Resize { resource, .. } => {
             Some(resource)
         }
-        Step::Verify { resource }
+        Step::Verify { resource, .. }
         | Step::Format { resource, .. }
         | Step::Link { resource, .. }
         | Step::StrictQuorum { resource, .. }

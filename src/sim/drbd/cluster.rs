@@ -278,8 +278,9 @@ pub(super) struct Cluster {
     /// The sizes of further volumes, by number.
     pub(super) more_kib: BTreeMap<u16, u64>,
     pub(super) runs: Vec<Run>,
-    /// Comparisons: who began it, with whom, and when it ends.
-    pub(super) checks: Vec<(BoxId, BoxId, u64)>,
+    /// Comparisons: who began it, with whom, when it ends, and whether it reaches the end of the device, where
+    /// the model keeps rotten blocks.
+    pub(super) checks: Vec<(BoxId, BoxId, u64, bool)>,
     /// When time alone changes something.
     pub(super) wake: Option<u64>,
     /// Boxes of which events told something.

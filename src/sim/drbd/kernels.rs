@@ -16,6 +16,7 @@ use super::{
 use crate::{
     core::model::{
         drbd::{Counters, DiskState, DrbdVersion, Resource, Role, bitmaps::Peers},
+        intent::VerifyRange,
         step::{NewSize, SeedHow, StepClass, StepError},
         values::size::Size,
     },
@@ -432,11 +433,11 @@ impl Kernels {
         Ok(())
     }
 
-    /// `drbdadm verify`
-    pub fn verify(&mut self, at: BoxId, resource: &str) -> Result<(), StepError> {
+    /// `drbdsetup verify`
+    pub fn verify(&mut self, at: BoxId, resource: &str, range: Option<VerifyRange>) -> Result<(), StepError> {
         let index = self.needed(at, resource)?;
-        let answer = self.with(index, |cluster, world| cluster.verify(at, world));
-        done("drbdadm verify", resource, answer.unwrap_or(Ok(())))
+        let answer = self.with(index, |cluster, world| cluster.verify(at, range, world));
+        done("drbdsetup verify", resource, answer.unwrap_or(Ok(())))
     }
 
     /// `drbdadm invalidate-remote`; 8.4 sends all.

@@ -354,7 +354,7 @@ impl Cluster {
             if world.nine { end.min(world.now_ms + PROGRESS_MS) } else { end }
         });
         let helpers = self.nodes.values().flat_map(|node| &node.helpers).map(|helper| helper.until_ms);
-        let checks = self.checks.iter().map(|(_, _, until_ms)| *until_ms);
+        let checks = self.checks.iter().map(|(_, _, until_ms, _)| *until_ms);
         self.wake = notices.chain(connects).chain(ends).chain(helpers).chain(checks).min();
     }
 

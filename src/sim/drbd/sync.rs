@@ -6,7 +6,10 @@ use super::{
     disk::JUST_CREATED,
     types::BoxId,
 };
-use crate::core::model::drbd::{DiskState, ReplicationState, Role};
+use crate::core::model::{
+    drbd::{DiskState, ReplicationState, Role},
+    intent::VerifyRange,
+};
 
 const NOT_CONNECTED: (u8, &str) = (17, "State change failed: (-15) Need a connection for this");
 
@@ -129,13 +132,21 @@ impl Cluster {
     }
 
     /// `verify`, with all peers that have a disk.
-    pub(super) fn verify(&mut self, at: BoxId, world: &mut World) -> Answer {
+    pub(super) fn verify(&mut self, at: BoxId, range: Option<VerifyRange>, world: &mut World) -> Answer {
+        let Some(VerifyRange { from, to }) = range else {
+            for (_, _, until_ms, to_end) in self.checks.iter_mut().filter(|check| check.0 == at) {
+                (*until_ms, *to_end) = (world.now_ms + 100, false);
+            }
+            self.settle(world);
+            return Ok(());
+        };
         let peers = self.compared(at, world);
         let Some(node) = self.nodes.get(&at).filter(|_| !peers.is_empty()) else { return Err(NOT_CONNECTED) };
-        let until_ms = world.now_ms + (node.size_kib * 1_000).div_ceil(world.kib_per_s.max(1));
+        let kib = to.map_or(node.size_kib, |to| to.bytes() >> 10).saturating_sub(from.bytes() >> 10);
+        let until_ms = world.now_ms + (kib * 1_000).div_ceil(world.kib_per_s.max(1));
         for peer in peers {
             self.set_repl(at, peer, (ReplicationState::VerifyS, ReplicationState::VerifyT));
-            self.checks.push((at, peer, until_ms));
+            self.checks.push((at, peer, until_ms, to.is_none()));
         }
         self.settle(world);
         Ok(())
@@ -177,19 +188,21 @@ impl Cluster {
 
     /// Ends the comparisons that are through; one whose link went has come to nothing.
     pub(super) fn end_due_checks(&mut self, world: &World) {
-        for (at, peer, until_ms) in std::mem::take(&mut self.checks) {
+        for (at, peer, until_ms, to_end) in std::mem::take(&mut self.checks) {
             let link = self.nodes.get(&at).and_then(|node| node.link_to(peer));
             if link.is_none_or(|link| link.repl != ReplicationState::VerifyS) {
                 continue;
             }
             if world.now_ms < until_ms {
-                self.checks.push((at, peer, until_ms));
+                self.checks.push((at, peer, until_ms, to_end));
                 continue;
             }
             let rotten = |at| Some(world.disks.get(self.nodes.get(&at)?.backing?)?.rotten_kib);
             let differs_kib = rotten(at).unwrap_or_default() + rotten(peer).unwrap_or_default();
             self.set_repl(at, peer, (ReplicationState::Established, ReplicationState::Established));
-            self.set_differs(at, peer, differs_kib);
+            if to_end {
+                self.set_differs(at, peer, differs_kib);
+            }
         }
     }
 

@@ -86,6 +86,7 @@ impl Lab {
             from: None,
             unformatted: false,
             served: false,
+            pass: None,
         };
         let disks = BTreeMap::new();
         let mut lab = Lab { k: Kernels::new(version), version, a, disks, now: 0, fencing: false };

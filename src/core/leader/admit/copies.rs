@@ -237,10 +237,11 @@ pub(super) fn check(
     }
     if *what == Checking::None {
         // When that was is kept: the group may have it done again and again.
-        let asked = a.filter(|a| a.to_check().is_some());
-        let none = asked.map(|a| {
-            let none = |check: &Check| Check { what: Checking::None, differs_kib: Some(0), ..check.clone() };
-            Assignment { check: a.check.as_ref().map(none), ..a.clone() }
+        let none = a.and_then(|a| {
+            let requested = a.to_check().map(|(check, _)| (check.number, check.at_s));
+            let (number, at_s) = requested.or(a.pass.map(|pass| (pass.number, pass.at_s)))?;
+            let check = Check { what: Checking::None, number, at_s, differs_kib: Some(0), force: false };
+            Some(Assignment { check: Some(check), ..a.clone() })
         });
         return Ok(none.into_iter().map(|a| Change::Put(Record::Assignment(a))).collect());
     }

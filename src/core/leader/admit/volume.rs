@@ -44,7 +44,11 @@ pub(super) fn make(intent: &Intent, name: &VolumeName, request: &Request) -> Res
     }
     check_store(intent, name)?;
     let secret = request.secret_digits().chars().take(32).collect();
-    Ok(put(Record::Volume(Volume::new(name.clone(), id, secret, GroupName::new("default")?))))
+    let mut volume = Volume::new(name.clone(), id, secret, GroupName::new("default")?);
+    if intent.check_every_s(&volume).is_some() {
+        volume.check_from_s = request.at_s;
+    }
+    Ok(put(Record::Volume(volume)))
 }
 
 fn check_name(name: &VolumeName) -> Result<(), Refusal> {

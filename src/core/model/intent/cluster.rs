@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::growth_history::Growth;
 use crate::core::model::{
-    drbd::{numbers::is_none_s, options::Options},
+    drbd::options::Options,
     report::hold::{PAUSE_MAX_S, PAUSE_S},
     storage::{
         backing::{Backing, Form},
@@ -327,6 +327,9 @@ fn is_none(policy: &Policy) -> bool {
     *policy == Policy::None
 }
 
+/// `check-every` in a new cluster: 30 days.
+const CHECK_EVERY_S: u64 = 30 * 86_400;
+
 /// Defaults for the volumes that name it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Group {
@@ -342,9 +345,10 @@ pub struct Group {
     /// What no two copies have in common.
     #[serde(default, skip_serializing_if = "Spread::is_box")]
     pub spread: Spread,
-    /// The copies are compared so often; 0: only when somebody asks for it.
-    #[serde(default, skip_serializing_if = "is_none_s")]
-    pub check_every_s: u64,
+    /// The copies are compared so often; 0: only when somebody asks for it. None: the same, but as the default of an
+    /// older version rather than by choice.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub check_every_s: Option<u64>,
     /// The Unix group that may change its volumes, in place of the cluster's.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub operators: Option<UnixGroup>,
@@ -366,7 +370,7 @@ impl Group {
             pool,
             options,
             spread,
-            check_every_s: 0,
+            check_every_s: Some(CHECK_EVERY_S),
             operators: None,
             schedule: Schedule::default(),
             properties: Properties::default(),

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Deserializer, Serialize, de::Error};
 
+use super::verify::{VerifyPass, VerifyRange};
 use super::{
     cluster::{self, Member},
     growth_history::Growth,
@@ -106,6 +107,9 @@ pub struct Volume {
     /// When that was asked last: the time begins anew then.
     #[serde(default, skip_serializing_if = "is_none_s")]
     pub two_primaries_at_s: u64,
+    /// When it was created, if verification was scheduled then: its first is due one interval later. 0: at once.
+    #[serde(default, skip_serializing_if = "is_none_s")]
+    pub check_from_s: u64,
     /// The sizes of its further devices, by number from 1 on; None until the first write. `size` is the first
     /// one's.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -214,6 +218,7 @@ impl Volume {
             hold: false,
             two_primaries_s: 0,
             two_primaries_at_s: 0,
+            check_from_s: 0,
             more: BTreeMap::new(),
             peers: Peers::USUAL,
             sector_size: SectorSize::Auto,
@@ -361,6 +366,9 @@ pub struct Assignment {
     /// The newest comparison of its copies.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub check: Option<Check>,
+    /// The scheduled verification that is under way. Its result becomes `check`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pass: Option<VerifyPass>,
     /// The key of the snapshot that its first copies are made of, while it is not born.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub from: Option<String>,
@@ -455,6 +463,7 @@ impl Assignment {
             from: None,
             unformatted: false,
             served: false,
+            pass: None,
         }
     }
 
@@ -533,6 +542,25 @@ impl Assignment {
             Checking::None | Checking::Verify => self.replicas().next(),
         };
         Some((check, by?))
+    }
+
+    /// What DRBD is to verify now: the number under which the result is reported, the range, and the box that does it.
+    pub fn to_verify(&self) -> Option<(u32, VerifyRange, &BoxName)> {
+        let Some(pass) = self.pass else {
+            return self.to_check().map(|(check, by)| (check.number, VerifyRange::ALL, by));
+        };
+        let range = VerifyRange { from: pass.done, to: pass.slice_end(self.largest_device()) };
+        (!pass.paused).then_some((pass.number, range, self.replicas().next()?))
+    }
+
+    /// The differences that this verification finds are to be overwritten.
+    pub fn is_repairing(&self) -> bool {
+        self.pass.is_none() && self.to_check().is_some_and(|(check, _)| check.what != Checking::Verify)
+    }
+
+    /// The size of its largest device.
+    pub fn largest_device(&self) -> Size {
+        self.more.values().copied().fold(self.size, Size::max)
     }
 
     /// The box whose copy is to go on alone, and is not known to do so yet.

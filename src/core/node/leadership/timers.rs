@@ -2,13 +2,13 @@
 //! never shorter.
 
 use crate::core::{
-    leader::{recreate, trash::grow_older},
+    leader::{recreate, trash::grow_older, verify},
     model::{
-        intent::{Assignment, Change, Check, Checking, Record, Volume},
+        intent::{Change, Record, Volume},
         values::names::BoxName,
     },
     node::{Lead, Node},
-    world::{World, links::is_whole},
+    world::World,
 };
 
 /// The age of what is in the trash is counted so often at least.
@@ -82,39 +82,16 @@ impl Node {
         }
     }
 
-    /// The copies of a volume are compared as often as its group says: one volume at a time, first whose were
-    /// never, or longest ago. Differences that are known stay known until somebody has done something about
-    /// them.
+    /// The clock for [`verify::next`].
     pub(in crate::core::node) fn schedule_verification(&mut self) {
         let Lead::Yes { tip, durable: true, heir: None, .. } = &self.lead else { return };
         if self.now_ms < self.timers.checks_ms {
             return;
         }
         self.timers.checks_ms = self.now_ms + CHECKS_EVERY_MS;
-        let intent = &tip.intent;
-        // One of which something is away waits, and holds up no other.
-        let drbd = self.mine().drbd_version;
-        let is_there = |a: &&Assignment| drbd.is_some_and(|drbd| is_whole(&self.world(), a, drbd));
-        let is_due = |a: &&Assignment| {
-            let group = intent.volume_of(a).and_then(|volume| intent.groups.get(&volume.group));
-            let every_s = group.map_or(0, |group| group.check_every_s);
-            let is_old = |c: &Check| c.differs_kib == Some(0) && self.now_s.abs_diff(c.at_s) >= every_s;
-            every_s > 0 && a.born && a.replicas().count() > 1 && a.check.as_ref().is_none_or(is_old)
-        };
-        let there = || intent.assignments.values().filter(is_there);
-        if there().any(|a| a.to_check().is_some()) {
-            return;
+        let world = World { intent: &tip.intent, ..self.world() };
+        if let Some(next) = self.mine().drbd_version.and_then(|drbd| verify::next(&world, drbd, self.now_s)) {
+            self.commit(vec![Change::Put(Record::Assignment(next))], Vec::new());
         }
-        let Some(next) =
-            there().filter(is_due).min_by_key(|a| a.check.as_ref().map_or(0, |check| check.at_s))
-        else {
-            return;
-        };
-        #[allow(clippy::cast_possible_truncation)] // another one than the last
-        let number = self.now_s as u32;
-        let check =
-            Some(Check { what: Checking::Verify, number, at_s: self.now_s, differs_kib: None, force: false });
-        let txn = vec![Change::Put(Record::Assignment(Assignment { check, ..next.clone() }))];
-        self.commit(txn, Vec::new());
     }
 }
