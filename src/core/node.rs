@@ -392,6 +392,7 @@ impl Node {
                 && self.reports.len() == 1
                 && self.intent.members.len() > 1,
             joining: self.recent.joining(),
+            new: self.recent.new.clone(),
             linking: self.recent.linking.clone(),
             missed: self.timers.missed.volumes.clone(),
             promoting: self.work.temporary.asked.clone(),

@@ -12,6 +12,7 @@ mod copies;
 mod disks;
 mod health;
 mod here;
+mod initial_sync;
 mod last_copy;
 mod leg;
 mod mounts;

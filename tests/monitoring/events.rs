@@ -89,3 +89,27 @@ fn a_purge_for_space_is_logged_once() {
     site.run("occupy db 500M; run 10s; crash box2; start box2; run 1m");
     assert_eq!(purges(&mut site), 1);
 }
+
+#[test]
+fn a_burst_of_creates_is_no_problem_until_something_fails() {
+    for drbd in [8, 9] {
+        let mut site = Site::new(&format!("cluster 3 {drbd} 2T"));
+        site.session.world.boxes.iter_mut().for_each(|it| it.zeroes = false);
+        for nr in 0..10 {
+            site.run(&format!(
+                "mkdir volumes/v{nr}; write volumes/v{nr}/spec size=50G replicas={}",
+                1 + nr % 2
+            ));
+        }
+        // As platforms do it: one copy first.
+        site.run("run 10s");
+        (0..10).for_each(|nr| site.run(&format!("write volumes/v{nr}/replicas 2")));
+        site.run("run 90s");
+        let (story, health) = (story(&mut site), site.read("health"));
+        assert!(!story.iter().any(|it| it.starts_with("problem") || it.ends_with("reduced")), "{story:#?}");
+        assert!(health.starts_with("ok\n") && health.contains("(v0, v1, v2, v3, v4 and 5 more)"), "{health}");
+        assert!(site.read("metrics").contains("holdfast_problems{severity=\"warning\"} 0"));
+        site.run("power-off box3; run 30s");
+        assert!(site.status().problems.iter().any(|it| it.path.starts_with("volumes/v")));
+    }
+}

@@ -108,7 +108,7 @@ impl Site {
         site.run(
             "mkdir volumes/db/snapshots/nightly; quiet; write volumes/db/check verify; run 5m; write volumes/db/serve mount=/srv/db; write volumes/db/serve-on box1",
         );
-        site.run("mkdir volumes/archive; write volumes/archive/spec size=500G replicas=1; quiet; write volumes/archive/replicas 2; run 5m");
+        site.run("mkdir volumes/archive; write volumes/archive/spec size=500G replicas=1; run 70s; write volumes/archive/replicas 2; run 5m");
         let world = &site.session.world;
         let io = Io {
             reads: 7,

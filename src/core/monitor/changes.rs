@@ -97,7 +97,7 @@ impl Changes {
         }
     }
 
-    /// Returns whether any volume has fewer usable copies than requested.
+    /// Returns whether any volume but a new one has fewer usable copies than requested.
     fn observe_volumes(&mut self, view: &View, volumes: &[&Volume], entries: &mut Vec<Entry>) -> bool {
         let mut is_reduced = false;
         for volume in volumes {
@@ -123,8 +123,9 @@ impl Changes {
                 ));
             }
             let lacks_copies = |a| usable_copies(view, a).len() < view.intent.replicas_of(volume).into();
-            is_reduced |=
-                matches!(state, State::Degraded(_)) || state != State::Ready && a.is_some_and(lacks_copies);
+            is_reduced |= !view.new.contains_key(&volume.id)
+                && (matches!(state, State::Degraded(_))
+                    || state != State::Ready && a.is_some_and(lacks_copies));
         }
         is_reduced
     }

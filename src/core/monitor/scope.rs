@@ -23,6 +23,7 @@ pub(super) fn affected(old: &View, new: &View) -> Option<BTreeSet<VolumeName>> {
     let intent = &new.intent;
     let mut ids: Vec<_> = old.intent.assignments.changes(&intent.assignments).map(|(id, ..)| id).collect();
     ids.extend(old.linking.changes(&new.linking).map(|(id, ..)| id));
+    ids.extend(old.new.changes(&new.new).map(|(id, ..)| id));
     ids.extend(old.joining.symmetric_difference(&new.joining).map(|(id, _)| id));
     for (old, new) in old.reports.values().zip(new.reports.values()) {
         ids.extend(in_report(intent, old, new)?);
@@ -48,7 +49,7 @@ fn in_report<'a>(intent: &'a Intent, old: &'a Report, new: &'a Report) -> Option
 /// The view without the traced parts, and without the bookkeeping that changes with each request.
 fn untraced(view: &View) -> View {
     let mut view = View { plan: Vec::new(), counters: Vec::new(), ..view.clone() };
-    drop((take(&mut view.linking), take(&mut view.joining)));
+    drop((take(&mut view.linking), take(&mut view.joining), take(&mut view.new)));
     let Intent { stamp, done, volumes, assignments, .. } = Arc::make_mut(&mut view.intent);
     drop((take(stamp), take(done), take(volumes), take(assignments)));
     for Report { drbd, conf, fences, vgs, answered, .. } in view.reports.values_mut().map(Arc::make_mut) {

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::{
     advised::advised,
     cause::Cause,
-    last_copy, mounts, network, placing,
+    initial_sync, last_copy, mounts, network, placing,
     problem::{CLUSTER, Code, Problem},
     state::{State, resource_state, spare, volume_state},
 };
@@ -98,6 +98,9 @@ pub(super) fn replication(view: &View, volume: &Volume) -> Vec<Problem> {
     let mut lines = Vec::from_iter(sentence(view, assignment, &about, &state).map(problem));
     if let Some(assignment) = assignment {
         lines.extend(Code::SingleCopy.each(&about, last_copy::single(view, volume, assignment, &state)));
+        if initial_sync::is_running(view, volume, &state) {
+            lines.clear();
+        }
         lines.extend(Code::CopyBlocked.each(&about, waits_for_close(view, volume, assignment, &about)));
         lines.extend(Code::CopyMisplaced.each(&about, placing::problems(view, volume, assignment, &about)));
         lines.extend(Code::PrimaryAway.each(&about, held_by_away(view, volume, &about)));

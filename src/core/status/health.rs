@@ -8,7 +8,7 @@ use super::{
     cause::Cause,
     copies::{EARLY, meta, replication, sleeping},
     disks::handed_over,
-    mounts, network, orphan_lvs, placing,
+    initial_sync, mounts, network, orphan_lvs, placing,
     problem::{CLUSTER, Code, Problem},
     room, services, setup, snapshots,
     state::{WEDGED, trouble_line},
@@ -97,6 +97,7 @@ pub fn advice(view: &View) -> Vec<Problem> {
         .chain(Code::SystemAdvice.each(CLUSTER, placing::mixed_sectors(view)))
         .chain(wipe::advice(view))
         .chain(unverified(view))
+        .chain(initial_sync::advice(view))
         .chain(snapshots::advice(view))
         .chain(view.intent.volumes.values().filter_map(|volume| services::advice(view, volume)))
         .collect()

@@ -185,6 +185,8 @@ codes! {
         "The free space of a thick pool may hold deleted data.";
     ServiceAdvice = "service-advice", Advice, "cat health",
         "A service has no automatic failover, or has failed to start on a box.";
+    SyncAdvice = "sync-advice", Advice, "cat status",
+        "New volumes have one usable copy until their initial sync ends.";
     VerifyAdvice = "verify-advice", Advice, "echo 30d > {path}/check-every",
         "A group from an older version has no verification schedule.";
     SnapshotAdvice = "snapshot-advice", Advice, "cat health",

@@ -49,6 +49,8 @@ pub struct View {
     /// Resources that got other legs in the last minute: not all links have to stand yet. The values are
     /// milliseconds on the daemon's own clock.
     pub linking: Shared<VolumeId, u64>,
+    /// New volumes that have not had all their copies yet, with the time of their creation on the same clock.
+    pub new: Shared<VolumeId, u64>,
     /// Copies that were added a moment ago, by resource and node id: that they are not connected is no problem.
     pub joining: BTreeSet<(VolumeId, u8)>,
     /// Resources that this box is making Primary (8.4). DRBD says so before their devices can be written.

@@ -8,7 +8,7 @@ use crate::core::{
         util::shared::Shared,
         values::names::VolumeId,
     },
-    world::{World, links::is_whole},
+    world::{World, links::is_whole, replica::Replica},
 };
 
 /// By then a daemon has dialled all others, and was told if it is no member any more.
@@ -17,10 +17,18 @@ const EARLY_MS: u64 = 20_000;
 const JOINS_MS: u64 = 60_000;
 /// By then the leader has added the next copy, if it can.
 const NEXT_MS: u64 = 2_000;
+/// By then an initial sync has ended, also that of 10 TiB over 1 Gbit/s.
+const INITIAL_SYNC_MS: u64 = 48 * 3_600_000;
+/// New volumes are examined so often: in a burst there are many, and many events.
+const NEW_EVERY_MS: u64 = 250;
 
 #[derive(Debug)]
 pub(in crate::core::node) struct Recent {
     started_ms: u64,
+    /// See [`View::new`](crate::core::world::view::View).
+    pub(in crate::core::node) new: Shared<VolumeId, u64>,
+    /// When those are examined next.
+    new_due_ms: u64,
     /// Until when resources that got other legs, another name or another number of Primaries may still be making their links.
     pub(in crate::core::node) linking: Shared<VolumeId, u64>,
     /// The same, the earliest first.
@@ -33,6 +41,8 @@ impl Recent {
     pub(in crate::core::node) fn new(now_ms: u64) -> Self {
         Self {
             started_ms: now_ms,
+            new: Shared::new(),
+            new_due_ms: 0,
             linking: Shared::new(),
             linked: VecDeque::new(),
             until_ms: BTreeMap::new(),
@@ -50,6 +60,10 @@ impl Recent {
                 self.linking.insert(new.id.clone(), now_ms + JOINS_MS);
                 self.linked.push_back((now_ms + JOINS_MS, new.id.clone()));
             }
+            let is_rollback = || intent.volumes.get(new.name()).is_some_and(|volume| volume.id != new.id);
+            if old.is_none() && !new.born && !is_rollback() {
+                self.new.insert(new.id.clone(), now_ms);
+            }
             let Some(old) = old.filter(|old| old.born) else { continue };
             let added = new
                 .legs
@@ -61,6 +75,7 @@ impl Recent {
 
     /// A copy has joined when its resource was seen whole and no other is to follow, or its time is over.
     pub(in crate::core::node) fn forget(&mut self, world: &World<'_>, now_ms: u64) {
+        self.forget_new(world, now_ms);
         let over = self.linked.partition_point(|(until_ms, _)| *until_ms <= now_ms);
         for (until_ms, id) in self.linked.drain(..over) {
             if self.linking.get(&id) == Some(&until_ms) {
@@ -77,6 +92,26 @@ impl Recent {
             }
             now_ms < *until_ms
         });
+    }
+
+    /// A volume is new until all its copies are UpToDate. Platforms create one copy and then ask for more, so a volume with
+    /// one stays new for a moment.
+    fn forget_new(&mut self, world: &World<'_>, now_ms: u64) {
+        if now_ms < self.new_due_ms {
+            return;
+        }
+        self.new_due_ms = now_ms + NEW_EVERY_MS;
+        for (id, since_ms) in &self.new.clone() {
+            let a = world.intent.assignments.get(id).filter(|_| now_ms < since_ms + INITIAL_SYNC_MS);
+            let is_new = a.is_some_and(|a| {
+                let asked = world.intent.volume_of(a).map_or(0, |volume| world.intent.replicas_of(volume));
+                Replica::copies(world, a).filter(Replica::can_be_used).count() < asked.into()
+                    || asked == 1 && now_ms < since_ms + JOINS_MS
+            });
+            if !is_new {
+                self.new.remove(id);
+            }
+        }
     }
 
     pub(in crate::core::node) fn joining(&self) -> BTreeSet<(VolumeId, u8)> {
