@@ -5,7 +5,7 @@ mod layout;
 mod rows;
 mod theme;
 
-use std::ops::ControlFlow;
+use std::{collections::BTreeSet, ops::ControlFlow};
 
 use ratatui::{
     buffer::Buffer,
@@ -49,7 +49,12 @@ impl Screen {
     /// Takes new contents of `status.json` and `events`.
     pub fn update(&mut self, mut status: Status, events: String) {
         status.volumes.sort_by_key(|volume| {
-            (volume.size_bytes.is_none(), volume.state == "ready", volume.usable_copies > 0)
+            let serves = volume.service.as_ref().is_none_or(|service| service.is_settled());
+            (
+                volume.size_bytes.is_none(),
+                serves && volume.state == "ready",
+                serves && volume.usable_copies > 0,
+            )
         });
         status.boxes.sort_by_key(|member| member.reachable);
         (self.status, self.events, self.is_stale) = (status, events, false);
@@ -122,7 +127,8 @@ impl Screen {
         items.iter().position(|item| item.key() == *selected)
     }
 
-    /// The items of a list that match the filter.
+    /// The items of a list that match the filter. Without one, what is listed under a cause is left out, and so are
+    /// its events: they would push the cause off the screen.
     fn items(&self, list: usize) -> Vec<Item<'_>> {
         let mut items: Vec<_> = match list {
             0 => Item::problems(&self.status.problems),
@@ -130,7 +136,16 @@ impl Screen {
             2 => self.status.boxes.iter().map(Item::Member).collect(),
             _ => self.events.lines().rev().filter_map(Event::parse).map(Item::Event).collect(),
         };
-        items.retain(|item| self.filter.is_empty() || item.words().to_lowercase().contains(&self.filter));
+        let effects = self.status.problems.iter().flat_map(|problem| &problem.effects);
+        let listed: BTreeSet<_> = effects.flat_map(|effect| &effect.paths).map(String::as_str).collect();
+        items.retain(|item| match item {
+            _ if !self.filter.is_empty() => item.words().to_lowercase().contains(&self.filter),
+            Item::Problem(problem, _) => problem.under.is_none(),
+            Item::Event(event) => {
+                matches!(event.kind, "request" | "leader" | "daemon") || !listed.contains(event.path)
+            }
+            Item::Volume(_) | Item::Member(_) => true,
+        });
         items
     }
 }

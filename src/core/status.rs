@@ -10,6 +10,7 @@ mod backings;
 pub mod cause;
 mod copies;
 mod disks;
+mod grouping;
 mod health;
 mod here;
 mod initial_sync;
@@ -33,6 +34,7 @@ mod table;
 mod wipe;
 
 pub use disks::waits_for;
+pub use grouping::grouped;
 pub use health::{advice, health, problems, problems_with, volume_health};
 pub use here::{awaited_here, down_here, open_here};
 pub use leg::{check_words, disk_word, kind_word, links_words, sync_done_hundredths};

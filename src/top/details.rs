@@ -19,7 +19,13 @@ type Section = (String, Vec<Line<'static>>);
 /// All lines of an item's page.
 pub(super) fn page(rows: &Rows<'_>, item: &Item<'_>, status: &Status, events: &str) -> Vec<Line<'static>> {
     let mut sections = match item {
-        Item::Problem(problem, _) => return rows.problem(problem, usize::MAX),
+        Item::Problem(problem, _) => {
+            let all = &status.problems;
+            let below = all.iter().filter(|it| {
+                it.under.and_then(|at| all.get(at)).is_some_and(|head| std::ptr::eq(head, *problem))
+            });
+            return [*problem].into_iter().chain(below).flat_map(|it| rows.problem(it, usize::MAX)).collect();
+        }
         Item::Event(event) => return wrap(&event.to_string(), rows.width),
         Item::Volume(it) => volume(rows, it),
         Item::Member(it) => member(rows, it, status),
@@ -88,6 +94,7 @@ fn volume(rows: &Rows<'_>, it: &Volume) -> Vec<Section> {
         .map(|s| format!("{} {}: {} on {}", utc(s.created), s.name, s.state, s.boxes.join(" ")));
     vec![
         section(rows, &format!("VOLUME {}", it.name), facts),
+        section(rows, "USED FOR", it.consumer.clone()),
         section(rows, "SERVICE", it.service.iter().map(ToString::to_string)),
         (
             format!(" {}", row(["BOX", "KIND", "ROLE", "DISK", "BEHIND", "READ/s", "WRITE/s"])),

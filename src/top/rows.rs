@@ -14,7 +14,7 @@ use crate::{
             activity::{Event, Io},
             util::ascii,
         },
-        status::problem::{CLUSTER, Problem},
+        status::problem::{CLUSTER, Effect, Problem},
     },
     tree::document::{Member, Pool, Volume},
 };
@@ -58,7 +58,10 @@ impl<'a> Item<'a> {
                 format!("{} {} {}", problem.severity.as_str(), problem.code, problem.text)
             }
             Self::Volume(it) => {
-                it.copies.iter().fold(format!("{} {}", it.name, it.state), |words, leg| words + " " + &leg.on)
+                let uses =
+                    it.consumer.iter().chain(&it.service_name).chain(it.service.iter().map(|it| &it.state));
+                let words = it.copies.iter().map(|leg| &leg.on).chain(uses);
+                words.fold(format!("{} {}", it.name, it.state), |all, word| all + " " + word)
             }
             Self::Member(member) => format!("{} {}", member.name, member.state),
             Self::Event(event) => event.to_string(),
@@ -128,7 +131,22 @@ impl Rows<'_> {
             cause.truncate(most_lines);
             cause[most_lines - 1].push_span(" ...");
         }
-        [lines, cause].concat()
+        [lines, cause, problem.effects.iter().map(|effect| self.effect(effect)).collect()].concat()
+    }
+
+    /// One line with as many names as fit.
+    fn effect(&self, Effect { code, severity, paths }: &Effect) -> Line<'static> {
+        let count = if paths.len() > 1 { format!(" ({})", paths.len()) } else { String::new() };
+        let mut line =
+            Line::from(vec!["  - ".into(), self.theme.severity(*severity), format!(" {code}{count}").into()]);
+        for name in paths.iter().filter_map(|path| path.strip_prefix("volumes/")) {
+            if line.width() + name.len() + "  ...".len() > self.width {
+                line.push_span(" ...");
+                break;
+            }
+            line.push_span(format!(" {}", ascii::line(name)));
+        }
+        line
     }
 
     fn volume(&self, volume: &Volume) -> Vec<Line<'static>> {
@@ -153,12 +171,13 @@ impl Rows<'_> {
             };
             self.append(&mut lines, vec![" ".into(), self.theme.mark(leg.healthy), name.into()]);
         }
+        if let Some(consumer) = &volume.consumer {
+            self.append(&mut lines, vec![format!(" {}", ascii::line(consumer)).into()]);
+        }
         if let Some(service) = &volume.service {
+            let text = format!("{} {}", volume.service_name.as_deref().unwrap_or("service"), service.state);
             let colour = if service.is_settled() { Color::Reset } else { Color::Red };
-            self.append(
-                &mut lines,
-                vec![self.theme.paint(format!(" service {}", ascii::line(&service.state)), colour)],
-            );
+            self.append(&mut lines, vec![self.theme.paint(format!(" {}", ascii::line(&text)), colour)]);
         }
         lines.extend(
             volume.copies.iter().filter_map(|leg| Some(self.theme.resync(&leg.on, leg.resync.as_ref()?))),

@@ -121,6 +121,10 @@ pub struct Volume {
     pub verified: Option<u64>,
     /// The first line of `serving`, if it has a service.
     pub service: Option<Serving>,
+    /// That service's kind of export, or else its first unit or its mount point.
+    pub service_name: Option<String>,
+    /// What a platform uses it for: `VM 100`, `claim NAMESPACE/NAME`, or its name in Incus. It is foreign text.
+    pub consumer: Option<String>,
     /// Its copies, then its tie-breakers and clients.
     pub copies: Vec<Leg>,
     /// Its snapshots, oldest first.

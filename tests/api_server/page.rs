@@ -24,6 +24,7 @@ fn it_follows_the_cluster_and_says_when_it_is_stale() {
     ] {
         lab.model(&format!("mkdir volumes/{name}; write volumes/{name}/spec size={size}G place={place}"));
     }
+    lab.model("write volumes/vm-100-disk-0/properties Aux/pm/vmid=100");
     lab.model("run 20m; use db box1; use mail box2; write volumes/archive/place box2 box3; run 5m");
     until("the volumes", || ask(&lab.http, "GET /status.json", "").1.contains("archive"));
     lab.run("api issue anna anna --read-only");
@@ -45,6 +46,10 @@ fn it_follows_the_cluster_and_says_when_it_is_stale() {
     lab.model("power-off box1; run 1m");
     browser.sees("#problems", "ssh box1 systemctl status holdfast");
     browser.sees("h1", "critical");
+    browser.sees("#problems", "volume-degraded (2)");
+    browser.sees("#volumes", "VM 100");
+    browser.sees("#events", "nodes/box1 state");
+    assert_eq!(browser.eval("$$('.problem h3').some(it => it.innerText.includes('degraded'))"), false);
     assert_eq!(browser.eval("document.activeElement.innerText"), "box1", "an update keeps the focus");
     browser.fits("degraded");
     browser.eval("$('.map [title^=db]').click()");

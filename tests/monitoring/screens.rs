@@ -96,3 +96,37 @@ fn any_size_is_filled_on_every_page() {
         }
     }
 }
+
+/// The codes of the problems that stand alone, without advice.
+fn heads(site: &mut Site) -> Vec<String> {
+    let alone = site.status().problems.into_iter().filter(|it| it.under.is_none());
+    alone.map(|it| it.code).filter(|code| !code.ends_with("advice")).collect()
+}
+
+#[test]
+fn one_cause_is_one_problem_and_hides_no_other() {
+    for drbd in [8, 9] {
+        let mut site = Site::new(&format!("cluster 3 {drbd}"));
+        for nr in 0..9 {
+            site.run(&format!(
+                "mkdir volumes/pvc-{nr}; write volumes/pvc-{nr}/spec size=64M place=box2,box3"
+            ));
+        }
+        site.run("write volumes/pvc-0/properties Aux/csi.storage.k8s.io/pvc/name=pg Aux/csi.storage.k8s.io/pvc/namespace=shop");
+        site.run("quiet; run 10s; power-off box3; run 40s");
+        assert_eq!(heads(&mut site), ["box-away"]);
+        let mut screen = screen(&mut site, FULL);
+        let text = after(&mut screen, &[]);
+        for part in ["volume-degraded (9) pvc-0 pvc-1", "claim shop/pg", "nodes/box3 state away"] {
+            assert!(text.contains(part), "{part}: {text}");
+        }
+        assert!(
+            after(&mut screen, &[KeyCode::BackTab, Enter, End]).contains("volumes/pvc-8: only one usable")
+        );
+        site.run("power-on box3; quiet; run 10s; break-disk box3 sdb; run 20s");
+        assert_eq!(heads(&mut site), ["disk-unusable"]);
+    }
+    let mut site = FAULTS[5].happen();
+    site.run("power-off box3; run 30s");
+    assert_eq!(heads(&mut site), ["box-away", "service-down"]);
+}

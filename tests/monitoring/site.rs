@@ -109,6 +109,7 @@ impl Site {
             "mkdir volumes/db/snapshots/nightly; quiet; write volumes/db/check verify; run 5m; write volumes/db/serve mount=/srv/db; write volumes/db/serve-on box1",
         );
         site.run("mkdir volumes/archive; write volumes/archive/spec size=500G replicas=1; run 70s; write volumes/archive/replicas 2; run 5m");
+        site.run("write volumes/archive/properties Aux/pm/vmid=100; run 1s");
         let world = &site.session.world;
         let io = Io {
             reads: 7,

@@ -61,15 +61,23 @@ function render() {
   show("stale", staleBecause && staleText());
   if (!status) return;
   renderSummary();
-  const problems = status.problems.filter((it) => matches(it.severity, it.code, it.text));
+  // What is listed under a cause would push it out of sight. Only a filter finds such problems and their events.
+  const searches = filter.value.trim() !== "";
+  const listed = new Set(status.problems.flatMap((it) => it.effects ?? []).flatMap((it) => it.paths));
+  const all = status.problems.filter((it) => searches || it.under === undefined);
+  const problems = all.filter((it) => matches(it.severity, it.code, it.text));
   const cards = (shown) => el("div.cards", shown.map(parts.problem));
-  if (status.problems.length) list("problems", "Problems", problems, status.problems.length, cards);
+  if (all.length) list("problems", "Problems", problems, all.length, cards);
   else show("problems");
-  const volumes = status.volumes.filter((it) => matches(it.name, it.state, ...it.copies.map((copy) => copy.box)));
+  const volumes = status.volumes.filter((it) =>
+    matches(it.name, it.state, ...it.copies.map((copy) => copy.box), it.consumer, it.service_name, it.service?.state),
+  );
   renderBoxes(volumes);
-  volumes.sort((one, other) => TONES.indexOf(parts.volumeTone(one)) - TONES.indexOf(parts.volumeTone(other)));
+  const rank = (it) => Math.min(...parts.volumeTones(it).map((tone) => TONES.indexOf(tone)));
+  volumes.sort((one, other) => rank(one) - rank(other));
   list("volumes", "Volumes", volumes, status.volumes.length, (shown) => parts.volumes(shown, status.boxes));
-  const lines = events.filter((line) => matches(line));
+  const standsAlone = ([, , , , kind, path]) => ["request", "leader", "daemon"].includes(kind) || !listed.has(path);
+  const lines = events.filter((line) => (searches ? matches(line) : standsAlone(line.split(" "))));
   list("events", "Recent events", lines, events.length, parts.events);
   if (dialog.open) renderDetails();
 }
@@ -108,13 +116,14 @@ async function poll() {
 
 filter.addEventListener("input", render);
 document.addEventListener("click", ({ target }) => {
-  const { open, more } = target.dataset;
-  if (target === dialog || target.id === "close") dialog.close();
+  const { open, more, filter: words } = target.dataset;
+  if (words || target === dialog || target.id === "close") dialog.close();
+  if (words) filter.value = words;
   if (more) limits[more] *= 4;
   if (open) {
     opened = open;
     dialog.showModal();
   }
-  if (open || more) render();
+  if (open || more || words) render();
 });
 poll();

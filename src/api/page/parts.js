@@ -4,6 +4,8 @@ import { el, table } from "./dom.js";
 
 /** With more boxes than this, the volume table lists copies instead of having a column for each box. */
 const BOX_COLUMNS = 6;
+/** A cause names this many volumes for each of its effects. */
+const NAMED = 12;
 
 function bytes(count) {
   if (!Number.isFinite(count)) return "–";
@@ -21,15 +23,30 @@ export const utc = (seconds) => `${new Date(seconds * 1000).toISOString().slice(
 export const badge = (tone, text) => el(`span.badge.${tone}`, text);
 const opener = (path, name) => el("button.name", { "data-open": path }, name);
 
-export function volumeTone({ state }) {
+const serviceTone = ({ state }) => ({ running: "ok", stopped: "advice", failed: "critical" })[state] ?? "warning";
+
+/** The tones of a volume's row: of its state, and of its service. */
+export const volumeTones = (it) => [stateTone(it), ...(it.service ? [serviceTone(it.service)] : [])];
+
+function stateTone({ state }) {
   if (["unsized", "undeployed"].includes(state)) return "advice";
   if (["stopped", "failed", "wedged"].includes(state)) return "critical";
   return state === "ready" ? "ok" : "warning";
 }
 
-export function problem({ severity, code, text, command }) {
+function effect({ severity, code, paths }) {
+  const volumes = paths.filter((path) => path.startsWith("volumes/"));
+  return el(
+    "div.effect",
+    el(`button.badge.${severity}`, { "data-filter": code }, code, paths.length > 1 && ` (${paths.length})`),
+    volumes.slice(0, NAMED).map((path) => opener(path, path.split("/")[1])),
+    volumes.length > NAMED && el("small", `and ${volumes.length - NAMED} more`),
+  );
+}
+
+export function problem({ severity, code, text, command, effects = [] }) {
   const title = el("h3", badge(severity, severity), code);
-  return el(`article.card.problem.${severity}`, title, el("p", text), el("code", command));
+  return el(`article.card.problem.${severity}`, title, el("p", text), el("code", command), effects.map(effect));
 }
 
 function mark(copy, attributes = {}) {
@@ -102,15 +119,24 @@ function rateColumns(copiesOf, classes) {
   ];
 }
 
+const serving = ({ state, box }) => (box ? `${state} on ${box}` : state);
+
+function usedFor({ consumer, service, service_name: name }) {
+  return [
+    consumer ? el("p", el("small", consumer)) : null,
+    service ? el("p", el("small", name ?? "service"), " ", badge(serviceTone(service), serving(service))) : null,
+  ];
+}
+
 export function volumes(items, boxes) {
   const inColumn = (copy) => el("span.copy", mark(copy), copyState(copy));
   const inList = (copy) => el("span.copy", { title: copyState(copy) }, mark(copy), copy.box);
   const column = ({ name }) => [name, (it) => it.copies.filter((copy) => copy.box === name).map(inColumn), ".wide"];
   const byBox = boxes.length <= BOX_COLUMNS ? boxes.map(column) : [];
   return table(items, [
-    ["Volume", (it) => opener(`volumes/${it.name}`, it.name)],
+    ["Volume", (it) => [opener(`volumes/${it.name}`, it.name), usedFor(it)]],
     ["Size", (it) => bytes(it.size_bytes), ".number"],
-    ["State", (it) => [badge(volumeTone(it), it.state), it.copies.map(resync)]],
+    ["State", (it) => [badge(stateTone(it), it.state), it.copies.map(resync)]],
     ...byBox,
     ["Copies", (it) => it.copies.map(inList), byBox.length ? ".narrow" : ""],
     ...rateColumns((it) => it.copies, ".number.wide"),
@@ -137,6 +163,8 @@ export function volumeDetails(it) {
   return [
     facts({
       State: it.detail,
+      "Used for": it.consumer,
+      Service: it.service && [serving(it.service), it.service.reason && `: ${it.service.reason}`],
       Size: bytes(it.size_bytes),
       Pool: it.pool,
       Group: it.group,

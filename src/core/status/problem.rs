@@ -43,9 +43,26 @@ pub struct Problem {
     pub text: String,
     /// The next command, to be run in the tree. It contains no foreign text. A word in capitals is the operator's choice.
     pub command: String,
+    /// The index in `problems` of the problem that this one follows from, or of the first with the same cause.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub under: Option<usize>,
+    /// The objects whose problems are under this one, each with its most severe.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub effects: Vec<Effect>,
     /// The typed cause, if an operator may have to decide. It is not part of the JSON.
     #[serde(skip)]
     pub cause: Option<Cause>,
+}
+
+/// Problems of one kind that have the same cause.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Effect {
+    /// The name of their [`Code`].
+    pub code: String,
+    /// That code's severity.
+    pub severity: Severity,
+    /// Their paths.
+    pub paths: Vec<String>,
 }
 
 impl Problem {
@@ -204,7 +221,16 @@ impl Code {
         let ((code, severity, command), path) = (self.row(), path.to_string());
         let command =
             command.replace("{path}", &path).replace("{name}", path.split('/').nth(1).unwrap_or_default());
-        Problem { code: code.to_owned(), severity, path, text: one_line(text.as_ref()), command, cause: None }
+        Problem {
+            code: code.to_owned(),
+            severity,
+            path,
+            text: one_line(text.as_ref()),
+            command,
+            under: None,
+            effects: Vec::new(),
+            cause: None,
+        }
     }
 
     /// One such problem for each text.

@@ -116,8 +116,15 @@ fn read(view: &View, file: File) -> String {
         File::Metrics => text("metrics"),
         File::Status => text("status.json"),
         File::Events => {
-            let mut all = text("events");
-            all.split_off(all.rmatch_indices('\n').nth(LAST_EVENTS).map_or(0, |(at, _)| at + 1))
+            // Counted apart, so that many volumes do not push out the line that says which box died.
+            let (all, mut counts) = (text("events"), [0; 2]);
+            let is_recent = |line: &&str| {
+                let of_volume = line.split(' ').nth(5).is_some_and(|path| path.starts_with("volumes/"));
+                counts[usize::from(of_volume)] += 1;
+                counts[usize::from(of_volume)] <= LAST_EVENTS
+            };
+            let recent: Vec<_> = all.split_inclusive('\n').rev().filter(is_recent).collect();
+            recent.into_iter().rev().collect()
         }
     }
 }

@@ -1,7 +1,5 @@
 //! Builds the [`Status`] of a view, with the same words that the single files print.
 
-use std::cmp::Reverse;
-
 use super::{Disk, Leg, Member, Pool, Resync, Snapshot, Status, Volume};
 use crate::{
     core::{
@@ -12,6 +10,8 @@ use crate::{
             report::Vg,
             values::{
                 names::{BoxName, PoolName},
+                properties::Properties,
+                service::Spec,
                 size::Size,
             },
         },
@@ -42,13 +42,12 @@ impl Status {
     pub fn of(view: &View) -> Self {
         let mut problems = status::problems(view);
         problems.extend(status::advice(view));
-        problems.sort_by_key(|problem| Reverse(problem.severity));
         Self {
             cluster: view.intent.cluster.as_ref().map(|cluster| cluster.name.clone()),
             on: view.me.as_ref().map(BoxName::to_string),
             time: view.activity.now_s,
             leader: view.leader.as_ref().map(BoxName::to_string),
-            problems,
+            problems: status::grouped(view, problems),
             boxes: view.intent.members.values().map(|it| member(view, it)).collect(),
             volumes: view.intent.volumes.values().map(|it| volume(view, it)).collect(),
         }
@@ -128,10 +127,28 @@ fn volume(view: &View, volume: &intent::Volume) -> Volume {
         usable_copies: a.map_or(0, |a| redundancy::usable_copies(view, a).len()),
         quorum_margin: failures.map(|failures| failures as i64 - 1),
         service: status::services::serving(view, volume),
+        service_name: volume.service.as_ref().and_then(|service| service_name(&service.spec)),
+        consumer: consumer(&volume.properties),
         verified: check.map(|check| check.at_s),
         copies: a.map(|a| legs(view, volume, a)).unwrap_or_default(),
         snapshots,
     }
+}
+
+fn service_name(spec: &Spec) -> Option<String> {
+    let export = spec.export.as_ref().map(|export| export.name());
+    let unit = spec.units.first().map(|unit| unit.as_str().trim_end_matches(".service"));
+    export.or(unit).or(spec.mount.as_ref().map(|mount| mount.as_str())).map(str::to_owned)
+}
+
+/// From the properties that the plugins of Proxmox, Kubernetes and Incus set.
+fn consumer(properties: &Properties) -> Option<String> {
+    let claim = || {
+        let name = properties.get("Aux/csi.storage.k8s.io/pvc/name")?;
+        Some(format!("claim {}/{name}", properties.get("Aux/csi.storage.k8s.io/pvc/namespace")?))
+    };
+    let vm = properties.get("Aux/pm/vmid").map(|id| format!("VM {id}"));
+    vm.or_else(claim).or_else(|| properties.get("Aux/Incus/name").map(str::to_owned))
 }
 
 fn legs(view: &View, volume: &intent::Volume, a: &Assignment) -> Vec<Leg> {
