@@ -139,7 +139,7 @@ fn add_a_copy() {
 
 #[test]
 fn drop_a_copy() {
-    Request { ask: "write volumes/db/replicas 1", waits_for: &[2], ..CHANGE }.check();
+    Request { ask: "write volumes/db/replicas 1", waits_for: &[2, 3], ..CHANGE }.check();
 }
 
 #[test]
