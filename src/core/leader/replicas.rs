@@ -149,7 +149,7 @@ fn next(
     // frozen.
     let is_changing = !a.is_meta() && may_go && (all, fit) != (replicas, replicas);
     let is_in_the_way = |name: &BoxName, leg: &Leg| match leg.pool {
-        Some(_) => strays.contains(name) || is_changing && fit > replicas,
+        Some(_) => strays.contains(name),
         None => !leg.had_copy && (leg.detached || is_changing && !wanted.clients.contains(name)),
     };
     let ordered = |name: &BoxName| {

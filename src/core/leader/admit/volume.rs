@@ -116,7 +116,8 @@ pub(super) fn remove_copies(
         return refuse(Errno::Busy, text);
     }
     if trash::is_kept(world.intent, a) && !trash::keeps_a_copy(world, a) {
-        if Replica::copies(world, a).all(|copy| copy.has_disk()) {
+        let mut begun = Replica::copies(world, a).filter(|copy| !copy.is_awaited()).peekable();
+        if begun.peek().is_some() && begun.all(|copy| copy.has_disk()) {
             return refuse(
                 Errno::Busy,
                 format!(
