@@ -33,7 +33,7 @@ pub(super) fn run(args: &Global, dead: &str, yes: bool) -> Outcome {
     remedies.iter().for_each(|it| say(format_args!("{}: {}", it.volume, it.effect)));
     let fate = match status::read(mount, "trash-keep")?.trim() {
         "0s" => "are deleted, because trash-keep is 0s",
-        _ => "go to the trash as VOLUME.dropped",
+        _ => "go to the trash as VOLUME.dropped, until their space is needed",
     };
     say(format_args!(
         "Make sure that {dead} is off. If it returns, its copies that may have newer writes {fate}."

@@ -18,7 +18,7 @@
 //! | [`UntrustedVotes`] | a peer votes without its disk, which may have been newer | memory, report | this copy meets a good one, serves a Primary or goes down, or the peer's daemon clears the doubt |
 //! | [`unnoticed_partition::primaries_by_tie`] | a box was last heard as Primary with only this tie-breaker's vote | report | that box is heard again, or is removed |
 //! | [`LastLinks`] | a silent box last reported a link to this copy | memory | this copy meets a good one, is used, loses quorum or goes down |
-//! | [`witness`] | which of two copies cannot have been left behind with this diskless box's vote | a file, report | the other copy could be written alone, the legs change, or DRBD events were lost |
+//! | [`witness`] | which of two copies cannot have been left behind | a file, report | the other copy could be written alone, the legs change, or DRBD events were lost |
 //!
 //! All of it is recorded after the fact, so each piece leaves a short window: docs/internals/known-cases.md lists them.
 //! DRBD 8.4 has no quorum. There, [`LostCopies`] feeds the votes of `node::votes` instead.
@@ -45,7 +45,7 @@ pub struct Evidence {
     pub votes: UntrustedVotes,
     /// About partitions that only the other side noticed.
     pub links: LastLinks,
-    /// About the copies of volumes that have none here.
+    /// About which of two copies are current.
     pub witness: Witness,
 }
 

@@ -56,7 +56,10 @@ mod tests {
     fn a_failed_write_leaves_no_stale_record() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("vouches");
-        let records = Vouches::from_iter([("db".to_owned(), Vouch { legs: 7, copies: [0, 1].into() })]);
+        let records = Vouches::from_iter([(
+            "db".to_owned(),
+            Vouch { legs: 7, copies: [0, 1].into(), survived: false },
+        )]);
         write(&path, &records).unwrap();
         assert_eq!(read(&path), records);
         fs::create_dir(dir.path().join("vouches.new")).unwrap();

@@ -434,7 +434,7 @@ pub struct Report {
     /// was last heard here.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub ahead: BTreeMap<VolumeId, BoxName>,
-    /// DRBD 9: its records for the resources that have no quorum here, and reach only a copy that it vouches for.
+    /// DRBD 9: its records for the resources that have no quorum here, and of which only one copy is present.
     #[serde(skip_serializing_if = "Shared::is_empty")]
     pub vouches: Vouches,
     /// DRBD 8.4: resources that are to be Primary here, while this other box lived on as their Primary. So the

@@ -79,7 +79,8 @@ pub fn opener<'a>(world: &World<'a>, a: &'a Assignment, volume: &Volume) -> Opti
     // word counts.
     let quorum = |leg: Replica<'_>| leg.running().is_some_and(|(_, device)| device.quorum == Some(true));
     let majority_here = a.legs.len() > 2 && legs().any(quorum);
-    let nine = legs().any(|leg| world.drbd(leg.on).is_some_and(DrbdVersion::is_9));
+    let drbd = a.legs.keys().chain(world.reports.keys()).find_map(|on| world.drbd(on));
+    let nine = drbd.is_some_and(DrbdVersion::is_9);
     let left_open = |name: &BoxName| match (nine, world.reports.get(name)) {
         (false, _) => volume.primary.as_ref() == Some(name),
         (true, None) => a.born && !majority_here,

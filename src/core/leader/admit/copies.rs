@@ -399,8 +399,8 @@ fn roll_back(
     Ok([put(Record::Snapshot(to)), txn].concat())
 }
 
-/// To follow `txn`, which chooses a box whose copy is Inconsistent or a fallback, or gives up a box that is away. Any other copy may be better, should it come
-/// back: it goes to the trash instead of being deleted.
+/// To follow `txn`, which chooses a box whose copy is Inconsistent or a fallback, or gives up a box that is away.
+/// Any other copy may be better, should it come back: it goes to the trash instead of being deleted.
 fn keep_others(
     world: &World<'_>,
     txn: &[Change],

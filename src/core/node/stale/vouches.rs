@@ -32,6 +32,7 @@ impl Node {
                 changed = true;
             }
             if told.as_ref() != self.mine().vouches.get(&name) {
+                self.work.planned.resource_changed(&name);
                 self.change_mine().vouches.set(name, told);
             }
         }
