@@ -92,7 +92,7 @@ impl Machine {
         let [accel, accel_value] = self.accel.arguments();
         add(accel, accel_value.into());
         add("-machine", "q35".into());
-        add("-cpu", "max".into());
+        add("-cpu", std::env::var_os("LAB_CPU").unwrap_or_else(|| "max".into()));
         add("-smp", "1".into());
         add("-m", self.memory.clone().into());
         add("-kernel", self.vmlinuz.clone().into());

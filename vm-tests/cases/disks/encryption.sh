@@ -44,7 +44,8 @@ unit_order() {
 }
 
 must "$LAB" down
-must "$LAB" up --bare 3 --disk-size 1G
+# Emulated vector instructions encrypt so slowly that DRBD's pings time out.
+LAB_CPU=qemu64,+rdrand must "$LAB" up --bare 3 --disk-size 1G
 must "$LAB" capture "$frames"
 
 say "LUKS and WireGuard"
