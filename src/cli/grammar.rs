@@ -152,7 +152,7 @@ pub(super) enum Command {
         #[arg(long)]
         rebuild: bool,
     },
-    /// Forget the cluster on a removed box, so that it can join again
+    /// Forget the cluster on a removed box, so that it can rejoin
     ///
     /// First run `rmdir /cluster/nodes/BOX` on a member, and stop this box's daemon. The data on its disks stays.
     #[command(after_help = examples!("systemctl stop holdfast && holdfast leave"))]
@@ -289,12 +289,12 @@ pub(super) enum Command {
     /// Run this box's daemon (holdfast.service)
     #[command(after_help = examples!("holdfast daemon --debug --record /var/tmp/calls"))]
     Daemon(Daemon),
-    /// Serve LINSTOR's REST API and a web page, or manage credentials
+    /// Serve LINSTOR's API and a web page, or manage credentials
     ///
     /// Root and the cluster's operators use HTTP on localhost:3370. Everybody else needs credentials, and uses HTTPS on port 3371.
     #[command(after_help = examples!("systemctl enable --now holdfast-api", "holdfast api issue kubernetes /root/kubernetes", "holdfast api revoke kubernetes"))]
     Api(api::Api),
-    /// Run hooks when problems appear or clear (holdfast-hooks.service)
+    /// Run hooks when problems change (holdfast-hooks.service)
     ///
     /// Hooks get HOLDFAST_EVENT (problem or cleared), HOLDFAST_CODE, HOLDFAST_SEVERITY, HOLDFAST_PATH, HOLDFAST_TEXT, HOLDFAST_COMMAND, HOLDFAST_COUNT, HOLDFAST_BOX and HOLDFAST_LEADER.
     #[command(after_help = examples!("holdfast hooks --mount /tmp/lab/box1 my-hooks"))]

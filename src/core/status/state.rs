@@ -17,7 +17,7 @@ use crate::core::{
         values::names::BoxName,
     },
     world::{
-        links::newest_is_lost,
+        links::{can_win, newest_is_lost},
         replica::Replica,
         usage::{primaries, works_on},
         view::View,
@@ -333,7 +333,14 @@ fn unusable(view: &View, assignment: &Assignment) -> State {
         return State::Stopped(Stop::NoVotes(copy.on.clone()));
     }
     let legs: Vec<LegState> = assignment.replicas().map(|name| leg_state(view, assignment, name)).collect();
-    if legs.iter().any(|leg| matches!(leg, LegState::Unknown(_))) {
+    // 8.4 calls a copy that booted alone Consistent, until it is promoted with the votes of a majority.
+    let has_votes = |copy: Replica<'_>| {
+        copy.disk() == Some(DiskState::Consistent) && can_win(&copy.world, assignment, copy.on)
+    };
+    let can_be_promoted = assignment.fenced
+        && !assignment.is_meta()
+        && Replica::copies(&view.world(), assignment).any(has_votes);
+    if can_be_promoted || legs.iter().any(|leg| matches!(leg, LegState::Unknown(_))) {
         return State::Degraded(describe(&legs));
     }
     State::Stopped(Stop::NoCopy(describe(&legs)))

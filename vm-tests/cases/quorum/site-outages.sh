@@ -68,6 +68,7 @@ reboot_box() {
     eventually 60 sh -c "'$LAB' status | grep '^box$1 *off'"
     must "$LAB" power-on "box$1"
     healthy 120 "$1"
+    until_box "$1" 30 "systemctl is-active holdfast-guests"
 }
 
 # has_blocks N VOLUME: in the LV on box N. Prints the checksum of the whole copy.

@@ -1,7 +1,7 @@
 #!/bin/bash
 # A disk changes some blocks of a copy on its own: a comparison finds them, and they are made good from the other copy. DRBD 9: two boxes
 # have a volume open at once for a time; and one that waits for its majority goes on with it.
-# deadline: 900
+# deadline: 1200
 . "$(dirname "$0")/../../lib/common.sh"
 need_cluster 3
 
@@ -34,6 +34,20 @@ unmount 1 db
 mount_on 2 db
 must box 2 "sha256sum -c /mnt/db/sum"
 unmount 2 db
+
+say "a scheduled verification gives way to a growth, and finishes afterwards"
+every=/cluster/groups/default/check-every
+must box 1 "grep -x 30d $every && echo never >$every"
+make_volume 1 slow "size=64M place=box1,box2"
+must box 1 "echo c-max-rate=250K >$V/slow/options"
+until_box 1 60 "drbdsetup show slow | grep 'c-max-rate.*250'"
+must box 1 "echo 30d >$every"
+until_box 1 120 "drbdsetup status slow | grep Verify"
+must box 1 "echo 72M >$V/slow/size && holdfast wait slow --timeout 120 && ! grep ^ok $V/slow/checked"
+must box 1 "echo c-max-rate=1G >$V/slow/options"
+until_box 1 120 "grep '^ok ' $V/slow/checked"
+remove_volume 1 slow
+
 must box 1 "echo 1 >$V/db/hold"
 must_fail box 2 "rmdir $V/db"
 must box 1 "echo 0 >$V/db/hold"
