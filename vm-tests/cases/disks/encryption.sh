@@ -123,7 +123,8 @@ must box 1 "holdfast wait db --synced --timeout 300"
 healthy 200
 expect_eq "the copies' LVs" "$(all_boxes "$lvs")" "$before"
 resynced=$(box 2 'dmesg | grep -w drbd$(drbdadm sh-minor db)' | grep -oP 'will sync \K[0-9]+' | sort -n | tail -n 1)
-((resynced >= 1024 && resynced < 8192)) || fail "box2 has resynced '$resynced' KiB after missing 1 MiB"
+# Not all 16 MiB. DRBD 9 adds the 4 MiB extents in the activity log of the rebooted Secondary.
+((resynced >= 1024 && resynced < (GENERATION == 9 ? 16384 : 8192))) || fail "box2 has resynced '$resynced' KiB after missing 1 MiB"
 unmount 1 db
 written=$(copy_sum 1 main db)
 expect_eq "the copy on box2" "$(copy_sum 2 main db)" "$written"
