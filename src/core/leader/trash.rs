@@ -248,7 +248,7 @@ pub fn tidy(world: &World<'_>) -> Txn {
                     || on_disk.is_some_and(|lvs| lvs.contains(&lv.name))
             };
             let in_the_way = kept().filter(|(lv, _)| is_in_the_way(lv)).map(|(_, removed)| removed);
-            if let Some(oldest) = in_the_way.max_by_key(|r| (r.kept_s, Reverse(r.at_s))) {
+            if let Some(oldest) = in_the_way.max_by_key(|r| (r.unseen, r.kept_s, Reverse(r.at_s))) {
                 return give_way(intent, oldest, pool);
             }
         }

@@ -333,9 +333,13 @@ fn unusable(view: &View, assignment: &Assignment) -> State {
         return State::Stopped(Stop::NoVotes(copy.on.clone()));
     }
     let legs: Vec<LegState> = assignment.replicas().map(|name| leg_state(view, assignment, name)).collect();
-    // 8.4 calls a copy that booted alone Consistent, until it is promoted with the votes of a majority.
+    // 8.4 calls a copy that booted alone Consistent, until it is promoted with the votes of a majority. If it was to be
+    // promoted and is not, its box knows a reason.
+    let primary = view.intent.volume_of(assignment).and_then(|volume| volume.primary.as_ref());
     let has_votes = |copy: Replica<'_>| {
-        copy.disk() == Some(DiskState::Consistent) && can_win(&copy.world, assignment, copy.on)
+        copy.disk() == Some(DiskState::Consistent)
+            && primary != Some(copy.on)
+            && can_win(&copy.world, assignment, copy.on)
     };
     let can_be_promoted = assignment.fenced
         && !assignment.is_meta()

@@ -624,7 +624,8 @@ pub struct Removed {
     /// For how long leaders have kept it since. Not reckoned from dates: a clock that jumps must not cost a
     /// volume.
     pub kept_s: u64,
-    /// It is a copy that nobody saw as its volume was removed or restored. Its box may not have it at all.
+    /// It is a copy that nobody saw as its volume was removed, restored or continued without it. Most likely it has
+    /// nothing new, so nothing else has to go for it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub unseen: bool,
 }
