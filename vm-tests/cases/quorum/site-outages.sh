@@ -31,6 +31,7 @@ write() {
         path=/mnt/blocks
         if [ "$volume" != nfs ]; then
             path=$V/$volume/device
+            until_box "$1" 120 "grep box /cluster/leader"
             must box "$1" "holdfast wait --primary $volume --timeout 300"
         fi
         touch "$work/$volume"
