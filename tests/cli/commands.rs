@@ -66,7 +66,8 @@ fn help_man_pages_and_completion_have_the_public_commands() {
     );
     for command in commands.split_whitespace().filter(|word| !word.starts_with('-') && *word != "help") {
         assert!(bash(&format!("holdfast help {command}")).contains("Examples:"));
-        assert!(bash(&format!("cat man/man8/holdfast-{command}.8")).contains(&format!("holdfast {command}")));
+        let page = bash(&format!("cat man/man8/holdfast-{command}.8")).replace("\\-", "-");
+        assert!(page.contains(&format!("holdfast {command}")));
     }
     assert_eq!([complete("wa"), complete("wait --sy")], ["wait\n", "--synced\n"]);
     assert_eq!(bash("grep -rl HOLDFAST_COMPLETE zsh fish | wc -l"), "2\n");

@@ -257,7 +257,8 @@ fn verify() {
 #[test]
 fn attach() {
     Request {
-        boxes: 4,
+        // Of four, the eviction would already give box4 a leg.
+        boxes: 5,
         majors: &[9],
         ask: "mkdir volumes/db/on/box4",
         done: &[("on box4 cat debug/usable", "db")],
