@@ -40,7 +40,12 @@ fn check(before: &Small, after: &Small, removes: bool) -> Result<(), String> {
             require(removes, 1, "an assignment goes, and nobody removed its volume")?;
             for (on, leg) in &old.legs {
                 let removal = after.intent.removals.values().find(|l| &l.id == id && &l.on == on);
-                let told = removal.is_some_and(|l| (l.minor, l.port, &l.leg) == (old.minor, old.port, leg));
+                let told = removal.is_some_and(|l| {
+                    // A copy that goes to the trash by itself is unlinked, and the order keeps its node id apart.
+                    let mut named = l.leg.clone();
+                    named.node_id = l.becomes.as_ref().and(l.had_node_id).unwrap_or(named.node_id);
+                    (l.minor, l.port, &named) == (old.minor, old.port, leg)
+                });
                 require(told, 1, "a leg goes, and its box is not told")?;
             }
             continue;

@@ -144,7 +144,9 @@ fn each_kind_of_trouble_has_its_word() {
             away(v, "box3");
         }),
         ("stopped (no quorum: I/O is frozen on box1)", |v| {
-            change_resource(v, "box1", "db", |r| r.suspended = "quorum".to_owned());
+            change_resource(v, "box1", "db", |r| {
+                (r.role, r.suspended) = (Role::Primary, "quorum".to_owned());
+            });
             away(v, "box2");
             away(v, "box3");
         }),
