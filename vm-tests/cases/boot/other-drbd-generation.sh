@@ -4,6 +4,7 @@
 . "$(dirname "$0")/../../lib/common.sh"
 [ -n "${DRBD_MODULES:-}" ] || skip "it needs both generations (DRBD_MODULES=DIR for 9)"
 nine=$DRBD_MODULES/drbd.ko
+DROP_INS=/etc/systemd/system/holdfast.service.d
 
 # box2's files, LVM metadata, and the ends of its LVs, where DRBD's metadata is.
 fingerprint() {
@@ -22,8 +23,11 @@ boots_with() {
     use 1 db
     PACE=0.5 start_writer 1 db
     must box 2 "cat >/root/other.ko" <"$1"
-    must box 2 "mkdir -p /etc/modprobe.d
-        echo 'install drbd /sbin/modprobe -a lru_cache libcrc32c; /sbin/insmod /root/other.ko' >/etc/modprobe.d/other.conf"
+    # A box of the lab starts with its modules loaded, so modprobe.d would have no effect.
+    must box 2 "mkdir -p $DROP_INS && cat >$DROP_INS/other.conf" <<'END'
+[Service]
+ExecStartPre=-+/bin/sh -c 'test -e /root/other.ko && { rmmod drbd_transport_tcp; rmmod drbd; } && insmod /root/other.ko && rm /root/other.ko'
+END
     must box 2 "systemctl stop holdfast && drbdadm down all"
     before=$(fingerprint)
     must box 2 sync
@@ -37,7 +41,6 @@ boots_with() {
     expect_eq "what box2 stores" "$(fingerprint)" "$before"
 
     say "with the right module it recovers"
-    must box 2 "rm /etc/modprobe.d/other.conf"
     until_box 2 20 "rmmod drbd"
     healthy 240
     ends_whole 1 2 db
