@@ -82,6 +82,10 @@ impl Services {
             ServiceStep::Configure(config) if files.config().as_ref() == Ok(config) => Ok(()),
             _ if is_active => Err(StepError { class: StepClass::Busy, text: "its unit is active".into() }),
             ServiceStep::Configure(config) => files.configure(config).map_err(refused),
+            ServiceStep::Ping { resource, run } => match volumes.promote(resource) {
+                Err(error) if error.class == StepClass::Wedged => Err(error),
+                Ok(()) | Err(_) => files.update(|state| state.pinged = Some(*run)).map(drop).map_err(refused),
+            },
             ServiceStep::Remove { .. } => files.remove().map_err(refused),
             ServiceStep::Start { run, probe, .. } => {
                 let pending = State { run: *run, phase: Phase::Pending, probe: *probe, ..State::default() };

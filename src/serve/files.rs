@@ -41,6 +41,9 @@ pub struct State {
     pub why: Option<String>,
     /// What holds its stop up.
     pub stuck: Option<String>,
+    /// The run on another box that this standby has last pinged.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub pinged: Option<u32>,
 }
 
 /// One service's directory.

@@ -52,6 +52,10 @@ impl World {
                 (unit.run, unit.phase, unit.why) = (*run, Phase::Starting, None);
                 self.serve_soon(at, name.clone());
             }
+            ServiceStep::Ping { run, .. } => {
+                drop(self.kernels.promote(at, &name));
+                unit.pinged = Some(*run);
+            }
             ServiceStep::Remove { .. } => {
                 self.boxes[at].units.remove(&name);
                 return Ok(());

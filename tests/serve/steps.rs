@@ -105,6 +105,16 @@ fn services_that_start_together_are_each_started_once() {
 }
 
 #[test]
+fn a_ping_counts_although_its_promotion_is_refused() {
+    isolated(|| {
+        let (services, _) = configured("mount=/srv/db", "true");
+        let ping = ServiceStep::Ping { resource: "db".into(), run: 7 };
+        services.apply(&ping, &Volume { refuses: true, ..Volume::default() }).unwrap();
+        assert_eq!((unit(&services).pinged, unit(&services).phase), (Some(7), Phase::Idle));
+    });
+}
+
+#[test]
 fn a_stop_cuts_the_clients_of_a_frozen_volume_off_even_without_a_process() {
     wired(|| {
         let dies = format!("cd {ROOT}/db; sed -i s/pending/running/ state; touch marks/mount");

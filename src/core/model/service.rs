@@ -139,6 +139,9 @@ pub struct Unit {
     /// Why it stopped by itself, or what holds its stop up. None after a requested stop or a shutdown.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub why: Option<String>,
+    /// The run of the last [`ServiceStep::Ping`].
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub pinged: Option<u32>,
 }
 
 /// What a daemon does about a unit. Each can be repeated, and returns within seconds.
@@ -154,6 +157,14 @@ pub enum ServiceStep {
         run: u32,
         /// Fail if another host has one of the addresses.
         probe: bool,
+    },
+    /// DRBD 8.4: make a standby's kernel ping the Primary, by requesting a promotion that it refuses. If the Primary has just
+    /// gone, the promotion succeeds, and the next plan undoes it.
+    Ping {
+        /// The resource.
+        resource: String,
+        /// The Primary's [`Run::number`].
+        run: u32,
     },
     /// Ask the unit to stop. If the volume's I/O is suspended, this succeeds only once clients are cut off.
     Stop {
@@ -172,7 +183,10 @@ impl ServiceStep {
     pub fn resource(&self) -> &str {
         match self {
             Self::Configure(config) => &config.resource,
-            Self::Start { resource, .. } | Self::Stop { resource } | Self::Remove { resource } => resource,
+            Self::Start { resource, .. }
+            | Self::Ping { resource, .. }
+            | Self::Stop { resource }
+            | Self::Remove { resource } => resource,
         }
     }
 }
@@ -182,6 +196,7 @@ impl fmt::Display for ServiceStep {
         let what = match self {
             Self::Configure(_) => "configure the service",
             Self::Start { .. } => "start the service",
+            Self::Ping { .. } => "ping the Primary",
             Self::Stop { .. } => "stop the service",
             Self::Remove { .. } => "remove the service",
         };

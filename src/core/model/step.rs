@@ -499,7 +499,9 @@ impl Step {
 
     /// The resource that it makes Primary for a user.
     pub fn promotes(&self) -> Option<&String> {
-        let (Self::Promote { resource } | Self::Service(ServiceStep::Start { resource, .. })) = self else {
+        let (Self::Promote { resource }
+        | Self::Service(ServiceStep::Start { resource, .. } | ServiceStep::Ping { resource, .. })) = self
+        else {
             return None;
         };
         Some(resource)

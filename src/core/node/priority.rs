@@ -4,6 +4,7 @@ use super::input::Input;
 use crate::core::model::{
     drbd::numbers::META_NAME,
     intent::Intent,
+    service::ServiceStep,
     step::{Job, SnapStep, Step, lane},
 };
 
@@ -41,8 +42,12 @@ impl Priority {
 fn holds_io_up(step: &Step) -> bool {
     matches!(
         step,
-        Step::Service(_)
-            | Step::Promote { .. }
+        Step::Service(
+            ServiceStep::Configure(_)
+                | ServiceStep::Start { .. }
+                | ServiceStep::Stop { .. }
+                | ServiceStep::Remove { .. }
+        ) | Step::Promote { .. }
             | Step::Demote { .. }
             | Step::Disconnect { .. }
             | Step::Connect { .. }

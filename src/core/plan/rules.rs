@@ -17,7 +17,7 @@ use super::{
         tie_breaker,
     },
     running::{check, format, seed, sync},
-    services::{configure, start, start_or_role},
+    services::{configure, ping, start, start_or_role},
     waits::{Next, Unseen, WaitsFor},
 };
 use crate::core::{
@@ -93,7 +93,7 @@ const RULES: &[(Class, Rule, &str)] = &[
 
 /// Routine changes to a leg that is up. They need a leader. The first that has steps wins, whatever earlier ones wait for.
 /// The role comes before the size: DRBD may refuse a size indefinitely.
-const CHANGES: [Rule; 9] = [seed, configure, start_or_role, format, grow, resize, check, zero, sync];
+const CHANGES: [Rule; 10] = [seed, configure, start_or_role, ping, format, grow, resize, check, zero, sync];
 
 /// What is next for this box's leg. None: nothing is left to do, or DRBD is at it. `crc`: the checksum of the
 /// .res file there should be.

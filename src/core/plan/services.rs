@@ -7,7 +7,7 @@ use super::{
 };
 use crate::core::{
     model::{
-        drbd::{Device, Resource, Role},
+        drbd::{Device, DiskState, Peer, Resource, Role},
         intent::Assignment,
         service::{Phase, Run, ServiceStep},
         step::Step,
@@ -57,6 +57,23 @@ pub(super) fn start(own: &Own<'_>) -> Option<Next> {
         _ if drbd.is_9() => Some(start),
         _ => role(own).map(|next| if matches!(next, Next::Do(_)) { start } else { next }),
     }
+}
+
+/// DRBD 8.4 applies the short `ping-int` only after its own next ping (`drbd_ack_receiver`). A standby that keeps hearing
+/// the Primary never sends one, and would take 20 s to notice its death.
+pub(super) fn ping(own: &Own<'_>) -> Option<Next> {
+    let Own { here, a, drbd, .. } = *own;
+    // Votes guard the promotion if the link fails at that moment.
+    if drbd.is_9() || !a.served || !a.fenced || a.two_primaries {
+        return None;
+    }
+    let run = here.world.intent.volume_of(a)?.wanted_service()?.run.as_ref().filter(|run| run.started)?;
+    let ((resource, device), unit) = own.own_running().zip(here.report.unit(&a.resource))?;
+    let serves = |peer: &Peer| peer.role == Role::Primary && peer.has_good_copy();
+    let is_standby =
+        !unit.phase.is_active() && device.disk == DiskState::UpToDate && resource.peers.values().any(serves);
+    (is_standby && unit.pinged != Some(run.number))
+        .then(|| Next::Do(vec![Step::Service(ServiceStep::Ping { resource: own.name(), run: run.number })]))
 }
 
 /// Adds the end of the unit to the resource's other steps: it stops before it loses the volume, and when it is not wanted

@@ -141,7 +141,7 @@ impl Observer {
             self.lacks().insert(resource.to_owned(), found.clone());
             found
         });
-        Ok(Unit { crc, lacks: lacks.clause(), run, phase, why })
+        Ok(Unit { crc, lacks: lacks.clause(), run, phase, why, pinged: state.pinged })
     }
 
     /// Checks an inactive service again. Some if the result differs.
