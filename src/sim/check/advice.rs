@@ -46,14 +46,16 @@ fn commands(line: &str) -> impl Iterator<Item = Advised<'_>> {
         .filter(|it| !it.path.starts_with('/') && !it.path.contains("/DISK/"))
 }
 
-/// Why the leader refuses the command, with every box in place of `BOX`. `stored`: the view before renamed boxes
-/// and pools get the names that people see.
+/// Why the leader refuses the command, with every box and pool in place of `BOX` and `POOL`. `stored`: the view before
+/// renamed boxes and pools get the names that people see.
 fn refusal(view: &View, stored: &View, command: &Advised<'_>) -> Option<Refusal> {
     let me = stored.me.as_ref()?;
-    let with = |on: &str| {
+    let with = |on: &str, pool: &str| {
         let path = command.path.replace("BOX", on);
         let wish = match command.value {
-            Some(value) => tree::write(view, &path, value.replace("BOX", on).as_bytes(), 0),
+            Some(value) => {
+                tree::write(view, &path, value.replace("BOX", on).replace("POOL", pool).as_bytes(), 0)
+            }
             None => tree::rmdir(view, &path),
         };
         admit(&stored.world(), me, &Request { seed: "ad".repeat(32), at_s: 0, wish: wish? })
@@ -61,8 +63,10 @@ fn refusal(view: &View, stored: &View, command: &Advised<'_>) -> Option<Refusal>
     let is_announced = |why: &Refusal| {
         why.errno == Errno::Busy && why.text.contains("unmount") && command.before.contains("unmount")
     };
+    let pairs =
+        view.intent.members.keys().flat_map(|on| view.intent.pools.keys().map(move |pool| (on, pool)));
     let refused =
-        view.intent.members.keys().map(|on| with(on.as_str()).err().filter(|why| !is_announced(why)));
+        pairs.map(|(on, pool)| with(on.as_str(), pool.as_str()).err().filter(|why| !is_announced(why)));
     refused.collect::<Option<Vec<_>>>()?.into_iter().min_by_key(|why| why.errno == Errno::NotFound)
 }
 
