@@ -87,19 +87,23 @@ impl Replica<'_> {
     }
 
     /// 8.4: its box was lost before the first sync ended, and so before votes could begin. The other copy's kernel
-    /// says that, or the box's own last report does.
+    /// says that, or the box's own last report does. Its kernel may have finished the sync since that report, so
+    /// the box must not have been able to write.
     fn was_never_filled(&self) -> bool {
         let Self { world, a, on, .. } = self;
         let link = Self::copies(world, a).filter(|other| other.on != *on).find_map(|other| other.peer(self));
         let was_empty = world.reports.get(*on).is_some_and(|last| match last.resource(&a.resource) {
-            Some(resource) => resource.disk_of(a.minor) == Some(DiskState::Inconsistent),
+            Some(resource) => {
+                resource.disk_of(a.minor) == Some(DiskState::Inconsistent) && !resource.is_used()
+            }
             None => last.conf.known().is_some_and(|files| !files.contains_key(&a.resource)),
         });
+        let has_role = world.intent.volume_of(a).is_some_and(|volume| volume.primary.as_ref() == Some(*on));
         let awaits_votes = !a.is_meta() && !a.asks && is_majority_of_use(&world.intent.members);
         awaits_votes
             && !self.is_heard()
             && link.is_some_and(|link| !link.is_connected())
-            && (was_empty || link.and_then(Peer::disk) == Some(DiskState::Inconsistent))
+            && (was_empty && !has_role || link.and_then(Peer::disk) == Some(DiskState::Inconsistent))
     }
 
     /// DRBD 9: another copy was given up and is not removed yet, and this box has not said that its kernel knows.
