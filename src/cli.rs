@@ -120,7 +120,7 @@ fn confirm(action: &str, unattended: &str) -> Outcome {
     out.flush()?;
     let mut typed = String::new();
     stdin().read_line(&mut typed)?;
-    if typed.trim() == "yes" { Ok(()) } else { fail("nothing was changed") }
+    if typed.trim().eq_ignore_ascii_case("yes") { Ok(()) } else { fail("nothing was changed") }
 }
 
 /// The last step of a new member: its daemon. It is started where its unit is enabled, as the Debian package

@@ -403,6 +403,7 @@ fn member(random: &mut Random) -> Member {
         new_key: random.one_in(5),
         duty: Duty::ALL[random.below(3)],
         given_up: random.one_in(5),
+        level: None,
         labels: labels(random),
         uses: BTreeMap::new(),
         address: address(random),

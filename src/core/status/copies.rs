@@ -27,7 +27,7 @@ use crate::core::{
         },
         wish::Wish,
     },
-    world::{blocker::Blocker, inactive_replicas::asleep, replica::Replica, view::View},
+    world::{blocker::Blocker, inactive_replicas::asleep, links::may_win, replica::Replica, view::View},
 };
 
 /// In place of any advice to go on without other boxes.
@@ -225,11 +225,25 @@ fn waited_for(view: &View, assignment: &Assignment, about: &str) -> Option<Strin
                  permanently lost, continue without those writes: {choices}"
             ),
             Blocker::Last | Blocker::Voted => {
-                format!("the other copies may lack its data; bring {name} back")
+                let or = let_vote(view, assignment).unwrap_or_default();
+                format!("the other copies may lack its data; bring {name} back{or}")
             }
             Blocker::RunsOn | Blocker::Unborn | Blocker::Broken => return None,
         };
         Some(format!("{about}: its copy on {name} is not recreated: {why}"))
+    })
+}
+
+/// 8.4: a copy that booted alone is only Consistent. Its kernel asks for the votes when it is promoted.
+fn let_vote(view: &View, a: &Assignment) -> Option<String> {
+    let world = view.world();
+    let copy = Replica::copies(&world, a).find(|copy| copy.disk() == Some(DiskState::Consistent))?;
+    (a.fenced && !a.is_meta() && may_win(&world, a, copy.on)).then(|| {
+        format!(
+            ", or have the boxes confirm the copy on {}: run holdfast wait --primary {} there",
+            copy.on,
+            a.name()
+        )
     })
 }
 

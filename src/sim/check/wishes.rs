@@ -117,7 +117,8 @@ impl Checker {
                 Some(Record::Member(old)) => {
                     let renewed =
                         Member { public_key: new.public_key.clone(), new_key: false, ..old.clone() };
-                    old.new_key && *new == renewed || *new == Member { given_up: new.given_up, ..old.clone() }
+                    old.new_key && *new == renewed
+                        || *new == Member { given_up: new.given_up, level: new.level, ..old.clone() }
                 }
                 Some(_) | None => false,
             },

@@ -108,13 +108,13 @@ pub(super) fn check_growth(
     // It waits for a box that is away. A size that does not fit there could never be taken back.
     let legs = a.legs.iter().filter_map(|(name, leg)| Some((name, leg.pool.as_ref()?)));
     if let Some((name, _)) = legs.clone().find(|(name, pool)| world.last_room(name, pool).is_none()) {
+        let cause = match world.alive.contains(name) {
+            true => "or a disk of its pool is missing; see health, then try again",
+            false => "because that box is away; try again when it is back, or its copy has been replaced",
+        };
         return refuse(
             Errno::Failed,
-            format!(
-                "{} cannot grow now: the free space on {name} is unknown, or a disk of its pool is \
-                 missing; see health, then try again",
-                a.name()
-            ),
+            format!("{} cannot grow now: the free space on {name} is unknown, {cause}", a.name()),
         );
     }
     let what = if nr == 0 { a.name().to_owned() } else { format!("device {nr} of {}", a.name()) };
@@ -253,10 +253,11 @@ pub(super) fn check(
         );
     }
     let Some(a) = a.filter(|a| a.born && a.replicas().count() > 1) else {
-        return refuse(
-            Errno::Invalid,
-            format!("{name} has no second copy to verify against; increase replicas"),
-        );
+        let remedy = match a.is_some_and(|a| a.replicas().count() > 1) {
+            true => format!("it is being created: holdfast wait --synced {name}"),
+            false => "increase replicas".to_owned(),
+        };
+        return refuse(Errno::Invalid, format!("{name} has no second copy to verify against; {remedy}"));
     };
     if let Some((one, other)) = split_pair(world, a) {
         let stays = if let Checking::From(on) = what { on.as_str() } else { "BOX" };

@@ -77,7 +77,13 @@ pub(super) fn join(
     let known = intent.members.get(name).and_then(|known| known.second);
     let second = known.filter(|second| *second != newcomer.address);
     let new = Member::new(name.clone(), newcomer.public_key.clone(), newcomer.address);
-    let member = Member { token: Some(shown.to_owned()), second, uses: newcomer.uses.clone(), ..new };
+    let member = Member {
+        token: Some(shown.to_owned()),
+        second,
+        uses: newcomer.uses.clone(),
+        level: newcomer.level,
+        ..new
+    };
     check_addresses(intent, &member)?;
     Ok(vec![Change::Put(Record::Member(member)), new_token(cluster, request)])
 }

@@ -7,7 +7,10 @@ use serde::{Deserialize, Serialize};
 use super::growth_history::Growth;
 use crate::core::model::{
     drbd::options::Options,
-    report::hold::{PAUSE_MAX_S, PAUSE_S},
+    report::{
+        LEVEL,
+        hold::{PAUSE_MAX_S, PAUSE_S},
+    },
     storage::{
         backing::{Backing, Form},
         claim_policy::Policy,
@@ -171,6 +174,9 @@ pub struct Member {
     /// It has been away for so long that the others do without it, until it is heard again.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub given_up: bool,
+    /// The [`LEVEL`] that it last reported, for a leader that has never heard it. Older versions do not keep this.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub level: Option<u32>,
     /// Where it stands, or what else it has in common with others.
     #[serde(default, skip_serializing_if = "Labels::is_none")]
     pub labels: Labels,
@@ -183,7 +189,7 @@ pub struct Member {
 }
 
 impl Member {
-    /// A box that is to stay.
+    /// A box that is to stay, and runs this version.
     pub fn new(name: BoxName, public_key: String, address: IpAddr) -> Self {
         let (duty, given_up, labels) = (Duty::Active, false, Labels::default());
         Self {
@@ -198,6 +204,7 @@ impl Member {
             new_key: false,
             duty,
             given_up,
+            level: Some(LEVEL),
             labels,
             uses: BTreeMap::new(),
             properties: Properties::default(),

@@ -17,7 +17,8 @@ const DRAIN_AWAY_S: u64 = 30;
 const VOTES_MS: u64 = 3_000;
 
 impl Node {
-    /// Members that have been away for long are given up, and are back when they are heard.
+    /// Members that have been away for long are given up, and are back when they are heard. Their levels are recorded
+    /// for the time when they are not.
     pub(in crate::core::node) fn check_silent(&mut self) {
         let (alive, now) = (&self.alive, (self.now_ms, self.now_s));
         let members = &self.intent.members;
@@ -34,12 +35,13 @@ impl Node {
             let due_ms = since_ms.saturating_add(after_s.saturating_mul(1_000));
             (member.given_up || self.now_ms >= due_ms).then_some(())
         };
-        let members = tip.intent.members.values().map(|member| (member, is_over(member).is_some()));
-        let changed = members.filter(|(member, given_up)| member.given_up != *given_up);
-        let put = |(member, given_up): (&Member, bool)| {
-            Change::Put(Record::Member(Member { given_up, ..member.clone() }))
+        let update = |member: &Member| {
+            let given_up = is_over(member).is_some();
+            let level = self.world().current(&member.name).map(|report| report.level).or(member.level);
+            ((given_up, level) != (member.given_up, member.level))
+                .then(|| Change::Put(Record::Member(Member { given_up, level, ..member.clone() })))
         };
-        let txn: Txn = changed.map(put).collect();
+        let txn: Txn = tip.intent.members.values().filter_map(update).collect();
         if !txn.is_empty() {
             self.commit(txn, Vec::new());
         }
