@@ -73,7 +73,7 @@ use crate::{
     random,
 };
 
-/// What an event of udev may be about.
+/// What an event of udev may be about. In this order, both looks share one report of LVM.
 const DISKS: [Source; 2] = [Source::Disks, Source::Vgs];
 /// Everything is looked at again so often, in case an event was missed.
 const LOOK_AGAIN: Duration = Duration::from_secs(60);
@@ -243,6 +243,9 @@ impl Daemon {
     }
 
     fn publish(&mut self) {
+        if self.activity.now_s != now_s() {
+            Arc::make_mut(&mut self.activity).now_s = now_s();
+        }
         let view = View { activity: Arc::clone(&self.activity), ..self.shown.of(self.node.view()) };
         self.edges.tree.publish(Arc::new(view));
         // The tree adds notes of its own.
@@ -487,8 +490,11 @@ impl Daemon {
         if let Err(refusal) = ask.check_level(self.node.intent()) {
             return self.welcome(request, Err(refusal));
         }
-        let member =
-            Member { uses: ask.uses, ..Member::new(ask.name, hex::text(&request.public_key), ask.address) };
+        let member = Member {
+            uses: ask.uses,
+            level: Some(ask.level),
+            ..Member::new(ask.name, hex::text(&request.public_key), ask.address)
+        };
         log::info!("{} at {} requests to join with a token", member.name, member.address);
         let about = format!("nodes/{}", member.name);
         let shown = hex::text(&request.secret);
@@ -532,7 +538,7 @@ impl Daemon {
         }
         if self.looked.elapsed() >= LOOK_AGAIN {
             self.looked = Instant::now();
-            [Source::Vgs, Source::Disks, Source::Conf, Source::Mounts, Source::Services]
+            [Source::Disks, Source::Vgs, Source::Conf, Source::Mounts, Source::Services]
                 .into_iter()
                 .for_each(|s| self.edges.observers.look(s, 0));
         }

@@ -7,6 +7,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
+    time::Instant,
 };
 
 use crate::{
@@ -42,6 +43,11 @@ use crate::{
 pub trait Host: Send + Sync {
     /// Looks at all of one source. Blocks; a source that cannot be looked at is unknown.
     fn observe(&self, source: Source) -> Facts;
+
+    /// The same, but it may reuse what a look at another source has read since `_asked`.
+    fn observe_since(&self, source: Source, _asked: Instant) -> Facts {
+        self.observe(source)
+    }
 
     /// Takes a step. Blocks. Ok also if it was taken before.
     fn apply(&self, step: &Step) -> Result<(), StepError>;
@@ -198,16 +204,16 @@ impl RealHost {
         }
     }
 
-    fn pools_by_device(&self, some_pv: bool) -> Result<PvPools, StepError> {
-        let mut all = if some_pv { self.lvm.pools_by_device()? } else { PvPools::new() };
+    fn pools_by_device(&self, some_pv: bool, asked: Instant) -> Result<PvPools, StepError> {
+        let mut all = if some_pv { self.lvm.pools_by_device(asked)? } else { PvPools::new() };
         for (pool, vg) in self.zfs.vgs()? {
             all.extend(vg.pvs.into_keys().map(|device| (device, PvOf::Pool(pool.clone()))));
         }
         Ok(all)
     }
 
-    fn look_at_disks(&self) -> Known<BTreeMap<DiskName, Disk>> {
-        let mut disks = self.disks.look(|some_pv| self.pools_by_device(some_pv));
+    fn look_at_disks(&self, asked: Instant) -> Known<BTreeMap<DiskName, Disk>> {
+        let mut disks = self.disks.look(|some_pv| self.pools_by_device(some_pv, asked));
         if let Known::Known(disks) = &mut disks {
             let hides = |disk: &Disk| self.lvm.hides(&disk.device, &disk.ident).map_err(|error| error.text);
             disks.values_mut().for_each(|disk| disk.mind_hidden(hides));
@@ -241,8 +247,12 @@ impl Host for RealHost {
     }
 
     fn observe(&self, source: Source) -> Facts {
+        self.observe_since(source, Instant::now())
+    }
+
+    fn observe_since(&self, source: Source, asked: Instant) -> Facts {
         match source {
-            Source::Disks => Facts::Disks(self.look_at_disks()),
+            Source::Disks => Facts::Disks(self.look_at_disks(asked)),
             Source::Vgs => Facts::Vgs(self.vgs(), [self.lvm.candidates(), self.zfs.candidates()].concat()),
             Source::Conf => Facts::Conf(self.drbd.conf()),
             Source::Counters => Facts::Counters(self.drbd.counters()),
@@ -277,7 +287,7 @@ impl Host for RealHost {
             Step::Wipe { pool, act } => self.lvm.wipe(pool, act),
             Step::RepairVg { pool } => self.lvm.repair(pool),
             Step::WipeDisk { device, ident, foreign } => {
-                self.disks.wipe(device, ident, foreign, || self.pools_by_device(true))
+                self.disks.wipe(device, ident, foreign, || self.pools_by_device(true, Instant::now()))
             }
             Step::CreateLv { lv, volume, size, from } => match from {
                 LvFrom::Disks(pv) => self.lvm.create(lv, volume, *size, pv.as_deref()),

@@ -19,7 +19,7 @@ use super::{
 use crate::{
     core::{
         model::{
-            activity::{Accepted, News, Sample},
+            activity::{Accepted, Activity, News, Sample},
             step::Step,
         },
         monitor::Monitor,
@@ -93,15 +93,18 @@ pub fn start(
         let ((mut files, monitor), now, unsaved) =
             (EventFiles::open(state_dir), Instant::now(), Seldom::default());
         let mut worker = Worker { monitor, sampler, started: now, sent: None, news: Vec::new() };
-        let mut flush = None;
+        let (mut flush, mut posted) = (None, None);
         loop {
             let rest = worker.observe(&view());
             if let Err(error) = files.save(&worker.monitor) {
                 unsaved.warn(&format!("events cannot be saved: {error}"));
             }
             drop(flush.take());
-            // A full queue only delays these until the next round.
-            drop(events.try_send(Event::Activity(worker.monitor.activity())));
+            // The loop adds the time, and need not wake for that. A full queue only delays this until the next round.
+            let activity = Arc::new(Activity { now_s: 0, ..Arc::unwrap_or_clone(worker.monitor.activity()) });
+            if posted.as_ref() != Some(&activity) {
+                posted = events.try_send(Event::Activity(Arc::clone(&activity))).ok().map(|()| activity);
+            }
             let due = Instant::now() + rest;
             while flush.is_none()
                 && let Some(left) = due.checked_duration_since(Instant::now())

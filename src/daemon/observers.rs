@@ -7,8 +7,8 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     panic::{AssertUnwindSafe, catch_unwind},
     sync::{
-        Arc,
-        atomic::{AtomicBool, AtomicU64, Ordering},
+        Arc, Mutex, PoisonError,
+        atomic::{AtomicBool, Ordering},
         mpsc::{RecvTimeoutError, SyncSender, sync_channel},
     },
     time::{Duration, Instant},
@@ -26,10 +26,10 @@ use crate::{
 /// For so long at most it does not look: on a box that is slow for a moment a look may take half a minute.
 const REST_MOST: Duration = Duration::from_secs(10);
 
-/// One thread: how to wake it, the number of the newest request, and whether it may rest.
+/// One thread: how to wake it, the number and time of the newest request, and whether it may rest.
 struct Observer {
     wake: SyncSender<()>,
-    newest: Arc<AtomicU64>,
+    newest: Arc<Mutex<(u64, Instant)>>,
     at_once: Arc<AtomicBool>,
 }
 
@@ -51,7 +51,7 @@ impl Observers {
         let start = |source: Source| {
             // One waiting request is enough: it is looked at after it was made.
             let (wake, woken) = sync_channel(1);
-            let newest = Arc::new(AtomicU64::new(0));
+            let newest = Arc::new(Mutex::new((0, Instant::now())));
             let at_once = Arc::new(AtomicBool::new(false));
             let (requests, hurry) = (Arc::clone(&newest), Arc::clone(&at_once));
             let (host, events) = (Arc::clone(host), events.clone());
@@ -65,10 +65,10 @@ impl Observers {
                             Err(RecvTimeoutError::Disconnected) => return,
                         }
                     }
-                    let upto = requests.load(Ordering::SeqCst);
+                    let (upto, asked) = *requests.lock().unwrap_or_else(PoisonError::into_inner);
                     let begun = Instant::now();
                     // Steps wait for what is seen; a bug in looking must not let them wait for ever.
-                    let seen = catch_unwind(AssertUnwindSafe(|| host.observe(source)));
+                    let seen = catch_unwind(AssertUnwindSafe(|| host.observe_since(source, asked)));
                     let facts = seen.unwrap_or_else(|_| unknown(source));
                     rests_until = Instant::now() + (3 * begun.elapsed()).min(REST_MOST);
                     for input in [Input::Facts(facts), Input::Looked(source, upto)] {
@@ -109,7 +109,9 @@ impl Observers {
 
     fn ask(&self, source: Source, request: u64, at_once: bool) {
         let observer = self.of(source);
-        observer.newest.fetch_max(request, Ordering::SeqCst);
+        let mut newest = observer.newest.lock().unwrap_or_else(PoisonError::into_inner);
+        *newest = (newest.0.max(request), Instant::now());
+        drop(newest);
         observer.at_once.fetch_or(at_once, Ordering::SeqCst);
         // Full: it will be looked at anyway. Gone: the daemon ends.
         let _ = observer.wake.try_send(());

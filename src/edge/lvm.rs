@@ -139,9 +139,9 @@ impl Lvm {
         }
     }
 
-    /// The group of each device that is in one, of a pool or somebody else's.
-    pub fn pools_by_device(&self) -> Result<BTreeMap<String, PvOf>, StepError> {
-        let report = self.report()?;
+    /// The group of each device that is in one, of a pool or somebody else's, as of `asked` or later.
+    pub fn pools_by_device(&self, asked: Instant) -> Result<BTreeMap<String, PvOf>, StepError> {
+        let report = self.report_since(asked)?;
         let pools = report.vgs.values().filter(|vg| vg.shared.is_none()).flat_map(|vg| {
             let group = pool_of(vg).map_or_else(|| PvOf::Other(vg.name.clone()), PvOf::Pool);
             vg.pvs.iter().filter(|pv| !pv.missing).map(move |pv| (pv.device.clone(), group.clone()))
@@ -310,7 +310,10 @@ impl Lvm {
     /// How all groups are now: no report is asked for before this was called, and many who ask at once share
     /// one.
     fn report(&self) -> Report {
-        let asked = Instant::now();
+        self.report_since(Instant::now())
+    }
+
+    fn report_since(&self, asked: Instant) -> Report {
         let mut last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some((_, report)) = last.as_ref().filter(|(begun, _)| *begun >= asked) {
             return report.clone();

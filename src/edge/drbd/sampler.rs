@@ -14,6 +14,8 @@ use crate::core::model::{
 
 /// Reading the bitmaps' sizes starts a program, so it is done less often than reading the I/O counters.
 const BITMAPS_EVERY: Duration = Duration::from_secs(30);
+/// /proc/diskstats has a line for every LV. It is read only this often while no volume has I/O.
+const IDLE_EVERY: Duration = Duration::from_secs(5);
 
 /// Keeps the previous sample, from which the rates follow.
 pub struct Sampler {
@@ -31,9 +33,13 @@ impl Sampler {
 
     /// The counters now; what cannot be read is left out. `lacks_peer`: some resource here has a disconnected peer.
     pub fn sample(&mut self, lacks_peer: bool) -> &Sample {
-        let stats = fs::read_to_string("/proc/diskstats").unwrap_or_default();
-        let elapsed = self.sampled.replace(Instant::now()).map(|at| at.elapsed());
-        self.last.io = stats.lines().filter_map(|line| device(line, &self.last.io, elapsed)).collect();
+        let is_busy =
+            self.last.io.values().any(|io| io.read_bytes_per_second + io.written_bytes_per_second > 0);
+        if is_busy || self.sampled.is_none_or(|at| at.elapsed() >= IDLE_EVERY) {
+            let stats = fs::read_to_string("/proc/diskstats").unwrap_or_default();
+            let elapsed = self.sampled.replace(Instant::now()).map(|at| at.elapsed());
+            self.last.io = stats.lines().filter_map(|line| device(line, &self.last.io, elapsed)).collect();
+        }
         if !lacks_peer {
             self.last.out_of_sync_kib.clear();
             self.bitmaps_read = Instant::now();
