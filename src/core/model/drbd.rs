@@ -405,6 +405,11 @@ impl Peer {
         self.is_connected() && self.devices.values().any(PeerDevice::is_overlooked)
     }
 
+    /// DRBD 9: this box waits for the bitmap of a copy that claims to be UpToDate. The kernel shows it as Consistent.
+    pub fn reconciles(&self) -> bool {
+        self.lacks_bitmap() && self.devices.values().any(|d| d.disk == DiskState::Consistent)
+    }
+
     /// This box waits for the peer's bitmap of some volume, as it does for a moment before each resync.
     pub fn lacks_bitmap(&self) -> bool {
         self.devices.values().any(|d| d.replication == ReplicationState::WFBitMapS)

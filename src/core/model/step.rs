@@ -334,7 +334,7 @@ pub enum Step {
         range: Option<VerifyRange>,
     },
     /// DRBD 9: resyncs the marked blocks to a peer, if it is still
-    /// [overlooked](super::drbd::Peer::is_overlooked).
+    /// [overlooked](super::drbd::Peer::is_overlooked), or has not [joined](super::drbd::Peer::reconciles) its resync.
     ResyncOverlooked {
         /// The resource.
         resource: String,

@@ -1,4 +1,4 @@
-//! DRBD 9: what is left when the kernel misses a peer's answer as a disk is attached.
+//! DRBD 9: what is left when the kernel misses a peer's answer as a disk is attached, or gets none before a resync.
 //!
 //! 9.2.18 misses one that comes while it is still attaching (`receive_state` in drbd_receiver.c). The disk then
 //! stays Negotiating, and `drbdsetup attach` never returns.
@@ -8,7 +8,7 @@ use std::{fs, io::ErrorKind, thread::sleep};
 use super::{Drbd, LOOK_PAUSE, call};
 use crate::{
     core::model::{
-        drbd::{ConnectionState, DiskState, Resource},
+        drbd::{ConnectionState, DiskState, Peer, Resource},
         step::{StepClass, StepError},
     },
     edge::outcome::system_error,
@@ -107,6 +107,35 @@ impl Drbd {
             sleep(LOOK_PAUSE);
         }
         linked.and(self.adjust(resource, &[], false))
+    }
+
+    /// If the peer's bitmap does not come and the volume stays unused, reconnects with a new generation. With the same
+    /// one, DRBD would clear the marked blocks instead of sending them. It creates one only without any link.
+    pub(super) fn restart_resync(&self, resource: &str, node_id: u8) -> Result<(), StepError> {
+        let mut found = Resource::default();
+        for _ in 0..ANSWER_LOOKS {
+            sleep(LOOK_PAUSE);
+            found = self.needed_each(resource)?;
+            let is_source =
+                !found.has_primary() && found.devices.values().all(|it| it.disk == DiskState::UpToDate);
+            if !is_source || !found.peers.get(&node_id).is_some_and(Peer::reconciles) {
+                return Ok(());
+            }
+        }
+        log::warn!("{resource}: DRBD on peer {node_id} has not joined the resync: restarting it");
+        let open = found
+            .peers
+            .iter()
+            .filter(|(id, it)| **id != node_id && it.connection != ConnectionState::StandAlone);
+        // That peer goes last, so that an earlier failure leaves the marks as they are.
+        let ids = Vec::from_iter(open.map(|(id, _)| id).chain([&node_id]).map(u8::to_string));
+        for id in &ids {
+            call(&self.drbdsetup().args(["disconnect", "--force", resource, id]))?;
+        }
+        for device in found.devices.values() {
+            call(&self.drbdsetup().args(["new-current-uuid", &device.minor.to_string()]))?;
+        }
+        ids.iter().rev().try_for_each(|id| call(&self.drbdsetup().args(["connect", resource, id])))
     }
 }
 

@@ -56,6 +56,9 @@ impl Drbd {
     /// What drbdsetup says.
     pub fn resync_overlooked(&self, resource: &str, node_id: u8) -> Result<(), StepError> {
         let found = self.needed_each(resource)?;
+        if found.peers.get(&node_id).is_some_and(Peer::reconciles) {
+            return self.restart_resync(resource, node_id);
+        }
         // Another box may have become Primary since the step was planned.
         let is_source = found.devices.values().all(|device| device.disk == DiskState::UpToDate)
             && (found.role == Role::Primary || !found.has_primary());

@@ -30,7 +30,7 @@ type Case = (&'static str, &'static str, fn(&mut View), &'static str);
 
 /// States that the model's kernels and leader never produce, or leave too quickly for a script to show a difference. The
 /// volume has copies on box1 and box2, and box3 breaks ties.
-const BUILT: [Case; 7] = [
+const BUILT: [Case; 8] = [
     (
         "a copy stuck in Negotiating is detached",
         "box1",
@@ -67,6 +67,15 @@ const BUILT: [Case; 7] = [
         "a copy that is wrongly taken for stale gets its writes",
         "box1",
         |view| other_copy(view).disk = DiskState::Outdated,
+        "ResyncOverlooked",
+    ),
+    (
+        "a resync that only its source began is restarted",
+        "box1",
+        |view| {
+            other_copy(view).disk = DiskState::Consistent;
+            other_copy(view).replication = ReplicationState::WFBitMapS;
+        },
         "ResyncOverlooked",
     ),
     (
