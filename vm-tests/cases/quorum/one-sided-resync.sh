@@ -8,7 +8,7 @@ need_cluster 3
 make_volume 1 db "size=8M place=box2,box3"
 CHECKSUM="dd if=/dev/holdfast-main/db.0 bs=1M count=8 iflag=direct status=none | cksum"
 
-# Either copy may become the source.
+# The copy that the client meets first begins the resync: box2 as the source, or box3 as the target.
 for first in 2 3; do
     say "the client meets box$first first"
     healthy 120
@@ -22,6 +22,8 @@ for first in 2 3; do
     for number in 1 2 3; do until_box $number 60 "[ \$(drbdsetup status db | grep -c connection:) = 2 ]"; done
     must box 1 ": >/run/close"
     must wait $writer
+    # As if the write had reached only box2. A reconnect that clears the mark would leave this difference.
+    must box 3 "dd if=/dev/zero of=/dev/holdfast-main/db.0 bs=4k count=1 oflag=direct status=none"
     must "$LAB" mend box1 box$first
     until_box $first 60 "drbdsetup status db | grep 'box1 role:'"
     must "$LAB" mend box2 box3
