@@ -221,7 +221,8 @@ fn assignment(seen: &Seen, file: &Content, notes: &mut Vec<String>) -> Result<As
         let estimate = size(seen, file, &legs, nr, notes);
         estimate.map(|size| pins.get(&nr).copied().unwrap_or(size))
     };
-    let size = if file.resource == META_NAME { META_SIZE } else { size_of(0, notes)? };
+    let store_size = pins.get(&0).copied().unwrap_or(META_SIZE);
+    let size = if file.resource == META_NAME { store_size } else { size_of(0, notes)? };
     let more = file.more.iter().map(|nr| Ok((*nr, size_of(*nr, notes)?))).collect::<Result<_, String>>()?;
     Ok(Assignment {
         id: file.id.clone(),

@@ -10,7 +10,7 @@ mod answers;
 mod dry_run;
 pub mod events;
 pub mod fence_socket;
-pub(crate) mod files;
+pub mod files;
 mod folder;
 mod format;
 pub mod generation;

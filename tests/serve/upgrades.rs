@@ -28,8 +28,13 @@ fn the_daemon_does_not_start_with_the_other_drbd_generation() {
         convert("nfs");
         says(run("8.4.11", daemon), "/etc/drbd.d/nfs.res is for DRBD 9");
         says(run("9.3.3", daemon), "is for DRBD 8.4");
+        says(run("9.3.3", daemon), "see holdfast convert --help");
         convert("*");
         check("9.3.3", "8.4.11");
+        sh(&format!("touch {}", holdfast::edge::drbd::generation::JOURNAL));
+        for module in ["8.4.11", "9.3.3"] {
+            says(run(module, daemon), "until holdfast convert --yes has completed");
+        }
         sh("mkdir /etc/drbd.d/unreadable.res");
         says(run("9.3.3", daemon), "the .res files cannot be read");
         assert_eq!(sh("ls /run | grep -vx mount || true"), "");

@@ -191,7 +191,10 @@ fn ours(path: &Path) -> io::Result<Option<String>> {
 }
 
 /// Written beside, synced, renamed. The name ends so that drbdadm's `*.res` does not match it.
-pub(crate) fn replace(path: &Path, text: &str) -> io::Result<()> {
+///
+/// # Errors
+/// An I/O error.
+pub fn replace(path: &Path, text: &str) -> io::Result<()> {
     let mut beside = path.as_os_str().to_owned();
     beside.push(".new");
     match fs::remove_file(&beside) {
