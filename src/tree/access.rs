@@ -110,6 +110,7 @@ impl<'a> Check<'a> {
             Wish::SetTrashKeep(keep_s) => self.cluster().and(self.trash_keep(*keep_s)),
             Wish::MakeGroup(_)
             | Wish::Unchanged(..)
+            | Wish::SettingsUnchanged(_)
             | Wish::SetPoolWarn(..)
             | Wish::SetPreferredLeader(_)
             | Wish::SetHealAfter(_)
@@ -239,6 +240,7 @@ pub(super) fn check_api_needs(wish: &Wish) -> Verdict {
             | Wish::RenameVolume(..)
             | Wish::ChangeVolume(..)
             | Wish::Unchanged(..)
+            | Wish::SettingsUnchanged(_)
             | Wish::SetRole(..)
             | Wish::MakeGroup(_)
             | Wish::RemoveGroup(_)

@@ -50,6 +50,9 @@ pub struct Inventory {
     pub leader: Option<BoxName>,
     /// The cluster runs DRBD 8.4, where a box must request the Primary role.
     pub manual_roles: bool,
+    /// For `Wish::SettingsUnchanged`. Only with [`Scope::Cluster`] and [`Scope::OnePerGroup`], and if all boxes know that request.
+    #[serde(default)]
+    pub settings: Option<u32>,
     /// The cluster's own.
     pub properties: Properties,
     /// All boxes, by name.

@@ -216,6 +216,7 @@ pub fn volume(random: &mut Random) -> Volume {
             .into_iter()
             .collect(),
         two_primaries_always: random.one_in(9),
+        exact_name: false,
         undeployed: random.one_in(9),
         live_clone: random.one_in(9).then(|| {
             LiveClone { of: id(random), round: id(random), at_s: random.next(), failure: maybe(random, text) }
@@ -763,6 +764,7 @@ fn wish(random: &mut Random) -> Wish {
                 deployed: maybe(random, |random| random.one_in(2)),
                 near: maybe(random, on),
                 no_size: random.one_in(9),
+                exact_name: false,
                 filesystem: maybe(random, |random| or(random, filesystem)),
             };
             Wish::ChangeVolume(volume_name(random), change)

@@ -230,6 +230,7 @@ fn grant(view: &mut View, wish: Wish) {
         | Wish::SetProperties(..)
         | Wish::All(_)
         | Wish::Unchanged(..)
+        | Wish::SettingsUnchanged(_)
         | Wish::Bring(..)
         | Wish::RemoveBox(_)
         | Wish::SetAddress(..)

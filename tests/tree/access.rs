@@ -82,7 +82,7 @@ fn row(wish: &Wish) -> &'static str {
         ChangeGroup(..) | RenameGroup(..) | RemoveGroup(_) => CLUSTER_AND_OWNER,
         SetProperties(Owner::Group(_), _) => CLUSTER_AND_OWNER,
         MakeVolume(_) | MakeGroup(_) | Unchanged(..) | SetPoolWarn(..) | SetPreferredLeader(_) => CLUSTER,
-        SetHealAfter(_) | SetTrashKeep(_) | SetDuty(..) | SetLabels(..) => CLUSTER,
+        SetHealAfter(_) | SetTrashKeep(_) | SetDuty(..) | SetLabels(..) | SettingsUnchanged(_) => CLUSTER,
         SetProperties(Owner::Member(_) | Owner::Cluster, _) => CLUSTER,
         Serve(_, Line(_) | Chap(_)) | SetProperties(Owner::Credentials, _) | SetOperators(..) => ROOT,
         SetDiskPool(..) | WipeDisk(..) | AdoptGroup(..) | SetPoolClaim(..) | SetPoolWipe(..) => ROOT,
@@ -121,6 +121,7 @@ fn each_kind_of_request_is_allowed_to_its_roles() {
     wishes.extend([
         Wish::SetRole(db.clone(), world::on("box1"), true),
         Wish::Unchanged(db.clone(), 0),
+        Wish::SettingsUnchanged(0),
         Wish::Snap(SnapWish::Remove(Whose::Volumes(vec![db]), SnapshotName::new("s").unwrap())),
         Wish::Join(member.clone(), String::new()),
         Wish::Bring(member.clone(), String::new(), Vec::new()),

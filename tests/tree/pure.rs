@@ -180,7 +180,8 @@ fn changes_nothing(view: &View, wish: &Wish) -> bool {
         Wish::SetProperties(_, changes) => changes.is_empty(),
         Wish::Snap(SnapWish::RollBackWithoutUndo(..) | SnapWish::Clone(..))
         | Wish::All(_)
-        | Wish::Unchanged(..) => false,
+        | Wish::Unchanged(..)
+        | Wish::SettingsUnchanged(_) => false,
         Wish::MakeVolume(_)
         | Wish::Snap(SnapWish::Make(..) | SnapWish::Remove(..))
         | Wish::RenameGroup(..)

@@ -172,6 +172,7 @@ fn changes(world: &World<'_>, me: &BoxName, by: &BoxName, request: &Request) -> 
         Wish::Bring(newcomer, shown, records) => member::bring(intent, newcomer, shown, records, request),
         Wish::SetProperties(owner, changes) => properties::set(intent, owner, changes),
         Wish::All(wishes) => transaction::all(world, me, by, wishes, request),
+        Wish::SettingsUnchanged(fingerprint) => transaction::settings_unchanged(intent, *fingerprint),
         Wish::Unchanged(name, fingerprint) => transaction::unchanged(intent, name, *fingerprint),
         Wish::Serve(name, wish) => service::decide(world, name, wish),
         Wish::Snap(wish) => snapshot::decide(world, me, by, wish, request),

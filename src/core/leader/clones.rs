@@ -6,7 +6,7 @@
 //! that was away, cannot even connect: it is removed like that of any volume that is gone.
 
 use super::{
-    new_resource::first_assignment,
+    new_resource::{first_assignment, gets_exact_name},
     place::Wanted,
     replicas::{add_client, add_replicas, check_tie_breaker, take_leg},
     sectors,
@@ -219,7 +219,7 @@ pub(super) fn replace_unused(
     drbd: DrbdVersion,
 ) -> Result<Txn, String> {
     let (new, removed) = volume.start_over(id);
-    let a = assignment(world, &new, to, Some(old), drbd).map_err(|refusal| refusal.text)?;
+    let mut a = assignment(world, &new, to, Some(old), drbd).map_err(|refusal| refusal.text)?;
     if mutant::is("go back under the old id") {
         let a = Assignment { born: false, from: a.from, ..old.clone() };
         return Ok([Record::Volume(Volume { back: None, ..volume.clone() }), Record::Assignment(a)]
@@ -228,6 +228,11 @@ pub(super) fn replace_unused(
     }
     let mut txn = put_away(world, &removed, old, at_s);
     txn.push(Change::Delete(Record::Assignment(old.clone()).key()));
+    let mut after = world.intent.clone();
+    after.apply(&txn);
+    if opener(world, old, volume).is_none() && gets_exact_name(&World { intent: &after, ..*world }, &new) {
+        (a.resource, a.called) = (new.name.to_string(), None);
+    }
     txn.extend([Record::Volume(new), Record::Assignment(a)].map(Change::Put));
     Ok(txn)
 }

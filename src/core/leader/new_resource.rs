@@ -6,11 +6,12 @@ use super::{growth, taken};
 use crate::core::{
     model::{
         drbd::numbers::Numbers,
-        intent::{Assignment, Removal, Volume},
+        intent::{Assignment, Removal, Removed, Volume},
         refusal::Refusal,
         values::{names::VolumeName, size::Size},
+        wish::GUARDS_SINCE_LEVEL,
     },
-    world::World,
+    world::{World, replica::Replica},
 };
 
 /// A name, a minor and a port that are free; no legs yet.
@@ -20,7 +21,8 @@ pub(super) fn first_assignment(
     size: Size,
 ) -> Result<Assignment, Refusal> {
     let Numbers { minor, port } = taken::free_numbers(world, volume)?;
-    let resource = free_name(world, &volume.name);
+    let resource =
+        if gets_exact_name(world, volume) { volume.name.to_string() } else { free_name(world, &volume.name) };
     let more: BTreeMap<_, _> = volume.more.iter().filter_map(|(nr, size)| Some((*nr, (*size)?))).collect();
     let pinned = more.iter().chain([(&0, &size)]).filter(|_| growth::can_pin(world));
     Ok(Assignment {
@@ -35,17 +37,31 @@ pub(super) fn first_assignment(
 
 /// What DRBD and LVM are to call a new volume. Its name may still be that of a volume that was renamed, or is
 /// in the trash, or was removed while its disk is missing; or be somebody else's.
-fn free_name(world: &World<'_>, name: &VolumeName) -> String {
+pub(super) fn free_name(world: &World<'_>, name: &VolumeName) -> String {
+    let with = |number: usize| format!("{:.40}.{number}", name.as_str());
+    let mut names = std::iter::once(name.to_string()).chain((2..).map(with));
+    names.find(|name| is_free(world, name, |_| false)).unwrap_or_default()
+}
+
+/// See [`Volume::exact_name`]. The new copies wait until those in the trash are renamed, so all of these must be in reach.
+pub(super) fn gets_exact_name(world: &World<'_>, volume: &Volume) -> bool {
+    let can_yield = |kept: &Removed| {
+        let mut orders = world.intent.removals_of(&kept.assignment.id);
+        Replica::copies(world, &kept.assignment).all(|copy| copy.has_disk())
+            && orders.all(|(_, order)| order.leg.pool.is_none() || world.alive.contains(&order.on))
+    };
+    volume.exact_name
+        && world.reports.values().all(|report| report.level >= GUARDS_SINCE_LEVEL)
+        && is_free(world, volume.name.as_str(), can_yield)
+}
+
+fn is_free(world: &World<'_>, name: &str, can_yield: impl Fn(&Removed) -> bool) -> bool {
     let intent = world.intent;
     let awaits_disk = |order: &Removal| {
         world.current(&order.on).is_some_and(|report| world.may_return(&order.on, report, order))
     };
-    let is_ours = |name: &str| {
-        intent.assignment_of(name).is_some()
-            || intent.trash.values().any(|kept| kept.assignment.resource == name)
-            || intent.removals.values().any(|order| order.resource == name && awaits_disk(order))
-    };
-    let with = |number: usize| format!("{:.40}.{number}", name.as_str());
-    let mut names = std::iter::once(name.to_string()).chain((2..).map(with));
-    names.find(|name| !is_ours(name) && !taken::is_name(world, name)).unwrap_or_default()
+    intent.assignment_of(name).is_none()
+        && intent.trash.values().filter(|kept| kept.assignment.resource == name).all(can_yield)
+        && !intent.removals.values().any(|order| order.resource == name && awaits_disk(order))
+        && !taken::is_name(world, name)
 }

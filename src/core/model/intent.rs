@@ -465,6 +465,16 @@ impl Intent {
         self.members.get(on)?.labels.get(label)
     }
 
+    /// A checksum of the options, labels and properties of the cluster, its groups and its boxes. It does not depend on
+    /// the names of boxes and pools, which differ in a view.
+    pub fn settings_fingerprint(&self) -> u32 {
+        use serde_json::to_string;
+        let groups = self.groups.values().map(|it| to_string(&(&it.name, &it.options, &it.properties)));
+        let members = self.members.values().map(|it| to_string(&(it.address, &it.labels, &it.properties)));
+        let all = groups.chain(members).chain(self.cluster.iter().map(|it| to_string(&it.properties)));
+        all.flatten().map(|text| hex::crc(&text)).fold(0, u32::wrapping_add)
+    }
+
     /// DRBD's options of a volume: its own go over its group's.
     pub fn options_of(&self, volume: &Volume) -> Options {
         self.group_of(volume).map_or_else(|| volume.options.clone(), |g| volume.options.over(&g.options))

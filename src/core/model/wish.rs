@@ -98,6 +98,9 @@ pub struct VolumeChange {
     /// `filesystem`; the default is none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub filesystem: Option<Or<Filesystem>>,
+    /// Sets [`Volume::exact_name`].
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub exact_name: bool,
 }
 
 /// What is asked of a volume's further device.
@@ -144,6 +147,7 @@ impl VolumeChange {
         }
         to.peers = self.peers.unwrap_or(to.peers);
         to.sector_size = self.sector_size.unwrap_or(to.sector_size);
+        to.exact_name |= self.exact_name;
         to.hold = self.hold.unwrap_or(to.hold);
         to.two_primaries_s = self.two_primaries_s.unwrap_or(to.two_primaries_s);
         for (nr, change) in &self.devices {
@@ -181,6 +185,9 @@ pub struct GroupChange {
     pub snapshot_keep: Option<Keep>,
     /// `snapshot-yield`
     pub snapshot_yields: Option<bool>,
+    /// No existing copy is removed or moved: see [`GroupChange::spare`]. It takes [`GUARDS_SINCE_LEVEL`].
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub keeps_copies: bool,
 }
 
 impl GroupChange {
@@ -194,6 +201,21 @@ impl GroupChange {
         to.schedule.every_s = self.snapshot_every_s.unwrap_or(to.schedule.every_s);
         self.snapshot_keep.iter().for_each(|keep| to.schedule.keep.clone_from(keep));
         to.schedule.yields = self.snapshot_yields.unwrap_or(to.schedule.yields);
+    }
+
+    /// The volume with its own value for each setting of `old`, its group, whose change could cost it a copy.
+    pub fn spare(&self, old: &Group, volume: &Volume) -> Volume {
+        let mut new = volume.clone();
+        if self.replicas.is_some_and(|count| count < old.replicas) && volume.place == Place::Auto {
+            new.replicas.get_or_insert(old.replicas);
+        }
+        if self.pool.as_ref().is_some_and(|pool| *pool != old.pool) {
+            new.pool.get_or_insert_with(|| old.pool.clone());
+        }
+        if self.spread.as_ref().is_some_and(|spread| *spread != old.spread) {
+            new.spread.get_or_insert_with(|| old.spread.clone());
+        }
+        new
     }
 
     /// It is about the group's schedule.
@@ -359,6 +381,9 @@ pub enum Wish {
     All(Vec<Wish>),
     /// A condition in a transaction: EBUSY unless the volume still has this [`Volume::fingerprint`].
     Unchanged(VolumeName, u32),
+    /// The same for [`Intent::settings_fingerprint`](super::intent::Intent::settings_fingerprint). It takes
+    /// [`GUARDS_SINCE_LEVEL`].
+    SettingsUnchanged(u32),
 }
 
 /// From this [`level`](super::report::Report::level) on, boxes know ZFS.
@@ -367,6 +392,8 @@ const ZFS_SINCE_LEVEL: u32 = 3;
 const FORCE_SINCE_LEVEL: u32 = 4;
 /// From this one on, they know transactions, properties, live clones, `deployed`, `filesystem` and permanent `two-primaries`.
 pub const PLATFORMS_SINCE_LEVEL: u32 = 6;
+/// From this one on, they know [`Wish::SettingsUnchanged`], [`GroupChange::keeps_copies`] and [`Volume::exact_name`].
+pub const GUARDS_SINCE_LEVEL: u32 = 9;
 
 impl Wish {
     /// The lowest [`Report::level`](super::report::Report::level) of a box that knows it.

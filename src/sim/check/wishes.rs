@@ -365,6 +365,7 @@ fn explains(wish: &Wish, id: &str, change: &Change) -> bool {
             c.apply(&mut same);
             &g.name == name && &same == g
         }
+        (Wish::ChangeGroup(name, c), Change::Put(Record::Volume(v))) => c.keeps_copies && &v.group == name,
         (Wish::SetClusterName(name), Change::Put(Record::Cluster(c))) => &c.name == name,
         (Wish::SetToken(_), Change::Put(Record::Cluster(_))) => true,
         (Wish::SetPreferredLeader(name), Change::Put(Record::Cluster(c))) => &c.preferred == name,
@@ -442,7 +443,10 @@ fn holds(wish: &Wish, id: &str, records: &Records) -> bool {
     let there = |change: &Change| explains(wish, id, change);
     match wish {
         // It may have been changed again since.
-        Wish::Check(..) | Wish::Snap(SnapWish::Remove(..)) | Wish::Unchanged(..) => true,
+        Wish::Check(..)
+        | Wish::Snap(SnapWish::Remove(..))
+        | Wish::Unchanged(..)
+        | Wish::SettingsUnchanged(_) => true,
         Wish::All(all) => {
             all.iter().enumerate().all(|(at, wish)| holds(wish, &Request::part_seed(id, at), records))
         }

@@ -16,6 +16,7 @@ use crate::{
                 names::{BoxName, PoolName},
                 size::Size,
             },
+            wish::GUARDS_SINCE_LEVEL,
         },
         status::{self, state::state_line},
         world::{
@@ -62,6 +63,9 @@ impl Inventory {
             id: intent.cluster.as_ref().map(|cluster| cluster.id.clone()).unwrap_or_default(),
             time_s: view.activity.now_s,
             leader: view.leader.clone(),
+            settings: (matches!(scope, Scope::Cluster | Scope::OnePerGroup)
+                && view.reports.values().all(|report| report.level >= GUARDS_SINCE_LEVEL))
+            .then(|| view.intent.settings_fingerprint()),
             manual_roles: drbd.is_some_and(|drbd| !drbd.is_9()),
             properties: intent.cluster.as_ref().map(|cluster| cluster.properties.clone()).unwrap_or_default(),
             members: intent.members.values().map(|it| member(view, it, scope)).collect(),

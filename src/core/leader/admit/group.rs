@@ -1,6 +1,6 @@
 //! Groups: made, changed, renamed, removed.
 
-use super::{copies, find_group, find_pool, limits, put, refuse, volume};
+use super::{copies, find_group, find_pool, limits, put, put_changed, refuse, volume};
 use crate::core::{
     leader::replicas::add_replicas,
     model::{
@@ -87,19 +87,24 @@ pub(super) fn change(
     if &new == old {
         return Ok(Txn::new());
     }
-    let txn = put(Record::Group(new));
+    let mut txn = put(Record::Group(new));
     let mut intent = world.intent.clone();
     intent.apply(&txn);
     for volume in world.intent.volumes.values().filter(|volume| &volume.group == name) {
+        let mut spared = volume.clone();
+        if change.keeps_copies && world.intent.is_deployed(volume) {
+            spared = change.spare(old, volume);
+            txn.extend(put_changed(Record::Volume, volume, spared.clone()));
+        }
         let built = world.intent.assignments.get(&volume.id).zip(world.drbd(me));
         let Some((a, drbd)) =
-            built.filter(|_| copies::asks_for_places(world.intent, volume, &intent, volume))
+            built.filter(|_| copies::asks_for_places(world.intent, volume, &intent, &spared))
         else {
             continue;
         };
         // Each counts on what the ones before it leave.
-        let boxes = copies::check_places(&World { intent: &intent, ..*world }, a, volume, drbd, false)?;
-        if let Some(pool) = intent.pool_of(volume) {
+        let boxes = copies::check_places(&World { intent: &intent, ..*world }, a, &spared, drbd, false)?;
+        if let Some(pool) = intent.pool_of(&spared) {
             let mut later = a.clone();
             add_replicas(&intent, &mut later, &boxes, &pool);
             intent.apply(&put(Record::Assignment(later)));

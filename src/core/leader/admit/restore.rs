@@ -47,6 +47,13 @@ pub(super) fn bring_back(
         };
         return refuse(Errno::Busy, format!("{label} is still being taken down on {on}: {next}"));
     }
+    if let Some(other) = intent.assignment_of(&removed.assignment.resource) {
+        let text = format!(
+            "{label} is still handing its resource name over to {}: try again when all its boxes are online",
+            other.name()
+        );
+        return refuse(Errno::Busy, text);
+    }
     // Who is away and has an old copy to remove must not hold up the others.
     let still = |(key, order): (&String, &Removal)| match order.keep {
         true => Change::Delete(key.clone()),

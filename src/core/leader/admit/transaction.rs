@@ -56,3 +56,10 @@ pub(super) fn unchanged(intent: &Intent, name: &VolumeName, fingerprint: u32) ->
     }
     Ok(Txn::new())
 }
+
+pub(super) fn settings_unchanged(intent: &Intent, fingerprint: u32) -> Result<Txn, Refusal> {
+    if intent.settings_fingerprint() != fingerprint {
+        return refuse(Errno::Busy, "a setting was changed by another request: try again");
+    }
+    Ok(Txn::new())
+}

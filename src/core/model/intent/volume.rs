@@ -126,6 +126,10 @@ pub struct Volume {
     /// Two boxes may have it open at any time (DRBD 9).
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub two_primaries_always: bool,
+    /// Its DRBD resource takes the volume's name back from the trash, which delays its creation. Kubernetes' HA
+    /// controller finds volumes by that name.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub exact_name: bool,
     /// It gets no copies, even with a size. An older version gives it some all the same, so ask
     /// [`Intent::is_undeployed`](super::Intent::is_undeployed).
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -224,6 +228,7 @@ impl Volume {
             sector_size: SectorSize::Auto,
             growth: Growth::default(),
             two_primaries_always: false,
+            exact_name: false,
             undeployed: false,
             live_clone: None,
             filesystem: None,
