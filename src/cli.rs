@@ -12,6 +12,7 @@ mod grammar;
 mod health;
 mod hold;
 mod hooks;
+mod import;
 mod init;
 mod join;
 mod leave;
@@ -33,7 +34,9 @@ mod spec;
 mod status;
 mod storage;
 mod takeover;
+mod target;
 mod top;
+mod unfinished;
 mod usage;
 mod wait;
 
@@ -69,6 +72,11 @@ struct Failure {
 impl Failure {
     fn used_wrongly(text: impl fmt::Display) -> Self {
         Self { text: format!("{text}; see holdfast --help"), code: 2 }
+    }
+
+    /// The same, followed by what to do next.
+    fn advise(self, next: &str) -> Self {
+        Self { text: format!("{}; {next}", self.text), ..self }
     }
 }
 
@@ -176,6 +184,7 @@ fn dispatch(args: &Global, command: &Command) -> Result<u8, Failure> {
         Command::Restore { file, dry_run } => backup::restore(args, file, *dry_run),
         Command::Send { snapshot, since } => send::run(args, snapshot, since.as_deref()),
         Command::Receive { volume, spec } => receive::run(args, volume, spec),
+        Command::Import(import) => import::run(args.mount(), import),
         Command::Takeover { yes } => takeover::run(args, yes.as_deref()),
         Command::ContinueWithout { dead, yes } => continue_without::run(args, dead, *yes),
         Command::Readdress { addresses } => readdress::run(args, addresses),

@@ -17,6 +17,7 @@ macro_rules! examples {
 }
 
 pub(super) mod api;
+pub(super) mod import;
 
 /// One pool of replicated block devices from a few Linux boxes
 #[derive(Parser)]
@@ -204,6 +205,11 @@ pub(super) enum Command {
         #[arg(value_name = "KEY=VALUE")]
         spec: Vec<String>,
     },
+    /// Create a volume from a disk image or a block device
+    ///
+    /// The source is only read, and must not be in use. The volume is called NAME.importing until it is complete. qcow2 and vmdk images need qemu-img.
+    #[command(after_help = examples!("holdfast import web web.qcow2 pool=fast", "holdfast import db /dev/vg0/db", "xzcat mail.raw.xz | holdfast import mail - size=20G"))]
+    Import(import::Import),
     /// Make this box the leader when no majority is left
     ///
     /// The missing boxes must be off. The command explains the risk and asks for confirmation.

@@ -1,4 +1,4 @@
-//! The progress bars of `send` and `receive`. They appear only if standard error is a terminal, and vanish when dropped.
+//! The progress bars of `send`, `receive` and `import`. They appear only if standard error is a terminal, and vanish when dropped.
 
 use std::io;
 

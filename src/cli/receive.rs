@@ -5,20 +5,17 @@
 //! since that one find the state that they belong to, and no other. Snapshots that a schedule takes while the
 //! stream is written have only a part of it, and are removed.
 
-mod target;
-
 use std::{
     collections::{BTreeMap, BTreeSet},
-    fs,
     io::{self, BufReader, IsTerminal, Read},
 };
-
-use target::Target;
 
 use super::{
     Failure, Global, Outcome, fail, progress, say,
     send::{Source, read},
     spec::Spec,
+    target::Target,
+    unfinished::Unfinished,
     warn,
 };
 use crate::{
@@ -31,20 +28,10 @@ use crate::{
 
 /// What a volume is called after its name, and a snapshot of it, until all has arrived.
 const UNFINISHED: &str = "receiving";
-/// A file of a volume, and a key of its spec.
-const SECTOR_SIZE: &str = "sector-size";
 
 /// What a received snapshot is called here.
 fn local_name(of: &Named) -> String {
     format!("{:.39}.{:08x}", of.name, hex::crc(&of.id))
-}
-
-/// What a new volume is called until all has arrived. A name has 48 characters at most.
-fn unfinished_name(name: &str) -> String {
-    match name.len() {
-        ..=38 => format!("{name}.{UNFINISHED}"),
-        _ => format!("{name:.29}.{:08x}.{UNFINISHED}", hex::crc(name)),
-    }
 }
 
 /// The sizes that were asked for, and at least the stream's. A device of an older version is larger than its
@@ -66,19 +53,15 @@ fn sizes(asked: &Spec, head: &Head) -> Result<BTreeMap<u16, Size>, Failure> {
 
 /// The sector size that the volume must have: the stream's, unless the operator overrides it.
 fn sector_bytes(asked: &Spec, head: &Head) -> Option<u32> {
-    head.sector_bytes.filter(|_| !asked.has(SECTOR_SIZE))
+    head.sector_bytes.filter(|_| !asked.has(Spec::SECTOR_SIZE))
 }
 
 fn other_sectors(bytes: u32) -> String {
-    format!("the stream has {bytes}-byte sectors; if its content works with others, add {SECTOR_SIZE}=auto")
+    format!("the stream has {bytes}-byte sectors; if its content works with others, add sector-size=auto")
 }
 
 fn incomplete(error: io::Error) -> Failure {
     Failure { text: format!("the stream was not received completely: {error}"), code: 1 }
-}
-
-fn advise(failure: Failure, next: &str) -> Failure {
-    Failure { text: format!("{}; {next}", failure.text), ..failure }
 }
 
 /// A new volume, which has its name only when all of it has arrived.
@@ -91,32 +74,26 @@ fn create(target: &Target<'_>, asked: &Spec, head: &Head, stream: &mut Reader<im
              setting out"
         )));
     }
-    let aside = Target { mount, name: unfinished_name(name) };
-    // DRBD and LVM keep the name that it is built under.
-    target.ask(|| fs::create_dir(target.path("")))?;
     let build = || -> Result<Spec, Failure> {
         // Without a size the words are checked, and nothing is built.
         target.write("spec", &format!("size=none {}", asked.split(&Spec::SIZES).1))?;
         let placement = target.spec()?.split(&["replicas", "place", "spread"]).0;
-        if aside.path("").exists() {
-            aside.remove()?;
-        }
         let sectors = sector_bytes(asked, head);
-        if let Some(Err(failure)) = sectors.map(|bytes| target.write(SECTOR_SIZE, &bytes.to_string())) {
+        if let Some(Err(failure)) = sectors.map(|bytes| target.write(Spec::SECTOR_SIZE, &bytes.to_string())) {
             // An older leader does not know the setting.
             warn(format_args!("{name} may get another sector size than the stream: {}", failure.text));
         }
         // Its first copy is here, to be written.
         target.write("spec", &format!("{sizes} replicas=1 place={me} spread=box")).map_err(|failure| {
-            match sectors.filter(|_| failure.text.contains(SECTOR_SIZE)) {
-                Some(bytes) => advise(failure, &other_sectors(bytes)),
+            match sectors.filter(|_| failure.text.contains(Spec::SECTOR_SIZE)) {
+                Some(bytes) => failure.advise(&other_sectors(bytes)),
                 None => failure,
             }
         })?;
         Ok(placement)
     };
-    let placement = build().inspect_err(|_| drop(fs::remove_dir(target.path(""))))?;
-    target.ask(|| fs::rename(target.path(""), aside.path("")))?;
+    let (unfinished, placement) = Unfinished::create(target, UNFINISHED, build)?;
+    let aside = &unfinished.volume;
     let mut fill = || {
         aside.wait(true)?;
         // A new thick LV has whatever was on the disk.
@@ -129,8 +106,8 @@ fn create(target: &Target<'_>, asked: &Spec, head: &Head, stream: &mut Reader<im
         "run holdfast receive again, which starts over, or discard the partial volume with rmdir volumes/{}",
         aside.name
     );
-    fill().and(aside.keep_scheduled(&BTreeSet::new())).map_err(|failure| advise(failure, &again))?;
-    aside.ask(|| fs::rename(aside.path(""), target.path("")))?;
+    fill().and(aside.keep_scheduled(&BTreeSet::new())).map_err(|failure| failure.advise(&again))?;
+    unfinished.finish(target)?;
     target.write("spec", &placement.to_string()).map_err(|failure| Failure {
         text: format!("{name} has arrived, but has only one copy: {}", failure.text),
         ..failure
@@ -140,7 +117,7 @@ fn create(target: &Target<'_>, asked: &Spec, head: &Head, stream: &mut Reader<im
 /// A volume that exists, as after `holdfast restore`. It is written only if all of it reads as zeroes.
 fn fill_empty(target: &Target<'_>, asked: &Spec, head: &Head, stream: &mut Reader<impl Read>) -> Outcome {
     let (name, spec, sizes) = (&target.name, target.spec()?, sizes(asked, head)?);
-    let words = asked.split(&Spec::SIZES).1.split(&[SECTOR_SIZE]).1;
+    let words = asked.split(&Spec::SIZES).1.split(&[Spec::SECTOR_SIZE]).1;
     let own_words = spec.without_filesystem().split(&Spec::SIZES).1;
     let refuse = |why: &str| {
         let words = if words.is_part_of(&spec) { &own_words } else { &words };
@@ -163,7 +140,7 @@ fn fill_empty(target: &Target<'_>, asked: &Spec, head: &Head, stream: &mut Reade
     if let Some((_, why)) = obstacles.iter().find(|(applies, _)| *applies) {
         return refuse(why);
     }
-    let own_bytes = target.read(SECTOR_SIZE).ok().and_then(|text| text.parse::<u32>().ok());
+    let own_bytes = target.read(Spec::SECTOR_SIZE).ok().and_then(|text| text.parse::<u32>().ok());
     if let Some((bytes, own)) = sector_bytes(asked, head).zip(own_bytes).filter(|(bytes, own)| bytes != own) {
         return refuse(&format!("has {own}-byte sectors ({})", other_sectors(bytes)));
     }
@@ -208,7 +185,7 @@ fn fill_empty(target: &Target<'_>, asked: &Spec, head: &Head, stream: &mut Reade
                      with rmdir volumes/{name}"
                 ),
             };
-            advise(incomplete(error), &state)
+            incomplete(error).advise(&state)
         });
         filled.and(target.keep_scheduled(&scheduled))
     })
@@ -248,7 +225,7 @@ fn update(
         let scheduled = target.scheduled()?;
         let updated = Sink::new(devices, &|| target.zeroing()).apply(stream, false);
         let back = format!("{name} may have part of the stream; to roll back: {back}");
-        updated.map_err(|error| advise(incomplete(error), &back)).and(target.keep_scheduled(&scheduled))
+        updated.map_err(|error| incomplete(error).advise(&back)).and(target.keep_scheduled(&scheduled))
     })
 }
 
@@ -269,8 +246,7 @@ pub(super) fn run(args: &Global, name: &str, words: &[String]) -> Outcome {
              volumes/{name}/from"
         ));
     }
-    let asked = Spec::parse(&words.join(" "))
-        .map_err(|word| Failure::used_wrongly(format_args!("{word:?} is not a setting like pool=fast")));
+    let asked = Spec::of_operands(words);
     match &head.since {
         Some(since) => update(args, &target, since, &head, &mut stream)?,
         None if target.path("").exists() => fill_empty(&target, &asked?, &head, &mut stream)?,

@@ -2,6 +2,7 @@
 
 use std::{collections::BTreeMap, fmt};
 
+use super::Failure;
 use crate::core::model::values::{size::Size, typed::pairs};
 
 /// Keys in lower case with their values, in the order given.
@@ -11,6 +12,15 @@ pub(super) struct Spec(Vec<(String, String)>);
 impl Spec {
     /// The keys that give the devices' sizes.
     pub(super) const SIZES: [&str; 2] = ["size", "devices"];
+
+    /// A key, and also a file of a volume.
+    pub(super) const SECTOR_SIZE: &str = "sector-size";
+
+    /// The settings on a command line.
+    pub(super) fn of_operands(words: &[String]) -> Result<Self, Failure> {
+        Self::parse(&words.join(" "))
+            .map_err(|word| Failure::used_wrongly(format_args!("{word:?} is not a setting like pool=fast")))
+    }
 
     /// An empty text has no keys. The error is the part that is not like KEY=VALUE.
     pub(super) fn parse(text: &str) -> Result<Self, &str> {

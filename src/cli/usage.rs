@@ -62,7 +62,11 @@ fn cause(error: &clap::Error, command: &str) -> String {
             format!("holdfast {command} {expected}")
         }
         (ErrorKind::UnknownArgument, _) => format!("holdfast {command} takes no {arg:?}"),
-        (ErrorKind::InvalidValue, _) => format!("missing argument for option '{option}'"),
+        (ErrorKind::InvalidValue, _) if value.is_empty() => format!("missing argument for option '{option}'"),
+        (ErrorKind::InvalidValue, _) => {
+            let valid = error.get(ContextKind::ValidValue).map(ToString::to_string).unwrap_or_default();
+            format!("{option} {value:?} is not one of {valid}")
+        }
         (ErrorKind::TooManyValues, _) => format!("unexpected argument for option '{option}': {value:?}"),
         (kind, _) => {
             format!("{option} {value:?} {}", error.source().map_or(kind.to_string(), ToString::to_string))
@@ -78,6 +82,7 @@ fn operands(command: &str) -> Option<&'static str> {
         "restore" | "replay" => "takes one file",
         "send" => "takes one VOLUME@SNAPSHOT",
         "receive" => "needs a volume",
+        "import" => "needs a name and a source: an image, a block device, or - for standard input",
         "api" => "takes issue NAME DIR, revoke NAME, revoke --all or list",
         "probe" => "takes one device",
         "meta-store" | "manuals" => "takes one directory",

@@ -3,6 +3,8 @@
 
 mod access;
 mod backup;
+mod import;
+mod lab;
 mod lines;
 mod monitoring;
 mod settings;

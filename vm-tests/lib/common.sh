@@ -322,10 +322,22 @@ block() {
     box "$1" "cd ${IN:-/cluster}; $script" || fail "block $2 on box$1"
 }
 
+# copy_program N NAME: copies a program of the host, with its libraries, into /var/tmp/NAME of box N.
+copy_program() {
+    local libraries
+    mapfile -t libraries < <(ldd "$(command -v "$2")" | awk '/=> \// && !/libc\.so/ { print $3 }')
+    tar -chP --transform "s|.*/|$2/|" "$(command -v "$2")" "${libraries[@]}" | must box "$1" 'tar -C /var/tmp -x'
+}
+
 # install_fio N: copies the host's fio into box N, where $FIO runs it.
 install_fio() {
-    local libraries
     export FIO="env LD_LIBRARY_PATH=/var/tmp/fio /var/tmp/fio/fio"
-    mapfile -t libraries < <(ldd "$(command -v fio)" | awk '/=> \// && !/libc\.so/ { print $3 }')
-    tar -chP --transform 's|.*/|fio/|' "$(command -v fio)" "${libraries[@]}" | must box "$1" 'tar -C /var/tmp -x'
+    copy_program "$1" fio
+}
+
+# install_qemu_img N: the host's qemu-img becomes that of box N.
+install_qemu_img() {
+    copy_program "$1" qemu-img
+    must box "$1" 'cat >/usr/bin/qemu-img && chmod +x /usr/bin/qemu-img' <<<'#!/bin/sh
+LD_LIBRARY_PATH=/var/tmp/qemu-img exec /var/tmp/qemu-img/qemu-img "$@"'
 }

@@ -1,36 +1,17 @@
 //! `backup`, `restore`, `send` and `receive` in a sandbox whose devices are plain files. Incremental streams and
 //! discards need real pools: vm-tests/cases/snapshots/disaster-drill.sh.
 
-use std::{
-    fs,
-    path::{Path, PathBuf},
-    process::{Command, Stdio},
-};
+use std::{fs, path::Path};
 
-use super::{Sandbox, place, skip, skipped, until};
+use super::{lab::Lab, until};
 
 /// The length of the device in /old.stream. 14cf50a sent it from a volume whose `size` was 4M.
 const OLD_BYTES: u64 = 8_347_648;
 
-struct Lab {
-    sandbox: Sandbox,
-    root: PathBuf,
-}
-
 impl Lab {
-    /// None, after saying so, where this machine cannot run it.
+    /// With a released version's backup, and devices of its size.
     fn start(test: &str, drbd: &str) -> Option<Self> {
-        if skipped(test) {
-            return None;
-        }
-        if !nix::unistd::geteuid().is_root()
-            || !Command::new("unshare").args(["-m", "true"]).status().is_ok_and(|end| end.success())
-        {
-            skip(test, "needs root and a mount namespace");
-            return None;
-        }
-        let lab = Self { sandbox: Sandbox::start(&["--drbd", drbd], Stdio::null()), root: place() };
-        fs::create_dir(&lab.root).unwrap();
+        let lab = Self::empty(test, drbd)?;
         lab.copy_backup_of("14cf50a");
         lab.good(&format!(
             "truncate -s {OLD_BYTES} /nonexistent/drbd100{{0..9}}; head -c -10 /old.stream >/cut"
@@ -45,41 +26,8 @@ impl Lab {
         }
     }
 
-    /// On box1, in /cluster: exit code, output and errors.
-    fn shell(&self, script: &str) -> (Option<i32>, String, String) {
-        let mut command = Command::new("timeout");
-        command.args([
-            "300",
-            "unshare",
-            "-m",
-            concat!(env!("CARGO_MANIFEST_DIR"), "/tests/cli/sandbox/with-devices"),
-        ]);
-        command.arg(&self.root).arg(self.sandbox.dir.join("box1"));
-        let output = command.args([env!("CARGO_BIN_EXE_holdfast"), script]).output().unwrap();
-        let text = |bytes| String::from_utf8_lossy(bytes).into_owned();
-        (output.status.code(), text(&output.stdout), text(&output.stderr))
-    }
-
-    fn good(&self, script: &str) -> String {
-        let (code, out, err) = self.shell(script);
-        assert_eq!(code, Some(0), "{script}: {out}{err}");
-        out
-    }
-
-    fn refused(&self, script: &str, why: &str) -> String {
-        let (code, _, err) = self.shell(script);
-        assert!(code == Some(1) && err.contains(why), "{script}: {code:?} {err}");
-        err
-    }
-
     fn has_old_data(&self, volume: &str) {
         assert_eq!(self.good(&format!("cksum <volumes/{volume}/device")), self.good("cat /old.cksum"));
-    }
-}
-
-impl Drop for Lab {
-    fn drop(&mut self) {
-        drop(fs::remove_dir_all(&self.root));
     }
 }
 
@@ -184,11 +132,7 @@ fn a_released_backup_with_services_and_properties_is_restored_whole() {
 #[test]
 fn an_interrupted_receive_starts_over_and_touches_no_other() {
     let Some(lab) = Lab::start("an_interrupted_receive", "8") else { return };
-    lab.good("echo none >pools/main/claim; mkdir pools/fast; echo thin >pools/fast/kind; echo blank >pools/fast/claim");
-    (1..=3).for_each(|n| lab.sandbox.control(&format!("plug box{n} sdc 4G")));
-    until("the pool has disks", || {
-        (1..=3).all(|n| lab.sandbox.reads(&format!("box1/nodes/box{n}/disks/sdc/state")) == "claimed\n")
-    });
+    lab.add_thin_pool();
     lab.refused("holdfast receive new pool=fast </cut", "it is truncated");
     // As after a kill.
     lab.good("holdfast wait --primary new.receiving");

@@ -1,4 +1,4 @@
-//! The volume that a stream is received into, as its directory in the tree. What must not go in: the stream.
+//! A volume that a command fills, as its directory in the tree. What must not go in: where the data comes from.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -72,7 +72,7 @@ impl Target<'_> {
             .or_else(|word| fail(format!("{word:?} in the spec of {} cannot be read", self.name)))
     }
 
-    fn list(&self, dir: &str) -> io::Result<BTreeSet<String>> {
+    pub(super) fn list(&self, dir: &str) -> io::Result<BTreeSet<String>> {
         fs::read_dir(self.path(dir))?
             .map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned()))
             .collect()
@@ -109,10 +109,14 @@ impl Target<'_> {
         self.wait(false)
     }
 
-    pub(super) fn is_thin(&self) -> Result<bool, Failure> {
+    /// Its own pool, or else its group's.
+    pub(super) fn pool(&self) -> Result<String, Failure> {
         let of_group = || read(&self.mount.join("groups").join(self.read("group")?).join("pool"));
-        let pool = Some(self.read("pool")?).filter(|pool| pool != "default").map_or_else(of_group, Ok)?;
-        Ok(read(&self.mount.join("pools").join(pool).join("kind"))? != "lvm")
+        Some(self.read("pool")?).filter(|pool| pool != "default").map_or_else(of_group, Ok)
+    }
+
+    pub(super) fn is_thin(&self) -> Result<bool, Failure> {
+        Ok(read(&self.mount.join("pools").join(self.pool()?).join("kind"))? != "lvm")
     }
 
     /// Whether a copy may lie in another pool than the volume's. `pending` hides moves while a box is drained.

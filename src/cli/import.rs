@@ -1,0 +1,182 @@
+//! `holdfast import`: a new volume from an image, a block device or a pipe.
+//!
+//! The volume has all its copies from the start, so no resync has to read its holes afterwards.
+
+mod format;
+mod in_use;
+mod qemu;
+mod raw;
+mod source;
+mod space;
+
+use std::{collections::BTreeSet, fs, path::Path};
+
+use source::{Kind, Source};
+use space::Space;
+
+use super::{
+    Failure, Outcome, fail,
+    grammar::import::{Format, Import},
+    progress, say,
+    send::read,
+    spec::Spec,
+    target::Target,
+    unfinished::Unfinished,
+    warn,
+};
+use crate::{
+    core::model::values::{names::VolumeName, size::Size},
+    edge::stream::length_of,
+};
+
+/// A property of the empty volume, for the moment before it gets its temporary name.
+const MARK: &str = "holdfast-import";
+
+/// Copies the first `bytes` of the closed block device `from` to device `nr` of a volume, and syncs it.
+///
+/// The volume must be on this box, and unused. In a thin pool its device must be new, or hold only an earlier
+/// attempt with the same data: zeroes are skipped there.
+#[allow(dead_code)]
+pub(super) fn copy_device(mount: &Path, volume: &str, nr: u16, from: &Path, bytes: u64) -> Outcome {
+    let source = Source::open(from, Some(Format::Raw))?;
+    copy(&source, bytes, false, &Target { mount, name: volume.to_owned() }, nr)
+}
+
+/// Afterwards the device has `bytes` of the source, followed by zeroes. With `pad`, the source may be shorter.
+fn copy(source: &Source, bytes: u64, pad: bool, target: &Target<'_>, nr: u16) -> Outcome {
+    target.wait(false)?;
+    // A new thick LV has whatever was on the disk.
+    let (is_zeroed, space) = (target.is_thin()?, Space::of(target)?);
+    target.with_devices(|devices| {
+        let Some(file) = devices.get(&nr).filter(|file| length_of(file).is_ok_and(|has| has >= bytes)) else {
+            return fail(format!("{} has no device {nr} of at least {}", target.name, Size(bytes)));
+        };
+        let device = raw::Device::new(file, is_zeroed)?;
+        let bar = progress::bar(format!("{:.24}", target.name), bytes);
+        let report = |position| {
+            bar.set_position(position);
+            space.check()
+        };
+        report(0)?;
+        if source.format == Format::Raw {
+            let copied = raw::copy(source, bytes, &device, &report)?;
+            source.check_end(copied, bytes, pad)?;
+            device.zero_from(Size(copied).in_pages().0)?;
+        } else {
+            device.zero_from(bytes - bytes % Size::PAGE.0)?;
+            device.sync()?;
+            qemu::Image::new(&source.file, &source.name, source.format)?
+                .convert(file, is_zeroed, bytes, &report)?;
+        }
+        device.sync()?;
+        source.check_unchanged()
+    })
+}
+
+/// How many bytes to copy, and the volume's size.
+fn sizes(source: &Source, asked: &Spec) -> Result<(u64, Size), Failure> {
+    let (name, size) = (&source.name, asked.sizes().map_err(Failure::used_wrongly)?.get(&0).copied());
+    match (source.bytes, size.filter(|size| size.0 > 0)) {
+        (Some(bytes), Some(size)) if size.in_pages().0 < bytes => {
+            fail(format!("\"size={size}\" is too small for the {} of {name}: leave it out", Size(bytes)))
+        }
+        (Some(bytes), size) => Ok((bytes, size.unwrap_or(Size(bytes)).in_pages())),
+        (None, Some(size)) => Ok((size.0, size.in_pages())),
+        (None, None) => fail(format!(
+            "{name} is a pipe, so its length is unknown: add the exact length, like size=20G, or a larger \
+             size and --pad"
+        )),
+    }
+}
+
+/// Gives a new volume its settings and copies. Returns whether one of them is on the box `me`.
+fn deploy(target: &Target<'_>, spec: &Spec, source: &Source, me: &str) -> Result<bool, Failure> {
+    target.write("properties", &format!("{MARK}=unfinished"))?;
+    target.write("deployed", "0")?;
+    let is_implied = !spec.has(Spec::SECTOR_SIZE);
+    if is_implied {
+        target.write(Spec::SECTOR_SIZE, &source.sector_bytes.to_string())?;
+    }
+    target.write("spec", &spec.to_string())?;
+    let has_clients = read(&target.mount.join(format!("nodes/{me}/drbd")))?.starts_with('9');
+    let deployed = match target.write("deployed", &format!("1 on={me}")) {
+        Ok(()) => Ok(true),
+        Err(_) if has_clients => target.write("deployed", "1").map(|()| false),
+        Err(failure) => match failure.text.strip_suffix(": name another box") {
+            Some(why) => fail(format!("{why}: with DRBD 8.4, run holdfast import on a box that gets a copy")),
+            None => Err(failure),
+        },
+    };
+    deployed.map_err(|failure| {
+        if !is_implied || !failure.text.contains("sector") {
+            return failure;
+        }
+        failure.advise(&format!(
+            "if the content of {} does not depend on {}-byte sectors, add sector-size=auto",
+            source.name, source.sector_bytes
+        ))
+    })
+}
+
+/// Runs `work` while the box `me` is a diskless client.
+fn as_client(target: &Target<'_>, me: &str, work: impl FnOnce() -> Outcome) -> Outcome {
+    let here = target.path("on").join(me);
+    // It may be the tie-breaker.
+    target
+        .ask(|| if here.exists() { fs::write(here.join("kind"), "client") } else { fs::create_dir(&here) })?;
+    work()?;
+    target.ask(|| fs::remove_dir(&here))
+}
+
+fn check_is_new(target: &Target<'_>) -> Outcome {
+    let name = &target.name;
+    if !target.path("").exists() {
+        Ok(())
+    } else if target.read("properties")?.contains(MARK) {
+        fail(format!("{name} was left empty by an interrupted import: rmdir volumes/{name}, and repeat this"))
+    } else {
+        fail(format!("volume \"{name}\" exists: choose another name, or remove it with rmdir volumes/{name}"))
+    }
+}
+
+/// Ends when all data is on all copies.
+pub(super) fn run(mount: &Path, import: &Import) -> Outcome {
+    let target = Target { mount, name: VolumeName::new(&import.name)?.into() };
+    let (name, asked) = (&target.name, Spec::of_operands(&import.spec)?);
+    if let Some(key) = ["filesystem", "devices"].into_iter().find(|key| asked.has(key)) {
+        return Err(Failure::used_wrongly(format_args!(
+            "\"{}\" does not apply, because the volume is a copy of the source: leave it out",
+            asked.split(&[key]).0
+        )));
+    }
+    let me = read(&mount.join("debug/box"))?;
+    check_is_new(&target)?;
+    let source = Source::open(&import.source, import.format)?;
+    let (bytes, size) = sizes(&source, &asked)?;
+    let spec = asked.with_sizes(&[(0, size)].into());
+    let (unfinished, is_here) =
+        Unfinished::create(&target, "importing", || deploy(&target, &spec, &source, &me))?;
+    let aside = &unfinished.volume;
+    let fill = || copy(&source, bytes, import.pad && source.kind == Kind::Pipe, aside, 0);
+    aside
+        .write("properties", &format!("{MARK}="))
+        .and_then(|()| if is_here { fill() } else { as_client(aside, &me, fill) })
+        // Scheduled snapshots have only a part of the data.
+        .and_then(|()| aside.keep_scheduled(&BTreeSet::new()))
+        .map_err(|failure| match unfinished.discard() {
+            Ok(()) => failure.advise(&format!("{name} was not created")),
+            Err(_) => {
+                failure.advise(&format!("discard the partial volume with rmdir volumes/{}", aside.name))
+            }
+        })?;
+    unfinished.finish(&target)?;
+    let state = target.read("state")?;
+    if !state.starts_with("ready") {
+        warn(format_args!(
+            "{name} has all data, but is {state}; waiting for its copies, which Ctrl-C does not affect"
+        ));
+    }
+    target.wait(true)?;
+    say(format_args!("imported {name}: {size}, from {} ({})", source.name, source.format.name()));
+    Ok(())
+}
