@@ -125,7 +125,10 @@ fn as_client(target: &Target<'_>, me: &str, work: impl FnOnce() -> Outcome) -> O
     target
         .ask(|| if here.exists() { fs::write(here.join("kind"), "client") } else { fs::create_dir(&here) })?;
     work()?;
-    target.ask(|| fs::remove_dir(&here))
+    if let Err(failure) = target.ask(|| fs::remove_dir(&here)) {
+        warn(format_args!("{me} remains a client of the volume: {}", failure.text));
+    }
+    Ok(())
 }
 
 fn check_is_new(target: &Target<'_>) -> Outcome {
