@@ -1,4 +1,4 @@
-# What `bench/ganeti.sh` and `bench/linstor.sh` share: holdfast does a volume's jobs in three boxes, and then another manager does them
+# For `bench/ganeti.sh`: holdfast does a volume's jobs in three boxes, and then another manager does them
 # in the same boxes. Its figures have the names made, grown, moved, failed-over, leader and other, each with -theirs.
 # shellcheck shell=bash
 . "$(dirname "${BASH_SOURCE[0]}")/figures.sh"
