@@ -18,12 +18,12 @@ SLOW := sim::mutants:: cluster::simulation:: cluster::matrix:: cluster::growth::
 	monitoring::prometheus:: api_server::page:: python::
 SCRIPTS := vm-tests/cases/*/*.sh vm-tests/{lib,bench,long,image,stock}/*.sh vm-tests/{build-release,demo,lab,matrix,qualify,run,self-test,setup} .ci/{lint,run,stages} \
 	tests/manual/blocks tests/manual/run tests/manual/*.sh tests/cli/sandbox/{with-devices,*.sh} tests/monitoring/get-prometheus monitoring/mail-hook \
-	deb/{build,Satellite} tests/linstor/get-python-linstor
+	deb/{build,Satellite} tests/linstor/get-python-linstor tests/kubernetes/{run,*.sh}
 SEEDS ?= 2000
 CHAOS_CUTS ?= 100
 FROM ?= 0
 
-.PHONY: check demo test build unit lint smoke lintian qualify vm-test contracts chaos no-votes iscsi zoo stock stock-up soak soak-large bench release install install-linstor deb setup clean
+.PHONY: check demo test build unit lint smoke lintian qualify vm-test contracts chaos no-votes iscsi kubernetes zoo stock stock-up soak soak-large bench release install install-linstor deb setup clean
 
 demo: setup
 	bash vm-tests/demo
@@ -88,6 +88,10 @@ no-votes: release
 iscsi: release
 	bash vm-tests/run long/iscsi-conformance
 
+# The overlay and docs/kubernetes.md on a real control plane. SNAPSHOTTER is the clone of external-snapshotter that the page names.
+kubernetes: release
+	tests/kubernetes/run $(PROGRAM) $(SNAPSHOTTER)
+
 # Some eighty disks that are not blank, plugged into a real box.
 zoo: release
 	bash vm-tests/run long/disk-zoo
@@ -134,6 +138,7 @@ install: release
 	install -d $(DESTDIR)/etc/holdfast/hooks.d
 	install -D -m 0644 -t $(DESTDIR)/usr/share/holdfast monitoring/alerts.yml monitoring/dashboard.json
 	install -m 0755 -t $(DESTDIR)/usr/share/holdfast monitoring/mail-hook
+	install -D -m 0644 -t $(DESTDIR)/usr/share/holdfast/kubernetes kubernetes/*.yaml
 	install -D -m 0644 -t $(DESTDIR)/usr/share/doc/holdfast README.md CHANGELOG.md
 	rm -rf $(DESTDIR)/usr/share/doc/holdfast/docs
 	install -D -m 0644 -t $(DESTDIR)/usr/share/doc/holdfast/docs docs/*.md docs/*.png

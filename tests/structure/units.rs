@@ -153,7 +153,8 @@ fn everything_is_installed() {
         return;
     };
     let planned = said(&planned);
-    let folders = ["systemd", "udev-rules", "needrestart", "initramfs/hooks", "docs", "docs/internals"];
+    let folders =
+        ["systemd", "udev-rules", "needrestart", "initramfs/hooks", "kubernetes", "docs", "docs/internals"];
     for path in folders.into_iter().flat_map(files) {
         // A folder is installed by its pattern.
         let folder = path.strip_prefix(repo()).unwrap().parent().unwrap().display().to_string();
