@@ -5,13 +5,13 @@ use std::{
     path::Path,
     sync::{
         Arc,
-        mpsc::{SyncSender, sync_channel},
+        mpsc::{Sender, SyncSender, sync_channel},
     },
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
 use signal_hook::{
-    consts::{SIGINT, SIGTERM},
+    consts::{SIGINT, SIGTERM, SIGUSR1},
     iterator::Signals,
 };
 
@@ -109,12 +109,12 @@ pub(super) fn run(args: &Global, options: &grammar::Daemon) -> Outcome {
     note.into_iter().for_each(|line| node.note(line));
     let (edges, _kept) = start_edges(args, &programs, version, store, &local, &node, &events)?;
     let to_loop = events.clone();
-    setup::follow(programs, move |setup| {
+    let look_again = setup::follow(programs, move |setup| {
         to_loop.send(Event::Node(Input::Facts(Facts::Setup(setup)))).is_ok()
     })?;
     let to_loop = events.clone();
     mounts::follow(move || to_loop.send(Event::MountsChanged).is_ok())?;
-    stop_on_signals(events)?;
+    follow_signals(events, look_again)?;
     log::info!("holdfast {} runs as {}", env!("CARGO_PKG_VERSION"), local.identity.name);
     let mut systemd = Systemd::at(std::env::var_os("NOTIFY_SOCKET").as_deref());
     nice::run(Cluster, || Daemon::new(node, edges, &local, args.state_dir()).run(&queue, || systemd.alive()));
@@ -304,11 +304,17 @@ fn peer_event(event: PeerEvent, refused: &Seldom) -> Option<Event> {
     }))
 }
 
-fn stop_on_signals(events: SyncSender<Event>) -> Outcome {
-    let mut signals = Signals::new([SIGTERM, SIGINT])?;
+/// SIGUSR1 says that another program has changed storage or DRBD's configuration.
+fn follow_signals(events: SyncSender<Event>, setup: Sender<()>) -> Outcome {
+    let mut signals = Signals::new([SIGTERM, SIGINT, SIGUSR1])?;
     std::thread::Builder::new().name("signals".to_owned()).spawn(move || {
-        for _ in signals.forever() {
-            drop(events.send(Event::Stop));
+        for signal in signals.forever() {
+            if signal == SIGUSR1 {
+                let _ = setup.send(());
+                drop(events.send(Event::DisksChanged(Heard::OtherDisks)));
+            } else {
+                drop(events.send(Event::Stop));
+            }
         }
     })?;
     Ok(())

@@ -248,6 +248,7 @@ fn assignment(seen: &Seen, file: &Content, notes: &mut Vec<String>) -> Result<As
         lives: 0,
         block_bytes: 0,
         exact_blocks: false,
+        forced_blocks: file.forced_blocks,
         options: file.options.clone(),
         tuned: file.tuned.clone(),
         two_primaries: false,

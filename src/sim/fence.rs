@@ -104,6 +104,7 @@ mod tests {
             lives: 0,
             block_bytes: 0,
             exact_blocks: false,
+            forced_blocks: false,
             options: Options::default(),
             tuned: Options::default(),
             peers: Peers::USUAL,

@@ -152,7 +152,7 @@ impl<'a> Check<'a> {
                 Whose::Volumes(all) => all.iter().try_for_each(|name| self.volume(name).map(drop)),
                 Whose::Group(name) => self.group(name.as_str()),
             },
-            SnapWish::RollBackWithoutUndo(name, _) => self.volume(name).map(drop),
+            SnapWish::RollBackWithoutUndo(name, _) | SnapWish::Adopt(name, _) => self.volume(name).map(drop),
             SnapWish::SetFrom(name, None) => self.replace(name, |volume| volume.live_clone.is_some()),
             SnapWish::SetFrom(name, Some((of, _))) | SnapWish::Clone(name, of) => {
                 self.volume(of).and(self.replace(name, |_| name != of))
@@ -254,6 +254,8 @@ pub(super) fn check_api_needs(wish: &Wish) -> Verdict {
                     | SnapWish::SetFrom(..)
                     | SnapWish::RollBackWithoutUndo(..)
                     | SnapWish::Clone(..)
+// It reaches only LVs that root has tagged for this volume.
+| SnapWish::Adopt(..)
             )
     );
     if is_needed { Ok(()) } else { only_root() }

@@ -57,6 +57,7 @@ pub fn spread(view: &View, args: &Args<'_>) -> Text {
 pub fn sector_size(view: &View, args: &Args<'_>) -> Text {
     let volume = args.volume(view)?;
     Some(match view.intent.assignments.get(&volume.id) {
+        Some(a) if a.forced_blocks => SectorSize::Forced.to_string(),
         Some(a) if a.block_bytes > 0 && volume.sector_size != SectorSize::Mixed => a.block_bytes.to_string(),
         Some(_) | None => volume.sector_size.to_string(),
     })

@@ -197,7 +197,8 @@ pub static TABLE: &[Row] = &[
     wish(
         "volumes/VOL/sector-size",
         "512 or 4096, for life: copies go only to such disks; set it before size, or auto (default) takes it from \
-         the first disks; mixed also allows disks with smaller sectors, which is safe only for a plain file system",
+         the first disks; mixed also allows disks with smaller sectors, which is safe only for a plain file system; \
+         4096-forced works on any disks",
         read_volume::sector_size,
         write::sector_size,
     ),

@@ -248,6 +248,7 @@ fn three(drbd: DrbdVersion) -> Intent {
             lives: 0,
             block_bytes: 0,
             exact_blocks: false,
+            forced_blocks: false,
             options: Options::default(),
             tuned: Options::default(),
             pins: Default::default(),

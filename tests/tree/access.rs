@@ -74,6 +74,7 @@ fn row(wish: &Wish) -> &'static str {
         All(all) => row(&all[0]),
         ChangeVolume(..) | Check(..) | SetRole(..) | SetProperties(Owner::Volume(_), _) => OWNER,
         Serve(_, Auto | Stop | Move(_)) | Snap(SetFrom(..) | RollBackWithoutUndo(..) | Clone(..)) => OWNER,
+        Snap(Adopt(..)) => OWNER,
         Snap(Make(whose, _) | Remove(whose, _)) => match whose {
             Whose::Volume(_) | Whose::Volumes(_) => OWNER,
             Whose::Group(_) => CLUSTER_AND_OWNER,
@@ -122,6 +123,7 @@ fn each_kind_of_request_is_allowed_to_its_roles() {
         Wish::SetRole(db.clone(), world::on("box1"), true),
         Wish::Unchanged(db.clone(), 0),
         Wish::SettingsUnchanged(0),
+        Wish::Snap(SnapWish::Adopt(db.clone(), Vec::new())),
         Wish::Snap(SnapWish::Remove(Whose::Volumes(vec![db]), SnapshotName::new("s").unwrap())),
         Wish::Join(member.clone(), String::new()),
         Wish::Bring(member.clone(), String::new(), Vec::new()),

@@ -178,7 +178,7 @@ fn changes_nothing(view: &View, wish: &Wish) -> bool {
         Wish::Snap(SnapWish::SetPause(pause_s)) => intent.cluster.as_ref().unwrap().pause_s() == *pause_s,
         Wish::Snap(SnapWish::SetFrom(_, from)) => from.is_none(),
         Wish::SetProperties(_, changes) => changes.is_empty(),
-        Wish::Snap(SnapWish::RollBackWithoutUndo(..) | SnapWish::Clone(..))
+        Wish::Snap(SnapWish::RollBackWithoutUndo(..) | SnapWish::Clone(..) | SnapWish::Adopt(..))
         | Wish::All(_)
         | Wish::Unchanged(..)
         | Wish::SettingsUnchanged(_) => false,

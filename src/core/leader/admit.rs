@@ -5,6 +5,7 @@
 //! nothing.
 
 mod address;
+mod adopt;
 mod backing;
 pub(super) mod clone;
 mod copies;

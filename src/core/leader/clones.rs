@@ -50,7 +50,10 @@ pub fn assignment(
              holdfast send and receive";
         return Err(refuse(Errno::NotSupported, why.to_owned()));
     }
-    let block_bytes = sectors::common(world, snapshot.on.iter()).unwrap_or(snapshot.resource.block_bytes);
+    let forced_blocks = snapshot.resource.forced_blocks;
+    let block_bytes = sectors::common(world, snapshot.on.iter())
+        .filter(|_| !forced_blocks)
+        .unwrap_or(snapshot.resource.block_bytes);
     if let Some(asked) = volume.sector_size.bytes().filter(|asked| old.is_none() && *asked != block_bytes) {
         let why = format!(
             "the snapshot has {block_bytes}-byte sectors, not {asked}; to accept that: echo auto > \
@@ -67,6 +70,7 @@ pub fn assignment(
         // Larger metadata would lie over the end of its data.
         peers: snapshot.resource.peers,
         block_bytes,
+        forced_blocks,
         options: world.intent.options_of(volume),
         from: Some(Snapshot::key(&snapshot.of, &snapshot.round)),
         ..first_assignment(world, volume, size)?

@@ -135,7 +135,8 @@ fn as_removed(
         pool: copy.leg.pool.clone(),
         ..Volume::new(name, id, secret, old.group.clone())
     };
-    let (Assignment { legs, gone, lives, seed, block_bytes, .. }, _) = go_on_alone(a, &copy.on);
+    let (Assignment { legs, gone, lives, seed, block_bytes, forced_blocks, .. }, _) =
+        go_on_alone(a, &copy.on);
     // DRBD may call it Outdated when it comes up again.
     let check = Some(Check {
         what: Checking::Only(copy.on.clone()),
@@ -145,7 +146,8 @@ fn as_removed(
         force: false,
     });
     let new = first_assignment(world, &volume, a.size).ok()?;
-    let assignment = Assignment { born: true, legs, gone, lives, seed, block_bytes, check, ..new };
+    let assignment =
+        Assignment { born: true, legs, gone, lives, seed, block_bytes, forced_blocks, check, ..new };
     let mut removed = Removed { volume, assignment, at_s: request.at_s, kept_s: 0, unseen: false };
     while world.intent.trash.contains_key(&removed.label()) {
         removed.at_s += 1;

@@ -8,7 +8,7 @@ use crate::core::{
         drbd::numbers::Numbers,
         intent::{Assignment, Removal, Removed, Volume},
         refusal::Refusal,
-        values::{names::VolumeName, size::Size},
+        values::{names::VolumeName, sector_size::SectorSize, size::Size},
         wish::GUARDS_SINCE_LEVEL,
     },
     world::{World, replica::Replica},
@@ -31,6 +31,7 @@ pub(super) fn first_assignment(
         more,
         peers: volume.peers,
         block_bytes: volume.sector_size.bytes().unwrap_or_default(),
+        forced_blocks: volume.sector_size == SectorSize::Forced,
         ..Assignment::new(volume.id.clone(), resource, volume.secret.clone(), minor, port, size)
     })
 }

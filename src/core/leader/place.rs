@@ -5,6 +5,7 @@ use std::{cmp::Reverse, collections::BTreeSet};
 
 use super::{
     passed::{Cause, Passed},
+    sectors,
     taken::clash,
 };
 use crate::core::{
@@ -122,7 +123,11 @@ fn has_same_drbd(world: &World<'_>, name: &BoxName, want: &Want<'_>) -> Result<(
 }
 
 fn has_free_numbers(world: &World<'_>, name: &BoxName, want: &Want<'_>) -> Result<(), String> {
-    let what = world.intent.assignments.get(want.id).and_then(|a| clash(world, a, name));
+    let a = world.intent.assignments.get(want.id);
+    if a.is_some_and(|a| a.forced_blocks) && sectors::lacks_block_size(world, name) {
+        return Err(format!("{name} needs drbd-utils 9.24 or newer for this volume's sector size"));
+    }
+    let what = a.and_then(|a| clash(world, a, name));
     what.map_or(Ok(()), |what| {
         Err(format!("something else on {name} uses its {what}, which this volume needs"))
     })
@@ -274,6 +279,7 @@ pub fn may_join(world: &World<'_>, a: &Assignment, name: &BoxName, drbd: DrbdVer
     !a.legs.contains_key(name)
         && world.alive.contains(name)
         && clash(world, a, name).is_none()
+        && !(a.forced_blocks && sectors::lacks_block_size(world, name))
         && world.drbd(name).is_some_and(|v| v.is_9() == drbd.is_9())
         && !world.intent.removals_of(&a.id).any(|(_, l)| &l.on == name && !is_away(l))
         && has_node_id(world.intent, a)

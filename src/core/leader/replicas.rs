@@ -373,7 +373,7 @@ fn find_free(
             zones,
             size,
             block_bytes,
-            mixed_sectors,
+            mixed_sectors: mixed_sectors || a.forced_blocks,
             pool,
             drbd,
             spread,

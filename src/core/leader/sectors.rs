@@ -6,7 +6,7 @@ use crate::core::{
         refusal::{Errno, Refusal},
         values::{
             names::{BoxName, PoolName},
-            sector_size::{SMALLEST_BYTES, SectorSize},
+            sector_size::{FORCED_BYTES, SMALLEST_BYTES, SectorSize},
         },
     },
     world::{World, replica::Replica},
@@ -23,7 +23,9 @@ pub(super) fn common<'a>(
 
 /// Takes a missing size from the first copies; after a rebuild, from those that are UpToDate.
 pub(super) fn note(world: &World<'_>, a: &mut Assignment) {
-    if a.block_bytes == 0 {
+    if a.forced_blocks {
+        a.block_bytes = FORCED_BYTES;
+    } else if a.block_bytes == 0 {
         let copies = Replica::copies(world, a).filter(|copy| !a.born || copy.is_up_to_date());
         let blocks = copies.filter_map(|copy| Some(world.block_bytes(copy.on, copy.leg.pool.as_ref()?)));
         a.block_bytes = blocks.max().unwrap_or_default();
@@ -32,7 +34,7 @@ pub(super) fn note(world: &World<'_>, a: &mut Assignment) {
 
 /// No report can change the size any more.
 pub fn is_final(a: &Assignment) -> bool {
-    a.exact_blocks || a.block_bytes == SMALLEST_BYTES
+    a.exact_blocks || a.forced_blocks && a.block_bytes > 0 || a.block_bytes == SMALLEST_BYTES
 }
 
 /// Makes the size final once all copies have it. With `mixed` or an older version they may all have moved to smaller
@@ -52,13 +54,25 @@ pub(super) fn settle(world: &World<'_>, a: &mut Assignment, volume: &Volume) {
     a.exact_blocks &= volume.sector_size != SectorSize::Mixed;
 }
 
+/// The box's drbdadm would reject a file with [`Assignment::forced_blocks`], and with it every command.
+pub(super) fn lacks_block_size(world: &World<'_>, on: &BoxName) -> bool {
+    world.reports.get(on).and_then(|report| report.setup.as_ref()).is_some_and(|it| it.lacks_block_size)
+}
+
 /// The setting after a request. A volume with copies accepts no size but its own.
 pub(super) fn admit(world: &World<'_>, old: &Volume, asked: SectorSize) -> Result<SectorSize, Refusal> {
+    let is_forced = asked == SectorSize::Forced;
+    let is_unable =
+        |on: &&BoxName| lacks_block_size(world, on) || world.drbd(on).is_some_and(|it| !it.is_9());
+    if let Some(on) = world.reports.keys().find(|on| is_forced && is_unable(on)) {
+        let text = format!("\"{asked}\" needs DRBD 9 and drbd-utils 9.24 or newer: install them on {on}");
+        return Err(Refusal::new(Errno::NotSupported, text));
+    }
     match asked.bytes().zip(world.intent.assignments.get(&old.id)) {
-        Some((bytes, a)) if bytes != a.block_bytes => Err(Refusal::new(
+        Some((bytes, a)) if bytes != a.block_bytes || is_forced && !a.forced_blocks => Err(Refusal::new(
             Errno::NotSupported,
             format!(
-                "\"{bytes}\" can no longer be set: {} keeps the sector size of its first disks; mkdir another \
+                "\"{asked}\" can no longer be set: {} keeps the sector size of its first disks; mkdir another \
                  volume, and set sector-size before you set its size",
                 old.name
             ),

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     drbd::{bitmaps::Peers, options::Options},
-    intent::{Checking, Duty, Group, Member, Place, PoolKind, Record, Volume},
+    intent::{Checking, Duty, Group, Member, Place, PoolKind, Record, Round, Volume},
     service,
     storage::{
         backing,
@@ -256,6 +256,25 @@ pub enum SnapWish {
     RollBackWithoutUndo(VolumeName, SnapshotName),
     /// `echo OTHER@ > volumes/VOL/from`: VOL, then OTHER.
     Clone(VolumeName, VolumeName),
+    /// `holdfast import-linstor`: these become the snapshots of a new volume.
+    Adopt(VolumeName, Vec<Prepared>),
+}
+
+/// A snapshot whose LVs were created outside the daemon, with the names and tags that the daemon would give them.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Prepared {
+    /// Its name.
+    pub name: SnapshotName,
+    /// The part of the LVs' names after the volume's id.
+    pub round: Round,
+    /// When it was taken, in seconds since 1970.
+    pub at_s: u64,
+    /// The exact sizes of its devices, by number.
+    pub devices: BTreeMap<u16, Size>,
+    /// How many boxes have the LVs.
+    pub copies: usize,
+    /// It is removed as soon as no volume is being created from it.
+    pub temporary: bool,
 }
 
 /// What is asked about a volume's service.
@@ -398,7 +417,7 @@ pub const GUARDS_SINCE_LEVEL: u32 = 9;
 impl Wish {
     /// The lowest [`Report::level`](super::report::Report::level) of a box that knows it.
     pub fn level(&self) -> u32 {
-        if matches!(self, Self::Use(..)) {
+        if matches!(self, Self::Use(..) | Self::Snap(SnapWish::Adopt(..))) {
             return backing::SINCE_LEVEL;
         }
         if matches!(self, Self::SetPoolWipe(..)) {

@@ -9,7 +9,10 @@ use std::{
     fs, io,
     net::IpAddr,
     path::Path,
-    sync::Arc,
+    sync::{
+        Arc,
+        mpsc::{RecvTimeoutError, Sender, channel},
+    },
     thread,
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
@@ -27,15 +30,20 @@ const PLAIN_MTU: u32 = 1_500;
 const HYPERVISORS: [&str; 5] =
     ["/etc/libvirt/qemu", "/var/lib/pve-cluster", "/etc/xen/xl.conf", "/var/lib/ganeti", "/var/lib/incus"];
 
-/// Starts a thread that looks now and then once a minute, until `tell` answers false. Fails where the system
-/// makes no thread.
-pub fn follow(programs: Arc<Programs>, tell: impl Fn(Setup) -> bool + Send + 'static) -> io::Result<()> {
+/// Starts a thread that looks now, once a minute and at each message to the returned channel, until `tell` answers
+/// false or the channel is dropped. Fails if no thread can be created.
+pub fn follow(
+    programs: Arc<Programs>,
+    tell: impl Fn(Setup) -> bool + Send + 'static,
+) -> io::Result<Sender<()>> {
+    let (wake, woken) = channel();
     let again = move || {
-        while tell(look(&programs)) {
-            thread::sleep(Duration::from_secs(LOOK_EVERY_S));
+        while tell(look(&programs))
+            && woken.recv_timeout(Duration::from_secs(LOOK_EVERY_S)) != Err(RecvTimeoutError::Disconnected)
+        {
         }
     };
-    thread::Builder::new().name("setup".to_owned()).spawn(again).map(drop)
+    thread::Builder::new().name("setup".to_owned()).spawn(again).map(|_| wake)
 }
 
 fn look(programs: &Programs) -> Setup {
@@ -55,6 +63,8 @@ fn look(programs: &Programs) -> Setup {
         next_kernel: next_kernel(root),
         lvm_sees_guests: HYPERVISORS.iter().any(|path| Path::new(path).exists())
             && ask(Tool::Lvm, &filters).is_some_and(|said| !hides_drbd(&said, has_list)),
+        lacks_block_size: ask(Tool::Drbdsetup, &["xml-help", "new-minor"])
+            .is_some_and(|said| !said.contains("block-size")),
         foreign: foreign::look(root, || ask(Tool::Drbdsetup, &["show", "all"]).unwrap_or_default()),
         at_s: SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs()),
     }
@@ -205,6 +215,7 @@ mod tests {
             ("etc/drbd.d/more.res", "include \"/var/lib/linstor.d/*.res\"; include \"../drbd.conf\";"),
             ("var/lib/linstor.d/v1.res", include_str!("../../../tests/fixtures/linstor/v1.res")),
             ("var/lib/linstor.d/v9.old", "resource v9 { device minor 1009; }"),
+            ("var/lib/linstor.d/v8.res.reserved", "resource v8 { device minor 1008; }"),
             ("sys/block/drbd1000/size", ""),
             ("sys/block/drbd1002/size", ""),
             (
@@ -214,7 +225,7 @@ mod tests {
         ];
         let kernel = || format!("{ours}resource r2 {{ device minor 1002; address 10.0.0.1:7002; }}");
         let names = ["more", "r2", "v1"].map(str::to_owned).into();
-        let all = Foreign { names, minors: [1001, 1002].into(), ports: [7001, 7002, 7003].into() };
+        let all = Foreign { names, minors: [1001, 1002, 1008].into(), ports: [7001, 7002, 7003].into() };
         assert_eq!(within(&files, |root| foreign::look(root, kernel)), all);
     }
 }

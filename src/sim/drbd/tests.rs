@@ -78,6 +78,7 @@ impl Lab {
             lives: 0,
             block_bytes: 0,
             exact_blocks: false,
+            forced_blocks: false,
             options: Options::default(),
             tuned: Options::default(),
             peers: Peers::USUAL,

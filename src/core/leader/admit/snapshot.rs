@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::{
-    change_cluster, check_all_know,
+    adopt, change_cluster, check_all_know,
     clone::{self, make_clone},
     find_group, find_pool, find_volume,
     limits::check_replicas,
@@ -115,6 +115,7 @@ pub(super) fn decide(
         SnapWish::SetFrom(name, Some((of, snapshot))) => {
             set_from(world, me, name, (of, snapshot), &round, request)
         }
+        SnapWish::Adopt(name, all) => adopt::snapshots(world, me, name, all),
         SnapWish::Clone(name, of) => clone::live(world, name, of, round, request.at_s),
         SnapWish::RollBackWithoutUndo(name, to) => set_from(world, me, name, (name, to), &round, request),
     }

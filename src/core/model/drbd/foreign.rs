@@ -10,6 +10,9 @@ use serde::{Deserialize, Serialize};
 use super::minor_of;
 use crate::core::model::intent::Assignment;
 
+/// A file that drbdadm would include without this suffix keeps its minors and ports, but not its names.
+pub const RESERVED: &str = ".reserved";
+
 /// What is in use on one box.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]

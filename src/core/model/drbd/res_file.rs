@@ -36,6 +36,8 @@ const MAJORITY: &str = "quorum majority;";
 const STRICT: &str = "quorum-minimum-redundancy majority;";
 /// With this line two boxes may have it open.
 const TWO_PRIMARIES: &str = "allow-two-primaries yes;";
+/// With this line the devices have 4096-byte sectors on any disk. It needs drbd-utils 9.24.
+const BLOCK_SIZE: &str = "block-size 4096;";
 /// With this line it asks for nothing.
 const NO_QUORUM: &str = "quorum off;";
 /// With this line it asks for more votes than there can be. A box without a disk then has a quorum only beside a copy

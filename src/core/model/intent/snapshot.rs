@@ -60,6 +60,9 @@ pub struct Taken {
     pub pins: BTreeMap<u16, Size>,
     /// [`Assignment::block_bytes`](super::Assignment::block_bytes)
     pub block_bytes: u32,
+    /// [`Assignment::forced_blocks`]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub forced_blocks: bool,
     /// The DRBD that it ran on: the metadata of 9 are larger.
     pub drbd: DrbdVersion,
     /// [`Volume::peers`](super::Volume::peers): more of them make the metadata larger, too.
@@ -75,6 +78,7 @@ impl Taken {
             devices: a.devices().collect(),
             pins: a.pins.clone(),
             block_bytes: a.block_bytes,
+            forced_blocks: a.forced_blocks,
             peers: a.peers,
             drbd,
         }

@@ -358,6 +358,9 @@ pub struct Assignment {
     /// bytes. An older leader, which places such copies, drops it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub exact_blocks: bool,
+    /// DRBD's `block-size` gives the device that size, so the disks may have smaller sectors.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub forced_blocks: bool,
     /// DRBD's options, as the volume and its group have them. Some have to be the same at both ends of a
     /// link.
     #[serde(default, skip_serializing_if = "Options::is_none")]
@@ -461,6 +464,7 @@ impl Assignment {
             lives: 0,
             block_bytes: 0,
             exact_blocks: false,
+            forced_blocks: false,
             options: Options::default(),
             tuned: Options::default(),
             two_primaries: false,

@@ -26,6 +26,9 @@ pub struct Setup {
     pub next_kernel: Option<Kernel>,
     /// It runs virtual machines, and its own LVM looks into DRBD's devices.
     pub lvm_sees_guests: bool,
+    /// Its drbd-utils do not know the option `block-size`.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub lacks_block_size: bool,
     /// What others use of DRBD's names, minors and ports.
     pub foreign: Foreign,
 }

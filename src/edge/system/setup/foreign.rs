@@ -8,7 +8,7 @@ use std::{
 
 use crate::{
     core::model::drbd::{
-        foreign::{Foreign, includes},
+        foreign::{Foreign, RESERVED, includes},
         numbers::PORT_FIRST,
         res_file::ResFile,
     },
@@ -63,10 +63,14 @@ fn in_files(root: &Path) -> (Foreign, Foreign) {
             name.filter(|name| root.join(format!("etc/drbd.d/{name}.res")) == path).map(str::to_owned),
         );
         for pattern in includes(&text) {
-            files.extend(matching(
-                path.parent().filter(|_| !pattern.starts_with('/')).unwrap_or(root),
-                pattern,
-            ));
+            let dir = path.parent().filter(|_| !pattern.starts_with('/')).unwrap_or(root);
+            files.extend(matching(dir, pattern));
+            for file in matching(dir, &format!("{pattern}{RESERVED}")) {
+                let mut reserved = Foreign::default();
+                reserved.read(&fs::read_to_string(file).unwrap_or_default());
+                theirs.minors.extend(reserved.minors);
+                theirs.ports.extend(reserved.ports);
+            }
         }
     }
     (ours, theirs)

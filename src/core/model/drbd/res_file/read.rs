@@ -9,7 +9,7 @@ use std::{
     net::IpAddr,
 };
 
-use super::{MARK, NOBODY, ResFile, pins};
+use super::{BLOCK_SIZE, MARK, NOBODY, ResFile, pins};
 use crate::core::model::{
     drbd::{
         bitmaps::Peers,
@@ -64,6 +64,8 @@ pub struct Content {
     pub port: u16,
     /// It asks for fencing.
     pub asks: bool,
+    /// It forces 4096-byte sectors.
+    pub forced_blocks: bool,
     /// What was set by hand.
     pub options: Options,
     /// What suited its disks and links.
@@ -225,6 +227,7 @@ impl ResFile<'_> {
                 pins: pins(text),
                 port: 0,
                 asks: self.asks(),
+                forced_blocks: text.contains(BLOCK_SIZE),
                 options,
                 tuned,
                 peers: self.peers().ok_or("its peers line is not in holdfast's format")?,

@@ -6,8 +6,8 @@
 use std::{collections::BTreeMap, fmt::Write, net::IpAddr};
 
 use super::{
-    FENCE_HANDLER, FENCING, MAJORITY, MARK, NO_QUORUM, NOBODY, PEERS, PING_OFTEN, PING_TIMEOUT, STRICT,
-    TWO_PRIMARIES, pins,
+    BLOCK_SIZE, FENCE_HANDLER, FENCING, MAJORITY, MARK, NO_QUORUM, NOBODY, PEERS, PING_OFTEN, PING_TIMEOUT,
+    STRICT, TWO_PRIMARIES, pins,
 };
 use crate::core::{
     model::{
@@ -231,6 +231,9 @@ fn can_strand_client(a: &Assignment) -> bool {
 fn disk(text: &mut String, a: &Assignment, drbd: DrbdVersion, fencing: bool) {
     line!(text, "    disk {{");
     line!(text, "        on-io-error detach;");
+    if a.forced_blocks {
+        line!(text, "        {BLOCK_SIZE}");
+    }
     if fencing {
         ask_first(text);
     }
