@@ -15,3 +15,5 @@ mod owner;
 mod routes;
 pub mod server;
 mod tls;
+
+pub use link::Local;

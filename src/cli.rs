@@ -13,6 +13,7 @@ mod health;
 mod hold;
 mod hooks;
 mod import;
+mod import_linstor;
 mod init;
 mod join;
 mod leave;
@@ -185,6 +186,7 @@ fn dispatch(args: &Global, command: &Command) -> Result<u8, Failure> {
         Command::Send { snapshot, since } => send::run(args, snapshot, since.as_deref()),
         Command::Receive { volume, spec } => receive::run(args, volume, spec),
         Command::Import(import) => import::run(args.mount(), import),
+        Command::ImportLinstor(asked) => import_linstor::run(args, asked),
         Command::Takeover { yes } => takeover::run(args, yes.as_deref()),
         Command::ContinueWithout { dead, yes } => continue_without::run(args, dead, *yes),
         Command::Readdress { addresses } => readdress::run(args, addresses),
@@ -198,6 +200,9 @@ fn dispatch(args: &Global, command: &Command) -> Result<u8, Failure> {
         Command::Hooks { dir, timeout } => hooks::run(args, dir, Duration::from_secs(*timeout)),
         Command::Internal(Internal::MetaStore { dir }) => meta_store::run(dir),
         Command::Internal(Internal::Hold { seconds, resources }) => hold::run(*seconds, resources),
+        Command::Internal(Internal::ImportDevice { volume, nr, from, bytes }) => {
+            import::copy_device(args.mount(), volume, *nr, from, *bytes)
+        }
         Command::Internal(Internal::Serve { resource }) => serve::run(resource),
         Command::Internal(Internal::BeforeResync { id, seconds }) => before_resync::run(id, *seconds),
         Command::Internal(Internal::Generator { early, .. }) => generator::run(early),

@@ -60,6 +60,23 @@ impl Link {
         }
     }
 
+    fn commit(&mut self, caller: Caller, command: &str, wishes: Vec<Wish>) -> Result<(), Refusal> {
+        let stream =
+            self.send(&Query::Commit { caller, command: command.to_owned(), wishes }).map_err(unreachable)?;
+        self.answer(stream).map_err(|error| {
+            let text =
+                format!("the daemon did not answer ({error}), and may have made the change: try again");
+            Refusal::new(Errno::TimedOut, text)
+        })?
+    }
+
+    fn wait(&mut self, at_most: Duration) {
+        // The next look reports the error.
+        if self.ask::<()>(&Query::Wait(at_most.min(ANSWER_WITHIN / 2))).is_err() {
+            thread::sleep(at_most.min(RETRY));
+        }
+    }
+
     fn send(&mut self, query: &Query) -> io::Result<BufReader<UnixStream>> {
         let mut stream = self.open.take().map_or_else(|| self.connect(), Ok)?;
         stream.get_mut().write_all(&encode(query)?)?;
@@ -108,21 +125,50 @@ impl Cluster for Call {
     }
 
     fn commit(&mut self, wishes: Vec<Wish>) -> Result<(), Refusal> {
-        let query = Query::Commit { caller: self.caller.clone(), command: self.command.clone(), wishes };
-        let stream = self.link.send(&query).map_err(unreachable)?;
-        self.link.answer(stream).map_err(|error| {
-            let text =
-                format!("the daemon did not answer ({error}), and may have made the change: try again");
-            Refusal::new(Errno::TimedOut, text)
-        })?
+        self.link.commit(self.caller.clone(), &self.command, wishes)
     }
 
     fn wait(&mut self, at_most: Duration) {
         self.lease = None;
-        // The next look reports the error.
-        if self.link.ask::<()>(&Query::Wait(at_most.min(ANSWER_WITHIN / 2))).is_err() {
-            thread::sleep(at_most.min(RETRY));
-        }
+        self.link.wait(at_most);
+    }
+
+    fn elapsed(&self) -> Duration {
+        self.arrived.elapsed()
+    }
+}
+
+/// The cluster for a command on this box, with the rights of an API client.
+pub struct Local {
+    link: Link,
+    command: &'static str,
+    arrived: Instant,
+}
+
+impl Local {
+    /// Connects to the daemon's `socket` when needed. `events` shows its requests as `command`.
+    pub fn new(socket: &Path, command: &'static str) -> Self {
+        Self { link: Link::to(socket), command, arrived: Instant::now() }
+    }
+
+    /// Restarts the clock by which a call gives up.
+    pub fn new_call(&mut self) -> &mut Self {
+        self.arrived = Instant::now();
+        self
+    }
+}
+
+impl Cluster for Local {
+    fn look(&mut self, scope: &Scope) -> Result<Inventory, Refusal> {
+        self.link.ask(&Query::Look(scope.clone()))
+    }
+
+    fn commit(&mut self, wishes: Vec<Wish>) -> Result<(), Refusal> {
+        self.link.commit(Caller::User(nix::unistd::geteuid().as_raw()), self.command, wishes)
+    }
+
+    fn wait(&mut self, at_most: Duration) {
+        self.link.wait(at_most);
     }
 
     fn elapsed(&self) -> Duration {

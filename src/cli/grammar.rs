@@ -18,6 +18,7 @@ macro_rules! examples {
 
 pub(super) mod api;
 pub(super) mod import;
+pub(super) mod import_linstor;
 
 /// One pool of replicated block devices from a few Linux boxes
 #[derive(Parser)]
@@ -30,7 +31,6 @@ pub(super) mod import;
     after_help = "\
 Everything else is done with the files in /cluster, see /cluster/README:
   mkdir /cluster/volumes/db && echo 20G > /cluster/volumes/db/size
-
 Exit codes: 0 success, 1 failure, 2 usage error."
 )]
 pub(super) struct Cli {
@@ -210,6 +210,11 @@ pub(super) enum Command {
     /// The source is only read, and must not be in use. The volume is called NAME.importing until it is complete. qcow2 and vmdk images need qemu-img.
     #[command(after_help = examples!("holdfast import web web.qcow2 pool=fast", "holdfast import db /dev/vg0/db", "xzcat mail.raw.xz | holdfast import mail - size=20G"))]
     Import(import::Import),
+    /// Take over the volumes of a LINSTOR cluster on these boxes
+    ///
+    /// Without --yes, it only prints the plan. It needs curl, and ssh as root to the other boxes. Read /usr/share/doc/holdfast/docs/from-linstor.md first.
+    #[command(after_help = examples!("holdfast import-linstor", "holdfast import-linstor --yes pm-1a2b3c4d", "holdfast import-linstor --remove-originals"))]
+    ImportLinstor(import_linstor::ImportLinstor),
     /// Make this box the leader when no majority is left
     ///
     /// The missing boxes must be off. The command explains the risk and asks for confirmation.
@@ -328,6 +333,9 @@ pub(super) enum Internal {
         #[arg(required = true)]
         resources: Vec<String>,
     },
+    /// For import-linstor: fill one device of an unfinished volume
+    #[command(hide = true)]
+    ImportDevice { volume: String, nr: u16, from: PathBuf, bytes: u64 },
     /// For systemd: run the service that the daemon has prepared for a volume
     #[command(hide = true)]
     Serve { resource: String },

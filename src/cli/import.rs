@@ -36,7 +36,6 @@ const MARK: &str = "holdfast-import";
 ///
 /// The volume must be on this box, and unused. In a thin pool its device must be new, or hold only an earlier
 /// attempt with the same data: zeroes are skipped there.
-#[allow(dead_code)]
 pub(super) fn copy_device(mount: &Path, volume: &str, nr: u16, from: &Path, bytes: u64) -> Outcome {
     let source = Source::open(from, Some(Format::Raw))?;
     copy(&source, bytes, false, &Target { mount, name: volume.to_owned() }, nr)
@@ -111,10 +110,7 @@ fn deploy(target: &Target<'_>, spec: &Spec, source: &Source, me: &str) -> Result
         if !is_implied || !failure.text.contains("sector") {
             return failure;
         }
-        failure.advise(&format!(
-            "if the content of {} does not depend on {}-byte sectors, add sector-size=auto",
-            source.name, source.sector_bytes
-        ))
+        failure.advise(&Spec::other_sectors(&source.name, source.sector_bytes))
     })
 }
 

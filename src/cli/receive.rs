@@ -21,7 +21,7 @@ use super::{
 use crate::{
     core::model::{
         util::hex,
-        values::{names::VolumeName, size::Size},
+        values::{names::VolumeName, sector_size::SectorSize, size::Size},
     },
     edge::stream::{Head, Named, Reader, apply::Sink, length_of, reads_as_zeroes},
 };
@@ -57,7 +57,7 @@ fn sector_bytes(asked: &Spec, head: &Head) -> Option<u32> {
 }
 
 fn other_sectors(bytes: u32) -> String {
-    format!("the stream has {bytes}-byte sectors; if its content works with others, add sector-size=auto")
+    Spec::other_sectors("the stream", bytes)
 }
 
 fn incomplete(error: io::Error) -> Failure {
@@ -140,7 +140,8 @@ fn fill_empty(target: &Target<'_>, asked: &Spec, head: &Head, stream: &mut Reade
     if let Some((_, why)) = obstacles.iter().find(|(applies, _)| *applies) {
         return refuse(why);
     }
-    let own_bytes = target.read(Spec::SECTOR_SIZE).ok().and_then(|text| text.parse::<u32>().ok());
+    let own_bytes =
+        target.read(Spec::SECTOR_SIZE).ok().and_then(|text| SectorSize::parse(&text).ok()?.bytes());
     if let Some((bytes, own)) = sector_bytes(asked, head).zip(own_bytes).filter(|(bytes, own)| bytes != own) {
         return refuse(&format!("has {own}-byte sectors ({})", other_sectors(bytes)));
     }

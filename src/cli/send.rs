@@ -15,7 +15,7 @@ use super::{Failure, Global, Outcome, fail, progress, unreadable, wait::snapshot
 use crate::{
     core::model::{
         storage::extent::{self, Extent},
-        values::names::SnapshotName,
+        values::{names::SnapshotName, sector_size::SectorSize},
     },
     edge::{
         lvm::Lvm,
@@ -84,7 +84,8 @@ impl Source {
             devices.insert(entry.file_name().to_string_lossy().parse()?, Device { path, file, length });
         }
         let name = SnapshotName::new(name.rsplit('@').next().unwrap_or_default())?;
-        let sector_bytes = read(&dir.join("../../sector-size")).ok().and_then(|text| text.parse().ok());
+        let sector_bytes =
+            read(&dir.join("../../sector-size")).ok().and_then(|text| SectorSize::parse(&text).ok()?.bytes());
         Ok(Self { named: Named { name, id: read(&dir.join("id"))? }, sector_bytes, devices })
     }
 

@@ -16,6 +16,14 @@ impl Spec {
     /// A key, and also a file of a volume.
     pub(super) const SECTOR_SIZE: &str = "sector-size";
 
+    /// The advice for a source whose sector size the disks lack.
+    pub(super) fn other_sectors(source: &str, bytes: u32) -> String {
+        let keep = if bytes == 4096 { ", otherwise sector-size=4096-forced" } else { "" };
+        format!(
+            "{source} has {bytes}-byte sectors; if its content works with others, add sector-size=auto{keep}"
+        )
+    }
+
     /// The settings on a command line.
     pub(super) fn of_operands(words: &[String]) -> Result<Self, Failure> {
         Self::parse(&words.join(" "))

@@ -6,6 +6,7 @@ use crate::core::{
         dropped,
         pairs::give_quorum,
         replicas::{removal, take_leg},
+        taken::clash,
         trash::{find, is_there},
     },
     model::{
@@ -51,6 +52,13 @@ pub(super) fn bring_back(
         let text = format!(
             "{label} is still handing its resource name over to {}: try again when all its boxes are online",
             other.name()
+        );
+        return refuse(Errno::Busy, text);
+    }
+    let clashes = |on| Some((on, clash(world, &removed.assignment, on)?));
+    if let Some((on, what)) = removed.assignment.legs.keys().find_map(clashes) {
+        let text = format!(
+            "{label} needs the {what}, which something else on {on} uses: find that with drbdadm dump"
         );
         return refuse(Errno::Busy, text);
     }
