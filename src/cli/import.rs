@@ -41,12 +41,13 @@ pub(super) fn copy_device(mount: &Path, volume: &str, nr: u16, from: &Path, byte
     copy(&source, bytes, false, &Target { mount, name: volume.to_owned() }, nr)
 }
 
-/// Afterwards the device has `bytes` of the source, followed by zeroes. With `pad`, the source may be shorter.
+/// Afterwards the device has `bytes` of the source, padded to a page. With `pad`, the source may be shorter.
 fn copy(source: &Source, bytes: u64, pad: bool, target: &Target<'_>, nr: u16) -> Outcome {
     target.wait(false)?;
     // A new thick LV has whatever was on the disk.
     let (is_zeroed, space) = (target.is_thin()?, Space::of(target)?);
-    target.with_devices(|devices| {
+    let mut is_complete = false;
+    let released = target.with_devices(|devices| {
         let Some(file) = devices.get(&nr).filter(|file| length_of(file).is_ok_and(|has| has >= bytes)) else {
             return fail(format!("{} has no device {nr} of at least {}", target.name, Size(bytes)));
         };
@@ -60,16 +61,22 @@ fn copy(source: &Source, bytes: u64, pad: bool, target: &Target<'_>, nr: u16) ->
         if source.format == Format::Raw {
             let copied = raw::copy(source, bytes, &device, &report)?;
             source.check_end(copied, bytes, pad)?;
-            device.zero_from(Size(copied).in_pages().0)?;
         } else {
-            device.zero_from(bytes - bytes % Size::PAGE.0)?;
+            device.zero(bytes - bytes % Size::PAGE.0..Size(bytes).in_pages().0)?;
             device.sync()?;
             qemu::Image::new(&source.file, &source.name, source.format)?
                 .convert(file, is_zeroed, bytes, &report)?;
         }
         device.sync()?;
-        source.check_unchanged()
-    })
+        source.check_unchanged().map(|()| is_complete = true)
+    });
+    match released {
+        Err(failure) if is_complete => {
+            warn(format_args!("the data is complete, but this box may still be Primary: {}", failure.text))
+        }
+        other => other?,
+    }
+    Ok(())
 }
 
 /// How many bytes to copy, and the volume's size.
@@ -160,14 +167,15 @@ pub(super) fn run(mount: &Path, import: &Import) -> Outcome {
     aside
         .write("properties", &format!("{MARK}="))
         .and_then(|()| if is_here { fill() } else { as_client(aside, &me, fill) })
-        // Scheduled snapshots have only a part of the data.
-        .and_then(|()| aside.keep_scheduled(&BTreeSet::new()))
         .map_err(|failure| match unfinished.discard() {
             Ok(()) => failure.advise(&format!("{name} was not created")),
             Err(_) => {
                 failure.advise(&format!("discard the partial volume with rmdir volumes/{}", aside.name))
             }
         })?;
+    if let Err(failure) = aside.keep_scheduled(&BTreeSet::new()) {
+        warn(format_args!("remove the scheduled snapshots of {name}, which lack data: {}", failure.text));
+    }
     unfinished.finish(&target)?;
     let state = target.read("state")?;
     if !state.starts_with("ready") {

@@ -169,6 +169,16 @@ impl Target<'_> {
         self.ask(|| fs::remove_dir(self.path("")))
     }
 
+    /// Deletes its partial copies from the trash, where they would displace volumes that are worth restoring.
+    pub(super) fn purge(&self) {
+        let entries = fs::read_dir(self.mount.join("trash")).into_iter().flatten().flatten();
+        for entry in
+            entries.filter(|it| it.file_name().to_string_lossy().starts_with(&format!("{}@", self.name)))
+        {
+            drop(retry(|| fs::remove_dir(entry.path())));
+        }
+    }
+
     fn demote(&self, on: &str) -> Outcome {
         let is_manual = read(&self.mount.join(format!("nodes/{on}/drbd")))?.starts_with('8');
         if is_manual { self.write(&format!("on/{on}/role"), "secondary") } else { Ok(()) }

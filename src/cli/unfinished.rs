@@ -55,6 +55,7 @@ impl<'a> Unfinished<'a> {
         let volume = Target { mount: target.mount, name: temporary_name(&target.name, suffix) };
         if volume.path("").exists() {
             lock(&volume).and_then(|_lock| volume.remove())?;
+            volume.purge();
         }
         let built = uninterrupted(|| {
             target.ask(|| fs::create_dir(target.path("")))?;
@@ -80,8 +81,8 @@ impl<'a> Unfinished<'a> {
         })
     }
 
-    /// Moves it to the trash.
+    /// Deletes it.
     pub(super) fn discard(&self) -> Outcome {
-        self.own()?.remove()
+        self.own()?.remove().map(|()| self.volume.purge())
     }
 }

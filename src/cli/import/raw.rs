@@ -26,10 +26,7 @@ use super::{
 use crate::{
     cli::{Failure, Outcome, fail},
     core::model::{storage::thin::CHUNK_BYTES, values::size::Size},
-    edge::stream::{
-        apply::{Sink, Zeroing},
-        length_of,
-    },
+    edge::stream::apply::{Sink, Zeroing},
 };
 
 const WRITERS: usize = 8;
@@ -65,16 +62,12 @@ impl Device {
         })
     }
 
-    fn zero(&self, range: Range<u64>) -> Outcome {
+    /// Makes these bytes read as zeroes.
+    pub(super) fn zero(&self, range: Range<u64>) -> Outcome {
         if self.is_zeroed {
             return Ok(());
         }
         Sink::new(&self.cached, &|| Zeroing::Write).zero(0, range).map_err(unwritable)
-    }
-
-    /// Makes the rest of it read as zeroes.
-    pub(super) fn zero_from(&self, start: u64) -> Outcome {
-        self.zero(start..length_of(&self.direct)?)
     }
 
     /// Fails if any write has failed.

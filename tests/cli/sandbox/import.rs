@@ -35,7 +35,7 @@ fn each_kind_of_source_replaces_what_a_thick_device_had() {
         ("f", "cat /disk | holdfast import f - size=4M --pad", "4M"),
     ] {
         let found = lab.good(&format!(
-            "{command} >&2; cd volumes/{name}; cmp device /padded; cat size sector-size state used-by"
+            "{command} >&2; cd volumes/{name}; cmp -n 3144K device /padded; cat size sector-size state used-by"
         ));
         assert_eq!(found, format!("{size}\n512\nready\n-\n"), "{command}");
     }
@@ -129,7 +129,7 @@ fn an_interrupted_import_never_has_the_name_and_starts_over() {
     let Some(lab) = start("an_interrupted_import", "8") else { return };
     lab.refused("head -c 1M /disk | holdfast import x - size=4M", "ended after 1048576 bytes of 4M");
     lab.refused("cat /disk | holdfast import x - size=2M", "is longer than \"size=2M\"");
-    assert_eq!(lab.good("ls volumes"), "");
+    assert_eq!(lab.good("ls volumes; ls trash"), "");
     lab.refused(
         "mkfifo /pipe; holdfast import x /pipe size=4M & trap \"kill -9 $!\" EXIT
          exec 3>/pipe; yes | head -c 3M >&3; holdfast import x /disk",
