@@ -1,5 +1,6 @@
 //! Decisions, on clusters of model boxes.
 
+mod adopt;
 mod frozen;
 mod growth;
 mod many;

@@ -79,7 +79,10 @@ fn obstacles(job: &Job) -> Result<Vec<String>, crate::cli::Failure> {
                        echo 'holdfast-api has the port of the controller (systemctl disable --now holdfast-api)'\n";
         }
         if units.contains_key(SATELLITE) {
-            script += "[ -d /usr/share/linstor-server/lib ] || echo 'LINSTOR is not installed (apt install linstor-satellite)'";
+            script += &format!(
+                "ls /lib/systemd/system /usr/local/lib/systemd/system | grep -q {SATELLITE} || \
+                 echo 'LINSTOR is not installed (apt install {SATELLITE})'"
+            );
         }
         script
     };

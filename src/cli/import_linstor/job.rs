@@ -63,6 +63,7 @@ pub struct Job {
     /// With all volumes and each box's space.
     pub seen: Inventory,
     pub facts: BTreeMap<String, Facts>,
+    pub mount: PathBuf,
     dir: PathBuf,
     _lock: File,
 }
@@ -105,7 +106,8 @@ impl Job {
             }
         };
         let facts = boxes.addresses.keys().map(look).collect::<Result<_, _>>()?;
-        let mut job = Self { cluster, boxes, journal, seen, facts, dir, _lock: lock };
+        let mut job =
+            Self { cluster, boxes, journal, seen, facts, mount: args.mount().to_owned(), dir, _lock: lock };
         let complete = job.journal.answers.definitions.iter().filter(|it| job.volume_of(&it.uuid).is_some());
         let complete = Vec::from_iter(complete.map(|it| it.name.clone()));
         job.journal.moved.extend(complete);

@@ -15,7 +15,7 @@ use super::{
 };
 use crate::{
     api::linstor::Cluster,
-    cli::{Failure, Outcome, fail, say},
+    cli::{Failure, Outcome, fail, say, target::Target},
     core::model::{
         intent::{self, Round},
         values::{
@@ -105,7 +105,7 @@ pub fn discard(job: &mut Job, temporary: &str) -> Outcome {
         let (place, ours) = (Place::of(pool)?, job.seen.pools.get(pool.storage_pool_name.as_str())?);
         Some((&pool.node_name, place.sweep(&ours.vg, &volume.id)))
     }))?;
-    job.commit(&removal(&volume))
+    job.commit(&removal(&volume)).map(|()| Target { mount: &job.mount, name: temporary.to_owned() }.purge())
 }
 
 /// Puts LINSTOR's `.res` files back, once holdfast's resource of the same name is gone.
