@@ -9,10 +9,14 @@ mod clients;
 mod lab;
 #[path = "linstor/placement.rs"]
 mod placement;
+#[path = "linstor/published.rs"]
+mod published;
 #[path = "linstor/python.rs"]
 mod python;
 #[path = "linstor/replay.rs"]
 mod replay;
+#[path = "linstor/retries.rs"]
+mod retries;
 #[path = "linstor/roles.rs"]
 mod roles;
 #[path = "linstor/semantics.rs"]

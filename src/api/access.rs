@@ -14,7 +14,7 @@ use tokio::{
 use super::{
     credentials::{clients, digest_of},
     link::Link,
-    linstor::{Response, error},
+    linstor::{Response, error, is_query},
 };
 use crate::{
     core::model::refusal::quote,
@@ -90,7 +90,10 @@ impl Gate {
             .find(|client| token.as_deref() == Some(client.token_digest))
             .or_else(|| clients(&credentials).find(|client| certificate == Some(client.certificate_digest)))
             .ok_or_else(|| error(401, "a valid token or client certificate is required"))?;
-        if !client.may_write() && !request.method.is_safe() {
+        if !client.may_write()
+            && !request.method.is_safe()
+            && !is_query(request.method.as_str(), request.uri.path())
+        {
             let name = quote(client.name);
             return Err(error(
                 403,

@@ -13,11 +13,14 @@ mod controller;
 mod definitions;
 mod failure;
 mod filter;
+mod group_options;
 mod groups;
+mod leftovers;
 mod names;
 mod nodes;
 mod placement;
 mod properties;
+mod property_lists;
 mod property_rules;
 mod resources;
 mod roles;
@@ -26,6 +29,7 @@ mod sizes;
 mod snapshots;
 mod space;
 mod views;
+mod zone;
 
 use std::time::Duration;
 
@@ -72,6 +76,11 @@ pub struct Response {
 /// Answers one request. A GET never waits; other calls take about 50 seconds at most.
 pub fn serve(cluster: &mut dyn Cluster, request: &Request) -> Response {
     routes::dispatch(cluster, request)
+}
+
+/// Whether this call only reads, although its method is POST.
+pub fn is_query(method: &str, path: &str) -> bool {
+    method == "POST" && routes::only_reads(method, path)
 }
 
 /// LINSTOR's error array with one entry.

@@ -63,8 +63,11 @@ pub(super) async fn answer(
         (_, path) => {
             let query = head.uri.query().unwrap_or_default().to_owned();
             let request = Request { method: method.to_owned(), path: path.to_owned(), query, body };
-            let (limit, budget) =
-                if head.method.is_safe() { (&READS, &SEEN_BY_READS) } else { (&CHANGES, &SEEN_BY_CHANGES) };
+            let (limit, budget) = if head.method.is_safe() || linstor::is_query(method, path) {
+                (&READS, &SEEN_BY_READS)
+            } else {
+                (&CHANGES, &SEEN_BY_CHANGES)
+            };
             let command = format!("{method} {path:.500}");
             let mut call = Call { link, caller, command, arrived, budget, lease: None };
             let serve = move || {

@@ -143,6 +143,13 @@ fn the_network_needs_a_token_or_certificate_and_strangers_learn_nothing() {
     }
     for options in [token(&lab, "b"), certificate("b")] {
         assert_eq!(lab.curl(&format!("{options} -X DELETE"), "/v1/resource-definitions/db").0, 403);
+        for (path, status) in [
+            ("/v1/resource-groups/DfltRscGrp/query-size-info", 200),
+            ("/v1/queries/resource-groups/query-all-size-info", 200),
+            ("/v1/resource-definitions/db/resources/query-size-info", 403),
+        ] {
+            assert_eq!(lab.curl(&format!("{options} -d {{}}"), path).0, status, "{path}");
+        }
     }
     let refusal = lab.curl("-k", "/");
     assert!(

@@ -41,17 +41,26 @@ pub struct Lab {
     at: usize,
     start_ms: u64,
     pub crashes: u64,
+    /// Commands that run between the next commit and the look that it is based on.
+    pub meanwhile: &'static str,
+    /// No device is reported as usable.
+    pub is_stalled: bool,
 }
 
 impl Cluster for Lab {
     fn look(&mut self, scope: &Scope) -> Result<Inventory, Refusal> {
         let view = self.session.world.view(self.at).filter(|_| !self.is_dead);
-        let seen = Inventory::of(&view.ok_or_else(no_daemon)?, scope);
+        let mut seen = Inventory::of(&view.ok_or_else(no_daemon)?, scope);
+        seen.volumes
+            .iter_mut()
+            .flat_map(|it| it.legs.values_mut())
+            .for_each(|leg| leg.usable &= !self.is_stalled);
         self.volumes_seen = self.volumes_seen.max(seen.volumes.len());
         Ok(serde_json::from_slice(&serde_json::to_vec(&seen).unwrap()).unwrap())
     }
 
     fn commit(&mut self, wishes: Vec<Wish>) -> Result<(), Refusal> {
+        std::mem::take(&mut self.meanwhile).lines().for_each(|lines| self.run(lines));
         let world = &mut self.session.world;
         let view = world.view(self.at).filter(|_| !self.is_dead).ok_or_else(no_daemon)?;
         let ticket = world.wish(self.at, "", tree::transaction(&view, wishes)?);
@@ -115,6 +124,8 @@ impl Lab {
             at: 0,
             start_ms: 0,
             crashes: 0,
+            meanwhile: "",
+            is_stalled: false,
         };
         lab.run(&format!("cluster {boxes} {drbd}; write pools/main/claim none; mkdir pools/thin; write pools/thin/kind thin"));
         for n in 1..=boxes {

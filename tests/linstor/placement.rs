@@ -76,9 +76,6 @@ fn a_constraint_that_cannot_be_applied_is_refused() {
         ("'x_replicas_on_different_map':{'Aux/a':2}", 234),
         ("'not_place_with_rsc':['db']", 234),
         ("'not_place_with_rsc_regex':'d.*'", 234),
-        ("'provider_list':['ZFS']", 234),
-        ("'diskless_on_remaining':true", 234),
-        ("'storage_pool_list':['main','thin']", 234),
         ("'storage_pool':'nope'", 310),
         ("'layer_stack':['DRBD','LUKS','STORAGE']", 225),
     ] {

@@ -149,10 +149,9 @@ fn a_property_is_applied_or_refused() {
     lab.run("write volumes/db/properties DrbdOptions/Net/max-buffers=99");
     assert!(lab.ok("GET RD/db")["props"]["DrbdOptions/Net/max-buffers"].is_null(), "it has no effect");
     for pair in [
-        "'DrbdOptions/Resource/quorum':'off'",
+        "'DrbdOptions/Resource/quorum':'all'",
         "'DrbdOptions/Resource/auto-promote':'no'",
-        "'DrbdOptions/auto-add-quorum-tiebreaker':false",
-        "'DrbdOptions/Net/after-sb-0pri':'discard-zero-changes'",
+        "'DrbdOptions/Net/after-sb-0pri':'call-pri-lost-after-sb'",
         "'DrbdOptions/Net/tls':'yes'",
         "'DrbdOptions/Net/protocol':'C disk-flushes=no'",
         "'DrbdOptions/Handlers/fence-peer':'/bin/true'",
@@ -162,15 +161,9 @@ fn a_property_is_applied_or_refused() {
         lab.refuses(&format!("PUT RD/db {}", set(pair)), 213);
         lab.refuses(&format!("PUT RG/g {}", set(pair)), 213);
     }
-    for call in [
-        "PUT RD/db/volume-definitions/0",
-        "PUT RD/db/resources/box1",
-        "PUT /v1/nodes/box1",
-        "POST /v1/controller/properties",
-    ] {
+    for call in ["PUT RD/db/volume-definitions/0", "PUT RD/db/resources/box1", "PUT /v1/nodes/box1"] {
         lab.refuses(&format!("{call} {}", set("'DrbdOptions/Net/protocol':'C'")), 213);
     }
-    lab.refuses(&format!("PUT RG/g {}", set("'DrbdOptions/Net/allow-two-primaries':'yes'")), 213);
     lab.ok("PUT RD/db {'delete_namespaces':['DrbdOptions']}");
     assert_eq!(lab.ok("GET RD/db")["props"], json!({"Aux/x": "1"}));
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use super::failure::{Code, Failure, Result};
+use super::failure::{Code, Failure, Result, all};
 use crate::core::model::refusal::quote;
 
 /// An empty body is null.
@@ -37,10 +37,6 @@ impl<'a> Field<'a> {
         for field in self.fields()? {
             let (is_in, name) =
                 (|words: &str| words.split_whitespace().any(|it| it == field.name), quote(field.name));
-            if is_in(unsupported) && !field.is_empty() {
-                let text = format!("holdfast cannot apply {name}: leave it out");
-                return Err(Code::InvalidRequest.because(text));
-            }
             if !is_in(known) && !is_in(unsupported) {
                 return Err(unparsable(&format!(
                     "{name} is not a field of {}; the fields are [{known}]",
@@ -48,7 +44,15 @@ impl<'a> Field<'a> {
                 )));
             }
         }
-        Ok(self)
+        self.check_empty(unsupported).map(|()| self)
+    }
+
+    /// Refuses each of these fields that asks for something.
+    pub fn check_empty(self, names: &str) -> Result<()> {
+        let given = names.split_whitespace().filter(|name| !Field::body(&self.value[*name]).is_empty());
+        all(given.map(|name| {
+            Err(Code::InvalidRequest.because(format!("holdfast cannot apply \"{name}\": leave it out")))
+        }))
     }
 
     pub fn get(self, name: &'a str) -> Self {
@@ -59,7 +63,12 @@ impl<'a> Field<'a> {
         !self.value.is_null()
     }
 
-    fn is_empty(self) -> bool {
+    pub fn json(self) -> &'a Value {
+        self.value
+    }
+
+    /// It asks for nothing.
+    pub fn is_empty(self) -> bool {
         match self.value {
             Value::Null => true,
             Value::Bool(value) => !value,
@@ -130,11 +139,18 @@ impl<'a> Field<'a> {
         }
     }
 
-    /// Refuses any layer stack but DRBD on storage. Layers are names, or objects with a `type`.
-    pub fn check_layers(self) -> Result<()> {
+    /// Layers are names, or objects with a `type`.
+    pub fn layers(self) -> Result<String> {
         let kind = |layer: Self| if layer.value.is_object() { layer.get("type") } else { layer }.text();
-        let layers = self.items()?.map(kind).collect::<Result<Vec<_>>>()?.join(",");
-        if matches!(layers.to_ascii_lowercase().as_str(), "" | "drbd" | "drbd,storage") {
+        Ok(self.items()?.map(kind).collect::<Result<Vec<_>>>()?.join(","))
+    }
+
+    /// Refuses a layer stack for which DRBD on storage is no substitute.
+    pub fn check_layers(self) -> Result<()> {
+        let layers = self.layers()?;
+        let is_replaceable = |it| matches!(it, "" | "drbd" | "storage" | "cache" | "writecache" | "bcache");
+        let lower = layers.to_ascii_lowercase();
+        if lower.split(',').all(is_replaceable) {
             return Ok(());
         }
         Err(Code::InvalidLayers

@@ -40,6 +40,11 @@ impl Plan {
         self.wishes.insert(0, Wish::Unchanged(volume.name.clone(), volume.fingerprint));
     }
 
+    /// The same for the options, labels and properties of the cluster, its groups and its boxes.
+    pub fn guard_settings(&mut self, seen: &Inventory) {
+        self.wishes.splice(..0, seen.settings.map(Wish::SettingsUnchanged));
+    }
+
     pub fn change(&mut self, name: &VolumeName, edit: impl FnOnce(&mut VolumeChange)) {
         let mut change = VolumeChange::default();
         edit(&mut change);
@@ -125,6 +130,21 @@ impl Call<'_> {
         self.refs.get(key).cloned().unwrap_or_default()
     }
 
+    /// The same for each repetition of this request.
+    pub fn identity(&self) -> String {
+        names::uuid(&format!("{:?} {}", self.refs, self.body.json()))
+    }
+
+    /// The boxes with their free space. A call keeps this while it waits, so the properties are left out.
+    pub fn storage(&mut self) -> Result<Inventory> {
+        self.change(&Scope::Storage, |seen, _| {
+            let mut storage =
+                Inventory { groups: Vec::new(), properties: Default::default(), ..seen.clone() };
+            storage.members.iter_mut().for_each(|member| member.properties = Default::default());
+            Ok(storage)
+        })
+    }
+
     pub fn look(&mut self, scope: &Scope) -> Result<Inventory> {
         let seen = self.cluster.look(scope)?;
         // An empty list or a 404 would tell a client that its volumes are gone.
@@ -159,6 +179,11 @@ impl Call<'_> {
                     unconfirmed = Some(value);
                 }
                 let failure = Failure::from(refusal);
+                // A guard has failed, so another call has succeeded: this one's turn will come.
+                if failure.message.ends_with("by another request: try again") {
+                    *delay = SECOND / 16;
+                    return Err(failure.after(DEADLINE));
+                }
                 // A refusal changes the view, so waiting for a newer one would not slow the retries down.
                 *delay = pause.min(failure.patience);
                 pause = (pause * 2).min(SECOND * 2);

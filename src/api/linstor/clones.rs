@@ -9,10 +9,11 @@ use super::{
     call::{Call, expect, is_usable, respond},
     definitions,
     failure::{Code, Note, Result},
+    leftovers,
     names::{self, DEFAULT_GROUP, Find, NewName, missing},
     placement::group_of,
     properties::{DEVICES, EDIT, Edit, MIGRATING, under},
-    sizes, snapshots,
+    sizes, snapshots, zone,
 };
 use crate::{
     core::model::{
@@ -24,6 +25,8 @@ use crate::{
 };
 
 const SOURCE: &str = "linstor/clone-of";
+/// Only CSI deletes this from a clone.
+const CSI_DONE: &str = "Aux/csi-provisioning-completed-by";
 
 /// It failed before it had any copy. The boxes retry what fails later.
 fn has_failed(clone: &Volume) -> bool {
@@ -52,6 +55,11 @@ pub fn start(call: &mut Call<'_>) -> Result<Response> {
                 it.replicas = Some(Or::Set(source.replicas));
             }
         });
+        // CSI resizes the clone, which would wait for the resync of a further copy, and then adds such copies itself.
+        if edit.changes.contains_key(CSI_DONE) && source.replicas < group.replicas {
+            plan.change(name, |it| it.replicas = Some(Or::Set(source.replicas)));
+        }
+        zone::keep(seen, plan, name, group, &source.holders(), group.replicas);
         for prefix in ["", DEVICES] {
             plan.store(Owner::Volume(name.clone()), prefix, under(&source.properties, prefix));
         }
@@ -113,7 +121,8 @@ pub fn restore_sizes(call: &mut Call<'_>) -> Result<Response> {
     let (of, name, to) = read_restore(call)?;
     call.change(&Scope::Named(vec![of.clone(), to.clone()]), |seen, plan| {
         let ((_, snapshot), target) = (snapshots::find(seen, &of, &name)?, seen.volume(&to)?);
-        if !target.devices.is_empty() {
+        let is_retry = leftovers::is_empty(target) && target.devices.keys().eq(snapshot.devices.keys());
+        if !target.devices.is_empty() && !is_retry {
             let text = format!("\"{to}\" has volume definitions: restore into a new resource definition");
             return Err(Code::VolumeDefinitionExists.because(text));
         }
@@ -126,8 +135,12 @@ pub fn restore_sizes(call: &mut Call<'_>) -> Result<Response> {
 
 pub fn restore(call: &mut Call<'_>) -> Result<Response> {
     let ((of, name, to), nodes) = (read_restore(call)?, call.body.get("nodes").names()?);
+    let identity = call.identity();
     call.change(&Scope::Named(vec![of.clone(), to.clone()]), |seen, plan| {
         let ((source, snapshot), target) = (snapshots::find(seen, &of, &name)?, seen.volume(&to)?);
+        if leftovers::resumes(plan, target, &identity) {
+            return Ok(());
+        }
         if target.is_deployed() {
             let text = format!("\"{to}\" has resources: restore into a new resource definition");
             return Err(Code::ResourceExists.because(text));
@@ -137,7 +150,7 @@ pub fn restore(call: &mut Call<'_>) -> Result<Response> {
         // Proxmox names no group for the temporary volume of a backup.
         let usual =
             if names::of_group(&target.group) == DEFAULT_GROUP { source.replicas } else { target.replicas };
-        let count = usual.max(u8::try_from(boxes.len()).unwrap_or(u8::MAX));
+        let mut count = usual.max(u8::try_from(boxes.len()).unwrap_or(u8::MAX));
         // CSI names one box and adds the others later. Now they need no resync.
         let is_active =
             |on: &&BoxName| seen.members.iter().any(|member| &&member.name == on && member.is_active());
@@ -147,10 +160,17 @@ pub fn restore(call: &mut Call<'_>) -> Result<Response> {
                 .because(format!("\"{on}\" does not have {name}: see linstor snapshot list")));
         }
         boxes.extend(others.into_iter().take(usize::from(count).saturating_sub(boxes.len())));
+        // Before that it resizes the volume, which would wait for the resync to a box without the snapshot.
+        if !nodes.is_empty() {
+            count = u8::try_from(boxes.len()).unwrap_or(count);
+        }
+        if target.place == Place::Auto && !target.has_zones {
+            zone::keep(seen, plan, &target.name, group_of(seen, target)?, &boxes, count);
+        }
         plan.guard(target);
         plan.change(&target.name, |it| {
             it.replicas = (count != target.replicas).then_some(Or::Set(count));
-            if !nodes.is_empty() && boxes.len() == usize::from(count) {
+            if !nodes.is_empty() {
                 (it.place, it.once) = (Some(Place::Boxes(boxes)), true);
             }
         });
@@ -158,7 +178,8 @@ pub fn restore(call: &mut Call<'_>) -> Result<Response> {
         plan.wishes.push(Wish::Snap(SnapWish::SetFrom(target.name.clone(), from)));
         Ok(())
     })?;
-    call.until(&to, |it| expect(it, is_usable(it, None) && !it.awaits("size"), "restored"))?;
+    let waited = call.until(&to, |it| expect(it, is_usable(it, None) && !it.awaits("size"), "restored"));
+    leftovers::note(call, &to, waited)?;
     call.refs.insert("RscDfn", to.clone());
     call.done(200, Note::Created, &format!("Resource '{to}' restored from '{name}'."))
 }

@@ -9,6 +9,7 @@ use super::{
     call::{Call, respond},
     error,
     failure::{Code, Note, Result},
+    group_options,
     names::{missing, pick},
     properties::{EDIT, Edit, under},
     property_rules::Level,
@@ -65,7 +66,10 @@ pub fn properties(call: &mut Call<'_>) -> Result<Response> {
 
 fn edit(call: &mut Call<'_>, edit: &Edit) -> Result<()> {
     call.change(&Scope::Cluster, |seen, plan| {
-        edit.store(seen, plan, Level::Other, Owner::Cluster, &seen.properties, "")
+        let changes = edit.resolve(seen, plan, Level::Controller, &under(&seen.properties, ""))?;
+        group_options::pass_on(seen, plan, &changes)?;
+        plan.store(Owner::Cluster, "", changes);
+        Ok(())
     })
 }
 

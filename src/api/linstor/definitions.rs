@@ -5,14 +5,15 @@ use serde_json::{Value, json};
 use super::{
     Response,
     call::{Call, Plan, respond},
-    failure::{Code, Note, Result},
+    failure::{Code, Note, Result, both},
     filter::Filter,
     groups::volume_groups,
+    leftovers,
     names::{self, DEFAULT_GROUP, Find, NewName, uuid},
     placement,
     properties::{self, EDIT, EXTERNAL_NAME, Edit},
     property_rules::TWO_PRIMARIES,
-    roles, sizes,
+    roles, sizes, zone,
 };
 use crate::{
     core::model::{
@@ -75,10 +76,27 @@ pub fn make(seen: &Inventory, plan: &mut Plan, new: &NewName, group: &Group) -> 
         return Err(Code::DefinitionExists.because(text));
     }
     plan.wishes.push(Wish::MakeVolume(name.clone()));
-    plan.change(name, |it| it.group = Some(group.name.clone()));
+    plan.change(name, |it| (it.group, it.exact_name) = (Some(group.name.clone()), !seen.manual_roles));
     if !external.is_empty() {
         plan.set(Owner::Volume(name.clone()), EXTERNAL_NAME, external);
     }
+    Ok(())
+}
+
+fn make_or_reuse(
+    seen: &Inventory,
+    plan: &mut Plan,
+    new: &NewName,
+    group: &Group,
+    old: Option<&Volume>,
+) -> Result<()> {
+    let Some(old) = old.filter(|it| it.properties.get(EXTERNAL_NAME).unwrap_or_default() == new.external)
+    else {
+        return make(seen, plan, new, group);
+    };
+    plan.guard(old);
+    plan.notes
+        .push((Note::AlreadyExists, format!("Resource definition '{}' exists, and is empty.", old.name)));
     Ok(())
 }
 
@@ -93,8 +111,10 @@ pub fn create(call: &mut Call<'_>) -> Result<Response> {
     let (group, edit) = (body.get("resource_group_name").name()?, Edit::setting(body.get("props").map()?));
     call.refs.insert("RscDfn", new.name.to_string());
     call.change(&names::scope(new.name.as_str()), |seen, plan| {
-        make(seen, plan, &new, seen.group(group.as_deref().unwrap_or(DEFAULT_GROUP))?)?;
-        edit.apply(seen, plan, &new.name, None)
+        let group = seen.group(group.as_deref().unwrap_or(DEFAULT_GROUP))?;
+        let old = leftovers::definition(seen, &new.name, group, &edit);
+        make_or_reuse(seen, plan, &new, group, old)?;
+        edit.apply(seen, plan, &new.name, old)
     })?;
     call.done(201, Note::Created, &format!("Resource definition '{}' created.", new.name))
 }
@@ -114,7 +134,11 @@ pub fn spawn(call: &mut Call<'_>) -> Result<Response> {
         filter.check_lasting()?;
     }
     call.refs.insert("RscDfn", name.to_string());
+    let (identity, storage) = (call.identity(), deploys.then(|| call.storage()).transpose()?);
     call.change(&names::scope(name.as_str()), |seen, plan| {
+        if seen.volume(name.as_str()).is_ok_and(|old| leftovers::resumes(plan, old, &identity)) {
+            return Ok(());
+        }
         let group = seen.group(&group)?;
         let mut numbers = volume_groups(group);
         if !numbers.is_empty() && numbers.len() != sizes.len() && !is_partial {
@@ -128,13 +152,18 @@ pub fn spawn(call: &mut Call<'_>) -> Result<Response> {
         while numbers.len() < sizes.len() {
             numbers.insert(sizes::new_number(&mut None, &numbers, Code::VolumeDefinitionExists)?);
         }
-        make(seen, plan, &new, group)?;
-        edit.apply(seen, plan, name, None)?;
+        let old = leftovers::definition(seen, name, group, &edit);
+        let old = old.filter(|old| !deploys && old.devices.keys().eq(numbers.iter().take(sizes.len())));
+        make_or_reuse(seen, plan, &new, group, old)?;
+        both(filter.check(seen), edit.apply(seen, plan, name, old))?;
         let devices = numbers.into_iter().zip(sizes.iter().copied()).collect();
         sizes::define(plan, name, &devices);
         let count = filter.count.unwrap_or(group.replicas);
         let mut change = placement::constraints(seen, &filter)?;
         change.replicas = (count != group.replicas).then_some(Or::Set(count));
+        if deploys || filter.same.as_ref().is_some_and(|rule| !rule.is_empty()) {
+            zone::choose(storage.as_ref().unwrap_or(seen), plan, name, group, &filter, &[].into(), count)?;
+        }
         if deploys {
             let own = edit.changes.clone().into_iter().collect();
             placement::deploy(&mut change, name, devices.into_keys(), &own, group)?;
@@ -147,7 +176,8 @@ pub fn spawn(call: &mut Call<'_>) -> Result<Response> {
         Ok(())
     })?;
     if deploys {
-        call.until_usable(name.as_str(), None)?;
+        let waited = call.until_usable(name.as_str(), None);
+        leftovers::note(call, name.as_str(), waited)?;
     }
     call.done(201, Note::Created, &format!("Resource definition '{name}' created."))
 }
@@ -160,7 +190,15 @@ pub fn modify(call: &mut Call<'_>) -> Result<Response> {
     call.change(&names::scope(&name), |seen, plan| {
         let volume = seen.volume(&name)?;
         let group = group.as_ref().map(|group| seen.group(group)).transpose()?;
-        plan.change(&volume.name, |it| it.group = group.map(|group| group.name.clone()));
+        if let Some(group) = group.filter(|group| group.name != volume.group) {
+            let keeps_count = volume.is_deployed() && group.replicas < volume.replicas;
+            plan.guard(volume);
+            plan.change(&volume.name, |it| {
+                (it.group, it.replicas) =
+                    (Some(group.name.clone()), keeps_count.then_some(Or::Set(volume.replicas)));
+            });
+        }
+        leftovers::claim(plan, volume);
         edit.apply(seen, plan, &volume.name, Some(volume))
     })?;
     if edit.changes.contains_key(TWO_PRIMARIES) {

@@ -18,6 +18,9 @@ pub const A_WHILE: Duration = Duration::from_secs(15);
 /// A call ends by then: Proxmox allows 60 seconds under its cluster lock.
 pub const DEADLINE: Duration = Duration::from_secs(50);
 
+/// A message of this length gets no further causes.
+const CAUSES_MAX_BYTES: usize = 8 << 10;
+
 /// The low bits of an error's `ret_code`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(i64)]
@@ -99,6 +102,28 @@ impl Failure {
     pub fn after(self, patience: Duration) -> Self {
         Self { patience, ..self }
     }
+}
+
+/// Fails with the causes of both, under the code of the first. CSI shows its user one message for each attempt.
+pub fn both<A, B>(first: Result<A>, second: Result<B>) -> Result<(A, B)> {
+    match (first, second) {
+        (Err(mut first), Err(second)) => {
+            if first.message.len() < CAUSES_MAX_BYTES {
+                first.message += &format!(". Also, {}", second.message);
+            }
+            Err(first)
+        }
+        (first, second) => Ok((first?, second?)),
+    }
+}
+
+/// The same for any number.
+pub fn all(results: impl IntoIterator<Item = Result<()>>) -> Result<()> {
+    let mut sum = Ok(());
+    for result in results {
+        sum = both(sum, result).map(drop);
+    }
+    sum
 }
 
 impl From<Refusal> for Failure {

@@ -8,12 +8,14 @@ use super::{
     Response,
     body::Field,
     call::{Call, Plan, respond},
-    failure::{Code, Note, Result},
+    failure::{Code, Note, Result, both},
     filter::Filter,
+    group_options,
     names::{self, DEFAULT_GROUP, Find, label_of, missing, uuid},
-    properties::{EDIT, Edit, of_device, take_options, under, with_options},
+    properties::{EDIT, Edit, of_device, under},
     property_rules::{Level, POOL},
     sizes,
+    zone::SAME,
 };
 use crate::{
     core::model::{
@@ -39,12 +41,13 @@ fn show(seen: &Inventory, group: &Group) -> Value {
     json!({
         "name": names::of_group(&group.name),
         "description": group.properties.get(DESCRIPTION),
-        "props": with_options(&group.properties, &group.options),
+        "props": group_options::props(seen, group),
         "select_filter": {
             "place_count": group.replicas,
             "storage_pool": group.pool,
             "storage_pool_list": [group.pool],
             "replicas_on_different": spread,
+            "replicas_on_same": group.properties.get(SAME).map(|rule| [rule]),
             "layer_stack": group.properties.get(LAYERS).map(|_| ["DRBD", "STORAGE"]),
         },
         "uuid": uuid(&format!("{}/group/{}", seen.id, group.name)),
@@ -54,7 +57,7 @@ fn show(seen: &Inventory, group: &Group) -> Value {
 pub fn list(call: &mut Call<'_>) -> Result<Response> {
     let (seen, is_named) = (call.look(&Scope::Cluster)?, call.query.names("resource_groups"));
     let groups = seen.groups.iter().filter(|it| {
-        is_named(names::of_group(&it.name)) && call.query.admits(&with_options(&it.properties, &it.options))
+        is_named(names::of_group(&it.name)) && call.query.admits(&group_options::props(&seen, it))
     });
     call.query.list(groups.map(|group| show(&seen, group)))
 }
@@ -66,10 +69,14 @@ pub fn get(call: &mut Call<'_>) -> Result<Response> {
 
 fn configure(seen: &Inventory, plan: &mut Plan, old: &Group, body: Field<'_>, edit: &Edit) -> Result<()> {
     let mut filter = Filter::read(body)?;
-    filter.check_lasting()?;
-    let mut changes = edit.resolve(seen, plan, Level::Group, &with_options(&old.properties, &old.options))?;
+    let changes = edit.resolve(seen, plan, Level::Group, &group_options::props(seen, old));
+    let (_, mut changes) = both(both(filter.check(seen), filter.check_lasting()), changes)?;
     filter.pool = filter.pool.or(changes.remove(POOL).filter(|pool| !pool.is_empty()));
-    let (pool, options) = (filter.pool(seen)?, take_options(&mut changes, &old.options)?);
+    let (pool, options) = (filter.pool(seen)?, group_options::take(seen, old, edit, &mut changes)?);
+    if options.is_some() {
+        plan.guard_settings(seen);
+    }
+    changes.extend(filter.same.map(|rule| (SAME.into(), rule)));
     if body.get("description").is_present() {
         changes.insert(DESCRIPTION.into(), body.get("description").text()?);
     }
@@ -80,11 +87,27 @@ fn configure(seen: &Inventory, plan: &mut Plan, old: &Group, body: Field<'_>, ed
         pool,
         options,
         spread: filter.spread,
+        keeps_copies: true,
         ..GroupChange::default()
     };
+    check_copies_stay(seen, old, &change)?;
     plan.wishes.push(Wish::ChangeGroup(old.name.clone(), change));
     plan.store(Owner::Group(old.name.clone()), "", changes);
     Ok(())
+}
+
+/// A leader of an older version ignores `keeps_copies`.
+fn check_copies_stay(seen: &Inventory, old: &Group, change: &GroupChange) -> Result<()> {
+    let mut new = old.clone();
+    change.apply(&mut new);
+    let is_harmless = new.replicas >= old.replicas && (&new.pool, &new.spread) == (&old.pool, &old.spread);
+    if is_harmless || seen.settings.is_some() || seen.volumes.iter().all(|it| it.group != old.name) {
+        return Ok(());
+    }
+    Err(Code::InvalidRequest.because(format!(
+        "\"{}\" has volumes, which would lose copies while a box runs an older holdfast: upgrade all boxes first",
+        names::of_group(&old.name)
+    )))
 }
 
 pub fn create(call: &mut Call<'_>) -> Result<Response> {
@@ -112,7 +135,7 @@ pub fn create(call: &mut Call<'_>) -> Result<Response> {
 pub fn modify(call: &mut Call<'_>) -> Result<Response> {
     let body = call.body.object(&format!("{EDIT} description select_filter"), "peer_slots")?;
     let (name, edit) = (call.arg("RscGrp"), Edit::read(body)?);
-    call.change(&Scope::Cluster, |seen, plan| configure(seen, plan, seen.group(&name)?, body, &edit))?;
+    call.change(&Scope::OnePerGroup, |seen, plan| configure(seen, plan, seen.group(&name)?, body, &edit))?;
     call.done(200, Note::Modified, &format!("Resource group '{name}' modified."))
 }
 

@@ -6,7 +6,7 @@ use super::{
     Response,
     call::{Call, respond},
     failure::{Note, Result},
-    names::{Find, label_of, uuid},
+    names::{self, Find, label_of, uuid},
     properties::{EDIT, Edit, Props, under},
     property_rules::Level,
     space::provider,
@@ -81,6 +81,9 @@ pub fn modify(call: &mut Call<'_>) -> Result<Response> {
         let member = seen.member(&name)?;
         let (mut changes, mut new) =
             (edit.resolve(seen, plan, Level::Other, &props(member))?, labels(member));
+        if changes.keys().any(|key| label_of(key).is_some()) {
+            plan.guard_settings(seen);
+        }
         for (key, value) in &mut changes {
             let Some(label) = label_of(key) else { continue };
             new.remove(label.as_str());
@@ -99,6 +102,20 @@ pub fn modify(call: &mut Call<'_>) -> Result<Response> {
         Ok(())
     })?;
     call.done(200, Note::Modified, &format!("Node '{name}' modified."))
+}
+
+/// Properties of a node's pool or connection. Those that tuning guides set there are harmless.
+pub fn modify_part(call: &mut Call<'_>) -> Result<Response> {
+    let (refs, edit) = (call.refs.clone(), Edit::read(call.body.object(EDIT, "")?)?);
+    call.change(&names::scope(&call.arg("RscDfn")), |seen, plan| {
+        refs.iter().try_for_each(|(kind, name)| match *kind {
+            "RscDfn" => seen.volume(name).map(drop),
+            "StorPool" => seen.pool(name).map(drop),
+            _ => seen.member(name).map(drop),
+        })?;
+        edit.resolve(seen, plan, Level::Other, &Props::new())
+    })?;
+    call.done(200, Note::NoEffect, "holdfast stores no properties of storage pools and connections.")
 }
 
 pub fn evacuate(call: &mut Call<'_>) -> Result<Response> {

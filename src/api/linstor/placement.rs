@@ -12,6 +12,7 @@ use super::{
     names::{self, Find},
     properties::of_device,
     property_rules::{FILESYSTEM, MKFS_OPTIONS},
+    zone,
 };
 use crate::{
     core::model::{
@@ -150,6 +151,7 @@ pub fn place(
     if !volume.is_deployed() {
         deploy(&mut change, &volume.name, volume.devices.keys().copied(), &volume.properties, group)?;
         plan.forget(Owner::Volume(volume.name.clone()), &volume.properties, PREFERRED);
+        change.exact_name = !seen.manual_roles;
     }
     plan.guard(volume);
     plan.change(&volume.name, |it| *it = change);
@@ -178,6 +180,23 @@ pub fn room(storage: &Inventory, volume: &Volume, on: &BoxName) -> Option<Size> 
     Some(member.space.get(volume.pool.as_ref()?)?.largest).filter(|largest| *largest >= needed)
 }
 
+/// Applies `replicas_on_same`, unless the volume has a `place` already.
+pub fn confine(
+    seen: &Inventory,
+    storage: &Inventory,
+    plan: &mut Plan,
+    volume: &Volume,
+    filter: &Filter,
+    near: Option<&BoxName>,
+    count: u8,
+) -> Result<()> {
+    if volume.has_zones || volume.place != Place::Auto {
+        return Ok(());
+    }
+    let on = volume.holders().into_iter().chain(near.cloned()).collect();
+    zone::choose(storage, plan, &volume.name, group_of(seen, volume)?, filter, &on, count)
+}
+
 /// How many copies an `autoplace` asks for in all.
 pub fn wanted(seen: &Inventory, volume: &Volume, filter: &Filter) -> Result<u8> {
     let holders = u8::try_from(volume.holders().len()).unwrap_or(u8::MAX);
@@ -195,9 +214,14 @@ pub fn automatically(
     mut count: u8,
 ) -> Result<bool> {
     let (name, holders) = (&volume.name, volume.holders());
+    filter.check(seen)?;
     if holders.len() >= count.into() {
         plan.notes.push((Note::AlreadyDeployed, format!("'{name}' already has {} copies.", holders.len())));
         return Ok(true);
+    }
+    // Copies that are still to be healed stay requested.
+    if volume.is_deployed() && filter.nodes.is_empty() {
+        count = count.max(volume.replicas);
     }
     choose_pool(seen, plan, volume, filter.pool.as_deref(), holders.is_empty())?;
     let mut change = VolumeChange { pool: None, ..constraints(seen, filter)? };
@@ -222,6 +246,16 @@ pub fn automatically(
             (filter.count, filter.additional) == (Some(1), Some(1)) && !filter.nodes.is_empty();
         let best = boxes.iter().max_by_key(|on| room(storage, volume, on));
         if let Some(on) = best.filter(|_| is_first_of_csi && volume.replicas > 1) {
+            // If its zone is too small, CSI tries the next node.
+            confine(
+                seen,
+                storage,
+                &mut Plan::default(),
+                volume,
+                &Filter::default(),
+                Some(on),
+                volume.replicas,
+            )?;
             plan.set(Owner::Volume(name.clone()), PREFERRED, on.as_str());
             plan.notes.push((
                 Note::Unfinished,
@@ -234,5 +268,7 @@ pub fn automatically(
             (change.place, change.once, count) = (None, false, volume.replicas);
         }
     }
+    let among = if change.place.is_none() && change.near.is_some() { &Filter::default() } else { filter };
+    confine(seen, storage, plan, volume, among, change.near.as_ref(), count)?;
     place(seen, plan, volume, count, change).map(|()| true)
 }

@@ -8,9 +8,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{
     body::Field,
     call::Plan,
-    failure::{Code, Note, Result},
+    failure::{Code, Note, Result, all},
     names::Find,
-    property_rules::{self, FILESYSTEM, Level, POOL, TWO_PRIMARIES, key_of},
+    property_lists::is_bookkeeping,
+    property_rules::{
+        self, AUTO_QUORUM, FILESYSTEM, Level, ON_NO_QUORUM, POOL, TWO_PRIMARIES, applied, key_of, setting_of,
+    },
 };
 use crate::{
     core::model::{
@@ -56,7 +59,7 @@ pub fn with_options(all: &Properties, options: &Options) -> Props {
     let mut props = under(all, "");
     // Written into the tree's `properties`, these keys have no effect.
     props.retain(|key, _| {
-        !key.starts_with("DrbdOptions/") || key != TWO_PRIMARIES && TABLE.iter().all(|it| key_of(it) != *key)
+        !key.starts_with("DrbdOptions/") || key != TWO_PRIMARIES && setting_of(key).is_none()
     });
     props.extend(options.all().map(|(setting, value)| (key_of(setting), value.to_owned())));
     props
@@ -109,13 +112,14 @@ impl Edit {
         Self { changes, ..Self::default() }
     }
 
-    /// Checks the changes to an object that has the properties `now`, and lists them by key.
+    /// Checks the changes to an object that has the properties `now`, and lists them by key. DRBD options get the
+    /// values that take effect.
     pub fn resolve(&self, seen: &Inventory, plan: &mut Plan, level: Level, now: &Props) -> Result<Props> {
         let is_deleted =
             |key: &&String| key.match_indices('/').any(|(at, _)| self.namespaces.contains(&key[..at]));
         let mut changes: Props =
             now.keys().filter(is_deleted).map(|key| (key.clone(), String::new())).collect();
-        for (key, value) in &self.changes {
+        all(self.changes.iter().map(|(key, value)| {
             let key = key.trim_start_matches('/');
             if key.starts_with(INTERNAL) {
                 let text = format!("keys that begin with \"{INTERNAL}\" are reserved: use another");
@@ -125,7 +129,22 @@ impl Edit {
                 let warning = property_rules::check(seen, level, key, value)?;
                 plan.notes.extend(warning.map(|text| (Note::NoEffect, text)));
             }
-            changes.insert(key.to_owned(), value.clone());
+            if level == Level::Store || value.is_empty() || !is_bookkeeping(key) {
+                changes.insert(key.to_owned(), value.clone());
+            }
+            Ok(())
+        }))?;
+        if level.has_options() {
+            if let Some(policy) =
+                changes.get(AUTO_QUORUM).filter(|it| !matches!(it.as_str(), "" | "disabled")).cloned()
+            {
+                changes.entry(ON_NO_QUORUM.into()).or_insert(policy);
+            }
+            for (key, value) in changes.iter_mut().filter(|(_, value)| !value.is_empty()) {
+                if let Some(setting) = setting_of(key) {
+                    *value = applied(seen, setting, value)?;
+                }
+            }
         }
         Ok(changes)
     }

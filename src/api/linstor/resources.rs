@@ -8,11 +8,12 @@ use super::{
     call::{Call, Plan, expect, is_usable},
     failure::{Code, Failure, Note, Result},
     filter::Filter,
+    leftovers,
     names::{self, DISKLESS_POOL, Find},
     placement,
     properties::{EDIT, Edit, MIGRATING, of_device, of_leg},
     property_rules::{Level, POOL},
-    roles, sizes,
+    roles, sizes, zone,
 };
 use crate::{
     core::model::{
@@ -24,13 +25,13 @@ use crate::{
     tree::inventory::{Inventory, Scope, Volume},
 };
 
-const UNSUPPORTED: &str = "copy_all_snaps snap_names drbd_node_id drbd_tcp_ports drbd_tcp_port_count drbd_client \
-                           diskless_on_remaining";
+const UNSUPPORTED: &str =
+    "copy_all_snaps snap_names drbd_node_id drbd_tcp_ports drbd_tcp_port_count drbd_client";
 
 /// Checks what the bodies of these calls have in common.
 fn read<'a>(body: Field<'a>, known: &str) -> Result<Field<'a>> {
     body.get("layer_list").check_layers()?;
-    body.object(&format!("{known} layer_list"), UNSUPPORTED)
+    body.object(&format!("{known} layer_list diskless_on_remaining"), UNSUPPORTED)
 }
 
 fn set_client(plan: &mut Plan, volume: &Volume, on: &BoxName, wanted: bool) {
@@ -71,14 +72,7 @@ fn is_client(volume: &Volume, on: &BoxName) -> bool {
 
 pub fn autoplace(call: &mut Call<'_>) -> Result<Response> {
     let (name, filter) = (call.arg("RscDfn"), Filter::read(read(call.body, "select_filter")?)?);
-    // It is kept while the call waits, so everything that can be large is left out.
-    let storage = call.change(&Scope::Storage, |seen, _| {
-        let mut storage = Inventory { groups: Vec::new(), properties: Default::default(), ..seen.clone() };
-        for member in &mut storage.members {
-            (member.properties, member.labels) = Default::default();
-        }
-        Ok(storage)
-    })?;
+    let storage = call.storage()?;
     // A retry must not add `additional_place_count` again.
     let mut count = None;
     let is_deployed = call.change(&names::scope(&name), |seen, plan| {
@@ -188,6 +182,15 @@ pub fn make_available(call: &mut Call<'_>) -> Result<Response> {
         if holders.insert(on.clone()) {
             if !volume.is_deployed() {
                 let near = (diskful || seen.manual_roles).then(|| on.clone());
+                placement::confine(
+                    seen,
+                    seen,
+                    plan,
+                    volume,
+                    &Filter::default(),
+                    near.as_ref(),
+                    volume.replicas,
+                )?;
                 placement::place(
                     seen,
                     plan,
@@ -203,6 +206,7 @@ pub fn make_available(call: &mut Call<'_>) -> Result<Response> {
                 added.insert(on.clone());
             }
         }
+        leftovers::claim(plan, volume);
         // Never for a second box alone: for a file system, DRBD's refusal of a second Primary is the last guard.
         let is_open_elsewhere = volume.legs.iter().any(|(other, leg)| other != on && leg.open);
         if migrates && is_open_elsewhere && !volume.two_primaries && !seen.manual_roles {
@@ -318,8 +322,9 @@ fn remove(seen: &Inventory, plan: &mut Plan, volume: &Volume, on: &BoxName) -> R
     }
 
     plan.change(name, |it| it.deployed = Some(false));
-    if volume.place == Place::Auto && !volume.has_zones {
-        plan.change(name, |it| it.replicas = Some(Or::Default));
+    if volume.place == Place::Auto && (!volume.has_zones || volume.properties.get(zone::SAME).is_some()) {
+        plan.change(name, |it| (it.replicas, it.place) = (Some(Or::Default), Some(Place::Auto)));
+        plan.forget(Owner::Volume(name.clone()), &volume.properties, zone::SAME);
     }
     Ok(())
 }

@@ -9,8 +9,8 @@ use super::{
     body::{self, Field},
     call::{Call, Query},
     clones, controller, definitions, error,
-    failure::Result,
-    groups, nodes, resources, sizes, snapshots, space, views,
+    failure::{Note, Result},
+    filter, groups, nodes, resources, sizes, snapshots, space, views,
 };
 use crate::core::model::refusal::quote;
 
@@ -52,6 +52,7 @@ const ROUTES: &[(&str, &[Route])] = &[
         ("GET",    "view/storage-pools", 0, space::pools),
         ("GET",    "view/resources", 0, views::all),
         ("GET",    "view/snapshots", 0, snapshots::all),
+        ("PUT",    "node-connections/:Node/:Peer", MODIFY | NODE, nodes::modify_part),
         ("POST",   "actions/snapshot/multi", CREATE | SNAPSHOT, snapshots::create_many),
         ("POST",   "queries/resource-groups/query-all-size-info", 0, space::of_all_groups),
     ]),
@@ -62,6 +63,7 @@ const ROUTES: &[(&str, &[Route])] = &[
         ("PUT",    ":Node/evacuate", MODIFY | NODE, nodes::evacuate),
         ("PUT",    ":Node/restore", MODIFY | NODE, nodes::restore),
         ("GET",    ":Node/storage-pools", 0, space::pools),
+        ("PUT",    ":Node/storage-pools/:StorPool", MODIFY | NODE, nodes::modify_part),
     ]),
     ("v1/resource-groups", &[
         ("GET",    "", 0, groups::list),
@@ -94,6 +96,7 @@ const ROUTES: &[(&str, &[Route])] = &[
         ("POST",   "autoplace", CREATE | RESOURCE, resources::autoplace),
         ("GET",    "resources", 0, views::list),
         ("POST",   "resources", CREATE | RESOURCE, resources::create),
+        ("PUT",    "resource-connections/:Node/:Peer", MODIFY | RESOURCE, nodes::modify_part),
         ("GET",    "snapshots", 0, snapshots::list),
         ("POST",   "snapshots", CREATE | SNAPSHOT, snapshots::create),
         ("GET",    "snapshots/:Snapshot", 0, snapshots::get),
@@ -123,20 +126,29 @@ const ROUTES: &[(&str, &[Route])] = &[
     ]),
 ];
 
-pub fn dispatch(cluster: &mut dyn Cluster, request: &Request) -> Response {
+/// The names in the path, and the route.
+fn find(method: &str, path: &str) -> Option<(BTreeMap<&'static str, String>, Route)> {
     // An empty name inside the path must not turn one call into another.
-    let path: Vec<_> = request.path.trim_matches('/').split('/').map(decode).collect();
+    let path: Vec<_> = path.trim_matches('/').split('/').map(decode).collect();
     let routes = ROUTES.iter().flat_map(|(base, routes)| routes.iter().map(move |route| (base, route)));
-    let found =
-        routes.filter(|(_, route)| route.0 == request.method).find_map(|(base, (_, rest, mask, handler))| {
-            Some((arguments(base.split('/').chain(rest.split_terminator('/')), &path)?, *mask, handler))
-        });
-    let Some((refs, mask, handler)) = found else {
+    routes.filter(|(_, route)| route.0 == method).find_map(|(base, route)| {
+        Some((arguments(base.split('/').chain(route.1.split_terminator('/')), &path)?, *route))
+    })
+}
+
+/// Each call that changes something has the bits of an operation.
+pub fn only_reads(method: &str, path: &str) -> bool {
+    find(method, path).is_some_and(|(_, (_, _, mask, _))| mask == 0)
+}
+
+pub fn dispatch(cluster: &mut dyn Cluster, request: &Request) -> Response {
+    let Some((refs, (_, _, mask, handler))) = find(&request.method, &request.path) else {
         return unserved(&format!("{} {}", request.method, request.path));
     };
     let parsed = body::parse(&request.body);
     let body = Field::body(parsed.as_ref().unwrap_or(&serde_json::Value::Null));
-    let mut call = Call { cluster, query: query(&request.query), body, mask, refs, notes: Vec::new() };
+    let notes = filter::warnings(body).into_iter().map(|text| (Note::NoEffect, text)).collect();
+    let mut call = Call { cluster, query: query(&request.query), body, mask, refs, notes };
     match &parsed {
         Ok(_) => handler(&mut call).unwrap_or_else(|failure| call.failed(&failure)),
         Err(failure) => call.failed(failure),

@@ -203,6 +203,7 @@ pub fn roll_back(call: &mut Call<'_>) -> Result<Response> {
         let (volume, snapshot) = find(seen, &volume, &name)?;
         placement::check_not_held(volume)?;
         check_deployed(volume)?;
+        plan.change(&volume.name, |it| it.exact_name = !seen.manual_roles);
         plan.wishes
             .push(Wish::Snap(SnapWish::RollBackWithoutUndo(volume.name.clone(), snapshot.name.clone())));
         Ok(())

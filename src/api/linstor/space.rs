@@ -109,6 +109,7 @@ pub fn of_all_groups(call: &mut Call<'_>) -> Result<Response> {
 }
 
 fn size_info(seen: &Inventory, group: &Group, filter: &Filter) -> Result<Value> {
+    filter.check(seen)?;
     let pool = filter.pool(seen)?.unwrap_or_else(|| group.pool.clone());
     let copies = usize::from(filter.count.unwrap_or(group.replicas));
     let spread = filter.spread.as_ref().unwrap_or(&group.spread).label();
