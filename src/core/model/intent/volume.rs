@@ -170,11 +170,18 @@ impl Volume {
         self.primary.as_ref().filter(|_| self.wanted_service().is_none())
     }
 
-    /// A checksum that changes with the record, and tells nothing of its secrets.
+    /// A checksum that changes with the record, and tells nothing of its secrets. It leaves out the fields that an
+    /// older box drops.
     pub fn fingerprint(&self) -> u32 {
         hex::crc(
-            &serde_json::to_string(&Self { secret: String::new(), chap: None, ..self.clone() })
-                .unwrap_or_default(),
+            &serde_json::to_string(&Self {
+                secret: String::new(),
+                chap: None,
+                exact_name: false,
+                check_from_s: 0,
+                ..self.clone()
+            })
+            .unwrap_or_default(),
         )
     }
 
