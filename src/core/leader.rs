@@ -5,6 +5,7 @@ pub mod assign;
 mod clones;
 pub mod disks;
 pub mod dropped;
+mod exact_names;
 pub(crate) mod growth;
 pub mod last_copy;
 mod live_clones;

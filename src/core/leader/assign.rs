@@ -7,7 +7,7 @@ use std::{
 };
 
 use super::{
-    clones, disks, growth, live_clones, moves,
+    clones, disks, exact_names, growth, live_clones, moves,
     new_resource::first_assignment,
     passed::{reasons, remedies},
     place::{Clients, Wanted, are_near, misplaced, replicas_max},
@@ -177,7 +177,8 @@ pub fn assign(
     intent.apply(&changes);
     txn.extend(changes);
     if !intent.trash.is_empty() {
-        let goes = trash::tidy(&World { intent, reports, alive });
+        let world = World { intent, reports, alive };
+        let goes = exact_names::next(&world).unwrap_or_else(|| trash::tidy(&world));
         intent.apply(&goes);
         txn.extend(goes);
     }

@@ -6,17 +6,13 @@
 
 use std::{cmp::Reverse, collections::BTreeMap};
 
-use super::{
-    new_resource::free_name,
-    replicas::{removal, take_leg},
-};
+use super::replicas::{removal, take_leg};
 use crate::core::{
     model::{
         drbd::{DiskState, DrbdVersion, Peer},
         intent::{Assignment, Change, Intent, Leg, Record, Removal, Removed, Txn, Volume},
         refusal::{Errno, Refusal, quote},
         report::Lv,
-        util::hex,
         values::names::{BoxName, PoolName, VolumeId},
     },
     world::{World, links::have_met, replica::Replica},
@@ -198,31 +194,6 @@ fn forget_empty(world: &World<'_>) -> Option<Txn> {
     world.intent.trash.values().find(is_empty).map(clear)
 }
 
-/// A volume with [`Volume::exact_name`] has taken an entry's resource name. Once the entry's copies are down, their boxes
-/// relabel them: see [`Removal::becomes`].
-fn yield_name(world: &World<'_>) -> Option<Txn> {
-    let intent = world.intent;
-    let old = intent.trash.values().find(|Removed { assignment: a, .. }| {
-        intent.assignment_of(&a.resource).is_some()
-            && intent.removals_of(&a.id).all(|(_, order)| order.leg.pool.is_none())
-            && intent.removal_into(&a.id).is_none()
-    })?;
-    let digits = old.assignment.id.as_str();
-    let id = VolumeId::parse(&format!("{:08x}{digits:.8}", hex::crc(digits)))?;
-    let mut a = Assignment { resource: free_name(world, &old.volume.name), ..old.assignment.clone() };
-    a.rename(&old.volume.name);
-    let orders = a.legs.iter().map(|(on, leg)| removal(&a, on, leg.clone()).unlinked());
-    let mut txn: Txn =
-        orders.map(|it| Change::Put(Record::Removal(Removal { becomes: Some(id.clone()), ..it }))).collect();
-    let volume = Volume { id: id.clone(), was: Some(old.volume.first_id().clone()), ..old.volume.clone() };
-    txn.push(Change::Put(Record::Trash(Removed {
-        volume,
-        assignment: Assignment { id, ..a },
-        ..old.clone()
-    })));
-    Some(txn)
-}
-
 /// Purges an entry because a pool needs its space.
 fn give_way(intent: &Intent, removed: &Removed, pool: &PoolName) -> Txn {
     let mut txn = clear(removed);
@@ -238,11 +209,7 @@ fn give_way(intent: &Intent, removed: &Removed, pool: &PoolName) -> Txn {
 /// that are to be made or to grow lack room, a thin pool is running out, or a disk is to be emptied, the oldest
 /// that lies there goes, if that helps.
 pub fn tidy(world: &World<'_>) -> Txn {
-    if let Some(txn) = keep_better(world)
-        .or_else(|| spare_worse(world))
-        .or_else(|| forget_empty(world))
-        .or_else(|| yield_name(world))
-    {
+    if let Some(txn) = keep_better(world).or_else(|| spare_worse(world)).or_else(|| forget_empty(world)) {
         return txn;
     }
     let intent = world.intent;

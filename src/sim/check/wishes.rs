@@ -134,7 +134,9 @@ impl Checker {
             Change::Put(Record::Trash(new)) => {
                 let goes_back = matches!(tip.get(&format!("volume/{}", new.volume.name)), Some(Record::Volume(v)) if is_going_back(v));
                 let is_its = |v: &Volume| v.name == new.volume.name || is_dropped(&new.volume, &v.name);
+                let is_origin = |it: &Record| matches!(it, Record::Trash(old) if is_dropped(&new.volume, &old.volume.name));
                 goes_back
+                    || new.unseen && tip.values().any(is_origin)
                     || volumes(tip).any(|v| is_creating(v) && is_its(v))
                     || tip.contains_key(&Record::Trash(new.clone()).key())
             }
