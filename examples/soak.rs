@@ -2,6 +2,7 @@
 //! and ends with a table: which invariant broke, on which DRBD, how often. The first `SCRIPTS` failures of
 //! each kind become short scripts for `holdfast replay`. `HURRY=yes`: the operator is in a hurry.
 //! `THIN=yes`: has a thin pool, and takes snapshots. `MOVES=yes`: moves one volume all the time.
+//! `EXACT=yes`: like `THIN`, and volumes take their resource names back from the trash.
 //! `REMOVALS=yes`: removes boxes, which come back. `DISKS=yes`: pulls disks out while boxes are off.
 //! `SERVICES=yes`: serves a volume, through one failure at a time.
 //! `OUTAGES=yes`: a network outage, a power failure and a dead box.
@@ -52,6 +53,7 @@ fn operator() -> Operator {
     let all = [
         ("HURRY", Operator::Hurried),
         ("THIN", Operator::Thin),
+        ("EXACT", Operator::Exact),
         ("MOVES", Operator::Moving),
         ("REMOVALS", Operator::Removing),
         ("SERVICES", Operator::Serving),

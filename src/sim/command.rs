@@ -156,6 +156,8 @@ pub enum Command {
     Run(u64),
     /// `level N`: all daemons report this level of an older version.
     Level(u32),
+    /// `exact-names`: from now on, a change to a volume also sets its `exact_name`, as the API does on DRBD 9.
+    ExactNames,
     /// `quiet`: until nothing is done any more.
     Quiet,
     /// `show [volumes|boxes|health|plan|steps|disks]`
@@ -299,6 +301,7 @@ impl Command {
             ),
             ["run", ms] => Self::Run(time(ms)?),
             ["level", level] => Self::Level(level.parse().ok()?),
+            ["exact-names"] => Self::ExactNames,
             ["quiet"] => Self::Quiet,
             ["show"] => Self::Show("volumes".to_owned()),
             ["show", what] => Self::Show(owned(what)),
@@ -387,6 +390,7 @@ impl fmt::Display for Command {
             Self::Until(conditions) => write!(f, "until {}", condition::joined(conditions)),
             Self::Run(ms) => write!(f, "run {ms}ms"),
             Self::Level(level) => write!(f, "level {level}"),
+            Self::ExactNames => write!(f, "exact-names"),
             Self::Quiet => write!(f, "quiet"),
             Self::Show(what) => write!(f, "show {what}"),
         }

@@ -311,7 +311,12 @@ impl World {
         };
         let about = tree::about(path);
         match wish {
-            Ok(wish) => Ok(self.wish(at, &about, wish)),
+            Ok(mut wish) => {
+                if let Wish::ChangeVolume(_, change) = &mut wish {
+                    change.exact_name |= self.exact_names;
+                }
+                Ok(self.wish(at, &about, wish))
+            }
             Err(refusal) => {
                 self.take(at, Input::Refused { about, refusal: refusal.clone() });
                 Err(refusal)
@@ -481,6 +486,7 @@ impl World {
                     machine.mind.iter_mut().for_each(|mind| mind.node.pose_as(*level));
                 }
             }
+            Command::ExactNames => self.exact_names = self.version.is_9(),
             Command::Usurp(at) => self.usurp(self.named(at)?),
             Command::Boxes(..)
             | Command::Cluster(..)

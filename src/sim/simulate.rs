@@ -138,6 +138,8 @@ pub enum Operator {
     Hurried,
     /// Is calm, and also does what is in `thin`.
     Thin,
+    /// The same after `exact-names`.
+    Exact,
     /// Does only what is in `moves`.
     Moving,
     /// Does only what is in `removals`.
@@ -177,6 +179,9 @@ pub fn run(seed: u64, operator: Operator) -> Result<Done, Failure> {
         }
         Operator::Serving => serving::first_volume(major >= 9),
         Operator::Thin => thin::first_volume(&session.world, major >= 9, &mut rng),
+        Operator::Exact => {
+            [vec![Command::ExactNames], thin::first_volume(&session.world, major >= 9, &mut rng)].concat()
+        }
     };
     loop {
         for command in next {
@@ -189,14 +194,17 @@ pub fn run(seed: u64, operator: Operator) -> Result<Done, Failure> {
         let world = &session.world;
         let own = match operator {
             Operator::Hurried if rng.percent(8) => hurry::hurry(world, &mut rng, &commands),
-            Operator::Thin if rng.percent(15) => thin::next(world, &mut rng),
+            Operator::Thin | Operator::Exact if rng.percent(15) => thin::next(world, &mut rng),
             Operator::Moving => Some(moves::next(world, &mut rng)),
             Operator::Removing => Some(removals::next(world, &mut rng)),
             Operator::Serving => Some(serving::next(world, &mut rng)),
             Operator::Pulling => Some(disks::next(world, &mut rng)),
-            Operator::Calm | Operator::Hurried | Operator::Thin | Operator::Scripted | Operator::Outages => {
-                None
-            }
+            Operator::Calm
+            | Operator::Hurried
+            | Operator::Thin
+            | Operator::Exact
+            | Operator::Scripted
+            | Operator::Outages => None,
         };
         next = own.unwrap_or_else(|| {
             let command = generate::generate(world, &mut rng, major);

@@ -140,6 +140,8 @@ pub struct World {
     pub events: u64,
     /// Write the steps down.
     pub verbose: bool,
+    /// The command `exact-names` is in effect.
+    pub exact_names: bool,
     /// Looks for broken invariants.
     pub check: Checker,
     /// The DRBD that daemons find when they start.
@@ -181,6 +183,7 @@ impl World {
             steps_taken: 0,
             events: 0,
             verbose: true,
+            exact_names: false,
             check: Checker::default(),
             version,
             streams: Streams::new(seed),

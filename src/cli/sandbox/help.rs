@@ -3,7 +3,7 @@
 use std::fmt::Write;
 
 /// An example, and what it does.
-const ROWS: [(&str, &str); 54] = [
+const ROWS: [(&str, &str); 55] = [
     ("", "in the leader's /cluster directory:"),
     ("mkdir volumes/db", "also rmdir, cat, ls, mv"),
     ("write volumes/db/size 1G", "echo 1G > volumes/db/size"),
@@ -56,6 +56,7 @@ const ROWS: [(&str, &str); 54] = [
     ("blind box1 lvm", "LVM queries fail; in place of lvm: disks, conf or drbd"),
     ("stale box1 500ms", "delay the results of its queries"),
     ("level 3", "limit all daemons to this protocol level"),
+    ("exact-names", "let volumes take resource names back from the trash"),
     ("", "the simulation:"),
     ("show volumes", "also boxes, disks, health, plan, steps (since last shown)"),
     ("run 10s", "advance the simulated time"),
