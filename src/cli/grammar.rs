@@ -255,6 +255,19 @@ pub(super) enum Command {
         #[arg(long)]
         yes: bool,
     },
+    /// Convert a stopped cluster from DRBD 8.4 to 9
+    ///
+    /// Stop all services and daemons, then run `drbdadm down all` and this command on every box. Copy the surveys that it writes to all boxes, and
+    /// repeat it with --yes. There is no way back: read /usr/share/doc/holdfast/docs/convert.md first.
+    #[command(after_help = examples!("holdfast convert", "holdfast convert --yes"))]
+    Convert {
+        /// The directory with the boxes' surveys
+        #[arg(long, default_value = "/root/holdfast-convert")]
+        dir: PathBuf,
+        /// Convert this box, rather than only check; repeat it after an interruption
+        #[arg(long)]
+        yes: bool,
+    },
     /// Collect status and logs for a bug report
     ///
     /// The archive is smaller than 20 MiB, and has no keys, tokens or DRBD secrets. It does have names, addresses and serial numbers.

@@ -1,0 +1,67 @@
+//! This box's part of a [`Plan`]. No step reads what it replaces, so all are simply repeated after an interruption.
+
+use std::path::Path;
+
+use super::{
+    metadata::{self, NINE},
+    plan::{Job, Plan},
+    survey::{self, about},
+};
+use crate::{
+    cli::{Outcome, say},
+    core::model::{drbd::res_file, step::Step, values::names::BoxName},
+    edge::{
+        drbd::Drbd,
+        store::{
+            db::Store,
+            types::{Op, Records},
+            write_export,
+        },
+    },
+    host::Host,
+    own_store::{self, Ledger, Local},
+};
+
+/// Extends the LVs and replaces their metadata.
+pub(super) fn copies(plan: &Plan, me: &BoxName, host: &dyn Host, drbd: &Drbd) -> Outcome {
+    // Without the files, `drbdadm up` cannot use a copy either.
+    drbd.files()?.keys().try_for_each(|resource| drbd.remove_conf(resource))?;
+    // The host learns where shared pools are by looking.
+    survey::pools(host)?;
+    for Job { copy, lv_size, peers, .. } in plan.jobs.iter().filter(|job| &job.on == me) {
+        host.apply(&Step::ActivateLv { lv: copy.lv.clone() })?;
+        // This also checks the tags of an LV that is large enough.
+        host.apply(&Step::GrowLv { lv: copy.lv.clone(), size: *lv_size })?;
+        let path = copy.path();
+        metadata::open(path.as_ref(), true)
+            .and_then(|file| copy.metadata.write_9(&file, *peers))
+            .map_err(about(path.as_ref()))?;
+        say(format_args!("{path} is converted"));
+    }
+    Ok(())
+}
+
+/// Replaces the cached records, and drops the votes and all other evidence of stale copies: none is stale.
+pub(super) fn records(
+    plan: &Plan,
+    old: Local,
+    store: &mut Store,
+    stored: Records,
+    state_dir: &Path,
+) -> Outcome {
+    let ledger = Ledger::new(&Local { saved: old.saved.saturating_add(1), ..old });
+    let whole = ledger.whole(&plan.intent);
+    let stale = stored.into_keys().filter(|key| !whole.contains_key(key)).map(Op::Delete);
+    let new = whole.iter().map(|(key, value)| Op::Put(key.clone(), value.clone()));
+    store.commit(&Vec::from_iter(stale.chain(new)))?;
+    write_export(&own_store::store_dir(state_dir), &whole)?;
+    Ok(write_export(&own_store::identity_dir(state_dir), &ledger.who(&plan.intent))?)
+}
+
+/// These keep the daemon from starting on DRBD 8.4. It adds the box's own settings before it uses them.
+pub(super) fn res_files(plan: &Plan, me: &BoxName, drbd: &Drbd) -> Outcome {
+    for a in plan.intent.assignments.values().filter(|a| a.legs.contains_key(me)) {
+        drbd.write_conf(&a.resource, &res_file::render(a, &plan.intent.members, NINE))?;
+    }
+    Ok(())
+}

@@ -1,0 +1,163 @@
+//! What a stopped box has: its records, pools and copies. The boxes exchange this as files, since no daemon runs.
+
+use std::{
+    collections::BTreeMap,
+    fs,
+    io::ErrorKind,
+    os::unix::fs::{DirBuilderExt, MetadataExt},
+    path::Path,
+    time::UNIX_EPOCH,
+};
+
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
+
+use super::metadata::{self, Metadata};
+use crate::{
+    cli::{Failure, fail},
+    core::{
+        model::{
+            intent::{Intent, Record},
+            report::{Known, Source, Vg},
+            step::{LvRef, Step},
+            storage::lv::lv_path,
+            values::{
+                names::{BoxName, PoolName},
+                size::Size,
+            },
+        },
+        node::Facts,
+    },
+    edge::drbd::files,
+    host::Host,
+    own_store::Local,
+};
+
+pub(super) type Surveys = BTreeMap<BoxName, Survey>;
+
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) struct Survey {
+    pub on: BoxName,
+    /// When it was first taken, in seconds since 1970.
+    pub at_s: u64,
+    /// The box's cache of the cluster store, with all keys.
+    pub records: Vec<Record>,
+    pub pools: BTreeMap<PoolName, Vg>,
+    pub copies: Vec<DeviceCopy>,
+}
+
+/// An LV or zvol with DRBD 8.4's metadata.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct DeviceCopy {
+    pub lv: LvRef,
+    pub size: Size,
+    pub metadata: Metadata,
+}
+
+impl DeviceCopy {
+    pub fn path(&self) -> String {
+        lv_path(&self.lv.pool, &self.lv.name)
+    }
+}
+
+impl Survey {
+    pub fn intent(&self) -> Intent {
+        Intent::from_records(self.records.iter().cloned())
+    }
+
+    fn take(host: &dyn Host, local: &Local) -> Result<Self, Failure> {
+        let mut copies = Vec::new();
+        for (pool, vg) in pools(host)? {
+            for found in vg.lvs.iter().filter(|lv| !lv.fresh && !vg.partial.contains(&lv.name)) {
+                let (name, id) = (found.name.clone(), found.id.clone());
+                let lv = LvRef { pool: pool.clone(), name, id, device_nr: found.device_nr, life: found.life };
+                host.apply(&Step::ActivateLv { lv: lv.clone() })?;
+                let metadata = read_metadata(Path::new(&lv_path(&pool, &lv.name)))?;
+                copies.extend(metadata.map(|metadata| DeviceCopy { lv, size: found.size, metadata }));
+            }
+        }
+        copies.sort_by(|one, other| one.lv.cmp(&other.lv));
+        let (on, at_s) = (local.identity.name.clone(), UNIX_EPOCH.elapsed()?.as_secs());
+        // A thin pool reports its usage only once it is active.
+        Ok(Self { on, at_s, records: local.intent.records(), pools: pools(host)?, copies })
+    }
+}
+
+fn read_metadata(path: &Path) -> Result<Option<Metadata>, Failure> {
+    match metadata::open(path, false) {
+        Err(error) if error.kind() == ErrorKind::ResourceBusy => fail(format!(
+            "{} is in use: stop holdfast on all boxes, then run drbdadm down all",
+            path.display()
+        )),
+        file => file.and_then(|file| Metadata::read_84(&file)).map_err(about(path)),
+    }
+}
+
+/// The surveys in `dir`, with a new one of this box. A dry run saves that there.
+pub(super) fn collect(dir: &Path, host: &dyn Host, local: &Local, yes: bool) -> Result<Surveys, Failure> {
+    let mut own = Survey::take(host, local)?;
+    let mut surveys = read_all(dir, &local.intent)?;
+    let shown = dir.display();
+    match surveys.get(&own.on) {
+        Some(old) if old.records == own.records && old.copies == own.copies => own.at_s = old.at_s,
+        Some(_) => {
+            return fail(format!(
+                "the surveys in {shown} are stale, because this box has run since: remove them on all boxes, \
+                 and repeat holdfast convert"
+            ));
+        }
+        None if yes => return fail(format!("{shown} has no survey of this box: run holdfast convert first")),
+        None => {}
+    }
+    if !yes {
+        let path = dir.join(format!("{}.survey", own.on));
+        files::replace(&path, &serde_json::to_string(&own)?).map_err(about(&path))?;
+    }
+    surveys.insert(own.on.clone(), own);
+    Ok(surveys)
+}
+
+fn read_all(dir: &Path, own: &Intent) -> Result<Surveys, Failure> {
+    fs::DirBuilder::new().recursive(true).mode(0o700).create(dir).map_err(about(dir))?;
+    let found = fs::metadata(dir).map_err(about(dir))?;
+    // The cluster's records will come from these files.
+    if found.uid() != 0 || found.mode() & 0o022 != 0 {
+        return fail(format!(
+            "other users can write to {}: choose a directory of root's alone",
+            dir.display()
+        ));
+    }
+    let cluster_id = |intent: &Intent| intent.cluster.as_ref().map(|cluster| cluster.id.clone());
+    let mut surveys = Surveys::new();
+    for entry in fs::read_dir(dir).map_err(about(dir))? {
+        let path = entry?.path();
+        if path.extension().is_some_and(|it| it == "survey") {
+            let survey: Survey = load(&path)?;
+            if cluster_id(&survey.intent()) != cluster_id(own) {
+                return fail(format!("{} is from another cluster: remove it", path.display()));
+            }
+            surveys.insert(survey.on.clone(), survey);
+        }
+    }
+    Ok(surveys)
+}
+
+pub(super) fn load<T: DeserializeOwned>(path: &Path) -> Result<T, Failure> {
+    serde_json::from_slice(&fs::read(path).map_err(about(path))?).or_else(|error| {
+        fail(format!("{} is damaged ({error}): copy it again from another box", path.display()))
+    })
+}
+
+pub(super) fn pools(host: &dyn Host) -> Result<BTreeMap<PoolName, Vg>, Failure> {
+    let Facts::Vgs(pools, _) = host.observe(Source::Vgs) else {
+        return fail("this box's pools cannot be read");
+    };
+    match pools {
+        Known::Known(pools) => Ok(pools),
+        Known::Unknown(why) => fail(format!("this box's pools cannot be read: {why}")),
+    }
+}
+
+/// Names the file in an error.
+pub(super) fn about<E: std::fmt::Display>(path: &Path) -> impl Fn(E) -> Failure {
+    move |error| Failure { text: format!("{}: {error}", path.display()), code: 1 }
+}
