@@ -187,3 +187,27 @@ fn what_linstor_sets_by_itself_is_accepted() {
     }
     assert!(count > 40 && !lab.say("cat properties").contains("Passwd"), "{count}");
 }
+
+#[test]
+fn a_clone_from_another_zone_gets_a_warning() {
+    let mut lab = labelled();
+    lab.ok("PUT RG/g {'select_filter':{'replicas_on_same':['Aux/zone=b']}}");
+    let answer = lab.ok("POST RD/db/clone {'name':'copy'}");
+    assert!(column(&answer["messages"], "message").contains("\"Aux/zone=b\" has no effect"), "{answer}");
+}
+
+#[test]
+fn the_zone_has_the_most_space_in_the_volumes_own_pool() {
+    let mut lab = labelled();
+    lab.run("mkdir volumes/big; write volumes/big/spec size=2G pool=main place=box1,box3; quiet");
+    lab.run("mkdir volumes/wide; write volumes/wide/spec size=2G pool=thin place=box2,box4; quiet");
+    lab.ok("PUT RG/g {'select_filter':{'replicas_on_same':['Aux/zone']}}");
+    for (name, filter) in [("one", "{}"), ("two", "{'replicas_on_same':['Aux/zone']}")] {
+        lab.ok(&format!(
+            "POST RG/g/spawn {{'resource_definition_name':'{name}','volume_sizes':[8192],'definitions_only':true,
+            'resource_definition_props':{{'StorPoolName':'main'}},'select_filter':{filter}}}"
+        ));
+        lab.ok(&format!("POST RD/{name}/resources/box1/make-available {{'diskful':false}}"));
+        assert_eq!(lab.copies(name), "box2 box4");
+    }
+}

@@ -1,5 +1,10 @@
 //! Calls that fail, are repeated, or overlap with others.
 
+use holdfast::core::model::{
+    intent::Volume,
+    values::names::{GroupName, VolumeId, VolumeName},
+};
+
 use crate::{clients::csi_delete, lab::Lab};
 
 #[test]
@@ -27,11 +32,14 @@ fn an_empty_definition_is_reused_until_a_client_marks_it() {
     };
     lab.ok(&spawn(4_000_000_000));
     lab.refuses("POST RD/db/autoplace", 996);
-    lab.ok(&spawn(8192));
-    assert_eq!(lab.say("cat volumes/db/size"), "8M");
+    lab.ok(&spawn(4_000_000_000));
+    lab.refuses(&spawn(8192), 501);
+    lab.refuses(&spawn(4_000_000_000).replace("true", "true,'select_filter':{'place_count':1}"), 501);
+    lab.run("mkdir volumes/own; quiet");
+    lab.refuses("POST RD {'resource_definition':{'name':'own'}}", 501);
     lab.refuses("POST RD {'resource_definition':{'name':'db'}}", 501);
     lab.ok("PUT RD/db {'override_props':{'Aux/pm/vmid':100}}");
-    lab.refuses(&spawn(8192), 501);
+    lab.refuses(&spawn(4_000_000_000), 501);
 }
 
 #[test]
@@ -157,5 +165,50 @@ fn a_power_cut_while_the_trash_yields_a_name_loses_nothing() {
         lab.write("db", "box1");
         lab.write("old", "box2");
         assert_eq!(lab.say("cat health"), "ok", "{step}");
+    }
+}
+
+#[test]
+fn a_holder_that_dies_in_a_rollback_blocks_neither_the_volume_nor_the_undo() {
+    let mut lab = Lab::with_db(3, 9);
+    lab.ok("POST RD/db/snapshots {'name':'s'}");
+    lab.write("db", "box1");
+    lab.run("quiet; ask box1 write volumes/db/from s; until drbd box1 db down; power-off box2; run 60s");
+    lab.write("db", "box1");
+    lab.run("mv trash/db@* volumes/old; run 60s");
+    lab.write("old", "box1");
+    lab.run("power-on box2; run 60s; quiet");
+    assert!(lab.say("ls trash").starts_with("db.dropped@"));
+    lab.write("db", "box2");
+}
+
+#[test]
+fn a_guard_ignores_the_fields_that_an_older_box_drops() {
+    let (name, id) = (VolumeName::new("db").unwrap(), VolumeId::parse("0123456789abcdef").unwrap());
+    let old = Volume::new(name, id, String::new(), GroupName::new("default").unwrap());
+    assert_eq!(Volume { exact_name: true, check_from_s: 1, ..old.clone() }.fingerprint(), old.fingerprint());
+}
+
+#[test]
+fn a_backup_that_timed_out_resumes_only_from_the_same_snapshot() {
+    for is_replaced in [false, true] {
+        let mut lab = Lab::with_db(3, 9);
+        let backup = |lab: &mut Lab, is_stalled: bool| {
+            lab.is_stalled = is_stalled;
+            lab.ok("POST RD {'resource_definition':{'name':'tmp'}}");
+            lab.ok("POST RD/db/snapshot-restore-volume-definition/s {'to_resource':'tmp'}");
+            let (status, answer) = lab.call("POST RD/db/snapshot-restore-resource/s {'to_resource':'tmp'}");
+            assert_eq!(status == 200, !is_stalled, "{answer}");
+            lab.is_stalled = false;
+            lab.ok("GET RD/tmp")["uuid"].clone()
+        };
+        lab.ok("POST RD/db/snapshots {'name':'s'}");
+        let first = backup(&mut lab, true);
+        if is_replaced {
+            lab.ok("DELETE RD/db/snapshots/s");
+            lab.ok("POST RD/db/snapshots {'name':'s'}");
+        }
+        assert_eq!(backup(&mut lab, false) != first, is_replaced);
+        assert_eq!(lab.say("ls volumes").contains("unfinished-"), is_replaced);
     }
 }

@@ -21,7 +21,7 @@ use crate::{
         values::{names::BoxName, properties::Owner},
         wish::{Or, SnapWish, Wish},
     },
-    tree::inventory::{Scope, Volume},
+    tree::inventory::{Scope, Snapshot, Volume},
 };
 
 const SOURCE: &str = "linstor/clone-of";
@@ -121,7 +121,12 @@ pub fn restore_sizes(call: &mut Call<'_>) -> Result<Response> {
     let (of, name, to) = read_restore(call)?;
     call.change(&Scope::Named(vec![of.clone(), to.clone()]), |seen, plan| {
         let ((_, snapshot), target) = (snapshots::find(seen, &of, &name)?, seen.volume(&to)?);
-        let is_retry = leftovers::is_empty(target) && target.devices.keys().eq(snapshot.devices.keys());
+        if leftovers::is_unfinished(target) {
+            return Ok(());
+        }
+        let is_retry = leftovers::is_empty(target)
+            && target.devices.keys().eq(snapshot.devices.keys())
+            && target.devices.values().zip(snapshot.devices.values()).all(|(old, new)| old.size <= *new);
         if !target.devices.is_empty() && !is_retry {
             let text = format!("\"{to}\" has volume definitions: restore into a new resource definition");
             return Err(Code::VolumeDefinitionExists.because(text));
@@ -135,11 +140,18 @@ pub fn restore_sizes(call: &mut Call<'_>) -> Result<Response> {
 
 pub fn restore(call: &mut Call<'_>) -> Result<Response> {
     let ((of, name, to), nodes) = (read_restore(call)?, call.body.get("nodes").names()?);
-    let identity = call.identity();
-    call.change(&Scope::Named(vec![of.clone(), to.clone()]), |seen, plan| {
+    let (request, scope) = (call.identity(), Scope::Named(vec![of.clone(), to.clone()]));
+    // Proxmox uses one snapshot name for all backups.
+    let identity_of = |snapshot: &Snapshot| format!("{request}-{}", snapshot.at_s);
+    call.change(&scope, |seen, plan| {
+        let identity = identity_of(snapshots::find(seen, &of, &name)?.1);
+        leftovers::set_aside(seen, plan, seen.volume(&to)?, &request, &identity)
+    })?;
+    let identity = call.change(&scope, |seen, plan| {
         let ((source, snapshot), target) = (snapshots::find(seen, &of, &name)?, seen.volume(&to)?);
+        let identity = identity_of(snapshot);
         if leftovers::resumes(plan, target, &identity) {
-            return Ok(());
+            return Ok(identity);
         }
         if target.is_deployed() {
             let text = format!("\"{to}\" has resources: restore into a new resource definition");
@@ -176,10 +188,10 @@ pub fn restore(call: &mut Call<'_>) -> Result<Response> {
         });
         let from = Some((source.name.clone(), snapshot.name.clone()));
         plan.wishes.push(Wish::Snap(SnapWish::SetFrom(target.name.clone(), from)));
-        Ok(())
+        Ok(identity)
     })?;
     let waited = call.until(&to, |it| expect(it, is_usable(it, None) && !it.awaits("size"), "restored"));
-    leftovers::note(call, &to, waited)?;
+    leftovers::note(call, &to, &identity, waited)?;
     call.refs.insert("RscDfn", to.clone());
     call.done(200, Note::Created, &format!("Resource '{to}' restored from '{name}'."))
 }

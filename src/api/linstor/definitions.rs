@@ -12,7 +12,7 @@ use super::{
     names::{self, DEFAULT_GROUP, Find, NewName, uuid},
     placement,
     properties::{self, EDIT, EXTERNAL_NAME, Edit},
-    property_rules::TWO_PRIMARIES,
+    property_rules::{POOL, TWO_PRIMARIES},
     roles, sizes, zone,
 };
 use crate::{
@@ -90,13 +90,14 @@ fn make_or_reuse(
     group: &Group,
     old: Option<&Volume>,
 ) -> Result<()> {
-    let Some(old) = old.filter(|it| it.properties.get(EXTERNAL_NAME).unwrap_or_default() == new.external)
-    else {
+    let Some(old) = old else {
         return make(seen, plan, new, group);
     };
     plan.guard(old);
-    plan.notes
-        .push((Note::AlreadyExists, format!("Resource definition '{}' exists, and is empty.", old.name)));
+    plan.notes.push((
+        Note::AlreadyExists,
+        format!("Resource definition '{}' exists from an earlier attempt.", old.name),
+    ));
     Ok(())
 }
 
@@ -110,10 +111,12 @@ pub fn create(call: &mut Call<'_>) -> Result<Response> {
     let new = NewName::read(body.get("name"), body.get("external_name"))?;
     let (group, edit) = (body.get("resource_group_name").name()?, Edit::setting(body.get("props").map()?));
     call.refs.insert("RscDfn", new.name.to_string());
+    let identity = call.identity();
     call.change(&names::scope(new.name.as_str()), |seen, plan| {
         let group = seen.group(group.as_deref().unwrap_or(DEFAULT_GROUP))?;
-        let old = leftovers::definition(seen, &new.name, group, &edit);
+        let old = leftovers::definition(seen, &new.name, group, &edit, &identity);
         make_or_reuse(seen, plan, &new, group, old)?;
+        plan.set(Owner::Volume(new.name.clone()), leftovers::CREATOR, &identity);
         edit.apply(seen, plan, &new.name, old)
     })?;
     call.done(201, Note::Created, &format!("Resource definition '{}' created.", new.name))
@@ -134,7 +137,8 @@ pub fn spawn(call: &mut Call<'_>) -> Result<Response> {
         filter.check_lasting()?;
     }
     call.refs.insert("RscDfn", name.to_string());
-    let (identity, storage) = (call.identity(), deploys.then(|| call.storage()).transpose()?);
+    let needs_zone = deploys || filter.same.as_ref().is_some_and(|rule| !rule.is_empty());
+    let (identity, storage) = (call.identity(), needs_zone.then(|| call.storage()).transpose()?);
     call.change(&names::scope(name.as_str()), |seen, plan| {
         if seen.volume(name.as_str()).is_ok_and(|old| leftovers::resumes(plan, old, &identity)) {
             return Ok(());
@@ -152,8 +156,11 @@ pub fn spawn(call: &mut Call<'_>) -> Result<Response> {
         while numbers.len() < sizes.len() {
             numbers.insert(sizes::new_number(&mut None, &numbers, Code::VolumeDefinitionExists)?);
         }
-        let old = leftovers::definition(seen, name, group, &edit);
-        let old = old.filter(|old| !deploys && old.devices.keys().eq(numbers.iter().take(sizes.len())));
+        let old = leftovers::definition(seen, name, group, &edit, &identity);
+        let old = old.filter(|old| {
+            leftovers::is_empty(old)
+                && old.devices.values().map(|it| it.size.in_pages()).eq(sizes.iter().map(|it| it.in_pages()))
+        });
         make_or_reuse(seen, plan, &new, group, old)?;
         both(filter.check(seen), edit.apply(seen, plan, name, old))?;
         let devices = numbers.into_iter().zip(sizes.iter().copied()).collect();
@@ -161,8 +168,9 @@ pub fn spawn(call: &mut Call<'_>) -> Result<Response> {
         let count = filter.count.unwrap_or(group.replicas);
         let mut change = placement::constraints(seen, &filter)?;
         change.replicas = (count != group.replicas).then_some(Or::Set(count));
-        if deploys || filter.same.as_ref().is_some_and(|rule| !rule.is_empty()) {
-            zone::choose(storage.as_ref().unwrap_or(seen), plan, name, group, &filter, &[].into(), count)?;
+        if let Some(storage) = &storage {
+            let pool = edit.changes.get(POOL).and_then(|it| seen.pool(it).ok());
+            zone::choose(storage, plan, name, &zone::in_pool(group, pool), &filter, &[].into(), count)?;
         }
         if deploys {
             let own = edit.changes.clone().into_iter().collect();
@@ -171,13 +179,15 @@ pub fn spawn(call: &mut Call<'_>) -> Result<Response> {
             if !filter.nodes.is_empty() {
                 (change.place, change.once) = (Some(Place::Boxes(boxes)), true);
             }
+        } else {
+            plan.set(Owner::Volume(name.clone()), leftovers::CREATOR, &identity);
         }
         plan.change(name, |it| *it = change);
         Ok(())
     })?;
     if deploys {
         let waited = call.until_usable(name.as_str(), None);
-        leftovers::note(call, name.as_str(), waited)?;
+        leftovers::note(call, name.as_str(), &identity, waited)?;
     }
     call.done(201, Note::Created, &format!("Resource definition '{name}' created."))
 }

@@ -194,7 +194,8 @@ pub fn confine(
         return Ok(());
     }
     let on = volume.holders().into_iter().chain(near.cloned()).collect();
-    zone::choose(storage, plan, &volume.name, group_of(seen, volume)?, filter, &on, count)
+    let group = zone::in_pool(group_of(seen, volume)?, volume.pool.as_ref());
+    zone::choose(storage, plan, &volume.name, &group, filter, &on, count)
 }
 
 /// How many copies an `autoplace` asks for in all.

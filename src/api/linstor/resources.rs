@@ -175,6 +175,8 @@ pub fn make_available(call: &mut Call<'_>) -> Result<Response> {
     let (diskful, migrates) = (body.get("diskful").flag()?, body.get("auto_manage_dual_primary").flag()?);
     let (name, node) = (call.arg("RscDfn"), call.arg("Node"));
     let mut added = BTreeSet::new();
+    let deploys = call.change(&names::scope(&name), |seen, _| Ok(!seen.volume(&name)?.is_deployed()))?;
+    let storage = deploys.then(|| call.storage()).transpose()?;
     let (on, manual_roles) = call.change(&names::scope(&name), |seen, plan| {
         let (volume, on) = (seen.volume(&name)?, seen.online(&node)?);
         expect(volume, !volume.awaits("from"), "cloned")?;
@@ -184,7 +186,7 @@ pub fn make_available(call: &mut Call<'_>) -> Result<Response> {
                 let near = (diskful || seen.manual_roles).then(|| on.clone());
                 placement::confine(
                     seen,
-                    seen,
+                    storage.as_ref().unwrap_or(seen),
                     plan,
                     volume,
                     &Filter::default(),

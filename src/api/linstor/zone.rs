@@ -7,7 +7,7 @@ use std::{
 
 use super::{
     call::Plan,
-    failure::{Code, Result},
+    failure::{Code, Note, Result},
     filter::{Filter, same_label},
 };
 use crate::{
@@ -16,7 +16,7 @@ use crate::{
         refusal::quote,
         values::{
             labels::Zones,
-            names::{BoxName, VolumeName},
+            names::{BoxName, PoolName, VolumeName},
             properties::Owner,
             size::Size,
         },
@@ -26,6 +26,11 @@ use crate::{
 
 /// On a group: its rule. On a volume: the rule that its `place` comes from.
 pub const SAME: &str = "linstor/same";
+
+/// The group as it applies to a volume that may have its own pool.
+pub fn in_pool(group: &Group, pool: Option<&PoolName>) -> Group {
+    Group { pool: pool.unwrap_or(&group.pool).clone(), ..group.clone() }
+}
 
 /// Plans the zone with the most space for `count` copies, among them those `on` these boxes. Does nothing without a rule.
 pub fn choose(
@@ -83,5 +88,12 @@ pub fn keep(
     on: &BTreeSet<BoxName>,
     count: u8,
 ) {
-    drop(choose(seen, plan, name, group, &Filter::default(), on, count));
+    if choose(seen, plan, name, group, &Filter::default(), on, count).is_err() {
+        let text = format!(
+            "{} has no effect on {name}, whose source's boxes cannot meet it: to move it, write LABEL:VALUE into \
+             /cluster/volumes/{name}/place",
+            quote(group.properties.get(SAME).unwrap_or_default())
+        );
+        plan.notes.push((Note::NoEffect, text));
+    }
 }
