@@ -192,7 +192,7 @@ fn dispatch(args: &Global, command: &Command) -> Result<u8, Failure> {
         Command::ContinueWithout { dead, yes } => continue_without::run(args, dead, *yes),
         Command::Readdress { addresses } => readdress::run(args, addresses),
         Command::Rebuild { name, yes } => rebuild::run(args, name, *yes),
-        Command::Convert { dir, yes } => convert::run(args, dir, *yes),
+        Command::Convert { dir, yes, lost } => convert::run(args, dir, *yes, lost),
         Command::Report { file } => report::run(args, file.as_deref()),
         Command::Probe { device } => probe::run(device),
         Command::Sandbox { dir, boxes, drbd, api } => sandbox::run(dir.as_deref(), *boxes, *drbd, *api),

@@ -27,7 +27,7 @@ use crate::{
 };
 
 /// Checks the cluster; with `yes`, converts this box.
-pub(super) fn run(args: &Global, dir: &Path, yes: bool) -> Outcome {
+pub(super) fn run(args: &Global, dir: &Path, yes: bool, lost: &[String]) -> Outcome {
     network::check_root()?;
     let (mut store, stored) = lock_store(args.state_dir())?;
     let local = own_store::read_own(args.state_dir(), &stored)?;
@@ -63,7 +63,7 @@ pub(super) fn run(args: &Global, dir: &Path, yes: bool) -> Outcome {
         return Ok(());
     }
     files::replace(journal, &serde_json::to_string(&surveys)?).map_err(about(journal))?;
-    apply::copies(&plan, &me, &host, &drbd)
+    apply::copies(&plan, &me, lost, &host, &drbd)
         .and_then(|()| apply::records(&plan, local, &mut store, stored, args.state_dir()))
         .and_then(|()| apply::res_files(&plan, &me, &drbd))
         .or_else(|failure| fail(format!("{}; fix that, then repeat holdfast convert --yes", failure.text)))?;
@@ -102,7 +102,10 @@ fn check(plan: &Plan) -> Outcome {
         return Ok(());
     }
     plan.obstacles.iter().for_each(say);
-    fail("the cluster cannot be converted yet: start it on DRBD 8.4, fix what is listed, and begin again")
+    fail(
+        "the cluster cannot be converted yet: start it on DRBD 8.4, fix what is listed, and begin again; but if \
+         any box has run with --yes, start nothing, keep the surveys, fix this box and repeat",
+    )
 }
 
 fn show(plan: &Plan) {

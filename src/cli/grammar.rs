@@ -267,6 +267,9 @@ pub(super) enum Command {
         /// Convert this box, rather than only check; repeat it after an interruption
         #[arg(long)]
         yes: bool,
+        /// Finish without this LV, whose disk has died: /dev/holdfast-POOL/NAME
+        #[arg(long, value_name = "LV", requires = "yes")]
+        lost: Vec<String>,
     },
     /// Collect status and logs for a bug report
     ///

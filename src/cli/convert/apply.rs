@@ -22,13 +22,15 @@ use crate::{
     own_store::{self, Ledger, Local},
 };
 
-/// Extends the LVs and replaces their metadata.
-pub(super) fn copies(plan: &Plan, me: &BoxName, host: &dyn Host, drbd: &Drbd) -> Outcome {
+/// Extends the LVs and replaces their metadata. A `lost` LV keeps 8.4's, which DRBD 9 refuses to attach.
+pub(super) fn copies(plan: &Plan, me: &BoxName, lost: &[String], host: &dyn Host, drbd: &Drbd) -> Outcome {
     // Without the files, `drbdadm up` cannot use a copy either.
     drbd.files()?.keys().try_for_each(|resource| drbd.remove_conf(resource))?;
     // The host learns where shared pools are by looking.
     survey::pools(host)?;
-    for Job { copy, lv_size, peers, .. } in plan.jobs.iter().filter(|job| &job.on == me) {
+    for Job { copy, lv_size, peers, .. } in
+        plan.jobs.iter().filter(|job| &job.on == me && !lost.contains(&job.copy.path()))
+    {
         host.apply(&Step::ActivateLv { lv: copy.lv.clone() })?;
         // This also checks the tags of an LV that is large enough.
         host.apply(&Step::GrowLv { lv: copy.lv.clone(), size: *lv_size })?;

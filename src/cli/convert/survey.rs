@@ -101,8 +101,8 @@ pub(super) fn collect(dir: &Path, host: &dyn Host, local: &Local, yes: bool) -> 
         Some(old) if old.records == own.records && old.copies == own.copies => own.at_s = old.at_s,
         Some(_) => {
             return fail(format!(
-                "the surveys in {shown} are stale, because this box has run since: remove them on all boxes, \
-                 and repeat holdfast convert"
+                "the surveys in {shown} are stale, because this box has run since or lacks a disk: connect \
+                 that, or if no box has run with --yes, remove them on all boxes and repeat holdfast convert"
             ));
         }
         None if yes => return fail(format!("{shown} has no survey of this box: run holdfast convert first")),
