@@ -17,7 +17,7 @@ use crate::{
 };
 
 /// Prefixes of the properties that LINSTOR maintains for its own work.
-const BOOKKEEPING: [&str; 15] = [
+const BOOKKEEPING: [&str; 17] = [
     "BackupShipping/",
     "Cluster/",
     "CurStltConnName",
@@ -25,6 +25,8 @@ const BOOKKEEPING: [&str; 15] = [
     "DrbdOptions/Disk/block-size",
     "DrbdOptions/Disk/discard-",
     "DrbdOptions/Disk/rs-discard-granularity",
+    "DrbdOptions/auto-diskful-allow-cleanup",
+    "DrbdOptions/auto-resync-after-disable",
     "DrbdOptions/auto-verify-alg",
     "DrbdPrimarySetOn",
     "Internal/",
@@ -67,17 +69,18 @@ fn request(method: &str, path: &str, body: Value) -> Request {
     }
 }
 
-/// The message of a call that fails.
-fn refusal(cluster: &mut dyn Cluster, request: &Request) -> Option<String> {
-    let answer = Some(linstor::serve(cluster, request)).filter(|answer| answer.status >= 300)?;
-    let entries: Value = serde_json::from_slice(&answer.body).unwrap_or_default();
-    Some(entries[0]["message"].as_str().unwrap_or_default().to_owned())
+/// The messages of a call that succeeds, or the one with which it fails.
+fn ask(cluster: &mut dyn Cluster, request: &Request) -> Result<Vec<String>, String> {
+    let answer = linstor::serve(cluster, request);
+    let entries: Vec<Value> = serde_json::from_slice(&answer.body).unwrap_or_default();
+    let messages = Vec::from_iter(entries.iter().filter_map(|it| it["message"].as_str().map(str::to_owned)));
+    if answer.status < 300 { Ok(messages) } else { Err(messages.join(" ")) }
 }
 
 #[derive(Default)]
 pub struct Settings {
     calls: Vec<Request>,
-    /// What holdfast refuses, and why.
+    /// What holdfast refuses or only stores, and why.
     pub dropped: Vec<String>,
 }
 
@@ -142,9 +145,9 @@ impl Settings {
     }
 
     pub fn apply(&self, cluster: &mut Local) -> Outcome {
-        self.calls.iter().try_for_each(|call| match refusal(cluster.new_call(), call) {
-            Some(why) => fail(format!("{} {} is refused: {why}", call.method, call.path)),
-            None => Ok(()),
+        self.calls.iter().try_for_each(|call| match ask(cluster.new_call(), call) {
+            Err(why) => fail(format!("{} {} is refused: {why}", call.method, call.path)),
+            Ok(_) => Ok(()),
         })
     }
 
@@ -160,8 +163,13 @@ impl Settings {
         filter.retain(|key, value| {
             self.accepts(seen, name, &create(json!({"name": TRIAL, "select_filter": {key: value}})))
         });
+        if filter.contains_key("replicas_on_same") {
+            self.dropped.push(format!(
+                "{name}: replicas_on_same holds only for new volumes; set the others' volumes/VOL/place"
+            ));
+        }
         let mut body = json!({"description": group.description, "select_filter": filter});
-        if refusal(&mut Dry(seen, Duration::ZERO), &request("GET", &path, json!({}))).is_some() {
+        if ask(&mut Dry(seen, Duration::ZERO), &request("GET", &path, json!({}))).is_err() {
             (body["name"], body["props"]) = (json!(name), json!(props));
             self.calls.push(create(body));
         } else {
@@ -207,10 +215,14 @@ impl Settings {
     }
 
     fn accepts(&mut self, seen: &Inventory, owner: &str, call: &Request) -> bool {
-        let Some(why) = refusal(&mut Dry(seen, Duration::ZERO), call) else { return true };
-        // The advice after the semicolon is for the API's clients.
-        self.dropped
-            .push(format!("{owner}: {}", why.rsplit_once("; ").map_or(why.as_str(), |(cause, _)| cause)));
-        false
+        let answer = ask(&mut Dry(seen, Duration::ZERO), call);
+        let causes = match &answer {
+            // Warnings follow the success.
+            Ok(messages) => Vec::from_iter(messages.iter().skip(1).map(|it| it.trim_end_matches('.'))),
+            // The advice after the semicolon is for the API's clients.
+            Err(why) => vec![why.rsplit_once("; ").map_or(why.as_str(), |(cause, _)| cause)],
+        };
+        self.dropped.extend(causes.iter().map(|why| format!("{owner}: {why}")));
+        answer.is_ok()
     }
 }
