@@ -9,6 +9,7 @@ import os
 import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
+from functools import cache
 
 GROUP = "bench"
 PLACEMENT = {"select_filter": {"node_name_list": ["box1", "box2"]}}
@@ -51,9 +52,11 @@ def until(what, condition):
         time.sleep(max(0.2, waited / 20))
 
 
+@cache
 def device(name):
-    """The path that the Proxmox plugin opens."""
-    return f"/dev/drbd/by-res/{name}/0"
+    """The device node. Its link in /dev/drbd/by-res would depend on the udev rule of drbd-utils."""
+    layers = call("GET", f"resource-definitions/{name}/volume-definitions/0")["layer_data"]
+    return f"/dev/drbd{layers[0]['data']['minor_number']}"
 
 
 def write_last_block(name, size_kib):
@@ -149,8 +152,9 @@ def resize(name):
 
 def delete(name):
     """Deletes the volume, and waits until its name and device are gone. holdfast keeps the data in its trash."""
+    node = device(name)
     until(f"the deletion of {name}", lambda: call("DELETE", f"resource-definitions/{name}"))
-    until(f"{name} to disappear", lambda: not os.path.exists(device(name)) and not exists(name))
+    until(f"{name} to disappear", lambda: not os.path.exists(node) and not exists(name))
 
 
 def at_once(job, prefix, count):
