@@ -254,8 +254,8 @@ pub(super) fn check_api_needs(wish: &Wish) -> Verdict {
                     | SnapWish::SetFrom(..)
                     | SnapWish::RollBackWithoutUndo(..)
                     | SnapWish::Clone(..)
-// It reaches only LVs that root has tagged for this volume.
-| SnapWish::Adopt(..)
+                    // It reaches only LVs that root has tagged for this volume.
+                    | SnapWish::Adopt(..)
             )
     );
     if is_needed { Ok(()) } else { only_root() }

@@ -160,8 +160,7 @@ fn a_power_cut_while_the_trash_yields_a_name_loses_nothing() {
             "run {}ms; power-off box{on}; run 20s; power-on box{on}; run 30s; quiet",
             1 + step * 90
         ));
-        let label = lab.say("ls trash");
-        lab.run(&format!("mv trash/{label} volumes/old; quiet"));
+        lab.run("mv trash/db@* volumes/old; quiet");
         lab.write("db", "box1");
         lab.write("old", "box2");
         assert_eq!(lab.say("cat health"), "ok", "{step}");

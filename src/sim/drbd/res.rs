@@ -136,9 +136,16 @@ const NET: [&str; 9] = [
     "timeout",
     "allow-two-primaries",
 ];
-/// `fencing` is a word of `disk` with 8.4 only.
-const DISK: [&str; 6] =
-    ["on-io-error", "rs-discard-granularity", "c-max-rate", "c-min-rate", "c-fill-target", "fencing"];
+/// `fencing` is a word of `disk` with 8.4 only, and `block-size` with 9 only.
+const DISK: [&str; 7] = [
+    "block-size",
+    "on-io-error",
+    "rs-discard-granularity",
+    "c-max-rate",
+    "c-min-rate",
+    "c-fill-target",
+    "fencing",
+];
 const HANDLERS: [&str; 2] = ["fence-peer", "before-resync-target"];
 
 /// Only these words may be in a section; anything else is a parse error as it is for drbdadm.
@@ -186,7 +193,7 @@ pub(super) fn parse(text: &str, nine: bool) -> Result<Conf, String> {
                 net(&mut conf, section);
             }
             "disk" => {
-                only(section, if nine { &DISK[..3] } else { &DISK })?;
+                only(section, if nine { &DISK[..4] } else { &DISK[1..] })?;
                 let fencing = section.inner().iter().rev().find(|option| option.head() == "fencing");
                 conf.fencing = fencing.is_some_and(|option| option.value() == "resource-and-stonith");
             }
