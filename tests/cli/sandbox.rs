@@ -4,6 +4,7 @@
 mod access;
 mod backup;
 mod import;
+mod import_linstor;
 mod lab;
 mod lines;
 mod monitoring;
