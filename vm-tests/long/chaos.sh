@@ -64,8 +64,8 @@ for ((cut = 1; cut <= cuts; cut++)); do
     code=0
     said=$(box 3 "$compare") || code=$?
     [ "$code" = 0 ] || fail "after cut $cut of $leader, wanted (<) and found (>): $said"
-    # What the store says of itself: rebuilt, or older than a copy.
-    said=$(box "${leader#box}" "grep -E 'store|revision' /cluster/health || true")
+    # What the store says of itself: rebuilt, or older than a copy. A box that has yet to find the leader names the store too.
+    said=$(box "${leader#box}" "grep -E 'store|revision' /cluster/health | grep -v '^no leader:' || true")
     [ -z "$said" ] || fail "after cut $cut of $leader: $said"
     say "cut $cut of $cuts ($leader): $(box 3 "cat /run/wishes.acked | wc -l") wishes granted, none lost"
 done

@@ -105,6 +105,8 @@ three_boxes() {
     done
     is_well n1
     volume n1 "size=64M place=n1,n2"
+    # health is ok during the initial sync.
+    eventually 120 at n1 "holdfast wait --synced --timeout 30 db"
     for n in 3 2 1; do
         say "$1: n$n of three boxes reboots"
         must "$stock/box.py" reboot "$work" "n$n"

@@ -43,7 +43,7 @@ must box 2 "find /var/lib/holdfast -type f -exec sh -c 'echo lost >\"\$1\"' - {}
 must box 3 "rm -rf /var/lib/holdfast/*"
 must_fail box 2 "holdfast daemon"
 said=$(box 2 "holdfast daemon 2>&1; true")
-[[ $said == *"join anew"* ]] || fail "the daemon of a box that does not know who it is says: $said"
+[[ $said == *"to rejoin as a new box"* ]] || fail "the daemon of a box that does not know who it is says: $said"
 must box 2 "mkdir /root/lost && mv /var/lib/holdfast/* /root/lost"
 writer_goes_on 2 db
 

@@ -32,7 +32,7 @@ has_ended() {
 }
 
 daemon='kill -9 $(systemctl show -P MainPID holdfast)'
-for step in prepare hold take let; do
+for step in prepare hold take resume; do
     say "killed after: $step"
     after_step $step ": $step " "$daemon"
     writer_goes_on 2 db

@@ -73,5 +73,6 @@ healthy 60
 must_fail box 1 "rmdir $V/db"
 must box 1 "rmdir $V/*/snapshots/*"
 for volume in db test copy; do remove_volume 1 $volume; done
-must box 1 "rmdir /cluster/trash/*"
+# The second receive has deleted what the truncated one left.
+expect_eq "the trash" "$(box 1 ls /cluster/trash 2>&1)" ""
 nothing_is_left 2
