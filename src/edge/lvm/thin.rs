@@ -260,9 +260,15 @@ impl Lvm {
 
     /// Makes room for these snapshots, and sees that each is of a copy of ours.
     pub fn prepare_snapshots(&self, takes: &[&Take]) -> Result<(), StepError> {
+        if takes.is_empty() {
+            return Ok(());
+        }
         let (report, mut more) = (self.report()?, BTreeMap::new());
         for take in takes {
-            if find_in(&report, &take.of)?.kind == Kind::Thin {
+            let group = report.vgs.get(&lv::vg_name(&take.lv.pool));
+            // Another program's thin pool is never extended, so it needs no second report.
+            let is_foreign = group.is_some_and(|vg| Site::of(vg).foreign_thin().is_some());
+            if find_in(&report, &take.of)?.kind == Kind::Thin && !is_foreign {
                 *more.entry(&take.lv.pool).or_default() += take.size.bytes();
             }
         }
