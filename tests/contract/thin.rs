@@ -37,6 +37,10 @@ fn create(b: &dyn Bench, lv: &LvRef, from: LvFrom) -> Step {
 fn bring_up(b: &dyn Bench, from: LvFrom) {
     twice(b, create(b, &db_lv(), from));
     assert!(lv(b, "db.0").is_some_and(|lv| lv.fresh && lv.active && lv.size == lv_size(b, SIZE)));
+    format_and_promote(b);
+}
+
+fn format_and_promote(b: &dyn Bench) {
     twice_when_closed(b, create_md(&db_lv()));
     assert!(lv(b, "db.0").is_some_and(|lv| !lv.fresh && lv.zeroed));
     let seed = Step::Seed { resource: DB.into(), how: SeedHow::Force };
@@ -88,6 +92,12 @@ pub fn a_snapshot_outlives_its_copy(b: &dyn Bench) {
 
 pub fn a_clone_outlives_its_snapshot(b: &dyn Bench) {
     assert!(take(b, &create(b, &db_lv(), LvFrom::Snapshot(snapshot("0000000000000002")))).is_err());
+    // As in a job: the metadata follows at once, and the data must survive that.
+    take(b, &create(b, &db_lv(), LvFrom::Snapshot(ours()))).unwrap();
+    format_and_promote(b);
+    assert_eq!(b.read(MINOR), 1);
+    take_down(b);
+    twice_when_closed(b, remove(&db_lv()));
     bring_up(b, LvFrom::Snapshot(ours()));
     twice_when_closed(b, Step::Snap(SnapStep::Remove(ours())));
     assert!(vg(b).snapshots.is_empty());

@@ -2,11 +2,14 @@
 
 use std::{
     collections::BTreeMap,
-    fs,
+    fs::{self, OpenOptions},
+    os::unix::fs::OpenOptionsExt,
     path::Path,
     sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock},
     time::{Duration, Instant},
 };
+
+use nix::fcntl::OFlag;
 
 use super::{Call, Lvm, busy, foreign, full_name, report::Kind, size_arg};
 use crate::{
@@ -32,7 +35,7 @@ const NEW_LVS: &str = "/run/holdfast/new-lvs";
 
 #[derive(Default)]
 pub(super) struct Fresh {
-    /// Blank LVs that were made and not asked about since, and when.
+    /// LVs that need no filling, were made and not asked about since, and when.
     made: Mutex<BTreeMap<LvRef, (Instant, Kind)>>,
     /// LVs that have their metadata and wait to lose the fresh mark, and whether they are zeroed.
     finished: Mutex<BTreeMap<LvRef, bool>>,
@@ -57,13 +60,19 @@ impl Fresh {
     }
 }
 
+/// The device exists, and nothing has mounted or assembled it, as the signatures in a clone may invite.
+fn is_unclaimed(device: &str) -> bool {
+    OpenOptions::new().read(true).custom_flags(OFlag::O_EXCL.bits()).open(device).is_ok()
+}
+
 impl Lvm {
-    /// Runs the lvcreate of a copy, adding its name. `blank`: its kind, unless it is made of a snapshot.
+    /// Runs the lvcreate of a copy, adding its name. `complete`: its kind, unless it has to be filled from a thick
+    /// snapshot.
     pub(super) fn run_create(
         &self,
         lvcreate: Call<'_>,
         lv: &LvRef,
-        blank: Option<Kind>,
+        complete: Option<Kind>,
     ) -> Result<(), StepError> {
         let site = self.site(&lv::vg_name(&lv.pool));
         let note = format!("{NEW_LVS}/{}:{}", site.group(), site.name(&lv.name));
@@ -74,7 +83,7 @@ impl Lvm {
         let result = lvcreate.arg("-n").name(&site.vg, &lv.name).run();
         drop(fs::remove_file(note));
         result?;
-        self.fresh.made().extend(blank.map(|kind| (lv.clone(), (Instant::now(), kind))));
+        self.fresh.made().extend(complete.map(|kind| (lv.clone(), (Instant::now(), kind))));
         self.link(&lv.pool, &lv.name)
     }
 
@@ -115,11 +124,8 @@ impl Lvm {
         make: impl FnOnce(&str) -> Result<(), StepError>,
     ) -> Result<(), StepError> {
         let device = lv::lv_path(&lv.pool, &lv.name);
-        let made = self
-            .fresh
-            .made()
-            .remove(lv)
-            .filter(|(at, _)| at.elapsed() < JUST_NOW && Path::new(&device).exists());
+        let made =
+            self.fresh.made().remove(lv).filter(|(at, _)| at.elapsed() < JUST_NOW && is_unclaimed(&device));
         let is_filled = if let Some((_, kind)) = made {
             kind == Kind::Thin
         } else {

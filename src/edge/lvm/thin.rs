@@ -207,13 +207,14 @@ impl Lvm {
                     .group(&vg.name)
                     .args(self.allocatable(&vg.name, None)?.iter().map(String::as_str)),
             };
-            if source.is_none_or(|of| of.kind == Kind::Thin) {
+            let is_thin = source.is_none_or(|of| of.kind == Kind::Thin);
+            if is_thin {
                 self.fit(vg, size)?;
             }
             for tag in tags::of_new(lv, volume).into_iter().chain(of.map(|of| format!("{FROM}{}", of.name))) {
                 cmd = cmd.args(["--addtag", &tag]);
             }
-            self.run_create(cmd, lv, of.is_none().then_some(Kind::Thin))
+            self.run_create(cmd, lv, is_thin.then_some(Kind::Thin))
         })
     }
 
