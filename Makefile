@@ -17,6 +17,7 @@ SLOW := sim::mutants:: cluster::simulation:: cluster::matrix:: cluster::growth::
 	edge::lvm_settings:: store::power_cut:: store::damage:: store::capacity:: cli::manual:: cli::sandbox:: tree::mount:: \
 	monitoring::prometheus:: api_server::page:: python::
 SCRIPTS := vm-tests/cases/*/*.sh vm-tests/{lib,bench,long,image,stock}/*.sh vm-tests/{build-release,demo,lab,matrix,qualify,run,self-test,setup} .ci/{lint,run,stages} \
+	tests/offsite/{run,*.sh} \
 	tests/manual/blocks tests/manual/run tests/manual/*.sh tests/cli/sandbox/{with-devices,*.sh} tests/monitoring/get-prometheus monitoring/mail-hook \
 	deb/{build,Satellite} tests/linstor/get-python-linstor tests/kubernetes/{run,*.sh}
 SEEDS ?= 2000
@@ -121,6 +122,7 @@ bench: release
 	$(CARGO) run --quiet --release --example scale
 	$(CARGO) run --quiet --release --example tree target/release/holdfast
 	$(CARGO) run --quiet --release --example api target/release/holdfast
+	tests/offsite/run target/release/holdfast bench
 	LABS=1 bash vm-tests/run bench/failover bench/import bench/plain-drbd bench/ganeti bench/linstor
 
 release: setup

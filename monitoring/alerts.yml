@@ -45,6 +45,15 @@ groups:
         annotations:
           summary: "{{ $labels.path }} misses its snapshot schedule"
 
+      - alert: HoldfastBackup
+        expr: max without (instance) (holdfast_problem{code=~"backup-unready|backup-failed|backup-stale"})
+        for: 30m
+        annotations:
+          summary: "{{ $labels.path }}: {{ $labels.code }}"
+          description: >-
+            {{ range query (printf `time() - (max by (kind) (holdfast_backup_timestamp_seconds{volume="%s"}) > 0)` (reReplaceAll "^volumes/" "" $labels.path)) -}}
+            The newest {{ .Labels.kind }} is {{ .Value | humanizeDuration }} old. {{ end }}holdfast health has the last error.
+
       # One alert for all volumes.
       - alert: HoldfastRedundancyReduced
         expr: count without (path) (max without (instance, code) (holdfast_problem{code=~"volume-degraded|single-copy"}))
@@ -57,6 +66,7 @@ groups:
         expr: |
           max without (instance) (holdfast_problem{severity!="advice",
             code!~"box-away|no-leader|volume-stopped|volume-frozen|filesystem-stopped|primary-away|service-down|split-brain|pool-full",
+            code!~"backup-unready|backup-failed|backup-stale",
             code!~"disk-failing|disk-unusable|storage-unusable|pool-incomplete|schedule-missed|volume-degraded|single-copy|box-maintenance"})
         for: 15m
         annotations:

@@ -22,6 +22,7 @@ mod manuals;
 mod meta_store;
 mod mount;
 mod network;
+mod offsite;
 mod probe;
 mod progress;
 mod readdress;
@@ -32,6 +33,7 @@ mod report;
 mod sandbox;
 mod send;
 mod serve;
+mod space;
 mod spec;
 mod status;
 mod storage;
@@ -184,6 +186,7 @@ fn dispatch(args: &Global, command: &Command) -> Result<u8, Failure> {
         Command::Leave { yes } => leave::run(args, *yes),
         Command::Backup { file } => backup::backup(args, file.as_deref()),
         Command::Restore { file, dry_run } => backup::restore(args, file, *dry_run),
+        Command::Offsite(verb) => offsite::run(args, verb),
         Command::Send { snapshot, since } => send::run(args, snapshot, since.as_deref()),
         Command::Receive { volume, spec } => receive::run(args, volume, spec),
         Command::Import(import) => import::run(args.mount(), import),

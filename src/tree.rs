@@ -11,6 +11,7 @@
 mod access;
 pub mod args;
 mod backings;
+mod backups;
 mod docs;
 pub mod document;
 pub mod inventory;

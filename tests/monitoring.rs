@@ -1,5 +1,6 @@
 //! `status.json`, `events`, `metrics`, the alert rules, the dashboard and `top`, on model clusters.
 
+mod backups;
 mod events;
 mod formats;
 mod prometheus;

@@ -24,7 +24,7 @@ use crate::{
 
 /// What is saved, in an order in which it can be written. Addresses, keys, disks and roles are left out: they
 /// belong to the machines.
-const SETTINGS: [&str; 36] = [
+const SETTINGS: [&str; 37] = [
     "name",
     "heal-after",
     "trash-keep",
@@ -61,19 +61,25 @@ const SETTINGS: [&str; 36] = [
     "volumes/*/serve-chap",
     "volumes/*/serve",
     "preferred-leader",
+    "groups/*/backup",
 ];
 /// A file with this first line is whole only with the last.
 const FIRST: &str = "# holdfast backup";
 const LAST: &str = "# end";
 const BYTES_MAX: u64 = 16 << 20;
 
-/// Writes the file, whole or not at all; or prints it.
-pub(super) fn backup(args: &Global, file: Option<&str>) -> Outcome {
+/// The text of the file, without its last newline.
+pub(super) fn settings(tree: &Path) -> Result<String, Failure> {
     let mut lines = vec![FIRST.to_owned()];
     for pattern in SETTINGS {
-        collect(args.mount(), pattern, &mut lines).map_err(|error| unreadable(args.mount(), &error))?;
+        collect(tree, pattern, &mut lines).map_err(|error| unreadable(tree, &error))?;
     }
-    let text = format!("{}\n{LAST}", lines.join("\n"));
+    Ok(format!("{}\n{LAST}", lines.join("\n")))
+}
+
+/// Writes the file, whole or not at all; or prints it.
+pub(super) fn backup(args: &Global, file: Option<&str>) -> Outcome {
+    let text = settings(args.mount())?;
     match file.filter(|file| *file != "-") {
         Some(file) => {
             check_is_no_data(args.mount(), file)?;
@@ -136,7 +142,7 @@ fn saved(file: &str, value: &str) -> Vec<String> {
         // Where copies and tie-breakers are is holdfast's choice.
         "kind" if file.starts_with("volumes/") => only("client"),
         "deployed" => only("0"),
-        "serve" if value == "none" => Vec::new(),
+        "serve" | "backup" if value == "none" => Vec::new(),
         "wipe" if value == "freed" => Vec::new(),
         // Older versions refuse a backup with this line, so the usual size has none.
         "sector-size" if ["auto", "512"].contains(&value) => Vec::new(),
@@ -169,15 +175,20 @@ fn save(file: &str, text: &str) -> io::Result<()> {
     fill().inspect_err(|_| drop(fs::remove_file(&beside)))
 }
 
-/// Writes what differs. It goes on after a refusal, and fails at the end.
+fn unfit(file: &str, why: &str) -> Failure {
+    Failure { text: format!("nothing is restored from {file:?}: {why}"), code: 1 }
+}
+
 pub(super) fn restore(args: &Global, file: &str, dry_run: bool) -> Outcome {
-    let unfit = |why: String| Failure { text: format!("nothing is restored from {file:?}: {why}"), code: 1 };
-    let text = load(file).map_err(unfit)?;
-    let settings = parse(&text).map_err(unfit)?;
-    let tree = args.mount();
+    apply(args.mount(), file, &load(file).map_err(|why| unfit(file, &why))?, dry_run)
+}
+
+/// Writes what differs from the `text` of `file`. It continues after a refusal, and fails at the end.
+pub(super) fn apply(tree: &Path, file: &str, text: &str, dry_run: bool) -> Outcome {
+    let settings = parse(text).map_err(|why| unfit(file, &why))?;
     let leader = fs::read_to_string(tree.join("leader")).map_err(|error| unreadable(tree, &error))?;
     if leader.trim() == "-" {
-        return Err(unfit("no box leads: see /cluster/health".to_owned()));
+        return Err(unfit(file, "no box leads: see /cluster/health"));
     }
     let errors = || fs::read_to_string(tree.join("errors")).unwrap_or_default();
     let (mut written, mut refused) = (0, 0);

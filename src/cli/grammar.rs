@@ -19,6 +19,7 @@ macro_rules! examples {
 pub(super) mod api;
 pub(super) mod import;
 pub(super) mod import_linstor;
+pub(super) mod offsite;
 
 /// One pool of replicated block devices from a few Linux boxes
 #[derive(Parser)]
@@ -162,6 +163,11 @@ pub(super) enum Command {
         #[arg(long)]
         yes: bool,
     },
+    /// Set up, list and restore off-site backups of volumes
+    ///
+    /// A line in /cluster/groups/GROUP/backup schedules them. They need restic. See /usr/share/doc/holdfast/docs/offsite.md.
+    #[command(subcommand, disable_help_subcommand = true, after_help = examples!("holdfast offsite setup", "holdfast offsite list", "holdfast offsite restore db --at 2027-01-31 --as db-old"))]
+    Offsite(offsite::Offsite),
     /// Save the cluster's settings, without data or secrets
     #[command(after_help = examples!("holdfast backup /root/settings"))]
     Backup {

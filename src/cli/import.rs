@@ -7,18 +7,17 @@ mod in_use;
 mod qemu;
 mod raw;
 mod source;
-mod space;
 
 use std::{collections::BTreeSet, fs, path::Path};
 
 use source::{Kind, Source};
-use space::Space;
 
 use super::{
     Failure, Outcome, fail,
     grammar::import::{Format, Import},
     progress, say,
     send::read,
+    space::Space,
     spec::Spec,
     target::Target,
     unfinished::Unfinished,

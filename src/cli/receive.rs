@@ -7,6 +7,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    fs::File,
     io::{self, BufReader, IsTerminal, Read},
 };
 
@@ -27,10 +28,10 @@ use crate::{
 };
 
 /// What a volume is called after its name, and a snapshot of it, until all has arrived.
-const UNFINISHED: &str = "receiving";
+pub(super) const UNFINISHED: &str = "receiving";
 
 /// What a received snapshot is called here.
-fn local_name(of: &Named) -> String {
+pub(super) fn local_name(of: &Named) -> String {
     format!("{:.39}.{:08x}", of.name, hex::crc(&of.id))
 }
 
@@ -64,8 +65,15 @@ fn incomplete(error: io::Error) -> Failure {
     Failure { text: format!("the stream was not received completely: {error}"), code: 1 }
 }
 
-/// A new volume, which has its name only when all of it has arrived.
-fn create(target: &Target<'_>, asked: &Spec, head: &Head, stream: &mut Reader<impl Read>) -> Outcome {
+/// A new volume, which has its name only when all of it has arrived and `finish` has succeeded. That gets the
+/// volume, and the placement that it is to have.
+pub(super) fn create(
+    target: &Target<'_>,
+    asked: &Spec,
+    head: &Head,
+    stream: &mut Reader<impl Read>,
+    finish: impl FnOnce(&Target<'_>, &Spec) -> Outcome,
+) -> Outcome {
     let (name, mount) = (&target.name, target.mount);
     let (sizes, me) = (Spec::default().with_sizes(&sizes(asked, head)?), read(&mount.join("debug/box"))?);
     if !asked.is_part_of(&asked.without_filesystem()) {
@@ -77,7 +85,7 @@ fn create(target: &Target<'_>, asked: &Spec, head: &Head, stream: &mut Reader<im
     let build = || -> Result<Spec, Failure> {
         // Without a size the words are checked, and nothing is built.
         target.write("spec", &format!("size=none {}", asked.split(&Spec::SIZES).1))?;
-        let placement = target.spec()?.split(&["replicas", "place", "spread"]).0;
+        let placement = target.spec()?.split(&Spec::PLACEMENT).0;
         let sectors = sector_bytes(asked, head);
         if let Some(Err(failure)) = sectors.map(|bytes| target.write(Spec::SECTOR_SIZE, &bytes.to_string())) {
             // An older leader does not know the setting.
@@ -103,10 +111,11 @@ fn create(target: &Target<'_>, asked: &Spec, head: &Head, stream: &mut Reader<im
         })
     };
     let again = format!(
-        "run holdfast receive again, which starts over, or discard the partial volume with rmdir volumes/{}",
+        "repeat the command, which starts over, or discard the partial volume with rmdir volumes/{}",
         aside.name
     );
     fill().and(aside.keep_scheduled(&BTreeSet::new())).map_err(|failure| failure.advise(&again))?;
+    finish(aside, &placement)?;
     unfinished.finish(target)?;
     target.write("spec", &placement.to_string()).map_err(|failure| Failure {
         text: format!("{name} has arrived, but has only one copy: {}", failure.text),
@@ -192,14 +201,12 @@ fn fill_empty(target: &Target<'_>, asked: &Spec, head: &Head, stream: &mut Reade
     })
 }
 
-/// The changes since a snapshot that was received before, onto a volume that nobody has written since.
-fn update(
-    args: &Global,
-    target: &Target<'_>,
-    since: &Named,
-    head: &Head,
-    stream: &mut Reader<impl Read>,
-) -> Outcome {
+fn how_to_roll_back(name: &str, since: &Named) -> String {
+    format!("echo {} > volumes/{name}/from, holdfast wait {name}, and repeat the transfer", local_name(since))
+}
+
+/// Fails unless the snapshot was received before, and nobody has written the volume since.
+pub(super) fn check_unwritten(args: &Global, target: &Target<'_>, since: &Named) -> Outcome {
     let (name, base) = (&target.name, local_name(since));
     if !target.path("snapshots").join(&base).exists() {
         return fail(format!(
@@ -213,21 +220,29 @@ fn update(
     let differs =
         Source::open(args, &format!("{name}@{UNFINISHED}")).and_then(|now| now.differs_from(&before));
     target.remove_snapshot(UNFINISHED)?;
-    let back =
-        format!("echo {base} > volumes/{name}/from, holdfast wait {name}, and repeat holdfast receive");
+    let back = how_to_roll_back(name, since);
     if differs? {
         return fail(format!(
             "{name} was written since {base}, so the incremental stream does not apply; to discard those \
              writes: {back}"
         ));
     }
+    Ok(())
+}
+
+/// Writes the changes since that snapshot to the open devices.
+pub(super) fn update(
+    target: &Target<'_>,
+    devices: &BTreeMap<u16, File>,
+    since: &Named,
+    head: &Head,
+    stream: &mut Reader<impl Read>,
+) -> Outcome {
     target.grow_to(&sizes(&Spec::default(), head)?)?;
-    target.with_devices(|devices| {
-        let scheduled = target.scheduled()?;
-        let updated = Sink::new(devices, &|| target.zeroing()).apply(stream, false);
-        let back = format!("{name} may have part of the stream; to roll back: {back}");
-        updated.map_err(|error| incomplete(error).advise(&back)).and(target.keep_scheduled(&scheduled))
-    })
+    let (name, scheduled) = (&target.name, target.scheduled()?);
+    let updated = Sink::new(devices, &|| target.zeroing()).apply(stream, false);
+    let back = format!("{name} may have part of the stream; to roll back: {}", how_to_roll_back(name, since));
+    updated.map_err(|error| incomplete(error).advise(&back)).and(target.keep_scheduled(&scheduled))
 }
 
 /// Ends when all has arrived and is on all copies.
@@ -249,9 +264,12 @@ pub(super) fn run(args: &Global, name: &str, words: &[String]) -> Outcome {
     }
     let asked = Spec::of_operands(words);
     match &head.since {
-        Some(since) => update(args, &target, since, &head, &mut stream)?,
+        Some(since) => {
+            check_unwritten(args, &target, since)?;
+            target.with_devices(|devices| update(&target, devices, since, &head, &mut stream))?;
+        }
         None if target.path("").exists() => fill_empty(&target, &asked?, &head, &mut stream)?,
-        None => create(&target, &asked?, &head, &mut stream)?,
+        None => create(&target, &asked?, &head, &mut stream, |_, _| Ok(()))?,
     }
     drop(stream); // and its progress bar
     target.wait(true)?;

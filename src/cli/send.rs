@@ -27,22 +27,24 @@ use crate::{
 
 /// A snapshot on this box is `away` for no longer after the daemon has started.
 const AWAY_FOR: Duration = Duration::from_secs(60);
+/// udev may create a new snapshot's link this much later.
+const LINK_WITHIN: Duration = Duration::from_secs(10);
 /// A multiple of the stream's chunks, so that it does not change the frames.
 const PROGRESS_STEP_BYTES: u64 = 1 << 20;
 const CHECK_EVERY: Duration = Duration::from_millis(200);
 
 /// A snapshot whose devices are open: nothing removes them meanwhile.
 pub(super) struct Source {
-    named: Named,
+    pub(super) named: Named,
     sector_bytes: Option<u32>,
-    devices: BTreeMap<u16, Device>,
+    pub(super) devices: BTreeMap<u16, Device>,
 }
 
-struct Device {
+pub(super) struct Device {
     path: PathBuf,
-    file: File,
+    pub(super) file: File,
     /// Bytes.
-    length: u64,
+    pub(super) length: u64,
 }
 
 /// A file of the tree, without its newline.
@@ -79,6 +81,10 @@ impl Source {
             let entry = entry?;
             let (path, length) =
                 (fs::read_link(entry.path().join("device"))?, read(&entry.path().join("length"))?.parse()?);
+            let begun = Instant::now();
+            while !path.exists() && begun.elapsed() < LINK_WITHIN {
+                sleep(CHECK_EVERY / 10);
+            }
             let file = File::open(&path)
                 .or_else(|error| fail(format!("{} cannot be read: {error}", path.display())))?;
             devices.insert(entry.file_name().to_string_lossy().parse()?, Device { path, file, length });
@@ -89,12 +95,16 @@ impl Source {
         Ok(Self { named: Named { name, id: read(&dir.join("id"))? }, sector_bytes, devices })
     }
 
-    /// Writes a stream of it: whole, or what differs from `old`.
-    fn send(&self, old: Option<&Self>, to: impl Write) -> io::Result<()> {
+    /// How a stream of it begins.
+    pub(super) fn head(&self, old: Option<&Self>) -> Head {
         let devices = self.devices.iter().map(|(nr, device)| (*nr, device.length)).collect();
         let since = old.map(|old| old.named.clone());
-        let head = Head { snapshot: self.named.clone(), since, devices, sector_bytes: self.sector_bytes };
-        let mut writer = Writer::begin(to, &head)?;
+        Head { snapshot: self.named.clone(), since, devices, sector_bytes: self.sector_bytes }
+    }
+
+    /// Writes a stream of it: whole, or what differs from `old`.
+    pub(super) fn send(&self, old: Option<&Self>, to: impl Write) -> io::Result<()> {
+        let mut writer = Writer::begin(to, &self.head(old))?;
         for (nr, new) in &self.devices {
             let old = old.map(|old| old.device(*nr)).transpose()?;
             let changed = new.changed(old);
@@ -119,7 +129,7 @@ impl Source {
         writer.end()
     }
 
-    fn device(&self, nr: u16) -> io::Result<&Device> {
+    pub(super) fn device(&self, nr: u16) -> io::Result<&Device> {
         self.devices.get(&nr).ok_or_else(|| io::Error::other("the two snapshots have different devices"))
     }
 
@@ -140,22 +150,31 @@ impl Source {
 }
 
 impl Device {
-    /// Where it may differ from the one before, or from zeroes: as its pool reports, or else anywhere.
-    fn changed(&self, old: Option<&Self>) -> Vec<Extent> {
+    /// Where it may differ from the one before, or from zeroes, as its pool reports.
+    fn reported(&self, old: Option<&Self>) -> Result<Vec<Extent>, String> {
         let since = old.map(|old| old.path.as_path());
         let ask = |programs: Arc<Programs>| {
             let in_zpool = Zfs::new(Arc::clone(&programs)).changed(&self.path, since);
             in_zpool.unwrap_or_else(|| Lvm::new(programs).changed(&self.path, since))
         };
-        Programs::resolve().map(Arc::new).map_err(|error| error.to_string()).and_then(ask).unwrap_or_else(
-            |why| {
-                warn(format_args!(
-                    "all of {} is read, because its used or changed blocks cannot be listed: {why}",
-                    self.path.display()
-                ));
-                Extent::everything()
-            },
-        )
+        Programs::resolve().map(Arc::new).map_err(|error| error.to_string()).and_then(ask)
+    }
+
+    /// All that differs from the data of `old`, including what it has grown by. Fails if its pool cannot tell.
+    pub(super) fn changes_since(&self, old: &Self) -> Result<Vec<Extent>, Failure> {
+        let changed = self.reported(Some(old)).or_else(fail)?;
+        Ok(extent::incremental(&changed, self.length, old.length..length_of(&old.file)?))
+    }
+
+    /// What its pool reports, or else everything.
+    pub(super) fn changed(&self, old: Option<&Self>) -> Vec<Extent> {
+        self.reported(old).unwrap_or_else(|why| {
+            warn(format_args!(
+                "all of {} is read, because its used or changed blocks cannot be listed: {why}",
+                self.path.display()
+            ));
+            Extent::everything()
+        })
     }
 }
 

@@ -13,6 +13,9 @@ impl Spec {
     /// The keys that give the devices' sizes.
     pub(super) const SIZES: [&str; 2] = ["size", "devices"];
 
+    /// The keys that say where the copies are.
+    pub(super) const PLACEMENT: [&str; 3] = ["replicas", "place", "spread"];
+
     /// A key, and also a file of a volume.
     pub(super) const SECTOR_SIZE: &str = "sector-size";
 
@@ -22,6 +25,11 @@ impl Spec {
         format!(
             "{source} has {bytes}-byte sectors; if its content works with others, add sector-size=auto{keep}"
         )
+    }
+
+    /// The word for a `sector-size` that a stream's head cannot express.
+    pub(super) fn unusual_sectors(value: &str) -> Option<String> {
+        ["4096-forced", "mixed"].contains(&value).then(|| format!("{}={value}", Self::SECTOR_SIZE))
     }
 
     /// The settings on a command line.
@@ -49,7 +57,16 @@ impl Spec {
 
     /// Whether it has a word with this key.
     pub(super) fn has(&self, key: &str) -> bool {
-        self.0.iter().any(|(its, _)| its == key)
+        self.get(key).is_some()
+    }
+
+    pub(super) fn get(&self, key: &str) -> Option<&str> {
+        self.0.iter().find(|(its, _)| its == key).map(|(_, value)| value.as_str())
+    }
+
+    /// Its words, and those of `defaults` with other keys.
+    pub(super) fn over(&self, defaults: &Self) -> Self {
+        Self(defaults.0.iter().filter(|(key, _)| !self.has(key)).chain(&self.0).cloned().collect())
     }
 
     /// Whether `other` has each of its words.

@@ -80,7 +80,12 @@ impl Target<'_> {
 
     /// A request in the tree; the failure has the cluster's own sentence.
     pub(super) fn ask(&self, request: impl Fn() -> io::Result<()>) -> Outcome {
-        retry(request).or_else(|error| {
+        self.ask_once(retry(request))
+    }
+
+    /// The same for the result of a single attempt.
+    pub(super) fn ask_once(&self, result: io::Result<()>) -> Outcome {
+        result.or_else(|error| {
             let errors = read(&self.mount.join("errors"))?;
             let last = errors.lines().last().and_then(|line| line.split_once(": "));
             match last.filter(|(about, _)| about.ends_with(&self.name)) {

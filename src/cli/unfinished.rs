@@ -16,7 +16,7 @@ pub(super) struct Unfinished<'a> {
 }
 
 /// A name has 48 characters at most, and the suffix has nine.
-fn temporary_name(name: &str, suffix: &str) -> String {
+pub(super) fn temporary_name(name: &str, suffix: &str) -> String {
     match name.len() {
         ..=38 => format!("{name}.{suffix}"),
         _ => format!("{name:.29}.{:08x}.{suffix}", hex::crc(name)),

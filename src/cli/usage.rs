@@ -84,6 +84,7 @@ fn operands(command: &str) -> Option<&'static str> {
         "receive" => "needs a volume",
         "import" => "needs a name and a source: an image, a block device, or - for standard input",
         "api" => "takes issue NAME DIR, revoke NAME, revoke --all or list",
+        "offsite" => "takes setup, run, list, restore VOLUME or restore-all",
         "probe" => "takes one device",
         "meta-store" | "manuals" => "takes one directory",
         "hold" => "takes seconds and resources",

@@ -2,6 +2,7 @@
 //! other room.
 
 pub mod activity;
+pub mod backup;
 pub mod boot_units;
 pub mod drbd;
 pub mod intent;

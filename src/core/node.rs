@@ -394,6 +394,7 @@ impl Node {
             joining: self.recent.joining(),
             new: self.recent.new.clone(),
             linking: self.recent.linking.clone(),
+            stale_backups: self.timers.missed.backups.clone(),
             missed: self.timers.missed.volumes.clone(),
             promoting: self.work.temporary.asked.clone(),
             demoting: self.work.temporary.demoting.clone(),

@@ -7,6 +7,7 @@
 
 mod advised;
 mod backings;
+pub mod backups;
 pub mod cause;
 mod copies;
 mod disks;

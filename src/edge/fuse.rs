@@ -14,6 +14,7 @@ mod lines;
 mod mount;
 mod polls;
 mod refused;
+pub mod segments;
 mod shared;
 
 pub use mount::FuseError;

@@ -376,7 +376,7 @@ pub fn start_talker(program: &Path, args: &[String]) -> std::io::Result<(Child, 
 /// A child that only writes when something happens would outlive a killed daemon until then: one more for
 /// each crash.
 #[allow(unsafe_code)]
-fn die_with_parent(command: &mut Command) {
+pub fn die_with_parent(command: &mut Command) {
     let ask_kernel = || Ok(nix::sys::prctl::set_pdeathsig(Signal::SIGKILL)?);
     // Sound: between fork and exec only async-signal-safe calls are allowed, and this is the one system call
     // prctl(2).

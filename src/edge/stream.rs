@@ -154,6 +154,14 @@ impl<W: Write> Writer<W> {
         Ok(())
     }
 
+    /// The chunks of `bytes` that are not zeroes, for a full stream. They begin at byte `offset` of the device.
+    pub fn data(&mut self, device: u16, offset: u64, bytes: &[u8]) -> io::Result<()> {
+        parts(offset..offset + bytes.len() as u64, CHUNK_BYTES).try_for_each(|chunk| {
+            let data = &bytes[(chunk.start - offset) as usize..(chunk.end - offset) as usize];
+            if ZERO_CHUNK.starts_with(data) { Ok(()) } else { self.frame(DATA, device, chunk, data) }
+        })
+    }
+
     /// Says that these bytes are zeroes, whatever they were.
     pub fn zeroes(&mut self, device: u16, range: Range<u64>) -> io::Result<()> {
         parts(range, FRAME_BYTES).try_for_each(|part| self.frame(ZEROES, device, part, &[]))

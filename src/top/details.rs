@@ -100,6 +100,7 @@ fn volume(rows: &Rows<'_>, it: &Volume) -> Vec<Section> {
             format!(" {}", row(["BOX", "KIND", "ROLE", "DISK", "BEHIND", "READ/s", "WRITE/s"])),
             copies.collect(),
         ),
+        section(rows, "OFF-SITE", it.backups.iter().map(|backup| backup.detail.clone())),
         section(rows, "SNAPSHOTS", snapshots),
     ]
 }

@@ -119,6 +119,7 @@ impl<'a> Check<'a> {
             | Wish::SetProperties(Owner::Member(_) | Owner::Cluster, _) => self.cluster(),
             Wish::Serve(_, ServeWish::Line(_) | ServeWish::Chap(_))
             | Wish::SetProperties(Owner::Credentials, _)
+            | Wish::Backup(_)
             | Wish::SetDiskPool(..)
             | Wish::WipeDisk(..)
             | Wish::AdoptGroup(..)

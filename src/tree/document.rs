@@ -7,7 +7,7 @@ pub(super) mod build;
 
 use serde::{Deserialize, Serialize};
 
-use crate::core::status::services::Serving;
+use crate::core::status::{backups::Backup, services::Serving};
 use crate::core::{model::activity::Io, status::problem::Problem};
 
 /// The cluster as one box sees it.
@@ -127,6 +127,8 @@ pub struct Volume {
     pub consumer: Option<String>,
     /// Its copies, then its tie-breakers and clients.
     pub copies: Vec<Leg>,
+    /// Its off-site backup and its standby, if its group has them.
+    pub backups: Vec<Backup>,
     /// Its snapshots, oldest first.
     pub snapshots: Vec<Snapshot>,
 }

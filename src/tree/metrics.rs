@@ -11,7 +11,7 @@ use super::{
 };
 use crate::core::{
     model::{activity::Latency, drbd::numbers::RECORDS_MAX, util::ascii},
-    status::problem::Severity,
+    status::{backups::Backup, problem::Severity},
     world::view::View,
 };
 
@@ -53,6 +53,17 @@ const VOLUME: [Metric<Volume>; 7] = [
     ),
 ];
 
+const BACKUP: [Metric<Backup>; 2] = [
+    (
+        "backup_timestamp_seconds",
+        "Time of the newest off-site backup or standby; 0 before the first.",
+        |it| Some(it.time.unwrap_or(0) as f64),
+    ),
+    ("backup_failed", "1 if the last run failed; `health` has the error.", |it| {
+        Some(it.error.is_some().into())
+    }),
+];
+
 const LEG: [Metric<Leg>; 8] = [
     (
         "copy_healthy",
@@ -84,6 +95,10 @@ pub fn text(view: &View, _: &Args<'_>) -> Option<String> {
         .iter()
         .flat_map(|it| it.copies.iter().map(|leg| (labels([("volume", &it.name), ("box", &leg.on)]), leg)));
     out.table(&LEG, legs);
+    let backups = status.volumes.iter().flat_map(|it| {
+        it.backups.iter().map(|backup| (labels([("volume", &it.name), ("kind", &backup.kind)]), backup))
+    });
+    out.table(&BACKUP, backups);
     daemon(&mut out, view);
     Some(out.0)
 }

@@ -15,6 +15,7 @@ pub fn operators<'v>(view: &'v View, path: &str) -> Option<&'v UnixGroup> {
     match (names.next()?, names.next(), names.next()) {
         // Mount points and units would make an operator root.
         ("groups", _, Some("operators")) | ("volumes", _, Some("serve" | "serve-chap")) => None,
+        ("groups", _, Some("backup" | "backup-secrets")) | ("volumes", _, Some("backup-state")) => None,
         ("volumes", Some(name), _) => view.intent.operators_of(view.intent.volumes.get(name)?.group.as_str()),
         (
             "volumes" | "trash" | "groups" | "heal-after" | "trash-keep" | "preferred-leader" | "properties",

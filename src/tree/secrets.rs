@@ -10,7 +10,7 @@ pub fn has_secret(bytes: &[u8]) -> bool {
     // Without its zeroes, UTF-16 is readable.
     let text = String::from_utf8_lossy(bytes).replace('\0', "");
     let is_token = |rest: &str| rest.bytes().take_while(u8::is_ascii_hexdigit).count() >= 16;
-    secret_key(&text).is_some() || text.split(PREFIX).skip(1).any(is_token)
+    secret_key(&text).is_some() || text.contains("_ACCESS_KEY") || text.split(PREFIX).skip(1).any(is_token)
 }
 
 /// The refusal with `...` for all that it quotes, except a bare key like `password=`.

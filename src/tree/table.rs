@@ -5,7 +5,7 @@
 //! from it.
 
 use super::{
-    backings, docs, document, metrics, names, properties, read, read_volume,
+    backings, backups, docs, document, metrics, names, properties, read, read_volume,
     row::{Act, Names, Read, Row, Target, Verb, Write},
     services, snapshots, write,
 };
@@ -282,6 +282,16 @@ pub static TABLE: &[Row] = &[
         "none, stopped, waiting, starting, running, stopping or failed, with the box and the reason; further lines are the commands for a client",
         services::serving,
     ),
+    fact(
+        "volumes/VOL/backed-up",
+        "the time of the newest off-site backup, or never, with its age and the last error; a standby has its own line; none without a schedule",
+        backups::backed_up,
+    ),
+    row(
+        "volumes/VOL/backup-state",
+        "the internal record of `holdfast offsite`; none resets it",
+        Act::Secret(backups::state, backups::set_state),
+    ),
     wish(
         "volumes/VOL/check",
         "verify compares all copies; a box name repairs the other copies from that box's copy; `only BOX` \
@@ -536,6 +546,17 @@ pub static TABLE: &[Row] = &[
         "1 removes the oldest scheduled snapshots while their pool's usage exceeds `warn`; 0 does not",
         snapshots::yields,
         snapshots::set_yields,
+    ),
+    wish(
+        "groups/GROUP/backup",
+        "off-site backups, like to=s3:https://HOST/BUCKET every=1d keep=7d,4w, or none; then run `holdfast offsite setup`; only for root",
+        backups::plan,
+        backups::set_plan,
+    ),
+    row(
+        "groups/GROUP/backup-secrets",
+        "RESTIC_PASSWORD and the keys for S3 as NAME='VALUE', or none; keep a copy outside the cluster",
+        Act::Secret(backups::secrets, backups::set_secrets),
     ),
     dir(
         "groups/GROUP/snapshots",

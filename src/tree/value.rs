@@ -33,7 +33,7 @@ pub fn value(bytes: &[u8], offset: u64) -> Result<String, Refusal> {
 
 /// Whether the file is a list of settings, which may have several lines and comments.
 pub fn takes_lines(path: &str) -> bool {
-    matches!(path.rsplit('/').next(), Some("spec" | "serve" | "options" | "properties"))
+    matches!(path.rsplit('/').next(), Some("spec" | "serve" | "options" | "properties" | "backup-secrets"))
 }
 
 /// The [`value`] for the file at `path`. If that [takes lines](takes_lines), they are joined.

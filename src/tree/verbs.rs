@@ -29,14 +29,15 @@ fn not_quoted(path: &str) -> Refusal {
 
 /// What writing `bytes` at `offset` into the file at `path` asks for. One write is one value.
 pub fn write(view: &View, path: &str, bytes: &[u8], offset: u64) -> Result<Wish, Refusal> {
-    // USER PASSWORD may have gone into a neighbour of `serve-chap`. The parser of `serve` looks out for that itself.
-    let may_be_chap = || {
+    // A secret may have gone into a neighbour of its file. The parsers of `serve` and `backup` look out for that themselves.
+    let is_misplaced = || {
         path.ends_with("/serve") && value_for(path, bytes, offset).is_err()
+            || path.ends_with("/backup") && value_for(path, bytes, offset).is_err()
             || path.ends_with("/serve-on") && bytes.trim_ascii().iter().any(u8::is_ascii_whitespace)
     };
     // Refusals of the secret files quote only their own words.
     parse(view, path, bytes, offset).map_err(|refusal| {
-        if is_public(view, path) && (has_secret(bytes) || may_be_chap()) {
+        if is_public(view, path) && (has_secret(bytes) || is_misplaced()) {
             redacted(refusal)
         } else {
             refusal
@@ -56,8 +57,10 @@ fn parse(view: &View, path: &str, bytes: &[u8], offset: u64) -> Result<Wish, Ref
         Act::Wish(_, write) => write(view, &fit.args, keyword(view, &value_for(path, bytes, offset)?))
             .and_then(|wish| for_leader(view, path, wish)),
         // Everyone may read the errors, and what is quoted there may be a part of the secret.
-        Act::Secret(_, write) => write(view, &fit.args, &value(bytes, offset).map_err(|_| not_quoted(path))?)
-            .and_then(|wish| for_leader(view, path, wish)),
+        Act::Secret(_, write) => {
+            write(view, &fit.args, &value_for(path, bytes, offset).map_err(|_| not_quoted(path))?)
+                .and_then(|wish| for_leader(view, path, wish))
+        }
         Act::Fact(_) => Err(Refusal::new(
             Errno::NotPermitted,
             format!(

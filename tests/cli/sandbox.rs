@@ -8,6 +8,7 @@ mod import_linstor;
 mod lab;
 mod lines;
 mod monitoring;
+mod offsite;
 mod settings;
 
 use std::{

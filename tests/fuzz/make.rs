@@ -227,6 +227,7 @@ pub fn volume(random: &mut Random) -> Volume {
         service: None,
         service_stopped: false,
         chap: None,
+        backup: None,
     }
 }
 
@@ -434,6 +435,8 @@ pub fn record(random: &mut Random) -> Record {
             spread: spread(random),
             check_every_s: Some(random.next()),
             schedule: Schedule { every_s: random.number(), yields: random.one_in(2), ..Schedule::default() },
+            backup: None,
+            backup_secrets: Default::default(),
             operators: None,
             properties: properties(random),
         }),

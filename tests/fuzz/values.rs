@@ -16,6 +16,7 @@ use holdfast::{
     core::{
         leader::admit::admit,
         model::{
+            backup::BackupWish,
             intent::{Change, Check, Checking, DiskWish, Intent, PoolKind, Record, moved},
             refusal::Refusal,
             storage::claim_policy::Policy,
@@ -94,6 +95,15 @@ fn granted(view: &View, wish: &Wish) -> Intent {
     let mut intent = Intent::clone(&view.intent);
     match wish {
         Wish::ChangeVolume(name, change) => change.apply(intent.volumes.get_mut(name).unwrap()),
+        Wish::Backup(BackupWish::Plan(name, plan)) => {
+            intent.groups.get_mut(name).unwrap().backup.clone_from(plan)
+        }
+        Wish::Backup(BackupWish::Secrets(name, secrets)) => {
+            intent.groups.get_mut(name).unwrap().backup_secrets.clone_from(secrets)
+        }
+        Wish::Backup(BackupWish::State(name, state)) => {
+            intent.volumes.get_mut(name).unwrap().backup.clone_from(state)
+        }
         Wish::Serve(name, wish) => {
             let volume = intent.volumes.get_mut(name).unwrap();
             match wish {

@@ -26,11 +26,17 @@ fn series(line: &str) -> String {
     line.split(['{', ' ']).take(1).chain(labels).collect::<Vec<_>>().join(" ")
 }
 
+fn complete() -> Site {
+    let mut site = Site::busy();
+    site.back_up(Some("full"));
+    site
+}
+
 /// `HOLDFAST_RENEW` does not rewrite this list: no line may ever leave it.
 #[test]
 fn fields_metrics_and_codes_only_grow() {
     let mut found: BTreeSet<_> = Code::ALL.iter().map(|(_, name, _)| format!("code {name}")).collect();
-    for mut site in [Site::busy(), FAULTS[2].happen(), FAULTS[5].happen()] {
+    for mut site in [complete(), FAULTS[2].happen(), FAULTS[5].happen()] {
         found.extend(fields("", &serde_json::from_str(&site.read("status.json")).unwrap()));
         found.extend(site.read("metrics").lines().filter(|line| !line.starts_with('#')).map(series));
     }
@@ -52,7 +58,7 @@ fn the_reference_has_every_code_and_metric() {
         page += &format!("| `{name}` | {} | {meaning} |\n", code.at("", "").severity.as_str());
     }
     page += "\n## Metrics\n\n| name | labels | meaning |\n|---|---|---|\n";
-    let metrics = Site::busy().read("metrics");
+    let metrics = complete().read("metrics");
     for lines in metrics.split("# HELP ").skip(1).map(|family| Vec::from_iter(family.lines())) {
         let ((name, help), series) = (lines[0].split_once(' ').unwrap(), series(lines[2]));
         page += &format!("| `{name}` | {} | {help} |\n", series.split_once(' ').unwrap_or_default().1);

@@ -199,6 +199,7 @@ fn grant(view: &mut View, wish: Wish) {
         }),
         Wish::SetRole(..)
         | Wish::Serve(..)
+        | Wish::Backup(_)
         | Wish::SetPoolWarn(..)
         | Wish::SetPoolWipe(..)
         | Wish::RenameGroup(..)

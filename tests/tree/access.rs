@@ -91,7 +91,7 @@ fn row(wish: &Wish) -> &'static str {
         Snap(SetKind(..) | SetOvercommit(..) | SetPause(_)) => ROOT,
         RenameBox(..) | RemoveBox(_) | TakeOver(_) | Join(..) | Bring(..) => ROOT,
         SetAddress(..) | SetNextAddress(..) | SetAddresses(_) | SetSecondAddress(..) => ROOT,
-        SetClusterName(_) | SetToken(_) | SetKey(..) => ROOT,
+        SetClusterName(_) | SetToken(_) | SetKey(..) | Backup(_) => ROOT,
     }
 }
 

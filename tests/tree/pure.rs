@@ -6,6 +6,7 @@ use crate::support::{golden::golden, sample_cluster as world, sample_cluster::wa
 use holdfast::{
     core::{
         model::{
+            backup::BackupWish,
             intent::{Checking, Place, Pool},
             refusal::Errno,
             report::{Known, Vg},
@@ -130,6 +131,9 @@ fn changes_nothing(view: &View, wish: &Wish) -> bool {
             change.apply(&mut volume);
             volume == intent.volumes[name]
         }
+        Wish::Backup(BackupWish::Plan(name, plan)) => &intent.groups[name].backup == plan,
+        Wish::Backup(BackupWish::Secrets(name, secrets)) => &intent.groups[name].backup_secrets == secrets,
+        Wish::Backup(BackupWish::State(name, state)) => &intent.volumes[name].backup == state,
         Wish::Serve(name, wish) => {
             let volume = &intent.volumes[name];
             match wish {

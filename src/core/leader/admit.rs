@@ -7,6 +7,7 @@
 mod address;
 mod adopt;
 mod backing;
+mod backup;
 pub(super) mod clone;
 mod copies;
 mod deploy;
@@ -175,6 +176,7 @@ fn changes(world: &World<'_>, me: &BoxName, by: &BoxName, request: &Request) -> 
         Wish::All(wishes) => transaction::all(world, me, by, wishes, request),
         Wish::SettingsUnchanged(fingerprint) => transaction::settings_unchanged(intent, *fingerprint),
         Wish::Unchanged(name, fingerprint) => transaction::unchanged(intent, name, *fingerprint),
+        Wish::Backup(wish) => backup::decide(world, wish),
         Wish::Serve(name, wish) => service::decide(world, name, wish),
         Wish::Snap(wish) => snapshot::decide(world, me, by, wish, request),
     }

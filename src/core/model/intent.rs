@@ -21,6 +21,7 @@ use std::{
 use serde::{Deserialize, Serialize};
 
 use super::{
+    backup,
     drbd::{
         DrbdVersion, minor_of,
         numbers::{Numbers, RECORDS_MAX},
@@ -473,6 +474,12 @@ impl Intent {
         let members = self.members.values().map(|it| to_string(&(it.address, &it.labels, &it.properties)));
         let all = groups.chain(members).chain(self.cluster.iter().map(|it| to_string(&it.properties)));
         all.flatten().map(|text| hex::crc(&text)).fold(0, u32::wrapping_add)
+    }
+
+    /// The plan by which a volume is backed up, if it has data worth keeping.
+    pub fn backup_of(&self, volume: &Volume) -> Option<&backup::Plan> {
+        let plan = self.group_of(volume)?.backup.as_deref();
+        plan.filter(|_| self.is_deployed(volume) && !backup::is_temporary(volume.name.as_str()))
     }
 
     /// DRBD's options of a volume: its own go over its group's.

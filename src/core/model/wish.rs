@@ -6,6 +6,7 @@ use std::{collections::BTreeMap, net::IpAddr};
 use serde::{Deserialize, Serialize};
 
 use super::{
+    backup::{self, BackupWish},
     drbd::{bitmaps::Peers, options::Options},
     intent::{Checking, Duty, Group, Member, Place, PoolKind, Record, Round, Volume},
     service,
@@ -392,6 +393,8 @@ pub enum Wish {
     Bring(Member, String, Vec<Record>),
     /// Something about thin pools and snapshots.
     Snap(SnapWish),
+    /// Something about off-site backups.
+    Backup(BackupWish),
     /// Something about a volume's service.
     Serve(VolumeName, ServeWish),
     /// A write into `properties` or `credentials`: the keys that change.
@@ -419,6 +422,9 @@ impl Wish {
     pub fn level(&self) -> u32 {
         if matches!(self, Self::Use(..) | Self::Snap(SnapWish::Adopt(..))) {
             return backing::SINCE_LEVEL;
+        }
+        if matches!(self, Self::Backup(_)) {
+            return backup::SINCE_LEVEL;
         }
         if matches!(self, Self::SetPoolWipe(..)) {
             return wipe::SINCE_LEVEL;

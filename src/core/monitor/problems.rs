@@ -104,6 +104,10 @@ fn may_be_hidden(problem: &Problem, view: &View, now_s: u64) -> bool {
         let mut ready = intent.snapshots_of(volume).filter(|snapshot| snapshot.state == SnapshotState::Ready);
         return every_s > 0 && ready.all(|snapshot| snapshot.at_s.saturating_add(every_s) < now_s);
     }
+    if problem.is(Code::BackupStale) {
+        // The same for a volume without any backup.
+        return status::backups::of_volume(view, volume).iter().any(|it| it.time.is_none());
+    }
     // A wedged command takes the place of `stopped` in the state.
     problem.is(Code::VolumeStopped) && matches!(volume_state(view, volume), State::Wedged(_))
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::{
     advised::advised,
-    backings,
+    backings, backups,
     cause::Cause,
     copies::{EARLY, meta, replication, sleeping},
     disks::handed_over,
@@ -69,12 +69,14 @@ pub fn problems_with(view: &View, volumes: &[&Volume]) -> Vec<Problem> {
     all.extend(snapshots::problems(view));
     all.extend(handed_over(view));
     all.extend(backings::problems(view));
+    all.extend(backups::unready(view));
     all.extend(Code::MixedDrbd.each(CLUSTER, mixed_drbd(view)));
     all.extend(orphan_lvs::lvs(view));
     all.extend(meta(view));
     all.extend(volumes.iter().flat_map(|volume| replication(view, volume)));
     all.extend(view.intent.volumes.values().flat_map(|volume| snapshots::of_volume(view, volume)));
     all.extend(view.intent.volumes.values().flat_map(|volume| services::problems(view, volume)));
+    all.extend(view.intent.volumes.values().flat_map(|volume| backups::problems(view, volume)));
     for (name, report) in view.all_current() {
         all.extend(report.trouble.iter().map(|(about, text)| {
             let code = if text.starts_with(WEDGED) { Code::StepWedged } else { Code::StepFailed };
@@ -99,6 +101,7 @@ pub fn advice(view: &View) -> Vec<Problem> {
         .chain(unverified(view))
         .chain(initial_sync::advice(view))
         .chain(snapshots::advice(view))
+        .chain(backups::advice(view))
         .chain(view.intent.volumes.values().filter_map(|volume| services::advice(view, volume)))
         .collect()
 }
@@ -179,6 +182,7 @@ pub fn volume_health(view: &View, volume: &Volume) -> Vec<String> {
     let problems = replication(view, volume)
         .into_iter()
         .chain(snapshots::of_volume(view, volume))
+        .chain(backups::problems(view, volume))
         .chain(services::problems(view, volume));
     let mut lines: Vec<_> = problems.map(|problem| problem.text).collect();
     let lane = view.intent.assignments.get(&volume.id).map(|a| lane(&a.resource));

@@ -186,6 +186,12 @@ codes! {
         "A rollback or clone cannot finish.";
     ScheduleMissed = "schedule-missed", Warning, "cat {path}/status",
         "A volume misses its snapshot schedule.";
+    BackupUnready = "backup-unready", Warning, "holdfast offsite setup {name}",
+        "A group's backup target lacks its password or keys.";
+    BackupFailed = "backup-failed", Warning, "cat {path}/backed-up",
+        "The last off-site backup, its check, or the last transfer to the standby failed.";
+    BackupStale = "backup-stale", Warning, "cat {path}/backed-up",
+        "A volume's off-site backup or standby is overdue.";
     StepFailed = "step-failed", Warning, "ssh {name} journalctl -u holdfast",
         "An LVM or DRBD command fails on a box.";
     StepWedged = "step-wedged", Critical, "ssh {name} dmesg",
@@ -206,6 +212,8 @@ codes! {
         "New volumes have one usable copy until their initial sync ends.";
     VerifyAdvice = "verify-advice", Advice, "echo 30d > {path}/check-every",
         "A group from an older version has no verification schedule.";
+    BackupAdvice = "backup-advice", Advice, "grep ^never volumes/*/backed-up",
+        "Volumes await their first off-site backup.";
     SnapshotAdvice = "snapshot-advice", Advice, "cat health",
         "A thick snapshot is old, or a schedule keeps too few snapshots.";
 }

@@ -59,6 +59,8 @@ pub struct View {
     pub demoting: BTreeSet<String>,
     /// The volumes that miss their snapshot schedule.
     pub missed: Arc<BTreeSet<VolumeId>>,
+    /// The volumes whose `backup` or `standby` is overdue.
+    pub stale_backups: Arc<BTreeSet<(VolumeId, &'static str)>>,
     /// Its own lines for `health`, each a sentence with what to do.
     pub notes: Vec<String>,
     /// Steps that this box would take or is taking, and then what it waits for, for `debug/plan`.

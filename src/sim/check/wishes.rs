@@ -7,6 +7,7 @@ use crate::{
     core::{
         leader::snapshots::is_going_back,
         model::{
+            backup::BackupWish,
             intent::{Change, Checking, Cluster, DiskWish, Member, Pool, Record, Stamp, Volume},
             refusal::{Errno, Refusal},
             values::{names::VolumeName, properties::Owner},
@@ -279,6 +280,15 @@ fn explains(wish: &Wish, id: &str, change: &Change) -> bool {
         }
         (Wish::MakeVolume(name), Change::Put(Record::Volume(v))) => &v.name == name && v.id.as_str() == id,
         (Wish::ChangeVolume(name, c), Change::Put(Record::Volume(v))) => &v.name == name && agrees(c, v),
+        (Wish::Backup(BackupWish::Plan(name, plan)), Change::Put(Record::Group(g))) => {
+            (&g.name, &g.backup) == (name, plan)
+        }
+        (Wish::Backup(BackupWish::Secrets(name, secrets)), Change::Put(Record::Group(g))) => {
+            (&g.name, &g.backup_secrets) == (name, secrets)
+        }
+        (Wish::Backup(BackupWish::State(name, state)), Change::Put(Record::Volume(v))) => {
+            (&v.name, &v.backup) == (name, state)
+        }
         (Wish::Serve(name, wish), Change::Put(Record::Volume(v))) => {
             &v.name == name
                 && match wish {
@@ -470,6 +480,7 @@ fn holds(wish: &Wish, id: &str, records: &Records) -> bool {
         | Wish::ChangeVolume(..)
         | Wish::SetRole(..)
         | Wish::Serve(..)
+        | Wish::Backup(_)
         | Wish::SetDiskPool(..) => records.values().any(|r| there(&Change::Put(r.clone()))),
         Wish::WipeDisk(..) | Wish::AdoptGroup(..) | Wish::SetPoolClaim(..) | Wish::ChangeGroup(..) => {
             records.values().any(|r| there(&Change::Put(r.clone())))

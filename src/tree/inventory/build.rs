@@ -7,6 +7,7 @@ use crate::{
     core::{
         leader::{place::Wanted, replicas::find_places},
         model::{
+            backup::{Secrets, is_own_snapshot},
             drbd::{DrbdVersion, bitmaps::Peers, minor_of},
             intent::{self, Duty, Intent, SnapshotState},
             report::Vg,
@@ -70,10 +71,15 @@ impl Inventory {
             properties: intent.cluster.as_ref().map(|cluster| cluster.properties.clone()).unwrap_or_default(),
             members: intent.members.values().map(|it| member(view, it, scope)).collect(),
             pools: intent.pools.values().map(|it| (it.name.clone(), pool(it))).collect(),
-            groups: intent.groups.values().cloned().collect(),
+            groups: intent.groups.values().map(without_secrets).collect(),
             volumes: volumes.into_iter().map(|it| volume(view, it)).collect(),
         }
     }
+}
+
+/// The API's process faces the network.
+fn without_secrets(group: &intent::Group) -> intent::Group {
+    intent::Group { backup_secrets: Secrets::default(), ..group.clone() }
 }
 
 /// The ways to write `name` in upper and lower case with which some volume's name begins.
@@ -211,7 +217,10 @@ fn snapshot(view: &View, snapshot: &intent::Snapshot) -> Snapshot {
     Snapshot {
         name: snapshot.name.clone(),
         at_s: snapshot.at_s,
-        automatic: snapshot.scheduled || snapshot.temporary || is_undo(&snapshot.name),
+        automatic: snapshot.scheduled
+            || snapshot.temporary
+            || is_undo(&snapshot.name)
+            || is_own_snapshot(snapshot.name.as_str()),
         thick: snapshot.is_kept() && !snapshot.on.values().all(|pool| view.intent.is_thin(pool)),
         state: if is_taking { SnapshotState::Taking } else { snapshot.state.clone() },
         on: snapshot.on.keys().cloned().collect(),

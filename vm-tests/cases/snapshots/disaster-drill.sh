@@ -1,5 +1,5 @@
 #!/bin/bash
-# The commands of docs/backup.md, as printed: a nightly backup of a thin and a thick volume, the loss of all boxes and disks, the recovery
+# The commands of docs/backup.md, as printed: streams of a thin and a thick volume, the loss of all boxes and disks, the recovery
 # in a new cluster, and incremental streams. KIND=zfs takes a zpool for the thin pool.
 # deadline: 1800
 . "$(dirname "$0")/../../lib/common.sh"
@@ -48,12 +48,11 @@ scatter db 3 259 515 12032
 scatter web 5 1024
 db=$(sum db) web=$(sum web)
 
-say "the nightly backup, where the volumes are in use, after an interrupted run"
+say "the backup, where the volumes are in use"
 must box 1 "setsid sleep 1800 3<>$V/db/device 4<>$V/web/device >/dev/null 2>&1 &"
-must box 2 "mkdir $V/web/snapshots/backup && holdfast wait web@backup --timeout 300"
-block 1 backup#nightly-backup/1
+day=$(date +%F)
+block 1 backup#save-to-files/1 "DAY=$day"
 expect_eq "the snapshots that are left" "$(box 1 "find $V/*/snapshots -mindepth 1")" ""
-day=$(box 1 ls /backup)
 must box 1 "tar -C / -c backup" >"$offsite"
 
 say "all boxes and disks are lost ($SECONDS s)"
@@ -94,7 +93,7 @@ scatter db 3
 said=$(must_fail box 1 "mkdir $V/db/snapshots/wednesday && holdfast send db@wednesday --since tuesday >/tmp/changes &&
     head -c 500000 /tmp/changes | holdfast receive far")
 echo "$said"
-[[ $said =~ cut\ off.*(echo [^,]*),\ (holdfast wait far) ]] || fail "no cause, or no way back"
+[[ $said =~ truncated.*(echo [^,]*),\ (holdfast wait far) ]] || fail "no cause, or no way back"
 must box 1 "cd /cluster && ${BASH_REMATCH[1]} && ${BASH_REMATCH[2]}"
 expect_eq "far" "$(sum far)" "$db"
 

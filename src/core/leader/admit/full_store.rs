@@ -2,6 +2,7 @@
 
 use super::refuse;
 use crate::core::model::{
+    backup::BackupWish,
     drbd::numbers::RECORDS_MAX,
     intent::{Intent, Txn, Volume},
     refusal::{Errno, Refusal, quote},
@@ -64,6 +65,7 @@ fn recovers(intent: &Intent, wish: &Wish) -> bool {
     matches!(
         wish,
         Wish::BringBack(..)
+            | Wish::Backup(BackupWish::State(..))
             | Wish::Check(..)
             | Wish::SetRole(..)
             | Wish::SetDiskPool(..)

@@ -15,6 +15,7 @@ use crate::core::{
         snapshots::{Begin, begin, in_turn, is_going_back, is_under_way, remove},
     },
     model::{
+        backup::is_own_snapshot,
         intent::{
             Assignment, Back, Intent, Pool, PoolKind, Record, Round, Snapshot, SnapshotState, Txn, Volume,
         },
@@ -267,11 +268,13 @@ fn check_unused(intent: &Intent, volume: &Volume, snapshot: &Snapshot) -> Result
     }
 }
 
-/// The snapshots that have failed go with their volume, and so does a single one of a schedule, which would
-/// make the next at once. Others have to be removed first.
+/// Failed snapshots and those of backups go with their volume. So does a single one of a schedule, which would
+/// take the next at once. Others have to be removed first.
 pub(super) fn remove_with(intent: &Intent, volume: &Volume) -> Result<Txn, Refusal> {
-    let (name, kept) = (&volume.name, intent.snapshots_of(volume).filter(|s| s.is_kept()));
-    if kept.clone().count() <= 1 && kept.clone().all(|s| s.scheduled && intent.user_of(volume, s).is_none()) {
+    let is_unused = |s: &Snapshot| intent.user_of(volume, s).is_none();
+    let counts = |s: &&Snapshot| s.is_kept() && !(is_own_snapshot(s.name.as_str()) && is_unused(s));
+    let (name, kept) = (&volume.name, intent.snapshots_of(volume).filter(counts));
+    if kept.clone().count() <= 1 && kept.clone().all(|s| s.scheduled && is_unused(s)) {
         return Ok(intent.snapshots_of(volume).map(remove).collect());
     }
     let some = words(kept.take(3).map(|s| &s.name));

@@ -150,7 +150,11 @@ impl Aliases {
             Wish::BringBack(..) | Wish::Purge(_) | Wish::MakePool(_) | Wish::SetOperators(..) => {}
             Wish::RenameGroup(..) | Wish::MakeGroup(_) | Wish::RemoveGroup(_) => {}
             Wish::SetHealAfter(_) | Wish::SetTrashKeep(_) | Wish::SetClusterName(_) => {}
-            Wish::SetProperties(..) | Wish::Unchanged(..) | Wish::SettingsUnchanged(_) | Wish::Serve(..) => {}
+            Wish::SetProperties(..)
+            | Wish::Unchanged(..)
+            | Wish::SettingsUnchanged(_)
+            | Wish::Serve(..)
+            | Wish::Backup(_) => {}
             Wish::SetToken(_) | Wish::Join(..) | Wish::Bring(..) | Wish::Snap(_) => {}
         }
         wish

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::growth_history::Growth;
 use crate::core::model::{
+    backup::{Plan, Secrets},
     drbd::options::Options,
     report::{
         LEVEL,
@@ -362,6 +363,12 @@ pub struct Group {
     /// Snapshots that its volumes get by themselves.
     #[serde(default, skip_serializing_if = "Schedule::is_none")]
     pub schedule: Schedule,
+    /// Where and when its volumes are backed up.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backup: Option<Box<Plan>>,
+    /// What restic needs for that.
+    #[serde(default, skip_serializing_if = "Secrets::is_empty")]
+    pub backup_secrets: Secrets,
     /// What scripts and platforms attached to it.
     #[serde(default, skip_serializing_if = "Properties::is_empty")]
     pub properties: Properties,
@@ -380,6 +387,8 @@ impl Group {
             check_every_s: Some(CHECK_EVERY_S),
             operators: None,
             schedule: Schedule::default(),
+            backup: None,
+            backup_secrets: Secrets::default(),
             properties: Properties::default(),
         }
     }

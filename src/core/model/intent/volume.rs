@@ -11,6 +11,7 @@ use super::{
     snapshot::{Back, LiveClone},
 };
 use crate::core::model::{
+    backup,
     drbd::{
         Device, DrbdVersion,
         bitmaps::Peers,
@@ -152,6 +153,9 @@ pub struct Volume {
     /// What iSCSI initiators log in with.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub chap: Option<Box<Chap>>,
+    /// What `holdfast offsite` has recorded.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backup: Option<Box<backup::State>>,
 }
 
 impl Volume {
@@ -177,6 +181,7 @@ impl Volume {
             &serde_json::to_string(&Self {
                 secret: String::new(),
                 chap: None,
+                backup: None,
                 exact_name: false,
                 check_from_s: 0,
                 ..self.clone()
@@ -243,6 +248,7 @@ impl Volume {
             service: None,
             service_stopped: false,
             chap: None,
+            backup: None,
         }
     }
 }

@@ -1,5 +1,5 @@
-//! Which volumes miss their snapshot schedule. Each box judges by the snapshots that exist, so no cause escapes it,
-//! not even the lack of a leader.
+//! Which volumes miss their snapshot or backup schedule. Each box judges by the results, so no cause escapes it, not
+//! even the lack of a leader or a stopped timer.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -17,6 +17,8 @@ const LOOK_EVERY_MS: u64 = 10_000;
 const GRACE_S: u64 = 600;
 /// Allows for the time that a snapshot takes, where this box's clock differs from the leader's.
 const SLACK_S: u64 = 60;
+/// A volume may be without any backup for so long.
+const FIRST_BACKUP_MS: u64 = 3_600_000;
 
 #[derive(Debug, Default)]
 pub(in crate::core::node) struct Missed {
@@ -25,6 +27,10 @@ pub(in crate::core::node) struct Missed {
     due_ms: BTreeMap<(VolumeId, Option<u64>), u64>,
     /// The result, by each volume's first id.
     pub(in crate::core::node) volumes: Arc<BTreeSet<VolumeId>>,
+    /// Since when a destination has had no backup, by its checksum.
+    empty_ms: BTreeMap<u32, u64>,
+    /// The result for backups.
+    pub(in crate::core::node) backups: Arc<BTreeSet<(VolumeId, &'static str)>>,
 }
 
 impl Missed {
@@ -47,5 +53,27 @@ impl Missed {
             }
         }
         self.volumes = volumes.into();
+        self.look_at_backups(world, now_ms, now_s);
+    }
+
+    fn look_at_backups(&mut self, world: &World<'_>, now_ms: u64, now_s: u64) {
+        let (before, mut stale) = (std::mem::take(&mut self.empty_ms), BTreeSet::new());
+        let any = world.intent.groups.values().any(|group| group.backup.is_some());
+        for volume in world.intent.volumes.values().take_while(|_| any) {
+            let Some(plan) = world.intent.backup_of(volume) else { continue };
+            let id = volume.first_id();
+            for (kind, it) in volume.backup.clone().unwrap_or_default().destinations(id.as_str(), plan) {
+                let is_stale = match it.at_s {
+                    Some(at_s) => now_s.abs_diff(at_s) > plan.stale_after_s(),
+                    None => {
+                        let since_ms = before.get(&it.of).copied().unwrap_or(now_ms);
+                        self.empty_ms.insert(it.of, since_ms);
+                        now_ms - since_ms > FIRST_BACKUP_MS
+                    }
+                };
+                stale.extend(is_stale.then(|| (id.clone(), kind)));
+            }
+        }
+        self.backups = stale.into();
     }
 }

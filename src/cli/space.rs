@@ -1,4 +1,4 @@
-//! Stops an import before it fills a thin pool, which would fail the other volumes in it.
+//! Stops an import or a restore before it fills a thin pool, which would fail the other volumes in it.
 //!
 //! How much space a source takes is known only once it has been read.
 

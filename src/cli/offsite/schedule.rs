@@ -1,0 +1,301 @@
+//! `holdfast offsite run`: which volumes this box backs up now, and the snapshot of each run.
+
+use std::{
+    collections::BTreeMap,
+    fs::{self, File},
+    thread::sleep,
+    time::{Duration, Instant},
+};
+
+use super::{
+    child::STALLED,
+    claim::{self, Claim, now_s},
+    restic::{Site, work_dir},
+    setup::{names, plan_of, secrets_of},
+    standby,
+    store::{Extras, Job},
+};
+use crate::{
+    cli::{
+        Failure, Global, Outcome, backup, fail,
+        send::{Source, read},
+        target::Target,
+        wait::snapshot::Snapshot,
+        warn,
+    },
+    core::model::{
+        backup::{Destination, Plan, Repository, State, snapshot_name},
+        values::names::VolumeName,
+    },
+    tree::document::{Status, Volume},
+};
+
+/// Another box retries a failed run after so long, and the same box after twice that.
+const RETRY_S: u64 = 600;
+/// The leader gives a snapshot up sooner, unless it is queued.
+const SNAPSHOT_WITHIN: Duration = Duration::from_secs(600);
+/// Collecting the settings takes time for each volume, so successive backups share them.
+const SETTINGS_FRESH: Duration = Duration::from_secs(300);
+
+/// What a backup stores about the whole cluster.
+struct Settings {
+    read: Instant,
+    text: String,
+    /// Each volume's target, name and id.
+    volumes: Vec<(Repository, String, String)>,
+}
+
+struct Run<'a> {
+    args: &'a Global,
+    me: String,
+    /// The volumes were named, so they are due.
+    is_manual: bool,
+    extras: Extras,
+    /// Read when needed, and again after each backup.
+    status: Option<Status>,
+    settings: Option<Settings>,
+    /// The errors in a row of each destination that has timed out.
+    stalls: BTreeMap<String, Vec<String>>,
+}
+
+/// Continues after a volume's failure, and fails at the end.
+pub(super) fn run(args: &Global, named: &[String], extras: Extras) -> Outcome {
+    let mount = args.mount();
+    if named.is_empty() && (extras.full || extras.check) {
+        return Err(Failure::used_wrongly("--full and --check need a volume"));
+    }
+    let lock = File::create(work_dir()?.join("offsite.lock"))?;
+    if lock.try_lock().is_err() {
+        warn("waiting for the backup that is running on this box");
+        lock.lock()?;
+    }
+    let (all, me) = (names(mount, "volumes")?, read(&mount.join("debug/box"))?);
+    if let Some(name) = named.iter().find(|name| !all.contains(name)) {
+        return fail(format!(
+            "there is no volume \"{}\": ls volumes lists them",
+            VolumeName::new(name.as_str())?
+        ));
+    }
+    let is_manual = !named.is_empty();
+    let mut run = Run { args, me, is_manual, extras, status: None, settings: None, stalls: BTreeMap::new() };
+    let mut failed = Vec::new();
+    for name in if is_manual { named } else { &all } {
+        if let Err(failure) = run.consider(Target { mount, name: name.clone() }) {
+            warn(format_args!("{name}: {}", failure.text));
+            failed.push(name.as_str());
+        }
+    }
+    if failed.is_empty() { Ok(()) } else { fail(format!("the run failed for {}", failed.join(" "))) }
+}
+
+/// The plan of a volume that is to be backed up.
+fn plan_for(volume: &Target<'_>) -> Result<Option<Plan>, Failure> {
+    if volume.read("backed-up")? == "none" { Ok(None) } else { plan_of(volume.mount, &volume.read("group")?) }
+}
+
+/// Why a snapshot would be refused for now. Asking anyway would make a user's `holdfast wait` fail.
+fn obstacle(volume: &Volume) -> Option<String> {
+    let is_settled = ["ready", "degraded", "moving"].contains(&volume.state.as_str())
+        && volume.copies.iter().all(|it| it.resync.is_none());
+    (!is_settled).then(|| format!("the volume is {}", volume.detail))
+}
+
+impl Run<'_> {
+    fn consider(&mut self, volume: Target<'_>) -> Outcome {
+        if !volume.path("").exists() {
+            return Ok(());
+        }
+        let (plan, is_manual) = (plan_for(&volume)?, self.is_manual);
+        let skip = |why: String| if is_manual { fail(why) } else { Ok(()) };
+        if plan.is_none() && (is_manual || volume.read(claim::FILE)? == "none") {
+            return skip(format!(
+                "it has no data yet, or no target in groups/{}/backup",
+                volume.read("group")?
+            ));
+        }
+        let mut claim = Claim::read(volume)?;
+        let status = match &mut self.status {
+            Some(status) => status,
+            unread => unread.insert(serde_json::from_str(&read(&self.args.mount().join("status.json"))?)?),
+        };
+        let (state, me) = (&mut claim.state, &self.me);
+        let is_up = |name: &str| status.boxes.iter().any(|it| it.name == name && it.reachable);
+        let Some(seen) =
+            status.volumes.iter().find(|it| it.name == claim.volume.name && status.leader.is_some())
+        else {
+            return skip("no box leads: see holdfast health".to_owned());
+        };
+        if state.running && state.by != *me && is_up(&state.by) {
+            return skip(format!("{} is backing it up: see volumes/{}/backed-up", state.by, seen.name));
+        }
+        let Some(plan) = plan else {
+            *state = State { serial: state.serial, ..State::default() };
+            return claim.tidy().and_then(|()| claim.volume.write(claim::FILE, "none"));
+        };
+        let to = plan.to.as_ref().map(Repository::as_str);
+        state.stored = state.stored.for_address(&claim.id, to);
+        // Another address may lead to the same cluster, which tells what it has.
+        let base = state.standby.base.take().filter(|_| plan.standby.is_some());
+        state.standby = Destination { base, ..state.standby.for_address(&claim.id, plan.standby.as_deref()) };
+        let is_due = |it: &Destination| is_manual || state.running || plan.is_due(it.at_s, now_s());
+        let is_set_up = |to| {
+            is_manual
+                || secrets_of(claim.volume.mount, &seen.group).map_or(true, |it| it.missing(to).is_none())
+        };
+        let due = [
+            is_due(&state.stored) && plan.to.as_ref().is_some_and(is_set_up),
+            is_due(&state.standby) && plan.standby.is_some(),
+        ];
+        let able = seen.copies.iter().filter(|it| it.disk.as_deref() == Some("UpToDate") && is_up(&it.on));
+        let able = Vec::from_iter(able.map(|it| &it.on));
+        let obstacle = obstacle(seen).or_else(|| {
+            (!able.contains(&me))
+                .then(|| format!("{me} has no UpToDate copy: see volumes/{}/status", seen.name))
+        });
+        if let Some(why) = obstacle {
+            let is_news = able.first() == Some(&me) && due.contains(&true) && state.postponed.is_none();
+            // An interrupted run must not keep its claim, nor a snapshot that blocks the volume.
+            if is_news || state.running && state.by == *me {
+                (state.running, state.postponed) = (false, Some(why.clone()));
+                claim.save().and_then(|()| tidy(&mut claim))?;
+            }
+            return skip(why);
+        }
+        if !due.contains(&true) || !is_manual && !is_turn(me, state, &plan, seen, &able) {
+            return Ok(());
+        }
+        self.status = None;
+        self.claim_and_run(&mut claim, &plan, due)
+    }
+
+    /// `due`: whether the target and the standby are.
+    fn claim_and_run(&mut self, claim: &mut Claim<'_>, plan: &Plan, due: [bool; 2]) -> Outcome {
+        let state = &mut claim.state;
+        if state.running {
+            let which = if due[0] { &mut state.stored } else { &mut state.standby };
+            which.error = Some(format!("the run on {} was interrupted", state.by));
+        }
+        (state.running, state.by, state.tried_s, state.postponed) = (true, self.me.clone(), now_s(), None);
+        state.offered.take_if(|_| plan.standby.is_none());
+        if !claim.try_save()? {
+            return if self.is_manual { fail("another box has just begun to back it up") } else { Ok(()) };
+        }
+        let (args, taken, mut errors) = (self.args, self.snapshot(claim), Vec::new());
+        let new = || taken.as_ref().or_else(|it| fail(it.text.clone()));
+        // First, because it is quick, and the fresher of the two.
+        if let Some(host) = plan.standby.as_ref().filter(|_| due[1]) {
+            claim.state.standby.error = self.attempt(host, |_| {
+                new().and_then(|(new, at_s)| standby::send(args, claim, plan, host, new, *at_s))
+            });
+            errors.extend(claim.state.standby.error.clone());
+        }
+        if let Some(to) = plan.to.as_ref().filter(|_| due[0]) {
+            claim.state.stored.error = self.attempt(to.as_str(), |run| {
+                new().and_then(|(new, at_s)| run.store(claim, plan, to, new, *at_s))
+            });
+            errors.extend(claim.state.stored.error.clone());
+        }
+        drop(taken);
+        errors.extend(tidy(claim).err().map(|it| it.text));
+        (claim.state.running, claim.state.tried_s) = (false, now_s());
+        errors.extend(claim.save().err().map(|it| it.text));
+        errors.dedup();
+        if errors.is_empty() { Ok(()) } else { fail(errors.join("; ")) }
+    }
+
+    /// Returns the error. After two timeouts in a row, the other volumes do not wait for that destination.
+    fn attempt(&mut self, address: &str, work: impl FnOnce(&mut Self) -> Outcome) -> Option<String> {
+        let mut stalls = self.stalls.remove(address).unwrap_or_default();
+        let error = stalls
+            .get(1)
+            .cloned()
+            .or_else(|| Some(format!("on {}, {}", self.me.clone(), work(self).err()?.text)))?;
+        if error.contains(STALLED) {
+            stalls.push(error.clone());
+            self.stalls.insert(address.to_owned(), stalls);
+        }
+        Some(error)
+    }
+
+    /// A new snapshot and its time.
+    fn snapshot(&self, claim: &mut Claim<'_>) -> Result<(Source, u64), Failure> {
+        tidy(claim)?;
+        let volume = &claim.volume;
+        while volume.path("snapshots").join(snapshot_name(now_s())).exists() {
+            sleep(Duration::from_millis(250));
+        }
+        let at_s = now_s();
+        let word = format!("{}@{}", volume.name, snapshot_name(at_s));
+        volume.ask_once(fs::create_dir(volume.path("snapshots").join(snapshot_name(at_s))))?;
+        Snapshot::find(volume.mount, &word)
+            .map_or(Ok(()), |it| it?.wait(Some(Instant::now() + SNAPSHOT_WITHIN)))?;
+        let source = Source::open(self.args, &word)?;
+        if !source.named.id.starts_with(&claim.id) {
+            return fail("the volume was renamed");
+        }
+        Ok((source, at_s))
+    }
+
+    fn store(
+        &mut self,
+        claim: &mut Claim<'_>,
+        plan: &Plan,
+        to: &Repository,
+        new: &Source,
+        at_s: u64,
+    ) -> Outcome {
+        let (mount, name, group) = (self.args.mount(), &claim.volume.name, claim.volume.read("group")?);
+        let mut site = Site::new(to.clone(), secrets_of(mount, &group)?, plan.timeout_s)
+            .map_err(|it| it.advise(&format!("run holdfast offsite setup {group}")))?;
+        site.limit = plan.limit;
+        let own = (to.clone(), name.clone(), claim.id.clone());
+        let fresh =
+            self.settings.take().filter(|it| it.read.elapsed() < SETTINGS_FRESH && it.volumes.contains(&own));
+        let settings = self.settings.insert(fresh.map_or_else(|| Settings::read(self.args), Ok)?);
+        let volumes =
+            settings.volumes.iter().filter(|it| it.0 == *to).map(|it| (it.1.clone(), it.2.clone())).collect();
+        let base = claim
+            .state
+            .stored
+            .base
+            .as_ref()
+            .and_then(|base| Source::open(self.args, &format!("{name}@{base}")).ok());
+        Job { site: &site, plan, extras: self.extras, new, at_s, base, settings: &settings.text, volumes }
+            .run(claim)
+    }
+}
+
+/// Whether the timer of box `me` starts a run that is due. `able` are the boxes that could.
+fn is_turn(me: &String, state: &State, plan: &Plan, volume: &Volume, able: &[&String]) -> bool {
+    let waited_s = now_s().abs_diff(state.tried_s);
+    if !state.running && (state.stored.error.is_some() || state.standby.error.is_some()) {
+        return waited_s >= plan.every_s.min(RETRY_S) * (1 + u64::from(state.by == *me));
+    }
+    let base = state.standby.base.as_ref().or(state.stored.base.as_ref());
+    let holders = volume.snapshots.iter().filter(|it| Some(&it.name) == base).flat_map(|it| &it.boxes);
+    let holders = Vec::from_iter(holders.filter(|on| able.contains(on)));
+    holders.is_empty() || holders.contains(&me) || waited_s > plan.stale_after_s()
+}
+
+/// A thick pool keeps no base: its snapshots slow writes down, and track no changes.
+fn tidy(claim: &mut Claim<'_>) -> Outcome {
+    if claim.volume.is_thin().is_ok_and(|is_thin| !is_thin) {
+        (claim.state.stored.base, claim.state.standby.base, claim.state.offered) = (None, None, None);
+    }
+    claim.tidy()
+}
+
+impl Settings {
+    fn read(args: &Global) -> Result<Self, Failure> {
+        let (mount, mut volumes) = (args.mount(), Vec::new());
+        for name in names(mount, "volumes")? {
+            let volume = Target { mount, name };
+            match plan_for(&volume).and_then(|plan| Ok((plan.and_then(|it| it.to), volume.read("id")?))) {
+                Ok((to, id)) => volumes.extend(to.map(|to| (to, volume.name, id))),
+                Err(_) if !names(mount, "volumes")?.contains(&volume.name) => {}
+                Err(failure) => return Err(failure),
+            }
+        }
+        Ok(Self { read: Instant::now(), text: backup::settings(mount)?, volumes })
+    }
+}

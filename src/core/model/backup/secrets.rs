@@ -1,0 +1,90 @@
+//! restic's environment variables, as shell assignments. The same text serves to run restic without holdfast.
+
+use std::{collections::BTreeMap, fmt};
+
+use serde::{Deserialize, Serialize};
+
+use super::plan::Repository;
+use crate::core::model::{
+    refusal::{Errno, Refusal},
+    values::typed::split_unquoted,
+};
+
+const VALUE_MAX_BYTES: usize = 512;
+
+/// The password of a target, and the keys for S3.
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Secrets(BTreeMap<String, String>);
+
+impl Secrets {
+    /// The variable with the password.
+    pub const PASSWORD: &str = "RESTIC_PASSWORD";
+    /// All variables. Others could make restic run a command.
+    pub const NAMES: [&str; 4] =
+        [Self::PASSWORD, "AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_DEFAULT_REGION"];
+
+    /// Applies assignments `NAME=VALUE`, on one line or several. EINVAL quotes nothing of them.
+    pub fn assign(&mut self, text: &str) -> Result<(), Refusal> {
+        for line in text.trim_start_matches('\u{feff}').split(['\n', '\r']) {
+            let words = split_unquoted(line, char::is_whitespace)
+                .into_iter()
+                .take_while(|word| !word.starts_with('#'));
+            for word in words.filter(|word| !["", "export"].contains(word)) {
+                let (name, value) = word.split_once('=').unwrap_or_default();
+                let inner =
+                    ['"', '\''].into_iter().find_map(|mark| value.strip_prefix(mark)?.strip_suffix(mark));
+                self.set(&name.to_ascii_uppercase(), inner.unwrap_or(value))?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Sets one variable, or removes it if the value is empty. EINVAL for an unknown name or an unusable value.
+    pub fn set(&mut self, name: &str, value: &str) -> Result<(), Refusal> {
+        let is_plain = |c: char| (' '..='~').contains(&c) && !"'\"".contains(c);
+        let why = if !Self::NAMES.contains(&name) {
+            format!(
+                "\"backup-secrets\" takes only NAME='VALUE', without spaces around =: use the names {}",
+                Self::NAMES.join(", ")
+            )
+        } else if value.len() > VALUE_MAX_BYTES || !value.chars().all(is_plain) {
+            format!(
+                "the value of \"{name}\" is invalid: use at most {VALUE_MAX_BYTES} ASCII characters, and no quotation marks within it"
+            )
+        } else {
+            self.0.insert(name.to_owned(), value.to_owned());
+            self.0.retain(|_, value| !value.is_empty());
+            return Ok(());
+        };
+        Err(Refusal::new(Errno::Invalid, why))
+    }
+
+    /// Names and values.
+    pub fn iter(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.0.iter().map(|(name, value)| (name.as_str(), value.as_str()))
+    }
+
+    /// None is set.
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// The first variable that this target needs and that is not set. Without keys, restic would ask a cloud's
+    /// metadata service for some.
+    pub fn missing(&self, target: &Repository) -> Option<&'static str> {
+        let needed = if target.as_str().starts_with("s3:") { 3 } else { 1 };
+        Self::NAMES.into_iter().take(needed).find(|name| !self.0.contains_key(*name))
+    }
+}
+
+impl fmt::Display for Secrets {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&Vec::from_iter(self.iter().map(|(name, value)| format!("{name}='{value}'"))).join(" "))
+    }
+}
+
+impl fmt::Debug for Secrets {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_set().entries(self.0.keys()).finish()
+    }
+}

@@ -1,0 +1,69 @@
+//! The files `backup`, `backup-secrets`, `backup-state` and `backed-up`.
+
+use super::{
+    args::Args,
+    read_volume::Text,
+    value::{invalid, is_off},
+};
+use crate::core::{
+    model::{
+        backup::{BackupWish, Plan, SINCE_LEVEL, Secrets},
+        refusal::Refusal,
+        values::names::{GroupName, VolumeName},
+        wish::{GroupChange, Wish},
+    },
+    status::backups,
+    world::view::View,
+};
+
+fn or_none(text: Option<String>) -> Text {
+    Some(text.filter(|text| !text.is_empty()).unwrap_or_else(|| "none".to_owned()))
+}
+
+/// What is read may be written back, also to a leader that knows no backups.
+fn ask(view: &View, now: Text, value: &str, wish: BackupWish) -> Result<Wish, Refusal> {
+    let has_older = view.reports.values().any(|report| report.level < SINCE_LEVEL);
+    if has_older && is_off(value) && now.as_deref() == Some("none") {
+        return Ok(Wish::ChangeGroup(GroupName::new("default")?, GroupChange::default()));
+    }
+    Ok(Wish::Backup(wish))
+}
+
+pub fn plan(view: &View, args: &Args<'_>) -> Text {
+    or_none(args.group(view)?.backup.as_ref().map(ToString::to_string))
+}
+
+pub fn set_plan(view: &View, args: &Args<'_>, value: &str) -> Result<Wish, Refusal> {
+    let new = if is_off(value) { None } else { Some(Plan::parse(value)?.into()) };
+    ask(view, plan(view, args), value, BackupWish::Plan(GroupName::new(args.group)?, new))
+}
+
+pub fn secrets(view: &View, args: &Args<'_>) -> Text {
+    or_none(Some(args.group(view)?.backup_secrets.to_string()))
+}
+
+/// Variables that are not named stay, so that new keys for S3 do not erase the password.
+pub fn set_secrets(view: &View, args: &Args<'_>, value: &str) -> Result<Wish, Refusal> {
+    let mut new = Secrets::default();
+    if let Some(group) = args.group(view).filter(|_| !value.eq_ignore_ascii_case("none")) {
+        new.clone_from(&group.backup_secrets);
+        new.assign(value)?;
+    }
+    ask(view, secrets(view, args), value, BackupWish::Secrets(GroupName::new(args.group)?, new))
+}
+
+pub fn state(view: &View, args: &Args<'_>) -> Text {
+    or_none(args.volume(view)?.backup.as_ref().and_then(|state| serde_json::to_string(state).ok()))
+}
+
+pub fn set_state(view: &View, args: &Args<'_>, value: &str) -> Result<Wish, Refusal> {
+    let unfit =
+        |_| invalid("\"backup-state\" is written by holdfast offsite: write none to reset it".to_owned());
+    let new = if is_off(value) { None } else { Some(serde_json::from_str(value).map_err(unfit)?) };
+    ask(view, state(view, args), value, BackupWish::State(VolumeName::new(args.volume)?, new))
+}
+
+pub fn backed_up(view: &View, args: &Args<'_>) -> Text {
+    let lines = backups::of_volume(view, args.volume(view)?).into_iter().map(|it| it.detail);
+    or_none(Some(Vec::from_iter(lines).join("\n")))
+}

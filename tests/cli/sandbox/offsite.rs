@@ -1,0 +1,51 @@
+//! `holdfast offsite` with the real restic. The scenes are in tests/offsite/scenes.sh.
+
+use std::process::Command;
+
+use super::{skip, skipped};
+
+fn scene(name: &str) {
+    if skipped(name) {
+        return;
+    }
+    if !Command::new("unshare").args(["-npf", "--mount-proc", "true"]).status().is_ok_and(|end| end.success())
+    {
+        return skip(name, "needs root and namespaces");
+    }
+    let run = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/offsite/run");
+    let output = Command::new("timeout")
+        .args(["-k10", "1200", run, env!("CARGO_BIN_EXE_holdfast"), name])
+        .output()
+        .unwrap();
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&[output.stdout, output.stderr].concat()));
+}
+
+#[test]
+fn every_kept_backup_of_a_random_history_restores_exactly() {
+    scene("history");
+}
+
+#[test]
+fn another_box_continues_and_reads_only_the_changes() {
+    scene("schedule");
+}
+
+#[test]
+fn faults_are_reported_and_keep_earlier_backups() {
+    scene("faults");
+}
+
+#[test]
+fn an_unreachable_target_fails_and_no_secret_shows() {
+    scene("unreachable");
+}
+
+#[test]
+fn a_new_cluster_is_restored_from_the_target_and_its_secrets() {
+    scene("total_loss");
+}
+
+#[test]
+fn a_standby_survives_broken_transfers_and_keeps_its_own_writes() {
+    scene("standby");
+}
