@@ -16,7 +16,7 @@ for tool in dmsetup drbdadm drbdsetup drbdmeta blkid wipefs mkfs.ext4; do script
 for tool in lvm thin_delta; do ln -s /tests/pool.py /usr/sbin/$tool; done
 # far SCRIPT: in the second cluster, which has its own devices.
 script /program/far 'exec unshare -m --propagation unchanged bash -ec "mount --bind /far-devices /nonexistent; mount --bind /far/box1 /cluster; cd /cluster; $1"'
-touch /{nonexistent,far-devices}/drbd{1,20,21}0{00..40}
+touch /{nonexistent,far-devices}/drbd{1,2}0{00..40}
 /tests/pool.py watch /near/box2 &
 far '/tests/pool.py watch /cluster' &
 
