@@ -6,7 +6,7 @@
 //! volume's name and tags in place of removing them: see [`Removal::becomes`].
 
 use super::{
-    new_resource::first_assignment,
+    new_resource::{first_assignment, name_for_trash},
     replicas::{go_on_alone, removal},
     trash::keeps_a_copy,
 };
@@ -145,7 +145,8 @@ fn as_removed(
         differs_kib: None,
         force: false,
     });
-    let new = first_assignment(world, &volume, a.size).ok()?;
+    let mut new = first_assignment(world, &volume, a.size).ok()?;
+    name_for_trash(world, &mut new, &volume.name);
     let assignment =
         Assignment { born: true, legs, gone, lives, seed, block_bytes, forced_blocks, check, ..new };
     let mut removed = Removed { volume, assignment, at_s: request.at_s, kept_s: 0, unseen: false };

@@ -1,7 +1,7 @@
 //! PURE: an entry in the trash yields its resource name to a new volume.
 
 use super::{
-    dropped::to_trash, new_resource::free_name, replicas::removal, taken::free_numbers, trash::without,
+    dropped::to_trash, new_resource::name_for_trash, replicas::removal, taken::free_numbers, trash::without,
 };
 use crate::core::{
     model::{
@@ -53,8 +53,8 @@ fn yield_name(world: &World<'_>) -> Option<Txn> {
     })?;
     let digits = old.assignment.id.as_str();
     let id = VolumeId::parse(&format!("{:08x}{digits:.8}", hex::crc(digits)))?;
-    let mut a = Assignment { resource: free_name(world, &old.volume.name), ..old.assignment.clone() };
-    a.rename(&old.volume.name);
+    let mut a = old.assignment.clone();
+    name_for_trash(world, &mut a, &old.volume.name);
     let orders = a.legs.iter().map(|(on, leg)| removal(&a, on, leg.clone()).unlinked());
     let mut txn: Txn =
         orders.map(|it| Change::Put(Record::Removal(Removal { becomes: Some(id.clone()), ..it }))).collect();

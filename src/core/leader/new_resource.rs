@@ -38,10 +38,23 @@ pub(super) fn first_assignment(
 
 /// What DRBD and LVM are to call a new volume. Its name may still be that of a volume that was renamed, or is
 /// in the trash, or was removed while its disk is missing; or be somebody else's.
-pub(super) fn free_name(world: &World<'_>, name: &VolumeName) -> String {
-    let with = |number: usize| format!("{:.40}.{number}", name.as_str());
-    let mut names = std::iter::once(name.to_string()).chain((2..).map(with));
-    names.find(|name| is_free(world, name, |_| false)).unwrap_or_default()
+fn free_name(world: &World<'_>, name: &VolumeName) -> String {
+    candidates(name).find(|name| is_free(world, name, |_| false)).unwrap_or_default()
+}
+
+/// Gives an entry in the trash the resource name to which its LVs are relabelled. Unlike a new copy, they do not wait
+/// for a removed resource of that name to go.
+pub(super) fn name_for_trash(world: &World<'_>, a: &mut Assignment, volume: &VolumeName) {
+    let is_leaving = |name: &str| world.intent.removals.values().any(|order| order.resource == name);
+    a.resource = candidates(volume)
+        .find(|name| is_free(world, name, |_| false) && !is_leaving(name))
+        .unwrap_or_default();
+    a.rename(volume);
+}
+
+fn candidates(name: &VolumeName) -> impl Iterator<Item = String> {
+    std::iter::once(name.to_string())
+        .chain((2_usize..).map(|number| format!("{:.40}.{number}", name.as_str())))
 }
 
 /// See [`Volume::exact_name`]. The new copies wait until those in the trash are renamed, so all of these must be in reach.
