@@ -12,6 +12,7 @@ mod restic;
 mod restore;
 mod restore_all;
 mod schedule;
+mod settings;
 mod setup;
 mod standby;
 mod store;

@@ -23,7 +23,10 @@ fn missing(path: &str) -> Refusal {
 }
 
 fn not_quoted(path: &str) -> Refusal {
-    let text = format!("what was written into {} is not one line of text: use echo and >", quote(path));
+    let text = format!(
+        "what was written into {} is not one line of text: use echo and >, and only ASCII",
+        quote(path)
+    );
     Refusal::new(Errno::Invalid, text)
 }
 

@@ -65,12 +65,13 @@ impl<'a> Claim<'a> {
 
     /// Fails unless this box still has the run.
     pub(super) fn save(&mut self) -> Outcome {
-        if self.try_save()? {
+        let saved = self.try_save();
+        if let Ok(true) = saved {
             return Ok(());
         }
         // No later write of this run may match by chance.
         self.id.clear();
-        fail("another box has taken the run over, or the volume was renamed or removed")
+        saved.and(fail("another box has taken the run over, or the volume was renamed or removed"))
     }
 
     /// Removes the snapshots of runs that the state does not name, if this box still has the run.

@@ -134,7 +134,9 @@ impl Found {
     pub(super) fn restore(&self, target: &Target<'_>, spec: &Spec, property: Option<&str>) -> Outcome {
         let (name, backup, mut restic) = (&target.name, &self.backup, self.restic.clone());
         if target.path("").exists() {
-            return fail(format!("volume {name:?} exists, and is never overwritten: rename it, or use holdfast offsite restore {name} --as NEW-NAME"));
+            return fail(format!(
+                "volume {name:?} exists, and is never overwritten: rename it, or use holdfast offsite restore {name} --as NEW-NAME"
+            ));
         }
         say(format_args!(
             "{name}: restoring {} as of {}, {}",

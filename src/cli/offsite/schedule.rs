@@ -11,13 +11,14 @@ use super::{
     child::STALLED,
     claim::{self, Claim, now_s},
     restic::{Site, work_dir},
-    setup::{names, plan_of, secrets_of},
+    settings::{Settings, plan_for},
+    setup::{names, secrets_of},
     standby,
     store::{Extras, Job},
 };
 use crate::{
     cli::{
-        Failure, Global, Outcome, backup, fail,
+        Failure, Global, Outcome, fail,
         send::{Source, read},
         target::Target,
         wait::snapshot::Snapshot,
@@ -34,16 +35,6 @@ use crate::{
 const RETRY_S: u64 = 600;
 /// The leader gives a snapshot up sooner, unless it is queued.
 const SNAPSHOT_WITHIN: Duration = Duration::from_secs(600);
-/// Collecting the settings takes time for each volume, so successive backups share them.
-const SETTINGS_FRESH: Duration = Duration::from_secs(300);
-
-/// What a backup stores about the whole cluster.
-struct Settings {
-    read: Instant,
-    text: String,
-    /// Each volume's target, name and id.
-    volumes: Vec<(Repository, String, String)>,
-}
 
 struct Run<'a> {
     args: &'a Global,
@@ -86,11 +77,6 @@ pub(super) fn run(args: &Global, named: &[String], extras: Extras) -> Outcome {
         }
     }
     if failed.is_empty() { Ok(()) } else { fail(format!("the run failed for {}", failed.join(" "))) }
-}
-
-/// The plan of a volume that is to be backed up.
-fn plan_for(volume: &Target<'_>) -> Result<Option<Plan>, Failure> {
-    if volume.read("backed-up")? == "none" { Ok(None) } else { plan_of(volume.mount, &volume.read("group")?) }
 }
 
 /// Why a snapshot would be refused for now. Asking anyway would make a user's `holdfast wait` fail.
@@ -248,20 +234,15 @@ impl Run<'_> {
         let mut site = Site::new(to.clone(), secrets_of(mount, &group)?, plan.timeout_s)
             .map_err(|it| it.advise(&format!("run holdfast offsite setup {group}")))?;
         site.limit = plan.limit;
-        let own = (to.clone(), name.clone(), claim.id.clone());
-        let fresh =
-            self.settings.take().filter(|it| it.read.elapsed() < SETTINGS_FRESH && it.volumes.contains(&own));
-        let settings = self.settings.insert(fresh.map_or_else(|| Settings::read(self.args), Ok)?);
-        let volumes =
-            settings.volumes.iter().filter(|it| it.0 == *to).map(|it| (it.1.clone(), it.2.clone())).collect();
+        let fresh = self.settings.take().filter(|it| it.suit(name, &claim.id, to));
+        let settings = self.settings.insert(fresh.map_or_else(|| Settings::read(mount), Ok)?);
         let base = claim
             .state
             .stored
             .base
             .as_ref()
             .and_then(|base| Source::open(self.args, &format!("{name}@{base}")).ok());
-        Job { site: &site, plan, extras: self.extras, new, at_s, base, settings: &settings.text, volumes }
-            .run(claim)
+        Job { site: &site, plan, extras: self.extras, new, at_s, base, settings }.run(claim)
     }
 }
 
@@ -285,17 +266,37 @@ fn tidy(claim: &mut Claim<'_>) -> Outcome {
     claim.tidy()
 }
 
-impl Settings {
-    fn read(args: &Global) -> Result<Self, Failure> {
-        let (mount, mut volumes) = (args.mount(), Vec::new());
-        for name in names(mount, "volumes")? {
-            let volume = Target { mount, name };
-            match plan_for(&volume).and_then(|plan| Ok((plan.and_then(|it| it.to), volume.read("id")?))) {
-                Ok((to, id)) => volumes.extend(to.map(|to| (to, volume.name, id))),
-                Err(_) if !names(mount, "volumes")?.contains(&volume.name) => {}
-                Err(failure) => return Err(failure),
-            }
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tree::document;
+
+    #[test]
+    fn the_box_with_the_base_goes_first_unless_it_has_failed_or_never_starts() -> Outcome {
+        let (plan, boxes) = (Plan::parse("to=/backup")?, ["has".to_owned(), "lacks".to_owned()]);
+        let base =
+            document::Snapshot { name: "base".into(), boxes: vec!["has".into()], ..Default::default() };
+        let volume = Volume { snapshots: vec![base], ..Volume::default() };
+        for (waited_s, error, turns) in [
+            (86_400, None, [true, false]),
+            (2 * 86_400, None, [true, true]),
+            (0, Some("full"), [false, false]),
+            (RETRY_S, Some("full"), [false, true]),
+            (2 * RETRY_S, Some("full"), [true, true]),
+        ] {
+            let stored = Destination {
+                base: Some("base".into()),
+                error: error.map(String::from),
+                ..Destination::default()
+            };
+            let state = State { by: "has".into(), tried_s: now_s() - waited_s, stored, ..State::default() };
+            let able = boxes.each_ref();
+            assert_eq!(
+                able.map(|me| is_turn(me, &state, &plan, &volume, &able)),
+                turns,
+                "{waited_s} {error:?}"
+            );
         }
-        Ok(Self { read: Instant::now(), text: backup::settings(mount)?, volumes })
+        Ok(())
     }
 }

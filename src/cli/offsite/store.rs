@@ -1,7 +1,7 @@
 //! One backup of one snapshot, its check, and retention.
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::BTreeSet,
     io,
     sync::{
         Arc,
@@ -16,6 +16,7 @@ use super::{
     claim::Claim,
     manifest::{MANIFEST, Manifest, SETTINGS},
     restic::{Entry, LOCKED, Restic, Site, work_dir},
+    settings::Settings,
 };
 use crate::{
     cli::{Failure, Outcome, fail, say, send::Source, warn},
@@ -42,10 +43,7 @@ pub(super) struct Job<'a> {
     pub(super) at_s: u64,
     /// The previous run's snapshot, if this box has it.
     pub(super) base: Option<Source>,
-    /// The output of `holdfast backup`.
-    pub(super) settings: &'a str,
-    /// See [`Manifest::volumes`].
-    pub(super) volumes: BTreeMap<String, String>,
+    pub(super) settings: &'a Settings,
 }
 
 impl Job<'_> {
@@ -117,8 +115,9 @@ impl Job<'_> {
         restic: &Restic,
         earlier: &'b [Backup],
     ) -> Result<(Manifest, Option<&'b str>), Failure> {
-        let build =
-            |parent, changes| Manifest::new(self.new.head(None), self.volumes.clone(), parent, &changes);
+        let build = |parent, changes| {
+            Manifest::new(self.new.head(None), self.settings.volumes_of(&self.site.address), parent, &changes)
+        };
         if let Some(base) = self.base.as_ref().filter(|_| !self.extras.full)
             && let Some(parent) = earlier.iter().rfind(|it| it.snapshot == base.named.id)
         {
@@ -153,7 +152,7 @@ impl Job<'_> {
         let segments = Segments {
             texts: vec![
                 (MANIFEST, serde_json::to_string(manifest)?),
-                (SETTINGS, format!("{}\n", self.settings)),
+                (SETTINGS, format!("{}\n", self.settings.text)),
             ],
             mtime: manifest.generation,
             devices: devices.collect::<io::Result<_>>()?,
@@ -198,4 +197,29 @@ fn expired<'a>(entries: &'a [Entry], keep: &Keep, recorded_s: Option<u64>, now_s
 fn expire(restic: &Restic, ids: &[&str]) -> Outcome {
     // A command line holds 2 MiB.
     ids.chunks(10_000).try_for_each(|ids| restic.run(&[&["forget", "--prune"], ids].concat()).map(drop))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn only_backups_that_are_known_to_be_spare_expire() -> Outcome {
+        let mut all = vec![json!({"id": "foreign"})];
+        // 30 was recorded but its confirmation is unreadable, 40 was killed, and 90 is from a wrong clock.
+        for (time, is_confirmed) in [(10, true), (20, true), (30, false), (40, false), (90, true)] {
+            let (id, tag) = (format!("data--{time}"), format!("time={time}"));
+            all.push(json!({"id": id, "tags": [tag, "volume=db", "snapshot=s", "bytes=1"]}));
+            all.extend(
+                is_confirmed
+                    .then(|| json!({"id": format!("note--{time}"), "tags": [tag, format!("complete={id}")]})),
+            );
+        }
+        let entries: Vec<Entry> = serde_json::from_value(all.into())?;
+        assert_eq!(expired(&entries, &Keep::parse("2")?, Some(30), 50), ["data--10", "note--10", "data--40"]);
+        assert_eq!(expired(&entries, &Keep::parse("3")?, None, 50), [""; 0]);
+        Ok(())
+    }
 }

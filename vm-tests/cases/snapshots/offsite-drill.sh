@@ -1,9 +1,10 @@
 #!/bin/bash
 # The commands of docs/offsite.md, as printed. box1 to box3 are a cluster. box4 is another site, with an S3 server and a cluster of its own.
-# RCLONE names an rclone that has `serve s3`, and RESTIC another restic than the boxes' Debian has.
+# RCLONE names an rclone that has `serve s3`, and RESTIC another restic than the boxes' Debian has. KIND=zfs puts the volume on ZFS.
 # deadline: 2700
 export LAB_PACKAGES=restic,openssh-server LAB_CPU=qemu64,+rdrand LAB_MEMORY=1024
 . "$(dirname "$0")/../../lib/common.sh"
+. "$(dirname "$0")/../../lib/thin.sh"
 RCLONE=$(command -v "${RCLONE:-rclone}" || :)
 "$RCLONE" serve s3 --help 2>&1 | grep -q auth-key || skip "it needs RCLONE=FILE, version 1.65 or later"
 target=https://HOST/BUCKET=http://10.77.0.4:9000/bucket
@@ -45,7 +46,11 @@ must box 4 "cat >/var/tmp/rclone && chmod +x /var/tmp/rclone && mkdir /var/s3 &&
     systemd-run /var/tmp/rclone serve s3 --addr 10.77.0.4:9000 --auth-key drill-id,drill-key /var/s3" <"$RCLONE"
 whole_store 3
 until_box 1 120 "[ -d /cluster/nodes/box3/pools/main ]"
-make_volume 1 db "size=64M place=box2,box3"
+if [ -n "${KIND:-}" ]; then
+    new_pool "$KIND" "$KIND"
+    for number in 2 3; do plug_into "$KIND" $number 1G; done
+fi
+make_volume 1 db "size=64M place=box2,box3 pool=${KIND:-main}"
 on_db 2 "$(write_at 0 12)"
 first=$sum
 
@@ -63,7 +68,8 @@ for number in 2 3; do
 done
 block 2 offsite#keep-a-standby/2 $target @far=@10.77.0.4 "1h=366d keep=9 limit=1M"
 on_db 2 "$(write_at 21 1)"
-must box 2 "set -o pipefail; holdfast offsite run db | grep 'read 4M of 64M'"
+# ZFS also reports old holes, which adds the last segment.
+must box 2 "set -o pipefail; holdfast offsite run db | tee /dev/stderr | grep 'read [48]M of 64M'"
 
 say "after growth and a discard, box3 loses power in a run, and the timer of box2 takes over ($SECONDS s)"
 must box 1 "echo 96M >$V/db/size && holdfast wait --synced db --timeout 600"
@@ -93,7 +99,7 @@ block 4 offsite#keep-a-standby/3
 has_sum 4 db "$sum"
 must box 4 "rmdir $V/db/snapshots/*"
 until_box 4 60 "rmdir $V/db"
-block 4 offsite#recover-from-total-loss/1 $target "/root/secrets=/root/secrets place=auto replicas=1"
+block 4 offsite#recover-from-total-loss/1 $target "/root/secrets=/root/secrets place=auto pool=main replicas=1"
 has_sum 4 db "$sum"
 backup=$(block 4 offsite#restore-without-holdfast/1 $target "VOLUME_ID=$id" | grep -o 'complete=[0-9a-f]*' | tail -n 1)
 IN="/root; set -a; . ./secrets" block 4 offsite#restore-without-holdfast/2 $target "VOLUME_ID=$id" "BACKUP_ID=${backup#*=}"

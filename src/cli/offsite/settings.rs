@@ -1,0 +1,58 @@
+//! What each backup stores about the whole cluster.
+
+use std::{
+    collections::BTreeMap,
+    path::Path,
+    time::{Duration, Instant},
+};
+
+use super::setup::{names, plan_of};
+use crate::{
+    cli::{Failure, backup, target::Target},
+    core::model::backup::{Plan, Repository},
+};
+
+/// Collecting them takes time for each volume, so successive backups share them for this long.
+const FRESH: Duration = Duration::from_secs(300);
+
+/// The plan of a volume that is to be backed up.
+pub(super) fn plan_for(volume: &Target<'_>) -> Result<Option<Plan>, Failure> {
+    if volume.read("backed-up")? == "none" { Ok(None) } else { plan_of(volume.mount, &volume.read("group")?) }
+}
+
+pub(super) struct Settings {
+    read: Instant,
+    /// The output of `holdfast backup`.
+    pub(super) text: String,
+    /// The target and id of each volume that has a target, by name.
+    volumes: BTreeMap<String, (Repository, String)>,
+}
+
+impl Settings {
+    pub(super) fn read(mount: &Path) -> Result<Self, Failure> {
+        let mut volumes = BTreeMap::new();
+        for name in names(mount, "volumes")? {
+            let volume = Target { mount, name };
+            match plan_for(&volume).and_then(|plan| Ok((plan.and_then(|it| it.to), volume.read("id")?))) {
+                Ok((to, id)) => volumes.extend(to.map(|to| (volume.name, (to, id)))),
+                Err(_) if !names(mount, "volumes")?.contains(&volume.name) => {}
+                Err(failure) => return Err(failure),
+            }
+        }
+        Ok(Self { read: Instant::now(), text: backup::settings(mount)?, volumes })
+    }
+
+    /// Whether they are recent, and know this volume as it is now.
+    pub(super) fn suit(&self, name: &str, id: &str, to: &Repository) -> bool {
+        self.read.elapsed() < FRESH && self.volumes.get(name) == Some(&(to.clone(), id.to_owned()))
+    }
+
+    /// The ids of the volumes with this target, by name.
+    pub(super) fn volumes_of(&self, target: &Repository) -> BTreeMap<String, String> {
+        self.volumes
+            .iter()
+            .filter(|(_, (to, _))| to == target)
+            .map(|(name, (_, id))| (name.clone(), id.clone()))
+            .collect()
+    }
+}
