@@ -34,7 +34,7 @@ bench() {
     local size=$((${GIB:=12} << 30))
     RANDOM=1
     for box in box1 box2; do echo "plug $box sdc 12T" >/near/control; done
-    eventually '[ "$(cat nodes/*/disks/sdc/state | grep -c claimed)" = 2 ]'
+    eventually '[ "$(grep -s claimed nodes/*/disks/sdc/state | wc -l)" = 2 ]'
     start $size keep=1
     RESTIC_PASSWORD=plain restic -q -r /plain init >/dev/null
     scribble volumes/db/device 0 $size

@@ -48,7 +48,7 @@ whole_store 3
 until_box 1 120 "[ -d /cluster/nodes/box3/pools/main ]"
 if [ -n "${KIND:-}" ]; then
     new_pool "$KIND" "$KIND"
-    for number in 2 3; do plug_into "$KIND" $number 1G; done
+    for number in 1 2 3; do plug_into "$KIND" $number 1G; done
 fi
 make_volume 1 db "size=64M place=box2,box3 pool=${KIND:-main}"
 on_db 2 "$(write_at 0 12)"
