@@ -14,7 +14,8 @@ pub const SLOTS: usize = 16;
 /// Measured to shorten an emulated boot by a third. apparmor and selinux go together: without the first the
 /// other starts. With norandmaps a program has the same addresses each time, so QEMU translates it only once.
 const KERNEL_ARGUMENTS: &str = "console=ttyS0 quiet net.ifnames=0 mitigations=off random.trust_cpu=on \
-    cryptomgr.notests nokaslr norandmaps apparmor=0 selinux=0 audit=0 tsc=reliable no_timer_check";
+    cryptomgr.notests nokaslr norandmaps apparmor=0 selinux=0 audit=0 init_on_alloc=0 \
+    randomize_kstack_offset=0 tsc=reliable no_timer_check";
 
 /// How guests run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -82,6 +83,15 @@ impl Accel {
             Accel::Tcg => ["-accel", "tcg,thread=multi,tb-size=256"],
         }
     }
+
+    /// QEMU's CPU model. Emulated AVX, string instructions and five-level paging are slower than what
+    /// they replace.
+    fn cpu(self) -> &'static str {
+        match self {
+            Accel::Kvm => "max",
+            Accel::Tcg => "qemu64,+rdrand",
+        }
+    }
 }
 
 impl Machine {
@@ -92,7 +102,7 @@ impl Machine {
         let [accel, accel_value] = self.accel.arguments();
         add(accel, accel_value.into());
         add("-machine", "q35".into());
-        add("-cpu", std::env::var_os("LAB_CPU").unwrap_or_else(|| "max".into()));
+        add("-cpu", std::env::var_os("LAB_CPU").unwrap_or_else(|| self.accel.cpu().into()));
         add("-smp", "1".into());
         add("-m", self.memory.clone().into());
         add("-kernel", self.vmlinuz.clone().into());

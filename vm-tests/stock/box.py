@@ -18,15 +18,16 @@ import sys
 import time
 import zlib
 
+# src/machine.rs explains these arguments and the CPU model.
 KERNEL = ("root=/dev/vda console=ttyS0 mitigations=off random.trust_cpu=on cryptomgr.notests nokaslr audit=0 "
-          "tsc=reliable no_timer_check")
+          "norandmaps init_on_alloc=0 randomize_kstack_offset=0 tsc=reliable no_timer_check")
 
 
 def start(d, name, *disks):
     at = f"{d}/{name}"
     network = 20000 + zlib.crc32(d.encode()) % 10000
     number = zlib.crc32(name.encode()) % 65536
-    cmd = ["qemu-system-x86_64", "-accel", "tcg,thread=multi,tb-size=256", "-machine", "q35", "-cpu", "max", "-m", "768",
+    cmd = ["qemu-system-x86_64", "-accel", "tcg,thread=multi,tb-size=256", "-machine", "q35", "-cpu", "qemu64,+rdrand", "-m", "768",
            "-nodefaults", "-display", "none", "-kernel", f"{d}/vmlinuz", "-initrd", os.environ.get("INITRD", f"{d}/initrd.img"),
            "-append", KERNEL, "-chardev", f"file,id=console,path={at}.console,append=on", "-serial", "chardev:console",
            "-chardev", f"socket,id=shell,path={at}.shell,server=on,wait=off", "-serial", "chardev:shell",

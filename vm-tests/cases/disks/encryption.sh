@@ -44,8 +44,7 @@ unit_order() {
 }
 
 must "$LAB" down
-# Emulated vector instructions encrypt so slowly that DRBD's pings time out.
-LAB_CPU=qemu64,+rdrand must "$LAB" up --bare 3 --disk-size 1G
+must "$LAB" up --bare 3 --disk-size 1G
 must "$LAB" capture "$frames"
 
 say "LUKS and WireGuard"

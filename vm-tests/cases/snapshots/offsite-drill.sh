@@ -2,7 +2,7 @@
 # The commands of docs/offsite.md, as printed. box1 to box3 are a cluster. box4 is another site, with an S3 server and a cluster of its own.
 # RCLONE names an rclone that has `serve s3`, and RESTIC another restic than the boxes' Debian has. KIND=zfs puts the volume on ZFS.
 # deadline: 2700
-export LAB_PACKAGES=restic,openssh-server LAB_CPU=qemu64,+rdrand LAB_MEMORY=1024
+export LAB_PACKAGES=restic,openssh-server LAB_MEMORY=1024
 . "$(dirname "$0")/../../lib/common.sh"
 . "$(dirname "$0")/../../lib/thin.sh"
 RCLONE=$(command -v "${RCLONE:-rclone}" || :)
