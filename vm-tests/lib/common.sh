@@ -77,6 +77,14 @@ drbd_major() {
     box 1 'modprobe drbd; cut -d . -f 1 /sys/module/drbd/version'
 }
 
+# need_drbd 8|9 REASON: skips the script on the other generation, before any box boots.
+need_drbd() {
+    case $1${DRBD_MODULES:+ with modules} in
+    9) skip "$2 (DRBD_MODULES=DIR)" ;;
+    '8 with modules') skip "$2" ;;
+    esac
+}
+
 # The rest is for scripts that use a cluster. They share one to save time: each leaves it as it was.
 
 # Where the volumes are, in each box.

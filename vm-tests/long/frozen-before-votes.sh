@@ -3,8 +3,8 @@
 # cluster's own store by an operator's order.
 # deadline: 700
 . "$(dirname "$0")/../lib/common.sh"
+need_drbd 8 "DRBD 9 has a quorum: cases/quorum/isolated-primary.sh"
 need_cluster 3
-[ "$GENERATION" = 8 ] || skip "DRBD 9 has a quorum: cases/quorum/isolated-primary.sh"
 
 # no_adjust N RESOURCE: box N does not get to bring its kernel to a file that asks.
 no_adjust() {

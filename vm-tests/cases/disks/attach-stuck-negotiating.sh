@@ -3,8 +3,8 @@
 # none of its old data. A link that came up meanwhile, and carries no write, is made anew. It is a race: it is tried until it is lost.
 # deadline: 1500
 . "$(dirname "$0")/../../lib/common.sh"
+need_drbd 9 "this is a fault of DRBD 9"
 need_cluster 3
-[ "$GENERATION" = 9 ] || skip "this is a fault of DRBD 9; these boxes have 8.4 (DRBD_MODULES=DIR for 9)"
 
 # The Primary has two copies: with a third one away, 9.2.18 itself would take its old data for good (docs/kernels.md).
 make_volume 1 db "size=64M place=box1,box2"

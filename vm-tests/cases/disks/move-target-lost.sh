@@ -3,8 +3,8 @@
 # may come back, and goes when the disk is given up. The writer notices nothing.
 # deadline: 1200
 . "$(dirname "$0")/../../lib/common.sh"
+need_drbd 9 "only DRBD 9 has a third copy during a move"
 need_cluster 3
-[ "$GENERATION" = 9 ] || skip "only DRBD 9 has a third copy during a move; these boxes have 8.4 (DRBD_MODULES=DIR for 9)"
 
 make_volume 1 db "size=64M place=box1,box2"
 use 2 db

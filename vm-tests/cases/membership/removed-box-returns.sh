@@ -3,8 +3,8 @@
 # box3 is cut off from box2: only one of them can be written. Then the volume is restored from the trash, with a quorum from the start.
 # deadline: 1200
 . "$(dirname "$0")/../../lib/common.sh"
+need_drbd 9 "the quorum of a volume is DRBD 9's"
 need_cluster 4
-[ "$GENERATION" = 9 ] || skip "the quorum of a volume is DRBD 9's; these boxes have 8.4 (DRBD_MODULES=DIR for 9)"
 
 make_volume 1 db "size=64M replicas=3 place=box2,box3,box4"
 use 2 db

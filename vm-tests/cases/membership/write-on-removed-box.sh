@@ -3,8 +3,8 @@
 # comes back, and is written while box2 is off. The volume stops until the two have met again, and nothing is lost.
 # deadline: 1500
 . "$(dirname "$0")/../../lib/common.sh"
+need_drbd 9 "the quorum of a volume is DRBD 9's"
 need_cluster 4
-[ "$GENERATION" = 9 ] || skip "the quorum of a volume is DRBD 9's; these boxes have 8.4 (DRBD_MODULES=DIR for 9)"
 
 make_volume 1 db "size=64M place=box2,box3"
 must box 1 "mkdir -p $V/db/on/box1 && echo client >$V/db/on/box1/kind"

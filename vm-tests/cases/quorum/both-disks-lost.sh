@@ -3,8 +3,8 @@
 # first disk comes back, and stays detached. With the other one back nothing is missing.
 # deadline: 900
 . "$(dirname "$0")/../../lib/common.sh"
+need_drbd 9 "only with DRBD 9 does a box record which copies continued"
 need_cluster 3
-[ "$GENERATION" = 9 ] || skip "only with DRBD 9 does a box note who went on; these boxes have 8.4 (DRBD_MODULES=DIR for 9)"
 
 make_volume 1 db "size=64M place=box2,box3"
 use 3 db

@@ -3,8 +3,8 @@
 # copy may ping its own much later. That write fails: it would be on one copy only, and the other two go on.
 # deadline: 1200
 . "$(dirname "$0")/../../lib/common.sh"
+need_drbd 9 "clients are DRBD 9's"
 need_cluster 4
-[ "$GENERATION" = 9 ] || skip "clients are DRBD 9's; these boxes have 8.4 (DRBD_MODULES=DIR for 9)"
 
 linked() {
     for number in 3 4; do

@@ -3,8 +3,8 @@
 # a virtual machine that fails over. The quorum is never lost, and the copy that returns gets what the client wrote.
 # deadline: 900
 . "$(dirname "$0")/../../lib/common.sh"
+need_drbd 9 "clients are DRBD 9's"
 need_cluster 4
-[ "$GENERATION" = 9 ] || skip "clients are DRBD 9's; these boxes have 8.4 (DRBD_MODULES=DIR for 9)"
 
 make_volume 1 db "size=64M place=box2,box3"
 if box 1 "test -d /cluster/volumes/db/on/box4"; then new=1; else new=4; fi

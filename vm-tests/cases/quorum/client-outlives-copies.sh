@@ -3,8 +3,8 @@
 # old copy comes back while the device is still open. It is not opened when that ends, and with the disk back nothing is missing.
 # deadline: 900
 . "$(dirname "$0")/../../lib/common.sh"
+need_drbd 9 "clients are DRBD 9's"
 need_cluster 3
-[ "$GENERATION" = 9 ] || skip "clients are DRBD 9's; these boxes have 8.4 (DRBD_MODULES=DIR for 9)"
 
 HAS_NO_QUORUM="drbdsetup show db | grep -E 'quorum\s+32'"
 

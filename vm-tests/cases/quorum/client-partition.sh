@@ -3,8 +3,8 @@
 # and the client is left with the copy that has no quorum: only the other side can be written.
 # deadline: 1500
 . "$(dirname "$0")/../../lib/common.sh"
+need_drbd 9 "clients are DRBD 9's"
 need_cluster 5
-[ "$GENERATION" = 9 ] || skip "clients are DRBD 9's; these boxes have 8.4 (DRBD_MODULES=DIR for 9)"
 
 # linked: each copy has its four links, and both are good.
 linked() {

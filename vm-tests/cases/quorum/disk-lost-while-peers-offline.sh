@@ -3,8 +3,8 @@
 # and is not opened with the vote of that box. With the second back nothing is missing.
 # deadline: 900
 . "$(dirname "$0")/../../lib/common.sh"
+need_drbd 9 "the quorum of a volume is DRBD 9's"
 need_cluster 3
-[ "$GENERATION" = 9 ] || skip "the quorum of a volume is DRBD 9's; these boxes have 8.4 (DRBD_MODULES=DIR for 9)"
 
 make_volume 1 db "size=64M replicas=3"
 use 1 db

@@ -3,8 +3,8 @@
 # comes back. DRBD has noted nothing that tells the two apart, so the old copy stays out. Nothing that was written is missing.
 # deadline: 1500
 . "$(dirname "$0")/../../lib/common.sh"
+need_drbd 9 "only with DRBD 9 does a box stay without its copy"
 need_cluster 4
-[ "$GENERATION" = 9 ] || skip "only with DRBD 9 does a box stay without its copy; these boxes have 8.4 (DRBD_MODULES=DIR for 9)"
 
 make_volume 1 db "size=1G place=box3,box4"
 # The new copy is not to be whole before box3 goes.

@@ -3,8 +3,8 @@
 # counting box3. box2 is cut off, box1 is written and goes off, and box3 boots: box2 gets no vote for its old data.
 # deadline: 1200
 . "$(dirname "$0")/../../lib/common.sh"
+need_drbd 9 "only DRBD 9 has a third copy"
 need_cluster 3
-[ "$GENERATION" = 9 ] || skip "only DRBD 9 has a third copy; these boxes have 8.4 (DRBD_MODULES=DIR for 9)"
 
 # give_copy_up: box3 uses db, and goes on without its copy.
 give_copy_up() {

@@ -3,8 +3,8 @@
 # the other two go on, and nothing that was acknowledged is missing there.
 # deadline: 900
 . "$(dirname "$0")/../../lib/common.sh"
+need_drbd 9 "the quorum of a volume is DRBD 9's"
 need_cluster 3
-[ "$GENERATION" = 9 ] || skip "the quorum of a volume is DRBD 9's; these boxes have 8.4 (DRBD_MODULES=DIR for 9)"
 
 make_volume 1 db "size=128M place=box2,box3"
 expect_eq "kind on box1" "$(box 3 cat $V/db/on/box1/kind)" tie-breaker

@@ -3,8 +3,8 @@
 # removed: box3 closes the link and drops it, while the volume is mounted. Then a second copy is made.
 # deadline: 900
 . "$(dirname "$0")/../../lib/common.sh"
+need_drbd 9 "tie-breakers are DRBD 9's"
 need_cluster 3
-[ "$GENERATION" = 9 ] || skip "tie-breakers are DRBD 9's; these boxes have 8.4 (DRBD_MODULES=DIR for 9)"
 
 say "the volume moves, so box2 may know of another tie-breaker"
 make_volume 1 db "size=64M place=box1,box2"

@@ -4,8 +4,8 @@
 # Where that box's daemon runs, the copy that went on has its vote again after a cut.
 # deadline: 900
 . "$(dirname "$0")/../../lib/common.sh"
+need_drbd 9 "the quorum of a volume is DRBD 9's"
 need_cluster 3
-[ "$GENERATION" = 9 ] || skip "the quorum of a volume is DRBD 9's; these boxes have 8.4 (DRBD_MODULES=DIR for 9)"
 
 IS_STRICT="drbdsetup show db | grep -E 'quorum-minimum-redundancy\s+majority'"
 

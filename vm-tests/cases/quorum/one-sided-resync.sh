@@ -3,7 +3,7 @@
 # on one side only. The copies must end up connected and equal.
 # deadline: 900
 . "$(dirname "$0")/../../lib/common.sh"
-[ -n "${DRBD_MODULES:-}" ] || skip "clients need DRBD 9 (DRBD_MODULES=DIR)"
+need_drbd 9 "clients are DRBD 9's"
 need_cluster 3
 make_volume 1 db "size=8M place=box2,box3"
 CHECKSUM="dd if=/dev/holdfast-main/db.0 bs=1M count=8 iflag=direct status=none | cksum"

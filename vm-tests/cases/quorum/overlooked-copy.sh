@@ -3,8 +3,8 @@
 # is still in use.
 # deadline: 600
 . "$(dirname "$0")/../../lib/common.sh"
+need_drbd 9 "DRBD 8.4 connects without a two-phase commit"
 need_cluster 3
-[ "$GENERATION" = 9 ] || skip "DRBD 8.4 connects without a two-phase commit"
 
 # Takes the CPU for 0.3 s after each line of input.
 HOG='sub used { (times)[0] + (times)[1] } while (sysread STDIN, $_, 9999) { $end = used() + .3; 1 while used() < $end }'

@@ -3,8 +3,8 @@
 # written. When it takes the new file, it has no quorum, and its old data cannot be opened.
 # deadline: 900
 . "$(dirname "$0")/../../lib/common.sh"
+need_drbd 9 "the quorum of a volume is DRBD 9's"
 need_cluster 3
-[ "$GENERATION" = 9 ] || skip "the quorum of a volume is DRBD 9's; these boxes have 8.4 (DRBD_MODULES=DIR for 9)"
 
 say "a volume is made without box3, and box2 does not learn that it comes"
 must box 3 "systemctl stop holdfast"

@@ -3,8 +3,8 @@
 # Its old copy stays detached. With the other box back nothing is missing.
 # deadline: 900
 . "$(dirname "$0")/../../lib/common.sh"
+need_drbd 9 "only with DRBD 9 does a box record which copies continued"
 need_cluster 2
-[ "$GENERATION" = 9 ] || skip "only with DRBD 9 does a box note who went on; these boxes have 8.4 (DRBD_MODULES=DIR for 9)"
 
 make_volume 1 db "size=64M replicas=2"
 use 2 db

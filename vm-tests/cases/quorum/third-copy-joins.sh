@@ -3,8 +3,8 @@
 # the tie-breaker, then alone, and is written. The other old copy comes back, and makes no majority with the new one. Nothing is missing.
 # deadline: 1200
 . "$(dirname "$0")/../../lib/common.sh"
+need_drbd 9 "only DRBD 9 has a third copy"
 need_cluster 4
-[ "$GENERATION" = 9 ] || skip "only DRBD 9 has a third copy; these boxes have 8.4 (DRBD_MODULES=DIR for 9)"
 
 make_volume 1 db "size=64M place=box3,box4"
 use 3 db

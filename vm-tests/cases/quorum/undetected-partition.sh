@@ -4,8 +4,8 @@
 # be removed, and when it is back nothing is missing.
 # deadline: 900
 . "$(dirname "$0")/../../lib/common.sh"
+need_drbd 9 "tie-breakers are DRBD 9's"
 need_cluster 3
-[ "$GENERATION" = 9 ] || skip "tie-breakers are DRBD 9's; these boxes have 8.4 (DRBD_MODULES=DIR for 9)"
 
 # be_patient N BOX: the kernel of box N takes minutes to notice that BOX is gone.
 be_patient() {

@@ -3,8 +3,8 @@
 # another takes its volume over. What is frozen goes on or fails by itself, nothing acknowledged is lost, and there is no split brain.
 # deadline: 1500
 . "$(dirname "$0")/../../lib/common.sh"
+need_drbd 8 "DRBD 9 has a quorum: cases/quorum/isolated-primary.sh"
 need_cluster 3
-[ "$GENERATION" = 8 ] || skip "DRBD 9 has a quorum: cases/quorum/isolated-primary.sh"
 
 make_volume 1 db "size=64M place=box2,box3"
 for number in 2 3; do until_box $number 60 "grep -q fence-peer /etc/drbd.d/db.res"; done
