@@ -18,7 +18,8 @@ must box 2 "holdfast wait --synced --timeout 120 tuned"
 
 say "udev leaves a copy's LV alone, but not somebody else's in the same group"
 must box 2 "udevadm info /dev/holdfast-main/plain.0 | grep SYSTEMD_READY=0 && ! ls /dev/disk/by-id | grep plain"
-must box 2 "lvcreate -qy -L 8M -n mine.0 holdfast-main && mkfs.ext4 -qL mine /dev/holdfast-main/mine.0"
+# udev does not notice writes to a device while it handles an event for it.
+must box 2 "lvcreate -qy -L 8M -n mine.0 holdfast-main && udevadm settle && mkfs.ext4 -qL mine /dev/holdfast-main/mine.0"
 until_box 2 30 "[ -e /dev/disk/by-label/mine ]"
 must box 2 "udevadm settle && lvremove -qy holdfast-main/mine.0"
 
