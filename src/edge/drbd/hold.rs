@@ -171,12 +171,15 @@ fn each<T: Send>(
 }
 
 /// 8.4: no write of these minors is on its way, by /proc/drbd. Its `suspend-io` does not wait for that.
+///
+/// `ua` is ignored, since it can stay above 0 after a disk error. With protocol C, the Primary's `ap` covers the
+/// peer's writes.
 fn is_drained(proc_drbd: &str, minors: &[u32]) -> bool {
     let is_idle = |minor: &u32| {
         let mut lines =
             proc_drbd.lines().skip_while(|line| !line.trim_start().starts_with(&format!("{minor}: ")));
         let counters: Vec<_> = lines.nth(1).unwrap_or_default().split(' ').collect();
-        ["lo:0", "pe:0", "ua:0", "ap:0"].iter().all(|zero| counters.contains(zero))
+        ["lo:0", "pe:0", "ap:0"].iter().all(|zero| counters.contains(zero))
     };
     minors.iter().all(is_idle)
 }
@@ -338,6 +341,8 @@ mod tests {
         assert!(is_drained(idle, &[1101, 1103]));
         let busy = idle.replace("dr:1098 al:2 bm:0 lo:0 pe:0", "dr:1098 al:2 bm:0 lo:0 pe:1");
         assert!(is_drained(&busy, &[1101]) && !is_drained(&busy, &[1101, 1103]));
+        assert!(!is_drained(&idle.replace("ap:0", "ap:1"), &[1101]));
+        assert!(is_drained(&idle.replace("ua:0", "ua:2"), &[1101]));
         assert!(!is_drained(idle, &[103]) && !is_drained("", &[1101]));
     }
 }
