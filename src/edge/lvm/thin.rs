@@ -266,7 +266,10 @@ impl Lvm {
         }
         let (report, mut more) = (self.report()?, BTreeMap::new());
         for take in takes {
-            let group = report.vgs.get(&lv::vg_name(&take.lv.pool));
+            let vg = lv::vg_name(&take.lv.pool);
+            // Work in progress, such as the removal of the previous snapshot, would otherwise prolong the pause.
+            drop(self.lock(&vg).lock());
+            let group = report.vgs.get(&vg);
             // Another program's thin pool is never extended, so it needs no second report.
             let is_foreign = group.is_some_and(|vg| Site::of(vg).foreign_thin().is_some());
             if find_in(&report, &take.of)?.kind == Kind::Thin && !is_foreign {
