@@ -8,6 +8,7 @@
 //! not go in: what lies on a logical volume (edge/drbd.rs, edge/disks/zero.rs), whether a disk is blank
 //! (edge/disks/udev.rs).
 
+mod aliases;
 mod call;
 mod candidates;
 mod costs;
@@ -327,8 +328,8 @@ impl Lvm {
     fn ask(&self) -> Result<VgReport, StepError> {
         let cmd = self.programs.cmd(Tool::Lvm, DEADLINE).arg("fullreport").unsaid(report::ARGS);
         let output = self.settings.run(cmd, false)?;
-        let mut report = VgReport::parse(&output.stdout).map_err(refused)?;
-        report.take_returned(&output.stderr);
+        let mut report = VgReport::parse(&aliases::resolved(&output.stdout)).map_err(refused)?;
+        report.take_returned(&aliases::resolved(&output.stderr));
         shared::project(&mut report);
         for vg in report.vgs.values().filter(|vg| vg.shared.is_some()) {
             shared::link_all(vg).map_err(|error| system_error(&format!("/dev/{}", vg.name), &error))?;

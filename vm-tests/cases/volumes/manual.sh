@@ -21,6 +21,8 @@ ONLY=1 block 1 install#the-other-boxes/1
 IN=/root ONLY='2,$' block 2 install#the-other-boxes/1 "hf1.006b10...=$(token)"
 GENERATION=$(generation)
 whole_store 2
+# LVM calls these disks /dev/sdb, and the kernel does not.
+until_box 1 30 "[ \$(grep -lx claimed /cluster/nodes/*/disks/*/state | wc -l) = 2 ]"
 
 say "use, grow and snapshot"
 block 1 README#use/1 20G=32M
@@ -74,7 +76,7 @@ say "a box leaves, joins again, is renamed and loses its identity"
 until_box 1 60 "rmdir /cluster/nodes/box2"
 until_box 1 90 "[ ! -e /cluster/nodes/box2 ]"
 IN=/root block 2 boxes#replace-or-rejoin-a-box/1 "TOKEN=$(token)"
-until_box 2 60 "grep -x box1 /cluster/leader"
+until_box 2 60 "grep -x box1 /cluster/leader && drbdsetup status db"
 block 2 boxes#rename-a-box/1 box3=box2
 must box 2 "systemctl stop holdfast && rm -r /var/lib/holdfast.lost && drbdadm down all"
 until_box 1 60 "rmdir /cluster/nodes/oak"
