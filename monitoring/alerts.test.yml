@@ -45,11 +45,13 @@ tests:
           - {labels: '{alertname="HoldfastNoLeader"}', value: 1}
           - {labels: '{alertname="HoldfastVolumeDown"}', value: 1}
 
-  - name: a failed backup raises an alert with its age
+  - name: a failed backup raises an alert with its age and error
     interval: 1m
     input_series:
       - {series: 'holdfast_problem{code="backup-failed",severity="warning",path="volumes/db"}', values: 1x61}
       - {series: 'holdfast_backup_timestamp_seconds{volume="db",kind="backup"}', values: 60x61}
+      - {series: 'holdfast_backup_error{volume="db",kind="backup",error="wrong password"}', values: 1x61}
+      - {series: 'holdfast_backup_error{volume="web",kind="backup",error="no space left"}', values: 1x61}
     alert_rule_test:
       - eval_time: 61m
         alertname: HoldfastBackup
@@ -57,4 +59,4 @@ tests:
           - exp_labels: {code: backup-failed, severity: warning, path: volumes/db}
             exp_annotations:
               summary: "volumes/db: backup-failed"
-              description: The newest backup is 1h 0m 0s old. holdfast health has the last error.
+              description: "The newest backup is 1h 0m 0s old. The last backup failed: wrong password. See holdfast health."

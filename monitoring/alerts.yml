@@ -51,8 +51,11 @@ groups:
         annotations:
           summary: "{{ $labels.path }}: {{ $labels.code }}"
           description: >-
-            {{ range query (printf `time() - (max by (kind) (holdfast_backup_timestamp_seconds{volume="%s"}) > 0)` (reReplaceAll "^volumes/" "" $labels.path)) -}}
-            The newest {{ .Labels.kind }} is {{ .Value | humanizeDuration }} old. {{ end }}holdfast health has the last error.
+            {{ $volume := reReplaceAll "^volumes/" "" $labels.path -}}
+            {{ range query (printf `time() - (max by (kind) (holdfast_backup_timestamp_seconds{volume="%s"}) > 0)` $volume) -}}
+            The newest {{ .Labels.kind }} is {{ .Value | humanizeDuration }} old. {{ end -}}
+            {{ range query (printf `max by (kind, error) (holdfast_backup_error{volume="%s"})` $volume) -}}
+            The last {{ .Labels.kind }} failed: {{ .Labels.error }}. {{ end }}See holdfast health.
 
       # One alert for all volumes.
       - alert: HoldfastRedundancyReduced

@@ -59,9 +59,7 @@ const BACKUP: [Metric<Backup>; 2] = [
         "Time of the newest off-site backup or standby; 0 before the first.",
         |it| Some(it.time.unwrap_or(0) as f64),
     ),
-    ("backup_failed", "1 if the last run failed; `health` has the error.", |it| {
-        Some(it.error.is_some().into())
-    }),
+    ("backup_failed", "1 if the last run failed.", |it| Some(it.error.is_some().into())),
 ];
 
 const LEG: [Metric<Leg>; 8] = [
@@ -95,10 +93,7 @@ pub fn text(view: &View, _: &Args<'_>) -> Option<String> {
         .iter()
         .flat_map(|it| it.copies.iter().map(|leg| (labels([("volume", &it.name), ("box", &leg.on)]), leg)));
     out.table(&LEG, legs);
-    let backups = status.volumes.iter().flat_map(|it| {
-        it.backups.iter().map(|backup| (labels([("volume", &it.name), ("kind", &backup.kind)]), backup))
-    });
-    out.table(&BACKUP, backups);
+    backups(&mut out, &status);
     daemon(&mut out, view);
     Some(out.0)
 }
@@ -160,6 +155,16 @@ fn boxes(out: &mut Exposition, status: &Status) {
     let pools = reachable()
         .flat_map(|it| it.pools.iter().map(|pool| (labels([("box", &it.name), ("pool", &pool.name)]), pool)));
     out.table(&POOL, pools);
+}
+
+fn backups(out: &mut Exposition, status: &Status) {
+    let all = || status.volumes.iter().flat_map(|it| it.backups.iter().map(|backup| (&it.name, backup)));
+    out.table(&BACKUP, all().map(|(volume, it)| (labels([("volume", volume), ("kind", &it.kind)]), it)));
+    // A series of its own, so that a changing text does not interrupt `backup_failed`.
+    let errors = all().filter_map(|(volume, it)| {
+        Some((labels([("volume", volume), ("kind", &it.kind), ("error", it.error.as_ref()?)]), 1))
+    });
+    out.family("backup_error", "1 with the error of a failed last run.", errors);
 }
 
 /// What this daemon has counted since it started.

@@ -89,6 +89,7 @@ fails_with() {
     has "failed: .*($1)" <volumes/db/backed-up
     has "its backup failed.*($1)" <health
     has '^holdfast_backup_failed.* 1$' <metrics
+    has "^holdfast_backup_error.*($1)" <metrics
     [ "$(snapshots_of db)" -le 1 ]
 }
 
