@@ -2,7 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use super::{args::Args, read_volume::Text, value::invalid};
+use super::{
+    args::Args,
+    read_volume::{Text, or_none},
+    value::invalid,
+};
 use crate::core::{
     model::{
         refusal::{Refusal, quote},
@@ -16,23 +20,15 @@ use crate::core::{
     world::view::View,
 };
 
-fn or_none(words: impl Iterator<Item = String>, separator: &str) -> String {
-    Some(Vec::from_iter(words).join(separator))
-        .filter(|text| !text.is_empty())
-        .unwrap_or_else(|| "none".to_owned())
-}
-
 pub fn storage(view: &View, args: &Args<'_>) -> Text {
     let candidates =
         view.reports.get(&args.member(view)?.name).into_iter().flat_map(|report| &report.candidates);
-    Some(or_none(candidates.map(ToString::to_string), "\n"))
+    or_none(Some(Vec::from_iter(candidates.map(ToString::to_string)).join("\n")))
 }
 
 pub fn read(view: &View, args: &Args<'_>) -> Text {
-    Some(or_none(
-        args.member(view)?.uses.iter().map(|(pool, backing)| format!("{pool}={}", backing.name)),
-        " ",
-    ))
+    let uses = args.member(view)?.uses.iter().map(|(pool, backing)| format!("{pool}={}", backing.name));
+    or_none(Some(Vec::from_iter(uses).join(" ")))
 }
 
 pub fn write(view: &View, args: &Args<'_>, value: &str) -> Result<Wish, Refusal> {

@@ -2,7 +2,7 @@
 
 use super::{
     args::Args,
-    read_volume::Text,
+    read_volume::{Text, or_none},
     value::{invalid, is_off},
 };
 use crate::core::{
@@ -16,10 +16,6 @@ use crate::core::{
     world::view::View,
 };
 
-fn or_none(text: Option<String>) -> Text {
-    Some(text.filter(|text| !text.is_empty()).unwrap_or_else(|| "none".to_owned()))
-}
-
 /// What is read may be written back, also to a leader that knows no backups.
 fn ask(view: &View, now: Text, value: &str, wish: BackupWish) -> Result<Wish, Refusal> {
     let has_older = view.reports.values().any(|report| report.level < SINCE_LEVEL);
@@ -30,7 +26,7 @@ fn ask(view: &View, now: Text, value: &str, wish: BackupWish) -> Result<Wish, Re
 }
 
 pub fn plan(view: &View, args: &Args<'_>) -> Text {
-    or_none(args.group(view)?.backup.as_ref().map(ToString::to_string))
+    or_none(args.group(view)?.backup.as_ref())
 }
 
 pub fn set_plan(view: &View, args: &Args<'_>, value: &str) -> Result<Wish, Refusal> {
@@ -39,7 +35,7 @@ pub fn set_plan(view: &View, args: &Args<'_>, value: &str) -> Result<Wish, Refus
 }
 
 pub fn secrets(view: &View, args: &Args<'_>) -> Text {
-    or_none(Some(args.group(view)?.backup_secrets.to_string()))
+    or_none(Some(&args.group(view)?.backup_secrets))
 }
 
 /// Variables that are not named stay, so that new keys for S3 do not erase the password.

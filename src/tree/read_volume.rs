@@ -21,6 +21,11 @@ use crate::core::{
 
 pub(crate) type Text = Option<String>;
 
+/// `none` stands for a missing or empty value.
+pub(super) fn or_none(value: Option<impl ToString>) -> Text {
+    value.map(|value| value.to_string()).filter(|text| !text.is_empty()).or_else(|| Some("none".to_owned()))
+}
+
 fn or_default(value: Option<impl ToString>) -> String {
     value.map_or("default".to_owned(), |value| value.to_string())
 }

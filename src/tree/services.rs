@@ -2,7 +2,7 @@
 
 use super::{
     args::Args,
-    read_volume::Text,
+    read_volume::{Text, or_none},
     value::{invalid, is_off},
 };
 use crate::core::{
@@ -18,10 +18,6 @@ use crate::core::{
     status::services,
     world::view::View,
 };
-
-fn or_none(value: Option<impl ToString>) -> Text {
-    Some(value.map_or_else(|| "none".to_owned(), |value| value.to_string()))
-}
 
 fn ask(view: &View, args: &Args<'_>, wish: ServeWish) -> Result<Wish, Refusal> {
     let name = VolumeName::new(args.volume)?;
