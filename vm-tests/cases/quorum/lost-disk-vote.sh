@@ -14,6 +14,14 @@ is_not_opened() {
     must box 2 "dd if=/dev/zero of=/dev/holdfast/db count=0 conv=notrunc 2>&1 | grep 'Read-only file system'"
 }
 
+# box1 first: in the other order, these overlapping failures can split the cluster store (docs/internals/known-cases.md).
+restore_box1_and_disk() {
+    must "$LAB" power-on box1
+    until_box 2 120 "[ \$(drbdsetup status holdfast-meta | grep -c disk:UpToDate) -ge 2 ]"
+    must "$LAB" add-disk box3 4G --serial box3-d1
+    must box 2 "holdfast wait db --synced --timeout 600"
+}
+
 make_volume 1 db "size=64M replicas=3"
 use 1 db
 
@@ -42,9 +50,7 @@ until_box 3 120 "! drbdsetup status db"
 is_not_opened
 
 say "box1 and the disk come back"
-must "$LAB" power-on box1
-must "$LAB" add-disk box3 4G --serial box3-d1
-must box 2 "holdfast wait db --synced --timeout 600"
+restore_box1_and_disk
 mount_on 2 db
 expect_eq "what box2 reads" "$(box 2 cat /mnt/db/letter)" newest
 
@@ -60,8 +66,6 @@ until_box 2 120 "mount /dev/holdfast/db /mnt/db"
 until_box 2 30 "! $IS_STRICT && drbdsetup show db | grep -E 'on-no-quorum\s+io-error'"
 expect_eq "what box2 reads" "$(box 2 cat /mnt/db/letter)" later
 unmount 2 db
-must "$LAB" power-on box1
-must "$LAB" add-disk box3 4G --serial box3-d1
-must box 2 "holdfast wait db --synced --timeout 600"
+restore_box1_and_disk
 remove_volume 2 db
 healthy 240
