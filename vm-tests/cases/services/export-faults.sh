@@ -76,10 +76,13 @@ part_replication() {
     must box "$here" "nft delete table inet cut"
 }
 
-# The box reaches its clients, but no other box. With 8.4 it is a frozen Primary.
+# The box reaches its clients, but no other box. With 8.4 it is a frozen Primary, and the failover does not wait for it to withdraw
+# its addresses (docs/internals/service-unit.md). It has to do that by itself, and they must not return.
 part_isolated() {
+    [ "$GENERATION" = 9 ] || echo "box$here off" >>"$address_log"
     must "$LAB" cut "box$here" box1
     must "$LAB" cut "box$here" "box$there"
+    until_box "$here" 15 "! ip -o address | grep -E '\.5[123]/'"
     until_serving "running on box$there" "${EXPORTS[@]}"
     clients_unharmed
     must "$LAB" mend
