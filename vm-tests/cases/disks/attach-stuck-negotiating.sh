@@ -22,7 +22,7 @@ miss_answer() {
     must box 1 "systemctl stop holdfast && drbdsetup disconnect db $(id_of box3)"
     for try in $(seq 40); do
         must box 1 "drbdsetup detach $minor && $1 && drbdmeta $minor v09 $lv internal apply-al"
-        must box 1 "setsid nice -n 19 drbdsetup attach $minor $lv $lv internal --on-io-error=detach >/dev/null 2>&1 &
+        must box 1 "setsid nice -n 19 drbdsetup attach $minor $lv $lv internal --size=64M --on-io-error=detach >/dev/null 2>&1 &
             timeout 5 sh -c 'while :; do :; done'; sleep 3"
         box 1 "drbdsetup status db | grep -q ' disk:Negotiating'" && break
         [ "$try" -lt 40 ] || skip "this kernel missed no answer in 40 tries"
