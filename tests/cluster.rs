@@ -9,6 +9,7 @@ mod members;
 mod plan;
 mod properties;
 mod recount;
+mod restart;
 mod services;
 mod simulation;
 mod snapshots;

@@ -9,7 +9,7 @@ use crate::core::{
         intent::{Change, DONE_KEPT, Done, Record, Txn, Volume, aliases::Aliases},
         message::Message,
         refusal::{Errno, Refusal},
-        report::{ErrorLine, Report},
+        report::{ErrorLine, Known, Report},
         util::shared::Shared,
         values::{addresses::SEEK_FOR_S, names::BoxName},
         wish::{Request, SnapWish, Wish},
@@ -26,6 +26,9 @@ const SUCCESSOR_WITHIN_MS: u64 = 6_000;
 /// A snapshot, a rollback or the removal of a stopped service's volume is tried for so long before it is refused as busy.
 /// The writer may know of an unmount or of the end of a sync before the leader has every box's report of it.
 const RETRY_MS: u64 = 2_000;
+/// A request that finds no space waits so long for daemons that have just started to read their pools.
+/// Together with [`LEADER_WITHIN_MS`] and a second between retries, it stays below [`ANSWER_WITHIN_MS`].
+const FIRST_SCAN_MS: u64 = 6_000;
 /// Refusals that are kept for `errors`.
 const ERRORS_KEPT: usize = 32;
 
@@ -104,22 +107,36 @@ impl Node {
     /// The leader's answer to one request: refused now, or committed first. `since`: it was asked before.
     pub(super) fn grant(&mut self, asker: Asker, request: &Request, since: Option<u64>) {
         self.writes.retried.retain(|(_, other, _)| other.seed != request.seed);
-        let is_stopped = |volume: &Volume| volume.service.is_some() && volume.wanted_service().is_none();
-        let is_retried = matches!(
-            request.wish,
-            Wish::Snap(SnapWish::Make(..) | SnapWish::SetFrom(..) | SnapWish::RollBackWithoutUndo(..))
-        ) || matches!(&request.wish, Wish::RemoveVolume(name) if self.intent.volumes.get(name).is_some_and(is_stopped));
-        self.try_to_grant(asker, request, since, if is_retried { self.now_ms + RETRY_MS } else { 0 });
+        self.try_to_grant(asker, request, since, self.now_ms);
     }
 
-    /// See [`RETRY_MS`].
+    /// See [`Self::patience_ms`].
     pub(super) fn retry(&mut self) {
-        for (asker, request, until_ms) in std::mem::take(&mut self.writes.retried) {
-            self.try_to_grant(asker, &request, None, until_ms);
+        for (asker, request, first_ms) in std::mem::take(&mut self.writes.retried) {
+            self.try_to_grant(asker, &request, None, first_ms);
         }
     }
 
-    fn try_to_grant(&mut self, asker: Asker, request: &Request, since: Option<u64>, until_ms: u64) {
+    /// How long a request is retried before it gets this refusal, which a report that is on its way may disprove.
+    fn patience_ms(&self, wish: &Wish, refusal: &Refusal) -> u64 {
+        let is_stopped = |volume: &Volume| volume.service.is_some() && volume.wanted_service().is_none();
+        let is_starting = |name| self.reports.get(name).is_some_and(|report| report.vgs == Known::default());
+        match (refusal.errno, wish) {
+            (
+                Errno::Busy,
+                Wish::Snap(SnapWish::Make(..) | SnapWish::SetFrom(..) | SnapWish::RollBackWithoutUndo(..)),
+            ) => RETRY_MS,
+            (Errno::Busy, Wish::RemoveVolume(name))
+                if self.intent.volumes.get(name).is_some_and(is_stopped) =>
+            {
+                RETRY_MS
+            }
+            (Errno::NoSpace, _) if self.alive.iter().any(is_starting) => FIRST_SCAN_MS,
+            _ => 0,
+        }
+    }
+
+    fn try_to_grant(&mut self, asker: Asker, request: &Request, since: Option<u64>, first_ms: u64) {
         let Lead::Yes { tip, .. } = &self.lead else { return };
         if !self.has_room() {
             self.writes.backlog.push_back((asker, request.clone(), since));
@@ -138,8 +155,8 @@ impl Node {
         let world = World { intent, reports: &self.reports, alive: &self.alive };
         let by = if let Asker::There { name, .. } = &asker { name } else { &self.me };
         match admit_from(&world, &self.me, by, request) {
-            Err(refusal) if refusal.errno == Errno::Busy && self.now_ms < until_ms => {
-                self.writes.retried.push((asker, request.clone(), until_ms));
+            Err(refusal) if self.now_ms < first_ms + self.patience_ms(&request.wish, &refusal) => {
+                self.writes.retried.push((asker, request.clone(), first_ms));
             }
             Err(refusal) => self.answer(asker, Err(refusal)),
             Ok(mut txn) => {

@@ -248,7 +248,7 @@ impl Default for Looks {
 pub(super) struct Writes {
     /// Requests that wait for room among the commits in flight.
     pub(super) backlog: VecDeque<(Asker, Request, Option<u64>)>,
-    /// Requests that the leader tries again before it refuses them, each with the time of the last try.
+    /// Requests that the leader tries again before it refuses them, each with the time of the first try.
     pub(super) retried: Vec<(Asker, Request, u64)>,
     pub(super) waiting: Vec<Waiting>,
     /// No write has waited too long before then.
