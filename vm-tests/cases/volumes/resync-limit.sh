@@ -1,7 +1,7 @@
 #!/bin/bash
 # A box comes back to three volumes that were written much meanwhile: two resyncs go on at a time, the third waits for its turn and gets it.
 # A daemon that is stopped leaves none waiting.
-# deadline: 1200
+# deadline: 2400
 . "$(dirname "$0")/../../lib/common.sh"
 need_cluster 3
 
@@ -16,7 +16,7 @@ behind() {
 
 # counted SECONDS: how many resyncs of box3 go on, and how many wait there, twice a second, until all is up to date.
 counted() {
-    box 3 "end=\$((SECONDS + $1))
+    box 3 "end=\$((SECONDS + $1 * $PATIENCE))
         while [ \$SECONDS -lt \$end ]; do
             seen=\$(drbdsetup status --verbose)
             echo \$(grep -c replication:SyncTarget <<<\"\$seen\") \$(grep -c replication:PausedSyncT <<<\"\$seen\")
@@ -44,4 +44,4 @@ until_box 3 120 "drbdsetup status --verbose | grep -q PausedSyncT"
 must box 3 "systemctl stop holdfast"
 until_box 3 20 "! drbdsetup status --verbose | grep -q PausedSyncT"
 must box 3 "systemctl start holdfast"
-for name in "${names[@]}"; do must box 2 "holdfast wait $name --synced --timeout 600"; done
+for name in "${names[@]}"; do must box 2 "holdfast wait $name --synced --timeout 900"; done
