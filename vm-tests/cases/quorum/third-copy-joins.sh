@@ -19,7 +19,8 @@ until_box "$new" 120 "drbdsetup status db | grep -w '  disk:UpToDate'"
 
 say "box4 goes off, then box3 is cut off; it keeps its quorum, and is written"
 must "$LAB" power-off box4
-until_box 3 60 "drbdsetup status db | grep 'box4 connection:Connecting'"
+# DRBD refuses to open the device while a peer still waits for box4.
+for number in 1 2 3; do until_box "$number" 60 "drbdsetup status db | grep 'box4 connection:Connecting'"; done
 mount_on 3 db
 must "$LAB" cut box3
 until_box 3 60 "[ \$(drbdsetup status db | grep -c connection:Connecting) = 2 ]"
