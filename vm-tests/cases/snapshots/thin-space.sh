@@ -5,7 +5,7 @@
 . "$(dirname "$0")/../../lib/thin.sh"
 need_cluster 3
 new_pool fast thin
-# The smallest disk that a pool accepts, half taken, so that it fills quickly.
+# The smallest disk that a pool accepts, half taken, so that it fills quickly: the thin pool gets 88M.
 for number in 2 3; do
     plug_into fast $number 256M
     must box $number "lvcreate -an -Zn -L 120M -n taken holdfast-fast"
@@ -37,14 +37,15 @@ must box 3 "setsid sleep 3600 3<>$V/db/device >/dev/null 2>&1 & echo \$! >/run/h
 must fill db 0 30
 until_box 1 30 "grep 'purged trash/old@.* pool fast needed its space' /cluster/events"
 for number in 2 3; do until_box $number 30 "[ ! -e /dev/holdfast-fast/old.0 ]"; done
-must fill db 30 18
+# That would not have fitted beside both entries, and stays below the 80% at which the other goes too.
+must fill db 30 10
 until_box 1 30 "mv /cluster/trash/ballast@* $V/ballast"
 must box 1 "holdfast wait ballast --synced --timeout 300"
 for number in 2 3; do must box $number "! dmesg | grep out-of-data-space"; done
 
 say "both pools run full"
-written=$(lv_sum 3 48)
-must_fail fill db 48 48
+written=$(lv_sum 3 40)
+must_fail fill db 40 56
 must box 3 "kill \$(cat /run/holder)"
 until_box 1 60 "grep 'pool fast is full' /cluster/health"
 
@@ -54,7 +55,7 @@ until_box 1 60 "grep 'purged trash/ballast@' /cluster/events"
 healthy 60
 must box 1 "holdfast wait db --synced --timeout 300"
 for number in 2 3; do box $number "dmesg | grep -E 'disk\\( (Negotiating|Attaching|Outdated)|Forced|Resync done' | tail -n 12"; done
-expect_eq "the earlier writes" "$(lv_sum 2 48)" "$written"
+expect_eq "the earlier writes" "$(lv_sum 2 40)" "$written"
 expect_eq "the copies" "$(lv_sum 2 96)" "$(lv_sum 3 96)"
 must fill db 80 4
 expect_eq "the copies after a write" "$(lv_sum 2 96)" "$(lv_sum 3 96)"
