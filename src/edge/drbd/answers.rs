@@ -91,8 +91,8 @@ impl Drbd {
             sleep(LOOK_PAUSE);
         }
         log::warn!(
-            "{resource}: DRBD on peer {node_id} missed a reply while attaching its disk: reconnecting to \
-             that peer"
+            "{resource}: DRBD on peer {node_id} missed a reply while attaching its disk or connecting: \
+             reconnecting to that peer"
         );
         // Whatever comes between: the kernel has not what the file says before it is adjusted.
         self.unadjust(resource)?;

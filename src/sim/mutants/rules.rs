@@ -30,7 +30,7 @@ type Case = (&'static str, &'static str, fn(&mut View), &'static str);
 
 /// States that the model's kernels and leader never produce, or leave too quickly for a script to show a difference. The
 /// volume has copies on box1 and box2, and box3 breaks ties.
-const BUILT: [Case; 8] = [
+const BUILT: [Case; 9] = [
     (
         "a copy stuck in Negotiating is detached",
         "box1",
@@ -79,6 +79,12 @@ const BUILT: [Case; 8] = [
         "ResyncOverlooked",
     ),
     (
+        "such a resync is cancelled if the Primary's copy equals both",
+        "box1",
+        stall_under_third_copy,
+        "LinkAnew",
+    ),
+    (
         "a diskless Primary changes its addresses last",
         "box3",
         |view| {
@@ -123,8 +129,47 @@ fn other_copy(view: &mut View) -> &mut PeerDevice {
         .unwrap()
 }
 
+/// box3 has a copy and is Primary, and box1 waits for the bitmap of box2.
+fn stall_under_third_copy(view: &mut View) {
+    other_copy(view).disk = DiskState::Consistent;
+    other_copy(view).replication = ReplicationState::WFBitMapS;
+    let intent = Arc::make_mut(&mut view.intent);
+    let legs = &mut intent.assignments.get_mut(&intent.volumes["db"].id).unwrap().legs;
+    legs.get_mut("box3").unwrap().pool = legs["box1"].pool.clone();
+    let node_id = legs["box3"].node_id;
+    resource(view, "box1").peers.get_mut(&node_id).unwrap().role = Role::Primary;
+    resource(view, "box3").role = Role::Primary;
+    device(view, "box3").disk = DiskState::UpToDate;
+}
+
+#[test]
+fn a_stalled_resync_keeps_its_marks_unless_the_primary_proves_the_copies_equal() {
+    fn link(view: &mut View, nth: usize) -> &mut PeerDevice {
+        resource(view, "box3").peers.values_mut().nth(nth).unwrap().devices.get_mut(&0).unwrap()
+    }
+    let doubts: [fn(&mut View); 5] = [
+        |view| device(view, "box3").disk = DiskState::Diskless,
+        |view| resource(view, "box3").role = Role::Secondary,
+        |view| link(view, 0).disk = DiskState::Outdated,
+        |view| link(view, 1).replication = ReplicationState::WFBitMapS,
+        |view| assert!(view.alive.remove("box3")),
+    ];
+    for (number, doubt) in doubts.into_iter().enumerate() {
+        let plan = built_plan("box1", |view| {
+            stall_under_third_copy(view);
+            doubt(view);
+        });
+        assert!(!plan.contains("LinkAnew") && !plan.contains("ResyncOverlooked"), "{number}: {plan}");
+    }
+}
+
 fn built_case_fails(rule: &str) -> bool {
     let (_, on, change, expected) = BUILT.iter().find(|(name, ..)| *name == rule).unwrap();
+    !built_plan(on, change).contains(expected)
+}
+
+/// What that box plans in a healthy cluster after `change`.
+fn built_plan(on: &str, change: impl FnOnce(&mut View)) -> String {
     let mut session = Session::new();
     for line in ["cluster 3 9", "mkdir volumes/db", "write volumes/db/spec size=64M place=box1,box2", "quiet"]
     {
@@ -132,7 +177,7 @@ fn built_case_fails(rule: &str) -> bool {
     }
     let (mut view, mut missing) = (session.world.view(0).unwrap(), MissingDisks::default());
     change(&mut view);
-    let (me, report) = view.reports.get_key_value(*on).unwrap();
+    let (me, report) = view.reports.get_key_value(on).unwrap();
     for now_ms in [0, WAIT_MS] {
         missing.look(&report.vgs, view.intent.pools.keys(), &BTreeSet::new(), &BTreeSet::new(), None, now_ms);
     }
@@ -151,7 +196,7 @@ fn built_case_fails(rule: &str) -> bool {
     };
     let a = view.intent.assignment_of("db").unwrap();
     let part = plan(&here, "db", &[], Some((a, &a.legs[me])), res_file::crc(&here.conf(a, version(9))));
-    !format!("{part:?}").contains(expected)
+    format!("{part:?}")
 }
 
 /// Whether a plan script's transcript differs, or a regression seed breaks an invariant. None: an `until` failed, which

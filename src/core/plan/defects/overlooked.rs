@@ -6,7 +6,7 @@
 
 use crate::core::{
     model::{
-        drbd::{Peer, ReplicationState},
+        drbd::{Peer, ReplicationState, Role},
         step::Step,
     },
     plan::{here::Own, waits::Next},
@@ -19,18 +19,40 @@ pub(in crate::core::plan) fn resync(own: &Own<'_>) -> Option<Next> {
     Some(Next::Do(vec![Step::ResyncOverlooked { resource: own.name(), node_id: copy.leg.node_id }]))
 }
 
-/// Two copies that lost the same Primary can disagree on whether to resync (`maybe_reconcile_equal_uuid_bitmap`, 9.2.19
-/// and 9.3.3). The source then waits for ever. It needs a new generation, which is safe only while nobody writes.
+/// The source of a one-sided resync needs a new generation, which is safe only while nobody writes.
 pub(in crate::core::plan) fn restart(own: &Own<'_>) -> Option<Next> {
-    own.resource
-        .filter(|it| own.drbd.is_9() && !it.has_primary() && it.peers.values().any(Peer::reconciles))?;
+    own.resource.filter(|it| !it.has_primary())?;
+    let [_, target] = one_sided(own)?;
+    Some(Next::Do(vec![Step::ResyncOverlooked { resource: own.name(), node_id: target.leg.node_id }]))
+}
+
+/// Two copies that are in sync with the Primary's copy are equal, so a reconnect may clear the marks between them.
+/// The cluster store depends on this, since it is never unused.
+pub(in crate::core::plan) fn cancel(own: &Own<'_>) -> Option<Next> {
+    let ends = one_sided(own)?;
+    let mut primaries = Replica::copies(&own.here.world, own.a)
+        .filter(|it| it.resource().is_some_and(|it| it.role == Role::Primary));
+    primaries.find(|it| it.is_up_to_date() && ends.iter().all(|end| it.peer(end).is_some_and(is_in_sync)))?;
+    Some(Next::Do(vec![Step::LinkAnew { resource: own.name(), node_id: ends[1].leg.node_id }]))
+}
+
+/// This copy and the target of its resync, if that has not joined it. Two copies can disagree on whether to resync after
+/// they lost a Primary (`maybe_reconcile_equal_uuid_bitmap`, 9.2.19 and 9.3.3). The source then waits for ever.
+fn one_sided<'a>(own: &Own<'a>) -> Option<[Replica<'a>; 2]> {
+    own.resource.filter(|it| own.drbd.is_9() && it.peers.values().any(Peer::reconciles))?;
     let source = Replica::new(&own.here.world, own.a, own.here.me, own.leg);
-    let is_idle =
-        |back: &Peer| back.devices.values().all(|it| it.replication == ReplicationState::Established);
-    let copy = Replica::copies(&own.here.world, own.a).find(|copy| {
+    let target = Replica::copies(&own.here.world, own.a).find(|copy| {
         source.peer(copy).is_some_and(Peer::reconciles)
             && copy.is_up_to_date()
             && copy.peer(&source).is_some_and(is_idle)
     })?;
-    Some(Next::Do(vec![Step::ResyncOverlooked { resource: own.name(), node_id: copy.leg.node_id }]))
+    Some([source, target])
+}
+
+fn is_idle(peer: &Peer) -> bool {
+    peer.devices.values().all(|it| it.replication == ReplicationState::Established)
+}
+
+fn is_in_sync(peer: &Peer) -> bool {
+    peer.has_good_copy() && is_idle(peer)
 }
