@@ -17,7 +17,7 @@ use crate::core::{
         split::{are_split, split_pair},
     },
     model::{
-        drbd::{DiskState, Role, bitmaps::Peers, fence::linked_disk, vote::majority},
+        drbd::{DiskState, Peer, Role, bitmaps::Peers, fence::linked_disk, vote::majority},
         intent::{Assignment, Duty, Member, Removal, Volume},
         report::Report,
         step::lane,
@@ -269,6 +269,25 @@ fn waits_for_close(view: &View, volume: &Volume, assignment: &Assignment, about:
     })
 }
 
+/// DRBD 8.4: a Primary that refuses an attaching copy does not tell it (`receive_state` in drbd_receiver.c). The copy may
+/// hold the other side of a split brain, so only the operator can discard it.
+fn refused_copy(view: &View, a: &Assignment) -> Option<String> {
+    let world = view.world();
+    let is_8 = |copy: &Replica<'_>| copy.report().and_then(|it| it.drbd_version).is_some_and(|it| !it.is_9());
+    let copy = Replica::copies(&world, a).find(|it| it.disk() == Some(DiskState::Negotiating) && is_8(it))?;
+    let primary = Replica::copies(&world, a).find(|it| {
+        it.is_up_to_date()
+            && it
+                .resource()
+                .is_some_and(|it| it.role == Role::Primary && it.peers.values().any(Peer::has_lost_disk))
+    })?;
+    let (res, on, primary) = (&a.resource, copy.on, primary.on);
+    Some(format!(
+        "if that lasts, do not demote or reboot {primary}, which can lose its writes; to discard the copy on {on}, run \
+         there `systemctl stop holdfast; drbdadm down {res}; drbdadm invalidate {res}; systemctl start holdfast`"
+    ))
+}
+
 /// Failed and wedged ones are shown by the boxes' own lines; work that goes on is no problem.
 fn sentence(view: &View, assignment: Option<&Assignment>, about: &str, state: &State) -> Option<String> {
     match state {
@@ -285,7 +304,7 @@ fn sentence(view: &View, assignment: Option<&Assignment>, about: &str, state: &S
         State::Degraded(why) => Some(format!(
             "{about}: degraded: {why}; it is usable, with fewer copies than requested: {}",
             assignment
-                .and_then(|a| network::closed_port(view, a))
+                .and_then(|a| refused_copy(view, a).or_else(|| network::closed_port(view, a)))
                 .as_deref()
                 .unwrap_or("bring back the missing box or disk, or provide space on another box")
         )),
