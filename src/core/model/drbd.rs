@@ -410,6 +410,11 @@ impl Peer {
         self.lacks_bitmap() && self.devices.values().any(|d| d.disk == DiskState::Consistent)
     }
 
+    /// This box is to be the target of a resync, and waits for the peer to begin it.
+    pub fn awaits_source(&self) -> bool {
+        self.devices.values().any(|d| d.replication == ReplicationState::WFBitMapT)
+    }
+
     /// This box waits for the peer's bitmap of some volume, as it does for a moment before each resync.
     pub fn lacks_bitmap(&self) -> bool {
         self.devices.values().any(|d| d.replication == ReplicationState::WFBitMapS)

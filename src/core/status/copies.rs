@@ -284,7 +284,7 @@ fn refused_copy(view: &View, a: &Assignment) -> Option<String> {
     let (res, on, primary) = (&a.resource, copy.on, primary.on);
     Some(format!(
         "if that lasts, do not demote or reboot {primary}, which can lose its writes; to discard the copy on {on}, run \
-         there `systemctl stop holdfast; drbdadm down {res}; drbdadm invalidate {res}; systemctl start holdfast`"
+         there `cd /; systemctl stop holdfast; drbdadm down {res}; drbdadm invalidate {res}; systemctl start holdfast`"
     ))
 }
 
@@ -474,7 +474,7 @@ fn split(view: &View, assignment: &Assignment, about: &str) -> Option<String> {
     }
     Some(format!(
         "{about}: split brain: {one} and {other} each have writes that the other lacks; on the box whose \
-         changes you discard, run `systemctl stop holdfast; drbdadm disconnect {res}; drbdadm secondary \
+         changes you discard, run `cd /; systemctl stop holdfast; drbdadm disconnect {res}; drbdadm secondary \
          {res}; drbdadm connect --discard-my-data {res}`, on the other `drbdadm connect {res}`, and start \
          holdfast again when the copies are connected; see docs/recovery.md",
         res = assignment.resource

@@ -193,14 +193,16 @@ impl<'a> Replica<'a> {
         self.disk() == Some(DiskState::UpToDate)
     }
 
-    /// DRBD 9: a copy that says UpToDate, but that would get no writes from here although it is connected. That does not
-    /// matter while only another box writes.
+    /// DRBD 9: a copy that would get no writes from here although it is connected. It says UpToDate, or waits for a resync
+    /// that this kernel has not begun. That does not matter while only another box writes.
     pub fn overlooked_copy(&self) -> Option<Self> {
         let own = self.resource().filter(|it| it.peers.values().any(Peer::is_overlooked))?;
         let writes = own.role == Role::Primary || self.is_up_to_date() && !own.has_primary();
         self.world.drbd(self.on).filter(|drbd| drbd.is_9() && writes)?;
-        Self::copies(&self.world, self.a)
-            .find(|copy| self.peer(copy).is_some_and(Peer::is_overlooked) && copy.is_up_to_date())
+        Self::copies(&self.world, self.a).find(|copy| {
+            self.peer(copy).is_some_and(Peer::is_overlooked)
+                && (copy.is_up_to_date() || copy.peer(self).is_some_and(Peer::awaits_source))
+        })
     }
 
     /// The copy is attached and whole, if perhaps old.

@@ -163,6 +163,19 @@ fn a_stalled_resync_keeps_its_marks_unless_the_primary_proves_the_copies_equal()
     }
 }
 
+#[test]
+fn an_outdated_copy_gets_the_resync_that_it_waits_for() {
+    for (state, is_due) in [(ReplicationState::WFBitMapT, true), (ReplicationState::Established, false)] {
+        let plan = built_plan("box1", |view| {
+            other_copy(view).disk = DiskState::Outdated;
+            device(view, "box2").disk = DiskState::Outdated;
+            let links = resource(view, "box2").peers.values_mut().flat_map(|it| it.devices.values_mut());
+            links.filter(|it| !it.client).for_each(|it| it.replication = state);
+        });
+        assert_eq!(plan.contains("ResyncOverlooked"), is_due, "{plan}");
+    }
+}
+
 fn built_case_fails(rule: &str) -> bool {
     let (_, on, change, expected) = BUILT.iter().find(|(name, ..)| *name == rule).unwrap();
     !built_plan(on, change).contains(expected)
