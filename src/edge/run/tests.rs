@@ -147,22 +147,24 @@ fn a_failed_calls_secret_is_not_repeated() {
 fn a_command_that_outlives_its_daemon_is_waited_for_within_a_bound() {
     let temp = tempfile::tempdir().unwrap();
     let folder = temp.path();
-    let (path, gate) = (folder.join("commands"), folder.join("gate"));
-    nix::unistd::mkfifo(&gate, nix::sys::stat::Mode::S_IRWXU).unwrap();
-    // What it starts lives on, as a command's own children do, until somebody opens the gate.
-    let script = format!("exec 3<&0; cat '{}' >/dev/null 2>&1 &", gate.display());
-    let outlive = |held| {
+    let path = folder.join("commands");
+    // What it starts lives on, as a command's own children do, until somebody opens its gate. With a shared gate, a
+    // reader that has not exited yet could take the opening that is meant for the next.
+    let outlive = |held, gate| {
+        let gate = folder.join(gate);
+        nix::unistd::mkfifo(&gate, nix::sys::stat::Mode::S_IRWXU).unwrap();
+        let script = format!("exec 3<&0; cat '{}' >/dev/null 2>&1 &", gate.display());
         let cmd = Cmd::new("/bin/sh", Duration::from_secs(5)).args(["-c", script.as_str()]);
         run(&cmd.holding(Some(held))).unwrap();
     };
-    let open_gate = || drop(std::fs::OpenOptions::new().write(true).open(&gate).unwrap());
+    let open_gate = |gate| drop(std::fs::OpenOptions::new().write(true).open(folder.join(gate)).unwrap());
     let (held, ended) = wait_for_commands(&path, Duration::from_secs(30)).unwrap();
     assert!(ended, "nobody was there");
-    outlive(held);
+    outlive(held, "first");
     let (held, ended) = wait_for_commands(&path, Duration::from_millis(100)).unwrap();
     assert!(!ended, "it runs and was not waited for");
-    open_gate();
-    outlive(held);
-    open_gate();
+    open_gate("first");
+    outlive(held, "second");
+    open_gate("second");
     assert!(wait_for_commands(&path, Duration::from_secs(30)).unwrap().1, "it ended and nobody noticed");
 }
