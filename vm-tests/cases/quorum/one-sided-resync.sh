@@ -36,7 +36,7 @@ for first in 2 3; do
     must "$LAB" mend
     healthy 60
     expect_eq "the copy on box3" "$(box 3 "$CHECKSUM")" "$(box 2 "$CHECKSUM")"
-    say "restarts on box$first: $(box $first "journalctl -u holdfast | grep -c 'has not joined the resync'")"
+    say "resyncs that holdfast has begun so far: $(box 2 "journalctl -u holdfast | grep -c 'writes to db that it missed: done'")"
 done
 remove_volume 1 db
 
