@@ -34,7 +34,13 @@ count=$(acked 1 db)
 must "$LAB" power-off box1
 until_box 3 120 "grep -x 'box[23]' /cluster/leader"
 until_state 3 db degraded 60
-[ "$GENERATION" = 9 ] || must box 3 "echo secondary >$V/db/on/box1/role"
+if [ "$GENERATION" = 9 ]; then
+    # DRBD can notice the failure ten seconds after the daemons.
+    for number in 2 3; do until_box $number 30 "! drbdsetup status | grep 'box1 role:'"; done
+    until_box 3 30 "! grep -w box1 $V/db/used-by"
+else
+    must box 3 "echo secondary >$V/db/on/box1/role"
+fi
 must box 3 "holdfast wait --primary db --timeout 300 && mount --mkdir $V/db/device /mnt/db && sha256sum -c /mnt/db/sum"
 has_numbers 3 db "$count"
 must box 3 "echo more >/mnt/db/more"
