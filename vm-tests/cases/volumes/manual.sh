@@ -42,8 +42,9 @@ block 1 troubleshooting#where-to-look/1 >/dev/null
 say "the role moves"
 must box 1 "umount /srv/db"
 must box 2 "mkdir -p /srv/db"
-block 2 recovery#a-box-dies/1
-must box 2 "grep -x first /srv/db/letter && umount /srv/db && echo secondary >$V/db/on/box2/role"
+# Its first line is for DRBD 8.4 only.
+ONLY="$((GENERATION == 9 ? 2 : 1)),\$" block 2 recovery#a-box-dies/1
+must box 2 "grep -x first /srv/db/letter && umount /srv/db"
 demote 2 db
 IN=/root BETWEEN='cat /mnt/letter >>/run/seen 2>/dev/null || true' block 2 internals/procedures#inspect-a-copy/1
 must box 2 "grep -x first /run/seen"
