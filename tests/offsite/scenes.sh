@@ -193,6 +193,11 @@ total_loss() {
     [ "$(ls /far/box1/volumes)" = db ]
     far 'holdfast backup' | grep -v restored-from >/restored
     holdfast backup | grep -v /backup: | diff - /restored
+
+    umount /backup
+    volume new 4M
+    holdfast offsite run db
+    refused '1 of 2 volumes are restored; there is no backup of new' far "holdfast offsite restore-all $from"
 }
 
 standby_is_current() {

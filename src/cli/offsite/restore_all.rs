@@ -43,7 +43,7 @@ pub(super) fn run(args: &Global, choice: &Choice, words: &[String]) -> Outcome {
         if chosen.is_empty() { Ok(()) } else { backup::apply(mount, "the backup", &chosen.join("\n"), false) }
     };
     let mut is_complete = whole.is_ok() & apply(&|line| name_in(line, "volumes").is_none()).is_ok();
-    let mut restored = BTreeSet::new();
+    let (mut restored, mut without_backup) = (BTreeSet::new(), Vec::new());
     for ((name, id), number) in volumes.iter().zip(1..) {
         let target = Target { mount, name: VolumeName::new(name.as_str())?.into() };
         say(format_args!("volume {number} of {}: {name}", volumes.len()));
@@ -54,7 +54,10 @@ pub(super) fn run(args: &Global, choice: &Choice, words: &[String]) -> Outcome {
                 target.write("spec", &spec.split(&Spec::PLACEMENT).0.to_string())
             }
             Some(found) => found.restore(&target, &spec, Some(&mark)),
-            None => none_found("it", choice),
+            None => {
+                without_backup.push(name.as_str());
+                continue;
+            }
         };
         match result {
             Ok(()) => drop(restored.insert(name.as_str())),
@@ -81,8 +84,12 @@ pub(super) fn run(args: &Global, choice: &Choice, words: &[String]) -> Outcome {
         foreign.into_iter().filter(|line| !line.ends_with(":none") && !present.lines().any(|it| it == *line)),
     );
     let summary = format!("{} of {} volumes are restored", restored.len(), volumes.len());
-    if !is_complete || restored.len() < volumes.len() {
+    if !is_complete || restored.len() + without_backup.len() < volumes.len() {
         return fail(format!("{summary}: fix the errors above, and repeat the command"));
+    }
+    if !without_backup.is_empty() {
+        return none_found(&without_backup.join(", "), choice)
+            .map_err(|it| Failure { text: format!("{summary}; {}", it.text), ..it });
     }
     say(format_args!(
         "{summary}; to resume backups, write groups/GROUP/backup and run holdfast offsite setup --secrets FILE"
