@@ -125,7 +125,17 @@ impl Plan {
         };
         let count = |key: &str| all.iter().filter(|(other, _)| other.eq_ignore_ascii_case(key)).count();
         for (key, value) in &all {
-            plan.set(key, value)?;
+            plan.set(key, value).or_else(|refusal| {
+                // A further word may be a pasted password, which that refusal would quote.
+                if !value.contains(char::is_whitespace) {
+                    return Err(refusal);
+                }
+                invalid(format!(
+                    "{} is followed by several words that do not fit it: write a line like to=/backup every=1d \
+                     keep=7d,4w, and give secrets to holdfast offsite setup",
+                    quote(&format!("{key:.16}="))
+                ))
+            })?;
             if count(key) > 1 {
                 return invalid(format!("{} is given twice: name each key once", quote(key)));
             }
@@ -158,7 +168,8 @@ impl Plan {
             "keep" if value.eq_ignore_ascii_case("all") => self.keep = None,
             "keep" => self.keep = Some(Keep::parse(value)?),
             "limit" => {
-                let rate = Size::parse(value.trim_end_matches("/s")).ok().filter(|it| it.bytes() >= 64 << 10);
+                let rate =
+                    Some(Size::parse(value.trim_end_matches("/s"))?).filter(|it| it.bytes() >= 64 << 10);
                 self.limit = Some(rate.ok_or_else(|| unlike("bytes per second from 64K on, like 10M"))?);
             }
             "standby" if value.starts_with(char::is_alphanumeric) && is_plain(value, "-.@_") => {
