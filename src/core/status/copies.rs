@@ -283,8 +283,9 @@ fn refused_copy(view: &View, a: &Assignment) -> Option<String> {
     })?;
     let (res, on, primary) = (&a.resource, copy.on, primary.on);
     Some(format!(
-        "if that lasts, do not demote or reboot {primary}, which can lose its writes; to discard the copy on {on}, run \
-         there `cd /; systemctl stop holdfast; drbdadm down {res}; drbdadm invalidate {res}; systemctl start holdfast`"
+        "if that lasts, do not demote or reboot {primary}, which can lose its writes; if its dmesg says Split-Brain, \
+         {on} has writes of its own, so inspect that copy first; to discard the copy on {on}, run there \
+         `cd /; systemctl stop holdfast; drbdadm down {res} && drbdadm invalidate {res}; systemctl start holdfast`"
     ))
 }
 

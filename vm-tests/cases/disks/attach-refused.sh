@@ -24,7 +24,7 @@ current=$(generation_ids 3 get-gi | cut -d : -f 1)
 must generation_ids 2 set-gi "1234567812345678:$current:0:0:1:1"
 for number in 3 2; do must box $number "drbdadm attach db"; done
 for number in 2 3; do must box $number "systemctl start holdfast"; done
-until_box 1 60 "grep 'box2 is Negotiating.* do not demote or reboot box3.* to discard the copy on box2' /cluster/health"
+until_box 1 60 "grep 'box2 is Negotiating.* do not demote or reboot box3.*Split-Brain.* to discard the copy on box2' /cluster/health"
 must box 3 "echo newest >/mnt/db/letter && sync"
 
 say "the copy is discarded"
