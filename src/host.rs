@@ -316,7 +316,7 @@ impl Host for RealHost {
             Step::DropQuorum { resource } => self.drbd.drop_quorum(resource),
             Step::StrictQuorum { resource, on } => self.drbd.strict_quorum(resource, *on),
             Step::EndAttach { resource } => self.drbd.end_attach(resource),
-            Step::LinkAnew { resource, node_id } => self.drbd.link_anew(resource, *node_id),
+            Step::LinkAnew { resource, node_id, under } => self.drbd.link_anew(resource, *node_id, *under),
             Step::ResyncOverlooked { resource, node_id } => self.drbd.resync_overlooked(resource, *node_id),
             Step::Link { resource, node_id, on } => self.drbd.link(resource, *node_id, *on),
             Step::Detach { resource } => self.drbd.detach(resource),

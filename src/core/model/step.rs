@@ -262,6 +262,9 @@ pub enum Step {
         resource: String,
         /// The peer's.
         node_id: u8,
+        /// The node id of another peer, which must stay Primary and UpToDate until then. Otherwise this box may have
+        /// written, and the reconnect would clear the marks of those writes.
+        under: Option<u8>,
     },
     /// DRBD 9: the link to a peer that is away is closed, so that it gets no vote from here when it is back;
     /// or it is opened again. One that is connected stays.
@@ -615,7 +618,7 @@ impl fmt::Display for Step {
             Step::ResyncOverlooked { resource, node_id } => {
                 write!(f, "send peer {node_id} the writes to {resource} that it missed")
             }
-            Step::LinkAnew { resource, node_id } => write!(f, "reconnect {resource} to peer {node_id}"),
+            Step::LinkAnew { resource, node_id, .. } => write!(f, "reconnect {resource} to peer {node_id}"),
             Step::Link { resource, node_id, on } => {
                 write!(f, "{} the link of {resource} to peer {node_id}", if *on { "open" } else { "close" })
             }

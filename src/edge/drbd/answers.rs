@@ -8,7 +8,7 @@ use std::{fs, io::ErrorKind, thread::sleep};
 use super::{Drbd, LOOK_PAUSE, call};
 use crate::{
     core::model::{
-        drbd::{ConnectionState, DiskState, Peer, Resource},
+        drbd::{ConnectionState, DiskState, Peer, Resource, Role},
         step::{StepClass, StepError},
     },
     edge::outcome::system_error,
@@ -82,13 +82,15 @@ impl Drbd {
 
     /// See [`Step::LinkAnew`](crate::core::model::step::Step::LinkAnew). As a rule the answer is only late, and
     /// nothing is done.
-    pub fn link_anew(&self, resource: &str, node_id: u8) -> Result<(), StepError> {
+    pub fn link_anew(&self, resource: &str, node_id: u8, under: Option<u8>) -> Result<(), StepError> {
         let peer = |found: Resource| found.peers.get(&node_id).cloned().unwrap_or_default();
-        for _ in 0..ANSWER_LOOKS {
-            if !peer(self.needed_each(resource)?).lacks_bitmap() {
+        for look in 0..=ANSWER_LOOKS {
+            if look > 0 {
+                sleep(LOOK_PAUSE);
+            }
+            if !needs_reconnect(&self.needed_each(resource)?, node_id, under) {
                 return Ok(());
             }
-            sleep(LOOK_PAUSE);
         }
         log::warn!(
             "{resource}: DRBD on peer {node_id} missed a reply while attaching its disk or connecting: \
@@ -139,7 +141,40 @@ impl Drbd {
     }
 }
 
+fn needs_reconnect(found: &Resource, node_id: u8, under: Option<u8>) -> bool {
+    let is_primary = |peer: &Peer| peer.role == Role::Primary && peer.has_good_copy();
+    found.peers.get(&node_id).is_some_and(Peer::lacks_bitmap)
+        && under.is_none_or(|id| found.peers.get(&id).is_some_and(is_primary))
+}
+
 /// The minors of the devices that wait for an answer.
 fn negotiating(found: &Resource) -> Vec<u32> {
     found.devices.values().filter(|d| d.disk == DiskState::Negotiating).map(|d| d.minor).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::core::model::drbd::{PeerDevice, ReplicationState};
+
+    #[test]
+    fn a_reconnect_is_dropped_when_the_primary_that_justified_it_changes() {
+        let peer = |role, disk, replication| Peer {
+            role,
+            connection: ConnectionState::Connected,
+            devices: [(0, PeerDevice { disk, replication, ..PeerDevice::default() })].into(),
+            ..Peer::default()
+        };
+        for (role, disk, is_needed) in [
+            (Role::Primary, DiskState::UpToDate, true),
+            (Role::Secondary, DiskState::UpToDate, false),
+            (Role::Primary, DiskState::Diskless, false),
+        ] {
+            let target = peer(Role::Secondary, DiskState::Consistent, ReplicationState::WFBitMapS);
+            let peers = [(1, target), (2, peer(role, disk, ReplicationState::Established))].into();
+            let found = Resource { peers, ..Resource::default() };
+            assert_eq!(needs_reconnect(&found, 1, Some(2)), is_needed, "{role:?} {disk:?}");
+            assert!(needs_reconnect(&found, 1, None) && !needs_reconnect(&found, 2, None));
+        }
+    }
 }

@@ -7,7 +7,9 @@ use crate::{
     core::{
         model::{
             drbd::{Device, DiskState, PeerDevice, ReplicationState, Resource, Role, res_file},
+            intent::Leg,
             report::Known,
+            values::names::BoxName,
         },
         mutant,
         plan::{
@@ -147,12 +149,17 @@ fn a_stalled_resync_keeps_its_marks_unless_the_primary_proves_the_copies_equal()
     fn link(view: &mut View, nth: usize) -> &mut PeerDevice {
         resource(view, "box3").peers.values_mut().nth(nth).unwrap().devices.get_mut(&0).unwrap()
     }
-    let doubts: [fn(&mut View); 5] = [
+    let doubts: [fn(&mut View); 6] = [
         |view| device(view, "box3").disk = DiskState::Diskless,
         |view| resource(view, "box3").role = Role::Secondary,
         |view| link(view, 0).disk = DiskState::Outdated,
         |view| link(view, 1).replication = ReplicationState::WFBitMapS,
         |view| assert!(view.alive.remove("box3")),
+        |view| {
+            let intent = Arc::make_mut(&mut view.intent);
+            let legs = &mut intent.assignments.get_mut(&intent.volumes["db"].id).unwrap().legs;
+            legs.insert(BoxName::new("client").unwrap(), Leg::new(3, None, 1));
+        },
     ];
     for (number, doubt) in doubts.into_iter().enumerate() {
         let plan = built_plan("box1", |view| {

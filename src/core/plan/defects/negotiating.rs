@@ -27,5 +27,5 @@ pub(in crate::core::plan) fn reconnect(own: &Own<'_>) -> Option<Next> {
     let mut legs =
         a.legs.iter().filter(|(_, leg)| resource.peers.get(&leg.node_id).is_some_and(Peer::lacks_bitmap));
     let (_, leg) = legs.find(|(name, _)| negotiates(name))?;
-    Some(Next::Do(vec![Step::LinkAnew { resource: own.name(), node_id: leg.node_id }]))
+    Some(Next::Do(vec![Step::LinkAnew { resource: own.name(), node_id: leg.node_id, under: None }]))
 }

@@ -22,31 +22,33 @@ pub(in crate::core::plan) fn resync(own: &Own<'_>) -> Option<Next> {
 /// The source of a one-sided resync needs a new generation, which is safe only while nobody writes.
 pub(in crate::core::plan) fn restart(own: &Own<'_>) -> Option<Next> {
     own.resource.filter(|it| !it.has_primary())?;
-    let [_, target] = one_sided(own)?;
+    let target = one_sided(own)?;
     Some(Next::Do(vec![Step::ResyncOverlooked { resource: own.name(), node_id: target.leg.node_id }]))
 }
 
-/// Two copies that are in sync with the Primary's copy are equal, so a reconnect may clear the marks between them.
+/// Copies that are all in sync with the Primary's copy are equal, so a reconnect may clear the marks between them.
+/// That does not hold with a client, whose last write only those marks may record.
 /// The cluster store depends on this, since it is never unused.
 pub(in crate::core::plan) fn cancel(own: &Own<'_>) -> Option<Next> {
-    let ends = one_sided(own)?;
-    let mut primaries = Replica::copies(&own.here.world, own.a)
-        .filter(|it| it.resource().is_some_and(|it| it.role == Role::Primary));
-    primaries.find(|it| it.is_up_to_date() && ends.iter().all(|end| it.peer(end).is_some_and(is_in_sync)))?;
-    Some(Next::Do(vec![Step::LinkAnew { resource: own.name(), node_id: ends[1].leg.node_id }]))
+    let (target, all) = (one_sided(own)?, || Replica::all(&own.here.world, own.a));
+    let primary =
+        all().find(|it| it.is_up_to_date() && it.resource().is_some_and(|it| it.role == Role::Primary))?;
+    all().all(|it| it.on == primary.on || primary.peer(&it).is_some_and(is_in_sync)).then(|| {
+        let (node_id, under) = (target.leg.node_id, Some(primary.leg.node_id));
+        Next::Do(vec![Step::LinkAnew { resource: own.name(), node_id, under }])
+    })
 }
 
-/// This copy and the target of its resync, if that has not joined it. Two copies can disagree on whether to resync after
+/// The target of this copy's resync, if that has not joined it. Two copies can disagree on whether to resync after
 /// they lost a Primary (`maybe_reconcile_equal_uuid_bitmap`, 9.2.19 and 9.3.3). The source then waits for ever.
-fn one_sided<'a>(own: &Own<'a>) -> Option<[Replica<'a>; 2]> {
+fn one_sided<'a>(own: &Own<'a>) -> Option<Replica<'a>> {
     own.resource.filter(|it| own.drbd.is_9() && it.peers.values().any(Peer::reconciles))?;
     let source = Replica::new(&own.here.world, own.a, own.here.me, own.leg);
-    let target = Replica::copies(&own.here.world, own.a).find(|copy| {
+    Replica::copies(&own.here.world, own.a).find(|copy| {
         source.peer(copy).is_some_and(Peer::reconciles)
             && copy.is_up_to_date()
             && copy.peer(&source).is_some_and(is_idle)
-    })?;
-    Some([source, target])
+    })
 }
 
 fn is_idle(peer: &Peer) -> bool {
