@@ -317,7 +317,9 @@ impl Host for RealHost {
             Step::StrictQuorum { resource, on } => self.drbd.strict_quorum(resource, *on),
             Step::EndAttach { resource } => self.drbd.end_attach(resource),
             Step::LinkAnew { resource, node_id, under } => self.drbd.link_anew(resource, *node_id, *under),
-            Step::ResyncOverlooked { resource, node_id } => self.drbd.resync_overlooked(resource, *node_id),
+            Step::ResyncOverlooked { resource, node_id, yields } => {
+                self.drbd.resync_overlooked(resource, *node_id, *yields)
+            }
             Step::Link { resource, node_id, on } => self.drbd.link(resource, *node_id, *on),
             Step::Detach { resource } => self.drbd.detach(resource),
             Step::DetachByForce { resource } => self.drbd.detach_by_force(resource),

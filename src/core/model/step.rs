@@ -343,6 +343,8 @@ pub enum Step {
         resource: String,
         /// The peer's.
         node_id: u8,
+        /// If each copy takes the other for stale, the peer becomes the source. True on exactly one of the two.
+        yields: bool,
     },
     /// One other replica gets this one's blocks where they are known to differ.
     InvalidateRemote {
@@ -615,7 +617,7 @@ impl fmt::Display for Step {
             Step::EndAttach { resource } => {
                 write!(f, "detach the copy of {resource} if it stays Negotiating")
             }
-            Step::ResyncOverlooked { resource, node_id } => {
+            Step::ResyncOverlooked { resource, node_id, .. } => {
                 write!(f, "send peer {node_id} the writes to {resource} that it missed")
             }
             Step::LinkAnew { resource, node_id, .. } => write!(f, "reconnect {resource} to peer {node_id}"),

@@ -15,7 +15,7 @@ use crate::{
 };
 
 /// A peer's answer is there in less than a second, or is waited for so often.
-const ANSWER_LOOKS: u32 = 20;
+pub(super) const ANSWER_LOOKS: u32 = 20;
 /// A link comes up when all agree: as long as a third box may be dead without being noticed.
 const LINK_LOOKS: u32 = 120;
 /// With the minor: what drbdsetup locks while it works on a device (`dt_lock_drbd` in drbd-utils).

@@ -1,6 +1,8 @@
 //! Resyncs of the blocks that DRBD has marked as out of sync.
 
-use super::{Drbd, call};
+use std::thread::sleep;
+
+use super::{Drbd, LOOK_PAUSE, answers::ANSWER_LOOKS, call};
 use crate::{
     core::model::{
         drbd::{DiskState, Peer, Resource, Role, fence},
@@ -12,6 +14,32 @@ use crate::{
 
 fn marked_kib(peer: &Peer) -> u64 {
     peer.devices.values().map(|device| device.out_of_sync_kib).sum()
+}
+
+/// The numbers of the devices whose marked blocks this box is to send to that peer.
+///
+/// Two copies that lose their Primary each see the other as Consistent for a moment. If both began a resync, both would
+/// stay Inconsistent, and DRBD does not prevent that. So that state has to last, and twice as long on the box that yields.
+fn overlooked_devices(
+    mut found: Resource,
+    node_id: u8,
+    yields: bool,
+    mut look_again: impl FnMut() -> Result<Resource, StepError>,
+) -> Result<Vec<u16>, StepError> {
+    let mut looks = ANSWER_LOOKS * (1 + u32::from(yields));
+    loop {
+        // Another box may have become Primary since the step was planned.
+        let is_source = found.devices.values().all(|device| device.disk == DiskState::UpToDate)
+            && (found.role == Role::Primary || !found.has_primary());
+        let peer = found.peers.get(&node_id).filter(|_| is_source);
+        let due = Vec::from_iter(peer.iter().flat_map(|it| &it.devices).filter(|(_, it)| it.is_overlooked()));
+        let may_be_mutual =
+            found.role != Role::Primary && due.iter().any(|(_, it)| it.disk == DiskState::Consistent);
+        if !may_be_mutual || looks == 0 {
+            return Ok(due.into_iter().map(|(nr, _)| *nr).collect());
+        }
+        (found, looks) = (look_again()?, looks - 1);
+    }
 }
 
 impl Drbd {
@@ -54,17 +82,16 @@ impl Drbd {
     ///
     /// # Errors
     /// What drbdsetup says.
-    pub fn resync_overlooked(&self, resource: &str, node_id: u8) -> Result<(), StepError> {
+    pub fn resync_overlooked(&self, resource: &str, node_id: u8, yields: bool) -> Result<(), StepError> {
         let found = self.needed_each(resource)?;
         if found.peers.get(&node_id).is_some_and(Peer::reconciles) {
             return self.restart_resync(resource, node_id);
         }
-        // Another box may have become Primary since the step was planned.
-        let is_source = found.devices.values().all(|device| device.disk == DiskState::UpToDate)
-            && (found.role == Role::Primary || !found.has_primary());
-        let peer = found.peers.get(&node_id).filter(|_| is_source);
-        let mut due = peer.iter().flat_map(|peer| &peer.devices).filter(|(_, device)| device.is_overlooked());
-        due.try_for_each(|(nr, _)| self.send_marked(resource, node_id, *nr))
+        let due = overlooked_devices(found, node_id, yields, || {
+            sleep(LOOK_PAUSE);
+            self.needed_each(resource)
+        })?;
+        due.into_iter().try_for_each(|nr| self.send_marked(resource, node_id, nr))
     }
 
     /// Starts a full resync of the Outdated devices to all other copies. Without it, those would become UpToDate
@@ -109,5 +136,43 @@ impl Drbd {
     fn with_marks(&self, resource: &str) -> Result<Resource, StepError> {
         let found = self.look_with(resource, &["--statistics"])?;
         found.ok_or_else(|| refused(format!("the kernel has no resource {resource}")))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::core::model::drbd::{Device, PeerDevice, ReplicationState};
+
+    /// An UpToDate copy with an idle link to peer 1.
+    fn seeing(role: Role, disk: DiskState) -> Resource {
+        let device = PeerDevice { disk, replication: ReplicationState::Established, ..PeerDevice::default() };
+        Resource {
+            role,
+            devices: [(0, Device { disk: DiskState::UpToDate, ..Device::default() })].into(),
+            peers: [(1, Peer { devices: [(0, device)].into(), ..Peer::default() })].into(),
+            ..Resource::default()
+        }
+    }
+
+    #[test]
+    fn two_copies_that_lose_their_primary_do_not_invalidate_each_other() -> Result<(), StepError> {
+        use DiskState::{Consistent, Outdated, UpToDate};
+        use Role::{Primary, Secondary};
+        for (role, [first, later], yields, expected) in [
+            (Secondary, [Consistent, UpToDate], false, (vec![], 1)),
+            (Secondary, [Consistent, Consistent], false, (vec![0], ANSWER_LOOKS)),
+            (Secondary, [Consistent, Consistent], true, (vec![0], 2 * ANSWER_LOOKS)),
+            (Secondary, [Outdated, Outdated], true, (vec![0], 0)),
+            (Primary, [Consistent, Consistent], true, (vec![0], 0)),
+        ] {
+            let mut looks = 0;
+            let due = overlooked_devices(seeing(role, first), 1, yields, || {
+                looks += 1;
+                Ok(seeing(role, later))
+            })?;
+            assert_eq!((due, looks), expected, "{role:?} {first:?} {later:?} {yields}");
+        }
+        Ok(())
     }
 }

@@ -15,15 +15,22 @@ use crate::core::{
 
 pub(in crate::core::plan) fn resync(own: &Own<'_>) -> Option<Next> {
     let source = Replica::new(&own.here.world, own.a, own.here.me, own.leg);
-    let copy = source.overlooked_copy().filter(|_| source.is_up_to_date())?;
-    Some(Next::Do(vec![Step::ResyncOverlooked { resource: own.name(), node_id: copy.leg.node_id }]))
+    source.overlooked_copy().filter(|_| source.is_up_to_date()).map(|target| resync_to(own, &target))
 }
 
 /// The source of a one-sided resync needs a new generation, which is safe only while nobody writes.
 pub(in crate::core::plan) fn restart(own: &Own<'_>) -> Option<Next> {
     own.resource.filter(|it| !it.has_primary())?;
-    let target = one_sided(own)?;
-    Some(Next::Do(vec![Step::ResyncOverlooked { resource: own.name(), node_id: target.leg.node_id }]))
+    one_sided(own).map(|target| resync_to(own, &target))
+}
+
+fn resync_to(own: &Own<'_>, target: &Replica<'_>) -> Next {
+    let node_id = target.leg.node_id;
+    Next::Do(vec![Step::ResyncOverlooked {
+        resource: own.name(),
+        node_id,
+        yields: own.leg.node_id > node_id,
+    }])
 }
 
 /// Copies that are all in sync with the Primary's copy are equal, so a reconnect may clear the marks between them.
