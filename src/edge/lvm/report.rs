@@ -40,6 +40,9 @@ pub const ARGS: [&str; 23] = [
     "pvseg",
 ];
 
+/// LVM prints this line into the JSON if any disk's metadata is damaged or being written (`text_label.c`).
+const RETRY: &str = "Retrying metadata scan.";
+
 /// In a shared group: the name of the LV that marks a pool, after the pool's prefix. A copy's name has a dot.
 pub const MARKER: &str = "pool";
 
@@ -175,7 +178,8 @@ impl Lv {
 impl VgReport {
     /// Reads the report. The error is a sentence.
     pub fn parse(json: &str) -> Result<VgReport, String> {
-        let whole: Whole = serde_json::from_str(json).map_err(|error| unreadable(&error.to_string()))?;
+        let json = String::from_iter(json.split_inclusive('\n').filter(|line| line.trim() != RETRY));
+        let whole: Whole = serde_json::from_str(&json).map_err(|error| unreadable(&error.to_string()))?;
         let mut report = VgReport::default();
         for section in whole.report {
             let vg = section.read().map_err(|why| unreadable(&why))?;

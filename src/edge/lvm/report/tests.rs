@@ -124,6 +124,14 @@ fn a_long_wrong_value_is_quoted_in_part() {
 }
 
 #[test]
+fn one_disk_with_damaged_metadata_does_not_hide_the_other_groups() {
+    let whole = fixture("two-disks.json");
+    let retried = whole.replace("\"report\": [\n", "\"report\": [\n  Retrying metadata scan.\n");
+    assert_ne!(retried, whole);
+    assert_eq!(VgReport::parse(&retried).unwrap(), VgReport::parse(&whole).unwrap());
+}
+
+#[test]
 fn fields_of_a_newer_lvm_are_passed_over() {
     let whole = fixture("missing-disk.json");
     let newer = whole
