@@ -1,6 +1,8 @@
 //! One LVM command. Groups and LVs are given by the pool's names, which differ from LVM's in a shared group. The
 //! translation always adds the pool's prefix, so a command cannot name another program's LV.
 
+use std::{collections::BTreeSet, fs::File, sync::PoisonError, thread};
+
 use super::{Lvm, site::Site};
 use crate::{
     core::model::{
@@ -18,19 +20,37 @@ pub(super) struct Call<'a> {
     lvm: &'a Lvm,
     /// The group that it works on, once one is named.
     site: Option<Site>,
+    /// The devices among its arguments. They may not be in a group yet.
+    devices: BTreeSet<String>,
+}
+
+/// Flushes the write caches of these disks. LVM never does, so a power cut could undo a change of its metadata, or tear it.
+/// The change has been made by then, so an error is only logged.
+pub(super) fn flush(devices: BTreeSet<String>) {
+    thread::scope(|scope| {
+        for device in &devices {
+            // Read-only, because udev probes a device after it was open for writing.
+            scope.spawn(move || {
+                if let Err(error) = File::open(device).and_then(|it| it.sync_data()) {
+                    log::warn!("{device}: LVM's metadata could not be flushed: {error}");
+                }
+            });
+        }
+    });
 }
 
 impl<'a> Call<'a> {
     pub fn new(lvm: &'a Lvm, cmd: Cmd) -> Self {
-        Self { cmd, lvm, site: None }
+        Self { cmd, lvm, site: None, devices: BTreeSet::new() }
     }
 
-    pub fn arg(self, arg: &str) -> Self {
+    pub fn arg(mut self, arg: &str) -> Self {
+        self.devices.extend(arg.starts_with("/dev/").then(|| arg.to_owned()));
         Self { cmd: self.cmd.arg(arg), ..self }
     }
 
     pub fn args<'w>(self, args: impl IntoIterator<Item = &'w str>) -> Self {
-        Self { cmd: self.cmd.args(args), ..self }
+        args.into_iter().fold(self, Self::arg)
     }
 
     fn translated(mut self, vg: &str, word: impl FnOnce(&Site) -> String) -> Self {
@@ -70,8 +90,19 @@ impl<'a> Call<'a> {
             Some(site) => {
                 Err(refused(format!("the volume group {} is missing a device: left unchanged", site.group())))
             }
-            None => self.run_in_kernel(),
+            None => {
+                let written = self.written();
+                self.run_in_kernel().map(|()| flush(written))
+            }
         }
+    }
+
+    /// The disks whose metadata it may write. Without a named group, those of all pools.
+    fn written(&self) -> BTreeSet<String> {
+        let ours = self.lvm.ours.lock().unwrap_or_else(PoisonError::into_inner);
+        let sites = ours.values().map(|it| &it.site);
+        let sites = sites.filter(|it| self.site.as_ref().is_none_or(|named| named.vg == it.vg));
+        sites.flat_map(|it| &it.devices).chain(&self.devices).cloned().collect()
     }
 
     /// Runs a command that only changes the kernel's mappings.

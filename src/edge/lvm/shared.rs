@@ -6,7 +6,9 @@
 use std::{collections::BTreeSet, fs, io};
 
 use super::{
-    Lvm, ambiguous, candidates, pool_of,
+    Lvm, ambiguous,
+    call::flush,
+    candidates, pool_of,
     report::{Kind, Lv, MARKER, Vg, VgReport},
     site::Site,
 };
@@ -101,14 +103,16 @@ impl Lvm {
         if !candidates::all(&report).iter().any(|it| it.backing == *backing && it.unfit.is_none()) {
             return Err(refused(format!("{backing} is absent or unsuitable: left unchanged")));
         }
-        let site = Site { vg, backing: Some(backing.clone()), is_partial: false };
+        let site = Site { vg, backing: Some(backing.clone()), ..Site::default() };
         let how = ["lvcreate", "-an", "-ky", "-Wn", "--addtag", OURS, "-n", &site.name(MARKER), site.group()];
         let cmd = self.programs.cmd(Tool::Lvm, NO_DEADLINE).args(how);
         let cmd = match site.foreign_thin() {
             Some(thin) => cmd.args(["-V", "4m", "--thinpool", thin]),
             None => cmd.args(["-Zn", "-l", "1"]),
         };
-        self.settings.run(cmd, true).map(drop)
+        self.settings.run(cmd, true)?;
+        flush(report.vgs.get(site.group()).into_iter().flat_map(|vg| Site::of(vg).devices).collect());
+        Ok(())
     }
 
     /// Removes the marker of an empty pool, if there is one.

@@ -16,12 +16,15 @@ pub(super) struct Site {
     pub backing: Option<Backing>,
     /// A PV is absent.
     pub is_partial: bool,
+    /// The PVs that are present.
+    pub devices: Vec<String>,
 }
 
 impl Site {
     pub fn of(vg: &Vg) -> Self {
         let backing = vg.shared.as_ref().map(|shared| shared.backing.clone());
-        Self { vg: vg.name.clone(), backing, is_partial: vg.missing_pvs > 0 }
+        let devices = vg.pvs.iter().filter(|pv| !pv.missing).map(|pv| pv.device.clone()).collect();
+        Self { vg: vg.name.clone(), backing, is_partial: vg.missing_pvs > 0, devices }
     }
 
     /// LVM's name of the group.
