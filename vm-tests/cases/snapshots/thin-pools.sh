@@ -46,6 +46,8 @@ for number in 3 2; do
     until_box 1 90 "grep 'box$number: pool fast is full' /cluster/health"
     writer_goes_on 2 db
     must "$LAB" add-disk box$number 268M --serial more$number
+    # DRBD 9 can resync the zeroes before that. The pool would then still be full, and purge its trash.
+    until_box 1 60 "grep 'box$number .* fast: .* of 504M' /cluster/status"
     must box 1 "holdfast wait db --synced --timeout 600"
     must box 2 "rm /mnt/db/zeroes && sync -f /mnt/db && fstrim /mnt/db"
     demote $number ballast
