@@ -24,6 +24,11 @@ must box 2 "pvs 2>&1 | grep 'bad metadata text'"
 torn=$(box 2 "$CHECKSUM")
 until_box 2 90 "drbdadm dstate db | grep -x UpToDate/UpToDate && drbdadm dstate holdfast-meta | grep -x UpToDate/UpToDate"
 until_box 1 60 "grep '^volumes/lost: stopped' /cluster/health"
-box 2 "cat /cluster/health; tail /cluster/nodes/box2/disks/\$(basename \$(readlink $DISK))/{state,reason}"
+entry=/cluster/nodes/box2/disks/$(box 2 "basename \$(readlink $DISK)")
+until_box 1 60 "grep -x foreign $entry/state"
 expect_eq "the damaged disk" "$(box 2 "$CHECKSUM")" "$torn"
+
+say "the operator has it erased"
+must box 1 "echo 'other wipe=other2' >$entry/pool"
+until_box 1 90 "grep -x claimed $entry/state"
 must "$LAB" down
