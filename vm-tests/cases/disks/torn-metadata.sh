@@ -28,7 +28,9 @@ entry=/cluster/nodes/box2/disks/$(box 2 "basename \$(readlink $DISK)")
 until_box 1 60 "grep -x foreign $entry/state"
 expect_eq "the damaged disk" "$(box 2 "$CHECKSUM")" "$torn"
 
-say "the operator has it erased"
+say "it can be erased, but not with the last copy of a volume"
+must box 1 "! echo 'other wipe=other2' >$entry/pool && grep 'no other copy of lost' /cluster/errors"
+must box 1 "rmdir $V/lost && rmdir /cluster/trash/lost@*"
 must box 1 "echo 'other wipe=other2' >$entry/pool"
 until_box 1 90 "grep -x claimed $entry/state"
 must "$LAB" down
