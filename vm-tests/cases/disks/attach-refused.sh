@@ -14,7 +14,8 @@ generation_ids() {
 }
 
 say "the state that two full thin pools can leave"
-must box 3 sync
+# ext4 reads in the background, which would fail while there is no disk. box3 stays Primary.
+must box 3 "umount /mnt/db"
 for number in 2 3; do must box $number "systemctl stop holdfast"; done
 for number in 2 3; do
     must box $number "drbdadm detach --force db"
@@ -25,7 +26,7 @@ must generation_ids 2 set-gi "1234567812345678:$current:0:0:1:1"
 for number in 3 2; do must box $number "drbdadm attach db"; done
 for number in 2 3; do must box $number "systemctl start holdfast"; done
 until_box 1 60 "grep 'box2 is Negotiating.* do not demote or reboot box3.*Split-Brain.* to discard the copy on box2' /cluster/health"
-must box 3 "echo newest >/mnt/db/letter && sync"
+must box 3 "mount $V/db/device /mnt/db && echo newest >/mnt/db/letter && sync"
 
 say "the copy is discarded"
 block 2 internals/procedures#a-copy-stays-negotiating/1
