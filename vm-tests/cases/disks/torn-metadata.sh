@@ -31,6 +31,7 @@ expect_eq "the damaged disk" "$(box 2 "$CHECKSUM")" "$torn"
 say "it can be erased, but not with the last copy of a volume"
 must box 1 "! echo 'other wipe=other2' >$entry/pool && grep 'no other copy of lost' /cluster/errors"
 must box 1 "rmdir $V/lost"
+until_box 1 30 "rmdir /cluster/trash/lost.dropped@*"
 must box 1 "echo 'other wipe=other2' >$entry/pool"
 until_box 1 90 "grep -x claimed $entry/state"
 must "$LAB" down
