@@ -3,10 +3,10 @@
 
 use std::{collections::BTreeSet, fs::File, sync::PoisonError, thread};
 
-use super::{Lvm, site::Site};
+use super::{Lvm, report::Vg, site::Site};
 use crate::{
     core::model::{
-        step::{LvRef, StepError},
+        step::{LvRef, StepClass, StepError},
         storage::lv,
     },
     edge::{
@@ -20,7 +20,7 @@ pub(super) struct Call<'a> {
     lvm: &'a Lvm,
     /// The group that it works on, once one is named.
     site: Option<Site>,
-    /// The devices among its arguments. They may not be in a group yet.
+    /// Disks that it writes, which may not be in a pool yet.
     devices: BTreeSet<String>,
 }
 
@@ -63,6 +63,12 @@ impl<'a> Call<'a> {
         self.translated(vg, |site| site.group().to_owned())
     }
 
+    /// Says that it writes to a group that is not a pool's yet.
+    pub fn adopting(mut self, vg: &Vg) -> Self {
+        self.devices.extend(Site::of(vg).devices);
+        self
+    }
+
     /// Adds `LV`.
     pub fn name(self, vg: &str, name: &str) -> Self {
         self.translated(vg, |site| site.name(name))
@@ -92,7 +98,12 @@ impl<'a> Call<'a> {
             }
             None => {
                 let written = self.written();
-                self.run_in_kernel().map(|()| flush(written))
+                let result = self.run_in_kernel();
+                // A failed command may have written too. A disk on which LVM hangs would block this thread as well.
+                if !result.as_ref().is_err_and(|error| error.class == StepClass::Wedged) {
+                    flush(written);
+                }
+                result
             }
         }
     }

@@ -183,8 +183,8 @@ impl Lvm {
         }
         check()?;
         // In this order: a group with the pool's name and without the tag would be in the way.
-        self.lvm("vgchange").args(["--addtag", OURS, "--deltag", CLEAN, group]).run()?;
-        self.lvm("vgrename").args([group, &vg]).run()
+        self.lvm("vgchange").args(["--addtag", OURS, "--deltag", CLEAN, group]).adopting(found).run()?;
+        self.lvm("vgrename").args([group, &vg]).adopting(found).run()
     }
 
     /// Has the pool's group go on without the disks that are missing. LVM refuses while an LV lies on one,
