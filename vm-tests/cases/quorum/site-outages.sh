@@ -35,7 +35,7 @@ write() {
             must box "$1" "holdfast wait --primary $volume --timeout 300"
         fi
         touch "$work/$volume"
-        # The background job may empty it only after `unharmed` has read the previous writer's error.
+        # Emptied here, or `unharmed` could read the previous writer's error before the background job starts.
         : >"$work/$volume.error"
         "$LAB" sh "box$1" "rm -f /run/$volume.stop; perl -e '$BLOCKS' $path $(count "$volume") ${PAUSE[$volume]} /run/$volume.stop" \
             >>"$work/$volume" 2>"$work/$volume.error" &

@@ -34,8 +34,8 @@ fn resync_to(own: &Own<'_>, target: &Replica<'_>) -> Next {
 }
 
 /// Copies that are all in sync with the Primary's copy are equal, so a reconnect may clear the marks between them.
-/// That does not hold with a client, whose last write only those marks may record.
-/// The cluster store depends on this, since it is never unused.
+/// The cluster store depends on this, since it is never unused. A resource with a client is excluded: those marks may be
+/// the only record of the client's last write.
 pub(in crate::core::plan) fn cancel(own: &Own<'_>) -> Option<Next> {
     let (target, all) = (one_sided(own)?, || Replica::all(&own.here.world, own.a));
     let primary =
