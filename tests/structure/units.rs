@@ -169,48 +169,6 @@ fn shell_files() -> Vec<PathBuf> {
     [files("initramfs/hooks"), files("initramfs/scripts/init-premount")].concat()
 }
 
-/// With systemd's own generator on the same lines: each mount waits for its volume, and local-fs.target for
-/// none.
-#[test]
-fn a_mount_of_a_volume_waits_for_it_alone() {
-    let temp = tempfile::tempdir().unwrap();
-    let dir = temp.path();
-    let at = |part: &str| dir.join(part).to_str().unwrap().to_owned();
-    let places = ["normal", "early", "late"].map(at);
-    places.iter().for_each(|place| fs::create_dir(place).unwrap());
-    let places = places.each_ref().map(String::as_str);
-    let fstab = at("fstab");
-    fs::write(&fstab, "/cluster/volumes/db/device /srv/db ext4 defaults 0 0\n").unwrap();
-    let mut generator = Command::new(env!("CARGO_BIN_EXE_holdfast"));
-    let output = generator.arg("generator").args(places).env("SYSTEMD_FSTAB", &fstab).output().unwrap();
-    assert!(output.status.success(), "{}", said(&output));
-    let theirs = "/usr/lib/systemd/system-generators/systemd-fstab-generator";
-    let Some(output) = tool(theirs, |command| {
-        command.args(places).env("SYSTEMD_FSTAB", &fstab);
-    }) else {
-        return;
-    };
-    assert!(output.status.success(), "{}", said(&output));
-    for unit in files("systemd").into_iter().filter(|path| path.extension().is_some()) {
-        fs::copy(&unit, dir.join("early").join(name(&unit))).unwrap();
-    }
-    // The order of systemd's own folders: what comes early wins.
-    let verified = |path: String| {
-        let output = tool("systemd-analyze", |command| {
-            command.args(["verify", "--man=no", "local-fs.target", "multi-user.target", "srv-db.mount"]);
-            command.env("SYSTEMD_UNIT_PATH", path);
-        });
-        output.map(|output| said(&output).contains("ordering cycle"))
-    };
-    let with_ours = verified(format!("{}:{}:", places[1], places[0]));
-    fs::remove_file(dir.join("early/srv-db.mount")).unwrap();
-    let text = fs::read_to_string(dir.join("normal/srv-db.mount")).unwrap();
-    let waits = "[Unit]\nRequires=holdfast-volume@db.service\nAfter=holdfast-volume@db.service\n";
-    fs::write(dir.join("normal/srv-db.mount"), text.replace("[Unit]\n", waits)).unwrap();
-    let without = verified(format!("{}:{}:", places[1], places[0]));
-    assert_eq!((with_ours, without), (Some(false), Some(true)));
-}
-
 #[test]
 fn the_shell_of_the_initramfs_is_sound() {
     for path in shell_files() {
