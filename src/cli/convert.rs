@@ -4,6 +4,7 @@
 //! [`plan`], and carries out its own part.
 
 mod apply;
+mod lost;
 mod metadata;
 mod plan;
 mod survey;
@@ -11,6 +12,7 @@ mod survey;
 use std::{fs, path::Path, sync::Arc};
 
 use self::{
+    lost::Losses,
     plan::Plan,
     survey::{Surveys, about},
 };
@@ -43,7 +45,7 @@ pub(super) fn run(args: &Global, dir: &Path, yes: bool, lost: &[String]) -> Outc
         return Ok(());
     }
     let surveys: Surveys =
-        if is_begun { survey::load(journal)? } else { survey::collect(dir, &host, &local, yes)? };
+        if is_begun { survey::load(journal)? } else { survey::collect(dir, &host, &local, yes, lost)? };
     let plan = Plan::new(&surveys);
     check(&plan)?;
     if !plan.missing.is_empty() {
@@ -62,11 +64,15 @@ pub(super) fn run(args: &Global, dir: &Path, yes: bool, lost: &[String]) -> Outc
         show(&plan);
         return Ok(());
     }
+
+    // Before the journal: until that exists, the box can still go back to DRBD 8.4.
+    Losses { plan: &plan, me: &me, named: lost, pools: &survey::pools(&host)? }.check().or_else(fail)?;
+
     files::replace(journal, &serde_json::to_string(&surveys)?).map_err(about(journal))?;
     apply::copies(&plan, &me, lost, &host, &drbd)
         .and_then(|()| apply::records(&plan, local, &mut store, stored, args.state_dir()))
         .and_then(|()| apply::res_files(&plan, &me, &drbd))
-        .or_else(|failure| fail(format!("{}; fix that, then repeat holdfast convert --yes", failure.text)))?;
+        .or_else(|failure| fail(format!("{}; fix that, then repeat this command", failure.text)))?;
     fs::remove_file(journal).map_err(about(journal))?;
     // If the journal came back after DRBD 9 has run, a repetition would reset the generation UUIDs.
     journal.parent().map_or(Ok(()), |folder| fs::File::open(folder)?.sync_all())?;

@@ -273,7 +273,7 @@ pub(super) enum Command {
         /// Convert this box, rather than only check; repeat it after an interruption
         #[arg(long)]
         yes: bool,
-        /// Finish without this LV, whose disk has died: /dev/holdfast-POOL/NAME
+        /// Give up this LV, whose disk has died: /dev/holdfast-POOL/NAME
         #[arg(long, value_name = "LV", requires = "yes")]
         lost: Vec<String>,
     },
@@ -401,6 +401,9 @@ pub(super) struct Wait {
     /// Give up after this time, like 90 or 10m; 0 means never
     #[arg(long, value_name = "SECONDS", value_parser = seconds)]
     pub timeout: Option<u64>,
+    /// With --here: the timeout starts over after a check of the volume's thin pool
+    #[arg(long, requires = "here")]
+    pub plus_check: bool,
 }
 
 #[derive(Args)]

@@ -3,12 +3,13 @@
 use std::path::Path;
 
 use super::{
+    lost::Losses,
     metadata::{self, NINE},
     plan::{Job, Plan},
     survey::{self, about},
 };
 use crate::{
-    cli::{Outcome, say},
+    cli::{Outcome, fail, say},
     core::model::{drbd::res_file, step::Step, values::names::BoxName},
     edge::{
         drbd::Drbd,
@@ -22,12 +23,12 @@ use crate::{
     own_store::{self, Ledger, Local},
 };
 
-/// Extends the LVs and replaces their metadata. A `lost` LV keeps 8.4's, which DRBD 9 refuses to attach.
+/// Extends the LVs and replaces their metadata. A `lost` LV is removed or keeps 8.4's, which DRBD 9 refuses to attach.
 pub(super) fn copies(plan: &Plan, me: &BoxName, lost: &[String], host: &dyn Host, drbd: &Drbd) -> Outcome {
     // Without the files, `drbdadm up` cannot use a copy either.
     drbd.files()?.keys().try_for_each(|resource| drbd.remove_conf(resource))?;
-    // The host learns where shared pools are by looking.
-    survey::pools(host)?;
+    repair_pools(plan, me, lost, host)?;
+
     for Job { copy, lv_size, peers, .. } in
         plan.jobs.iter().filter(|job| &job.on == me && !lost.contains(&job.copy.path()))
     {
@@ -41,6 +42,24 @@ pub(super) fn copies(plan: &Plan, me: &BoxName, lost: &[String], host: &dyn Host
         say(format_args!("{path} is converted"));
     }
     Ok(())
+}
+
+/// Takes the steps that [`Losses`] asks for. It looks at least once, which also tells the host where shared pools are.
+fn repair_pools(plan: &Plan, me: &BoxName, lost: &[String], host: &dyn Host) -> Outcome {
+    let mut last = None;
+    loop {
+        let pools = survey::pools(host)?;
+        let losses = Losses { plan, me, named: lost, pools: &pools };
+        losses.check().or_else(fail)?;
+        let Some(step) = losses.next_step() else { return Ok(()) };
+        if last.as_ref() == Some(&step) {
+            return fail(format!("this step had no effect: {step}"));
+        }
+
+        say(&step);
+        host.apply(&step)?;
+        last = Some(step);
+    }
 }
 
 /// Replaces the cached records, and drops the votes and all other evidence of stale copies: none is stale.

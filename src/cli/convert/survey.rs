@@ -64,10 +64,11 @@ impl Survey {
         Intent::from_records(self.records.iter().cloned())
     }
 
-    fn take(host: &dyn Host, local: &Local) -> Result<Self, Failure> {
+    fn take(host: &dyn Host, local: &Local, lost: &[String]) -> Result<Self, Failure> {
         let mut copies = Vec::new();
         for (pool, vg) in pools(host)? {
-            for found in vg.lvs.iter().filter(|lv| !lv.fresh && !vg.partial.contains(&lv.name)) {
+            let is_lost = |name: &String| vg.partial.contains(name) || lost.contains(&lv_path(&pool, name));
+            for found in vg.lvs.iter().filter(|lv| !lv.fresh && !is_lost(&lv.name)) {
                 let (name, id) = (found.name.clone(), found.id.clone());
                 let lv = LvRef { pool: pool.clone(), name, id, device_nr: found.device_nr, life: found.life };
                 host.apply(&Step::ActivateLv { lv: lv.clone() })?;
@@ -79,6 +80,24 @@ impl Survey {
         let (on, at_s) = (local.identity.name.clone(), UNIX_EPOCH.elapsed()?.as_secs());
         // A thin pool reports its usage only once it is active.
         Ok(Self { on, at_s, records: local.intent.records(), pools: pools(host)?, copies })
+    }
+
+    /// Takes from the `old` survey what a dead disk hides now. Other boxes may have been converted by that one, and
+    /// all must derive the same plan.
+    pub fn complete_from(&mut self, old: &Self, lost: &[String]) {
+        for (pool, vg) in &old.pools {
+            let copies = || old.copies.iter().filter(|copy| &copy.lv.pool == pool);
+            let is_whole = self.pools.get(pool).is_some_and(|now| now.missing_pvs == 0);
+            if is_whole && !copies().any(|copy| lost.contains(&copy.path())) {
+                continue;
+            }
+
+            let is_hidden = |copy: &&DeviceCopy| !self.copies.iter().any(|seen| seen.lv == copy.lv);
+            let hidden = Vec::from_iter(copies().filter(is_hidden).cloned());
+            self.copies.extend(hidden);
+            self.pools.insert(pool.clone(), vg.clone());
+        }
+        self.copies.sort_by(|one, other| one.lv.cmp(&other.lv));
     }
 }
 
@@ -93,9 +112,19 @@ fn read_metadata(path: &Path) -> Result<Option<Metadata>, Failure> {
 }
 
 /// The surveys in `dir`, with a new one of this box. A dry run saves that there.
-pub(super) fn collect(dir: &Path, host: &dyn Host, local: &Local, yes: bool) -> Result<Surveys, Failure> {
-    let mut own = Survey::take(host, local)?;
+pub(super) fn collect(
+    dir: &Path,
+    host: &dyn Host,
+    local: &Local,
+    yes: bool,
+    lost: &[String],
+) -> Result<Surveys, Failure> {
+    let mut own = Survey::take(host, local, lost)?;
     let mut surveys = read_all(dir, &local.intent)?;
+    if let Some(old) = surveys.get(&own.on).filter(|_| yes) {
+        own.complete_from(old, lost);
+    }
+
     let shown = dir.display();
     match surveys.get(&own.on) {
         Some(old) if old.records == own.records && old.copies == own.copies => own.at_s = old.at_s,

@@ -5,6 +5,7 @@ use std::{fs, os::unix::fs::FileExt, process::Command};
 use tempfile::NamedTempFile;
 
 use super::{
+    lost::Losses,
     metadata::{EIGHT, Metadata, NINE},
     plan::Plan,
     survey::{DeviceCopy, Survey, Surveys},
@@ -14,9 +15,9 @@ use crate::core::{
     model::{
         drbd::bitmaps::Peers,
         intent::{Assignment, Leg, Member, Record, Removed, Stamp, Volume},
-        report::{SnapLv, Vg},
-        step::LvRef,
-        storage::{lv, thin::Thin},
+        report::{Lv, SnapLv, Vg},
+        step::{LvRef, SnapStep, Step},
+        storage::{lv, thin::Thin, wipe::WipeStep},
         values::{
             names::{BoxName, GroupName, PoolName, VolumeId, VolumeName},
             size::Size,
@@ -197,4 +198,104 @@ fn a_problem_on_one_box_stops_all() {
         a.size = Size(11 * TIB);
         it.records.push(Record::Stamp(Stamp { epoch: 2, revision: 9 }));
     });
+}
+
+const DB: [&str; 2] = ["/dev/holdfast-main/db.0", "/dev/holdfast-main/db.1"];
+
+/// box2's pool, after the disk under these LVs has died.
+fn without_disk(partial: &[&str]) -> Vg {
+    let survey = cluster().remove(&name(2)).unwrap();
+    let found = |DeviceCopy { lv, size, .. }: DeviceCopy| Lv {
+        name: lv.name,
+        id: lv.id,
+        device_nr: lv.device_nr,
+        life: lv.life,
+        size,
+        fresh: false,
+        zeroed: false,
+        active: true,
+        tail: Default::default(),
+        unwritten: 0,
+    };
+    Vg {
+        extent: Size(4 * MIB),
+        pvs: [("/dev/sdb".to_owned(), Size(4096 * MIB))].into(),
+        missing_pvs: 1,
+        partial: partial.iter().map(|name| (*name).to_owned()).collect(),
+        lvs: survey.copies.into_iter().map(found).collect(),
+        ..Vg::default()
+    }
+}
+
+/// What box2 does next with that pool.
+fn next_in(plan: &Plan, vg: &Vg, named: &[&str]) -> Result<Option<Step>, String> {
+    let pools = [(PoolName::new("main").unwrap(), vg.clone())].into();
+    let named = Vec::from_iter(named.iter().map(|path| (*path).to_owned()));
+    let losses = Losses { plan, me: &name(2), named: &named, pools: &pools };
+    losses.check().map(|()| losses.next_step())
+}
+
+#[test]
+fn no_copy_is_given_up_unless_all_its_lvs_are_named() {
+    let (mut plan, vg) = (Plan::new(&cluster()), without_disk(&["db.1"]));
+    let advice = format!("for good: holdfast convert --yes --lost {} --lost {}", DB[0], DB[1]);
+    for named in [&DB[..0], &DB[..1]] {
+        assert!(next_in(&plan, &vg, named).unwrap_err().ends_with(&advice));
+    }
+
+    plan.jobs.retain(|job| job.on == name(2));
+    assert!(next_in(&plan, &vg, &[]).unwrap_err().contains("NO OTHER BOX HAS A COPY"));
+}
+
+#[test]
+fn a_group_is_repaired_and_wiped_until_the_surviving_copies_can_grow() {
+    let (plan, mut vg) = (Plan::new(&cluster()), without_disk(&["db.0"]));
+    let pool = PoolName::new("main").unwrap();
+    let next = |vg: &Vg| next_in(&plan, vg, &DB).unwrap();
+    for expected in ["db.1", "db.0"] {
+        let Some(Step::RemoveLv { lv }) = next(&vg) else { panic!("{expected} stays") };
+        assert_eq!(lv.name, expected);
+        vg.lvs.retain(|it| it.name != expected);
+        vg.partial.remove(expected);
+    }
+    assert_eq!(next(&vg), Some(Step::RepairVg { pool: pool.clone() }));
+
+    vg.missing_pvs = 0;
+    vg.unwiped.dirty.insert("/dev/sdb".to_owned());
+    assert_eq!(next(&vg), Some(Step::Wipe { pool, act: WipeStep::Collect("/dev/sdb".to_owned()) }));
+
+    vg.unwiped.dirty.clear();
+    vg.unwiped.lvs.insert("freed".to_owned(), vg.pvs.clone());
+    assert!(matches!(next(&vg), Some(Step::Wipe { act: WipeStep::Zero { .. }, .. })));
+
+    vg.unwiped.lvs.insert("freed".to_owned(), [("/dev/sdb".to_owned(), Size(4000 * MIB))].into());
+    assert_eq!(next(&vg), None);
+}
+
+#[test]
+fn a_dead_thin_pool_makes_way_for_the_cluster_store() {
+    let mut vg = Vg { thin: Some(Thin::default()), ..without_disk(&["holdfast-thin"]) };
+    vg.lvs.retain(|lv| lv.id == VolumeId::meta());
+    let next = next_in(&Plan::new(&cluster()), &vg, &[DB[0], DB[1], "/dev/holdfast-main/old.0"]);
+    assert!(matches!(next, Ok(Some(Step::Snap(SnapStep::RemoveThin(_))))), "{next:?}");
+}
+
+#[test]
+fn nothing_is_removed_where_no_copy_has_to_grow() {
+    let mut vg = without_disk(&["db.0"]);
+    vg.lvs.iter_mut().for_each(|lv| lv.size = Size(TIB));
+    assert_eq!(next_in(&Plan::new(&cluster()), &vg, &DB), Ok(None));
+}
+
+#[test]
+fn a_disk_that_dies_after_the_dry_run_does_not_change_the_survey() {
+    let old = cluster().remove(&name(2)).unwrap();
+    let mut now = old.clone();
+    now.copies.retain(|copy| copy.lv.name != "db.0");
+    now.complete_from(&old, &[]);
+    assert_eq!(now.copies.len(), 3, "in a whole pool, an LV that is gone makes the survey stale");
+
+    now.pools.values_mut().for_each(|vg| *vg = without_disk(&["db.0"]));
+    now.complete_from(&old, &[]);
+    assert_eq!((now.copies.len(), now.pools), (4, old.pools));
 }

@@ -3,9 +3,8 @@
 # deadline: 1800
 . "$(dirname "$0")/../../lib/common.sh"
 . "$(dirname "$0")/../../lib/thin.sh"
-[ -n "${DRBD_MODULES:-}" ] || skip "it needs both generations (DRBD_MODULES=DIR for 9)"
-nine=$DRBD_MODULES
-unset DRBD_MODULES
+. "$(dirname "$0")/../../lib/convert.sh"
+need_both_generations
 
 # sums N: of db, and of the last MiB of big, in box N's LVs.
 sums() {
@@ -51,10 +50,7 @@ all_boxes "holdfast convert --yes | grep already"
 must box 2 "timeout 60 holdfast daemon 2>&1 | grep 'wrong DRBD generation'"
 
 say "start on DRBD 9"
-for n in 1 2 3; do
-    tar -C "$nine" -c . | must box $n "mkdir /run/nine && cd /run/nine && tar -xm && rmmod drbd && insmod drbd.ko &&
-        { [ ! -e handshake.ko ] || insmod handshake.ko; } && insmod drbd_transport_tcp.ko && rm -r /run/nine"
-done
+for n in 1 2 3; do load_9 $n; done
 for n in 1 2 3; do IN=/ block $n convert#start/1 unmask=enable; done
 GENERATION=9
 whole_store 3
