@@ -1,5 +1,6 @@
 //! The repository itself: layering, references in the manual, installed files.
 
+mod fstab;
 mod purity;
 mod rooms;
 mod units;

@@ -5,6 +5,7 @@ pub mod activity;
 pub mod backup;
 pub mod boot_units;
 pub mod drbd;
+pub mod fstab;
 pub mod intent;
 pub mod message;
 pub mod refusal;

@@ -1,6 +1,7 @@
 //! The operating system around holdfast.
 
 pub mod address;
+pub mod fstab;
 pub mod mountinfo;
 pub mod mounts;
 pub mod netlink;

@@ -82,7 +82,7 @@ pub enum Command {
     /// `abort VOL BOX PLACE`: the ext4 on it, which is mounted there, has stopped after an error, until
     /// `unuse`.
     Abort(String, String, String),
-    /// `fstab BOX [LINE]`: that is all there is in its /etc/fstab. `UUID=1000` stands for what is on the
+    /// `fstab BOX [LINE [; LINE]...]`: that is all there is in its /etc/fstab. `UUID=1000` stands for what is on the
     /// device with that minor.
     Fstab(String, String),
     /// `crash BOX`: its daemon is killed.

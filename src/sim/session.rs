@@ -14,12 +14,10 @@ use crate::{
         leader::assign::found_meta,
         model::{
             drbd::{DrbdVersion, Role, numbers::META_NAME},
+            fstab::{Entry, Surroundings, findings::findings},
             intent::{Cluster, DiskWish, Group, Pool, Record},
             refusal::Refusal,
-            report::{
-                Source,
-                mounts::{FstabLine, Stopped},
-            },
+            report::{Source, mounts::Stopped},
             storage::{claim_policy::Policy, disk::Standing, fallback},
             values::{
                 names::{DiskIdent, DiskName, GroupName, PoolName},
@@ -355,13 +353,13 @@ impl World {
             }
             Command::Fstab(at, line) => {
                 let at = self.named(at)?;
-                let tagged = |minor: &str| format!("/dev/drbd{minor}");
-                let line =
-                    FstabLine::parse(line).map(|line| match line.tag.strip_prefix("UUID=").map(tagged) {
-                        Some(device) => FstabLine { device, ..line },
-                        None => line,
-                    });
-                self.boxes[at].mounts.lines = line.into_iter().collect();
+                let tagged =
+                    |entry: &Entry| Some(format!("/dev/drbd{}", entry.line.source.strip_prefix("UUID=")?));
+                let found =
+                    findings(&line.replace(" ; ", "\n"), &Surroundings::default(), &|_| None, &tagged);
+                let mounts = &mut self.boxes[at].mounts;
+                (mounts.lines, mounts.faults, mounts.reliances) =
+                    (found.lines, found.faults, found.reliances);
                 self.ask_to_look(at, Source::Mounts, 0);
             }
             Command::Crash(at) => self.crash(self.named(at)?),

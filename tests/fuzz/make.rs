@@ -23,7 +23,7 @@ use holdfast::core::model::{
     report::{
         ErrorLine, Known, Lv, Report, SnapLv, Vg, Waits,
         hold::Hold,
-        mounts::{FstabLine, Mounts, Stopped},
+        mounts::{Fault, FstabLine, Mounts, Reliance, Stopped},
     },
     storage::{
         disk::{Disk, Standing},
@@ -722,7 +722,16 @@ fn mounts(random: &mut Random) -> Mounts {
         place: text(random),
         kind: text(random),
     };
-    Mounts { lines: some(random, 2, line), stopped: some(random, 2, stopped), points: Vec::new() }
+    let fault = |random: &mut Random| Fault { source: text(random), place: text(random), ..Fault::default() };
+    let reliance =
+        |random: &mut Random| Reliance { source: text(random), place: text(random), path: text(random) };
+    Mounts {
+        lines: some(random, 2, line),
+        faults: some(random, 2, fault),
+        reliances: some(random, 2, reliance),
+        stopped: some(random, 2, stopped),
+        points: Vec::new(),
+    }
 }
 
 fn or<T>(random: &mut Random, make: impl FnOnce(&mut Random) -> T) -> Or<T> {

@@ -2,41 +2,43 @@
 
 use super::runs::damaged;
 use holdfast::core::model::{
-    boot_units::boot_units,
+    boot_units::{UnitFile, boot_units},
     drbd::{
         fence::{may_miss_write, parse_peer_disk},
         foreign::Foreign,
     },
+    fstab::{Surroundings, Table, findings::findings},
     report::mounts::FstabLine,
 };
 
-const FSTAB: [&str; 3] = [
+const FSTAB: [&str; 5] = [
     "/cluster/volumes/db/device /srv/db ext4 _netdev,nofail 0 0\n",
     "/dev/holdfast/web@1 /srv/my\\040web xfs defaults,noatime,fail 0 2\n",
     "/dev/drbd1003 /srv/two\\012lines ext4 x-systemd.automount\n",
+    "/dev/drbd/by-res/db/0 /a ext4\n/a/b /c none bind,x-systemd.before=/a\n/c/swap none swap pri=1\n",
+    "/dev/holdfast/db /a xfs x-systemd.growfs\no /a/o overlay lowerdir=/a/l:/b,x-systemd.automount,x-systemd.after=x\n",
 ];
+
+/// All that the generator may set.
+const KEYS: &str = "SourcePath DefaultDependencies Conflicts Before After Requires Wants BindsTo RequiresMountsFor \
+    JobRunningTimeoutSec What Where Type Options TimeoutSec TimeoutIdleSec ReadWriteOnly RemainAfterExit ExecStart";
 
 #[test]
 fn a_damaged_fstab_adds_no_line_to_a_unit_and_joins_none() {
-    let known = [
-        "# Made",
-        "[Unit]",
-        "[Mount]",
-        "Requires=",
-        "Wants=",
-        "After=",
-        "SourcePath=",
-        "What=",
-        "Where=",
-        "Type=",
-        "Options=",
-    ];
+    let is_setting =
+        |line: &str| line.split_once('=').is_some_and(|(key, _)| KEYS.split(' ').any(|it| it == key));
+    let is_heading = |line: &str| ["[Unit]", "[Mount]", "[Automount]", "[Swap]", "[Service]"].contains(&line);
     damaged(&FSTAB, |text| {
-        for unit in boot_units(text) {
-            assert!(!unit.path.trim_end_matches("/holdfast.conf").contains('/'), "{}", unit.path);
-            for line in unit.text.split(['\n', '\r', '\0']).filter(|line| !line.is_empty()) {
-                assert!(known.iter().any(|key| line.starts_with(key)) && !line.ends_with('\\'), "{line:?}");
+        let around = Surroundings::default();
+        for (path, file) in boot_units(&Table::read(text, &around, &|_| None)) {
+            assert!(path.split('/').count() <= 2 && !path.starts_with(['/', '.']), "{path}");
+            let UnitFile::Text(unit) = file else { continue };
+            for line in unit.split(['\n', '\r', '\0']).skip(1).filter(|line| !line.is_empty()) {
+                assert!((is_setting(line) || is_heading(line)) && !line.ends_with('\\'), "{line:?}");
             }
+        }
+        for fault in findings(text, &around, &|_| None, &|_| None).faults {
+            assert!(!fault.source.contains('\n') && !fault.place.contains('\n'), "{fault:?}");
         }
     });
 }

@@ -1,22 +1,88 @@
 //! What `health` says of mounts of volumes: lines of a box's /etc/fstab that would hurt a boot there, and
 //! file systems that have stopped though their volume can be used.
 
+use std::collections::BTreeSet;
+
 use crate::core::{
     model::{
         drbd::minor_of,
+        fstab::{devices::in_tree, paths::is_within},
         intent::{Assignment, Intent},
         report::{
             Report,
-            mounts::{FstabLine, Harm, Stopped, volume_in},
+            mounts::{Cause, Fault, FstabLine, Harm, Reliance, Stopped, volume_in},
         },
         values::names::BoxName,
     },
     world::{usage::works_on, view::View},
 };
 
-/// Lines of the box's /etc/fstab for a volume that no boot mounts, with what to write.
+/// Lines of the box's /etc/fstab that depend on a volume and that no boot mounts correctly, with what to do.
 pub fn never_mounted(view: &View, name: &BoxName, report: &Report) -> Vec<String> {
-    lines(view, name, report, |harm| harm == Harm::NotFound)
+    let mut all = lines(view, name, report, |harm| harm == Harm::NotFound);
+    all.extend(report.mounts.faults.iter().map(|fault| refusal(name, fault)));
+
+    let mut named = BTreeSet::new();
+    for reliance in &report.mounts.reliances {
+        let sentence = unprovided(view, name, report, reliance);
+        all.extend(sentence.filter(|_| named.insert((&reliance.source, &reliance.place))));
+    }
+    all
+}
+
+fn refusal(name: &BoxName, fault: &Fault) -> String {
+    let why = match fault.cause {
+        Cause::NeededEarly => {
+            "the boot needs that directory before holdfast starts; choose another mount point"
+        }
+        Cause::Cycle => {
+            "it needs a line that needs it in turn, so no boot mounts it; remove one of the two dependencies"
+        }
+        Cause::NeedsRefused => "it needs a line that no boot mounts; correct that line",
+        Cause::Duplicate => {
+            "systemd ignores it, because an earlier line has the same mount point; remove one of them"
+        }
+        Cause::Unrepresentable => {
+            "a systemd unit cannot hold it; shorten the mount point, or remove line breaks, trailing backslashes \
+             and bytes that are not UTF-8"
+        }
+        Cause::HiddenLink => {
+            "through a symbolic link that does not exist yet when systemd plans the boot; write the link's target instead"
+        }
+        Cause::Unknown => "no boot mounts it; read /cluster/health on that box for the cause",
+    };
+    format!(
+        "{name}: /etc/fstab mounts {} on {}, which depends on a volume, but {why}",
+        fault.source, fault.place
+    )
+}
+
+/// The sentence for a path on a volume that is mounted without /etc/fstab: by a service, or by hand.
+fn unprovided(view: &View, name: &BoxName, report: &Report, reliance: &Reliance) -> Option<String> {
+    let Reliance { source, place, path } = reliance;
+    let start = format!("{name}: /etc/fstab mounts {source} on {place}, which needs {path}");
+
+    let has_copy = |volume: &str| {
+        view.intent.assignments.values().any(|a| a.name() == volume && a.replicas().any(|on| on == name))
+    };
+    let served = view.intent.volumes.values().find_map(|volume| {
+        let point = volume.service.as_ref()?.spec.mount.as_ref()?.as_str();
+        (is_within(path, point) && has_copy(volume.name.as_str())).then_some((&volume.name, point))
+    });
+    if let Some((volume, point)) = served {
+        return Some(format!(
+            "{start}, but the service of volumes/{volume} mounts {point} only after the boot, and on one box; \
+             remove the line, and let one of the service's units mount it"
+        ));
+    }
+
+    let holders = report.mounts.points.iter().filter(|(point, _)| is_within(path, point));
+    let (point, minor) = holders.max_by_key(|(point, _)| point.len())?;
+    let (volume, _) = mounted(&view.intent, &format!("/dev/drbd{}", (*minor)?))?;
+    Some(format!(
+        "{start}, but no line mounts volumes/{volume} on {point}, so a boot finds an empty directory there; \
+         add a line for the volume"
+    ))
 }
 
 /// Those that a boot mounts, and that lack options.
@@ -32,14 +98,11 @@ fn lines(view: &View, name: &BoxName, report: &Report, counts: fn(Harm) -> bool)
 fn sentence(view: &View, name: &BoxName, line: &FstabLine, harm: Harm) -> Option<String> {
     let (volume, nr) = mounted(&view.intent, &line.device)?;
     let why = match harm {
-        Harm::NotFound => {
-            let device = if nr == 0 { "device".to_owned() } else { format!("devices/{nr}/device") };
-            format!(
-                "by {}, which fails at boot because DRBD devices have no such links in /dev/disk; use \
-                 /cluster/volumes/{volume}/{device} instead",
-                line.tag
-            )
-        }
+        Harm::NotFound => format!(
+            "by {}, which fails at boot because DRBD devices have no such links in /dev/disk; use {} instead",
+            line.tag,
+            in_tree(volume, nr)
+        ),
         Harm::Local => {
             "without _netdev, so systemd treats it as a local disk, and only holdfast's systemd generator \
              prevents a premature mount at boot"

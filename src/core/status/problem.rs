@@ -123,7 +123,7 @@ codes! {
     NumberClash = "number-clash", Warning, "ssh {name} drbdsetup show",
         "Something else uses a volume's name, minor or port.";
     FstabBroken = "fstab-broken", Warning, "ssh {name} cat /etc/fstab",
-        "A line of fstab cannot find its volume.";
+        "A line of fstab that needs a volume fails at boot.";
     MixedDrbd = "mixed-drbd", Warning, "grep . nodes/*/drbd",
         "Boxes run both DRBD 8.4 and 9.";
     DiskFailing = "disk-failing", Warning, "echo none > {path}/pool",

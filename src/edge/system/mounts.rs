@@ -10,13 +10,13 @@
 //! | xfs | `stat` of its root answers EIO, before it looks at anything but memory |
 //! | btrfs | the file system is `ro`, though `rw` was asked for |
 //!
-//! What must not go in: what is wrong with a line (core/model/report/mounts.rs), and whose device it is.
+//! What must not go in: what is wrong with a line (core/model/fstab.rs), and whose device it is.
 
 use std::{
     collections::BTreeMap,
     fs, io,
     os::{fd::AsFd, unix::fs::MetadataExt},
-    path::{Component, Path, PathBuf},
+    path::Path,
     thread,
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
@@ -24,21 +24,24 @@ use std::{
 use nix::{
     errno::Errno,
     poll::{PollFd, PollFlags, PollTimeout, poll},
-    sys::stat::{major, makedev, minor},
+    sys::{
+        inotify::{AddWatchFlags, InitFlags, Inotify},
+        stat::{major, makedev, minor},
+    },
 };
 
-use super::mountinfo::{self, Mount};
+use super::{
+    fstab,
+    mountinfo::{self, Mount},
+};
 use crate::core::model::{
+    fstab::paths::resolve,
     report::mounts::{FstabLine, Mounts, Stopped},
     values::service::MountPoint,
 };
 
-/// The tree, which is not looked into: its own daemon would have to answer.
-const TREE: &str = "/cluster";
 /// The kernel's major number for DRBD (Documentation/admin-guide/devices.txt).
 const DRBD_MAJOR: u64 = 147;
-/// So many links are followed at most, as by the kernel.
-const LINKS_MOST: u8 = 40;
 const POINTS_MOST: usize = 32;
 /// A burst of mounts, as in a failover, costs only one look and one report in this time.
 const FOLLOW_PAUSE: Duration = Duration::from_secs(1);
@@ -49,13 +52,10 @@ const TICK_MS: u64 = 10;
 pub fn look() -> Mounts {
     let all = mountinfo::of("self").unwrap_or_default();
     let mounted = on_drbd(&all);
-    let lines = fs::read("/etc/fstab").unwrap_or_default();
-    let lines = String::from_utf8_lossy(&lines);
-    let lines = lines.lines().filter_map(|line| with_device(FstabLine::parse(line)?, &mounted));
     let stopped = mounted.iter().filter(|(minor, m)| has_stopped(**minor, m));
     let stopped =
         stopped.map(|(&minor, m)| Stopped { minor, place: m.escaped_place.clone(), kind: m.kind.clone() });
-    Mounts { lines: lines.collect(), stopped: stopped.collect(), points: points(&all) }
+    Mounts { stopped: stopped.collect(), points: points(&all), ..fstab::look(Path::new("/"), &all) }
 }
 
 /// See [`Mounts::points`]. Containers bring hundreds, so only the shortest are told. A service's unit checks all.
@@ -67,25 +67,51 @@ fn points(all: &[Mount]) -> Vec<(String, Option<u32>)> {
     points
 }
 
-/// Starts a thread that calls `changed` after mounts and unmounts, until that returns false: proc_pid_mounts(5).
+/// Starts a thread that calls `changed` after mounts and unmounts (proc_pid_mounts(5)), and after /etc/fstab is
+/// written, until that returns false.
 pub fn follow(changed: impl Fn() -> bool + Send + 'static) -> io::Result<()> {
     let table = fs::File::open("/proc/self/mountinfo")?;
-    let wait = move || poll(&mut [PollFd::new(table.as_fd(), PollFlags::POLLPRI)], PollTimeout::NONE);
+    let etc =
+        watch_etc().inspect_err(|error| log::warn!("changes of /etc/fstab are noticed late: {error}")).ok();
     let follow = move || {
-        while matches!(wait(), Ok(_) | Err(Errno::EINTR)) && changed() {
+        while await_change(&table, etc.as_ref()).is_ok() && changed() {
             thread::sleep(FOLLOW_PAUSE);
         }
     };
     thread::Builder::new().name("mounts".to_owned()).spawn(follow).map(drop)
 }
 
+/// The directory, because editors replace the file.
+fn watch_etc() -> nix::Result<Inotify> {
+    let etc = Inotify::init(InitFlags::IN_CLOEXEC | InitFlags::IN_NONBLOCK)?;
+    etc.add_watch("/etc", AddWatchFlags::IN_CLOSE_WRITE | AddWatchFlags::IN_MOVED_TO)?;
+    Ok(etc)
+}
+
+fn await_change(table: &fs::File, etc: Option<&Inotify>) -> nix::Result<()> {
+    loop {
+        let mut watched = vec![PollFd::new(table.as_fd(), PollFlags::POLLPRI)];
+        watched.extend(etc.map(|etc| PollFd::new(etc.as_fd(), PollFlags::POLLIN)));
+        match poll(&mut watched, PollTimeout::NONE) {
+            Ok(_) | Err(Errno::EINTR) => {}
+            Err(error) => return Err(error),
+        }
+
+        let mut events = etc.into_iter().flat_map(Inotify::read_events).flatten();
+        if events.any(|event| event.name.is_some_and(|name| name == "fstab"))
+            || watched[0].any() == Some(true)
+        {
+            return Ok(());
+        }
+    }
+}
+
 /// The place of a line in this text of fstab that mounts one of these DRBD minors at boot, or anything on `place`.
 pub fn at_boot(fstab: &str, minors: &[u32], place: Option<&str>) -> Option<String> {
     let is_ours = |line: &FstabLine| {
-        let link = |path: &Path| fs::read_link(path).ok();
-        let device = real(&line.device, link);
+        let device = real(&line.device);
         let volume = device.strip_prefix("/cluster/volumes/").and_then(|rest| rest.strip_suffix("/device"));
-        let device = volume.map_or(device.clone(), |volume| real(&format!("/dev/holdfast/{volume}"), link));
+        let device = volume.map_or(device.clone(), |volume| real(&format!("/dev/holdfast/{volume}")));
         minors.iter().any(|minor| device == format!("/dev/drbd{minor}"))
             || place.is_some_and(|place| Path::new(&line.place).starts_with(place))
     };
@@ -108,7 +134,8 @@ pub fn places(minors: &[u32]) -> Vec<String> {
     on_drbd(&all).into_iter().filter(is_reachable).map(|(_, m)| m.place.display().to_string()).collect()
 }
 
-fn drbd_minor(mount: &Mount) -> Option<u32> {
+/// The DRBD device that a mount is on.
+pub(super) fn drbd_minor(mount: &Mount) -> Option<u32> {
     if major(mount.device) == DRBD_MAJOR {
         return minor(mount.device).try_into().ok();
     }
@@ -121,46 +148,9 @@ fn on_drbd(all: &[Mount]) -> BTreeMap<u32, &Mount> {
     all.iter().rev().filter_map(|mount| Some((drbd_minor(mount)?, mount))).collect()
 }
 
-/// The line with the path of its device; None: it is not one of DRBD's. udev has no links by tag for these,
-/// so that what a tag stands for shows only while it is mounted in its place.
-fn with_device(line: FstabLine, mounted: &BTreeMap<u32, &Mount>) -> Option<FstabLine> {
-    let device = if line.tag.is_empty() {
-        real(&line.device, |path| fs::read_link(path).ok())
-    } else {
-        let (by, value) = line.tag.split_once('=').filter(|(by, _)| ["UUID", "LABEL"].contains(by))?;
-        let link = format!("/dev/disk/by-{}/{}", by.to_lowercase(), value.trim_matches('"'));
-        let (minor, _) = mounted
-            .iter()
-            .find(|(_, m)| m.escaped_place == line.place)
-            .filter(|_| !Path::new(&link).exists())?;
-        format!("/dev/drbd{minor}")
-    };
-    let ours = ["/dev/drbd", "/dev/holdfast/", "/cluster/"].iter().any(|start| device.starts_with(start));
-    ours.then_some(FstabLine { device, ..line })
-}
-
 /// The path without symbolic links, as far as the tree.
-fn real(path: &str, link: impl Fn(&Path) -> Option<PathBuf>) -> String {
-    let parts = |path: &Path| -> Vec<PathBuf> {
-        path.components().rev().map(|part| PathBuf::from(part.as_os_str())).collect()
-    };
-    let (mut done, mut rest, mut links) = (PathBuf::from("/"), parts(Path::new(path)), 0);
-    while let Some(part) = rest.pop() {
-        if part.components().next() == Some(Component::ParentDir) {
-            done.pop();
-            continue;
-        }
-        let next = done.join(&part);
-        let followed = if done.starts_with(TREE) || links == LINKS_MOST { None } else { link(&next) };
-        match followed {
-            Some(target) => {
-                links += 1;
-                rest.extend(parts(&target)); // an absolute one begins at the root again
-            }
-            None => done = next,
-        }
-    }
-    done.to_string_lossy().into_owned()
+fn real(path: &str) -> String {
+    resolve(path, &|path| Some(fs::read_link(path).ok()?.to_string_lossy().into_owned())).0
 }
 
 /// Whether a file system on this DRBD minor answers errors until it is mounted again.
@@ -283,37 +273,5 @@ mod tests {
         let competes = |line| at_boot(line, &[1000], Some("/srv/db")).is_some();
         assert!(competes("/dev/drbd1000 /data ext4 _netdev") && competes("tmpfs /srv/db/ tmpfs"));
         assert!(!competes("/dev/drbd1000 /srv/db ext4 noauto") && !competes("/dev/drbd1001 /srv/db2 xfs"));
-    }
-
-    #[test]
-    fn links_are_followed_as_far_as_the_tree() {
-        let links = |path: &Path| {
-            let target = match path.to_str()? {
-                "/dev/holdfast/db" | "/dev/drbd/by-res/db/0" => "../drbd1000",
-                "/vols" => "/cluster/volumes",
-                "/srv/dev" => "/dev/holdfast/db",
-                "/loop" => "loop",
-                "/cluster/volumes/db/device" => panic!("the tree was asked"),
-                _ => return None,
-            };
-            Some(PathBuf::from(target))
-        };
-        assert_eq!(real("/dev/holdfast/db", links), "/dev/drbd1000");
-        assert_eq!(real("/srv/dev", links), "/dev/drbd1000");
-        assert_eq!(real("/vols/db/device", links), "/cluster/volumes/db/device");
-        assert_eq!(real("/cluster/volumes/db/device", links), "/cluster/volumes/db/device");
-        assert_eq!(real("/dev/holdfast/web", links), "/dev/holdfast/web");
-        assert_eq!(real("/loop", links), "/loop");
-    }
-
-    #[test]
-    fn lines_for_other_devices_are_left_out_and_a_tag_is_known_by_what_is_mounted_in_its_place() {
-        let all = mountinfo::parse(MOUNTINFO);
-        let device = |line: &str| Some(with_device(FstabLine::parse(line)?, &on_drbd(&all))?.device);
-        assert_eq!(device("UUID=1d1f /srv/db ext4 defaults 0 2"), Some("/dev/drbd1000".into()));
-        assert_eq!(device("/dev/drbd1001 /srv/web btrfs defaults 0 0"), Some("/dev/drbd1001".into()));
-        for other in ["UUID=1d1f / ext4 defaults 0 1", "tmpfs /srv/db tmpfs defaults", "nas:/x /srv/db nfs"] {
-            assert_eq!(device(other), None, "{other}");
-        }
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! What must not go in: what is wrong with any of it (core/status/setup.rs).
 
-mod foreign;
+pub(super) mod foreign;
 
 use std::{
     collections::BTreeMap,

@@ -17,6 +17,12 @@ pub struct Mounts {
     /// Lines of /etc/fstab for DRBD devices, in their order.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub lines: Vec<FstabLine>,
+    /// Lines of /etc/fstab that depend on a volume, and that the generator cannot correct. Since 0.4.0.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub faults: Vec<Fault>,
+    /// Paths that lines of /etc/fstab need at boot, and that no line for a volume provides. Since 0.4.0.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub reliances: Vec<Reliance>,
     /// File systems on DRBD devices that have stopped after errors.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub stopped: Vec<Stopped>,
@@ -31,13 +37,59 @@ pub struct Mounts {
 pub struct FstabLine {
     /// The path of the device: `/cluster/volumes/db/device`, `/dev/holdfast/db`, `/dev/drbd1000`.
     pub device: String,
-    /// How the line names it, where that is no path: `UUID=...`, `LABEL=...`.
+    /// How the line names it, where the generator cannot resolve that: `UUID=...`, `LABEL=...`.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub tag: String,
     /// Where it is to be mounted, as written there.
     pub place: String,
     /// Its fourth field.
     pub options: String,
+}
+
+/// A line of /etc/fstab that depends on a volume, and that no boot mounts correctly.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Fault {
+    /// Its first field.
+    pub source: String,
+    /// Its second field, or `swap`.
+    pub place: String,
+    /// Why not.
+    pub cause: Cause,
+}
+
+/// Why the generator cannot correct a line.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Cause {
+    /// The boot needs its mount point before holdfast can start.
+    NeededEarly,
+    /// It needs a line that needs it in turn.
+    Cycle,
+    /// It needs a line that is itself refused.
+    NeedsRefused,
+    /// An earlier line has the same mount point.
+    Duplicate,
+    /// A unit file cannot hold one of its fields.
+    Unrepresentable,
+    /// It reaches the volume through a symbolic link that does not exist yet when generators run.
+    HiddenLink,
+    /// A cause that only a later version knows.
+    #[default]
+    #[serde(other)]
+    Unknown,
+}
+
+/// A path that a line of /etc/fstab needs at boot.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Reliance {
+    /// The line's first field.
+    pub source: String,
+    /// Its second field, or `swap`.
+    pub place: String,
+    /// Without symbolic links, and escaped as in fstab.
+    pub path: String,
 }
 
 /// A file system that answers errors until it is mounted anew.
@@ -67,7 +119,7 @@ pub enum Harm {
 impl Mounts {
     /// There is nothing to tell.
     pub fn is_empty(&self) -> bool {
-        self.lines.is_empty() && self.stopped.is_empty() && self.points.is_empty()
+        *self == Self::default()
     }
 
     /// Another file system that would be hidden if this DRBD device were mounted at `place`.

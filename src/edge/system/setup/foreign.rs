@@ -45,7 +45,7 @@ fn once(root: &Path, show: &impl Fn() -> String) -> Foreign {
 }
 
 /// What holdfast's own files name, and what others do.
-fn in_files(root: &Path) -> (Foreign, Foreign) {
+pub(in crate::edge::system) fn in_files(root: &Path) -> (Foreign, Foreign) {
     let (mut ours, mut theirs, mut seen) = (Foreign::default(), Foreign::default(), BTreeSet::new());
     let mut files = [matching(root, "etc/drbd.conf"), matching(root, "etc/drbd.d/*.res")].concat();
     while let Some(path) = files.pop() {
