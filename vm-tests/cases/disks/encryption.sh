@@ -1,6 +1,7 @@
 #!/bin/bash
 # docs/encryption.md as printed, in three boxes. Trimmed thick copies stay equal. The cluster returns unattended from a power cut, and
 # waits for a disk that is unlocked late. A marker is on no disk and in no frame, until a disk and a link are left unencrypted.
+# First, in one box: LVM's issue_discards does not turn wiped space into noise. PARTS=discards ends the script after that.
 # deadline: 3600
 . "$(dirname "$0")/../../lib/common.sh"
 . "$(dirname "$0")/../../lib/thin.sh"
@@ -43,7 +44,31 @@ unit_order() {
     box "$1" "journalctl -b $2 -o cat _PID=1" | grep -oE "^($3) (holdfast|wg-quick@wg0)\.service" | sed 's/[@.].*//' | xargs
 }
 
+until_wiped() {
+    until_box 1 120 "lvs -o lv_tags >/run/tags && grep holdfast.clean /run/tags && ! grep -E 'holdfast.(wipe|dirty)' /run/tags"
+}
+
+say "with issue_discards in lvm.conf, wiped space above LUKS still reads as zeroes"
 must "$LAB" down
+must "$LAB" up --bare 1 --disk-size 192M
+must box 1 "rm /etc/systemd/system-generators/systemd-cryptsetup-generator && ln -s /dev/disk/by-id/virtio-box1-d1 /dev/sdb &&
+    sed -i 's/^devices {/& issue_discards = 1/' /etc/lvm/lvm.conf && lvmconfig devices/issue_discards | grep =1"
+IN=/root block 1 encryption#encrypt-the-disks/1
+must box 1 "holdfast init --use vault --address 10.77.0.1 --name lab && systemctl start holdfast"
+until_box 1 90 "echo all >/cluster/pools/main/wipe"
+until_wiped
+GENERATION=$(generation)
+make_volume 1 old "size=8M replicas=1"
+promote 1 old
+write_marker $V/old/device
+demote 1 old
+remove_volume 1 old
+until_wiped
+make_volume 1 new "size=16M replicas=1"
+must box 1 "cmp -n 16M /dev/holdfast-main/new.0 /dev/zero"
+must "$LAB" down
+[ "${PARTS:-}" != discards ] || exit 0
+
 must "$LAB" up --bare 3 --disk-size 1G
 must "$LAB" capture "$frames"
 
