@@ -178,7 +178,9 @@ impl Entry {
     fn fits_into_a_unit(&self) -> bool {
         let texts = [&self.line.source, &self.place, &self.line.kind].map(String::as_str);
         // A unit file would end the line there, or join the next one to it.
-        let breaks_line = |text: &str| text.contains(['\n', '\r', '\0', '\u{fffd}']) || text.ends_with('\\');
+        let breaks_line = |text: &str| {
+            text.contains(['\n', '\r', '\0', '\u{fffd}']) || text.trim_end_matches('"').ends_with('\\')
+        };
         self.unit.len() <= UNIT_NAME_MAX && !texts.into_iter().chain(self.line.words()).any(breaks_line)
     }
 }
