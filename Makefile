@@ -1,4 +1,5 @@
-# On Debian 12 or newer. All targets but `check` need root, and install the packages that they need.
+# On Debian 12 or newer. All targets but `check` need root, and install the packages that they need. None removes a package.
+#   make deb      builds the packages; like `release` and `install`, it installs only a compiler and libudev's headers
 #   make demo     boots virtual machines and shows a failover
 #   make check    format, clippy and the fast tests; run it after an edit
 #   make test     all lints, all Rust tests, and a smoke test on real DRBD in virtual machines
@@ -8,7 +9,9 @@
 SHELL := /bin/bash
 .SHELLFLAGS := -o pipefail -c
 CARGO ?= cargo
+# The binary that is installed, packaged, and run in virtual boxes. CI names the test profile's, which saves a release build.
 PROGRAM := target/release/holdfast
+TEST_PROGRAM := target/debug/holdfast-stripped
 VM_TESTS ?=
 # The VM smoke test of `make test`. `.ci/run` lists the scripts that CI adds.
 VM_FEW ?= snapshots/one-disk
@@ -16,7 +19,7 @@ VM_FEW ?= snapshots/one-disk
 SLOW := sim::mutants:: cluster::simulation:: cluster::matrix:: cluster::growth:: small_worlds:: fuzz:: edge::peer:: \
 	edge::lvm_settings:: store::power_cut:: store::damage:: store::capacity:: cli::manual:: cli::sandbox:: tree::mount:: \
 	monitoring::prometheus:: api_server::page:: python::
-SCRIPTS := vm-tests/cases/*/*.sh vm-tests/{lib,bench,long,image,stock}/*.sh vm-tests/{build-release,demo,lab,matrix,qualify,run,self-test,setup} .ci/{lint,run,stages} \
+SCRIPTS := initramfs/hooks/holdfast vm-tests/cases/*/*.sh vm-tests/{lib,bench,long,image,stock}/*.sh vm-tests/{build-release,demo,lab,matrix,qualify,run,self-test,setup} .ci/{lint,run,stages} \
 	tests/offsite/{run,*.sh} \
 	tests/manual/blocks tests/manual/run tests/manual/*.sh tests/cli/sandbox/{with-devices,*.sh} tests/monitoring/get-prometheus monitoring/mail-hook \
 	deb/{build,Satellite} tests/linstor/get-python-linstor tests/kubernetes/{run,*.sh}
@@ -24,7 +27,7 @@ SEEDS ?= 2000
 CHAOS_CUTS ?= 100
 FROM ?= 0
 
-.PHONY: check demo test build unit lint smoke lintian qualify vm-test contracts chaos no-votes iscsi kubernetes zoo stock stock-up soak soak-large bench release install install-linstor deb setup clean
+.PHONY: check demo test build unit lint smoke lintian qualify vm-test contracts chaos no-votes iscsi kubernetes zoo stock stock-up soak soak-large bench release install install-linstor deb setup build-tools clean
 
 demo: setup
 	bash vm-tests/demo
@@ -57,83 +60,88 @@ unit: setup
 	cd vm-tests && $(CARGO) test --release --quiet --target-dir ../target/lab-build
 	bash vm-tests/self-test
 
-# It uses the test profile's binary, which saves a release build.
-smoke: build
-	strip -o target/debug/holdfast-stripped target/debug/holdfast
-	LAB_DAEMON=$(CURDIR)/target/debug/holdfast-stripped VM_SKIPS=fail bash vm-tests/run $(VM_FEW)
+smoke: $(TEST_PROGRAM)
+	LAB_DAEMON=$(CURDIR)/$(TEST_PROGRAM) VM_SKIPS=fail bash vm-tests/run $(VM_FEW)
 
-lintian: deb
+$(TEST_PROGRAM): build
+	strip -o $@ target/debug/holdfast
+
+lintian: setup deb
 	lintian --fail-on error,warning holdfast_*.deb holdfast-linstor_*.deb
 
 # DRBD_MODULES and ZFS_MODULES add DRBD 9 and ZFS.
-qualify: release
+qualify: setup release
 	bash vm-tests/qualify $(VM_TESTS)
 
 # All of vm-tests/cases, which takes hours, or the scripts and topics that VM_TESTS names.
-vm-test: release
-	bash vm-tests/run $(VM_TESTS)
+vm-test: setup $(PROGRAM)
+	LAB_DAEMON=$${LAB_DAEMON:-$(CURDIR)/$(PROGRAM)} bash vm-tests/run $(VM_TESTS)
 
 # Each step's contract on real LVM and DRBD, which checks the simulator's model. Ten minutes.
-contracts: release
+contracts: setup release
 	bash vm-tests/run long/contracts
 
 # CHAOS_CUTS power cuts of the leader under requests, each request under each fault, and every kind of box failure. Two hours.
-chaos: release
+chaos: setup release
 	CHAOS_CUTS=$(CHAOS_CUTS) ALL_WAYS=yes bash vm-tests/run long/chaos long/fault-matrix leadership/leader-failover
 
 # DRBD 8.4 without votes: split brain, and a Primary that froze before there were any. Ten minutes that `make test` does without.
-no-votes: release
+no-votes: setup release
 	bash vm-tests/run long/split-brain long/frozen-before-votes
 
 # libiscsi's conformance tests, on an exported volume and on a bare LV.
-iscsi: release
+iscsi: setup release
 	bash vm-tests/run long/iscsi-conformance
 
 # The overlay and docs/kubernetes.md on a real control plane. SNAPSHOTTER is the clone of external-snapshotter that the page names.
-kubernetes: release
+kubernetes: setup release
 	tests/kubernetes/run $(PROGRAM) $(SNAPSHOTTER)
 
 # Some eighty disks that are not blank, plugged into a real box.
-zoo: release
+zoo: setup release
 	bash vm-tests/run long/disk-zoo
 
 # An ordinary Debian, installed as docs/install.md says, through reboots and power cuts. Half an hour for each of RELEASES.
-stock: release
+stock: setup release
 	bash vm-tests/run long/stock-debian
 
 # Three such boxes with the package and a blank disk each, to try things by hand.
-stock-up: release
+stock-up: setup release
 	PARTS=by_hand bash vm-tests/long/stock-debian.sh
 
 # Simulated clusters under faults, as many as asked for, on all cores. HURRY=yes: with an operator in a hurry. THIN=yes: with snapshots.
 # MOVES=yes: with one volume that moves all the time. REMOVALS=yes: with boxes that are removed and come back.
 # SERVICES=yes: with a served volume. OUTAGES=yes: with a network outage, a power failure and a dead box.
 # DISKS=yes: with disks that are pulled out while boxes are off. AGAIN='tests/seeds/*/*': these scripts, with other delays.
-soak: setup
+soak: build-tools
 	SEEDS=$(SEEDS) FROM=$(FROM) AGAIN="$$(echo $(AGAIN))" $(CARGO) run --quiet --release --example soak
 
 # One simulated cluster of BOXES (100) boxes with VOLUMES (10000) volumes, whose leader loses power.
-soak-large: setup
+soak-large: build-tools
 	$(CARGO) run --quiet --release --example large
 
 # Ratios: many volumes to few, the tree to the simplest file system, the API to the tree, and in boxes holdfast to the same by hand, to Ganeti, and with
 # LINSTOR_SERVER=DIR and DRBD_MODULES=DIR to LINSTOR. Hours without KVM; vm-tests/bench/plain-drbd.sh says how to have less.
-bench: release
+bench: setup release
 	$(CARGO) run --quiet --release --example scale
 	$(CARGO) run --quiet --release --example tree target/release/holdfast
 	$(CARGO) run --quiet --release --example api target/release/holdfast
 	tests/offsite/run target/release/holdfast bench
 	LABS=1 bash vm-tests/run bench/failover bench/import-speed bench/plain-drbd bench/ganeti bench/linstor
 
-release: setup
+release: build-tools
 	$(CARGO) build --release
 
-install: release
+target/release/holdfast: release
+
+install: $(PROGRAM)
 	install -D -m 0755 $(PROGRAM) $(DESTDIR)/usr/sbin/holdfast
 	install -D -m 0644 -t $(DESTDIR)/usr/lib/systemd/system systemd/*.service systemd/*.target systemd/*.timer systemd/*.path
 	install -D -m 0755 systemd/generator $(DESTDIR)/usr/lib/systemd/system-generators/holdfast
 	install -D -m 0755 initramfs/hooks/holdfast $(DESTDIR)/usr/share/initramfs-tools/hooks/holdfast
-	install -D -m 0755 initramfs/scripts/init-premount/holdfast $(DESTDIR)/usr/share/initramfs-tools/scripts/init-premount/holdfast
+	install -D -m 0644 -t $(DESTDIR)/usr/share/holdfast/initramfs initramfs/*.rules
+	@# Versions before 0.4.0 loaded DRBD with this script.
+	rm -f $(DESTDIR)/usr/share/initramfs-tools/scripts/init-premount/holdfast
 	install -D -m 0644 -t $(DESTDIR)/usr/lib/udev/rules.d udev-rules/*.rules
 	install -D -m 0644 -t $(DESTDIR)/etc/needrestart/conf.d needrestart/holdfast.conf
 	umask 022 && $(PROGRAM) manuals $(DESTDIR)/usr/share
@@ -151,7 +159,7 @@ install-linstor:
 	install -D -m 0755 deb/Satellite $(DESTDIR)/usr/share/linstor-server/bin/Satellite
 
 # The packages holdfast and holdfast-linstor, here, with what the two rules above install. They serve this Debian or Ubuntu and newer ones.
-deb: release
+deb: $(PROGRAM)
 	rm -rf target/deb
 	$(MAKE) install DESTDIR=target/deb/debian/holdfast
 	$(MAKE) install-linstor DESTDIR=target/deb/debian/holdfast-linstor
@@ -159,6 +167,9 @@ deb: release
 
 setup:
 	@bash vm-tests/setup
+
+build-tools:
+	@bash vm-tests/setup build
 
 clean:
 	-vm-tests/lab down

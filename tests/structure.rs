@@ -3,4 +3,5 @@
 mod fstab;
 mod purity;
 mod rooms;
+mod setup;
 mod units;
