@@ -4,7 +4,6 @@
 use std::{
     fs,
     io::Write,
-    os::unix::fs::PermissionsExt,
     path::{Path, PathBuf},
     process::{Command, Output},
 };
@@ -162,51 +161,26 @@ fn everything_is_installed() {
         let by_name = planned.contains(&format!("{folder}/{}", name(&path)));
         assert!(by_name || planned.contains(&format!("{folder}/{kind}")), "{}:\n{planned}", path.display());
     }
-    assert!(planned.contains("initramfs-tools/scripts/init-premount/holdfast"), "{planned}");
+    assert!(planned.contains("initramfs/*.rules"), "{planned}");
 }
 
-fn shell_files() -> Vec<PathBuf> {
-    [files("initramfs/hooks"), files("initramfs/scripts/init-premount")].concat()
-}
-
+/// vm-tests/long/stock-debian.sh boots with the result.
 #[test]
-fn the_shell_of_the_initramfs_is_sound() {
-    for path in shell_files() {
-        assert_eq!(fs::metadata(&path).unwrap().permissions().mode() & 0o111, 0o111, "{}", path.display());
-        let output = Command::new("sh").arg("-n").arg(&path).output().unwrap();
-        assert!(output.status.success(), "{}", said(&output));
-        let prereqs = Command::new("sh").arg(&path).arg("prereqs").output().unwrap();
-        assert!(prereqs.status.success() && prereqs.stderr.is_empty(), "{}", said(&prereqs));
-    }
-    if let Some(output) = tool("shellcheck", |command| {
-        command.args(shell_files());
-    }) {
-        assert!(output.status.success(), "{}", said(&output));
-    }
-}
-
-/// The hook with the places of a machine put below `dir`, and Debian's functions as far as it calls them.
-fn run_hook(dir: &Path) -> Output {
-    let functions = dir.join("hook-functions");
-    fs::write(&functions, format!("manual_add_modules() {{ echo \"$@\" >>{}/modules; }}\n", dir.display()))
-        .unwrap();
-    let text = fs::read_to_string(repo().join("initramfs/hooks/holdfast")).unwrap();
-    let text = text.replace("/usr/share/initramfs-tools/hook-functions", functions.to_str().unwrap());
-    let hook = dir.join("hook");
-    fs::write(&hook, text).unwrap();
-    Command::new("sh").arg(&hook).env("DESTDIR", dir.join("made")).output().unwrap()
-}
-
-#[test]
-fn the_hook_takes_modules_and_leaves_volume_groups_to_lvm() {
+fn the_initramfs_gets_one_rule_and_no_module() {
     let temp = tempfile::tempdir().unwrap();
-    let dir = temp.path();
-    let output = run_hook(dir);
-    assert!(output.status.success(), "{}", said(&output));
-    assert!(fs::read_to_string(dir.join("modules")).unwrap().ends_with("dm_mod drbd\n"));
-    // LVM says once that a group is complete. Rules that keep it from activating one then leave that inactive
-    // for good.
-    assert!(!dir.join("made").exists(), "it puts in nothing but modules");
+    let (hook, made) = (temp.path().join("hook"), temp.path().join("made"));
+    let text = fs::read_to_string(repo().join("initramfs/hooks/holdfast")).unwrap();
+    fs::write(&hook, text.replace("/usr/share/holdfast", repo().to_str().unwrap())).unwrap();
+    let run = |args: &[&str]| {
+        let output = Command::new("sh").arg(&hook).args(args).env("DESTDIR", &made).output().unwrap();
+        assert!(output.status.success() && output.stderr.is_empty(), "{}", said(&output));
+    };
+
+    run(&["prereqs"]);
+    assert!(!made.exists());
+    run(&[]);
+    let found = Command::new("find").args([".", "-type", "f"]).current_dir(&made).output().unwrap();
+    assert_eq!(said(&found), "./lib/udev/rules.d/70-holdfast-lvm.rules\n");
 }
 
 /// A core would have the keys in it.

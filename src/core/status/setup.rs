@@ -30,7 +30,8 @@ pub fn problems(view: &View) -> impl Iterator<Item = Problem> {
 pub fn advice(view: &View) -> impl Iterator<Item = String> {
     // Also of a box that is away: without its module no daemon runs there that could say so.
     let kernels = view.reports.iter().map(|(name, report)| kernel(view, name, report.setup.as_ref()?));
-    let each = kernels.chain(all(view).map(|(name, setup)| guests(name, setup)));
+    let each =
+        kernels.chain(all(view).flat_map(|(name, setup)| [module(view, name, setup), guests(name, setup)]));
     each.chain([faulty_drbd(view), clocks(view), large_packets(view)]).flatten()
 }
 
@@ -90,6 +91,17 @@ fn kernel(view: &View, name: &BoxName, setup: &Setup) -> Option<String> {
     let when =
         if view.alive.contains(name) { "before it reboots" } else { "if that is why the box is unreachable" };
     Some(format!("{name}: its newest kernel {release} has {has}; {when}, {how}"))
+}
+
+/// Another generation for the next boot is left to [`kernel`], whose remedy is not a reboot.
+fn module(view: &View, name: &BoxName, setup: &Setup) -> Option<String> {
+    let (installed, now) = (setup.unloaded_drbd.as_ref()?, view.world().drbd(name)?);
+    let what = if *installed == now.to_string() { "another build of " } else { "" };
+    kernel(view, name, setup).is_none().then(|| {
+        format!(
+            "{name}: {what}DRBD {installed} is installed, but {now} is running: reboot that box to load it"
+        )
+    })
 }
 
 fn faulty_drbd(view: &View) -> Option<String> {

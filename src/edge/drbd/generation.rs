@@ -37,7 +37,7 @@ pub fn mismatch(loaded: DrbdVersion) -> io::Result<Option<String>> {
     Ok(other.map(|(resource, _)| {
         format!(
             "wrong DRBD generation: {loaded} is loaded, but {FOLDER}/{resource}.res is for DRBD {needed}, so holdfast \
-             does not start and changes nothing; {remedy}, then run update-initramfs -u and reboot{or_convert}"
+             does not start and changes nothing; {remedy}, then reboot{or_convert}"
         )
     }))
 }

@@ -1,4 +1,4 @@
-//! Looks at the system around holdfast: host name, MTUs, speeds of links, the next kernel, LVM's filters.
+//! Looks at the system around holdfast: host name, MTUs, speeds of links, the next kernel and DRBD module, LVM's filters.
 //!
 //! What must not go in: what is wrong with any of it (core/status/setup.rs).
 
@@ -19,7 +19,7 @@ use std::{
 
 use crate::{
     core::model::report::setup::{Kernel, LOOK_EVERY_S, Setup},
-    edge::run::{Cmd, Programs, Tool, run},
+    edge::run::{Cmd, Programs, Tool, find, run},
 };
 
 const DEADLINE: Duration = Duration::from_secs(20);
@@ -61,6 +61,7 @@ fn look(programs: &Programs) -> Setup {
         large_mtus: by_address(|dir| number(&dir.join("mtu")).filter(|mtu| *mtu > PLAIN_MTU)),
         links_mbit: by_address(speed_mbit),
         next_kernel: next_kernel(root),
+        unloaded_drbd: installed_drbd().and_then(|modinfo| unloaded_drbd(root, &modinfo)),
         lvm_sees_guests: HYPERVISORS.iter().any(|path| Path::new(path).exists())
             && ask(Tool::Lvm, &filters).is_some_and(|said| !hides_drbd(&said, has_list)),
         lacks_block_size: ask(Tool::Drbdsetup, &["xml-help", "new-minor"])
@@ -123,6 +124,23 @@ fn next_kernel(root: &Path) -> Option<Kernel> {
     Some(Kernel { release, drbd })
 }
 
+/// What modinfo(8) says of the module that the running kernel would load now.
+fn installed_drbd() -> Option<String> {
+    Some(run(&Cmd::new(find("modinfo")?, DEADLINE).arg("drbd")).ok()?.stdout)
+}
+
+/// See [`Setup::unloaded_drbd`]. `srcversion` is a checksum of a module's source.
+fn unloaded_drbd(root: &Path, modinfo: &str) -> Option<String> {
+    let installed = |field: &str| {
+        modinfo.lines().find_map(|line| Some(line.strip_prefix(field)?.strip_prefix(':')?.trim()))
+    };
+    let differs = |field: &str| {
+        let loaded = fs::read_to_string(root.join("sys/module/drbd").join(field)).ok();
+        loaded.zip(installed(field)).is_some_and(|(loaded, installed)| loaded.trim() != installed)
+    };
+    installed("version").filter(|_| differs("version") || differs("srcversion")).map(str::to_owned)
+}
+
 /// By what lvmconfig says: a filter rejects DRBD's devices, or all that it does not name, before it accepts
 /// everything; or LVM goes by its list of devices.
 fn hides_drbd(said: &str, has_list: bool) -> bool {
@@ -170,6 +188,19 @@ mod tests {
                 ("lib/modules/6.1.0-10/a/drbd_transport_tcp.ko", ""),
             ];
             assert_eq!(within(&files, next_kernel), Some(Kernel { release: "6.1.0-10".to_owned(), drbd }));
+        }
+    }
+
+    #[test]
+    fn an_installed_module_is_reported_if_its_version_or_source_differs() {
+        let loaded = [("sys/module/drbd/version", "9.3.2\n"), ("sys/module/drbd/srcversion", "AB12\n")];
+        for (version, source, reported) in
+            [("9.3.2", "AB12", None), ("9.3.3", "CD34", Some("9.3.3")), ("9.3.2", "CD34", Some("9.3.2"))]
+        {
+            let modinfo =
+                format!("srcversion:     {source}\nversion:        {version}\nvermagic:       6.1.0\n");
+            assert_eq!(within(&loaded, |root| unloaded_drbd(root, &modinfo)).as_deref(), reported);
+            assert_eq!(within(&[], |root| unloaded_drbd(root, &modinfo)), None, "none is loaded");
         }
     }
 

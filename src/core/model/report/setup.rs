@@ -24,6 +24,10 @@ pub struct Setup {
     pub links_mbit: BTreeMap<IpAddr, u32>,
     /// The newest kernel that is installed.
     pub next_kernel: Option<Kernel>,
+    /// The version of the DRBD module that is installed for the running kernel, if that is not the loaded one. It may
+    /// be another build of the same version.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub unloaded_drbd: Option<String>,
     /// It runs virtual machines, and its own LVM looks into DRBD's devices.
     pub lvm_sees_guests: bool,
     /// Its drbd-utils do not know the option `block-size`.
