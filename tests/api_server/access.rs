@@ -85,8 +85,12 @@ fn the_daemons_socket_refuses_other_users() {
 
 #[test]
 fn credentials_that_a_release_issued_stay_valid() {
+    ["7107538", "57e2fa4d"].into_iter().for_each(check_credentials_of);
+}
+
+fn check_credentials_of(release: &str) {
     let Some(lab) = Lab::start() else { return };
-    let clients = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released/7107538/clients");
+    let clients = format!("{}/tests/released/{release}/clients", env!("CARGO_MANIFEST_DIR"));
     std::os::unix::fs::symlink(clients, lab.path("old")).unwrap();
     fs::write(lab.path("lab/box2/credentials"), lab.read("old/credentials")).unwrap();
     for (name, write_status) in [("old/platform", 200), ("old/monitoring", 403)] {

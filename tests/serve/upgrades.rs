@@ -20,7 +20,7 @@ fn the_daemon_does_not_start_with_the_other_drbd_generation() {
             }
             says(run(right, daemon), "holdfast init");
         };
-        for release in ["14cf50a", "7107538"] {
+        for release in ["14cf50a", "7107538", "57e2fa4d"] {
             sh(&format!("cp {REPO}/tests/released/{release}/res/* /etc/drbd.d"));
             check("8.4.11", "9.3.3");
         }

@@ -6,6 +6,9 @@
 //!
 //! 7107538 comes from the same script, without ZFS. It adds the event log, the files of running services, and the credentials of
 //! API clients, which log in in tests/api_server/access.rs.
+//!
+//! 57e2fa4d adds pools in a shared volume group and in its thin pool, the groups' tags, and the settings, secrets and state of
+//! off-site backups. It has no restic repository.
 
 use std::{
     collections::BTreeMap,
@@ -17,15 +20,18 @@ use holdfast::{
     core::{
         model::{
             activity::Event,
+            backup::{self, Plan, Secrets},
             drbd::res_file::ResFile,
             intent::{Intent, Record},
             message::Message,
             service::Phase,
-            values::size::Size,
+            storage::{backing::Form, lv, thin::THIN_LV},
+            values::{names::PoolName, size::Size},
         },
         monitor::Monitor,
     },
     edge::{
+        lvm::report::MARKER,
         store::{db::Store, export_paths, read_export},
         tags,
     },
@@ -34,7 +40,9 @@ use holdfast::{
 };
 use serde_json::Value;
 
-const RELEASES: [&str; 3] = ["43a7046", "14cf50a", "7107538"];
+const RELEASES: [&str; 4] = ["43a7046", "14cf50a", "7107538", "57e2fa4d"];
+/// Those with an event log and services.
+const WITH_SERVICES: [&str; 2] = ["7107538", "57e2fa4d"];
 
 /// A copy to open: opening writes.
 struct Copy(PathBuf);
@@ -205,13 +213,59 @@ fn res_files_are_ours_and_read() {
 fn the_tags_of_thick_thin_and_zfs_storage_match_their_records() {
     check_tags("14cf50a", &["lvm-tags.txt", "zfs-list.txt"], (4, 3, 1));
     check_tags("7107538", &["lvm-tags.txt"], (8, 2, 1));
+    check_tags("57e2fa4d", &["lvm-tags.txt"], (11, 5, 1));
+}
+
+fn intent_of(release: &str) -> Intent {
+    Intent::from_records(
+        lines(release, "records.json").into_iter().map(|json| serde_json::from_value(json).unwrap()),
+    )
+}
+
+/// The words of each line of an LVM listing, by its first word.
+fn listing(release: &str, name: &str) -> BTreeMap<String, Vec<String>> {
+    let text = fs::read_to_string(released().join(release).join(name)).unwrap();
+    let rows = text.lines().map(|line| Vec::from_iter(line.split_whitespace().map(str::to_owned)));
+    rows.map(|words| (words[0].clone(), words)).collect()
+}
+
+#[test]
+fn own_groups_and_shared_pools_are_found_by_their_names_and_tags() {
+    let intent = intent_of("57e2fa4d");
+    let (lvs, vgs) = (listing("57e2fa4d", "lvm-tags.txt"), listing("57e2fa4d", "vg-tags.txt"));
+    let is_ours = |row: &[String]| tags::parse(row.last().unwrap()).contains(tags::OURS);
+    let uses = &intent.members["box1"].uses;
+    assert_eq!((intent.pools.len(), uses.len()), (5, 3));
+
+    for pool in intent.pools.keys() {
+        let vg = lv::vg_name(pool);
+        let Some(backing) = uses.get(pool) else {
+            assert!(is_ours(&vgs[&vg]), "{pool}");
+            continue;
+        };
+        let group = &vgs[backing.group()];
+        assert!(is_ours(&lvs[&lv::shared_name(&vg, MARKER)]) && !is_ours(group), "{pool}");
+        assert_eq!(backing.id == group[1], backing.form == Form::Group, "{pool}");
+    }
+    assert!(is_ours(&lvs[&lv::shared_name("holdfast-vg-thin", THIN_LV)]));
+}
+
+#[test]
+fn offsite_backups_keep_their_settings_secrets_and_state() {
+    let intent = intent_of("57e2fa4d");
+    let group = &intent.groups["offsite"];
+    let settings = fs::read_to_string(released().join("57e2fa4d/backup/settings")).unwrap();
+    let saved = settings.lines().find_map(|line| line.strip_prefix("groups/offsite/backup:")).unwrap();
+    assert_eq!(group.backup.as_deref(), Some(&Plan::parse(saved).unwrap()));
+    assert!(group.backup_secrets.iter().any(|secret| secret == (Secrets::PASSWORD, "example-password")));
+
+    let state = intent.volumes["in-thin"].backup.as_ref().unwrap();
+    assert!(backup::is_own_snapshot(state.stored.base.as_ref().unwrap()));
 }
 
 /// `counts`: of volumes, snapshots and volumes in the trash.
 fn check_tags(release: &str, listings: &[&str], counts: (usize, usize, usize)) {
-    let records =
-        lines(release, "records.json").into_iter().map(|json| serde_json::from_value(json).unwrap());
-    let intent = Intent::from_records(records);
+    let intent = intent_of(release);
     let listed: String = listings
         .iter()
         .map(|name| fs::read_to_string(released().join(release).join(name)).unwrap())
@@ -223,12 +277,19 @@ fn check_tags(release: &str, listings: &[&str], counts: (usize, usize, usize)) {
     };
     let found: BTreeMap<_, _> = listed.lines().map(named).collect();
     assert_eq!((intent.volumes.len(), intent.snapshots.len(), intent.trash.len()), counts);
+    let tags_of = |pool: &PoolName, name: String| {
+        let is_shared = intent.members["box1"].uses.contains_key(pool);
+        &found[&if is_shared { lv::shared_name(&lv::vg_name(pool), &name) } else { name }]
+    };
+
     for a in intent.assignments.values().filter(|a| !a.is_meta()) {
-        let lv = tags::copy(&found[&format!("{}.0", a.resource)], "", Size(0), true).unwrap();
+        let tags = tags_of(a.legs["box1"].pool.as_ref().unwrap(), lv::lv_name(&a.resource, 0));
+        let lv = tags::copy(tags, "", Size(0), true).unwrap();
         assert_eq!((&lv.id, lv.life, lv.fresh), (&a.id, a.legs["box1"].life, false));
     }
     for snapshot in intent.snapshots.values() {
-        assert_eq!(tags::value(&found[&snapshot.lv_name(0)], tags::ROUND), Some(snapshot.round.as_str()));
+        let tags = tags_of(&snapshot.on["box1"], snapshot.lv_name(0));
+        assert_eq!(tags::value(tags, tags::ROUND), Some(snapshot.round.as_str()));
     }
 }
 
@@ -242,8 +303,12 @@ fn every_captured_release_is_tested() {
 
 #[test]
 fn the_event_log_resumes_with_all_events_and_open_problems() {
-    let log = fs::read_to_string(released().join("7107538/box/events")).unwrap();
-    let problems = &lines("7107538", "box/problems.json")[0];
+    WITH_SERVICES.into_iter().for_each(check_event_log);
+}
+
+fn check_event_log(release: &str) {
+    let log = fs::read_to_string(released().join(release).join("box/events")).unwrap();
+    let problems = &lines(release, "box/problems.json")[0];
     let monitor = Monitor::resume(log.lines(), serde_json::from_value(problems.clone()).unwrap());
     let resumed: String = monitor.activity().events.values().flat_map(|line| [line, "\n"]).collect();
     assert_eq!(resumed, log);
@@ -258,13 +323,17 @@ fn the_event_log_resumes_with_all_events_and_open_problems() {
 
 #[test]
 fn the_files_of_services_are_read_whole() {
-    let root = released().join("7107538/serve");
+    WITH_SERVICES.into_iter().for_each(check_services);
+}
+
+fn check_services(release: &str) {
+    let root = released().join(release).join("serve");
     for (name, phase) in
         [("app", Phase::Running), ("nfs", Phase::Running), ("iscsi", Phase::Running), ("nvme", Phase::Ended)]
     {
         let files = Files::new(&root, name);
         let (config, state) = (files.config().unwrap(), files.state().unwrap());
-        let old = |file| lines("7107538", &format!("serve/{name}/{file}")).remove(0);
+        let old = |file| lines(release, &format!("serve/{name}/{file}")).remove(0);
         check_whole(&old("config"), Some(&serde_json::to_value(&config).unwrap()), name);
         check_whole(&old("state"), Some(&serde_json::to_value(&state).unwrap()), name);
         assert_eq!((state.phase, config.chap.is_some()), (phase, name == "iscsi"), "{name}");

@@ -1,6 +1,7 @@
 #!/bin/bash
 # Collects what one version stores, for tests/released/$COMMIT: LAB_DAEMON names its binary. The cluster has thick and thin volumes,
-# snapshots, a clone, a schedule, a volume in the trash, services, properties and credentials. ZFS_MODULES adds a ZFS volume.
+# snapshots, a clone, a schedule, a volume in the trash, services, properties, credentials, pools in shared storage, and the settings of
+# off-site backups. ZFS_MODULES adds a ZFS volume.
 # deadline: 2400
 . "$(dirname "$0")/../lib/common.sh"
 . "$(dirname "$0")/../lib/thin.sh"
@@ -17,7 +18,20 @@ for kind in thin ${ZFS_MODULES:+zfs}; do
     new_pool "$kind" "$kind"
     plug_into "$kind" 1 1G
 done
-for pool in main thin ${ZFS_MODULES:+zfs}; do
+
+say "pools in another program's group: thick, in its thin pool, and in a thin pool of their own"
+must "$LAB" add-disk box1 1G --serial shared
+until_box 1 30 "vgcreate -q --addtag theirs vg0 /dev/disk/by-id/virtio-shared"
+must box 1 "lvcreate -q --addtag theirs -L 64M -Zy -T vg0/data && lvcreate -q --addtag theirs -V 8M -n guest -T vg0/data"
+must box 1 "cd /cluster/pools && mkdir vg-thick vg-data vg-thin && echo thin >vg-thin/kind"
+for use in vg-thick=vg0 vg-data=vg0/data vg-thin=vg0; do
+    until_box 1 90 "echo $use >/cluster/nodes/box1/use"
+    until_box 1 60 "[ -d /cluster/nodes/box1/pools/${use%=*} ]"
+done
+must box 1 "echo all >/cluster/pools/vg-thick/wipe"
+until_box 1 120 "lvs -o lv_tags vg0 >/run/tags && grep holdfast.clean /run/tags && ! grep -E 'holdfast.(wipe|dirty)' /run/tags"
+
+for pool in main thin vg-thick vg-data vg-thin ${ZFS_MODULES:+zfs}; do
     make_volume 1 "in-$pool" "size=8M pool=$pool"
     must box 1 "mkdir $V/in-$pool/snapshots/s && holdfast wait in-$pool@s --timeout 300"
 done
@@ -44,6 +58,15 @@ must box 1 "set -e; cd $V
 until_serving 'running on box1' app nfs iscsi
 until_serving 'stopped.*' nvme
 
+say "off-site backups, which never run"
+# The timer would also reset the record of a volume whose group has no backups.
+must box 1 "set -e; systemctl stop holdfast-offsite.timer; cd /cluster/groups; mkdir offsite
+    echo to=s3:https://localhost/bucket every=6h at=01:30 keep=7d,4w check=14d limit=10M timeout=20m \
+        standby=root@localhost standby-pool=thin >offsite/backup
+    echo RESTIC_PASSWORD=example-password AWS_ACCESS_KEY_ID=example-id AWS_SECRET_ACCESS_KEY=example-key >offsite/backup-secrets"
+must box 1 "cat >$V/in-thin/backup-state" <<<'{"serial":1,"by":"box1","tried_s":1798761660,"checked_s":1798761660,'\
+'"stored":{"of":1,"at_s":1798761600,"base":"holdfast-backup-20270101T000000Z"},"standby":{"of":2,"error":"no route to host"}}'
+
 say "a backup"
 make_volume 1 old "size=4M pool=thin"
 promote 1 old
@@ -67,7 +90,8 @@ must box 1 "set -e; sleep 12; cd /run/out; systemctl stop holdfast
     cp -r /var/lib/holdfast box; cp /etc/drbd.d/*.res res; cp -rx /run/holdfast/serve serve
     drbdadm primary holdfast-meta; mount /dev/drbd999 /mnt; cp -r /mnt/store cluster
     cut -sf 2 cluster/export.txt >records.json; sed -n 's/^identity\t//p' box/identity/export.txt >identity.json
-    lvs --noheadings --separator ' ' -o lv_name,lv_tags >lvm-tags.txt"
+    lvs --noheadings --separator ' ' -o lv_name,lv_tags >lvm-tags.txt
+    vgs --noheadings --separator ' ' -o vg_name,vg_uuid,vg_tags >vg-tags.txt"
 [ -z "${ZFS_MODULES:-}" ] || must box 1 "cd /run/out &&
     zfs list -Hp -r -t filesystem,volume,snapshot -s createtxg -o name,used,available,volsize,defer_destroy,holdfast:tags >zfs-list.txt"
 mkdir -p "$folder"

@@ -116,16 +116,34 @@ fn a_released_stream_fills_only_an_empty_volume() {
 fn a_released_backup_with_services_and_properties_is_restored_whole() {
     let Some(lab) = Lab::start("a_released_backup", "8") else { return };
     lab.copy_backup_of("7107538");
+    restores_whole(&lab, &["/serve:export=", "/properties:"]);
+}
+
+#[test]
+fn a_released_backup_with_shared_pools_and_an_offsite_target_is_restored_whole() {
+    let Some(lab) = Lab::start("a_released_backup_with_shared_pools", "8") else { return };
+    lab.copy_backup_of("57e2fa4d");
+    // The model has one pool in each group.
+    lab.good("sed -i s/vg-thin=vg0/vg-thin=vg1/ /settings");
+    for (disk, storage) in [("sdd", "vg0"), ("sde", "vg0/data"), ("sdf", "vg1")] {
+        lab.sandbox.control(&format!("plug box1 {disk} 4G vg={storage}"));
+        until(storage, || lab.sandbox.reads("box1/nodes/box1/storage").contains(storage));
+    }
+    restores_whole(&lab, &["/use:vg-data=vg0/data", "/wipe:all", "/backup:to=s3:"]);
+}
+
+/// The released settings, which have these `parts`, are saved again as they were, and the released stream has its data.
+fn restores_whole(lab: &Lab, parts: &[&str]) {
     lab.good("echo none >pools/main/claim; mkdir pools/thin; echo thin >pools/thin/kind; echo blank >pools/thin/claim");
     lab.sandbox.control("plug box1 sdc 4G");
     until("the pool has a disk", || lab.sandbox.reads("box1/nodes/box1/disks/sdc/state") == "claimed\n");
     let restored = lab.good("holdfast restore /settings >/dev/null; holdfast backup /again; cat /again");
     let saved = lab.good("cat /settings");
-    assert!(saved.contains("/serve:export=") && saved.contains("/properties:"));
+    assert!(parts.iter().all(|part| saved.contains(part)));
     for line in saved.lines() {
         assert!(restored.lines().any(|again| again == line), "{line} is missing from:\n{restored}");
     }
-    lab.good("truncate -s 4M /nonexistent/drbd*; holdfast receive old </old.stream");
+    lab.good("truncate -s 4M /nonexistent/drbd10{00..19}; holdfast receive old </old.stream");
     lab.has_old_data("old");
 }
 
