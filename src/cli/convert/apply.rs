@@ -32,7 +32,7 @@ pub(super) fn copies(plan: &Plan, me: &BoxName, lost: &[String], host: &dyn Host
     for Job { copy, lv_size, peers, .. } in
         plan.jobs.iter().filter(|job| &job.on == me && !lost.contains(&job.copy.path()))
     {
-        host.apply(&Step::ActivateLv { lv: copy.lv.clone() })?;
+        survey::activate(host, &copy.lv)?;
         // This also checks the tags of an LV that is large enough.
         host.apply(&Step::GrowLv { lv: copy.lv.clone(), size: *lv_size })?;
         let path = copy.path();

@@ -6,19 +6,20 @@ use std::{
     io::ErrorKind,
     os::unix::fs::{DirBuilderExt, MetadataExt},
     path::Path,
-    time::UNIX_EPOCH,
+    thread,
+    time::{Duration, UNIX_EPOCH},
 };
 
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 use super::metadata::{self, Metadata};
 use crate::{
-    cli::{Failure, fail},
+    cli::{Failure, Outcome, fail, warn},
     core::{
         model::{
             intent::{Intent, Record},
             report::{Known, Source, Vg},
-            step::{LvRef, Step},
+            step::{LvRef, Step, StepClass},
             storage::lv::lv_path,
             values::{
                 names::{BoxName, PoolName},
@@ -71,7 +72,7 @@ impl Survey {
             for found in vg.lvs.iter().filter(|lv| !lv.fresh && !is_lost(&lv.name)) {
                 let (name, id) = (found.name.clone(), found.id.clone());
                 let lv = LvRef { pool: pool.clone(), name, id, device_nr: found.device_nr, life: found.life };
-                host.apply(&Step::ActivateLv { lv: lv.clone() })?;
+                activate(host, &lv)?;
                 let metadata = read_metadata(Path::new(&lv_path(&pool, &lv.name)))?;
                 copies.extend(metadata.map(|metadata| DeviceCopy { lv, size: found.size, metadata }));
             }
@@ -98,6 +99,18 @@ impl Survey {
             self.pools.insert(pool.clone(), vg.clone());
         }
         self.copies.sort_by(|one, other| one.lv.cmp(&other.lv));
+    }
+}
+
+/// Waits while the LV's thin pool is being checked: a check that this process has started would end with it.
+pub(super) fn activate(host: &dyn Host, lv: &LvRef) -> Outcome {
+    const PAUSE: Duration = Duration::from_secs(10);
+    loop {
+        match host.apply(&Step::ActivateLv { lv: lv.clone() }) {
+            Err(error) if error.class == StepClass::Busy => warn(format_args!("{}; waiting", error.text)),
+            result => return Ok(result?),
+        }
+        thread::sleep(PAUSE);
     }
 }
 
