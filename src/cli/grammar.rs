@@ -401,8 +401,8 @@ pub(super) struct Wait {
     /// Give up after this time, like 90 or 10m; 0 means never
     #[arg(long, value_name = "SECONDS", value_parser = seconds)]
     pub timeout: Option<u64>,
-    /// With --here: the timeout starts over after a check of the volume's thin pool
-    #[arg(long, requires = "here")]
+    /// With --here or --boot: the timeout starts over after a thin pool's check
+    #[arg(long)]
     pub plus_check: bool,
 }
 

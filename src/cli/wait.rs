@@ -11,10 +11,13 @@ use std::{
 };
 
 use super::{Failure, Outcome, grammar::Wait, say};
-use crate::edge::run::{self, Cmd};
+use crate::{
+    edge::run::{self, Cmd},
+    tree::wait::is_checked,
+};
 use snapshot::Snapshot;
 use volume::Volume;
-use watch::watch;
+use watch::{watch, watch_plus_check};
 
 const SYSTEMD_WITHIN: Duration = Duration::from_secs(10);
 
@@ -27,12 +30,19 @@ pub(super) fn run(mount: &Path, args: &Wait) -> Outcome {
         return Err(Failure::used_wrongly("holdfast wait --primary takes neither --here nor --shutdown"));
     }
     if args.boot && (args.here || args.synced || args.shutdown || args.primary || !args.words.is_empty()) {
-        return Err(Failure::used_wrongly("holdfast wait --boot takes no volume, and only --timeout"));
+        return Err(Failure::used_wrongly(
+            "holdfast wait --boot takes no volume, and only --timeout and --plus-check",
+        ));
     }
-    let until =
-        args.timeout.filter(|s| *s > 0).and_then(|s| Instant::now().checked_add(Duration::from_secs(s)));
+    if args.plus_check && !args.here && !args.boot {
+        return Err(Failure::used_wrongly("holdfast wait --plus-check needs --here or --boot"));
+    }
+
+    let deadline =
+        || args.timeout.filter(|s| *s > 0).and_then(|s| Instant::now().checked_add(Duration::from_secs(s)));
+    let until = deadline();
     if args.boot {
-        return ready_for_guests(mount, until);
+        return ready_for_guests(mount, deadline, args.plus_check);
     }
     if args.shutdown {
         return if goes_down() {
@@ -56,6 +66,9 @@ pub(super) fn run(mount: &Path, args: &Wait) -> Outcome {
         }
     }
     snapshots.iter().try_for_each(|snapshot| snapshot.wait(until))?;
+    if args.plus_check {
+        return volumes.iter().try_for_each(|volume| volume.openable_after_check(deadline));
+    }
     if args.here {
         return volumes
             .iter()
@@ -87,14 +100,16 @@ fn own_replicas(mount: &Path, until: Option<Instant>) -> Outcome {
 }
 
 /// Platforms need a leader to activate a disk.
-fn ready_for_guests(mount: &Path, until: Option<Instant>) -> Outcome {
-    watch(&["leader", "debug/awaited"].map(|file| mount.join(file)), until, |texts| {
-        Ok(match (texts[0].as_str(), texts[1].as_str()) {
-            ("-", _) => Some("this box reaches no leader".to_owned()),
-            (_, "-") => None,
-            (_, volumes) => Some(format!("this box cannot use {volumes}")),
-        })
-    })
+fn ready_for_guests(mount: &Path, deadline: impl Fn() -> Option<Instant>, plus_check: bool) -> Outcome {
+    let files = ["leader", "debug/awaited"].into_iter().chain(plus_check.then_some("debug/checking"));
+    let missing = |texts: &[String]| match (texts[0].as_str(), texts[1].as_str()) {
+        ("-", _) => Some("this box reaches no leader".to_owned()),
+        (_, "-") => None,
+        (_, volumes) => Some(format!("this box cannot use {volumes}")),
+    };
+    let awaits_check =
+        |texts: &[String]| texts.get(2).is_some_and(|checking| is_checked(&texts[1], checking));
+    watch_plus_check(&Vec::from_iter(files.map(|file| mount.join(file))), deadline, missing, awaits_check)
 }
 
 /// systemd is about to end everything; false where it cannot say.

@@ -142,6 +142,10 @@ pub fn plan(
         part.counts = facts.is_some_and(|r| counts(here, a, r));
         part.homeless = is_homeless(here, a, leg);
     }
+    if let Some(pool) = pools::being_checked(here, &part.job.steps) {
+        part.job.steps.clear();
+        part.waits = Some(WaitsFor::Check(pool));
+    }
     services::wind_down(here, resource, a.map(|(a, _)| a), &mut part.job.steps);
     part.minds_others |= part.waits.is_some() && part.job.steps.is_empty();
     quorum::strict::switch(here, resource, a, &mut part.job.steps);

@@ -8,6 +8,7 @@
 //! not go in: what lies on a logical volume (edge/drbd.rs, edge/disks/zero.rs), whether a disk is blank
 //! (edge/disks/udev.rs).
 
+mod activation;
 mod aliases;
 mod call;
 mod candidates;
@@ -20,6 +21,7 @@ mod shared;
 mod site;
 mod tail;
 mod thin;
+mod thin_check;
 mod thin_tools;
 mod wipe;
 
@@ -35,6 +37,7 @@ use costs::Costs;
 use fresh::Fresh;
 use settings::Settings;
 use site::Site;
+use thin_check::FullChecks;
 
 use super::{
     disks::zero,
@@ -91,6 +94,7 @@ pub struct Lvm {
     /// LVM's last report, and when it was asked for it.
     last: Mutex<Option<(Instant, Report)>>,
     costs: Costs,
+    checks: FullChecks,
 }
 
 impl Lvm {
@@ -106,12 +110,14 @@ impl Lvm {
             fresh: Fresh::default(),
             last: Mutex::default(),
             costs: Costs::default(),
+            checks: FullChecks::default(),
         }
     }
 
-    /// The same; `changed` is called when /etc/lvm was changed, and other disks may be hidden from LVM now.
+    /// The same; `changed` is called when /etc/lvm was changed, which may hide other disks, and after a thin
+    /// pool's check.
     pub fn telling(mut self, changed: impl Fn() + Send + Sync + 'static) -> Self {
-        self.settings.changed = Some(Box::new(changed));
+        self.settings.changed = Some(Arc::new(changed));
         self
     }
 
@@ -120,11 +126,11 @@ impl Lvm {
         match self.report() {
             Ok(report) => facts(&report).map(|mut vgs| {
                 for (pool, facts) in &mut vgs {
-                    report
-                        .vgs
-                        .get(&lv::vg_name(pool))
-                        .iter()
-                        .for_each(|vg| self.costs.tell(&self.programs, vg, facts));
+                    let Some(vg) = report.vgs.get(&lv::vg_name(pool)) else { continue };
+                    self.costs.tell(&self.programs, vg, facts);
+                    if let Some(thin) = &mut facts.thin {
+                        thin.checking = self.checks.is_running(&Site::of(vg));
+                    }
                 }
                 vgs
             }),
@@ -152,23 +158,6 @@ impl Lvm {
         Ok(pools.chain(others).collect())
     }
 
-    /// Gives the LV its device node. After a boot all of a group may lack theirs: the others that are ours
-    /// get them by the same command.
-    pub fn activate(&self, lv: &LvRef) -> Result<(), StepError> {
-        let vg = lv::vg_name(&lv.pool);
-        let lock = self.lock(&vg);
-        let _turn = lock.lock().unwrap_or_else(PoisonError::into_inner);
-        if Path::new(&lv::lv_path(&lv.pool, &lv.name)).exists() {
-            return Ok(());
-        }
-        let report = self.report()?;
-        let kind = find_in(&report, lv)?.kind;
-        let lvs = report.vgs.get(&vg).into_iter().flat_map(|group| &group.lvs);
-        let idle = lvs.filter(|l| l.name == lv.name || !l.active && !l.partial && lv_facts(l).is_some());
-        idle.fold(self.lvm_on(kind, "lvchange").arg("-ay"), |cmd, idle| cmd.lv(&vg, &idle.name))
-            .run_in_kernel()
-    }
-
     fn reuse(&self, lv: &LvRef) -> Result<(), StepError> {
         let found = self.find(lv)?;
         if found.active { Ok(()) } else { self.switch_on(lv, found.kind) }
@@ -191,7 +180,7 @@ impl Lvm {
     ) -> Result<T, StepError> {
         let vg = lv::vg_name(pool);
         let lock = self.lock(&vg);
-        let _turn = lock.lock().unwrap_or_else(PoisonError::into_inner);
+        let _turn = self.turn_unless_checked(&vg, &lock)?;
         let report = self.report()?;
         if report.ambiguous.contains(&vg) {
             return Err(ambiguous(&vg));
@@ -200,7 +189,7 @@ impl Lvm {
     }
 
     fn switch_on(&self, lv: &LvRef, kind: Kind) -> Result<(), StepError> {
-        self.lvm_on(kind, "lvchange").arg("-ay").copy(lv).run_in_kernel()
+        self.lvchange_ay(kind).copy(lv).run_in_kernel()
     }
 
     /// Makes it at least so large.
@@ -326,8 +315,9 @@ impl Lvm {
     }
 
     fn ask(&self) -> Result<VgReport, StepError> {
-        let cmd = self.programs.cmd(Tool::Lvm, DEADLINE).arg("fullreport").unsaid(report::ARGS);
-        let output = self.settings.run(cmd, false)?;
+        let unlocked = self.checks.may_block_lvm().then_some("--nolocking");
+        let cmd = self.programs.cmd(Tool::Lvm, DEADLINE).arg("fullreport").args(unlocked);
+        let output = self.settings.run(cmd.unsaid(report::ARGS), None)?;
         let mut report = VgReport::parse(&aliases::resolved(&output.stdout)).map_err(refused)?;
         report.take_returned(&aliases::resolved(&output.stderr));
         shared::project(&mut report);
@@ -358,11 +348,11 @@ impl Lvm {
         self.lvm_on(Kind::Thick, command)
     }
 
-    /// A command that may activate or deactivate an LV of this kind. LVM runs thin_check on a thin pool then, and
-    /// version 0.9 needs minutes for each TiB with snapshots. If it were killed it would start over for ever.
+    /// A command that may activate or deactivate an LV of this kind. A thin one has no deadline: LVM may check another
+    /// program's pool in full, and must not be interrupted in that.
     fn lvm_on(&self, kind: Kind, command: &str) -> Call<'_> {
         let deadline = if kind == Kind::Thick { DEADLINE } else { NO_DEADLINE };
-        Call::new(self, self.programs.cmd(Tool::Lvm, deadline).arg(command))
+        Call::new(self, kind, self.programs.cmd(Tool::Lvm, deadline).arg(command))
     }
 }
 

@@ -111,6 +111,8 @@ pub enum Command {
     Weaken(String, DiskName),
     /// `overflow BOX POOL`: its thin pool there runs full, or its thick snapshots do.
     Overflow(String, String),
+    /// `thin-check BOX POOL begins`, or `ends`: no LV in its thin pool can be activated in between.
+    ThinCheck(String, String, bool),
     /// `occupy VOLUME SIZE`: its thin copies take that much more space, or fail.
     Occupy(String, Size),
     /// `pull BOX SLOT`
@@ -274,6 +276,8 @@ impl Command {
             ["weaken", at, in_slot] => Self::Weaken(owned(at), slot(in_slot)?),
             ["occupy", volume, more] => Self::Occupy(owned(volume), size(more)?),
             ["overflow", at, pool] => Self::Overflow(owned(at), owned(pool)),
+            ["thin-check", at, pool, "begins"] => Self::ThinCheck(owned(at), owned(pool), true),
+            ["thin-check", at, pool, "ends"] => Self::ThinCheck(owned(at), owned(pool), false),
             ["pull", at, in_slot] => Self::Pull(owned(at), slot(in_slot)?),
             ["replug", at, serial, in_slot] => Self::Replug(owned(at), owned(serial), slot(in_slot)?),
             ["wipe", at, in_slot] => Self::Wipe(owned(at), slot(in_slot)?),
@@ -365,6 +369,8 @@ impl fmt::Display for Command {
             Self::Weaken(at, slot) => write!(f, "weaken {at} {slot}"),
             Self::Occupy(volume, more) => write!(f, "occupy {volume} {more}"),
             Self::Overflow(at, pool) => write!(f, "overflow {at} {pool}"),
+            Self::ThinCheck(at, pool, true) => write!(f, "thin-check {at} {pool} begins"),
+            Self::ThinCheck(at, pool, false) => write!(f, "thin-check {at} {pool} ends"),
             Self::Pull(at, slot) => write!(f, "pull {at} {slot}"),
             Self::Replug(at, serial, slot) => write!(f, "replug {at} {serial} {slot}"),
             Self::Wipe(at, slot) => write!(f, "wipe {at} {slot}"),

@@ -413,6 +413,13 @@ impl World {
                     storage.fill_thin(&pool, &mut self.kernels).or_else(|| storage.fill_snapshots(&pool));
                 filled.ok_or_else(|| format!("there is no thin pool or snapshot to fill in pool {pool}"))?;
             }
+            Command::ThinCheck(at, pool, runs) => {
+                let (at, pool) =
+                    (self.named(at)?, PoolName::new(pool.as_str()).map_err(|refusal| refusal.text)?);
+                let storage = &mut self.boxes[at].storage;
+                storage.check_thin(&pool, *runs).ok_or_else(|| format!("pool {pool} has no thin pool"))?;
+                self.drives_changed(at);
+            }
             Command::Weaken(at, slot) => {
                 let at = self.named(at)?;
                 self.check.weakened.insert(at);

@@ -555,6 +555,9 @@ impl Storage {
         if !self.usable(&found) {
             return refused(format!("refusing activation of partial LV {}", lv.name));
         }
+        if found.is_thin() && self.thin(&lv.pool).is_some_and(|thin| thin.checking) {
+            return refused(format!("the thin pool of LV {} is being checked", lv.name));
+        }
         self.find(lv)?.active = true;
         Ok(())
     }

@@ -45,6 +45,11 @@ impl Storage {
         self.lvs(pool).iter_mut().filter(|lv| lv.name == THIN_LV).for_each(|lv| lv.part = Part::Pool(thin));
     }
 
+    /// Begins or ends the check of the thin pool. None: there is none.
+    pub(super) fn check_thin(&mut self, pool: &PoolName, checking: bool) -> Option<()> {
+        self.thin(pool).map(|thin| self.set_thin(pool, Thin { checking, ..thin }))
+    }
+
     /// What lies in the thin pool lies where that does.
     pub(super) fn follow_thin(&mut self, pool: &PoolName) {
         let on = self.named(pool, THIN_LV).into_iter().flat_map(|lv| &lv.on);

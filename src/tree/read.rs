@@ -432,6 +432,10 @@ pub fn awaited_here(view: &View, _: &Args<'_>) -> Text {
     Some(or_dash(&status::awaited_here(view).join(" ")))
 }
 
+pub fn checking_here(view: &View, _: &Args<'_>) -> Text {
+    Some(or_dash(&status::checking_here(view).join(" ")))
+}
+
 pub fn copied_from_here(view: &View, _: &Args<'_>) -> Text {
     Some(or_dash(&status::copied_from_here(view).join(" ")))
 }

@@ -724,6 +724,11 @@ pub static TABLE: &[Row] = &[
         read::awaited_here,
     ),
     fact(
+        "debug/checking",
+        "the volumes whose copy on this box waits for the check of its thin pool; - if none",
+        read::checking_here,
+    ),
+    fact(
         "debug/copied",
         "the volumes that are resyncing from this box, which has their only UpToDate copy; - if none",
         read::copied_from_here,

@@ -50,6 +50,11 @@ pub fn device(name: &str, usable: &str) -> Option<String> {
     (!has(usable, name)).then(|| format!("{name} cannot be opened on this box"))
 }
 
+/// Whether `--plus-check` waits without a timeout for one of these volumes, by `debug/checking`.
+pub fn is_checked(names: &str, checking: &str) -> bool {
+    checking != "-" && names.split(' ').any(|name| has(checking, name))
+}
+
 /// Fails with a sentence if the volume's `error` says that its rollback has failed.
 pub fn check_rolled_back(name: &str, error: &str) -> Result<(), String> {
     error

@@ -253,6 +253,30 @@ fn wait_here_ends_when_all_is_there_and_says_what_is_not_after_its_time() {
 }
 
 #[test]
+fn wait_plus_check_outlasts_its_timeout_only_during_a_check() {
+    let temp = tree("");
+    let dir = temp.path();
+    fs::create_dir_all(dir.join("volumes/db")).unwrap();
+    fs::write(dir.join("volumes/db/state"), "stopped\n").unwrap();
+    fs::write(dir.join("debug/usable"), "-\n").unwrap();
+    fs::write(dir.join("debug/checking"), "db\n").unwrap();
+    let wait = |options: &[&str]| {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_holdfast"));
+        command.args(["wait", "db", "--here", "--mount"]).arg(dir).args(options).spawn().unwrap()
+    };
+
+    let mut patient = wait(&["--timeout", "1", "--plus-check"]);
+    assert_eq!(wait(&["--timeout", "3"]).wait().unwrap().code(), Some(1));
+    assert_eq!(patient.try_wait().unwrap(), None);
+    fs::write(dir.join("debug/usable"), "db\n").unwrap();
+    assert!(patient.wait().unwrap().success());
+
+    fs::write(dir.join("debug/usable"), "-\n").unwrap();
+    fs::write(dir.join("debug/checking"), "web\n").unwrap();
+    assert_eq!(wait(&["--timeout", "1", "--plus-check"]).wait().unwrap().code(), Some(1));
+}
+
+#[test]
 fn wait_boot_needs_a_leader_and_the_volumes() {
     let temp = tree("");
     for (leader, awaited, code, why) in

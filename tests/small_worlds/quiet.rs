@@ -81,6 +81,7 @@ fn is_so(case: &Case<'_>, why: &WaitsFor) -> bool {
         WaitsFor::Disk(pool) => vg(pool).is_none_or(|vg| vg.missing_pvs > 0),
         WaitsFor::Room(pool, size) => vg(pool).is_some_and(|vg| vg.free < *size),
         WaitsFor::Wipe(pool) => vg(pool).is_some_and(|vg| vg.unwiped.is_pending()),
+        WaitsFor::Check(pool) => vg(pool).is_some_and(|vg| vg.is_being_checked()),
         WaitsFor::Full(pool) => vg(pool).and_then(|vg| vg.thin).is_some_and(|thin| thin.full),
         WaitsFor::Snapshot => a.is_some_and(|a| a.from.is_some()),
         WaitsFor::LvName(name) => {

@@ -13,7 +13,15 @@ end_all() {
     for name in "${started[@]}"; do "$stock/box.py" off "$work" "$name" 2>/dev/null || :; done
     started=()
 }
-trap 'end_all; rm -rf "$work"' EXIT
+
+# show_all: what the running boxes can tell about a failure. Their disks go with the script.
+show_all() {
+    local name
+    for name in "${started[@]}"; do
+        TIMEOUT=60 at "$name" "cat /cluster/health; systemctl list-jobs; timeout 20 lvs -a; journalctl -b -n 80 -o short-monotonic" || :
+    done
+}
+trap '[ $? = 0 ] || show_all; end_all; rm -rf "$work"' EXIT
 
 # at NAME COMMAND: runs it in that box.
 at() {

@@ -3,12 +3,14 @@
 # mounted by /etc/fstab; nobody waits for a volume before they can log in. On ordinary Debian: its own kernel, initramfs and units.
 # An upgrade and the removal of the package touch no volume.
 # DEB names the package, if it was made before. RELEASES="bookworm trixie" names the releases, one after the other.
-# PARTS names what is done on each: one_box (if not said), three_boxes, by_hand. BOXES=3 is the first two.
+# PARTS names what is done on each: one_box (if not said), thin_pool, three_boxes, by_hand. BOXES=3 adds three_boxes.
 # QUICK=yes: only the reboot and the power cut. DRBD_MODULES=DIR has DRBD 9's modules for the release's kernel.
 # deadline: 5400
 exec {typed}<&0 # lib/common.sh closes it
 . "$(dirname "$0")/../lib/common.sh"
 . "$(dirname "$0")/../lib/stock.sh"
+. "$(dirname "$0")/../lib/stock-fstab.sh"
+. "$(dirname "$0")/../lib/thin-check.sh"
 
 one_box() {
     local disk
@@ -61,6 +63,95 @@ one_box() {
         [ \"\$(systemctl show -P MainPID holdfast)\" != \"\$pid\" ] && echo upgraded >/srv/db/letter && sync"
     must at n1 "dpkg --no-triggers --purge holdfast | grep 'vgremove holdfast-main' && ! systemctl is-active holdfast &&
         echo purged >/srv/db/letter && sync && grep ' /srv/db ' /proc/mounts"
+    end_all
+}
+
+# time_to_mount: cuts n1's power, and sets TAKEN to the seconds from power-on until db is mounted. The box's own clock tells, so
+# that no polling slows its boot.
+time_to_mount() {
+    must at n1 sync
+    must "$stock/box.py" off "$work" n1
+    on n1 "$work/first"
+    must at n1 "systemctl start srv-db.mount"
+    TAKEN=$(($(at n1 "systemctl show -P ActiveEnterTimestampMonotonic srv-db.mount") / 1000000))
+    mounted n1
+}
+
+# all_is_back FULL_CHECKS: every line of fstab is mounted, after so many full checks of the thin pool in all.
+all_is_back() {
+    mounted n1
+    check_fstab_lines n1
+    eventually 60 at n1 "[ -b /cluster/volumes/db/snapshots/s/device ] && [ -b /dev/holdfast-main/mine ]"
+    # LVM starts this unit only for a group that the initramfs has left alone.
+    must at n1 "journalctl -b -o cat | grep 'Started.*lvm-activate-holdfast-main'"
+    expect_eq "the number of full checks" "$(at n1 "wc -l </root/full-checks")" "$1"
+}
+
+# make_other_module: /root/drbd.ko in the next box is its DRBD module, version LOADED, relabelled as version OTHER and unsigned.
+make_other_module() {
+    local module
+    module=$(find "$work"/tree/usr/lib/modules/*/{updates,kernel} -name 'drbd.ko*' 2>/dev/null | head -n 1)
+    LOADED=$(modinfo -F version "$module")
+    OTHER=${LOADED%?}$(((${LOADED: -1} + 1) % 10))
+    xz -dcf "$module" | perl -0777 -pe "s/\Q$LOADED\E/$OTHER/g; s/~Module signature appended~\n\$//" >"$work/tree/root/drbd.ko"
+}
+
+# close_volumes: n1 stops using its thin pool.
+close_volumes() {
+    must at n1 "systemctl stop \$(systemctl list-units --plain --no-legend -t mount,swap | cut -d ' ' -f 1 |
+        xargs -d '\n' -I{} find /run/systemd/generator.early -maxdepth 1 -type f -name {} -printf '%f ') holdfast && drbdadm down all"
+}
+
+# The thin pool that the README creates, a full thin_check that takes 200 s, lines of fstab that depend on volumes, and a new module.
+thin_pool() {
+    local plain
+    rm -f "$work/first" && truncate -s 2G "$work/first"
+    make_other_module
+    must "$stock/image.sh" box "$work" n1 10.9.0.1
+    on n1 "$work/first"
+    must at n1 "holdfast init --disk /dev/vdb --thin --name stock"
+    eventually 60 at n1 "grep -x n1 /cluster/leader"
+    volume n1 "size=64M replicas=1"
+    add_fstab_lines n1
+    must at n1 "echo 60s >/cluster/snapshot-pause && mkdir /cluster/volumes/db/snapshots/s && holdfast wait --timeout 120 db@s"
+    must at n1 "lvcreate -qq -L 4M -n mine holdfast-main"
+
+    say "$1: a power cut, and another with a slow thin_check"
+    time_to_mount
+    plain=$TAKEN
+    must at n1 "$(slow_thin_check 'sleep 200')"
+    time_to_mount
+    say "$1: power-on to mount: $TAKEN s with the slow thin_check, $plain s without, ratio $(awk "BEGIN { printf \"%.2f\", $TAKEN / $plain }")"
+    all_is_back 0
+
+    say "$1: a reboot with another DRBD module"
+    TIMEOUT=900 must at n1 "cd /lib/modules/* && rm -f updates/drbd.ko && install -D -t updates/dkms /root/drbd.ko && depmod"
+    eventually 60 at n1 "grep 'DRBD $OTHER is installed, but $LOADED is running' /cluster/health"
+    must "$stock/box.py" reboot "$work" n1
+    all_is_back 0
+    must at n1 "grep -x $OTHER /sys/module/drbd/version && ! grep 'is installed, but' /cluster/health"
+
+    say "$1: a shutdown with an unused pool, and a boot without its disk"
+    close_volumes
+    must at n1 "systemctl --no-block poweroff"
+    eventually 120 grep -a 'reboot: Power down' "$work/n1.console"
+    on n1
+    check_fstab_without_volume n1
+    expect_eq "the number of full checks" "$(at n1 "wc -l </root/full-checks")" 0
+
+    say "$1: a flagged pool, and a power cut during its check"
+    must "$stock/box.py" plug "$work" n1 1 "$work/first"
+    eventually 120 at n1 "grep -x n1 /cluster/volumes/db/used-by"
+    close_volumes
+    must at n1 "$(flag_thin_pool holdfast-main)"
+    must at n1 "systemctl start holdfast"
+    eventually 60 at n1 "grep . /root/full-checks"
+    must "$stock/box.py" off "$work" n1
+    on n1 "$work/first"
+    eventually 120 at n1 "grep 'waits for thin_check' /cluster/volumes/db/state"
+    eventually 30 at n1 "echo 2d >/cluster/trash-keep"
+    must at n1 "pgrep -x slow-check && systemctl is-active systemd-user-sessions"
+    all_is_back 2
     end_all
 }
 
@@ -119,7 +210,7 @@ three_boxes() {
     end_all
 }
 
-[ "${BOXES:-1}" != 3 ] || PARTS="one_box three_boxes"
+[ "${BOXES:-1}" != 3 ] || PARTS="${PARTS:-one_box} three_boxes"
 for release in ${RELEASES:-bookworm}; do
     install "$release"
     for part in ${PARTS:-one_box}; do "$part" "$release"; done

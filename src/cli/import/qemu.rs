@@ -40,7 +40,9 @@ impl<'a> Image<'a> {
     pub(super) fn new(file: &'a File, name: &'a str, format: Format) -> Result<Self, Failure> {
         let format = format.name();
         let Some(program) = find("qemu-img") else {
-            return fail(format!("{name} is a {format} image, which needs qemu-img: apt install --no-remove qemu-utils"));
+            return fail(format!(
+                "{name} is a {format} image, which needs qemu-img: apt install --no-remove qemu-utils"
+            ));
         };
         Ok(Self { program, path: path_of(file)?.display().to_string(), name, format })
     }

@@ -7,7 +7,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use super::watch::watch;
+use super::watch::{watch, watch_plus_check};
 use crate::{
     cli::{Failure, Outcome, fail, unreadable},
     core::model::values::names::VolumeName,
@@ -142,6 +142,17 @@ impl<'a> Volume<'a> {
             }
             Ok(Some(format!("{why}; see {}/status", self.dir.display())))
         })
+    }
+
+    /// Until it can be opened on this box, however long its thin pool is checked.
+    pub(super) fn openable_after_check(&self, deadline: impl Fn() -> Option<Instant>) -> Outcome {
+        let name = self.name.as_str();
+        let paths = ["debug/usable", "debug/checking"].map(|file| self.mount.join(file));
+        let missing = |texts: &[String]| {
+            wait::device(name, &texts[0]).map(|why| format!("{why}; see {}/status", self.dir.display()))
+        };
+        self.rolled_back(deadline())?;
+        watch_plus_check(&paths, deadline, missing, |texts| wait::is_checked(name, &texts[1]))
     }
 
     /// Asks for the role primary on this box, where DRBD needs that. It is never taken from another box.

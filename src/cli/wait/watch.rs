@@ -47,6 +47,26 @@ pub(super) fn watch(
     }
 }
 
+/// The same, but without a timeout while a thin pool's check is the reason: `is_checked` says so. `deadline` is for
+/// the time before a check, and again for the time after it.
+pub(super) fn watch_plus_check(
+    paths: &[PathBuf],
+    deadline: impl Fn() -> Option<Instant>,
+    missing: impl Fn(&[String]) -> Option<String>,
+    is_checked: impl Fn(&[String]) -> bool,
+) -> Outcome {
+    let (mut is_done, mut during_check) = (false, false);
+    while !is_done {
+        watch(paths, if during_check { None } else { deadline() }, |texts| {
+            let why = missing(texts);
+            is_done = why.is_none();
+            Ok(why.filter(|_| is_checked(texts) == during_check))
+        })?;
+        during_check = !during_check;
+    }
+    Ok(())
+}
+
 /// The line that is on the terminal now. It is wiped in the end.
 #[derive(Default)]
 struct Progress(String);

@@ -263,6 +263,11 @@ impl Vg {
         !self.zpool && self.shared.as_ref().is_none_or(|shared| shared.backing.form == Form::Group)
     }
 
+    /// See [`Thin::checking`].
+    pub fn is_being_checked(&self) -> bool {
+        self.thin.is_some_and(|thin| thin.checking)
+    }
+
     /// Whether it has such a thin pool, with nothing in it.
     pub fn has_empty_thin(&self) -> bool {
         self.manages_thin() && self.thin.is_some_and(|thin| !thin.has_others) && !self.has_volumes()

@@ -5,7 +5,11 @@ use crate::core::model::{
     intent::DiskWish,
     report::Vg,
     step::{SnapStep, Step},
-    values::{names::PoolName, size::Size},
+    storage::thin::Thin,
+    values::{
+        names::{PoolName, VolumeId},
+        size::Size,
+    },
 };
 
 /// The next step of each pool that needs one.
@@ -21,6 +25,9 @@ pub(super) fn steps<'a>(here: &Here<'a>) -> Vec<(&'a PoolName, Step)> {
 }
 
 fn maintain(here: &Here<'_>, pool: &PoolName, vg: &Vg) -> Option<Step> {
+    if vg.is_being_checked() {
+        return None;
+    }
     let remove_thin = vg.has_empty_thin().then(|| Step::Snap(SnapStep::RemoveThin(pool.clone())));
     if vg.missing_pvs > 0 {
         let repair = vg.partial.is_empty().then(|| Step::RepairVg { pool: pool.clone() });
@@ -37,8 +44,16 @@ fn maintain(here: &Here<'_>, pool: &PoolName, vg: &Vg) -> Option<Step> {
     }
     let wanted = vg.thin_wanted(Size(0));
     let creates = wants_thin && wanted.data > Size(0) && vg.unwiped.lvs.is_empty() && !vg.has_volumes();
-    (vg.manages_thin() && vg.thin.map_or(creates, |thin| thin != wanted))
+    let needs_work = |thin: Thin| thin != wanted || thin.inactive || thin.autoactivates;
+    (vg.manages_thin() && vg.thin.map_or(creates, needs_work))
         .then(|| Step::Snap(SnapStep::FitThin(pool.clone())))
+}
+
+/// The pool of an LV in these steps, if its thin pool is being checked. The cluster store lies outside of that.
+pub(super) fn being_checked(here: &Here<'_>, steps: &[Step]) -> Option<PoolName> {
+    let vgs = here.report.vgs.known()?;
+    let mut lvs = steps.iter().filter_map(Step::lv).filter(|lv| lv.id != VolumeId::meta());
+    lvs.find(|lv| vgs.get(&lv.pool).is_some_and(Vg::is_being_checked)).map(|lv| lv.pool.clone())
 }
 
 /// One of the pool's disks was released, or assigned to another pool.

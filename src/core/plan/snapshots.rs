@@ -129,6 +129,9 @@ fn tend(here: &Here<'_>, snapshot: &Snapshot) -> Vec<SnapStep> {
     let Some((pool, vg)) = snapshot.on.get(here.me).zip(vg_of(&here.world, snapshot, here.me)) else {
         return Vec::new();
     };
+    if vg.is_being_checked() {
+        return Vec::new();
+    }
     let is_partial = snapshot.lv_names().any(|name| vg.partial.contains(&name));
     let is_given_up = || {
         here.missing.is_given_up(pool)

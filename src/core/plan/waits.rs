@@ -38,6 +38,8 @@ pub enum WaitsFor {
     Wipe(PoolName),
     /// The thin pool is full.
     Full(PoolName),
+    /// The thin pool's metadata is being checked.
+    Check(PoolName),
     /// The snapshot that its first copy is to be made of cannot be read here.
     Snapshot,
     /// The pool's disks have another sector size than the volume.
@@ -115,7 +117,8 @@ impl WaitsFor {
             Self::StillOpen(_) => None,
             Self::Leader | Self::Sight(_) | Self::Disk(_) | Self::Room(..) | Self::Blocks(_) => None,
             Self::LvName(_) | Self::ResourceName(_) | Self::GoodCopy | Self::Replacement => None,
-            Self::AllCopies | Self::Votes | Self::Full(_) | Self::Wipe(_) | Self::Snapshot => None,
+            Self::AllCopies | Self::Votes | Self::Snapshot => None,
+            Self::Full(_) | Self::Check(_) | Self::Wipe(_) => None,
         }
     }
 
@@ -137,6 +140,7 @@ impl fmt::Display for WaitsFor {
             Self::Room(pool, size) => write!(f, "{size} of free space in pool {pool}"),
             Self::Wipe(pool) => write!(f, "freed space in pool {pool} to be wiped"),
             Self::Full(pool) => write!(f, "free space in pool {pool}, which is full"),
+            Self::Check(pool) => write!(f, "thin_check to finish in pool {pool}"),
             Self::Snapshot => f.write_str("the snapshot to clone from"),
             Self::Blocks(pool) => write!(f, "a disk with the volume's sector size in pool {pool}"),
             Self::LvName(name) => write!(f, "removal of the conflicting LV {name}"),
@@ -196,7 +200,7 @@ impl Standstills {
         let is_news = |(name, why): &(&String, &WaitsFor)| *name != META_NAME && **why != WaitsFor::GoodCopy;
         self.0 = now.filter(is_news).map(since).collect();
         let stands = self.0.iter().filter(|(_, (why, since_ms))| {
-            now_ms >= since_ms + STANDS_MS || matches!(why, WaitsFor::Wipe(_))
+            now_ms >= since_ms + STANDS_MS || matches!(why, WaitsFor::Wipe(_) | WaitsFor::Check(_))
         });
         stands.map(|(name, (why, _))| (name.clone(), why.told())).collect()
     }
@@ -225,7 +229,8 @@ mod tests {
             Some(W::Disk(_)) => W::Room(pool()?, Size(68 << 20)),
             Some(W::Room(..)) => W::Wipe(pool()?),
             Some(W::Wipe(_)) => W::Full(pool()?),
-            Some(W::Full(_)) => W::Snapshot,
+            Some(W::Full(_)) => W::Check(pool()?),
+            Some(W::Check(_)) => W::Snapshot,
             Some(W::Snapshot) => W::Blocks(pool()?),
             Some(W::Blocks(_)) => W::LvName("db.0".to_owned()),
             Some(W::LvName(_)) => W::ResourceName("db".to_owned()),

@@ -13,9 +13,15 @@ use crate::core::{
 };
 
 /// This box's own parts of resources that should be in the kernel and are not, or not with their disk: each
-/// with why. Other boxes are not waited for.
+/// with why. Other boxes are not waited for, nor is a thin pool's check: that would delay the mounts of other pools.
 pub fn down_here(view: &View) -> Vec<String> {
-    own(view).filter_map(|leg| Some(format!("{}: {}", leg.a.name(), why_down(view, &leg)?))).collect()
+    let legs = own(view).filter(|leg| !leg.awaits_check());
+    legs.filter_map(|leg| Some(format!("{}: {}", leg.a.name(), why_down(view, &leg)?))).collect()
+}
+
+/// The volumes whose copy on this box waits for its thin pool's check.
+pub fn checking_here(view: &View) -> Vec<String> {
+    own(view).filter(Replica::awaits_check).map(|leg| leg.a.name().to_owned()).collect()
 }
 
 fn own(view: &View) -> impl Iterator<Item = Replica<'_>> {
@@ -67,17 +73,24 @@ pub fn open_here(view: &View) -> Vec<String> {
 }
 
 /// The volumes that a guest on this box might need, and cannot use yet. With 8.4, a copy that is not to be Primary
-/// only has to be up. Services start by themselves.
+/// only has to be up. Services start by themselves. A hypervisor starts all its guests together, so they wait for a
+/// thin pool's check only if none has its volume elsewhere.
 pub fn awaited_here(view: &View) -> Vec<String> {
     let open = open_here(view);
+    let is_for_guests = |leg: &Replica<'_>| {
+        view.intent.volume_of(leg.a).is_some_and(|volume| volume.wanted_service().is_none())
+    };
+    let all_await_check = own(view).filter(is_for_guests).all(|leg| leg.awaits_check());
+    let counts = |leg: &Replica<'_>| is_for_guests(leg) && (all_await_check || !leg.awaits_check());
+
     let awaited = |leg: Replica<'_>| {
-        let volume = view.intent.volume_of(leg.a).filter(|volume| volume.wanted_service().is_none())?;
+        let volume = view.intent.volume_of(leg.a)?;
         let name = volume.name.to_string();
         let opens = drbd(view).is_some_and(DrbdVersion::is_9) || volume.primary.as_ref() == Some(leg.on);
         let waits = if opens { open.binary_search(&name).is_err() } else { why_down(view, &leg).is_some() };
         waits.then_some(name)
     };
-    let mut names: Vec<_> = own(view).filter_map(awaited).collect();
+    let mut names: Vec<_> = own(view).filter(counts).filter_map(awaited).collect();
     names.sort();
     names
 }

@@ -8,6 +8,11 @@ use super::{World, replica::Replica};
 use crate::core::model::{drbd::DiskState, intent::Assignment, report::Known, values::names::BoxName};
 
 impl Replica<'_> {
+    /// Whether the copy lies in a thin pool that is being checked.
+    pub fn awaits_check(&self) -> bool {
+        !self.a.is_meta() && self.lv().is_some_and(|(_, vg)| vg.is_being_checked())
+    }
+
     /// Why the copy is not up or not seen, with what mends that. None: it is up, or its box or disk is away.
     pub fn why_asleep(&self) -> Option<String> {
         let (on, disk) = (self.on, self.disk());
@@ -32,6 +37,14 @@ impl Replica<'_> {
         let (lv, vg) = self.lv().filter(|(lv, _)| !lv.fresh && self.has_disk())?;
         if report.drbd_version.is_none() {
             return Some(format!("the DRBD module is not loaded on {on}: run `modprobe drbd` there"));
+        }
+        if !lv.active && vg.thin.is_some() && !self.a.is_meta() {
+            let next = if self.awaits_check() {
+                "wait until its thin pool has been checked"
+            } else {
+                "holdfast activates it, or health says why that fails"
+            };
+            return Some(format!("its LV on {on} is not active: {next}"));
         }
         if !lv.active {
             let path = vg.lvm_name(&self.world.intent.vg_name(self.leg.pool.as_ref()?), &lv.name);

@@ -3,7 +3,11 @@
 
 use std::{collections::BTreeSet, fs::File, sync::PoisonError, thread};
 
-use super::{Lvm, report::Vg, site::Site};
+use super::{
+    Lvm,
+    report::{Kind, Vg},
+    site::Site,
+};
 use crate::{
     core::model::{
         step::{LvRef, StepClass, StepError},
@@ -18,6 +22,8 @@ use crate::{
 pub(super) struct Call<'a> {
     cmd: Cmd,
     lvm: &'a Lvm,
+    /// Of the LVs that it may activate or deactivate.
+    kind: Kind,
     /// The group that it works on, once one is named.
     site: Option<Site>,
     /// Disks that it writes, which may not be in a pool yet.
@@ -40,8 +46,8 @@ pub(super) fn flush(devices: BTreeSet<String>) {
 }
 
 impl<'a> Call<'a> {
-    pub fn new(lvm: &'a Lvm, cmd: Cmd) -> Self {
-        Self { cmd, lvm, site: None, devices: BTreeSet::new() }
+    pub fn new(lvm: &'a Lvm, kind: Kind, cmd: Cmd) -> Self {
+        Self { cmd, lvm, kind, site: None, devices: BTreeSet::new() }
     }
 
     pub fn arg(mut self, arg: &str) -> Self {
@@ -123,6 +129,9 @@ impl<'a> Call<'a> {
 
     /// Runs a command that only reads.
     pub fn ask(self) -> Result<Output, StepError> {
-        self.lvm.settings.run(self.cmd, self.site.is_some_and(|site| site.backing.is_some()))
+        match &self.site {
+            Some(site) if self.kind != Kind::Thick => self.lvm.run_on_thin_pool(self.cmd, site),
+            site => self.lvm.settings.run(self.cmd, site.as_ref()),
+        }
     }
 }

@@ -11,7 +11,7 @@ use std::{
 
 use nix::fcntl::OFlag;
 
-use super::{Call, Lvm, busy, foreign, full_name, report::Kind, size_arg};
+use super::{Call, Lvm, activation::NO_AUTOACTIVATION, busy, foreign, full_name, report::Kind, size_arg};
 use crate::{
     core::model::{
         step::{LvRef, StepClass, StepError},
@@ -37,8 +37,8 @@ const NEW_LVS: &str = "/run/holdfast/new-lvs";
 pub(super) struct Fresh {
     /// LVs that need no filling, were made and not asked about since, and when.
     made: Mutex<BTreeMap<LvRef, (Instant, Kind)>>,
-    /// LVs that have their metadata and wait to lose the fresh mark, and whether they are zeroed.
-    finished: Mutex<BTreeMap<LvRef, bool>>,
+    /// LVs that have their metadata and wait to lose the fresh mark, with their kind and whether they are zeroed.
+    finished: Mutex<BTreeMap<LvRef, (Kind, bool)>>,
     batches: Mutex<BTreeMap<PoolName, Arc<RwLock<()>>>>,
 }
 
@@ -126,8 +126,8 @@ impl Lvm {
         let device = lv::lv_path(&lv.pool, &lv.name);
         let made =
             self.fresh.made().remove(lv).filter(|(at, _)| at.elapsed() < JUST_NOW && is_unclaimed(&device));
-        let is_filled = if let Some((_, kind)) = made {
-            kind == Kind::Thin
+        let (kind, is_filled) = if let Some((_, kind)) = made {
+            (kind, kind == Kind::Thin)
         } else {
             let found = self.find(lv)?;
             if !found.tags.contains(FRESH) {
@@ -140,19 +140,19 @@ impl Lvm {
             if !found.active {
                 self.switch_on(lv, found.kind)?;
             }
-            self.fill(lv, &found)?
+            (found.kind, self.fill(lv, &found)?)
         };
         // Its disk may have been away: then the kernel still has the one that was pulled out.
         let zero = || zero::cheaply(Path::new(&device)).map_err(|e| system_error(&device, &e));
         let zeroed = is_filled || zero().or_else(|_| self.refresh(lv).and_then(|()| zero()))?;
         make(&device)?;
-        self.finish(lv, zeroed)
+        self.finish(lv, kind, zeroed)
     }
 
     /// Takes the fresh mark off. Who has the turn does it for those that wait for theirs, too.
-    fn finish(&self, lv: &LvRef, zeroed: bool) -> Result<(), StepError> {
+    fn finish(&self, lv: &LvRef, kind: Kind, zeroed: bool) -> Result<(), StepError> {
         let finished = || self.fresh.finished.lock().unwrap_or_else(PoisonError::into_inner);
-        finished().insert(lv.clone(), zeroed);
+        finished().insert(lv.clone(), (kind, zeroed));
         let (batch, lock) = (self.fresh.batch(&lv.pool), self.lock(&lv::vg_name(&lv.pool)));
         let _alone = batch.write();
         let _turn = lock.lock().unwrap_or_else(PoisonError::into_inner);
@@ -160,10 +160,11 @@ impl Lvm {
             return Ok(());
         }
         let mut others = finished().clone();
-        others.retain(|other, is_zeroed| other.pool == lv.pool && *is_zeroed == zeroed);
-        let change = |others: &BTreeMap<LvRef, bool>| {
+        others.retain(|other, how| other.pool == lv.pool && *how == (kind, zeroed));
+        let change = |others: &BTreeMap<LvRef, (Kind, bool)>| {
             let cmd = self.lvm("lvchange").args(["--deltag", FRESH]);
             let cmd = if zeroed { cmd.args(["--addtag", ZEROED]) } else { cmd };
+            let cmd = if kind == Kind::Thin { cmd.args(NO_AUTOACTIVATION) } else { cmd };
             others.keys().chain([lv]).fold(cmd, Call::copy).run()
         };
         match change(&others) {

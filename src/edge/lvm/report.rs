@@ -31,7 +31,7 @@ pub const ARGS: [&str; 23] = [
     "lv",
     "-o",
     "lv_name,lv_size,lv_tags,lv_active,lv_device_open,lv_health_status,lv_attr,pool_lv,origin,origin_size,data_percent,\
-     metadata_percent,lv_metadata_size,lv_when_full,lv_uuid",
+     metadata_percent,lv_metadata_size,lv_when_full,lv_uuid,lv_autoactivation",
     "--configreport",
     "seg",
     "-o",
@@ -166,6 +166,10 @@ pub struct Lv {
     pub zeroes: bool,
     /// Of a thin pool: a discard frees nothing.
     pub ignores_discards: bool,
+    /// LVM activates it at boot.
+    pub autoactivates: bool,
+    /// LVM activates it only with `--ignoreactivationskip`.
+    pub skips_activation: bool,
 }
 
 impl Lv {
@@ -307,6 +311,7 @@ struct ThinRow {
     lv_metadata_size: String,
     lv_when_full: String,
     lv_uuid: String,
+    lv_autoactivation: String,
 }
 
 impl Section {
@@ -393,6 +398,7 @@ impl LvRow {
             }
         }
         let thin = &self.thin;
+        let skips_activation = thin.lv_attr.chars().nth(9) == Some('k');
         // Like `17.61`, always with two decimals.
         let hundredths = |percent: &str| percent.replace('.', "").parse().unwrap_or(0);
         Ok(Lv {
@@ -425,6 +431,8 @@ impl LvRow {
             uuid: thin.lv_uuid.clone(),
             zeroes: thin.lv_attr.chars().nth(7) == Some('z'),
             ignores_discards: segs.iter().any(|seg| seg.discards == "ignore"),
+            autoactivates: thin.lv_autoactivation == "enabled" && !skips_activation,
+            skips_activation,
         })
     }
 }

@@ -13,7 +13,7 @@ use std::{
     sync::{Arc, Mutex, PoisonError},
 };
 
-use super::DEADLINE;
+use super::{DEADLINE, site::Site, thin_check::QUICK};
 use crate::{
     core::model::{step::StepError, values::names::DiskIdent},
     edge::{
@@ -34,10 +34,10 @@ const NO_DRBD_BY_ANY_NAME: &str =
 const EVERYTHING: &str = r#""a|.*|""#;
 
 /// After the filter. Logical volumes are not scanned, for the same reason as DRBD's devices. Disks have the
-/// kernel's names, also where a filter accepts them by another. The rest
-/// is LVM's default: the form of a report, and warnings on standard error.
+/// kernel's names, also where a filter accepts them by another. The rest is LVM's default: the form of a report,
+/// warnings on standard error, and no discard of freed extents, after which our zeroes would read as noise above LUKS.
 const REST: &str = concat!(
-    r#"scan_lvs=0 preferred_names=["^/dev/[^/]*$"] } "#,
+    r#"scan_lvs=0 issue_discards=0 preferred_names=["^/dev/[^/]*$"] } "#,
     r#"log { report_command_log=0 command_names=0 indent=0 prefix="  " silent=0 } "#,
     r#"report { output_format="basic" compact_output=0 compact_output_cols="" binary_values_as_numeric=0 list_item_separator="," "#,
     r#"aligned=1 buffered=1 columns_as_rows=0 headings=1 prefixes=0 quoted=1 separator=" " }"#,
@@ -48,6 +48,9 @@ const NO_BACKUP: &str = "backup { backup=0 archive=0 }";
 /// A shared group's backup stays current. An archive file for each snapshot would fill /etc.
 const NO_ARCHIVE: &str = "backup { archive=0 }";
 
+/// Debian's default for `thin_check_executable`.
+const THIN_CHECK: &str = "/usr/sbin/thin_check";
+
 /// LVM's words for a device that a filter keeps from it (2.03.16 to 2.03.39).
 const REJECTED: &str = "device is rejected by filter config";
 
@@ -56,6 +59,8 @@ const REJECTED: &str = "device is rejected by filter config";
 struct Told {
     /// For `--config`.
     config: String,
+    /// The admin's `thin_check_executable`. Empty: the check is turned off.
+    thin_check: String,
     /// The admin has a filter.
     filters: bool,
     /// The disks that were asked about, and whether it hides them.
@@ -63,12 +68,13 @@ struct Told {
 }
 
 impl Told {
-    /// `said`: the lines `global_filter=` and `filter=` of lvmconfig. LVM takes a device that passes both,
+    /// `said`: the output of lvmconfig. LVM takes a device that passes both `global_filter` and `filter`,
     /// and one on the command line replaces the admin's: ours goes where there is none, or in front of his.
     fn beside(said: &str) -> Result<Self, String> {
+        let value =
+            |name: &str| said.lines().find_map(|line| line.trim().strip_prefix(name)?.strip_prefix('='));
         let list = |name: &str| {
-            let line = said.lines().find_map(|line| line.trim().strip_prefix(name)?.strip_prefix('='));
-            let list = line.ok_or_else(|| format!("lvmconfig does not report {name}"))?;
+            let list = value(name).ok_or_else(|| format!("lvmconfig does not report {name}"))?;
             let inner = list.strip_prefix('[').and_then(|list| list.strip_suffix(']')).unwrap_or(list);
             Ok::<_, String>(Some(inner).filter(|inner| !["", EVERYTHING].contains(inner)))
         };
@@ -79,7 +85,21 @@ impl Told {
             (Some(theirs), Some(_)) => format!("global_filter=[{NO_DRBD_BY_ANY_NAME},{theirs}]"),
         };
         let filters = global.or(own).is_some();
-        Ok(Self { config: format!("devices {{ {filter} {REST}"), filters, hidden: Mutex::default() })
+        let thin_check = value("thin_check_executable").map_or(THIN_CHECK, |path| path.trim_matches('"'));
+        Ok(Self {
+            config: format!("devices {{ {filter} {REST}"),
+            thin_check: thin_check.to_owned(),
+            filters,
+            hidden: Mutex::default(),
+        })
+    }
+
+    /// Makes LVM run [`QUICK`] instead of the full check.
+    fn quick_check(&self) -> String {
+        // LVM 2.03.31 would drop an empty argument.
+        let program = if self.thin_check.is_empty() { "/bin/true" } else { &self.thin_check };
+        let options = format!(r#"["-c",'{QUICK}',"{program}"]"#);
+        format!(r#"global {{ thin_check_executable="/bin/sh" thin_check_options={options} }}"#)
     }
 }
 
@@ -104,7 +124,7 @@ pub(super) struct Settings {
     programs: Arc<Programs>,
     last: Mutex<(Stamp, Option<Arc<Told>>)>,
     /// Called when they changed: a disk that LVM does not show any more may only be hidden now.
-    pub changed: Option<Box<dyn Fn() + Send + Sync>>,
+    pub changed: Option<Arc<dyn Fn() + Send + Sync>>,
 }
 
 impl Settings {
@@ -113,10 +133,19 @@ impl Settings {
     }
 
     /// Runs a command of LVM. An error also where LVM cannot read its own settings: it would do nothing else,
-    /// either. `is_shared`: it works on a group that is not ours.
-    pub fn run(&self, cmd: Cmd, is_shared: bool) -> Result<Output, StepError> {
-        let config = format!("{} {}", self.now()?.config, if is_shared { NO_ARCHIVE } else { NO_BACKUP });
-        run(&cmd.unsaid(["--config", &config])).map_err(|error| step_error(&error))
+    /// either. `site`: the pool that it works on.
+    pub fn run(&self, cmd: Cmd, site: Option<&Site>) -> Result<Output, StepError> {
+        let told = self.now()?;
+        let backup = if site.is_some_and(|site| site.backing.is_some()) { NO_ARCHIVE } else { NO_BACKUP };
+        let check = site.filter(|site| site.foreign_thin().is_none()).map(|_| told.quick_check());
+        let config = format!("{} {backup} {}", told.config, check.unwrap_or_default());
+        run(&cmd.unsaid(["--config", config.trim_end()])).map_err(|error| step_error(&error))
+    }
+
+    /// The program for a full check of a thin pool. A flagged pool needs it even if the admin has turned checks off.
+    pub fn thin_check(&self) -> Result<PathBuf, StepError> {
+        let told = self.now()?;
+        Ok(PathBuf::from(if told.thin_check.is_empty() { THIN_CHECK } else { &told.thin_check }))
     }
 
     fn now(&self) -> Result<Arc<Told>, StepError> {
@@ -125,8 +154,9 @@ impl Settings {
         if let Some(told) = last.1.as_ref().filter(|_| last.0 == stamp) {
             return Ok(Arc::clone(told));
         }
-        let words = ["lvmconfig", "--type", "full", "devices/global_filter", "devices/filter"];
-        let said = run(&self.programs.cmd(Tool::Lvm, DEADLINE).args(words));
+        let names = ["devices/global_filter", "devices/filter", "global/thin_check_executable"];
+        let said =
+            run(&self.programs.cmd(Tool::Lvm, DEADLINE).args(["lvmconfig", "--type", "full"]).args(names));
         let said = said.map_err(|error| step_error(&error))?.stdout;
         let told = Arc::new(Told::beside(&said).map_err(refused)?);
         let before = std::mem::replace(&mut *last, (stamp, Some(Arc::clone(&told))));

@@ -110,7 +110,7 @@ impl Lvm {
             Some(thin) => cmd.args(["-V", "4m", "--thinpool", thin]),
             None => cmd.args(["-Zn", "-l", "1"]),
         };
-        self.settings.run(cmd, true)?;
+        self.settings.run(cmd, Some(&site))?;
         flush(report.vgs.get(site.group()).into_iter().flat_map(|vg| Site::of(vg).devices).collect());
         Ok(())
     }

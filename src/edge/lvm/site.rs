@@ -47,6 +47,21 @@ impl Site {
         self.foreign_thin().map_or_else(|| self.name(THIN_LV), str::to_owned)
     }
 
+    /// `VG/LV` of the thin pool.
+    pub fn full_thin_pool(&self) -> String {
+        format!("{}/{}", self.group(), self.thin_pool())
+    }
+
+    /// Device-mapper's name of the thin pool.
+    pub fn mapped_thin_pool(&self) -> String {
+        format!("{}-{}", self.group().replace('-', "--"), self.thin_pool().replace('-', "--"))
+    }
+
+    /// The same of its metadata.
+    pub fn mapped_metadata(&self) -> String {
+        format!("{}_tmeta", self.mapped_thin_pool())
+    }
+
     /// `/dev/holdfast-POOL`
     pub fn folder(&self) -> PathBuf {
         Path::new("/dev").join(&self.vg)

@@ -12,7 +12,9 @@ use std::{
 };
 
 use super::{
-    Lvm, find_in, foreign, lv_facts,
+    Lvm,
+    activation::{IGNORE_SKIP, NO_AUTOACTIVATION, SKIP, autoactivated},
+    find_in, foreign, lv_facts,
     report::{self, Kind},
     site::Site,
     size_arg, thin_tools, vg_facts,
@@ -45,7 +47,7 @@ fn pool_in(vg: &report::Vg) -> Option<&report::Lv> {
 }
 
 /// The same, unless it belongs to another program.
-fn own_pool_in(vg: &report::Vg) -> Option<&report::Lv> {
+pub(super) fn own_pool_in(vg: &report::Vg) -> Option<&report::Lv> {
     pool_in(vg).filter(|_| Site::of(vg).foreign_thin().is_none())
 }
 
@@ -69,6 +71,9 @@ pub(super) fn pool_facts(vg: &report::Vg) -> Option<Thin> {
         meta_used: part(pool.meta_bytes, pool.meta_hundredths),
         full: pool.health == "out_of_data" || pool.health == "metadata_read_only" && !needs_check(pool),
         freeing: Size(0),
+        inactive: !pool.active,
+        autoactivates: autoactivated(vg).next().is_some(),
+        checking: false,
         has_others: vg.lvs.iter().any(is_others),
         others: others.map(|lv| Size(lv.size_bytes)).fold(Size(0), Size::plus),
     })
@@ -90,7 +95,7 @@ pub(super) fn snapshot_facts(vg: &report::Vg) -> BTreeMap<String, SnapLv> {
 }
 
 /// The snapshot of that name, if its tag is this. Gone: there is none.
-fn find_snapshot<'v>(vg: &'v report::Vg, lv: &SnapRef) -> Result<&'v report::Lv, StepError> {
+pub(super) fn find_snapshot<'v>(vg: &'v report::Vg, lv: &SnapRef) -> Result<&'v report::Lv, StepError> {
     let (name, tag) = (format!("{}/{}", vg.name, lv.name), format!("{ROUND}{}", lv.round));
     match vg.lvs.iter().find(|found| found.name == lv.name) {
         Some(found) if found.tags.contains(&tag) => Ok(found),
@@ -102,9 +107,21 @@ fn find_snapshot<'v>(vg: &'v report::Vg, lv: &SnapRef) -> Result<&'v report::Lv,
 }
 
 impl Lvm {
-    /// Creates the group's thin pool, or grows it to what is promised in it.
+    /// Creates the group's thin pool, or activates it and grows it to what is promised in it. Afterwards LVM no longer
+    /// activates it at boot.
     pub fn fit_thin(&self, pool: &PoolName) -> Result<(), StepError> {
-        self.on_group(pool, |vg| self.fit(vg, Size(0)))
+        let one_turn = |vg: &report::Vg| {
+            let has_more = self.end_autoactivation(vg)?;
+            // Its size depends on its usage, which the next report has.
+            if own_pool_in(vg).is_some_and(|pool| !pool.active) {
+                self.activate_thin_pool(vg)?;
+            } else {
+                self.fit(vg, Size(0))?;
+            }
+            Ok(has_more)
+        };
+        while self.on_group(pool, one_turn)? {}
+        Ok(())
     }
 
     /// Makes the thin pool, or has it grow, for `more` bytes of LVs than there are. In the group's turn.
@@ -140,7 +157,11 @@ impl Lvm {
             return Ok(());
         }
         // Else writes wait for a minute when it is full, and with them the writer on another box.
-        self.lvm("lvchange").args(["--errorwhenfull", "y"]).lv(&vg.name, THIN_LV).run()
+        self.lvm("lvchange")
+            .args(["--errorwhenfull", "y"])
+            .args(NO_AUTOACTIVATION)
+            .lv(&vg.name, THIN_LV)
+            .run()
     }
 
     /// Creates the thin pool with these sizes, and returns them.
@@ -199,9 +220,7 @@ impl Lvm {
             let cmd = self.lvm_on(source.map_or(Kind::Thin, |of| of.kind), "lvcreate").arg("-y");
             let mut cmd = match source {
                 None => cmd.args(["-Wn", "-V", &size_arg(size)]).in_thin_pool(&vg.name).group(&vg.name),
-                Some(of) if of.kind == Kind::Thin => {
-                    cmd.args(["-s", "-kn", "-ay", "-prw"]).lv(&vg.name, &of.name)
-                }
+                Some(of) if of.kind == Kind::Thin => cmd.args(["-s", "-ay", "-prw"]).lv(&vg.name, &of.name),
                 Some(of) => cmd
                     .args(["-Wn", "-Zn", "-L", &size_arg(Size(of.origin_bytes))])
                     .group(&vg.name)
@@ -210,6 +229,7 @@ impl Lvm {
             let is_thin = source.is_none_or(|of| of.kind == Kind::Thin);
             if is_thin {
                 self.fit(vg, size)?;
+                cmd = cmd.args([SKIP, IGNORE_SKIP]);
             }
             for tag in tags::of_new(lv, volume).into_iter().chain(of.map(|of| format!("{FROM}{}", of.name))) {
                 cmd = cmd.args(["--addtag", &tag]);
@@ -255,7 +275,7 @@ impl Lvm {
                     .fold(self.lvm_on(Kind::Thin, "lvchange").arg(how), |cmd, lv| cmd.lv(&vg.name, &lv.name))
             };
             change("-an").lv(&vg.name, THIN_LV).run_in_kernel()?;
-            change("-ay").copy(lv).run_in_kernel().and(Ok(true))
+            change("-ay").arg(IGNORE_SKIP).copy(lv).run_in_kernel().and(Ok(true))
         })
     }
 
@@ -292,19 +312,9 @@ impl Lvm {
         let cmd = match take.room {
             // With chunks of 4 KiB, LVM's default, writes to the copy take five times as long.
             Some(room) => cmd.args(["-L", &size_arg(room), "-c", &size_arg(Size(CHUNK_BYTES))]),
-            None => cmd.args(["-kn", "-an"]),
+            None => cmd.args([SKIP, "-an"]),
         };
         cmd.arg("-n").name(&vg, &take.lv.name).copy(&take.of).run()
-    }
-
-    /// Gives a snapshot its device node.
-    pub fn activate_snapshot(&self, lv: &SnapRef) -> Result<(), StepError> {
-        self.on_group(&lv.pool, |vg| {
-            let found = find_snapshot(vg, lv)?;
-            // A thick one is active together with its copy.
-            let name = if found.kind == Kind::Thin { &found.name } else { &found.origin };
-            self.lvm_on(found.kind, "lvchange").arg("-ay").lv(&vg.name, name).run_in_kernel()
-        })
     }
 
     /// Removes a snapshot that is not open. One that is not there is removed already.

@@ -102,7 +102,7 @@ fn ask<T: Send>(
     let cmd = programs.optional(tool, DEADLINE).ok_or_else(missing)?.holding(None);
     let turn =
         Turn::take(Path::new(LOCKS), site.group(), priority).map_err(|error| format!("{LOCKS}: {error}"))?;
-    let mapped = format!("{}-{}", site.group().replace('-', "--"), site.thin_pool().replace('-', "--"));
+    let mapped = site.mapped_thin_pool();
     let tell = |word: &str| {
         let cmd =
             programs.cmd(Tool::Dmsetup, DEADLINE).args(["message", &format!("{mapped}-tpool"), "0", word]);
@@ -120,7 +120,7 @@ fn ask<T: Send>(
         tell("release_metadata_snap").and_then(|()| tell("reserve_metadata_snap"))?;
     }
     drop(fs::write(&note, ""));
-    let cmd = cmd.arg("-m").args(args.iter().copied()).arg(format!("/dev/mapper/{mapped}_tmeta"));
+    let cmd = cmd.arg("-m").args(args.iter().copied()).arg(format!("/dev/mapper/{}", site.mapped_metadata()));
     let answer = turn.read(&cmd, parse);
     drop(fs::remove_file(note));
     tell("release_metadata_snap")?;

@@ -1,6 +1,6 @@
 #!/bin/bash
 # One box with slow disks. A freeze that outlasts the snapshot pause leaves nothing suspended. A large thin pool is created, also after
-# an interrupted attempt, and activated though thin_check takes minutes. With ZFS, a group gets its snapshots on a busy disk,
+# an interrupted attempt. With ZFS, a group gets its snapshots on a busy disk,
 # and an incremental stream reads no holes. PARTS chooses among these.
 # deadline: 1200
 . "$(dirname "$0")/../../lib/common.sh"
@@ -34,12 +34,6 @@ large_thin_pool() {
     until_box 1 40 "[ -e /dev/holdfast-fast/big.0 ]"
     must "$LAB" throttle box1 fast1 off
     must box 1 "holdfast wait big --timeout 300"
-
-    must box 1 "printf '#!/bin/sh\n/bin/sleep 122\n' >/root/slow-check && chmod +x /root/slow-check &&
-        systemctl stop holdfast && drbdadm down big && vgchange -an holdfast-fast &&
-        echo 'global/thin_check_executable=\"/root/slow-check\"' >>/etc/lvm/lvmlocal.conf && systemctl start holdfast"
-    until_box 1 30 "pgrep -x slow-check"
-    until_state 1 big ready 100
 }
 
 busy_zpool() {

@@ -39,6 +39,15 @@ pub struct Thin {
     pub others: Size,
     /// ZFS: what destroyed zvols still hold. It comes free in the background.
     pub freeing: Size,
+    /// It is not active, so its usage is unknown.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub inactive: bool,
+    /// It is ours, and LVM would still activate it at boot, with a full check.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub autoactivates: bool,
+    /// Its metadata is being checked or repaired. No LV in it can be used until that ends.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub checking: bool,
 }
 
 impl Thin {
