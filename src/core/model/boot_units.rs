@@ -29,7 +29,7 @@ const FINAL_TARGETS: [&str; 4] =
     ["remote-fs.target", "multi-user.target", "graphical.target", "default.target"];
 
 /// Units that start before a volume can be mounted.
-const EARLY_UNITS: [&str; 20] = [
+const EARLY_UNITS: [&str; 21] = [
     "basic.target",
     "cryptsetup.target",
     "holdfast-volumes.service",
@@ -50,6 +50,7 @@ const EARLY_UNITS: [&str; 20] = [
     "systemd-networkd.service",
     "systemd-tmpfiles-setup.service",
     "zfs-import.target",
+    "zfs-mount.service",
 ];
 
 /// Services that systemd 257 runs after a mount and orders before its target, each with the options that ask for it.
@@ -107,21 +108,15 @@ fn can_be_replaced(entry: &Entry) -> bool {
 
 fn starts(table: &Table) -> Vec<Start> {
     let dormant = table.spread(|entry| entry.is_late() && !is_automatic(&entry.line), Bond::is_required);
-
-    // A line that only lies on a volume delays logins if that volume's line does so anyway.
-    let is_source_of_delay = |entry: &Entry| entry.device.is_some() && asks_to_delay_logins(&entry.line);
-    let may_delay = table.spread(is_source_of_delay, Bond::is_required);
-    let must_not = table.spread(|entry| entry.is_late() && !asks_to_delay_logins(&entry.line), |_| true);
-
-    let start = |(index, entry): (usize, &Entry)| Start {
-        is_dormant: dormant[index],
-        delays_logins: is_source_of_delay(entry) || (may_delay[index] && !must_not[index]),
-    };
-    table.entries.iter().enumerate().map(start).collect()
+    let start =
+        |(entry, is_dormant): (&Entry, bool)| Start { is_dormant, delays_logins: delays_logins(&entry.line) };
+    table.entries.iter().zip(dormant).map(start).collect()
 }
 
-fn asks_to_delay_logins(line: &Line) -> bool {
-    line.has("_netdev") && !line.says("nofail", "fail") && !line.is_automount() && !line.is_swap()
+/// systemd orders such a line before `remote-fs.target`, and services count on that.
+fn delays_logins(line: &Line) -> bool {
+    let is_optional = line.says("nofail", "fail") || line.is_background();
+    line.is_remote() && !is_optional && !line.is_automount() && !line.is_swap()
 }
 
 /// The units that start a line in place of its usual target.
@@ -284,7 +279,7 @@ fn dependencies(table: &Table, entry: &Entry) -> String {
         }
     }
     for unit in line.values("x-systemd.before").map(unit_for) {
-        if !is_line(&unit) && !EARLY_UNITS.contains(&unit.as_str()) {
+        if !is_line(&unit) && !EARLY_UNITS.contains(&unit.as_str()) && !unit.ends_with(".socket") {
             text += &setting("Before", &unit);
         }
     }
@@ -294,7 +289,7 @@ fn dependencies(table: &Table, entry: &Entry) -> String {
 
     // fsck of a volume would run before the volume can be opened.
     if line.is_checked
-        && entry.device.is_none()
+        && !matches!(entry.device, Some(Device::Volume(..)))
         && is_device_path(&line.node())
         && !line.is_swap()
         && !line.is_bind()
@@ -316,7 +311,7 @@ fn mount_section(entry: &Entry) -> String {
         options.push("_netdev");
     }
     // systemd cannot follow a mount in the background, and retries for as long in the foreground.
-    if line.kind.starts_with("nfs") && line.says("bg", "fg") && !line.is_automount() {
+    if line.is_background() && !line.is_automount() {
         options = [vec!["retry=10000"], options, vec!["fg"]].concat();
         timeout = timeout.or(Some("infinity"));
     }

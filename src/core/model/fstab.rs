@@ -230,6 +230,11 @@ impl Table {
         let holding = |path: &str| -> Vec<usize> {
             ancestors(path).filter_map(|dir| by_place.get(dir).copied()).collect()
         };
+        // A branch of mergerfs, like `/mnt/disk*`.
+        let matching = |path: &str| -> Vec<usize> {
+            let Some((prefix, _)) = path.split_once('*') else { return Vec::new() };
+            by_place.iter().filter(|(place, _)| place.starts_with(prefix)).map(|(_, index)| *index).collect()
+        };
         let named = |name: &str| by_unit.get(paths::unit_for(name).as_str()).copied();
 
         let mut found = Vec::new();
@@ -237,7 +242,7 @@ impl Table {
             let mut add =
                 |others: Vec<usize>, bond| found.extend(others.into_iter().map(|other| (index, other, bond)));
             add(holding(&entry.place), Bond::Below);
-            entry.paths.iter().for_each(|path| add(holding(path), Bond::Needs));
+            entry.paths.iter().for_each(|path| add([holding(path), matching(path)].concat(), Bond::Needs));
             for path in entry.line.values("x-systemd.wants-mounts-for") {
                 add(holding(&resolve(path, links).0), Bond::Wants);
             }

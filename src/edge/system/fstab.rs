@@ -119,11 +119,13 @@ fn update_tags(root: &Path, fstab: &str, mounts: &[Mount]) -> io::Result<()> {
     let path = root.join(TAGS);
     let (old, cache) = (Tags::parse(&read(&path)), read(&root.join(BLKID_CACHE)));
 
-    let nodes = fstab.lines().filter_map(Line::parse).map(|line| (line.node(), line.place));
+    let nodes = fstab.lines().filter_map(Line::parse).map(|line| (line.node(), line));
     let mut new = Tags::default();
-    for (link, place) in nodes.filter(|(node, _)| tags::is_link(node) && !has_link(root, node)) {
+    for (link, line) in nodes.filter(|(node, _)| tags::is_link(node) && !has_link(root, node)) {
         let known = old.device(&link).map(str::to_owned);
-        let found = tagged_volume(root, &tags::cached(&cache, &link), &place, known.is_some(), mounts);
+        // A line with `nofail` may be for an unplugged disk that has the same label as a volume.
+        let needs_mount = known.is_some() || line.says("nofail", "fail");
+        let found = tagged_volume(root, &tags::cached(&cache, &link), &line.place, needs_mount, mounts);
         new.0.extend(found.or(known).map(|device| (link, device)));
     }
 
@@ -137,19 +139,19 @@ fn update_tags(root: &Path, fstab: &str, mounts: &[Mount]) -> io::Result<()> {
 }
 
 /// The volume among the devices that have a tag. A clone has its origin's tags, so only the device that is mounted
-/// in the line's place can settle a tie, or replace what `is_known`.
+/// in the line's place can settle a tie. `needs_mount`: no other counts, even if it is the only one.
 fn tagged_volume(
     root: &Path,
     devices: &[&str],
     place: &str,
-    is_known: bool,
+    needs_mount: bool,
     mounts: &[Mount],
 ) -> Option<String> {
     let mounted = mounts.iter().rfind(|mount| mount.place == Path::new(place)).and_then(drbd_minor);
     let mounted = mounted.map(|minor| format!("/dev/drbd{minor}"));
     let drbd: Vec<_> = devices.iter().copied().filter(|device| device.starts_with("/dev/drbd")).collect();
 
-    let only = drbd.first().filter(|_| drbd.len() == 1 && !is_known);
+    let only = drbd.first().filter(|_| drbd.len() == 1 && !needs_mount);
     let chosen = drbd.iter().find(|device| mounted.as_deref() == Some(**device)).or(only)?;
     resources(root)
         .device(chosen)

@@ -19,6 +19,10 @@ const PATH_OPTIONS: [&str; 9] = [
     "x-systemd.requires-mounts-for",
 ];
 
+/// The usual types that systemd treats as if they had `_netdev` (`fstype_is_network`), also after `fuse.`.
+const NETWORK_KINDS: [&str; 10] =
+    ["ceph", "cifs", "davfs", "gfs2", "glusterfs", "nfs", "nfs4", "ocfs2", "smb3", "sshfs"];
+
 /// Its fields, without escapes. Missing ones are empty.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Line {
@@ -74,6 +78,16 @@ impl Line {
     /// Its source is shown as it is, even if that is a device.
     pub fn is_bind(&self) -> bool {
         ["bind", "rbind"].iter().any(|word| self.has(word) || self.kind == *word)
+    }
+
+    /// systemd mounts it after the network.
+    pub fn is_remote(&self) -> bool {
+        self.has("_netdev") || NETWORK_KINDS.contains(&self.kind.trim_start_matches("fuse."))
+    }
+
+    /// An NFS mount that is retried in the background.
+    pub fn is_background(&self) -> bool {
+        self.kind.starts_with("nfs") && self.says("bg", "fg")
     }
 
     /// It is mounted at the first access.
