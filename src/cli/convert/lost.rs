@@ -66,7 +66,9 @@ impl Losses<'_> {
         let in_the_way = self.blocked().flat_map(|(pool, vg)| {
             let lvs = vg.lvs.iter().filter(|lv| is_damaged(vg, lv)).map(|lv| &lv.name);
             // Snapshots go with the thin pool's copies.
-            let is_unasked = !self.named.iter().any(|path| path.starts_with(&lv_path(pool, "")));
+            let copies = self.jobs().filter(|job| &job.copy.lv.pool == pool).map(|job| job.copy.path());
+            let mut known = copies.chain(vg.snapshots.keys().map(|name| lv_path(pool, name)));
+            let is_unasked = !known.any(|path| self.named.contains(&path));
             let is_alone = is_unasked && lvs.clone().next().is_none();
             let snapshots = vg.snapshots.keys().filter(move |name| is_alone && vg.partial.contains(*name));
             lvs.chain(snapshots).map(|name| lv_path(pool, name))
