@@ -94,7 +94,7 @@ fails_with() {
 }
 
 faults() {
-    mount -t tmpfs -o size=16M none /backup
+    mount -t tmpfs -o size=8M none /backup
     start 32M keep=9
     scribble volumes/db/device 0 "$MIB"
     holdfast offsite run db
@@ -110,7 +110,8 @@ faults() {
     [ -z "$(ls /backup)" ]
     umount /backup
 
-    scribble volumes/db/device 0 $((20 * MIB))
+    # Less than restic's pack of 16 MiB, so it uploads only at the end. Version 0.14 can panic if an upload fails while it still reads.
+    scribble volumes/db/device 0 $((12 * MIB))
     fails_with 'no space left'
     mount -o remount,size=200M /backup
 
