@@ -70,7 +70,7 @@ lintian: setup deb
 	lintian --fail-on error,warning holdfast_*.deb holdfast-linstor_*.deb
 
 # DRBD_MODULES and ZFS_MODULES add DRBD 9 and ZFS.
-qualify: setup release lintian
+qualify: setup release lintian soak
 	bash vm-tests/qualify $(VM_TESTS)
 
 # All of vm-tests/cases, which takes hours, or the scripts and topics that VM_TESTS names.
