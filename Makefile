@@ -127,7 +127,7 @@ bench: setup release
 	$(CARGO) run --quiet --release --example tree target/release/holdfast
 	$(CARGO) run --quiet --release --example api target/release/holdfast
 	tests/offsite/run target/release/holdfast bench
-	LABS=1 bash vm-tests/run bench/failover bench/import-speed bench/plain-drbd bench/ganeti bench/linstor
+	LABS=1 bash vm-tests/run bench/failover bench/snapshot-pause bench/import-speed bench/plain-drbd bench/ganeti bench/linstor
 
 release: build-tools
 	$(CARGO) build --release

@@ -16,7 +16,7 @@ groups:
           summary: "A box has no leader and refuses requests"
 
       - alert: HoldfastVolumeDown
-        expr: max without (instance) (holdfast_problem{code=~"volume-stopped|volume-frozen|filesystem-stopped|primary-away|service-down"})
+        expr: max without (instance) (holdfast_problem{code=~"volume-stopped|volume-frozen|request-hung|filesystem-stopped|primary-away|service-down"})
         for: 1m
         annotations:
           summary: "{{ $labels.path }} does not serve I/O: {{ $labels.code }}"
@@ -68,7 +68,7 @@ groups:
       - alert: HoldfastProblem
         expr: |
           max without (instance) (holdfast_problem{severity!="advice",
-            code!~"box-away|no-leader|volume-stopped|volume-frozen|filesystem-stopped|primary-away|service-down|split-brain|pool-full",
+            code!~"box-away|no-leader|volume-stopped|volume-frozen|request-hung|filesystem-stopped|primary-away|service-down|split-brain|pool-full",
             code!~"backup-unready|backup-failed|backup-stale",
             code!~"disk-failing|disk-unusable|storage-unusable|pool-incomplete|schedule-missed|volume-degraded|single-copy|box-maintenance"})
         for: 15m

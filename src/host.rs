@@ -13,7 +13,8 @@ use std::{
 use crate::{
     core::{
         model::{
-            report::{Known, Source, Vg},
+            intent::Round,
+            report::{Known, Source, Vg, hold::WrittenResources},
             step::{LvFrom, SnapStep, Step, StepError, Take},
             storage::{
                 backing::Form,
@@ -51,6 +52,11 @@ pub trait Host: Send + Sync {
 
     /// Takes a step. Blocks. Ok also if it was taken before.
     fn apply(&self, step: &Step) -> Result<(), StepError>;
+
+    /// What applications wrote during the hold of this round, once it is released. It is told only once.
+    fn take_written(&self, _round: &Round) -> Option<WrittenResources> {
+        None
+    }
 
     /// See [`Output::Recount`](crate::core::node::Output::Recount). Blocks. Only a real kernel needs it.
     fn have_peers_count(&self, _resources: &BTreeSet<String>) -> Result<(), StepError> {
@@ -144,11 +150,15 @@ impl RealHost {
                 let (zvols, lvs): (Vec<_>, Vec<_>) =
                     takes.iter().partition(|take| self.zfs.has(&take.lv.pool));
                 self.lvm.prepare_snapshots(&lvs)?;
+                self.lvm
+                    .prepare_retakes(&Vec::from_iter(takes.iter().filter(|it| it.is_suspended_by(held))))?;
                 self.holds.prepare(held, mounts::places)?;
                 zvols.into_iter().try_for_each(|take| self.zfs.prepare_snapshot(take))
             }
-            SnapStep::Hold { round, held, limit_s } => self.holds.hold(round, held, *limit_s),
-            SnapStep::Take { round, takes, .. } => self.holds.within(round, takes, |take| self.take(take)),
+            SnapStep::Hold { round, held, limit_s } => self.holds.hold(round, held, *limit_s, mounts::places),
+            SnapStep::Take { round, takes, .. } => self.holds.within(round, takes, |take, held| {
+                if take.is_suspended_by(held) { self.lvm.retake_snapshot(take) } else { self.take(take) }
+            }),
             SnapStep::LetGo { round, all_taken } => self.holds.let_go(round, *all_taken),
             SnapStep::Activate(lv) if self.zfs.has(&lv.pool) => self.zfs.activate(&lv.pool, &lv.name),
             SnapStep::Remove(lv) if self.zfs.has(&lv.pool) => self.zfs.remove_snapshot(lv),
@@ -261,6 +271,10 @@ impl Host for RealHost {
             Source::Services => Facts::Services(self.services.look()),
             Source::Mounts => Facts::Mounts(mounts::look()),
         }
+    }
+
+    fn take_written(&self, round: &Round) -> Option<WrittenResources> {
+        self.holds.take_written(round)
     }
 
     fn apply(&self, step: &Step) -> Result<(), StepError> {

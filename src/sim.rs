@@ -12,6 +12,7 @@ mod condition;
 pub mod drbd;
 mod fallback;
 mod fence;
+mod holds;
 mod host;
 mod lost;
 mod machine;

@@ -8,6 +8,7 @@ mod matrix;
 mod members;
 mod plan;
 mod properties;
+mod raw_snapshots;
 mod recount;
 mod restart;
 mod services;

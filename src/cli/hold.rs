@@ -1,4 +1,4 @@
-//! `holdfast hold SECONDS RESOURCE...`: holds I/O for the daemon that calls it. See edge/drbd/hold.rs.
+//! `holdfast hold SECONDS RESOURCE[:LV...]...`: holds I/O for the daemon that calls it. See edge/drbd/hold/process.rs.
 
 use std::{io, sync::mpsc, thread, time::Duration};
 

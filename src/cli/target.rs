@@ -124,6 +124,11 @@ impl Target<'_> {
         Ok(read(&self.mount.join("pools").join(self.pool()?).join("kind"))? != "lvm")
     }
 
+    /// Whether the boxes' copies of this snapshot are known to differ.
+    pub(super) fn copies_differ(&self, snapshot: &str) -> bool {
+        self.read(&format!("snapshots/{snapshot}/identical")).is_ok_and(|it| it == "0")
+    }
+
     /// Whether a copy may lie in another pool than the volume's. `pending` hides moves while a box is drained.
     fn may_move(&self) -> Result<bool, Failure> {
         for on in self.list("on")? {

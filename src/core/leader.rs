@@ -26,5 +26,6 @@ pub mod taken;
 mod touched;
 pub mod trash;
 mod tuning;
+mod unpaused;
 pub mod verify;
 pub mod voting;

@@ -66,7 +66,7 @@ impl Monitor {
             now_ms
         });
         if !view.is_early && now_ms >= started_ms + STARTUP_MS {
-            let view = View { activity: Arc::default(), ..view.clone() };
+            let view = View { activity: Arc::new(self.activity.only_hung()), ..view.clone() };
             if self.last_view.as_ref() != Some(&view) {
                 entries.extend(self.compare(&view, now_s));
                 self.count_leader_change(&view);

@@ -192,6 +192,7 @@ impl Node {
             Input::Committed { seq, result } => self.committed(seq, result),
             Input::FencePeer { ticket, resource } => self.fence_peer(ticket, &resource),
             Input::VoteKept { seq, durable } => self.vote_kept(seq, durable),
+            Input::WrittenDuring(round, resources) => self.note_written(round, resources),
             Input::JobDone { lane, steps, result } => self.job_done(&lane, &steps, result),
         }
         self.pump();

@@ -254,6 +254,7 @@ fn assignment(seen: &Seen, file: &Content, notes: &mut Vec<String>) -> Result<As
         two_primaries: false,
         check: None,
         from: None,
+        checksum_resync: false,
         unformatted: false,
         served: false,
         pass: None,

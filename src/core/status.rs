@@ -14,6 +14,7 @@ mod disks;
 mod grouping;
 mod health;
 mod here;
+mod hung;
 mod initial_sync;
 mod last_copy;
 mod leg;

@@ -3,6 +3,7 @@
 mod backings;
 pub mod blocker;
 pub mod blocks;
+pub mod holds;
 pub mod inactive_replicas;
 pub mod links;
 pub mod membership;
@@ -57,6 +58,12 @@ impl<'a> World<'a> {
     /// The DRBD module of a box, by its current or last report.
     pub fn drbd(&self, name: &BoxName) -> Option<DrbdVersion> {
         self.reports.get(name)?.drbd_version
+    }
+
+    /// The [level](Report::level) of a box's holdfast, by its last report or else by the store.
+    pub fn level(&self, name: &BoxName) -> Option<u32> {
+        let reported = self.reports.get(name).map(|report| report.level);
+        reported.or_else(|| self.intent.members.get(name)?.level)
     }
 
     /// Where boxes are looked for until a leader has stored that, by the word of any box that is heard.

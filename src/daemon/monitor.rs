@@ -138,9 +138,10 @@ impl Worker {
         self.monitor.observe(view, millis(self.started.elapsed()), now_s());
         let rest = EVERY.max(10 * begun.elapsed());
         let Some(me) = &view.me else { return rest };
-        let mut resources = view.current(me).and_then(|report| report.drbd.known()).into_iter().flatten();
-        let sample =
-            self.sampler.sample(resources.any(|(_, it)| it.peers.values().any(|peer| !peer.is_connected())));
+        let resources = || view.current(me).and_then(|report| report.drbd.known()).into_iter().flatten();
+        let lacks_peer = resources().any(|(_, it)| it.peers.values().any(|peer| !peer.is_connected()));
+        let suspended = resources().filter(|(_, it)| it.is_frozen()).flat_map(|(_, it)| it.devices.values());
+        let sample = self.sampler.sample(lacks_peer, &suspended.map(|device| device.minor).collect());
         if self.sent.as_ref().is_none_or(|(sent, at)| **sent != *sample || at.elapsed() >= REPEAT_SAMPLE) {
             let sample = Arc::new(sample.clone());
             self.sent = Some((Arc::clone(&sample), Instant::now()));

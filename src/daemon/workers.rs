@@ -17,7 +17,7 @@ use crate::{
     core::{
         model::{
             intent::Intent,
-            step::{Job, Step, StepClass, StepError},
+            step::{Job, SnapStep, Step, StepClass, StepError},
         },
         node::{
             Input,
@@ -81,6 +81,11 @@ impl Daemon {
                 let why = "a bug in holdfast aborted this operation; see journalctl -u holdfast";
                 let result = done.unwrap_or_else(|_| failed_at_first(&job.steps, why.to_owned()));
                 let result = result.map_or(Ok(()), Err);
+                if let [Step::Snap(SnapStep::LetGo { round, .. })] = &job.steps[..]
+                    && let Some(resources) = host.take_written(round)
+                {
+                    drop(events.send(Event::Node(Input::WrittenDuring(round.clone(), resources))));
+                }
                 drop(events.send(Event::Node(Input::JobDone { lane: job.lane, steps: job.steps, result })));
                 drop(events.send(Event::WorkerFree(priority)));
             });

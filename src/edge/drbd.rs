@@ -15,6 +15,7 @@ mod folder;
 mod format;
 pub mod generation;
 mod hold;
+mod hung;
 pub mod meta;
 mod names;
 mod netlink;
@@ -36,7 +37,7 @@ use std::{
 };
 
 use folder::FolderCache;
-pub use hold::{Holds, hold};
+pub use hold::{Holds, process::hold};
 use patience::DEADLINE;
 
 use super::{

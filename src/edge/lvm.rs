@@ -16,6 +16,7 @@ mod costs;
 mod fresh;
 mod pvs;
 pub mod report;
+mod retake;
 mod settings;
 mod shared;
 mod site;
@@ -35,6 +36,7 @@ use std::{
 use call::Call;
 use costs::Costs;
 use fresh::Fresh;
+use retake::Placeholders;
 use settings::Settings;
 use site::Site;
 use thin_check::FullChecks;
@@ -95,6 +97,7 @@ pub struct Lvm {
     last: Mutex<Option<(Instant, Report)>>,
     costs: Costs,
     checks: FullChecks,
+    placeholders: Placeholders,
 }
 
 impl Lvm {
@@ -111,6 +114,7 @@ impl Lvm {
             last: Mutex::default(),
             costs: Costs::default(),
             checks: FullChecks::default(),
+            placeholders: Placeholders::default(),
         }
     }
 

@@ -19,7 +19,7 @@ use crate::core::{
         drbd::{Resource, fence, res_file},
         message::Message,
         report::{Known, Source},
-        step::{Job, LvFrom, Only, Step, StepClass, StepError, check_forgotten, check_source},
+        step::{Job, LvFrom, Only, SnapStep, Step, StepClass, StepError, check_forgotten, check_source},
         values::names::BoxName,
     },
     mutant,
@@ -362,6 +362,11 @@ impl World {
         }
         if let Some(mind) = self.boxes[at].mind.as_mut() {
             mind.jobs.remove(&job.lane);
+        }
+        if let Step::Snap(SnapStep::LetGo { round, .. }) = step
+            && let Some(resources) = self.boxes[at].holds.written.remove(round).filter(|_| result.is_ok())
+        {
+            self.take(at, Input::WrittenDuring(round.clone(), resources));
         }
         let result = result.map_err(|error| (step.clone(), error));
         self.take(at, Input::JobDone { lane: job.lane.clone(), steps: job.steps.clone(), result });

@@ -75,6 +75,10 @@ pub struct Checker {
     pub written: BTreeMap<VolumeId, Version>,
     /// What a snapshot has to hold at least, and what a volume that is made of one begins with: by their keys.
     due: BTreeMap<String, Version>,
+    /// What each copy of its snapshot has, by the key of an assignment that is made of one.
+    sources: BTreeMap<String, BTreeSet<Version>>,
+    /// The acknowledged writes in their order, since the oldest snapshot that is being taken was requested.
+    order: Vec<(VolumeId, Version)>,
     /// Counts the snapshots that became ready.
     pub snapshots: u64,
     /// When somebody last ordered to wipe a disk: for what was on it then.

@@ -111,6 +111,7 @@ mod tests {
             two_primaries: false,
             check: None,
             from: None,
+            checksum_resync: false,
             unformatted: false,
             served: false,
             pass: None,

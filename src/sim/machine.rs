@@ -8,7 +8,13 @@ use crate::core::{
     model::{
         drbd::{Resource, res_file, vote::Vote},
         intent::{Change, Intent, Record, Round, Txn},
-        report::{LEVEL, Source, hold::Held, missed_writes::MissedWrites, mounts::Mounts, vouch::Vouches},
+        report::{
+            LEVEL, Source,
+            hold::{Held, Pause, WrittenResources},
+            missed_writes::MissedWrites,
+            mounts::Mounts,
+            vouch::Vouches,
+        },
         service::Unit,
         util::{hex, memo::Memo, shared::Shared},
         values::names::{BoxName, VolumeId},
@@ -74,10 +80,36 @@ pub struct DrbdEvent {
 
 /// What `holdfast hold` does on a box.
 #[derive(Clone, Debug)]
-pub struct Holding {
-    pub(super) held: Vec<Held>,
-    pub(super) since_ms: u64,
-    pub(super) until_ms: u64,
+pub(super) struct Holding {
+    pub held: Vec<Held>,
+    pub since_ms: u64,
+    pub until_ms: u64,
+    pub written: WrittenResources,
+}
+
+impl Holding {
+    /// Applications wait for it.
+    pub fn pauses(&self) -> bool {
+        self.held.iter().any(|one| one.pause != Pause::None)
+    }
+}
+
+/// The holds of one box.
+#[derive(Debug, Default)]
+pub struct Holds {
+    pub(super) on: BTreeMap<Round, Holding>,
+    /// Of the holds that have ended, until the daemon has asked.
+    pub(super) written: BTreeMap<Round, WrittenResources>,
+    /// By resource: when its newest request ends.
+    pub(super) in_flight_until_ms: BTreeMap<String, u64>,
+}
+
+impl Holds {
+    /// The daemon has ended.
+    pub(super) fn end_all(&mut self) {
+        self.on.clear();
+        self.written.clear();
+    }
 }
 
 /// A box.
@@ -134,7 +166,7 @@ pub struct Machine {
     /// Counts the daemon's lives: what belongs to an older one is dropped.
     pub life: u64,
     /// The I/O that it holds for snapshots, or has held.
-    pub holds: BTreeMap<Round, Holding>,
+    pub holds: Holds,
     /// Resources that somebody has open for reading only.
     pub readers: Vec<String>,
     /// The meta resource is mounted here: it stays so when the daemon dies.
@@ -269,7 +301,7 @@ impl Machine {
             answers_ms: 0,
             mind: None,
             life: 0,
-            holds: BTreeMap::new(),
+            holds: Holds::default(),
             readers: Vec::new(),
             mounted: false,
             lingers: false,

@@ -34,8 +34,9 @@ const MUTANTS: [(&str, &[u8]); 13] = [
 ];
 
 /// Found by an operator who takes snapshots.
-const OF_SNAPSHOTS: [(&str, &[u8]); 3] = [
+const OF_SNAPSHOTS: [(&str, &[u8]); 4] = [
     ("hold until told", &[10]),
+    ("suspend I/O on 8.4", &[10]),
     ("take snapshots without waiting", &[12]),
     ("go back under the old id", &[13]),
 ];
@@ -93,6 +94,33 @@ fn is_found_by(script: &str, name: &'static str, invariant: u8) {
 #[test]
 fn a_key_that_is_forgotten_while_another_box_needs_it_is_found() {
     is_found_by(AWAY, "forget keys that are needed", 11);
+}
+
+/// A script in which DRBD 8.4 takes a group's snapshot s, while its volumes data and log are written in turn.
+fn busy_group() -> String {
+    let setup = "> cluster 3 8\n> mkdir pools/fast\n> write pools/fast/kind thin\n> write pools/main/claim none\n\
+        > write pools/fast/claim blank\n> plug box1 sdc 4G\n> plug box2 sdc 4G\n> quiet\n";
+    let volume = |(name, on)| {
+        format!(
+            "> mkdir volumes/{name}\n> write volumes/{name}/spec size=4M pool=fast\n> quiet\n\
+             > write volumes/{name}/on/{on}/role primary\n> quiet\n> use {name} {on}\n"
+        )
+    };
+    let volumes = [("data", "box1"), ("log", "box2")].map(volume).concat();
+    let writes = "> put data box1\n> put log box2\n> run 20ms\n".repeat(150);
+    format!("{setup}{volumes}> mkdir groups/default/snapshots/s\n{writes}> quiet\n")
+}
+
+#[test]
+fn a_group_snapshot_that_reorders_writes_is_found() {
+    is_found_by(&busy_group(), "let a group's writes pass", 12);
+}
+
+#[test]
+fn differing_copies_that_are_declared_equal_are_found() {
+    let of_one_volume = busy_group().replace("groups/default/snapshots", "volumes/data/snapshots");
+    let script = format!("{of_one_volume}> mkdir volumes/copy\n> write volumes/copy/from data@s\n> quiet\n");
+    is_found_by(&script, "call a differing snapshot equal", 8);
 }
 
 /// It takes three faults in the right order, which 500 runs at random do not always have.

@@ -108,7 +108,7 @@ impl World {
 
     fn client_writes(&mut self, at: BoxId, name: &str) {
         let id = assignments(&self.check.durable).find(|a| a.resource == name).map(|a| a.id.clone());
-        let Some(id) = id.filter(|_| !self.is_held(at, name)) else { return };
+        let Some(id) = id.filter(|_| self.admit_request(at, name, true)) else { return };
         let on = self.boxes[at].name.clone();
         let content = match self.kernels.write(at, name) {
             Ok(content) => content,

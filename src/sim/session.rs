@@ -645,6 +645,9 @@ impl World {
             .find(|a| a.resource == volume && Some(a.minor) == minor && !is_of_other(&a.id))
             .map(|a| a.id.clone());
         let Some(id) = id else { return Err(format!("there is no device of {volume} on that box")) };
+        let is_write = matches!(command, Command::Put(..));
+        let is_held = matches!(command, Command::Put(..) | Command::Get(..))
+            && !self.admit_request(at, volume, is_write);
         match command {
             Command::Use(..) => match self.kernels.open(at, volume) {
                 Ok(()) => {}
@@ -655,7 +658,7 @@ impl World {
                 self.stopped(at, minor, None);
             }
             Command::Abort(_, _, place) => self.stopped(at, minor, Some(place)),
-            Command::Put(..) if self.is_held(at, volume) => return Err("write: held".to_owned()),
+            Command::Put(..) if is_held => return Err("write: held".to_owned()),
             Command::Put(..) => match self.kernels.write(at, volume) {
                 Ok(content) => self.note_written(at, id, content),
                 Err(error) => return Err(format!("write: {error:?}")),

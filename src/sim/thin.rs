@@ -1,16 +1,14 @@
-//! Thin pools and snapshots on a model box, and the holds that they are taken under.
+//! Thin pools and snapshots on a model box.
 //!
 //! A thin pool is an LV without tags; what lies in it lies on all of its disks, and takes no room there. Only
 //! `occupy` writes into it. After `overflow` it is full until it grows or loses a snapshot.
 
 use super::{
     drbd::{BoxId, Kernels},
-    machine::Holding,
     storage::{LogicalVolume, Part, Storage, failed, refused},
     world::World,
 };
 use crate::core::model::{
-    report::hold::Held,
     step::{LvRef, SnapRef, SnapStep, StepClass, StepError, Take},
     storage::{
         lv::lv_name,
@@ -212,32 +210,12 @@ impl World {
         self.kernels.fail_write(&failing);
     }
 
-    /// A write to this resource on this box waits.
-    pub(super) fn is_held(&self, at: BoxId, resource: &str) -> bool {
-        let mut holds = self.boxes[at].holds.values().filter(|hold| self.now_ms < hold.until_ms);
-        holds.any(|hold| hold.held.iter().any(|one| one.resource == resource))
-    }
-
-    fn check_held(&self, at: BoxId, held: &[Held]) -> Result<(), StepError> {
-        held.iter().try_for_each(|one| {
-            let Some(found) = self.kernels.look(at, &one.resource) else { return refused("it is down") };
-            if self.kernels.used(at, &one.resource).is_some_and(|used| used.unanswered.is_some()) {
-                return refused("writes are still in flight");
-            }
-            one.check(&found.as_one(), false).or_else(refused)
-        })
-    }
-
     /// As host.rs does.
     pub(super) fn snap_step(&mut self, at: BoxId, step: &SnapStep) -> Result<(), StepError> {
-        let now_ms = self.now_ms;
-        let late = || failed(StepClass::Refused, "it took too long, so the I/O went on");
         match step {
-            SnapStep::Prepare { held, .. } | SnapStep::Hold { held, .. } => self.check_held(at, held)?,
-            SnapStep::LetGo { round, all_taken } => {
-                let hold = self.boxes[at].holds.remove(round).filter(|hold| now_ms < hold.until_ms);
-                return if *all_taken { self.check_held(at, &hold.ok_or_else(late)?.held) } else { Ok(()) };
-            }
+            SnapStep::Prepare { held, .. } => self.check_held(at, held)?,
+            SnapStep::Hold { round, held, limit_s } => return self.hold(at, round, held, *limit_s),
+            SnapStep::LetGo { round, all_taken } => return self.let_go(at, round, *all_taken),
             SnapStep::FitThin(_)
             | SnapStep::RemoveThin(_)
             | SnapStep::Take { .. }
@@ -255,17 +233,10 @@ impl World {
                 let mut thin = takes.iter().filter(|take| take.room.is_none());
                 thin.try_for_each(|take| storage.fit(&take.lv.pool, take.size, kernels))?;
             }
-            // The process of a daemon that is dead lets go at once.
-            SnapStep::Hold { round, held, limit_s } if machine.mind.is_some() => {
-                let until_ms = now_ms.saturating_add(limit_s.saturating_mul(1_000));
-                machine
-                    .holds
-                    .insert(round.clone(), Holding { held: held.clone(), since_ms: now_ms, until_ms });
-            }
             SnapStep::Take { round, takes, .. } => {
                 // LVM goes on with its command when the hold ends under it.
                 let taken = takes.iter().try_for_each(|take| storage.take(take, kernels));
-                taken.inspect_err(|_| drop(machine.holds.remove(round)))?;
+                taken.inspect_err(|_| drop(machine.holds.on.remove(round)))?;
             }
             SnapStep::Activate(lv) => {
                 storage.snapshot(lv)?;

@@ -649,7 +649,7 @@ impl World {
             return;
         }
         machine.life += 1;
-        machine.holds.clear();
+        machine.holds.end_all();
         machine.vouches.clear();
         machine.unsaved_vouches.clear();
         let kept = self.streams.of(at, &["lost saves"]).below(machine.unsaved.len() as u64 + 1);

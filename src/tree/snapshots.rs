@@ -145,8 +145,21 @@ pub fn created(view: &View, args: &Args<'_>) -> Text {
     Some(utc(one(view, args)?.at_s))
 }
 
+/// Copies that differ have different ids, so that no incremental stream or backup builds on another box's.
 pub fn id(view: &View, args: &Args<'_>) -> Text {
-    one(view, args).map(|snapshot| format!("{}+{}", snapshot.of, snapshot.round))
+    let snapshot = one(view, args)?;
+    let own_copy =
+        view.me.as_ref().filter(|me| snapshot.on.contains_key(*me) && !snapshot.copies.are_identical());
+    Some(format!(
+        "{}+{}{}",
+        snapshot.of,
+        snapshot.round,
+        own_copy.map(|me| format!("@{me}")).unwrap_or_default()
+    ))
+}
+
+pub fn identical(view: &View, args: &Args<'_>) -> Text {
+    Some(u8::from(one(view, args)?.copies.are_identical()).to_string())
 }
 
 pub fn on(view: &View, args: &Args<'_>) -> Text {

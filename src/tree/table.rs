@@ -404,7 +404,16 @@ pub static TABLE: &[Row] = &[
         snapshots::state,
     ),
     fact("volumes/VOL/snapshots/SNAP/created", "when it was requested, UTC", snapshots::created),
-    fact("volumes/VOL/snapshots/SNAP/id", "the snapshot's id, which names its LVs", snapshots::id),
+    fact(
+        "volumes/VOL/snapshots/SNAP/id",
+        "the snapshot's id, which names its LVs; followed by @BOX if its copies differ",
+        snapshots::id,
+    ),
+    fact(
+        "volumes/VOL/snapshots/SNAP/identical",
+        "1, or 0 if its copies differ in the writes that arrived while it was taken (DRBD 8.4)",
+        snapshots::identical,
+    ),
     fact("volumes/VOL/snapshots/SNAP/on", "the boxes that have the snapshot", snapshots::on),
     fact(
         "volumes/VOL/snapshots/SNAP/size",

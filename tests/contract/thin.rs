@@ -10,7 +10,7 @@ use super::{
 };
 use holdfast::core::model::{
     intent::Round,
-    report::hold::Held,
+    report::hold::{Held, Pause},
     step::{LvFrom, LvRef, SeedHow, SnapRef, SnapStep, Step, StepClass, Take},
     storage::disk::Standing,
     values::{names::VolumeId, size::Size},
@@ -70,8 +70,15 @@ pub fn a_snapshot_outlives_its_copy(b: &dyn Bench) {
     b.write(MINOR, 1);
     let (round, size) = (ours().round, lv_size(b, SIZE));
     let takes = vec![Take { of: db_lv(), lv: ours(), called: "db/one".into(), size, room: None }];
-    let held =
-        vec![Held { resource: DB.into(), minor: MINOR, peers: [].into(), copies: [].into(), here: true }];
+    let pause = if vg(b).zpool { Pause::None } else { Pause::Lvs(vec![db_lv()]) };
+    let held = vec![Held {
+        resource: DB.into(),
+        minor: MINOR,
+        peers: [].into(),
+        copies: [].into(),
+        here: true,
+        pause,
+    }];
     for step in [
         SnapStep::Prepare { round: round.clone(), held: held.clone(), takes: takes.clone() },
         SnapStep::Hold { round: round.clone(), held, limit_s: 60 },

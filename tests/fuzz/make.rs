@@ -15,8 +15,9 @@ use holdfast::core::model::{
         vote::{Grant, VoteMessage},
     },
     intent::{
-        Assignment, Back, Change, Check, Checking, Cluster, DiskWish, Duty, Group, Leg, LiveClone, Member,
-        Place, Pool, PoolKind, Record, Removal, Removed, Snapshot, SnapshotState, Stamp, Taken, Txn, Volume,
+        Assignment, Back, Change, Check, Checking, Cluster, Copies, DiskWish, Duty, Group, Leg, LiveClone,
+        Member, Place, Pool, PoolKind, Record, Removal, Removed, Snapshot, SnapshotState, Stamp, Taken, Txn,
+        Volume,
     },
     message::Message,
     refusal::{Errno, Refusal},
@@ -290,6 +291,7 @@ pub fn assignment(random: &mut Random) -> Assignment {
             differs_kib: maybe(random, Random::next),
         }),
         unformatted: random.one_in(9),
+        checksum_resync: random.one_in(9),
         served: false,
         pass: None,
     }
@@ -346,6 +348,7 @@ fn snapshot(random: &mut Random) -> Snapshot {
         at_s: random.next() >> 30,
         scheduled: random.one_in(2),
         group_size: None,
+        copies: if random.one_in(4) { Copies::DIFFERENT } else { Copies::IDENTICAL },
         state: random.pick(&states).clone(),
         resource: Taken {
             id: id(random),
@@ -664,6 +667,7 @@ pub fn report(random: &mut Random) -> Report {
         })
         .into_iter()
         .collect(),
+        written: Default::default(),
         takes_changes: false,
         takes_edits: false,
         version: text(random),

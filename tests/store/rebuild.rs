@@ -257,6 +257,7 @@ fn three(drbd: DrbdVersion) -> Intent {
             check: None,
             from: None,
             unformatted: false,
+            checksum_resync: false,
             served: false,
             pass: None,
         }))]);

@@ -12,10 +12,6 @@ IDLE=${IDLE:-100}
 # For each run of fio, in seconds.
 FIO_S=${FIO_S:-4}
 
-wants() {
-    [[ " $PARTS " = *" $1 "* ]]
-}
-
 ! wants io || command -v fio >/dev/null || fail "fio is missing: apt-get install fio"
 export LAB_MEMORY=${LAB_MEMORY:-1536}
 need_cluster 3

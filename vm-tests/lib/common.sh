@@ -72,6 +72,11 @@ expect_eq() {
     [ "$2" = "$3" ] || fail "$1 is '$2', it should be '$3'"
 }
 
+# wants PART: it is among PARTS.
+wants() {
+    [[ " $PARTS " = *" $1 "* ]]
+}
+
 # The version of DRBD in the boxes: 8 or 9.
 drbd_major() {
     box 1 'modprobe drbd; cut -d . -f 1 /sys/module/drbd/version'

@@ -33,6 +33,14 @@ snapshot_sum() {
     box "$1" "set -o pipefail; cd $V/$2/snapshots/$3 && head -c \$(cat length) device | cksum" || echo "box$1 cannot read it"
 }
 
+# after_step N DIRECTORY STEP COMMAND: requests the snapshot with that directory, and runs the command on box N when that has logged the step.
+after_step() {
+    must box "$1" "exec 3< <(journalctl -fu holdfast -n 1 -o cat & echo \$! >/run/follower; wait)
+        read -r -u 3
+        mkdir $2 && timeout 300 grep -m 1 '$3.*done' <&3 && $4; code=\$?
+        kill \$(cat /run/follower); exit \$code"
+}
+
 # mapped N VOLUME: so many percent of its thin copy on box N take room.
 mapped() {
     case ${KIND:-thin} in

@@ -147,7 +147,8 @@ impl Run<'_> {
             }
             return skip(why);
         }
-        if !due.contains(&true) || !is_manual && !is_turn(me, state, &plan, seen, &able) {
+        let is_base_identical = !base_of(state).is_some_and(|base| claim.volume.copies_differ(base));
+        if !due.contains(&true) || !is_manual && !is_turn(me, state, &plan, seen, &able, is_base_identical) {
             return Ok(());
         }
         self.status = None;
@@ -246,15 +247,29 @@ impl Run<'_> {
     }
 }
 
-/// Whether the timer of box `me` starts a run that is due. `able` are the boxes that could.
-fn is_turn(me: &String, state: &State, plan: &Plan, volume: &Volume, able: &[&String]) -> bool {
+/// The snapshot that the next run builds on.
+fn base_of(state: &State) -> Option<&String> {
+    state.standby.base.as_ref().or(state.stored.base.as_ref())
+}
+
+/// Whether the timer of box `me` starts a run that is due. `able` are the boxes that could. If the copies of the base
+/// are not identical, only the box of the last run has what was sent.
+fn is_turn(
+    me: &String,
+    state: &State,
+    plan: &Plan,
+    volume: &Volume,
+    able: &[&String],
+    is_base_identical: bool,
+) -> bool {
     let waited_s = now_s().abs_diff(state.tried_s);
     if !state.running && (state.stored.error.is_some() || state.standby.error.is_some()) {
         return waited_s >= plan.every_s.min(RETRY_S) * (1 + u64::from(state.by == *me));
     }
-    let base = state.standby.base.as_ref().or(state.stored.base.as_ref());
-    let holders = volume.snapshots.iter().filter(|it| Some(&it.name) == base).flat_map(|it| &it.boxes);
-    let holders = Vec::from_iter(holders.filter(|on| able.contains(on)));
+    let holders =
+        volume.snapshots.iter().filter(|it| Some(&it.name) == base_of(state)).flat_map(|it| &it.boxes);
+    let holders =
+        Vec::from_iter(holders.filter(|on| able.contains(on) && (is_base_identical || **on == state.by)));
     holders.is_empty() || holders.contains(&me) || waited_s > plan.stale_after_s()
 }
 
@@ -270,6 +285,20 @@ fn tidy(claim: &mut Claim<'_>) -> Outcome {
 mod tests {
     use super::*;
     use crate::tree::document;
+
+    #[test]
+    fn a_base_whose_copies_differ_is_of_use_only_where_it_was_sent_from() -> Outcome {
+        let (plan, boxes) = (Plan::parse("to=/backup")?, ["sent".to_owned(), "other".to_owned()]);
+        let base = document::Snapshot { name: "base".into(), boxes: boxes.to_vec(), ..Default::default() };
+        let volume = Volume { snapshots: vec![base], ..Volume::default() };
+        let stored = Destination { base: Some("base".into()), ..Destination::default() };
+        let state = State { by: "sent".into(), tried_s: now_s() - 86_400, stored, ..State::default() };
+
+        let able = boxes.each_ref();
+        let turns = |is_identical| able.map(|me| is_turn(me, &state, &plan, &volume, &able, is_identical));
+        assert_eq!([turns(true), turns(false)], [[true, true], [true, false]]);
+        Ok(())
+    }
 
     #[test]
     fn the_box_with_the_base_goes_first_unless_it_has_failed_or_never_starts() -> Outcome {
@@ -292,7 +321,7 @@ mod tests {
             let state = State { by: "has".into(), tried_s: now_s() - waited_s, stored, ..State::default() };
             let able = boxes.each_ref();
             assert_eq!(
-                able.map(|me| is_turn(me, &state, &plan, &volume, &able)),
+                able.map(|me| is_turn(me, &state, &plan, &volume, &able, true)),
                 turns,
                 "{waited_s} {error:?}"
             );

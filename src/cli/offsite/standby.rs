@@ -80,8 +80,15 @@ fn talk(
         [&claim.state.offered, &claim.state.standby.base].into_iter().flatten().find(is_there).cloned();
     let start_over = format!("to start over, run this there: mv volumes/{name} volumes/{name}-old");
     if there.is_some() && base.is_none() {
+        let has_differing_base =
+            claim.state.standby.base.as_ref().is_some_and(|base| claim.volume.copies_differ(base));
+        let other_box = if has_differing_base {
+            "the copies of the last one differ, so only the box that sent it can continue; if that box has lost it, "
+        } else {
+            ""
+        };
         return Err(io::Error::other(format!(
-            "the second cluster's {name} shares no snapshot with this one; {start_over}"
+            "the second cluster's {name} shares no snapshot with this one; {other_box}{start_over}"
         )));
     }
     let old = base.as_ref().map(|base| Source::open(args, &format!("{name}@{base}"))).transpose();

@@ -200,10 +200,7 @@ fn set_preferred_leader(intent: &Intent, name: &BoxName) -> Result<Txn, Refusal>
 /// Before the first record that takes a holdfast of this [level](Wish::level). The box where it was written has
 /// asked only those that it has heard.
 fn check_all_know(world: &World<'_>, level: u32, what: &str) -> Result<(), Refusal> {
-    let lags = |on: &&BoxName| {
-        let reported = world.reports.get(*on).map(|report| report.level);
-        reported.or_else(|| world.intent.members.get(*on)?.level) < Some(level)
-    };
+    let lags = |on: &&BoxName| world.level(on) < Some(level);
     match world.intent.members.keys().find(lags) {
         Some(on) if world.reports.contains_key(on) => refuse(
             Errno::NotSupported,

@@ -15,7 +15,7 @@ use super::{
     sectors, snapshots,
     sync_turns::SyncTurns,
     touched::LastLook,
-    trash, tuning, verify,
+    trash, tuning, unpaused, verify,
     voting::{begin_votes, votes_over},
 };
 use crate::core::{
@@ -233,6 +233,7 @@ fn is_decided(intent: &Intent, volume: &Volume, drbd: DrbdVersion) -> bool {
         && a.options == intent.options_of(volume)
         && a.two_primaries == (volume.two_primaries_always && drbd.is_9())
         && !a.unformatted
+        && !a.checksum_resync
         && !a.served
         && a.to_check().is_none()
         && !a.legs.values().any(|leg| leg.had_copy || leg.joins || leg.detached)
@@ -311,6 +312,7 @@ pub fn assign_volume(
     if a.born && a.from.take().is_some() {
         growth::take_sizes(world, &mut a, volume);
     }
+    a.checksum_resync = a.checksum_resync && unpaused::needs_checksums(world, &a, drbd);
     begin_votes(world, &mut a, drbd);
     sectors::settle(world, &mut a, volume);
     if awaits_snapshot {

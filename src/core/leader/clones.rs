@@ -1,7 +1,7 @@
 //! PURE: volumes that are made of a snapshot, and volumes that go back to one.
 //!
 //! Both get a new resource, whose first copies are made on boxes that have the snapshot and are declared
-//! equal. A snapshot's DRBD metadata is never used again: with it an old and a new copy could both call
+//! equal, unless the snapshot's copies differ. A snapshot's DRBD metadata is never used again: with it an old and a new copy could both call
 //! themselves UpToDate. And one that goes back gets a new id, port and minor, so a copy of before, on a box
 //! that was away, cannot even connect: it is removed like that of any volume that is gone.
 
@@ -12,7 +12,7 @@ use super::{
     sectors,
     snapshots::is_going_back,
     trash::put_away,
-    tuning,
+    tuning, unpaused,
 };
 use crate::core::{
     model::{
@@ -108,6 +108,7 @@ pub fn assignment(
     }
     let seed = a.replicas().next().cloned();
     a.seed = seed;
+    a.checksum_resync = !snapshot.copies.are_identical() && a.replicas().count() > 1;
     a.tuned = tuning::for_copies(world, &a);
     while add_client(world, &mut a, &wanted) {}
     check_tie_breaker(world, &mut a, &wanted);
@@ -157,7 +158,9 @@ fn why_not_on(
 
 /// The box stays, and says that it has the snapshot.
 fn can_begin(world: &World<'_>, snapshot: &Snapshot, on: &BoxName) -> bool {
-    world.intent.staying().any(|member| &member.name == on) && lvs_on(world, snapshot, on).is_some()
+    world.intent.staying().any(|member| &member.name == on)
+        && lvs_on(world, snapshot, on).is_some()
+        && unpaused::can_read(world, snapshot, on)
 }
 
 /// A box lost the snapshot before it made its first copy of it: the others begin without that one. If there is no

@@ -7,7 +7,7 @@ use super::{clones, split::are_split};
 use crate::core::{
     model::{
         drbd::DiskState,
-        intent::{Assignment, Leg, Removal, Snapshot, SnapshotState, Taken, Volume},
+        intent::{Assignment, Copies, Leg, Removal, Snapshot, SnapshotState, Taken, Volume},
         refusal::{Errno, Refusal},
         storage::{
             fallback,
@@ -154,6 +154,7 @@ pub fn snapshot(world: &World<'_>, volume: &Volume, on: &BoxName, at_s: u64) -> 
         at_s,
         scheduled: false,
         group_size: None,
+        copies: Copies::IDENTICAL,
         state: SnapshotState::Ready,
         resource: Taken::of(a, drbd),
         on: [(on.clone(), copy.leg.pool.clone()?)].into(),

@@ -4,12 +4,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{place::Wanted, replicas::staying};
+use super::{
+    place::Wanted,
+    replicas::staying,
+    unpaused::{self, Writes},
+};
 use crate::core::{
     model::{
         drbd::{DiskState, DrbdVersion, Peer, options::Section},
         intent::{
-            Assignment, Back, Change, Intent, Record, Round, Snapshot, SnapshotState, Taken, Txn, Volume,
+            Assignment, Back, Change, Copies, Intent, Record, Round, Snapshot, SnapshotState, Taken, Txn,
+            Volume,
         },
         refusal::Errno,
         report::{Report, hold::Hold},
@@ -24,8 +29,9 @@ use crate::core::{
     mutant,
     world::{
         World,
+        holds::held_by,
         replica::Replica,
-        snapshots::{fullness, held_by, lacks_link, lvs_on},
+        snapshots::{fullness, lacks_link, lvs_on},
         usage::opener,
     },
 };
@@ -101,7 +107,8 @@ fn lay_out(world: &World<'_>, volume: &Volume, what: &Begin<'_>) -> Result<Snaps
     if let Some(why) = why_not_now(world, a) {
         return Err(busy(why));
     }
-    let good: Vec<_> = Replica::copies(world, a).filter(|c| c.is_up_to_date() && c.can_be_used()).collect();
+    let mut good: Vec<_> =
+        Replica::copies(world, a).filter(|c| c.is_up_to_date() && c.can_be_used()).collect();
     let Some(drbd) = good.first().and_then(|copy| world.drbd(copy.on)) else {
         return Err((Errno::Busy, format!("it is stopped; see volumes/{name}/health")));
     };
@@ -116,7 +123,8 @@ fn lay_out(world: &World<'_>, volume: &Volume, what: &Begin<'_>) -> Result<Snaps
     let is_linked = |leg: &Replica<'_>| {
         good.iter().any(|copy| copy.on == leg.on || copy.peer(leg).is_some_and(Peer::is_connected))
     };
-    let holders: BTreeSet<_> = Replica::all(world, a).filter(is_linked).map(|leg| leg.on.clone()).collect();
+    let mut holders: BTreeSet<_> =
+        Replica::all(world, a).filter(is_linked).map(|leg| leg.on.clone()).collect();
     let silent = holders.iter().find(|on| !world.alive.contains(*on));
     if let Some(on) = silent.or(opener(world, a, volume).filter(|on| !holders.contains(*on))) {
         return Err((
@@ -131,6 +139,9 @@ fn lay_out(world: &World<'_>, volume: &Volume, what: &Begin<'_>) -> Result<Snaps
             format!("the copy on {} may be newer, and that box is away; see health", copy.on),
         ));
     }
+    if !drbd.is_9() {
+        unpaused::without_older(world, a, what.near, (&mut good, &mut holders));
+    }
     let snapshot = Snapshot {
         of: volume.first_id().clone(),
         round: what.round.clone(),
@@ -139,6 +150,7 @@ fn lay_out(world: &World<'_>, volume: &Volume, what: &Begin<'_>) -> Result<Snaps
         scheduled: false,
         temporary: false,
         group_size: None,
+        copies: Copies::IDENTICAL,
         state: SnapshotState::Taking,
         resource: Taken::of(a, drbd),
         on: places(volume, &good, what, drbd)?,
@@ -336,14 +348,23 @@ pub fn decide(world: &World<'_>) -> Txn {
     }
     txn.extend(next_rounds(world.intent).into_iter().flat_map(|round| start(world, round, false)));
     for (round, snapshots) in rounds {
-        let end = outcome(world, round, &snapshots);
-        txn.extend(end.iter().flat_map(|state| snapshots.iter().map(|s| keep(s.in_state(state.clone())))));
+        let writes = Writes::of(world, round, &snapshots);
+        let Some(state) = outcome(world, round, &snapshots, &writes) else { continue };
+        let copies = |s| if state == SnapshotState::Ready { writes.copies(s) } else { Copies::IDENTICAL };
+        txn.extend(
+            snapshots.iter().map(|s| keep(Snapshot { copies: copies(s), ..s.in_state(state.clone()) })),
+        );
     }
     txn
 }
 
 /// What has become of all snapshots of a round; None: the boxes are still at it.
-fn outcome(world: &World<'_>, round: &Round, snapshots: &[&Snapshot]) -> Option<SnapshotState> {
+fn outcome(
+    world: &World<'_>,
+    round: &Round,
+    snapshots: &[&Snapshot],
+    writes: &Writes<'_>,
+) -> Option<SnapshotState> {
     let failed = |why: String| Some(SnapshotState::Failed(why));
     let is_changed = |s: &&Snapshot| {
         let a = world.intent.assignments.get(&s.resource.id);
@@ -353,13 +374,16 @@ fn outcome(world: &World<'_>, round: &Round, snapshots: &[&Snapshot]) -> Option<
     if snapshots.iter().any(is_changed) {
         return failed("the volume grew or moved meanwhile".to_owned());
     }
+    if let Some(why) = writes.objection(snapshots) {
+        return failed(why.to_owned());
+    }
     let (mut seen, mut called_off) = (BTreeSet::new(), None);
     for on in snapshots.iter().flat_map(|s| &s.holders) {
         let Some(report) = world.current(on) else { return failed(format!("{on} became unreachable")) };
-        seen.insert(match report.holds.get(round) {
+        seen.insert(match report.hold(round) {
             Some(Hold::Failed(why)) if !why.is_empty() => return failed(format!("{on}: {why}")),
             Some(Hold::Failed(_)) => called_off.replace(on).and(None),
-            Some(Hold::Done(holds)) => Some(*holds),
+            Some(Hold::Done(holds)) => Some(holds),
             Some(Hold::Prepared | Hold::Holds(_) | Hold::Taken(..)) | None => None,
         });
     }

@@ -28,6 +28,19 @@ pub struct Activity {
     pub leader_changes: u64,
 }
 
+impl Activity {
+    /// Only the hung requests: unlike counters and rates, they rarely change.
+    #[must_use]
+    pub fn only_hung(&self) -> Self {
+        let affected = self.samples.iter().filter(|(_, sample)| !sample.hung.is_empty());
+        let reduced = |sample: &Sample| Arc::new(Sample { hung: sample.hung.clone(), ..Sample::default() });
+        Self {
+            samples: affected.map(|(on, sample)| (on.clone(), reduced(sample))).collect(),
+            ..Self::default()
+        }
+    }
+}
+
 /// One box's kernel counters, for which DRBD sends no events.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -36,6 +49,27 @@ pub struct Sample {
     pub io: BTreeMap<u32, Io>,
     /// What disconnected peers lack, by resource and node id.
     pub out_of_sync_kib: BTreeMap<String, BTreeMap<u8, u64>>,
+    /// By minor, the devices with a request that has been pending for a minute although they are not suspended.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub hung: BTreeMap<u32, Hung>,
+}
+
+/// What an application's request waits for. The names are the wire format.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Hung {
+    /// It is a flush that was in flight when DRBD 8.4 suspended I/O. It is not in the transfer log, so nothing
+    /// releases it, and it blocks the next handshake.
+    StrandedFlush,
+    /// A read or write in the same situation. Closing the link releases it.
+    Stranded,
+    /// The local disk has not completed it.
+    Disk,
+    /// A peer has not.
+    Peer,
+    /// debugfs cannot be read, so the cause is not known.
+    #[serde(other)]
+    Unknown,
 }
 
 /// Applications' I/O on one box since the device came up. Replication and resync do not count.

@@ -37,7 +37,7 @@ use super::{
 };
 
 pub use cluster::{Cluster, DiskWish, Duty, Group, Member, Pool, PoolKind, moved};
-pub use snapshot::{Back, LiveClone, Round, Snapshot, SnapshotState, Taken};
+pub use snapshot::{Back, Copies, LiveClone, Round, Snapshot, SnapshotState, Taken};
 pub use tally::Tally;
 pub use verify::{VerifyPass, VerifyRange};
 pub use volume::{Assignment, Check, Checking, Leg, Place, Removal, Removed, Volume};

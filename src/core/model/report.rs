@@ -36,14 +36,14 @@ use super::{
         size::Size,
     },
 };
-use hold::Hold;
+use hold::{Hold, Written};
 use missed_writes::MissedWrites;
 use mounts::Mounts;
 use setup::Setup;
 use vouch::Vouches;
 
 /// [`Report::level`] of this version.
-pub const LEVEL: u32 = 9;
+pub const LEVEL: u32 = 10;
 
 /// A fact, or why it could not be had.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -466,6 +466,9 @@ pub struct Report {
     /// How far it is with the snapshots that are being taken.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub holds: BTreeMap<Round, Hold>,
+    /// DRBD 8.4: those of them during which applications wrote here.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub written: BTreeMap<Round, Written>,
     /// The newest public key that this box made and will not lose. Empty: not told.
     pub key: String,
     /// Of the members' keys ([`Intent::keys_crc`](super::intent::Intent::keys_crc)) as this box will know

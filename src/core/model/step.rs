@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::{
     drbd::{DiskState, Peer, Resource, Role, bitmaps::Peers},
     intent::VerifyRange,
+    report::Lv,
     service::ServiceStep,
     storage::{backing::Backing, wipe::WipeStep},
     values::{
@@ -36,6 +37,19 @@ pub struct LvRef {
     /// Tag: which life of the leg.
     #[serde(rename = "generation")]
     pub life: u32,
+}
+
+impl LvRef {
+    /// An LV as it was reported in that pool.
+    pub fn of(pool: &PoolName, lv: &Lv) -> Self {
+        Self {
+            pool: pool.clone(),
+            name: lv.name.clone(),
+            id: lv.id.clone(),
+            device_nr: lv.device_nr,
+            life: lv.life,
+        }
+    }
 }
 
 /// Where a new LV comes to lie, and what is in it.

@@ -7,10 +7,13 @@ use std::{
 
 use crate::core::model::{
     drbd::{Counters, Resource, fence::FenceCode, res_file::ConfFile, vote::Vote},
-    intent::{Member, Record, Txn},
+    intent::{Member, Record, Round, Txn},
     message::Message,
     refusal::Refusal,
-    report::{Known, Source, Vg, missed_writes::MissedWrites, mounts::Mounts, setup::Setup, vouch::Vouches},
+    report::{
+        Known, Source, Vg, hold::WrittenResources, missed_writes::MissedWrites, mounts::Mounts, setup::Setup,
+        vouch::Vouches,
+    },
     service::Unit,
     step::{Job, Step, StepError},
     storage::{backing::Candidate, disk::Disk},
@@ -119,6 +122,9 @@ pub enum Input {
         /// It is durable.
         durable: bool,
     },
+    /// DRBD 8.4: applications wrote to these resources during a hold. This comes before the end of the job that
+    /// released it.
+    WrittenDuring(Round, WrittenResources),
     /// A job ended: at which step it failed, if it did.
     JobDone {
         /// Its lane.

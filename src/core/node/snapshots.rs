@@ -9,7 +9,7 @@ use crate::core::{
     model::{
         drbd::Resource,
         intent::{Change, Record, Round, SnapshotState, Txn},
-        report::hold::Hold,
+        report::hold::{Hold, Written, WrittenResources},
         step::{SnapStep, Step, StepError},
         util::hex,
         values::{names::BoxName, size::Size},
@@ -40,6 +40,9 @@ impl Node {
                 Some(_) | None => return,
             },
             SnapStep::LetGo { round, all_taken } => match self.mine().holds.get(round) {
+                Some(Hold::Taken(..)) if self.mine().written.contains_key(round) => {
+                    (round, Hold::Failed(Written::NEEDS_UPGRADE.to_owned()))
+                }
                 Some(Hold::Taken(_, holds)) if *all_taken => (round, Hold::Done(*holds)),
                 // Another box, or the leader, says why.
                 Some(_) | None => (round, Hold::Failed(String::new())),
@@ -54,6 +57,15 @@ impl Node {
         mine.trouble.retain(|lane, _| !lane.ends_with(round.as_str()));
         self.work.planned.snapshots_changed();
         self.send_report();
+    }
+
+    /// Writes are reported only where they matter, so that a round of a single LV succeeds under an older leader too.
+    pub(super) fn note_written(&mut self, round: Round, resources: WrittenResources) {
+        let snapshots = self.intent.taking().filter(|s| s.round == round);
+        let lvs: usize = snapshots.map(|s| s.on.len() * s.resource.devices.len()).sum();
+        if let Some(&Hold::Taken(_, holds)) = self.mine().holds.get(&round).filter(|_| lvs != 1) {
+            self.change_mine().written.insert(round, Written { holds, resources });
+        }
     }
 
     /// That this box holds I/O for a moment is nothing to be told or planned for.
@@ -72,6 +84,7 @@ impl Node {
         let over = self.mine().holds.iter().find(|(round, hold)| !hold.is_on() && !goes_on(round));
         if let Some(round) = over.map(|(round, _)| round.clone()) {
             self.change_mine().holds.remove(&round);
+            self.change_mine().written.remove(&round);
             self.work.planned.snapshots_changed();
         }
         let Lead::Yes { tip, durable: true, heir: None, .. } = &self.lead else {

@@ -6,13 +6,13 @@
 
 use super::{
     here::{Own, lacks_pin, out_of_step},
-    lvs::{lv_ref, lv_steps},
+    lvs::lv_steps,
     waits::{Next, WaitsFor},
 };
 use crate::core::{
     model::{
         drbd::{DiskState, Peer, Role, minor_of},
-        step::{NewSize, Step, TailStep},
+        step::{LvRef, NewSize, Step, TailStep},
         storage::lv,
         values::size::Size,
     },
@@ -47,7 +47,7 @@ pub(super) fn zero(own: &Own<'_>) -> Option<Next> {
         let act =
             TailStep::Zero { minor: minor_of(a.minor, nr), from, to, unwritten_from: copy.unwritten_from() };
         let is_due = from < to && !copy.lacks_spare_page() && this_copy(own).is_up_to_date();
-        is_due.then(|| Next::Do(vec![Step::Tail { lv: lv_ref(pool, copy.lv), act }]))
+        is_due.then(|| Next::Do(vec![Step::Tail { lv: LvRef::of(pool, copy.lv), act }]))
     })
 }
 

@@ -28,7 +28,7 @@ use crate::core::{
 /// The first device's goes last: as long as it is there, there is something of the copy.
 pub(super) fn remove_lvs(mut lvs: Vec<(&PoolName, &Lv)>) -> Vec<Step> {
     lvs.sort_by_key(|(_, lv)| Reverse(lv.device_nr));
-    lvs.into_iter().map(|(pool, lv)| Step::RemoveLv { lv: lv_ref(pool, lv) }).collect()
+    lvs.into_iter().map(|(pool, lv)| Step::RemoveLv { lv: LvRef::of(pool, lv) }).collect()
 }
 
 /// The LVs of a leg that goes are removed, or given to a volume in the trash.
@@ -46,7 +46,7 @@ pub(super) fn dispose(here: &Here<'_>, removal: &Removal, lvs: Vec<(&PoolName, &
     };
     let relabel = |(pool, lv): (&PoolName, &Lv)| {
         let name = lv::lv_name_in(pool, &to.id, &to.resource, lv.device_nr);
-        Step::RelabelLv { lv: lv_ref(pool, lv), name, id: to.id.clone() }
+        Step::RelabelLv { lv: LvRef::of(pool, lv), name, id: to.id.clone() }
     };
     lvs.into_iter().map(relabel).collect()
 }
@@ -54,17 +54,7 @@ pub(super) fn dispose(here: &Here<'_>, removal: &Removal, lvs: Vec<(&PoolName, &
 /// What the LVs of a detached copy need: their disk may have been away.
 pub(super) fn refresh_lvs(here: &Here<'_>, id: &VolumeId, leg: &Leg) -> impl Iterator<Item = Step> {
     let active = here.lvs_of(id, leg.life).into_iter().filter(|(_, lv)| lv.active);
-    active.map(|(pool, lv)| Step::RefreshLv { lv: lv_ref(pool, lv) })
-}
-
-pub(super) fn lv_ref(pool: &PoolName, lv: &Lv) -> LvRef {
-    LvRef {
-        pool: pool.clone(),
-        name: lv.name.clone(),
-        id: lv.id.clone(),
-        device_nr: lv.device_nr,
-        life: lv.life,
-    }
+    active.map(|(pool, lv)| Step::RefreshLv { lv: LvRef::of(pool, lv) })
 }
 
 /// One device of a snapshot in a pool.
@@ -103,7 +93,7 @@ pub(super) fn activate_first(here: &Here<'_>, id: &VolumeId, steps: &mut Vec<Ste
     }
     let idle = vgs().flat_map(|(pool, vg)| {
         let idle = |lv: &&Lv| !lv.active && !lv.fresh && !vg.partial.contains(&lv.name);
-        vg.lvs.of(id).filter(idle).map(move |lv| Step::ActivateLv { lv: lv_ref(pool, lv) })
+        vg.lvs.of(id).filter(idle).map(move |lv| Step::ActivateLv { lv: LvRef::of(pool, lv) })
     });
     steps.splice(0..0, idle.collect::<Vec<_>>());
 }
@@ -115,7 +105,7 @@ fn is_attached(here: &Here<'_>, resource: &str) -> bool {
 fn move_metadata(pool: &PoolName, lv: &Lv) -> Option<Step> {
     lv.tail
         .may_hide_metadata(lv.size)
-        .then(|| Step::Tail { lv: lv_ref(pool, lv), act: TailStep::MoveMetadata })
+        .then(|| Step::Tail { lv: LvRef::of(pool, lv), act: TailStep::MoveMetadata })
 }
 
 /// The leg's pool, if its copy lies on a disk that is missing.
@@ -339,7 +329,7 @@ pub(super) fn build_lvs(
             steps.make.extend(format(here, a, lv));
             continue;
         };
-        let this = lv_ref(pool, lv);
+        let this = LvRef::of(pool, lv);
         if lv.fresh && !here.current {
             return Err(WaitsFor::Leader);
         }

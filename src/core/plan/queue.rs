@@ -206,6 +206,11 @@ fn touched(step: &Step) -> (&'static [Source], bool) {
         | Step::EmptyDisk { .. }
         | Step::Tail { .. } => (&[Source::Vgs], false),
         Step::ActivateLv { .. } | Step::RefreshLv { .. } | Step::RelabelLv { .. } => (&[Source::Vgs], false),
+        Step::Snap(SnapStep::Prepare { held, takes, .. })
+            if takes.iter().any(|it| it.is_suspended_by(held)) =>
+        {
+            (&[Source::Vgs], false)
+        }
         // No look is waited for while I/O is held.
         Step::Snap(SnapStep::Prepare { .. } | SnapStep::Hold { .. } | SnapStep::Take { .. }) => (&[], false),
         Step::Snap(_) => (&[Source::Vgs], false),

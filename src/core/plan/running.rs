@@ -114,8 +114,9 @@ pub(super) fn seed(own: &Own<'_>) -> Option<Next> {
         all_zero &= at.is_some_and(|(report, pool)| zeroed(report, pool, leg));
     }
     let others = a.replicas().count() > 1;
-    let all_zero = all_zero || mutant::is("call equal what was not zeroed");
-    seed(if others && all_connected && all_zero { SeedHow::ClearBitmap } else { SeedHow::Force })
+    let may_differ = a.checksum_resync && !mutant::is("call a differing snapshot equal");
+    let are_equal = all_zero && !may_differ || mutant::is("call equal what was not zeroed");
+    seed(if others && all_connected && are_equal { SeedHow::ClearBitmap } else { SeedHow::Force })
 }
 
 /// The box that made the first copy makes the file system, while nobody uses the volume.

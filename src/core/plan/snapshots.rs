@@ -3,23 +3,21 @@
 
 use std::collections::BTreeMap;
 
-use super::{
-    here::Here,
-    lvs::{lv_ref, snap_ref},
-};
+use super::{here::Here, lvs::snap_ref};
 use crate::core::{
     model::{
         intent::{Round, Snapshot, SnapshotState},
         report::hold::{Held, Hold, PAUSE_S},
-        step::{Job, SnapStep, Step, Take},
+        step::{Job, LvRef, SnapStep, Step, Take},
         storage::lv::snapshot_room,
         util::hex,
         values::names::BoxName,
     },
     mutant,
     world::{
+        holds::held_by,
         replica::Replica,
-        snapshots::{held_by, lvs_on, vg_of},
+        snapshots::{lvs_on, vg_of},
     },
 };
 
@@ -62,8 +60,8 @@ fn take_part(here: &Here<'_>, round: &Round, taking: &[&Snapshot]) -> Option<Sna
     let mut boxes: Vec<&BoxName> = taking.iter().flat_map(|s| &s.holders).collect();
     boxes.sort();
     boxes.dedup();
-    let heard: Vec<_> =
-        boxes.iter().filter_map(|on| here.world.current(on)).map(|r| r.holds.get(round)).collect();
+    let heard: Vec<_> = boxes.iter().filter_map(|on| here.world.current(on)).map(|r| r.hold(round)).collect();
+    let heard: Vec<_> = heard.iter().map(Option::as_ref).collect();
     let has_failed = |hold: &Option<&Hold>| matches!(hold, Some(Hold::Failed(_)));
     let round = round.clone();
     if !boxes.contains(&here.me) || heard.len() < boxes.len() || heard.iter().any(has_failed) {
@@ -113,7 +111,7 @@ fn takes_of(here: &Here<'_>, snapshot: &Snapshot) -> Option<Vec<Take>> {
     let take = |nr: &u16| {
         let of = here.report.lvs(pool, &a.id, life).find(|lv| lv.device_nr == *nr)?;
         Some(Take {
-            of: lv_ref(pool, of),
+            of: LvRef::of(pool, of),
             lv: snap_ref(snapshot, pool, *nr),
             called: format!("{}/{}", a.name(), snapshot.name),
             size: of.size,

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::{
     advised::advised,
     cause::Cause,
-    initial_sync, last_copy, mounts, network, placing,
+    hung, initial_sync, last_copy, mounts, network, placing,
     problem::{CLUSTER, Code, Problem},
     state::{State, resource_state, spare, volume_state},
 };
@@ -112,6 +112,7 @@ pub(super) fn replication(view: &View, volume: &Volume) -> Vec<Problem> {
         lines.extend(Code::CopyBlocked.each(&about, waited_for(view, assignment, &about)));
         lines.extend(kept(view, assignment, &about));
         lines.extend(Code::VolumeFrozen.each(&about, frozen(view, assignment, &about)));
+        lines.extend(hung::problems(view, assignment, &about));
         lines.extend(Code::VoteMissing.each(&about, unsure(view, assignment, &about)));
         lines.extend(
             Code::SplitBrain.each(&about, split(view, &view.intent.with_leaving(assignment), &about)),

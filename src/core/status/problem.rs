@@ -152,6 +152,8 @@ codes! {
         "A volume cannot be used.";
     VolumeFrozen = "volume-frozen", Critical, "cat {path}/status",
         "DRBD 8.4 has frozen or is failing the Primary's I/O.";
+    RequestHung = "request-hung", Critical, "cat {path}/health",
+        "An application's request has been pending for a minute, although I/O is not suspended.";
     SplitBrain = "split-brain", Critical, "echo only BOX_TO_KEEP > {path}/check",
         "Two copies have diverged.";
     CopiesDiffer = "copies-differ", Critical, "echo GOOD_BOX > {path}/check",

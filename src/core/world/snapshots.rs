@@ -2,9 +2,9 @@
 
 use super::{World, replica::Replica};
 use crate::core::model::{
-    drbd::{DrbdVersion, Peer},
+    drbd::Peer,
     intent::{Assignment, Pool, Snapshot},
-    report::{SnapLv, Vg, hold::Held},
+    report::{SnapLv, Vg},
     storage::thin::Thin,
     values::names::BoxName,
 };
@@ -40,23 +40,6 @@ pub fn lacks_link(world: &World<'_>, a: &Assignment) -> bool {
     heard().any(|one| {
         let mut others = heard().filter(|other| other.on != one.on && (one.has_copy() || other.has_copy()));
         one.running().is_none() || others.any(|other| !one.peer(&other).is_some_and(Peer::is_connected))
-    })
-}
-
-/// What a box holds while the snapshot is taken. None: it has no leg of the resource.
-pub fn held_by(world: &World<'_>, snapshot: &Snapshot, by: &BoxName) -> Option<Held> {
-    let a = world.intent.assignments.get(&snapshot.resource.id).filter(|a| a.legs.contains_key(by))?;
-    let nine = world.drbd(by).is_some_and(DrbdVersion::is_9);
-    let ids = |such: &dyn Fn(&BoxName) -> bool| {
-        let others = Replica::all(world, a).filter(|leg| leg.on != by && such(leg.on));
-        others.map(|leg| if nine { leg.leg.node_id } else { 0 }).collect()
-    };
-    Some(Held {
-        resource: a.resource.clone(),
-        minor: a.minor,
-        peers: ids(&|on| snapshot.holders.contains(on)),
-        copies: ids(&|on| snapshot.on.contains_key(on)),
-        here: snapshot.on.contains_key(by),
     })
 }
 

@@ -1,12 +1,12 @@
 //! Samples the counters for which DRBD sends no events.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     fs,
     time::{Duration, Instant},
 };
 
-use super::Drbd;
+use super::{Drbd, hung};
 use crate::core::model::{
     activity::{Io, Sample},
     drbd::{Resource, numbers::META_MINOR},
@@ -23,22 +23,33 @@ pub struct Sampler {
     last: Sample,
     sampled: Option<Instant>,
     bitmaps_read: Instant,
+    hung: hung::Finder,
 }
 
 impl Sampler {
     /// One that has no sample yet.
     pub fn new(drbd: Drbd) -> Self {
-        Self { drbd, last: Sample::default(), sampled: None, bitmaps_read: Instant::now() }
+        Self {
+            drbd,
+            last: Sample::default(),
+            sampled: None,
+            bitmaps_read: Instant::now(),
+            hung: hung::Finder::default(),
+        }
     }
 
     /// The counters now; what cannot be read is left out. `lacks_peer`: some resource here has a disconnected peer.
-    pub fn sample(&mut self, lacks_peer: bool) -> &Sample {
+    /// `suspended`: the minors whose requests are meant to wait.
+    pub fn sample(&mut self, lacks_peer: bool, suspended: &BTreeSet<u32>) -> &Sample {
         let is_busy =
             self.last.io.values().any(|io| io.read_bytes_per_second + io.written_bytes_per_second > 0);
         if is_busy || self.sampled.is_none_or(|at| at.elapsed() >= IDLE_EVERY) {
             let stats = fs::read_to_string("/proc/diskstats").unwrap_or_default();
             let elapsed = self.sampled.replace(Instant::now()).map(|at| at.elapsed());
             self.last.io = stats.lines().filter_map(|line| device(line, &self.last.io, elapsed)).collect();
+
+            let busy = stats.lines().filter_map(busy_device).filter(|(minor, _)| !suspended.contains(minor));
+            self.last.hung = self.hung.look(busy, Instant::now());
         }
         if !lacks_peer {
             self.last.out_of_sync_kib.clear();
@@ -63,8 +74,7 @@ fn out_of_sync_kib(resource: &Resource) -> BTreeMap<u8, u64> {
 /// A line of /proc/diskstats, if it is that of a volume with I/O. The kernel's admin-guide/iostats.rst has the fields; its
 /// sectors always have 512 bytes.
 fn device(line: &str, before: &BTreeMap<u32, Io>, elapsed: Option<Duration>) -> Option<(u32, Io)> {
-    let mut words = line.split_ascii_whitespace().skip(2);
-    let minor = words.next()?.strip_prefix("drbd")?.parse().ok().filter(|minor| *minor != META_MINOR)?;
+    let (minor, mut words) = volume_in(line)?;
     let mut after = |skipped| words.nth(skipped)?.parse::<u64>().ok();
     let (reads, read_bytes) = (after(0)?, after(1)?.saturating_mul(512));
     let (writes, written_bytes) = (after(1)?, after(1)?.saturating_mul(512));
@@ -83,9 +93,31 @@ fn device(line: &str, before: &BTreeMap<u32, Io>, elapsed: Option<Duration>) -> 
     (io != Io::default()).then_some((minor, io))
 }
 
+/// The same line, if that volume has a request in flight: its minor, and its reads, writes and discards so far.
+fn busy_device(line: &str) -> Option<(u32, u64)> {
+    let (minor, words) = volume_in(line)?;
+    let field = |index| words.clone().nth(index)?.parse::<u64>().ok();
+    field(8).filter(|in_flight| *in_flight > 0)?;
+    Some((minor, field(0)? + field(4)? + field(11)?))
+}
+
+/// The minor and the counters, if the line is that of a volume.
+fn volume_in(line: &str) -> Option<(u32, impl Iterator<Item = &str> + Clone)> {
+    let mut words = line.split_ascii_whitespace().skip(2);
+    let minor = words.next()?.strip_prefix("drbd")?.parse().ok().filter(|minor| *minor != META_MINOR)?;
+    Some((minor, words))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_device_with_a_request_in_flight_is_busy() {
+        let line = " 147 1000 drbd1000 579 0 4632 1776 1038 0 4968 14168 2 14636 15944 3 0 96 0 0 0";
+        assert_eq!(busy_device(line), Some((1000, 579 + 1038 + 3)));
+        assert_eq!(busy_device(&line.replace(" 2 ", " 0 ")), None);
+    }
 
     #[test]
     fn rates_need_two_samples_and_survive_a_reset() {

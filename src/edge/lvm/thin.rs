@@ -319,6 +319,7 @@ impl Lvm {
 
     /// Removes a snapshot that is not open. One that is not there is removed already.
     pub fn remove_snapshot(&self, lv: &SnapRef) -> Result<(), StepError> {
+        self.placeholders.forget(lv);
         self.on_group(&lv.pool, |vg| match find_snapshot(vg, lv) {
             Err(error) if error.class == StepClass::Gone => Ok(()),
             Ok(found) if found.open => {

@@ -1,4 +1,4 @@
-//! Snapshots are of one instant, what is made of one has what it has, and their holds end (invariants 10, 12
+//! Snapshots are crash-consistent, what is made of one has what it has, and their holds end (invariants 10, 12
 //! and 13).
 
 #![allow(clippy::wildcard_enum_match_arm)] // most records do not concern a check
@@ -9,6 +9,7 @@ use crate::{
     core::model::{
         intent::{Record, Snapshot, SnapshotState},
         report::hold::PAUSE_S,
+        values::names::VolumeId,
     },
     sim::{drbd::Version, machine::Records, storage::Part, world::World},
 };
@@ -20,6 +21,35 @@ impl World {
             self.boxes[self.find(on.as_str())?].storage.named(pool, &snapshot.lv_name(0))
         });
         lvs.filter_map(|lv| Some(self.kernels.replica(lv.backing)?.content)).collect()
+    }
+
+    fn snapshots_in(records: &Records) -> impl Iterator<Item = &Snapshot> {
+        records
+            .under("snapshot/")
+            .filter_map(|(_, it)| if let Record::Snapshot(s) = it { Some(s) } else { None })
+    }
+
+    /// A write was acknowledged.
+    pub(super) fn note_order(&mut self, id: &VolumeId, content: Version) {
+        if Self::snapshots_in(&self.check.durable).any(|s| s.state == SnapshotState::Taking) {
+            self.check.order.push((id.clone(), content));
+        } else {
+            self.check.order.clear();
+        }
+    }
+
+    /// Whether a copy of this snapshot has a write that followed one which another volume's in its round lacks.
+    fn is_out_of_order(&self, snapshot: &Snapshot, all: &Records) -> bool {
+        let has = |s: &Snapshot, write: Version| -> Vec<bool> {
+            self.contents_of(s).iter().map(|content| self.kernels.descends(*content, write)).collect()
+        };
+        let others = || Self::snapshots_in(all).filter(|s| s.round == snapshot.round && s.of != snapshot.of);
+        let is_lacking = |(id, write): &&(VolumeId, Version)| {
+            others().any(|other| other.resource.id == *id && has(other, *write).contains(&false))
+        };
+
+        let mut later = self.check.order.iter().skip_while(|write| !is_lacking(write));
+        later.any(|(id, write)| *id == snapshot.resource.id && has(snapshot, *write).contains(&true))
     }
 
     /// One commit is durable.
@@ -36,8 +66,13 @@ impl World {
                     let (contents, due) =
                         (self.contents_of(new), self.check.due.get(key).copied().unwrap_or_default());
                     self.check.snapshots += 1;
-                    if contents.len() > 1 {
+                    if contents.len() > 1 && new.copies.are_identical() {
                         self.check.fail(12, format!("the copies of snapshot {} differ", new.name));
+                    } else if self.is_out_of_order(new, after) {
+                        self.check.fail(
+                            12,
+                            format!("the volumes of snapshot {} are of different instants", new.name),
+                        );
                     } else if contents.iter().any(|content| !self.kernels.descends(*content, due)) {
                         self.check
                             .fail(12, format!("snapshot {} lacks what was written before it", new.name));
@@ -50,7 +85,9 @@ impl World {
                     if let (None, Some(Record::Snapshot(source))) =
                         (from, a.from.as_ref().and_then(|key| after.get(key)))
                     {
-                        let content = self.contents_of(source).first().copied().unwrap_or_default();
+                        let contents = self.contents_of(source);
+                        let content = contents.first().copied().unwrap_or_default();
+                        self.check.sources.insert(key.clone(), contents);
                         self.check.written.insert(a.id.clone(), content);
                         self.check.due.insert(key.clone(), content);
                     }
@@ -58,12 +95,15 @@ impl World {
                         self.check.due.get(key).filter(|due| {
                             from.is_some() && a.born && self.check.written.get(&a.id) == Some(due)
                         });
-                    let mut copies = self
-                        .replicas(&a.id)
-                        .filter(|(_, lv)| !lv.fresh)
-                        .filter_map(|(_, lv)| self.kernels.replica(lv.backing));
-                    if due.is_some_and(|due| copies.any(|copy| copy.up_to_date && copy.content != *due)) {
-                        drop(copies);
+                    let copies = self.replicas(&a.id).filter(|(_, lv)| !lv.fresh);
+                    let copies = copies.filter_map(|(_, lv)| self.kernels.replica(lv.backing));
+                    let good: BTreeSet<_> =
+                        copies.filter(|copy| copy.up_to_date).map(|copy| copy.content).collect();
+                    let is_source = |content: &Version| {
+                        Some(content) == due
+                            || self.check.sources.get(key).is_some_and(|all| all.contains(content))
+                    };
+                    if due.is_some() && (good.len() > 1 || !good.iter().all(is_source)) {
                         self.check
                             .fail(13, format!("a good copy of {} has not what its snapshot has", a.resource));
                     }
@@ -76,7 +116,10 @@ impl World {
     /// No hold outlasts the pause that nobody has changed.
     pub(super) fn check_holds(&mut self) {
         let is_default = matches!(self.check.durable.get("cluster"), Some(Record::Cluster(c)) if c.snapshot_pause_s.is_none());
-        let mut holds = self.boxes.iter().flat_map(|m| m.holds.values().map(move |hold| (&m.name, hold)));
+        let mut holds = self
+            .boxes
+            .iter()
+            .flat_map(|m| m.holds.on.values().filter(|hold| hold.pauses()).map(move |hold| (&m.name, hold)));
         let late = holds
             .find(|(_, hold)| is_default && self.now_ms.min(hold.until_ms) > hold.since_ms + PAUSE_S * 1_000);
         if let Some(text) =
@@ -88,12 +131,7 @@ impl World {
 
     /// When all is quiet: no snapshot is on its way, and each LV of one belongs to one that is ready.
     pub(in crate::sim) fn check_snapshots_are_at_rest(&mut self) {
-        let all = || {
-            self.check
-                .durable
-                .values()
-                .filter_map(|r| if let Record::Snapshot(s) = r { Some(s) } else { None })
-        };
+        let all = || Self::snapshots_in(&self.check.durable);
         let mut wrong: Vec<_> = all()
             .filter(|s| s.state == SnapshotState::Taking)
             .map(|s| format!("{} is still being taken", s.name))

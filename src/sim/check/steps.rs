@@ -445,6 +445,7 @@ impl World {
         }
         // Without a quorum both sides can be written: that ends in a split brain, which is seen.
         let has_quorum = self.version.is_9() && a.is_some_and(|a| a.legs.len() > 2);
+        self.note_order(&id, content);
         let before = self.check.written.insert(id, content);
         if has_quorum && before.is_some_and(|before| !self.kernels.descends(content, before)) {
             self.check

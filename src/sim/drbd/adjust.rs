@@ -326,7 +326,7 @@ impl Cluster {
 /// `_check_net_options` and `drbd_adm_net_opts` (drbd_nl.c of 9.2.18): what is not taken over from the file
 /// for now.
 fn refuses(node: &Node, wanted: &Options) -> Option<&'static str> {
-    let [protocol, verify_alg, _] = &wanted.same;
+    let [protocol, verify_alg, ..] = &wanted.same;
     let compares = |link: &Link| link.repl.is_comparing();
     if wanted.two_primaries && protocol != "C" {
         return Some(NOT_C);

@@ -105,7 +105,7 @@ pub(super) struct Options {
     /// `allow-two-primaries`
     pub(super) two_primaries: bool,
     /// What has to be the same at both ends for a link to be made.
-    pub(super) same: [String; 3],
+    pub(super) same: [String; 4],
     /// 8.4: the other host is a word.
     pub(super) nobody: bool,
     /// 8.4: `fencing resource-and-stonith`.

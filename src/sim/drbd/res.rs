@@ -40,7 +40,7 @@ pub(super) struct Conf {
     pub(super) retry_connect: bool,
     pub(super) secret: String,
     /// `protocol`, `verify-alg` and `allow-two-primaries`
-    pub(super) same: [String; 3],
+    pub(super) same: [String; 4],
     pub(super) ping_int_s: u64,
     pub(super) ping_timeout_ms: u64,
     /// `fencing resource-and-stonith`
@@ -125,7 +125,8 @@ const OPTIONS_9: [&str; 6] = [
     "on-no-data-accessible",
     "on-suspended-primary-outdated",
 ];
-const NET: [&str; 9] = [
+const NET: [&str; 10] = [
+    "csums-alg",
     "protocol",
     "cram-hmac-alg",
     "shared-secret",
@@ -234,6 +235,7 @@ fn net(conf: &mut Conf, section: &Statement) {
             ("protocol", value) => value.clone_into(&mut conf.same[0]),
             ("verify-alg", value) => value.clone_into(&mut conf.same[1]),
             ("allow-two-primaries", value) => value.clone_into(&mut conf.same[2]),
+            ("csums-alg", value) => value.clone_into(&mut conf.same[3]),
             ("rr-conflict", value) => conf.retry_connect = value == "retry-connect",
             ("ping-int", value) => conf.ping_int_s = value.parse().unwrap_or(10),
             ("ping-timeout", value) => conf.ping_timeout_ms = 100 * value.parse().unwrap_or(5),

@@ -85,6 +85,7 @@ impl Lab {
             two_primaries: false,
             check: None,
             from: None,
+            checksum_resync: false,
             unformatted: false,
             served: false,
             pass: None,

@@ -1,8 +1,10 @@
 #!/bin/bash
-# Three boxes with one disk each, after `init --thin`. A volume is snapshotted and rolled back. The box that writes to it and leads
-# loses power; another reads all that was acknowledged. Then the first one returns and resyncs.
+# Three boxes with one disk each, after `init --thin`. A volume is snapshotted under a raw reader and writer, and rolled back. The box that
+# writes to it and leads loses power; another reads all that was acknowledged. Then the first one returns and resyncs.
 # deadline: 1200
 . "$(dirname "$0")/../../lib/common.sh"
+. "$(dirname "$0")/../../lib/thin.sh"
+. "$(dirname "$0")/../../lib/raw.sh"
 must "$LAB" down
 must "$LAB" up 3 --thin
 GENERATION=$(generation)
@@ -10,22 +12,32 @@ GENERATION=$(generation)
 say "each box has a thin pool before any volume"
 for number in 1 2 3; do until_box $number 60 "lvs --noheadings -o segtype holdfast-main/holdfast-thin | grep -w thin-pool"; done
 
-say "a volume and a snapshot, requested on a box that does not lead"
-make_volume 3 db "size=32M place=box1,box3"
+say "a snapshot under raw I/O, requested on a box that does not lead"
+make_volume 3 db "size=64M place=box1,box3"
 expect_eq "the LVs on box1" "$(box 1 "lvs --noheadings -o lv_name,segtype" | xargs)" "db.0 thin holdfast-meta linear holdfast-thin thin-pool"
-use 1 db
-must box 1 "head -c 2M /dev/urandom >/mnt/db/file && sha256sum /mnt/db/file >/mnt/db/sum"
 whole_store 3
 # An emulated box takes seconds for each program.
-must box 3 "echo 60s >/cluster/snapshot-pause && mkdir $V/db/snapshots/good && holdfast wait db@good --timeout 300"
+must box 3 "echo 60s >/cluster/snapshot-pause"
+prepare_raw 3 db
+start_load 3 db both
+marked_snapshot 3 db good
 expect_eq "the boxes with the snapshot" "$(box 3 cat $V/db/snapshots/good/on | xargs)" "box1 box3"
+stop_load 3 db
+say "its file identical says $IDENTICAL"
 
-say "a rollback undoes a mistake"
-must box 1 "echo mistake >/mnt/db/file"
-unmount 1 db
-must box 1 "echo good >$V/db/from && holdfast wait db --synced --timeout 300"
-mount_on 1 db
-must box 1 "sha256sum -c /mnt/db/sum"
+say "a rollback undoes a mistake, and ends with identical copies"
+mark 3 db mistake
+demote 3 db
+must box 3 "echo good >$V/db/from && holdfast wait db --synced --timeout 300"
+must box 1 "holdfast wait db --synced --timeout 300"
+copies_are_identical db 1 3
+promote 1 db
+expect_eq "the last write" "$(mark_in 1 /dev/holdfast/db)" good
+
+say "a mounted file system is frozen, so its snapshot is identical on both boxes"
+use 1 db
+must box 1 "head -c 2M /dev/urandom >/mnt/db/file && sha256sum /mnt/db/file >/mnt/db/sum"
+must box 3 "mkdir $V/db/snapshots/mounted && holdfast wait db@mounted --timeout 300 && grep -x 1 $V/db/snapshots/mounted/identical"
 
 say "box1, which writes and leads, loses power"
 [ "$(box 3 cat /cluster/leader)" = box1 ] || hand_to_box 1

@@ -10,14 +10,6 @@ make_volume 1 db "size=32M pool=fast place=box2,box3"
 use 2 db
 PACE=0.5 start_writer 2 db
 
-# after_step SNAPSHOT STEP COMMAND: asks for the snapshot, and runs the command on box2 when that has logged the step.
-after_step() {
-    must box 2 "exec 3< <(journalctl -fu holdfast -n 1 -o cat & echo \$! >/run/follower; wait)
-        read -r -u 3
-        mkdir $V/db/snapshots/$1 && timeout 300 grep -m 1 '$2.*done' <&3 && $3; code=\$?
-        kill \$(cat /run/follower); exit \$code"
-}
-
 # has_ended SNAPSHOT: either way; then it goes.
 has_ended() {
     until_box 1 90 "grep -E '^(ready|failed)' $V/db/snapshots/$1/state"
@@ -34,18 +26,18 @@ has_ended() {
 daemon='kill -9 $(systemctl show -P MainPID holdfast)'
 for step in prepare hold take resume; do
     say "killed after: $step"
-    after_step $step ": $step " "$daemon"
+    after_step 2 $V/db/snapshots/$step ": $step " "$daemon"
     writer_goes_on 2 db
     has_ended $step
 done
 say "killed together with the process that holds"
-after_step both ": hold " "$daemon \$(ls /run/holdfast/holds)"
+after_step 2 $V/db/snapshots/both ": hold " "$daemon \$(ls /run/holdfast/holds)"
 writer_goes_on 2 db
 has_ended both
 
 say "a daemon that hangs"
 must box 1 "echo 12s >/cluster/snapshot-pause"
-after_step hangs ": hold " "kill -STOP \$(systemctl show -P MainPID holdfast)"
+after_step 2 $V/db/snapshots/hangs ": hold " "kill -STOP \$(systemctl show -P MainPID holdfast)"
 writer_goes_on 2 db
 box 2 "kill -CONT \$(systemctl show -P MainPID holdfast)" || say "the watchdog has ended it"
 has_ended hangs
@@ -53,7 +45,7 @@ has_ended hangs
 if [ "$GENERATION" = 8 ]; then
     say "box2 is cut off while it holds"
     must box 1 "echo 60s >/cluster/snapshot-pause"
-    after_step cut ": hold " "kill -STOP \$(ls /run/holdfast/holds)"
+    after_step 2 $V/db/snapshots/cut ": hold " "kill -STOP \$(ls /run/holdfast/holds)"
     must "$LAB" cut box2
     until_box 2 60 "drbdsetup events2 --now db | grep 'suspended:.*fencing'"
     before=$(acked 2 db)

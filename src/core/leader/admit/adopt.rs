@@ -4,7 +4,7 @@ use super::{check_all_know, find_volume, put, refuse};
 use crate::core::{
     leader::taken,
     model::{
-        intent::{Record, Snapshot, SnapshotState, Taken, Txn, Volume},
+        intent::{Copies, Record, Snapshot, SnapshotState, Taken, Txn, Volume},
         refusal::{Errno, Refusal},
         report::Vg,
         storage::{backing, lv::lv_size_for},
@@ -68,6 +68,7 @@ fn one(world: &World<'_>, me: &BoxName, volume: &Volume, prepared: &Prepared) ->
         scheduled: false,
         temporary,
         group_size: None,
+        copies: Copies::IDENTICAL,
         state: SnapshotState::Ready,
         resource: Taken {
             id: volume.id.clone(),

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::volume::Assignment;
 use crate::core::model::{
@@ -17,8 +17,9 @@ use crate::core::model::{
 /// Names the instant at which snapshots are taken, of one volume or of several.
 pub type Round = VolumeId;
 
-/// A volume as it was at one instant.
+/// A volume as it was when this was taken.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")] // derives inherent functions, which the impls of the traits below call
 pub struct Snapshot {
     /// The volume, by [`Volume::first_id`](super::Volume::first_id).
     pub of: VolumeId,
@@ -46,6 +47,47 @@ pub struct Snapshot {
     /// The boxes that hold the I/O while it is taken: all that could write. None while it is queued.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub holders: BTreeSet<BoxName>,
+    /// Whether its copies are identical.
+    #[serde(default, rename = "also_on", skip_serializing_if = "Copies::are_identical")]
+    pub copies: Copies,
+}
+
+/// Whether a snapshot's copies are identical. On DRBD 8.4 they differ by the writes that arrived while it was taken.
+///
+/// Older versions take all boxes in `on` for identical. So a record of differing copies is stored with one box in
+/// `on`, and the others in this field. In memory, `on` has all of them.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Copies(Option<BTreeMap<BoxName, PoolName>>);
+
+impl Copies {
+    /// They hold the same bytes.
+    pub const IDENTICAL: Self = Self(None);
+    /// Each is crash-consistent, and has all writes that were acknowledged before the request.
+    pub const DIFFERENT: Self = Self(Some(BTreeMap::new()));
+
+    /// Whether one can stand in for another.
+    pub fn are_identical(&self) -> bool {
+        self.0.is_none()
+    }
+}
+
+impl Serialize for Snapshot {
+    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+        if self.copies.are_identical() {
+            return Self::serialize(self, to);
+        }
+        let mut others = self.on.clone();
+        let on = others.pop_first().into_iter().collect();
+        Self::serialize(&Self { on, copies: Copies(Some(others)), ..self.clone() }, to)
+    }
+}
+
+impl<'de> Deserialize<'de> for Snapshot {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+        let mut snapshot = Self::deserialize(from)?;
+        snapshot.on.extend(snapshot.copies.0.as_mut().map(std::mem::take).unwrap_or_default());
+        Ok(snapshot)
+    }
 }
 
 /// What a snapshot keeps of the resource that it was taken of.
@@ -96,7 +138,7 @@ impl Taken {
 pub enum SnapshotState {
     /// The boxes are at it.
     Taking,
-    /// All of its LVs are of the same instant.
+    /// All of its LVs are taken.
     Ready,
     /// It is of no use, and its LVs are removed: one sentence.
     Failed(String),

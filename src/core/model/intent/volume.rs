@@ -393,6 +393,10 @@ pub struct Assignment {
     /// The key of the snapshot that its first copies are made of, while it is not born.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub from: Option<String>,
+    /// That snapshot's copies differ. So the `seed` box's is the source of a resync, which compares checksums to
+    /// keep the others sharing their space with the snapshot. Cleared after that resync.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub checksum_resync: bool,
     /// The `seed` box has yet to make the [`Volume::filesystem`].
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub unformatted: bool,
@@ -483,6 +487,7 @@ impl Assignment {
             two_primaries: false,
             check: None,
             from: None,
+            checksum_resync: false,
             unformatted: false,
             served: false,
             pass: None,

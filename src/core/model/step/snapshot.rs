@@ -35,6 +35,13 @@ pub struct Take {
     pub room: Option<Size>,
 }
 
+impl Take {
+    /// Whether one of these suspends the copy's LV.
+    pub fn is_suspended_by(&self, held: &[Held]) -> bool {
+        held.iter().any(|one| one.pause.lvs().contains(&self.of))
+    }
+}
+
 /// See the module.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SnapStep {
@@ -42,7 +49,8 @@ pub enum SnapStep {
     FitThin(PoolName),
     /// Remove the group's thin pool; refused while anything lies in it.
     RemoveThin(PoolName),
-    /// Do all that takes time and can be done before I/O is held: make room, write dirty pages.
+    /// Do all that takes time and can be done before I/O is held: make room, write dirty pages, and create the
+    /// snapshots' LVs whose origins will be suspended.
     Prepare {
         /// Which.
         round: Round,
@@ -51,7 +59,7 @@ pub enum SnapStep {
         /// What will be taken here.
         takes: Vec<Take>,
     },
-    /// Freeze file systems and suspend I/O, and wait for the writes in flight. That ends by itself after
+    /// Freeze file systems and [pause](crate::core::model::report::hold::Pause) I/O. That ends by itself after
     /// `limit_s`, when the daemon dies, and when this step or the next fails.
     Hold {
         /// Which.

@@ -78,13 +78,13 @@ pub fn takes(res_file: &str, of: &VolumeId, pool: &PoolName, vg: &Vg, kib: u64) 
     let disks = ResFile(res_file).disks();
     let is_named = |lv: &&Lv| disks.contains(&super::lv::lv_path(pool, &lv.name).as_str());
     let take = |lv: &Lv| {
-        let Lv { name, id, device_nr, life, size, .. } = lv.clone();
-        let round = round(&id, life)?;
+        let Lv { name, id, device_nr, life, size, .. } = lv;
+        let round = round(id, *life)?;
         Some(Take {
             called: format!("{name}/before-resync"),
-            of: LvRef { pool: pool.clone(), name, id, device_nr, life },
+            of: LvRef::of(pool, lv),
             lv: SnapRef { pool: pool.clone(), name: format!("{of}+{round}.{device_nr}"), round },
-            size,
+            size: *size,
             room: None,
         })
     };

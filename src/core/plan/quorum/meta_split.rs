@@ -1,10 +1,10 @@
 //! Resolves a split brain of the meta resource in favour of the leader's copy.
 
 use crate::core::{
-    model::step::{Only, Step},
+    model::step::{LvRef, Only, Step},
     plan::{
         here::{Own, split_from_leader},
-        lvs::{lv_of, lv_ref},
+        lvs::lv_of,
         waits::Next,
     },
 };
@@ -18,5 +18,5 @@ pub(in crate::core::plan) fn recreate(own: &Own<'_>) -> Option<Next> {
     let (pool, lv) = lv_of(here, a, leg, 0)?;
     // Not if it has reached the leader by then.
     let down = Step::Down { resource: own.name(), minor: a.minor, only: Only::ApartFrom(link) };
-    Some(Next::Do(vec![down, Step::RemoveLv { lv: lv_ref(pool, lv) }]))
+    Some(Next::Do(vec![down, Step::RemoveLv { lv: LvRef::of(pool, lv) }]))
 }

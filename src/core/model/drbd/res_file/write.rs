@@ -182,6 +182,9 @@ fn net(text: &mut String, a: &Assignment, drbd: DrbdVersion) {
     let defaults = [("protocol", "C"), ("verify-alg", "crc32c"), ("max-buffers", "8000")];
     let defaults = if drbd.is_9() || a.is_meta() { &defaults[..2] } else { &defaults };
     chosen(text, a, drbd, Section::Net, defaults);
+    if a.checksum_resync {
+        line!(text, "        csums-alg sha256;");
+    }
     line!(text, "        cram-hmac-alg sha256;");
     line!(text, "        shared-secret \"{}\";", a.secret);
     if drbd.is_9() {

@@ -1,0 +1,126 @@
+#!/bin/bash
+# Under raw I/O, no request is left outstanding by a snapshot that meets a fault, nor by anything else that suspends I/O. If one is,
+# `health` says so, and its command releases it. PARTS chooses.
+# deadline: 3600
+. "$(dirname "$0")/../../lib/common.sh"
+. "$(dirname "$0")/../../lib/thin.sh"
+. "$(dirname "$0")/../../lib/raw.sh"
+PARTS=${PARTS:-daemon link peer others hung}
+
+thin_cluster
+# With two volumes, DRBD 8.4's Primary suspends its LVs.
+for name in db log; do
+    make_volume 1 $name "size=64M place=box2,box3"
+    prepare_raw 2 $name
+done
+[ "$GENERATION" = 8 ] || must box 1 "echo on-no-quorum=suspend-io >/cluster/groups/default/options"
+GROUP=/cluster/groups/default/snapshots
+
+# under_load TITLE COMMAND...: runs it while db has the mixed load.
+under_load() {
+    say "$1"
+    start_load 2 db mixed
+    "${@:2}"
+    must box 1 "holdfast wait db log --synced --timeout 600"
+    stop_load 2 db
+    healthy 180
+    copies_are_identical db 2 3
+}
+
+# with_fault SNAPSHOTS STEP FAULT [REPAIR]: the fault follows that step on box2. The snapshot may fail, and the next one succeeds.
+with_fault() {
+    after_step 2 "$1/faulty" ": $2 " "$3"
+    load_continues 2 db
+    until_box 1 180 "grep -E '^(ready|failed)' $1/faulty/state"
+    box 1 "cat $1/faulty/state && rmdir $1/faulty"
+
+    must box 2 "${4:-true}"
+    must box 1 "holdfast wait db log --synced --timeout 600"
+    marked_snapshot 2 db after
+    must box 1 "rmdir $V/db/snapshots/after"
+}
+
+daemon_faults() {
+    local kill='kill -9 $(systemctl show -P MainPID holdfast)'
+    with_fault $V/db/snapshots hold "$kill"
+    with_fault $GROUP prepare "$kill"
+    with_fault $GROUP hold "$kill \$(ls /run/holdfast/holds)"
+}
+! wants daemon || under_load "the daemon is killed" daemon_faults
+
+# while_held COMMAND...: runs on the host while box2 holds a group's I/O. Then the snapshot fails, and I/O continues.
+while_held() {
+    after_step 2 $GROUP/faulty ": hold " "kill -STOP \$(systemctl show -P MainPID holdfast)"
+    must "$@"
+    must box 2 "kill -CONT \$(systemctl show -P MainPID holdfast)"
+    until_box 1 180 "grep ^failed $GROUP/faulty/state"
+    load_continues 2 db
+    must box 1 "rmdir $GROUP/faulty"
+}
+
+link_fails() {
+    while_held "$LAB" cut box2 box3
+    must "$LAB" mend
+}
+! wants link || under_load "the link fails" link_fails
+
+peer_fails() {
+    while_held "$LAB" power-off box3
+    # Enough for a fallback snapshot, for which the resync and the writes wait.
+    must box 2 "dd if=/dev/urandom of=/dev/holdfast/db bs=1M seek=16 count=48 oflag=direct status=none"
+    must "$LAB" power-on box3
+}
+! wants peer || under_load "the peer loses power, and is resynced" peer_fails
+
+other_suspensions() {
+    must box 1 "echo 80M >$V/db/size && holdfast wait db --timeout 600"
+    must box 1 "echo al-extents=997 >$V/db/options && holdfast wait db --timeout 600"
+    must box 1 "echo verify >$V/db/check && holdfast wait db --timeout 600"
+
+    must "$LAB" cut box2
+    until_box 2 90 "drbdsetup events2 --now db | grep -E 'suspended:(fencing|quorum)'"
+    must "$LAB" mend
+}
+! wants others || under_load "growth, a new activity log, a verification, and the loss of the majority" other_suspensions
+
+# strand COMMAND: the command's request is in flight when DRBD 8.4 is suspended by hand, as holdfast 0.3.0 did.
+strand() {
+    must box 2 "dmsetup suspend /dev/holdfast-main/db.0; setsid sh -c '$1; touch /run/released' >/dev/null 2>&1 &
+        until grep -q '[1-9]' /sys/block/\$(basename \$(readlink $V/db/device))/inflight; do sleep 0.2; done
+        drbdadm suspend-io db && dmsetup resume /dev/holdfast-main/db.0 && sleep 2 && drbdadm resume-io db"
+}
+
+# follow_health CAUSE: `health` on another box names a request with that cause. box2 runs the command at the end of that line.
+follow_health() {
+    local line
+    until_box 1 120 "grep 'a request on box2 .*$1' /cluster/health"
+    line=$(box 1 "grep 'a request on box2' /cluster/health")
+    say "$line"
+    must box 2 "${line##*: ssh box2 }"
+}
+
+if wants hung; then
+    read_block='dd if=/dev/holdfast/db of=/dev/null bs=4k count=1 iflag=direct'
+    say "a request that the local disk does not complete"
+    must box 2 "dmsetup suspend /dev/holdfast-main/db.0; setsid $read_block >/dev/null 2>&1 &"
+    follow_health debugfs
+    until_box 1 30 "grep 'a request on box2 .*local disk' /cluster/health"
+    until_box 1 30 "grep 'problem volumes/db request-hung' /cluster/events"
+    must box 2 "dmsetup resume /dev/holdfast-main/db.0"
+    healthy 60
+
+    if [ "$GENERATION" = 8 ]; then
+        say "a stranded read, beside other I/O"
+        strand "$read_block"
+        start_load 2 db both
+        follow_health "after a suspension"
+        until_box 2 30 "rm /run/released"
+        stop_load 2 db
+        healthy 180
+
+        say "a stranded flush"
+        strand "sync /dev/holdfast/db"
+        until_box 1 120 "grep 'a request on box2 .*only a reboot' /cluster/health"
+    fi
+fi
+must "$LAB" down
