@@ -74,8 +74,10 @@ peer_fails() {
 
 other_suspensions() {
     must box 1 "echo 80M >$V/db/size && holdfast wait db --timeout 600"
-    must box 1 "echo al-extents=997 >$V/db/options && holdfast wait db --timeout 600"
-    must box 1 "echo verify >$V/db/check && holdfast wait db --timeout 600"
+    must box 1 "echo al-extents=997 >$V/db/options"
+    for number in 2 3; do until_box $number 120 "drbdsetup show db | grep 'al-extents.*997'"; done
+    must box 1 "echo verify >$V/db/check"
+    until_box 1 300 "grep '^ok ' $V/db/checked"
 
     must "$LAB" cut box2
     until_box 2 90 "drbdsetup events2 --now db | grep -E 'suspended:(fencing|quorum)'"
@@ -83,11 +85,14 @@ other_suspensions() {
 }
 ! wants others || under_load "growth, a new activity log, a verification, and the loss of the majority" other_suspensions
 
-# strand COMMAND: the command's request is in flight when DRBD 8.4 is suspended by hand, as holdfast 0.3.0 did.
-strand() {
-    must box 2 "dmsetup suspend /dev/holdfast-main/db.0; setsid sh -c '$1; touch /run/released' >/dev/null 2>&1 &
-        until grep -q '[1-9]' /sys/block/\$(basename \$(readlink $V/db/device))/inflight; do sleep 0.2; done
-        drbdadm suspend-io db && dmsetup resume /dev/holdfast-main/db.0 && sleep 2 && drbdadm resume-io db"
+# keep_in_flight COMMAND: the command's request waits for box2's LV, until release_lv.
+keep_in_flight() {
+    must box 2 "dmsetup suspend /dev/holdfast-main/db.0; setsid sh -c '$1; touch /run/released' >/dev/null 2>&1 &"
+    until_box 2 30 "grep '[1-9]' $(sysfs db)/inflight"
+}
+
+release_lv() {
+    must box 2 "dmsetup resume /dev/holdfast-main/db.0 && sleep 2"
 }
 
 # follow_health CAUSE: `health` on another box names a request with that cause. box2 runs the command at the end of that line.
@@ -102,24 +107,32 @@ follow_health() {
 if wants hung; then
     read_block='dd if=/dev/holdfast/db of=/dev/null bs=4k count=1 iflag=direct'
     say "a request that the local disk does not complete"
-    must box 2 "dmsetup suspend /dev/holdfast-main/db.0; setsid $read_block >/dev/null 2>&1 &"
+    keep_in_flight "$read_block"
     follow_health debugfs
     until_box 1 30 "grep 'a request on box2 .*local disk' /cluster/health"
     until_box 1 30 "grep 'problem volumes/db request-hung' /cluster/events"
-    must box 2 "dmsetup resume /dev/holdfast-main/db.0"
+    release_lv
+    until_box 2 30 "rm /run/released"
     healthy 60
 
     if [ "$GENERATION" = 8 ]; then
-        say "a stranded read, beside other I/O"
-        strand "$read_block"
+        say "a read that suspend-io strands, as in 0.3.0, beside other I/O"
+        keep_in_flight "$read_block"
+        must box 2 "drbdadm suspend-io db"
+        release_lv
+        must box 2 "drbdadm resume-io db"
         start_load 2 db both
         follow_health "after a suspension"
         until_box 2 30 "rm /run/released"
         stop_load 2 db
         healthy 180
 
-        say "a stranded flush"
-        strand "sync /dev/holdfast/db"
+        say "a flush that the freeze after a lost link strands: an exception in docs/guarantees.md"
+        keep_in_flight "sync /dev/holdfast/db"
+        must "$LAB" cut box2
+        until_box 2 90 "grep ' s[-a-z]*$' /proc/drbd | grep ^\$(realpath /dev/holdfast/db | tr -dc 0-9):"
+        release_lv
+        must "$LAB" mend
         until_box 1 120 "grep 'a request on box2 .*only a reboot' /cluster/health"
     fi
 fi
