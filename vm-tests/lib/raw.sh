@@ -1,9 +1,9 @@
 # Raw I/O by fio on a volume of 64M, and snapshots under it; after lib/common.sh and lib/thin.sh.
 # shellcheck shell=bash
 
-# Each job has its own 4M. Writers read back what they wrote, and the reader checks what prepare_raw wrote.
+# Each job has its own 4M. Writers verify what they wrote. A reader that verifies would end after one pass, so stop_load checks its area.
 WRITES='--rw=randwrite --offset=0 --verify=crc32c --verify_backlog=64'
-READS='--rw=randread --offset=4M --verify=crc32c'
+READS='--rw=randread --offset=4M'
 declare -A LOADS=(
     [writer]="--name=writer $WRITES"
     [reader]="--name=reader $READS"
@@ -19,7 +19,7 @@ FIO_OPTIONS='--thread --direct=1 --ioengine=libaio --size=4M --verify_fatal=1 --
 prepare_raw() {
     install_fio "$1"
     promote "$1" "$2"
-    must box "$1" "$FIO $FIO_OPTIONS --filename=${TARGET:-/dev/holdfast/$2} --name=reader $READS --rw=write --iodepth=8 --do_verify=0 >/dev/null"
+    must box "$1" "$FIO $FIO_OPTIONS --filename=${TARGET:-/dev/holdfast/$2} --name=reader $READS --rw=write --iodepth=8 --verify=crc32c --do_verify=0 >/dev/null"
 }
 
 # start_load N VOLUME LOAD: runs one of LOADS until stop_load. At normal priority it would starve an emulated box.
@@ -41,7 +41,7 @@ load_continues() {
     until_box "$1" 120 "cat /run/$2.fio; awk '{ exit \$1 + \$5 < $before + 100 }' $(sysfs "$2")/stat"
 }
 
-# stop_load N VOLUME: fio ends without an error, and no request is outstanding. Sets LONGEST_MS, the time of its slowest request.
+# stop_load N VOLUME: fio still runs, and ends without an error or an outstanding request. Sets LONGEST_MS, the time of its slowest request.
 stop_load() {
     local result
     load_continues "$1" "$2"
@@ -54,6 +54,7 @@ stop_load() {
     # shellcheck disable=SC2034 # for the caller
     LONGEST_MS=$(awk -F ';' '{ print int(($39 > $80 ? $39 : $80) / 1000) }' <<<"$result")
     until_box "$1" 10 "cat $(sysfs "$2")/inflight; ! grep -q '[1-9]' $(sysfs "$2")/inflight"
+    must box "$1" "$FIO $FIO_OPTIONS --filename=${TARGET:-/dev/holdfast/$2} --name=reader $READS --rw=read --iodepth=8 --verify=crc32c >/dev/null"
 }
 
 # mark N VOLUME WORD: an acknowledged write.

@@ -112,7 +112,7 @@ if wants file; then
         expect_eq "the snapshot on box3" "$(snapshot_sum 3 db file)" "$(snapshot_sum 2 db file)"
         must box 1 "rmdir $V/db/snapshots/file"
     done
-    stop_load 2 db
+    TARGET=/mnt/db/file stop_load 2 db
     unmount 2 db
 fi
 
