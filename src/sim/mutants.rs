@@ -120,7 +120,7 @@ fn a_group_snapshot_that_reorders_writes_is_found() {
 fn differing_copies_that_are_declared_equal_are_found() {
     let of_one_volume = busy_group().replace("groups/default/snapshots", "volumes/data/snapshots");
     let script = format!("{of_one_volume}> mkdir volumes/copy\n> write volumes/copy/from data@s\n> quiet\n");
-    is_found_by(&script, "call a differing snapshot equal", 8);
+    is_found_by(&script, "call a differing snapshot equal", 13);
 }
 
 /// It takes three faults in the right order, which 500 runs at random do not always have.

@@ -68,11 +68,11 @@ mark_in() {
 }
 
 # marked_snapshot N VOLUME SNAPSHOT: box N marks it and takes the snapshot. Each copy has the mark; those called identical are.
-# Sets IDENTICAL to 1 or 0.
+# Sets IDENTICAL to 1 or 0. THEN, if set, runs on box N as soon as it is taken.
 marked_snapshot() {
     local dir=$V/$2/snapshots/$3 found boxes on sums=()
     mark "$1" "$2" "$3"
-    found=$(box "$1" "mkdir $dir && holdfast wait $2@$3 --timeout 600 && echo \$(<$dir/identical) \$(<$dir/on)") || fail "snapshot $3"
+    found=$(box "$1" "mkdir $dir && holdfast wait $2@$3 --timeout 600 && ${THEN:-true} && echo \$(<$dir/identical) \$(<$dir/on)") || fail "snapshot $3"
     read -r IDENTICAL boxes <<<"$found"
 
     for on in $boxes; do

@@ -44,6 +44,8 @@ pub(in crate::sim) struct Before {
     disk: Option<DiskState>,
     /// It was Primary, and these boxes' copies had no link to it.
     apart: Vec<BoxId>,
+    /// The step declares a clone's copies equal, and they are not. Afterwards the model no longer shows that.
+    hides_difference: bool,
 }
 
 /// Good copies of a volume.
@@ -176,7 +178,17 @@ impl World {
         let primary = found.as_ref().filter(|found| found.role == Role::Primary || step.promotes().is_some());
         let apart = primary.map(|primary| self.apart_from(at, primary)).unwrap_or_default();
         let disk = found.map_or(Some(DiskState::Diskless), |found| found.disk());
-        Before { resource, copies, disk, apart, foreign: self.is_foreign(at, step) }
+        let declares_equal = matches!(step, Step::Seed { how: SeedHow::ClearBitmap, .. });
+        let hides_difference =
+            declares_equal && resource.as_ref().is_some_and(|id| self.is_differing_clone(id));
+        Before { resource, copies, disk, apart, hides_difference, foreign: self.is_foreign(at, step) }
+    }
+
+    fn is_differing_clone(&self, id: &VolumeId) -> bool {
+        let contents =
+            self.replicas(id).filter_map(|(_, lv)| Some(self.kernels.replica(lv.backing)?.content));
+        assignments(&self.check.durable).any(|a| a.id == *id && a.from.is_some())
+            && contents.collect::<BTreeSet<_>>().len() > 1
     }
 
     /// The step would write where somebody else's data is, and has been for long.
@@ -296,6 +308,10 @@ impl World {
         if let (Step::Seed { how, .. }, Ok(())) = (step, result)
             && before.disk != Some(DiskState::UpToDate)
         {
+            if before.hides_difference {
+                self.check
+                    .fail(13, format!("{name}: {step}: differing copies of a snapshot were declared equal"));
+            }
             self.check_seed(&name, step, *how);
         }
         let Some(id) = before.resource.as_ref().filter(|id| !self.check.is_disputed(id)) else { return };
