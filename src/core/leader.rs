@@ -16,6 +16,7 @@ pub mod passed;
 pub mod place;
 pub mod recreate;
 pub mod replicas;
+pub mod rounds;
 pub mod schedule;
 pub mod sectors;
 pub mod services;

@@ -80,6 +80,35 @@ fn a_reader_leaves_the_copies_identical() {
 }
 
 #[test]
+fn a_snapshot_that_meets_a_fault_is_taken_again() {
+    for (fault, boxes) in [
+        ("crash box2; run 2s; start box2", "box2 box3"),
+        ("crash box1; run 2s; start box1", "box2 box3"),
+        ("cut box2 box3", "box2"),
+        ("power-off box3", "box2"),
+    ] {
+        for step in ["Prepare", "Hold", "Take"] {
+            let mut site = Site::new("thin", &["db", "log"]);
+            site.tell(&format!(
+                "mkdir groups/default/snapshots/s; until step box2 snapshots {step}; {fault}; run 200s"
+            ));
+
+            assert_eq!(site.see("cat groups/default/snapshots/s/state"), "ready", "{fault} at {step}");
+            assert_eq!(site.see("cat volumes/db/snapshots/s/on"), boxes, "{fault} at {step}");
+        }
+    }
+}
+
+#[test]
+fn a_snapshot_fails_if_a_daemon_stays_down() {
+    let mut site = Site::new("thin", &["db"]);
+    site.tell("mkdir volumes/db/snapshots/s; until step box2 snapshots Hold; crash box3; run 120s");
+
+    let state = site.see("cat volumes/db/snapshots/s/state");
+    assert!(state.starts_with("failed: box3 may be writing"), "{state}");
+}
+
+#[test]
 fn a_clone_of_differing_copies_is_resynced_by_checksum() {
     let mut site = Site::new("thin", &["db"]);
     assert_eq!(site.snapshot_under("put", "volumes/db"), "ready");

@@ -347,6 +347,7 @@ fn snapshot(random: &mut Random) -> Snapshot {
         name: snapshot_name(random),
         at_s: random.next() >> 30,
         scheduled: random.one_in(2),
+        retried: false,
         group_size: None,
         copies: if random.one_in(4) { Copies::DIFFERENT } else { Copies::IDENTICAL },
         state: random.pick(&states).clone(),

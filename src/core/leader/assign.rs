@@ -12,7 +12,7 @@ use super::{
     passed::{reasons, remedies},
     place::{Clients, Wanted, are_near, misplaced, replicas_max},
     replicas::{self, add_client, add_replicas, check_tie_breaker, find_places, removal, tie_breakers},
-    sectors, snapshots,
+    rounds, sectors, snapshots,
     sync_turns::SyncTurns,
     touched::LastLook,
     trash, tuning, unpaused, verify,
@@ -139,7 +139,7 @@ pub fn assign(
     let unpinned = growth::unpin_for_older(&World { intent, reports, alive });
     intent.apply(&unpinned);
     txn.extend(unpinned);
-    let taken = snapshots::decide(&World { intent, reports, alive });
+    let taken = rounds::decide(&World { intent, reports, alive });
     intent.apply(&taken);
     txn.extend(taken);
     let homeless = alive.iter().filter_map(|name| reports.get(name)).flat_map(|report| &report.homeless);

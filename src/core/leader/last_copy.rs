@@ -153,6 +153,7 @@ pub fn snapshot(world: &World<'_>, volume: &Volume, on: &BoxName, at_s: u64) -> 
         name: SnapshotName::new(format!("before-resync-{}", stamp(at_s))).ok()?,
         at_s,
         scheduled: false,
+        retried: false,
         group_size: None,
         copies: Copies::IDENTICAL,
         state: SnapshotState::Ready,

@@ -4,7 +4,8 @@
 
 use super::{
     admit::clone::make_clone,
-    snapshots::{Begin, begin, in_turn, remove},
+    rounds::in_turn,
+    snapshots::{Begin, begin, remove},
 };
 use crate::core::{
     model::{

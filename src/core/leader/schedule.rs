@@ -3,7 +3,10 @@
 
 use std::collections::BTreeSet;
 
-use super::snapshots::{Begin, begin, in_turn, remove};
+use super::{
+    rounds::in_turn,
+    snapshots::{Begin, begin, remove},
+};
 use crate::core::{
     model::{
         intent::{Change, Round, Snapshot, SnapshotState, Txn, Volume},

@@ -1,23 +1,18 @@
-//! PURE: snapshots begin, and what the boxes say of them becomes their state.
+//! PURE: whether a volume can get a snapshot, and on which boxes.
 //!
 //! What must not go in: how the boxes take them (`plan::snapshots`), and what is made of them (`clones`).
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{
-    place::Wanted,
-    replicas::staying,
-    unpaused::{self, Writes},
-};
+use super::{place::Wanted, replicas::staying, unpaused};
 use crate::core::{
     model::{
         drbd::{DiskState, DrbdVersion, Peer, options::Section},
         intent::{
-            Assignment, Back, Change, Copies, Intent, Record, Round, Snapshot, SnapshotState, Taken, Txn,
-            Volume,
+            Assignment, Back, Change, Copies, Intent, Record, Round, Snapshot, SnapshotState, Taken, Volume,
         },
         refusal::Errno,
-        report::{Report, hold::Hold},
+        report::Report,
         step::lane,
         storage::lv::{lv_size_for, snapshot_room},
         values::{
@@ -26,14 +21,7 @@ use crate::core::{
             size::Size,
         },
     },
-    mutant,
-    world::{
-        World,
-        holds::held_by,
-        replica::Replica,
-        snapshots::{fullness, lacks_link, lvs_on},
-        usage::opener,
-    },
+    world::{World, holds::held_by, replica::Replica, snapshots::fullness, usage::opener},
 };
 
 /// From so many percent on a thin pool gets no further snapshot.
@@ -54,7 +42,7 @@ pub struct Begin<'a> {
 /// Why a volume gets no snapshot: the errno, and the cause with what to do.
 pub type Obstacle = (Errno, String);
 
-/// A new snapshot of this volume, as the boxes would take it now. See [`in_turn`] for when they do.
+/// A new snapshot of this volume, as the boxes would take it now. See [`in_turn`](super::rounds::in_turn) for when they do.
 pub fn begin(world: &World<'_>, volume: &Volume, what: &Begin<'_>) -> Result<Snapshot, Obstacle> {
     let (name, there) = (&volume.name, world.intent.snapshots_of(volume));
     if there.clone().any(|other| &other.name == what.name) {
@@ -92,7 +80,7 @@ pub fn is_to_grow(a: &Assignment, volume: &Volume) -> bool {
 }
 
 /// Which boxes would take it, and which would hold their I/O.
-fn lay_out(world: &World<'_>, volume: &Volume, what: &Begin<'_>) -> Result<Snapshot, Obstacle> {
+pub(super) fn lay_out(world: &World<'_>, volume: &Volume, what: &Begin<'_>) -> Result<Snapshot, Obstacle> {
     let name = &volume.name;
     let busy = |why: &str| busy(name, why);
     if volume.size.is_none() {
@@ -149,6 +137,7 @@ fn lay_out(world: &World<'_>, volume: &Volume, what: &Begin<'_>) -> Result<Snaps
         at_s: what.at_s,
         scheduled: false,
         temporary: false,
+        retried: false,
         group_size: None,
         copies: Copies::IDENTICAL,
         state: SnapshotState::Taking,
@@ -174,52 +163,6 @@ pub fn is_going_back(volume: &Volume) -> bool {
 /// A snapshot or a rollback of the volume is accepted and not done. Until then its size, legs and options stay.
 pub fn is_under_way(intent: &Intent, volume: &Volume) -> bool {
     is_going_back(volume) || intent.taking().any(|s| s.resource.id == volume.id)
-}
-
-/// The records of a new round. It is queued unless it can start now.
-pub fn in_turn(world: &World<'_>, mut round: Vec<Snapshot>) -> Txn {
-    let is_behind = |s: &Snapshot| world.intent.taking().any(|other| other.of == s.of);
-    if round.iter().any(|s| is_behind(s) || is_unsettled(world, s) || world.snapshot_awaits_wipe(s).is_some())
-    {
-        round.iter_mut().for_each(|s| s.holders.clear());
-    }
-    round.into_iter().map(keep).collect()
-}
-
-/// A link is about to be made, or a box may still hold I/O for a snapshot that was called off.
-fn is_unsettled(world: &World<'_>, snapshot: &Snapshot) -> bool {
-    let is_going = |s: &Snapshot| !s.is_kept() && s.on.keys().any(|on| world.alive.contains(on));
-    world.intent.assignments.get(&snapshot.resource.id).is_some_and(|a| lacks_link(world, a))
-        || world.intent.unready.values().any(|s| s.of == snapshot.of && is_going(s))
-}
-
-/// The queued rounds that wait for no other round. No two of them share a volume.
-pub fn next_rounds(intent: &Intent) -> BTreeSet<&Round> {
-    let mut all: Vec<_> = intent.taking().collect();
-    all.sort_by_key(|s| (s.is_queued(), s.at_s, &s.round));
-    let mut volumes = BTreeSet::new();
-    let behind: BTreeSet<_> = all.iter().filter(|s| !volumes.insert(&s.of)).map(|s| &s.round).collect();
-    all.iter().filter(|s| s.is_queued() && !behind.contains(&s.round)).map(|s| &s.round).collect()
-}
-
-/// Starts one of the [`next_rounds`] if all is in order. `is_late`: it has waited long enough, so it starts with
-/// the boxes that are connected, or fails.
-pub fn start(world: &World<'_>, round: &Round, is_late: bool) -> Txn {
-    let queued = || world.intent.taking().filter(|s| &s.round == round);
-    let started = |s: &Snapshot| -> Result<Change, String> {
-        let volume = world.intent.assignments.get(&s.resource.id).and_then(|a| world.intent.volume_of(a));
-        let what = Begin { name: &s.name, round, at_s: s.at_s, near: s.on.keys().next() };
-        let now = lay_out(world, volume.ok_or("its volume is gone")?, &what).map_err(|(_, why)| why)?;
-        Ok(keep(Snapshot { scheduled: s.scheduled, temporary: s.temporary, group_size: s.group_size, ..now }))
-    };
-    match queued().map(started).collect::<Result<Txn, _>>() {
-        Ok(_) if queued().any(|s| world.snapshot_awaits_wipe(s).is_some()) => Txn::new(),
-        Ok(txn) if is_late || !queued().any(|s| is_unsettled(world, s)) => txn,
-        Err(why) if is_late => {
-            queued().map(|s| keep(s.in_state(SnapshotState::Failed(why.clone())))).collect()
-        }
-        Ok(_) | Err(_) => Txn::new(),
-    }
 }
 
 /// The copy on this box may be removed to give the volume the places and the number of copies that it asks for.
@@ -325,72 +268,4 @@ pub fn keep(snapshot: Snapshot) -> Change {
         return Change::Delete(Snapshot::key(&snapshot.of, &snapshot.round));
     }
     Change::Put(Record::Snapshot(snapshot))
-}
-
-/// Rounds that start or have ended, and boxes that have nothing left of what was removed or has failed.
-pub fn decide(world: &World<'_>) -> Txn {
-    let mut txn = Txn::new();
-    let mut rounds: BTreeMap<&Round, Vec<&Snapshot>> = BTreeMap::new();
-    for (key, snapshot) in world.intent.unready.iter() {
-        let has_left = |on: &BoxName| {
-            !world.intent.members.contains_key(on) || world.current(on).is_some_and(|r| r.left.contains(key))
-        };
-        if snapshot.is_queued() {
-            continue;
-        }
-        if snapshot.state == SnapshotState::Taking {
-            rounds.entry(&snapshot.round).or_default().push(snapshot);
-        } else if snapshot.on.keys().any(has_left) {
-            let mut less = snapshot.clone();
-            less.on.retain(|on, _| !has_left(on));
-            txn.push(keep(less));
-        }
-    }
-    txn.extend(next_rounds(world.intent).into_iter().flat_map(|round| start(world, round, false)));
-    for (round, snapshots) in rounds {
-        let writes = Writes::of(world, round, &snapshots);
-        let Some(state) = outcome(world, round, &snapshots, &writes) else { continue };
-        let copies = |s| if state == SnapshotState::Ready { writes.copies(s) } else { Copies::IDENTICAL };
-        txn.extend(
-            snapshots.iter().map(|s| keep(Snapshot { copies: copies(s), ..s.in_state(state.clone()) })),
-        );
-    }
-    txn
-}
-
-/// What has become of all snapshots of a round; None: the boxes are still at it.
-fn outcome(
-    world: &World<'_>,
-    round: &Round,
-    snapshots: &[&Snapshot],
-    writes: &Writes<'_>,
-) -> Option<SnapshotState> {
-    let failed = |why: String| Some(SnapshotState::Failed(why));
-    let is_changed = |s: &&Snapshot| {
-        let a = world.intent.assignments.get(&s.resource.id);
-        let has_legs = |a: &Assignment| s.holders.iter().all(|on| a.legs.contains_key(on));
-        !a.is_some_and(|a| a.devices().eq(s.resource.devices.clone()) && has_legs(a))
-    };
-    if snapshots.iter().any(is_changed) {
-        return failed("the volume grew or moved meanwhile".to_owned());
-    }
-    if let Some(why) = writes.objection(snapshots) {
-        return failed(why.to_owned());
-    }
-    let (mut seen, mut called_off) = (BTreeSet::new(), None);
-    for on in snapshots.iter().flat_map(|s| &s.holders) {
-        let Some(report) = world.current(on) else { return failed(format!("{on} became unreachable")) };
-        seen.insert(match report.hold(round) {
-            Some(Hold::Failed(why)) if !why.is_empty() => return failed(format!("{on}: {why}")),
-            Some(Hold::Failed(_)) => called_off.replace(on).and(None),
-            Some(Hold::Done(holds)) => Some(holds),
-            Some(Hold::Prepared | Hold::Holds(_) | Hold::Taken(..)) | None => None,
-        });
-    }
-    if let Some(on) = called_off {
-        return failed(format!("{on} lost its connection to another box"));
-    }
-    let are_there = snapshots.iter().all(|s| s.on.keys().all(|on| lvs_on(world, s, on).is_some()));
-    let are_done = seen.len() == 1 && !seen.contains(&None);
-    (are_there && (are_done || mutant::is("take snapshots without waiting"))).then_some(SnapshotState::Ready)
 }

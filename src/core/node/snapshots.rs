@@ -3,8 +3,9 @@
 use super::{Lead, Node, state::SnapshotLooks};
 use crate::core::{
     leader::{
+        rounds::{next_rounds, retry_or_fail, start_late},
         schedule,
-        snapshots::{keep, next_rounds, start},
+        snapshots::keep,
     },
     model::{
         drbd::Resource,
@@ -23,8 +24,6 @@ const LOOK_EVERY_MS: u64 = 2_000;
 pub(crate) const TIDY_EVERY_MS: u64 = 60_000;
 /// A round may take so long beside its pause: dirty pages are written before it.
 const ROUND_MS: u64 = 120_000;
-/// A round whose turn it is waits so long for links that are being made.
-const SETTLE_MS: u64 = 20_000;
 
 impl Node {
     /// What a job has made of this box's part in a round. The others wait for it, so they are told at once.
@@ -126,19 +125,21 @@ impl Node {
 }
 
 impl SnapshotLooks {
-    /// Rounds that do not end have failed, and those that do not start stop waiting.
+    /// Rounds that do not end are given up, and those that do not start stop waiting.
     fn overdue(&mut self, world: &World<'_>, now_ms: u64) -> Txn {
         let since = |round: &Round| (round.clone(), self.next.get(round).copied().unwrap_or(now_ms));
         self.next = next_rounds(world.intent).into_iter().map(since).collect();
-        let waited = self.next.iter().filter(|(_, ms)| now_ms >= *ms + SETTLE_MS);
         let taking = || world.intent.taking().filter(|s| !s.is_queued());
         let since = |round: &Round| (round.clone(), self.rounds.get(round).copied().unwrap_or(now_ms));
         self.rounds = taking().map(|s| since(&s.round)).collect();
         let limit_ms =
             ROUND_MS + world.intent.cluster.as_ref().map_or(0, |cluster| cluster.pause_s() * 1_000);
-        let late = taking().filter(|s| self.rounds.get(&s.round).is_some_and(|ms| now_ms >= ms + limit_ms));
-        late.map(|s| keep(s.in_state(SnapshotState::Failed("its boxes did not complete it".to_owned()))))
-            .chain(waited.flat_map(|(round, _)| start(world, round, true)))
+
+        let late = self.rounds.iter().filter(|(_, ms)| now_ms >= *ms + limit_ms);
+        late.flat_map(|(round, _)| retry_or_fail(world.intent, round, "its boxes did not complete it"))
+            .chain(
+                self.next.iter().flat_map(|(round, ms)| start_late(world, round, now_ms.saturating_sub(*ms))),
+            )
             .collect()
     }
 

@@ -1,6 +1,6 @@
 #!/bin/bash
-# Under raw I/O, no request is left outstanding by a snapshot that meets a fault, nor by anything else that suspends I/O. If one is,
-# `health` says so, and its command releases it. PARTS chooses.
+# Under raw I/O, a snapshot that meets a fault succeeds. Neither it nor anything else that suspends I/O leaves a request outstanding.
+# If one is, `health` says so, and its command releases it. PARTS chooses.
 # deadline: 3600
 . "$(dirname "$0")/../../lib/common.sh"
 . "$(dirname "$0")/../../lib/thin.sh"
@@ -27,17 +27,20 @@ under_load() {
     copies_are_identical db 2 3
 }
 
-# with_fault SNAPSHOTS STEP FAULT [REPAIR]: the fault follows that step on box2. The snapshot may fail, and the next one succeeds.
-with_fault() {
-    after_step 2 "$1/faulty" ": $2 " "$3"
+# succeeds SNAPSHOTS WORD: the snapshot `faulty` in that directory is taken, and has that mark.
+succeeds() {
     load_continues 2 db
-    until_box 1 180 "grep -E '^(ready|failed)' $1/faulty/state"
-    box 1 "cat $1/faulty/state && rmdir $1/faulty"
+    must box 2 "holdfast wait $1/faulty --timeout 600"
+    expect_eq "its mark" "$(mark_in 2 $V/db/snapshots/faulty/device)" "$2"
+    must box 2 "rmdir $1/faulty"
+}
 
-    must box 2 "${4:-true}"
-    must box 1 "holdfast wait db log --synced --timeout 600"
-    marked_snapshot 2 db after
-    must box 1 "rmdir $V/db/snapshots/after"
+# with_fault SNAPSHOTS STEP FAULT: the fault follows that step on box2.
+with_fault() {
+    mark 2 db "$1-$2"
+    after_step 2 "$1/faulty" ": $2 " "$3"
+    until_box 2 120 "[ -e $1/faulty ]"
+    succeeds "$1" "$1-$2"
 }
 
 daemon_faults() {
@@ -48,14 +51,13 @@ daemon_faults() {
 }
 ! wants daemon || under_load "the daemon is killed" daemon_faults
 
-# while_held COMMAND...: runs on the host while box2 holds a group's I/O. Then the snapshot fails, and I/O continues.
+# while_held COMMAND...: runs on the host while box2 holds a group's I/O.
 while_held() {
+    mark 2 db "$2"
     after_step 2 $GROUP/faulty ": hold " "kill -STOP \$(systemctl show -P MainPID holdfast)"
     must "$@"
     must box 2 "kill -CONT \$(systemctl show -P MainPID holdfast)"
-    until_box 1 180 "grep ^failed $GROUP/faulty/state"
-    load_continues 2 db
-    must box 1 "rmdir $GROUP/faulty"
+    succeeds $GROUP "$2"
 }
 
 link_fails() {

@@ -67,6 +67,7 @@ fn one(world: &World<'_>, me: &BoxName, volume: &Volume, prepared: &Prepared) ->
         at_s,
         scheduled: false,
         temporary,
+        retried: false,
         group_size: None,
         copies: Copies::IDENTICAL,
         state: SnapshotState::Ready,

@@ -12,7 +12,8 @@ use super::{
 use crate::core::{
     leader::{
         clones,
-        snapshots::{Begin, begin, in_turn, is_going_back, is_under_way, remove},
+        rounds::in_turn,
+        snapshots::{Begin, begin, is_going_back, is_under_way, remove},
     },
     model::{
         backup::is_own_snapshot,

@@ -35,6 +35,9 @@ pub struct Snapshot {
     /// It was taken for a [`LiveClone`], and is removed afterwards.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub temporary: bool,
+    /// It replaces a first attempt that its boxes could not complete. There is no third.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub retried: bool,
     /// It was asked of a group, which had so many volumes then. Older versions do not record this.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub group_size: Option<usize>,
