@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{place::Wanted, replicas::staying, unpaused};
 use crate::core::{
     model::{
-        drbd::{DiskState, DrbdVersion, Peer, options::Section},
+        drbd::{DiskState, DrbdVersion, Peer, Role, options::Section},
         intent::{
             Assignment, Back, Change, Copies, Intent, Record, Round, Snapshot, SnapshotState, Taken, Volume,
         },
@@ -95,8 +95,8 @@ pub(super) fn lay_out(world: &World<'_>, volume: &Volume, what: &Begin<'_>) -> R
     if let Some(why) = why_not_now(world, a) {
         return Err(busy(why));
     }
-    let mut good: Vec<_> =
-        Replica::copies(world, a).filter(|c| c.is_up_to_date() && c.can_be_used()).collect();
+    let mut good =
+        Vec::from_iter(Replica::copies(world, a).filter(|copy| is_good(copy) && !is_cut_off(copy)));
     let Some(drbd) = good.first().and_then(|copy| world.drbd(copy.on)) else {
         return Err((Errno::Busy, format!("it is stopped; see volumes/{name}/health")));
     };
@@ -153,6 +153,24 @@ pub(super) fn lay_out(world: &World<'_>, volume: &Volume, what: &Begin<'_>) -> R
             .map_err(|why| busy(&format!("on {on} {why}")))?;
     }
     Ok(snapshot)
+}
+
+fn is_good(copy: &Replica<'_>) -> bool {
+    copy.is_up_to_date() && copy.can_be_used()
+}
+
+/// A Primary has lost its link to this Secondary, and has outdated it. On DRBD 8.4 the copy itself still says UpToDate.
+fn is_cut_off(copy: &Replica<'_>) -> bool {
+    let mut primaries = Replica::copies(&copy.world, copy.a).filter(|it| is_good(it) && is_primary(it));
+    !is_primary(copy) && primaries.any(|primary| primary.peer(copy).is_some_and(is_fenced))
+}
+
+fn is_primary(copy: &Replica<'_>) -> bool {
+    copy.resource().is_some_and(|it| it.role == Role::Primary)
+}
+
+fn is_fenced(peer: &Peer) -> bool {
+    !peer.is_connected() && peer.disk() == Some(DiskState::Outdated)
 }
 
 /// It waits for the snapshot that is taken before it goes back.

@@ -14,6 +14,8 @@ for name in db log; do
     prepare_raw 2 $name
 done
 [ "$GENERATION" = 8 ] || must box 1 "echo on-no-quorum=suspend-io >/cluster/groups/default/options"
+# After a lost link, only a Primary shows which copy is current.
+must box 2 "setsid sleep 1h 3<>/dev/holdfast/log >/dev/null 2>&1 &"
 GROUP=/cluster/groups/default/snapshots
 
 # under_load TITLE COMMAND...: runs it while db has the mixed load.

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Report;
 use crate::core::model::{
-    drbd::{DiskState, Peer, Resource},
+    drbd::{DiskState, Peer, Resource, Role},
     intent::Round,
     step::LvRef,
 };
@@ -115,6 +115,13 @@ pub struct Held {
 }
 
 impl Held {
+    /// For a peer that takes no part. An Outdated Secondary that reaches only a tie-breaker can change no copy.
+    fn is_disturbed_by(&self, peer: &Peer) -> bool {
+        let is_cut_off =
+            !self.here && peer.role == Role::Secondary && peer.disk() == Some(DiskState::Outdated);
+        peer.is_connected() && !is_cut_off
+    }
+
     /// Whether all copies that are taken have the same, and nobody else can write, by what the kernel has
     /// now. `begun`: this box may have suspended it; before, that is somebody else's doing, which the end of a
     /// hold would undo. The error is a sentence.
@@ -129,7 +136,8 @@ impl Held {
             Err(format!("the copy of {name} is {disk}"))
         } else if !self.copies.iter().all(|id| found.peers.get(id).is_some_and(is_same)) {
             Err(format!("another copy of {name} is not connected, or not up to date"))
-        } else if found.peers.iter().any(|(id, peer)| peer.is_connected() && !self.peers.contains(id)) {
+        } else if found.peers.iter().any(|(id, peer)| !self.peers.contains(id) && self.is_disturbed_by(peer))
+        {
             Err(format!("another box has connected to {name} meanwhile"))
         } else if found.is_frozen() && !is_suspended_by_hold {
             Err(format!("the I/O of {name} is frozen ({})", found.suspended))
