@@ -17,19 +17,28 @@
 //! | `top` | the screen of `holdfast top`, drawn from `status.json` and `events` |
 //! | `api` | `holdfast api`: LINSTOR's REST API, metrics and the web page, over `edge::socket` |
 //! | `serve` | `holdfast serve`: the mount, addresses, units and export of one volume |
+//! | `client` | the tree as tools outside the daemon use it |
+//! | `backup` | tools that save and restore: settings, streams, off-site backups, standbys |
+//! | `migrate` | tools that move in: `import`, `import-linstor`, `convert` |
 //! | `cli` | the command line, including the sandbox |
+//! | `console`, `failure` | a command's output, and its error |
 //! | `log`, `random` | logging for journald; ids, keys and secrets |
 //!
 //! Deliberately absent: async outside `api`; a consensus protocol besides DRBD's; records of operations in
 //! progress (state is observed instead); any part in the I/O path; shrinking; automatic forced promotion.
 
 pub mod api;
+mod backup;
 pub mod cli;
+mod client;
+mod console;
 pub mod core;
 pub mod daemon;
 pub mod edge;
+mod failure;
 pub mod host;
 pub mod log;
+mod migrate;
 pub mod own_store;
 pub mod random;
 pub mod serve;

@@ -13,13 +13,14 @@ use std::{
 use super::{
     Failure, Global, Outcome, fail,
     grammar::api::{Api, Verb},
-    say, unreadable,
+    say,
 };
 use crate::{
     api::{
         credentials::{AUTHORITY, Authority, CLIENT, Issued, clients},
         server::{Listen, Server},
     },
+    client::unreadable,
     core::model::{refusal::quote, values::properties::Properties},
     edge::system::systemd::Systemd,
 };

@@ -4,8 +4,9 @@
 
 use std::{fs, path::Path};
 
-use super::{Failure, Global, Outcome, confirm, fail, say, status, warn};
+use super::{Failure, Global, Outcome, fail, say, status, warn};
 use crate::{
+    console::confirm,
     core::{
         model::{drbd::DiskState, refusal::quote},
         status::problem::Code,

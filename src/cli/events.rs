@@ -11,8 +11,8 @@ use std::{
 
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 
-use super::{Global, Outcome, UNSAID, say, status, warn};
-use crate::core::model::activity::Event;
+use super::{Global, Outcome, say, status, warn};
+use crate::{console::check_all_said, core::model::activity::Event};
 
 /// The longest wait for a change, and the pause while the tree is gone.
 const WAIT_MS: u16 = 2_000;
@@ -33,7 +33,7 @@ pub(super) fn run(args: &Global, follow: bool, after: u64) -> Outcome {
 
 /// False once `grep -m1` at the other end of the pipe has exited.
 fn has_reader() -> bool {
-    UNSAID.get().is_none()
+    check_all_said().is_ok()
         && poll(&mut [PollFd::new(io::stdout().as_fd(), PollFlags::empty())], PollTimeout::ZERO) != Ok(1)
 }
 

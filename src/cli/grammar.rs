@@ -10,15 +10,19 @@ use clap::{Args, CommandFactory, Parser, Subcommand, ValueHint};
 use clap_complete::ArgValueCandidates;
 
 use super::mount;
-use crate::{core::model::values::date::span, edge::drbd::fence_socket::SOCKET, own_store::STATE_DIR};
+use crate::{
+    client::{DEFAULT_MOUNT, Tree},
+    core::model::values::date::span,
+    edge::drbd::fence_socket::SOCKET,
+    migrate::{import::options::Import, linstor::options::ImportLinstor},
+    own_store::STATE_DIR,
+};
 
 macro_rules! examples {
     ($($line:literal),+) => { concat!("Examples:", $("\n  ", $line),+) };
 }
 
 pub(super) mod api;
-pub(super) mod import;
-pub(super) mod import_linstor;
 pub(super) mod offsite;
 
 /// One pool of replicated block devices from a few Linux boxes
@@ -72,9 +76,14 @@ impl Global {
         self.mount.as_deref().unwrap_or_else(|| self.found.get_or_init(mount::current))
     }
 
+    /// The same for the tools.
+    pub fn tree(&self) -> Tree<'_> {
+        Tree { mount: self.mount() }
+    }
+
     /// Where this box's daemon mounts its tree, whatever the working directory is.
     pub fn own_mount(&self) -> &Path {
-        self.mount.as_deref().unwrap_or(Path::new(mount::DEFAULT))
+        self.mount.as_deref().unwrap_or(Path::new(DEFAULT_MOUNT))
     }
 }
 
@@ -215,12 +224,12 @@ pub(super) enum Command {
     ///
     /// The source is only read, and must not be in use. The volume is called NAME.importing until it is complete. qcow2 and vmdk images need qemu-img.
     #[command(after_help = examples!("holdfast import web web.qcow2 pool=fast", "holdfast import db /dev/vg0/db", "xzcat mail.raw.xz | holdfast import mail - size=20G"))]
-    Import(import::Import),
+    Import(Import),
     /// Take over the volumes of a LINSTOR cluster on these boxes
     ///
     /// Without --yes, it only prints the plan. It needs curl, and ssh as root to the other boxes. Read /usr/share/doc/holdfast/docs/from-linstor.md first.
     #[command(after_help = examples!("holdfast import-linstor", "holdfast import-linstor --yes pm-1a2b3c4d", "holdfast import-linstor --remove-originals"))]
-    ImportLinstor(import_linstor::ImportLinstor),
+    ImportLinstor(ImportLinstor),
     /// Make this box the leader when no majority is left
     ///
     /// The missing boxes must be off. The command explains the risk and asks for confirmation.

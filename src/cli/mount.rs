@@ -9,8 +9,7 @@ use std::{
 use clap_complete::CompletionCandidate;
 use nix::sys::statfs::{FUSE_SUPER_MAGIC, statfs};
 
-/// Where the daemon mounts it.
-pub(super) const DEFAULT: &str = "/cluster";
+use crate::client::DEFAULT_MOUNT;
 
 /// The tree that the working directory is in, or else the default. A copy of a tree is none.
 pub(super) fn current() -> PathBuf {
@@ -23,7 +22,7 @@ pub(super) fn current() -> PathBuf {
         dir.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(b"box"))
             && dir.with_file_name("control").metadata().is_ok_and(|file| file.file_type().is_fifo())
     };
-    root.or_else(|| here.ancestors().find(is_model)).unwrap_or(Path::new(DEFAULT)).to_owned()
+    root.or_else(|| here.ancestors().find(is_model)).unwrap_or(Path::new(DEFAULT_MOUNT)).to_owned()
 }
 
 fn names(dir: PathBuf) -> impl Iterator<Item = String> {

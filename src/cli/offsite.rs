@@ -1,35 +1,23 @@
-//! `holdfast offsite`: scheduled backups with restic, and a standby at a second cluster. The format and the reasons
-//! are in docs/internals/offsite.md.
+//! The subcommands of `holdfast offsite`.
 
-mod accept;
-mod catalog;
-mod check;
-mod child;
-mod claim;
-mod link;
-mod manifest;
-mod restic;
-mod restore;
-mod restore_all;
-mod schedule;
-mod settings;
-mod setup;
-mod standby;
-mod store;
+use super::grammar::offsite::Offsite;
+use crate::{
+    backup::offsite::{accept, restore, restore_all, schedule, setup, store},
+    client::Tree,
+    failure::Outcome,
+};
 
-use super::{Global, Outcome, grammar::offsite::Offsite};
-
-pub(super) fn run(args: &Global, verb: &Offsite) -> Outcome {
+pub(super) fn run(tree: Tree<'_>, verb: &Offsite) -> Outcome {
     match verb {
-        Offsite::Setup { group, secrets } => setup::run(args.mount(), group, secrets.as_deref()),
+        Offsite::Setup { group, secrets } => setup::run(tree, group, secrets.as_deref()),
         Offsite::Run { volumes, full, check } => {
-            schedule::run(args, volumes, store::Extras { full: *full, check: *check })
+            schedule::run(tree, volumes, store::Extras { full: *full, check: *check })
         }
-        Offsite::List { volume, choice } => restore::list(args.mount(), volume.as_deref(), choice),
+        Offsite::List { volume, choice } => restore::list(tree, volume.as_deref(), choice),
         Offsite::Restore { volume, name, choice, spec } => {
-            restore::one(args, volume, name.as_deref(), choice, spec)
+            restore::one(tree, volume, name.as_deref(), choice, spec)
         }
-        Offsite::RestoreAll { choice, spec } => restore_all::run(args, choice, spec),
-        Offsite::Accept => accept::run(args),
+        Offsite::RestoreAll { choice, spec } => restore_all::run(tree, choice, spec),
+        Offsite::Accept => accept::run(tree),
     }
 }

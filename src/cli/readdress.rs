@@ -7,8 +7,11 @@ use std::{
     time::{Duration, Instant},
 };
 
-use super::{Failure, Global, Outcome, fail, say, unreadable};
-use crate::core::model::values::addresses::{SEEK_FOR_S, parse};
+use super::{Failure, Global, Outcome, fail, say};
+use crate::{
+    client::unreadable,
+    core::model::values::addresses::{SEEK_FOR_S, parse},
+};
 
 const LOOK_EVERY: Duration = Duration::from_millis(500);
 

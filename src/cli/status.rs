@@ -2,8 +2,8 @@
 
 use std::{fs, path::Path};
 
-use super::{Failure, Global, Outcome, fail, say, unreadable};
-use crate::tree::document::Status;
+use super::{Failure, Global, Outcome, fail, say};
+use crate::{client::unreadable, tree::document::Status};
 
 /// Prints the tree's `status` or `status.json`.
 pub(super) fn run(args: &Global, json: bool) -> Outcome {

@@ -5,7 +5,8 @@
 
 use std::{fs, path::Path};
 
-use super::{Failure, Global, Outcome, confirm, fail, say, unreadable};
+use super::{Failure, Global, Outcome, fail, say};
+use crate::{client::unreadable, console::confirm};
 
 /// Says what it risks, asks, and does it.
 pub(super) fn run(args: &Global, yes: Option<&str>) -> Outcome {

@@ -1,28 +1,22 @@
 //! `holdfast wait`: until what was asked of volumes is so, by poll(2) on their files; or, with --here, until
 //! they can be used on this box.
 
-pub(super) mod snapshot;
-pub(super) mod volume;
-mod watch;
-
-use std::{
-    path::Path,
-    time::{Duration, Instant},
-};
+use std::time::{Duration, Instant};
 
 use super::{Failure, Outcome, grammar::Wait, say};
 use crate::{
+    client::{
+        Tree,
+        wait::{Awaited, Snapshot, watch, watch_plus_check},
+    },
     edge::run::{self, Cmd},
     tree::wait::is_checked,
 };
-use snapshot::Snapshot;
-use volume::Volume;
-use watch::{watch, watch_plus_check};
 
 const SYSTEMD_WITHIN: Duration = Duration::from_secs(10);
 
 /// Waits for each volume in turn.
-pub(super) fn run(mount: &Path, args: &Wait) -> Outcome {
+pub(super) fn run(tree: Tree<'_>, args: &Wait) -> Outcome {
     if [args.here, args.synced, args.shutdown].into_iter().filter(|given| *given).count() > 1 {
         return Err(Failure::used_wrongly("holdfast wait takes only one of --here, --synced and --shutdown"));
     }
@@ -42,17 +36,17 @@ pub(super) fn run(mount: &Path, args: &Wait) -> Outcome {
         || args.timeout.filter(|s| *s > 0).and_then(|s| Instant::now().checked_add(Duration::from_secs(s)));
     let until = deadline();
     if args.boot {
-        return ready_for_guests(mount, deadline, args.plus_check);
+        return ready_for_guests(tree, deadline, args.plus_check);
     }
     if args.shutdown {
         return if goes_down() {
-            served_here(mount, until).and(copied_from_here(mount, until))
+            served_here(tree, until).and(copied_from_here(tree, until))
         } else {
             Ok(())
         };
     }
     if args.here && args.words.is_empty() {
-        return own_replicas(mount, until);
+        return own_replicas(tree, until);
     }
     if args.words.is_empty() {
         return Err(Failure::used_wrongly("holdfast wait needs a volume"));
@@ -60,9 +54,9 @@ pub(super) fn run(mount: &Path, args: &Wait) -> Outcome {
     // What can never end well is said before anything is waited for.
     let (mut snapshots, mut volumes) = (Vec::new(), Vec::new());
     for word in &args.words {
-        match Snapshot::find(mount, word) {
+        match Snapshot::find(tree, word) {
             Some(snapshot) => snapshots.push(snapshot?),
-            None => volumes.push(Volume::find(mount, word)?),
+            None => volumes.push(Awaited::find(tree, word)?),
         }
     }
     snapshots.iter().try_for_each(|snapshot| snapshot.wait(until))?;
@@ -74,7 +68,7 @@ pub(super) fn run(mount: &Path, args: &Wait) -> Outcome {
             .iter()
             .try_for_each(|volume| volume.rolled_back(until).and_then(|()| volume.openable(true, until)));
     }
-    volumes.iter().try_for_each(Volume::check_not_refused)?;
+    volumes.iter().try_for_each(Awaited::check_not_refused)?;
     for volume in &volumes {
         // Who takes a volume over from a dead box must not wait for a growth or a move that needs that box.
         if args.synced || !args.primary {
@@ -91,8 +85,8 @@ pub(super) fn run(mount: &Path, args: &Wait) -> Outcome {
 }
 
 /// All that this box has of volumes, and of the cluster's store.
-fn own_replicas(mount: &Path, until: Option<Instant>) -> Outcome {
-    let path = mount.join("debug/down");
+fn own_replicas(tree: Tree<'_>, until: Option<Instant>) -> Outcome {
+    let path = tree.path("debug/down");
     watch(&[path], until, |texts| match texts[0].as_str() {
         "" => Ok(None),
         down => Ok(Some(format!("this box's own replicas are not all up: {}", down.replace('\n', "; ")))),
@@ -100,7 +94,7 @@ fn own_replicas(mount: &Path, until: Option<Instant>) -> Outcome {
 }
 
 /// Platforms need a leader to activate a disk.
-fn ready_for_guests(mount: &Path, deadline: impl Fn() -> Option<Instant>, plus_check: bool) -> Outcome {
+fn ready_for_guests(tree: Tree<'_>, deadline: impl Fn() -> Option<Instant>, plus_check: bool) -> Outcome {
     let files = ["leader", "debug/awaited"].into_iter().chain(plus_check.then_some("debug/checking"));
     let missing = |texts: &[String]| match (texts[0].as_str(), texts[1].as_str()) {
         ("-", _) => Some("this box reaches no leader".to_owned()),
@@ -109,7 +103,7 @@ fn ready_for_guests(mount: &Path, deadline: impl Fn() -> Option<Instant>, plus_c
     };
     let awaits_check =
         |texts: &[String]| texts.get(2).is_some_and(|checking| is_checked(&texts[1], checking));
-    watch_plus_check(&Vec::from_iter(files.map(|file| mount.join(file))), deadline, missing, awaits_check)
+    watch_plus_check(&Vec::from_iter(files.map(|file| tree.path(file))), deadline, missing, awaits_check)
 }
 
 /// systemd is about to end everything; false where it cannot say.
@@ -120,14 +114,14 @@ fn goes_down() -> bool {
 }
 
 /// systemd has stopped their units already. The next box may need this daemon to start them.
-fn served_here(mount: &Path, until: Option<Instant>) -> Outcome {
-    watch(&[mount.join("debug/served")], until, |texts| {
+fn served_here(tree: Tree<'_>, until: Option<Instant>) -> Outcome {
+    watch(&[tree.path("debug/served")], until, |texts| {
         Ok((texts[0] != "-").then(|| format!("no other box serves {} yet", texts[0])))
     })
 }
 
-fn copied_from_here(mount: &Path, until: Option<Instant>) -> Outcome {
-    let path = mount.join("debug/copied");
+fn copied_from_here(tree: Tree<'_>, until: Option<Instant>) -> Outcome {
+    let path = tree.path("debug/copied");
     let mut said = false;
     watch(&[path], until, |texts| {
         let copied = &texts[0];

@@ -1,0 +1,6 @@
+//! Tools that save and restore. They run outside the daemon, over [`client`](crate::client).
+
+pub(crate) mod offsite;
+pub(crate) mod receive;
+pub(crate) mod send;
+pub(crate) mod settings;
