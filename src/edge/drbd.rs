@@ -6,6 +6,7 @@
 //! that cannot be parsed, or another resource's fault, does not stop this one. What must not go in: which act
 //! is due (core), LVs (edge/lvm.rs), the stream of events (edge/drbd/events.rs).
 
+mod activity_log;
 mod answers;
 mod dry_run;
 pub mod events;
@@ -285,6 +286,9 @@ impl Drbd {
         self.bound_discards(&text);
         let file = self.path_to_adjust(resource, &text)?;
         let is_new = self.take_new_metadata(&text);
+        let keeps_log = running
+            .as_ref()
+            .map_or(Ok(false), |found| self.must_keep_activity_log(resource, &text, found))?;
         let adjusted = match &running {
             None => self.up(resource, &file, &text, is_new),
             Some(found) if self.lacks_only_fencing(found, &text) => {
@@ -292,7 +296,7 @@ impl Drbd {
                     call(&self.drbdsetup().args(["disk-options", &device.minor.to_string(), FENCING_ON]))
                 })
             }
-            Some(found) => self.adjust_but_size(resource, &file, &text, found),
+            Some(found) => self.adjust_but_size(resource, &file, &text, found, keeps_log),
         };
         // Links come after disks, and were not made then.
         let is_written = adjusted.as_ref().is_err_and(is_written);
@@ -320,7 +324,7 @@ impl Drbd {
         }
         adjusted?;
         self.await_links(&named);
-        if is_written {
+        if is_written || keeps_log {
             log::info!(
                 "{resource} is being written to, so its disk options cannot be changed now: retrying in a \
                  few minutes"

@@ -42,6 +42,10 @@ impl Planned {
         Some(Self { tool, words, options })
     }
 
+    pub fn sets_disk_options(&self) -> bool {
+        self.words.first().is_some_and(|verb| verb == "disk-options")
+    }
+
     pub fn resizes(&self) -> bool {
         self.words.first().is_some_and(|verb| verb == "resize" || verb == "check-resize")
     }

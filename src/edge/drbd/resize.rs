@@ -113,19 +113,22 @@ impl Drbd {
         file: &Path,
         text: &str,
         found: &Resource,
+        keeps_disk_options: bool,
     ) -> Result<(), StepError> {
         let would_resize = res_file::pins(text).into_iter().any(|(nr, pin)| {
             let attached = found.devices.get(&nr).filter(|device| !device.is_diskless());
             attached.is_some_and(|device| device_size(device.minor) != Some(pin))
         });
-        if !would_resize {
+        if !would_resize && !keeps_disk_options {
             match call(&self.drbdadm_by(resource, file).args(["adjust", resource])) {
                 Err(error) if needs_primary(&error) || too_early(&error) => {}
                 result => return result,
             }
         }
         let mut result = Ok(());
-        for command in self.dry_run(resource, file, "adjust")?.into_iter().filter(|it| !it.resizes()) {
+        let mut commands = self.dry_run(resource, file, "adjust")?;
+        commands.retain(|it| !(it.resizes() || keeps_disk_options && it.sets_disk_options()));
+        for command in commands {
             match self.run_planned(resource, &command) {
                 // A disk must not be attached after its activity log could not be applied.
                 Err(error) if error.class == StepClass::Wedged || command.tool == Tool::Drbdmeta => {

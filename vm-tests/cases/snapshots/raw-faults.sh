@@ -78,8 +78,9 @@ peer_fails() {
 
 other_suspensions() {
     must box 1 "echo 80M >$V/db/size && holdfast wait db --timeout 600"
-    must box 1 "echo al-extents=997 >$V/db/options"
-    for number in 2 3; do until_box $number 120 "drbdsetup show db | grep 'al-extents.*997'"; done
+    must box 1 "echo al-extents=997 max-buffers=4001 >$V/db/options"
+    # DRBD 9 gets the activity log later.
+    for number in 2 3; do until_box $number 120 "drbdsetup show db | grep 'max-buffers.*4001'"; done
     must box 1 "echo verify >$V/db/check"
     until_box 1 300 "grep '^ok ' $V/db/checked"
 
@@ -87,7 +88,12 @@ other_suspensions() {
     until_box 2 90 "drbdsetup events2 --now db | grep -E 'suspended:(fencing|quorum)'"
     must "$LAB" mend
 }
-! wants others || under_load "growth, a new activity log, a verification, and the loss of the majority" other_suspensions
+if wants others; then
+    under_load "growth, a new activity log, a verification, and the loss of the majority" other_suspensions
+    # Any change ends the wait for the next attempt.
+    must box 1 "echo al-extents=997 max-buffers=4002 >$V/db/options"
+    for number in 2 3; do until_box $number 120 "drbdsetup show db | grep 'al-extents.*997'"; done
+fi
 
 # keep_in_flight COMMAND: the command's request waits for box2's LV, until release_lv.
 keep_in_flight() {
