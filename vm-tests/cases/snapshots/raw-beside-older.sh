@@ -1,5 +1,6 @@
 #!/bin/bash
 # Snapshots under raw I/O while one box with a copy runs 0.3.0, which calls suspend-io. RELEASED names that binary; without it, one is built.
+# PARTS chooses.
 # deadline: 5400
 . "$(dirname "$0")/../../lib/common.sh"
 . "$(dirname "$0")/../../lib/thin.sh"
@@ -7,6 +8,14 @@
 need_drbd 8 "DRBD 9 is suspended by every version"
 git -C "$(dirname "$0")" cat-file -e '57e2fa4d^{commit}' 2>/dev/null || skip "commit 57e2fa4d is not in the history of this clone"
 RELEASED=${RELEASED:-$("$(dirname "$0")/../../build-release" 57e2fa4d)}
+PARTS=${PARTS:-peer leader}
+
+# downgrade N
+downgrade() {
+    must box "$1" "cat >/var/tmp/released && chmod +x /var/tmp/released && mount --bind /var/tmp/released /usr/sbin/holdfast" <"$RELEASED"
+    must box "$1" "systemctl restart holdfast"
+    until_box 2 120 "grep -x 0.3.0 /cluster/nodes/box$1/version"
+}
 
 thin_cluster
 make_volume 1 db "size=64M place=box2,box3"
@@ -19,9 +28,7 @@ expect_eq "whether it is identical" "$IDENTICAL" 0
 stop_load 2 db
 
 say "box3 gets 0.3.0, which does not take its copy for that of box2"
-must box 3 "cat >/var/tmp/released && chmod +x /var/tmp/released && mount --bind /var/tmp/released /usr/sbin/holdfast" <"$RELEASED"
-must box 3 "systemctl restart holdfast"
-until_box 1 120 "grep -x 0.3.0 /cluster/nodes/box3/version"
+downgrade 3
 until_box 3 120 "[ \"\$(cat $V/db/snapshots/before/on)\" = box2 ]"
 must box 1 "rmdir $V/db/snapshots/before"
 
@@ -39,21 +46,27 @@ under_load() {
     demote "$1" db
 }
 
-[ "$(box 1 cat /cluster/leader)" = box1 ] || hand_to_box 1
-say "the older box is Secondary"
-under_load 2
-say "the older box is Primary"
-under_load 3
+if wants peer; then
+    [ "$(box 1 cat /cluster/leader)" = box1 ] || hand_to_box 1
+    say "the older box is Secondary"
+    under_load 2
+    say "the older box is Primary"
+    under_load 3
 
-say "a rollback ends with identical copies"
-must box 2 "echo one3 >$V/db/from && holdfast wait db --synced --timeout 600"
-copies_are_identical db 2 3
+    say "a rollback ends with identical copies"
+    must box 2 "echo one3 >$V/db/from && holdfast wait db --synced --timeout 600"
+    copies_are_identical db 2 3
+fi
 
-say "an older leader cannot record that copies differ: the snapshot fails, and nothing hangs"
-hand_to_box 3
-promote 2 db
-start_load 2 db both
-must box 2 "mkdir $V/db/snapshots/led"
-until_box 2 180 "grep '^failed.*upgrade all boxes' $V/db/snapshots/led/state"
-stop_load 2 db
+if wants leader; then
+    say "an older leader cannot record that copies differ: the snapshot fails, and nothing hangs"
+    downgrade 1
+    until_box 1 120 "grep box /cluster/leader"
+    hand_to_box 1
+    promote 2 db
+    start_load 2 db both
+    until_box 2 60 "mkdir $V/db/snapshots/led"
+    until_box 2 180 "grep '^failed.*upgrade all boxes' $V/db/snapshots/led/state"
+    stop_load 2 db
+fi
 must "$LAB" down

@@ -32,14 +32,16 @@ for load in writer reader mixed; do
     [ $load != reader ] || expect_eq "the identical snapshots under a reader" $identical "$ROUNDS"
 done
 
-# On DRBD 8.4 its copies are to differ, which they do only if a write falls between the two boxes' commands.
+# On DRBD 8.4 its copies are to differ, so box3 takes its LV late.
 take_base() {
-    for _ in {1..5}; do
-        marked_snapshot 2 db base
-        [[ $GENERATION = 8 && $(snapshot_sum 2 db base) = "$(snapshot_sum 3 db base)" ]] || return 0
-        must box 1 "rmdir $V/db/snapshots/base"
-    done
-    fail "no write fell between the copies of five snapshots"
+    must box 3 "cat >/var/tmp/late && chmod +x /var/tmp/late && cp /usr/sbin/lvm /var/tmp && mount --bind /var/tmp/late /usr/sbin/lvm" <<'END'
+#!/bin/sh
+[ "$1" != lvcreate ] || sleep 20
+exec /var/tmp/lvm "$@"
+END
+    marked_snapshot 2 db base
+    must box 3 "umount -l /usr/sbin/lvm"
+    [[ $GENERATION = 9 || $(snapshot_sum 2 db base) != "$(snapshot_sum 3 db base)" ]] || fail "no write fell between the copies"
 }
 
 if wants clone; then
