@@ -8,7 +8,7 @@
 //! API clients, which log in in tests/api_server/access.rs.
 //!
 //! 57e2fa4d adds pools in a shared volume group and in its thin pool, the groups' tags, and the settings, secrets and state of
-//! off-site backups. It has no restic repository.
+//! off-site backups. Its target, written with restic 0.14, is restored in tests/offsite/recovery.sh.
 
 use std::{
     collections::BTreeMap,
