@@ -12,7 +12,7 @@ use crate::core::{
             Assignment, Back, Change, Copies, Intent, Record, Round, Snapshot, SnapshotState, Taken, Volume,
         },
         refusal::Errno,
-        report::Report,
+        report::{Report, Vg},
         step::lane,
         storage::lv::{lv_size_for, snapshot_room},
         values::{
@@ -26,6 +26,8 @@ use crate::core::{
 
 /// From so many percent on a thin pool gets no further snapshot.
 const FULL_PERCENT: u64 = 95;
+/// The rest of a shared volume group's metadata area is left to its owner's LVs, and to copies.
+const SHARED_METADATA_PERCENT: u8 = 80;
 
 /// What names a new snapshot.
 pub struct Begin<'a> {
@@ -223,6 +225,16 @@ fn places(
 ) -> Result<BTreeMap<BoxName, PoolName>, Obstacle> {
     let name = &volume.name;
     let all = || good.iter().filter_map(|copy| Some((copy, copy.leg.pool.as_ref()?, copy.lv()?.1)));
+    if let Some((copy, pool, _)) = all().find(|(.., vg)| is_at_reserve(vg)) {
+        return Err((
+            Errno::NoSpace,
+            format!(
+                "pool {pool} on {} shares a volume group whose metadata area is {SHARED_METADATA_PERCENT}% used; \
+                 rmdir some snapshots, and lower snapshot-keep",
+                copy.on
+            ),
+        ));
+    }
     let thin = || all().filter(|(copy, pool, _)| copy.world.intent.is_thin(pool));
     if let Some((copy, pool, _)) =
         thin().find(|(.., vg)| fullness(vg).is_some_and(|(data, meta)| data.max(meta) >= FULL_PERCENT))
@@ -273,6 +285,10 @@ fn places(
             ),
         )
     })
+}
+
+fn is_at_reserve(vg: &Vg) -> bool {
+    vg.shared.is_some() && vg.metadata_percent >= Some(SHARED_METADATA_PERCENT)
 }
 
 /// It is not shown any more, and its LVs are to go.

@@ -90,11 +90,14 @@ fn metadata_areas(view: &View, percents: impl RangeBounds<u8>) -> impl Iterator<
         .flat_map(|(on, report)| report.vgs.known().into_iter().flatten().map(move |vg| (on, vg)));
     vgs.filter_map(move |(on, (pool, vg))| {
         let percent = vg.metadata_percent.filter(|percent| percents.contains(percent))?;
-        let text = format!(
-            "{on}: LVM's metadata area of pool {pool} is {percent}% used, and at 100% no copy or snapshot \
-             can be created: remove snapshots, or enlarge the area by removing and re-adding each disk \
-             that shows 1020k in `pvs -o +pv_mda_size`"
-        );
+        let consequence = if vg.shared.is_some() {
+            "from 80% on it gets no snapshots, which leaves the rest to the group's other LVs: remove snapshots, \
+             and lower snapshot-keep"
+        } else {
+            "at 100% no copy or snapshot can be created: remove snapshots, or enlarge the area by removing and \
+             re-adding each disk that shows 1020k in `pvs -o +pv_mda_size`"
+        };
+        let text = format!("{on}: LVM's metadata area of pool {pool} is {percent}% used, and {consequence}");
         Some(Code::LvmMetadataFull.at(format!("nodes/{on}/pools/{pool}"), text))
     })
 }

@@ -87,7 +87,38 @@ fn block_bytes(sysfs: &Path) -> Option<u32> {
 }
 
 fn is_networked(sysfs: &Path) -> bool {
-    let below = fs::read_dir(sysfs.join("slaves")).into_iter().flatten().flatten();
+    let entries = |dir: &Path| fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path());
+    // With native multipath, a namespace is below its NVMe subsystem, which has a link to each controller.
+    let subsystem =
+        sysfs.parent().filter(|dir| dir.parent().is_some_and(|it| it.ends_with("nvme-subsystem")));
+    let controllers = subsystem.into_iter().flat_map(entries).filter(|path| path.join("transport").exists());
+
+    let below = entries(&sysfs.join("slaves")).chain(controllers);
     NETWORKED.iter().any(|part| sysfs.to_string_lossy().contains(part))
-        || below.filter_map(|entry| fs::canonicalize(entry.path()).ok()).any(|path| is_networked(&path))
+        || below.filter_map(|path| fs::canonicalize(path).ok()).any(|path| is_networked(&path))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{io, os::unix::fs::symlink};
+
+    use super::*;
+
+    #[test]
+    fn a_namespace_with_native_multipath_is_as_local_as_its_controllers() -> io::Result<()> {
+        for (controller, expected) in
+            [("virtual/nvme-fabrics/ctl/nvme0", true), ("pci0000:00/nvme/nvme0", false)]
+        {
+            let devices = tempfile::tempdir()?;
+            let controller = devices.path().join(controller);
+            let subsystem = devices.path().join("virtual/nvme-subsystem/nvme-subsys0");
+            fs::create_dir_all(&controller)?;
+            fs::write(controller.join("transport"), "")?;
+            fs::create_dir_all(subsystem.join("nvme0n1"))?;
+            symlink(&controller, subsystem.join("nvme0"))?;
+
+            assert_eq!(is_networked(&subsystem.join("nvme0n1")), expected);
+        }
+        Ok(())
+    }
 }

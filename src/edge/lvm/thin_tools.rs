@@ -22,6 +22,8 @@ use crate::{
 };
 
 const LOCKS: &str = "/run/holdfast";
+/// Which metadata snapshots of shared pools are ours. The kernel keeps one over a reboot (`held_root` in dm-thin-metadata.c).
+const NOTES: &str = "/var/lib/holdfast/reserved";
 /// They read all metadata, of which there may be 15 GiB.
 const DEADLINE: Duration = Duration::from_secs(1_800);
 /// How often a running tool is checked for having to stop.
@@ -108,23 +110,38 @@ fn ask<T: Send>(
             programs.cmd(Tool::Dmsetup, DEADLINE).args(["message", &format!("{mapped}-tpool"), "0", word]);
         run(&cmd).map(drop).map_err(|error| error.to_string())
     };
-    // One that was killed may have left its own. In a shared pool, only its note tells that from another program's.
-    let note = Path::new(LOCKS).join(format!("{mapped}.reserved"));
-    if let Err(why) = tell("reserve_metadata_snap") {
-        if site.foreign_thin().is_some() && !note.exists() {
-            return Err(format!(
-                "{why}; if no other program is reading the thin pool's metadata: dmsetup message {mapped}-tpool 0 \
-                 release_metadata_snap"
-            ));
-        }
-        tell("release_metadata_snap").and_then(|()| tell("reserve_metadata_snap"))?;
-    }
-    drop(fs::write(&note, ""));
+    let note = site.foreign_thin().map(|_| Path::new(NOTES).join(&mapped));
+    reserve(note.as_deref(), tell).map_err(|why| {
+        format!(
+            "{why}; if no other program is reading the thin pool's metadata: dmsetup message {mapped}-tpool 0 \
+             release_metadata_snap"
+        )
+    })?;
     let cmd = cmd.arg("-m").args(args.iter().copied()).arg(format!("/dev/mapper/{}", site.mapped_metadata()));
     let answer = turn.read(&cmd, parse);
-    drop(fs::remove_file(note));
     tell("release_metadata_snap")?;
+    drop(note.map(fs::remove_file));
     answer.map_err(|why| format!("{}: {why}", cmd.text()))
+}
+
+/// Replaces a metadata snapshot that a killed process has left. In a shared pool, only the `note` tells that from
+/// another program's, so it is on disk first.
+fn reserve(note: Option<&Path>, tell: impl Fn(&str) -> Result<(), String>) -> Result<(), String> {
+    let attempt = || tell("reserve_metadata_snap");
+    let Some(note) = note.filter(|note| !note.exists()) else {
+        return attempt().or_else(|_| tell("release_metadata_snap").and_then(|()| attempt()));
+    };
+
+    // A full system disk must not stop backups.
+    drop(create_durably(note));
+    attempt().inspect_err(|_| drop(fs::remove_file(note)))
+}
+
+fn create_durably(path: &Path) -> io::Result<()> {
+    let dir = path.parent().unwrap_or(path);
+    fs::create_dir_all(dir)?;
+    File::create(path)?.sync_all()?;
+    File::open(dir)?.sync_all()
 }
 
 /// The room that each thin LV shares with no other, by its `thin_id`. The error is a sentence.
@@ -206,6 +223,24 @@ mod tests {
                 seq -f '    <different begin="%.0f" length="1"/>' 2 2 240000; echo '</superblock>'"#;
         assert_eq!(count(long), Ok(120_000));
         assert!(count(&format!("echo '{DELTA}'; exit 1")).is_err());
+    }
+
+    #[test]
+    fn only_our_own_metadata_snapshot_is_released() {
+        let temp = tempfile::tempdir().unwrap();
+        let note = &temp.path().join("reserved/pool");
+        let is_held = std::cell::Cell::new(true);
+        let kernel = |word: &str| {
+            assert!(note.exists(), "a power cut now would lose the note");
+            let wanted = word == "reserve_metadata_snap";
+            if is_held.replace(wanted) == wanted { Err("refused".to_owned()) } else { Ok(()) }
+        };
+        assert!(reserve(Some(note), kernel).is_err());
+        assert!(is_held.replace(false) && !note.exists());
+
+        for _boot in 0..2 {
+            assert_eq!(reserve(Some(note), kernel), Ok(()));
+        }
     }
 
     #[test]

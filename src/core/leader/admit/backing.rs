@@ -8,7 +8,7 @@ use crate::core::{
         intent::{Intent, Member, Pool, Record, Txn},
         refusal::{Errno, Refusal, quote},
         report::Vg,
-        storage::backing::{self, Backing, SINCE_LEVEL, STORE_POOL},
+        storage::backing::{self, Backing, Form, SINCE_LEVEL, STORE_POOL},
         values::names::{BoxName, PoolName},
     },
     world::World,
@@ -43,6 +43,7 @@ pub(super) fn set(
         if !is_set_up && old.uses.get(name) != Some(&found.backing) {
             check_vacant(world, on, name, vg, typed)?;
             found.check(name.as_str() == STORE_POOL)?;
+            check_is_local(world, on, &found.backing)?;
         }
         let kind = pool.kind.within(found.backing.form);
         if kind != pool.kind && is_unused(world.intent, name) {
@@ -62,6 +63,27 @@ pub(super) fn check_newcomer(world: &World<'_>, newcomer: &Member) -> Result<(),
         check_supported(world)?;
         check_kind(find_pool(world.intent, pool)?, backing)
     })
+}
+
+/// Without LVM's cluster lock, writing the metadata of a group that two boxes see can corrupt its other LVs.
+fn check_is_local(world: &World<'_>, on: &BoxName, backing: &Backing) -> Result<(), Refusal> {
+    let sees_it = |other: &&BoxName| {
+        world
+            .current(other)
+            .is_some_and(|report| report.candidates.iter().any(|it| it.backing.id == backing.id))
+    };
+    let others = world.intent.members.keys().filter(|other| *other != on);
+    match others.filter(|_| backing.form == Form::Group).find(sees_it) {
+        Some(other) => refuse(
+            Errno::Invalid,
+            format!(
+                "{other} has storage with the same UUID as {}: choose local storage, or if their disks are \
+                 clones, change it with vgchange --uuid",
+                quote(&backing.name)
+            ),
+        ),
+        None => Ok(()),
+    }
 }
 
 fn check_supported(world: &World<'_>) -> Result<(), Refusal> {
