@@ -12,13 +12,14 @@ pub(super) const FLATTEN: &str =
 
 const CONVERT: &str = "convert it with qemu-img convert -O qcow2";
 /// What is mistaken for a disk: offset, signature, name and remedy.
-const OTHERS: [(usize, &[u8], &str, &str); 15] = [
+const OTHERS: [(usize, &[u8], &str, &str); 18] = [
     (0, b"\x1f\x8b\x08", "gzip data", "decompress it with zcat"),
     (0, b"\xfd7zXZ\0", "xz data", "decompress it with xzcat"),
     (0, b"\x28\xb5\x2f\xfd", "zstd data", "decompress it with zstdcat"),
     (0, b"\x50\x2a\x4d\x18", "zstd data", "decompress it with zstdcat"),
     (4, b"1AY&SY", "bzip2 data", "decompress it with bzcat"),
     (0, b"\x04\x22\x4d\x18", "lz4 data", "decompress it with lz4cat"),
+    (0, b"\x5d\0\0", "lzma data", "decompress it with lzcat"),
     (0, b"\x89LZO\0", "lzop data", "decompress it with lzop -dc"),
     (0, b"PK\x03\x04", "a zip archive", "extract the disk with unzip"),
     (0, b"7z\xbc\xaf\x27\x1c", "a 7z archive", "extract the disk with 7z x"),
@@ -28,7 +29,21 @@ const OTHERS: [(usize, &[u8], &str, &str); 15] = [
     (0, b"conectix", "a VHD image", CONVERT),
     (64, b"\x7f\x10\xda\xbe", "a VDI image", CONVERT),
     (0, b"QED\0", "a QED image", CONVERT),
+    (0, b"WithoutFreeSpace", "a Parallels image", CONVERT),
+    (0, b"WithouFreSpacExt", "a Parallels image", CONVERT),
 ];
+/// Endings of names that promise something else than a raw disk. A fixed VHD is one, with a footer.
+const OTHER_ENDINGS: [&str; 18] = [
+    "7z", "bz2", "gz", "hds", "lz4", "lzma", "lzo", "ova", "ovf", "qcow", "qed", "tar", "vdi", "vhdx", "vma",
+    "xz", "zip", "zst",
+];
+
+/// A download that has failed often leaves a web page, and an OVF file only describes the disks.
+fn is_markup(head: &[u8]) -> bool {
+    let text = head.strip_prefix(b"\xef\xbb\xbf").unwrap_or(head).trim_ascii_start().to_ascii_lowercase();
+    let begins = ["<?xml", "<!doctype", "<html"].iter().any(|tag| text.starts_with(tag.as_bytes()));
+    begins && !head.contains(&0)
+}
 
 fn contains(head: &[u8], text: &str) -> bool {
     head.windows(text.len()).any(|window| window == text.as_bytes())
@@ -56,12 +71,21 @@ pub(super) fn detect(head: &[u8], file_name: &str) -> Result<Format, String> {
     if is_stream(head) {
         return Err("is a stream from holdfast send: use holdfast receive".to_owned());
     }
+    if is_markup(head) {
+        return Err("is a web page or an XML document, not a disk: check the download, or name the disk that it describes".to_owned());
+    }
+
     let found = by_signature(head);
     let named = match file_name.to_ascii_lowercase().rsplit_once('.') {
         Some((_, "raw")) => Format::Raw,
         Some((_, "qcow2")) => Format::Qcow2,
         Some((stem, "vmdk")) if stem.ends_with("-flat") => Format::Raw,
         Some((_, "vmdk")) => Format::Vmdk,
+        Some((_, ending)) if found == Format::Raw && OTHER_ENDINGS.contains(&ending) => {
+            return Err(format!(
+                "is named like a .{ending} file, but is not one: check it, or add --format raw to copy it as it is"
+            ));
+        }
         Some(_) | None => found,
     };
     if named != found {

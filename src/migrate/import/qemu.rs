@@ -15,7 +15,10 @@ use serde_json::Value;
 
 use super::format::FLATTEN;
 use crate::{
-    edge::run::{find, start_talker},
+    edge::{
+        run::{find, start_talker},
+        stream::length_of,
+    },
     failure::{Failure, Outcome, fail},
     migrate::import::options::Format,
 };
@@ -105,7 +108,33 @@ impl<'a> Image<'a> {
         }
         // `convert` takes what is missing from a truncated image for zeroes.
         let (status, lines) = self.run("check", &["-q"], |_| Ok(()))?;
-        if matches!(status.code(), Some(0 | ONLY_LEAKS)) { Ok(bytes) } else { damaged(status, &lines) }
+        if !matches!(status.code(), Some(0 | ONLY_LEAKS)) {
+            return damaged(status, &lines);
+        }
+
+        // `check` accepts a last cluster of which only a part is there.
+        match self.end_of_data()?.saturating_sub(length_of(&File::open(&self.path)?)?) {
+            0 => Ok(bytes),
+            lacking => damaged(status, &[format!("its last {lacking} bytes are missing")]),
+        }
+    }
+
+    /// Where its uncompressed data ends in the file. `qemu-img map` prints one extent in each line.
+    fn end_of_data(&self) -> Result<u64, Failure> {
+        let args = ["map", "--output=json", "-f", self.format, &self.path].map(str::to_owned);
+        let (mut child, output) = start_talker(&self.program, &args)?;
+        let end_of = |line: String| {
+            let extent: Value = serde_json::from_str(line.trim_matches(['[', ']', ','])).ok()?;
+            extent["offset"].as_u64()?.checked_add(extent["length"].as_u64()?)
+        };
+
+        let end = BufReader::new(output).lines().map_while(Result::ok).filter_map(end_of).max();
+        match child.wait()? {
+            status if status.success() => Ok(end.unwrap_or(0)),
+            status => {
+                fail(format!("{} cannot be mapped ({status}): examine it with qemu-img check", self.name))
+            }
+        }
     }
 
     /// Writes the disk, which has `bytes`, to a device. `report` gets the position, and stops it by failing.

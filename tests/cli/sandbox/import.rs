@@ -83,7 +83,10 @@ fn an_unsuitable_source_is_refused_before_anything_is_created() {
          qemu-img create -f vmdk -o subformat=monolithicFlat flat.vmdk 4M
          qemu-img create -f vmdk -o subformat=twoGbMaxExtentSparse parts.vmdk 4M
          qemu-img create -f qcow2 --object secret,id=k,data=k -o encrypt.format=aes,encrypt.key-secret=k secret 4M
-         qemu-img create -f vdi vbox 4M; tar -cf vm.ova disk.vmdk; cp disk.qcow2 guest.raw; echo 404 >page.qcow2",
+         qemu-img create -f vdi vbox 4M; tar -cf vm.ova disk.vmdk; cp disk.qcow2 guest.raw; echo 404 >page.qcow2
+         for f in qcow2 vmdk; do qemu-img convert -O $f padded last.$f; truncate -s -30000 last.$f; done
+         qemu-img create -f parallels disk.hds 4M; xz -F lzma <disk >disk.img.lzma; echo 404 >page.vhdx
+         echo '<?xml version=\"1.0\"?>' >vm.ovf; echo '<!DOCTYPE html>' >page.img",
     );
     for (words, why) in [
         ("child.qcow2", "its backing file \"disk.qcow2\""),
@@ -93,6 +96,13 @@ fn an_unsuitable_source_is_refused_before_anything_is_created() {
         ("parts-s001.vmdk", "one of several extents"),
         ("cut.qcow2", "damaged or truncated"),
         ("cut.vmdk", "damaged or truncated"),
+        ("last.qcow2", "damaged or truncated"),
+        ("last.vmdk", "damaged or truncated"),
+        ("disk.hds", "a Parallels image"),
+        ("disk.img.lzma", "lzcat"),
+        ("page.vhdx", "is named like a .vhdx file"),
+        ("vm.ovf", "an XML document"),
+        ("page.img", "is a web page"),
         ("secret", "is encrypted"),
         ("vbox", "a VDI image"),
         ("vm.ova", "tar -xf"),
