@@ -9,6 +9,7 @@ mod facts;
 mod finish;
 mod job;
 pub(crate) mod options;
+mod originals;
 mod plan;
 mod settings;
 mod storage;

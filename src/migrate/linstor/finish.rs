@@ -6,12 +6,12 @@ use super::{
     answers::Definition,
     facts::{CONTROLLER, SATELLITE, files_of},
     job::{Job, Stage},
+    originals,
     plan::{Planner, temporary_name},
-    storage::Original,
     transfer,
 };
 use crate::{
-    console::say,
+    console::{say, warn},
     failure::{Outcome, fail},
 };
 
@@ -35,7 +35,7 @@ pub fn undo(job: &mut Job, yes: bool) -> Outcome {
             causes.push(format!("a new volume is called {name} (rmdir volumes/{name})"));
         }
         if job.journal.moved.contains(name)
-            && originals(job, &planner, definition, false).iter().any(Option::is_none)
+            && originals::of_devices(&job.journal.answers, &planner, definition).iter().any(Option::is_none)
         {
             causes.push(format!("an original of {name} is missing (see lvs or zfs list)"));
         }
@@ -93,34 +93,8 @@ fn obstacles(job: &Job) -> Result<Vec<String>, crate::failure::Failure> {
     Ok(found.iter().flat_map(|(on, text)| text.lines().map(move |why| format!("on {on} {why}"))).collect())
 }
 
-/// Each LV or zvol that LINSTOR had for a definition, with its box. None for one that is gone.
-fn originals(
-    job: &Job,
-    planner: &Planner<'_>,
-    of: &Definition,
-    with_snapshots: bool,
-) -> Vec<Option<(String, Original)>> {
-    let (answers, mut all) = (&job.journal.answers, Vec::new());
-    let mut add = |on: &String, pool, nr, snapshot| {
-        all.push(planner.locate(on, pool, &of.name, nr, snapshot).map(|it| (on.clone(), it)));
-    };
-    for resource in answers.resources.iter().filter(|it| it.name == of.name) {
-        for volume in resource.volumes.iter().filter(|it| it.provider_kind != "DISKLESS") {
-            add(&resource.node_name, Some(volume.storage_pool_name.as_str()), volume.volume_number, None);
-        }
-    }
-    for snapshot in answers.snapshots.iter().filter(|it| with_snapshots && it.resource_name == of.name) {
-        for copy in &snapshot.snapshots {
-            snapshot
-                .volume_definitions
-                .iter()
-                .for_each(|it| add(&copy.node_name, None, it.volume_number, Some(snapshot.name.as_str())));
-        }
-    }
-    all
-}
-
-pub fn remove_originals(job: &mut Job, names: &BTreeSet<String>, yes: bool) -> Outcome {
+/// Fails unless LINSTOR can be given up.
+fn check_is_spare(job: &Job, planner: &Planner<'_>, names: &BTreeSet<String>) -> Outcome {
     if let Some(name) = names.difference(&job.journal.moved).next() {
         return fail(format!(
             "{name:?} is not imported, so its original stays: run holdfast import-linstor {name}"
@@ -131,35 +105,66 @@ pub fn remove_originals(job: &mut Job, names: &BTreeSet<String>, yes: bool) -> O
             "a satellite runs on {on}, so the originals may be in use: systemctl mask --now {SATELLITE}"
         ));
     }
-    let planner = Planner::new(&job.journal.answers, &job.facts, &job.seen);
+    match originals::encrypted(&job.journal.answers, planner, &job.journal.moved) {
+        Some((on, original)) => fail(format!(
+            "{} on {on} is encrypted, and LINSTOR, which has its key, could never run again: copy each such \
+             volume's open device with holdfast import, then remove its LVs or zvols",
+            original.path
+        )),
+        None => Ok(()),
+    }
+}
+
+/// What `--remove-originals` does.
+#[derive(Default)]
+struct Removal {
+    /// Each with its box.
+    scripts: BTreeSet<(String, String)>,
+    /// The script for every box, which removes the `.res` files.
+    files: String,
+    /// How many definitions keep their originals.
+    kept: usize,
+}
+
+/// Prints it.
+fn review(job: &Job, planner: &Planner<'_>, names: &BTreeSet<String>) -> Removal {
+    let (answers, mut removal) = (&job.journal.answers, Removal::default());
     let chosen = if names.is_empty() { &job.journal.moved } else { names };
-    let (mut scripts, mut files, mut kept) = (BTreeSet::new(), String::new(), 0);
     for definition @ Definition { name, uuid, .. } in
-        job.journal.answers.definitions.iter().filter(|it| chosen.contains(&it.name))
+        answers.definitions.iter().filter(|it| chosen.contains(&it.name))
     {
-        let found = Vec::from_iter(originals(job, &planner, definition, true).into_iter().flatten());
-        let why = match job.volume_of(uuid) {
-            _ if found.is_empty() => None,
-            Some(it) => (it.is_deployed() && it.state_word() != "ready")
-                .then(|| format!("volume {} is {}", it.name, it.state)),
-            None => names
-                .is_empty()
-                .then(|| "its volume was deleted; name it to delete the original too".to_owned()),
-        };
-        if let Some(why) = why {
+        let mut all = originals::of_devices(answers, planner, definition);
+        let why = originals::why_kept(job.volume_of(uuid), !all.is_empty(), !names.is_empty());
+        all.extend(originals::of_snapshots(answers, planner, definition));
+
+        if let Some(why) = why.filter(|_| all.iter().any(Option::is_some)) {
             say(format_args!("{name}: keep, because {why}"));
-            kept += 1;
+            removal.kept += 1;
             continue;
         }
-        for (on, original) in found {
+        for (on, original) in all.into_iter().flatten() {
             say(format_args!("{name}: delete {} on {on}", original.path));
-            scripts.insert((on, original.remove()));
+            removal.scripts.insert((on, original.remove()));
         }
-        files += &format!("rm -f {}\n", files_of(name)[1]);
+        removal.files += &format!("rm -f {}\n", files_of(name)[1]);
+    }
+    removal
+}
+
+pub fn remove_originals(job: &mut Job, names: &BTreeSet<String>, yes: bool) -> Outcome {
+    let planner = Planner::new(&job.journal.answers, &job.facts, &job.seen);
+    check_is_spare(job, &planner, names)?;
+    let Removal { mut scripts, files, kept } = review(job, &planner, names);
+    for (on, zvol) in originals::renamed_zvols(&job.journal.answers, &job.facts) {
+        warn(format_args!(
+            "{zvol} on {on} may stay as the origin of imported data: never destroy it with -R, which destroys \
+             that data; once zfs list -o origin names it no more, zfs destroy -r removes it"
+        ));
     }
     if !yes {
         return Ok(());
     }
+
     if !scripts.is_empty() {
         job.journal.stage = Stage::Final;
         job.save()?;
@@ -173,6 +178,7 @@ pub fn remove_originals(job: &mut Job, names: &BTreeSet<String>, yes: bool) -> O
         last.filter(|_| scripts.len() == before).map_or(Ok(()), Err)?;
     }
     job.boxes.everywhere(&files)?;
+
     if kept > 0 {
         return fail(format!("{kept} of the originals were kept: see above, then repeat this command"));
     }
