@@ -27,7 +27,7 @@ SEEDS ?= 2000
 CHAOS_CUTS ?= 100
 FROM ?= 0
 
-.PHONY: check demo test build unit lint smoke lintian qualify vm-test contracts chaos no-votes iscsi kubernetes zoo stock stock-up soak soak-large bench release install install-linstor deb setup build-tools clean
+.PHONY: check demo test build unit lint smoke lintian qualify vm-test contracts chaos no-votes iscsi s3-faults kubernetes zoo stock stock-up soak soak-large bench release install install-linstor deb setup build-tools clean
 
 demo: setup
 	bash vm-tests/demo
@@ -93,6 +93,10 @@ no-votes: setup release
 iscsi: setup release
 	bash vm-tests/run long/iscsi-conformance
 
+# Off-site backups through a faulty proxy. RCLONE names the S3 server, RESTIC another restic, and SEED other faults. Five minutes.
+s3-faults: setup $(PROGRAM)
+	RCLONE=$${RCLONE:?name an rclone of version 1.65 or later} tests/offsite/run $(PROGRAM) s3_faults
+
 # The overlay and docs/kubernetes.md on a real control plane. SNAPSHOTTER is the clone of external-snapshotter that the page names.
 kubernetes: setup release
 	tests/kubernetes/run $(PROGRAM) $(SNAPSHOTTER)
@@ -127,6 +131,7 @@ bench: setup release
 	$(CARGO) run --quiet --release --example tree target/release/holdfast
 	$(CARGO) run --quiet --release --example api target/release/holdfast
 	tests/offsite/run target/release/holdfast bench
+	[ -z "$(RCLONE)" ] || tests/offsite/run target/release/holdfast bench_restore
 	LABS=1 bash vm-tests/run bench/failover bench/snapshot-pause bench/import-speed bench/plain-drbd bench/ganeti bench/linstor
 
 release: build-tools

@@ -85,8 +85,8 @@ pub fn main() -> ExitCode {
     let code = usage::parse(&Vec::from_iter(std::env::args_os()))
         .and_then(|cli| cli.map_or(Ok(0), |cli| dispatch(&cli.global, &cli.command)));
     ExitCode::from(code.and_then(said).unwrap_or_else(|failure| {
-        warn(failure.text);
-        failure.code
+        warn(&failure.text);
+        failure.code()
     }))
 }
 

@@ -1,31 +1,81 @@
 //! How a command fails.
 
-/// One sentence for the person who typed it, and the exit code.
-#[derive(Debug)]
+use std::fmt;
+
+/// One sentence for the person who typed it.
+#[derive(Clone, Debug)]
 pub(crate) struct Failure {
     pub(crate) text: String,
-    pub(crate) code: u8,
+    pub(crate) kind: Kind,
+}
+
+/// What a caller may decide by. No decision reads the text.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Kind {
+    /// Nothing may be concluded from it.
+    Other,
+    /// The command line is wrong.
+    Usage,
+    /// There is no whole result: a restore has skipped damaged data, or `health` cannot tell.
+    Incomplete,
+    /// A transfer made no progress within its timeout.
+    Stalled,
+    /// A target said explicitly that the repository does not exist.
+    Absent,
+    /// Another restic has a conflicting lock.
+    Locked,
+    /// restic tried all files, and could not read some.
+    SomeUnread,
+    /// restic read no file, because its index lacks a part of one.
+    Unindexed,
 }
 
 impl Failure {
-    pub(crate) fn used_wrongly(text: impl std::fmt::Display) -> Self {
-        Self { text: format!("{text}; see holdfast --help"), code: 2 }
+    pub(crate) fn new(text: impl Into<String>) -> Self {
+        Self { text: text.into(), kind: Kind::Other }
+    }
+
+    pub(crate) fn used_wrongly(text: impl fmt::Display) -> Self {
+        Self::new(format!("{text}; see holdfast --help")).of(Kind::Usage)
+    }
+
+    pub(crate) fn of(self, kind: Kind) -> Self {
+        Self { kind, ..self }
     }
 
     /// The same, followed by what to do next.
     pub(crate) fn advise(self, next: &str) -> Self {
         Self { text: format!("{}; {next}", self.text), ..self }
     }
+
+    /// The same, after what has failed.
+    pub(crate) fn within(self, what: impl fmt::Display) -> Self {
+        Self { text: format!("{what}: {}", self.text), ..self }
+    }
+
+    /// The exit code.
+    pub(crate) fn code(&self) -> u8 {
+        match self.kind {
+            Kind::Usage => 2,
+            Kind::Incomplete => 3,
+            Kind::Other
+            | Kind::Stalled
+            | Kind::Absent
+            | Kind::Locked
+            | Kind::SomeUnread
+            | Kind::Unindexed => 1,
+        }
+    }
 }
 
 impl<E: std::error::Error> From<E> for Failure {
     fn from(error: E) -> Self {
-        Self { text: error.to_string(), code: 1 }
+        Self::new(error.to_string())
     }
 }
 
 pub(crate) type Outcome = Result<(), Failure>;
 
 pub(crate) fn fail<T>(text: impl Into<String>) -> Result<T, Failure> {
-    Err(Failure { text: text.into(), code: 1 })
+    Err(Failure::new(text))
 }

@@ -26,6 +26,7 @@ mod read_volume;
 mod row;
 mod secrets;
 mod services;
+mod sets;
 mod snapshots;
 mod table;
 mod value;

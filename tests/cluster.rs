@@ -12,6 +12,7 @@ mod raw_snapshots;
 mod recount;
 mod restart;
 mod services;
+mod sets;
 mod simulation;
 mod snapshots;
 mod takeover;

@@ -58,18 +58,15 @@ fn other_sectors(bytes: u32) -> String {
 }
 
 fn incomplete(error: io::Error) -> Failure {
-    Failure { text: format!("the stream was not received completely: {error}"), code: 1 }
+    Failure::new(format!("the stream was not received completely: {error}"))
 }
 
-/// A new volume, which has its name only when all of it has arrived and `finish` has succeeded. That gets the
-/// volume, and the placement that it is to have.
-pub(crate) fn create(
-    target: &Volume<'_>,
+/// A new volume under its temporary name, with one copy, which is on this box. Also returns the placement that it is to have.
+pub(crate) fn begin<'a>(
+    target: &Volume<'a>,
     asked: &Spec,
     head: &Head,
-    stream: &mut Reader<impl Read>,
-    finish: impl FnOnce(&Volume<'_>, &Spec) -> Outcome,
-) -> Outcome {
+) -> Result<(Unfinished<'a>, Spec), Failure> {
     let (name, tree) = (&target.name, target.tree);
     let (sizes, me) = (Spec::default().with_sizes(&sizes(asked, head)?), tree.me()?);
     if !asked.is_part_of(&asked.without_filesystem()) {
@@ -96,7 +93,27 @@ pub(crate) fn create(
         })?;
         Ok(placement)
     };
-    let (unfinished, placement) = Unfinished::create(target, UNFINISHED, build)?;
+    Unfinished::create(target, UNFINISHED, build)
+}
+
+/// Gives it its name and its other copies.
+pub(crate) fn complete(unfinished: &Unfinished<'_>, target: &Volume<'_>, placement: &Spec) -> Outcome {
+    unfinished.finish(target)?;
+    let placed = target.write("spec", &placement.to_string());
+    placed
+        .map_err(|failure| failure.within(format_args!("{} has arrived, but has only one copy", target.name)))
+}
+
+/// A new volume, which has its name only when all of it has arrived and `finish` has succeeded. That gets the
+/// volume, and the placement that it is to have.
+pub(crate) fn create(
+    target: &Volume<'_>,
+    asked: &Spec,
+    head: &Head,
+    stream: &mut Reader<impl Read>,
+    finish: impl FnOnce(&Volume<'_>, &Spec) -> Outcome,
+) -> Outcome {
+    let (unfinished, placement) = begin(target, asked, head)?;
     let aside = &unfinished.volume;
     let mut fill = || {
         aside.wait(true)?;
@@ -112,11 +129,7 @@ pub(crate) fn create(
     );
     fill().and(aside.keep_scheduled(&BTreeSet::new())).map_err(|failure| failure.advise(&again))?;
     finish(aside, &placement)?;
-    unfinished.finish(target)?;
-    target.write("spec", &placement.to_string()).map_err(|failure| Failure {
-        text: format!("{name} has arrived, but has only one copy: {}", failure.text),
-        ..failure
-    })
+    complete(&unfinished, target, &placement)
 }
 
 /// A volume that exists, as after `holdfast restore`. It is written only if all of it reads as zeroes.

@@ -178,7 +178,7 @@ fn save(file: &str, text: &str) -> io::Result<()> {
 }
 
 fn unfit(file: &str, why: &str) -> Failure {
-    Failure { text: format!("nothing is restored from {file:?}: {why}"), code: 1 }
+    Failure::new(format!("nothing is restored from {file:?}: {why}"))
 }
 
 pub(crate) fn restore(tree: Tree<'_>, file: &str, dry_run: bool) -> Outcome {

@@ -1,5 +1,15 @@
 //! `holdfast api`: runs the server, or edits the tree's `credentials`.
 
+use crate::{
+    api::{
+        credentials::{AUTHORITY, Authority, CLIENT, Issued, clients},
+        server::{Listen, Server},
+    },
+    client::unreadable,
+    core::model::{refusal::quote, values::properties::Properties},
+    edge::system::systemd::Systemd,
+    failure::Kind,
+};
 use std::{
     env,
     fs::{self, DirBuilder, File},
@@ -14,15 +24,6 @@ use super::{
     Failure, Global, Outcome, fail,
     grammar::api::{Api, Verb},
     say,
-};
-use crate::{
-    api::{
-        credentials::{AUTHORITY, Authority, CLIENT, Issued, clients},
-        server::{Listen, Server},
-    },
-    client::unreadable,
-    core::model::{refusal::quote, values::properties::Properties},
-    edge::system::systemd::Systemd,
 };
 
 /// The daemon gives up on a request after this time.
@@ -68,7 +69,7 @@ fn issue(file: &Credentials, all: &Properties, name: &str, dir: &Path, read_only
     if name.len() > 48 || !name.starts_with(char::is_alphanumeric) || !name.chars().all(is_plain) {
         let rule =
             "use up to 48 letters, digits, dots, hyphens and underscores, beginning with a letter or digit";
-        return Err(Failure { text: format!("{} is not a name: {rule}", quote(name)), code: 2 });
+        return Err(Failure::new(format!("{} is not a name: {rule}", quote(name))).of(Kind::Usage));
     }
     if clients(all).any(|client| client.name == name) {
         return fail(format!(

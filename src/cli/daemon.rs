@@ -213,7 +213,7 @@ fn listen_to_kernel(events: &SyncSender<Event>) -> Result<FenceSocket, Failure> 
     let events = events.clone();
     let posted = move |request| events.try_send(Event::FencePeer(request)).is_ok();
     FenceSocket::listen(Path::new(fence_socket::SOCKET), posted)
-        .map_err(|error| Failure { text: format!("{}: {error}", fence_socket::SOCKET), code: 1 })
+        .map_err(|error| Failure::new(format!("{}: {error}", fence_socket::SOCKET)))
 }
 
 fn follow_drbd(

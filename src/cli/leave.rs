@@ -24,7 +24,7 @@ pub(super) fn run(args: &Global, yes: bool) -> Outcome {
         check_not_needed(&local, drbd::module_version())?;
     }
     let drbd = Drbd::new(Arc::new(Programs::resolve()?));
-    for resource in drbd.take_down_all().map_err(|why| super::Failure { text: why, code: 1 })? {
+    for resource in drbd.take_down_all().map_err(super::Failure::new)? {
         say(format_args!("{resource} is down and its .res file removed"));
     }
     if yes {

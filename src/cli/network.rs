@@ -134,7 +134,7 @@ mod tests {
         for text in ["1.2.3.4", "127.0.0.1", "::1", "0.0.0.0", "ff02::1", "box1", ""] {
             let failure = address(Some(text)).expect_err(text);
             assert!(failure.text.contains(&format!("--address {text:?} is not an ")), "{}", failure.text);
-            assert_eq!((failure.code, failure.text.lines().count()), (1, 1));
+            assert_eq!((failure.code(), failure.text.lines().count()), (1, 1));
         }
         for own in address::own().unwrap_or_default() {
             assert_eq!(address(Some(&own.to_string())).ok(), Some(own));

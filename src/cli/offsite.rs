@@ -2,22 +2,23 @@
 
 use super::grammar::offsite::Offsite;
 use crate::{
-    backup::offsite::{accept, restore, restore_all, schedule, setup, store},
+    backup::{
+        offsite::{restore, restore_all, schedule, search, setup},
+        standby::accept,
+    },
     client::Tree,
     failure::Outcome,
 };
 
 pub(super) fn run(tree: Tree<'_>, verb: &Offsite) -> Outcome {
     match verb {
-        Offsite::Setup { group, secrets } => setup::run(tree, group, secrets.as_deref()),
-        Offsite::Run { volumes, full, check } => {
-            schedule::run(tree, volumes, store::Extras { full: *full, check: *check })
+        Offsite::Setup { group, secrets, init } => setup::run(tree, group, secrets.as_deref(), *init),
+        Offsite::Run { volumes, extras } => schedule::run(tree, volumes, *extras),
+        Offsite::List { volume, choice } => search::list(tree, volume.as_deref(), choice),
+        Offsite::Restore { volume, name, set, options } => {
+            restore::run(tree, volume, name.as_deref().unwrap_or("%"), *set, options)
         }
-        Offsite::List { volume, choice } => restore::list(tree, volume.as_deref(), choice),
-        Offsite::Restore { volume, name, choice, spec } => {
-            restore::one(tree, volume, name.as_deref(), choice, spec)
-        }
-        Offsite::RestoreAll { choice, spec } => restore_all::run(tree, choice, spec),
+        Offsite::RestoreAll(options) => restore_all::run(tree, options),
         Offsite::Accept => accept::run(tree),
     }
 }

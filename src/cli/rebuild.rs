@@ -90,8 +90,7 @@ pub(super) fn look(me: &BoxName) -> Result<Seen, Failure> {
     let version = network::check_drbd()?;
     let programs = Arc::new(Programs::resolve()?);
     let host = RealHost::new(Arc::clone(&programs));
-    let unknown =
-        |what: &str, why: &str| Failure { text: format!("this box's {what} cannot be read: {why}"), code: 1 };
+    let unknown = |what: &str, why: &str| Failure::new(format!("this box's {what} cannot be read: {why}"));
     let Facts::Vgs(vgs, _) = host.observe(Source::Vgs) else {
         return Err(unknown("volume groups", "unexpected response"));
     };

@@ -3,15 +3,17 @@
 //!
 //! What it prints is a script itself: commands begin with `> `, what was seen does not.
 
+use crate::{
+    failure::Kind,
+    sim::{Command, Session, script, simulate},
+};
 use std::{fs, mem};
-
-use crate::sim::{Command, Session, script, simulate};
 
 use super::{Failure, Outcome, fail, say};
 
 /// Prints the walk; fails where an invariant breaks, or the condition of an `until` does not occur.
 pub(super) fn run(file: &str) -> Outcome {
-    let unfit = |why: String| Failure { text: format!("{file} cannot be replayed: {why}"), code: 2 };
+    let unfit = |why: String| Failure::new(format!("{file} cannot be replayed: {why}")).of(Kind::Usage);
     let text = fs::read_to_string(file).map_err(|error| unfit(error.to_string()))?;
     let commands = script::commands(&text).map_err(unfit)?;
     if commands.is_empty() {

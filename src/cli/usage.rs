@@ -12,6 +12,7 @@ use super::{
     grammar::{Cli, definition},
     say,
 };
+use crate::failure::Kind;
 
 /// None: help or the version was asked for, and is printed.
 pub(super) fn parse(words: &[OsString]) -> Result<Option<Cli>, Failure> {
@@ -30,10 +31,8 @@ pub(super) fn parse(words: &[OsString]) -> Result<Option<Cli>, Failure> {
         .filter(|_| command.is_empty() || error.kind() != ErrorKind::InvalidSubcommand)
         .unwrap_or_else(|| format!("see {} --help", format!("holdfast {command}").trim_end()));
     // To a monitoring system, 2 would mean that the cluster is critical.
-    Err(Failure {
-        text: format!("{}; {next}", cause(&error, command)),
-        code: if command == "health" { 3 } else { 2 },
-    })
+    let kind = if command == "health" { Kind::Incomplete } else { Kind::Usage };
+    Err(Failure::new(format!("{}; {next}", cause(&error, command))).of(kind))
 }
 
 /// Of several suggestions, the last is the best.
@@ -125,7 +124,7 @@ mod tests {
     fn refusal(line: &str) -> Option<(u8, String)> {
         let words: Vec<_> =
             ["holdfast"].into_iter().chain(line.split_whitespace()).map(OsString::from).collect();
-        parse(&words).err().map(|failure| (failure.code, failure.text))
+        parse(&words).err().map(|failure| (failure.code(), failure.text))
     }
 
     #[test]

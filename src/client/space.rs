@@ -9,7 +9,7 @@ use std::{
 };
 
 use crate::{
-    client::{Volume, read},
+    client::{tree::read, volume::Volume},
     core::model::values::size::Size,
     failure::{Failure, Outcome, fail},
 };

@@ -5,7 +5,7 @@ use std::fs::{self, File, TryLockError};
 use nix::sys::signal::{SigSet, SigmaskHow, Signal};
 
 use crate::{
-    client::Volume,
+    client::volume::Volume,
     core::model::util::hex,
     failure::{Failure, Outcome, fail},
 };
@@ -66,6 +66,15 @@ impl<'a> Unfinished<'a> {
             build().and_then(rename).inspect_err(|_| drop(fs::remove_dir(target.path(""))))
         })?;
         Ok((Self { id: volume.read("id")?, _lock: lock(&volume)?, volume }, built))
+    }
+
+    /// What an interrupted run left, if it has this id.
+    pub(crate) fn resume(target: &Volume<'a>, suffix: &str, id: &str) -> Result<Option<Self>, Failure> {
+        let volume = target.tree.volume(temporary_name(&target.name, suffix));
+        if !volume.exists()? || volume.read("id")? != id {
+            return Ok(None);
+        }
+        Ok(Some(Self { id: id.to_owned(), _lock: lock(&volume)?, volume }))
     }
 
     /// The volume, unless a command on another box has started over.

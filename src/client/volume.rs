@@ -14,10 +14,14 @@ use nix::fcntl::OFlag;
 
 use crate::{
     client::{
-        Spec, Tree, read,
+        spec::Spec,
+        tree::{Tree, read},
         wait::{Awaited, Snapshot},
     },
-    core::model::values::size::Size,
+    core::model::{
+        backup::{Plan, is_own_snapshot},
+        values::{properties::Properties, size::Size},
+    },
     edge::stream::apply::Zeroing,
     failure::{Failure, Outcome, fail},
 };
@@ -40,6 +44,13 @@ fn retry(request: impl Fn() -> io::Result<()>) -> io::Result<()> {
         }
     }
     request()
+}
+
+impl<'a> Tree<'a> {
+    /// The volume of this name, whether it exists or not.
+    pub(crate) fn volume(self, name: impl Into<String>) -> Volume<'a> {
+        Volume { tree: self, name: name.into() }
+    }
 }
 
 impl Volume<'_> {
@@ -73,6 +84,15 @@ impl Volume<'_> {
     pub(crate) fn spec(&self) -> Result<Spec, Failure> {
         Spec::parse(&self.read("spec")?)
             .or_else(|word| fail(format!("{word:?} in the spec of {} cannot be read", self.name)))
+    }
+
+    pub(crate) fn properties(&self) -> Result<Properties, Failure> {
+        Ok(Properties::parse(&self.read("properties")?)?)
+    }
+
+    /// Its group's, if it is to be backed up.
+    pub(crate) fn plan(&self) -> Result<Option<Plan>, Failure> {
+        if self.read("backed-up")? == "none" { Ok(None) } else { self.tree.plan(&self.read("group")?) }
     }
 
     pub(crate) fn list(&self, dir: &str) -> io::Result<BTreeSet<String>> {
@@ -178,7 +198,12 @@ impl Volume<'_> {
     /// Removes what an interrupted run left, which on DRBD 8.4 may still be Primary.
     pub(crate) fn remove(&self) -> Outcome {
         self.list("on")?.iter().try_for_each(|on| self.demote(on))?;
-        self.keep_scheduled(&BTreeSet::new())?;
+        let is_automatic =
+            |name: &&String| name.starts_with("auto-") || name.split('.').next().is_some_and(is_own_snapshot);
+        self.list("snapshots")?
+            .iter()
+            .filter(is_automatic)
+            .try_for_each(|name| self.remove_snapshot(name))?;
         self.ask(|| fs::remove_dir(self.path("")))
     }
 

@@ -10,6 +10,7 @@ mod costly;
 mod gids;
 mod handles;
 mod inodes;
+pub mod intake;
 mod lines;
 mod mount;
 mod polls;

@@ -9,6 +9,7 @@ use std::{
 
 use crate::core::{
     model::{
+        backup::is_own_snapshot,
         intent::{Intent, Volume},
         refusal::{Errno, Refusal},
         values::{
@@ -148,6 +149,10 @@ impl<'a> Check<'a> {
     fn snapshot(&self, wish: &SnapWish) -> Verdict {
         match wish {
             SnapWish::SetKind(..) | SnapWish::SetOvercommit(..) | SnapWish::SetPause(_) => only_root(),
+            // A run would store it under the time in its name, and let real backups expire.
+            SnapWish::Make(_, name) if is_own_snapshot(name.as_str()) => {
+                deny(format!("the name \"{name}\" is reserved for holdfast offsite: choose another"))
+            }
             SnapWish::Make(whose, _) | SnapWish::Remove(whose, _) => match whose {
                 Whose::Volume(name) => self.volume(name).map(drop),
                 Whose::Volumes(all) => all.iter().try_for_each(|name| self.volume(name).map(drop)),

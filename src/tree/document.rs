@@ -7,8 +7,10 @@ pub(super) mod build;
 
 use serde::{Deserialize, Serialize};
 
-use crate::core::status::{backups::Backup, services::Serving};
-use crate::core::{model::activity::Io, status::problem::Problem};
+use crate::core::{
+    model::activity::Io,
+    status::{backups::Backup, problem::Problem, services::Serving},
+};
 
 /// The cluster as one box sees it.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -125,6 +127,8 @@ pub struct Volume {
     pub service_name: Option<String>,
     /// What a platform uses it for: `VM 100`, `claim NAMESPACE/NAME`, or its name in Incus. It is foreign text.
     pub consumer: Option<String>,
+    /// The name in its file `set`.
+    pub set: Option<String>,
     /// Its copies, then its tie-breakers and clients.
     pub copies: Vec<Leg>,
     /// Its off-site backup and its standby, if its group has them.

@@ -7,7 +7,7 @@
 use super::{
     backings, backups, docs, document, metrics, names, properties, read, read_volume,
     row::{Act, Names, Read, Row, Target, Verb, Write},
-    services, snapshots, write,
+    services, sets, snapshots, write,
 };
 use crate::core::model::refusal::Errno;
 
@@ -76,6 +76,12 @@ pub static TABLE: &[Row] = &[
         "how long a snapshot may suspend I/O, like 8s; after that the snapshot fails and I/O resumes",
         snapshots::pause,
         snapshots::set_pause,
+    ),
+    wish(
+        "snapshot-together",
+        "a write of SNAP VOL VOL... takes a snapshot of that name of these volumes at the same instant; it reads none",
+        sets::together,
+        sets::snapshot_together,
     ),
     wish(
         "operators",
@@ -281,6 +287,12 @@ pub static TABLE: &[Row] = &[
         "volumes/VOL/serving",
         "none, stopped, waiting, starting, running, stopping or failed, with the box and the reason; further lines are the commands for a client",
         services::serving,
+    ),
+    wish(
+        "volumes/VOL/set",
+        "volumes with the same name here get scheduled snapshots and backups from one instant; none; or auto, which is vm-ID for a Proxmox guest's disks",
+        sets::read,
+        sets::write,
     ),
     fact(
         "volumes/VOL/backed-up",
@@ -555,6 +567,11 @@ pub static TABLE: &[Row] = &[
         "1 removes the oldest scheduled snapshots while their pool's usage exceeds `warn`; 0 does not",
         snapshots::yields,
         snapshots::set_yields,
+    ),
+    fact(
+        "groups/GROUP/id",
+        "what off-site backups know the group by, also after a rename",
+        backups::group_id,
     ),
     wish(
         "groups/GROUP/backup",

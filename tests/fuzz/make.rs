@@ -433,6 +433,7 @@ pub fn record(random: &mut Random) -> Record {
         2 => Record::Pool(Pool { kind: kind(random), ..Pool::new(pool(random)) }),
         3 => Record::Group(Group {
             name: group_name(random),
+            id: None,
             replicas: random.below(4) as u8,
             pool: pool(random),
             options: word(random, &OPTIONS),

@@ -137,6 +137,9 @@ scene_snapshots() {
     block snapshots#schedules/1
     model 'run 120s'
     ends_with volumes/db/snapshots 'auto-*'
+    mkdir -p volumes/log
+    block offsite#sets/1
+    ends_with volumes/log/set shop
 }
 
 scene_zfs() {

@@ -72,8 +72,20 @@ restores_as() {
     holdfast offsite restore db --as copy replicas=1 "${@:2}"
     truncate -s ">$(cat volumes/copy/size)" volumes/copy/device
     cmp volumes/copy/device "$1"
-    : >volumes/copy/device
-    eventually 'rmdir volumes/copy'
+    remove copy
+}
+
+# remove VOLUME: with its data, since the next volume may get its device.
+remove() {
+    : >"volumes/$1/device"
+    eventually "rmdir volumes/$1"
+}
+
+# exits_with CODE COMMAND...: prints all that it says.
+exits_with() {
+    local code=0
+    "${@:2}" 2>&1 || code=$?
+    [ $code = "$1" ]
 }
 
 # before_restic SCRIPT: runs before each call of restic, which is then $real.
@@ -83,8 +95,10 @@ before_restic() {
 exec \$real \"\$@\""
 }
 
+# times_of_backups [VOLUME]
+# shellcheck disable=SC2120 # other files name one
 times_of_backups() {
-    holdfast offsite list db | awk 'NR > 1 { print $2 }'
+    holdfast offsite list "${1:-db}" | awk 'NR > 1 { print $2 }'
 }
 
 snapshots_of() {

@@ -106,7 +106,8 @@ faults() {
     sed 's/^/export /; s/$/\r\n/' /secrets | holdfast offsite setup --secrets - | cmp - /secrets
 
     mount -t tmpfs none /backup
-    fails_with 'offsite setup'
+    fails_with 'mount the target'
+    refused 'mount the target' holdfast offsite setup
     [ -z "$(ls /backup)" ]
     umount /backup
 
@@ -177,7 +178,7 @@ total_loss() {
     holdfast offsite run | has '^old: read'
     rmdir volumes/old
     volume db 9M devices=1:4M group=shop
-    echo Aux/owner=shop >volumes/db/properties
+    echo Aux/url=http://shop/spec:1 >volumes/db/properties
     scribble volumes/db/devices/0/device "$MIB" $((8 * MIB))
     scribble volumes/db/devices/1/device 0 $((4 * MIB))
     cat volumes/db/devices/*/device >/data
@@ -192,7 +193,7 @@ total_loss() {
     mount --bind -o ro /backup /backup
     far "holdfast offsite restore-all $from; holdfast offsite restore-all $from; cat volumes/db/devices/*/device | cmp - /data"
     [ "$(ls /far/box1/volumes)" = db ]
-    far 'holdfast backup' | grep -v restored-from >/restored
+    far 'holdfast backup' | grep -v holdfast/restored- >/restored
     holdfast backup | grep -v /backup: | diff - /restored
 
     umount /backup
@@ -208,6 +209,15 @@ standby_is_current() {
     [ "$(snapshots_of db)" = 1 ]
 }
 
+# fail_far_snapshot NAME: of db, in both its attempts.
+fail_far_snapshot() {
+    local dir=/far/box1/volumes/db/snapshots/$1
+    echo fail-step box1 before >/far/control
+    mkdir "$dir"
+    eventually "echo fail-step box1 before >/far/control; grep -q ^failed $dir/state"
+    echo mend >/far/control
+}
+
 standby() {
     local accept='far "holdfast offsite accept"' device
     echo thin >pools/main/kind
@@ -217,8 +227,13 @@ standby() {
     script /program/ssh "$accept"
     refused 'standby-pool=' holdfast offsite run db
     far 'echo thin >pools/main/kind'
+    # As a crash before the first transfer's rename leaves it.
+    far 'mkdir volumes/db.receiving; echo size=4M >volumes/db.receiving/spec; holdfast wait --synced db.receiving
+        mkdir volumes/db.receiving/snapshots/holdfast-backup-20270101T000000Z.0; holdfast wait volumes/db.receiving/snapshots/*'
     holdfast offsite run db
     standby_is_current
+
+    [ "$(ls /far/box1/volumes)" = db ]
 
     # The confirmation is lost. The next run sends only what has changed since then.
     scribble volumes/db/device 0 $((4 * MIB))
@@ -237,6 +252,14 @@ standby() {
     far "[ \$(readlink volumes/db/device) != $device ]; cat /expected >volumes/db/device"
     script /program/ssh "$accept"
     holdfast offsite run db
+    standby_is_current
+
+    # A transfer was complete, and its snapshot has failed. The rollback will use one of the next devices.
+    device=$(readlink /far/box1/volumes/db/device)
+    far "for next in 1 2 3; do cp /expected /nonexistent/drbd\$((${device##*drbd} + next)); done; echo newer 1<>volumes/db/device"
+    fail_far_snapshot holdfast-backup-29990101T000000Z.0
+    holdfast offsite run db
+    far 'rmdir volumes/db/snapshots/undo-*'
     standby_is_current
 
     far 'echo promoted 1<>volumes/db/device'

@@ -146,6 +146,7 @@ fn a_request_needs_the_rights_to_all_that_it_touches() {
         web.service_stopped = true;
     });
     for (command, roles) in [
+        ("mkdir volumes/placed/snapshots/holdfast-backup-20990101T000000Z", "root"),
         ("volumes/fresh/from placed@", BOTH_OWNERS),
         ("volumes/fresh/from placed@s", BOTH_OWNERS),
         ("volumes/db/group hr", "root api ops+dev dev+hr ops+dev+hr"),

@@ -201,6 +201,64 @@ fn what_an_older_box_would_forget_is_refused_until_it_is_upgraded() {
 }
 
 #[test]
+fn a_target_of_an_older_version_only_gets_advice_to_read_all() {
+    let mut view = cluster();
+    let set_level =
+        |view: &mut View, level| world::change_report(view, "box3", |report| report.level = level);
+    set_level(&mut view, 9);
+    for newer in ["read-all=1y", "keep=12mo", "keep=365d"] {
+        let refusal =
+            write(&mut view, "groups/default/backup", &format!("to=/backup {newer}"), 1).unwrap_err();
+        assert_eq!(refusal.errno, Errno::NotSupported, "{newer}");
+    }
+    write(&mut view, "groups/default/backup", "to=/backup", 1).unwrap();
+
+    set_level(&mut view, 10);
+    write(&mut view, "groups/default/backup", "to=/backup keep=365d", 1).unwrap();
+    assert!(read(&view, "health").contains("add read-all=1y"));
+    write(&mut view, "groups/default/backup", "to=/other", 1).unwrap();
+    assert_eq!(read(&view, "groups/default/backup"), "to=/other every=1d keep=7d,4w read-all=1y\n");
+}
+
+/// The volume db has its only copy in box1's shared group vg0. box1 and box2 each have an unused group.
+fn with_shared_group() -> View {
+    let mut session = Session::new();
+    let script = "cluster 3 9; plug box1 sdc 4G vg=vg0; plug box1 sdd 1G vg=san; plug box2 sdc 1G vg=vg1; mkdir pools/old; \
+                  mkdir pools/new; quiet; write nodes/box1/use old=vg0; quiet; mkdir volumes/db; \
+                  write volumes/db/spec size=4M pool=old replicas=1; quiet";
+    for line in script.split("; ") {
+        assert_eq!(session.command(&Command::parse(line).unwrap()), [""; 0]);
+    }
+    session.world.boxes[0].node().unwrap().view()
+}
+
+#[test]
+fn a_group_that_two_boxes_report_is_not_used() {
+    let mut view = with_shared_group();
+    write(&mut view.clone(), "nodes/box1/use", "new=san", 1).unwrap();
+
+    let seen = view.reports["box1"].candidates.clone();
+    world::change_report(&mut view, "box2", |report| report.candidates = seen);
+    assert!(write(&mut view, "nodes/box1/use", "new=san", 1).is_err_and(|it| it.text.contains("same UUID")));
+}
+
+#[test]
+fn snapshots_leave_a_reserve_in_a_shared_groups_metadata_area() {
+    let mut view = with_shared_group();
+    for (percent, refusal) in [(79, None), (80, Some(Errno::NoSpace))] {
+        world::change_report(&mut view, "box1", |report| {
+            let mut vgs = report.vgs.known().unwrap().clone();
+            vgs.get_mut("old").unwrap().metadata_percent = Some(percent);
+            report.vgs = Known::Known(vgs);
+        });
+        assert_eq!(
+            write(&mut view.clone(), "snapshot-together", "s db", 1).err().map(|it| it.errno),
+            refusal
+        );
+    }
+}
+
+#[test]
 fn a_pool_is_no_zpool_while_a_box_knows_only_thin_pools() {
     let mut view = cluster();
     world::change_report(&mut view, "box3", |report| report.level = 2);

@@ -1,75 +1,68 @@
 //! What a target holds: a repository for each volume id, and one that lists those.
 
-use std::collections::BTreeSet;
-
-use super::restic::{Entry, Restic, Site};
+use super::restic::{Restic, Site};
 use crate::{
-    core::model::values::names::{VolumeId, VolumeName},
-    failure::{Failure, Outcome},
+    backup::decide::{
+        init::{self, Verdict},
+        listing::Listing,
+    },
+    failure::{Failure, Kind, Outcome},
 };
 
 pub(super) const CATALOG: &str = "catalog";
 
-/// Each volume's id with each name that it has had.
-pub(super) fn volumes(site: &Site) -> Result<BTreeSet<(String, String)>, Failure> {
-    let pair = |it: &Entry| {
-        Some((VolumeId::parse(it.tag("id")?)?.to_string(), VolumeName::new(it.tag("volume")?).ok()?.into()))
-    };
-    Ok(site.repository(CATALOG).entries()?.iter().filter_map(pair).collect())
+/// Why a target that should have a catalog has none.
+pub(super) fn lacking(site: &Site) -> Failure {
+    let address = site.address.as_str();
+    let check =
+        if address.starts_with('/') { "mount the target there on this box" } else { "check the address" };
+    let text = format!(
+        "{address} has no catalog: {check}; if the target is new, run holdfast offsite setup, and if its catalog is \
+         lost, remove all that is left of it, and add --init"
+    );
+    Failure::new(text).of(Kind::Absent)
+}
+
+pub(super) fn list(site: &Site) -> Result<Listing, Failure> {
+    site.repository(CATALOG).list().map_err(|it| if it.kind == Kind::Absent { lacking(site) } else { it })
 }
 
 /// Lists the volume in the catalog, unless it is there.
-pub(super) fn register(site: &Site, id: &str, name: &str) -> Outcome {
-    if volumes(site)?.contains(&(id.to_owned(), name.to_owned())) {
+pub(super) fn register(site: &Site, catalog: &Listing, id: &str, name: &str) -> Outcome {
+    if catalog.volumes().contains(&(id.to_owned(), name.to_owned())) {
         return Ok(());
     }
     site.repository(CATALOG).note(&format!("id={id},volume={name}"))
 }
 
-/// A complete backup of one volume.
-pub(super) struct Backup {
-    /// The id of restic's entry with its data.
-    pub(super) entry: String,
-    /// The volume's name at the time.
-    pub(super) name: String,
-    /// When its snapshot was taken, in seconds since 1970.
-    pub(super) at_s: u64,
-    /// That snapshot's id.
-    pub(super) snapshot: String,
-    /// The size of all its devices.
-    pub(super) bytes: u64,
+/// A volume that is about to be backed up.
+pub(super) struct Opening<'a> {
+    pub(super) id: &'a str,
+    pub(super) name: &'a str,
+    /// The cluster has recorded a backup of it at this target.
+    pub(super) is_recorded: bool,
+    /// The operator says that its repository is lost.
+    pub(super) may_start_over: bool,
 }
 
-impl Backup {
-    /// Oldest first. restic also saves an entry after it failed to read some files, so only confirmed ones count.
-    pub(super) fn among(entries: &[Entry]) -> Vec<Self> {
-        let confirmed = BTreeSet::from_iter(entries.iter().filter_map(|it| it.tag("complete")));
-        let complete = |it: &Entry| {
-            confirmed.get(it.id.get(..8)?)?;
-            Some(Self {
-                entry: it.id.clone(),
-                name: VolumeName::new(it.tag("volume")?).ok()?.into(),
-                at_s: it.number("time")?,
-                snapshot: it.tag("snapshot")?.to_owned(),
-                bytes: it.number("bytes")?,
-            })
-        };
-        let mut all = Vec::from_iter(entries.iter().filter_map(complete));
-        all.sort_by_key(|it| it.at_s);
-        all
-    }
+impl Opening<'_> {
+    /// A new repository is created only beside a catalog with the same password, so never in an empty mount point.
+    pub(super) fn open(&self, restic: &Restic) -> Result<Listing, Failure> {
+        let listed = restic.list();
+        if matches!(init::verdict(&listed, false, false), Verdict::Open | Verdict::Unknown) {
+            return listed;
+        }
 
-    pub(super) fn tags(&self) -> String {
-        format!("volume={},time={},snapshot={},bytes={}", self.name, self.at_s, self.snapshot, self.bytes)
-    }
+        let catalog = list(&restic.site)?;
+        let is_known = self.is_recorded || init::may_list(&catalog, self.id);
+        if init::verdict(&listed, is_known, self.may_start_over) != Verdict::Initialise {
+            return Err(Failure::new(format!(
+                "{} has vanished, or at least its file config: put it back, or remove all that is left there, and run holdfast offsite run --init {}",
+                restic.address, self.name
+            )));
+        }
 
-    /// Makes it count.
-    pub(super) fn confirm(&self, restic: &Restic) -> Outcome {
-        restic.note(&format!("complete={:.8},time={}", self.entry, self.at_s))
-    }
-
-    /// One of the files beside its data.
-    pub(super) fn text(&self, restic: &Restic, file: &str) -> Result<String, Failure> {
-        restic.run(&["dump", "--no-lock", &self.entry, &format!("/{file}")])
+        let empty = restic.init()?;
+        register(&restic.site, &catalog, self.id, self.name).map(|()| empty)
     }
 }

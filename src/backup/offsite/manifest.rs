@@ -5,7 +5,10 @@ use std::{collections::BTreeMap, ops::Range};
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    core::model::storage::extent::{Extent, within},
+    core::model::{
+        backup::Segment,
+        storage::extent::{Extent, within},
+    },
     edge::{fuse::segments::SEGMENT_BYTES, stream::Head},
     failure::{Failure, fail},
 };
@@ -29,7 +32,7 @@ pub(super) struct Manifest {
 }
 
 /// The bytes of a segment in a device of `length` bytes.
-pub(super) fn range_of(index: usize, length: u64) -> Range<u64> {
+fn range_of(index: usize, length: u64) -> Range<u64> {
     index as u64 * SEGMENT_BYTES..length.min((index as u64 + 1) * SEGMENT_BYTES)
 }
 
@@ -81,8 +84,18 @@ impl Manifest {
         serde_json::from_str(text).ok().filter(is_sound).map_or_else(unfit, Ok)
     }
 
+    /// Whether a segment is stored. None if it is beyond its device.
+    pub(super) fn has(&self, (nr, index): Segment) -> Option<bool> {
+        Some(*self.segments.get(&nr)?.get(index)? > 0)
+    }
+
+    /// A segment's bytes in its device.
+    pub(super) fn range(&self, (nr, index): Segment) -> Range<u64> {
+        range_of(index, self.head.devices.get(&nr).copied().unwrap_or(0))
+    }
+
     /// The device and index of each segment that is stored, or of each that is left out.
-    pub(super) fn those(&self, stored: bool) -> impl Iterator<Item = (u16, usize)> + Clone {
+    pub(super) fn those(&self, stored: bool) -> impl Iterator<Item = Segment> + Clone {
         self.segments.iter().flat_map(move |(nr, all)| {
             (0..all.len()).filter(move |index| (all[*index] > 0) == stored).map(|index| (*nr, index))
         })

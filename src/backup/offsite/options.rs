@@ -1,8 +1,27 @@
-//! The options that choose a backup. The comments are for users.
+//! The options of `holdfast offsite` that reach its work. The comments are for users.
 
 use std::path::PathBuf;
 
 use clap::{Args, ValueHint};
+
+use crate::core::model::values::{date::end_of, names::VolumeId};
+
+/// What a run does besides its schedule.
+#[derive(Args, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct Extras {
+    /// Read all data, not only what has changed
+    #[arg(long)]
+    pub full: bool,
+    /// Check the stored data, even if that is not due
+    #[arg(long)]
+    pub check: bool,
+    /// Apply keep also to backups that were made in other groups
+    #[arg(long)]
+    pub expire: bool,
+    /// Start over if the volume's backups have vanished from the target
+    #[arg(long)]
+    pub init: bool,
+}
 
 /// Which backups are meant.
 #[derive(Args)]
@@ -14,20 +33,31 @@ pub(crate) struct Choice {
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     pub secrets: Option<PathBuf>,
     /// Ignore backups after this time in UTC, like 2027-01-31 or 2027-01-31T14:00
-    #[arg(long, value_name = "TIME", value_parser = end_of)]
-    pub at: Option<String>,
+    #[arg(long, value_name = "TIME", value_parser = time)]
+    pub at: Option<u64>,
+    /// Also search this directory of the target, if the catalog is lost
+    #[arg(long = "id", value_name = "ID", value_parser = id)]
+    pub ids: Vec<String>,
 }
 
-/// The last second of a day or minute, in the form in which times sort as text.
-fn end_of(given: &str) -> Result<String, &'static str> {
-    const LAST: &str = "9999-12-31T23:59:59Z";
-    let start = given.trim().to_ascii_uppercase().replace(' ', "T");
-    let start = start.trim_end_matches('Z');
-    let time = format!("{start}{}", LAST.get(start.len()..).unwrap_or_default());
-    let shape = |text: &str| text.replace(|c: char| c.is_ascii_digit(), "0");
-    let is_in_range = |at: usize| time[at..at + 2] <= LAST[at..at + 2];
-    let fits = [10, 16, 19].contains(&start.len())
-        && shape(&time) == shape(LAST)
-        && [5, 8, 11, 14, 17].into_iter().all(is_in_range);
-    fits.then_some(time).ok_or("is not a time in UTC like 2027-01-31 or 2027-01-31T14:00")
+/// What both kinds of restore take.
+#[derive(Args)]
+pub(crate) struct Restoring {
+    #[command(flatten)]
+    pub choice: Choice,
+    /// Write zeroes for data that cannot be read, list it, and exit with 3
+    #[arg(long)]
+    pub skip_damaged: bool,
+    /// Settings that replace those in the spec, like place=auto
+    #[arg(value_name = "KEY=VALUE")]
+    pub spec: Vec<String>,
+}
+
+fn time(given: &str) -> Result<u64, &'static str> {
+    end_of(given).ok_or("is not a time in UTC like 2027-01-31 or 2027-01-31T14:00")
+}
+
+fn id(given: &str) -> Result<String, &'static str> {
+    let id = VolumeId::parse(&given.trim().trim_end_matches('/').to_ascii_lowercase());
+    id.map(|it| it.to_string()).ok_or("is not a volume's ID: name a directory of the target, with 16 digits")
 }

@@ -1,36 +1,50 @@
 //! The calls of restic, as versions 0.14 and 0.18 take them ("Scripting" in its manual).
 
 use std::{
-    env,
-    fs::{self, DirBuilder},
-    io::{self, PipeReader},
-    os::unix::fs::{DirBuilderExt, FileExt},
+    env, fs,
+    os::unix::fs::FileExt,
     path::Path,
     process::{Command, Stdio},
 };
 
-use serde::Deserialize;
 use serde_json::Value;
 
-use super::child::{Child, OwnTurn, buffer, text_of};
 use crate::{
+    backup::{
+        child::{Child, Control, buffer, text_of, work_dir},
+        decide::listing::Listing,
+    },
     core::model::{
         backup::{Repository, Secrets},
         values::size::Size,
     },
-    failure::{Failure, Outcome, fail},
+    failure::{Failure, Kind, Outcome, fail},
 };
 
-/// What restic's error says if another process has a conflicting lock.
-pub(super) const LOCKED: &str = "already locked";
 /// Any box may continue another's backups, so none puts its own name on them.
 const HOST: &str = "--host=holdfast";
 
-/// The directory for restic's cache and for temporary files.
-pub(super) fn work_dir() -> Result<&'static Path, Failure> {
-    let dir = Path::new("/var/cache/holdfast");
-    let made = DirBuilder::new().recursive(true).mode(0o700).create(dir.join("restic"));
-    made.map(|()| dir).or_else(|error| fail(format!("{dir:?} cannot be written ({error}): run this as root")))
+/// How a directory, SFTP and S3 say that a repository's `config` does not exist.
+const NO_CONFIG: [&str; 3] =
+    ["no such file or directory", "file does not exist", "The specified key does not exist"];
+
+/// Version 0.14 has one exit code for all failures, so this reads its errors.
+fn classify(errors: &str) -> Kind {
+    let says_absent = |line: &str| {
+        line.contains("unable to open config file") && NO_CONFIG.iter().any(|it| line.contains(it))
+            || line.contains("The specified bucket does not exist")
+    };
+    if errors.lines().any(says_absent) {
+        Kind::Absent
+    } else if errors.contains("already locked") {
+        Kind::Locked
+    } else if errors.contains("Unknown blob") {
+        Kind::Unindexed
+    } else if errors.contains("Fatal: There were ") {
+        Kind::SomeUnread
+    } else {
+        Kind::Other
+    }
 }
 
 /// A target with all that is needed to open it.
@@ -57,25 +71,6 @@ impl Site {
     }
 }
 
-/// One of restic's snapshots. That word is taken here.
-#[derive(Deserialize)]
-pub(super) struct Entry {
-    pub(super) id: String,
-    #[serde(default)]
-    tags: Vec<String>,
-}
-
-impl Entry {
-    /// The value of the tag `KEY=VALUE`.
-    pub(super) fn tag(&self, key: &str) -> Option<&str> {
-        self.tags.iter().find_map(|tag| tag.strip_prefix(key)?.strip_prefix('='))
-    }
-
-    pub(super) fn number(&self, key: &str) -> Option<u64> {
-        self.tag(key)?.parse().ok()
-    }
-}
-
 /// One repository.
 #[derive(Clone)]
 pub(super) struct Restic {
@@ -91,39 +86,54 @@ impl Restic {
         command.env_clear().envs(env::vars_os().filter(|(name, _)| !is_foreign(&name.to_string_lossy())));
         command.envs(self.site.secrets.iter()).env("RESTIC_CACHE_DIR", work_dir()?.join("restic"));
         command.args(args).args(["--quiet", "--repo", &self.address]).current_dir("/").stdin(Stdio::null());
-        command.args(self.site.limit.map(|rate| format!("--limit-upload={}", rate.bytes() >> 10)));
+        if let Some(kib) = self.site.limit.map(|rate| rate.bytes() >> 10) {
+            command.args([format!("--limit-upload={kib}"), format!("--limit-download={kib}")]);
+        }
         Ok(command)
     }
 
-    /// A server may repeat a key in its error, and errors become public.
-    pub(super) fn wait(&self, child: Child, own_turn: &OwnTurn) -> Outcome {
-        let secrets = self.site.secrets.iter().filter(|(name, _)| !name.ends_with("REGION"));
-        child
-            .wait(self.site.timeout_s, own_turn)
-            .or_else(|it| fail(secrets.fold(it.text, |text, (_, value)| text.replace(value, "..."))))
-    }
-
-    fn output(&self, mut command: Command) -> Result<String, Failure> {
+    /// Returns its output and its warnings. A server may repeat a key in its error, and errors become public.
+    fn output(&self, mut command: Command, control: &Control) -> Result<(String, String), Failure> {
         let output = buffer()?;
         command.stdout(output.try_clone()?);
-        self.wait(Child::start("restic", "restic", command)?, &OwnTurn::default())?;
-        Ok(text_of(&output)?)
+        let secrets = self.site.secrets.iter().filter(|(name, _)| !name.ends_with("REGION"));
+        let mask = |it: Failure| Failure {
+            text: secrets.fold(it.text, |text, (_, value)| text.replace(value, "...")),
+            ..it
+        };
+
+        let child = Child::start("restic", "restic", command)?;
+        let warnings = child.wait(self.site.timeout_s, control, classify).map_err(mask)?;
+        Ok((text_of(&output)?, warnings))
     }
 
     /// Tries once more after removing stale locks, if one is in the way.
-    fn run_with(&self, args: &[&str], prepare: impl Fn(&mut Command) -> Outcome) -> Result<String, Failure> {
+    fn run_with(
+        &self,
+        args: &[&str],
+        control: &Control,
+        prepare: impl Fn(&mut Command) -> Outcome,
+    ) -> Result<String, Failure> {
         let attempt = || {
             let mut command = self.command("restic", args)?;
-            prepare(&mut command).and_then(|()| self.output(command))
+            prepare(&mut command)?;
+            self.output(command, control).map(|(output, _)| output)
         };
         attempt().or_else(|it| {
-            if it.text.contains(LOCKED) { self.unlock().and_then(|()| attempt()) } else { Err(it) }
+            if it.kind == Kind::Locked { self.unlock().and_then(|()| attempt()) } else { Err(it) }
         })
     }
 
     /// Returns its output.
     pub(super) fn run(&self, args: &[&str]) -> Result<String, Failure> {
-        self.run_with(args, |_| Ok(()))
+        self.run_with(args, &Control::default(), |_| Ok(()))
+    }
+
+    /// Writes the files of an entry into a directory. `options` choose them.
+    pub(super) fn restore(&self, entry: &str, into: &Path, options: &[String], control: &Control) -> Outcome {
+        let target = format!("--target={}", into.display());
+        let args = ["restore", entry, &target].into_iter().chain(options.iter().map(String::as_str));
+        self.run_with(&Vec::from_iter(args), control, |_| Ok(())).map(drop)
     }
 
     /// restic tests a lock of this host by sending SIGHUP to its PID (`processExists` in lock_unix.go), which after
@@ -137,12 +147,37 @@ impl Restic {
             true => self.command("restic", &["unlock"]),
             false => self.command("unshare", &["--pid", "--kill-child", "restic", "unlock"]),
         };
-        self.output(command?).map(drop)
+        self.output(command?, &Control::default()).map(drop)
     }
 
-    pub(super) fn entries(&self) -> Result<Vec<Entry>, Failure> {
-        let all: Option<_> = serde_json::from_str(&self.run(&["snapshots", "--json", "--no-lock", HOST])?)?;
-        Ok(all.unwrap_or_default())
+    /// restic exits with 0 even if it could not list or load them, and only warns (find.go).
+    pub(super) fn list(&self) -> Result<Listing, Failure> {
+        let command = self.command("restic", &["snapshots", "--json", "--no-lock", HOST])?;
+        let (json, warnings) = self.output(command, &Control::default())?;
+        if warnings.contains("could not load snapshots") {
+            return fail(format!("restic cannot list {}: see restic snapshots", self.address));
+        }
+
+        let entries = serde_json::from_str::<Option<_>>(&json)?.unwrap_or_default();
+        let is_whole = !["could not load snapshot", "Ignoring "].iter().any(|it| warnings.contains(it));
+        Ok(Listing { entries, is_whole })
+    }
+
+    /// Only after [`verdict`](crate::backup::decide::init::verdict) has allowed it.
+    pub(super) fn init(&self) -> Result<Listing, Failure> {
+        // Only a directory can be listed without its `config`.
+        if self.address.starts_with('/')
+            && fs::read_dir(Path::new(&self.address).join("keys")).is_ok_and(|mut it| it.next().is_some())
+        {
+            return fail(format!(
+                "{} has keys but no config: put that back, or remove the directory",
+                self.address
+            ));
+        }
+
+        let advice = format!("if that persists and {} has only keys, remove them", self.address);
+        self.run(&["init"]).map_err(|it| it.advise(&advice))?;
+        Ok(Listing { entries: Vec::new(), is_whole: true })
     }
 
     /// Adds an entry that consists of its tags, which are separated by commas.
@@ -153,8 +188,12 @@ impl Restic {
             command.stdin(text);
             Ok(())
         };
-        self.run_with(&["backup", HOST, "--force", "--stdin", "--stdin-filename=note", "--tag", tags], feed)
-            .map(drop)
+        self.run_with(
+            &["backup", HOST, "--force", "--stdin", "--stdin-filename=note", "--tag", tags],
+            &Control::default(),
+            feed,
+        )
+        .map(drop)
     }
 
     /// Stores a directory. Files with the same size and mtime as in `parent` are not read. Returns the new entry's
@@ -166,8 +205,13 @@ impl Restic {
         tags: &str,
     ) -> Result<(String, u64), Failure> {
         let parent = parent.map_or_else(|| "--force".to_owned(), |id| format!("--parent={id}"));
+        // Otherwise each directory is stored again if the mount has another device number. Other versions lack the
+        // flag, and refuse an unknown one.
+        let version = self.run(&["version"])?;
+        let has_flag = ["restic 0.17.", "restic 0.18."].iter().any(|it| version.starts_with(it));
         // getcwd(2) fails in a detached mount, and Go asks PWD first.
         let enter = |command: &mut Command| {
+            command.envs(has_flag.then_some(("RESTIC_FEATURES", "device-id-for-hardlinks")));
             command.current_dir(dir).env("PWD", dir);
             Ok(())
         };
@@ -177,17 +221,42 @@ impl Restic {
             let json: Value = serde_json::from_str(line).ok()?;
             Some((json["snapshot_id"].as_str()?.to_owned(), json["data_added"].as_u64()?))
         };
-        self.run_with(&args, enter)?
+        self.run_with(&args, &Control::default(), enter)?
             .lines()
             .rev()
             .find_map(summary)
             .map_or_else(|| fail("restic did not name the new backup"), Ok)
     }
+}
 
-    /// Starts a command whose output is read as it comes.
-    pub(super) fn stream(&self, args: &[&str]) -> Result<(Child, PipeReader), Failure> {
-        let (mut command, (output, writer)) = (self.command("restic", args)?, io::pipe()?);
-        command.stdout(writer);
-        Ok((Child::start("restic", "restic", command)?, output))
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_an_explicit_answer_is_absence() {
+        let kind = |cause| {
+            classify(&format!("Fatal: unable to open config file: {cause}\nIs there a repository?\n"))
+        };
+        for cause in [
+            "stat /backup/catalog/config: no such file or directory",
+            "Lstat: file does not exist",
+            "Stat: The specified key does not exist.",
+            "Stat: The specified bucket does not exist",
+        ] {
+            assert_eq!(kind(cause), Kind::Absent, "{cause}");
+        }
+        for cause in [
+            "Stat: Access Denied.",
+            "Stat: 503 Service Unavailable",
+            "stat /backup/catalog/config: stale file handle",
+            "Stat: dial tcp: lookup host: no such host",
+        ] {
+            assert_eq!(kind(cause), Kind::Other, "{cause}");
+        }
+        assert_eq!(
+            classify("Load(<data/8a>) returned error: open /backup/data/8a: no such file or directory"),
+            Kind::Other
+        );
     }
 }

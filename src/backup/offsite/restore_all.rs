@@ -1,95 +1,108 @@
 //! `holdfast offsite restore-all`: the newest saved settings, and the volumes that existed then.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use super::{
-    manifest::SETTINGS,
-    restore::{find, none_found, saved_spec},
+    attempt::{Attempt, is_restored},
+    fetch::Stored,
+    options::Restoring,
+    restore::saved_spec,
+    search::{Search, none_found},
 };
 use crate::{
-    backup::{offsite::options::Choice, settings},
-    client::{Spec, Tree},
+    backup::{
+        decide::{
+            choice::{self, Chosen},
+            listing::Backup,
+        },
+        settings,
+    },
+    client::{Spec, Tree, Volume},
     console::{say, warn},
-    core::model::{backup::is_temporary, values::names::VolumeName},
-    failure::{Failure, Outcome, fail},
+    core::model::{
+        backup::is_temporary,
+        values::{date::utc, names::VolumeName},
+    },
+    failure::{Failure, Kind, Outcome, fail},
 };
 
-/// Marks a restored volume with the id of its original, so that a repeated command knows it.
+/// What all properties begin with that restores set.
+const MARKS: &str = "holdfast/restored-";
+/// The id of a restored volume's original.
 const RESTORED_FROM: &str = "holdfast/restored-from";
+/// Set while a restored volume lacks its settings.
+const RESTORED_PART: &str = "holdfast/restored-part";
 
 /// The object of a line `KIND/NAME/FILE:VALUE`.
 fn name_in<'a>(line: &'a str, kind: &str) -> Option<&'a str> {
     line.strip_prefix(kind)?.strip_prefix('/')?.split('/').next()
 }
 
+struct Recovery<'a> {
+    tree: Tree<'a>,
+    options: &'a Restoring,
+    asked: Spec,
+    search: &'a Search,
+    /// Its settings and its list of volumes count.
+    newest: &'a Stored,
+    settings: &'a str,
+    /// Those of the settings that are for this cluster.
+    lines: Vec<&'a str>,
+}
+
 /// Continues after a failure, and fails at the end.
-pub(crate) fn run(tree: Tree<'_>, choice: &Choice, words: &[String]) -> Outcome {
-    let (tree, asked) = (tree, Spec::of_operands(words)?);
+pub(crate) fn run(tree: Tree<'_>, options: &Restoring) -> Outcome {
+    let (asked, choice) = (Spec::of_operands(&options.spec)?, &options.choice);
     if choice.from.is_none() {
         return Err(Failure::used_wrongly("holdfast offsite restore-all needs --from TARGET"));
     }
-    check_is_new(tree)?;
-    let (found, whole) = find(tree, None, choice)?;
-    let Some(newest) = found.last() else { return whole.and(none_found("any volume", choice)) };
-    let (settings, volumes) = (newest.backup.text(&newest.restic, SETTINGS)?, newest.manifest()?.volumes);
-    let (lines, foreign): (Vec<_>, Vec<_>) =
-        settings.lines().filter(|line| !line.starts_with('#')).partition(|line| applies(line, tree));
-    let apply = |is_chosen: &dyn Fn(&str) -> bool| {
-        let chosen = Vec::from_iter(lines.iter().copied().filter(|line| is_chosen(line)));
-        if chosen.is_empty() {
-            Ok(())
-        } else {
-            settings::apply(tree, "the backup", &chosen.join("\n"), false)
-        }
+    let present = restored_volumes(tree)?;
+    let mut search = Search::run(tree, None, choice)?;
+    // The schedule may have backed up some restored volumes since, with settings that lack all others.
+    for volume in &present {
+        search.backups.remove(&volume.read("id")?);
+    }
+    let Some((_, newest)) = search.newest() else {
+        return search.check_volumes().and(none_found("any volume", choice));
     };
-    let mut is_complete = whole.is_ok() & apply(&|line| name_in(line, "volumes").is_none()).is_ok();
-    let (mut restored, mut without_backup) = (BTreeSet::new(), Vec::new());
+    let newest = &Stored::read(search.restic(newest), newest)?;
+
+    let settings = newest.settings.as_deref().map_err(|it| it.clone().advise("try an earlier --at"))?;
+    let saved = settings.lines().filter(|line| !line.starts_with('#'));
+    let (lines, foreign): (Vec<_>, Vec<_>) = saved.partition(|line| applies(line, tree));
+    let recovery = Recovery { tree, options, asked, search: &search, newest, settings, lines };
+    let mut is_complete = search.check_volumes().is_ok() & recovery.restore_cluster(&present).is_ok();
+
+    let volumes = &newest.manifest.volumes;
+    let (mut restored, mut damaged, mut without_backup) = (0, Vec::new(), Vec::new());
     for ((name, id), number) in volumes.iter().zip(1..) {
-        let target = tree.volume(VolumeName::new(name.as_str())?);
         say(format_args!("volume {number} of {}: {name}", volumes.len()));
-        let mark = format!("{RESTORED_FROM}={id}");
-        let spec = asked.over(&saved_spec(&settings, name)?);
-        let result = match found.iter().rfind(|it| it.id == *id) {
-            _ if target.read("properties").is_ok_and(|all| all.contains(&mark)) => {
-                target.write("spec", &spec.split(&Spec::PLACEMENT).0.to_string())
-            }
-            Some(found) => found.restore(&target, &spec, Some(&mark)),
-            None => {
-                without_backup.push(name.as_str());
-                continue;
-            }
+        let Some(backup) = recovery.choose(name, id) else {
+            without_backup.push(name.as_str());
+            continue;
         };
-        match result {
-            Ok(()) => drop(restored.insert(name.as_str())),
-            Err(it) => warn(format_args!("{name}: {}", it.text)),
+        match recovery
+            .restore_volume(name, id, backup)
+            .inspect_err(|it| warn(format_args!("{name}: {}", it.text)))
+        {
+            Ok(()) => restored += 1,
+            Err(failure) if failure.kind == Kind::Incomplete => damaged.push(name.as_str()),
+            Err(_) => is_complete = false,
         }
     }
-    let is_written =
-        |line: &str| ["/spec:", "/sector-size:", RESTORED_FROM].iter().any(|it| line.contains(it));
-    is_complete &=
-        apply(&|line| name_in(line, "volumes").is_some_and(|it| restored.contains(it)) && !is_written(line))
-            .is_ok();
+    recovery.list_left_out(&foreign)?;
 
-    let present = settings::text(tree)?;
-    let known = BTreeSet::from_iter(volumes.values());
-    let removed = BTreeMap::from_iter(
-        found.iter().filter(|it| !known.contains(&it.id)).map(|it| (&it.id, it.backup.name.as_str())),
-    );
-    let elsewhere =
-        lines.iter().filter_map(|line| name_in(line, "volumes")).filter(|it| !volumes.contains_key(*it));
-    left_out("volumes that had been removed, or belong to another cluster", removed.into_values());
-    left_out("volumes that were not backed up to this target", elsewhere);
-    left_out(
-        "settings of the old boxes and pools, and backup schedules",
-        foreign.into_iter().filter(|line| !line.ends_with(":none") && !present.lines().any(|it| it == *line)),
-    );
-    let summary = format!("{} of {} volumes are restored", restored.len(), volumes.len());
-    if !is_complete || restored.len() + without_backup.len() < volumes.len() {
+    let summary = format!("{restored} of {} volumes are restored", volumes.len());
+    if !is_complete {
         return fail(format!("{summary}: fix the errors above, and repeat the command"));
     }
     if !without_backup.is_empty() {
         return none_found(&without_backup.join(", "), choice)
-            .map_err(|it| Failure { text: format!("{summary}; {}", it.text), ..it });
+            .map_err(|it| Failure::new(format!("{summary}; {}", it.text)));
+    }
+    if !damaged.is_empty() {
+        return Err(Failure::new(format!("{summary}, and with damaged data skipped: {}", damaged.join(" ")))
+            .of(Kind::Incomplete));
     }
     say(format_args!(
         "{summary}; to resume backups, write groups/GROUP/backup and run holdfast offsite setup --secrets FILE"
@@ -97,18 +110,118 @@ pub(crate) fn run(tree: Tree<'_>, choice: &Choice, words: &[String]) -> Outcome 
     Ok(())
 }
 
-/// Old settings would drop copies and snapshots of a cluster that is in use.
-fn check_is_new(tree: Tree<'_>) -> Outcome {
-    for name in tree.names("volumes")?.into_iter().filter(|name| !is_temporary(name)) {
-        let volume = tree.volume(name);
-        if !volume.read("properties")?.contains(RESTORED_FROM) || volume.read("backed-up")? != "none" {
+/// All volumes. Fails unless this command has restored them: old settings would drop copies and snapshots of others.
+fn restored_volumes(tree: Tree<'_>) -> Result<Vec<Volume<'_>>, Failure> {
+    let all = Vec::from_iter(
+        tree.names("volumes")?.into_iter().filter(|name| !is_temporary(name)).map(|it| tree.volume(it)),
+    );
+    for volume in &all {
+        if volume.properties()?.get(RESTORED_FROM).is_none() {
             return fail(format!(
                 "this cluster is not new, since it has the volume {:?}: use holdfast offsite restore VOLUME",
                 volume.name
             ));
         }
     }
-    Ok(())
+    Ok(all)
+}
+
+impl Recovery<'_> {
+    fn apply(&self, is_chosen: impl Fn(&str) -> bool) -> Outcome {
+        let chosen = Vec::from_iter(self.lines.iter().copied().filter(|line| is_chosen(line)));
+        if chosen.is_empty() {
+            Ok(())
+        } else {
+            settings::apply(self.tree, "the backup", &chosen.join("\n"), false)
+        }
+    }
+
+    /// A cluster that backs up its volumes may be in use again, so it only gets the groups that it lacks.
+    fn restore_cluster(&self, present: &[Volume<'_>]) -> Outcome {
+        let plans = present.iter().map(Volume::plan).collect::<Result<Vec<_>, _>>()?;
+        if plans.iter().all(Option::is_none) {
+            return self.apply(|line| name_in(line, "volumes").is_none());
+        }
+        let groups = self.tree.names("groups")?;
+        self.apply(|line| name_in(line, "groups").is_some_and(|name| !groups.iter().any(|it| it == name)))
+    }
+
+    fn choose(&self, name: &str, id: &str) -> Option<&Backup> {
+        let existed = |id: &str| self.newest.manifest.volumes.values().any(|it| it == id);
+        match choice::among_all(&self.search.backups, id, existed)? {
+            Chosen::Apart(backup) => {
+                warn(format_args!(
+                    "{name} is not from the same instant as the rest of its set; for older backups that are: holdfast \
+                     offsite restore {id} --set --as %-old"
+                ));
+                Some(backup)
+            }
+            Chosen::Consistent(backup) => {
+                if let Some(newer) = self.search.backups[id].last().filter(|it| it.at_s > backup.at_s) {
+                    warn(format_args!(
+                        "{name} has a backup of {}, but the rest of its set does not",
+                        utc(newer.at_s)
+                    ));
+                }
+                Some(backup)
+            }
+        }
+    }
+
+    /// Its data, and then its settings. Those are written once only, since the volume may be in use afterwards.
+    fn restore_volume(&self, name: &str, id: &str, backup: &Backup) -> Outcome {
+        let volume = &self.tree.volume(VolumeName::new(name)?);
+        let spec = &self.asked.over(&saved_spec(self.settings, name)?);
+        let marks = format!("{RESTORED_FROM}={id} {RESTORED_PART}=data");
+        let restore = || {
+            let stored = &Stored::read(self.search.restic(backup), backup)?;
+            Attempt { stored, volume, spec, skips_damage: self.options.skip_damaged, marks: Some(&marks) }
+                .run(id)
+        };
+
+        let data =
+            is_restored(volume, id, backup).and_then(|is_there| if is_there { Ok(()) } else { restore() });
+        let has_data = data.as_ref().err().is_none_or(|it| it.kind == Kind::Incomplete);
+        if has_data && volume.properties()?.get(RESTORED_PART).is_some() {
+            volume.write("spec", &spec.split(&Spec::PLACEMENT).0.to_string())?;
+            self.apply(|line| name_in(line, "volumes") == Some(name) && !is_set_by_restore(line))?;
+            volume.write("properties", &format!("{RESTORED_PART}="))?;
+        }
+        data
+    }
+
+    /// `foreign` are the saved lines that are not for this cluster.
+    fn list_left_out(&self, foreign: &[&str]) -> Outcome {
+        let (present, volumes) = (settings::text(self.tree)?, &self.newest.manifest.volumes);
+        let known = BTreeSet::from_iter(volumes.values());
+        let removed = self.search.backups.iter().filter(|(id, _)| !known.contains(id));
+        let elsewhere = self
+            .lines
+            .iter()
+            .filter_map(|line| name_in(line, "volumes"))
+            .filter(|it| !volumes.contains_key(*it));
+
+        left_out(
+            "volumes that had been removed, or belong to another cluster",
+            removed.filter_map(|(_, all)| Some(all.last()?.name.as_str())),
+        );
+        left_out("volumes that were not backed up to this target", elsewhere);
+        left_out(
+            "settings of the old boxes and pools, and backup schedules",
+            foreign
+                .iter()
+                .copied()
+                .filter(|line| !line.ends_with(":none") && !present.lines().any(|it| it == *line)),
+        );
+        Ok(())
+    }
+}
+
+fn is_set_by_restore(line: &str) -> bool {
+    let (file, value) = line.split_once(':').unwrap_or_default();
+    file.ends_with("/spec")
+        || file.ends_with("/sector-size")
+        || file.ends_with("/properties") && value.starts_with(MARKS)
 }
 
 /// Whether a saved line is for the new cluster. Storage belongs to the old machines, and a trial restore must not

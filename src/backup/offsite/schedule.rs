@@ -1,236 +1,270 @@
-//! `holdfast offsite run`: which volumes this box backs up now, and the snapshot of each run.
+//! `holdfast offsite run`: goes through the volumes, and backs up those whose [turn](crate::backup::decide::turn) it is.
 
-use std::{
-    collections::BTreeMap,
-    fs::{self, File},
-    thread::sleep,
-    time::{Duration, Instant},
-};
+use std::{collections::BTreeMap, fs::File};
 
 use super::{
-    child::STALLED,
-    claim::{self, Claim, now_s},
-    restic::{Site, work_dir},
-    settings::{Settings, plan_for},
-    setup::secrets_of,
-    standby,
-    store::{Extras, Job},
+    options::Extras,
+    restic::Site,
+    settings::Settings,
+    snapshot::{self, Set},
+    store::Job,
+    targets::secrets_of,
 };
 use crate::{
-    backup::send::Source,
-    client::{Tree, Volume, wait::Snapshot},
+    backup::{
+        child::work_dir,
+        claim::{self, Claim, now_s},
+        decide::turn::{Due, Facts, Turn, base_of, pending},
+        send::Source,
+        standby,
+    },
+    client::{Tree, Volume},
     console::warn,
     core::model::{
-        backup::{Destination, Plan, Repository, State, snapshot_name},
+        backup::{Destination, Plan, Repository, State},
         values::names::VolumeName,
     },
-    failure::{Failure, Outcome, fail},
-    tree::document::{self, Status},
+    failure::{Failure, Kind, Outcome, fail},
+    tree::document::Status,
 };
 
-/// Another box retries a failed run after so long, and the same box after twice that.
-const RETRY_S: u64 = 600;
-/// The leader gives a snapshot up sooner, unless it is queued.
-const SNAPSHOT_WITHIN: Duration = Duration::from_secs(600);
+/// After so many timeouts in a row, the other volumes do not wait for that destination.
+const STALLS_MAX: usize = 2;
 
 struct Run<'a> {
     tree: Tree<'a>,
     me: String,
-    /// The volumes were named, so they are due.
+    /// Seconds since 1970.
+    begun_s: u64,
+    /// The volume was named, so it is due.
     is_manual: bool,
     extras: Extras,
     /// Read when needed, and again after each backup.
     status: Option<Status>,
     settings: Option<Settings>,
     /// The errors in a row of each destination that has timed out.
-    stalls: BTreeMap<String, Vec<String>>,
+    stalls: BTreeMap<String, Vec<Failure>>,
+    /// The volumes that have got a snapshot with their set.
+    partners: Vec<String>,
+}
+
+/// One volume's run.
+struct Work {
+    plan: Plan,
+    due: Due,
+    set: Set,
+    /// The time of the set's snapshot, if that was taken already.
+    pending_s: Option<u64>,
 }
 
 /// Continues after a volume's failure, and fails at the end.
 pub(crate) fn run(tree: Tree<'_>, named: &[String], extras: Extras) -> Outcome {
-    if named.is_empty() && (extras.full || extras.check) {
-        return Err(Failure::used_wrongly("--full and --check need a volume"));
+    if named.is_empty() && extras != Extras::default() {
+        return Err(Failure::used_wrongly("--full and --check need a volume, and so do --expire and --init"));
     }
     let lock = File::create(work_dir()?.join("offsite.lock"))?;
     if lock.try_lock().is_err() {
         warn("waiting for the backup that is running on this box");
         lock.lock()?;
     }
-    let (all, me) = (tree.names("volumes")?, tree.me()?);
+    let all = tree.names("volumes")?;
     if let Some(name) = named.iter().find(|name| !all.contains(name)) {
         return fail(format!(
             "there is no volume \"{}\": ls volumes lists them",
             VolumeName::new(name.as_str())?
         ));
     }
-    let is_manual = !named.is_empty();
-    let mut run = Run { tree, me, is_manual, extras, status: None, settings: None, stalls: BTreeMap::new() };
-    let mut failed = Vec::new();
-    for name in if is_manual { named } else { &all } {
-        if let Err(failure) = run.consider(tree.volume(name.clone())) {
-            warn(format_args!("{name}: {}", failure.text));
-            failed.push(name.as_str());
-        }
+
+    let mut run = Run {
+        tree,
+        me: tree.me()?,
+        begun_s: now_s(),
+        is_manual: !named.is_empty(),
+        extras,
+        status: None,
+        settings: None,
+        stalls: BTreeMap::new(),
+        partners: Vec::new(),
+    };
+    let mut failed = run.consider_all(if run.is_manual { named } else { &all });
+    if run.is_manual {
+        (run.is_manual, run.extras) = (false, Extras::default());
+        let partners =
+            Vec::from_iter(all.into_iter().filter(|it| run.partners.contains(it) && !named.contains(it)));
+        failed.extend(run.consider_all(&partners));
     }
     if failed.is_empty() { Ok(()) } else { fail(format!("the run failed for {}", failed.join(" "))) }
 }
 
-/// Why a snapshot would be refused for now. Asking anyway would make a user's `holdfast wait` fail.
-fn obstacle(volume: &document::Volume) -> Option<String> {
-    let is_settled = ["ready", "degraded", "moving"].contains(&volume.state.as_str())
-        && volume.copies.iter().all(|it| it.resync.is_none());
-    (!is_settled).then(|| format!("the volume is {}", volume.detail))
-}
-
 impl Run<'_> {
+    /// Returns those that have failed.
+    fn consider_all(&mut self, names: &[String]) -> Vec<String> {
+        let fails = |name: &&String| {
+            self.consider(self.tree.volume(*name))
+                .inspect_err(|it| warn(format_args!("{name}: {}", it.text)))
+                .is_err()
+        };
+        names.iter().filter(fails).cloned().collect()
+    }
+
     fn consider(&mut self, volume: Volume<'_>) -> Outcome {
-        if !volume.path("").exists() {
+        let is_manual = self.is_manual;
+        let skip = |why: String| if is_manual { fail(why) } else { Ok(()) };
+        if !volume.exists()? {
             return Ok(());
         }
-        let (plan, is_manual) = (plan_for(&volume)?, self.is_manual);
-        let skip = |why: String| if is_manual { fail(why) } else { Ok(()) };
+        let plan = volume.plan()?;
         if plan.is_none() && (is_manual || volume.read(claim::FILE)? == "none") {
             return skip(format!(
                 "it has no data yet, or no target in groups/{}/backup",
                 volume.read("group")?
             ));
         }
+
         let mut claim = Claim::read(volume)?;
+        if let Some(plan) = &plan {
+            claim.state = claim.state.for_plan(&claim.id, plan);
+        }
         let status = match &mut self.status {
             Some(status) => status,
             unread => unread.insert(self.tree.status()?),
         };
-        let (state, me) = (&mut claim.state, &self.me);
-        let is_up = |name: &str| status.boxes.iter().any(|it| it.name == name && it.reachable);
-        let Some(seen) =
-            status.volumes.iter().find(|it| it.name == claim.volume.name && status.leader.is_some())
-        else {
-            return skip("no box leads: see holdfast health".to_owned());
+        let Some(seen) = status.volumes.iter().find(|it| it.name == claim.volume.name) else {
+            return skip("it is too new: repeat the command".to_owned());
         };
-        if state.running && state.by != *me && is_up(&state.by) {
-            return skip(format!("{} is backing it up: see volumes/{}/backed-up", state.by, seen.name));
-        }
-        let Some(plan) = plan else {
-            *state = State { serial: state.serial, ..State::default() };
-            return claim.tidy().and_then(|()| claim.volume.write(claim::FILE, "none"));
+        let lacks_secrets = |to| secrets_of(self.tree, &seen.group).is_ok_and(|it| it.missing(to).is_some());
+        let facts = Facts {
+            me: &self.me,
+            now_s: now_s(),
+            is_manual,
+            status,
+            volume: seen,
+            plan: plan.as_ref(),
+            state: &claim.state,
+            is_set_up: !plan.as_ref().and_then(|it| it.to.as_ref()).is_some_and(lacks_secrets),
+            is_base_identical: !base_of(&claim.state).is_some_and(|base| claim.volume.copies_differ(base)),
         };
-        let to = plan.to.as_ref().map(Repository::as_str);
-        state.stored = state.stored.for_address(&claim.id, to);
-        // Another address may lead to the same cluster, which tells what it has.
-        let base = state.standby.base.take().filter(|_| plan.standby.is_some());
-        state.standby = Destination { base, ..state.standby.for_address(&claim.id, plan.standby.as_deref()) };
-        let is_due = |it: &Destination| is_manual || state.running || plan.is_due(it.at_s, now_s());
-        let is_set_up = |to| {
-            is_manual
-                || secrets_of(claim.volume.tree, &seen.group).map_or(true, |it| it.missing(to).is_none())
-        };
-        let due = [
-            is_due(&state.stored) && plan.to.as_ref().is_some_and(is_set_up),
-            is_due(&state.standby) && plan.standby.is_some(),
-        ];
-        let able = seen.copies.iter().filter(|it| it.disk.as_deref() == Some("UpToDate") && is_up(&it.on));
-        let able = Vec::from_iter(able.map(|it| &it.on));
-        let obstacle = obstacle(seen).or_else(|| {
-            (!able.contains(&me))
-                .then(|| format!("{me} has no UpToDate copy: see volumes/{}/status", seen.name))
-        });
-        if let Some(why) = obstacle {
-            let is_news = able.first() == Some(&me) && due.contains(&true) && state.postponed.is_none();
-            // An interrupted run must not keep its claim, nor a snapshot that blocks the volume.
-            if is_news || state.running && state.by == *me {
-                (state.running, state.postponed) = (false, Some(why.clone()));
-                claim.save().and_then(|()| tidy(&mut claim))?;
+
+        match (facts.turn(), plan.clone()) {
+            (Turn::Idle, _) => Ok(()),
+            (Turn::Skip(why), _) => skip(why),
+            (Turn::Postpone(why), _) => {
+                (claim.state.running, claim.state.postponed) = (false, Some(why.clone()));
+                claim.save().and_then(|()| claim.tidy(None)).and_then(|()| skip(why))
             }
-            return skip(why);
+            (Turn::Run(due), Some(plan)) => {
+                // An operator wants the present data.
+                let is_fresh = |at_s: &u64| !is_manual || *at_s >= self.begun_s;
+                let here = pending(seen, &claim.state, now_s())
+                    .filter(|(it, _)| due.target && it.boxes.contains(&self.me));
+                let pending_s = here.map(|(_, at_s)| at_s).filter(is_fresh);
+                let set = Set::of(self.tree, status, seen, &plan, is_manual)?;
+                self.status = None;
+                self.claim_and_run(&mut claim, &Work { plan, due, set, pending_s })
+            }
+            (Turn::Reset | Turn::Run(_), _) => reset(&mut claim),
         }
-        let is_base_identical = !base_of(state).is_some_and(|base| claim.volume.copies_differ(base));
-        if !due.contains(&true) || !is_manual && !is_turn(me, state, &plan, seen, &able, is_base_identical) {
-            return Ok(());
-        }
-        self.status = None;
-        self.claim_and_run(&mut claim, &plan, due)
     }
 
-    /// `due`: whether the target and the standby are.
-    fn claim_and_run(&mut self, claim: &mut Claim<'_>, plan: &Plan, due: [bool; 2]) -> Outcome {
+    fn claim_and_run(&mut self, claim: &mut Claim<'_>, work: &Work) -> Outcome {
         let state = &mut claim.state;
         if state.running {
-            let which = if due[0] { &mut state.stored } else { &mut state.standby };
+            let which = if work.due.target { &mut state.stored } else { &mut state.standby };
             which.error = Some(format!("the run on {} was interrupted", state.by));
         }
         (state.running, state.by, state.tried_s, state.postponed) = (true, self.me.clone(), now_s(), None);
-        state.offered.take_if(|_| plan.standby.is_none());
+        state.offered.take_if(|_| work.plan.standby.is_none());
         if !claim.try_save()? {
             return if self.is_manual { fail("another box has just begun to back it up") } else { Ok(()) };
         }
-        let (tree, taken, mut errors) = (self.tree, self.snapshot(claim), Vec::new());
-        let new = || taken.as_ref().or_else(|it| fail(it.text.clone()));
-        // First, because it is quick, and the fresher of the two.
-        if let Some(host) = plan.standby.as_ref().filter(|_| due[1]) {
-            claim.state.standby.error = self.attempt(host, |_| {
-                new().and_then(|(new, at_s)| standby::send(tree, claim, plan, host, new, *at_s))
-            });
-            errors.extend(claim.state.standby.error.clone());
-        }
-        if let Some(to) = plan.to.as_ref().filter(|_| due[0]) {
-            claim.state.stored.error = self.attempt(to.as_str(), |run| {
-                new().and_then(|(new, at_s)| run.store(claim, plan, to, new, *at_s))
-            });
-            errors.extend(claim.state.stored.error.clone());
-        }
-        drop(taken);
-        errors.extend(tidy(claim).err().map(|it| it.text));
+
+        let taken = self.snapshot(claim, work);
+        let mut errors = self.serve(claim, work, &taken);
+        let at_s = taken.map(|(_, at_s)| at_s).ok().filter(|_| !work.set.ids.is_empty());
+
+        // The set's next snapshot stays. So does this one for a retry, if there is a base. A thick pool
+        // has none, nor is there one after a discarded backup, which must not share its time with a good one.
+        let Destination { error, base, .. } = &claim.state.stored;
+        let is_retried = work.due.target && error.is_some() && base.is_some();
+        errors.extend(claim.tidy(at_s.map(|it| it + u64::from(!is_retried))).err().map(|it| it.text));
         (claim.state.running, claim.state.tried_s) = (false, now_s());
         errors.extend(claim.save().err().map(|it| it.text));
         errors.dedup();
         if errors.is_empty() { Ok(()) } else { fail(errors.join("; ")) }
     }
 
-    /// Returns the error. After two timeouts in a row, the other volumes do not wait for that destination.
-    fn attempt(&mut self, address: &str, work: impl FnOnce(&mut Self) -> Outcome) -> Option<String> {
-        let mut stalls = self.stalls.remove(address).unwrap_or_default();
-        let error = stalls
-            .get(1)
-            .cloned()
-            .or_else(|| Some(format!("on {}, {}", self.me.clone(), work(self).err()?.text)))?;
-        if error.contains(STALLED) {
-            stalls.push(error.clone());
-            self.stalls.insert(address.to_owned(), stalls);
+    /// With its time.
+    fn snapshot(&mut self, claim: &mut Claim<'_>, work: &Work) -> Result<(Source, u64), Failure> {
+        claim.tidy(work.pending_s)?;
+        if let Some(at_s) = work.pending_s {
+            return Ok((snapshot::open(claim, at_s)?, at_s));
         }
-        Some(error)
+
+        let partners = if work.due.target { work.set.partners.as_slice() } else { &[] };
+        self.partners.extend_from_slice(partners);
+        let at_s = snapshot::take(&claim.volume, partners)?;
+        Ok((snapshot::open(claim, at_s)?, at_s))
     }
 
-    /// A new snapshot and its time.
-    fn snapshot(&self, claim: &mut Claim<'_>) -> Result<(Source, u64), Failure> {
-        tidy(claim)?;
-        let volume = &claim.volume;
-        while volume.path("snapshots").join(snapshot_name(now_s())).exists() {
-            sleep(Duration::from_millis(250));
+    /// Brings the snapshot to each destination that is due. Records the errors, and returns them.
+    fn serve(
+        &mut self,
+        claim: &mut Claim<'_>,
+        work: &Work,
+        taken: &Result<(Source, u64), Failure>,
+    ) -> Vec<String> {
+        let (tree, plan, mut errors) = (self.tree, &work.plan, Vec::new());
+        let new = || taken.as_ref().map_err(Failure::clone);
+
+        // First, because it is quick, and the fresher of the two.
+        let is_newer = work.pending_s.is_none_or(|at_s| Some(at_s) > claim.state.standby.at_s);
+        if let Some(host) = plan.standby.as_ref().filter(|_| work.due.standby && is_newer) {
+            claim.state.standby.error = self.attempt(host, |_| {
+                new().and_then(|(new, at_s)| standby::send::send(tree, claim, plan, host, new, *at_s))
+            });
+            errors.extend(claim.state.standby.error.clone());
         }
-        let at_s = now_s();
-        let word = format!("{}@{}", volume.name, snapshot_name(at_s));
-        volume.ask_once(fs::create_dir(volume.path("snapshots").join(snapshot_name(at_s))))?;
-        Snapshot::find(volume.tree, &word)
-            .map_or(Ok(()), |it| it?.wait(Some(Instant::now() + SNAPSHOT_WITHIN)))?;
-        let source = Source::open(self.tree, &word)?;
-        if !source.named.id.starts_with(&claim.id) {
-            return fail("the volume was renamed");
+
+        if let Some(to) = plan.to.as_ref().filter(|_| work.due.target) {
+            claim.state.stored.error = self.attempt(to.as_str(), |run| {
+                new().and_then(|(new, at_s)| run.store(claim, work, to, new, *at_s))
+            });
+            let damage = || claim.state.stored.damage.as_ref().map(|it| it.explain(&claim.volume.name));
+            errors.extend(claim.state.stored.error.clone().or_else(damage));
         }
-        Ok((source, at_s))
+        errors
+    }
+
+    /// Returns the error.
+    fn attempt(&mut self, address: &str, work: impl FnOnce(&mut Self) -> Outcome) -> Option<String> {
+        let mut stalls = self.stalls.remove(address).unwrap_or_default();
+        let failure = stalls.get(STALLS_MAX - 1).cloned().or_else(|| work(self).err())?;
+        let text = format!("on {}, {}", self.me, failure.text);
+        if failure.kind == Kind::Stalled {
+            stalls.push(failure);
+            self.stalls.insert(address.to_owned(), stalls);
+        }
+        Some(text)
     }
 
     fn store(
         &mut self,
         claim: &mut Claim<'_>,
-        plan: &Plan,
+        work: &Work,
         to: &Repository,
         new: &Source,
         at_s: u64,
     ) -> Outcome {
         let (tree, name, group) = (self.tree, &claim.volume.name, claim.volume.read("group")?);
+        let plan = &work.plan;
+        // Otherwise this backup would name one group, and be kept by another's rule.
+        if tree.plan(&group)?.is_none_or(|now| (&now.to, &now.keep) != (&plan.to, &plan.keep)) {
+            return fail("its group or plan was changed during the run");
+        }
         let mut site = Site::new(to.clone(), secrets_of(tree, &group)?, plan.timeout_s)
             .map_err(|it| it.advise(&format!("run holdfast offsite setup {group}")))?;
         site.limit = plan.limit;
+
         let fresh = self.settings.take().filter(|it| it.suit(name, &claim.id, to));
         let settings = self.settings.insert(fresh.map_or_else(|| Settings::read(tree), Ok)?);
         let base = claim
@@ -238,89 +272,24 @@ impl Run<'_> {
             .stored
             .base
             .as_ref()
-            .and_then(|base| Source::open(self.tree, &format!("{name}@{base}")).ok());
-        Job { site: &site, plan, extras: self.extras, new, at_s, base, settings }.run(claim)
+            .and_then(|base| Source::open(tree, &format!("{name}@{base}")).ok());
+        let (group, set) = (tree.read(format!("groups/{group}/id"))?, work.set.ids.clone());
+        Job { site: &site, plan, extras: self.extras, new, at_s, base, settings, group, set }.run(claim)
     }
 }
 
-/// The snapshot that the next run builds on.
-fn base_of(state: &State) -> Option<&String> {
-    state.standby.base.as_ref().or(state.stored.base.as_ref())
-}
+/// For a volume without a plan. Damage is remembered, in case it gets the same target again.
+fn reset(claim: &mut Claim<'_>) -> Outcome {
+    let Destination { of, damage, read_s, .. } = claim.state.stored.clone();
+    let stored = Destination { of, damage, read_s, ..Destination::default() };
+    let rest = State { serial: claim.state.serial, stored, ..State::default() };
+    let is_changed = claim.state != rest;
 
-/// Whether the timer of box `me` starts a run that is due. `able` are the boxes that could. If the copies of the base
-/// are not identical, only the box of the last run has what was sent.
-fn is_turn(
-    me: &String,
-    state: &State,
-    plan: &Plan,
-    volume: &document::Volume,
-    able: &[&String],
-    is_base_identical: bool,
-) -> bool {
-    let waited_s = now_s().abs_diff(state.tried_s);
-    if !state.running && (state.stored.error.is_some() || state.standby.error.is_some()) {
-        return waited_s >= plan.every_s.min(RETRY_S) * (1 + u64::from(state.by == *me));
-    }
-    let holders =
-        volume.snapshots.iter().filter(|it| Some(&it.name) == base_of(state)).flat_map(|it| &it.boxes);
-    let holders =
-        Vec::from_iter(holders.filter(|on| able.contains(on) && (is_base_identical || **on == state.by)));
-    holders.is_empty() || holders.contains(&me) || waited_s > plan.stale_after_s()
-}
-
-/// A thick pool keeps no base: its snapshots slow writes down, and track no changes.
-fn tidy(claim: &mut Claim<'_>) -> Outcome {
-    if claim.volume.is_thin().is_ok_and(|is_thin| !is_thin) {
-        (claim.state.stored.base, claim.state.standby.base, claim.state.offered) = (None, None, None);
-    }
-    claim.tidy()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_base_whose_copies_differ_is_of_use_only_where_it_was_sent_from() -> Outcome {
-        let (plan, boxes) = (Plan::parse("to=/backup")?, ["sent".to_owned(), "other".to_owned()]);
-        let base = document::Snapshot { name: "base".into(), boxes: boxes.to_vec(), ..Default::default() };
-        let volume = document::Volume { snapshots: vec![base], ..Default::default() };
-        let stored = Destination { base: Some("base".into()), ..Destination::default() };
-        let state = State { by: "sent".into(), tried_s: now_s() - 86_400, stored, ..State::default() };
-
-        let able = boxes.each_ref();
-        let turns = |is_identical| able.map(|me| is_turn(me, &state, &plan, &volume, &able, is_identical));
-        assert_eq!([turns(true), turns(false)], [[true, true], [true, false]]);
-        Ok(())
-    }
-
-    #[test]
-    fn the_box_with_the_base_goes_first_unless_it_has_failed_or_never_starts() -> Outcome {
-        let (plan, boxes) = (Plan::parse("to=/backup")?, ["has".to_owned(), "lacks".to_owned()]);
-        let base =
-            document::Snapshot { name: "base".into(), boxes: vec!["has".into()], ..Default::default() };
-        let volume = document::Volume { snapshots: vec![base], ..Default::default() };
-        for (waited_s, error, turns) in [
-            (86_400, None, [true, false]),
-            (2 * 86_400, None, [true, true]),
-            (0, Some("full"), [false, false]),
-            (RETRY_S, Some("full"), [false, true]),
-            (2 * RETRY_S, Some("full"), [true, true]),
-        ] {
-            let stored = Destination {
-                base: Some("base".into()),
-                error: error.map(String::from),
-                ..Destination::default()
-            };
-            let state = State { by: "has".into(), tried_s: now_s() - waited_s, stored, ..State::default() };
-            let able = boxes.each_ref();
-            assert_eq!(
-                able.map(|me| is_turn(me, &state, &plan, &volume, &able, true)),
-                turns,
-                "{waited_s} {error:?}"
-            );
-        }
-        Ok(())
+    claim.state = rest;
+    claim.tidy(None)?;
+    match claim.state.stored.damage {
+        None => claim.volume.write(claim::FILE, "none"),
+        Some(_) if is_changed => claim.save(),
+        Some(_) => Ok(()),
     }
 }

@@ -5,21 +5,10 @@ use std::{
     time::{Duration, Instant},
 };
 
-use super::setup::plan_of;
-use crate::{
-    backup::settings,
-    client::{Tree, Volume},
-    core::model::backup::{Plan, Repository},
-    failure::Failure,
-};
+use crate::{backup::settings, client::Tree, core::model::backup::Repository, failure::Failure};
 
 /// Collecting them takes time for each volume, so successive backups share them for this long.
 const FRESH: Duration = Duration::from_secs(300);
-
-/// The plan of a volume that is to be backed up.
-pub(super) fn plan_for(volume: &Volume<'_>) -> Result<Option<Plan>, Failure> {
-    if volume.read("backed-up")? == "none" { Ok(None) } else { plan_of(volume.tree, &volume.read("group")?) }
-}
 
 pub(super) struct Settings {
     read: Instant,
@@ -34,9 +23,9 @@ impl Settings {
         let mut volumes = BTreeMap::new();
         for name in tree.names("volumes")? {
             let volume = tree.volume(name);
-            match plan_for(&volume).and_then(|plan| Ok((plan.and_then(|it| it.to), volume.read("id")?))) {
+            match volume.plan().and_then(|plan| Ok((plan.and_then(|it| it.to), volume.read("id")?))) {
                 Ok((to, id)) => volumes.extend(to.map(|to| (volume.name, (to, id)))),
-                Err(_) if !tree.names("volumes")?.contains(&volume.name) => {}
+                Err(_) if !volume.exists()? => {}
                 Err(failure) => return Err(failure),
             }
         }

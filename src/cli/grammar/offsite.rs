@@ -5,7 +5,10 @@ use std::path::PathBuf;
 use clap::{Subcommand, ValueHint};
 use clap_complete::ArgValueCandidates;
 
-use crate::{backup::offsite::options::Choice, cli::mount};
+use crate::{
+    backup::offsite::options::{Choice, Extras, Restoring},
+    cli::mount,
+};
 
 #[derive(Subcommand)]
 pub(in crate::cli) enum Offsite {
@@ -20,6 +23,9 @@ pub(in crate::cli) enum Offsite {
         /// Lines like RESTIC_PASSWORD='...' [default: the environment]
         #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
         secrets: Option<PathBuf>,
+        /// Create the catalog again if it has vanished from the target
+        #[arg(long)]
+        init: bool,
     },
     /// Back up what is due on this box (holdfast-offsite.timer)
     #[command(after_help = examples!("holdfast offsite run db", "holdfast offsite run --check db"))]
@@ -27,12 +33,8 @@ pub(in crate::cli) enum Offsite {
         /// Back these up now, even if they are not due
         #[arg(value_name = "VOLUME", add = ArgValueCandidates::new(mount::volumes))]
         volumes: Vec<String>,
-        /// Read all data, not only what has changed
-        #[arg(long)]
-        full: bool,
-        /// Check the stored data, even if that is not due
-        #[arg(long)]
-        check: bool,
+        #[command(flatten)]
+        extras: Extras,
     },
     /// List the complete backups
     #[command(after_help = examples!("holdfast offsite list db", "holdfast offsite list --from /backup --secrets secrets"))]
@@ -44,31 +46,27 @@ pub(in crate::cli) enum Offsite {
         choice: Choice,
     },
     /// Create a volume from a backup
-    #[command(after_help = examples!("holdfast offsite restore db --at 2027-01-31 --as db-old"))]
+    ///
+    /// After an interruption, repeat it: it resumes.
+    #[command(after_help = examples!("holdfast offsite restore db --at 2027-01-31 --as db-old", "holdfast offsite restore db --set --as %-old"))]
     Restore {
         /// The volume's name at the time, or its id
         #[arg(add = ArgValueCandidates::new(mount::volumes))]
         volume: String,
-        /// The new volume's name [default: the old name]
+        /// The new volume's name, in which % is the old name [default: %]
         #[arg(long = "as", value_name = "NAME")]
         name: Option<String>,
+        /// Restore all volumes of its set, from one instant
+        #[arg(long)]
+        set: bool,
         #[command(flatten)]
-        choice: Choice,
-        /// Settings of the new volume, as in its spec
-        #[arg(value_name = "KEY=VALUE")]
-        spec: Vec<String>,
+        options: Restoring,
     },
     /// Restore all settings and volumes into a new cluster
     ///
     /// After a failure, repeat it: finished volumes are skipped.
     #[command(after_help = examples!("holdfast offsite restore-all --from /backup --secrets secrets"))]
-    RestoreAll {
-        #[command(flatten)]
-        choice: Choice,
-        /// Settings that replace those in each volume's spec, like place=auto
-        #[arg(value_name = "KEY=VALUE")]
-        spec: Vec<String>,
-    },
+    RestoreAll(Restoring),
     /// Receive a standby; another cluster runs this through ssh
     #[command(after_help = examples!("holdfast offsite accept"))]
     Accept,

@@ -27,9 +27,8 @@ impl Place {
             let dir = nix::unistd::mkdtemp(&std::env::temp_dir().join("holdfast-XXXXXX"))?;
             return Ok(Self { dir, made: true });
         };
-        let failed = |error: io::Error| Failure {
-            text: format!("{given} cannot be used: {error}; name a directory that can be created"),
-            code: 1,
+        let failed = |error: io::Error| {
+            Failure::new(format!("{given} cannot be used: {error}; name a directory that can be created"))
         };
         let made = !Path::new(given).exists();
         if made {

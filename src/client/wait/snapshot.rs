@@ -4,7 +4,7 @@ use std::{path::PathBuf, time::Instant};
 
 use super::watch::watch;
 use crate::{
-    client::{Tree, unreadable},
+    client::tree::{Tree, unreadable},
     core::model::values::names::{GroupName, SnapshotName},
     failure::{Failure, Outcome, fail},
     tree::wait,

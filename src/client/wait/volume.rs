@@ -9,7 +9,7 @@ use std::{
 
 use super::watch::{watch, watch_plus_check};
 use crate::{
-    client::{Tree, unreadable},
+    client::tree::{Tree, unreadable},
     core::model::values::names::VolumeName,
     failure::{Failure, Outcome, fail},
     tree::wait,

@@ -11,7 +11,7 @@ use std::{
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 
 use crate::{
-    client::unreadable,
+    client::tree::unreadable,
     failure::{Failure, Outcome, fail},
 };
 

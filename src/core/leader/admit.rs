@@ -129,7 +129,7 @@ fn changes(world: &World<'_>, me: &BoxName, by: &BoxName, request: &Request) -> 
         }
         Wish::RenameGroup(name, to) => group::rename(intent, name, to),
         Wish::RemovePool(name) => remove_pool(world, name),
-        Wish::MakeGroup(name) => group::make(intent, name),
+        Wish::MakeGroup(name) => group::make(intent, name, request.id_digits()),
         Wish::RemoveGroup(name) => group::remove(intent, name),
         Wish::ChangeGroup(name, change) => group::change(world, me, name, change),
         Wish::SetPreferredLeader(None) => change_cluster(intent, |cluster| cluster.preferred = None),

@@ -9,7 +9,7 @@ use super::{
 };
 use crate::core::{
     model::{
-        intent::{Change, Round, Snapshot, SnapshotState, Txn, Volume},
+        intent::{Change, Round, Snapshot, SnapshotState, Txn, Volume, set::TOGETHER_MAX},
         values::{
             date::stamp,
             names::{PoolName, SnapshotName},
@@ -33,24 +33,53 @@ fn scheduled<'a>(world: &World<'a>) -> impl Iterator<Item = (&'a Volume, &'a Sch
 }
 
 /// The next snapshot that is due at this time, in seconds since 1970, and can be taken: one in each span,
-/// and never two at once in a pool. One that has failed is tried again after `AGAIN_S`.
+/// and never two rounds at once in a pool. One that has failed is tried again after `AGAIN_S`.
+///
+/// It is taken of the volume's whole set, so that the newest of each span, which stays, is from one instant.
 pub fn next(world: &World<'_>, now_s: u64, round: &Round) -> Option<Txn> {
     const AGAIN_S: u64 = 300;
     let intent = world.intent;
-    let busy: BTreeSet<&PoolName> = intent.taking().flat_map(|s| s.on.values()).collect();
     let name = SnapshotName::new(format!("auto-{}", stamp(now_s))).ok()?;
-    let is_due = |(volume, schedule): &(&Volume, &Schedule)| {
-        let serves = |s: &Snapshot| {
-            s.at_s / schedule.every_s == now_s / schedule.every_s
-                && (s.is_kept() || now_s.abs_diff(s.at_s) < AGAIN_S)
-        };
-        schedule.every_s > 0 && !intent.snapshots_of(volume).filter(|s| s.scheduled).any(serves)
-    };
-    let is_free = |s: &Snapshot| s.on.values().all(|pool| intent.is_thin(pool) && !busy.contains(pool));
     let what = Begin { name: &name, round, at_s: now_s, near: None };
-    let mut could =
-        scheduled(world).filter(is_due).filter_map(|(volume, _)| begin(world, volume, &what).ok());
-    could.find(is_free).map(|snapshot| in_turn(world, vec![Snapshot { scheduled: true, ..snapshot }]))
+
+    let of_this_span = |volume, schedule: &Schedule| {
+        let every_s = schedule.every_s;
+        intent.snapshots_of(volume).filter(move |s| s.scheduled && s.at_s / every_s == now_s / every_s)
+    };
+    let serves = |s: &Snapshot| s.is_kept() || now_s.abs_diff(s.at_s) < AGAIN_S;
+    let mut due = scheduled(world)
+        .filter(|(volume, schedule)| schedule.every_s > 0 && !of_this_span(volume, schedule).any(serves));
+
+    let busy: BTreeSet<&PoolName> = intent.taking().flat_map(|s| s.on.values()).collect();
+    let is_free = |s: &Snapshot| s.on.values().all(|pool| !busy.contains(pool));
+    let possible = |volume: &Volume| {
+        let snapshot = begin(world, volume, &what).ok()?;
+        snapshot
+            .on
+            .values()
+            .all(|pool| intent.is_thin(pool))
+            .then_some(Snapshot { scheduled: true, ..snapshot })
+    };
+    due.find_map(|(volume, schedule)| {
+        let mut round = vec![possible(volume).filter(is_free)?];
+        // A set whose round has failed gets separate snapshots rather than none.
+        let last = intent.snapshots_of(volume).filter(|s| s.scheduled).max_by_key(|s| s.at_s);
+        if last.is_none_or(Snapshot::is_kept) {
+            round.extend(partners(world, volume, schedule).into_iter().filter_map(possible));
+        }
+        round.iter().all(is_free).then(|| in_turn(world, round))
+    })
+}
+
+/// The other volumes of its set that have the same schedule. A set that is too large for one round has several parts.
+fn partners<'a>(world: &World<'a>, volume: &Volume, schedule: &Schedule) -> Vec<&'a Volume> {
+    let Some(set) = volume.set() else { return Vec::new() };
+    let alike =
+        scheduled(world).filter(|(other, its)| *its == schedule && other.set().as_ref() == Some(&set));
+    let members = Vec::from_iter(alike.map(|(other, _)| other));
+
+    let part = members.chunks(TOGETHER_MAX).find(|part| part.iter().any(|it| it.id == volume.id));
+    part.into_iter().flatten().copied().filter(|it| it.id != volume.id).collect()
 }
 
 /// The volumes that have no ready snapshot of their schedule's present span: each with its schedule, and the time

@@ -12,13 +12,13 @@ pub use self::{
 use super::{
     util::hex,
     values::{
-        date::stamp,
+        date::{end_of, stamp},
         names::{GroupName, VolumeName},
     },
 };
 
 /// From this [`level`](super::report::Report::level) on, boxes keep these records.
-pub const SINCE_LEVEL: u32 = 9;
+pub const SINCE_LEVEL: u32 = Plan::SINCE_LEVEL;
 const SNAPSHOT_PREFIX: &str = "holdfast-backup-";
 
 /// The name of the snapshot that a run takes at this time, in seconds since 1970.
@@ -30,6 +30,11 @@ pub fn snapshot_name(at_s: u64) -> String {
 pub fn is_own_snapshot(name: &str) -> bool {
     name.strip_prefix(SNAPSHOT_PREFIX)
         .is_some_and(|time| time.replace(|c: char| c.is_ascii_digit(), "0") == "00000000T000000Z")
+}
+
+/// The inverse of [`snapshot_name`].
+pub fn snapshot_time(name: &str) -> Option<u64> {
+    end_of(name.strip_prefix(SNAPSHOT_PREFIX).filter(|_| is_own_snapshot(name))?)
 }
 
 /// Volumes that are not backed up: unfinished ones, and the clone from which Proxmox makes its own backup.
@@ -87,6 +92,48 @@ pub struct Destination {
     pub base: Option<String>,
     /// Why the last run failed.
     pub error: Option<String>,
+    /// What did not pass a check, until it does.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub damage: Option<Damage>,
+    /// Checks have read each [`Slice`] that was due until then.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub read_s: Option<u64>,
+    /// Which backups retention deleted last, in words.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub expired: Option<String>,
+}
+
+/// A device's number, and the index of a segment in it.
+pub type Segment = (u16, usize);
+
+/// A part of a repository's data, as in restic's `--read-data-subset`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Slice {
+    /// From 1.
+    pub number: u64,
+    /// How many there are.
+    pub of: u64,
+}
+
+/// A failed check. restic reports damage and an unreachable target alike, so it may be either.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Damage {
+    /// restic's error.
+    pub why: String,
+    /// The time of a backup, and segments of it that could not all be read.
+    pub sample: Option<(u64, Vec<Segment>)>,
+    /// A slice that could not be read.
+    pub slice: Option<Slice>,
+    /// When it last failed again. None after the first failure.
+    pub repeated_s: Option<u64>,
+}
+
+impl Damage {
+    /// The error, with what to do.
+    pub fn explain(&self, volume: &str) -> String {
+        format!("{}; after a repair, run holdfast offsite run --check {volume}", self.why)
+    }
 }
 
 impl Destination {
@@ -99,6 +146,16 @@ impl Destination {
 }
 
 impl State {
+    /// Without what it knows of other destinations than the plan's.
+    #[must_use]
+    pub fn for_plan(self, volume_id: &str, plan: &Plan) -> Self {
+        let stored = self.stored.for_address(volume_id, plan.to.as_ref().map(Repository::as_str));
+        // Another address may lead to the same cluster, which tells what it has.
+        let base = self.standby.base.clone().filter(|_| plan.standby.is_some());
+        let standby = Destination { base, ..self.standby.for_address(volume_id, plan.standby.as_deref()) };
+        Self { stored, standby, ..self }
+    }
+
     /// The plan's destinations, each with the word for it: `backup` or `standby`.
     pub fn destinations(&self, volume_id: &str, plan: &Plan) -> Vec<(&'static str, Destination)> {
         [

@@ -423,6 +423,9 @@ impl Wish {
         if matches!(self, Self::Use(..) | Self::Snap(SnapWish::Adopt(..))) {
             return backing::SINCE_LEVEL;
         }
+        if let Self::Backup(BackupWish::Plan(_, Some(plan))) = self {
+            return plan.level();
+        }
         if matches!(self, Self::Backup(_)) {
             return backup::SINCE_LEVEL;
         }

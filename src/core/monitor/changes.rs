@@ -7,7 +7,7 @@ use crate::core::{
     model::{
         intent::Volume,
         step::lane,
-        values::names::{BoxName, VolumeName},
+        values::names::{BoxName, VolumeId, VolumeName},
     },
     status::{
         problem::CLUSTER,
@@ -29,6 +29,8 @@ pub(super) struct Changes {
     services: BTreeMap<VolumeName, [Option<Serving>; 2]>,
     /// The trash entries that were purged for space. None before the first view.
     purged: Option<BTreeSet<String>>,
+    /// The backups that retention deleted last, by volume. None before the first view.
+    expired: Option<BTreeMap<VolumeId, String>>,
     /// None before the first view.
     redundancy: Option<&'static str>,
 }
@@ -56,6 +58,7 @@ impl Changes {
             ));
         }
         self.observe_purges(view, &mut entries);
+        self.observe_expiry(view, &mut entries);
         let redundancy = if self.observe_volumes(view, volumes, &mut entries) { "reduced" } else { "full" };
         if self.redundancy.replace(redundancy) != Some(redundancy) {
             entries.push(("redundancy", CLUSTER.to_owned(), redundancy.to_owned()));
@@ -78,6 +81,21 @@ impl Changes {
         };
         for (label, pool) in all().filter(|(label, _)| !before.contains(*label)) {
             entries.push(("purged", format!("trash/{label}"), format!("pool {pool} needed its space")));
+        }
+    }
+
+    fn observe_expiry(&mut self, view: &View, entries: &mut Vec<Entry>) {
+        let all = || {
+            view.intent
+                .volumes
+                .values()
+                .filter_map(|it| Some((it, it.backup.as_ref()?.stored.expired.as_ref()?)))
+        };
+        let now = all().map(|(volume, text)| (volume.first_id().clone(), text.clone()));
+        let Some(before) = self.expired.replace(now.collect()) else { return };
+
+        for (volume, text) in all().filter(|(volume, text)| before.get(volume.first_id()) != Some(text)) {
+            entries.push(("expired", lane(volume.name.as_str()), text.clone()));
         }
     }
 

@@ -38,7 +38,8 @@ fn age_text(seconds: u64) -> String {
 pub fn of_volume(view: &View, volume: &Volume) -> Vec<Backup> {
     let Some(plan) = view.intent.backup_of(volume) else { return Vec::new() };
     let state = volume.backup.clone().unwrap_or_default();
-    let describe = |(kind, Destination { at_s, error, .. }): (&str, _)| {
+    let describe = |(kind, Destination { at_s, error, damage, .. }): (&str, _)| {
+        let error = error.or_else(|| damage.map(|it| it.explain(volume.name.as_str())));
         let age_s = at_s.and_then(|at_s| view.activity.now_s.checked_sub(at_s));
         let doing = if view.alive.contains(state.by.as_str()) { "running" } else { "interrupted" };
         let parts = [
@@ -97,8 +98,25 @@ pub(super) fn unready(view: &View) -> impl Iterator<Item = Problem> {
     })
 }
 
+pub(super) fn advice(view: &View) -> impl Iterator<Item = Problem> {
+    let plans = view.intent.groups.values().filter_map(|group| Some((&group.name, group.backup.as_deref()?)));
+    let of_plans = plans.flat_map(|(name, plan)| {
+        let unread = (plan.to.is_some() && plan.read_all_s.is_none()).then(|| {
+            format!(
+                "checks read only a sample of its backups: to download all once a year, add read-all=1y to \
+                 groups/{name}/backup, or else read-all=never"
+            )
+        });
+        let texts = unread.into_iter().chain(plan.sparse_retention());
+        texts.map(move |text| {
+            Code::BackupPlanAdvice.at(format!("groups/{name}"), format!("groups/{name}: {text}"))
+        })
+    });
+    awaits_first(view).into_iter().chain(of_plans)
+}
+
 /// Volumes that wait for their first backup.
-pub(super) fn advice(view: &View) -> Option<Problem> {
+fn awaits_first(view: &View) -> Option<Problem> {
     let has_none =
         |volume: &&Volume| of_volume(view, volume).iter().any(|it| it.time.is_none() && it.error.is_none());
     let first = &view.intent.volumes.values().find(has_none)?.name;

@@ -214,6 +214,8 @@ codes! {
         "New volumes have one usable copy until their initial sync ends.";
     VerifyAdvice = "verify-advice", Advice, "echo 30d > {path}/check-every",
         "A group from an older version has no verification schedule.";
+    BackupPlanAdvice = "backup-plan-advice", Advice, "cat {path}/backup",
+        "A group's backups are never read in full, or `keep` deletes most of them at once.";
     BackupAdvice = "backup-advice", Advice, "grep ^never volumes/*/backed-up",
         "Volumes await their first off-site backup.";
     SnapshotAdvice = "snapshot-advice", Advice, "cat health",

@@ -32,7 +32,7 @@ use super::mount;
 pub const SEGMENT_BYTES: u64 = 4 << 20;
 const PER_DIRECTORY: usize = 256;
 /// Nothing changes while it is mounted.
-const TTL: Duration = Duration::from_secs(86_400);
+pub(super) const TTL: Duration = Duration::from_secs(86_400);
 
 /// The path of a device's segment with this index.
 pub fn path_of(device: u16, index: usize) -> String {
@@ -113,6 +113,18 @@ impl Node {
 pub struct Mounted(File);
 
 impl Mounted {
+    pub(super) fn new(filesystem: impl Filesystem, at: &Path) -> io::Result<Self> {
+        let (at, device) = mount::prepare(at).map_err(io::Error::other)?;
+        mount::attach(&at, &device).map_err(io::Error::other)?;
+        let root = File::options().read(true).custom_flags(OFlag::O_PATH.bits()).open(&at);
+        mount::detach(&at).map_err(io::Error::other)?;
+
+        let mounted = Self(root?);
+        Session::from_fd(filesystem, device.into(), SessionACL::All, Config::default())
+            .and_then(Session::spawn)?;
+        Ok(mounted)
+    }
+
     /// The way in, for this process and its children.
     pub fn path(&self) -> PathBuf {
         format!("/proc/{}/fd/{}", process::id(), self.0.as_raw_fd()).into()
@@ -122,13 +134,7 @@ impl Mounted {
 impl Segments {
     /// Uses the directory `at` for a moment. Fails without root or FUSE.
     pub fn mount(self, at: &Path) -> io::Result<Mounted> {
-        let (at, device) = mount::prepare(at).map_err(io::Error::other)?;
-        mount::attach(&at, &device).map_err(io::Error::other)?;
-        let root = File::options().read(true).custom_flags(OFlag::O_PATH.bits()).open(&at);
-        mount::detach(&at).map_err(io::Error::other)?;
-        let mounted = Mounted(root?);
-        Session::from_fd(self, device.into(), SessionACL::All, Config::default()).and_then(Session::spawn)?;
-        Ok(mounted)
+        Mounted::new(self, at)
     }
 
     /// The entries of a directory from a position on, with a gap for each that is left out.
@@ -160,39 +166,41 @@ impl Segments {
     }
 
     fn attributes(&self, node: Node) -> FileAttr {
-        let (kind, perm, size, mtime) = match node {
-            Node::Text(at) => (FileType::RegularFile, 0o600, self.texts[at].1.len() as u64, self.mtime),
+        let (kind, size, mtime) = match node {
+            Node::Text(at) => (FileType::RegularFile, self.texts[at].1.len() as u64, self.mtime),
             Node::Segment(device, index) => {
                 let Device { length, mtimes, .. } = &self.devices[device];
                 (
                     FileType::RegularFile,
-                    0o600,
                     SEGMENT_BYTES.min(length - index as u64 * SEGMENT_BYTES),
                     mtimes[index],
                 )
             }
-            Node::Root | Node::Data | Node::Device(_) | Node::Directory(..) => {
-                (FileType::Directory, 0o700, 0, 1)
-            }
+            Node::Root | Node::Data | Node::Device(_) | Node::Directory(..) => (FileType::Directory, 0, 1),
         };
-        let mtime = UNIX_EPOCH + Duration::from_secs(mtime.into());
-        FileAttr {
-            ino: node.inode(),
-            size,
-            blocks: size.div_ceil(512),
-            atime: mtime,
-            mtime,
-            ctime: mtime,
-            crtime: mtime,
-            kind,
-            perm,
-            nlink: 1,
-            uid: 0,
-            gid: 0,
-            rdev: 0,
-            blksize: 4_096,
-            flags: 0,
-        }
+        attributes(node.inode(), kind, size, mtime)
+    }
+}
+
+/// Of a file or directory that only root may use. `mtime` is in seconds since 1970.
+pub(super) fn attributes(ino: INodeNo, kind: FileType, size: u64, mtime: u32) -> FileAttr {
+    let mtime = UNIX_EPOCH + Duration::from_secs(mtime.into());
+    FileAttr {
+        ino,
+        size,
+        blocks: size.div_ceil(512),
+        atime: mtime,
+        mtime,
+        ctime: mtime,
+        crtime: mtime,
+        kind,
+        perm: if kind == FileType::Directory { 0o700 } else { 0o600 },
+        nlink: 1,
+        uid: 0,
+        gid: 0,
+        rdev: 0,
+        blksize: 4_096,
+        flags: 0,
     }
 }
 

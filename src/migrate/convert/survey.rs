@@ -202,5 +202,5 @@ pub(super) fn pools(host: &dyn Host) -> Result<BTreeMap<PoolName, Vg>, Failure> 
 
 /// Names the file in an error.
 pub(super) fn about<E: std::fmt::Display>(path: &Path) -> impl Fn(E) -> Failure {
-    move |error| Failure { text: format!("{}: {error}", path.display()), code: 1 }
+    move |error| Failure::new(format!("{}: {error}", path.display()))
 }

@@ -40,7 +40,7 @@ const PAGE: usize = Size::PAGE.0 as usize;
 static ZEROES: [u8; CHUNK] = [0; CHUNK];
 
 fn unwritable(error: io::Error) -> Failure {
-    Failure { text: format!("the volume cannot be written ({error}): see holdfast health"), code: 1 }
+    Failure::new(format!("the volume cannot be written ({error}): see holdfast health"))
 }
 
 /// The device that is filled.

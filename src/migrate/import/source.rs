@@ -69,7 +69,7 @@ impl Source {
     pub(super) fn open(path: &Path, format: Option<Format>) -> Result<Self, Failure> {
         let path = Some(path).filter(|path| *path != Path::new("-"));
         let name = path.map_or("standard input".to_owned(), |path| format!("{path:?}"));
-        let refusal = |why: String| Failure { text: format!("{name} {why}"), code: 1 };
+        let refusal = |why: String| Failure::new(format!("{name} {why}"));
         let unreadable = |error: io::Error| {
             refusal(if error.kind() == ErrorKind::ResourceBusy {
                 "is in use: unmount it, or stop the device on top of it; see lsblk".to_owned()

@@ -129,6 +129,7 @@ fn volume(view: &View, volume: &intent::Volume) -> Volume {
         service: status::services::serving(view, volume),
         service_name: volume.service.as_ref().and_then(|service| service_name(&service.spec)),
         consumer: consumer(&volume.properties),
+        set: volume.set(),
         backups: status::backups::of_volume(view, volume),
         verified: check.map(|check| check.at_s),
         copies: a.map(|a| legs(view, volume, a)).unwrap_or_default(),

@@ -1,4 +1,4 @@
-//! `holdfast offsite` with the real restic. The scenes are in tests/offsite/scenes.sh.
+//! `holdfast offsite` with the real restic. The scenes are in tests/offsite.
 
 use std::process::Command;
 
@@ -48,4 +48,34 @@ fn a_new_cluster_is_restored_from_the_target_and_its_secrets() {
 #[test]
 fn a_standby_survives_broken_transfers_and_keeps_its_own_writes() {
     scene("standby");
+}
+
+#[test]
+fn the_backups_of_each_release_restore() {
+    scene("released");
+}
+
+#[test]
+fn backups_are_found_in_a_copy_and_without_the_catalog() {
+    scene("lost_catalog");
+}
+
+#[test]
+fn damage_stays_reported_and_a_restore_resumes_and_skips_it() {
+    scene("damage");
+}
+
+#[test]
+fn a_check_reads_all_data_and_a_repaired_backup_restores() {
+    scene("repair");
+}
+
+#[test]
+fn another_group_or_a_namesake_changes_neither_retention_nor_a_restore() {
+    scene("groups");
+}
+
+#[test]
+fn a_set_is_backed_up_and_restored_from_one_instant() {
+    scene("sets");
 }

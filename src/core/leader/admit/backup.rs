@@ -34,6 +34,9 @@ pub(super) fn decide(world: &World<'_>, wish: &BackupWish) -> Result<Txn, Refusa
     };
     if !txn.is_empty() {
         check_all_know(world, SINCE_LEVEL, "off-site backups")?;
+        if let BackupWish::Plan(_, Some(plan)) = wish {
+            check_all_know(world, plan.level(), "read-all, or this keep")?;
+        }
     }
     Ok(txn)
 }

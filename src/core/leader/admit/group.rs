@@ -17,7 +17,7 @@ use crate::core::{
     world::World,
 };
 
-pub(super) fn make(intent: &Intent, name: &GroupName) -> Result<Txn, Refusal> {
+pub(super) fn make(intent: &Intent, name: &GroupName, id: &str) -> Result<Txn, Refusal> {
     if intent.groups.contains_key(name) {
         return refuse(Errno::Exists, format!("group {name} exists"));
     }
@@ -25,6 +25,7 @@ pub(super) fn make(intent: &Intent, name: &GroupName) -> Result<Txn, Refusal> {
     let model = find_group(intent, &GroupName::new("default")?)?;
     Ok(put(Record::Group(Group {
         name: name.clone(),
+        id: Some(id.to_owned()),
         operators: None,
         properties: Properties::default(),
         ..model.clone()
@@ -136,7 +137,8 @@ pub(super) fn rename(intent: &Intent, name: &GroupName, to: &GroupName) -> Resul
         .trash
         .values()
         .filter_map(|old| Some(Record::Trash(Removed { volume: moved(&old.volume)?, ..old.clone() })));
-    let mut txn = put(Record::Group(Group { name: to.clone(), ..group.clone() }));
+    let mut txn =
+        put(Record::Group(Group { name: to.clone(), id: Some(group.id().to_owned()), ..group.clone() }));
     txn.extend(volumes.chain(trash).map(Change::Put));
     txn.push(Change::Delete(Record::Group(group.clone()).key()));
     Ok(txn)

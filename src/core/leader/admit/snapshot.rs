@@ -19,6 +19,7 @@ use crate::core::{
         backup::is_own_snapshot,
         intent::{
             Assignment, Back, Intent, Pool, PoolKind, Record, Round, Snapshot, SnapshotState, Txn, Volume,
+            set::TOGETHER_MAX,
         },
         refusal::{Errno, Refusal},
         storage::backing,
@@ -34,9 +35,6 @@ use crate::core::{
         usage::opener,
     },
 };
-
-/// So many volumes are held at one instant at most: each takes its part of the pause.
-const TOGETHER_MAX: usize = 16;
 
 pub(super) fn decide(
     world: &World<'_>,

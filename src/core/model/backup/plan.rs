@@ -15,8 +15,9 @@ use crate::core::model::{
     },
 };
 
-const KEYS: &str = "to, every, at, keep, check, timeout, limit, standby and standby-pool";
+const KEYS: &str = "to, every, at, keep, check, read-all, timeout, limit, standby and standby-pool";
 const DAY_S: u64 = 86_400;
+const YEAR_S: u64 = 365 * DAY_S;
 const CHECK_S: u64 = 7 * DAY_S;
 const SHORTEST_INTERVAL_S: u64 = 300;
 const LONGEST_S: u64 = 366 * DAY_S;
@@ -91,9 +92,13 @@ pub struct Plan {
     pub keep: Option<Keep>,
     /// A run checks the stored data once in so many seconds.
     pub check_s: u64,
+    /// Checks download all stored data once in so many seconds; 0: never. None: the same, but as the default of an
+    /// older version rather than by choice.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub read_all_s: Option<u64>,
     /// A run fails after so many seconds without progress.
     pub timeout_s: u64,
-    /// The most that a box uploads to the target in a second.
+    /// The most that a run uploads to the target in a second, and downloads from it.
     pub limit: Option<Size>,
     /// A box of a second cluster, as ssh takes it.
     pub standby: Option<String>,
@@ -102,6 +107,10 @@ pub struct Plan {
 }
 
 impl Plan {
+    /// From this [`level`](crate::core::model::report::Report::level) on, boxes keep plans.
+    pub const SINCE_LEVEL: u32 = 9;
+    /// From this one on, they know `read-all`, and a `keep` with months or more than 255 backups.
+    pub const READS_ALL_SINCE_LEVEL: u32 = 10;
     /// The default of `timeout`, in seconds.
     pub const TIMEOUT_S: u64 = 600;
 
@@ -118,6 +127,7 @@ impl Plan {
             at_s: 0,
             keep: None,
             check_s: CHECK_S,
+            read_all_s: None,
             timeout_s: Self::TIMEOUT_S,
             limit: None,
             standby: None,
@@ -163,10 +173,13 @@ impl Plan {
             "to" => self.to = Some(Repository::parse(value)?),
             "every" => self.every_s = span_from(SHORTEST_INTERVAL_S)?,
             "check" => self.check_s = span_from(0)?,
+            "read-all" => {
+                self.read_all_s = Some(period(value).ok_or_else(|| unlike("1d to 10y, or never"))?);
+            }
             "timeout" => self.timeout_s = span_from(10)?,
             "at" => self.at_s = time_of_day(value).ok_or_else(|| unlike("a time in UTC, like 02:30"))?,
             "keep" if value.eq_ignore_ascii_case("all") => self.keep = None,
-            "keep" => self.keep = Some(Keep::parse(value)?),
+            "keep" => self.keep = Some(Keep::parse_for_backups(value)?),
             "limit" => {
                 let rate =
                     Some(Size::parse(value.trim_end_matches("/s"))?).filter(|it| it.bytes() >= 64 << 10);
@@ -191,6 +204,34 @@ impl Plan {
         Ok(())
     }
 
+    /// With the default of `read-all`, unless it replaces a plan of an older version for the same target: downloads
+    /// cost money.
+    #[must_use]
+    pub fn replacing(self, old: Option<&Self>) -> Self {
+        let is_unchosen = old.is_some_and(|old| old.to == self.to && old.read_all_s.is_none());
+        let default = (self.to.is_some() && !is_unchosen).then_some(YEAR_S);
+        Self { read_all_s: self.read_all_s.or(default), ..self }
+    }
+
+    /// The lowest [`level`](crate::core::model::report::Report::level) of a box that knows all of it.
+    pub fn level(&self) -> u32 {
+        let is_newer =
+            self.read_all_s.is_some() || self.keep.as_ref().is_some_and(|keep| !keep.suits_snapshots());
+        if is_newer { Self::READS_ALL_SINCE_LEVEL } else { Self::SINCE_LEVEL }
+    }
+
+    /// Says so if `keep` lets each backup replace the one before for longer than a day.
+    pub fn sparse_retention(&self) -> Option<String> {
+        let keep = self.keep.as_ref().filter(|_| self.to.is_some())?;
+        let span = span_text(keep.replaces_within_s(self.every_s).filter(|span_s| *span_s > DAY_S)?);
+        Some(format!(
+            "keep={} keeps only one backup for each {span}, although one is made every {}: for more, add a \
+             shorter unit, as in keep=365d",
+            keep.to_string().replace(' ', ","),
+            span_text(self.every_s)
+        ))
+    }
+
     /// Whether a run is due if the newest backup is of `last_s`. Also one from the future is in another interval.
     pub fn is_due(&self, last_s: Option<u64>, now_s: u64) -> bool {
         let interval = |time_s: u64| time_s.saturating_sub(self.at_s).checked_div(self.every_s);
@@ -200,6 +241,25 @@ impl Plan {
     /// The age in seconds from which a backup is stale.
     pub fn stale_after_s(&self) -> u64 {
         self.every_s.saturating_add((self.every_s / 2).max(SHORTEST_GRACE_S))
+    }
+}
+
+/// In seconds; 0 for `never`.
+fn period(text: &str) -> Option<u64> {
+    let text = text.to_ascii_lowercase();
+    if ["never", "none", "off", "0"].contains(&text.as_str()) {
+        return Some(0);
+    }
+    let years = text.strip_suffix('y').and_then(|count| count.parse::<u8>().ok());
+    let seconds = years.map(|count| u64::from(count) * YEAR_S).or_else(|| span(&text).ok())?;
+    (DAY_S..=10 * YEAR_S).contains(&seconds).then_some(seconds)
+}
+
+fn period_text(seconds: u64) -> String {
+    match seconds {
+        0 => "never".to_owned(),
+        _ if seconds.is_multiple_of(YEAR_S) => format!("{}y", seconds / YEAR_S),
+        _ => span_text(seconds),
     }
 }
 
@@ -225,6 +285,7 @@ impl fmt::Display for Plan {
                 ),
             ),
             ("check", unless(self.check_s, CHECK_S)),
+            ("read-all", self.read_all_s.map(period_text)),
             ("timeout", unless(self.timeout_s, Self::TIMEOUT_S)),
             ("limit", self.limit.map(|limit| limit.to_string())),
             ("standby", self.standby.clone()),
@@ -232,5 +293,29 @@ impl fmt::Display for Plan {
         ];
         let words = values.into_iter().filter_map(|(key, value)| Some(format!("{key}={}", value?)));
         f.write_str(&Vec::from_iter(words).join(" "))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_new_target_reads_all_by_default() -> Result<(), Refusal> {
+        let older = Plan::parse("to=/backup")?;
+        let new = older.clone().replacing(None);
+        for (line, old, period_s) in [
+            ("to=/backup keep=9", &older, None),
+            ("to=/backup READ-ALL=1Y", &older, Some(YEAR_S)),
+            ("to=/other", &older, Some(YEAR_S)),
+            ("to=/backup", &new, Some(YEAR_S)),
+            ("to=/backup read-all=90d", &new, Some(90 * DAY_S)),
+            ("to=/backup read-all=never", &new, Some(0)),
+        ] {
+            let plan = Plan::parse(line)?.replacing(Some(old));
+            assert_eq!(plan.read_all_s, period_s, "{line}");
+            assert_eq!(Plan::parse(&plan.to_string())?.replacing(Some(&plan)), plan, "{line}");
+        }
+        Ok(())
     }
 }

@@ -343,6 +343,9 @@ const CHECK_EVERY_S: u64 = 30 * 86_400;
 pub struct Group {
     /// Its name.
     pub name: GroupName,
+    /// See [`Group::id`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub id: Option<String>,
     /// How many replicas.
     pub replicas: u8,
     /// Which pool.
@@ -375,11 +378,17 @@ pub struct Group {
 }
 
 impl Group {
+    /// What backups know it by, since operators can rename it. For `default` and older groups, it is the first name.
+    pub fn id(&self) -> &str {
+        self.id.as_deref().unwrap_or(self.name.as_str())
+    }
+
     /// One that asks for nothing special.
     pub fn new(name: GroupName, replicas: u8, pool: PoolName) -> Self {
         let (options, spread) = (Options::default(), Spread::default());
         Self {
             name,
+            id: None,
             replicas,
             pool,
             options,

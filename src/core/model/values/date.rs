@@ -25,6 +25,51 @@ pub fn stamp(seconds: u64) -> String {
     utc(seconds).replace(['-', ':'], "")
 }
 
+/// The last second of a day, minute or second in ISO 8601, like `2027-01-31`, `2027-01-31 14:00+01:00` or
+/// `20270131T140000Z`, in seconds since 1970. Without a zone it is in UTC. None if there is no such time.
+pub fn end_of(text: &str) -> Option<u64> {
+    let text = text.trim().to_ascii_uppercase();
+    let text = text.trim_end_matches("UTC").trim_end_matches('Z').trim_end();
+    let (date, time) = text.split_once(['T', ' ']).unwrap_or((text, ""));
+    let (time, zone) = time.split_at(time.find(['+', '-']).unwrap_or(time.len()));
+
+    let day = match two_digit_numbers(date, '-')?[..] {
+        [century, year, month, day] => day_number(century * 100 + year, month, day)?,
+        _ => return None,
+    };
+    let second = match two_digit_numbers(time.trim(), ':')?[..] {
+        [] => 86_399,
+        [hour @ ..24, minute @ ..60] => hour * 3_600 + minute * 60 + 59,
+        [hour @ ..24, minute @ ..60, second @ ..60] => hour * 3_600 + minute * 60 + second,
+        _ => return None,
+    };
+    let offset = match two_digit_numbers(zone.get(1..).unwrap_or_default(), ':')?[..] {
+        [] if zone.is_empty() => 0,
+        [hours @ ..24] => hours * 3_600,
+        [hours @ ..24, minutes @ ..60] => hours * 3_600 + minutes * 60,
+        _ => return None,
+    };
+
+    let local = day * 86_400 + second;
+    if zone.starts_with('-') { Some(local + offset) } else { local.checked_sub(offset) }
+}
+
+fn two_digit_numbers(text: &str, separator: char) -> Option<Vec<u64>> {
+    let number = |digits: &[u8]| match *digits {
+        [tens @ b'0'..=b'9', ones @ b'0'..=b'9'] => Some(u64::from((tens - b'0') * 10 + (ones - b'0'))),
+        _ => None,
+    };
+    text.split(separator).flat_map(|part| part.as_bytes().chunks(2)).map(number).collect()
+}
+
+/// Days since 1970: the inverse of [`utc`], which also tells whether the date exists.
+fn day_number(year: u64, month: u64, day: u64) -> Option<u64> {
+    let (years, month_from_march) = (year.checked_sub(u64::from(month <= 2))?, (month + 9) % 12);
+    let days = 365 * years + years / 4 - years / 100 + years / 400 + (153 * month_from_march + 2) / 5 + day;
+    let days = days.checked_sub(719_469)?;
+    utc(days * 86_400).starts_with(&format!("{year:04}-{month:02}-{day:02}")).then_some(days)
+}
+
 /// Seconds in each unit of a span of time, the largest first.
 const UNITS: [(&str, u64); 4] = [("d", 86_400), ("h", 3_600), ("m", 60), ("s", 1)];
 
@@ -100,6 +145,26 @@ mod tests {
             (4_107_542_400, "2100-03-01T00:00:00Z"),
         ] {
             assert_eq!(utc(seconds), text);
+            assert_eq!((end_of(text), end_of(&stamp(seconds))), (Some(seconds), Some(seconds)));
+        }
+    }
+
+    #[test]
+    fn a_time_is_read_as_programs_print_it() {
+        for text in [
+            "2027-01-03",
+            " 2027-01-03t23:59z",
+            "2027-01-03 23:59:59 UTC",
+            "2027-01-03T23:59:59+00:00",
+            "2027-01-04 00:59:59 +0100",
+            "2027-01-03T18:59-05",
+        ] {
+            assert_eq!(end_of(text).map(utc).as_deref(), Some("2027-01-03T23:59:59Z"), "{text}");
+        }
+        for bad in
+            ["", "2027-02-31", "2027-00-10", "2027-31-01", "2027-1-3", "2027-01-03T24:00", "1969-12-31", "é"]
+        {
+            assert_eq!(end_of(bad), None, "{bad}");
         }
     }
 }

@@ -6,13 +6,16 @@ use std::{collections::BTreeSet, fmt};
 
 use serde::{Deserialize, Serialize};
 
-use super::typed::words;
+use super::{date::utc, typed::words};
 use crate::core::model::refusal::{Errno, Refusal, quote};
 
 /// Snapshots of a volume at most, made by hand or not.
 pub const SNAPSHOTS_MAX: usize = 256;
 
-/// Letters and seconds; a year is 365 days. Months are not among them: `m` would be read as minutes.
+/// Off-site backups of a volume that a `keep` may name at most.
+const BACKUPS_MAX: usize = 2_000;
+
+/// Letters and seconds; a year is 365 days.
 const UNITS: [(char, u64); 4] = [('h', 3_600), ('d', 86_400), ('w', 7 * 86_400), ('y', 365 * 86_400)];
 
 /// A group's schedule.
@@ -36,22 +39,24 @@ impl Schedule {
     /// The shortest span of which one snapshot is kept, in seconds, if several are taken in it: each then replaces
     /// the one before.
     pub fn replaces_within_s(&self) -> Option<u64> {
-        let ((_, span_s), _) = UNITS.iter().zip(self.keep.spans).find(|(_, count)| *count > 0)?;
-        (self.keep.last == 0 && (1..*span_s).contains(&self.every_s)).then_some(*span_s)
+        self.keep.replaces_within_s(self.every_s)
     }
 }
 
-/// The newest `last` snapshots, and the newest of each of so many hours, days, weeks and years.
+/// The newest `last` snapshots, and the newest of each of so many hours, days, weeks, months and years.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Keep {
     last: u16,
     /// In the order of [`UNITS`].
     spans: [u16; 4],
+    /// Of the calendar. Only for backups; version 0.3.0 ignores them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    months: Option<u16>,
 }
 
 impl Default for Keep {
     fn default() -> Self {
-        Self { last: 0, spans: [24, 7, 4, 0] }
+        Self { last: 0, spans: [24, 7, 4, 0], months: None }
     }
 }
 
@@ -59,25 +64,70 @@ impl Keep {
     /// Takes `24h 7d 4w`, `1y`, or a plain number for the newest so many. EINVAL for anything else, for none,
     /// and for more than a volume can have.
     pub fn parse(text: &str) -> Result<Self, Refusal> {
+        Self::parse_for(text, "snapshot", SNAPSHOTS_MAX - 1, |_| None)
+    }
+
+    /// The same for off-site backups, which may be more, and also have months: `12mo` or `12M`.
+    pub fn parse_for_backups(text: &str) -> Result<Self, Refusal> {
+        let months = |word: &str| {
+            let (count, unit) = word.split_at(word.find(char::is_alphabetic)?);
+            let is_month =
+                unit == "M" || ["mo", "month", "months"].contains(&unit.to_ascii_lowercase().as_str());
+            count.parse().ok().filter(|_| is_month)
+        };
+        Self::parse_for(text, "backup", BACKUPS_MAX, months)
+    }
+
+    fn parse_for(
+        text: &str,
+        what: &str,
+        most: usize,
+        months: fn(&str) -> Option<u16>,
+    ) -> Result<Self, Refusal> {
         let refuse = |why: &str| {
             let text = format!("{} {why}: write it like 24h 7d 4w, or 10 for the ten newest", quote(text));
             Refusal::new(Errno::Invalid, text)
         };
-        let mut keep = Self { last: 0, spans: [0; 4] };
-        for word in words(text).map(str::to_ascii_lowercase) {
+        let units = if months("1mo").is_some() { "h, d, w, mo or y" } else { "h, d, w or y" };
+
+        let mut keep = Self { last: 0, spans: [0; 4], months: None };
+        for word in words(text) {
+            if let Some(count) = months(word) {
+                if keep.months.replace(count).is_some() {
+                    return Err(refuse("gives a unit twice"));
+                }
+                continue;
+            }
+            let word = word.to_ascii_lowercase();
             let unit = UNITS.iter().position(|(letter, _)| word.ends_with(*letter));
             let count = word[..word.len() - usize::from(unit.is_some())].parse();
             let count =
-                count.map_err(|_| refuse("is not a number of snapshots with the unit h, d, w or y"))?;
+                count.map_err(|_| refuse(&format!("is not a number of {what}s with the unit {units}")))?;
             if std::mem::replace(unit.map_or(&mut keep.last, |unit| &mut keep.spans[unit]), count) > 0 {
                 return Err(refuse(if unit.is_some() { "gives a unit twice" } else { "lacks units" }));
             }
         }
-        match keep.spans.iter().chain([&keep.last]).map(|count| usize::from(*count)).sum() {
-            0 => Err(refuse("would keep no snapshot")),
-            SNAPSHOTS_MAX.. => Err(refuse(&format!("is more than {} snapshots", SNAPSHOTS_MAX - 1))),
+        keep.months.take_if(|count| *count == 0);
+
+        match keep.spans.iter().chain([&keep.last]).chain(&keep.months).map(|count| usize::from(*count)).sum()
+        {
+            0 => Err(refuse(&format!("would keep no {what}"))),
+            sum if sum > most => Err(refuse(&format!("is more than {most} {what}s"))),
             _ => Ok(keep),
         }
+    }
+
+    /// Whether [`Keep::parse`] takes it, and so version 0.3.0.
+    pub fn suits_snapshots(&self) -> bool {
+        Self::parse(&self.to_string()).is_ok()
+    }
+
+    /// The shortest span of which one is kept, in seconds, if one is taken more often: each then replaces the one before.
+    pub fn replaces_within_s(&self, every_s: u64) -> Option<u64> {
+        let spans =
+            UNITS.iter().zip(self.spans).filter(|(_, count)| *count > 0).map(|((_, span_s), _)| *span_s);
+        let span_s = spans.chain(self.months.map(|_| 30 * 86_400)).min()?;
+        (self.last == 0 && (1..span_s).contains(&every_s)).then_some(span_s)
     }
 
     /// Which of these times stay, in seconds since 1970.
@@ -87,15 +137,27 @@ impl Keep {
             let mut seen = BTreeSet::new();
             times.iter().rev().filter(move |at_s| seen.insert(**at_s / span_s)).take(count.into())
         };
-        spans.flat_map(newest_of_each).copied().collect()
+
+        let mut seen = BTreeSet::new();
+        let is_newest_of_month = |at_s: &&u64| seen.insert(format!("{:.7}", utc(**at_s)));
+        let monthly = times.iter().rev().filter(is_newest_of_month).take(self.months.unwrap_or(0).into());
+        spans.flat_map(newest_of_each).chain(monthly).copied().collect()
     }
 }
 
 impl fmt::Display for Keep {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let spans = UNITS.iter().zip(self.spans).filter(|(_, count)| *count > 0);
-        let last = (self.last > 0).then(|| self.last.to_string());
-        let words = last.into_iter().chain(spans.map(|((letter, _), count)| format!("{count}{letter}")));
+        let [hours, days, weeks, years] = self.spans;
+        let all = [
+            (self.last, ""),
+            (hours, "h"),
+            (days, "d"),
+            (weeks, "w"),
+            (self.months.unwrap_or(0), "mo"),
+            (years, "y"),
+        ];
+        let words =
+            all.into_iter().filter(|(count, _)| *count > 0).map(|(count, unit)| format!("{count}{unit}"));
         f.write_str(&words.collect::<Vec<_>>().join(" "))
     }
 }
@@ -113,6 +175,24 @@ mod tests {
         for bad in ["", "0", "6m", "h", "1h 2h", "24 7 4", "200h 100d", "-1d", "1.5d", "7 days", "é"] {
             assert!(Keep::parse(bad).is_err(), "{bad}");
         }
+    }
+
+    #[test]
+    fn backups_may_be_kept_for_months_and_for_a_year_of_days() {
+        for (typed, read) in [("365d", "365d"), ("1y,12M,7D", "7d 12mo 1y"), ("3Months", "3mo")] {
+            assert_eq!(Keep::parse_for_backups(typed).unwrap().to_string(), read);
+        }
+        for bad in ["6m", "0mo", "1mo,2M", "2001d"] {
+            assert!(Keep::parse_for_backups(bad).is_err(), "{bad}");
+        }
+        assert!(Keep::parse("12M").is_err());
+
+        let days = (0..100).map(|day| day * 86_400).collect();
+        let kept = Keep::parse_for_backups("3mo").unwrap().of(&days);
+        assert_eq!(
+            Vec::from_iter(kept.iter().map(|at_s| format!("{:.10}", utc(*at_s)))),
+            ["1970-02-28", "1970-03-31", "1970-04-10"]
+        );
     }
 
     #[test]

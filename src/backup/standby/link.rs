@@ -14,8 +14,10 @@ use std::{
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
-use super::child::OwnTurn;
-use crate::core::model::values::names::{PoolName, VolumeName};
+use crate::{
+    backup::child::Control,
+    core::model::values::names::{PoolName, VolumeName},
+};
 
 const HEARTBEAT: Duration = Duration::from_secs(5);
 const SILENCE: Duration = Duration::from_secs(120);
@@ -51,10 +53,10 @@ fn is_readable(file: impl AsFd, within: Duration) -> io::Result<bool> {
 }
 
 /// Sends all of `from` in packets.
-pub(super) fn pump(mut from: PipeReader, mut to: impl Write, own_turn: &OwnTurn) -> io::Result<()> {
+pub(super) fn pump(mut from: PipeReader, mut to: impl Write, control: &Control) -> io::Result<()> {
     let mut bytes = vec![0; BYTES_MAX];
     loop {
-        let has_data = own_turn.during(|| is_readable(&from, HEARTBEAT))?;
+        let has_data = control.during(|| is_readable(&from, HEARTBEAT))?;
         let length = if has_data { from.read(&mut bytes)? } else { 0 };
         if has_data && length == 0 {
             return Ok(());

@@ -1,8 +1,10 @@
 //! Runs restic or ssh. A transfer may take days, so the deadline counts from its last progress.
 
 use std::{
-    fs::{self, File},
-    io::{self, Read, Seek},
+    fs::{self, DirBuilder, File},
+    io,
+    os::unix::fs::{DirBuilderExt, FileExt},
+    path::Path,
     process::{self, Command},
     sync::atomic::{AtomicBool, Ordering::Relaxed},
     thread::sleep,
@@ -15,14 +17,14 @@ use serde_json::Value;
 use crate::{
     core::model::values::date::span_text,
     edge::run::die_with_parent,
-    failure::{Failure, Outcome, fail},
+    failure::{Failure, Kind, fail},
 };
 
-/// What the error says after the deadline.
-pub(super) const STALLED: &str = "made no progress";
 /// Less I/O than this is only retries and keepalives.
 const PROGRESS_BYTES: u64 = 256 << 10;
 const ERRORS_MAX_BYTES: u64 = 16 << 20;
+/// The first so many bytes of errors say whether a repository exists.
+const EARLY_ERRORS_BYTES: u64 = 4 << 10;
 const LONGEST_PAUSE: Duration = Duration::from_millis(200);
 
 /// A file in memory. Unlike a pipe it needs no reader, and a grandchild cannot keep it from ending.
@@ -30,23 +32,38 @@ pub(super) fn buffer() -> io::Result<File> {
     Ok(memfd_create(c"holdfast", MFdFlags::MFD_CLOEXEC)?.into())
 }
 
-pub(super) fn text_of(mut buffer: &File) -> io::Result<String> {
-    let mut bytes = Vec::new();
-    buffer.rewind()?;
-    buffer.read_to_end(&mut bytes)?;
+/// It leaves the position alone, at which the child may still write.
+pub(super) fn text_of(buffer: &File) -> io::Result<String> {
+    let mut bytes = vec![0; buffer.metadata()?.len() as usize];
+    buffer.read_exact_at(&mut bytes, 0)?;
     Ok(String::from_utf8_lossy(&bytes).into_owned())
 }
 
-/// Tells when the child waits for this process, which is no stall.
-#[derive(Default)]
-pub(super) struct OwnTurn(AtomicBool);
+/// The directory for restic's cache, locks and temporary files.
+pub(super) fn work_dir() -> Result<&'static Path, Failure> {
+    let dir = Path::new("/var/cache/holdfast");
+    let made = DirBuilder::new().recursive(true).mode(0o700).create(dir.join("restic"));
+    made.map(|()| dir).or_else(|error| fail(format!("{dir:?} cannot be written ({error}): run this as root")))
+}
 
-impl OwnTurn {
+/// What other threads tell the one that waits for a child.
+#[derive(Default)]
+pub(super) struct Control {
+    is_own_turn: AtomicBool,
+    is_cancelled: AtomicBool,
+}
+
+impl Control {
+    /// Meanwhile the child waits for this process, which is no stall.
     pub(super) fn during<T>(&self, work: impl FnOnce() -> T) -> T {
-        self.0.store(true, Relaxed);
+        self.is_own_turn.store(true, Relaxed);
         let result = work();
-        self.0.store(false, Relaxed);
+        self.is_own_turn.store(false, Relaxed);
         result
+    }
+
+    pub(super) fn cancel(&self) {
+        self.is_cancelled.store(true, Relaxed);
     }
 }
 
@@ -73,26 +90,42 @@ impl Child {
         text.lines().filter_map(|line| line.split_once("char: ")?.1.parse::<u64>().ok()).sum()
     }
 
-    /// Fails with its own words, unless it exits with 0.
-    pub(super) fn wait(mut self, timeout_s: u64, own_turn: &OwnTurn) -> Outcome {
+    /// Returns its warnings if it exits with 0. Otherwise it fails with its own words, of the kind that `classify` finds.
+    pub(super) fn wait(
+        mut self,
+        timeout_s: u64,
+        control: &Control,
+        classify: fn(&str) -> Kind,
+    ) -> Result<String, Failure> {
         let started = Instant::now();
         let (mut progressed, mut bytes) = (started, 0);
-        let what = loop {
+        let (what, kind) = loop {
+            let errors_bytes = self.errors.metadata()?.len();
+            // restic 0.18 would ask for a missing bucket for 15 minutes.
+            let is_absent =
+                errors_bytes < EARLY_ERRORS_BYTES && classify(&text_of(&self.errors)?) == Kind::Absent;
             match self.process.try_wait()? {
-                Some(status) if status.success() => return Ok(()),
-                Some(status) if status.code().is_some() => break "failed".to_owned(),
-                Some(status) => break format!("was ended by {status}"),
-                None if self.errors.metadata()?.len() > ERRORS_MAX_BYTES => break "keeps failing".to_owned(),
+                Some(status) if status.success() => return Ok(text_of(&self.errors)?),
+                Some(status) if status.code().is_some() => {
+                    break ("failed".to_owned(), classify(&text_of(&self.errors)?));
+                }
+                Some(status) => break (format!("was ended by {status}"), Kind::Other),
+                None if is_absent => break ("failed".to_owned(), Kind::Absent),
+                None if control.is_cancelled.load(Relaxed) => {
+                    break ("was cancelled".to_owned(), Kind::Other);
+                }
+                None if errors_bytes > ERRORS_MAX_BYTES => break ("keeps failing".to_owned(), Kind::Other),
                 None => sleep((started.elapsed() / 50).clamp(LONGEST_PAUSE / 20, LONGEST_PAUSE)),
             }
+
             let now = self.io_bytes();
-            if now >= bytes + PROGRESS_BYTES || own_turn.0.load(Relaxed) {
+            if now >= bytes + PROGRESS_BYTES || control.is_own_turn.load(Relaxed) {
                 (progressed, bytes) = (Instant::now(), now);
             } else if progressed.elapsed().as_secs() >= timeout_s {
-                break format!("{STALLED} for {}", span_text(timeout_s));
+                break (format!("made no progress for {}", span_text(timeout_s)), Kind::Stalled);
             }
         };
-        fail(format!("{} {what}: {}", self.name, gist(&text_of(&self.errors)?)))
+        Err(Failure::new(format!("{} {what}: {}", self.name, gist(&text_of(&self.errors)?))).of(kind))
     }
 }
 
@@ -110,8 +143,9 @@ fn gist(errors: &str) -> String {
         text.trim().lines().next().map(str::to_owned)
     };
     let lines = || errors.lines().filter_map(plain);
-    let is_verdict =
-        |line: &String| ["Fatal: ", "holdfast: ", "already locked"].iter().any(|it| line.contains(it));
+    let is_verdict = |line: &String| {
+        ["Fatal: ", "holdfast: ", "already locked", "Unknown blob"].iter().any(|it| line.contains(it))
+    };
     let mut chosen =
         Vec::from_iter(lines().rfind(is_verdict).or(lines().next_back()).into_iter().chain(lines().next()));
     chosen.dedup();

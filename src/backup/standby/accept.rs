@@ -9,12 +9,12 @@ use std::{
     time::Duration,
 };
 
-use super::{
-    link::{Impatient, Request, Unpacked, read_line, write_line},
-    restic::work_dir,
-};
+use super::link::{Impatient, Request, Unpacked, read_line, write_line};
 use crate::{
-    backup::receive::{self, local_name},
+    backup::{
+        child::work_dir,
+        receive::{self, local_name},
+    },
     client::{Spec, Tree, Volume, read},
     core::model::backup::is_own_snapshot,
     edge::stream::Reader,
@@ -26,10 +26,37 @@ const GROUP: &str = "standby";
 /// The leader has heard by then that a device is closed.
 const SETTLE: Duration = Duration::from_secs(2);
 
-/// The snapshots that earlier transfers have left.
-fn received(target: &Volume<'_>) -> io::Result<Vec<String>> {
+/// The snapshots that earlier transfers have left, once each is ready or has failed.
+fn received(target: &Volume<'_>) -> Result<(Vec<String>, Vec<String>), Failure> {
     let is_received = |name: &String| name.split_once('.').is_some_and(|(name, _)| is_own_snapshot(name));
-    Ok(target.list("snapshots")?.into_iter().filter(is_received).collect())
+    let (mut ready, mut failed) = (Vec::new(), Vec::new());
+    for name in target.list("snapshots")?.into_iter().filter(is_received) {
+        let is_undecided = |state: &str| state != "ready" && !state.starts_with("failed");
+        match target.read_after(&format!("snapshots/{name}/state"), is_undecided)?.as_str() {
+            "ready" => ready.push(name),
+            state if is_undecided(state) => {
+                return fail(format!("{}@{name} is {state}: see health there", target.name));
+            }
+            _ => failed.push(name),
+        }
+    }
+    Ok((ready, failed))
+}
+
+/// The snapshots that a transfer can build on. A failed one means that its transfer has changed the volume, which is
+/// then rolled back. That keeps an undo snapshot, in case somebody has written to it since.
+fn bases(target: &Volume<'_>) -> Result<Vec<String>, Failure> {
+    let (ready, failed) = received(target)?;
+    let is_standby = target.read("group")? == GROUP && target.read("used-by")? == "-";
+    if let Some(base) = ready.last().filter(|base| is_standby && failed.iter().any(|it| it > *base)) {
+        target.write("from", base)?;
+        target.wait(true)?;
+    }
+
+    if is_standby {
+        failed.iter().try_for_each(|name| target.remove_snapshot(name))?;
+    }
+    Ok(ready)
 }
 
 pub(crate) fn run(tree: Tree<'_>) -> Outcome {
@@ -45,7 +72,7 @@ pub(crate) fn run(tree: Tree<'_>) -> Outcome {
         (&target.name, File::create(work_dir()?.join(format!("standby-{}.lock", target.name)))?);
     lock.try_lock()
         .or_else(|_| fail(format!("{name} is still busy with the previous transfer: see its state there")))?;
-    let earlier = target.path("").try_exists()?.then(|| received(&target)).transpose()?;
+    let earlier = target.exists()?.then(|| bases(&target)).transpose()?;
     write_line(io::stdout(), &earlier)?;
     let (mut stream, head) = Reader::begin(Unpacked::new(input))?;
     let snapshot = local_name(&head.snapshot);

@@ -6,13 +6,14 @@ use std::{
     thread,
 };
 
-use super::{
-    child::{Child, OwnTurn},
-    claim::Claim,
-    link::{Request, pump, read_line, write_line},
-};
+use super::link::{Request, pump, read_line, write_line};
 use crate::{
-    backup::{receive::local_name, send::Source},
+    backup::{
+        child::{Child, Control},
+        claim::Claim,
+        receive::local_name,
+        send::Source,
+    },
     client::{Spec, Tree},
     console::say,
     core::model::{
@@ -20,11 +21,11 @@ use crate::{
         values::names::{SnapshotName, VolumeName},
     },
     edge::stream::Named,
-    failure::{Outcome, fail},
+    failure::{Kind, Outcome, fail},
 };
 
 /// Brings the standby on `host` to the snapshot `new`, which was taken at `at_s`.
-pub(super) fn send(
+pub(crate) fn send(
     tree: Tree<'_>,
     claim: &mut Claim<'_>,
     plan: &Plan,
@@ -44,10 +45,10 @@ pub(super) fn send(
     let (mut ssh, (input, to), (from, output)) = (Command::new("ssh"), io::pipe()?, io::pipe()?);
     ssh.args(["-T", "-oBatchMode=yes", "-oServerAliveInterval=30", "--", host, "holdfast offsite accept"]);
     ssh.stdin(input).stdout(output);
-    let (child, own_turn) = (Child::start("ssh", "openssh-client", ssh)?, OwnTurn::default());
+    let (child, control) = (Child::start("ssh", "openssh-client", ssh)?, Control::default());
     thread::scope(|scope| {
-        let ended = scope.spawn(|| child.wait(plan.timeout_s, &own_turn));
-        let talked = talk(tree, claim, &request, new, (&from, to), &own_turn);
+        let ended = scope.spawn(|| child.wait(plan.timeout_s, &control, |_| Kind::Other).map(drop));
+        let talked = talk(tree, claim, &request, new, (&from, to), &control);
         let ended = ended.join().unwrap_or_else(|_| fail("ssh was lost"));
         match talked {
             Err(error) if error.kind() != ErrorKind::BrokenPipe || ended.is_ok() => Err(error.into()),
@@ -67,7 +68,7 @@ fn talk(
     request: &Request,
     new: &Source,
     (from, mut to): (impl Read, impl Write + Send),
-    own_turn: &OwnTurn,
+    control: &Control,
 ) -> io::Result<()> {
     write_line(&mut to, request)?;
     let (name, there): (_, Option<Vec<String>>) = (&request.volume, read_line(BufReader::new(from))?);
@@ -101,7 +102,7 @@ fn talk(
     }
     let (stream, writer) = io::pipe()?;
     thread::scope(|scope| {
-        let (pumped, writer) = (scope.spawn(|| pump(stream, to, own_turn)), BufWriter::new(writer));
+        let (pumped, writer) = (scope.spawn(|| pump(stream, to, control)), BufWriter::new(writer));
         (claim.state.standby.base, claim.state.offered) = (base, Some(new.named.name.to_string()));
         claim.save().map_err(|it| io::Error::other(it.text))?;
         new.send(old.as_ref(), writer)?;

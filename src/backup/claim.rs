@@ -7,16 +7,18 @@ use std::{
     time::{Duration, Instant, UNIX_EPOCH},
 };
 
+use super::decide::turn::SKEW_S;
 use crate::{
     client::Volume,
     core::model::{
-        backup::{State, is_own_snapshot},
+        backup::{State, snapshot_time},
         util::ascii,
     },
     failure::{Failure, Outcome, fail},
 };
 
 pub(super) const FILE: &str = "backup-state";
+const TEXT_MAX_BYTES: usize = 640;
 /// A run outlasts an election or a restart of the daemon.
 const PATIENCE: Duration = Duration::from_secs(120);
 
@@ -42,10 +44,9 @@ impl<'a> Claim<'a> {
     pub(super) fn try_save(&mut self) -> Result<bool, Failure> {
         let State { serial, postponed, stored, standby, .. } = &mut self.state;
         *serial += 1;
-        // All three must fit into one write, even if JSON doubles each character.
-        for text in [postponed, &mut stored.error, &mut standby.error].into_iter().flatten() {
-            *text = format!("{:.550}", ascii::line(text));
-        }
+        let texts = [postponed, &mut stored.error, &mut standby.error].into_iter().flatten();
+        texts.chain(stored.damage.as_mut().map(|it| &mut it.why)).for_each(shorten);
+
         let (json, begun) = (serde_json::to_string(&self.state)?, Instant::now());
         loop {
             let result = match fs::read_to_string(self.volume.path("id")) {
@@ -75,14 +76,34 @@ impl<'a> Claim<'a> {
         saved.and(fail("another box has taken the run over, or the volume was renamed or removed"))
     }
 
-    /// Removes the snapshots of runs that the state does not name, if this box still has the run.
-    pub(super) fn tidy(&mut self) -> Outcome {
+    /// Removes the snapshots of runs, if this box still has the run. Those stay that the state names, and those taken at
+    /// `kept_from_s` or later.
+    pub(super) fn tidy(&mut self, kept_from_s: Option<u64>) -> Outcome {
+        // A thick pool keeps no base: its snapshots slow writes down, and track no changes.
+        if self.volume.is_thin().is_ok_and(|is_thin| !is_thin) {
+            (self.state.stored.base, self.state.standby.base, self.state.offered) = (None, None, None);
+        }
+
         let needed = [&self.state.stored.base, &self.state.standby.base, &self.state.offered];
-        let mut spare = self.volume.list("snapshots")?;
-        spare.retain(|name| is_own_snapshot(name) && !needed.iter().any(|it| it.as_ref() == Some(name)));
+        let is_kept = |at_s| kept_from_s.is_some_and(|from_s| (from_s..=now_s() + SKEW_S).contains(&at_s));
+        let is_spare = |name: &String| {
+            let is_old = snapshot_time(name).is_some_and(|at_s| !is_kept(at_s));
+            is_old && !needed.iter().any(|it| it.as_ref() == Some(name))
+        };
+        let spare = Vec::from_iter(self.volume.list("snapshots")?.into_iter().filter(is_spare));
         if !spare.is_empty() {
             self.save()?;
         }
         spare.iter().try_for_each(|name| self.volume.remove_snapshot(name))
     }
+}
+
+/// So that four of them fit into one write. JSON doubles quotation marks and backslashes.
+fn shorten(text: &mut String) {
+    let mut bytes = 0;
+    let fits = |c: &char| {
+        bytes += 1 + usize::from("\"\\".contains(*c));
+        bytes <= TEXT_MAX_BYTES
+    };
+    *text = ascii::line(text).chars().take_while(fits).collect();
 }

@@ -1,0 +1,204 @@
+# Scenes in which a target is old, incomplete or damaged, or a restore has a choice; after lib.sh.
+# shellcheck shell=bash disable=SC2016 # scripts are passed as text
+
+# Each release's target, whose file `sums` has each backup's volume, time and cksum(1).
+released() {
+    local dir name time sum device count=0
+    for dir in /released/*/offsite; do
+        while read -r name time sum; do
+            holdfast offsite restore "$name" --at "$time" --as copy --from "$dir/target" --secrets "$dir/secrets" replicas=1
+            for device in volumes/copy/devices/*; do truncate -s ">$(cat "$device/size")" "$device/device"; done
+            [ "$(cat volumes/copy/devices/*/device | cksum)" = "$sum" ]
+            remove copy
+            count=$((count + 1))
+        done <"$dir/sums"
+    done
+    ((count >= 3))
+}
+
+lost_catalog() {
+    local id name from='--from sftp:backup@host:/copy --secrets /secrets'
+    script /program/ssh 'exec /usr/lib/openssh/sftp-server'
+    start 8M keep=9
+    volume log 4M
+    scribble volumes/db/device 0 "$MIB"
+    holdfast offsite run
+    id=$(cat volumes/db/id)
+
+    # A copy at another provider has new ids, and here no catalog.
+    for name in db log; do
+        RESTIC_FROM_PASSWORD=$(cut -d "'" -f 2 /secrets)
+        export RESTIC_FROM_PASSWORD RESTIC_PASSWORD=$RESTIC_FROM_PASSWORD
+        restic -q -r "/copy/$(cat volumes/$name/id)" init
+        restic -q -r "/copy/$(cat volumes/$name/id)" copy --from-repo "/backup/$(cat volumes/$name/id)"
+    done
+    refused 'has no catalog.*--id' far "holdfast offsite restore-all $from"
+    far "holdfast offsite restore-all $from --id $(cat volumes/log/id)" | has '2 of 2 volumes'
+    cp volumes/db/device /expected
+    far 'cmp -n $MIB volumes/db/device /expected'
+
+    # Another group's target is not mounted.
+    rm -r /backup/catalog
+    mkdir groups/other
+    echo to=/unmounted >groups/other/backup
+    restores_as /expected 2>&1 | has '/unmounted was not searched'
+
+    refused 'add --init' holdfast offsite setup
+    [ ! -e /backup/catalog ]
+    holdfast offsite setup --init | cmp - /secrets
+    restic -r /backup/catalog snapshots | has "id=$id"
+
+    rm "/backup/$id/config"
+    refused 'has keys but no config' holdfast offsite run --init db
+    rm -r "/backup/$id"
+    refused 'has vanished' holdfast offsite run db
+    [ ! -e "/backup/$id" ]
+    holdfast offsite run --init db | has 'passed its check'
+}
+
+# spoil PACK: changes one byte in its first blob.
+spoil() {
+    dd if="$1" bs=1 skip=1000 count=1 status=none | tr '\000-\377' '\001-\377\000' | dd of="$1" bs=1 seek=1000 conv=notrunc status=none
+}
+
+# Prints the first and last byte of each range that a restore of db has skipped, after checking all else against /expected.
+skipped_ranges() {
+    local first last
+    exits_with 3 holdfast offsite restore db --as copy --skip-damaged replicas=1 "$@" | tee /said >&2
+    cp /expected /with-gaps
+    while read -r _ _ _ first _ last _; do
+        fallocate -p -o "$first" -l $((last + 1 - first)) /with-gaps
+        echo "$first $last"
+    done < <(grep 'skipped bytes' /said)
+    cmp volumes/copy/device /with-gaps >&2
+}
+
+damage() {
+    local pack first
+    start 16M keep=1 read-all=never
+    truncate -s 16M /nonexistent/drbd*
+    scribble volumes/db/device 0 $((4 * MIB))
+    holdfast offsite run db
+    pack=$(find /backup -type f -size +2M)
+    cp "$pack" /good-pack
+    scribble volumes/db/device $((4 * MIB)) $((12 * MIB))
+    cp volumes/db/device /expected
+    spoil "$pack"
+    refused 'did not pass' holdfast offsite run --check db
+    first=$(times_of_backups | tail -n 1)
+
+    # The newest backup is good again, and the damaged one is still reported.
+    scribble volumes/db/device 0 $((4 * MIB))
+    refused 'did not pass' holdfast offsite run db
+    echo none >groups/default/backup
+    holdfast offsite run
+    echo to=/backup keep=1 read-all=never >groups/default/backup
+    has 'its backup failed.*did not pass' <health
+    [ "$(times_of_backups | wc -l)" = 3 ]
+    refused 'was not restored.*--skip-damaged' holdfast offsite restore db --as copy --at "$first" replicas=1
+    [ ! -e volumes/copy ]
+
+    # Of three complete segments, one has been overwritten since.
+    scribble volumes/copy.receiving/device $((9 * MIB)) 512
+    [ "$(skipped_ranges --at "$first")" = "0 $((4 * MIB - 1))" ]
+    has 'resuming, with 8M' </said
+    remove copy
+
+    cp /good-pack "$pack"
+    holdfast offsite run db | has 'passed its check'
+    has '^holdfast_backup_failed.* 0$' <metrics
+    eventually 'grep -q "expired volumes/db deleted 3 backups" events'
+}
+
+# Damage outside any sample, and restic's repair of it.
+repair() {
+    local pack
+    start 16M keep=all read-all=1d
+    truncate -s 16M /nonexistent/drbd*
+    scribble volumes/db/device $((4 * MIB)) $((4 * MIB))
+    holdfast offsite run db
+    pack=$(find /backup -type f -size +2M)
+    scribble volumes/db/device $((8 * MIB)) $((8 * MIB))
+    cp volumes/db/device /expected
+    holdfast offsite run db
+    local damaged
+    damaged=$(times_of_backups | tail -n 1)
+    scribble volumes/db/device $((4 * MIB)) $((4 * MIB))
+    spoil "$pack"
+    refused 'did not pass' holdfast offsite run --check db
+    refused 'did not pass' holdfast offsite run db
+
+    rm "$pack"
+    in_repository rebuild-index
+    # Version 0.14 cannot repair entries.
+    if in_repository repair snapshots --forget; then holdfast offsite run --check db; fi
+    [ "$(skipped_ranges --at "$damaged")" = "$((4 * MIB)) $((8 * MIB - 1))" ]
+}
+
+groups() {
+    local id
+    start 4M keep=1
+    mkdir groups/hr
+    echo to=/backup keep=all >groups/hr/backup
+    echo hr >volumes/db/group
+    scribble volumes/db/device 0 "$MIB"
+    holdfast offsite run db
+    mv groups/hr groups/people
+    mkdir groups/hr
+    holdfast offsite restore db --as copy replicas=1
+    [ "$(cat volumes/copy/group)" = people ]
+    remove copy
+
+    echo default >volumes/db/group
+    holdfast offsite run db 2>&1 | has '1 backups stay'
+    holdfast offsite run --expire db | has 'deleted 2 backups'
+
+    id=$(cat volumes/db/id)
+    remove db
+    volume db 4M
+    holdfast offsite run db
+    restores_as volumes/db/device 2>&1 | tee /said | has "also names the volume of ID $id"
+    has "restoring db as of .* of ID $(cat volumes/db/id)" </said
+
+    echo to=/backup keep=1y >groups/default/backup
+    eventually 'grep -q "keeps only one backup for each 365d" health'
+    holdfast offsite setup 2>&1 | has 'download 84[.0-9]*G a month for each 1T'
+}
+
+# Two volumes of one set, on different boxes.
+sets() {
+    local first from='--from /backup --secrets /secrets'
+    start 4M keep=9 every=366d
+    volume log 4M
+    echo box2,box3 >volumes/log/place
+    holdfast wait --synced log
+    echo shop | tee volumes/{db,log}/set
+    for name in db log; do echo first 1<>volumes/$name/device; done
+
+    # What box3 stores is from the instant at which box1 began.
+    holdfast offsite run db
+    eventually '[ -e volumes/log/snapshots/*/device ]'
+    echo later 1<>volumes/log/device
+    holdfast --mount /near/box3 offsite run | has '^log: read'
+    first=$(times_of_backups)
+    [ "$(times_of_backups log)" = "$first" ]
+
+    echo later 1<>volumes/db/device
+    holdfast offsite run db
+    mkdir volumes/log-old
+    refused 'log-old" exists' holdfast offsite restore db --set --as %-old replicas=1 place=box1
+    rmdir volumes/log-old
+    holdfast offsite restore db --set --as %-old replicas=1 place=box1 | has 'db-old: was restored earlier'
+    [ "$(head -qn 1 volumes/{db,log}-old/device | xargs)" = 'first first' ]
+    refused 'db-old" exists' holdfast offsite restore db --set --as %-old
+    for name in db-old log-old; do remove $name; done
+
+    # The new cluster's schedule is on, and a repeated command still knows what it has restored.
+    holdfast --mount /near/box3 offsite run
+    far "echo to=/backup >groups/default/backup; holdfast offsite setup --secrets /secrets
+        holdfast offsite restore-all $from place=auto; rmdir volumes/log
+        holdfast wait --synced db; truncate -s 4M volumes/db/device; holdfast offsite run db"
+    far "holdfast offsite restore-all $from place=auto" | has '2 of 2 volumes'
+    far 'head -qn 1 volumes/{db,log}/device | xargs' | has '^later later$'
+    refused "db was restored from the backup .*, not from .*@$first" far "holdfast offsite restore-all $from --at $first"
+}
