@@ -33,9 +33,9 @@ pub fn set_plan(view: &View, args: &Args<'_>, value: &str) -> Result<Wish, Refus
     let old = args.group(view).and_then(|group| group.backup.as_deref());
     let has_older =
         view.intent.members.keys().any(|on| view.world().level(on) < Some(Plan::READS_ALL_SINCE_LEVEL));
-    let with_defaults = |new: Plan| if has_older { new } else { new.replacing(old) };
+    let with_kept = |new: Plan| if has_older { new } else { new.replacing(old) };
 
-    let new = if is_off(value) { None } else { Some(with_defaults(Plan::parse(value)?).into()) };
+    let new = if is_off(value) { None } else { Some(with_kept(Plan::parse(value)?).into()) };
     ask(view, plan(view, args), value, BackupWish::Plan(GroupName::new(args.group)?, new))
 }
 

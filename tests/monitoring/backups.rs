@@ -13,7 +13,7 @@ use super::site::{Site, THIN};
 impl Site {
     /// Schedules backups, and records one of db as a run would.
     pub fn back_up(&mut self, error: Option<&str>) {
-        self.run("write groups/default/backup to=/backup every=5m; write groups/default/backup-secrets RESTIC_PASSWORD=hush; run 1s");
+        self.run("write groups/default/backup to=/backup every=5m read-all=1y; write groups/default/backup-secrets RESTIC_PASSWORD=hush; run 1s");
         let empty = Destination::default().for_address(self.read("volumes/db/id").trim(), Some("/backup"));
         let stored = Destination { at_s: Some(self.status().time), error: error.map(str::to_owned), ..empty };
         let state = serde_json::to_string(&State { serial: 1, stored, ..State::default() }).unwrap();
@@ -35,7 +35,7 @@ fn a_backup_becomes_stale_without_any_run() {
     assert_eq!(site.problem_codes(), ["backup-stale"]);
     assert!(site.read("health").contains("21m ago") && site.read("events").contains("backup-stale"));
 
-    site.run("write groups/default/backup to=/elsewhere; run 1m");
+    site.run("write groups/default/backup to=/elsewhere read-all=1y; run 1m");
     assert_eq!(site.read("volumes/db/backed-up"), "never backup\n");
     assert_eq!(site.problem_codes(), ["backup-advice"]);
     site.run("run 1h");

@@ -214,10 +214,11 @@ fn a_target_of_an_older_version_only_gets_advice_to_read_all() {
     write(&mut view, "groups/default/backup", "to=/backup", 1).unwrap();
 
     set_level(&mut view, 10);
+    write(&mut view, "groups/default/backup-secrets", "RESTIC_PASSWORD=hush", 1).unwrap();
     write(&mut view, "groups/default/backup", "to=/backup keep=365d", 1).unwrap();
     assert!(read(&view, "health").contains("add read-all=1y"));
-    write(&mut view, "groups/default/backup", "to=/other", 1).unwrap();
-    assert_eq!(read(&view, "groups/default/backup"), "to=/other every=1d keep=7d,4w read-all=1y\n");
+    write(&mut view, "groups/default/backup", "to=/backup read-all=never", 1).unwrap();
+    assert!(!read(&view, "health").contains("read-all"));
 }
 
 /// The volume db has its only copy in box1's shared group vg0. box1 and box2 each have an unused group.

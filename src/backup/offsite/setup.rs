@@ -45,7 +45,7 @@ pub(crate) fn run(tree: Tree<'_>, group: &str, file: Option<&Path>, may_start_ov
         .map_err(|it| it.advise(HOW_TO_GIVE))?;
     let mut volumes = tree.status()?.volumes;
     volumes.retain(|it| !it.backups.is_empty() && groups.iter().any(|(name, _)| *name == it.group));
-    open_catalog(tree, &site, &volumes, may_start_over)?;
+    let is_new = open_catalog(tree, &site, &volumes, may_start_over)? && !may_start_over;
 
     secrets.iter().for_each(|(name, value)| say(format_args!("{name}='{value}'")));
     for (group, plan) in &groups {
@@ -56,7 +56,14 @@ pub(crate) fn run(tree: Tree<'_>, group: &str, file: Option<&Path>, may_start_ov
                 ))
             },
         )?;
-        explain(group, plan, &volumes);
+        if is_new {
+            // A cluster with an older box refuses it, and gets the advice.
+            drop(fs::write(
+                tree.path(format!("groups/{group}/backup")),
+                plan.clone().for_new_target().to_string(),
+            ));
+        }
+        tree.plan(group)?.iter().for_each(|plan| explain(group, plan, &volumes));
     }
     warn(format_args!(
         "{} is ready. Keep its address and these secrets OUTSIDE the cluster: without the password, nobody can restore the backups",
@@ -89,14 +96,20 @@ fn choose_secrets(
     Ok(secrets)
 }
 
-/// Creates the catalog if need be. After its loss, it lists the volumes that have backups again.
-fn open_catalog(tree: Tree<'_>, site: &Site, volumes: &[Volume], may_start_over: bool) -> Outcome {
+/// Returns whether it had to create the catalog. After its loss, it lists the volumes that have backups again.
+fn open_catalog(
+    tree: Tree<'_>,
+    site: &Site,
+    volumes: &[Volume],
+    may_start_over: bool,
+) -> Result<bool, Failure> {
     let has_backup = |it: &&Volume| it.backups.iter().any(|it| it.kind == "backup" && it.time.is_some());
     let backed_up = Vec::from_iter(volumes.iter().filter(has_backup));
     let restic = site.repository(CATALOG);
 
     let listed = restic.list();
-    let catalog = match init::verdict(&listed, !backed_up.is_empty(), may_start_over) {
+    let verdict = init::verdict(&listed, !backed_up.is_empty(), may_start_over);
+    let catalog = match verdict {
         Verdict::Open | Verdict::Unknown => listed.map_err(|it| {
             it.advise(
                 "nothing was changed; if the target has backups, give their password with --secrets FILE",
@@ -109,7 +122,7 @@ fn open_catalog(tree: Tree<'_>, site: &Site, volumes: &[Volume], may_start_over:
     for Volume { name, .. } in backed_up.into_iter().filter(|_| may_start_over) {
         catalog::register(site, &catalog, &tree.volume(name).read("id")?, name)?;
     }
-    Ok(())
+    Ok(verdict == Verdict::Initialise)
 }
 
 /// What the group's checks download, and what its `keep` may not be meant to do.

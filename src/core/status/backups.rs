@@ -99,9 +99,11 @@ pub(super) fn unready(view: &View) -> impl Iterator<Item = Problem> {
 }
 
 pub(super) fn advice(view: &View) -> impl Iterator<Item = Problem> {
-    let plans = view.intent.groups.values().filter_map(|group| Some((&group.name, group.backup.as_deref()?)));
-    let of_plans = plans.flat_map(|(name, plan)| {
-        let unread = (plan.to.is_some() && plan.read_all_s.is_none()).then(|| {
+    let plans = view.intent.groups.values().filter_map(|group| Some((group, group.backup.as_deref()?)));
+    let of_plans = plans.flat_map(|(group, plan)| {
+        let (name, is_set_up) =
+            (&group.name, plan.to.as_ref().is_some_and(|to| group.backup_secrets.missing(to).is_none()));
+        let unread = (is_set_up && plan.read_all_s.is_none()).then(|| {
             format!(
                 "checks read only a sample of its backups: to download all once a year, add read-all=1y to \
                  groups/{name}/backup, or else read-all=never"

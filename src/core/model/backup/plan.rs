@@ -92,8 +92,8 @@ pub struct Plan {
     pub keep: Option<Keep>,
     /// A run checks the stored data once in so many seconds.
     pub check_s: u64,
-    /// Checks download all stored data once in so many seconds; 0: never. None: the same, but as the default of an
-    /// older version rather than by choice.
+    /// Checks download all stored data once in so many seconds; 0: never. None: the same, but
+    /// nobody has chosen it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub read_all_s: Option<u64>,
     /// A run fails after so many seconds without progress.
@@ -204,13 +204,18 @@ impl Plan {
         Ok(())
     }
 
-    /// With the default of `read-all`, unless it replaces a plan of an older version for the same target: downloads
-    /// cost money.
+    /// A line without `read-all` keeps that of the same target: `holdfast offsite setup` has chosen it, not the writer.
     #[must_use]
     pub fn replacing(self, old: Option<&Self>) -> Self {
-        let is_unchosen = old.is_some_and(|old| old.to == self.to && old.read_all_s.is_none());
-        let default = (self.to.is_some() && !is_unchosen).then_some(YEAR_S);
-        Self { read_all_s: self.read_all_s.or(default), ..self }
+        let kept = old.filter(|old| old.to == self.to).and_then(|old| old.read_all_s);
+        Self { read_all_s: self.read_all_s.or(kept), ..self }
+    }
+
+    /// With the default of `read-all`, for a target that has just been initialised. Downloads cost money, so an
+    /// existing one does not get it.
+    #[must_use]
+    pub fn for_new_target(self) -> Self {
+        Self { read_all_s: self.read_all_s.or(Some(YEAR_S)), ..self }
     }
 
     /// The lowest [`level`](crate::core::model::report::Report::level) of a box that knows all of it.
@@ -301,13 +306,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_new_target_reads_all_by_default() -> Result<(), Refusal> {
+    fn a_target_keeps_its_read_all() -> Result<(), Refusal> {
         let older = Plan::parse("to=/backup")?;
-        let new = older.clone().replacing(None);
+        let new = older.clone().for_new_target();
         for (line, old, period_s) in [
             ("to=/backup keep=9", &older, None),
             ("to=/backup READ-ALL=1Y", &older, Some(YEAR_S)),
-            ("to=/other", &older, Some(YEAR_S)),
+            ("to=/other", &new, None),
             ("to=/backup", &new, Some(YEAR_S)),
             ("to=/backup read-all=90d", &new, Some(90 * DAY_S)),
             ("to=/backup read-all=never", &new, Some(0)),
