@@ -84,14 +84,16 @@ done
 for number in 1 2 3; do
     must box $number "mkdir -p /root/.ssh /var/lib/linstor.d; echo '$key' >/root/.ssh/authorized_keys; ssh-keygen -A >/dev/null
         systemctl unmask ssh; systemctl restart ssh; echo 'include \"/var/lib/linstor.d/*.res\";' >/etc/drbd.d/linstor-resources.res"
+    # The lab names a box after udev has started, and drbd-utils' rule needs the name.
+    must box $number "systemctl restart systemd-udevd"
     resource $THIN linstor_vg 1501 | must box $number "cat >/var/lib/linstor.d/$THIN.res"
     resource $THICK thick_vg 1502 | must box $number "cat >/var/lib/linstor.d/$THICK.res"
-    [ $number = 3 ] || must box $number "drbdadm create-md --max-peers 7 --force $THIN $THICK >/dev/null 2>&1"
+    [ $number = 3 ] || must box $number "drbdadm create-md --max-peers=7 --force $THIN $THICK >/dev/null"
     start_unit $number linstor-satellite "drbdadm adjust $THIN $THICK"
 done
 start_unit 1 linstor-controller
 must box 1 "ssh-keyscan -T 60 -t ed25519 10.77.0.2 10.77.0.3 >/root/.ssh/known_hosts 2>/dev/null
-    drbdadm wait-connect $THIN $THICK && drbdadm new-current-uuid --clear-bitmap $THIN/0 $THICK/0"
+    drbdadm wait-connect $THIN $THICK && drbdadm new-current-uuid --clear-bitmap $THIN/0 $THICK/0 && udevadm settle"
 
 scribble $THIN
 snapshot_sum=$(sum_of 1 $THIN)
@@ -117,7 +119,7 @@ say "the way back ends with the data as of the import ($SECONDS s)"
 scribble $THIN
 until_box 1 60 "holdfast import-linstor --undo"
 must box 1 "holdfast import-linstor --undo --yes"
-until_box 2 120 "[ \$(drbdadm dstate $THIN $THICK | grep -c ^UpToDate/UpToDate) = 2 ] && systemctl is-active linstor-satellite"
+until_box 2 120 "[ \$(drbdadm status $THIN $THICK | grep -c disk:UpToDate) = 4 ] && systemctl is-active linstor-satellite"
 have_original_data
 
 say "after a second import, an original stays while it is the last copy ($SECONDS s)"
