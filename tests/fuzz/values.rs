@@ -187,7 +187,9 @@ fn granted(view: &View, wish: &Wish) -> Intent {
             };
             *now = now.with(changes);
         }
-        Wish::SetToken(None) | Wish::Use(..) | Wish::Snap(SnapWish::SetFrom(..) | SnapWish::Clone(..)) => {}
+        Wish::SetToken(None)
+        | Wish::Use(..)
+        | Wish::Snap(SnapWish::SetFrom(..) | SnapWish::Clone(..) | SnapWish::Make(..)) => {}
         other => panic!("no write asks for {other:?}"),
     }
     intent
@@ -207,7 +209,7 @@ fn reads_back(view: &View, path: &str, wish: &Wish) {
     assert_eq!(granted(&after, &again), *after.intent, "{path}: {text:?} is {again:?}, not {wish:?}");
     let is_order = matches!(
         wish,
-        Wish::Snap(SnapWish::SetFrom(..) | SnapWish::Clone(..))
+        Wish::Snap(SnapWish::SetFrom(..) | SnapWish::Clone(..) | SnapWish::Make(..))
             | Wish::WipeDisk(..)
             | Wish::AdoptGroup(..)
             | Wish::Use(..)

@@ -199,6 +199,8 @@ total_loss() {
     umount /backup
     volume new 4M
     holdfast offsite run db
+    refused 'db was restored from the backup' far "holdfast offsite restore-all $from"
+    far 'mv volumes/db volumes/older'
     refused '1 of 2 volumes are restored; there is no backup of new' far "holdfast offsite restore-all $from"
 }
 

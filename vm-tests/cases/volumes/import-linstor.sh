@@ -106,7 +106,8 @@ all_boxes sync
 
 say "box1 loses power while it copies the thick volume, whose part is not at the original's path ($SECONDS s)"
 must box 1 "systemd-run -E PATH holdfast import-linstor --yes"
-until_box 1 300 "grep -x box1 $V/*.importing/used-by && [ -d $V/$THIN ] && kill -STOP \$(pgrep -f '^holdfast import-device')"
+until_box 1 300 "pkill -STOP -f '^[^ ]*holdfast import-device'"
+until_box 1 120 "grep -x ready $V/*.importing/state"
 all_boxes "udevadm settle; [ ! -e /dev/drbd/by-res/$THICK/0 ]"
 must "$LAB" power-off box1
 must "$LAB" power-on box1
