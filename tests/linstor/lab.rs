@@ -43,6 +43,8 @@ pub struct Lab {
     pub crashes: u64,
     /// Commands that run between the next commit and the look that it is based on.
     pub meanwhile: &'static str,
+    /// Commands that run whenever a call waits.
+    pub throughout: &'static str,
     /// No device is reported as usable.
     pub is_stalled: bool,
 }
@@ -86,6 +88,7 @@ impl Cluster for Lab {
 
     /// Short steps at first, so that a call which returns too early is caught.
     fn wait(&mut self, at_most: Duration) {
+        self.throughout.lines().for_each(|lines| self.run(lines));
         let step = at_most.min(self.elapsed() / 16);
         self.session.world.run(step.as_millis().max(1) as u64);
         self.check_invariants();
@@ -125,6 +128,7 @@ impl Lab {
             start_ms: 0,
             crashes: 0,
             meanwhile: "",
+            throughout: "",
             is_stalled: false,
         };
         lab.run(&format!("cluster {boxes} {drbd}; write pools/main/claim none; mkdir pools/thin; write pools/thin/kind thin"));

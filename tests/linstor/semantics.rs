@@ -67,8 +67,11 @@ fn snapshots_of_several_volumes_are_all_or_none() {
 fn a_failed_snapshot_is_not_left_behind() {
     let mut lab = Lab::with_db(3, 9);
     lab.run("quiet; fail-step box2 before");
+    // The second attempt fails too.
+    lab.throughout = "fail-step box2 before";
     lab.fails("POST RD/db/snapshots {'name':'s'}", 998);
-    lab.run("ls volumes/db/snapshots");
+    lab.throughout = "";
+    lab.run("ls volumes/db/snapshots; mend; quiet");
     lab.ok("POST RD/db/snapshots {'name':'s'}");
 }
 
