@@ -33,6 +33,10 @@ lost_catalog() {
         restic -q -r "/copy/$(cat volumes/$name/id)" copy --from-repo "/backup/$(cat volumes/$name/id)"
     done
     refused 'has no catalog.*--id' far "holdfast offsite restore-all $from"
+    mv "/copy/$id/keys" /keys
+    refused '1 of 2 volumes.*fix the errors' far "holdfast offsite restore-all $from --id $(cat volumes/log/id)"
+    rm -rf "/copy/$id/keys"
+    mv /keys "/copy/$id/keys"
     far "holdfast offsite restore-all $from --id $(cat volumes/log/id)" | has '2 of 2 volumes'
     cp volumes/db/device /expected
     far 'cmp -n $MIB volumes/db/device /expected'
@@ -42,6 +46,12 @@ lost_catalog() {
     mkdir groups/other
     echo to=/unmounted >groups/other/backup
     restores_as /expected 2>&1 | has '/unmounted was not searched'
+
+    # An unreadable entry may be a newer backup.
+    head -c 500 /dev/urandom >/entry
+    cp /entry "/backup/$id/snapshots/$(sha256sum </entry | cut -c -64)"
+    refused 'newest backup is unknown' holdfast offsite restore db --as copy
+    restores_as /expected --skip-damaged
 
     refused 'add --init' holdfast offsite setup
     [ ! -e /backup/catalog ]
@@ -151,7 +161,13 @@ groups() {
 
     echo default >volumes/db/group
     holdfast offsite run db 2>&1 | has '1 backups stay'
-    holdfast offsite run --expire db | has 'deleted 2 backups'
+    before_restic 'case $1 in prune) echo >>/prunes; [ ! -e /no-prune ] || exit 1 ;; esac'
+    touch /no-prune
+    refused 'deleted 2 backups' holdfast offsite run --expire db
+    rm /no-prune
+    echo to=/backup keep=9 >groups/default/backup
+    holdfast offsite run db
+    [ "$(wc -l </prunes)" = 2 ]
 
     id=$(cat volumes/db/id)
     remove db
@@ -201,4 +217,13 @@ sets() {
     far "holdfast offsite restore-all $from place=auto" | has '2 of 2 volumes'
     far 'head -qn 1 volumes/{db,log}/device | xargs' | has '^later later$'
     refused "db was restored from the backup .*, not from .*@$first" far "holdfast offsite restore-all $from --at $first"
+
+    # A repository that has vanished may come back, and its backups need those of the same instant.
+    mv "/backup/$(cat volumes/log/id)" /aside
+    echo to=/backup keep=1 every=366d >groups/default/backup
+    holdfast offsite run db 2>&1 | has 'old backups stay'
+    times_of_backups | has "$first"
+
+    echo before-upgrade db log >snapshot-together
+    eventually '[ -e volumes/db/snapshots/before-upgrade ] && [ -e volumes/log/snapshots/before-upgrade ]'
 }

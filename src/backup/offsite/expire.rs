@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use super::restic::Restic;
+use super::{catalog, restic::Restic};
 use crate::{
     backup::{
         claim::Claim,
-        decide::{listing::Backup, retention::Retention},
+        decide::{init, listing::Backup, retention::Retention},
     },
     client::Tree,
     console::{say, warn},
@@ -33,7 +33,13 @@ pub(super) fn groups_like(tree: Tree<'_>, plan: &Plan) -> Result<BTreeSet<String
     Ok(ids)
 }
 
-pub(super) fn run(restic: &Restic, claim: &mut Claim<'_>, retention: &Retention<'_>) -> Outcome {
+/// `has_failed`: the previous run, which may have left unused data behind.
+pub(super) fn run(
+    restic: &Restic,
+    claim: &mut Claim<'_>,
+    retention: &Retention<'_>,
+    has_failed: bool,
+) -> Outcome {
     let (name, foreign) = (claim.volume.name.clone(), retention.foreign().len());
     if foreign > 0 {
         warn(format_args!(
@@ -41,14 +47,22 @@ pub(super) fn run(restic: &Restic, claim: &mut Claim<'_>, retention: &Retention<
              one: holdfast offsite run --expire {name}"
         ));
     }
-    if retention.expired(&[]).is_empty() {
+    let may_have_garbage = has_failed && retention.listing.is_whole;
+    if retention.expired(&[]).is_empty() && !may_have_garbage {
         return Ok(());
     }
 
     let postpone =
         |it: Failure| warn(format_args!("{name}: old backups stay until the next run: {}", it.text));
     let Ok(partners) = partners(restic, &claim.id, retention.new).map_err(postpone) else { return Ok(()) };
-    match delete(restic, claim, retention, &retention.expired(&partners)) {
+    let times = retention.expired(&partners);
+    if times.is_empty() && !may_have_garbage {
+        return Ok(());
+    }
+
+    // `forget --prune` of restic 0.18 would also remove the data of an entry that it failed to delete (its issue 5233).
+    match forget(restic, claim, retention, &times).and_then(|()| restic.run(&["prune", MAX_UNUSED]).map(drop))
+    {
         // By a restore, or for half an hour by a box that has died.
         Err(it) if it.kind == Kind::Locked => postpone(it),
         result => result.map_err(|it| it.within("old backups cannot be removed"))?,
@@ -65,15 +79,15 @@ fn partners(restic: &Restic, own_id: &str, new: &Backup) -> Result<Vec<Vec<Backu
                 all.extend(Some(listing.backups()).filter(|it| !it.is_empty()))
             }
             Ok(_) => return fail(format!("some entries of {id} cannot be read")),
-            Err(it) if it.kind == Kind::Absent => {}
+            Err(it) if it.kind == Kind::Absent && !init::may_list(&catalog::list(&restic.site)?, id) => {}
             Err(it) => return Err(it),
         }
     }
     Ok(all)
 }
 
-/// `forget --prune` of restic 0.18 would also remove the data of an entry that it failed to delete (its issue 5233).
-fn delete(
+/// Deletes the entries of these times, but not their data.
+fn forget(
     restic: &Restic,
     claim: &mut Claim<'_>,
     retention: &Retention<'_>,
@@ -106,5 +120,5 @@ fn delete(
         claim.state.stored.expired = Some(text);
         claim.save()?;
     }
-    restic.run(&["prune", MAX_UNUSED]).map(drop)
+    Ok(())
 }

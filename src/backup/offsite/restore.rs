@@ -34,6 +34,7 @@ pub(crate) fn run(tree: Tree<'_>, word: &str, pattern: &str, with_set: bool, opt
 
     let mut search = Search::run(tree, Some(word), &options.choice)?;
     search.check_volumes()?;
+    search.check_entries(options.skip_damaged)?;
     check_own_target(tree, word, &search)?;
     let Some((id, backup)) = choice::named(&search.backups, word).map(|(id, it)| (id.clone(), it.clone()))
     else {
@@ -117,6 +118,7 @@ fn whole_set(
 ) -> Result<Vec<(String, Backup)>, Failure> {
     search.add_set(of, &options.choice);
     search.check_volumes()?;
+    search.check_entries(options.skip_damaged)?;
     match choice::of_set(&search.backups, &of.set) {
         Some(all) => Ok(of.set.iter().cloned().zip(all.into_iter().cloned()).collect()),
         None => fail(format!(

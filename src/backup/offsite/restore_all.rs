@@ -58,6 +58,9 @@ pub(crate) fn run(tree: Tree<'_>, options: &Restoring) -> Outcome {
     }
     let present = restored_volumes(tree)?;
     let mut search = Search::run(tree, None, choice)?;
+    search.unread_targets.pop().map_or(Ok(()), |(_, failure)| Err(failure))?;
+    search.check_entries(options.skip_damaged)?;
+
     // The schedule may have backed up some restored volumes since, with settings that lack all others.
     for volume in &present {
         search.backups.remove(&volume.read("id")?);

@@ -15,7 +15,7 @@ use super::{
 use crate::{
     backup::decide::{
         choice::{self, Backups},
-        listing::Backup,
+        listing::{Backup, Listing},
     },
     client::Tree,
     console::{say, warn},
@@ -37,6 +37,8 @@ pub(super) struct Search {
     pub(super) unread_targets: Vec<(Repository, Failure)>,
     /// A volume's repository could not be read.
     has_unread_volume: bool,
+    /// A repository could be read, but not all of its entries.
+    has_unread_entry: bool,
 }
 
 /// Which volumes are meant.
@@ -93,14 +95,23 @@ impl Search {
 
         let mut tried = BTreeSet::from_iter(listed.map(|(id, _)| id.clone()));
         let named = wanted.word.and_then(VolumeId::parse).map(|id| id.to_string());
-        let mut guesses =
-            Vec::from_iter(named.into_iter().chain(wanted.choice.ids.clone()).chain(directories(site)));
+        let mut guesses = Vec::from_iter(
+            named.clone().into_iter().chain(wanted.choice.ids.clone()).chain(directories(site)),
+        );
         guesses.extend(catalog.is_err().then(|| present_ids(tree, wanted)).into_iter().flatten());
 
         let mut is_readable = false;
         while let Some(id) = guesses.pop() {
-            if tried.insert(id.clone()) {
-                is_readable |= self.add_guess(site, &id, wanted, &mut guesses)?;
+            if !tried.insert(id.clone()) {
+                continue;
+            }
+            match self.add_guess(site, &id, wanted, &mut guesses) {
+                Ok(has_repository) => is_readable |= has_repository,
+                Err(failure) if failure.kind == Kind::Stalled => return Err(failure),
+                Err(failure) => {
+                    warn(format_args!("{}: {}", site.repository(&id).address, failure.text));
+                    self.has_unread_volume |= named.as_ref().is_none_or(|it| *it == id);
+                }
             }
         }
         match catalog {
@@ -124,37 +135,24 @@ impl Search {
         guesses: &mut Vec<String>,
     ) -> Result<bool, Failure> {
         let restic = site.repository(id);
-        let backups = match restic.list() {
+        let listing = match restic.list() {
             Err(failure) if failure.kind == Kind::Absent => return Ok(false),
-            listing => listing?.backups(),
+            listing => listing?,
         };
-        if let Some(newest) = backups.last().filter(|_| wanted.choice.ids.iter().any(|it| it == id)) {
+        self.insert(&restic, id, &listing, wanted);
+
+        if let Some(newest) = listing.backups().last().filter(|_| wanted.choice.ids.iter().any(|it| it == id))
+        {
             let volumes = Stored::read(&restic, newest)?.manifest.volumes;
             guesses.extend(volumes.into_values().filter(|id| VolumeId::parse(id).is_some()));
         }
-
-        self.insert(&restic, id, backups, |it| wanted.includes(id, &it.name), wanted.choice);
         Ok(true)
     }
 
     fn add_volume(&mut self, site: &Site, id: &str, wanted: &Wanted<'_>) {
         let restic = site.repository(id);
         match restic.list() {
-            Ok(listing) => {
-                if !listing.is_whole {
-                    warn(format_args!(
-                        "{}: some entries cannot be read, so a backup may be missing",
-                        restic.address
-                    ));
-                }
-                self.insert(
-                    &restic,
-                    id,
-                    listing.backups(),
-                    |it| wanted.includes(id, &it.name),
-                    wanted.choice,
-                );
-            }
+            Ok(listing) => self.insert(&restic, id, &listing, wanted),
             Err(failure) => {
                 warn(format_args!("{}: {}", restic.address, failure.text));
                 self.has_unread_volume = true;
@@ -171,17 +169,16 @@ impl Search {
         }
     }
 
-    fn insert(
-        &mut self,
-        restic: &Restic,
-        id: &str,
-        all: Vec<Backup>,
-        is_meant: impl Fn(&Backup) -> bool,
-        choice: &Choice,
-    ) {
-        for backup in
-            all.into_iter().filter(|it| is_meant(it) && choice.at.is_none_or(|at_s| it.at_s <= at_s))
-        {
+    fn insert(&mut self, restic: &Restic, id: &str, listing: &Listing, wanted: &Wanted<'_>) {
+        let mut all = listing.backups();
+        let may_be_meant = all.is_empty() || all.iter().any(|it| wanted.includes(id, &it.name));
+        if may_be_meant && !listing.is_whole {
+            warn(format_args!("{}: some entries cannot be read, so a backup may be missing", restic.address));
+            self.has_unread_entry = true;
+        }
+
+        all.retain(|it| wanted.includes(id, &it.name) && wanted.choice.at.is_none_or(|at_s| it.at_s <= at_s));
+        for backup in all {
             self.repositories.insert(backup.entry.clone(), restic.clone());
             self.backups.entry(id.to_owned()).or_default().push(backup);
         }
@@ -197,6 +194,16 @@ impl Search {
     pub(super) fn check_volumes(&self) -> Outcome {
         if self.has_unread_volume {
             return fail("some backups cannot be read, as said above; to use only one volume's, name its id");
+        }
+        Ok(())
+    }
+
+    /// Fails if an unreadable entry could be a newer backup, unless the operator accepts damage.
+    pub(super) fn check_entries(&self, skips_damage: bool) -> Outcome {
+        if self.has_unread_entry && !skips_damage {
+            return fail(
+                "the newest backup is unknown, as said above; to use the newest readable one, add --skip-damaged",
+            );
         }
         Ok(())
     }

@@ -56,12 +56,10 @@ pub(crate) fn run(tree: Tree<'_>, group: &str, file: Option<&Path>, may_start_ov
                 ))
             },
         )?;
-        if is_new {
-            // A cluster with an older box refuses it, and gets the advice.
-            drop(fs::write(
-                tree.path(format!("groups/{group}/backup")),
-                plan.clone().for_new_target().to_string(),
-            ));
+        let checking = plan.clone().for_new_target().to_string();
+        // A cluster with an older box refuses it.
+        if is_new && let Err(error) = fs::write(tree.path(format!("groups/{group}/backup")), checking) {
+            warn(format_args!("{group}: read-all was not added: {error}; see the file errors"));
         }
         tree.plan(group)?.iter().for_each(|plan| explain(group, plan, &volumes));
     }

@@ -132,6 +132,7 @@ impl Job<'_> {
             restic,
             claim,
             &Retention { keep, listing, new, recorded_s: before.stored.at_s, groups: groups.as_ref() },
+            before.stored.error.is_some(),
         )
     }
 
