@@ -143,6 +143,7 @@ fn main() -> ExitCode {
         done.split,
         done.helped
     );
+    println!("digest of the steps: {:x}", done.digest);
     let mut kinds: BTreeMap<Kind, Vec<Failure>> = BTreeMap::new();
     for failure in failed.into_inner().unwrap_or_else(PoisonError::into_inner) {
         kinds.entry(kind(&failure)).or_default().push(failure);

@@ -379,6 +379,7 @@ impl World {
         self.check_step(before, at, step, &result);
         self.note_step(at, lane, step);
         self.steps_taken += 1;
+        self.digest = crc32fast::hash(format!("{} {} {at} {step:?}", self.digest, self.now_ms).as_bytes());
         if self.verbose {
             let name = &self.boxes[at].name;
             let line = match &result {

@@ -101,6 +101,8 @@ pub struct Done {
     pub events: u64,
     /// Steps that were taken.
     pub steps: u64,
+    /// The sum of the runs' [digests](World::digest). A change that keeps all decisions keeps this.
+    pub digest: u64,
     /// Wishes that were granted.
     pub granted: u64,
     /// Wishes that were refused.
@@ -120,6 +122,7 @@ impl Done {
     pub fn add(&mut self, other: Self) {
         self.events += other.events;
         self.steps += other.steps;
+        self.digest += other.digest;
         self.granted += other.granted;
         self.refused += other.refused;
         self.forked += other.forked;
@@ -232,6 +235,7 @@ fn done(world: &World) -> Done {
     Done {
         events: world.events,
         steps: world.steps_taken,
+        digest: world.digest.into(),
         granted,
         refused,
         forked: world.check.forked.into(),

@@ -136,6 +136,8 @@ pub struct World {
     pub steps: Vec<String>,
     /// Counts steps, also where they are not written down.
     pub steps_taken: u64,
+    /// A checksum of those steps, with their boxes and times.
+    pub digest: u32,
     /// Counts events.
     pub events: u64,
     /// Write the steps down.
@@ -181,6 +183,7 @@ impl World {
             answers: BTreeMap::new(),
             steps: Vec::new(),
             steps_taken: 0,
+            digest: 0,
             events: 0,
             verbose: true,
             exact_names: false,
