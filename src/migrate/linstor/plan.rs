@@ -320,6 +320,7 @@ impl<'a> Planner<'a> {
             let other = member.and_then(|it| it.uses.iter().find(|(_, used)| *used == backing));
             self.block(match other.filter(|_| !self.seen.pools.contains_key(pool.as_str())) {
                 Some((other, _)) => format!("holdfast's pool needs LINSTOR's name: mv pools/{other} pools/{pool}"),
+                None if uses == Some(backing) => format!("pool {pool} is not available on {on}: see /cluster/health, and repeat the command"),
                 None => format!("pool {pool} must use {backing} on {on}: mkdir -p pools/{pool}; echo {pool}={backing} > nodes/{on}/use"),
             });
         }

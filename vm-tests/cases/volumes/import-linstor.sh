@@ -111,7 +111,7 @@ until_box 1 120 "grep -x ready $V/*.importing/state"
 all_boxes "udevadm settle; [ ! -e /dev/drbd/by-res/$THICK/0 ]"
 must "$LAB" power-off box1
 must "$LAB" power-on box1
-until_box 1 180 "grep box /cluster/leader && ! grep away /cluster/health"
+until_box 1 180 "grep box /cluster/leader && ! grep away /cluster/health && holdfast import-linstor"
 must box 1 "holdfast import-linstor --yes && holdfast wait --synced $THIN $THICK --timeout 600"
 have_original_data
 expect_eq "the snapshot" "$(box 2 "cd $V/$THIN/snapshots/$SNAPSHOT && head -c \$(cat length) device | cksum")" "$snapshot_sum"
