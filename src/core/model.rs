@@ -10,6 +10,7 @@ pub mod intent;
 pub mod message;
 pub mod refusal;
 pub mod report;
+pub mod rule;
 pub mod service;
 pub mod step;
 pub mod storage;

@@ -386,9 +386,7 @@ impl Node {
             leader: self.leader.clone(),
             removed: self.removed(),
             gives_up_s: self.gives_up_s(),
-            takeover: self
-                .takeover()
-                .map_or_else(|why| vec![format!("no: {}", why.text)], |(_, lines)| lines),
+            takeover: self.takeover().unwrap_or_else(|why| vec![format!("no: {}", why.text)]),
             is_early: self.recent.has_just_started(self.now_ms)
                 && self.reports.len() == 1
                 && self.intent.members.len() > 1,

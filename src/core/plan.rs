@@ -28,7 +28,11 @@ use std::collections::BTreeMap;
 
 use here::{Here, removals_elsewhere};
 use lvs::{activate_first, has_room_beside_bad_disk, lacking, lv_of, total};
-use removal::{carry_out, is_lost_for_good, was_let_go, without_leader};
+use removal::{
+    carry_out,
+    redundancy::{is_lost_for_good, was_released},
+    without_leader,
+};
 use running::waits_for_role;
 use waits::{Next, WaitsFor};
 
@@ -96,7 +100,7 @@ pub fn plan(
     for (key, removal) in removals.iter().filter(|_| here.current) {
         let Some(next) = carry_out(here, removal, a) else { continue };
         let gone =
-            removal.keep || removal.is_linked() && (is_lost_for_good(here, removal) || was_let_go(here, a));
+            removal.keep || removal.is_linked() && (is_lost_for_good(here, removal) || was_released(here, a));
         let may_return = !gone && here.world.may_return(here.me, here.report, removal);
         match (next, &removal.leg.pool) {
             (Next::Do(steps), Some(pool)) if steps.is_empty() && may_return => {

@@ -7,7 +7,7 @@
 
 use super::{
     new_resource::{first_assignment, name_for_trash},
-    replicas::{go_on_alone, removal},
+    replicas::{continue_alone, removal},
     trash::keeps_a_copy,
 };
 use crate::core::{
@@ -49,7 +49,7 @@ pub fn why_not_kept(copy: &Replica<'_>) -> Option<&'static str> {
     }
 }
 
-/// To follow [`go_on_alone`] in its transaction: the other copies go to the trash, where they can.
+/// To follow [`continue_alone`] in its transaction: the other copies go to the trash, where they can.
 pub(super) fn keep(
     world: &World<'_>,
     volume: &Volume,
@@ -72,8 +72,8 @@ pub fn keep_apart(world: &World<'_>, volume: &Volume, a: &Assignment, request: &
     let has_trash = world.intent.cluster.as_ref().is_some_and(|cluster| cluster.trash_keep_s > 0);
     let has_good = keeps_a_copy(world, a);
     let apart = copies.filter(|_| has_trash).filter(|copy| match has_good {
-        true => copy.may_go_on_unseen() || a.fenced && !copy.is_heard() && !copy.is_outvoted(),
-        false => copy.has_data() || copy.is_out_of_sight(),
+        true => copy.may_be_written_unseen() || a.fenced && !copy.is_heard() && !copy.is_outvoted(),
+        false => copy.has_data() || copy.has_unknown_data(),
     });
     to_trash(world, volume, a, apart.map(|copy| removal(a, copy.on, copy.leg.clone())), true, request)
 }
@@ -136,7 +136,7 @@ fn as_removed(
         ..Volume::new(name, id, secret, old.group.clone())
     };
     let (Assignment { legs, gone, lives, seed, block_bytes, forced_blocks, .. }, _) =
-        go_on_alone(a, &copy.on);
+        continue_alone(a, &copy.on);
     // DRBD may call it Outdated when it comes up again.
     let check = Some(Check {
         what: Checking::Only(copy.on.clone()),

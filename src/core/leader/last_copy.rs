@@ -49,7 +49,7 @@ pub(super) fn left_behind<'a>(
 /// Copies that are to leave, are away, and may be the newest.
 pub(super) fn waited_for<'a>(world: &World<'a>, a: &'a Assignment) -> Vec<&'a Removal> {
     let leaving = world.intent.removals_of(&a.id).map(|(_, order)| order).filter(|order| order.is_linked());
-    leaving.filter(|order| Replica::new(world, a, &order.on, &order.leg).went_away_ahead()).collect()
+    leaving.filter(|order| Replica::new(world, a, &order.on, &order.leg).may_be_ahead()).collect()
 }
 
 /// The box whose copy was chosen and is being brought up. Whether a copy that was down is whole shows only then:
@@ -83,7 +83,7 @@ pub fn left_on(world: &World<'_>, a: &Assignment, on: &BoxName) -> Result<Left, 
     }
     if !split
         && waited_for(world, a).is_empty()
-        && !Replica::copies(world, a).any(|copy| copy.went_away_ahead())
+        && !Replica::copies(world, a).any(|copy| copy.may_be_ahead())
         && newest_is_lost(world, a).is_none()
         && let Some(Replica { on: good, .. }) = Replica::copies(world, a).find(Replica::can_be_used)
     {
@@ -103,7 +103,7 @@ pub fn left_on(world: &World<'_>, a: &Assignment, on: &BoxName) -> Result<Left, 
     }
     let copy = Replica::of(world, a, on);
     let is_held_whole = |copy: Replica<'_>| {
-        copy.is_held_back_for().is_some() && copy.missed_writes().is_some_and(|it| it.whole)
+        copy.awaited_newer_copy().is_some() && copy.missed_writes().is_some_and(|it| it.whole)
     };
     match copy.and_then(|copy| copy.disk()) {
         Some(DiskState::UpToDate | DiskState::Consistent | DiskState::Outdated) => Ok(Left::Whole),

@@ -122,7 +122,7 @@ pub(super) fn lay_out(world: &World<'_>, volume: &Volume, what: &Begin<'_>) -> R
             format!("{on} may be writing to the volume, and is unreachable; see health"),
         ));
     }
-    let is_ahead = |copy: &Replica<'_>| copy.may_be_newest() || copy.went_away_ahead();
+    let is_ahead = |copy: &Replica<'_>| copy.may_be_newest() || copy.may_be_ahead();
     if let Some(copy) = Replica::copies(world, a).find(|copy| !holders.contains(copy.on) && is_ahead(copy)) {
         return Err((
             Errno::Busy,

@@ -84,7 +84,7 @@ fn may_be_old(copy: &Replica<'_>) -> bool {
     let is_newer =
         |other: &Replica<'_>| copy.missed_writes().is_some_and(|it| it.copies.contains(&other.leg.node_id));
     let mut others = Replica::copies(&copy.world, &all).filter(|other| other.on != copy.on);
-    others.any(|other| is_newer(&other) || other.went_away_ahead())
+    others.any(|other| is_newer(&other) || other.may_be_ahead())
 }
 
 /// What is in the trash under this label.

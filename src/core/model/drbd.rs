@@ -364,6 +364,21 @@ impl Peer {
         self.connection == ConnectionState::Connected
     }
 
+    /// The link is closed, and stays so until it is opened.
+    pub fn is_standalone(&self) -> bool {
+        self.connection == ConnectionState::StandAlone
+    }
+
+    /// The link is open, and waits for the peer.
+    pub fn is_connecting(&self) -> bool {
+        self.connection == ConnectionState::Connecting
+    }
+
+    /// The peer is diskless by configuration: a client or a tie-breaker.
+    pub fn is_client(&self) -> bool {
+        self.device().is_some_and(|device| device.client)
+    }
+
     /// The link is closed and is to be open (`on`), or waits for the peer and is to be closed.
     pub fn is_to_be_switched(&self, on: bool) -> bool {
         self.connection == if on { ConnectionState::StandAlone } else { ConnectionState::Connecting }
@@ -494,6 +509,11 @@ impl Resource {
     /// Somebody may write here, and for longer than this daemon does something with it.
     pub fn is_used(&self) -> bool {
         self.role == Role::Primary && !self.only_by_daemon
+    }
+
+    /// A connected peer's copy is UpToDate.
+    pub fn has_up_to_date_peer(&self) -> bool {
+        self.peers.values().any(Peer::has_good_copy)
     }
 
     /// It is Primary here, or at a peer.

@@ -2,7 +2,7 @@
 
 use super::{
     growth::grow_to_meet,
-    here::{Own, forgotten, is_detached, is_stale, lacks_pin},
+    here::{Own, forgotten, is_detached, lacks_pin, needs_new_file},
     lvs::lv_steps,
     quorum::{joining::is_new_to_kernel, missed_writes::needs_source},
     running::{differs, role},
@@ -20,7 +20,7 @@ use crate::core::{
 pub(super) fn bring_up(own: &Own<'_>) -> Option<Next> {
     let Own { here, a, drbd, .. } = *own;
     let mut steps = lv_steps(own);
-    if is_stale(own) {
+    if needs_new_file(own) {
         if gets_quorum_apart(own) {
             steps.push(Step::DropQuorum { resource: own.name() });
         }
@@ -82,7 +82,7 @@ pub(super) fn is_unadjusted(own: &Own<'_>) -> bool {
 }
 
 pub(super) fn needs_adjust(own: &Own<'_>) -> bool {
-    is_stale(own) || is_unadjusted(own) && (own.here.current || needs_no_leader(own))
+    needs_new_file(own) || is_unadjusted(own) && (own.here.current || needs_no_leader(own))
 }
 
 /// Who may lead hangs on the meta resource. And a copy that gave its quorum up has it back beside a good one.

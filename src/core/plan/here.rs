@@ -172,6 +172,20 @@ impl<'a> Own<'a> {
     pub fn name(&self) -> String {
         self.a.resource.clone()
     }
+
+    /// This leg as the other boxes see it.
+    pub fn replica(&self) -> Replica<'a> {
+        Replica::new(&self.here.world, self.a, self.here.me, self.leg)
+    }
+
+    /// No LV has to be created before it can come up.
+    pub fn has_all_lvs(&self) -> bool {
+        self.lvs.as_ref().is_ok_and(|lvs| lvs.make.is_empty())
+    }
+
+    pub fn close_link(&self, node_id: u8) -> Step {
+        Step::Link { resource: self.name(), node_id, on: false }
+    }
 }
 
 /// Who is Primary at the other end of a link: the box, where that is known.
@@ -206,6 +220,7 @@ pub(super) fn elsewhere<'a>(here: &'a Here<'_>, a: &'a Assignment) -> impl Itera
     devices.filter(|d| d.minor == a.minor)
 }
 
+/// Another box reports a usable copy: UpToDate, and not without quorum.
 pub(super) fn has_good_elsewhere(here: &Here<'_>, a: &Assignment) -> bool {
     elsewhere(here, a).any(|d| d.disk == DiskState::UpToDate && d.quorum != Some(false))
 }
@@ -249,7 +264,7 @@ pub(super) fn out_of_step(here: &Here<'_>, a: &Assignment) -> Option<WaitsFor> {
 }
 
 /// There is no .res file, or one that says something else than it should.
-pub(super) fn is_stale(own: &Own<'_>) -> bool {
+pub(super) fn needs_new_file(own: &Own<'_>) -> bool {
     own.file.is_none_or(|file| file.crc != own.crc)
 }
 
@@ -273,5 +288,5 @@ pub(super) fn forgotten(own: &Own<'_>) -> Vec<u8> {
 /// The copy is detached, and its LVs and a file that names them are there.
 pub(super) fn can_attach(own: &Own<'_>) -> bool {
     let is_named = own.file.is_some_and(|file| !own.drbd.is_9() || file.has_disk(own.leg.node_id));
-    is_detached(own) && is_named && own.lvs.as_ref().is_ok_and(|lvs| lvs.make.is_empty())
+    is_detached(own) && is_named && own.has_all_lvs()
 }

@@ -3,10 +3,10 @@
 use super::{
     bring_up::{demote, is_unadjusted},
     defects::addresses::is_moved,
-    here::{Own, has_good_elsewhere, is_detached, is_stale},
+    here::{Own, has_good_elsewhere, is_detached, needs_new_file},
     lvs::{by_old_file, refresh_lvs},
     quorum::missed_writes::{needs_source, stay_detached},
-    removal::is_lost_for_good,
+    removal::redundancy::is_lost_for_good,
     running::role,
     waits::{Next, Unseen, WaitsFor},
 };
@@ -119,7 +119,7 @@ pub(super) fn detach_vanished(own: &Own<'_>) -> Option<Next> {
 /// the same: it can be read, and files can be removed from it. Roles change meanwhile as ever.
 pub(super) fn wait_for_room(own: &Own<'_>) -> Option<Next> {
     let Own { here, a, leg, .. } = *own;
-    let pool = leg.pool.as_ref().filter(|_| !a.is_meta() && is_detached(own) && !is_stale(own))?;
+    let pool = leg.pool.as_ref().filter(|_| !a.is_meta() && is_detached(own) && !needs_new_file(own))?;
     let is_full = here.report.vgs.known()?.get(pool)?.thin?.full;
     let is_linked = own.resource.is_some_and(|r| r.peers.values().any(Peer::has_good_copy));
     let role = || role(own).filter(|next| here.current && matches!(next, Next::Do(_)));

@@ -128,7 +128,7 @@ pub(super) fn give_up_missing(own: &Own<'_>) -> Option<Next> {
     // Or the operator said that the disk is gone for good.
     let let_go = || {
         !here.world.waits_for_disk(here.me, here.report, pool)
-            && Replica::new(&here.world, a, here.me, leg).has_another()
+            && Replica::new(&here.world, a, here.me, leg).is_redundant()
     };
     let spare = (replaced() || let_go()) && has_good_elsewhere(here, a);
     spare.then(|| Next::Do(remove_lvs(here.lvs_of(&a.id, leg.life))))

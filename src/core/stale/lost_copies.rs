@@ -2,8 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::core::model::drbd::{
-    ConnectionState, Device, DiskState, Peer, PeerDevice, Resource, Role, numbers::META_NAME,
+use crate::core::model::{
+    drbd::{Device, DiskState, Peer, Resource, Role, numbers::META_NAME},
+    rule::{self, Named},
 };
 
 /// DRBD has noticed a dead peer by then: in holdfast's files `ping-int` and `ping-timeout` add up to 12 s at most.
@@ -26,39 +27,144 @@ pub struct LostCopies {
     spared: BTreeSet<String>,
 }
 
+/// One event of a resource.
+struct Event<'a> {
+    name: &'a str,
+    /// None: it was down.
+    old: Option<&'a Resource>,
+    /// None: it is down. What is known of its copy then stays.
+    new: Option<&'a Resource>,
+    now_ms: u64,
+}
+
+type Rule = fn(&mut LostCopies, &Event<'_>);
+
+/// Each applies to every event.
+#[rustfmt::skip]
+const RULES: &[Named<Rule>] = &[
+    (note_remote_writes, "a diskless Primary leaves its own copy behind"),
+    (end_confirmation,   "a covered loss is confirmed only while the link lasts"),
+    (end_spared,         "a spared copy that comes up must be compared again"),
+    (note_unreplicated,  "a copy that is up without a peer in sync may be written alone"),
+    (note_torn_writes,   "a Primary that keeps some of its disks is no longer covered"),
+    (note_loss,          "a lost copy is covered or alone"),
+    (note_return,        "a returned copy is behind until it meets its peer"),
+];
+
+/// This box is Primary without its disk, beside an UpToDate peer: its copy is behind.
+///
+/// Prevents: the peer takes the writes, and fails. The disk returns, and its stale copy gets the votes of DRBD 8.4.
+fn note_remote_writes(lost: &mut LostCopies, event: &Event<'_>) {
+    if event.new.is_some_and(|new| is_diskless_primary(new) && new.has_up_to_date_peer()) {
+        lost.behind.insert(event.name.to_owned());
+    }
+}
+
+/// Without an UpToDate peer, the time stops that would [confirm](LostCopies::is_surely_covered) a covered loss.
+///
+/// Prevents: the peer was already dead when the disk failed, and DRBD noticed only later. The loss counts as covered, although
+/// the lost copy has the last writes.
+fn end_confirmation(lost: &mut LostCopies, event: &Event<'_>) {
+    if !event.new.is_some_and(Resource::has_up_to_date_peer) {
+        lost.covered_ms.remove(event.name);
+    }
+}
+
+/// A removed copy that comes up again no longer counts as compared.
+///
+/// Prevents: it is written after that, loses its disk, and is given up as redundant.
+fn end_spared(lost: &mut LostCopies, event: &Event<'_>) {
+    if event.old.is_none() {
+        lost.spared.remove(event.name);
+    }
+}
+
+/// An attached copy without a peer in sync is unreplicated, if there is a Primary, or if it has just come up complete. A peer in
+/// sync ends that, and also ends being behind.
+///
+/// Prevents: the copy is written alone, perhaps before a reboot, and loses its disk. Nobody knows that it was the newest.
+fn note_unreplicated(lost: &mut LostCopies, event: &Event<'_>) {
+    let Some(new) = event.new.filter(|new| is_attached(new)) else { return };
+    if is_covered(new) {
+        lost.unreplicated.remove(event.name);
+        lost.behind.remove(event.name);
+    } else if event.old.is_none() && is_complete(new) || new.has_primary() {
+        lost.unreplicated.insert(event.name.to_owned());
+    }
+}
+
+/// A Primary that has lost only some of its disks stops being covered when no UpToDate peer is connected.
+///
+/// Prevents: its remaining devices are written alone. The copy is then given up, because the first loss was covered.
+fn note_torn_writes(lost: &mut LostCopies, event: &Event<'_>) {
+    let Some(new) = event.new.filter(|new| is_lost(new)) else { return };
+    if new.device().is_some_and(|device| device.torn)
+        && new.role == Role::Primary
+        && !new.has_up_to_date_peer()
+    {
+        lost.covered.remove(event.name);
+    }
+}
+
+/// An attached copy loses its disk. It is covered if a peer was in sync, and is still connected and UpToDate. Otherwise it is
+/// alone, if it was unreplicated or belongs to the cluster store.
+///
+/// Prevents: the newest copy is lost, and a stale one takes over with this box's vote. Or a volume waits for a disk whose data
+/// another copy has.
+fn note_loss(lost: &mut LostCopies, event: &Event<'_>) {
+    let (Some(old), Some(new)) = (event.old, event.new) else { return };
+    if !is_attached(old) || !is_lost(new) {
+        return;
+    }
+
+    let name = event.name.to_owned();
+    if is_covered(old) && new.has_up_to_date_peer() {
+        lost.covered.insert(name.clone());
+        lost.covered_ms.insert(name, event.now_ms);
+    } else if lost.unreplicated.contains(&name) || name == META_NAME {
+        lost.alone.insert(name);
+    }
+}
+
+/// Once an attach has finished, the copy is neither alone nor covered. One that was covered is behind, unless a peer is in sync.
+/// Attaching and Negotiating change nothing, since the attach may fail.
+///
+/// Prevents: the peer is written while the disk is missing, and fails. The returned copy is UpToDate by its metadata, and gets
+/// the votes of DRBD 8.4.
+fn note_return(lost: &mut LostCopies, event: &Event<'_>) {
+    let is_settled = |disk| !is_gone(disk) && !matches!(disk, DiskState::Attaching | DiskState::Negotiating);
+    let Some(new) = event.new.filter(|new| new.disk().is_some_and(is_settled)) else { return };
+
+    if lost.covered.remove(event.name) && !is_covered(new) {
+        lost.behind.insert(event.name.to_owned());
+    }
+    lost.alone.remove(event.name);
+}
+
 impl LostCopies {
-    /// The kernel has this resource, and how it came to that is not known. `unaccounted`: if its copy here is
-    /// lost, nothing tells who has what was in it.
+    /// The kernel has this resource, and its history is unknown, so the worst is assumed. `unaccounted`: if its copy is lost, no
+    /// record says which other has its data.
     pub fn resource_found(&mut self, found: &Resource, unaccounted: bool) {
         let name = &found.name;
-        self.note_written_elsewhere(found, Peer::has_good_copy);
-        // The other copy may have gone after the one here. Had it gone first, 8.4 would have frozen.
-        if name != META_NAME && !found.is_frozen_by("fencing") {
-            self.note_written_elsewhere(found, |peer| {
-                peer.disk().is_none_or(|disk| disk == DiskState::DUnknown)
-            });
+        // An absent peer may have failed after the disk here. Had it failed first, DRBD 8.4 would have frozen.
+        let has_absent_peer =
+            found.peers.values().any(|peer| peer.disk().is_none_or(|it| it == DiskState::DUnknown));
+        let may_have_outlived = has_absent_peer && name != META_NAME && !found.is_frozen_by("fencing");
+        if is_diskless_primary(found) && (found.has_up_to_date_peer() || may_have_outlived) {
+            self.behind.insert(name.clone());
         }
+
         if is_attached(found) {
             self.alone.remove(name);
-        }
-        if is_attached(found) && !is_covered(found) && (is_whole(found) || found.has_primary()) {
-            self.unreplicated.insert(name.clone());
-        }
-        let is_lost = found.device().is_some_and(|device| device.disk == DiskState::Diskless);
-        if is_lost && unaccounted && !found.peers.values().any(Peer::has_good_copy) {
+            if !is_covered(found) && (is_complete(found) || found.has_primary()) {
+                self.unreplicated.insert(name.clone());
+            }
+        } else if unaccounted && found.disk() == Some(DiskState::Diskless) && !found.has_up_to_date_peer() {
             self.alone.insert(name.clone());
         }
     }
 
-    /// It is Primary without its disk, and writes may have gone to a peer that `served`.
-    fn note_written_elsewhere(&mut self, resource: &Resource, served: fn(&Peer) -> bool) {
-        let is_lost = resource.device().is_some_and(|device| device.is_diskless() && !device.client);
-        if is_lost && resource.role == Role::Primary && resource.peers.values().any(served) {
-            self.behind.insert(resource.name.clone());
-        }
-    }
-
-    /// The kernel tells of a resource.
+    /// The kernel has `new` in place of `old`. None: the resource is down.
     pub fn resource_changes(
         &mut self,
         name: &str,
@@ -66,109 +172,68 @@ impl LostCopies {
         new: Option<&Resource>,
         now_ms: u64,
     ) {
-        new.into_iter().for_each(|new| self.note_written_elsewhere(new, Peer::has_good_copy));
-        if !new.is_some_and(|new| new.peers.values().any(Peer::has_good_copy)) {
-            self.covered_ms.remove(name);
-        }
-        if old.is_none() {
-            self.spared.remove(name);
-        }
-        if let Some(new) = new.filter(|new| is_attached(new)) {
-            if is_covered(new) {
-                self.unreplicated.remove(name);
-                self.behind.remove(name);
-            } else if old.is_none() && is_whole(new) || new.has_primary() {
-                self.unreplicated.insert(name.to_owned());
-            }
-        }
-        match new.and_then(|new| Some((new, new.devices.get(&0)?.disk))) {
-            Some((new, DiskState::Failed | DiskState::Detaching | DiskState::Diskless)) => {
-                let good = |device: &PeerDevice| device.disk == DiskState::UpToDate;
-                let torn = new.devices.get(&0).is_some_and(|device| device.torn);
-                if torn && new.role == Role::Primary && !linked(new, good) {
-                    // What is left of it is written without the others.
-                    self.covered.remove(name);
-                }
-                if old.is_some_and(|old| is_attached(old) && is_covered(old)) && linked(new, good) {
-                    self.covered.insert(name.to_owned());
-                    self.covered_ms.insert(name.to_owned(), now_ms);
-                } else if old.is_some_and(is_attached)
-                    && (self.unreplicated.contains(name) || name == META_NAME)
-                {
-                    self.alone.insert(name.to_owned());
-                }
-            }
-            // It may be detached again before it is compared.
-            Some((_, DiskState::Attaching | DiskState::Negotiating)) => {}
-            Some((new, _)) => {
-                if self.covered.remove(name) && !is_covered(new) {
-                    self.behind.insert(name.to_owned());
-                }
-                self.alone.remove(name);
-            }
-            // Taken down: what became of the copy stays so.
-            None => {}
-        }
+        let event = Event { name, old, new, now_ms };
+        rule::all(RULES).for_each(|rule| rule(self, &event));
     }
 
-    /// Whether others have what was in lost copies is not known any more.
+    /// DRBD events were lost, so it is no longer known that other copies have the lost ones' data.
     pub fn forget(&mut self) {
         self.covered.clear();
         self.spared.clear();
     }
 
-    /// The copy that leaves was compared with another, and taken down.
+    /// The removed copy was compared with another, and taken down.
     pub fn spare(&mut self, resource: &str) {
         self.spared.insert(resource.to_owned());
     }
 
-    /// Its LV is removed.
+    /// Its LV was deleted.
     pub fn forget_spared(&mut self, resource: &str) {
         self.spared.remove(resource);
     }
 
-    /// It was taken down so, and has not been up since.
+    /// It was [spared](Self::spare), and has not been up since.
     pub fn was_spared(&self, resource: &str) -> bool {
         self.spared.contains(resource)
     }
 
-    /// The LV of a new volume was made or removed: what was written here under that name before is not in it.
+    /// The LV of a new volume was created or deleted, so earlier writes under that name do not concern it.
     pub fn copy_is_new(&mut self, resource: &str) {
         self.unreplicated.remove(resource);
     }
 
-    /// The lost copy here may be the newest; whether that is news.
+    /// The lost copy may be the newest. Returns whether that is new.
     pub fn note_alone(&mut self, resource: &str) -> bool {
         self.covered.remove(resource);
         self.alone.insert(resource.to_owned())
     }
 
-    /// Keeps only these resources in `alone`.
+    /// Keeps only these resources in [`alone`](Self::alone).
     pub fn keep_alone(&mut self, is_kept: impl Fn(&str) -> bool) {
         self.alone.retain(|resource| is_kept(resource));
     }
 
-    /// The resources whose lost copy here may be the newest.
+    /// The resources whose lost copy may be the newest.
     pub fn alone(&self) -> &BTreeSet<String> {
         &self.alone
     }
 
-    /// The resources in which others may have gone on without the copy here.
+    /// The resources that may have been written without the copy here.
     pub fn passed(&self) -> impl Iterator<Item = &String> {
         self.covered.union(&self.behind)
     }
 
-    /// Others were written while the copy here was lost, or may have been, and it has not met them since.
+    /// Another copy may have been written while this one was lost, and they have not been in sync since.
     pub fn is_behind(&self, resource: &str) -> bool {
         self.behind.contains(resource)
     }
 
-    /// What the lost copy of this resource had, another has.
+    /// Another copy had all the data of the lost one.
     pub fn was_covered(&self, resource: &str) -> bool {
         self.covered.contains(resource)
     }
 
-    /// The link to that other copy has stood for so long since that it was not dead at the loss.
+    /// That copy has stayed connected for so long since that it cannot have been dead at the loss.
     pub fn is_surely_covered(&self, resource: &str, now_ms: u64) -> bool {
         self.was_covered(resource)
             && self.covered_ms.get(resource).is_some_and(|ms| now_ms >= ms + NOTICED_MS)
@@ -177,36 +242,41 @@ impl LostCopies {
 
 /// The kernel has a disk below this resource, in any settled state.
 pub fn is_attached(resource: &Resource) -> bool {
-    let attached = [DiskState::UpToDate, DiskState::Inconsistent, DiskState::Outdated, DiskState::Consistent];
-    resource.devices.get(&0).is_some_and(|device| attached.contains(&device.disk))
+    use DiskState::{Consistent, Inconsistent, Outdated, UpToDate};
+    matches!(resource.disk(), Some(UpToDate | Inconsistent | Outdated | Consistent))
 }
 
-/// An Inconsistent copy is not whole, and so cannot be the newest.
-fn is_whole(resource: &Resource) -> bool {
+pub(super) fn is_gone(disk: DiskState) -> bool {
+    matches!(disk, DiskState::Failed | DiskState::Detaching | DiskState::Diskless)
+}
+
+fn is_lost(resource: &Resource) -> bool {
+    resource.disk().is_some_and(is_gone)
+}
+
+fn is_diskless_primary(resource: &Resource) -> bool {
+    resource.role == Role::Primary
+        && resource.device().is_some_and(|device| device.is_diskless() && !device.client)
+}
+
+/// An Inconsistent copy is incomplete, and so cannot be the newest.
+fn is_complete(resource: &Resource) -> bool {
     resource.disk().is_some_and(DiskState::has_data)
 }
 
-fn linked(resource: &Resource, is: impl Fn(&PeerDevice) -> bool) -> bool {
-    let linked = resource.peers.values().filter(|peer| peer.connection == ConnectionState::Connected);
-    linked.filter_map(|peer| peer.devices.get(&0)).any(is)
-}
-
-/// Another copy is linked, and has all that this box's has.
+/// A connected peer has all the data of this box's copy.
 pub fn is_covered(resource: &Resource) -> bool {
-    let good = |device: &PeerDevice| device.disk == DiskState::UpToDate;
-    match resource.devices.get(&0).map(|device| device.disk) {
-        _ if resource.devices.get(&0).is_some_and(|device| device.torn) => linked(resource, good),
-        Some(DiskState::UpToDate) => {
-            linked(resource, |device| good(device) && device.replication.is_in_step())
-        }
-        Some(DiskState::Inconsistent) => linked(resource, good),
-        Some(DiskState::Diskless | DiskState::Attaching | DiskState::Detaching | DiskState::Failed) => false,
-        Some(DiskState::Negotiating | DiskState::Outdated | DiskState::Consistent) => false,
-        Some(DiskState::DUnknown | DiskState::Other) | None => false,
+    let Some(device) = resource.device() else { return false };
+    if device.torn || device.disk == DiskState::Inconsistent {
+        return resource.has_up_to_date_peer();
     }
+    device.disk == DiskState::UpToDate && resource.peers.values().any(Peer::has_same)
 }
 
-/// Whether a copy on a disk that is gone is to be let go of; false: it was. The error says why it stays.
+/// Whether a copy on a missing disk has to be detached. False: it already is.
+///
+/// # Errors
+/// A sentence, if it is not covered and has to stay.
 pub fn is_to_be_detached(resource: &Resource) -> Result<bool, String> {
     if resource.devices.values().all(Device::is_diskless) {
         return Ok(false);
@@ -224,7 +294,7 @@ pub fn is_to_be_detached(resource: &Resource) -> Result<bool, String> {
 #[allow(clippy::unwrap_used)]
 pub(crate) mod tests {
     use super::*;
-    use crate::core::model::drbd::ReplicationState;
+    use crate::core::model::drbd::{ConnectionState, PeerDevice, ReplicationState};
 
     pub fn resource(mine: DiskState, connection: ConnectionState, theirs: DiskState) -> Resource {
         let device = Device { disk: mine, ..Device::default() };
@@ -267,9 +337,54 @@ pub(crate) mod tests {
         let mut lost = LostCopies::default();
         lost.resource_changes("db", Some(&good), Some(&gone), 0);
         lost.resource_changes("db", Some(&gone), Some(&back), 0);
-        assert!(lost.is_behind("db"), "it has not met the one that went on");
+        assert!(lost.is_behind("db"), "it has not met the newer copy");
         lost.resource_changes("db", Some(&back), Some(&good), 0);
         assert!(!lost.is_behind("db"));
+    }
+
+    /// The evidence after the kernel has had these states, a second apart.
+    fn after(states: &[&Resource]) -> LostCopies {
+        let (mut lost, mut old) = (LostCopies::default(), None);
+        for (new, second) in states.iter().zip(0..) {
+            lost.resource_changes("db", old.replace(*new), Some(new), second * 1000);
+        }
+        lost
+    }
+
+    fn connected(mine: DiskState) -> Resource {
+        resource(mine, ConnectionState::Connected, DiskState::UpToDate)
+    }
+
+    #[test]
+    fn a_diskless_primary_is_behind_its_peer() {
+        let primary = Resource { role: Role::Primary, ..connected(DiskState::Diskless) };
+        assert!(after(&[&primary]).is_behind("db"));
+        assert!(!after(&[&connected(DiskState::Diskless)]).is_behind("db"));
+    }
+
+    #[test]
+    fn a_peer_that_disconnects_soon_after_the_loss_may_have_been_dead() {
+        let [good, lost] = [DiskState::UpToDate, DiskState::Diskless].map(connected);
+        let alone = resource(DiskState::Diskless, ConnectionState::Connecting, DiskState::DUnknown);
+        assert!(after(&[&good, &lost]).is_surely_covered("db", 2 * NOTICED_MS));
+        assert!(!after(&[&good, &lost, &alone, &lost]).is_surely_covered("db", 2 * NOTICED_MS));
+    }
+
+    #[test]
+    fn a_spared_copy_is_not_spared_once_it_is_up_again() {
+        let mut lost = LostCopies::default();
+        lost.spare("db");
+        lost.resource_changes("db", None, Some(&connected(DiskState::UpToDate)), 0);
+        assert!(!lost.was_spared("db"));
+    }
+
+    #[test]
+    fn a_primary_with_some_of_its_disks_is_covered_only_beside_its_peer() {
+        let mut torn = Resource { role: Role::Primary, ..connected(DiskState::Diskless) };
+        torn.devices.get_mut(&0).unwrap().torn = true;
+        let alone = Resource { peers: BTreeMap::new(), ..torn.clone() };
+        assert!(after(&[&connected(DiskState::UpToDate), &torn]).was_covered("db"));
+        assert!(!after(&[&connected(DiskState::UpToDate), &torn, &alone]).was_covered("db"));
     }
 
     #[test]

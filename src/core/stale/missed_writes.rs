@@ -1,16 +1,21 @@
 //! DRBD 9: maintains [`MissedWrites`].
 //!
 //! A kernel without its disk still votes, so writes may be on fewer than half of the copies. The metadata on that disk
-//! knows nothing of them: the copy comes back UpToDate, and forms a majority with another stale one.
+//! knows nothing of them: the copy returns as UpToDate, and forms a majority with another stale one.
+//!
+//! [`events`] has the rules for a daemon that watches its kernel. Those here cover the times when none did.
+
+mod events;
 
 use std::collections::BTreeSet;
 
 use super::lost_copies::LostCopies;
 use crate::core::{
     model::{
-        drbd::{DiskState, DrbdVersion, Peer, Resource, Role},
-        intent::{Assignment, Leg},
+        drbd::{DiskState, DrbdVersion, Peer, Resource},
+        intent::Assignment,
         report::{Report, missed_writes::MissedWrites},
+        rule,
         values::names::{BoxName, VolumeId},
     },
     world::{World, replica::Replica},
@@ -44,37 +49,44 @@ impl Records<'_> {
     pub fn on_change(&self, old: Option<&Resource>, new: &Resource) -> Option<Update> {
         let a = self.tracked(&new.name)?;
         let (own, known) = (a.legs.get(self.me)?, self.mine.missed_writes.get(&a.id));
-        let covered = old.filter(|_| !self.lost.alone().contains(&a.resource));
-        let now = after(known, a, own, old, new).or_else(|| apart(a, own, covered?, new));
-        (now.as_ref() != known).then(|| (a.id.clone(), now))
+        let replicated = old.filter(|_| !self.lost.alone().contains(&a.resource));
+        let next = events::next(known, a, own, old, new)
+            .or_else(|| events::lost_in_isolation(a, own, replicated?, new));
+        (next.as_ref() != known).then(|| (a.id.clone(), next))
     }
 
     fn tracked(&self, resource: &str) -> Option<&Assignment> {
-        let nine = self.mine.drbd_version.is_some_and(DrbdVersion::is_9);
-        self.world.intent.assignment_of(resource).filter(|a| nine && !a.is_meta())
+        let is_9 = self.mine.drbd_version.is_some_and(DrbdVersion::is_9);
+        self.world.intent.assignment_of(resource).filter(|a| is_9 && !a.is_meta())
     }
 
-    /// The kernel has voted without its disk while no daemon watched. Unless all recorded copies are connected now, one
-    /// may have been away while another was written.
+    /// The daemon finds its kernel diskless, with a record of several copies. Unless all are connected and UpToDate, the record
+    /// becomes unwitnessed.
+    ///
+    /// Prevents: while B's daemon is down, A goes down and C writes with B's vote. B's record still calls A current.
     pub fn on_unwatched_vote(&self, found: &Resource) -> Option<Update> {
         let a = self.world.intent.assignment_of(&found.name)?;
-        let known = self.mine.missed_writes.get(&a.id)?;
-        let is_linked = |id: &u8| found.peers.get(id).is_some_and(Peer::has_good_copy);
-        let is_due = found.disk_of(a.minor) == Some(DiskState::Diskless)
-            && known.copies.len() > 1
-            && !known.copies.iter().all(is_linked);
-        is_due.then(|| (a.id.clone(), Some(MissedWrites { unwitnessed: true, ..known.clone() })))
+        let known = self.mine.missed_writes.get(&a.id).filter(|it| it.copies.len() > 1)?;
+
+        let are_all_connected =
+            known.copies.iter().all(|id| found.peers.get(id).is_some_and(Peer::has_good_copy));
+        let is_due = found.disk_of(a.minor) == Some(DiskState::Diskless) && !are_all_connected;
+        (is_due && rule::is_on("a record is in doubt after votes that no daemon saw"))
+            .then(|| (a.id.clone(), Some(MissedWrites { unwitnessed: true, ..known.clone() })))
     }
 
-    /// A kernel that [voted for some copies](MissedWrites::voted_for) has stopped unobserved, as in a power cut.
+    /// After a boot, a witnessed record keeps only the copies that [last had this box's vote](MissedWrites::voted_for).
+    ///
+    /// Prevents: A is down, and C writes with B's vote just before B loses power. B's record still calls A current.
     pub fn on_boot(&self) -> Vec<Update> {
-        let narrowed = |(id, known): (&VolumeId, &MissedWrites)| {
+        let narrow = |(id, known): (&VolumeId, &MissedWrites)| {
             let (up, a) = (self.mine.drbd.known()?, self.world.intent.assignments.get(id)?);
             let is_due = !known.voted_for.is_empty() && !known.unwitnessed && !up.contains_key(&a.resource);
             let (copies, voted_for) = (known.voted_for.clone(), BTreeSet::new());
-            is_due.then(|| (id.clone(), Some(MissedWrites { copies, voted_for, ..known.clone() })))
+            (is_due && rule::is_on("after a boot only the last copies with this vote count"))
+                .then(|| (id.clone(), Some(MissedWrites { copies, voted_for, ..known.clone() })))
         };
-        self.mine.missed_writes.iter().filter_map(narrowed).collect()
+        self.mine.missed_writes.iter().filter_map(narrow).collect()
     }
 
     /// This box should have a copy of the resource, and has no record of losing it.
@@ -85,24 +97,31 @@ impl Records<'_> {
         })
     }
 
-    /// The disk was lost while no daemon watched, and no good copy is connected: any other may have been written since.
+    /// The daemon finds its kernel diskless, without a record. All other copies are listed, as unwitnessed. Of two copies, none
+    /// is listed if the other is known to have failed first.
+    ///
+    /// Prevents: B loses its disk while its daemon is down, and C writes and fails. B's disk returns, and is taken for current.
     pub fn on_unwatched_loss(&self, found: &Resource) -> Option<Update> {
         let a = self.world.intent.assignment_of(&found.name)?;
         let all = self.world.intent.with_leaving(a);
         let others = all.legs.iter().filter(|(on, leg)| *on != self.me && leg.pool.is_some());
         let copies: BTreeSet<u8> = others.map(|(_, leg)| leg.node_id).collect();
-        // Of two copies, the box's own store or its kernel may know that this one was lost last.
-        let went_before = |id: &u8| {
-            let disk = found.peers.get(id).and_then(Peer::disk);
-            self.mine.alone.contains(&found.name)
-                || matches!(disk, Some(DiskState::Inconsistent | DiskState::Outdated))
-        };
-        let is_open = copies.len() > 1 || !copies.iter().all(went_before);
-        let known = MissedWrites { copies, whole: true, unwitnessed: true, ..MissedWrites::default() };
-        (is_open && found.disk_of(a.minor) == Some(DiskState::Diskless)).then(|| (a.id.clone(), Some(known)))
+
+        let may_be_stale = copies.len() > 1 || copies.iter().any(|id| !self.has_outlived(found, *id));
+        let is_due = may_be_stale && found.disk_of(a.minor) == Some(DiskState::Diskless);
+        let record = MissedWrites { copies, whole: true, unwitnessed: true, ..MissedWrites::default() };
+        (is_due && rule::is_on("a loss that no daemon saw lists all other copies"))
+            .then(|| (a.id.clone(), Some(record)))
     }
 
-    /// A new LV replaces the lost one. The record stays: a stale copy must not get this one's vote either.
+    /// The local store or the kernel knows that the copy here was lost after that peer.
+    fn has_outlived(&self, found: &Resource, node_id: u8) -> bool {
+        let disk = found.peers.get(&node_id).and_then(Peer::disk);
+        self.mine.alone.contains(&found.name)
+            || matches!(disk, Some(DiskState::Inconsistent | DiskState::Outdated))
+    }
+
+    /// A new LV replaces the lost one. The record stays, since a stale copy must not get this one's vote either.
     pub fn on_new_lv(&self, id: &VolumeId) -> Option<Update> {
         let known = self.mine.missed_writes.get(id).filter(|known| known.whole)?;
         Some((id.clone(), Some(MissedWrites { whole: false, ..known.clone() })))
@@ -115,141 +134,59 @@ impl Records<'_> {
         self.mine.missed_writes.keys().filter(|id| !has_leg(*id)).map(|id| (id.clone(), None)).collect()
     }
 
-    /// See [`Testimony`]. None: no box can tell yet.
+    /// Resolves an unwitnessed record. The loss was covered if a listed copy has quorum with trusted votes and has noticed it,
+    /// or has stayed connected for long enough. The lost copy may be the newest if a listed one refuses this box's vote. None:
+    /// no box can tell yet.
+    ///
+    /// Prevents: the record stays in doubt, so the lost copy is never replaced.
     pub fn testimony(&self, a: &Assignment, known: &MissedWrites, now_ms: u64) -> Option<Testimony> {
-        let linked =
-            || Replica::copies(&self.world, a).filter(|copy| known.copies.contains(&copy.leg.node_id));
+        if !rule::is_on("other boxes resolve a record that is in doubt") {
+            return None;
+        }
+        let listed = Vec::from_iter(
+            Replica::copies(&self.world, a).filter(|it| known.copies.contains(&it.leg.node_id)),
+        );
         let is_diskless =
             self.mine.resource(&a.resource).and_then(Resource::disk) == Some(DiskState::Diskless);
-        // Otherwise its box may have died before the loss.
-        let has_noticed = |copy: &Replica<'_>| {
-            !Replica::of(&self.world, a, self.me).is_some_and(|own| is_diskless && copy.sees_good(&own))
+
+        // A box that still shows the lost copy as UpToDate may have died before the loss.
+        let lost = Replica::of(&self.world, a, self.me).filter(|_| is_diskless);
+        let has_outlived_loss = |copy: &Replica<'_>| {
+            copy.has_quorum() && !copy.lacks_votes() && !lost.is_some_and(|it| copy.sees_good(&it))
         };
-        if linked().any(|copy| copy.has_quorum() && !copy.lacks_votes() && has_noticed(&copy))
-            || self.lost.is_surely_covered(&a.resource, now_ms)
-        {
+        if listed.iter().any(has_outlived_loss) || self.lost.is_surely_covered(&a.resource, now_ms) {
             return Some(Testimony::Covered);
         }
-        (is_diskless && !known.apart && linked().any(|copy| copy.lacks_votes())).then_some(Testimony::Alone)
+        (is_diskless && !known.apart && listed.iter().any(Replica::lacks_votes)).then_some(Testimony::Alone)
     }
 
-    /// A recorded copy has lost its disk too. The copies in its own record have all its data, so they are added.
+    /// A listed copy has lost its disk too. The copies in its own witnessed record have all its data, so they are added.
+    ///
+    /// Prevents: B lists only C. A syncs from C, and then C's disk dies. B waits for C forever, although A is current.
     pub fn inherited(&self) -> Vec<Update> {
         if self.world.reports.iter().all(|(on, report)| on == self.me || report.missed_writes.is_empty()) {
             return Vec::new();
         }
-        let grown = |(id, known): (&VolumeId, &MissedWrites)| {
-            let a = self.world.intent.assignments.get(id)?;
-            let (all, own) = (self.world.intent.with_leaving(a), a.legs.get(self.me)?.node_id);
-            let is_lost = |copy: &Replica<'_>| {
-                known.copies.contains(&copy.leg.node_id) && copy.disk() == Some(DiskState::Diskless)
-            };
-            let theirs =
-                Replica::copies(&self.world, &all).filter(is_lost).filter_map(|copy| copy.missed_writes());
-            let mut next = theirs.filter(|theirs| !theirs.unwitnessed).flat_map(|theirs| &theirs.copies);
-            let next = next.find(|next| **next != own && !known.copies.contains(next))?;
-            let copies = known.copies.iter().chain([next]).copied().collect();
+
+        let extend = |(id, known): (&VolumeId, &MissedWrites)| {
+            let heir = self
+                .heir(id, known)
+                .filter(|_| rule::is_on("a record inherits from a listed copy that is lost"))?;
+            let copies = known.copies.iter().copied().chain([heir]).collect();
             Some((id.clone(), Some(MissedWrites { copies, ..known.clone() })))
         };
-        self.mine.missed_writes.iter().filter_map(grown).collect()
+        self.mine.missed_writes.iter().filter_map(extend).collect()
     }
-}
 
-/// What is known once the kernel has `new` in the place of `old`. None: the copy here lacks nothing that
-/// DRBD does not know of.
-fn after(
-    known: Option<&MissedWrites>,
-    a: &Assignment,
-    own: &Leg,
-    old: Option<&Resource>,
-    new: &Resource,
-) -> Option<MissedWrites> {
-    // A box that has given its lost copy up votes until the others know, and may get that copy back.
-    let Some(device) = new.device_of(a.minor).filter(|device| !device.client || known.is_some()) else {
-        return known.cloned();
-    };
-    let is_lost = is_gone(device.disk);
-    let is_served = new.has_primary() && !new.lacks_quorum();
-    let has_missed_none = is_served && known.is_some_and(|known| !known.used);
-    if device.disk == DiskState::UpToDate && (has_missed_none || new.peers.values().any(Peer::has_same))
-        || known.is_none() && !is_lost
-    {
-        return None;
+    /// The node id of the next copy that [`inherited`](Self::inherited) adds.
+    fn heir(&self, id: &VolumeId, known: &MissedWrites) -> Option<u8> {
+        let a = self.world.intent.assignments.get(id)?;
+        let (all, own) = (self.world.intent.with_leaving(a), a.legs.get(self.me)?.node_id);
+        let lost = Replica::copies(&self.world, &all).filter(|copy| {
+            known.copies.contains(&copy.leg.node_id) && copy.disk() == Some(DiskState::Diskless)
+        });
+
+        let records = lost.filter_map(|copy| copy.missed_writes()).filter(|record| !record.unwitnessed);
+        records.flat_map(|record| &record.copies).copied().find(|id| *id != own && !known.copies.contains(id))
     }
-    let good = new.peers.iter().filter(|(_, peer)| peer.has_good_copy());
-    let mut copies: BTreeSet<u8> = good.map(|(id, _)| *id).collect();
-    // A copy that was away calls itself UpToDate, too.
-    match (known, old) {
-        (Some(known), _) if copies.is_disjoint(&known.copies) && !is_served => copies.clear(),
-        (None, Some(old)) if new.lacks_quorum() => copies.retain(|id| was_as_new(old, *id)),
-        (Some(_) | None, _) => {}
-    }
-    let apart = known.is_some_and(|known| known.apart);
-    let is_unsure = apart || known.is_some_and(|known| known.unwitnessed);
-    let is_written = may_be_written(a, new) && !(is_unsure && new.lacks_quorum());
-    if copies.is_empty() || old.is_some() && !is_written {
-        copies.extend(known.iter().flat_map(|known| &known.copies));
-    }
-    let mut disks = [Some(new), old].into_iter().flatten().filter_map(|r| r.disk_of(a.minor));
-    let seen = disks.find(|disk| disk.has_data() || *disk == DiskState::Inconsistent);
-    let whole = seen.map(|disk| disk != DiskState::Inconsistent);
-    let whole = whole.unwrap_or(known.is_some_and(|known| known.whole));
-    let unwitnessed =
-        known.map_or(old.is_none() || new.peers.values().any(writes_without_copy), |known| known.unwitnessed);
-    let used = known.is_some_and(|known| known.used) || is_lost && is_written;
-    let is_linked = |id: &&u8| new.peers.get(id).is_some_and(Peer::has_good_copy);
-    let mut voted_for: BTreeSet<u8> = copies.iter().filter(is_linked).copied().collect();
-    if !is_lost || new.lacks_quorum() || voted_for == copies {
-        voted_for.clear();
-    }
-    let mut roles = new.peers.iter().map(|(id, peer)| (*id, peer.role)).chain([(own.node_id, new.role)]);
-    let primary = roles.find(|(_, role)| *role == Role::Primary).map(|(id, _)| id).or_else(|| known?.primary);
-    (!copies.is_empty()).then_some(MissedWrites {
-        copies,
-        whole,
-        unwitnessed,
-        used,
-        apart,
-        voted_for,
-        primary,
-    })
-}
-
-/// The disk goes while no good copy is linked. Some other copy has all that was on it; of several, it is not
-/// known which. None: there is one at most, or no disk goes.
-fn apart(a: &Assignment, own: &Leg, old: &Resource, new: &Resource) -> Option<MissedWrites> {
-    let had = old.disk_of(a.minor).filter(|disk| disk.has_data() || *disk == DiskState::Inconsistent)?;
-    let others = a.legs.values().filter(|leg| leg.pool.is_some() && leg.node_id != own.node_id);
-    let copies: BTreeSet<u8> = others.map(|leg| leg.node_id).collect();
-    let is_lost = new.device_of(a.minor).is_some_and(|device| !device.client && is_gone(device.disk));
-    let is_due = a.born && is_lost && copies.len() > 1;
-    is_due.then_some(MissedWrites {
-        copies,
-        whole: had.has_data(),
-        unwitnessed: true,
-        apart: true,
-        ..MissedWrites::default()
-    })
-}
-
-/// This peer had all that the copy here had.
-fn was_as_new(old: &Resource, node_id: u8) -> bool {
-    let is_as_new =
-        if old.disk() == Some(DiskState::UpToDate) { Peer::has_same } else { Peer::has_good_copy };
-    !old.disk().is_some_and(is_gone) && old.peers.get(&node_id).is_some_and(is_as_new)
-}
-
-fn is_gone(disk: DiskState) -> bool {
-    matches!(disk, DiskState::Failed | DiskState::Detaching | DiskState::Diskless)
-}
-
-/// Such a peer may have dropped a dead copy, and written here alone, before this kernel notices the same.
-fn writes_without_copy(peer: &Peer) -> bool {
-    peer.is_connected() && peer.role == Role::Primary && !peer.has_good_copy()
-}
-
-/// Somebody is Primary, or a box without a copy may be and is not seen from here.
-fn may_be_written(a: &Assignment, resource: &Resource) -> bool {
-    let is_unseen = |id: u8| !resource.peers.get(&id).is_some_and(Peer::is_connected);
-    resource.has_primary() || a.legs.values().any(|leg| leg.pool.is_none() && is_unseen(leg.node_id))
 }

@@ -1,8 +1,8 @@
-//! DRBD 9: a cut can be so short that only the Primary notices it. That goes on with the tie-breaker. If its box goes
-//! off before the cut ends, the old copy keeps its quorum by the same vote, and DRBD calls it UpToDate.
+//! DRBD 9: a partition can be so short that only the Primary notices it, and continues with the tie-breaker. If its box fails
+//! before the partition ends, the stale copy keeps its quorum by the same vote, and stays UpToDate.
 //!
-//! The tie-breaker's daemon has heard the Primary's last word, and tells of it. The old copy then gives its quorum up,
-//! as if it had noticed the cut: a tie-breaker keeps a quorum, and gives none back.
+//! The tie-breaker's daemon has the Primary's last report, and relays it. `plan::quorum::tie_breaker` then drops the stale copy's
+//! quorum, which a tie-breaker cannot restore.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,20 +15,20 @@ use crate::core::{
     world::{World, replica::Replica},
 };
 
-/// By resource, boxes that said last that they were linked to the copy here. If a tie-breaker says otherwise after that, it
-/// has the newer word. This ends when the copy is linked anew, is used, or has lost its quorum: a kernel goes on without
-/// its daemon.
+/// By resource, the unreachable boxes whose last report here showed a link to this box's copy. If a tie-breaker contradicts that
+/// afterwards, its report is the newer one.
 #[derive(Clone, Debug, Default)]
 pub struct LastLinks(BTreeMap<String, BTreeSet<BoxName>>);
 
 impl LastLinks {
-    /// `gone` is not heard any more.
+    /// `gone` has become unreachable.
     pub fn box_goes(&mut self, world: &World<'_>, me: &BoxName, gone: &BoxName) {
         let Some(last) = world.reports.get(gone) else { return };
         for a in world.intent.assignments.values() {
             let Some(own) = a.legs.get(me).filter(|leg| leg.pool.is_some()) else { continue };
-            let is_told = world.reports.values().any(|report| report.ahead.get(&a.id) == Some(gone));
-            if !is_told && last.peer(&a.resource, own.node_id).is_some_and(Peer::is_connected) {
+            let is_already_reported =
+                world.reports.values().any(|report| report.ahead.get(&a.id) == Some(gone));
+            if !is_already_reported && last.peer(&a.resource, own.node_id).is_some_and(Peer::is_connected) {
                 self.0.entry(a.resource.clone()).or_default().insert(gone.clone());
             } else if let Some(boxes) = self.0.get_mut(&a.resource) {
                 boxes.remove(gone);
@@ -36,28 +36,35 @@ impl LastLinks {
         }
     }
 
-    /// The kernel has `new` in the place of `old`.
+    /// The kernel has `new` in place of `old`. The evidence expires when the copy goes down, loses quorum, is used, or meets an
+    /// UpToDate one: the other kernel may be running without its daemon.
     pub fn resource_changes(&mut self, name: &str, old: Option<&Resource>, new: Option<&Resource>) {
-        let is_met = |(id, peer): (&u8, &Peer)| {
-            peer.has_good_copy() && !old.and_then(|old| old.peers.get(id)).is_some_and(Peer::has_good_copy)
-        };
-        let uses = |peer: &Peer| peer.role == Role::Primary && peer.device().is_some_and(|it| it.client);
-        let is_used = |new: &Resource| new.role == Role::Primary || new.peers.values().any(uses);
-        if new.is_none_or(|new| new.lacks_quorum() || is_used(new) || new.peers.iter().any(is_met)) {
+        if new.is_none_or(|new| new.lacks_quorum() || is_used(new) || has_just_met(old, new)) {
             self.0.remove(name);
         }
     }
 
-    /// By a newer word than was heard here, a Primary went on without the copy here, and is away.
+    /// A tie-breaker's newer report says that an unreachable Primary has continued without this box's copy.
     pub fn is_left_behind(&self, world: &World<'_>, a: &Assignment) -> bool {
         let Some(boxes) = self.0.get(&a.resource) else { return false };
         Replica::copies(world, a)
-            .any(|copy| boxes.contains(copy.on) && !copy.is_heard() && copy.is_called_ahead())
+            .any(|copy| boxes.contains(copy.on) && !copy.is_heard() && copy.is_reported_ahead())
     }
 }
 
-/// The volumes for which `me` breaks ties, and of which `gone` was last heard to be Primary with that vote alone. The
-/// tie-breaker reports them, because the next leader may be the box that was cut off.
+/// This box or a diskless peer is Primary.
+fn is_used(resource: &Resource) -> bool {
+    resource.role == Role::Primary
+        || resource.peers.values().any(|peer| peer.role == Role::Primary && peer.is_client())
+}
+
+fn has_just_met(old: Option<&Resource>, new: &Resource) -> bool {
+    let had_met = |id| old.and_then(|old| old.peers.get(id)).is_some_and(Peer::has_good_copy);
+    new.peers.iter().any(|(id, peer)| peer.has_good_copy() && !had_met(id))
+}
+
+/// The volumes in which `me` is diskless, and `gone` last reported being Primary with only diskless peers. The tie-breaker
+/// reports them itself, because the next leader may be the box that was partitioned.
 pub fn primaries_by_tie(world: &World<'_>, me: &BoxName, gone: &BoxName) -> Vec<(VolumeId, BoxName)> {
     let all = world.intent.assignments.values();
     let voted = all.filter(|a| a.legs.get(me).is_some_and(|leg| leg.pool.is_none()));

@@ -1,67 +1,59 @@
-//! DRBD 9: a copy that was away takes no vote from a kernel that has lost its disk, until that box's daemon
-//! has had its say.
+//! DRBD 9: a copy that may have missed writes does not trust the vote of a peer that has lost its disk, until that peer's daemon
+//! has cleared it.
 //!
-//! What was on the lost disk may be newer than the copy here. Where a daemon runs, it keeps its kernel from
-//! voting (`withhold_vote`, `stay_down`). Where none does, this box gives up the quorum that it got so. To close
-//! the link would not do: who has a quorum keeps it when a peer leaves in order.
+//! A running daemon keeps its own kernel from voting (`withhold_vote`, `stay_down`). This evidence covers a daemon that is down
+//! or late, and `refuse_vote` acts on it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::core::{
     model::{
         drbd::{DiskState, DrbdVersion, Peer, Resource},
-        report::missed_writes::MissedWrites,
+        rule::{self, Named},
         values::names::BoxName,
     },
     world::{World, replica::Replica},
 };
 
-/// See the module.
+/// The votes that this box's copies have received, and may not be able to trust.
 #[derive(Clone, Debug, Default)]
 pub struct UntrustedVotes {
-    /// Resources that came up or were without a quorum, and have met no good copy since.
+    /// The resources that came up or were without quorum, and have met no UpToDate copy since.
     unmet: BTreeSet<String>,
-    /// For these, the node ids of connected peers that had no disk when they were met.
+    /// For those, the node ids of the connected peers that had already lost their disk when they connected.
     voters: BTreeMap<String, BTreeSet<u8>>,
 }
 
 impl UntrustedVotes {
-    /// The kernel had this before the daemon saw it. What has its quorum keeps it.
+    /// The kernel had this before the daemon saw it. A resource that has quorum keeps it.
     pub fn resource_found(&mut self, found: &Resource) {
         self.resource_changes(&found.name, Some(found).filter(|found| !found.lacks_quorum()), Some(found));
     }
 
-    /// The kernel has `new` in the place of `old`.
+    /// The kernel has `new` in place of `old`.
     pub fn resource_changes(&mut self, name: &str, old: Option<&Resource>, new: Option<&Resource>) {
         let known = self.voters.remove(name).unwrap_or_default();
-        // A Primary is served already, and DRBD compares what it has written with what it meets.
-        // Unless it has no disk, and has left the copy here Consistent: DRBD does not keep in mind that this is old.
-        let is_refused = |r: &Resource| r.has_primary() && r.disk() == Some(DiskState::Consistent);
-        let is_served = |r: &Resource| r.has_primary() && !r.lacks_quorum() && !is_refused(r);
-        let is_settled = |r: &Resource| r.peers.values().any(Peer::has_good_copy) || is_served(r);
-        let Some(new) = new.filter(|new| !is_settled(new)) else {
+        let Some(new) = new.filter(|new| !is_compared(new)) else {
             self.unmet.remove(name);
             return;
         };
-        let has_data = |r: &Resource| r.disk().is_some_and(DiskState::has_data);
-        // A copy whose disk is back has met nobody yet.
-        let old = old.filter(|old| (has_data(old) || !has_data(new)) && !is_refused(new));
+
+        // A copy whose disk has just returned, or that a Primary refuses, starts over.
+        let has_returned = |old: &Resource| !has_data(old) && has_data(new);
+        let old = old.filter(|old| !has_returned(old) && !is_refused(new));
         if old.is_none() || new.lacks_quorum() {
             self.unmet.insert(name.to_owned());
         }
-        let was_seen = |id: &u8| {
-            let before = old.and_then(|old| old.peers.get(id)).filter(|peer| peer.is_connected());
-            before.and_then(Peer::disk).is_some_and(|disk| disk != DiskState::DUnknown)
-        };
-        let lost = new.peers.iter().filter(|(_, peer)| peer.has_lost_disk()).map(|(id, _)| *id);
-        let voters: BTreeSet<u8> = lost.filter(|id| known.contains(id) || !was_seen(id)).collect();
+
+        let diskless = new.peers.iter().filter(|(_, peer)| peer.has_lost_disk()).map(|(id, _)| *id);
+        let voters: BTreeSet<u8> =
+            diskless.filter(|id| known.contains(id) || !had_seen_disk(old, *id)).collect();
         if !voters.is_empty() && self.unmet.contains(name) {
             self.voters.insert(name.to_owned(), voters);
         }
     }
 
-    /// Ends the doubt about each peer whose daemon knows that its lost copy is not the newest.
-    /// Returns the resources about which some is left.
+    /// Forgets each peer that is no longer [`doubted`]. Returns the resources that still have one.
     pub fn left(&mut self, world: &World<'_>, me: &BoxName) -> BTreeSet<String> {
         self.voters.retain(|name, ids| {
             ids.retain(|id| doubted(world, me, name, *id).is_some());
@@ -70,31 +62,93 @@ impl UntrustedVotes {
         self.voters.keys().cloned().collect()
     }
 
-    /// A box whose vote the copy on `me` does not take.
+    /// A box whose vote the copy on `me` refuses.
     pub fn voter<'a>(&self, world: &World<'a>, me: &BoxName, resource: &str) -> Option<&'a BoxName> {
         self.voters.get(resource)?.iter().find_map(|id| doubted(world, me, resource, *id))
     }
 }
 
-/// The box with this node id, if there is reason to doubt its vote for the copy on `me`.
+fn has_data(resource: &Resource) -> bool {
+    resource.disk().is_some_and(DiskState::has_data)
+}
+
+/// DRBD has compared the copy with an UpToDate peer, or with the data generation of a Primary that it serves.
+fn is_compared(resource: &Resource) -> bool {
+    resource.has_up_to_date_peer()
+        || resource.has_primary() && !resource.lacks_quorum() && !is_refused(resource)
+}
+
+/// Beside a diskless Primary, DRBD keeps a stale copy Consistent without recording why, and may later call it UpToDate.
+fn is_refused(resource: &Resource) -> bool {
+    resource.has_primary() && resource.disk() == Some(DiskState::Consistent)
+}
+
+/// That peer was already connected, with a known disk state.
+fn had_seen_disk(old: Option<&Resource>, node_id: u8) -> bool {
+    let peer = old.and_then(|old| old.peers.get(&node_id)).filter(|peer| peer.is_connected());
+    peer.and_then(Peer::disk).is_some_and(|disk| disk != DiskState::DUnknown)
+}
+
+/// Of a diskless voter, and the copy that has its vote.
+type Rule = fn(&Replica<'_>, &Replica<'_>) -> bool;
+
+/// Any of these is a reason for doubt.
+#[rustfmt::skip]
+const DOUBTS: &[Named<Rule>] = &[
+    (is_former_copy,   "the vote of a former copy is doubted"),
+    (has_not_reported, "the vote of a box that has not reported its loss is doubted"),
+    (may_be_newer,     "the vote of a lost copy that may be the newest is doubted"),
+    (is_unwitnessed,   "the vote of a box that did not see its loss is doubted"),
+    (has_voted_for_others, "the vote of a box that lists only other copies is doubted"),
+];
+
+/// The box with this node id, if its vote for the copy on `me` cannot be trusted.
 pub fn doubted<'a>(world: &World<'a>, me: &BoxName, resource: &str, node_id: u8) -> Option<&'a BoxName> {
     let a = world.intent.assignment_of(resource).filter(|a| a.born && !a.is_meta())?;
     let own = Replica::of(world, a, me).filter(Replica::has_copy)?;
-    let mine = own.report()?;
-    let file = mine.conf.known().and_then(|files| files.get(resource));
-    let votes = mine.drbd_version.is_some_and(DrbdVersion::is_9) && file.is_none_or(|file| file.majority);
-    let copy = Replica::all(world, a).find(|copy| votes && copy.leg.node_id == node_id)?;
-    if !copy.has_copy() {
-        // See `former_copy`.
-        return (copy.leg.had_copy && a.replicas().count() > 1).then_some(copy.on);
-    }
-    // The link knows of a lost disk before that box's report does.
-    let is_silent = copy.report().is_none_or(|report| report.drbd.known().is_none()) || copy.has_data();
-    let is_for_others = |known: &MissedWrites| {
-        let all = world.intent.with_leaving(a);
-        !known.copies.contains(&own.leg.node_id)
-            && Replica::copies(world, &all).any(|other| known.copies.contains(&other.leg.node_id))
+    let counts_votes = own.report()?.drbd_version.is_some_and(DrbdVersion::is_9)
+        && own.file().is_none_or(|file| file.majority);
+
+    let voter = Replica::all(world, a).find(|leg| counts_votes && leg.leg.node_id == node_id)?;
+    rule::all(DOUBTS).any(|rule| rule(&voter, &own)).then_some(voter.on)
+}
+
+/// The voter has released its copy, and several copies remain.
+///
+/// Prevents: it votes for C while A is partitioned, and then for the stale A, before `shun_former_copy` has closed the link.
+fn is_former_copy(voter: &Replica<'_>, _: &Replica<'_>) -> bool {
+    !voter.has_copy() && voter.leg.had_copy && voter.a.replicas().count() > 1
+}
+
+/// The voter's daemon is unreachable, cannot read DRBD's state, or still reports its copy as attached.
+///
+/// Prevents: B loses its disk and its daemon, and C writes with its vote and fails. The stale A gets the same vote.
+fn has_not_reported(voter: &Replica<'_>, _: &Replica<'_>) -> bool {
+    voter.has_copy()
+        && (voter.report().is_none_or(|report| report.drbd.known().is_none()) || voter.has_data())
+}
+
+/// The voter reports that its copy was lost while no other had all its data.
+///
+/// Prevents: B is written alone, and loses its disk. The stale A returns, and has quorum before B has gone down.
+fn may_be_newer(voter: &Replica<'_>, _: &Replica<'_>) -> bool {
+    voter.has_copy() && voter.may_be_newest()
+}
+
+/// The voter's record is unwitnessed, so it cannot say which copies were written with its vote.
+///
+/// Prevents: B's daemon restarts after C has written with its vote. B lists both A and C, and gives the stale A a majority.
+fn is_unwitnessed(voter: &Replica<'_>, _: &Replica<'_>) -> bool {
+    voter.missed_writes().is_some_and(|record| record.unwitnessed)
+}
+
+/// The voter's record lists a copy that still exists, and does not list this one.
+///
+/// Prevents: C has written with B's vote. The stale A connects before B's daemon has closed that link, and has a majority.
+fn has_voted_for_others(voter: &Replica<'_>, own: &Replica<'_>) -> bool {
+    let Some(record) = voter.missed_writes().filter(|it| !it.copies.contains(&own.leg.node_id)) else {
+        return false;
     };
-    let is_unsure = copy.missed_writes().is_some_and(|known| known.unwitnessed || is_for_others(known));
-    (is_silent || copy.may_be_newest() || is_unsure).then_some(copy.on)
+    let all = own.world.intent.with_leaving(own.a);
+    Replica::copies(&own.world, &all).any(|other| record.copies.contains(&other.leg.node_id))
 }

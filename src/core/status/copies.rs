@@ -221,7 +221,7 @@ fn waited_for(view: &View, assignment: &Assignment, about: &str) -> Option<Strin
                 "that box has the Primary role; if {name} will stay off, release the role: echo secondary \
                  > {about}/on/{name}/role"
             ),
-            Blocker::Last if copy.went_away_ahead() && !choices.is_empty() => format!(
+            Blocker::Last if copy.may_be_ahead() && !choices.is_empty() => format!(
                 "the other copies may lack its latest writes; bring {name} back; if that box is \
                  permanently lost, continue without those writes: {choices}"
             ),
@@ -252,7 +252,7 @@ fn let_vote(view: &View, a: &Assignment) -> Option<String> {
 fn waits_for_close(view: &View, volume: &Volume, assignment: &Assignment, about: &str) -> Option<String> {
     let on = volume.manual_primary()?;
     if Replica::of(&view.world(), assignment, on)
-        .is_some_and(|copy| copy.is_homeless() && !copy.has_disk() && copy.has_another())
+        .is_some_and(|copy| copy.is_homeless() && !copy.has_disk() && copy.is_redundant())
     {
         return Some(format!(
             "{about}: its lost copy can be recreated only on {on}, since the volume is in use there: plug \

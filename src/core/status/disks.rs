@@ -99,7 +99,7 @@ fn give_up(view: &View, DiskWish { on, name, .. }: &DiskWish) -> String {
 fn when_to_give_up(view: &View, on: &BoxName, pool: &PoolName) -> &'static str {
     let world = view.world();
     let legs = view.intent.assignments.values().filter_map(|a| Replica::of(&world, a, on));
-    if legs.filter(|copy| copy.leg.pool.as_ref() == Some(pool)).all(|copy| copy.has_another())
+    if legs.filter(|copy| copy.leg.pool.as_ref() == Some(pool)).all(|copy| copy.is_redundant())
         && !view.intent.removals.values().any(|removal| &removal.on == on && removal.is_linked())
         && trash::last_on(&world, on, pool).is_none()
     {

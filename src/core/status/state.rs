@@ -236,8 +236,9 @@ pub fn resource_state(view: &View, assignment: &Assignment, about: &str) -> Stat
         return failed().or(lost).unwrap_or(State::Creating);
     }
     let world = view.world();
-    let is_away =
-        |name: &&BoxName| Replica::of(&world, assignment, name).is_none_or(|it| it.waits_to_see().is_none());
+    let is_away = |name: &&BoxName| {
+        Replica::of(&world, assignment, name).is_none_or(|it| it.awaited_unknown_copy().is_none())
+    };
     if let Some(name) = newest_is_lost(&world, assignment).filter(is_away) {
         return State::Stopped(Stop::NewestLost(name.clone()));
     }
@@ -307,12 +308,12 @@ fn unusable(view: &View, assignment: &Assignment) -> State {
         return State::Stopped(Stop::Frozen(frozen_words(name, resource)));
     }
     let mut copies = Replica::copies(&view.world(), assignment);
-    if let Some((held, newer)) = copies.find_map(|copy| Some((copy, copy.is_held_back_for()?))) {
+    if let Some((held, newer)) = copies.find_map(|copy| Some((copy, copy.awaited_newer_copy()?))) {
         let disk = Replica::of(&view.world(), assignment, &newer).and_then(|copy| copy.disk());
         return State::Stopped(Stop::MissedWrites {
             stale: held.on.clone(),
             newer,
-            is_certain: held.waits_to_see().is_none(),
+            is_certain: held.awaited_unknown_copy().is_none(),
             is_inconsistent: disk == Some(DiskState::Inconsistent),
         });
     }

@@ -33,13 +33,13 @@ impl Replica<'_> {
             return Some(Blocker::InUse);
         }
         let (world, heard, has_copy) = (&self.world, self.is_heard(), self.has_copy());
-        if !heard && self.runs_on() {
+        if !heard && self.runs_without_daemon() {
             return Some(Blocker::RunsOn);
         }
         if !self.a.born {
             return Some(Blocker::Unborn);
         }
-        if has_copy && !self.has_another() {
+        if has_copy && !self.is_redundant() {
             return Some(Blocker::Last);
         }
         if !heard && has_copy && self.may_have_votes() {
@@ -51,7 +51,7 @@ impl Replica<'_> {
         let drbd = world.drbd(self.on).or_else(|| rest.legs.keys().find_map(|name| world.drbd(name)))?;
         // A kernel whose daemon is stopped cannot be told, and could make a majority of the old legs with
         // this one when that is back.
-        let untold = Replica::all(world, &rest).any(|other| !other.is_heard() && other.runs_on());
+        let untold = Replica::all(world, &rest).any(|other| !other.is_heard() && other.runs_without_daemon());
         // The cluster's own state needs a majority of good copies among all in its files: two that leave would count.
         let is_second =
             || self.a.is_meta() && has_copy && drbd.is_9() && !has_no_strangers(world, self.a, drbd);

@@ -28,7 +28,7 @@ impl Replica<'_> {
         if disk.is_some_and(|disk| !matches!(disk, DiskState::Diskless | DiskState::Failed)) {
             return None;
         }
-        if self.is_held_back_for().is_some() {
+        if self.awaited_newer_copy().is_some() {
             return None;
         }
         if let Known::Unknown(_) = report.vgs {

@@ -17,7 +17,7 @@ pub(crate) fn has_up_to_date(world: &World<'_>, a: &Assignment) -> bool {
 /// The first copy was made, and lost its disk before a leader heard of it. It may have been written. The last word of
 /// a box that is not heard may be of an earlier volume with this name.
 pub(crate) fn has_lost_first_copy(world: &World<'_>, a: &Assignment) -> bool {
-    let is_lost = |copy: &Replica<'_>| copy.is_heard() && copy.was_alone() && !copy.has_disk();
+    let is_lost = |copy: &Replica<'_>| copy.is_heard() && copy.was_lost_alone() && !copy.has_disk();
     Replica::copies(world, a).any(|copy| is_lost(&copy) && !has_namesake(world.intent, a, copy.on))
 }
 
@@ -58,7 +58,8 @@ pub(crate) fn is_connected(world: &World<'_>, a: &Assignment, drbd: DrbdVersion)
 /// failover of a virtual machine: a new diskless peer counts only once it has connected (`__calc_quorum_with_disk` in
 /// drbd_state.c). Two copies without a third leg have no quorum that could be trusted.
 pub(crate) fn is_connected_majority(world: &World<'_>, a: &Assignment, drbd: DrbdVersion) -> bool {
-    let there: Vec<_> = Replica::all(world, a).filter(|leg| leg.is_heard() || leg.runs_on()).collect();
+    let there: Vec<_> =
+        Replica::all(world, a).filter(|leg| leg.is_heard() || leg.runs_without_daemon()).collect();
     a.born
         && (a.legs.len() > 2 || a.replicas().count() == 1)
         && !a.legs.values().any(|leg| leg.joins || leg.had_copy)
@@ -92,7 +93,7 @@ fn may_miss(leg: &Replica<'_>) -> bool {
             it.clients.contains(leg.on) || leg.leg.detached || leg.world.is_given_up(leg.on)
         })
     };
-    let off = || !leg.is_heard() && !leg.runs_on();
+    let off = || !leg.is_heard() && !leg.runs_without_daemon();
     !leg.has_copy() && leg.a.replicas().count() > 1 && off() && is_optional()
 }
 
@@ -122,7 +123,8 @@ pub(crate) fn have_joined(world: &World<'_>, a: &Assignment) -> bool {
     let voters = || Replica::all(world, a).filter(|leg| leg.leg.only_votes());
     Replica::copies(world, a).filter(|copy| copy.leg.joins).all(|new| {
         let is_held = voters().filter(|voter| voter.sees_good(&new)).count() * 2 >= voters().count();
-        let is_out = |old: &Replica<'_>| new.leg.counted && is_held && !old.runs_on() && !old.has_quorum();
+        let is_out =
+            |old: &Replica<'_>| new.leg.counted && is_held && !old.runs_without_daemon() && !old.has_quorum();
         let mut old = Replica::copies(world, a).filter(|old| old.on != new.on);
         new.has_quorum() && old.all(|old| old.sees_good(&new) || is_out(&old))
     })
@@ -136,7 +138,7 @@ pub fn newest_is_lost<'a>(world: &World<'a>, a: &'a Assignment) -> Option<&'a Bo
     let is_lost = |copy: &Replica<'_>| match copy.disk() {
         Some(DiskState::Diskless | DiskState::Failed) => copy.may_be_newest(),
         Some(_) => false,
-        None => copy.was_alone(),
+        None => copy.was_lost_alone(),
     };
     let mut lost = Replica::copies(world, a).filter(is_lost);
     lost.find(|copy| !is_used_beside(copy)).map(|copy| copy.on)

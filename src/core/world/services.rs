@@ -148,7 +148,7 @@ impl<'a> Replica<'a> {
             |peer: &Peer| matches!(peer.disk(), Some(DiskState::Outdated | DiskState::Inconsistent));
         if self.peer(other).is_some_and(is_stale) {
             None
-        } else if other.went_away_ahead() || other.is_up_to_date() && other.peer(self).is_some_and(is_stale) {
+        } else if other.may_be_ahead() || other.is_up_to_date() && other.peer(self).is_some_and(is_stale) {
             Some(Obstacle::Newer(other.on))
         } else if self.peer(other).is_some_and(Peer::is_connected) {
             other

@@ -9,7 +9,7 @@ use crate::core::{
         last_copy::{self, Left, check_has_copy},
         passed::{reasons, remedies},
         place::Wanted,
-        replicas::{find_places, find_places_later, go_on_alone, leaving_copy, removal, staying},
+        replicas::{continue_alone, find_places, find_places_later, leaving_copy, removal, staying},
         split::split_pair,
         trash::is_kept,
     },
@@ -335,7 +335,7 @@ fn go_on_with(
         txn.extend(keep_others(world, &txn, volume, a, on, request));
         return Ok(txn);
     }
-    let (mut alone, mut txn) = go_on_alone(a, on);
+    let (mut alone, mut txn) = continue_alone(a, on);
     if let Some((key, order)) = stays {
         alone.gone.remove(&order.leg.node_id);
         txn.push(Change::Delete(key.clone()));

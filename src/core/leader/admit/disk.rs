@@ -122,7 +122,7 @@ pub(super) fn check_no_last_copy(
 ) -> Result<(), Refusal> {
     let lost = world.lost_with(on, pool);
     let is_last =
-        |a: &&Assignment| a.born && Replica::of(world, a, on).is_some_and(|copy| !copy.has_another());
+        |a: &&Assignment| a.born && Replica::of(world, a, on).is_some_and(|copy| !copy.is_redundant());
     let Some(a) = lost.filter(|a| !a.is_meta()).find(is_last) else {
         let Some(removed) = trash::last_on(world, on, pool) else {
             return Ok(());

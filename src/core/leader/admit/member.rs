@@ -385,8 +385,8 @@ fn check_orders(world: &World<'_>, name: &BoxName) -> Result<(), Refusal> {
     let intent = world.intent;
     let of = intent.removals.values().filter(|l| &l.on == name && l.is_linked());
     let left = of.filter_map(|l| Some(Replica::new(world, intent.assignments.get(&l.id)?, name, &l.leg)));
-    let lost = left.filter_map(|copy| match copy.a.born && !copy.has_another() {
-        _ if copy.runs_on() => Some((Blocker::RunsOn, copy.a)),
+    let lost = left.filter_map(|copy| match copy.a.born && !copy.is_redundant() {
+        _ if copy.runs_without_daemon() => Some((Blocker::RunsOn, copy.a)),
         true => Some((Blocker::Last, copy.a)),
         false => copy.may_have_votes().then_some((Blocker::Voted, copy.a)),
     });

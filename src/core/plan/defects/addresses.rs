@@ -7,7 +7,7 @@ use crate::core::{
         res_file::{self, ConfFile},
     },
     plan::{
-        here::{Here, Own, can_attach, is_stale},
+        here::{Here, Own, can_attach, needs_new_file},
         lvs::by_old_file,
         waits::{Next, WaitsFor},
     },
@@ -23,7 +23,7 @@ pub(in crate::core::plan) fn is_moved(text: &str, file: &ConfFile) -> bool {
 /// filled believes an old copy that has just come back: then no good one would be left.
 pub(in crate::core::plan) fn keep_source(own: &Own<'_>) -> Option<Next> {
     let Own { here, a, drbd, .. } = *own;
-    let file = own.file.filter(|file| drbd.is_9() && file.majority && is_stale(own))?;
+    let file = own.file.filter(|file| drbd.is_9() && file.majority && needs_new_file(own))?;
     let is_filled = |copy: &Replica<'_>| {
         let is_empty = matches!(copy.disk(), Some(DiskState::Diskless | DiskState::Inconsistent));
         is_empty && copy.has_disk() && copy.resource().is_some_and(|r| r.role == Role::Primary)
@@ -44,7 +44,7 @@ pub(in crate::core::plan) fn follow_copies(own: &Own<'_>) -> Option<Next> {
     let Own { here, a, leg, drbd, .. } = *own;
     own.resource
         .filter(|r| drbd.is_9() && r.role == Role::Primary && r.disk() == Some(DiskState::Diskless))?;
-    own.file.filter(|file| file.majority && is_stale(own) && is_moved(&here.conf(a, drbd), file))?;
+    own.file.filter(|file| file.majority && needs_new_file(own) && is_moved(&here.conf(a, drbd), file))?;
     let me = Replica::new(&here.world, a, here.me, leg);
     let sources = || Replica::copies(&here.world, a).filter(|copy| me.sees_good(copy));
     let is_late = |copy: &Replica<'_>| {

@@ -1,6 +1,6 @@
-//! The few changes that a box makes without a leader, most of them so that one can be elected.
+//! The few changes that a box makes without a leader, mostly so that one can be elected.
 
-use super::joining::has_short_file;
+use super::{frozen, joining::has_short_file};
 use crate::core::{
     model::{
         drbd::{Role, res_file},
@@ -9,51 +9,58 @@ use crate::core::{
     },
     plan::{
         bring_up::{is_unadjusted, needs_no_leader},
-        here::{Here, Own, can_attach, forgotten, is_stale},
+        here::{Here, Own, can_attach, forgotten, needs_new_file},
         lvs::by_old_file,
-        removal::release,
         waits::{Next, WaitsFor},
     },
 };
 
-/// Whatever became of the disk or the file: nothing stays frozen because of that.
+/// DRBD 8.4: a Primary that is frozen or has lost its data follows the rules in [`frozen`], before all others and also
+/// without a leader.
+///
+/// Prevents: a Primary loses its peer and freezes. Another rule waits for a disk, a file or a leader, so I/O never resumes
+/// although the vote is decided.
 pub(in crate::core::plan) fn thaw(own: &Own<'_>) -> Option<Next> {
-    let frozen = own.resource.filter(|_| !own.drbd.is_9())?;
-    let steps = release(own.here, own.a, own.leg, frozen)?;
+    let steps = frozen::next(own)?;
     let steps = if steps.is_empty() { readdress(own) } else { Some(steps) };
     Some(steps.map_or(Next::Wait(WaitsFor::Votes), Next::Do))
 }
 
-/// What runs may well be newer than what the own disk says: its own file stays.
+/// Without a leader, a running resource keeps its `.res` file even if the box's records ask for another. It is only
+/// brought to the file that it has.
+///
+/// Prevents: a daemon restarts with a local store that is older than its running resource. It restores a former set of
+/// voters, and has quorum apart from the others.
 pub(in crate::core::plan) fn keep_old_file(own: &Own<'_>) -> Option<Next> {
-    if !is_stale(own) || own.resource.is_none() || own.here.current || has_short_file(own) {
+    if !needs_new_file(own) || own.resource.is_none() || own.here.current || has_short_file(own) {
         return None;
     }
-    let is_due = || is_unadjusted(own) && needs_no_leader(own) || own.a.is_meta() && can_attach(own);
-    let as_it_is = || is_due().then(|| by_old_file(own));
-    Some(readdress(own).or_else(as_it_is).map_or(Next::Wait(WaitsFor::Leader), Next::Do))
+
+    let needs_adjust = is_unadjusted(own) && needs_no_leader(own) || own.a.is_meta() && can_attach(own);
+    let steps = readdress(own).or_else(|| needs_adjust.then(|| by_old_file(own)));
+    Some(steps.map_or(Next::Wait(WaitsFor::Leader), Next::Do))
 }
 
-/// The meta resource's file while nobody leads: its links are what a leader has to come from, and each end
-/// goes by its own file. That may be newer than what is known here, so only addresses are changed in it
-/// unless all its boxes are heard: they have told each other what they know.
+/// Rewrites the cluster store's file after a while without a leader, since an election needs its links. The file may be
+/// newer than this box's records. So only addresses change, unless those records are known to be the newest.
 fn readdress(own: &Own<'_>) -> Option<Vec<Step>> {
     let Own { here, a, drbd, .. } = *own;
     let file = own.file.filter(|file| here.adrift && a.is_meta() && file.crc != own.crc)?;
     let text = here.conf(a, drbd);
-    let is_idle = own.resource.is_some_and(|r| r.role == Role::Secondary || r.is_frozen_by("fencing"));
-    let are_heard = a.legs.len() > 1 && a.legs.keys().all(|on| here.world.alive.contains(on));
-    // 8.4: the file is ahead of the own store, and without fencing no copy leads where boxes vote. A reboot would
-    // write it anew as well.
+
+    let is_idle = own.resource.is_some_and(|it| it.role == Role::Secondary || it.is_frozen_by("fencing"));
+    let have_shared_records = a.legs.len() > 1 && a.legs.keys().all(|on| here.world.alive.contains(on));
+    // 8.4: the file is ahead of the local store, but where boxes vote no copy leads without fencing. A reboot would
+    // rewrite it too.
     let lacks_fencing = a.fenced && !file.majority;
-    let is_known = stands_alone(here, a) || is_idle && (are_heard || lacks_fencing);
-    let forget = if is_known { forgotten(own) } else { Vec::new() };
-    (is_known || res_file::crc_but_addresses(&text) == file.crc_but_addresses)
+    let may_replace = stands_alone(here, a) || is_idle && (have_shared_records || lacks_fencing);
+
+    let forget = if may_replace { forgotten(own) } else { Vec::new() };
+    (may_replace || res_file::crc_but_addresses(&text) == file.crc_but_addresses)
         .then(|| vec![Step::WriteConf { resource: own.name(), text }, Step::adjust(own.name(), forget)])
 }
 
-/// The cluster's own state goes on with this box's copy alone, maybe by the operator's order: see
-/// `Node::go_on_alone`.
+/// The cluster store continues with only this box's copy, for example after a takeover.
 pub(in crate::core::plan) fn stands_alone(here: &Here<'_>, a: &Assignment) -> bool {
     a.is_meta() && !a.gone.is_empty() && a.legs.keys().eq([here.me])
 }

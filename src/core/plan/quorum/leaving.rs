@@ -8,57 +8,77 @@ use crate::core::{
     },
     plan::{
         bring_up::needs_adjust,
-        here::{Own, can_attach, has_good_elsewhere, is_stale, is_up_there, removals_elsewhere},
+        here::{Own, can_attach, has_good_elsewhere, is_up_there, needs_new_file, removals_elsewhere},
         lvs::{by_old_file, down},
         waits::{Next, WaitsFor},
     },
     world::replica::Replica,
 };
 
-/// It may be Primary there. And two copies keep their quorum until a tie-breaker that leaves can come again.
+/// A leg keeps its old file, with its links and quorum, while a removed leg is still up on another box. Two copies also
+/// keep it until a departing tie-breaker can be replaced.
+///
+/// Prevents: the removed leg is still Primary when the others drop it, and both sides are written. Or two copies run
+/// without quorum between two tie-breakers, and a stale one is opened.
 pub(in crate::core::plan) fn keep_links(own: &Own<'_>) -> Option<Next> {
-    let Own { here, a, leg, drbd, .. } = *own;
+    let Own { here, a, .. } = *own;
     if !needs_adjust(own) || stands_alone(here, a) {
         return None;
     }
-    let has_quorum = own.file.is_some_and(|file| file.majority && file.has_disk(leg.node_id));
-    let is_pair = a.legs.len() == 2 && !a.is_meta() && drbd.is_9() && has_quorum;
-    let comes_again = |removal: &Removal| is_pair && removal.leg.pool.is_none();
+
     let mut removals = removals_elsewhere(here, a);
-    if own.resource.is_none() {
-        let is_made = own.lvs.as_ref().is_ok_and(|lvs| lvs.make.is_empty());
-        return (is_made && removals.any(comes_again)).then(|| Next::Do(by_old_file(own)));
-    }
-    // A copy without its quorum may be old, and could be opened once it needs none.
-    let may_be_old = own.resource.is_some_and(Resource::lacks_quorum);
-    let is_awaited = |removal: &Removal| {
-        is_up_there(here, removal) && !holds_quorum(here, a, removal)
-            || comes_again(removal) && (may_be_old || here.world.current(&removal.on).is_some())
+    let Some(resource) = own.resource else {
+        let is_due = own.has_all_lvs() && removals.any(|removal| is_pairs_tie_breaker(own, removal));
+        return is_due.then(|| Next::Do(by_old_file(own)));
     };
-    let up = removals.find(|removal| !removal.is_linked() && is_awaited(removal))?;
-    // DRBD keeps that one up for as long as this copy is filled from it.
-    let is_filled = |r: &Resource| r.disk() == Some(DiskState::Inconsistent) && r.role == Role::Secondary;
-    let is_idle = Replica::new(&here.world, a, &up.on, &up.leg).is_idle();
-    if is_idle && up.leg.pool.is_some() && own.resource.is_some_and(is_filled) && has_good_elsewhere(here, a)
-    {
+    let removal = removals.find(|removal| !removal.is_linked() && is_awaited(own, resource, removal))?;
+    if is_sync_source(own, resource, removal) {
         return None;
     }
-    // DRBD keeps that one up for a Primary without a disk: this copy is attached first, by the file as it is.
-    let is_primary = own.resource.is_some_and(|r| r.role == Role::Primary);
-    let attaches = is_primary && is_stale(own) && can_attach(own);
-    Some(if attaches { Next::Do(by_old_file(own)) } else { Next::Wait(WaitsFor::Down(up.on.clone())) })
+
+    // DRBD keeps the removed leg up for a diskless Primary, so this copy is attached first.
+    let must_attach = resource.role == Role::Primary && needs_new_file(own) && can_attach(own);
+    Some(if must_attach {
+        Next::Do(by_old_file(own))
+    } else {
+        Next::Wait(WaitsFor::Down(removal.on.clone()))
+    })
 }
 
-/// The box is to vote only, and its kernel has the copy that was given up. That is compared with no other, so
-/// `adjust` would never let go of it.
+/// The removed leg was diskless, and leaves two copies of which this one still has quorum enabled.
+fn is_pairs_tie_breaker(own: &Own<'_>, removal: &Removal) -> bool {
+    let has_quorum = own.file.is_some_and(|file| file.majority && file.has_disk(own.leg.node_id));
+    let is_pair = own.a.legs.len() == 2 && !own.a.is_meta() && own.drbd.is_9();
+    is_pair && has_quorum && removal.leg.pool.is_none()
+}
+
+fn is_awaited(own: &Own<'_>, resource: &Resource, removal: &Removal) -> bool {
+    let Own { here, a, .. } = *own;
+    // A copy without quorum may be stale, and could be opened once it needs none.
+    let needs_tie_breaker = resource.lacks_quorum() || here.world.current(&removal.on).is_some();
+    is_up_there(here, removal) && !holds_quorum(here, a, removal)
+        || is_pairs_tie_breaker(own, removal) && needs_tie_breaker
+}
+
+/// The removed copy is unused, but DRBD keeps it up while this one syncs from it. Another copy can be the source.
+fn is_sync_source(own: &Own<'_>, resource: &Resource, removal: &Removal) -> bool {
+    let Own { here, a, .. } = *own;
+    let is_target = resource.disk() == Some(DiskState::Inconsistent) && resource.role == Role::Secondary;
+    let is_idle = Replica::new(&here.world, a, &removal.on, &removal.leg).is_idle();
+    is_target && is_idle && removal.leg.pool.is_some() && has_good_elsewhere(here, a)
+}
+
+/// A box that is now diskless, but whose kernel still has its evicted copy attached and unused, takes the resource down
+/// once another copy is usable.
+///
+/// Prevents: an evicted box returns, attaches its copy, and is made a tie-breaker. DRBD compares that copy with no other,
+/// so `adjust` never detaches it, and it stays UpToDate with stale data.
 pub(in crate::core::plan) fn drop_given_up_copy(own: &Own<'_>) -> Option<Next> {
     let Own { here, a, leg, .. } = *own;
-    let is_idle = |r: &Resource| r.role == Role::Secondary && r.disk() == Some(DiskState::UpToDate);
-    let mut removals = here.world.intent.removals_of(&a.id);
-    let due = leg.pool.is_none()
-        && !is_stale(own)
-        && own.resource.is_some_and(is_idle)
-        && removals.any(|(_, removal)| &removal.on == here.me && !removal.is_linked())
-        && has_good_elsewhere(here, a);
-    due.then(|| down(own))
+    let resource = own.resource.filter(|_| leg.pool.is_none() && !needs_new_file(own))?;
+    let has_idle_copy = resource.role == Role::Secondary && resource.disk() == Some(DiskState::UpToDate);
+    let was_evicted =
+        here.world.intent.removals_of(&a.id).any(|(_, it)| &it.on == here.me && !it.is_linked());
+
+    (has_idle_copy && was_evicted && has_good_elsewhere(here, a)).then(|| down(own))
 }

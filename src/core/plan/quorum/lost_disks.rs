@@ -1,6 +1,6 @@
-//! DRBD 9: a copy that may be stale does not use the vote of a box that has lost its disk.
+//! DRBD 9: a copy that may be stale does not use the vote of a box that has lost its disk, or of another stale copy.
 
-use super::missed_writes::{awaited, stay_detached};
+use super::missed_writes::{Awaited, awaited, stay_detached};
 use crate::core::{
     model::{
         drbd::{DiskState, Peer},
@@ -9,57 +9,78 @@ use crate::core::{
     plan::{
         bring_up::{bring_up, demote, needs_adjust},
         growth::grow_to_meet,
-        here::{Own, is_detached, is_stale},
+        here::{Own, is_detached, needs_new_file},
         running::{differs, role},
         waits::{Next, WaitsFor},
     },
     world::replica::Replica,
 };
 
-/// DRBD 9: the disk here is back, no good copy is linked, and another box has lost its disk, too, with no
-/// daemon to say which went last. Attached, the copy here could be written at once.
+/// A returned disk stays detached while no peer is UpToDate, and a connected peer has lost its disk too, but has no daemon
+/// to say which failed last.
+///
+/// Prevents: A loses its disk. B is written, and loses its disk and its daemon. A attaches, and DRBD calls it UpToDate
+/// beside the diskless B, whose vote gives it quorum on stale data.
 pub(in crate::core::plan) fn wait_for_unheard(own: &Own<'_>) -> Option<Next> {
     let Own { here, a, drbd, .. } = *own;
-    let (resource, _) =
-        own.own_running().filter(|_| drbd.is_9() && a.born && !a.is_meta() && is_detached(own))?;
-    let has_lost =
+    let (resource, _) = own.own_running().filter(|(it, _)| is_detached(own) && !it.has_up_to_date_peer())?;
+    if !drbd.is_9() || !a.born || a.is_meta() {
+        return None;
+    }
+
+    let has_lost_disk =
         |copy: &Replica<'_>| resource.peers.get(&copy.leg.node_id).is_some_and(Peer::has_lost_disk);
-    let lost = Replica::copies(&here.world, a).find(|copy| !copy.is_heard() && has_lost(copy))?;
-    (!resource.peers.values().any(Peer::has_good_copy)).then(|| Next::Wait(WaitsFor::Newest(lost.on.clone())))
+    let lost = Replica::copies(&here.world, a).find(|copy| !copy.is_heard() && has_lost_disk(copy))?;
+    Some(Next::Wait(WaitsFor::Newest(lost.on.clone())))
 }
 
-/// See `untrusted_votes`. `adjust` gives the quorum back, so it is put off unless more is to be done.
+/// An unused copy drops a quorum that it has only through an [untrusted vote](crate::core::stale::untrusted_votes). Closing
+/// the link would not do, since a quorum survives an orderly disconnect. `adjust` would restore the quorum, so it waits
+/// unless it has other work.
+///
+/// Prevents: A is down, and B loses its disk and its daemon. C writes with B's vote, and fails. A returns, and B's kernel
+/// gives it a majority on stale data.
 pub(in crate::core::plan) fn refuse_vote(own: &Own<'_>) -> Option<Next> {
     let voter = own.here.stale.votes.voter(&own.here.world, own.here.me, &own.a.resource)?;
     let (resource, device) = own.own_running()?;
     if resource.has_quorum_alone() && resource.peers.values().any(Peer::has_lost_disk) {
         return Some(Next::Do(vec![Step::DropQuorum { resource: own.name() }]));
     }
-    let is_whole = matches!(device.disk, DiskState::UpToDate | DiskState::Consistent);
-    let is_as_wanted = is_whole && !is_stale(own) && !differs(own);
-    is_as_wanted.then(|| Next::Wait(WaitsFor::Newest(voter.clone())))
+
+    let is_complete = matches!(device.disk, DiskState::UpToDate | DiskState::Consistent);
+    let is_configured = is_complete && !needs_new_file(own) && !differs(own);
+    is_configured.then(|| Next::Wait(WaitsFor::Newest(voter.clone())))
 }
 
-/// DRBD 9: `adjust` opens all links, and this copy would be a majority with one that is as old. Where it is
-/// needed to reach a copy that went on, the others are closed again at once.
+/// A copy whose disk has returned is attached only beside a newer copy, with its links to possibly stale copies closed.
+/// Until then it stays detached, and is demoted.
+///
+/// Prevents: A is down, and B loses its disk. C writes, and fails. A and B's disk return, both UpToDate by their metadata.
+/// They form a stale majority, and may overwrite C.
 pub(in crate::core::plan) fn meet_newer(own: &Own<'_>) -> Option<Next> {
-    let is_sure = Replica::new(&own.here.world, own.a, own.here.me, own.leg).waits_to_see().is_none();
-    let Some(awaited) = awaited(own).filter(|_| is_sure) else {
-        return stay_detached(own, own.leg).map(|wait| demote(own).unwrap_or(wait));
-    };
-    if awaited.is_linked {
-        // An old copy that is up meets that one within a moment, unless the link to it only seems to stand.
-        let old = awaited.shut_out.filter(|_| is_detached(own))?;
-        let role = role(own).filter(|next| own.here.current && matches!(next, Next::Do(_)));
-        let why = if awaited.is_heard { WaitsFor::InStep(old) } else { WaitsFor::MissedWrites(awaited.on) };
-        return Some(role.unwrap_or(Next::Wait(why)));
+    let knows_newer_copies = own.replica().awaited_unknown_copy().is_none();
+    match awaited(own).filter(|_| knows_newer_copies) {
+        None => stay_detached(own, own.leg).map(|wait| demote(own).unwrap_or(wait)),
+        Some(awaited) if awaited.is_connected => confirm_link(own, awaited),
+        Some(awaited) => Some(connect_newer(own, awaited)),
     }
-    let close = awaited.old.iter().map(|id| Step::Link { resource: own.name(), node_id: *id, on: false });
-    let due = awaited.is_up && (needs_adjust(own) || differs(own));
-    Some(match due.then(|| bring_up(own)).flatten() {
-        Some(Next::Do(steps)) => Next::Do(steps.into_iter().chain(close).collect()),
-        Some(Next::Wait(_)) | None => demote(own)
-            .or_else(|| grow_to_meet(own))
-            .unwrap_or(Next::Wait(WaitsFor::MissedWrites(awaited.on))),
-    })
+}
+
+/// The link to a newer copy may only seem to be up. If it is, a running stale copy meets that copy within a moment, so
+/// the attach waits for that.
+fn confirm_link(own: &Own<'_>, awaited: Awaited) -> Option<Next> {
+    let stale = awaited.shut_out.filter(|_| is_detached(own))?;
+    let role = role(own).filter(|next| own.here.current && matches!(next, Next::Do(_)));
+    let why = if awaited.is_heard { WaitsFor::InStep(stale) } else { WaitsFor::MissedWrites(awaited.newer) };
+    Some(role.unwrap_or(Next::Wait(why)))
+}
+
+/// `adjust` opens all links, so those to stale copies are closed again in the same job.
+fn connect_newer(own: &Own<'_>, awaited: Awaited) -> Next {
+    let is_due = awaited.is_available && (needs_adjust(own) || differs(own));
+    if is_due && let Some(Next::Do(steps)) = bring_up(own) {
+        let close = awaited.stale.iter().map(|id| own.close_link(*id));
+        return Next::Do(steps.into_iter().chain(close).collect());
+    }
+    demote(own).or_else(|| grow_to_meet(own)).unwrap_or(Next::Wait(WaitsFor::MissedWrites(awaited.newer)))
 }

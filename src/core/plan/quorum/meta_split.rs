@@ -1,4 +1,4 @@
-//! Resolves a split brain of the meta resource in favour of the leader's copy.
+//! Resolves a split brain of the cluster store in favour of the leader's copy.
 
 use crate::core::{
     model::step::{LvRef, Only, Step},
@@ -9,14 +9,17 @@ use crate::core::{
     },
 };
 
-/// DRBD found that this copy of the cluster's own state and the leader's went apart: it is made anew. What
-/// was in it this box has shown to the leader, out of its own store; what that did not take is in the exports
-/// beside it.
+/// Deletes this box's copy of the cluster store once DRBD reports a split brain between it and the leader's UpToDate
+/// copy. A new one is then synced. Nothing is lost: the box has offered its records to the leader from its local store,
+/// and has exported those that were refused.
+///
+/// Prevents: a leader dies with an unacknowledged commit, and another is elected. The two copies never connect again, so
+/// the store stays without redundancy.
 pub(in crate::core::plan) fn recreate(own: &Own<'_>) -> Option<Next> {
     let Own { here, a, leg, .. } = *own;
-    let link = split_from_leader(here, a, own.resource?)?;
+    let node_id = split_from_leader(here, a, own.resource?)?;
     let (pool, lv) = lv_of(here, a, leg, 0)?;
-    // Not if it has reached the leader by then.
-    let down = Step::Down { resource: own.name(), minor: a.minor, only: Only::ApartFrom(link) };
+
+    let down = Step::Down { resource: own.name(), minor: a.minor, only: Only::ApartFrom(node_id) };
     Some(Next::Do(vec![down, Step::RemoveLv { lv: LvRef::of(pool, lv) }]))
 }

@@ -1,12 +1,13 @@
-//! DRBD 9: which copies this box's has to meet first, after it was without its disk: see
-//! [`MissedWrites`](crate::core::model::report::missed_writes::MissedWrites).
+//! DRBD 9: rules for a box whose copy is or was without its disk. Its
+//! [record](crate::core::model::report::missed_writes::MissedWrites) lists the *newer* copies, which may have been written
+//! with its vote meanwhile. The others may be *stale*.
 
 use std::collections::BTreeSet;
 
 use crate::core::{
     model::{
-        drbd::{DiskState, Peer},
-        intent::Leg,
+        drbd::{DiskState, Peer, Resource},
+        intent::{Assignment, Leg},
         step::Step,
         values::names::BoxName,
     },
@@ -17,134 +18,190 @@ use crate::core::{
     world::replica::Replica,
 };
 
-/// Some copies went on without this box's, and there are others, which may be old.
+/// What is known of the other copies, if some are newer and some may be stale.
 pub(in crate::core::plan) struct Awaited {
-    /// The box of one that went on.
-    pub on: BoxName,
-    /// The daemon beside one of them is heard.
+    /// The box of a newer copy.
+    pub newer: BoxName,
+    /// The daemon of a newer copy is reachable.
     pub is_heard: bool,
-    /// The kernel here has a link to one of them. It may not have noticed yet that this is gone.
-    pub is_linked: bool,
-    /// One of them waits for the copy here; or some box says that it has one of them up, or a good copy with a quorum.
-    pub is_up: bool,
-    /// The node ids of the others.
-    pub old: BTreeSet<u8>,
-    /// The box of one of these to which the link is closed, if it calls itself good, or no box that went on is heard.
+    /// The kernel here is connected to a newer copy. It may not have noticed yet that this has failed.
+    pub is_connected: bool,
+    /// Attaching can lead to current data: a newer copy is up or waits for this one, or another copy has quorum.
+    pub is_available: bool,
+    /// The node ids of the copies that may be stale.
+    pub stale: BTreeSet<u8>,
+    /// The box of such a copy whose link is closed, if it claims to be UpToDate or no newer copy's daemon is reachable.
     pub shut_out: Option<BoxName>,
 }
 
-/// See [`Awaited`]. A copy that the volume has done without, by the leader's word or the operator's, is not
-/// waited for.
+/// See [`Awaited`]. Copies that were evicted or dropped with `only` do not count.
 pub(in crate::core::plan) fn awaited(own: &Own<'_>) -> Option<Awaited> {
     let Own { here, a, leg, .. } = *own;
-    let missed_writes = &here.report.missed_writes.get(&a.id).filter(|_| leg.pool.is_some())?.copies;
+    let listed = &here.report.missed_writes.get(&a.id).filter(|_| leg.pool.is_some())?.copies;
     let all = here.world.intent.with_leaving(a);
-    let others = || Replica::copies(&here.world, &all).filter(|copy| copy.on != here.me);
-    let (new, old): (Vec<_>, Vec<_>) = others().partition(|copy| missed_writes.contains(&copy.leg.node_id));
-    let link = |copy: &Replica<'_>| here.report.peer(&a.resource, copy.leg.node_id);
-    let is_heard = new.iter().any(Replica::is_heard);
-    let me = Replica::new(&here.world, a, here.me, leg);
-    let is_mutual = new.iter().any(|copy| copy.is_back_for(&me));
-    let is_shut_out = |copy: &&Replica<'_>| {
-        (copy.is_up_to_date() || !is_heard) && link(copy).is_some_and(|peer| peer.is_to_be_switched(true))
-    };
-    // A Primary that lost its disk may have begun a generation that no copy got. It calls all of them Consistent.
-    let is_good = |copy: &Replica<'_>| {
-        let is_mistaken = |peer: &Peer| peer.is_connected() && peer.disk() == Some(DiskState::Consistent);
-        link(copy).is_some_and(|peer| peer.has_good_copy() || is_mistaken(peer) && copy.has_quorum())
-    };
+    let (newer, stale): (Vec<_>, Vec<_>) =
+        other_copies(own, &all).partition(|copy| listed.contains(&copy.leg.node_id));
+    let first = newer.first().filter(|_| !stale.is_empty())?;
+
+    let me = own.replica();
+    let is_heard = newer.iter().any(Replica::is_heard);
+    let is_mutual = newer.iter().any(|copy| copy.waits_for_copy(&me));
+    let has_source =
+        newer.iter().any(|copy| copy.is_available_to(&me)) || stale.iter().any(Replica::has_quorum);
+    let shut_out = stale.iter().find(|copy| (copy.is_up_to_date() || !is_heard) && is_closed(own, copy));
+
     Some(Awaited {
-        on: new.first().filter(|_| !old.is_empty())?.on.clone(),
+        newer: first.on.clone(),
         is_heard,
-        is_linked: new.iter().any(is_good),
-        is_up: is_mutual
-            || new.iter().any(|copy| copy.is_there_for(&me))
-            || old.iter().any(Replica::has_quorum),
-        old: old.iter().map(|copy| copy.leg.node_id).collect(),
-        shut_out: old.iter().find(is_shut_out).filter(|_| !is_mutual).map(|copy| copy.on.clone()),
+        is_connected: newer.iter().any(|copy| is_connected_and_current(own, copy)),
+        is_available: is_mutual || has_source,
+        stale: stale.iter().map(|copy| copy.leg.node_id).collect(),
+        shut_out: shut_out.filter(|_| !is_mutual).map(|copy| copy.on.clone()),
     })
 }
 
-/// All other copies went on, so none is old. The one here is UpToDate by its metadata all the same, and could be
-/// opened: it stays detached until one of them is there, or all are if no daemon saw which was written last.
-/// `leg`: that of the copy, which may be one that leaves.
+fn other_copies<'a>(own: &Own<'a>, all: &'a Assignment) -> impl Iterator<Item = Replica<'a>> + use<'a> {
+    let me = own.here.me;
+    Replica::copies(&own.here.world, all).filter(move |copy| copy.on != me)
+}
+
+fn is_closed(own: &Own<'_>, copy: &Replica<'_>) -> bool {
+    own.here.report.peer(&own.a.resource, copy.leg.node_id).is_some_and(Peer::is_standalone)
+}
+
+/// A Primary that lost its disk may have begun a data generation that no copy received. It then shows every peer as
+/// Consistent, so the peer's own report counts too.
+fn is_connected_and_current(own: &Own<'_>, copy: &Replica<'_>) -> bool {
+    own.here.report.peer(&own.a.resource, copy.leg.node_id).is_some_and(|peer| {
+        let seems_consistent = peer.is_connected() && peer.disk() == Some(DiskState::Consistent);
+        peer.has_good_copy() || seems_consistent && copy.has_quorum()
+    })
+}
+
+/// Keeps a returned disk detached until a newer copy is available, or all are if nobody saw which was written last.
+/// `leg` is the copy's, and may be one that is being removed.
+///
+/// Prevents: B loses its disk, and C writes and fails. B's disk returns and is UpToDate by its metadata, so a program
+/// opens stale data.
 pub(in crate::core::plan) fn stay_detached(own: &Own<'_>, leg: &Leg) -> Option<Next> {
     let Own { here, a, .. } = *own;
     let copy = Replica::new(&here.world, a, here.me, leg);
-    let on = if is_beside_good(own) { copy.waits_to_see() } else { copy.is_held_back_for() };
+    let on = if sees_up_to_date(own) { copy.awaited_unknown_copy() } else { copy.awaited_newer_copy() };
     on.map(|on| Next::Wait(WaitsFor::MissedWrites(on)))
 }
 
-/// The disk here went while another copy was filled, and its metadata still calls that one outdated. It has gone on
-/// since. With fewer copies in its file, the one here would have a quorum without it.
+/// Keeps the present `.res` file of a returned copy that has no quorum, while its metadata calls an absent, newer copy
+/// Outdated.
+///
+/// Prevents: B loses its disk while C is being synced, and C finishes and is written. B's disk returns, and DRBD leaves
+/// the "Outdated" C out of its count. With a file that lists fewer copies, B has quorum on stale data.
 pub(in crate::core::plan) fn distrust_outdated(own: &Own<'_>) -> Option<Next> {
     let Own { here, a, .. } = *own;
-    let missed_writes = &here.report.missed_writes.get(&a.id).filter(|_| !is_beside_good(own))?.copies;
+    let listed = &here.report.missed_writes.get(&a.id).filter(|_| !sees_up_to_date(own))?.copies;
     let (resource, _) =
         own.own_running().filter(|(it, device)| device.disk == DiskState::UpToDate && it.lacks_quorum())?;
-    let is_wronged = |peer: &Peer| peer.is_to_be_switched(false) && peer.disk() == Some(DiskState::Outdated);
+
+    let seems_outdated = |peer: &Peer| peer.is_connecting() && peer.disk() == Some(DiskState::Outdated);
     let newer = Replica::copies(&here.world, a).find(|copy| {
-        missed_writes.contains(&copy.leg.node_id)
-            && resource.peers.get(&copy.leg.node_id).is_some_and(is_wronged)
+        listed.contains(&copy.leg.node_id)
+            && resource.peers.get(&copy.leg.node_id).is_some_and(seems_outdated)
     })?;
     Some(Next::Wait(WaitsFor::MissedWrites(newer.on.clone())))
 }
 
-/// The copy here may lack writes, and is attached because a good one is connected. That has to be so still when it is
-/// done.
+/// The copy here may lack writes, and is attached only because an UpToDate peer is connected. The step checks that again.
 pub(in crate::core::plan) fn needs_source(own: &Own<'_>) -> bool {
-    own.here.report.missed_writes.contains_key(&own.a.id) && is_beside_good(own)
+    own.here.report.missed_writes.contains_key(&own.a.id) && sees_up_to_date(own)
 }
 
-fn is_beside_good(own: &Own<'_>) -> bool {
-    own.resource.is_some_and(|resource| resource.peers.values().any(Peer::has_good_copy))
+fn sees_up_to_date(own: &Own<'_>) -> bool {
+    own.resource.is_some_and(Resource::has_up_to_date_peer)
 }
 
-/// DRBD 9 counts this box for a quorum though its copy is gone. While the others go on with that vote, a copy
-/// that is away gets old; when it is back it could have the same vote. So its link is closed until it has met
-/// another copy, does not call itself good any more, or knows that there is no copy here. With the
-/// disk back that goes on until the copy here is in step.
+/// A box that votes without its disk, or whose returned copy is not in sync yet, closes its link to each absent copy that
+/// could be stale. It opens the link again once its vote is [harmless](Voter::is_harmless_for) there.
+///
+/// Prevents: A is down, and B loses its disk. C writes with B's vote, and fails. A returns, forms a majority with B's
+/// vote, and serves stale data.
 pub(in crate::core::plan) fn withhold_vote(own: &Own<'_>) -> Option<Next> {
-    let Own { here, a, .. } = *own;
     let (awaited, is_diskless) = (awaited(own), votes_without_disk(own));
     let resource = own.resource.filter(|_| is_diskless || awaited.is_some())?;
-    let is_old = |copy: &Replica<'_>| awaited.as_ref().is_some_and(|it| it.old.contains(&copy.leg.node_id));
-    let all = here.world.intent.with_leaving(a);
-    let others = || Replica::copies(&here.world, &all).filter(|copy| copy.on != here.me);
-    let link = |copy: &Replica<'_>| resource.peers.get(&copy.leg.node_id);
-    let is_harmless = |copy: &Replica<'_>| {
-        let is_open = |by: &Replica<'_>| link(by).is_some_and(|peer| !peer.is_to_be_switched(true));
-        let has_met = |by: Replica<'_>| copy.sees_good(&by) && is_open(&by);
-        let is_bad = |disk| matches!(disk, DiskState::Outdated | DiskState::Inconsistent);
-        let file = copy.report().and_then(|report| report.conf.known()?.get(&a.resource));
-        let knows =
-            own.leg.had_copy && file.is_some_and(|file| file.adjusted && !file.has_disk(own.leg.node_id));
-        knows
-            || awaited.is_some() && (!is_old(copy) || copy.has_quorum())
-            || is_diskless && copy.disk().is_some_and(is_bad)
-            || others().filter(|by| by.on != copy.on && !is_old(by)).any(has_met)
-    };
-    let goes_on = others().any(|copy| link(&copy).is_some_and(Peer::has_good_copy));
-    let is_newest = here.stale.lost.alone().contains(&a.resource);
-    let steps = others().filter_map(|copy| {
-        let on = is_harmless(&copy);
-        let due = link(&copy)?.is_to_be_switched(on) && (on || goes_on || is_newest || is_old(&copy));
-        due.then(|| Step::Link { resource: own.name(), node_id: copy.leg.node_id, on })
-    });
-    Some(steps.collect::<Vec<_>>()).filter(|steps| !steps.is_empty()).map(Next::Do)
+    let all = &own.here.world.intent.with_leaving(own.a);
+    let voter = Voter { own, resource, others: other_copies(own, all).collect(), awaited, is_diskless };
+
+    let steps = Vec::from_iter(voter.others.iter().filter_map(|copy| voter.switch_link(copy)));
+    (!steps.is_empty()).then_some(Next::Do(steps))
 }
 
-/// Links that are closed are left to [`withhold_vote`].
+/// The facts of [`withhold_vote`].
+struct Voter<'a> {
+    own: &'a Own<'a>,
+    resource: &'a Resource,
+    /// The other copies, including those that are being removed.
+    others: Vec<Replica<'a>>,
+    awaited: Option<Awaited>,
+    is_diskless: bool,
+}
+
+impl Voter<'_> {
+    fn switch_link(&self, copy: &Replica<'_>) -> Option<Step> {
+        let (link, on) = (self.link(copy)?, self.is_harmless_for(copy));
+        let is_due =
+            if on { link.is_standalone() } else { link.is_connecting() && self.may_lack_writes(copy) };
+        is_due.then(|| Step::Link { resource: self.own.name(), node_id: copy.leg.node_id, on })
+    }
+
+    fn link(&self, copy: &Replica<'_>) -> Option<&Peer> {
+        self.resource.peers.get(&copy.leg.node_id)
+    }
+
+    /// For an absent copy: another can be written now, the lost disk here may be newer, or the record says so.
+    fn may_lack_writes(&self, copy: &Replica<'_>) -> bool {
+        self.others.iter().any(|other| self.link(other).is_some_and(Peer::has_good_copy))
+            || self.own.here.stale.lost.alone().contains(&self.own.a.resource)
+            || self.is_recorded_as_stale(copy)
+    }
+
+    fn is_recorded_as_stale(&self, copy: &Replica<'_>) -> bool {
+        self.awaited.as_ref().is_some_and(|it| it.stale.contains(&copy.leg.node_id))
+    }
+
+    /// That copy is current, or cannot serve data with this box's vote.
+    fn is_harmless_for(&self, copy: &Replica<'_>) -> bool {
+        let is_current = self.awaited.is_some() && (!self.is_recorded_as_stale(copy) || copy.has_quorum());
+        let is_unusable = matches!(copy.disk(), Some(DiskState::Outdated | DiskState::Inconsistent));
+        is_current
+            || self.is_diskless && is_unusable
+            || self.is_known_as_diskless_by(copy)
+            || self.has_met_current(copy)
+    }
+
+    /// This box has released its copy, and that kernel no longer gives it a full vote.
+    fn is_known_as_diskless_by(&self, copy: &Replica<'_>) -> bool {
+        let leg = self.own.leg;
+        leg.had_copy && copy.file().is_some_and(|file| file.adjusted && !file.has_disk(leg.node_id))
+    }
+
+    /// That copy is connected to an UpToDate one which this box trusts, so DRBD has compared them.
+    fn has_met_current(&self, copy: &Replica<'_>) -> bool {
+        let is_trusted = |other: &&Replica<'_>| {
+            !self.is_recorded_as_stale(other) && self.link(other).is_some_and(|peer| !peer.is_standalone())
+        };
+        self.others.iter().filter(is_trusted).any(|other| other.on != copy.on && copy.sees_good(other))
+    }
+}
+
+/// Closed links are left to [`withhold_vote`].
 pub(in crate::core::plan) fn switches_links(own: &Own<'_>) -> bool {
     votes_without_disk(own) || awaited(own).is_some()
 }
 
-/// DRBD 9: the resource is up without its copy, whose disk is away or which was let go of. The cluster's own
-/// state asks for a majority of good copies, to which that does not count.
+/// The resource is up without its copy, whose disk is missing or which was released. The cluster store is exempt: its
+/// quorum needs a majority of UpToDate copies.
 fn votes_without_disk(own: &Own<'_>) -> bool {
     let is_diskless = own.own_running().is_some_and(|(_, device)| device.disk == DiskState::Diskless);
     let is_gone = own.leg.had_copy || own.pool_away().is_some();
-    // A volume can be written before a leader has noted its first copy.
+    // A volume can be written before a leader has recorded its first copy.
     let has_data = own.a.born || own.here.report.missed_writes.contains_key(&own.a.id);
     is_diskless && is_gone && own.drbd.is_9() && has_data && !own.a.is_meta()
 }

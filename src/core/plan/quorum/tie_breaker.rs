@@ -1,26 +1,31 @@
-//! DRBD 9: a tie-breaker keeps a copy's quorum even if the Primary was written without that copy. And it restores none,
-//! even if nothing was written.
+//! DRBD 9: a tie-breaker keeps a copy's quorum even if that copy has missed writes. And it restores none, even if nothing
+//! was written.
 
 use crate::core::{
     model::step::Step,
     plan::{here::Own, waits::Next},
     stale::witness,
-    world::replica::Replica,
 };
 
-/// See `unnoticed_partition`. `adjust` follows, and sets the quorum that the file asks for.
+/// An unused copy without an UpToDate peer drops its quorum if a tie-breaker reports that an unreachable Primary
+/// [continued without it](crate::core::stale::unnoticed_partition). `adjust` then restores the file's setting.
+///
+/// Prevents: B is partitioned for seconds, and only the Primary A notices. A writes with T's vote, and fails. The partition
+/// ends, and B keeps its quorum through T on stale data.
 pub(in crate::core::plan) fn give_up_tie(own: &Own<'_>) -> Option<Next> {
     let (resource, _) = own.own_running()?;
-    let is_old = own.here.stale.links.is_left_behind(&own.here.world, own.a);
-    (is_old && own.file?.majority && resource.has_quorum_alone())
+    let is_stale = own.here.stale.links.is_left_behind(&own.here.world, own.a);
+    (is_stale && own.file?.majority && resource.has_quorum_alone())
         .then(|| Next::Do(vec![Step::DropQuorum { resource: own.name() }]))
 }
 
-/// See [`witness`]. Never under a Primary: one that lost quorum may have skipped its new data generation
-/// (`make_new_current_uuid` in DRBD 9.3.3), and the other copy would then return without a resync.
+/// One of two copies that reaches only diskless boxes regains its quorum if they [prove](witness) it current, and there is
+/// a leader. Never under a Primary: one that lost quorum may have skipped its new data generation (`make_new_current_uuid`
+/// in DRBD 9.3.3), and the other copy would then return without a resync.
+///
+/// Prevents: all boxes lose power, and A stays dead. B and T are a majority, but the volume stays stopped.
 pub(in crate::core::plan) fn regain(own: &Own<'_>) -> Option<Next> {
     own.own_running().filter(|(resource, _)| own.here.current && resource.is_stranded())?;
     own.file.filter(|file| file.crc == own.crc && file.adjusted && file.majority && !file.strict)?;
-    witness::is_proven(&Replica::new(&own.here.world, own.a, own.here.me, own.leg))
-        .then(|| Next::Do(vec![Step::RegainQuorum { resource: own.name() }]))
+    witness::is_proven(&own.replica()).then(|| Next::Do(vec![Step::RegainQuorum { resource: own.name() }]))
 }
