@@ -16,6 +16,7 @@ use crate::{
     client::{Spec, Tree, Volume, unfinished::Unfinished},
     console::{progress, say, warn},
     core::model::{
+        refusal,
         util::hex,
         values::{names::VolumeName, sector_size::SectorSize, size::Size},
     },
@@ -86,7 +87,7 @@ pub(crate) fn begin<'a>(
         }
         // Its first copy is here, to be written.
         target.write("spec", &format!("{sizes} replicas=1 place={me} spread=box")).map_err(|failure| {
-            match sectors.filter(|_| failure.text.contains(Spec::SECTOR_SIZE)) {
+            match sectors.filter(|_| target.was_refused_for(refusal::Kind::Sectors)) {
                 Some(bytes) => failure.advise(&other_sectors(bytes)),
                 None => failure,
             }

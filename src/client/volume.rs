@@ -20,6 +20,7 @@ use crate::{
     },
     core::model::{
         backup::{Plan, is_own_snapshot},
+        refusal,
         values::{properties::Properties, size::Size},
     },
     edge::stream::apply::Zeroing,
@@ -116,6 +117,13 @@ impl Volume<'_> {
                 None => fail(format!("{}: {error}", self.path("").display())),
             }
         })
+    }
+
+    /// Whether the last refusal was about this volume, and has that kind. False if the daemon is too old to tell.
+    pub(crate) fn was_refused_for(&self, kind: refusal::Kind) -> bool {
+        let line = self.tree.read("debug/refusal").unwrap_or_default();
+        let kinds = line.split_once(": ").filter(|(about, _)| about.ends_with(&self.name));
+        kinds.is_some_and(|(_, kinds)| kinds.split(' ').any(|it| it == kind.word()))
     }
 
     pub(crate) fn write(&self, file: &str, value: &str) -> Outcome {

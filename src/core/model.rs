@@ -8,6 +8,7 @@ pub mod drbd;
 pub mod fstab;
 pub mod intent;
 pub mod message;
+mod older;
 pub mod refusal;
 pub mod report;
 pub mod rule;

@@ -16,7 +16,10 @@ use source::{Kind, Source};
 use crate::{
     client::{Space, Spec, Tree, Volume, unfinished::Unfinished},
     console::{progress, say, warn},
-    core::model::values::{names::VolumeName, size::Size},
+    core::model::{
+        refusal,
+        values::{names::VolumeName, size::Size},
+    },
     edge::stream::length_of,
     failure::{Failure, Outcome, fail},
     migrate::import::options::{Format, Import},
@@ -101,13 +104,14 @@ fn deploy(target: &Volume<'_>, spec: &Spec, source: &Source, me: &str) -> Result
     let deployed = match target.write("deployed", &format!("1 on={me}")) {
         Ok(()) => Ok(true),
         Err(_) if has_clients => target.write("deployed", "1").map(|()| false),
-        Err(failure) => match failure.text.strip_suffix(": name another box") {
-            Some(why) => fail(format!("{why}: with DRBD 8.4, run holdfast import on a box that gets a copy")),
-            None => Err(failure),
-        },
+        Err(failure) if target.was_refused_for(refusal::Kind::NamedBox) => {
+            let why = failure.text.rsplit_once(": ").map_or(failure.text.as_str(), |(why, _)| why);
+            fail(format!("{why}: with DRBD 8.4, run holdfast import on a box that gets a copy"))
+        }
+        Err(failure) => Err(failure),
     };
     deployed.map_err(|failure| {
-        if !is_implied || !failure.text.contains("sector") {
+        if !is_implied || !target.was_refused_for(refusal::Kind::Sectors) {
             return failure;
         }
         failure.advise(&Spec::other_sectors(&source.name, source.sector_bytes))

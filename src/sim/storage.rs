@@ -17,7 +17,7 @@ use crate::core::model::{
     step::{LvRef, StepClass, StepError},
     storage::{
         backing::STORE_POOL,
-        disk::{Disk, Evidence, Opinion, PvOf, Standing, standing},
+        disk::{Disk, Evidence, Opinion, PvOf, Standing, is_foreign_pv, standing},
         lv,
         thin::Thin,
     },
@@ -828,6 +828,7 @@ fn disk(drive: &Drive) -> Disk {
         content: if drive.content == Content::Blank { String::new() } else { drive.since_ms.to_string() },
         steer: drive.steer.clone(),
         settled: true,
+        foreign_pv: Some(is_foreign_pv(&evidence)),
         standing: standing(&evidence),
     };
     disk.mind_hidden(|_| Ok(drive.hidden));

@@ -50,7 +50,7 @@ impl Lines {
         // A refused write does not advance the offset, so the next line looks like a first one. A retry is one.
         if let Some(refusal) = self.refusal.as_ref().filter(|_| offset > 0 || bytes != self.text) {
             let text = format!("{refusal}; the later lines were ignored: write all settings on one line");
-            return Err(Refusal::new(refusal.errno, text));
+            return Err(refusal.reworded(text));
         }
         let volume = volume_at(view, path);
         if offset == 0 || self.text.is_empty() {
@@ -105,7 +105,7 @@ impl Lines {
         } else {
             format!("the earlier lines could not all be undone: cat {path}")
         };
-        self.refusal.insert(Refusal::new(refusal.errno, format!("{refusal}; {result}"))).clone()
+        self.refusal.insert(refusal.reworded(format!("{refusal}; {result}"))).clone()
     }
 
     /// An earlier line has placed a new volume, but settings like `filesystem` and `pool` have to come first.

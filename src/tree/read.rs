@@ -103,6 +103,12 @@ pub fn errors(view: &View, _: &Args<'_>) -> Text {
     Some(lines.collect::<Vec<_>>().join("\n"))
 }
 
+pub fn refusal_kinds(view: &View, _: &Args<'_>) -> Text {
+    let last = refusals(view).pop().map(|(line, _)| line).filter(|line| !line.kinds.is_empty());
+    let words = |line: &ErrorLine| Vec::from_iter(line.kinds.iter().map(|kind| kind.word())).join(" ");
+    Some(last.map_or_else(|| "-".to_owned(), |line| format!("{}: {}", line.about, words(line))))
+}
+
 /// The refusals of all boxes with the box that refused, oldest first.
 pub fn refusals(view: &View) -> Vec<(&ErrorLine, &BoxName)> {
     let mut all: Vec<_> = view

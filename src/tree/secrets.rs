@@ -28,5 +28,5 @@ pub fn redacted(refusal: Refusal) -> Refusal {
         text += &format!("{before}\"{}\"", if is_key { quoted } else { "..." });
         rest = after;
     }
-    Refusal::new(refusal.errno, text + rest)
+    refusal.reworded(text + rest)
 }

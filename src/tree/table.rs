@@ -755,6 +755,11 @@ pub static TABLE: &[Row] = &[
         read::checking_here,
     ),
     fact(
+        "debug/refusal",
+        "what the last refusal in errors was about, and its kinds: conflict, named-box or sectors; - if it has none",
+        read::refusal_kinds,
+    ),
+    fact(
         "debug/copied",
         "the volumes that are resyncing from this box, which has their only UpToDate copy; - if none",
         read::copied_from_here,

@@ -22,7 +22,7 @@ use holdfast::core::model::{
     message::Message,
     refusal::{Errno, Refusal},
     report::{
-        ErrorLine, Known, Lv, Report, SnapLv, Vg, Waits,
+        ErrorLine, Known, Lv, Report, SnapLv, TroubleKind, Vg, Waits,
         hold::Hold,
         mounts::{Fault, FstabLine, Mounts, Reliance, Stopped},
     },
@@ -487,6 +487,7 @@ fn disk(random: &mut Random) -> Disk {
         steer: maybe(random, text),
         ails: maybe(random, text),
         settled: random.one_in(2),
+        foreign_pv: maybe(random, |random| random.one_in(2)),
         standing: match random.below(5) {
             0 => Standing::Claimed(pool(random)),
             1 => Standing::Blank,
@@ -614,7 +615,13 @@ pub fn version(random: &mut Random) -> DrbdVersion {
 }
 
 fn error_line(random: &mut Random) -> ErrorLine {
-    ErrorLine { at_s: random.number(), number: random.number(), about: text(random), text: text(random) }
+    ErrorLine {
+        at_s: random.number(),
+        number: random.number(),
+        about: text(random),
+        text: text(random),
+        kinds: BTreeSet::new(),
+    }
 }
 
 fn about(random: &mut Random) -> String {
@@ -687,6 +694,7 @@ pub fn report(random: &mut Random) -> Report {
         conf: known(random, |random| some(random, 2, conf_file).into_iter().collect::<BTreeMap<_, _>>())
             .shared(),
         trouble: some(random, 2, |random| (about(random), text(random))).into_iter().collect(),
+        trouble_kinds: some(random, 2, |random| (about(random), TroubleKind::Adjust)).into_iter().collect(),
         errors: some(random, 2, error_line).into(),
         answered: some(random, 2, |random| (about(random), random.number())).into_iter().collect(),
         left: some(random, 2, |random| record(random).key()).into_iter().collect::<BTreeSet<_>>(),

@@ -255,6 +255,7 @@ impl Small {
             steer: None,
             ails: None,
             settled: false,
+            foreign_pv: None,
             standing: Standing::Blank,
         };
         let with = |disk: &str, standing| {

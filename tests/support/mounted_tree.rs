@@ -161,7 +161,13 @@ fn run(mounted: Mounted, mut view: View, receive: &Receiver<Event>, asked: &Aske
             }
             Event::Refused(about, refusal, answer) => {
                 at_s += 1;
-                let line = ErrorLine { at_s, number: at_s, about, text: refusal.text.clone() };
+                let line = ErrorLine {
+                    at_s,
+                    number: at_s,
+                    about,
+                    text: refusal.text.clone(),
+                    kinds: refusal.kinds.clone(),
+                };
                 world::change_report(&mut view, "box1", |report| {
                     Arc::make_mut(&mut report.errors).push(line)
                 });

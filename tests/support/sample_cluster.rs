@@ -123,6 +123,7 @@ pub fn disk(device: &str, standing: Standing) -> (DiskName, Disk) {
         content: String::new(),
         steer: None,
         ails: None,
+        foreign_pv: None,
         settled: false,
         standing,
     };
@@ -257,6 +258,7 @@ pub fn world() -> View {
             number: at_s,
             about: "volumes/web".to_owned(),
             text: text.to_owned(),
+            kinds: [].into(),
         };
         *Arc::make_mut(&mut report.errors) = vec![
             line(1_772_366_400, "\"1X\" is not a size: the units are K, M, G, T and P; write it like 20G"),

@@ -16,7 +16,7 @@ use super::{
 };
 use crate::{
     core::model::{
-        refusal::Errno,
+        refusal::{Errno, Kind},
         values::names::{BoxName, VolumeName},
         wish::{VolumeChange, Wish},
     },
@@ -178,9 +178,10 @@ impl Call<'_> {
                 if refusal.errno == Errno::TimedOut {
                     unconfirmed = Some(value);
                 }
+                let is_conflict = refusal.is(Kind::Conflict);
                 let failure = Failure::from(refusal);
                 // A guard has failed, so another call has succeeded: this one's turn will come.
-                if failure.message.ends_with("by another request: try again") {
+                if is_conflict {
                     *delay = SECOND / 16;
                     return Err(failure.after(DEADLINE));
                 }

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::core::model::{
     intent::{Intent, Volume},
+    refusal::{Errno, Kind, Refusal},
     values::names::BoxName,
 };
 
@@ -51,6 +52,12 @@ pub fn reasons(passed: &[Passed]) -> String {
         return "there are no other boxes".to_owned();
     }
     passed.iter().map(|one| one.text.as_str()).collect::<Vec<_>>().join("; ")
+}
+
+/// The refusal of a request for which these boxes were passed over.
+pub fn no_place(passed: &[Passed], text: String) -> Refusal {
+    let has_other_sectors = passed.iter().any(|one| one.cause == Cause::Blocks);
+    Refusal::new(Errno::NoSpace, text).with(has_other_sectors.then_some(Kind::Sectors))
 }
 
 /// What would give the volume a further place, one remedy for each cause. `fewer`: a number of replicas that

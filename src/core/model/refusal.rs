@@ -1,8 +1,10 @@
 //! A refusal: the errno a shell sees and the sentence a person reads.
 
-use std::fmt;
+use std::{collections::BTreeSet, fmt};
 
 use serde::{Deserialize, Serialize};
+
+use super::older;
 
 /// The closed table of errors that a write, mkdir, rmdir or rename may answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -57,19 +59,88 @@ pub fn quote(input: &str) -> String {
     format!("{short:?}{more}")
 }
 
+/// What a caller may decide by, beside the errno. No decision reads a refusal's text.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Kind {
+    /// Another request has changed what this one was based on, so repeating it can succeed.
+    Conflict,
+    /// The box that the request names cannot take a copy, although others can.
+    NamedBox,
+    /// A box cannot take a copy because of its disks' sector size.
+    Sectors,
+    /// A kind of a later version.
+    #[serde(other)]
+    Other,
+}
+
+impl Kind {
+    /// Its word in the file `debug/refusal`.
+    pub fn word(self) -> &'static str {
+        match self {
+            Self::Conflict => "conflict",
+            Self::NamedBox => "named-box",
+            Self::Sectors => "sectors",
+            Self::Other => "other",
+        }
+    }
+}
+
 /// Why something was not done: nothing was changed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "Received")]
 pub struct Refusal {
     /// What the system call answers.
     pub errno: Errno,
     /// One sentence: the input in quotes, the reason, the next thing to try.
     pub text: String,
+    /// Usually none.
+    pub kinds: BTreeSet<Kind>,
+}
+
+/// A box before 0.4.0 sends no kinds.
+#[derive(Deserialize)]
+struct Received {
+    errno: Errno,
+    text: String,
+    kinds: Option<BTreeSet<Kind>>,
+}
+
+impl From<Received> for Refusal {
+    fn from(Received { errno, text, kinds }: Received) -> Self {
+        if let Some(kinds) = kinds {
+            return Self { errno, text, kinds };
+        }
+
+        Self::new(errno, &text)
+            .with(older::is_conflict(&text).then_some(Kind::Conflict))
+            .with(older::is_about_named_box(&text).then_some(Kind::NamedBox))
+            .with(older::is_about_sectors(&text).then_some(Kind::Sectors))
+    }
 }
 
 impl Refusal {
     /// A refusal with its sentence.
     pub fn new(errno: Errno, text: impl Into<String>) -> Self {
-        Self { errno, text: text.into() }
+        Self { errno, text: text.into(), kinds: BTreeSet::new() }
+    }
+
+    /// The same with a further kind, if there is one.
+    #[must_use]
+    pub fn with(mut self, kind: impl Into<Option<Kind>>) -> Self {
+        self.kinds.extend(kind.into());
+        self
+    }
+
+    /// Whether it has that kind.
+    pub fn is(&self, kind: Kind) -> bool {
+        self.kinds.contains(&kind)
+    }
+
+    /// The same with another sentence.
+    #[must_use]
+    pub fn reworded(&self, text: String) -> Self {
+        Self { errno: self.errno, text, kinds: self.kinds.clone() }
     }
 }
 

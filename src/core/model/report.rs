@@ -20,6 +20,8 @@ use serde::{Deserialize, Serialize};
 use super::{
     drbd::{DrbdVersion, Peer, Resource, numbers::is_zero, res_file::ConfFile, vote::Grant},
     intent::{Member, PoolKind, Round},
+    older,
+    refusal::Kind,
     service::Unit,
     storage::{
         backing::{Candidate, Form, STORE_LV},
@@ -349,6 +351,22 @@ pub struct ErrorLine {
     pub about: String,
     /// One sentence.
     pub text: String,
+    /// Those of the refusal.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub kinds: BTreeSet<Kind>,
+}
+
+/// How a job failed. No decision reads the text in [`Report::trouble`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum TroubleKind {
+    /// A command hangs, and cannot be killed.
+    Wedged,
+    /// `drbdadm adjust` failed.
+    Adjust,
+    /// Anything else.
+    #[serde(other)]
+    Failed,
 }
 
 /// What a box waits for before it goes on with a resource.
@@ -411,6 +429,9 @@ pub struct Report {
     /// What this box tried and failed at, by `volumes/VOL` or `nodes/BOX/...`; an entry goes when it
     /// succeeds.
     pub trouble: BTreeMap<String, String>,
+    /// Their kinds. Read them with [`Report::trouble_kind`].
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub trouble_kinds: BTreeMap<String, TroubleKind>,
     /// The newest refusals of writes that were made on this box.
     pub errors: Arc<Vec<ErrorLine>>,
     /// What was granted on this box after a refusal about the same thing: the number of the newest line it
@@ -508,6 +529,25 @@ impl Report {
     pub fn peer(&self, resource: &str, node_id: u8) -> Option<&Peer> {
         let peers = &self.resource(resource)?.peers;
         if self.drbd_version?.is_9() { peers.get(&node_id) } else { peers.values().next() }
+    }
+
+    /// How the last job of that lane failed. None: it did not.
+    pub fn trouble_kind(&self, lane: &str) -> Option<TroubleKind> {
+        let derived =
+            if older::is_wedged(self.trouble.get(lane)?) { TroubleKind::Wedged } else { TroubleKind::Failed };
+        Some(self.trouble_kinds.get(lane).copied().unwrap_or(derived))
+    }
+
+    /// Records that a job of that lane has failed.
+    pub fn set_trouble(&mut self, lane: &str, kind: TroubleKind, text: String) {
+        self.trouble.insert(lane.to_owned(), text);
+        self.trouble_kinds.insert(lane.to_owned(), kind);
+    }
+
+    /// Forgets the failures of these lanes.
+    pub fn end_trouble(&mut self, has_ended: impl Fn(&str) -> bool) {
+        self.trouble.retain(|lane, _| !has_ended(lane));
+        self.trouble_kinds.retain(|lane, _| !has_ended(lane));
     }
 
     /// The service of that DRBD resource, if the box is known to have it.

@@ -7,7 +7,7 @@ use crate::core::{
     model::{
         drbd::Role,
         intent::{Assignment, DiskWish},
-        report::Source,
+        report::{Source, TroubleKind},
         step::{Only, Step, StepClass, StepError},
         storage::disk::Standing,
     },
@@ -40,7 +40,7 @@ impl Node {
         let is_quiet = |lane: &&String| self.work.lanes.is_quiet(lane, self.now_ms);
         let quiet: Vec<_> = self.mine().trouble.keys().filter(is_quiet).cloned().collect();
         for lane in quiet {
-            self.change_mine().trouble.remove(&lane);
+            self.change_mine().end_trouble(|it| it == lane);
         }
         let mine = &self.reports[&self.me];
         let is_primary = |resource: &str| mine.resource(resource).is_some_and(|r| r.role == Role::Primary);
@@ -80,21 +80,29 @@ impl Node {
     }
 
     pub(super) fn job_done(&mut self, lane: &str, steps: &[Step], result: Result<(), (Step, StepError)>) {
-        let trouble = &mut self.change_mine().trouble;
+        let mine = self.change_mine();
         match &result {
-            Ok(()) => drop(trouble.remove(lane)),
+            Ok(()) => mine.end_trouble(|it| it == lane),
+            Err((step, error)) if error.class == StepClass::Wedged => {
+                mine.set_trouble(
+                    lane,
+                    TroubleKind::Wedged,
+                    format!("{WEDGED}reboot needed: {step}: {error}"),
+                );
+            }
             Err((step, error)) => {
-                let text = match error.class {
-                    StepClass::Wedged => format!("{WEDGED}reboot needed: {step}: {error}"),
-                    StepClass::Busy | StepClass::Refused | StepClass::Gone => format!("{step}: {error}"),
+                let kind = if matches!(step, Step::Adjust { .. }) {
+                    TroubleKind::Adjust
+                } else {
+                    TroubleKind::Failed
                 };
-                drop(trouble.insert(lane.to_owned(), text));
+                mine.set_trouble(lane, kind, format!("{step}: {error}"));
             }
         }
         if let Err((Step::Verify { resource, .. }, _)) = &result {
             self.looks.verifying.insert(resource.clone(), None);
         }
-        // What is tried next hangs on which of the two failed last: see `release`.
+        // The next step depends on which of the two failed last: see `frozen::demote_without_data`.
         if let Err((Step::Adjust { resource, .. } | Step::Demote { resource }, _)) = &result {
             self.work.planned.resource_changed(resource);
         }

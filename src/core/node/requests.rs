@@ -192,7 +192,7 @@ impl Node {
     /// This box's own refusal, with boxes under the names that people see.
     fn refuse_here(&mut self, ticket: u64, refusal: &Refusal) {
         let text = Aliases::of(&self.intent).text(&refusal.text);
-        self.answer(Asker::Here { ticket }, Err(Refusal::new(refusal.errno, text)));
+        self.answer(Asker::Here { ticket }, Err(refusal.reworded(text)));
     }
 
     /// A leader answered a request that was made here. What one of before refuses, the next may have granted.
@@ -215,6 +215,7 @@ impl Node {
             number: newest.saturating_add(1),
             about,
             text: refusal.text.clone(),
+            kinds: refusal.kinds.clone(),
         };
         let errors = Arc::make_mut(&mut self.change_mine().errors);
         errors.push(line);

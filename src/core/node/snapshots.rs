@@ -53,7 +53,7 @@ impl Node {
         let hold = result.as_ref().map_or_else(|(_, error)| Hold::Failed(error.text.clone()), |()| hold);
         let mine = self.change_mine();
         mine.holds.insert(round.clone(), hold);
-        mine.trouble.retain(|lane, _| !lane.ends_with(round.as_str()));
+        mine.end_trouble(|lane| lane.ends_with(round.as_str()));
         self.work.planned.snapshots_changed();
         self.send_report();
     }

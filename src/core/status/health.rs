@@ -11,7 +11,7 @@ use super::{
     initial_sync, mounts, network, orphan_lvs, placing,
     problem::{CLUSTER, Code, Problem},
     room, services, setup, snapshots,
-    state::{WEDGED, trouble_line},
+    state::trouble_line,
     store, wipe,
 };
 use crate::core::{
@@ -20,7 +20,7 @@ use crate::core::{
         drbd::{numbers::PEER_PORT, vote::majority},
         intent::{Assignment, DiskWish, Duty, Member, Volume},
         refusal::one_line,
-        report::{Known, Report},
+        report::{Known, Report, TroubleKind},
         step::lane,
         storage::disk::{Disk, Standing},
         values::{date::utc, names::BoxName},
@@ -79,7 +79,8 @@ pub fn problems_with(view: &View, volumes: &[&Volume]) -> Vec<Problem> {
     all.extend(view.intent.volumes.values().flat_map(|volume| backups::problems(view, volume)));
     for (name, report) in view.all_current() {
         all.extend(report.trouble.iter().map(|(about, text)| {
-            let code = if text.starts_with(WEDGED) { Code::StepWedged } else { Code::StepFailed };
+            let is_wedged = report.trouble_kind(about) == Some(TroubleKind::Wedged);
+            let code = if is_wedged { Code::StepWedged } else { Code::StepFailed };
             code.at(format!("nodes/{name}"), format!("{name}: {about}: {}", trouble_line(text)))
         }));
     }

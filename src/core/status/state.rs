@@ -13,6 +13,7 @@ use crate::core::{
         drbd::{Device, DiskState, Resource, Role},
         intent::{Assignment, Duty, Place, Volume},
         refusal::one_line,
+        report::TroubleKind,
         step::lane,
         values::names::BoxName,
     },
@@ -24,7 +25,7 @@ use crate::core::{
     },
 };
 
-/// A text in `Report::trouble` that begins like this says that a command cannot be ended.
+/// How the text of a wedged command begins in `Report::trouble`. Boxes before 0.4.0 recognise it by that.
 pub const WEDGED: &str = "wedged: ";
 
 /// A volume's state: one word, then detail.
@@ -222,8 +223,9 @@ fn lacking(view: &View, volume: &Volume, assignment: &Assignment) -> Option<Stri
 /// The same for any resource, the meta resource too; `about` is its key in the boxes' `trouble`.
 pub fn resource_state(view: &View, assignment: &Assignment, about: &str) -> State {
     let troubles: Vec<_> = view.troubles(about).collect();
-    if let Some((name, text)) = troubles.iter().find(|(_, text)| text.starts_with(WEDGED)) {
-        return State::Wedged(format!("{name}: {}", &text[WEDGED.len()..]));
+    let is_wedged = |on| view.current(on).and_then(|it| it.trouble_kind(about)) == Some(TroubleKind::Wedged);
+    if let Some((name, text)) = troubles.iter().find(|(on, _)| is_wedged(on)) {
+        return State::Wedged(format!("{name}: {}", text.strip_prefix(WEDGED).unwrap_or(text)));
     }
     let failed = || troubles.first().map(|(name, text)| State::Failed(format!("{name}: {}", one_line(text))));
     if !assignment.born || assignment.unformatted {

@@ -33,7 +33,7 @@ use crate::{
     core::model::{
         report::Known,
         step::{StepClass, StepError},
-        storage::disk::{Disk, Evidence, Opinion, PvOf, Standing, standing, unfit},
+        storage::disk::{Disk, Evidence, Opinion, PvOf, Standing, is_foreign_pv, standing, unfit},
         values::names::{DiskIdent, DiskName},
     },
     edge::{
@@ -136,7 +136,7 @@ impl Disks {
                 let of_use = matches!(disk.standing, Standing::Claimed(_) | Standing::Blank);
                 let fails = of_use && self.smart.fails(&self.programs, record, self.late.as_ref());
                 let ails = fails.then(|| "SMART reports that it is failing".to_owned());
-                (record.name.clone(), Disk { ails, ..disk })
+                (record.name.clone(), Disk { ails, foreign_pv: Some(is_foreign_pv(&evidence)), ..disk })
             });
             Ok(disks.collect())
         };

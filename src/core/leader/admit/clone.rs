@@ -88,8 +88,8 @@ pub(in crate::core::leader) fn make_clone(
         new.pool = there;
     }
     check_legs(world.intent, &new)?;
-    check_clone_places(world, &a, &new, drbd).map_err(|Refusal { errno, text }| {
-        Refusal::new(errno, format!("{} cannot be made from \"{}\": {text}", new.name, snapshot.name))
+    check_clone_places(world, &a, &new, drbd).map_err(|why| {
+        why.reworded(format!("{} cannot be made from \"{}\": {why}", new.name, snapshot.name))
     })?;
     let txn: Txn = [Record::Volume(new.clone()), Record::Assignment(a.clone())].map(Change::Put).into();
     let (mut intent, mut grown) = (world.intent.clone(), Assignment { from: None, ..a.clone() });
@@ -115,5 +115,5 @@ fn check_clone_places(
         }
         text += &format!(", or request fewer copies (echo {first} > volumes/{}/replicas)", new.name);
     }
-    refuse(refusal.errno, text)
+    Err(refusal.reworded(text))
 }

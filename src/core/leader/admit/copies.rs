@@ -7,7 +7,7 @@ use crate::core::{
     leader::{
         clones, dropped,
         last_copy::{self, Left, check_has_copy},
-        passed::{reasons, remedies},
+        passed::{no_place, reasons, remedies},
         place::Wanted,
         replicas::{continue_alone, find_places, find_places_later, leaving_copy, removal, staying},
         split::split_pair,
@@ -196,16 +196,14 @@ pub(super) fn check_places(
     if moves {
         why += "; moving a copy between pools requires another box with a disk in the target pool";
     }
-    refuse(
-        Errno::NoSpace,
-        format!(
-            "\"{}\" replicas of {} do not fit{}: it has a copy on {}; {why}; {next}",
-            wanted.replicas,
-            new.name,
-            if moves { format!(" in pool {pool}") } else { String::new() },
-            words(a.replicas())
-        ),
-    )
+    let text = format!(
+        "\"{}\" replicas of {} do not fit{}: it has a copy on {}; {why}; {next}",
+        wanted.replicas,
+        new.name,
+        if moves { format!(" in pool {pool}") } else { String::new() },
+        words(a.replicas())
+    );
+    Err(no_place(&passed, text))
 }
 
 /// The copies are to be compared, or one is to replace the others where they differ.

@@ -15,7 +15,7 @@ use crate::core::{
     model::{
         drbd::DrbdVersion,
         intent::{Assignment, Change, Intent, Record, Txn, Volume},
-        refusal::{Errno, Refusal},
+        refusal::{Errno, Kind, Refusal},
         values::names::{BoxName, VolumeId, VolumeName},
         wish::{Request, VolumeChange},
     },
@@ -73,7 +73,7 @@ fn undeploy(world: &World<'_>, old: &Volume, a: &Assignment, request: &Request) 
     };
     let (new, removed) = old.start_over(&id);
     let mut txn = volume::remove_copies(world, &removed, a, request)
-        .map_err(|Refusal { errno, text }| Refusal::new(errno, text.replace("rmdir again", "try again")))?;
+        .map_err(|why| why.reworded(why.text.replace("rmdir again", "try again")))?;
     let new = Volume { undeployed: true, primary: None, aim: None, clients: BTreeSet::new(), ..new };
     txn.push(Change::Put(Record::Volume(new)));
     Ok(txn)
@@ -138,14 +138,12 @@ pub(super) fn assign_near(
     let (first, mut passed) = find_places(world, &a, &Wanted { only: Some(&only), ..wanted }, 1);
     if first.is_empty() {
         passed.retain(|one| &one.on == near);
-        return refuse(
-            Errno::NoSpace,
-            format!(
-                "{} cannot be placed on \"{near}\" ({}): name another box",
-                volume.name,
-                reasons(&passed)
-            ),
+        let text = format!(
+            "{} cannot be placed on \"{near}\" ({}): name another box",
+            volume.name,
+            reasons(&passed)
         );
+        return Err(Refusal::new(Errno::NoSpace, text).with(Kind::NamedBox));
     }
     add_replicas(world.intent, &mut a, &first, &pool);
     let (others, _) = find_places(world, &a, &wanted, wanted.replicas.saturating_sub(1));

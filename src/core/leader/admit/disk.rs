@@ -86,7 +86,7 @@ pub(super) fn hand_back(world: &World<'_>, on: &BoxName, name: &DiskName) -> Res
             check_emptying(&World { intent: &intent, ..*world }, on, pool, disk, &path)?;
             Ok(back)
         }
-        Standing::Foreign(what) | Standing::InUse(what) if in_pool && what.contains("LVM") => refuse(
+        Standing::Foreign(what) | Standing::InUse(what) if in_pool && disk.is_foreign_pv() => refuse(
             Errno::Failed,
             format!(
                 "{path} may hold pool data, so it is not released: the disk shows as {what}, but LVM does \

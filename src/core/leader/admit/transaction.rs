@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use super::{decide, find_volume, refuse};
+use super::{decide, find_volume};
 use crate::core::{
     model::{
         intent::{Change, Intent, Txn, aliases::Aliases},
-        refusal::{Errno, Refusal},
+        refusal::{Errno, Kind, Refusal},
         values::names::{BoxName, VolumeName},
         wish::{Request, Wish},
     },
@@ -52,14 +52,19 @@ pub(super) fn unchanged(intent: &Intent, name: &VolumeName, fingerprint: u32) ->
         Aliases::of(intent).volume(&mut shown);
     }
     if shown.fingerprint() != fingerprint {
-        return refuse(Errno::Busy, format!("{name} was changed by another request: try again"));
+        return conflict(name.as_str());
     }
     Ok(Txn::new())
 }
 
+fn conflict(what: &str) -> Result<Txn, Refusal> {
+    Err(Refusal::new(Errno::Busy, format!("{what} was changed by another request: try again"))
+        .with(Kind::Conflict))
+}
+
 pub(super) fn settings_unchanged(intent: &Intent, fingerprint: u32) -> Result<Txn, Refusal> {
     if intent.settings_fingerprint() != fingerprint {
-        return refuse(Errno::Busy, "a setting was changed by another request: try again");
+        return conflict("a setting");
     }
     Ok(Txn::new())
 }

@@ -4,7 +4,7 @@ use crate::core::{
     leader::{
         clones, growth,
         new_resource::first_assignment,
-        passed::{reasons, remedies},
+        passed::{no_place, reasons, remedies},
         place::Wanted,
         replicas::{
             self, add_client, add_replicas, check_tie_breaker, find_places, removal,
@@ -170,7 +170,7 @@ fn place_first_legs(
     if fit < replicas {
         let (why, next) = (reasons(&passed), remedies(world.intent, volume, &passed, fit));
         let text = format!("{name} cannot be placed: only {fit} of {replicas} replicas fit: {why}; {next}");
-        return Err(Refusal::new(Errno::NoSpace, text));
+        return Err(no_place(&passed, text));
     }
 
     add_replicas(world.intent, a, &boxes, wanted.pool);

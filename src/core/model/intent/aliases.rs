@@ -91,6 +91,8 @@ impl Aliases {
         self.boxes(new.votes.values_mut().map(|grant| &mut grant.side));
         new.vgs = new.vgs.map(|vgs| vgs.iter().map(|(pool, vg)| (self.of_pool(pool), vg.clone())).collect());
         new.trouble = new.trouble.into_iter().map(|(about, text)| (self.text(&about), text)).collect();
+        new.trouble_kinds =
+            new.trouble_kinds.into_iter().map(|(about, kind)| (self.text(&about), kind)).collect();
         for waits in new.waits.values_mut() {
             self.boxes(&mut waits.on);
             waits.text = self.text(&waits.text);

@@ -9,6 +9,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use crate::core::model::{
+    older,
     refusal::quote,
     values::{
         names::{DiskIdent, PoolName},
@@ -113,6 +114,9 @@ pub struct Disk {
     /// that udev had no events left to work on.
     #[serde(default)]
     pub settled: bool,
+    /// The answer of [`is_foreign_pv`]. None: a box before 0.4.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub foreign_pv: Option<bool>,
     /// The answer of [`standing`].
     pub standing: Standing,
 }
@@ -127,6 +131,11 @@ pub struct NvmeIdents {
 }
 
 impl Disk {
+    /// It has an LVM label, but LVM does not list it in a pool's volume group.
+    pub fn is_foreign_pv(&self) -> bool {
+        self.foreign_pv.unwrap_or_else(|| matches!(&self.standing, Standing::Foreign(what) | Standing::InUse(what) if older::is_about_lvm(what)))
+    }
+
     /// Leaves it alone if the admin hides it from LVM. That is only asked of one that LVM could be given, as
     /// it is or wiped.
     pub fn mind_hidden(&mut self, hides: impl FnOnce(&Self) -> Result<bool, String>) {
@@ -232,6 +241,13 @@ fn is_blank(e: &Evidence) -> bool {
     fit && clean && idle && pv_of.is_none()
 }
 
+/// See [`Disk::is_foreign_pv`]. libblkid calls the labels `LVM1_member` and `LVM2_member`.
+pub fn is_foreign_pv(e: &Evidence) -> bool {
+    let is_label = |opinion: &Opinion| matches!(opinion, Opinion::Found(what) if what.starts_with("LVM"));
+    let has_label = is_label(&e.udev) || is_label(&e.probe);
+    matches!(e.pv_of, Some(PvOf::Other(_))) || has_label && matches!(taken(e), Some(Standing::Foreign(_)))
+}
+
 /// Who has it, or what is wrong with it. What could not be changed by wiping it comes first.
 fn taken(e: &Evidence) -> Option<Standing> {
     match &e.pv_of {
@@ -315,6 +331,7 @@ impl Disk {
             steer: None,
             ails: None,
             settled: true,
+            foreign_pv: None,
             standing: Standing::Blank,
         }
     }

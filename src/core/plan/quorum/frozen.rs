@@ -4,6 +4,7 @@
 use crate::core::{
     model::{
         drbd::{Device, DiskState, Peer, Resource, Role, fence, res_file, vote::Verdict},
+        report::TroubleKind,
         rule::{self, Named},
         step::{Step, lane},
     },
@@ -136,8 +137,7 @@ fn demote_without_data(it: &Primary<'_>) -> Option<Vec<Step>> {
     let Own { here, a, .. } = *it.own;
     let has_data =
         it.device.disk != DiskState::Diskless || it.resource.peers.values().any(Peer::is_connected);
-    let attach = format!("{}:", Step::adjust(it.own.name(), Vec::new()));
-    let was_refused = here.report.trouble.get(&lane(&a.resource)).is_some_and(|why| why.starts_with(&attach));
+    let was_refused = here.report.trouble_kind(&lane(&a.resource)) == Some(TroubleKind::Adjust);
 
     (!it.is_frozen && !has_data && (a.fenced || was_refused && !a.is_meta()))
         .then(|| vec![Step::Demote { resource: it.own.name() }])

@@ -203,6 +203,7 @@ impl Record {
             steer: self.property("HOLDFAST_POOL").map(short),
             ails: None,
             settled: udev_is_done,
+            foreign_pv: None,
             standing,
         }
     }
