@@ -34,7 +34,10 @@ check_configs() {
     local dir
     [ ! -s /configs ] || cksum -c --quiet /configs
     for dir in /s3/bucket/*/keys; do
-        if [ -d "$dir" ] && [ ! -e "${dir%/*}/config" ]; then rm -f "$dir"/*; fi
+        if [ ! -d "$dir" ] || [ -e "${dir%/*}/config" ]; then continue; fi
+        # Through the server, which caches its directories.
+        rclone delete --config '' ":s3:${dir#/s3/}" --s3-provider Rclone --s3-endpoint http://127.0.0.1:9001 \
+            --s3-access-key-id test-id --s3-secret-access-key test-key
     done
     find /s3 -name config -exec cksum -a sha256 {} + >/configs
 }
