@@ -3,9 +3,13 @@
 //!
 //! In every build but the library's own tests all of them are off, and the compiler takes them out.
 
+/// Names a fault for all tests of a process.
+#[cfg(test)]
+pub(crate) const VARIABLE: &str = "HOLDFAST_MUTANT";
+
 #[cfg(test)]
 thread_local! {
-    static ON: std::cell::Cell<&'static str> = const { std::cell::Cell::new("") };
+    static ON: std::cell::Cell<&'static str> = std::env::var(VARIABLE).map_or("", |name| name.leak()).into();
 }
 
 /// Whether the fault of that name is switched in on this thread.

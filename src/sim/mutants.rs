@@ -1,8 +1,10 @@
 //! Is each invariant really checked? Rules of the core are broken on purpose, one after the other; each has
 //! to be found.
 
+mod built;
 mod rules;
 mod services;
+mod states;
 
 use std::{collections::BTreeSet, fs, io, thread};
 

@@ -1,25 +1,22 @@
-//! Each special-case rule of the plan is switched off once, and a test has to notice.
+//! Each named rule is switched off once, and a test has to notice.
 #![allow(clippy::unwrap_used)]
 
-use std::{collections::BTreeSet, fs, sync::Arc};
+use std::{collections::BTreeSet, env, fs, path::Path, process, sync::Arc};
 
+use super::built::{PAIR, device, healthy, other_copy, plan_of, resource};
 use crate::{
     core::{
         model::{
-            drbd::{Device, DiskState, PeerDevice, ReplicationState, Resource, Role, res_file},
+            drbd::{DiskState, PeerDevice, ReplicationState, Role},
             intent::Leg,
             report::Known,
             values::names::BoxName,
         },
         mutant,
-        plan::{
-            here::Here,
-            missing_disks::{MissingDisks, WAIT_MS},
-            plan, rules,
-        },
+        plan::rules,
         world::view::View,
     },
-    sim::{Command, Session, script, simulate, version},
+    sim::{script, simulate},
 };
 
 /// A script has to need its rule with this many timings, so that it does not depend on a lucky one.
@@ -110,27 +107,6 @@ const BUILT: [Case; 9] = [
     ),
 ];
 
-fn resource<'a>(view: &'a mut View, on: &str) -> &'a mut Resource {
-    let Known::Known(all) = &mut Arc::make_mut(view.reports.get_mut(on).unwrap()).drbd else {
-        panic!("{on} sees DRBD")
-    };
-    all.get_mut("db").unwrap()
-}
-
-fn device<'a>(view: &'a mut View, on: &str) -> &'a mut Device {
-    resource(view, on).devices.get_mut(&0).unwrap()
-}
-
-/// The copy on box2, as box1 sees it.
-fn other_copy(view: &mut View) -> &mut PeerDevice {
-    resource(view, "box1")
-        .peers
-        .values_mut()
-        .flat_map(|peer| peer.devices.values_mut())
-        .find(|device| !device.client)
-        .unwrap()
-}
-
 /// box3 has a copy and is Primary, and box1 waits for the bitmap of box2.
 fn stall_under_third_copy(view: &mut View) {
     other_copy(view).disk = DiskState::Consistent;
@@ -190,33 +166,9 @@ fn built_case_fails(rule: &str) -> bool {
 
 /// What that box plans in a healthy cluster after `change`.
 fn built_plan(on: &str, change: impl FnOnce(&mut View)) -> String {
-    let mut session = Session::new();
-    for line in ["cluster 3 9", "mkdir volumes/db", "write volumes/db/spec size=64M place=box1,box2", "quiet"]
-    {
-        assert!(session.command(&Command::parse(line).unwrap()).is_empty());
-    }
-    let (mut view, mut missing) = (session.world.view(0).unwrap(), MissingDisks::default());
+    let mut view = healthy("3 9", PAIR);
     change(&mut view);
-    let (me, report) = view.reports.get_key_value(on).unwrap();
-    for now_ms in [0, WAIT_MS] {
-        missing.look(&report.vgs, view.intent.pools.keys(), &BTreeSet::new(), &BTreeSet::new(), None, now_ms);
-    }
-    let (errors, stale, verdicts) = &Default::default();
-    let here = Here {
-        world: view.world(),
-        me,
-        report,
-        current: true,
-        adrift: false,
-        begins_anew: false,
-        missing: &missing,
-        errors,
-        stale,
-        verdicts,
-    };
-    let a = view.intent.assignment_of("db").unwrap();
-    let part = plan(&here, "db", &[], Some((a, &a.legs[me])), res_file::crc(&here.conf(a, version(9))));
-    format!("{part:?}")
+    plan_of(&view, on)
 }
 
 /// Whether a plan script's transcript differs, or a regression seed breaks an invariant. None: an `until` failed, which
@@ -241,18 +193,64 @@ fn needs(rule: &'static str, fails: impl Fn() -> Option<bool>) -> bool {
     without == Some(true) && fails() == Some(false)
 }
 
+/// Whether that unit test of this library fails without the rule. It passes with it, or fails by itself.
+fn unit_test_fails(rule: &str, test: &str) -> bool {
+    let mut command = process::Command::new(env::current_exe().unwrap());
+    !command.args(["--exact", test]).env(mutant::VARIABLE, rule).output().unwrap().status.success()
+}
+
+fn is_guarded(rule: &'static str, test: &str) -> bool {
+    if test == "-" {
+        return needs(rule, || Some(built_case_fails(rule)));
+    }
+    if test.contains("::") {
+        return unit_test_fails(rule, test);
+    }
+    let proofs = (0..TIMINGS).filter(|timing| needs(rule, || script_fails(test, *timing)));
+    proofs.take(PROOFS).count() == PROOFS
+}
+
+/// The names in the tables of `core::model::rule`, and in the calls of its `is_on`, in and below this path.
+fn named_rules(path: &Path) -> BTreeSet<String> {
+    if path.is_dir() {
+        return fs::read_dir(path).unwrap().flat_map(|it| named_rules(&it.unwrap().path())).collect();
+    }
+
+    let text = fs::read_to_string(path).unwrap();
+    let tables =
+        text.split("Named<Rule>] = &[").skip(1).flat_map(|rest| rest.split("];").next().unwrap().lines());
+    let places = tables.chain(text.split("rule::is_on(").skip(1));
+    places.filter_map(|place| Some(place.split('"').nth(1)?.to_owned())).collect()
+}
+
+/// Each rule with its test.
+fn table() -> Vec<(&'static str, &'static str)> {
+    fs::read_to_string("tests/rules.txt")
+        .unwrap()
+        .leak()
+        .lines()
+        .filter_map(|line| line.split_once(" | "))
+        .collect()
+}
+
+fn assert_guarded(rows: &[(&'static str, &str)]) {
+    let unguarded = Vec::from_iter(rows.iter().filter(|(rule, test)| !is_guarded(rule, test)));
+    assert!(unguarded.is_empty(), "these tests do not show that their rule is needed: {unguarded:#?}");
+}
+
 #[test]
 fn each_special_case_rule_is_needed() {
-    let table = fs::read_to_string("tests/rules.txt").unwrap();
-    let (names, scripts): (Vec<_>, Vec<_>) = table.lines().filter_map(|line| line.split_once(" | ")).unzip();
-    assert_eq!(names, Vec::from_iter(rules::special_cases()));
-    let is_guarded = |&(rule, path): &(&'static str, &str)| {
-        if path == "-" {
-            return needs(rule, || Some(built_case_fails(rule)));
-        }
-        let proofs = (0..TIMINGS).filter(|timing| needs(rule, || script_fails(path, *timing)));
-        proofs.take(PROOFS).count() == PROOFS
-    };
-    let unguarded: Vec<_> = rules::special_cases().zip(scripts).filter(|row| !is_guarded(row)).collect();
-    assert!(unguarded.is_empty(), "these tests do not show that their rule is needed: {unguarded:#?}");
+    let rows = &table()[..rules::special_cases().count()];
+    assert_eq!(Vec::from_iter(rows.iter().map(|(rule, _)| *rule)), Vec::from_iter(rules::special_cases()));
+    assert_guarded(rows);
+}
+
+#[test]
+fn each_other_named_rule_is_needed() {
+    let rows = &table()[rules::special_cases().count()..];
+    assert_eq!(
+        BTreeSet::from_iter(rows.iter().map(|(rule, _)| (*rule).to_owned())),
+        named_rules(Path::new("src/core"))
+    );
+    assert_guarded(rows);
 }

@@ -5,6 +5,8 @@
 //! store. No other box learns of that before it leads, and it gives up if it hears a leader. [`eligibility`] has the rules.
 
 mod eligibility;
+#[cfg(test)]
+mod tests;
 mod wording;
 
 use std::sync::Arc;

@@ -1,7 +1,7 @@
 //! Whether this box may take over, and with which copy of the cluster store.
 //!
-//! A takeover risks two leaders and lost requests. So it is refused whenever a leader runs or can be elected, or a newer copy
-//! is known.
+//! A takeover risks two leaders and lost requests. So it is refused whenever a leader runs or can be elected, or a better copy
+//! is reachable.
 
 use crate::core::{
     leader::replicas::leaving_copy,
@@ -139,7 +139,7 @@ impl<'a> Candidate<'a> {
         resource.filter(|it| !self.has_lost_copies && it.device_of(self.meta.minor).is_some())
     }
 
-    /// No good copy is reachable. Data that is here is never overwritten: an Outdated or removed copy may be the newest that
+    /// No good copy is reachable. An Outdated copy here is used, and so is a linked one that is still up: it may be the newest that
     /// is left. An Inconsistent one is as good as none, unless it can still sync from a peer.
     fn replace_copy(&self) -> Result<Means, Obstacle<'a>> {
         let Self { node, meta, .. } = *self;
@@ -205,7 +205,7 @@ fn is_only_candidate<'a>(it: &Candidate<'a>) -> Option<Obstacle<'a>> {
     (!it.has_lost_copies && it.rivals().is_empty()).then_some(Obstacle::OnlyCandidate)
 }
 
-/// Another reachable box has the LV of its copy, but DRBD has not attached it.
+/// Another box is known to run, and may have the LV of its copy, but that is [not attached](asleep).
 ///
 /// Prevents: that copy has the newest commits, and only fails to come up. The takeover discards it.
 fn has_inactive_copy<'a>(it: &Candidate<'a>) -> Option<Obstacle<'a>> {
@@ -231,21 +231,21 @@ fn is_used_elsewhere<'a>(it: &Candidate<'a>) -> Option<Obstacle<'a>> {
     it.other_reachable().filter(|_| it.has_lost_copies).find(is_primary).map(Obstacle::InUse)
 }
 
-/// This box has no copy, and a good one may still be reachable.
+/// This box has no copy, and the good ones are not [lost](Node::has_lost_copies).
 ///
-/// Prevents: the store is rebuilt from cached records, and loses commits that a surviving copy has.
+/// Prevents: the store is rebuilt from cached records, and loses commits that a reachable copy has.
 fn lacks_copy<'a>(it: &Candidate<'a>) -> Option<Obstacle<'a>> {
     (!it.has_lost_copies && it.pool().is_none()).then_some(Obstacle::NoCopy)
 }
 
-/// This box's copy is down or in an unknown state, and a good one may still be reachable.
+/// This box's copy is down or in an unknown state, and the good ones are not lost.
 ///
 /// Prevents: the box is told to lead with a copy whose content nobody knows.
 fn is_copy_down<'a>(it: &Candidate<'a>) -> Option<Obstacle<'a>> {
     (!it.has_lost_copies && it.own_copy().is_none()).then_some(Obstacle::CopyDown)
 }
 
-/// This box's copy is not UpToDate, and a good one may still be reachable. Consistent is enough with fencing (8.4) or after a
+/// This box's copy is not UpToDate, and the good ones are not lost. Consistent is enough with fencing (8.4) or after a
 /// lost majority, since a copy that came up alone stays so until the takeover promotes it.
 ///
 /// Prevents: an Outdated or incomplete copy replaces one with newer commits.
