@@ -60,8 +60,8 @@ pub fn change(
 
 /// Records that all kernels count a [joining](crate::core::model::intent::Leg::joins) copy, and then that it has joined.
 ///
-/// Prevents: the leader fails, and the next one cannot reach all boxes. It never learns that the copy has joined, so no
-/// original copy can be evicted, and `joining::meet_old` keeps holding them back.
+/// Prevents: the copy stays marked as joining, so no original copy can be evicted, and `joining::meet_old` keeps holding them
+/// back. The first stage is recorded because the next leader may not reach all boxes.
 fn note_joining(world: &World<'_>, a: &mut Assignment) {
     if !a.legs.values().any(|leg| leg.joins) || !rule::is_on("the progress of a joining copy is recorded") {
         return;

@@ -1,6 +1,7 @@
 //! How a box carries out a [`Removal`]: it takes its leg down, removes its file, and deletes its LVs last.
 //!
-//! **A copy is deleted only when another is known to have all its data.** [`redundancy`] has the evidence for that, and
+//! **A linked copy of a volume that continues is deleted only when another is known to have all its data.** An unlinked one was
+//! given up by the leader or the operator, and waits until all others are usable. [`redundancy`] has the evidence, and
 //! [`needed`] the rules for a copy that has to stay.
 
 mod needed;
@@ -179,7 +180,7 @@ fn steps_or_wait(steps: Vec<Step>) -> Next {
     if steps.is_empty() { Next::Wait(WaitsFor::Replacement) } else { Next::Do(steps) }
 }
 
-/// If this box already runs a newer copy of the cluster store, the resource stays up. Only the old LV is deleted, once it
+/// If this box has a [newer copy](Leaving::superseding_store) of the cluster store, the resource stays up. Only the old LV is deleted, once it
 /// is empty or all other copies are usable.
 ///
 /// Prevents: the box loses its disk, and gets a new copy in a takeover. The old copy's removal then takes down the new one,
@@ -266,8 +267,8 @@ fn keep_needed_copy(it: &Leaving<'_>) -> Option<Next> {
     Some(steps_or_wait(if owns_name { keep_reachable(it.here, it.removal, it.up) } else { Vec::new() }))
 }
 
-/// A copy with data is taken down first, and deleted in a later job: after another copy has [outlived](is_outlived) it, or
-/// after the trash's copies have been seen again.
+/// A linked copy with data is taken down first, and deleted in a later job, after another copy has [outlived](is_outlived) it.
+/// So is a copy of a removed volume, after the trash's own copies have been seen again.
 ///
 /// Prevents: the other copy's disk dies in a partition that neither end has noticed yet. This copy still shows it UpToDate,
 /// and is deleted.
@@ -297,8 +298,8 @@ pub(super) fn without_leader(here: &Here<'_>, removal: &Removal) -> Option<Vec<S
     here.adrift.then(|| fail_frozen(here, removal).or_else(|| enable_election(here, removal)))?
 }
 
-/// Without a leader, a removed copy of the cluster store that the others still list comes up again, with their new
-/// addresses. One that they have dropped goes down.
+/// Without a leader, a removed copy of the cluster store that is linked and isolated comes up again, with the others' new
+/// addresses. An unlinked leg goes down. Both go by this box's cached records.
 ///
 /// Prevents: the leader fails while a copy of the store is being removed. The others wait to meet that copy, or for it to be
 /// down, so none is ever elected.

@@ -25,7 +25,7 @@ use crate::core::{
     mutant,
 };
 
-/// Why a rule exists. docs/internals/quorum.md explains the first six.
+/// Why a rule exists. docs/internals/quorum.md explains the first three.
 #[derive(PartialEq)]
 enum Class {
     /// DRBD 9 counts the vote of a box that has no data.

@@ -134,11 +134,12 @@ impl Records<'_> {
         self.mine.missed_writes.keys().filter(|id| !has_leg(*id)).map(|id| (id.clone(), None)).collect()
     }
 
-    /// Resolves an unwitnessed record. The loss was covered if a listed copy has quorum with trusted votes and has noticed it,
-    /// or has stayed connected for long enough. The lost copy may be the newest if a listed one refuses this box's vote. None:
-    /// no box can tell yet.
+    /// Resolves an unwitnessed record. The loss was covered if a listed copy has noticed it and has quorum with trusted votes,
+    /// or if an UpToDate peer has stayed connected for long enough. The lost copy may be the newest if it is still detached, was
+    /// not lost in isolation, and a listed one refuses a vote. None: no box can tell yet.
     ///
-    /// Prevents: the record stays in doubt, so the lost copy is never replaced.
+    /// Prevents: a diskless Primary has written only to the lost copy, and a stale one continues with this box's vote. Or the
+    /// record stays in doubt, and the others never trust that vote.
     pub fn testimony(&self, a: &Assignment, known: &MissedWrites, now_ms: u64) -> Option<Testimony> {
         if !rule::is_on("other boxes resolve a record that is in doubt") {
             return None;

@@ -120,7 +120,7 @@ fn is_former_copy(voter: &Replica<'_>, _: &Replica<'_>) -> bool {
     !voter.has_copy() && voter.leg.had_copy && voter.a.replicas().count() > 1
 }
 
-/// The voter's daemon is unreachable, cannot read DRBD's state, or still reports its copy as attached.
+/// The voter's daemon is unreachable, cannot read DRBD's state, or still reports its copy as attached and complete.
 ///
 /// Prevents: B loses its disk and its daemon, and C writes with its vote and fails. The stale A gets the same vote.
 fn has_not_reported(voter: &Replica<'_>, _: &Replica<'_>) -> bool {

@@ -116,8 +116,8 @@ fn take_settings(
 
 /// Options, including the permission for two Primaries, do not change while a removed copy is still linked.
 ///
-/// Prevents: that copy keeps its old file, so the ends of its links disagree. DRBD disconnects them before it has compared
-/// the copies.
+/// Prevents: that copy's file is rewritten only while it is needed, so the ends of its links disagree. DRBD disconnects them
+/// before it has compared the copies.
 fn must_keep_link_options(world: &World<'_>, a: &Assignment) -> bool {
     world.intent.removals_of(&a.id).any(|(_, removal)| removal.is_linked())
         && rule::is_on("options do not change while a removed copy is linked")
@@ -222,7 +222,7 @@ fn choose_seed(world: &World<'_>, a: &mut Assignment) {
 }
 
 /// The first copy exists, but the seed's box has gone away before making the file system: a copy with quorum does that.
-/// This needs three legs or more, so that the old seed cannot write meanwhile.
+/// This needs three legs or more, so that a partitioned seed has no quorum. `running::format` waits for a connected Primary.
 ///
 /// Prevents: the seed's box dies during mkfs, and the volume is never ready.
 fn replace_absent_seed(seed: &Replica<'_>) -> Option<BoxName> {
@@ -235,7 +235,7 @@ fn replace_absent_seed(seed: &Replica<'_>) -> Option<BoxName> {
 /// Before the first copy exists, the seed is replaced only if its pool is gone for good. One that is unreachable, or whose
 /// disks are late, may have declared its copy, which may be in use.
 ///
-/// Prevents: the seed's disk dies before it has made the first copy, and the volume is never created.
+/// Prevents: the seed's disk dies before it has made the first copy, and is released. The volume is never created.
 fn replace_lost_seed(seed: &Replica<'_>) -> Option<BoxName> {
     let Replica { world, a, .. } = seed;
     let is_due = !a.born && seed.has_lost_pool();

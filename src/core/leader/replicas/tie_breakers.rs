@@ -32,10 +32,10 @@ pub fn check_tie_breaker(world: &World<'_>, a: &mut Assignment, wanted: &Wanted<
     take_leg(a, surplus)
 }
 
-/// A former copy stays while the only remaining copy may still count it as one of two.
+/// A former copy stays while the only remaining copy reports a file with quorum that may still count it as one of two.
 ///
-/// Prevents: two copies become one. The former copy goes down before the other has loaded its new file, and the volume loses
-/// its quorum.
+/// Prevents: two copies become one. The former copy goes down before the other has loaded its new file. That has half of the
+/// votes, and loses its quorum unless a tie-breaker is connected.
 fn holds_last_quorum(world: &World<'_>, a: &Assignment, leg: &Leg) -> bool {
     let mut files = Replica::copies(world, a).filter_map(|copy| copy.file());
     leg.had_copy

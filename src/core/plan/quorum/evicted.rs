@@ -124,6 +124,7 @@ fn is_known_without_file(world: &World<'_>, on: &BoxName, resource: &str) -> boo
 /// may include evicted or removed ones.
 fn may_keep_quorum(me: &Replica<'_>, on: &BoxName, node_id: u8) -> bool {
     let (a, Some(mine)) = (me.a, me.resource()) else { return true };
+    // An Outdated copy cannot continue, whoever votes for it.
     if mine.peers.get(&node_id).and_then(Peer::disk) == Some(DiskState::Outdated) {
         return false;
     }
@@ -135,6 +136,7 @@ fn may_keep_quorum(me: &Replica<'_>, on: &BoxName, node_id: u8) -> bool {
     let have_dropped = tie_breakers(me).filter(|voter| !may_count(voter, node_id)).count();
     let all = mine.peers.values().filter(|peer| peer.is_client()).count();
     let lacks_voters = a.gone.len() == 1 && have_dropped * 2 > all;
+    // A box that missed its disk has removed its file, and never comes up again.
     !lacks_voters && !is_known_without_file(&me.world, on, &a.resource)
 }
 

@@ -78,10 +78,10 @@ fn fail_without_disk(it: &Primary<'_>) -> Option<Vec<Step>> {
     (it.is_frozen && it.device.is_diskless()).then(|| it.resume())
 }
 
-/// A Primary is still frozen although nobody votes about the volume any more, and its kernel has loaded a file without
+/// A Primary is still frozen although nobody votes about the volume, and its kernel has loaded a file without
 /// fencing. It resumes, or fails its I/O if the operator has moved the role. A volume needs a leader to know that.
 ///
-/// Prevents: the peer is lost, and the volume is reduced to one copy, or the cluster to two boxes. No vote ever ends the
+/// Prevents: the peer is lost after fencing was enabled but before voting began, or is dropped meanwhile. No vote ever ends the
 /// freeze. Or the old Primary resumes beside the new one.
 fn end_without_votes(it: &Primary<'_>) -> Option<Vec<Step>> {
     let Own { here, a, file, .. } = *it.own;
@@ -131,7 +131,7 @@ fn await_verdict(it: &Primary<'_>) -> Option<Vec<Step>> {
 /// A Primary that is not frozen, and has neither a disk nor a peer, is demoted. Where nobody votes, that happens only after
 /// an attach has failed, and never to the cluster store.
 ///
-/// Prevents: the Primary loses its disk and begins a new data generation, and then loses its peer. The disk returns, but
+/// Prevents: a disconnected Primary loses its disk, and begins a new data generation without it. The disk returns, but
 /// DRBD refuses to attach an older generation to a Primary, so the copy never resyncs.
 fn demote_without_data(it: &Primary<'_>) -> Option<Vec<Step>> {
     let Own { here, a, .. } = *it.own;

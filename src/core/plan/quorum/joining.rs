@@ -64,7 +64,8 @@ pub(in crate::core::plan) fn keep_voters(own: &Own<'_>) -> Option<Next> {
 }
 
 /// While a copy joins, an original copy that is down, or isolated and without quorum, connects only to the other original
-/// copies. That excludes clients, which count the copies that they reach.
+/// copies. That excludes clients, which count the copies that they reach. A connected one waits if it [has missed a
+/// partition](has_missed_partition). The rule ends if [only the new copy is left](is_only_new_left).
 ///
 /// Prevents: C joins A and B, but B never learns of it. A is partitioned, and B writes with T's vote. A then forms a
 /// majority with C, and both sides are written.
@@ -119,8 +120,8 @@ fn connect_originals(own: &Own<'_>) -> Option<Next> {
     Some(Next::Do(steps))
 }
 
-/// The other original copy has lost its disk, and its kernel sees the new one UpToDate. Once all kernels have counted the
-/// new copy, that needs no quorum for this, since the lost disk cannot have been written alone.
+/// The other original copy has lost its disk, and its kernel sees the new one UpToDate. The new copy must have quorum,
+/// unless all kernels have counted it: then the lost disk cannot have been written alone.
 fn is_only_new_left(own: &Own<'_>, other: &BoxName) -> bool {
     let Own { here, a, .. } = *own;
     let mut new = Replica::copies(&here.world, a).filter(|copy| copy.leg.joins);
@@ -163,8 +164,8 @@ fn has_missed_partition(own: &Own<'_>, other: &BoxName) -> bool {
     is_new_to_kernel(own) && Replica::of(&own.here.world, own.a, other).is_some_and(is_one_sided)
 }
 
-/// The third leg of the cluster store stays down until the leader's kernel has quorum enabled and counts it. With more
-/// legs, old and new majorities overlap.
+/// A new third leg of the cluster store gets no file while a known leader's kernel does not count it, or runs without quorum.
+/// With more legs, old and new majorities overlap.
 ///
 /// Prevents: the leader A still runs by a file for two, without quorum. It is partitioned, and B and C elect a second leader.
 pub(in crate::core::plan) fn follow_leader(own: &Own<'_>) -> Option<Next> {

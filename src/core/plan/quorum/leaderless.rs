@@ -27,7 +27,7 @@ pub(in crate::core::plan) fn thaw(own: &Own<'_>) -> Option<Next> {
 }
 
 /// Without a leader, a running resource keeps its `.res` file even if the box's records ask for another. It is only
-/// brought to the file that it has.
+/// brought to the file that it has. Exempt are a [short file](has_short_file), and what an [election needs](readdress).
 ///
 /// Prevents: a daemon restarts with a local store that is older than its running resource. It restores a former set of
 /// voters, and has quorum apart from the others.

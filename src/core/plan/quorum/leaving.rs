@@ -15,8 +15,9 @@ use crate::core::{
     world::replica::Replica,
 };
 
-/// A leg keeps its old file, with its links and quorum, while a removed leg is still up on another box. Two copies also
-/// keep it until a departing tie-breaker can be replaced.
+/// A leg keeps its old file, with its links and quorum, while a reachable box reports that an unlinked or diskless removed leg
+/// is still up. Two copies also keep it while their removed tie-breaker's box is reachable, or they lack quorum. Exempt are
+/// a copy that [syncs from that leg](is_sync_source), and a removed copy that [holds the quorum](holds_quorum).
 ///
 /// Prevents: the removed leg is still Primary when the others drop it, and both sides are written. Or two copies run
 /// without quorum between two tie-breakers, and a stale one is opened.

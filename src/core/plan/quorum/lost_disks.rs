@@ -52,8 +52,8 @@ pub(in crate::core::plan) fn refuse_vote(own: &Own<'_>) -> Option<Next> {
     is_configured.then(|| Next::Wait(WaitsFor::Newest(voter.clone())))
 }
 
-/// A copy whose disk has returned is attached only beside a newer copy, with its links to possibly stale copies closed.
-/// Until then it stays detached, and is demoted.
+/// A copy whose disk has returned stays detached, and is demoted, until current data [is available](Awaited::is_available). It
+/// is then attached with its links to possibly stale copies closed. If there are none of those, [`stay_detached`] decides.
 ///
 /// Prevents: A is down, and B loses its disk. C writes, and fails. A and B's disk return, both UpToDate by their metadata.
 /// They form a stale majority, and may overwrite C.

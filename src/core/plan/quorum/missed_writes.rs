@@ -78,7 +78,8 @@ fn is_connected_and_current(own: &Own<'_>, copy: &Replica<'_>) -> bool {
     })
 }
 
-/// Keeps a returned disk detached until a newer copy is available, or all are if nobody saw which was written last.
+/// Keeps a returned disk detached while it [awaits a newer copy](Replica::awaited_newer_copy), or all listed ones if nobody saw
+/// which was written last. This covers the case in which all other copies are newer.
 /// `leg` is the copy's, and may be one that is being removed.
 ///
 /// Prevents: B loses its disk, and C writes and fails. B's disk returns and is UpToDate by its metadata, so a program
@@ -93,8 +94,8 @@ pub(in crate::core::plan) fn stay_detached(own: &Own<'_>, leg: &Leg) -> Option<N
 /// Keeps the present `.res` file of a returned copy that has no quorum, while its metadata calls an absent, newer copy
 /// Outdated.
 ///
-/// Prevents: B loses its disk while C is being synced, and C finishes and is written. B's disk returns, and DRBD leaves
-/// the "Outdated" C out of its count. With a file that lists fewer copies, B has quorum on stale data.
+/// Prevents: B loses its disk while C is being synced. C finishes and is written, and A is removed. B's disk returns. With
+/// the new file, the "Outdated" C is the only absent copy, so DRBD gives B quorum on stale data.
 pub(in crate::core::plan) fn distrust_outdated(own: &Own<'_>) -> Option<Next> {
     let Own { here, a, .. } = *own;
     let listed = &here.report.missed_writes.get(&a.id).filter(|_| !sees_up_to_date(own))?.copies;

@@ -1,4 +1,5 @@
-//! DRBD 9: *strict* quorum (`quorum-minimum-redundancy majority`) counts only UpToDate copies.
+//! DRBD 9: *strict* quorum (`quorum-minimum-redundancy majority`) counts only UpToDate copies. Beside enough of those, a strict
+//! copy needs no daemon.
 
 use crate::core::{
     model::{

@@ -7,7 +7,7 @@ use crate::core::{
     stale::witness,
 };
 
-/// An unused copy without an UpToDate peer drops its quorum if a tie-breaker reports that an unreachable Primary
+/// An unused copy without an UpToDate peer drops its quorum if a diskless leg reports that an unreachable Primary
 /// [continued without it](crate::core::stale::unnoticed_partition). `adjust` then restores the file's setting.
 ///
 /// Prevents: B is partitioned for seconds, and only the Primary A notices. A writes with T's vote, and fails. The partition

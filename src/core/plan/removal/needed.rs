@@ -77,7 +77,7 @@ fn take_down_evicted(it: &Needed<'_>) -> Option<Vec<Step>> {
     })
 }
 
-/// A removed copy that the others still list is attached and connected again, by the current file.
+/// A linked copy that is down, detached or disconnected is brought up again, by the current file.
 ///
 /// Prevents: its box reboots, or its disk or link fails, before DRBD has compared it. It is never compared, and the others
 /// cannot sync from it.

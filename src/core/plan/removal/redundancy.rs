@@ -60,7 +60,7 @@ fn is_9(here: &Here<'_>) -> bool {
     here.report.drbd_version.is_some_and(DrbdVersion::is_9)
 }
 
-/// Another box reports both that this copy is gone and that its own is complete. An earlier report could predate a
+/// Another box reports both that it no longer sees this copy UpToDate, and that its own is complete. An earlier report could predate a
 /// partition that neither end has noticed, in which its disk died.
 pub(super) fn is_outlived(here: &Here<'_>, a: &Assignment, removal: &Removal) -> bool {
     !removal.is_linked() || links_to_removed(here, a, removal).any(|is_connected| !is_connected)

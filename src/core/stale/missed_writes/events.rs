@@ -118,7 +118,8 @@ fn is_readable(disk: DiskState) -> bool {
     disk.has_data() || disk == DiskState::Inconsistent
 }
 
-/// If none of the connected UpToDate peers is listed, they are not added, unless they serve a Primary with quorum.
+/// If none of the connected UpToDate peers is listed, they are not added, unless there is a Primary and this kernel has
+/// quorum. Other rules keep a stale copy from getting that far.
 ///
 /// Prevents: the listed C goes down. The stale A returns and calls itself UpToDate, and replaces C in the record.
 fn distrust_unlisted(record: &mut MissedWrites, event: &Event<'_>) {
