@@ -4,4 +4,5 @@ mod fstab;
 mod purity;
 mod rooms;
 mod setup;
+mod source;
 mod units;

@@ -53,6 +53,7 @@ use crate::core::{
             fence,
             numbers::META_NAME,
             res_file::{self, ConfFile, ResFile},
+            versions::SILENT_CLIENTS,
         },
         report::Known,
         step::{Only, SeedHow, StepClass, StepError, check_forgotten, check_source},
@@ -93,7 +94,7 @@ pub fn is_written_alone(minor: u32) -> bool {
 
 /// Whether this module and its tools (drbd-utils 9.34) know clients that do not vote.
 pub fn knows_silent_clients(programs: &Programs, version: DrbdVersion) -> bool {
-    version.knows_tie_breakers()
+    version.has(&SILENT_CLIENTS)
         && run(&programs.cmd(Tool::Drbdadm, DEADLINE).args(["--version"]))
             .is_ok_and(|said| tools_version(&said.stdout) >= Some(0x09_22_00))
 }

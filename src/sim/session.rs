@@ -47,10 +47,11 @@ pub struct Session {
 
 type Lines = Vec<String>;
 
-/// A version of each of the two generations.
+/// A version of each generation. The model has none of DRBD 9's data faults, so it claims a release without them. Unlike that,
+/// it never lets a client wait for its copies.
 pub fn version(major: u8) -> DrbdVersion {
     if major >= 9 {
-        DrbdVersion { major: 9, minor: 2, patch: 19 }
+        DrbdVersion { major: 9, minor: 2, patch: 21 }
     } else {
         DrbdVersion { major: 8, minor: 4, patch: 11 }
     }

@@ -22,7 +22,7 @@ use super::{
 };
 use crate::core::{
     model::{
-        drbd::{DrbdVersion, fence::FenceCode, res_file::ResFile},
+        drbd::{DrbdVersion, fence::FenceCode, res_file::ResFile, versions::SILENT_CLIENTS},
         intent::{Intent, Member, Record},
         refusal::Refusal,
         report::{Known, Report, Source},
@@ -579,7 +579,7 @@ impl World {
             kernel: "model".to_owned(),
             drbd_version: Some(self.version),
             setup: Some(Default::default()),
-            silent_clients: self.version.knows_tie_breakers(),
+            silent_clients: self.version.has(&SILENT_CLIENTS),
             since_s: self.now_s(at),
             services: if machine.units.is_empty() {
                 Known::Known(Default::default())

@@ -1,4 +1,4 @@
-//! `core` and `tree` decide; they do nothing. This test reads their source and names what would let them.
+//! `core`, `tree` and the tools' planners decide; they do nothing. This test reads their source and names what would let them.
 
 use std::{
     collections::BTreeSet,
@@ -6,7 +6,17 @@ use std::{
     path::{Path, PathBuf},
 };
 
-/// What must not be named in `core` and `tree`, and why.
+use holdfast::core::model::drbd::versions::{self, Class, Entry};
+
+use super::source::{code, code_text, paths, sources};
+
+use crate::support::golden::golden;
+
+/// The pure code, below src/.
+const PURE_DIRS: [&str; 3] = ["core", "tree", "backup/decide"];
+const PURE_FILES: [&str; 2] = ["migrate/convert/plan.rs", "migrate/linstor/plan.rs"];
+
+/// What pure code must not name, and why.
 const FORBIDDEN: [(&str, &str); 19] = [
     ("std::fs", "files"),
     ("std::process", "processes"),
@@ -19,7 +29,7 @@ const FORBIDDEN: [(&str, &str); 19] = [
     ("Instant::", "clocks: `now` is an argument"),
     ("SystemTime", "clocks: `now` is an argument"),
     ("getrandom", "random numbers: they are arguments"),
-    ("edge::", "edges: core and tree are used by them"),
+    ("edge::", "edges: they use it"),
     ("crate::host", "the host: steps are data"),
     ("api::", "protocols of other programs"),
     ("crate::daemon", "the loop"),
@@ -42,46 +52,38 @@ const EDGES_ON_EDGES: [(&str, &str); 6] = [
     ("zfs", "disks"),
 ];
 
-pub fn sources(dir: &Path) -> Vec<PathBuf> {
-    let mut found = Vec::new();
-    for entry in fs::read_dir(dir).unwrap() {
-        let path = entry.unwrap().path();
-        if path.is_dir() {
-            found.extend(sources(&path));
-        } else if path.extension().is_some_and(|e| e == "rs") {
-            found.push(path);
-        }
-    }
-    found
-}
-
-/// The code of a file without comments; tests at its end may do what they like.
-pub fn code(path: &Path) -> Vec<(usize, String)> {
-    let text = fs::read_to_string(path).unwrap();
-    let body = text.split("#[cfg(test)]").next().unwrap();
-    body.lines()
-        .enumerate()
-        .map(|(at, line)| (at + 1, line.split("//").next().unwrap().to_owned()))
-        .filter(|(_, line)| !line.trim().is_empty())
-        .collect()
+/// What in this code would let it act, each with the reason.
+fn impurities(text: &str) -> Vec<String> {
+    let imports = paths(text, &["std::", "crate::"]).into_iter().map(|path| path.join("::") + "\n");
+    let text = imports.chain([text.to_owned()]).collect::<String>();
+    let found = FORBIDDEN.iter().filter(|(word, _)| text.contains(word));
+    found.map(|(word, why)| format!("{word}: pure code has no {why}")).collect()
 }
 
 #[test]
-fn core_and_tree_do_nothing() {
+fn pure_code_does_nothing() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
-    let files: Vec<_> = ["core", "tree"].iter().flat_map(|dir| sources(&root.join(dir))).collect();
+    let mut files = Vec::from_iter(PURE_DIRS.iter().flat_map(|dir| sources(&root.join(dir))));
+    files.extend(PURE_FILES.map(|file| root.join(file)));
     assert!(files.len() > 15, "the sources are where this test looks");
-    let mut found = Vec::new();
-    for path in files {
-        for (line, text) in code(&path) {
-            for (word, why) in FORBIDDEN {
-                if text.contains(word) {
-                    found.push(format!("{}:{line}: {word}: core and tree have no {why}", path.display()));
-                }
-            }
-        }
-    }
+
+    let found_in = |path: &PathBuf| {
+        impurities(&code_text(path))
+            .into_iter()
+            .map(|it| format!("{}: {it}", path.display()))
+            .collect::<Vec<_>>()
+    };
+    let found = Vec::from_iter(files.iter().flat_map(found_in));
     assert!(found.is_empty(), "\n{}", found.join("\n"));
+}
+
+#[test]
+fn an_import_in_braces_is_seen() {
+    assert_eq!(
+        impurities("use std::{fmt, fs, io::{self, Read}};\nuse crate::{core::a, daemon::b};").len(),
+        3
+    );
+    assert!(impurities("use std::{collections::BTreeMap, fmt};").is_empty());
 }
 
 #[test]
@@ -96,7 +98,7 @@ fn edges_do_not_know_each_other() {
     let mut found = BTreeSet::new();
     for path in &files {
         let own = edge_of(path);
-        let text: String = code(path).into_iter().map(|(_, line)| line + "\n").collect();
+        let text = code_text(path);
         let depth = path.strip_prefix(&root).unwrap().iter().count();
         for named in ["edge::", &"super::".repeat(depth)].into_iter().flat_map(|way| named_after(&text, way))
         {
@@ -230,6 +232,30 @@ fn missing(page: &Path, text: &str) -> Vec<String> {
             && !parts.windows(2).all(|pair| is_in_source(pair[0], pair[1]))
     });
     links.chain(paths).chain(names).map(|what| format!("{}: {what}", page.display())).collect()
+}
+
+#[test]
+fn the_manual_has_the_table_of_drbd_versions() {
+    let row = |it: &Entry| {
+        let class = match it.class {
+            Class::Feature => "feature",
+            Class::DataFault => "**data fault**",
+            Class::Defect => "defect",
+        };
+        format!("| {} | {class} | {} | {} |\n", it.versions, it.can, it.holdfast)
+    };
+    let [newer, older] = versions::RECOMMENDED;
+    let section = format!(
+        "**On DRBD 9, install {newer} or {older}, or newer.** holdfast itself could be tested only up to {}.\n\n\
+         | version | | DRBD can | holdfast |\n|---|---|---|---|\n{}",
+        versions::NEWEST_TESTED,
+        versions::TABLE.iter().map(row).collect::<String>()
+    );
+
+    let page = fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/kernels.md")).unwrap();
+    let (head, rest) = page.split_once("**On DRBD 9, install").unwrap();
+    let (_, tail) = rest.split_once("|\n\n").unwrap();
+    golden("docs/kernels.md", &format!("{head}{section}\n{tail}"));
 }
 
 #[test]

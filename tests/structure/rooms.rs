@@ -1,14 +1,14 @@
 //! Who may name whom: the rooms of `core`, no cycles between top-level modules, and no long circles of files anywhere.
 //!
 //! A file that others lean on can be read first, and changed without reading what leans on it. What imports
-//! say is read from the source, tests at a file's end excepted.
+//! say is read from the source, tests excepted.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
     path::{Path, PathBuf},
 };
 
-use super::purity::{code, sources};
+use super::source::{code_text, paths, sources};
 
 /// What each room of `core` may name besides itself, from those that know least on. `mutant` is for all: it
 /// lets tests break a rule.
@@ -40,52 +40,6 @@ fn module_of(file: &Path) -> Module {
     module
 }
 
-/// All paths that a text names from `crate`, `super` or `self` on, those in braces too.
-fn paths(text: &str) -> BTreeSet<Vec<String>> {
-    let is_word = |c: char| c.is_ascii_alphanumeric() || c == '_';
-    let mut found = BTreeSet::new();
-    for root in ["crate::", "super::", "self::"] {
-        let begins = text.match_indices(root).filter(|(at, _)| {
-            let before = &text[..*at];
-            !before.ends_with(is_word) && !before.ends_with("::")
-        });
-        for (at, _) in begins {
-            // What stands before each open brace, and the path so far.
-            let (mut outer, mut path, mut word) = (Vec::new(), Vec::new(), String::new());
-            for c in text[at..].chars() {
-                match c {
-                    c if is_word(c) || c == '*' => word.push(c),
-                    ':' if word.is_empty() => {}
-                    ':' => path.push(std::mem::take(&mut word)),
-                    '{' if path.is_empty() || !word.is_empty() => break,
-                    '{' => outer.push(path.clone()),
-                    ',' | '}' if !outer.is_empty() => {
-                        if !word.is_empty() {
-                            path.push(std::mem::take(&mut word));
-                            found.insert(path);
-                        }
-                        path = outer.last().unwrap().clone();
-                        if c == '}' {
-                            outer.pop();
-                            path = outer.last().cloned().unwrap_or_default();
-                        }
-                        if outer.is_empty() {
-                            break;
-                        }
-                    }
-                    c if c.is_whitespace() && !outer.is_empty() => {}
-                    _ => break,
-                }
-            }
-            if !word.is_empty() {
-                path.push(word);
-                found.insert(path);
-            }
-        }
-    }
-    found
-}
-
 /// The modules that each one names.
 type Arrows = BTreeMap<Module, BTreeSet<Module>>;
 
@@ -104,19 +58,19 @@ fn arrows(files: &[(Module, String)]) -> Arrows {
         (&there != here).then_some(there)
     };
     let of = |(module, text): &(Module, String)| {
-        let named = paths(text).into_iter().filter_map(|path| names(module, &path)).collect();
+        let named = paths(text, &["crate::", "super::", "self::"])
+            .into_iter()
+            .filter_map(|path| names(module, &path))
+            .collect();
         (module.clone(), named)
     };
     files.iter().map(of).collect()
 }
 
-/// All of src/ but tests at the ends of files.
+/// All of src/ but its tests.
 fn source() -> Vec<(Module, String)> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
-    let read = |path: &PathBuf| {
-        let text: String = code(path).into_iter().map(|(_, line)| line + "\n").collect();
-        (module_of(path.strip_prefix(&root).unwrap()), text)
-    };
+    let read = |path: &PathBuf| (module_of(path.strip_prefix(&root).unwrap()), code_text(path));
     let files: Vec<_> = sources(&root).iter().map(read).collect();
     files.into_iter().filter(|(module, _)| !module.iter().any(|part| part == "tests")).collect()
 }

@@ -101,17 +101,24 @@ fn a_hypervisor_is_told_the_filter_that_it_lacks() {
 }
 
 #[test]
-fn a_drbd_that_takes_old_copies_for_good_is_named() {
-    for (minor, patch, is_faulty) in
-        [(2, 17, false), (2, 18, true), (2, 19, false), (3, 2, true), (3, 3, false)]
-    {
+fn a_drbd_with_a_data_fault_is_named() {
+    for (minor, patch, fault) in [
+        (2, 18, Some("mistake a stale copy")),
+        (3, 2, Some("mistake a stale copy")),
+        (3, 3, Some("leave UpToDate copies different")),
+        (2, 20, Some("acknowledge writes")),
+        (2, 21, None),
+        (3, 5, None),
+    ] {
         let mut view = cluster();
         let drbd = DrbdVersion { major: 9, minor, patch };
         world::change_report(&mut view, "box2", |report| report.drbd_version = Some(drbd));
+
         let health = read(&view, "health");
+        let advice = format!("ok\nadvice: box2 runs DRBD {drbd}, which can {}", fault.unwrap_or_default());
         assert_eq!(
-            health.starts_with(&format!("ok\nadvice: box2 runs DRBD {drbd}, ")),
-            is_faulty,
+            health.starts_with(&advice) && health.contains("install 9.3.5 or 9.2.21"),
+            fault.is_some(),
             "{health}"
         );
     }

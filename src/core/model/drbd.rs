@@ -13,6 +13,7 @@ pub mod foreign;
 pub mod numbers;
 pub mod options;
 pub mod res_file;
+pub mod versions;
 pub mod vote;
 
 use std::{
@@ -22,6 +23,7 @@ use std::{
 };
 
 use serde::{Deserialize, Serialize};
+pub use versions::DrbdVersion;
 
 /// One enum of words in DRBD's spelling; `Other` is any word not listed, and never an error.
 macro_rules! words {
@@ -187,65 +189,6 @@ impl ReplicationState {
             Self::Off | Self::Established | Self::WFBitMapS | Self::WFBitMapT => false,
             Self::Ahead | Self::Behind | Self::Other => false,
         }
-    }
-}
-
-/// The version of the kernel's module, as read from `/proc/drbd`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct DrbdVersion {
-    /// 8 or 9.
-    pub major: u8,
-    /// 4 in 8.4.
-    pub minor: u8,
-    /// 11 in 8.4.11.
-    pub patch: u8,
-}
-
-impl DrbdVersion {
-    /// LINBIT's module: more than two replicas, quorum, clients, promotion by opening.
-    pub fn is_9(self) -> bool {
-        self.major >= 9
-    }
-
-    /// A box without a disk has a quorum beside an UpToDate copy that has one (from 9.1.12 on).
-    pub fn passes_quorum_on(self) -> bool {
-        (self.major, self.minor, self.patch) >= (9, 1, 12)
-    }
-
-    /// It can be told which box without a replica breaks ties, and which does not (LINBIT's, from 9.3.1 on).
-    pub fn knows_tie_breakers(self) -> bool {
-        (self.major, self.minor, self.patch) >= (9, 3, 1)
-    }
-
-    /// A Primary without a disk begins no new generation if a copy is away for which one was begun before
-    /// (`diskless_primary_needs_uuid_bump` in drbd_main.c). A copy that misses its writes is then taken for equal.
-    pub fn misses_generations(self) -> bool {
-        matches!((self.major, self.minor, self.patch), (9, 2, 18) | (9, 3, 2))
-    }
-
-    /// A diskless Primary that waited for its copies leaves none of them stale and UpToDate. That needs DRBD's commits
-    /// 1eac40e06 and 3ca8621a0, which followed 9.2.19 and 9.3.3.
-    pub fn resumes_clients_safely(self) -> bool {
-        matches!((self.major, self.minor, self.patch), (9, 2, 20..) | (9, 3, 4..) | (9, 4.., _) | (10.., ..))
-    }
-
-    /// Reads the first line of `/proc/drbd`: `version: 9.2.18 (api:2/proto:118-124)`. None is anything else.
-    pub fn parse_proc_drbd(text: &str) -> Option<DrbdVersion> {
-        let line = text.lines().find_map(|line| line.strip_prefix("version:"))?;
-        let word = line.split_ascii_whitespace().next()?;
-        let digits = |number: &str| number.find(|c: char| !c.is_ascii_digit()).unwrap_or(number.len());
-        let whole = |number: &str| if digits(number) == number.len() { number.parse().ok() } else { None };
-        let mut numbers = word.split('.');
-        let (major, minor) = (whole(numbers.next()?)?, whole(numbers.next()?)?);
-        // A build from a git tree may say 9.2.18-1.
-        let patch = numbers.next().and_then(|number| number[..digits(number)].parse().ok()).unwrap_or(0);
-        Some(DrbdVersion { major, minor, patch })
-    }
-}
-
-impl fmt::Display for DrbdVersion {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}.{}.{}", self.major, self.minor, self.patch)
     }
 }
 
@@ -706,25 +649,6 @@ mod tests {
         assert_eq!("Sparkling".parse(), Ok(DiskState::Other));
         assert_eq!(serde_json::from_str::<Role>("\"Tertiary\"").ok(), Some(Role::Other));
         assert_eq!(serde_json::to_string(&DiskState::UpToDate).ok().as_deref(), Some("\"UpToDate\""));
-    }
-
-    #[test]
-    fn the_version_is_read_from_both_modules() {
-        let nine = "version: 9.2.18 (api:2/proto:118-124)\nGIT-hash: ab\nTransports (api:21): tcp (9.2.18)\n";
-        assert_eq!(
-            DrbdVersion::parse_proc_drbd(nine).map(|v| (v.to_string(), v.is_9())),
-            Some(("9.2.18".to_string(), true))
-        );
-        let eight = "version: 8.4.11 (api:1/proto:86-101)\nsrcversion: 1234\n 0: cs:Connected\n";
-        assert_eq!(
-            DrbdVersion::parse_proc_drbd(eight).map(|v| (v.to_string(), v.is_9())),
-            Some(("8.4.11".to_string(), false))
-        );
-        for other in
-            ["", "version:", "version: x.y.z", "version: 99999999.1.1", "version: 80x10.4.11", "no such file"]
-        {
-            assert_eq!(DrbdVersion::parse_proc_drbd(other), None, "{other}");
-        }
     }
 
     #[test]

@@ -27,6 +27,7 @@ use super::{
         DrbdVersion, minor_of,
         numbers::{Numbers, RECORDS_MAX},
         options::Options,
+        versions::INHERITED_QUORUM,
     },
     service::Config,
     storage::{backing::Backing, lv},
@@ -354,7 +355,7 @@ impl Intent {
                 || !a.legs.values().any(|other| other.only_votes() && !other.had_copy));
         // Two boxes have no quorum, but a copy may still ask for one after another was left out.
         let has_quorum = self.with_leaving(a).legs.len() > 2 || a.left_out().next().is_some();
-        drbd.passes_quorum_on() && !a.is_meta() && has_quorum && !counts
+        drbd.has(&INHERITED_QUORUM) && !a.is_meta() && has_quorum && !counts
     }
 
     /// A checksum over whom links are made with under which keys: two boxes with the same one know the same

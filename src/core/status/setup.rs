@@ -3,7 +3,10 @@
 use super::problem::{Code, Problem};
 use crate::core::{
     model::{
-        drbd::foreign::Foreign,
+        drbd::{
+            foreign::Foreign,
+            versions::{self, Class},
+        },
         refusal::quote,
         report::setup::{LOOK_EVERY_S, Setup},
         values::{date::span_text, names::BoxName},
@@ -104,13 +107,18 @@ fn module(view: &View, name: &BoxName, setup: &Setup) -> Option<String> {
     })
 }
 
+/// The worst known data fault on any box.
 fn faulty_drbd(view: &View) -> Option<String> {
-    let (name, drbd) = view.all_current().find_map(|(name, report)| {
-        Some((name, report.drbd_version.filter(|drbd| drbd.misses_generations())?))
+    let mut faults = versions::TABLE.iter().filter(|it| it.class == Class::DataFault);
+    let (name, drbd, fault) = faults.find_map(|fault| {
+        view.all_current().find_map(|(name, report)| {
+            Some((name, report.drbd_version.filter(|it| it.has(fault))?, fault.can))
+        })
     })?;
+
+    let [newer, older] = versions::RECOMMENDED;
     Some(format!(
-        "{name} runs DRBD {drbd}, which can mistake a stale copy for UpToDate in volumes with three copies \
-         or more: install 9.2.19, or 9.3.3 or newer, on each box that runs this version"
+        "{name} runs DRBD {drbd}, which can {fault}: install {newer} or {older}, or newer, on each box that runs this version"
     ))
 }
 

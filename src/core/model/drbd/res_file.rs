@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use super::{DrbdVersion, bitmaps::Peers};
+use super::{DrbdVersion, bitmaps::Peers, versions::LOST_FROZEN_WRITES};
 use crate::core::model::{
     util::hex,
     values::{names::BoxName, size::Size},
@@ -183,7 +183,7 @@ pub fn with_inherited_quorum(text: &str) -> String {
 /// The same file of a volume (DRBD 9), for a box without a copy: if its I/O waits for quorum, it also waits for a copy. DRBD
 /// fails a request if either option says so.
 pub fn with_waiting_client(text: &str, drbd: DrbdVersion) -> String {
-    match drbd.resumes_clients_safely() && ResFile(text).suspends() {
+    match drbd.is_9() && !drbd.has(&LOST_FROZEN_WRITES) && ResFile(text).suspends() {
         true => text.replacen("on-no-data-accessible io-error;", "on-no-data-accessible suspend-io;", 1),
         false => text.to_owned(),
     }
@@ -277,8 +277,8 @@ mod tests {
             let text = format!("on-no-quorum {on_no_quorum};\non-no-data-accessible io-error;\n");
             with_waiting_client(&text, DrbdVersion { major: 9, minor, patch }).ends_with(" suspend-io;\n")
         };
-        assert!(waits("suspend-io", 3, 4) && waits("suspend-io", 2, 20));
-        assert!(!waits("suspend-io", 3, 3) && !waits("suspend-io", 2, 19) && !waits("io-error", 3, 4));
+        assert!(waits("suspend-io", 3, 5) && waits("suspend-io", 2, 21));
+        assert!(!waits("suspend-io", 3, 4) && !waits("suspend-io", 2, 20) && !waits("io-error", 3, 5));
     }
 
     #[test]

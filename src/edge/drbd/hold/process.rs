@@ -22,7 +22,7 @@ use serde::{Deserialize, Serialize};
 use super::{Places, each};
 use crate::{
     core::model::{
-        drbd::{DrbdVersion, res_file::ResFile},
+        drbd::{res_file::ResFile, versions::SUSPEND_FREEZES},
         report::hold::Held,
         step::StepError,
         storage::lv::lv_path,
@@ -135,7 +135,7 @@ impl Drbd {
 
     /// From 9.3 on `suspend-io` freezes file systems by itself. None: the version is unknown.
     fn freezes_by_itself(&self) -> Option<bool> {
-        self.version().map(|drbd| drbd >= DrbdVersion { major: 9, minor: 3, patch: 0 })
+        self.version().map(|drbd| drbd.has(&SUSPEND_FREEZES))
     }
 
     /// A freeze that has begun cannot be killed, and has to be waited for before it is undone.

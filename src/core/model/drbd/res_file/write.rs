@@ -11,7 +11,7 @@ use super::{
 };
 use crate::core::{
     model::{
-        drbd::{DrbdVersion, minor_of, options::Section},
+        drbd::{DrbdVersion, minor_of, options::Section, versions::INHERITED_QUORUM},
         intent::{Assignment, Leg, Member, cluster::is_majority_of_use},
         storage::lv::{lv_name_in, lv_path},
         values::names::BoxName,
@@ -207,7 +207,7 @@ fn net(text: &mut String, a: &Assignment, drbd: DrbdVersion) {
         line!(text, "        {PING_TIMEOUT}");
         line!(text, "        # Each new link would wait as long. This is what it waits by default.");
         line!(text, "        socket-check-timeout 5;");
-        if drbd.passes_quorum_on() && can_strand_client(a) {
+        if drbd.has(&INHERITED_QUORUM) && can_strand_client(a) {
             line!(
                 text,
                 "        # Copies notice a cut before a box without one does, and tell it who has the quorum."
