@@ -43,7 +43,7 @@ impl World {
     pub(super) fn check_held(&self, at: BoxId, held: &[Held]) -> Result<(), StepError> {
         held.iter().try_for_each(|one| {
             let Some(found) = self.kernels.look(at, &one.resource) else { return refused("it is down") };
-            if self.kernels.used(at, &one.resource).is_some_and(|used| used.unanswered.is_some()) {
+            if self.kernels.used(at, &one.resource).is_some_and(|used| used.is_in_flight) {
                 return refused("writes are still in flight");
             }
             one.check(&found.as_one(), false).or_else(refused)

@@ -106,6 +106,7 @@ impl Cluster {
             openers: node.openers,
             force_io_failures: node.fail_io,
             unanswered: node.unanswered,
+            is_in_flight: node.unanswered.is_some() && !node.through && !node.doomed,
         })
     }
 }

@@ -78,4 +78,6 @@ pub struct UseView {
     pub force_io_failures: bool,
     /// A write that was begun and is not answered yet.
     pub unanswered: Option<Version>,
+    /// That write has neither completed nor failed. The writer learns its result only at its next call.
+    pub is_in_flight: bool,
 }
