@@ -31,6 +31,8 @@ use crate::{
 const QUIET_WITHIN_MS: u64 = 300_000;
 /// The leader takes a box's snapshot for lost after two looks.
 const LOST_SNAPSHOT_MS: u64 = 2 * TIDY_EVERY_MS + 5_000;
+/// A queued snapshot starts or fails within 90 s (docs/snapshots.md), at the leader's next look.
+const QUEUED_FOR_MS: u64 = 95_000;
 /// Joins that were cut off are tried again so often.
 const REJOIN_TRIES: usize = 3;
 /// Everybody who asked is answered so soon.
@@ -63,6 +65,7 @@ pub fn finish(session: &mut Session) {
             | choose_last_copies(world)
     };
     let is_quiet = is_quiet && (!helps(world) || world.run_until_quiet(QUIET_WITHIN_MS));
+    let is_quiet = is_quiet && (!awaits_snapshot(world) || world.run_until_quiet(QUIET_WITHIN_MS));
     let is_split = split(world).any(|name| {
         world.kernels.is_ungranted() || world.check.pulled.contains(&name) || is_chosen_apart(world, &name)
     });
@@ -117,6 +120,17 @@ fn end_schedules(world: &mut World) {
         drop(world.ask(leader, &Verb::Write(path, "never".to_owned())));
         world.run(ANSWERED_WITHIN_MS);
     }
+}
+
+/// A snapshot that waits for a link or for its second attempt has no steps, and looks like rest. True if one waited.
+fn awaits_snapshot(world: &mut World) -> bool {
+    let is_waiting = |record: &Record| matches!(record, Record::Snapshot(s) if s.is_queued());
+    if !world.check.durable.values().any(is_waiting) {
+        return false;
+    }
+
+    world.run(QUEUED_FOR_MS);
+    true
 }
 
 /// Resources of which a kernel found two copies that each have a generation of their own.
