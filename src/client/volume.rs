@@ -111,9 +111,8 @@ impl Volume<'_> {
     pub(crate) fn ask_once(&self, result: io::Result<()>) -> Outcome {
         result.or_else(|error| {
             let errors = self.tree.read("errors")?;
-            let last = errors.lines().last().and_then(|line| line.split_once(": "));
-            match last.filter(|(about, _)| about.ends_with(&self.name)) {
-                Some((_, why)) => fail(why),
+            match errors.lines().last().and_then(|line| refusal_of(&self.name, line)) {
+                Some(why) => fail(why),
                 None => fail(format!("{}: {error}", self.path("").display())),
             }
         })
@@ -122,8 +121,7 @@ impl Volume<'_> {
     /// Whether the last refusal was about this volume, and has that kind. False if the daemon is too old to tell.
     pub(crate) fn was_refused_for(&self, kind: refusal::Kind) -> bool {
         let line = self.tree.read("debug/refusal").unwrap_or_default();
-        let kinds = line.split_once(": ").filter(|(about, _)| about.ends_with(&self.name));
-        kinds.is_some_and(|(_, kinds)| kinds.split(' ').any(|it| it == kind.word()))
+        refusal_of(&self.name, &line).is_some_and(|kinds| kinds.split(' ').any(|it| it == kind.word()))
     }
 
     pub(crate) fn write(&self, file: &str, value: &str) -> Outcome {
@@ -251,5 +249,22 @@ impl Volume<'_> {
         // The next command is to find it unused.
         let released = |()| self.read_after("used-by", |users| users.split(' ').any(|on| on == me)).map(drop);
         worked.and(self.demote(&me).and_then(released))
+    }
+}
+
+/// The rest of a line of `errors` or `debug/refusal`, if it is about that volume.
+fn refusal_of<'a>(name: &str, line: &'a str) -> Option<&'a str> {
+    let (about, rest) = line.split_once(": ")?;
+    (about.rsplit(['/', ' ']).next() == Some(name)).then_some(rest)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_refusal_of_a_longer_name_is_another_volumes() {
+        assert_eq!(refusal_of("db", "volumes/db: sectors"), Some("sectors"));
+        assert_eq!(refusal_of("db", "volumes/mydb: sectors"), None);
     }
 }
