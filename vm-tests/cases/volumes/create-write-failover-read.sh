@@ -25,7 +25,8 @@ done
 if [ "$GENERATION" = 9 ]; then
     say "the box without a copy votes"
     expect_eq "kind on box1" "$(box 3 cat $V/db/on/box1/kind)" tie-breaker
-    must_fail box 2 "echo primary >$V/db/on/box2/role"
+    # Not on box2, where `holdfast wait` would report this refusal.
+    must_fail box 1 "echo primary >$V/db/on/box2/role"
 else
     expect_eq "boxes" "$(box 3 ls $V/db/on | xargs)" "box2 box3"
     say "with a slow disk DRBD says Primary while the device is still read-only: holdfast does not"
