@@ -1,6 +1,7 @@
 //! The repository itself: layering, references in the manual, installed files.
 
 mod fstab;
+mod manual;
 mod purity;
 mod rooms;
 mod setup;

@@ -47,8 +47,8 @@ pub struct Session {
 
 type Lines = Vec<String>;
 
-/// A version of each generation. The model has none of DRBD 9's data faults, so it claims a release without them. Unlike that,
-/// it never lets a client wait for its copies.
+/// A version of each generation. The model has none of DRBD 9's data faults, so it claims a release without them. Unlike that
+/// release, it never lets a client wait for its copies.
 pub fn version(major: u8) -> DrbdVersion {
     if major >= 9 {
         DrbdVersion { major: 9, minor: 2, patch: 21 }

@@ -83,20 +83,9 @@ impl Node {
         let mine = self.change_mine();
         match &result {
             Ok(()) => mine.end_trouble(|it| it == lane),
-            Err((step, error)) if error.class == StepClass::Wedged => {
-                mine.set_trouble(
-                    lane,
-                    TroubleKind::Wedged,
-                    format!("{WEDGED}reboot needed: {step}: {error}"),
-                );
-            }
             Err((step, error)) => {
-                let kind = if matches!(step, Step::Adjust { .. }) {
-                    TroubleKind::Adjust
-                } else {
-                    TroubleKind::Failed
-                };
-                mine.set_trouble(lane, kind, format!("{step}: {error}"));
+                let (kind, text) = trouble(step, error);
+                mine.set_trouble(lane, kind, text);
             }
         }
         if let Err((Step::Verify { resource, .. }, _)) = &result {
@@ -232,5 +221,14 @@ impl Node {
             stale: &self.work.stale,
             verdicts: &self.votes.verdicts,
         }
+    }
+}
+
+/// What a report says of a step that failed.
+fn trouble(step: &Step, error: &StepError) -> (TroubleKind, String) {
+    let kind = if matches!(step, Step::Adjust { .. }) { TroubleKind::Adjust } else { TroubleKind::Failed };
+    match error.class {
+        StepClass::Wedged => (TroubleKind::Wedged, format!("{WEDGED}reboot needed: {step}: {error}")),
+        StepClass::Busy | StepClass::Refused | StepClass::Gone => (kind, format!("{step}: {error}")),
     }
 }

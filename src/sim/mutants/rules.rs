@@ -193,7 +193,7 @@ fn needs(rule: &'static str, fails: impl Fn() -> Option<bool>) -> bool {
     without == Some(true) && fails() == Some(false)
 }
 
-/// Whether that unit test of this library fails without the rule. It passes with it, or fails by itself.
+/// Whether that unit test of this library fails without the rule. The ordinary run shows that it passes with the rule.
 fn unit_test_fails(rule: &str, test: &str) -> bool {
     let mut command = process::Command::new(env::current_exe().unwrap());
     !command.args(["--exact", test]).env(mutant::VARIABLE, rule).output().unwrap().status.success()

@@ -133,7 +133,11 @@ pub struct NvmeIdents {
 impl Disk {
     /// It has an LVM label, but LVM does not list it in a pool's volume group.
     pub fn is_foreign_pv(&self) -> bool {
-        self.foreign_pv.unwrap_or_else(|| matches!(&self.standing, Standing::Foreign(what) | Standing::InUse(what) if older::is_about_lvm(what)))
+        match (self.foreign_pv, &self.standing) {
+            (Some(answer), _) => answer,
+            (None, Standing::Foreign(what) | Standing::InUse(what)) => older::is_about_lvm(what),
+            (None, _) => false,
+        }
     }
 
     /// Leaves it alone if the admin hides it from LVM. That is only asked of one that LVM could be given, as
