@@ -3,6 +3,7 @@
 mod backings;
 pub mod blocker;
 pub mod blocks;
+pub mod differences;
 pub mod holds;
 pub mod inactive_replicas;
 pub mod links;

@@ -6,6 +6,7 @@ use std::fmt;
 
 use super::{
     condition::{self, Condition},
+    drbd::Spot,
     machine::{Eye, ServiceFault, StepFault},
 };
 use crate::core::model::{
@@ -105,8 +106,8 @@ pub enum Command {
     Mend,
     /// `break-disk BOX SLOT`: everything on it fails.
     BreakDisk(String, DiskName),
-    /// `rot VOL BOX`: some blocks of that copy change, and nobody notices.
-    Rot(String, String),
+    /// `rot VOL BOX`: some blocks of that copy change, and nobody notices. They are at its end, unless `start` follows.
+    Rot(String, String, Spot),
     /// `weaken BOX SLOT`: every 12 s something on it fails.
     Weaken(String, DiskName),
     /// `overflow BOX POOL`: its thin pool there runs full, or its thick snapshots do.
@@ -272,7 +273,8 @@ impl Command {
             }
             ["mend"] => Self::Mend,
             ["break-disk", at, in_slot] => Self::BreakDisk(owned(at), slot(in_slot)?),
-            ["rot", volume, at] => Self::Rot(owned(volume), owned(at)),
+            ["rot", volume, at] => Self::Rot(owned(volume), owned(at), Spot::End),
+            ["rot", volume, at, "start"] => Self::Rot(owned(volume), owned(at), Spot::Start),
             ["weaken", at, in_slot] => Self::Weaken(owned(at), slot(in_slot)?),
             ["occupy", volume, more] => Self::Occupy(owned(volume), size(more)?),
             ["overflow", at, pool] => Self::Overflow(owned(at), owned(pool)),
@@ -365,7 +367,8 @@ impl fmt::Display for Command {
             Self::Service(at, fault) => write!(f, "service {at} {}", ServiceFault::ALL[*fault as usize].1),
             Self::Mend => write!(f, "mend"),
             Self::BreakDisk(at, slot) => write!(f, "break-disk {at} {slot}"),
-            Self::Rot(volume, at) => write!(f, "rot {volume} {at}"),
+            Self::Rot(volume, at, Spot::End) => write!(f, "rot {volume} {at}"),
+            Self::Rot(volume, at, Spot::Start) => write!(f, "rot {volume} {at} start"),
             Self::Weaken(at, slot) => write!(f, "weaken {at} {slot}"),
             Self::Occupy(volume, more) => write!(f, "occupy {volume} {more}"),
             Self::Overflow(at, pool) => write!(f, "overflow {at} {pool}"),

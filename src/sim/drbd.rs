@@ -89,7 +89,7 @@ mod types;
 mod versions;
 
 pub use kernels::Kernels;
-pub use types::{BackingId, BoxId, HelperCall, IoError, OpenError, ReplicaView, UseView, Version};
+pub use types::{BackingId, BoxId, HelperCall, IoError, OpenError, ReplicaView, Spot, UseView, Version};
 
 #[cfg(test)]
 #[allow(clippy::unwrap_used)]

@@ -401,9 +401,9 @@ impl World {
                     self.excuse(at);
                 }
             }
-            Command::Rot(volume, at) => {
+            Command::Rot(volume, at, spot) => {
                 let at = self.named(at)?;
-                self.kernels.rot(at, volume);
+                self.kernels.rot(at, volume, *spot);
             }
             Command::Occupy(volume, more) => self.occupy(volume, *more),
             Command::Overflow(at, pool) => {

@@ -287,6 +287,7 @@ pub fn assignment(random: &mut Random) -> Assignment {
             },
             number: random.below(3) as u32,
             force: false,
+            on_failing_disk: false,
             at_s: random.next(),
             differs_kib: maybe(random, Random::next),
         }),

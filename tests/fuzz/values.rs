@@ -134,7 +134,7 @@ fn granted(view: &View, wish: &Wish) -> Intent {
         Wish::Check(name, what) => {
             let id = &intent.volumes[name].id;
             if let Some(a) = intent.assignments.get_mut(id) {
-                let check = Check { what: what.clone(), number: 1, at_s: 0, differs_kib: None, force: false };
+                let check = Check::new(what.clone(), 1, 0);
                 a.check = Some(check).filter(|check| check.what != Checking::None);
             }
         }

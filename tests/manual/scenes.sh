@@ -297,6 +297,8 @@ scene_verify() {
     ends_with volumes/db/checked '* differ *'
     block volumes#verify-and-repair/2
     ends_with health 'ok *'
+    block volumes#disks-of-virtual-machines/1
+    ends_with volumes/db/properties 'holdfast/guest=yes'
 }
 
 scene_migration() {

@@ -1,4 +1,4 @@
-//! Scheduled verification. The model verifies a slice in 82 seconds, and keeps rotten blocks in the last one.
+//! Scheduled verification. The model verifies a slice in 82 seconds, and keeps rotten blocks in the first or the last.
 
 use std::sync::Arc;
 
@@ -65,6 +65,82 @@ fn a_cancelled_one_and_a_new_volume_wait_for_the_next_interval() {
     assert_eq!([CHECKED, "volumes/new/checked"].map(|path| site.read(path)), ["-\n"; 2]);
     site.run("rmdir volumes/db; clock box1 2592000");
     until(&mut site, "volumes/new/checked", "ok (", 130);
+}
+
+/// The codes of the problems about differences, with their severities.
+fn differences(site: &mut Site) -> Vec<String> {
+    let problems = site.status().problems.into_iter().filter(|it| it.code.ends_with("copies-differ"));
+    problems.map(|it| format!("{} {}", it.severity.as_str(), it.code)).collect()
+}
+
+const WARNING: [&str; 1] = ["warning guest-copies-differ"];
+const CRITICAL: [&str; 1] = ["critical copies-differ"];
+
+/// A guest's disk of two slices, just after the first has found differences.
+fn guest_halfway(drbd: u8) -> Site {
+    let mut site = Site::new(&format!("cluster 3 {drbd} 100G"));
+    site.run("write volumes/db/properties holdfast/guest=yes; write volumes/db/size 32G; quiet");
+    site.run("rot db box2 start; write groups/default/check-every 30d");
+    until(&mut site, CHECKED, "50%", 150);
+    site.run("run 3s");
+    site
+}
+
+#[test]
+fn the_marks_of_platforms_tell_guests_from_containers() {
+    let incus = |kind, content| format!("Aux/Incus/type={kind} Aux/Incus/content-type={content}");
+    for (properties, expected) in [
+        ("owner=sales", CRITICAL),
+        ("holdfast/guest=yes", WARNING),
+        ("holdfast/guest=perhaps", CRITICAL),
+        ("Aux/pm/vmid=100", WARNING),
+        ("Aux/pm/vmid=100 holdfast/guest=no", CRITICAL),
+        (&incus("virtual-machines", "block"), WARNING),
+        (&incus("custom", "block"), WARNING),
+        (&incus("custom", "filesystem"), CRITICAL),
+        (&incus("containers", "filesystem"), CRITICAL),
+        (&incus("images", "block"), CRITICAL),
+        ("Aux/cs-vm-name=i-2-7-VM", WARNING),
+        ("Aux/one/VM_ID=7", WARNING),
+    ] {
+        let mut site = Site::new("cluster 3 9");
+        site.run(&format!("write volumes/db/properties {properties}"));
+        site.run("rot db box2; write volumes/db/check verify; quiet");
+        assert_eq!(differences(&mut site), expected, "{properties}");
+    }
+}
+
+#[test]
+fn differences_in_an_early_slice_outlast_a_power_cut() {
+    for drbd in [8, 9] {
+        let mut site = guest_halfway(drbd);
+        assert_eq!(differences(&mut site), WARNING);
+        assert_eq!(site.status().volumes[0].verified, None);
+        site.run("power-off box1; power-off box2; power-off box3; power-on box1; power-on box2; power-on box3; run 20s");
+        until(&mut site, CHECKED, "24K differ", 200);
+        assert_eq!(differences(&mut site), WARNING);
+        assert!(site.status().volumes[0].verified.is_some());
+    }
+}
+
+#[test]
+fn cancelling_keeps_the_differences_and_the_schedule() {
+    let mut site = guest_halfway(9);
+    site.run("write volumes/db/check none; run 130s");
+    assert_eq!(site.read(CHECKED), "-\n");
+    assert_eq!(differences(&mut site), WARNING);
+    site.run("clock box1 2592000");
+    until(&mut site, CHECKED, "0%", 70);
+}
+
+#[test]
+fn a_repair_replaces_the_verification_that_found_the_differences() {
+    for drbd in [8, 9] {
+        let mut site = guest_halfway(drbd);
+        site.run("write volumes/db/check box1");
+        until(&mut site, CHECKED, "ok (", 400);
+        assert_eq!(differences(&mut site), [""; 0]);
+    }
 }
 
 #[test]

@@ -143,6 +143,7 @@ fn as_removed(
         number: 0,
         at_s: request.at_s,
         differs_kib: None,
+        on_failing_disk: false,
         force: false,
     });
     let mut new = first_assignment(world, &volume, a.size).ok()?;

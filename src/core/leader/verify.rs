@@ -9,14 +9,19 @@ use crate::core::{
         intent::{Assignment, Check, Checking, VerifyPass, Volume},
         values::size::Size,
     },
-    world::{World, links::is_whole, replica::Replica},
+    world::{
+        World,
+        differences::{has_failing_disk, may_be_from_guest},
+        links::is_whole,
+        replica::Replica,
+    },
 };
 
 /// The first [level](crate::core::model::report::Report::level) that verifies in slices.
 const SINCE_LEVEL: u32 = 9;
 
 /// Begins or resumes the verification that has waited longest, unless one is running. A volume that has to give way holds
-/// up no other. Known differences stay known until somebody repairs them.
+/// up no other. Differences that no guest explains stay known until somebody repairs them.
 pub fn next(world: &World<'_>, drbd: DrbdVersion, now_s: u64) -> Option<Assignment> {
     let all = || world.intent.assignments.values();
     if all().any(|a| a.to_verify().is_some() && is_whole(world, a, drbd)) {
@@ -50,13 +55,17 @@ pub(super) fn advance(world: &World<'_>, a: &mut Assignment, volume: &Volume, dr
     }
     let reported = a.to_verify().and_then(|(.., by)| world.current(by)?.checked.get(&a.id).copied());
     if let Some((number, kib)) = reported.filter(|(number, _)| *number == pass.number) {
-        // The first difference ends it, because a reconnect would clear DRBD's marks. A repair verifies everything.
-        let Some(done) = pass.slice_end(a.largest_device()).filter(|_| kib == 0) else {
-            let (what, at_s) = (Checking::Verify, pass.at_s);
-            (a.check, a.pass) =
-                (Some(Check { what, number, at_s, differs_kib: Some(kib), force: false }), None);
+        // The first difference ends it, unless a guest explains that. A repair verifies everything.
+        let goes_on = kib == 0 || may_be_from_guest(world, a);
+        let done = pass.slice_end(a.largest_device()).filter(|_| goes_on);
+        if kib > 0 || done.is_none() {
+            a.check = Some(result_so_far(world, a, pass, kib));
+        }
+        let Some(done) = done else {
+            a.pass = None;
             return;
         };
+
         let paused = !SyncTurns::now(world).are_idle(a);
         pass = VerifyPass { done, number: number.wrapping_add(1), paused, ..pass };
     }
@@ -64,10 +73,24 @@ pub(super) fn advance(world: &World<'_>, a: &mut Assignment, volume: &Volume, dr
     a.pass = Some(pass);
 }
 
-/// The group asks for it, and the operator has neither cancelled it nor replaced it with a request.
+/// The check, after it has found that this much differs.
+pub(super) fn with_result(world: &World<'_>, a: &Assignment, check: Check, kib: u64) -> Check {
+    Check { differs_kib: Some(kib), on_failing_disk: kib > 0 && has_failing_disk(world, a), ..check }
+}
+
+/// DRBD's count includes the earlier slices, unless a reconnect has cleared its marks. So the highest count is a lower bound.
+fn result_so_far(world: &World<'_>, a: &Assignment, pass: VerifyPass, kib: u64) -> Check {
+    let earlier = a.check.as_ref().filter(|check| check.is_of(pass)).and_then(|check| check.differs_kib);
+    let check = Check::new(Checking::Verify, pass.number, pass.at_s);
+    with_result(world, a, check, kib.max(earlier.unwrap_or_default()))
+}
+
+/// The group asks for it, no repair is due, and the operator has neither cancelled it nor replaced it with a request.
 fn is_wanted(world: &World<'_>, a: &Assignment, volume: &Volume) -> bool {
-    let is_past =
-        |check: &Check| check.differs_kib == Some(0) && a.pass.is_none_or(|pass| pass.at_s != check.at_s);
+    let cancels =
+        |check: &Check| check.what == Checking::None && a.pass.is_some_and(|pass| check.is_of(pass));
+    let needs_repair = |check: &Check| check.differs() && !may_be_from_guest(world, a);
+    let is_past = |check: &Check| check.differs_kib.is_some() && !cancels(check) && !needs_repair(check);
     world.intent.check_every_s(volume).is_some()
         && a.replicas().count() > 1
         && a.check.as_ref().is_none_or(is_past)

@@ -7,6 +7,7 @@
 pub mod aliases;
 pub(crate) mod cluster;
 pub mod growth_history;
+mod guest;
 pub mod set;
 mod snapshot;
 mod tally;

@@ -158,6 +158,8 @@ codes! {
         "Two copies have diverged.";
     CopiesDiffer = "copies-differ", Critical, "echo GOOD_BOX > {path}/check",
         "Verification found differences.";
+    GuestCopiesDiffer = "guest-copies-differ", Warning, "echo GOOD_BOX > {path}/check",
+        "Verification found differences on a virtual machine's disk, which a healthy guest can cause.";
     FilesystemStopped = "filesystem-stopped", Critical, "cat {path}/used-by",
         "A mounted file system stopped after I/O errors.";
     PrimaryAway = "primary-away", Critical, "cat {path}/status",

@@ -218,7 +218,7 @@ impl Cluster {
                 session: 0,
                 lost_at: None,
                 retry_at: 0,
-                differs_kib: 0,
+                differs_kib: [0; 2],
             });
         }
         node.links.sort_by_key(|link| link.id);

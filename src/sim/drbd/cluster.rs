@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{
     acts::Answer,
     disk::{Disks, Md},
-    types::{BackingId, BoxId, HelperCall, Version},
+    types::{BackingId, BoxId, BySpot, HelperCall, Version},
     versions::Versions,
 };
 use crate::core::model::drbd::{ConnectionState, DiskState, ReplicationState, Role};
@@ -77,7 +77,7 @@ pub(super) struct Link {
     /// The next attempt to connect.
     pub(super) retry_at: u64,
     /// What a comparison found since it came up.
-    pub(super) differs_kib: u64,
+    pub(super) differs_kib: BySpot<u64>,
 }
 
 impl Link {
@@ -278,9 +278,8 @@ pub(super) struct Cluster {
     /// The sizes of further volumes, by number.
     pub(super) more_kib: BTreeMap<u16, u64>,
     pub(super) runs: Vec<Run>,
-    /// Comparisons: who began it, with whom, when it ends, and whether it reaches the end of the device, where
-    /// the model keeps rotten blocks.
-    pub(super) checks: Vec<(BoxId, BoxId, u64, bool)>,
+    /// Comparisons: who began it, with whom, when it ends, and which spots it covers.
+    pub(super) checks: Vec<(BoxId, BoxId, u64, BySpot<bool>)>,
     /// When time alone changes something.
     pub(super) wake: Option<u64>,
     /// Boxes of which events told something.

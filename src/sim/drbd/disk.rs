@@ -4,7 +4,7 @@
 
 use std::ops::Range;
 
-use super::types::{BackingId, BoxId, Version};
+use super::types::{BackingId, BoxId, BySpot, Version};
 use crate::core::model::drbd::bitmaps::Peers;
 
 /// The current id of a replica on which nothing ever was.
@@ -117,7 +117,7 @@ pub(super) struct Backing {
     pub(super) failed: bool,
     pub(super) content: Version,
     /// So much of it is not what was written.
-    pub(super) rotten_kib: u64,
+    pub(super) rotten_kib: BySpot<u64>,
     pub(super) md: Option<Md>,
     /// Where the metadata ends. After `lvextend` that is not the end of the LV.
     pub(super) md_end_kib: u64,
@@ -156,7 +156,7 @@ pub(super) struct Disks(Vec<Option<Backing>>);
 impl Disks {
     pub(super) fn add(&mut self, size_kib: u64) -> BackingId {
         self.0.push(Some(Backing {
-            rotten_kib: 0,
+            rotten_kib: [0; 2],
             size_kib,
             failed: false,
             content: Version::ZERO,

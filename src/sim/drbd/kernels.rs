@@ -10,7 +10,7 @@ use super::{
     cluster::{Cluster, Options, World},
     disk::{Disks, Md},
     res,
-    types::{BackingId, BoxId, HelperCall, IoError, OpenError, ReplicaView, UseView, Version},
+    types::{BackingId, BoxId, HelperCall, IoError, OpenError, ReplicaView, Spot, UseView, Version},
     versions::Versions,
 };
 use crate::{
@@ -448,13 +448,13 @@ impl Kernels {
     }
 
     /// Some of what the box's replica holds is not what was written, and nothing says so.
-    pub fn rot(&mut self, at: BoxId, resource: &str) {
+    pub fn rot(&mut self, at: BoxId, resource: &str, spot: Spot) {
         let backing = self
             .needed(at, resource)
             .ok()
             .and_then(|index| self.clusters.get(index)?.nodes.get(&at)?.backing);
         if let Some(backing) = backing.and_then(|id| self.world.disks.get_mut(id)) {
-            backing.rotten_kib += 24;
+            backing.rotten_kib[spot as usize] += 24;
         }
     }
 

@@ -85,7 +85,7 @@ impl Cluster {
         let ends = was_up || to == ConnectionState::StandAlone && link.state != to;
         link.state = to;
         link.role = Role::Unknown;
-        (link.repl, link.differs_kib) = (ReplicationState::Off, 0);
+        (link.repl, link.differs_kib) = (ReplicationState::Off, [0; 2]);
         link.paused = "no";
         link.lost_at = None;
         link.session = 0;

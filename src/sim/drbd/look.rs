@@ -62,7 +62,7 @@ impl Cluster {
             client: world.nine && link.client,
             replication: link.repl,
             resync_suspended: if link.held { "user" } else { link.paused }.to_owned(),
-            out_of_sync_kib: left_kib.unwrap_or(link.differs_kib),
+            out_of_sync_kib: left_kib.unwrap_or(link.differs_kib.iter().sum()),
             done_hundredths: done,
         };
         let further = self.nodes.get(&at).into_iter().flat_map(|node| node.more.keys());

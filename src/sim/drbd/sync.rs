@@ -4,7 +4,7 @@ use super::{
     acts::Answer,
     cluster::{Cluster, Link, Node, Run, World},
     disk::JUST_CREATED,
-    types::BoxId,
+    types::{BoxId, Spot},
 };
 use crate::core::model::{
     drbd::{DiskState, ReplicationState, Role},
@@ -134,8 +134,8 @@ impl Cluster {
     /// `verify`, with all peers that have a disk.
     pub(super) fn verify(&mut self, at: BoxId, range: Option<VerifyRange>, world: &mut World) -> Answer {
         let Some(VerifyRange { from, to }) = range else {
-            for (_, _, until_ms, to_end) in self.checks.iter_mut().filter(|check| check.0 == at) {
-                (*until_ms, *to_end) = (world.now_ms + 100, false);
+            for (_, _, until_ms, covers) in self.checks.iter_mut().filter(|check| check.0 == at) {
+                (*until_ms, *covers) = (world.now_ms + 100, [false; 2]);
             }
             self.settle(world);
             return Ok(());
@@ -146,7 +146,7 @@ impl Cluster {
         let until_ms = world.now_ms + (kib * 1_000).div_ceil(world.kib_per_s.max(1));
         for peer in peers {
             self.set_repl(at, peer, (ReplicationState::VerifyS, ReplicationState::VerifyT));
-            self.checks.push((at, peer, until_ms, to.is_none()));
+            self.checks.push((at, peer, until_ms, [from.bytes() == 0, to.is_none()]));
         }
         self.settle(world);
         Ok(())
@@ -158,14 +158,16 @@ impl Cluster {
         if peers.is_empty() {
             return Err(NOT_CONNECTED);
         }
-        let marked = |peer: &BoxId| Some(self.nodes.get(&at)?.link_to(*peer)?.differs_kib);
+        let marked =
+            |peer: &BoxId| Some(self.nodes.get(&at)?.link_to(*peer)?.differs_kib.iter().sum::<u64>());
         if let Some(peer) = peers.into_iter().find(|peer| marked(peer) > Some(0)) {
             self.start_run(at, peer, false, world);
             let backing = self.nodes.get(&peer).and_then(|node| node.backing);
             if let Some(backing) = backing.and_then(|id| world.disks.get_mut(id)) {
-                backing.rotten_kib = 0;
+                backing.rotten_kib = [0; 2];
             }
-            self.set_differs(at, peer, 0);
+            self.set_differs(at, peer, Spot::Start, 0);
+            self.set_differs(at, peer, Spot::End, 0);
         }
         self.settle(world);
         Ok(())
@@ -188,20 +190,20 @@ impl Cluster {
 
     /// Ends the comparisons that are through; one whose link went has come to nothing.
     pub(super) fn end_due_checks(&mut self, world: &World) {
-        for (at, peer, until_ms, to_end) in std::mem::take(&mut self.checks) {
+        for (at, peer, until_ms, covers) in std::mem::take(&mut self.checks) {
             let link = self.nodes.get(&at).and_then(|node| node.link_to(peer));
             if link.is_none_or(|link| link.repl != ReplicationState::VerifyS) {
                 continue;
             }
             if world.now_ms < until_ms {
-                self.checks.push((at, peer, until_ms, to_end));
+                self.checks.push((at, peer, until_ms, covers));
                 continue;
             }
             let rotten = |at| Some(world.disks.get(self.nodes.get(&at)?.backing?)?.rotten_kib);
-            let differs_kib = rotten(at).unwrap_or_default() + rotten(peer).unwrap_or_default();
+            let (mine, theirs) = (rotten(at).unwrap_or_default(), rotten(peer).unwrap_or_default());
             self.set_repl(at, peer, (ReplicationState::Established, ReplicationState::Established));
-            if to_end {
-                self.set_differs(at, peer, differs_kib);
+            for spot in [Spot::Start, Spot::End].into_iter().filter(|spot| covers[*spot as usize]) {
+                self.set_differs(at, peer, spot, mine[spot as usize] + theirs[spot as usize]);
             }
         }
     }
@@ -214,10 +216,10 @@ impl Cluster {
         }
     }
 
-    fn set_differs(&mut self, at: BoxId, peer: BoxId, kib: u64) {
+    fn set_differs(&mut self, at: BoxId, peer: BoxId, spot: Spot, kib: u64) {
         for (at, peer) in [(at, peer), (peer, at)] {
             if let Some(link) = self.nodes.get_mut(&at).and_then(|node| node.link_to_mut(peer)) {
-                link.differs_kib = kib;
+                link.differs_kib[spot as usize] = kib;
             }
         }
     }

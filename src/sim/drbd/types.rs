@@ -81,3 +81,15 @@ pub struct UseView {
     /// That write has neither completed nor failed. The writer learns its result only at its next call.
     pub is_in_flight: bool,
 }
+
+/// Where on a device the model keeps rotten blocks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Spot {
+    /// In the first slice of a scheduled verification.
+    Start,
+    /// In the last.
+    End,
+}
+
+/// A value for each [`Spot`].
+pub(super) type BySpot<T> = [T; 2];

@@ -109,7 +109,10 @@ fn volume(view: &View, volume: &intent::Volume) -> Volume {
     let (a, detail) = (view.intent.assignments.get(&volume.id), state_line(view, volume));
     let failures = a.filter(|a| a.born).and_then(|a| redundancy::failures_to_lose_quorum(view, a));
     let check = a.and_then(|a| a.check.as_ref()).filter(|check| {
-        check.differs_kib.is_some() && matches!(check.what, Checking::Verify | Checking::From(_))
+        let is_running = a.and_then(|a| a.pass).is_some_and(|pass| check.is_of(pass));
+        check.differs_kib.is_some()
+            && !is_running
+            && matches!(check.what, Checking::Verify | Checking::From(_))
     });
     let mut snapshots: Vec<_> = view.intent.snapshots_of(volume).map(|it| snapshot(view, it)).collect();
     snapshots.sort_by_key(|snapshot| snapshot.created);

@@ -48,6 +48,22 @@ must box 1 "echo c-max-rate=1G >$V/slow/options"
 until_box 1 120 "grep '^ok ' $V/slow/checked"
 remove_volume 1 slow
 
+say "on a guest's disk, differences are a warning, and stay until they are repaired"
+must box 1 "echo never >$every"
+make_volume 1 guest "size=16M place=box1,box2"
+must box 1 "echo holdfast/guest=yes >$V/guest/properties"
+must box 2 "head -c 40960 /dev/urandom | dd of=/dev/holdfast-main/guest.0 bs=4k seek=2000 oflag=direct conv=notrunc status=none"
+must box 1 "echo 30d >$every"
+until_box 3 180 "grep '^40K differ ' $V/guest/checked && grep 'cache=none.*missed' /cluster/health"
+must box 3 "grep 'guest-copies-differ.*warning' /cluster/metrics && ! grep '^holdfast_problem{.*critical' /cluster/metrics"
+must box 2 "head -c 40960 /dev/urandom | dd of=/dev/holdfast-main/guest.0 bs=4k seek=3000 oflag=direct conv=notrunc status=none"
+must box 3 "echo verify >$V/guest/check"
+until_box 3 120 "grep '^80K differ ' $V/guest/checked && grep -x ready $V/guest/state"
+must box 3 "echo box1 >$V/guest/check"
+until_box 3 120 "grep '^ok ' $V/guest/checked"
+healthy 30
+remove_volume 1 guest
+
 must box 1 "echo 1 >$V/db/hold"
 must_fail box 2 "rmdir $V/db"
 must box 1 "echo 0 >$V/db/hold"

@@ -234,17 +234,19 @@ pub(super) fn check(
         }
     }
     if *what == Checking::None {
-        // When that was is kept: the group may have it done again and again.
+        // When that was is kept: the group may have it done again and again. So are known differences.
         let none = a.and_then(|a| {
             let requested = a.to_check().map(|(check, _)| (check.number, check.at_s));
             let (number, at_s) = requested.or(a.pass.map(|pass| (pass.number, pass.at_s)))?;
-            let check = Check { what: Checking::None, number, at_s, differs_kib: Some(0), force: false };
+            let cancelled = Check { differs_kib: Some(0), ..Check::new(Checking::None, number, at_s) };
+            let known = a.check.clone().filter(Check::differs);
+            let check = known.map_or(cancelled, |known| Check { what: Checking::None, at_s, ..known });
             Some(Assignment { check: Some(check), ..a.clone() })
         });
         return Ok(none.into_iter().map(|a| Change::Put(Record::Assignment(a))).collect());
     }
     let number = u32::from_str_radix(request.seed.get(..8).unwrap_or_default(), 16).unwrap_or_default();
-    let check = Some(Check { what: what.clone(), number, at_s: request.at_s, differs_kib: None, force });
+    let check = Some(Check { force, ..Check::new(what.clone(), number, request.at_s) });
     if let Checking::Only(on) = what {
         return Ok(
             [go_on_with(world, volume, on, check, request)?, fail_snapshots(world.intent, volume)].concat()

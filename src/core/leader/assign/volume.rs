@@ -207,8 +207,8 @@ pub(super) fn end_check(world: &World<'_>, a: &mut Assignment) {
         let (number, differs_kib) = world.current(by)?.checked.get(&a.id)?;
         (*number == check.number).then_some(*differs_kib)
     });
-    if let Some(check) = a.check.as_mut().filter(|_| differs_kib.is_some()) {
-        check.differs_kib = differs_kib;
+    if let Some((check, kib)) = a.check.clone().zip(differs_kib) {
+        a.check = Some(verify::with_result(world, a, check, kib));
     }
 }
 

@@ -21,7 +21,7 @@ impl Volume {
     }
 
     /// The plugin sets a property. Before version 8, it named a disk `vm-ID-disk-N`.
-    fn proxmox_guest(&self) -> Option<u32> {
+    pub(super) fn proxmox_guest(&self) -> Option<u32> {
         let by_name = || Some(self.name.as_str().strip_prefix("vm-")?.split_once("-disk-")?.0);
         self.properties.get("Aux/pm/vmid").or_else(by_name)?.parse().ok()
     }

@@ -387,7 +387,7 @@ pub struct Assignment {
     /// The newest comparison of its copies.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub check: Option<Check>,
-    /// The scheduled verification that is under way. Its result becomes `check`.
+    /// The scheduled verification that is under way. Its result becomes `check`, differences as soon as they are found.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pass: Option<VerifyPass>,
     /// The key of the snapshot that its first copies are made of, while it is not born.
@@ -436,6 +436,26 @@ pub struct Check {
     /// See [`Checking::Force`].
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub force: bool,
+    /// A disk below a copy was failing when the differences were found. Moving the copy off it does not undo them.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub on_failing_disk: bool,
+}
+
+impl Check {
+    /// One that has no result yet.
+    pub fn new(what: Checking, number: u32, at_s: u64) -> Self {
+        Self { what, number, at_s, differs_kib: None, force: false, on_failing_disk: false }
+    }
+
+    /// It has found differences.
+    pub fn differs(&self) -> bool {
+        self.differs_kib.is_some_and(|kib| kib > 0)
+    }
+
+    /// It is this scheduled verification's result so far, or its cancellation.
+    pub fn is_of(&self, pass: VerifyPass) -> bool {
+        self.at_s == pass.at_s
+    }
 }
 
 /// It becomes a part of names of files and of LVs, so it has to be a name.

@@ -1,4 +1,4 @@
-//! PURE: keys and values that scripts and platforms attach to objects. The daemon gives them no meaning.
+//! PURE: keys and values that scripts and platforms attach to objects. The daemon gives few of them a meaning.
 //!
 //! As text they are words `KEY=VALUE`, in which the bytes of [`ESCAPED`] are `%XX`, as in a URL.
 

@@ -86,7 +86,7 @@ impl Node {
         };
         if matches!(means, Means::OldCopy) {
             let what = Checking::Only(self.me.clone());
-            alone.check = Some(Check { what, number: 0, at_s: self.now_s, differs_kib: None, force: false });
+            alone.check = Some(Check::new(what, 0, self.now_s));
         }
         txn.push(Change::Put(Record::Assignment(alone)));
 
