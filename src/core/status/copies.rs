@@ -101,6 +101,7 @@ pub(super) fn replication(view: &View, volume: &Volume) -> Vec<Problem> {
     let mut lines = Vec::from_iter(sentence(view, assignment, &about, &state).map(problem));
     if let Some(assignment) = assignment {
         lines.extend(Code::SingleCopy.each(&about, last_copy::single(view, volume, assignment, &state)));
+        lines.extend(Code::SingleCopy.each(&about, unreturned_votes(view, assignment, &about, &state)));
         if initial_sync::is_running(view, volume, &state) {
             lines.clear();
         }
@@ -373,6 +374,16 @@ fn kept(view: &View, assignment: &Assignment, about: &str) -> Vec<Problem> {
         Code::CopyBlocked.at(about, text).because(cause)
     };
     removals.filter(has).map(line).collect()
+}
+
+/// 8.4: the copies are in sync again, but until the votes are returned, only one of them could continue alone.
+fn unreturned_votes(view: &View, a: &Assignment, about: &str, state: &State) -> Option<String> {
+    let has_two_good_copies = *state == State::Ready && a.fenced && a.replicas().count() == 2;
+    let side =
+        &view.all_current().find_map(|(_, it)| it.votes.get(&a.id)).filter(|_| has_two_good_copies)?.side;
+    Some(format!(
+        "{about}: only one usable copy of 2, on {side}, for which the boxes still vote: keep {side} running for some more seconds"
+    ))
 }
 
 /// 8.4: a Primary that lost its peer waits for the boxes' votes, or has lost them.
