@@ -116,7 +116,8 @@ stock-up: setup release
 # Simulated clusters under faults, as many as asked for, on all cores. HURRY=yes: with an operator in a hurry. THIN=yes: with snapshots.
 # MOVES=yes: with one volume that moves all the time. REMOVALS=yes: with boxes that are removed and come back.
 # SERVICES=yes: with a served volume. OUTAGES=yes: with a network outage, a power failure and a dead box.
-# DISKS=yes: with disks that are pulled out while boxes are off. AGAIN='tests/seeds/*/*': these scripts, with other delays.
+# DISKS=yes: with disks that are pulled out while boxes are off. MIGRATIONS=yes: with a guest that migrates.
+# AGAIN='tests/seeds/*/*': these scripts, with other delays.
 soak: build-tools
 	SEEDS=$(SEEDS) FROM=$(FROM) AGAIN="$$(echo $(AGAIN))" $(CARGO) run --quiet --release --example soak
 
@@ -132,7 +133,7 @@ bench: setup release
 	$(CARGO) run --quiet --release --example api target/release/holdfast
 	tests/offsite/run target/release/holdfast bench
 	[ -z "$(RCLONE)" ] || tests/offsite/run target/release/holdfast bench_restore
-	LABS=1 bash vm-tests/run bench/failover bench/snapshot-pause bench/import-speed bench/plain-drbd bench/ganeti bench/linstor
+	LABS=1 bash vm-tests/run bench/failover bench/snapshot-pause bench/migration bench/import-speed bench/plain-drbd bench/ganeti bench/linstor
 
 release: build-tools
 	$(CARGO) build --release

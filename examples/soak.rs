@@ -5,6 +5,7 @@
 //! `EXACT=yes`: like `THIN`, and volumes take their resource names back from the trash.
 //! `REMOVALS=yes`: removes boxes, which come back. `DISKS=yes`: pulls disks out while boxes are off.
 //! `SERVICES=yes`: serves a volume, through one failure at a time.
+//! `MIGRATIONS=yes`: migrates a guest, through one failure at a time.
 //! `OUTAGES=yes`: a network outage, a power failure and a dead box.
 //! `SCRIPTED=yes`: no faults; valid requests back to back, which all have to succeed.
 //! `AGAIN="FILE..."`: these scripts in turn instead of generated ones, with the delays of each seed.
@@ -57,6 +58,7 @@ fn operator() -> Operator {
         ("MOVES", Operator::Moving),
         ("REMOVALS", Operator::Removing),
         ("SERVICES", Operator::Serving),
+        ("MIGRATIONS", Operator::Migrating),
         ("OUTAGES", Operator::Outages),
         ("DISKS", Operator::Pulling),
         ("SCRIPTED", Operator::Scripted),

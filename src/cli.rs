@@ -131,7 +131,8 @@ fn dispatch(args: &Global, command: &Command) -> Result<u8, Failure> {
         Command::Internal(Internal::ImportDevice { volume, nr, from, bytes }) => {
             import::copy_device(args.tree(), volume, *nr, from, *bytes)
         }
-        Command::Internal(Internal::Serve { resource }) => serve::run(resource),
+        Command::Internal(Internal::Serve { resource, check: true }) => serve::check(resource),
+        Command::Internal(Internal::Serve { resource, check: false }) => serve::run(resource),
         Command::Internal(Internal::BeforeResync { id, seconds }) => before_resync::run(id, *seconds),
         Command::Internal(Internal::Generator { early, .. }) => generator::run(early),
         Command::Internal(Internal::FencePeer { socket }) => fence_peer::run(socket),

@@ -329,6 +329,7 @@ impl Host for RealHost {
             Step::RegainQuorum { resource } => self.drbd.regain_quorum(resource),
             Step::DropQuorum { resource } => self.drbd.drop_quorum(resource),
             Step::StrictQuorum { resource, on } => self.drbd.strict_quorum(resource, *on),
+            Step::DualPrimary { resource, act } => self.drbd.dual_primary(resource, *act),
             Step::EndAttach { resource } => self.drbd.end_attach(resource),
             Step::LinkAnew { resource, node_id, under } => self.drbd.link_anew(resource, *node_id, *under),
             Step::ResyncOverlooked { resource, node_id, yields } => {

@@ -7,6 +7,7 @@ pub mod access;
 pub mod control;
 pub mod export;
 pub mod files;
+pub mod guest;
 mod holders;
 mod machine;
 pub mod mount;
@@ -15,7 +16,17 @@ pub mod supervisor;
 pub mod system;
 pub mod units;
 
-use std::{io, path::Path, sync::mpsc, thread, time::Duration};
+use std::{
+    io,
+    path::Path,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::SeqCst},
+        mpsc,
+    },
+    thread,
+    time::Duration,
+};
 
 use signal_hook::{
     consts::{SIGINT, SIGTERM},
@@ -25,11 +36,12 @@ use signal_hook::{
 use self::{
     access::Access,
     files::Files,
+    guest::Guest,
     machine::RealMachine,
-    supervisor::{Event, Supervisor, Timing},
+    supervisor::{Event, Machine, Supervisor, Timing},
 };
 use crate::{
-    core::model::drbd::DrbdVersion,
+    core::model::drbd::{DrbdVersion, dual_primary::primary_peers},
     edge::{
         drbd::{
             self,
@@ -64,10 +76,16 @@ pub fn run(resource: &str) -> Result<(), String> {
     let version = drbd::module_version().ok_or("the kernel module drbd is not loaded")?;
     let (post, events) = mpsc::channel();
     // Before the claim, which tells the daemon whom to signal.
-    let _stream = listen(resource, version, &post).map_err(|error| error.to_string())?;
+    let is_alone = Arc::new(AtomicBool::new(false));
+    let _stream =
+        listen(resource, version, &post, Arc::clone(&is_alone)).map_err(|error| error.to_string())?;
     let _claim = files.claim()?;
-    let machine = RealMachine::new(files.config()?, files.clone(), version.is_9());
-    let supervisor = Supervisor::new(&machine, &files, TIMING)?;
+    let config = files.config()?;
+    let machine: Box<dyn Machine> = match config.spec.vm {
+        Some(_) => Box::new(Guest::new(config, files.clone(), version.is_9(), is_alone)),
+        None => Box::new(RealMachine::new(config, files.clone(), version.is_9())),
+    };
+    let supervisor = Supervisor::new(&*machine, &files, TIMING)?;
     systemd.alive();
     let alive = |needs_time| {
         systemd.alive();
@@ -78,8 +96,19 @@ pub fn run(resource: &str) -> Result<(), String> {
     supervisor.map_or(Ok(()), |supervisor| supervisor.run((post, events), alive))
 }
 
-/// Posts signals and DRBD's changes.
-fn listen(resource: &str, version: DrbdVersion, post: &mpsc::Sender<Event>) -> io::Result<EventStream> {
+/// Notes for the daemon what this box lacks for the guest of this resource.
+pub fn check(resource: &str) -> Result<(), String> {
+    let files = Files::new(Path::new(files::ROOT), resource);
+    files.note_checked(&guest::check::run(&files.config()?))
+}
+
+/// Posts signals and DRBD's changes. `is_alone`: there is no other Primary, and I/O is not frozen.
+fn listen(
+    resource: &str,
+    version: DrbdVersion,
+    post: &mpsc::Sender<Event>,
+    is_alone: Arc<AtomicBool>,
+) -> io::Result<EventStream> {
     let (mut signals, stop) = (Signals::new([SIGTERM, SIGINT])?, post.clone());
     thread::Builder::new().spawn(move || signals.forever().try_for_each(|_| stop.send(Event::Stop)))?;
     let drbdsetup = find("drbdsetup").ok_or_else(|| io::Error::other("drbdsetup is not installed"))?;
@@ -91,6 +120,7 @@ fn listen(resource: &str, version: DrbdVersion, post: &mpsc::Sender<Event>) -> i
             StreamEvent::Changed(..) => return,
             StreamEvent::Lost(why) => return log::warn!("DRBD's events are no longer being received: {why}"),
         };
+        is_alone.store(found.is_some_and(|it| primary_peers(it) == 0 && !it.is_frozen()), SeqCst);
         drop(post.send(Event::Drbd(Access::of(found, version.is_9()))));
     })
 }

@@ -12,6 +12,7 @@ mod condition;
 pub mod drbd;
 mod fallback;
 mod fence;
+mod guests;
 mod holds;
 mod host;
 mod lost;

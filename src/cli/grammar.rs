@@ -369,7 +369,12 @@ pub(super) enum Internal {
     ImportDevice { volume: String, nr: u16, from: PathBuf, bytes: u64 },
     /// For systemd: run the service that the daemon has prepared for a volume
     #[command(hide = true)]
-    Serve { resource: String },
+    Serve {
+        resource: String,
+        /// Only note for the daemon what this box lacks for its guest
+        #[arg(long)]
+        check: bool,
+    },
     /// For DRBD: snapshot the thin copy of $DRBD_RESOURCE before a long resync
     #[command(hide = true)]
     BeforeResync { id: String, seconds: Option<u64> },

@@ -14,3 +14,8 @@ pub(super) fn run(resource: &str) -> Outcome {
     nix::sys::prctl::set_thp_disable(true)?;
     crate::serve::run(resource).or_else(fail)
 }
+
+/// `--check`, for the daemon.
+pub(super) fn check(resource: &str) -> Outcome {
+    crate::serve::check(resource).or_else(fail)
+}

@@ -255,6 +255,7 @@ impl Node {
         self.check_creators();
         self.check_trash();
         self.check_two_primaries();
+        self.check_handovers();
         self.schedule_verification();
         self.check_snapshots();
     }

@@ -38,7 +38,7 @@ use waits::{Next, WaitsFor};
 
 use super::{
     model::{
-        drbd::{DrbdVersion, Peer, Resource},
+        drbd::{DrbdVersion, Peer, Resource, Role},
         intent::{Assignment, Leg, PoolKind, Removal},
         report::Vg,
         step::{Job, Step, lane},
@@ -132,18 +132,20 @@ pub fn plan(
         // A new copy is built whatever the others do. In a burst, each of their reports would replan all of them.
         let is_being_built = matches!(part.job.steps[..], [Step::CreateLv { .. }, ..]);
         part.minds_others |= (!a.born || a.unformatted) && !is_being_built || services::is_due(here, a)
+            || services::next_run(here, a).is_some()
             // `former_copy`, `follow_leader` and `follow_copies` may come to wait.
             || a.legs.values().any(|leg| leg.had_copy)
             || !part.job.steps.is_empty() && (a.is_meta() || facts.is_some_and(Resource::has_primary))
             || here.report.missed_writes.contains_key(&a.id)
             || facts.is_some_and(|r| r.lacks_quorum() && r.peers.values().any(Peer::has_lost_disk))
             || facts.is_some_and(Resource::is_stranded)
+            || facts.is_some_and(|r| r.is_used() && r.peers.values().any(|peer| peer.role == Role::Primary))
             || a.to_verify().is_some()
             || removals_elsewhere(here, a).next().is_some()
             || facts.is_some_and(|r| waits_for_role(here, a, r) || r.peers.values().any(Peer::lacks_bitmap))
             || facts.is_some_and(|r| r.peers.values().any(Peer::is_overlooked))
             || facts.is_some_and(|r| r.devices.values().any(|d| a.is_larger_than(d)));
-        part.counts = facts.is_some_and(|r| counts(here, a, r));
+        part.counts = facts.is_some_and(|r| counts(here, a, r)) || here.stale.dual.awaits_write(resource);
         part.homeless = is_homeless(here, a, leg);
     }
     if let Some(pool) = pools::being_checked(here, &part.job.steps) {
@@ -153,6 +155,7 @@ pub fn plan(
     services::wind_down(here, resource, a.map(|(a, _)| a), &mut part.job.steps);
     part.minds_others |= part.waits.is_some() && part.job.steps.is_empty();
     quorum::strict::switch(here, resource, a, &mut part.job.steps);
+    quorum::dual_primary::switch_fencing(here, resource, &mut part.job.steps);
     part.waits = part.waits.filter(|_| part.job.steps.is_empty());
     part
 }

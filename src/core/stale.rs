@@ -19,16 +19,19 @@
 //! | [`unnoticed_partition::primaries_by_tie`] | a box was last heard as Primary with only this tie-breaker's vote | report | that box is heard again, or is removed |
 //! | [`LastLinks`] | a silent box last reported a link to this copy | memory | this copy meets a good one, is used, loses quorum or goes down |
 //! | [`witness`] | which of two copies cannot have been left behind | a file, report | the other copy could be written alone, the legs change, or DRBD events were lost |
+//! | [`dual_primary`] | which of two Primaries writes, and whether the other has stopped | memory, report | this box is the only Primary and not frozen, or is Secondary |
 //!
 //! All of it is recorded after the fact, so each piece leaves a short window: docs/internals/known-cases.md lists them.
 //! DRBD 8.4 has no quorum. There, [`LostCopies`] feeds the votes of `node::votes` instead.
 
+pub mod dual_primary;
 pub mod lost_copies;
 pub mod missed_writes;
 pub mod unnoticed_partition;
 pub mod untrusted_votes;
 pub mod witness;
 
+use dual_primary::DualPrimaries;
 use lost_copies::LostCopies;
 use unnoticed_partition::LastLinks;
 use untrusted_votes::UntrustedVotes;
@@ -47,12 +50,15 @@ pub struct Evidence {
     pub links: LastLinks,
     /// About which of two copies are current.
     pub witness: Witness,
+    /// About volumes with two Primaries.
+    pub dual: DualPrimaries,
 }
 
 impl Evidence {
     /// The kernel has this resource, and its history is unknown. `unaccounted`: if its copy is lost, no record says
     /// which other copy has the data.
     pub fn resource_found(&mut self, found: &Resource, unaccounted: bool) {
+        self.dual.resource_changes(&found.name, None, Some(found));
         self.votes.resource_found(found);
         self.lost.resource_found(found, unaccounted);
     }
@@ -66,6 +72,7 @@ impl Evidence {
         now_ms: u64,
     ) {
         self.witness.due.insert(name.to_owned());
+        self.dual.resource_changes(name, old, new);
         self.votes.resource_changes(name, old, new);
         self.links.resource_changes(name, old, new);
         self.lost.resource_changes(name, old, new, now_ms);

@@ -9,6 +9,7 @@
 mod activity_log;
 mod answers;
 mod dry_run;
+mod dual_primary;
 pub mod events;
 pub mod fence_socket;
 pub mod files;
@@ -108,7 +109,7 @@ fn tools_version(said: &str) -> Option<u32> {
 /// Sizes from sysfs and, with 8.4, progress from what `/proc/drbd` says, by minor. A device that goes
 /// meanwhile is left out.
 fn counters(proc_drbd: &str) -> BTreeMap<u32, Counters> {
-    let left = drbd::parse_out_of_sync(proc_drbd);
+    let (left, writes) = (drbd::parse_out_of_sync(proc_drbd), sampler::writes());
     let mut found = BTreeMap::new();
     let entries = fs::read_dir("/sys/block").into_iter().flatten().flatten();
     for name in entries.filter_map(|entry| entry.file_name().into_string().ok()) {
@@ -116,7 +117,8 @@ fn counters(proc_drbd: &str) -> BTreeMap<u32, Counters> {
         let sectors = fs::read_to_string(format!("/sys/block/{name}/size")).ok();
         let Some(sectors) = sectors.and_then(|text| text.trim().parse::<u64>().ok()) else { continue };
         // sysfs counts in 512 bytes, whatever the device's sector is.
-        found.insert(minor, Counters { size_kib: sectors / 2, out_of_sync_kib: left.get(&minor).copied() });
+        let (out_of_sync_kib, writes) = (left.get(&minor).copied(), writes.get(&minor).copied().unwrap_or(0));
+        found.insert(minor, Counters { size_kib: sectors / 2, out_of_sync_kib, writes });
     }
     found
 }
@@ -299,12 +301,14 @@ impl Drbd {
             }
             Some(found) => self.adjust_but_size(resource, &file, &text, found, keeps_log),
         };
+        let fenced = self.fence_again(resource);
         // Links come after disks, and were not made then.
         let is_written = adjusted.as_ref().is_err_and(is_written);
         let adjusted = if is_written {
-            call(&self.drbdadm_by(resource, &file).args(["adjust", "--skip-disk", resource]))
+            let adjusted = call(&self.drbdadm_by(resource, &file).args(["adjust", "--skip-disk", resource]));
+            adjusted.and(self.fence_again(resource))
         } else {
-            adjusted
+            adjusted.and(fenced)
         };
         // Also if not all was done: who was not forgotten counts for quorum, and that may be why.
         let attached = |found: Resource| {

@@ -11,7 +11,7 @@ pub enum Access {
     Writable,
     /// A snapshot or an operator holds the I/O.
     Paused,
-    /// 8.4 holds the I/O until the votes decide.
+    /// 8.4 holds the I/O until the votes decide. A guest waits like this on DRBD 9 too.
     Frozen,
     /// It is Primary, but must give up for this reason.
     Lost(&'static str),

@@ -2,6 +2,7 @@
 //!
 //! The work is done by `holdfast serve`, which outlives the daemon and has the privileges for it.
 
+mod guest_checks;
 mod launcher;
 mod observer;
 
@@ -17,7 +18,8 @@ use nix::sys::signal::{Signal, kill};
 
 use self::{launcher::Launcher, observer::Observer};
 use super::{
-    files::{Files, State},
+    files::{Files, Migration, State},
+    guest,
     network::Network,
     supervisor::Stage,
     system::call,
@@ -33,6 +35,7 @@ use crate::{
 };
 
 const START_AGAIN: Duration = Duration::from_millis(50);
+const KILLED_WITHIN: Duration = Duration::from_secs(5);
 
 /// What the steps need of DRBD.
 pub trait Volumes {
@@ -76,6 +79,13 @@ impl Services {
         match step {
             ServiceStep::Stop { resource } if is_active => stop(&files, resource, volumes).map_err(refused),
             ServiceStep::Stop { .. } => Ok(()),
+            ServiceStep::Migrate { run, to, .. } => {
+                let order = (Some(Migration { run: *run, to: *to }), Some(*run));
+                files
+                    .update(|state| (state.migration, state.guest.ordered) = order)
+                    .map(drop)
+                    .map_err(refused)
+            }
             ServiceStep::Start { run, .. } if *run == state.run && state.phase != Phase::Idle => {
                 if state.phase == Phase::Pending { start() } else { Ok(()) }
             }
@@ -87,8 +97,8 @@ impl Services {
                 Ok(()) | Err(_) => files.update(|state| state.pinged = Some(*run)).map(drop).map_err(refused),
             },
             ServiceStep::Remove { .. } => files.remove().map_err(refused),
-            ServiceStep::Start { run, probe, .. } => {
-                let pending = State { run: *run, phase: Phase::Pending, probe: *probe, ..State::default() };
+            &ServiceStep::Start { run, probe, incoming, .. } => {
+                let pending = State { run, phase: Phase::Pending, probe, incoming, ..State::default() };
                 files.clear_marks().and_then(|()| files.update(|state| *state = pending)).map_err(refused)?;
                 start()
             }
@@ -146,7 +156,7 @@ fn stop(files: &Files, resource: &str, volumes: &dyn Volumes) -> Result<(), Stri
     let is_signalled = files.process().is_some_and(|pid| kill(pid, Signal::SIGTERM).is_ok());
     let is_frozen = volumes.is_frozen(resource).unwrap_or(true);
     if is_frozen {
-        Network::new(&files.config()?, files).cut_off()?;
+        cut_off(files, is_signalled)?;
     }
     if is_signalled || !files.state()?.phase.is_active() {
         Ok(())
@@ -159,4 +169,21 @@ fn stop(files: &Files, resource: &str, volumes: &dyn Volumes) -> Result<(), Stri
         volumes.demote(resource).map_err(|error| error.text)?;
         files.update(|state| state.phase = Phase::Ended).map(drop)
     }
+}
+
+/// Makes sure that nobody sees the errors with which frozen I/O may end. A guest is killed by its own process.
+fn cut_off(files: &Files, is_signalled: bool) -> Result<(), String> {
+    let config = files.config()?;
+    if config.spec.vm.is_none() {
+        return Network::new(&config, files).cut_off();
+    }
+
+    let since = Instant::now();
+    while is_signalled && !files.is_marked(guest::KILLED) {
+        if since.elapsed() >= KILLED_WITHIN {
+            return Err("its guest has not been killed yet".to_owned());
+        }
+        sleep(START_AGAIN);
+    }
+    Ok(())
 }

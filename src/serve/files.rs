@@ -2,11 +2,14 @@
 //! versions, so names never change and unknown fields are skipped. Errors are sentences.
 
 use std::{
+    collections::BTreeMap,
     fmt,
     fs::{self, DirBuilder, File},
     io::{self, Write},
+    net::IpAddr,
     os::unix::fs::{DirBuilderExt, OpenOptionsExt},
     path::{Path, PathBuf},
+    time::Duration,
 };
 
 use nix::{
@@ -16,13 +19,17 @@ use nix::{
 };
 use serde::{Deserialize, Serialize};
 
-use crate::core::model::service::{Config, Phase};
+use crate::core::model::{
+    service::{Config, GuestState, Phase},
+    values::names::BoxName,
+};
 
 /// Has a directory for each resource. It is empty after a boot.
 pub const ROOT: &str = "/run/holdfast/serve";
 const CONFIG: &str = "config";
 const STATE: &str = "state";
 const PROCESS: &str = "process";
+const CHECKED: &str = "checked.json";
 const MARKS: &str = "marks";
 const WHOLE_FILE: libc::flock =
     libc::flock { l_type: libc::F_WRLCK as i16, l_whence: 0, l_start: 0, l_len: 0, l_pid: 0 };
@@ -44,6 +51,36 @@ pub struct State {
     /// The run on another box that this standby has last pinged.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub pinged: Option<u32>,
+    /// The guest is not booted, but arrives by live migration.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub incoming: bool,
+    /// The daemon's last order to migrate the guest.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub migration: Option<Migration>,
+    /// What the daemon reports of the guest.
+    #[serde(skip_serializing_if = "GuestState::is_default")]
+    pub guest: GuestState,
+}
+
+/// See [`ServiceStep::Migrate`](crate::core::model::service::ServiceStep::Migrate).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Migration {
+    /// The number of the target's run.
+    pub run: u32,
+    /// The target's address.
+    pub to: IpAddr,
+}
+
+/// What `holdfast serve --check` has found for a guest.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Checked {
+    /// The [`Config::crc`] that was checked.
+    pub crc: u32,
+    /// See [`Unit::lacks`](crate::core::model::service::Unit::lacks).
+    pub lacks: Option<String>,
+    /// The boxes whose libvirt cannot be used from here, and why.
+    pub unreachable: BTreeMap<BoxName, String>,
 }
 
 /// One service's directory.
@@ -106,6 +143,18 @@ impl Files {
             self.write(STATE, &new)?;
         }
         Ok(new)
+    }
+
+    /// Replaces the result of a guest's check.
+    pub fn note_checked(&self, checked: &Checked) -> Result<(), String> {
+        self.write(CHECKED, checked)
+    }
+
+    /// That result and its age, if it can be read. After the clock was set back, it counts as old.
+    pub fn checked(&self) -> Option<(Checked, Duration)> {
+        let path = self.0.join(CHECKED);
+        let age = fs::metadata(&path).ok()?.modified().ok()?.elapsed().unwrap_or(Duration::MAX);
+        Some((serde_json::from_slice(&fs::read(path).ok()?).ok()?, age))
     }
 
     /// Excludes other threads and processes until it is dropped. Never touch the volume while holding it.

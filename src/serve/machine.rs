@@ -66,8 +66,14 @@ struct Work {
     link_down_since: Option<Instant>,
 }
 
-fn path_of(minor: u32) -> PathBuf {
+pub(super) fn path_of(minor: u32) -> PathBuf {
     format!("/dev/drbd{minor}").into()
+}
+
+/// 0: unknown.
+pub(super) fn size_bytes(minor: u32) -> u64 {
+    let sectors = fs::read_to_string(format!("/sys/block/drbd{minor}/size")).ok();
+    512 * sectors.and_then(|text| text.trim().parse().ok()).unwrap_or(0_u64)
 }
 
 fn number_of(minor: u32) -> u64 {
@@ -115,10 +121,8 @@ impl RealMachine {
         self.minors().next().filter(|_| self.config.spec.needs_filesystem())
     }
 
-    fn sizes_bytes(&self) -> Vec<u64> {
-        let sectors =
-            |minor| fs::read_to_string(format!("/sys/block/drbd{minor}/size")).ok()?.trim().parse().ok();
-        self.minors().map(|minor| 512 * sectors(minor).unwrap_or(0_u64)).collect()
+    pub(super) fn sizes_bytes(&self) -> Vec<u64> {
+        self.minors().map(size_bytes).collect()
     }
 
     /// Refuses to start on what somebody else uses, since the stop would take it from them.

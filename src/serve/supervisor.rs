@@ -29,11 +29,11 @@ pub enum Stage {
     Volume,
     /// The file system.
     Mount,
-    /// The addresses, with the port blocked. Undoing this cuts clients off.
+    /// The addresses, with the port blocked. Undoing this cuts clients off, or kills the guest.
     Addresses,
     /// NFS, iSCSI or NVMe/TCP.
     Export,
-    /// The listed systemd units.
+    /// The listed systemd units, or the guest.
     Units,
     /// Unblocks the port and announces the addresses.
     Open,
@@ -78,6 +78,16 @@ pub trait Machine: Sync {
     fn is_shutting_down(&self) -> bool;
     /// Demotes although the volume is open, which fails its I/O. Does nothing on 8.4.
     fn force_demotion(&self) -> Result<(), String>;
+
+    /// Whether it waits while DRBD 9 suspends its I/O, until it is told to stop.
+    fn waits_when_cut_off(&self) -> bool {
+        false
+    }
+
+    /// The process got a signal. True if the run goes on for now, and ends by itself once it has moved.
+    fn leaves_first(&self) -> bool {
+        false
+    }
 }
 
 /// What the guard hears.
@@ -265,18 +275,21 @@ impl<'a> Supervisor<'a> {
     }
 
     fn guard(&self, events: &Receiver<Event>, mut alive: impl FnMut(bool)) {
-        let (mut access, mut since) = (Access::Unknown, Instant::now());
-        let (mut is_withdrawn, mut is_cut_off, mut is_forced) = (false, false, false);
+        let (mut seen, mut since) = (Access::Unknown, Instant::now());
+        let (mut is_withdrawn, mut is_cut_off, mut is_forced, mut is_leaving) = (false, false, false, false);
         loop {
-            let is_undoing = self.shared().is_stopping
-                && matches!(access, Access::Writable | Access::Paused | Access::Demoted);
+            let is_undoing = (self.shared().is_stopping || is_leaving)
+                && matches!(seen, Access::Writable | Access::Paused | Access::Demoted);
             alive(is_undoing && self.files.state().is_ok_and(|state| state.stuck.is_none()));
             match events.recv_timeout(self.timing.tick / 2) {
                 Ok(Event::Undone) => return,
+                Ok(Event::Stop) if self.machine.leaves_first() => is_leaving = true,
                 Ok(Event::Stop) => self.stop(None),
-                Ok(Event::Drbd(new)) if new != access => (access, since) = (new, Instant::now()),
+                Ok(Event::Drbd(new)) if new != seen => (seen, since) = (new, Instant::now()),
                 Ok(Event::Drbd(_)) | Err(_) => {}
             }
+            let waits = self.machine.waits_when_cut_off() && !self.shared().is_stopping;
+            let access = if waits && matches!(seen, Access::Lost(_)) { Access::Frozen } else { seen };
             let loss = match access {
                 Access::Lost(why) => Some(why),
                 Access::Demoted => Some("the volume is no longer Primary"),
@@ -299,7 +312,7 @@ impl<'a> Supervisor<'a> {
                 log::warn!(
                     "the volume {}",
                     if is_withdrawn {
-                        "is frozen: the service's IP addresses are removed until I/O resumes"
+                        "is frozen: any IP addresses of the service are removed until I/O resumes"
                     } else {
                         "has thawed"
                     }

@@ -16,7 +16,11 @@ use super::{
 };
 use crate::core::{
     model::{
-        drbd::{Resource, fence, res_file},
+        drbd::{
+            Resource,
+            dual_primary::{DualStep, can_continue, has_stale_freeze, is_fenced},
+            fence, res_file,
+        },
         message::Message,
         report::{Known, Source},
         step::{Job, LvFrom, Only, SnapStep, Step, StepClass, StepError, check_forgotten, check_source},
@@ -309,6 +313,7 @@ impl World {
                 | Step::InvalidateRemote { .. }
                 | Step::PauseSync { .. }
                 | Step::StrictQuorum { .. }
+                | Step::DualPrimary { .. }
                 | Step::DropQuorum { .. }
                 | Step::RegainQuorum { .. },
             ) => rng.within(20, 200),
@@ -440,6 +445,7 @@ impl World {
                 if !machine.has_foreign_conf(resource) {
                     machine.conf.remove(resource);
                     machine.strict.remove(resource);
+                    machine.fenced.remove(resource);
                     machine.adjusted.remove(resource);
                 }
                 Ok(())
@@ -492,6 +498,7 @@ impl World {
                 false => Ok(()),
             },
             Step::StrictQuorum { resource, on } => self.strict_quorum(at, resource, *on),
+            Step::DualPrimary { resource, act } => self.dual_primary(at, resource, *act),
             Step::PauseSync { resource, on } => self.with_file(at, resource)?.pause_sync(at, resource, *on),
             Step::Verify { resource, range } => self.with_file(at, resource)?.verify(at, resource, *range),
             Step::InvalidateRemote { resource } => {
@@ -504,6 +511,25 @@ impl World {
                 if due { self.kernels.detach_by_force(at, resource) } else { Ok(()) }
             }
             Step::DetachByForce { .. } | Step::ResumeIo { .. } => self.release_step(at, step),
+        }
+    }
+
+    /// As edge/drbd/dual_primary.rs does.
+    fn dual_primary(&mut self, at: BoxId, resource: &str, act: DualStep) -> Result<(), StepError> {
+        let found = self.kernels.look(at, resource).unwrap_or_default().as_one();
+        match act {
+            DualStep::Fence(node_ids) => {
+                if has_stale_freeze(&found) {
+                    self.kernels.resume_io(at, resource)?;
+                }
+                self.kernels.fence(at, resource, node_ids);
+                self.boxes[at].fenced.insert(resource.to_owned(), node_ids);
+                Ok(())
+            }
+            DualStep::Resume if can_continue(&found) => self.kernels.resume_io(at, resource),
+            DualStep::Yield if is_fenced(&found) => self.kernels.force_secondary(at, resource),
+            DualStep::Resume | DualStep::Yield => Ok(()),
+            DualStep::Reconnect(node_id) => self.kernels.reconnect(at, resource, node_id),
         }
     }
 

@@ -81,6 +81,8 @@ pub struct Checker {
     order: Vec<(VolumeId, Version)>,
     /// Counts the snapshots that became ready.
     pub snapshots: u64,
+    /// Counts the starts of guests that were no migration.
+    pub boots: u64,
     /// When somebody last ordered to wipe a disk: for what was on it then.
     pub wipes: BTreeMap<DiskIdent, u64>,
     /// Volumes whose data was lost with a disk.

@@ -40,6 +40,8 @@
 //!   likes, a lone Secondary asks before it is promoted, exit codes do what they were seen to do, a replica
 //!   that comes back alone is Consistent, and a frozen Primary is released or taken apart by commands. All of
 //!   it is in fence.rs.
+//! - **Two Primaries.** They connect if both allow it, and each write of one reaches the other. On 9 a link with fencing
+//!   freezes a Primary that loses it, until it is back or I/O is resumed.
 //! - **Sizes.** Metadata takes its room, a device grows when all replicas are there and larger (9 also by
 //!   reconnecting), the new part is synced, and events tell the size only with the next line about the
 //!   device.
@@ -56,7 +58,7 @@
 //! - `fencing resource-only`, fencing without a handler, and that `primary --force` asks it before it goes on
 //!   anyway; that a frozen write is answered a moment early where a restarted peer connects; connections that
 //!   collide for 15 s.
-//! - Volumes other than 0, pause-sync, invalidate, discard-my-data, what two Primaries write, protocols A and
+//! - Volumes other than 0, pause-sync, invalidate, discard-my-data, concurrent writes of two Primaries, protocols A and
 //!   B, DRBD's own proxies, opening for reading, udev's short openers, device minors that change.
 //! - That a box without a disk keeps its quorum, or the lack of it, until its copy's daemon has it count anew.
 //! - States that last milliseconds: NetworkFailure, WFBitMap, Negotiating, the Consistent between the loss of

@@ -141,6 +141,8 @@ pub struct Machine {
     pub adjusted: BTreeMap<String, u32>,
     /// The resources whose quorum was made strict since then.
     pub strict: BTreeSet<String>,
+    /// See [`ConfFile::fenced`].
+    pub fenced: BTreeMap<String, u32>,
     /// The system disk: the box's store; None before init or join.
     pub saved: Option<Records>,
     /// The system disk: what it has granted and asked for.
@@ -187,6 +189,8 @@ pub struct Machine {
     pub mounts: Mounts,
     /// Its services by DRBD resource, until the next boot.
     pub units: BTreeMap<String, Unit>,
+    /// Those of them that are guests.
+    pub guests: BTreeMap<String, Guest>,
     /// Done to them.
     pub service_fault: Option<ServiceFault>,
 }
@@ -289,6 +293,7 @@ impl Machine {
             seen_conf: Memo::default(),
             adjusted: BTreeMap::new(),
             strict: BTreeSet::new(),
+            fenced: BTreeMap::new(),
             saved: None,
             votes: BTreeMap::new(),
             missed_writes: BTreeMap::new(),
@@ -312,6 +317,7 @@ impl Machine {
             stale_ms: 0,
             mounts: Mounts::default(),
             units: BTreeMap::new(),
+            guests: BTreeMap::new(),
             service_fault: None,
         };
         machine.be_new();
@@ -344,7 +350,8 @@ impl Machine {
                     seen.insert(name.clone(), (text.clone(), file));
                 }
                 let adjusted = self.adjusted.get(name) == Some(&file.crc);
-                (name.clone(), ConfFile { adjusted, strict: self.strict.contains(name), ..file })
+                let fenced = self.fenced.get(name).copied().unwrap_or(0);
+                (name.clone(), ConfFile { adjusted, strict: self.strict.contains(name), fenced, ..file })
             };
             self.conf.iter().filter(|(_, text)| ResFile(text).is_ours()).map(file).collect()
         })
@@ -407,5 +414,23 @@ pub fn apply(records: &mut Records, whole: bool, txn: &[Change]) {
             Change::Put(record) => records.insert(record.key(), record.clone()),
             Change::Delete(key) => records.remove(key),
         }
+    }
+}
+
+/// One box's domain.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Guest {
+    /// The guest runs on this box.
+    pub is_here: bool,
+    /// It has run here, and has migrated away.
+    pub(super) has_left: bool,
+    /// When a source began to copy, or a target was last one of two Primaries.
+    pub(super) since_ms: Option<u64>,
+}
+
+impl Guest {
+    /// Its memory is being copied from this box.
+    pub(super) fn is_copied(&self) -> bool {
+        self.is_here && self.since_ms.is_some()
     }
 }

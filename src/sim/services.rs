@@ -12,7 +12,7 @@ use super::{
 use crate::core::model::{
     drbd::Role,
     report::Source,
-    service::{Phase, ServiceStep, Unit},
+    service::{GuestState, Phase, ServiceStep, Unit},
     step::{StepClass, StepError},
 };
 
@@ -40,16 +40,22 @@ impl World {
         let mut unit = self.boxes[at].units.get(&name).cloned().unwrap_or_default();
         match step {
             ServiceStep::Stop { .. } if unit.phase.is_active() => unit.phase = Phase::Stopping,
+            ServiceStep::Migrate { run, .. } => unit.guest.ordered = Some(*run),
             ServiceStep::Stop { .. } => return Ok(()),
             ServiceStep::Start { run, .. } if *run == unit.run => return Ok(()),
             _ if unit.phase.is_active() => return Err(failed(StepClass::Busy, "its unit is active")),
-            ServiceStep::Configure(config) => unit.crc = config.crc(),
-            ServiceStep::Start { run, .. } => {
+            ServiceStep::Configure(config) => {
+                unit.crc = config.crc();
+                self.configure_guest(at, config);
+            }
+            ServiceStep::Start { run, incoming, .. } => {
                 self.kernels.promote(at, &name)?;
                 self.kernels
                     .open(at, &name)
                     .map_err(|error| failed(StepClass::Refused, format!("{error:?}")))?;
                 (unit.run, unit.phase, unit.why) = (*run, Phase::Starting, None);
+                unit.guest = GuestState::default();
+                self.start_guest(at, &name, *incoming);
                 self.serve_soon(at, name.clone());
             }
             ServiceStep::Ping { run, .. } => {
@@ -79,7 +85,7 @@ impl World {
         (unit.phase, unit.why) = match (unit.phase, fault) {
             (Phase::Stopping, _) => {
                 let is_busy = fault == Some(ServiceFault::Hangs);
-                if self.version.is_9() && (is_cut_off || is_busy) {
+                if self.version.is_9() && (is_cut_off || is_busy || found.is_frozen()) {
                     drop(self.kernels.force_secondary(at, &name));
                 }
                 if is_busy {
@@ -89,6 +95,11 @@ impl World {
                     let is_released = found.role != Role::Primary || self.kernels.demote(at, &name).is_ok();
                     (if is_released { Phase::Ended } else { Phase::Stopping }, unit.why)
                 }
+            }
+            (_, None | Some(ServiceFault::Lacks | ServiceFault::Hangs))
+                if self.boxes[at].guests.contains_key(&name) =>
+            {
+                self.run_guest(at, &name, &mut unit)
             }
             _ if is_cut_off => stop("the volume lost its quorum"),
             (_, Some(ServiceFault::Fails)) => stop("the model's unit has failed"),
@@ -106,7 +117,7 @@ impl World {
         }
     }
 
-    fn client_writes(&mut self, at: BoxId, name: &str) {
+    pub(super) fn client_writes(&mut self, at: BoxId, name: &str) {
         let id = assignments(&self.check.durable).find(|a| a.resource == name).map(|a| a.id.clone());
         let Some(id) = id.filter(|_| self.admit_request(at, name, true)) else { return };
         let on = self.boxes[at].name.clone();
@@ -118,7 +129,8 @@ impl World {
             }
         };
         for other in (0..self.boxes.len()).filter(|other| *other != at) {
-            let serves = self.boxes[other].units.get(name).is_some_and(|unit| unit.phase == Phase::Running);
+            let serves = self.boxes[other].units.get(name).is_some_and(|unit| unit.phase == Phase::Running)
+                && self.boxes[other].guests.get(name).is_none_or(|guest| guest.is_here);
             if serves && self.kernels.write(other, name).is_ok() {
                 self.check.fail(
                     16,

@@ -35,6 +35,8 @@ use crate::{
 const ANSWER_MS: u64 = 15_000;
 /// Quiet is waited for so long.
 const QUIET_MS: u64 = 600_000;
+/// See "Two Primaries" in docs/guarantees.md: so long, a client may read from a copy that the other Primary has lost.
+const CLIENT_WINDOW_MS: u64 = 1_000;
 
 /// A world and where a person is in it.
 pub struct Session {
@@ -667,7 +669,12 @@ impl World {
             _ => {
                 let content = self.kernels.read(at, volume).map_err(|error| format!("read: {error:?}"))?;
                 let written = self.check.written.get(&id).copied().unwrap_or_default();
-                if !self.kernels.descends(content, written) {
+                let is_in_window = self.kernels.reads_bypassed_copy(
+                    at,
+                    volume,
+                    self.now_ms.saturating_sub(CLIENT_WINDOW_MS),
+                );
+                if !self.kernels.descends(content, written) && !is_in_window {
                     let text = format!(
                         "{volume} on {} returned stale data: an earlier write is missing",
                         self.boxes[at].name

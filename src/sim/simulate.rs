@@ -39,6 +39,7 @@ mod disks;
 mod finish;
 mod generate;
 mod hurry;
+mod migrations;
 mod moves;
 mod outages;
 mod removals;
@@ -151,6 +152,8 @@ pub enum Operator {
     Pulling,
     /// Does only what is in `serving`.
     Serving,
+    /// Does only what is in `migrations`.
+    Migrating,
     /// Meets no fault, and never sleeps: see `scripted`.
     Scripted,
     /// Meets only what is in `outages`.
@@ -181,6 +184,7 @@ pub fn run(seed: u64, operator: Operator) -> Result<Done, Failure> {
             hurry::first_volume(major >= 9)
         }
         Operator::Serving => serving::first_volume(major >= 9),
+        Operator::Migrating => migrations::first_volume(major >= 9, &mut rng),
         Operator::Thin => thin::first_volume(&session.world, major >= 9, &mut rng),
         Operator::Exact => {
             [vec![Command::ExactNames], thin::first_volume(&session.world, major >= 9, &mut rng)].concat()
@@ -201,6 +205,7 @@ pub fn run(seed: u64, operator: Operator) -> Result<Done, Failure> {
             Operator::Moving => Some(moves::next(world, &mut rng)),
             Operator::Removing => Some(removals::next(world, &mut rng)),
             Operator::Serving => Some(serving::next(world, &mut rng)),
+            Operator::Migrating => Some(migrations::next(world, &mut rng)),
             Operator::Pulling => Some(disks::next(world, &mut rng)),
             Operator::Calm
             | Operator::Hurried

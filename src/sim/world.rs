@@ -26,6 +26,7 @@ use crate::core::{
         intent::{Intent, Member, Record},
         refusal::Refusal,
         report::{Known, Report, Source},
+        service::Phase,
         step::Job,
         values::names::BoxName,
         wish::{Request, Wish},
@@ -281,13 +282,17 @@ impl World {
         false
     }
 
-    /// No job runs, none is planned, no sync goes on, and nobody is to make a key.
+    /// No job runs, none is planned, no sync or migration goes on, and nobody is to make a key.
     pub fn is_quiet(&self) -> bool {
         let makes_key = |m: &Machine| {
             let member = self.check.durable.get(&format!("member/{}", m.name));
             m.mind.is_some() && matches!(member, Some(Record::Member(member)) if member.new_key)
         };
-        if self.boxes.iter().any(makes_key) {
+        let migrates = |m: &Machine| {
+            let runs = |name| m.units.get(name).is_some_and(|unit| unit.phase == Phase::Running);
+            m.on && m.guests.iter().any(|(name, guest)| guest.is_copied() && runs(name))
+        };
+        if self.boxes.iter().any(|m| makes_key(m) || migrates(m)) {
             return false;
         }
         let members = self.boxes.iter().enumerate().filter(|(at, _)| !self.is_stranger(*at));
@@ -500,6 +505,7 @@ impl World {
         machine.conf.retain(|_, text| !ResFile(text).is_ours());
         machine.adjusted.clear();
         machine.strict.clear();
+        machine.fenced.clear();
         (machine.saved, machine.founding, machine.has_past) = (None, false, true);
         machine.votes.clear();
         machine.missed_writes.clear();
@@ -703,9 +709,11 @@ impl World {
         (self.boxes[at].mounted, self.boxes[at].lingers) = (false, false);
         self.boxes[at].readers.clear();
         self.boxes[at].units.clear();
+        self.boxes[at].guests.clear();
         self.boxes[at].mounts.stopped.clear();
         self.boxes[at].adjusted.clear();
         self.boxes[at].strict.clear();
+        self.boxes[at].fenced.clear();
         self.boxes[at].busy_until_ms = 0;
         self.boots[at] += 1;
         self.kernels.power_off(at);

@@ -50,6 +50,9 @@ pub struct Inventory {
     pub leader: Option<BoxName>,
     /// The cluster runs DRBD 8.4, where a box must request the Primary role.
     pub manual_roles: bool,
+    /// Even DRBD 8.4 can have two Primaries: there are three boxes, none of them older than 0.4.0.
+    #[serde(default)]
+    pub shares_on_84: bool,
     /// For `Wish::SettingsUnchanged`. Only with [`Scope::Cluster`] and [`Scope::OnePerGroup`], and if all boxes know that request.
     #[serde(default)]
     pub settings: Option<u32>,
@@ -120,6 +123,13 @@ pub struct Space {
     pub largest: Size,
 }
 
+impl Inventory {
+    /// Whether a volume can be permitted two Primaries.
+    pub fn allows_two_primaries(&self) -> bool {
+        !self.manual_roles || self.shares_on_84
+    }
+}
+
 /// A disk.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Disk {
@@ -158,6 +168,9 @@ pub struct Volume {
     pub hold: bool,
     /// Two Primaries are allowed without a time limit.
     pub two_primaries: bool,
+    /// The API has created it on DRBD 9.
+    #[serde(default)]
+    pub exact_name: bool,
     /// DRBD 8.4: the box for which the Primary role is requested.
     pub role: Option<BoxName>,
     /// DRBD 8.4: a copy needs the votes of most boxes to continue alone.

@@ -56,7 +56,8 @@ pub fn set_chap(view: &View, args: &Args<'_>, value: &str) -> Result<Wish, Refus
 
 pub fn on(view: &View, args: &Args<'_>) -> Text {
     let volume = args.volume(view)?;
-    let ordered = volume.wanted_service().and_then(|it| it.run.as_ref()).filter(|run| run.ordered);
+    let ordered =
+        volume.wanted_service().and_then(|it| it.next.as_ref().or(it.run.as_ref())).filter(|run| run.ordered);
     or_none((!volume.service_stopped).then(|| ordered.map_or("auto", |run| run.on.as_str())))
 }
 
@@ -73,7 +74,11 @@ pub fn serving(view: &View, args: &Args<'_>) -> Text {
     let volume = args.volume(view)?;
     let commands =
         volume.wanted_service().map(|it| it.spec.client_commands(volume.first_id(), volume.chap.as_deref()));
-    let lines = or_none(services::serving(view, volume)).into_iter().chain(commands.unwrap_or_default());
+    let failure = volume.wanted_service().and_then(services::failed_migration);
+    let lines = or_none(services::serving(view, volume))
+        .into_iter()
+        .chain(commands.unwrap_or_default())
+        .chain(failure);
     Some(lines.collect::<Vec<_>>().join("\n"))
 }
 

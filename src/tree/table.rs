@@ -246,7 +246,7 @@ pub static TABLE: &[Row] = &[
     wish("volumes/VOL/hold", "1 protects the volume from rmdir; 0 does not", read_volume::hold, write::hold),
     wish(
         "volumes/VOL/two-primaries",
-        "how long two boxes may have the volume open at once for live migration (DRBD 9): a duration like \
+        "how long two boxes may have the volume open at once for live migration: a duration like \
          10m, always, or none",
         read_volume::two_primaries,
         write::two_primaries,
@@ -267,7 +267,7 @@ pub static TABLE: &[Row] = &[
     wish(
         "volumes/VOL/serve",
         "the service that fails over with the volume: mount=DIR address=IP/BITS units=UNIT,...; or \
-         export=nfs, iscsi or nvme with address= and allow=; or none. Only root can write it",
+         export=nfs, iscsi or nvme with address= and allow=; or vm=DOMAIN; or none. Only root can write it",
         services::line,
         services::set_line,
     ),
@@ -285,7 +285,7 @@ pub static TABLE: &[Row] = &[
     ),
     fact(
         "volumes/VOL/serving",
-        "none, stopped, waiting, starting, running, stopping or failed, with the box and the reason; further lines are the commands for a client",
+        "none, stopped, waiting, starting, running, migrating, stopping or failed, with the box and the reason; further lines are the commands for a client, or why a migration failed",
         services::serving,
     ),
     wish(

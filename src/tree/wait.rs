@@ -66,7 +66,12 @@ pub fn check_rolled_back(name: &str, error: &str) -> Result<(), String> {
 /// the one in `serve-on` when the wait began.
 pub fn check_served(name: &str, serving: &str, serve_on: &str) -> Result<(), String> {
     let line = serving.lines().next().unwrap_or_default();
+    let failure =
+        serving.lines().find(|line| line.starts_with(&format!("its migration to {serve_on} failed")));
     match line.strip_prefix("running on ") {
+        Some(_) if failure.is_some() => {
+            Err(format!("the guest of {name} is still {line}: {}", failure.unwrap_or_default()))
+        }
         Some(on) if !["auto", "none", on].contains(&serve_on) => Err(format!(
             "the service of {name} did not start on {serve_on}, and is {line}: see /cluster/health for \
                  the reason"

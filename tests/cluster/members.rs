@@ -360,6 +360,7 @@ fn removals(disk: DiskState, other: Option<DiskState>) -> (usize, Vec<String>) {
             disks: 0,
             pinned: None,
             strict: false,
+            fenced: 0,
             name_crc: None,
         },
     )]));

@@ -57,3 +57,12 @@ fn ten_services_leave_a_dead_box_within_ten_seconds() {
         assert_eq!(session.world.check.broken, None, "seed {seed}");
     }
 }
+
+#[test]
+fn no_guest_reads_stale_data_or_loses_a_write_in_a_migration() {
+    for seed in 0..24 {
+        let done = simulate::run(seed, simulate::Operator::Migrating)
+            .unwrap_or_else(|failure| panic!("{}", failure.script()));
+        assert!(done.steps > 50, "the run does little: {done:?}");
+    }
+}

@@ -661,6 +661,8 @@ fn vote(random: &mut Random) -> VoteMessage {
 pub fn report(random: &mut Random) -> Report {
     Report {
         vouches: Default::default(),
+        claims: Default::default(),
+        rulings: Default::default(),
         candidates: Vec::new(),
         only_small: Default::default(),
         sought: Default::default(),

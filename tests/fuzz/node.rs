@@ -182,6 +182,7 @@ fn check_step(step: &Step) {
         | Step::Detach { resource }
         | Step::DetachByForce { resource }
         | Step::ResumeIo { resource }
+        | Step::DualPrimary { resource, .. }
         | Step::Resize { resource, .. }
         | Step::Down { resource, .. }
         | Step::RemoveConf { resource } => assert!(is_name(resource), "{step:?}"),
@@ -248,6 +249,7 @@ fn facts(random: &mut Random, mind: &Mind) -> Facts {
                 disks: 0,
                 pinned: None,
                 strict: false,
+                fenced: 0,
                 name_crc: None,
             };
             Facts::Conf(Known::Known(make::resources(random).into_keys().map(|name| (name, file)).collect()))

@@ -85,12 +85,37 @@ fn a_dead_client_loses_its_vote_when_it_is_detached() {
 }
 
 #[test]
-fn two_primaries_are_a_warning_on_84() {
-    let mut lab = open_on_box1(3, 8);
+fn two_primaries_are_a_warning_on_84_with_two_boxes() {
+    let mut lab = open_on_box1(2, 8);
     let answer = lab.ok(ALLOW);
     assert_eq!((code(&answer), answer[1]["ret_code"].as_i64().unwrap() >> 62), (3, -2));
     assert_eq!(lab.say("cat volumes/db/two-primaries"), "none");
     lab.fails("POST RD/db/resources/box2/make-available {'auto_manage_dual_primary':true}", 997);
+}
+
+/// As Proxmox: the target is activated while the source has the device open, and no call follows when either closes it.
+fn migrate(lab: &mut Lab, from: &str, to: &str) {
+    lab.ok(&format!("POST RD/db/resources/{to}/make-available {{'diskful':false}}"));
+    lab.run(&format!("use db {to}; run 300s; put db {from}; put db {to}; unuse db {from}; run 130s"));
+    assert_eq!(lab.say("cat volumes/db/used-by"), to);
+}
+
+#[test]
+fn a_guest_migrates_there_and_back_on_84() {
+    let mut lab = open_on_box1(3, 8);
+    lab.ok(ALLOW);
+    migrate(&mut lab, "box1", "box2");
+    migrate(&mut lab, "box2", "box1");
+}
+
+#[test]
+fn a_proxmox_disk_whose_permission_was_discarded_migrates_unless_a_client_has_refused_that() {
+    let mut lab = open_on_box1(3, 8);
+    lab.ok("PUT RD/db {'override_props':{'Aux/pm/vmid':100}}");
+    migrate(&mut lab, "box1", "box2");
+
+    lab.ok("PUT RD/db {'delete_props':['DrbdOptions/Net/allow-two-primaries']}");
+    lab.fails("POST RD/db/resources/box1/make-available", 997);
 }
 
 #[test]

@@ -303,9 +303,9 @@ scene_verify() {
 
 scene_migration() {
     volume vm1 place=box1,box2
-    ONLY=1 block volumes#migrate-a-virtual-machine/1
-    model 'run 2s' 'use vm1 box1' 'use vm1 box2' 'run 1s' 'unuse vm1 box1'
-    ONLY='3,$' block volumes#migrate-a-virtual-machine/1
+    ONLY='1p;3' block guests#migrate-without-a-service/1
+    model 'use vm1 box1' 'use vm1 box2' 'run 1s' 'unuse vm1 box1'
+    ONLY=5 block guests#migrate-without-a-service/1
     ends_with volumes/vm1/used-by box2
 }
 

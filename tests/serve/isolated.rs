@@ -52,7 +52,14 @@ pub fn says(text: Option<String>, words: &str) {
 /// For the resource `db`.
 pub fn config(line: &str) -> Config {
     let (id, spec) = (VolumeId::parse("0123456789abcdef").unwrap(), Spec::parse(line).unwrap());
-    Config { resource: "db".to_owned(), id, minors: [(0, 1000)].into(), spec, chap: None }
+    Config {
+        peers: Default::default(),
+        resource: "db".to_owned(),
+        id,
+        minors: [(0, 1000)].into(),
+        spec,
+        chap: None,
+    }
 }
 
 /// Those of `db`. Only for isolated tests.

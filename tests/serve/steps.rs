@@ -59,7 +59,7 @@ fn unit(services: &Services) -> Unit {
 }
 
 fn start(run: u32) -> ServiceStep {
-    ServiceStep::Start { resource: "db".into(), run, probe: false }
+    ServiceStep::Start { resource: "db".into(), run, probe: false, incoming: false }
 }
 
 fn remove() -> ServiceStep {
@@ -94,7 +94,7 @@ fn services_that_start_together_are_each_started_once() {
                 let config = Config { resource: resource.clone(), ..config("mount=/srv/db") };
                 let steps = [
                     ServiceStep::Configure(config.into()),
-                    ServiceStep::Start { resource, run: 1, probe: false },
+                    ServiceStep::Start { resource, run: 1, probe: false, incoming: false },
                 ];
                 scope.spawn(move || steps.map(|step| services.apply(&step, &Volume::default()).unwrap()));
             }

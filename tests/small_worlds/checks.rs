@@ -137,6 +137,7 @@ fn resource_of(step: &Step) -> Option<&str> {
         Step::Detach { resource }
         | Step::DetachByForce { resource }
         | Step::ResumeIo { resource }
+        | Step::DualPrimary { resource, .. }
         | Step::EndAttach { resource } => Some(resource),
         Step::EmptyDisk { .. }
         | Step::ReleaseDisk { .. }
@@ -487,7 +488,10 @@ fn rank(step: &Step) -> u8 {
         | Step::Service(_)
         | Step::InvalidateRemote { .. }
         | Step::PauseSync { .. } => 10,
-        Step::Detach { .. } | Step::DetachByForce { .. } | Step::ResumeIo { .. } => 10,
+        Step::Detach { .. }
+        | Step::DetachByForce { .. }
+        | Step::ResumeIo { .. }
+        | Step::DualPrimary { .. } => 10,
         Step::ClaimDisk { .. }
         | Step::WipeDisk { .. }
         | Step::TakeBack { .. }

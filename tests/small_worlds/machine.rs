@@ -183,7 +183,10 @@ impl Machine {
             | Step::Service(_)
             | Step::InvalidateRemote { .. }
             | Step::PauseSync { .. } => {}
-            Step::Detach { .. } | Step::DetachByForce { .. } | Step::ResumeIo { .. } => {}
+            Step::Detach { .. }
+            | Step::DetachByForce { .. }
+            | Step::ResumeIo { .. }
+            | Step::DualPrimary { .. } => {}
             Step::EmptyDisk { .. }
             | Step::ReleaseDisk { .. }
             | Step::AdoptVg { .. }

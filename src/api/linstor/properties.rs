@@ -37,6 +37,8 @@ const INTERNAL: &str = "linstor/";
 pub const EXTERNAL_NAME: &str = "linstor/external-name";
 /// Two Primaries are allowed only until `unmake-available`.
 pub const MIGRATING: &str = "linstor/migrating";
+/// A client's choice of two Primaries has been applied. On DRBD 8.4 versions before 0.4.0 discarded it.
+pub const CHOSE_TWO_PRIMARIES: &str = "linstor/chose-two-primaries";
 pub const DEVICES: &str = "linstor/device/";
 
 /// The prefix of a volume definition's or volume group's properties.
@@ -179,8 +181,11 @@ impl Edit {
             options.iter().for_each(|_| plan.guard(old));
             self.warn_if_late(plan, old);
         }
-        let two_primaries =
-            changes.remove(TWO_PRIMARIES).map(|it| flag(&it) == Some(true) && !seen.manual_roles);
+        let two_primaries = changes.remove(TWO_PRIMARIES).map(|it| flag(&it) == Some(true));
+        let two_primaries = two_primaries.filter(|is_on| !is_on || seen.allows_two_primaries());
+        let may_be_restored = seen.manual_roles || old.is_some_and(|old| !old.exact_name);
+        let is_marked = two_primaries.is_some() && may_be_restored && seen.allows_two_primaries();
+        changes.extend(is_marked.then(|| (CHOSE_TWO_PRIMARIES.into(), "yes".into())));
         changes.extend(two_primaries.map(|_| (MIGRATING.into(), String::new())));
         let pool = changes.remove(POOL).filter(|pool| !pool.is_empty());
         let pool = pool.map(|pool| seen.pool(&pool).cloned().map(Or::Set)).transpose()?;

@@ -163,9 +163,9 @@ pub fn check(seen: &Inventory, level: Level, key: &str, value: &str) -> Result<O
             Some(true) if level != Level::Definition => {
                 pair.warn("set it on each resource definition, as the platforms do for a live migration")
             }
-            Some(true) => Ok(seen.manual_roles.then(|| {
+            Some(true) => Ok((!seen.allows_two_primaries()).then(|| {
                 format!(
-                    "{key} is not set: on DRBD 8.4 only one box at a time can open a volume, so migrate \
+                    "{key} is not set: on DRBD 8.4 it needs three boxes with holdfast 0.4.0 or later, so migrate \
                      offline."
                 )
             })),

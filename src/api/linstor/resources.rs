@@ -216,6 +216,7 @@ pub fn make_available(call: &mut Call<'_>) -> Result<Response> {
             plan.change(&volume.name, |it| it.two_primaries_always = Some(true));
             plan.set(Owner::Volume(volume.name.clone()), MIGRATING, on.as_str());
         }
+        roles::restore_discarded_permission(seen, plan, volume, on);
         Ok((on.clone(), seen.manual_roles))
     })?;
     if manual_roles {

@@ -2,7 +2,7 @@
 //!
 //! Clients expect that opening a device promotes it, and never announce that they have closed one. So on 8.4 the role
 //! stays where it is until a call needs it. DRBD refuses to demote an open device; the call then fails and restores the
-//! request for the role.
+//! request for the role. If two Primaries are permitted, the call succeeds instead, and the leader ends the migration.
 
 use std::time::Duration;
 
@@ -10,9 +10,13 @@ use super::{
     call::{Call, Plan, expect},
     failure::{Code, Failure, LAG, Result},
     names::{self, Find},
+    properties::CHOSE_TWO_PRIMARIES,
 };
 use crate::{
-    core::model::{values::names::BoxName, wish::Wish},
+    core::model::{
+        values::{names::BoxName, properties::Owner},
+        wish::Wish,
+    },
     tree::inventory::{Inventory, Leg, Volume},
 };
 
@@ -30,9 +34,30 @@ fn in_use(volume: &Volume, on: &BoxName) -> Failure {
 pub fn until_shared(call: &mut Call<'_>, name: &str) -> Result<()> {
     call.until(name, |volume| {
         let is_needed = volume.two_primaries && volume.legs.values().any(|leg| leg.open);
+        // On 8.4 the kernels allow it only during a handover.
+        let is_needed = is_needed && !volume.fenced;
         let is_applied = volume.legs.values().all(|leg| leg.two_primaries || !leg.usable);
         expect(volume, is_applied || !is_needed, "ready for a second Primary")
     })
+}
+
+/// Proxmox permits two Primaries once, when it creates a disk. If that was discarded, the disk gets the permission when a second
+/// box first needs it. Another protocol than C shows that the user has turned live migration off.
+pub fn restore_discarded_permission(seen: &Inventory, plan: &mut Plan, volume: &Volume, on: &BoxName) {
+    let name = volume.name.as_str();
+    let is_from_proxmox =
+        volume.properties.get("Aux/pm/vmid").is_some() || name.starts_with("vm-") && name.contains("-disk-");
+    let was_applied = volume.exact_name || volume.properties.get(CHOSE_TWO_PRIMARIES).is_some();
+    let group = seen.group(volume.group.as_str()).ok();
+    let options = group.map_or_else(|| volume.options.clone(), |group| volume.options.over(&group.options));
+    let is_asynchronous = options.all().any(|(option, value)| option.name == "protocol" && value != "C");
+    let is_needed =
+        volume.legs.iter().any(|(other, leg)| other != on && leg.primary) && !volume.two_primaries;
+
+    if is_from_proxmox && !was_applied && !is_asynchronous && is_needed && seen.allows_two_primaries() {
+        plan.change(&volume.name, |it| it.two_primaries_always = Some(true));
+        plan.set(Owner::Volume(volume.name.clone()), CHOSE_TWO_PRIMARIES, "yes");
+    }
 }
 
 fn request(plan: &mut Plan, volume: &Volume, to: Option<&BoxName>) {
@@ -46,7 +71,8 @@ fn request(plan: &mut Plan, volume: &Volume, to: Option<&BoxName>) {
 
 /// The box that is Primary, or else the one that is to be.
 fn holder(volume: &Volume) -> Option<&BoxName> {
-    volume.legs.iter().find(|(_, leg)| leg.primary).map(|(on, _)| on).or(volume.role.as_ref())
+    let primaries = volume.legs.iter().filter(|(_, leg)| leg.primary).map(|(on, _)| on);
+    primaries.max_by_key(|on| volume.role.as_ref() == Some(*on)).or(volume.role.as_ref())
 }
 
 /// The end of a message that names a box which can take the role, if there is one.
@@ -92,7 +118,7 @@ fn restore(
     failure
 }
 
-/// DRBD 8.4: makes this box the only Primary, or none. Returns the box that had the role.
+/// DRBD 8.4: makes this box Primary, or none. The other one stays Primary only during a migration. Returns the box that had the role.
 pub fn hand_over(call: &mut Call<'_>, name: &str, to: Option<&BoxName>) -> Result<Option<BoxName>> {
     let old = call.change(&names::scope(name), |seen, plan| {
         let volume = seen.volume(name)?;
@@ -120,6 +146,11 @@ pub fn hand_over(call: &mut Call<'_>, name: &str, to: Option<&BoxName>) -> Resul
     let moved = call.until(name, |volume| {
         if let Some(other) = volume.role.as_ref().filter(|on| Some(*on) != to) {
             return Err(in_use(volume, other));
+        }
+        if let Some(leg) =
+            to.and_then(|to| volume.legs.get(to)).filter(|_| volume.two_primaries && volume.fenced)
+        {
+            return expect(volume, leg.primary, "promoted");
         }
         if let Some((on, _)) = volume.legs.iter().find(|(on, leg)| leg.open && Some(*on) != to) {
             return Err(in_use(volume, on).after(DEMOTION));

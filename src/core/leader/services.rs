@@ -1,9 +1,10 @@
 //! Which box runs a volume's service. A choice only permits a start: the box checks again, and DRBD has the last word.
 
-use super::{place::Wanted, replicas::staying, snapshots::is_going_back};
+use super::{guests, place::Wanted, replicas::staying, snapshots::is_going_back};
 use crate::core::{
     model::{
         intent::{Assignment, Duty, Volume},
+        rule,
         service::{Failure, Phase, Run, Service},
         step::lane,
         values::names::BoxName,
@@ -18,25 +19,63 @@ const BACK_OFF_MAX_MS: u64 = 300_000;
 const STABLE_MS: u64 = 60_000;
 /// A box that could start the unit has so long to do it.
 const START_WITHIN_MS: u64 = 30_000;
+/// All ports of a switch that has rebooted are back within this time of the first.
+const PORTS_WITHIN_MS: u64 = 60_000;
 
 /// The volume with the leader's next decision, if one is due. `age_ms`: how long its service record has been as it is, while not
-/// [held up](is_held_up).
-pub fn decide(world: &World<'_>, volume: &Volume, mut age_ms: u64) -> Option<Volume> {
+/// [held up](is_held_up). `linked_ms`: how long the leader's box has heard a majority.
+pub fn decide(world: &World<'_>, volume: &Volume, mut age_ms: u64, linked_ms: u64) -> Option<Volume> {
     let old = volume.wanted_service().filter(|_| !is_going_back(volume))?;
     let a = world.intent.assignments.get(&volume.id)?;
     let mut service = old.clone();
+    let with = |service: Service, service_stopped| {
+        let new = Volume { service: Some(service.into()), service_stopped, ..volume.clone() };
+        Some(with_role(world, volume, new)).filter(|new| new != volume)
+    };
+    if guests::has_powered_off(world, a, old) {
+        return with(Service { has_run: true, ..Service::new(service.spec) }, true);
+    }
+    if old.next.is_some() {
+        guests::settle_migration(world, a, &mut service, age_ms);
+        return with(service, false);
+    }
+
     if let Some(failure) = old.run.as_ref().and_then(|run| failure(world, a, run, age_ms)) {
         service.failures = if failure.why.is_some() { old.failures.saturating_add(1) } else { 1 };
         (service.run, service.failed, age_ms) = (None, Some(failure), 0);
     }
     note_running(world, a, &mut service, age_ms);
     service.run = service.run.filter(|run| a.legs.contains_key(&run.on));
-    if let Some(on) = next_box(world, volume, a, &service, age_ms) {
+    if let Some(on) =
+        next_box(world, volume, a, &service, age_ms).filter(|_| !awaits_port(world, &service, linked_ms))
+    {
         let alone = Replica::of(world, a, on).is_some_and(|leg| served_last(&service, &leg));
-        service.run = Some(new_run(world, on, alone));
+        let run = Some(new_run(world, on, alone));
+        if migrates(world, a, &service) {
+            service.next = run;
+        } else {
+            service.run = run;
+        }
     }
-    Some(with_role(world, volume, Volume { service: Some(service.into()), ..volume.clone() }))
-        .filter(|new| new != volume)
+    with(service, false)
+}
+
+/// After a network outage the ports return one by one. A guest's box that is still silent may be the next, and its guest lives.
+fn awaits_port(world: &World<'_>, service: &Service, linked_ms: u64) -> bool {
+    let is_silent = service.run.as_ref().is_some_and(|run| run.started && !world.alive.contains(&run.on));
+    service.is_guest()
+        && is_silent
+        && linked_ms < PORTS_WITHIN_MS
+        && rule::is_on("a guest outlasts a network outage")
+}
+
+/// The service is a running guest, which leaves its box by live migration.
+pub(super) fn migrates(world: &World<'_>, a: &Assignment, service: &Service) -> bool {
+    let runs_and_can_leave = |run: &Run| {
+        let source = Replica::of(world, a, &run.on)?;
+        Some(source.unit_in(run)?.phase == Phase::Running && guests::can_migrate(&source))
+    };
+    service.is_guest() && service.run.as_ref().and_then(runs_and_can_leave) == Some(true)
 }
 
 /// A run that the next commit can record.
@@ -64,13 +103,14 @@ pub(super) fn with_role(world: &World<'_>, old: &Volume, mut new: Volume) -> Vol
     new
 }
 
-/// The box is being drained or serviced, or its copy is to go.
+/// The box is being drained or serviced, its copy is to go, or it shuts down under a guest.
 pub fn is_to_be_left(volume: &Volume, leg: &Replica<'_>) -> bool {
     let world = &leg.world;
     let loses_copy = world.intent.pool_of(volume).zip(world.drbd(leg.on)).is_some_and(|(pool, drbd)| {
         !staying(world, leg.a, &Wanted::of(world.intent, volume, &pool, drbd)).contains(leg.on)
     });
-    loses_copy || world.duty(leg.on) != Duty::Active
+    let shuts_down = leg.unit().is_some_and(|unit| unit.phase.is_active() && unit.guest.is_leaving);
+    loses_copy || shuts_down || world.duty(leg.on) != Duty::Active
 }
 
 /// The run is over, and its box has released the volume.
@@ -94,7 +134,7 @@ fn failure(world: &World<'_>, a: &Assignment, run: &Run, age_ms: u64) -> Option<
             )
         }
     };
-    Some(Failure { on: run.on.clone(), why, started: run.started })
+    Some(Failure { on: run.on.clone(), why, started: run.started, is_migration: false })
 }
 
 fn note_running(world: &World<'_>, a: &Assignment, service: &mut Service, age_ms: u64) {
@@ -110,6 +150,8 @@ fn note_running(world: &World<'_>, a: &Assignment, service: &mut Service, age_ms
     }
     // A failed start on another box stays on record: the next failover would meet it again.
     service.failed.take_if(|failed| failed.on == run.on || failed.started && service.failures == 0);
+    // A failed migration is tried again, if its reason remains.
+    service.failed.take_if(|failed| failed.is_migration && age_ms >= BACK_OFF_MAX_MS);
     (run.started, run.ordered, service.has_run) = (true, false, true);
 }
 

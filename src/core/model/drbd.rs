@@ -8,6 +8,7 @@
 //! state.
 
 pub mod bitmaps;
+pub mod dual_primary;
 pub mod fence;
 pub mod foreign;
 pub mod numbers;
@@ -199,6 +200,8 @@ pub struct Counters {
     pub size_kib: u64,
     /// What is not in sync with the peer yet: 8.4 tells its progress in `/proc/drbd` only.
     pub out_of_sync_kib: Option<u64>,
+    /// A number that changes when an application on this box begins a write.
+    pub writes: u64,
 }
 
 /// Reads the `oos:` of each minor in 8.4's `/proc/drbd`, in KiB; DRBD 9 has no such lines. What is broken is

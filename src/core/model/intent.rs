@@ -493,8 +493,11 @@ impl Intent {
     /// What the boxes need to run a resource's service, also while that is stopped.
     pub fn service_config(&self, a: &Assignment) -> Option<Config> {
         let volume = self.volume_of(a)?;
+        let service = volume.service.as_ref()?;
+        let peers = a.replicas().filter(|_| service.is_guest());
         Some(Config {
-            spec: volume.service.as_ref()?.spec.clone(),
+            spec: service.spec.clone(),
+            peers: peers.filter_map(|on| Some((on.clone(), self.members.get(on)?.address))).collect(),
             chap: volume.chap.as_deref().cloned(),
             resource: a.resource.clone(),
             id: volume.first_id().clone(),

@@ -18,7 +18,13 @@ use std::{
 use serde::{Deserialize, Serialize};
 
 use super::{
-    drbd::{DrbdVersion, Peer, Resource, numbers::is_zero, res_file::ConfFile, vote::Grant},
+    drbd::{
+        DrbdVersion, Peer, Resource,
+        dual_primary::{Claim, Ruling},
+        numbers::is_zero,
+        res_file::ConfFile,
+        vote::Grant,
+    },
     intent::{Member, PoolKind, Round},
     older,
     refusal::Kind,
@@ -45,7 +51,10 @@ use setup::Setup;
 use vouch::Vouches;
 
 /// [`Report::level`] of this version.
-pub const LEVEL: u32 = 10;
+pub const LEVEL: u32 = 11;
+
+/// By volume and claimant: the [`Claim::since_ms`] that was ruled on, and the ruling.
+pub type Rulings = BTreeMap<VolumeId, BTreeMap<BoxName, (u64, Ruling)>>;
 
 /// A fact, or why it could not be had.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -364,6 +373,8 @@ pub enum TroubleKind {
     Wedged,
     /// `drbdadm adjust` failed.
     Adjust,
+    /// A demotion was refused, since the device is open.
+    HeldOpen,
     /// Anything else.
     #[serde(other)]
     Failed,
@@ -467,6 +478,12 @@ pub struct Report {
     /// operator's word did not mean that it is off.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub contested: BTreeMap<String, BoxName>,
+    /// The volumes of which it is one of two Primaries, and frozen.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub claims: BTreeMap<VolumeId, Claim>,
+    /// Its answers to the claims that it hears.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub rulings: Rulings,
     /// Volumes whose copy here lost its disk and has not been in step since, with who went on (DRBD 9).
     #[serde(rename = "went_on", skip_serializing_if = "BTreeMap::is_empty")]
     pub missed_writes: BTreeMap<VolumeId, MissedWrites>,
@@ -536,6 +553,12 @@ impl Report {
         let derived =
             if older::is_wedged(self.trouble.get(lane)?) { TroubleKind::Wedged } else { TroubleKind::Failed };
         Some(self.trouble_kinds.get(lane).copied().unwrap_or(derived))
+    }
+
+    /// The resources that it has failed to demote, since they are open.
+    pub fn held_open(&self) -> impl Iterator<Item = &str> {
+        let lanes = self.trouble_kinds.iter().filter(|(_, kind)| **kind == TroubleKind::HeldOpen);
+        lanes.filter_map(|(lane, _)| lane.strip_prefix("volumes/"))
     }
 
     /// Records that a job of that lane has failed.

@@ -1,7 +1,7 @@
 //! A service that follows its volume: the cluster's record of it, and what a daemon and the volume's systemd unit tell
 //! each other. Field names are stored and sent, so they never change.
 
-use std::{collections::BTreeMap, fmt};
+use std::{collections::BTreeMap, fmt, net::IpAddr};
 
 use serde::{Deserialize, Serialize};
 
@@ -23,6 +23,9 @@ pub struct Service {
     pub spec: Spec,
     /// None while no box is chosen.
     pub run: Option<Run>,
+    /// The run to which its guest is being migrated.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub next: Option<Run>,
     /// It has run with these addresses, so a host that answers on one may be its previous box.
     pub has_run: bool,
     /// How many runs in a row ended early. The back-off grows with it.
@@ -56,17 +59,25 @@ pub struct Failure {
     pub why: Option<String>,
     /// See [`Run::started`].
     pub started: bool,
+    /// It was the target of a live migration.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_migration: bool,
 }
 
 impl Service {
     /// One for which no box is chosen yet.
     pub fn new(spec: Spec) -> Self {
-        Self { spec, run: None, has_run: false, failures: 0, failed: None }
+        Self { spec, run: None, next: None, has_run: false, failures: 0, failed: None }
     }
 
     /// Its last start on this box failed, and the operator has not asked for a retry since.
     pub fn fails_on(&self, on: &BoxName) -> bool {
         self.failed.as_ref().is_some_and(|it| &it.on == on && it.why.is_some() && !it.started)
+    }
+
+    /// It is a libvirt guest.
+    pub fn is_guest(&self) -> bool {
+        self.spec.vm.is_some()
     }
 
     /// The chosen box.
@@ -88,6 +99,9 @@ pub struct Config {
     pub spec: Spec,
     /// `serve-chap`
     pub chap: Option<Chap>,
+    /// For a guest: the addresses of the boxes with a copy.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub peers: BTreeMap<BoxName, IpAddr>,
 }
 
 impl Config {
@@ -142,6 +156,33 @@ pub struct Unit {
     /// The run of the last [`ServiceStep::Ping`].
     #[serde(skip_serializing_if = "Option::is_none")]
     pub pinged: Option<u32>,
+    /// Only for a guest.
+    #[serde(skip_serializing_if = "GuestState::is_default")]
+    pub guest: GuestState,
+    /// For a guest: the boxes whose libvirt this one cannot use, and why.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub unreachable: BTreeMap<BoxName, String>,
+}
+
+/// What a guest's run adds to its phase.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct GuestState {
+    /// The target's [`Run::number`] in the last [`ServiceStep::Migrate`].
+    pub ordered: Option<u32>,
+    /// The same number of a migration that has failed, and why. The guest still runs here.
+    pub stayed: Option<(u32, String)>,
+    /// Its box shuts down, and waits for a migration.
+    pub is_leaving: bool,
+    /// It has powered itself off.
+    pub is_off: bool,
+}
+
+impl GuestState {
+    /// Nothing has happened that is special to guests.
+    pub fn is_default(&self) -> bool {
+        *self == Self::default()
+    }
 }
 
 /// What a daemon does about a unit. Each can be repeated, and returns within seconds.
@@ -157,6 +198,17 @@ pub enum ServiceStep {
         run: u32,
         /// Fail if another host has one of the addresses.
         probe: bool,
+        /// The guest is not booted, but arrives by live migration.
+        incoming: bool,
+    },
+    /// Have the unit migrate its guest.
+    Migrate {
+        /// The resource.
+        resource: String,
+        /// The target's [`Run::number`].
+        run: u32,
+        /// The target's address.
+        to: IpAddr,
     },
     /// DRBD 8.4: make a standby's kernel ping the Primary, by requesting a promotion that it refuses. If the Primary has just
     /// gone, the promotion succeeds, and the next plan undoes it.
@@ -184,6 +236,7 @@ impl ServiceStep {
         match self {
             Self::Configure(config) => &config.resource,
             Self::Start { resource, .. }
+            | Self::Migrate { resource, .. }
             | Self::Ping { resource, .. }
             | Self::Stop { resource }
             | Self::Remove { resource } => resource,
@@ -196,6 +249,7 @@ impl fmt::Display for ServiceStep {
         let what = match self {
             Self::Configure(_) => "configure the service",
             Self::Start { .. } => "start the service",
+            Self::Migrate { .. } => "migrate the guest",
             Self::Ping { .. } => "ping the Primary",
             Self::Stop { .. } => "stop the service",
             Self::Remove { .. } => "remove the service",

@@ -8,7 +8,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    drbd::{DiskState, Peer, Resource, Role, bitmaps::Peers},
+    drbd::{DiskState, Peer, Resource, Role, bitmaps::Peers, dual_primary::DualStep},
     intent::VerifyRange,
     report::Lv,
     service::ServiceStep,
@@ -310,6 +310,13 @@ pub enum Step {
         /// It is to be strict.
         on: bool,
     },
+    /// DRBD 9: something about one of two Primaries.
+    DualPrimary {
+        /// The resource.
+        resource: String,
+        /// What to do.
+        act: DualStep,
+    },
     /// `drbdadm detach`: let go of a copy whose disk is gone, which DRBD has not noticed yet. Refused unless
     /// another has all of it.
     Detach {
@@ -555,6 +562,7 @@ impl Step {
             Step::Link { .. }
             | Step::DropQuorum { .. }
             | Step::RegainQuorum { .. }
+            | Step::DualPrimary { .. }
             | Step::StrictQuorum { .. } => None,
             Step::Verify { .. } | Step::InvalidateRemote { .. } | Step::PauseSync { .. } => None,
             Step::Detach { .. } | Step::DetachByForce { .. } | Step::ResumeIo { .. } => None,
@@ -645,6 +653,7 @@ impl fmt::Display for Step {
                     if *on { "only UpToDate copies" } else { "all votes" }
                 )
             }
+            Step::DualPrimary { resource, act } => write!(f, "{act} {resource}"),
             Step::RegainQuorum { resource } => write!(f, "restore the quorum of {resource}"),
             Step::DropQuorum { resource } => write!(f, "give up the quorum of {resource}"),
             Step::PauseSync { resource, on: true } => {

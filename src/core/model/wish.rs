@@ -436,6 +436,9 @@ impl Wish {
         {
             return sector_size::SINCE_LEVEL;
         }
+        if matches!(self, Self::Serve(_, ServeWish::Line(Some(spec))) if spec.vm.is_some()) {
+            return super::drbd::dual_primary::SINCE_LEVEL;
+        }
         if matches!(self, Self::Serve(..)) {
             return service::SINCE_LEVEL;
         }

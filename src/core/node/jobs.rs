@@ -226,7 +226,13 @@ impl Node {
 
 /// What a report says of a step that failed.
 fn trouble(step: &Step, error: &StepError) -> (TroubleKind, String) {
-    let kind = if matches!(step, Step::Adjust { .. }) { TroubleKind::Adjust } else { TroubleKind::Failed };
+    let kind = if matches!(step, Step::Adjust { .. }) {
+        TroubleKind::Adjust
+    } else if matches!(step, Step::Demote { .. }) && error.class == StepClass::Busy {
+        TroubleKind::HeldOpen
+    } else {
+        TroubleKind::Failed
+    };
     match error.class {
         StepClass::Wedged => (TroubleKind::Wedged, format!("{WEDGED}reboot needed: {step}: {error}")),
         StepClass::Busy | StepClass::Refused | StepClass::Gone => (kind, format!("{step}: {error}")),

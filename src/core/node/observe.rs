@@ -403,6 +403,10 @@ impl Node {
     /// All requests to count up to this one are answered.
     pub(super) fn counters_looked(&mut self, upto: u64) {
         let counters = std::mem::take(&mut self.looks.counted);
+        let mine = &self.reports[&self.me];
+        for resource in self.work.stale.dual.counted(|name| mine.resource(name), &counters) {
+            self.work.planned.resource_changed(&resource);
+        }
         if upto > self.looks.count_after {
             self.facts_changed |= self.count(counters);
         }
@@ -482,7 +486,7 @@ mod tests {
             let resource = Resource { devices: device.into_iter().collect(), ..Resource::default() };
             Input::Facts(Facts::Resource("db".to_owned(), Some(resource)))
         };
-        let counters = Counters { size_kib: 96, out_of_sync_kib: None };
+        let counters = Counters { size_kib: 96, ..Counters::default() };
         let counted = || Input::Facts(Facts::Counters([(1000, counters)].into()));
         take(Input::Facts(Facts::Drbd(Known::Known(BTreeMap::new()))));
         take(with(Some(64)));

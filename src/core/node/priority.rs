@@ -45,6 +45,7 @@ fn holds_io_up(step: &Step) -> bool {
         Step::Service(
             ServiceStep::Configure(_)
                 | ServiceStep::Start { .. }
+                | ServiceStep::Migrate { .. }
                 | ServiceStep::Stop { .. }
                 | ServiceStep::Remove { .. }
         ) | Step::Promote { .. }
@@ -57,6 +58,7 @@ fn holds_io_up(step: &Step) -> bool {
             | Step::EndAttach { .. }
             | Step::DetachByForce { .. }
             | Step::ResumeIo { .. }
+            | Step::DualPrimary { .. }
             | Step::DropQuorum { .. }
             | Step::RegainQuorum { .. }
             | Step::StrictQuorum { .. }

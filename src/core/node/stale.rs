@@ -13,6 +13,7 @@ use crate::core::{
         values::names::{BoxName, VolumeId},
     },
     stale::{
+        dual_primary::rulings,
         missed_writes::{Records, Testimony, Update},
         unnoticed_partition::primaries_by_tie,
     },
@@ -46,6 +47,25 @@ impl Node {
         }
         self.keep_missed_writes(inherited);
         self.review_vouches();
+        self.review_dual_primaries();
+    }
+
+    /// Each part uses the one before it, from this box's report.
+    fn review_dual_primaries(&mut self) {
+        let claims = self.work.stale.dual.claims(&self.world(), &self.me, self.now_ms);
+        if claims != self.mine().claims {
+            self.change_mine().claims = claims;
+        }
+
+        let rulings = rulings(&self.world(), &self.me);
+        if rulings != self.mine().rulings {
+            self.change_mine().rulings = rulings;
+        }
+
+        let world = World { intent: &self.intent, reports: &self.reports, alive: &self.alive };
+        for resource in self.work.stale.dual.judge(&world, &self.me, self.now_ms) {
+            self.work.planned.resource_changed(&resource);
+        }
     }
 
     /// The kernel has this resource, and no event has told its history.

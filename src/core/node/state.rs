@@ -163,6 +163,10 @@ pub(super) struct Timers {
     /// The volumes that two boxes may have open at once, with when that was asked, and since when it has been
     /// counted.
     pub(super) two_primaries: BTreeMap<(VolumeId, u64), u64>,
+    /// DRBD 8.4: since when each box has stayed Primary of a volume whose role has moved.
+    pub(super) handovers: BTreeMap<(VolumeId, BoxName), u64>,
+    /// When this box last heard no majority of the members.
+    pub(super) cut_off_ms: u64,
     /// When it is looked at next which volumes are to be compared.
     pub(super) checks_ms: u64,
     /// Each service's record, and since when it has been so.
@@ -178,6 +182,8 @@ impl Timers {
         Self {
             trash_ms: now_ms,
             two_primaries: Default::default(),
+            handovers: BTreeMap::new(),
+            cut_off_ms: now_ms,
             checks_ms: Default::default(),
             services: BTreeMap::new(),
             services_ms: 0,

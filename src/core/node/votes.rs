@@ -30,6 +30,7 @@ use crate::core::{
         values::names::{BoxName, VolumeId},
     },
     mutant,
+    stale::dual_primary::may_ask_for_votes,
     world::replica::Replica,
 };
 
@@ -254,7 +255,8 @@ impl Node {
             return self.out.push(Output::FenceAnswer { ticket, code: FenceCode::PeerOutdated });
         }
         let whole = |copy: OwnCopy<'_>| !copy.is_partial();
-        let Some(id) = id.filter(|id| self.voted_copy(id).is_some_and(whole)) else {
+        let Some(id) = id.filter(|id| self.voted_copy(id).is_some_and(whole) && !self.awaits_rival(id))
+        else {
             return self.out.push(Output::FenceAnswer { ticket, code: FenceCode::NotKnown });
         };
         let (until_ms, newest_look) = (self.now_ms + ANSWER_WITHIN_MS, self.newest_look);
@@ -265,6 +267,13 @@ impl Node {
         campaign.tally.iter_mut().for_each(|tally| tally.denied.clear());
         self.ask_all(&id);
         self.count_votes(&id);
+    }
+
+    /// This copy may be one of two Primaries, and must not ask for votes yet.
+    fn awaits_rival(&self, id: &VolumeId) -> bool {
+        let is_primary = || self.copy(id).is_some_and(|copy| copy.is_primary());
+        let a = self.intent.assignments.get(id).filter(|a| a.two_primaries && is_primary());
+        a.is_some_and(|a| !may_ask_for_votes(&self.world(), a, &self.me, self.now_ms))
     }
 
     fn counted(&self) -> Counted {
@@ -334,7 +343,8 @@ impl Node {
 
     /// Asks whoever has not granted it; under a new number if nothing is being asked for.
     fn ask_all(&mut self, id: &VolumeId) {
-        if self.is_copy_behind(id) {
+        let is_frozen = self.copy(id).is_some_and(|copy| copy.is_frozen());
+        if self.is_copy_behind(id) || is_frozen && self.awaits_rival(id) {
             return;
         }
         let now_ms = self.now_ms;

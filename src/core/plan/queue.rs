@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::core::model::{
+    drbd::dual_primary::DualStep,
     report::Source,
     step::{Job, SnapStep, Step, StepClass},
 };
@@ -43,8 +44,11 @@ struct Lane {
 
 impl Lane {
     /// What ran last was tried once more: its pause doubles. Not so for a strict quorum, which follows a link
-    /// however often that comes and goes.
+    /// however often that comes and goes. Fencing follows each promotion without any pause.
     fn remember(&mut self, failed: bool, now_ms: u64) {
+        if !failed && matches!(self.last[..], [Step::DualPrimary { act: DualStep::Fence(_), .. }]) {
+            return;
+        }
         if !failed && matches!(self.last[..], [Step::StrictQuorum { .. }]) {
             self.tried.retain(|t| t.steps != self.last);
         }
@@ -222,6 +226,8 @@ fn touched(step: &Step) -> (&'static [Source], bool) {
         Step::WriteConf { .. } | Step::RemoveConf { .. } | Step::StrictQuorum { .. } => {
             (&[Source::Conf], false)
         }
+        Step::DualPrimary { act: DualStep::Fence(_), .. } => (&[Source::Conf], false),
+        Step::DualPrimary { .. } => (&[], true),
         Step::Adjust { .. } => (&[Source::Conf], true),
         Step::Resize { .. } => (&[Source::Counters], false),
         Step::Seed { .. } | Step::Promote { .. } | Step::Demote { .. } | Step::Down { .. } => (&[], true),

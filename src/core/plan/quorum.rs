@@ -3,6 +3,7 @@
 //!
 //! Each box applies them to its own leg. In the sequences, A, B and C are boxes with copies, and T is a tie-breaker.
 
+pub(super) mod dual_primary;
 pub(super) mod evicted;
 pub(super) mod former_copy;
 mod frozen;

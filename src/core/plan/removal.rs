@@ -17,7 +17,10 @@ use super::{
 };
 use crate::core::{
     model::{
-        drbd::{Device, Peer, Resource, Role, numbers::META_NAME, res_file::ConfFile, vote::Verdict},
+        drbd::{
+            Device, DrbdVersion, Peer, Resource, Role, dual_primary::DualStep, numbers::META_NAME,
+            res_file::ConfFile, vote::Verdict,
+        },
         intent::{Assignment, Leg, Removal},
         report::Lv,
         rule::{self, Named},
@@ -208,7 +211,7 @@ fn wait_until_closed(it: &Leaving<'_>) -> Option<Next> {
     Some(Next::Wait(WaitsFor::Closed(primary_peer(it.here, &it.removal.id, up)?)))
 }
 
-/// DRBD 8.4: a frozen Primary is detached and resumed, so that its I/O fails, if its volume was removed, or if it was
+/// A Primary that fencing has frozen fails its I/O, if its volume was removed, or if it was
 /// evicted or outvoted and another copy is usable.
 ///
 /// Prevents: a partitioned Primary freezes, and is evicted. Its programs never return, so the device is never closed or removed.
@@ -220,7 +223,7 @@ fn fail_frozen(here: &Here<'_>, removal: &Removal) -> Option<Vec<Step>> {
     let is_frozen = |up: &&Resource| up.role == Role::Primary && up.is_frozen_by("fencing");
     let device = here.report.resource(&removal.resource).filter(is_frozen)?.device_of(removal.minor)?;
 
-    // An outvoted copy is never compared, since two Primaries do not connect.
+    // An outvoted copy is never compared, since a Primary never becomes the target of a resync.
     let is_outvoted = here.verdicts.get(&removal.id) == Some(&Verdict::Lost);
     let is_spare = match here.world.intent.assignments.get(&removal.id) {
         // The commit that evicted this copy is on another one, even if that is unreachable.
@@ -231,6 +234,10 @@ fn fail_frozen(here: &Here<'_>, removal: &Removal) -> Option<Vec<Step>> {
     };
 
     let resource = &removal.resource;
+    if here.report.drbd_version.is_some_and(DrbdVersion::is_9) {
+        return is_spare
+            .then(|| vec![Step::DualPrimary { resource: resource.clone(), act: DualStep::Yield }]);
+    }
     let detach = (!device.is_diskless()).then(|| Step::DetachByForce { resource: resource.clone() });
     is_spare.then(|| detach.into_iter().chain([Step::ResumeIo { resource: resource.clone() }]).collect())
 }

@@ -13,11 +13,11 @@ use super::{
     last_copy,
     lvs::{self, build_lvs, pool_with_missing},
     quorum::{
-        evicted, former_copy, joining, leaderless, leaving, lost_disks, meta_split, missed_writes,
-        tie_breaker,
+        dual_primary, evicted, former_copy, joining, leaderless, leaving, lost_disks, meta_split,
+        missed_writes, tie_breaker,
     },
     running::{check, format, seed, sync},
-    services::{configure, ping, start, start_or_role},
+    services::{configure, migrate, ping, start, start_or_role},
     waits::{Next, Unseen, WaitsFor},
 };
 use crate::core::{
@@ -53,6 +53,8 @@ type Rule = fn(&Own<'_>) -> Option<Next>;
 #[rustfmt::skip]
 const RULES: &[(Class, Rule, &str)] = &[
     (NoQuorum,   leaderless::thaw,                 "I/O that DRBD 8.4 froze follows the vote"),
+    (TieBreaker, dual_primary::thaw,               "one of two frozen Primaries continues, and the other gives way"),
+    (Defect,     dual_primary::drop_stale_copy,    "a copy that one of two Primaries has lost is outdated"),
     (EmptyVote,  missed_writes::withhold_vote,     "a box without its disk gives no vote to a copy that was away"),
     (Defect,     negotiating::end_attach,          "a copy stuck in Negotiating is detached"),
     (EmptyVote,  lost_disks::wait_for_unheard,     "a returned disk waits for a silent box that lost its own"),
@@ -95,7 +97,8 @@ const RULES: &[(Class, Rule, &str)] = &[
 
 /// Routine changes to a leg that is up. They need a leader. The first that has steps wins, whatever earlier ones wait for.
 /// The role comes before the size: DRBD may refuse a size indefinitely.
-const CHANGES: [Rule; 10] = [seed, configure, start_or_role, ping, format, grow, resize, check, zero, sync];
+const CHANGES: [Rule; 11] =
+    [seed, configure, start_or_role, migrate, ping, format, grow, resize, check, zero, sync];
 
 /// What is next for this box's leg. None: nothing is left to do, or DRBD is at it. `crc`: the checksum of the
 /// .res file there should be.

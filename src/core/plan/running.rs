@@ -218,7 +218,7 @@ pub(super) fn role(own: &Own<'_>) -> Option<Next> {
         Some(DiskState::UpToDate | DiskState::Inconsistent) => true,
         Some(_) => !a.fenced || here.verdicts.get(&a.id) == Some(&Verdict::Won),
     };
-    Some(if let Some(by) = primary_peer(here, &a.id, resource) {
+    Some(if let Some(by) = primary_peer(here, &a.id, resource).filter(|_| !may_be_second_primary(own)) {
         // DRBD refuses a second one: the other has to be Secondary first.
         Next::Wait(WaitsFor::Closed(by))
     } else if let Some(by) = here.report.contested.get(&a.resource).filter(|_| !a.fenced) {
@@ -235,6 +235,19 @@ pub(super) fn role(own: &Own<'_>) -> Option<Next> {
     } else {
         Next::Do(vec![Step::Promote { resource: own.name() }])
     })
+}
+
+/// This box and the Primary's allow two Primaries, and their copies are in sync.
+pub(super) fn may_be_second_primary(own: &Own<'_>) -> bool {
+    let Own { here, a, .. } = *own;
+    let is_told = |copy: Replica<'_>| copy.file().is_some_and(|file| file.adjusted && file.two_primaries);
+    let is_in_sync = |(resource, device): (&Resource, &Device)| {
+        let mut primaries = resource.peers.values().filter(|peer| peer.role == Role::Primary);
+        device.disk == DiskState::UpToDate && primaries.any(Peer::has_same)
+    };
+    let mut users =
+        Replica::copies(&here.world, a).filter(|copy| copy.on == here.me || copy.is_seen_in_use());
+    a.two_primaries && users.all(is_told) && own.own_running().is_some_and(is_in_sync)
 }
 
 /// DRBD brings a copy up to date by itself, from one that it can reach.

@@ -2,13 +2,17 @@
 
 use super::{
     here::{Here, Own},
-    running::role,
+    running::{may_be_second_primary, role},
     waits::Next,
 };
 use crate::core::{
     model::{
-        drbd::{Device, DiskState, Peer, Resource, Role},
+        drbd::{
+            Device, DiskState, Peer, Resource, Role,
+            dual_primary::{DualStep, bit},
+        },
         intent::Assignment,
+        rule,
         service::{Phase, Run, ServiceStep},
         step::Step,
     },
@@ -16,9 +20,48 @@ use crate::core::{
     world::replica::Replica,
 };
 
-/// The run that this box is chosen for.
+/// The run that this box is chosen for, also as the target of a migration.
 fn own_run<'a>(here: &Here<'a>, a: &Assignment) -> Option<&'a Run> {
-    here.world.intent.volume_of(a)?.wanted_service()?.run.as_ref().filter(|run| &run.on == here.me)
+    let service = here.world.intent.volume_of(a)?.wanted_service()?;
+    service.run.iter().chain(&service.next).find(|run| &run.on == here.me)
+}
+
+/// The run on the target of its guest's migration.
+pub(super) fn next_run<'a>(here: &Here<'a>, a: &Assignment) -> Option<&'a Run> {
+    here.world.intent.volume_of(a).filter(|_| a.served)?.wanted_service()?.next.as_ref()
+}
+
+/// The source begins a migration once the target's unit waits for it, and either would freeze if it lost the other.
+pub(super) fn migrate(own: &Own<'_>) -> Option<Next> {
+    let Own { here, a, drbd, .. } = *own;
+    let next = next_run(here, a).filter(|next| &next.on != here.me)?;
+    let (source, target) = (own.replica(), Replica::of(&here.world, a, &next.on)?);
+    source
+        .unit_in(own_run(here, a)?)
+        .filter(|it| it.phase == Phase::Running && it.guest.ordered != Some(next.number))?;
+
+    let fences = |leg: &Replica<'_>, other: &Replica<'_>| {
+        !drbd.is_9() || leg.file().is_some_and(|file| file.fenced == bit(other.leg.node_id))
+    };
+    let is_waiting = target.unit_in(next).is_some_and(|unit| unit.phase == Phase::Starting);
+    let is_ready =
+        is_waiting && source.sees_good(&target) && fences(&source, &target) && fences(&target, &source);
+
+    let to = here.world.intent.members.get(&next.on)?.address;
+    is_ready.then(|| {
+        Next::Do(vec![Step::Service(ServiceStep::Migrate { resource: own.name(), run: next.number, to })])
+    })
+}
+
+/// DRBD may still have the permission of a migration, so no guest boots here.
+///
+/// Prevents: the target is cut off after the switchover, and the guest restarts on the source. The link returns before either has
+/// written, and both guests run.
+fn allows_second_guest(own: &Own<'_>) -> bool {
+    let service = own.here.world.intent.volume_of(own.a).and_then(|volume| volume.wanted_service());
+    service.is_some_and(|it| it.is_guest())
+        && own.file.is_none_or(|file| file.two_primaries || !file.adjusted)
+        && rule::is_on("a guest boots only as the single Primary")
 }
 
 /// This box is chosen, and has yet to start.
@@ -45,14 +88,17 @@ pub(super) fn start(own: &Own<'_>) -> Option<Next> {
     let run = own_run(here, a).filter(|_| is_due(here, a))?;
     let ((resource, _), unit) = own.own_running().zip(here.report.unit(&a.resource))?;
     let probe = !here.world.intent.volume_of(a)?.wanted_service()?.has_run;
-    let start =
-        Next::Do(vec![Step::Service(ServiceStep::Start { resource: own.name(), run: run.number, probe })]);
+    let incoming = next_run(here, a) == Some(run);
+    let start = ServiceStep::Start { resource: own.name(), run: run.number, probe, incoming };
+    let start = Next::Do(vec![Step::Service(start)]);
     match (unit.phase.is_active(), resource.role == Role::Primary) {
         (true, _) if unit.run != run.number => None,
         // The daemon died between the promotion and the unit's start.
         (true, true) => Some(start),
         // The role was given by hand. DRBD refuses this until the device is closed.
         (false, true) if !drbd.is_9() => Some(Next::Do(vec![Step::Demote { resource: own.name() }])),
+        _ if incoming => may_be_second_primary(own).then_some(start),
+        _ if allows_second_guest(own) => None,
         _ if Replica::new(&here.world, a, here.me, leg).start_obstacle(run.alone).is_some() => None,
         _ if drbd.is_9() => Some(start),
         _ => role(own).map(|next| if matches!(next, Next::Do(_)) { start } else { next }),
@@ -86,7 +132,8 @@ pub(super) fn wind_down(here: &Here<'_>, name: &str, a: Option<&Assignment>, ste
     let resource = here.report.resource(name);
     let is_diskless = resource.and_then(Resource::device).is_some_and(Device::is_diskless);
     let fails_io = steps.iter().any(|step| {
-        matches!(step, Step::DetachByForce { .. }) || is_diskless && matches!(step, Step::ResumeIo { .. })
+        matches!(step, Step::DetachByForce { .. } | Step::DualPrimary { act: DualStep::Yield, .. })
+            || is_diskless && matches!(step, Step::ResumeIo { .. })
     });
     let demotes = matches!(steps[..], [Step::Demote { .. }]);
     let Some(unit) = unit else {
@@ -110,7 +157,7 @@ pub(super) fn wind_down(here: &Here<'_>, name: &str, a: Option<&Assignment>, ste
     steps.retain(|_| !demotes);
     let is_unwanted =
         here.current && a.and_then(|a| own_run(here, a)).is_none_or(|run| run.number != unit.run);
-    let thaws = !steps.is_empty() && resource.is_some_and(Resource::is_frozen);
+    let thaws = !steps.is_empty() && resource.is_some_and(|it| it.is_frozen() && !it.lacks_quorum());
     // A stop is repeated, in case the unit's process has died.
     let is_due =
         if unit.phase == Phase::Stopping { steps.is_empty() } else { (is_unwanted || demotes) && !thaws };

@@ -17,7 +17,7 @@ use crate::core::{
         split::{are_split, split_pair},
     },
     model::{
-        drbd::{DiskState, Peer, Role, bitmaps::Peers, fence::linked_disk, vote::majority},
+        drbd::{DiskState, DrbdVersion, Peer, Role, bitmaps::Peers, fence::linked_disk, vote::majority},
         intent::{Assignment, Duty, Member, Removal, Volume},
         report::Report,
         step::lane,
@@ -386,7 +386,7 @@ fn unreturned_votes(view: &View, a: &Assignment, about: &str, state: &State) -> 
     ))
 }
 
-/// 8.4: a Primary that lost its peer waits for the boxes' votes, or has lost them.
+/// A Primary that lost its peer waits for the other boxes' decision, or has lost it.
 fn frozen(view: &View, assignment: &Assignment, about: &str) -> Vec<String> {
     let members = view.intent.members.len();
     let line = |(name, report): (&BoxName, &Report)| {
@@ -395,6 +395,12 @@ fn frozen(view: &View, assignment: &Assignment, about: &str) -> Vec<String> {
         let device = resource.device_of(assignment.minor)?;
         let for_other = |report: &Report| report.votes.get(&assignment.id).is_some_and(|g| &g.side == other);
         let lost = view.all_current().filter(|(_, report)| for_other(report)).count() >= majority(members);
+        if resource.is_frozen_by("fencing") && report.drbd_version.is_some_and(DrbdVersion::is_9) {
+            return Some(format!(
+                "{about}: frozen on {name}, which has lost a second Primary: one of the two continues as soon as \
+                 it has quorum and the daemons of its peers are reachable, or both do when their link is back"
+            ));
+        }
         if resource.is_frozen_by("fencing") && lost {
             return Some(format!(
                 "{about}: frozen on {name}: a majority of boxes chose to continue with the copy on \

@@ -78,7 +78,8 @@ pub fn problems_with(view: &View, volumes: &[&Volume]) -> Vec<Problem> {
     all.extend(view.intent.volumes.values().flat_map(|volume| services::problems(view, volume)));
     all.extend(view.intent.volumes.values().flat_map(|volume| backups::problems(view, volume)));
     for (name, report) in view.all_current() {
-        all.extend(report.trouble.iter().map(|(about, text)| {
+        let failed = report.trouble.iter().filter(|(about, _)| !view.is_migrating_from(report, about));
+        all.extend(failed.map(|(about, text)| {
             let is_wedged = report.trouble_kind(about) == Some(TroubleKind::Wedged);
             let code = if is_wedged { Code::StepWedged } else { Code::StepFailed };
             code.at(format!("nodes/{name}"), format!("{name}: {about}: {}", trouble_line(text)))

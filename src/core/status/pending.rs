@@ -92,6 +92,7 @@ fn is_linking(view: &View, volume: &Volume, a: &Assignment) -> bool {
             || heard().any(|leg| {
                 is_misjudged(leg)
                     || lacks_two_primaries(&leg)
+                    || lacks_second_primary(volume, &leg)
                     || lacks_name(&leg)
                     || has_old_device(view, volume, leg.on)
             })
@@ -115,6 +116,12 @@ fn lacks_two_primaries(leg: &Replica<'_>) -> bool {
     let report = leg.report().filter(|report| report.level >= PLATFORMS_SINCE_LEVEL);
     let file = report.and_then(|report| report.conf.known()?.get(&leg.a.resource));
     file.is_some_and(|file| file.two_primaries != leg.a.two_primaries)
+}
+
+/// DRBD 8.4: the role has moved to this box, which may take it beside the former Primary.
+fn lacks_second_primary(volume: &Volume, leg: &Replica<'_>) -> bool {
+    let is_target = volume.permits_two_primaries() && volume.primary.as_ref() == Some(leg.on);
+    is_target && leg.resource().is_some_and(|resource| !resource.is_used())
 }
 
 /// Its box is still giving the devices the volume's name in `/dev`.

@@ -151,7 +151,7 @@ codes! {
     VolumeStopped = "volume-stopped", Critical, "cat {path}/status",
         "A volume cannot be used.";
     VolumeFrozen = "volume-frozen", Critical, "cat {path}/status",
-        "DRBD 8.4 has frozen or is failing the Primary's I/O.";
+        "DRBD has frozen or is failing a Primary's I/O.";
     RequestHung = "request-hung", Critical, "cat {path}/health",
         "An application's request has been pending for a minute, although I/O is not suspended.";
     SplitBrain = "split-brain", Critical, "echo only BOX_TO_KEEP > {path}/check",
@@ -167,7 +167,7 @@ codes! {
     ServiceDown = "service-down", Critical, "cat {path}/serving",
         "A volume's service does not run.";
     ServiceUnready = "service-unready", Warning, "cat {path}/status",
-        "A box with a copy would be unable to run the volume's service after a failover.";
+        "A box with a copy would be unable to run the volume's service after a failover, or to receive its guest.";
     ChapMissing = "chap-missing", Warning, "echo USER PASSWORD > {path}/serve-chap",
         "A restored iSCSI export lacks its CHAP password.";
     MountUnsafe = "mount-unsafe", Warning, "cat {path}/serve",
@@ -211,7 +211,7 @@ codes! {
     WipeAdvice = "wipe-advice", Advice, "echo all > {path}/wipe",
         "The free space of a thick pool may hold deleted data.";
     ServiceAdvice = "service-advice", Advice, "cat health",
-        "A service has no automatic failover, or has failed to start on a box.";
+        "A service has no automatic failover, or has failed to start on a box or to migrate there.";
     SyncAdvice = "sync-advice", Advice, "cat status",
         "New volumes have one usable copy until their initial sync ends.";
     VerifyAdvice = "verify-advice", Advice, "echo 30d > {path}/check-every",

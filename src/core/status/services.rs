@@ -21,7 +21,7 @@ use crate::core::{
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Serving {
-    /// `stopped`, `waiting`, `starting`, `running`, `stopping` or `failed`.
+    /// `stopped`, `waiting`, `starting`, `running`, `migrating`, `stopping` or `failed`.
     pub state: String,
     /// The box that this is about.
     #[serde(rename = "box")]
@@ -44,7 +44,8 @@ impl Serving {
 impl fmt::Display for Serving {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.state)?;
-        self.on.iter().try_for_each(|on| write!(f, " on {on}"))?;
+        let word = if self.state == "migrating" { "to" } else { "on" };
+        self.on.iter().try_for_each(|on| write!(f, " {word} {on}"))?;
         self.reason.iter().try_for_each(|why| write!(f, ": {why}"))
     }
 }
@@ -61,6 +62,9 @@ pub fn serving(view: &View, volume: &Volume) -> Option<Serving> {
         return stopping().or_else(|| volume.service.as_ref().map(|_| Serving::new("stopped", None, None)));
     };
     let Some(a) = a else { return Some(Serving::new("waiting", None, Some("the volume has no copies yet"))) };
+    if let Some(next) = &service.next {
+        return Some(Serving::new("migrating", Some(&next.on), None));
+    }
     let state =
         holder(&view.world(), volume).and_then(|(leg, run)| match leg.unit_in(run).map(|unit| unit.phase) {
             Some(Phase::Running) => Some("running"),
@@ -79,6 +83,13 @@ pub fn serving(view: &View, volume: &Volume) -> Option<Serving> {
         .map(|state| Serving::new(state, service.on(), None))
         .or_else(stopping)
         .or_else(|| Some(down(view, a, service)))
+}
+
+/// A sentence about the last migration of a running guest, if that has failed.
+pub fn failed_migration(service: &Service) -> Option<String> {
+    let is_running = service.is_guest() && service.run.as_ref().is_some_and(|run| run.started);
+    let failed = service.failed.as_ref().filter(|failed| is_running && failed.is_migration)?;
+    Some(format!("its migration to {} failed: {}", failed.on, one_line(failed.why.as_ref()?)))
 }
 
 /// The last run that ended with an error.
@@ -169,8 +180,25 @@ pub(super) fn problems(view: &View, volume: &Volume) -> Vec<Problem> {
             Code::ServiceUnready
                 .at(&about, format!("{about}: its service cannot fail over to {}, which {why}", leg.on))
         }));
+        all.extend(Code::ServiceUnready.each(&about, unreachable_libvirts(&leg, &about)));
     }
     all
+}
+
+/// The boxes to which this one could not migrate a guest. One that is away has a line of its own.
+fn unreachable_libvirts(leg: &Replica<'_>, about: &str) -> Vec<String> {
+    let line = |other: Replica<'_>| {
+        let why = leg.unit()?.unreachable.get(other.on).filter(|_| other.is_heard())?;
+        let address = leg.world.intent.members.get(other.on)?.address;
+        Some(format!(
+            "{about}: its guest cannot migrate from {0} to {1}, whose libvirt is unreachable ({2}): let root on {0} \
+             run ssh {address} without a question",
+            leg.on,
+            other.on,
+            one_line(why)
+        ))
+    };
+    Replica::copies(&leg.world, leg.a).filter_map(line).collect()
 }
 
 #[allow(clippy::wildcard_enum_match_arm)] // the others pass, or have lines of their own
@@ -193,10 +221,11 @@ fn remedy(view: &View, a: &Assignment, about: &str) -> String {
 pub(super) fn advice(view: &View, volume: &Volume) -> Option<Problem> {
     let (service, about) = (volume.wanted_service()?, lane(volume.name.as_str()));
     let text = match &service.failed {
-        Some(Failure { on, why: Some(why), started: false })
+        Some(Failure { on, why: Some(why), started: false, is_migration })
             if service.run.as_ref().is_some_and(|run| run.started) =>
         {
-            format!("failed to start on {on}: {why}; fix that, then echo auto > {about}/serve-on")
+            let what = if *is_migration { "migrate to" } else { "start on" };
+            format!("failed to {what} {on}: {}; fix that, then echo auto > {about}/serve-on", one_line(why))
         }
         _ if view.intent.replicas_of(volume) < 2 => {
             format!("cannot fail over with one copy: echo 2 > {about}/replicas to add a second")

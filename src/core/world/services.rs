@@ -120,7 +120,8 @@ impl<'a> Replica<'a> {
         if self.is_9() { file.is_some_and(|file| file.majority) } else { self.a.fenced }
     }
 
-    fn is_9(&self) -> bool {
+    /// Its box runs DRBD 9.
+    pub fn is_9(&self) -> bool {
         self.world.drbd(self.on).is_some_and(DrbdVersion::is_9)
     }
 

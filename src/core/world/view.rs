@@ -12,6 +12,7 @@ use crate::core::model::{
     drbd::numbers::PEER_PORT,
     intent::Intent,
     report::Report,
+    step::lane,
     util::{hex, shared::Shared},
     values::{
         names::{BoxName, VolumeId},
@@ -107,7 +108,14 @@ impl View {
 
     /// What boxes whose reports are current tried for `about` and failed at.
     pub fn troubles(&self, about: &str) -> impl Iterator<Item = (&BoxName, &str)> {
-        self.all_current().filter_map(move |(name, report)| Some((name, report.trouble.get(about)?.as_str())))
+        let failed = self.all_current().filter(move |(_, report)| !self.is_migrating_from(report, about));
+        failed.filter_map(move |(name, report)| Some((name, report.trouble.get(about)?.as_str())))
+    }
+
+    /// DRBD 8.4 refuses to demote that box during a migration, as it should. `about` is a lane.
+    pub fn is_migrating_from(&self, report: &Report, about: &str) -> bool {
+        let mut held = report.held_open().filter(|name| lane(name) == about);
+        held.any(|name| self.intent.assignment_of(name).is_some_and(|a| a.two_primaries))
     }
 }
 

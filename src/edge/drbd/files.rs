@@ -39,7 +39,8 @@ impl Drbd {
             let file = file?;
             let adjusted = notes.get(&resource) == Some(&Some(file.crc)) || self.is_kept(&resource, file.crc);
             let strict = self.strict_path(&resource).exists();
-            Some((resource, ConfFile { adjusted, strict, ..file }))
+            let fenced = self.fenced(&resource);
+            Some((resource, ConfFile { adjusted, strict, fenced, ..file }))
         };
         Known::Known(files.into_iter().filter_map(known).collect())
     }
@@ -101,6 +102,7 @@ impl Drbd {
         let Some(text) = ours(&path).map_err(failed)? else { return Ok(()) };
         self.forget_note(resource).map_err(failed)?;
         self.forget_strict(resource)?;
+        self.note_fenced(resource, 0)?;
         // Its link is gone with the device; the next one of that minor may be somebody else's.
         ResFile(&text)
             .minors()

@@ -101,6 +101,21 @@ fn busy_device(line: &str) -> Option<(u32, u64)> {
     Some((minor, field(0)? + field(4)? + field(11)?))
 }
 
+/// By minor: the writes so far, plus those in flight. Some kernels count a write only at its end, which a dead link delays.
+pub(super) fn writes() -> BTreeMap<u32, u64> {
+    let in_flight = |minor| {
+        let counts = fs::read_to_string(format!("/sys/block/drbd{minor}/inflight")).ok()?;
+        counts.split_ascii_whitespace().nth(1)?.parse::<u64>().ok()
+    };
+    let count = |line| {
+        let (minor, mut words) = volume_in(line)?;
+        let pending = busy_device(line).and_then(|_| in_flight(minor)).unwrap_or(0);
+        Some((minor, words.nth(4)?.parse::<u64>().ok()? + pending))
+    };
+    let stats = fs::read_to_string("/proc/diskstats").unwrap_or_default();
+    stats.lines().filter_map(count).collect()
+}
+
 /// The minor and the counters, if the line is that of a volume.
 fn volume_in(line: &str) -> Option<(u32, impl Iterator<Item = &str> + Clone)> {
     let mut words = line.split_ascii_whitespace().skip(2);

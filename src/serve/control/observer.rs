@@ -1,6 +1,6 @@
 //! Reads the state of services, and finds out what this box lacks for them.
 //!
-//! A look must be quick during a failover, so what is lacking is cached and refreshed in the background. The two
+//! A look must be quick during a failover, so what is lacking is cached and refreshed in the background. The
 //! threads start with the box's first service.
 
 use std::{
@@ -14,6 +14,7 @@ use std::{
 
 use nix::sys::inotify::{AddWatchFlags, InitFlags, Inotify};
 
+use super::guest_checks;
 use crate::{
     core::model::service::{Config, Phase, Unit},
     serve::{
@@ -34,6 +35,7 @@ const RECHECK_EVERY: Duration = Duration::from_secs(60);
 #[derive(Clone)]
 struct Lacks {
     crc: u32,
+    is_guest: bool,
     software: Option<String>,
     software_checked: Instant,
     place: Option<String>,
@@ -41,7 +43,13 @@ struct Lacks {
 
 impl Lacks {
     fn nothing(config: &Config) -> Self {
-        Self { crc: config.crc(), software: None, software_checked: Instant::now(), place: None }
+        Self {
+            crc: config.crc(),
+            is_guest: config.spec.vm.is_some(),
+            software: None,
+            software_checked: Instant::now(),
+            place: None,
+        }
     }
 
     fn find(config: &Config, files: &Files, before: Option<&Self>) -> Self {
@@ -126,7 +134,7 @@ impl Observer {
         {
             (state.phase, state.why) = (Phase::Stopping, Some(KILLED.to_owned()));
         }
-        let State { run, phase, why, stuck, .. } = state;
+        let State { run, phase, why, stuck, pinged, guest, .. } = state;
         if phase == Phase::Pending {
             *self.started.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
         }
@@ -141,7 +149,9 @@ impl Observer {
             self.lacks().insert(resource.to_owned(), found.clone());
             found
         });
-        Ok(Unit { crc, lacks: lacks.clause(), run, phase, why, pinged: state.pinged })
+        let checked = guest_checks::result(&files, crc);
+        let lacks = lacks.clause().or(checked.lacks.filter(|_| !phase.is_active()));
+        Ok(Unit { crc, lacks, run, phase, why, pinged, guest, unreachable: checked.unreachable })
     }
 
     /// Checks an inactive service again. Some if the result differs.
@@ -166,8 +176,17 @@ impl Observer {
             let all = observer.lacks().clone();
             all.iter().filter_map(|(resource, before)| observer.refresh(resource, before)).count() > 0
         };
+        let check_guests = |observer: &Self| {
+            thread::sleep(REFRESH_EVERY);
+            let all = observer.lacks().clone().into_iter().filter(|(_, it)| it.is_guest);
+            let has_changed = |(resource, it): &(String, Lacks)| {
+                guest_checks::refresh(&Files::new(&observer.root, resource), resource, it.crc)
+            };
+            all.filter(has_changed).count() > 0
+        };
         let start = || {
             self.repeat(refresh)?;
+            self.repeat(check_guests)?;
             let inotify = Arc::new(Inotify::init(InitFlags::IN_CLOEXEC)?);
             let events = Arc::clone(&inotify);
             self.repeat(move |_| events.read_events().is_ok()).map(|()| inotify)

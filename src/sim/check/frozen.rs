@@ -5,7 +5,7 @@
 use super::{assignments, knows_votes};
 use crate::{
     core::model::{
-        drbd::{Role, options::Section, vote::majority},
+        drbd::{Role, dual_primary::is_fenced, options::Section, vote::majority},
         intent::Record,
         values::names::BoxName,
     },
@@ -53,6 +53,16 @@ impl World {
         };
         let free = |m: &Machine| !for_other(m) && knows_votes(m, &a.id);
         self.reaches_majority_of(at, for_other) || self.reaches_majority_of(at, free)
+    }
+
+    /// DRBD 9: a guest or one of two Primaries waits while it has no quorum. Two Primaries also need the daemons to decide.
+    fn awaits_rejoin(&self, at: BoxId, resource: &str) -> bool {
+        let Some(found) = self.kernels.look(at, resource).filter(|_| self.version.is_9()) else {
+            return false;
+        };
+        let lacks_daemon = self.boxes.iter().any(|machine| machine.on && machine.mind.is_none());
+        let is_guest = self.boxes[at].guests.contains_key(resource);
+        (is_guest || is_fenced(&found)) && found.lacks_quorum() || is_fenced(&found) && lacks_daemon
     }
 
     /// This box and one that leads reach each other, and it sees what it needs for its plan.
@@ -106,7 +116,10 @@ impl World {
             })
         };
         let hopeless = frozen.filter(|(at, resource, _)| {
-            none_ran || may_wait(*at, resource) || !self.may_be_granted(*at, resource)
+            none_ran
+                || may_wait(*at, resource)
+                || self.awaits_rejoin(*at, resource)
+                || !self.may_be_granted(*at, resource)
         });
         let hopeless: Vec<_> = hopeless.map(|(at, resource, _)| ((at, resource.to_owned()), now)).collect();
         self.check.alone_ms.extend(hopeless);

@@ -106,6 +106,7 @@ fn resource_of(step: &Step) -> Option<&str> {
         | Step::Format { resource, .. }
         | Step::Link { resource, .. }
         | Step::StrictQuorum { resource, .. }
+        | Step::DualPrimary { resource, .. }
         | Step::InvalidateRemote { resource }
         | Step::PauseSync { resource, .. } => Some(resource),
         Step::Disconnect { resource }
@@ -322,7 +323,7 @@ impl World {
         }
         let wanted = replicas_wished(&self.check.durable, id);
         // What is frozen is not in use; whether another copy has all of it was asked above.
-        let frozen = matches!(step, Step::DetachByForce { .. });
+        let frozen = matches!(step, Step::DetachByForce { .. } | Step::DualPrimary { .. });
         // One that is to leave may be taken down when the others went a moment ago. It stays on its disk.
         let stays = before.kept == before.attached;
         let relinks = self.check.moved && matches!(step, Step::Adjust { .. });

@@ -83,6 +83,11 @@ impl Checker {
             Change::Delete(key) => key.starts_with("member/"),
         });
         let is_creating = |v: &Volume| assignment(tip, &v.id).is_some_and(|a| a.creator().is_some());
+        let is_role_returned = |old: &Volume, new: &Volume| {
+            assignment(tip, &old.id).is_some_and(|a| a.two_primaries)
+                && old.primary.is_some()
+                && *new == Volume { primary: new.primary.clone().or(old.primary.clone()), ..old.clone() }
+        };
         let by_itself = |change: &Change| match change {
             // It has nothing left.
             Change::Delete(key) => matches!(tip.get(key), Some(Record::Member(m)) if m.leaving),
@@ -101,6 +106,7 @@ impl Checker {
                         || is_cloned(old, new)
                         || is_creating(old) && is_recreated(old, new)
                         || is_service_placed(old, new)
+                        || is_role_returned(old, new)
                         || is_going_back(old)
                             && *new
                                 == Volume {
@@ -296,7 +302,9 @@ fn explains(wish: &Wish, id: &str, change: &Change) -> bool {
                     ServeWish::Chap(chap) => &v.chap == chap,
                     ServeWish::Auto => !v.service_stopped,
                     ServeWish::Stop => v.service_stopped,
-                    ServeWish::Move(on) => v.wanted_service().is_some_and(|it| it.on() == Some(on)),
+                    ServeWish::Move(on) => v
+                        .wanted_service()
+                        .is_some_and(|it| it.run.iter().chain(&it.next).any(|run| &run.on == on)),
                 }
         }
         (Wish::SetRole(name, on, primary), Change::Put(Record::Volume(v))) => {

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use super::{
     cluster::{Cluster, Link, World},
     disk::JUST_CREATED,
+    fence::NOT_OUTDATED,
     types::BoxId,
 };
 use crate::core::model::drbd::{ConnectionState, DiskState, ReplicationState, Role};
@@ -14,6 +15,8 @@ pub(super) type Answer = Result<(), (u8, &'static str)>;
 
 const TWO_PRIMARIES: (u8, &str) = (11, "State change failed: (-1) Multiple primaries not allowed by config");
 pub(super) const NO_DATA: (u8, &str) = (17, "State change failed: (-2) Need access to UpToDate data");
+const WEAKLY_CONNECTED: (u8, &str) =
+    (11, "State change failed: (-24) Primary nodes must be strongly connected");
 const HELD_OPEN: (u8, &str) = (11, "State change failed: (-12) Device is held open by someone");
 const TIMEOUT: (u8, &str) = (11, "State change failed: (-23) Timeout in operation");
 const NO_QUORUM: (u8, &str) = (11, "State change failed: (-25) No quorum");
@@ -38,6 +41,14 @@ impl Cluster {
         let primary = |other: &BoxId| self.nodes.get(other).is_some_and(|n| n.role == Role::Primary);
         if !node.options.two_primaries && boxes.iter().any(|other| *other != at && primary(other)) {
             return Err(TWO_PRIMARIES);
+        }
+        // `check_primaries_distances` in drbd_state.c, and a fence handler that does not exist.
+        let is_far = |other: &BoxId| node.link_to(*other).is_some_and(|link| !link.is_up());
+        if world.nine && boxes.iter().any(|other| primary(other) && is_far(other)) {
+            return Err(WEAKLY_CONNECTED);
+        }
+        if node.links.iter().any(|link| link.fenced && !link.is_up() && link.disk > DiskState::Outdated) {
+            return Err(NOT_OUTDATED);
         }
         let forced = force && node.disk >= DiskState::Inconsistent;
         if !node.has_data() && !node.is_believed(world) && !forced {

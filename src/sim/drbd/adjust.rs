@@ -213,6 +213,8 @@ impl Cluster {
                 repl: ReplicationState::Off,
                 paused: "no",
                 held: false,
+                fenced: false,
+                frozen: false,
                 reconnect: false,
                 connects: 0,
                 session: 0,
@@ -331,6 +333,12 @@ fn refuses(node: &Node, wanted: &Options) -> Option<&'static str> {
     if wanted.two_primaries && protocol != "C" {
         return Some(NOT_C);
     }
+    let is_primary = |link: &Link| link.is_up() && link.role == Role::Primary;
+    if !wanted.two_primaries && node.role == Role::Primary && node.links.iter().any(is_primary) {
+        return Some(
+            "Failure: (147) Can not clear allow_two_primaries as long as there are primaries on both sides",
+        );
+    }
     (node.links.iter().any(compares) && node.options.same[1] != *verify_alg).then_some(VERIFIES)
 }
 
@@ -360,6 +368,8 @@ fn new_node(wanted: &Wanted<'_>) -> Node {
         role: Role::Secondary,
         auto_promoted: false,
         openers: 0,
+        lost_one_of_two_ms: None,
+        writes: 0,
         fail_io: false,
         suspended_since: None,
         disk: DiskState::Diskless,

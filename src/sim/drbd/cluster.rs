@@ -66,6 +66,9 @@ pub(super) struct Link {
     pub(super) paused: &'static str,
     /// `pause-sync` was said here.
     pub(super) held: bool,
+    /// 9: it has `fencing resource-and-stonith`, and whether that has frozen I/O.
+    pub(super) fenced: bool,
+    pub(super) frozen: bool,
     /// It was up before.
     pub(super) reconnect: bool,
     /// How often it came up.
@@ -162,6 +165,11 @@ pub(super) struct Node {
     pub(super) role: Role,
     pub(super) auto_promoted: bool,
     pub(super) openers: u32,
+    /// 9: when it lost one of two Primaries. While it stays connected to the other, it cannot become Outdated
+    /// (`local_disk_may_be_outdated` in drbd_state.c).
+    pub(super) lost_one_of_two_ms: Option<u64>,
+    /// The writes that were begun here.
+    pub(super) writes: u64,
     pub(super) fail_io: bool,
     pub(super) suspended_since: Option<u64>,
     pub(super) disk: DiskState,

@@ -19,7 +19,7 @@ pub(super) const HELPER_LIMIT_MS: u64 = 30_000;
 /// drbd_set_role tries that often.
 const PROMOTE_CALLS: u8 = 4;
 
-const NOT_OUTDATED: (u8, &str) =
+pub(super) const NOT_OUTDATED: (u8, &str) =
     (11, "State change failed: (-7) Refusing to be Primary while peer is not outdated");
 /// What `promote` says while the kernel asks: who wants the answer uses `promotion_waits`.
 const ASKING: (u8, &str) = (11, "the fence-peer handler was called and has not answered yet");
@@ -284,8 +284,9 @@ impl Cluster {
     /// `resume-io`: frozen I/O goes on whatever the peer has; without data it fails. Nothing if it is not
     /// frozen.
     pub(super) fn resume_io(&mut self, at: BoxId, world: &mut World) -> Answer {
-        let node = self.nodes.get(&at).ok_or(NO_MINOR)?;
-        if node.backing.is_some() {
+        let node = self.nodes.get_mut(&at).ok_or(NO_MINOR)?;
+        node.links.iter_mut().for_each(|link| link.frozen = false);
+        if node.backing.is_some() || world.nine {
             self.thaw(at, world);
         } else {
             self.fail_frozen(at, world);

@@ -52,6 +52,7 @@ impl Cluster {
         if node.suspended_since.is_some() {
             return Err(IoError::Frozen);
         }
+        node.writes += 1;
         if std::mem::take(&mut node.through) {
             return node.unanswered.take().ok_or(IoError::Io);
         }

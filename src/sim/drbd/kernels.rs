@@ -15,7 +15,7 @@ use super::{
 };
 use crate::{
     core::model::{
-        drbd::{Counters, DiskState, DrbdVersion, Resource, Role, bitmaps::Peers},
+        drbd::{ConnectionState, Counters, DiskState, DrbdVersion, Resource, Role, bitmaps::Peers},
         intent::VerifyRange,
         step::{NewSize, SeedHow, StepClass, StepError},
         values::size::Size,
@@ -237,9 +237,8 @@ impl Kernels {
         let has_data = |disk: &DiskState| {
             matches!(disk, DiskState::UpToDate | DiskState::Consistent | DiskState::Outdated)
         };
-        let told = |link: &&super::cluster::Link| {
-            self.world.nine || link.state != crate::core::model::drbd::ConnectionState::StandAlone
-        };
+        let told =
+            |link: &&super::cluster::Link| self.world.nine || link.state != ConnectionState::StandAlone;
         let mut disks = node.iter().flat_map(|node| &node.links).filter(told).map(|link| link.disk);
         if let Some(peer) = disks.find(has_data) {
             return Err(refused(format!(
@@ -342,6 +341,27 @@ impl Kernels {
         Ok(())
     }
 
+    /// 9: this box has no disk, and a copy has lost one of two Primaries since then.
+    pub fn reads_bypassed_copy(&self, at: BoxId, resource: &str, since_ms: u64) -> bool {
+        let Some(cluster) = self.find(resource).map(|index| &self.clusters[index]) else { return false };
+        cluster.nodes.get(&at).is_some_and(|node| node.backing.is_none())
+            && cluster.nodes.values().any(|node| node.lost_one_of_two_ms >= Some(since_ms))
+    }
+
+    /// 9: `drbdsetup disconnect --force` and `connect` of one link.
+    pub fn reconnect(&mut self, at: BoxId, resource: &str, node_id: u8) -> Result<(), StepError> {
+        let index = self.needed(at, resource)?;
+        self.with(index, |cluster, world| {
+            let link =
+                cluster.nodes.get(&at).and_then(|node| node.links.iter().find(|link| link.id == node_id));
+            if let Some(peer) = link.and_then(|link| link.peer) {
+                cluster.disconnect(at, peer, ConnectionState::Connecting, world);
+            }
+            cluster.settle(world);
+        });
+        Ok(())
+    }
+
     /// `drbdsetup resource-options --quorum=32`
     pub fn drop_quorum(&mut self, at: BoxId, resource: &str) -> Result<(), StepError> {
         self.set_options(at, resource, |options| options.out_of_reach = true)
@@ -384,6 +404,15 @@ impl Kernels {
         let index = self.needed(at, resource)?;
         let answer = self.with(index, |cluster, world| cluster.resume_io(at, world));
         done("drbdadm resume-io", resource, answer.unwrap_or(Ok(())))
+    }
+
+    /// 9: `drbdsetup net-options --fencing`, on for the node ids in these bits and off for the others.
+    pub fn fence(&mut self, at: BoxId, resource: &str, node_ids: u32) {
+        let Some(index) = self.find(resource) else { return };
+        self.with(index, |cluster, _| {
+            let links = cluster.nodes.get_mut(&at).into_iter().flat_map(|node| &mut node.links);
+            links.for_each(|link| link.fenced = node_ids >> link.id & 1 == 1);
+        });
     }
 
     /// `drbdadm secondary`

@@ -77,6 +77,12 @@ impl Cluster {
         self.stop_run(at, peer, world);
         let Some(node) = self.nodes.get_mut(&at) else { return };
         let primary = node.role == Role::Primary;
+        let primaries = Vec::from_iter(
+            node.links.iter().filter(|it| it.is_up() && it.role == Role::Primary).map(|it| it.peer),
+        );
+        if primaries.contains(&Some(peer)) {
+            node.lost_one_of_two_ms = (primaries.len() > 1).then_some(world.now_ms);
+        }
         let Some(link) = node.link_to_mut(peer) else { return };
         let was_up = link.is_up();
         // `lost_contact_to_peer_data` in drbd_state.c: also one that is being filled, perhaps by another.
@@ -91,6 +97,7 @@ impl Cluster {
         link.session = 0;
         link.retry_at = world.now_ms + FIRST_MS;
         link.reconnect |= was_up;
+        link.frozen |= was_up && link.fenced && primary;
         match link.disk {
             DiskState::Inconsistent | DiskState::Outdated => {}
             DiskState::Diskless
@@ -219,6 +226,7 @@ impl Cluster {
                 (ConnectionState::Connected, ReplicationState::Established, session);
             (link.role, link.disk) = (role, disk);
             link.connects += 1;
+            link.frozen = false;
             let (backing, id) = (node.backing, node.link_to(peer).map_or(0, |link| link.id));
             node.split.remove(&id);
             if let Some(md) = world.disks.md_mut(backing) {
@@ -435,8 +443,11 @@ impl Cluster {
         Some(Side { md, other: link.id, disk, role, reconnect, crashed, lost_quorum, quorum })
     }
 
-    /// Connecting them would make a cluster with more than one Primary.
+    /// Connecting them would make a cluster with more Primaries than it allows.
     fn too_many_primaries(&self, a: BoxId, b: BoxId, world: &World) -> bool {
+        if self.nodes.get(&a).is_some_and(|node| node.options.two_primaries) {
+            return false;
+        }
         let mut all = self.component(a, world);
         all.extend(self.component(b, world));
         all.iter().filter(|at| self.nodes.get(at).is_some_and(|node| node.role == Role::Primary)).count() > 1

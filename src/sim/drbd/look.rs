@@ -41,7 +41,8 @@ impl Cluster {
             only_by_daemon: false,
             suspended: match node.suspended_since {
                 None => "no".to_owned(),
-                Some(_) => if nine { "quorum" } else { "fencing" }.to_owned(),
+                Some(_) if !nine || node.links.iter().any(|link| link.frozen) => "fencing".to_owned(),
+                Some(_) => "quorum".to_owned(),
             },
             force_io_failures: node.fail_io,
             devices,
@@ -80,9 +81,11 @@ impl Cluster {
         let out_of_sync_kib = (!world.nine).then(|| self.out_of_sync(at, node, world));
         let further = node.more.iter().map(|(nr, volume)| {
             let size_kib = self.more_kib.get(nr).copied().unwrap_or_default();
-            (volume.minor, Counters { size_kib, out_of_sync_kib: out_of_sync_kib.map(|_| 0) })
+            (volume.minor, Counters { size_kib, out_of_sync_kib: out_of_sync_kib.map(|_| 0), writes: 0 })
         });
-        further.chain([(node.minor, Counters { size_kib: node.size_kib, out_of_sync_kib })]).collect()
+        further
+            .chain([(node.minor, Counters { size_kib: node.size_kib, out_of_sync_kib, writes: node.writes })])
+            .collect()
     }
 
     /// /proc/drbd of 8.4.

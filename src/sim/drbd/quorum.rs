@@ -123,7 +123,7 @@ impl Cluster {
                 node.doomed |=
                     !quorum && !node.options.suspend_io && node.unanswered.is_some() && !node.through;
             }
-            let suspended = node.options.suspend_io && !quorum;
+            let suspended = node.options.suspend_io && !quorum || node.links.iter().any(|link| link.frozen);
             if world.nine && suspended != node.suspended_since.is_some() {
                 node.suspended_since = suspended.then_some(world.now_ms);
             }

@@ -154,7 +154,8 @@ impl Cluster {
                 if node.link_to(primary).is_some_and(|link| link.is_up()) || node.role == Role::Primary {
                     continue;
                 }
-                if node.disk >= DiskState::Consistent {
+                let has_primary = node.links.iter().any(|link| link.is_up() && link.role == Role::Primary);
+                if node.disk >= DiskState::Consistent && !(has_primary && node.lost_one_of_two_ms.is_some()) {
                     node.disk = DiskState::Outdated;
                     any = true;
                 }

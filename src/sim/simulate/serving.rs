@@ -18,7 +18,7 @@ use crate::{
 /// The longest back-off, and then some.
 const RETRIED_WITHIN_MS: u64 = 330_000;
 
-fn write(file: &str, value: &str) -> Verb {
+pub(super) fn write(file: &str, value: &str) -> Verb {
     Verb::Write(format!("volumes/{VOLUME}/{file}"), value.to_owned())
 }
 
@@ -39,10 +39,6 @@ pub(super) fn next(world: &World, rng: &mut Rng) -> Vec<Command> {
     let Some(a) = assignments(&world.check.durable).find(|a| a.name() == VOLUME) else {
         return vec![Command::Quiet];
     };
-    let pause = |rng: &mut Rng, choices: &[u64]| {
-        let longest = *rng.pick(choices).unwrap_or(&1);
-        Command::Run(rng.within(1, longest))
-    };
     let at = rng.pick(&a.legs.keys().collect::<Vec<_>>()).map(ToString::to_string).unwrap_or_default();
     let request = request(world, rng, a);
     // While a copy moves, DRBD 8.4 has only one.
@@ -53,14 +49,25 @@ pub(super) fn next(world: &World, rng: &mut Rng) -> Vec<Command> {
     );
     commands.push(pause(rng, &[3_000, 10_000, 30_000]));
     commands.extend(slot.map(|slot| Command::Replug(at.clone(), at.replace("box", "disk"), slot)));
-    commands.extend([
+    commands.extend(repair(at));
+    commands
+}
+
+/// At most as long as one of these milliseconds.
+pub(super) fn pause(rng: &mut Rng, choices: &[u64]) -> Command {
+    let longest = *rng.pick(choices).unwrap_or(&1);
+    Command::Run(rng.within(1, longest))
+}
+
+/// Undoes a [`fault`], and waits.
+pub(super) fn repair(at: String) -> Vec<Command> {
+    vec![
         Command::Mend,
         Command::PowerOn(at.clone()),
         Command::Start(at),
         Command::Run(20_000),
         Command::Quiet,
-    ]);
-    commands
+    ]
 }
 
 fn request(world: &World, rng: &mut Rng, a: &Assignment) -> Verb {
@@ -79,7 +86,7 @@ fn request(world: &World, rng: &mut Rng, a: &Assignment) -> Verb {
     }
 }
 
-fn fault(world: &World, rng: &mut Rng, at: &str) -> Vec<Command> {
+pub(super) fn fault(world: &World, rng: &mut Rng, at: &str) -> Vec<Command> {
     let others: Vec<_> = world.boxes.iter().map(|m| m.name.to_string()).filter(|name| name != at).collect();
     let cut = |other: &String| Command::Cut(at.to_owned(), other.clone());
     match rng.below(10) {

@@ -8,8 +8,8 @@ use crate::{
         leader::{place::Wanted, replicas::find_places},
         model::{
             backup::{Secrets, is_own_snapshot},
-            drbd::{DrbdVersion, bitmaps::Peers, minor_of},
-            intent::{self, Duty, Intent, SnapshotState},
+            drbd::{DrbdVersion, bitmaps::Peers, dual_primary, minor_of},
+            intent::{self, Duty, Intent, SnapshotState, cluster::is_majority_of_use},
             report::Vg,
             step::lane,
             storage::{disk::Standing, lv},
@@ -68,6 +68,8 @@ impl Inventory {
                 && view.reports.values().all(|report| report.level >= GUARDS_SINCE_LEVEL))
             .then(|| view.intent.settings_fingerprint()),
             manual_roles: drbd.is_some_and(|drbd| !drbd.is_9()),
+            shares_on_84: is_majority_of_use(&intent.members)
+                && intent.members.keys().all(|on| view.world().level(on) >= Some(dual_primary::SINCE_LEVEL)),
             properties: intent.cluster.as_ref().map(|cluster| cluster.properties.clone()).unwrap_or_default(),
             members: intent.members.values().map(|it| member(view, it, scope)).collect(),
             pools: intent.pools.values().map(|it| (it.name.clone(), pool(it))).collect(),
@@ -163,6 +165,7 @@ fn volume(view: &View, volume: &intent::Volume) -> Volume {
         properties: volume.properties.clone(),
         hold: volume.hold,
         two_primaries: volume.two_primaries_always,
+        exact_name: volume.exact_name,
         role: volume.primary.clone(),
         fenced: a.is_some_and(|a| a.fenced),
         verifying: a.is_some_and(|a| a.to_check().is_some()),
@@ -191,8 +194,8 @@ fn leg(view: &View, leg: &Replica<'_>, primary: bool) -> Leg {
         let replication = peer.device().map(|device| device.replication.to_string());
         Some((other.on.clone(), (peer.connection.to_string(), replication)))
     };
-    let refuses_demotion =
-        || view.troubles(&lane(&a.resource)).any(|(by, text)| by == on && text.contains(HELD_OPEN));
+    let trouble = leg.report().and_then(|report| report.trouble.get(&lane(&a.resource)));
+    let refuses_demotion = || trouble.is_some_and(|text| text.contains(HELD_OPEN));
     let file = leg.report().and_then(|report| report.conf.known()?.get(&a.resource));
     let is_promoting = view.me.as_ref() == Some(on) && view.promoting.contains(&a.resource);
     let vg = leg.leg.pool.as_ref().map(|pool| view.intent.vg_name(pool)).unwrap_or_default();

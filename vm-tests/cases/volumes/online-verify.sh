@@ -68,7 +68,6 @@ must box 1 "echo 1 >$V/db/hold"
 must_fail box 2 "rmdir $V/db"
 must box 1 "echo 0 >$V/db/hold"
 if [ "$GENERATION" = 8 ]; then
-    must_fail box 1 "echo 1m >$V/db/two-primaries"
     remove_volume 1 db
     exit 0
 fi

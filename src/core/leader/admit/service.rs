@@ -3,10 +3,12 @@
 use super::{check_all_know, find_box, find_volume, put_changed, refuse, words};
 use crate::core::{
     leader::{
-        services::{holder, is_to_be_left, new_run, with_role},
+        guests::can_migrate,
+        services::{holder, is_to_be_left, migrates, new_run, with_role},
         snapshots::is_going_back,
     },
     model::{
+        drbd::dual_primary,
         intent::{Intent, Record, Txn, Volume},
         refusal::{Errno, Refusal, quote},
         service::{Run, SINCE_LEVEL, Service},
@@ -30,6 +32,9 @@ pub(super) fn decide(world: &World<'_>, name: &VolumeName, wish: &ServeWish) -> 
         }
         (ServeWish::Line(Some(spec)), now) => {
             check_free(world, old, spec)?;
+            if spec.vm.is_some() {
+                check_all_know(world, dual_primary::SINCE_LEVEL, "guests")?;
+            }
             let has_run = now.as_ref().is_some_and(|now| now.has_run && now.spec.addresses == spec.addresses);
             *now =
                 Some(Service { has_run, run: restart(world, old), ..Service::new(Spec::clone(spec)) }.into());
@@ -42,6 +47,7 @@ pub(super) fn decide(world: &World<'_>, name: &VolumeName, wish: &ServeWish) -> 
             new.service_stopped = *wish == ServeWish::Stop;
             if let Some(now) = now {
                 now.run.take_if(|_| new.service_stopped);
+                now.next.take_if(|_| new.service_stopped);
                 (now.failures, now.failed) = (0, None);
             }
         }
@@ -50,6 +56,9 @@ pub(super) fn decide(world: &World<'_>, name: &VolumeName, wish: &ServeWish) -> 
                 Errno::Invalid,
                 format!("{name} has no service: write one into volumes/{name}/serve first"),
             );
+        }
+        (ServeWish::Move(to), Some(now)) if runs_as_guest(world, old, to) => {
+            (now.next, now.failed) = (Some(migrate_to(world, old, to)?), None)
         }
         (ServeWish::Move(to), Some(now)) => {
             (new.service_stopped, now.run, now.failures) = (false, Some(move_to(world, old, to)?), 0)
@@ -77,6 +86,38 @@ fn restart(world: &World<'_>, volume: &Volume) -> Option<Run> {
         ordered: run.ordered,
         ..new_run(world, leg.on, run.alone || leg.unit_in(run).is_some())
     })
+}
+
+/// A guest is being migrated, or runs on another box than `to`. A move must not restart it.
+fn runs_as_guest(world: &World<'_>, volume: &Volume, to: &BoxName) -> bool {
+    let runs_elsewhere = holder(world, volume).is_some_and(|(leg, run)| {
+        leg.on != to && leg.unit_in(run).is_some_and(|unit| unit.phase.is_active())
+    });
+    volume.wanted_service().is_some_and(|it| it.is_guest() && (it.next.is_some() || runs_elsewhere))
+}
+
+fn migrate_to(world: &World<'_>, volume: &Volume, to: &BoxName) -> Result<Run, Refusal> {
+    let name = &volume.name;
+    let cannot = |errno, why: String| refuse(errno, format!("{name} cannot migrate to \"{to}\": {why}"));
+    let Some((service, (source, _))) = volume.wanted_service().zip(holder(world, volume)) else {
+        return move_to(world, volume, to);
+    };
+
+    match &service.next {
+        Some(next) if &next.on == to => Ok(next.clone()),
+        Some(next) => cannot(Errno::Busy, format!("it is migrating to {}; holdfast wait {name}", next.on)),
+        None if migrates(world, source.a, service) => move_to(world, volume, to),
+        None if can_migrate(&source) => {
+            cannot(Errno::Busy, format!("the guest is starting or stopping; holdfast wait {name}"))
+        }
+        None => move_to(world, volume, to).and(cannot(
+            Errno::NotSupported,
+            format!(
+                "live migration needs a third box's vote; to restart the guest there, write `none` and then `{to}` \
+                 into volumes/{name}/serve-on"
+            ),
+        )),
+    }
 }
 
 fn move_to(world: &World<'_>, volume: &Volume, to: &BoxName) -> Result<Run, Refusal> {
@@ -148,7 +189,7 @@ fn is_apart(leg: &Replica<'_>) -> bool {
 
 fn check_fit(world: &World<'_>, new: &Volume) -> Result<(), Refusal> {
     let name = &new.name;
-    if new.wanted_service().is_some() && (new.two_primaries_s > 0 || new.two_primaries_always) {
+    if new.wanted_service().is_some() && new.permits_two_primaries() {
         return refuse(
             Errno::Busy,
             format!(
@@ -175,7 +216,7 @@ fn check_fit(world: &World<'_>, new: &Volume) -> Result<(), Refusal> {
     Ok(())
 }
 
-/// Any two services can end up on one box, so they share no address, mount point or unit.
+/// Any two services can end up on one box, so they share no address, mount point, unit or domain.
 fn check_free(world: &World<'_>, volume: &Volume, spec: &Spec) -> Result<(), Refusal> {
     let taken = |what: &str, by: String| {
         refuse(Errno::Busy, format!("{} is in use {by}: choose another", quote(what)))
@@ -191,7 +232,10 @@ fn check_free(world: &World<'_>, volume: &Volume, spec: &Spec) -> Result<(), Ref
             .filter(|own| its.mount.as_ref().is_some_and(|its| own.overlaps(its.as_str())));
         let unit = spec.units.iter().find(|unit| its.units.contains(unit));
         let ip = address(&|ip| has_ip(its, ip));
-        if let Some(what) = ip.as_deref().or(mount.map(|it| it.as_str())).or(unit.map(|it| it.as_str())) {
+        let guest = spec.vm.as_ref().filter(|_| spec.vm == its.vm).map(|it| it.as_str());
+        if let Some(what) =
+            ip.as_deref().or(mount.map(|it| it.as_str())).or(unit.map(|it| it.as_str())).or(guest)
+        {
             return taken(what, format!("by volumes/{}/serve", other.name));
         }
     }

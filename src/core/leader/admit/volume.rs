@@ -9,11 +9,12 @@ use super::{
 };
 use crate::core::{
     leader::{
-        assign::assign_volume, dropped, new_resource::first_assignment, place::replicas_max, sectors, trash,
+        assign::assign_volume, dropped, dual_primary::can_share, new_resource::first_assignment,
+        place::replicas_max, sectors, trash,
     },
     model::{
-        drbd::{DrbdVersion, bitmaps::Peers, numbers::DEVICES_MAX, options::Options},
-        intent::{Assignment, Change, Intent, Place, Record, Txn, Volume},
+        drbd::{DrbdVersion, bitmaps::Peers, dual_primary, numbers::DEVICES_MAX, options::Options},
+        intent::{Assignment, Change, Intent, Place, Record, Txn, Volume, cluster::is_majority_of_use},
         refusal::{Errno, Refusal, quote},
         values::{
             labels::Spread,
@@ -327,15 +328,19 @@ pub(super) fn check_spread(intent: &Intent, spread: &Spread) -> Result<(), Refus
     }
 }
 
+/// DRBD 8.4 has two Primaries only where a third box can vote between them.
 fn check_two_primaries(world: &World<'_>, me: &BoxName, name: &VolumeName) -> Result<(), Refusal> {
     match world.drbd(me) {
-        Some(drbd) if !drbd.is_9() => refuse(
+        Some(drbd) if !drbd.is_9() && !is_majority_of_use(&world.intent.members) => refuse(
             Errno::NotSupported,
             format!(
-                "{name} cannot be open on two boxes at once: that requires DRBD 9, and this is {drbd}; \
+                "{name} cannot be open on two boxes at once: on DRBD {drbd} that requires a third box; \
                  close it on one box, then open it on the other"
             ),
         ),
+        Some(drbd) if !drbd.is_9() => {
+            check_all_know(world, dual_primary::SINCE_LEVEL, "two Primaries on DRBD 8.4")
+        }
         Some(_) | None => Ok(()),
     }
 }
@@ -489,7 +494,10 @@ pub(super) fn set_role(
     }
     let mut new = volume.clone();
     if primary {
-        if let Some(now) = volume.primary.as_ref().filter(|now| *now != on) {
+        let a = world.intent.assignments.get(&volume.id);
+        let may_share =
+            a.is_some_and(|a| a.two_primaries || volume.permits_two_primaries() && can_share(world, a));
+        if let Some(now) = volume.primary.as_ref().filter(|now| *now != on && !may_share) {
             return refuse(
                 Errno::Busy,
                 format!(
@@ -499,7 +507,7 @@ pub(super) fn set_role(
                 ),
             );
         }
-        let lost = world.intent.assignments.get(&volume.id).and_then(|a| newest_is_lost(world, a));
+        let lost = a.and_then(|a| newest_is_lost(world, a));
         if let Some(lost) = lost.filter(|lost| *lost != on) {
             return refuse(
                 Errno::Busy,

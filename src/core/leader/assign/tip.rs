@@ -72,17 +72,20 @@ impl Tip {
     }
 }
 
-/// Drops the decided volumes from `open`, and adds those with a copy for which its box has no room.
+/// Drops the decided volumes from `open`, and adds those with a copy for which its box has no room, or that it cannot demote.
 pub(super) fn update_open(open: &mut BTreeSet<VolumeName>, world: &World<'_>, drbd: DrbdVersion) {
     let intent = world.intent;
     open.retain(|name| intent.volumes.get(name).is_some_and(|volume| !is_decided(intent, volume, drbd)));
 
+    let reports = world.alive.iter().filter_map(|on| world.reports.get(on));
     let homeless =
-        world.alive.iter().filter_map(|on| world.reports.get(on)).flat_map(|report| &report.homeless);
-    open.extend(homeless.filter_map(|id| Some(intent.volume_of(intent.assignments.get(id)?)?.name.clone())));
+        reports.clone().flat_map(|report| &report.homeless).filter_map(|id| intent.assignments.get(id));
+    let held_open =
+        reports.flat_map(|report| report.held_open()).filter_map(|name| intent.assignment_of(name));
+    open.extend(homeless.chain(held_open).filter_map(|a| Some(intent.volume_of(a)?.name.clone())));
 }
 
-/// `assign_volume` changes nothing, whatever the boxes report, unless one has no room for its copy.
+/// `assign_volume` changes nothing, whatever the boxes report, except for what [`update_open`] adds.
 fn is_decided(intent: &Intent, volume: &Volume, drbd: DrbdVersion) -> bool {
     let has_timer = volume.two_primaries_s > 0 || volume.wanted_service().is_some();
     if has_timer || snapshots::is_going_back(volume) || volume.live_clone.is_some() {

@@ -2,7 +2,7 @@
 
 use crate::core::{
     leader::{
-        clones, growth,
+        clones, dual_primary, growth,
         new_resource::first_assignment,
         passed::{no_place, reasons, remedies},
         place::Wanted,
@@ -27,7 +27,6 @@ use crate::core::{
         World,
         links::{has_lost_first_copy, has_up_to_date},
         replica::Replica,
-        usage::are_two_primary,
     },
 };
 
@@ -108,10 +107,7 @@ fn take_settings(
         a.options =
             if replicas::are_compared(world, a, drbd) { options.while_compared(&a.options) } else { options };
     }
-    // DRBD withdraws the permission only after one of two Primaries has closed the device.
-    let is_dual_primary = a.two_primaries && are_two_primary(world, a);
-    a.two_primaries =
-        drbd.is_9() && (volume.two_primaries_s > 0 || volume.two_primaries_always || is_dual_primary);
+    a.two_primaries = dual_primary::is_allowed(world, a, volume, drbd);
 }
 
 /// Options, including the permission for two Primaries, do not change while a removed copy is still linked.

@@ -217,6 +217,9 @@ pub struct ConfFile {
     /// See [`Step::StrictQuorum`](crate::core::model::step::Step::StrictQuorum).
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub strict: bool,
+    /// DRBD 9: the node ids, as bits, whose links have [fencing](super::dual_primary::DualStep::Fence). All bits: unknown.
+    #[serde(default, skip_serializing_if = "super::numbers::is_zero")]
+    pub fenced: u32,
     /// The sum of its [pins](pins()), if it has any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pinned: Option<Size>,
@@ -240,6 +243,7 @@ impl ConfFile {
             majority,
             disks: ResFile(text).ids_with_disk(),
             strict: false,
+            fenced: 0,
             two_primaries: text.contains(TWO_PRIMARIES),
             name_crc: ResFile(text).volume().map(hex::crc),
             pinned: pins(text).into_values().reduce(Size::plus),

@@ -15,7 +15,8 @@ impl Volume {
             Some("yes") => true,
             Some("no") => false,
             Some(_) | None => {
-                self.proxmox_guest().is_some()
+                self.service.as_ref().is_some_and(|service| service.is_guest())
+                    || self.proxmox_guest().is_some()
                     || self.is_incus_disk()
                     || GUEST_NAMES.iter().any(|key| self.properties.get(key).is_some())
             }

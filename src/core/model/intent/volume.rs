@@ -159,6 +159,11 @@ pub struct Volume {
 }
 
 impl Volume {
+    /// `two-primaries` is not `none`.
+    pub fn permits_two_primaries(&self) -> bool {
+        self.two_primaries_s > 0 || self.two_primaries_always
+    }
+
     /// Its identity for life: people see this one, and its snapshots have it.
     pub fn first_id(&self) -> &VolumeId {
         self.was.as_ref().unwrap_or(&self.id)
@@ -381,7 +386,7 @@ pub struct Assignment {
     /// Those that suited the disks and links of its first copies. They count where `options` says nothing.
     #[serde(default, skip_serializing_if = "Options::is_none")]
     pub tuned: Options,
-    /// Two boxes may have it open at once (DRBD 9).
+    /// DRBD allows it two Primaries.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub two_primaries: bool,
     /// The newest comparison of its copies.

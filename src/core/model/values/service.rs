@@ -17,7 +17,7 @@ pub use self::{
     address::{Address, Network},
     chap::Chap,
     export::{Export, Iqn, Nqn, Squash},
-    local::{MountOption, MountPoint, UnitName},
+    local::{DomainName, MountOption, MountPoint, UnitName},
 };
 use self::{
     chap::PASSWORD_BYTES,
@@ -51,6 +51,8 @@ pub struct Spec {
     pub units: Vec<UnitName>,
     /// How machines without DRBD reach the volume.
     pub export: Option<Export>,
+    /// The libvirt guest whose disks are the volume's devices. It excludes all other keys.
+    pub vm: Option<DomainName>,
 }
 
 impl Spec {
@@ -61,13 +63,14 @@ impl Spec {
         if text.len() > LINE_MAX_BYTES {
             return Err(too_long());
         }
-        let [mount, options, export, address, allow, squash, units] = values_by_key(text)?;
+        let [mount, options, export, address, allow, squash, units, vm] = values_by_key(text)?;
         let spec = Self {
             mount: single("mount", &mount)?.map(MountPoint::parse).transpose()?,
             options: list(&options, OPTIONS_MAX, MountOption::parse)?,
             addresses: list(&address, ADDRESSES_MAX, Address::parse)?,
             units: list(&units, UNITS_MAX, UnitName::parse)?,
             export: Export::parse(single("export", &export)?, &allow, single("squash", &squash)?)?,
+            vm: single("vm", &vm)?.map(DomainName::parse).transpose()?,
         };
         if let Some(why) = spec.conflict() {
             return Err(invalid(text, why));
@@ -77,14 +80,17 @@ impl Spec {
 
     /// Why parts that are valid alone do not fit together.
     fn conflict(&self) -> Option<&'static str> {
-        let Self { mount, options, addresses, units, export } = self;
+        let Self { mount, options, addresses, units, export, vm } = self;
+        let is_empty = mount.is_none() && addresses.is_empty() && units.is_empty();
         let is_nfs = matches!(export, Some(Export::Nfs { .. }));
         let is_repeated = |one: &Address| addresses.iter().filter(|other| other.ip == one.ip).count() > 1;
         let is_reachable = |net: &Network| addresses.iter().any(|at| at.ip.is_ipv4() == net.is_ipv4());
-        Some(if export.is_some() && addresses.is_empty() {
+        Some(if vm.is_some() && !(is_empty && export.is_none() && options.is_empty()) {
+            "has other settings beside a guest, which takes the whole volume: write only vm=DOMAIN"
+        } else if export.is_some() && addresses.is_empty() {
             "has no address for clients: add an unused one, like address=192.0.2.50/24"
-        } else if mount.is_none() && addresses.is_empty() && units.is_empty() {
-            "serves nothing: write mount=, address=, units= or export=, or write none to remove the service"
+        } else if is_empty && vm.is_none() {
+            "serves nothing: write mount=, address=, units=, export= or vm=, or write none to remove the service"
         } else if export.is_some() && !is_nfs && mount.is_some() {
             "mounts a device that clients write to directly, which would corrupt its file system: leave \
              mount= out, or use export=nfs"
@@ -227,7 +233,8 @@ impl fmt::Display for Spec {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let [export, allow, squash] = self.export.as_ref().map(Export::values).unwrap_or_default();
         let (mount, options) = (joined(self.mount.as_slice()), joined(&self.options));
-        let values = [mount, options, export, joined(&self.addresses), allow, squash, joined(&self.units)];
+        let (units, vm) = (joined(&self.units), joined(self.vm.as_slice()));
+        let values = [mount, options, export, joined(&self.addresses), allow, squash, units, vm];
         let set = KEYS.iter().zip(values).filter(|(_, value)| !value.is_empty());
         f.write_str(&set.map(|(key, value)| format!("{key}={value}")).collect::<Vec<_>>().join(" "))
     }

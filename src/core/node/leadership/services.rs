@@ -2,7 +2,10 @@
 
 use crate::core::{
     leader::services,
-    model::intent::{Change, Record, Txn},
+    model::{
+        drbd::vote::majority,
+        intent::{Change, Record, Txn},
+    },
     node::{Lead, Node},
     world::World,
 };
@@ -13,6 +16,10 @@ const CHECK_EVERY_MS: u64 = 1_000;
 impl Node {
     /// All services that are due move in one commit.
     pub(in crate::core::node) fn place_services(&mut self, has_news: bool) {
+        if self.alive.len() < majority(self.intent.members.len()) {
+            self.timers.cut_off_ms = self.now_ms;
+        }
+        let linked_ms = self.now_ms.saturating_sub(self.timers.cut_off_ms);
         let Lead::Yes { tip, durable: true, .. } = &self.lead else { return self.timers.services.clear() };
         if !has_news && self.now_ms < self.timers.services_ms || !self.has_room() {
             return;
@@ -27,7 +34,7 @@ impl Node {
                 .filter(|(old, _)| old == service && !services::is_held_up(&world, volume));
             let (service, since_ms) = same.unwrap_or_else(|| (service.clone(), self.now_ms));
             self.timers.services.insert(volume.id.clone(), (service, since_ms));
-            let new = services::decide(&world, volume, self.now_ms.saturating_sub(since_ms));
+            let new = services::decide(&world, volume, self.now_ms.saturating_sub(since_ms), linked_ms);
             txn.extend(new.map(|new| Change::Put(Record::Volume(new))));
         }
         if !txn.is_empty() {

@@ -2,7 +2,7 @@
 //! never shorter.
 
 use crate::core::{
-    leader::{recreate, trash::grow_older, verify},
+    leader::{dual_primary::former_primary, recreate, trash::grow_older, verify},
     model::{
         intent::{Change, Record, Volume},
         values::names::BoxName,
@@ -21,6 +21,9 @@ const CHECKS_EVERY_MS: u64 = 60_000;
 
 /// A new volume waits this long for the box that creates it.
 const CREATOR_AWAY_MS: u64 = 60_000;
+
+/// DRBD 8.4: how long the target of a migration has to open the device, and the source to close it.
+const HANDOVER_MS: u64 = 60_000;
 
 impl Node {
     /// A volume whose creating box is lost starts over on the others.
@@ -79,6 +82,32 @@ impl Node {
         }
         if !over.is_empty() {
             self.commit(over, Vec::new());
+        }
+    }
+
+    /// DRBD 8.4: nobody announces the end of a migration, and only a demotion tells whether a device is closed. So a box that
+    /// keeps it open gets the role back, and the other one is tried. A permission with a time limit defers that.
+    pub(in crate::core::node) fn check_handovers(&mut self) {
+        let counted = std::mem::take(&mut self.timers.handovers);
+        let Lead::Yes { tip, durable: true, heir: None, .. } = &self.lead else { return };
+        let world = World { intent: &tip.intent, reports: &self.reports, alive: &self.alive };
+
+        let mut returned = Vec::new();
+        for volume in tip.open_volumes().filter(|it| it.two_primaries_s == 0 && it.wanted_service().is_none())
+        {
+            let a = tip.intent.assignments.get(&volume.id).filter(|a| a.two_primaries);
+            let Some(former) = a.and_then(|a| former_primary(&world, a, volume)) else { continue };
+            let key = (volume.id.clone(), former.clone());
+            let since_ms = counted.get(&key).copied().unwrap_or(self.now_ms);
+            if self.now_ms < since_ms + HANDOVER_MS {
+                self.timers.handovers.insert(key, since_ms);
+            } else {
+                let volume = Volume { primary: Some(former.clone()), ..volume.clone() };
+                returned.push(Change::Put(Record::Volume(volume)));
+            }
+        }
+        if !returned.is_empty() {
+            self.commit(returned, Vec::new());
         }
     }
 

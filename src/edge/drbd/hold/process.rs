@@ -22,7 +22,7 @@ use serde::{Deserialize, Serialize};
 use super::{Places, each};
 use crate::{
     core::model::{
-        drbd::{res_file::ResFile, versions::SUSPEND_FREEZES},
+        drbd::{dual_primary::is_fenced, res_file::ResFile, versions::SUSPEND_FREEZES},
         report::hold::Held,
         step::StepError,
         storage::lv::lv_path,
@@ -183,7 +183,14 @@ impl Drbd {
     /// in drbd_nl.c). So there `resume-io` also runs if nothing is suspended yet, as soon as that process has let go
     /// of drbdsetup's lock.
     fn resume(&self, one: &Target) -> Result<(), StepError> {
-        let outcome = match self.look(&one.name) {
+        // `resume-io` would also release one of two Primaries that have lost each other.
+        let mut found = self.look(&one.name);
+        while found.as_ref().is_ok_and(|found| found.as_ref().is_some_and(is_fenced)) {
+            sleep(RETRY_EVERY);
+            found = self.look(&one.name);
+        }
+
+        let outcome = match found {
             Ok(Some(found)) if found.is_frozen_by("user") => Ok(()),
             Ok(Some(_)) if self.freezes_by_itself() == Some(true) => Err(one.resumed_early()),
             Ok(_) => return Err(one.resumed_early()),

@@ -156,6 +156,7 @@ fn options_9(text: &mut String, a: &Assignment, hosts: &[Host<'_>], drbd: DrbdVe
     line!(text, "        on-no-data-accessible {};", if a.served { "suspend-io" } else { "io-error" });
     // What is frozen while others are written gives way by itself.
     if a.is_meta()
+        || a.two_primaries
         || !a.served && a.options.of(Section::Options, drbd).any(|(_, value)| value == "suspend-io")
     {
         line!(text, "        on-suspended-primary-outdated force-secondary;");

@@ -128,3 +128,24 @@ impl UnitName {
         Err(invalid(text, why))
     }
 }
+
+const DOMAIN_MAX_BYTES: usize = 64;
+
+checked_word! {
+    /// The name of a libvirt domain. It never begins with a dash.
+    DomainName
+}
+
+impl DomainName {
+    /// EINVAL for a number, which virsh would take for the id of another domain.
+    pub fn parse(text: &str) -> Result<Self, Refusal> {
+        if is_plain(text, "-_.", DOMAIN_MAX_BYTES) && !text.bytes().all(|byte| byte.is_ascii_digit()) {
+            return Ok(Self(text.to_owned()));
+        }
+        let why = format!(
+            "is not a usable domain name: use up to {DOMAIN_MAX_BYTES} letters, digits, dots, dashes and underscores, \
+             but not only digits; virsh domrename changes it"
+        );
+        Err(invalid(text, &why))
+    }
+}

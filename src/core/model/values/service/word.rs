@@ -3,7 +3,8 @@
 use crate::core::model::refusal::{Errno, Refusal, quote};
 
 /// The settings of a line, in the order in which they are printed.
-pub(super) const KEYS: [&str; 7] = ["mount", "options", "export", "address", "allow", "squash", "units"];
+pub(super) const KEYS: [&str; 8] =
+    ["mount", "options", "export", "address", "allow", "squash", "units", "vm"];
 
 /// Declares a string that only its module can construct.
 macro_rules! checked_word {
