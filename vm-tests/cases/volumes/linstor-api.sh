@@ -1,9 +1,10 @@
 #!/bin/bash
 # What LINSTOR's clients need from a real box: the API under its unit, for root and operators only; a device that can be written as soon
-# as the call returns; file systems; and a link in /dev/drbd/by-res that follows the volume's name.
+# as the call returns; a guest's live migration; file systems; and a link in /dev/drbd/by-res that follows the volume's name.
 # deadline: 600
 . "$(dirname "$0")/../../lib/common.sh"
 . "$(dirname "$0")/../../lib/thin.sh"
+. "$(dirname "$0")/../../lib/guests.sh"
 library=$("$(dirname "$LAB")/../tests/linstor/get-python-linstor") || skip "python-linstor cannot be installed"
 need_cluster 3
 tar -c -C "$library" linstor -C "$(dirname "$LAB")/lib" linstor_client.py | must box 1 "tar -xm -C /tmp"
@@ -39,6 +40,22 @@ say "python-linstor creates, writes and deletes"
 must box 1 "device=\$($client create db) && [ -b \$device ] && echo written | dd of=\$device conv=fsync status=none"
 expect_eq "the size" "$(box 1 blockdev --getsize64 /dev/drbd/by-res/db/0)" $((16 << 20))
 expect_eq "the copy on box2" "$(box 2 "dd if=/dev/holdfast-main/db.0 iflag=direct count=1 status=none | head -n 1")" written
+
+say "a guest migrates from box1 to box2, and box1 gives up its role afterwards"
+for number in 1 2; do install_qemu $number; done
+assemble_guest 1 /dev/holdfast/db
+DISK=/dev/holdfast/db start_qemu 1
+guest_writes 1
+until_box 1 60 "[ $GENERATION = 9 ] || grep fencing /etc/drbd.d/db.res"
+must box 1 "$client activate db"
+DISK=/dev/holdfast/db receive_qemu 2
+migrate_qemu 1 2
+guest_writes 2
+kill_qemu 1
+until_box 1 60 "grep -x box2 $V/db/used-by"
+guest_writes 2
+guest_had_no_error
+kill_qemu 2
 must box 1 "$client delete db && [ ! -e $V/db ]"
 
 say "ext4, under a name that is still in the trash"
