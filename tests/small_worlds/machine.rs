@@ -11,7 +11,8 @@ use super::{
 use holdfast::core::{
     model::{
         drbd::{
-            ConnectionState, Device, DiskState, Peer, ReplicationState, Resource, Role, res_file::ConfFile,
+            ConnectionState, Device, DiskState, Peer, ReplicationState, Resource, Role,
+            dual_primary::DualStep, res_file::ConfFile,
         },
         intent::*,
         report::{Known, Lv, Report, Vg},
@@ -153,6 +154,9 @@ impl Machine {
                 self.conf()?.insert(resource.clone(), file);
             }
             Step::StrictQuorum { resource, on } => self.conf()?.get_mut(resource)?.strict = *on,
+            Step::DualPrimary { resource, act: DualStep::Fence(node_ids) } => {
+                self.conf()?.get_mut(resource)?.fenced = *node_ids
+            }
             Step::Adjust { .. } => self.adjust()?,
             Step::Seed { how, .. } => {
                 self.device()?.disk = DiskState::UpToDate;

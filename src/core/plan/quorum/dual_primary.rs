@@ -47,7 +47,8 @@ pub(in crate::core::plan) fn thaw(own: &Own<'_>) -> Option<Next> {
 pub(in crate::core::plan) fn drop_stale_copy(own: &Own<'_>) -> Option<Next> {
     let is_diskless_primary =
         |(it, device): &(&Resource, &Device)| it.role == Role::Primary && device.is_diskless();
-    let (resource, _) = own.own_running().filter(|it| own.drbd.is_9() && is_diskless_primary(it))?;
+    let (resource, _) =
+        own.own_running().filter(|it| own.drbd.is_9() && own.a.two_primaries && is_diskless_primary(it))?;
     let (me, legs) = (own.replica(), || Replica::all(&own.here.world, own.a));
     let rival = legs().find(|leg| primary_peers(resource) & bit(leg.leg.node_id) != 0)?;
     let is_lost = |copy: &Replica<'_>| rival.peer(copy).is_some_and(|peer| !peer.is_connected());
