@@ -247,7 +247,15 @@ pub(super) fn may_be_second_primary(own: &Own<'_>) -> bool {
     };
     let mut users =
         Replica::copies(&here.world, a).filter(|copy| copy.on == here.me || copy.is_seen_in_use());
-    a.two_primaries && users.all(is_told) && own.own_running().is_some_and(is_in_sync)
+    // Its promotion would outdate a third copy that it does not reach yet.
+    let copies = || Replica::copies(&here.world, a).filter(|copy| copy.on != here.me);
+    let is_missed = |copy: Replica<'_>| {
+        !own.replica().sees_good(&copy) && copies().any(|it| it.is_seen_in_use() && it.sees_good(&copy))
+    };
+    a.two_primaries
+        && !copies().any(is_missed)
+        && users.all(is_told)
+        && own.own_running().is_some_and(is_in_sync)
 }
 
 /// DRBD brings a copy up to date by itself, from one that it can reach.
