@@ -9,6 +9,8 @@ use std::{
     io::{self, Read, Write},
     os::unix::fs::FileTypeExt,
     path::Path,
+    thread::sleep,
+    time::{Duration, Instant},
 };
 
 use crate::{
@@ -69,6 +71,8 @@ const SETTINGS: [&str; 37] = [
 const FIRST: &str = "# holdfast backup";
 const LAST: &str = "# end";
 const BYTES_MAX: u64 = 16 << 20;
+/// A box sets up the storage that its `use` names within this time. Until then, no volume fits there.
+const STORAGE_WITHIN: Duration = Duration::from_secs(60);
 
 /// The text of the file, without its last newline.
 pub(crate) fn text(tree: Tree<'_>) -> Result<String, Failure> {
@@ -201,7 +205,7 @@ pub(crate) fn apply(Tree { mount: tree }: Tree<'_>, file: &str, text: &str, dry_
         .collect();
     let chaps: BTreeMap<_, _> =
         settings.iter().filter_map(|(file, value)| Some((file.strip_suffix("-chap")?, *value))).collect();
-    let mut left_out = BTreeSet::new();
+    let (mut left_out, mut storage_due) = (BTreeSet::new(), Instant::now());
     for (file, value) in settings {
         if let Some(volume) = volume_of(file)
             && let Some(why) = why_not_create(tree, volume, with_spec.contains(volume))?
@@ -213,9 +217,12 @@ pub(crate) fn apply(Tree { mount: tree }: Tree<'_>, file: &str, text: &str, dry_
             continue;
         }
         let before = errors();
-        match set(tree, file, value, chaps.get(file).copied(), dry_run) {
+        match await_space(storage_due, || set(tree, file, value, chaps.get(file).copied(), dry_run)) {
             Ok(None) => {}
             Ok(Some(value)) => {
+                if file.ends_with("/use") {
+                    storage_due = Instant::now() + STORAGE_WITHIN;
+                }
                 say(ascii::line(&format!("{file}:{value}")));
                 written += 1;
             }
@@ -238,6 +245,18 @@ pub(crate) fn apply(Tree { mount: tree }: Tree<'_>, file: &str, text: &str, dry_
     }
     say(written);
     Ok(())
+}
+
+/// Repeats a request that is refused for lack of space, until `due`.
+fn await_space<T>(due: Instant, request: impl Fn() -> io::Result<T>) -> io::Result<T> {
+    loop {
+        match request() {
+            Err(error) if error.kind() == io::ErrorKind::StorageFull && Instant::now() < due => {
+                sleep(Duration::from_secs(1));
+            }
+            result => return result,
+        }
+    }
 }
 
 fn volume_of(file: &str) -> Option<&str> {

@@ -129,6 +129,8 @@ fn a_released_backup_with_shared_pools_and_an_offsite_target_is_restored_whole()
         lab.sandbox.control(&format!("plug box1 {disk} 4G vg={storage}"));
         until(storage, || lab.sandbox.reads("box1/nodes/box1/storage").contains(storage));
     }
+    // The volumes' turn comes before box1 has reported their pools.
+    lab.sandbox.control("stale box1 2s");
     restores_whole(&lab, &["/use:vg-data=vg0/data", "/wipe:all", "/backup:to=s3:"]);
 }
 
