@@ -6,22 +6,21 @@ fn say(session: &mut Session, line: &str) -> String {
     session.command(&Command::parse(line).unwrap()).join("\n")
 }
 
-#[test]
-fn no_client_loses_a_write_or_sees_an_error_through_single_failures() {
+fn soak(operator: simulate::Operator) {
     for seed in 0..24 {
-        let done = simulate::run(seed, simulate::Operator::Serving)
-            .unwrap_or_else(|failure| panic!("{}", failure.script()));
+        let done = simulate::run(seed, operator).unwrap_or_else(|failure| panic!("{}", failure.script()));
         assert!(done.steps > 50, "the run does little: {done:?}");
     }
 }
 
 #[test]
+fn no_client_loses_a_write_or_sees_an_error_through_single_failures() {
+    soak(simulate::Operator::Serving);
+}
+
+#[test]
 fn volumes_and_services_survive_the_site_outages() {
-    for seed in 0..24 {
-        let done = simulate::run(seed, simulate::Operator::Outages)
-            .unwrap_or_else(|failure| panic!("{}", failure.script()));
-        assert!(done.steps > 50, "the run does little: {done:?}");
-    }
+    soak(simulate::Operator::Outages);
 }
 
 /// On the model's clock. Nothing is repaired, so no wait for the dead box goes unnoticed.
@@ -60,9 +59,5 @@ fn ten_services_leave_a_dead_box_within_ten_seconds() {
 
 #[test]
 fn no_guest_reads_stale_data_or_loses_a_write_in_a_migration() {
-    for seed in 0..24 {
-        let done = simulate::run(seed, simulate::Operator::Migrating)
-            .unwrap_or_else(|failure| panic!("{}", failure.script()));
-        assert!(done.steps > 50, "the run does little: {done:?}");
-    }
+    soak(simulate::Operator::Migrating);
 }

@@ -118,6 +118,17 @@ fn a_proxmox_disk_whose_permission_was_discarded_migrates_unless_a_client_has_re
     lab.fails("POST RD/db/resources/box1/make-available", 997);
 }
 
+/// A conversion keeps the records, in which the volume has the guest's id, and no permission.
+#[test]
+fn such_a_disk_migrates_after_a_conversion_to_9() {
+    let mut lab = Lab::new(3, 9);
+    lab.run("mkdir volumes/db; write volumes/db/spec size=64M place=box1,box2; write volumes/db/properties Aux/pm/vmid=100");
+    lab.run("quiet; use db box1; put db box1; quiet");
+    assert_eq!(lab.say("cat volumes/db/two-primaries"), "none");
+
+    migrate(&mut lab, "box1", "box2");
+}
+
 #[test]
 fn two_primaries_follow_the_property_and_never_a_second_attach() {
     let mut lab = open_on_box1(3, 9);

@@ -60,7 +60,8 @@ impl World {
         let Some(found) = self.kernels.look(at, resource).filter(|_| self.version.is_9()) else {
             return false;
         };
-        let lacks_daemon = self.boxes.iter().any(|machine| machine.on && machine.mind.is_none());
+        let mut legs = self.kernels.uses().filter(|(_, name, _)| *name == resource);
+        let lacks_daemon = legs.any(|(on, ..)| self.boxes[on].on && self.boxes[on].mind.is_none());
         let is_guest = self.boxes[at].guests.contains_key(resource);
         (is_guest || is_fenced(&found)) && found.lacks_quorum() || is_fenced(&found) && lacks_daemon
     }

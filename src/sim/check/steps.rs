@@ -13,7 +13,7 @@ use crate::{
             place::{are_near, fits_zone},
         },
         model::{
-            drbd::{DiskState, Peer, Resource, Role, numbers::META_NAME},
+            drbd::{DiskState, Peer, Resource, Role, dual_primary::DualStep, numbers::META_NAME},
             intent::{Assignment, Change, Duty, Intent, Record, Removal, Stamp, Txn, Volume},
             step::{Only, SeedHow, Step, StepError},
             values::names::{BoxName, VolumeId},
@@ -271,7 +271,8 @@ impl World {
             // One that is away is not waited for where the operator wants its copy elsewhere.
             let unheard = self.check.unheard.contains(&key);
             let nine = self.version.is_9();
-            let moves = ordered && (unheard || !nine) || weak && !nine;
+            let in_place = volumes(after).any(|v| v.id == l.id && v.in_place);
+            let moves = ordered && (unheard || !nine || in_place) || weak && !nine;
             // Without the copy of one that is away for long there are fewer until another is made.
             let given_up = |r: &Record| matches!(r, Record::Member(m) if m.name == l.on && m.given_up);
             let moves = moves || after.values().any(given_up) || a.goes_on_with().is_some();
@@ -323,7 +324,8 @@ impl World {
         }
         let wanted = replicas_wished(&self.check.durable, id);
         // What is frozen is not in use; whether another copy has all of it was asked above.
-        let frozen = matches!(step, Step::DetachByForce { .. } | Step::DualPrimary { .. });
+        let frozen = matches!(step, Step::DetachByForce { .. })
+            || matches!(step, Step::DualPrimary { act, .. } if !matches!(act, DualStep::Fence(_)));
         // One that is to leave may be taken down when the others went a moment ago. It stays on its disk.
         let stays = before.kept == before.attached;
         let relinks = self.check.moved && matches!(step, Step::Adjust { .. });

@@ -81,6 +81,7 @@ link_fails() {
     stale_ms=$(box $reader "awk '/stale/ { first = first ? first : \$1; last = \$1 } END { if (last) print last - first }' /run/sector.log")
     if [ "$layout:$writer:$2$3" = client:2:12 ]; then
         say "the client read stale data for ${stale_ms:-0} ms, which docs/guarantees.md states"
+        [ "${stale_ms:-0}" -le $((1000 * PATIENCE)) ] || fail "that is more than a fraction of a second"
         continues $reader read
     else
         expect_eq "the milliseconds of stale reads" "$stale_ms" ""
