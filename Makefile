@@ -16,7 +16,7 @@ VM_TESTS ?=
 # The VM smoke test of `make test`. `.ci/run` lists the scripts that CI adds.
 VM_FEW ?= snapshots/one-disk
 # Tests that `make check` leaves to `make test`: they are slow, or need root.
-SLOW := sim::mutants:: cluster::simulation:: cluster::matrix:: cluster::growth:: small_worlds:: fuzz:: edge::peer:: \
+SLOW := sim::mutants:: cluster::simulation:: cluster::survival:: cluster::matrix:: cluster::growth:: small_worlds:: fuzz:: edge::peer:: \
 	edge::lvm_settings:: store::power_cut:: store::damage:: store::capacity:: cli::manual:: cli::sandbox:: tree::mount:: \
 	monitoring::prometheus:: api_server::page:: python::
 SCRIPTS := initramfs/hooks/holdfast vm-tests/cases/*/*.sh vm-tests/{lib,bench,long,image,stock}/*.sh vm-tests/{build-release,demo,lab,matrix,qualify,run,self-test,setup} .ci/{lint,run,stages} \
@@ -129,6 +129,7 @@ soak-large: build-tools
 # LINSTOR_SERVER=DIR and DRBD_MODULES=DIR to LINSTOR. Hours without KVM; vm-tests/bench/plain-drbd.sh says how to have less.
 bench: setup release
 	$(CARGO) run --quiet --release --example scale
+	$(CARGO) run --quiet --release --example balance
 	$(CARGO) run --quiet --release --example tree target/release/holdfast
 	$(CARGO) run --quiet --release --example api target/release/holdfast
 	tests/offsite/run target/release/holdfast bench

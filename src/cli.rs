@@ -45,6 +45,7 @@ use grammar::{Command, Global, Internal};
 
 use crate::{
     backup::{receive, send, settings},
+    balance,
     console::{check_all_said, say, warn},
     edge::run::{Cmd, run},
     failure::{Failure, Outcome, fail},
@@ -107,6 +108,7 @@ fn dispatch(args: &Global, command: &Command) -> Result<u8, Failure> {
         Command::Leave { yes } => leave::run(args, *yes),
         Command::Backup { file } => settings::backup(args.tree(), file.as_deref()),
         Command::Restore { file, dry_run } => settings::restore(args.tree(), file, *dry_run),
+        Command::Balance { apply } => balance::run(args.tree(), *apply),
         Command::Offsite(verb) => offsite::run(args.tree(), verb),
         Command::Send { snapshot, since } => send::run(args.tree(), snapshot, since.as_deref()),
         Command::Receive { volume, spec } => receive::run(args.tree(), volume, spec),

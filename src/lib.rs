@@ -19,6 +19,7 @@
 //! | `serve` | `holdfast serve`: the mount, addresses, units and export of one volume |
 //! | `client` | the tree as tools outside the daemon use it |
 //! | `backup` | tools that save and restore: settings, streams, off-site backups, standbys |
+//! | `balance` | `holdfast balance`: plans moves from `status.json`, and makes them |
 //! | `migrate` | tools that move in: `import`, `import-linstor`, `convert` |
 //! | `cli` | the command line, including the sandbox |
 //! | `console`, `failure` | a command's output, and its error |
@@ -29,6 +30,7 @@
 
 pub mod api;
 mod backup;
+pub mod balance;
 pub mod cli;
 mod client;
 mod console;

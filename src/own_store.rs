@@ -78,7 +78,7 @@ pub enum LocalError {
         "who this box is (its name and keys) is no longer known: {cause}, and neither a backup of its \
          store nor {} can be read; to rejoin as a new box: unmount its volumes, run `drbdadm down all`, \
          run `rmdir /cluster/nodes/BOX` on another box, then move {} away here and run `holdfast join \
-         TOKEN`",
+         TOKEN`; to keep its copies, run `echo lost > /cluster/nodes/BOX/key` instead of the rmdir",
         identity_dir(state_dir).display(), state_dir.display()
     )]
     Lost { state_dir: PathBuf, cause: StoreError },

@@ -1,6 +1,7 @@
 //! Decisions, on clusters of model boxes.
 
 mod adopt;
+mod balance;
 mod frozen;
 mod growth;
 mod many;
@@ -15,6 +16,7 @@ mod services;
 mod sets;
 mod simulation;
 mod snapshots;
+mod survival;
 mod takeover;
 mod transactions;
 mod votes_begin;

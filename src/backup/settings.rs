@@ -28,7 +28,7 @@ use crate::{
 
 /// What is saved, in an order in which it can be written. Addresses, keys, disks and roles are left out: they
 /// belong to the machines.
-const SETTINGS: [&str; 37] = [
+const SETTINGS: [&str; 38] = [
     "name",
     "heal-after",
     "trash-keep",
@@ -48,6 +48,7 @@ const SETTINGS: [&str; 37] = [
     "groups/*/spread",
     "groups/*/options",
     "groups/*/check-every",
+    "groups/*/local-after",
     "groups/*/snapshot-keep",
     "groups/*/snapshot-yield",
     "groups/*/snapshot-every",
@@ -149,6 +150,7 @@ fn saved(file: &str, value: &str) -> Vec<String> {
         "kind" if file.starts_with("volumes/") => only("client"),
         "deployed" => only("0"),
         "serve" | "backup" if value == "none" => Vec::new(),
+        "local-after" if value == "never" => Vec::new(),
         "wipe" if value == "freed" => Vec::new(),
         // Older versions refuse a backup with this line, so the usual size has none.
         "sector-size" if ["auto", "512"].contains(&value) => Vec::new(),

@@ -172,6 +172,15 @@ pub(super) enum Command {
         #[arg(long)]
         yes: bool,
     },
+    /// Print the moves that even out the boxes' usage
+    ///
+    /// It aims at a difference of at most ten percentage points in each pool, and obeys place and spread. Copies that are in use stay, and so do snapshots.
+    #[command(after_help = examples!("holdfast balance", "holdfast balance --apply"))]
+    Balance {
+        /// Make the moves, one at a time; after an interruption, repeat it
+        #[arg(long)]
+        apply: bool,
+    },
     /// Set up, list and restore off-site backups of volumes
     ///
     /// A line in /cluster/groups/GROUP/backup schedules them. They need restic. See /usr/share/doc/holdfast/docs/offsite.md.

@@ -7,6 +7,7 @@ pub mod boot_units;
 pub mod drbd;
 pub mod fstab;
 pub mod intent;
+pub mod layout;
 pub mod message;
 mod older;
 pub mod refusal;

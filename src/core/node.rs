@@ -256,6 +256,7 @@ impl Node {
         self.check_trash();
         self.check_two_primaries();
         self.check_handovers();
+        self.follow_users();
         self.schedule_verification();
         self.check_snapshots();
     }

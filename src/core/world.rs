@@ -6,6 +6,7 @@ pub mod blocks;
 pub mod differences;
 pub mod holds;
 pub mod inactive_replicas;
+pub mod layouts;
 pub mod links;
 pub mod membership;
 pub mod replica;

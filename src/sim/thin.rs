@@ -6,7 +6,7 @@
 use super::{
     drbd::{BoxId, Kernels},
     storage::{LogicalVolume, Part, Storage, failed, refused},
-    world::World,
+    world::{Ev, World},
 };
 use crate::core::model::{
     step::{LvRef, SnapRef, SnapStep, StepClass, StepError, Take},
@@ -188,19 +188,24 @@ impl Storage {
 }
 
 impl World {
-    /// The attached thin copies of a resource take more space. Those that find too little fail at the same instant.
+    /// The attached thin copies of a resource take more space, a synced one also that of its source. Those that find too little fail at the same instant.
     pub(super) fn occupy(&mut self, resource: &str, more: Size) {
         let mut failing = Vec::new();
-        let is_copy = |lv: &&mut LogicalVolume| {
+        let is_copy = |lv: &LogicalVolume| {
             lv.name == lv_name(resource, 0)
                 && self.kernels.replica(lv.backing).is_some_and(|it| it.attached.is_some())
         };
+        let lvs = self.boxes.iter().flat_map(|it| it.storage.groups.values()).flatten();
+        let written = lvs.filter(|lv| is_copy(lv)).map(|lv| lv.written).max().unwrap_or_default().plus(more);
+
         for storage in self.boxes.iter_mut().map(|machine| &mut machine.storage) {
             for pool in Vec::from_iter(storage.groups.keys().cloned()) {
-                let Some((thin, lv)) = storage.thin(&pool).zip(storage.lvs(&pool).iter_mut().find(is_copy))
+                let Some((thin, lv)) =
+                    storage.thin(&pool).zip(storage.lvs(&pool).iter_mut().find(|lv| is_copy(lv)))
                 else {
                     continue;
                 };
+                let more = written.minus(lv.written);
                 let taken = more.min(thin.data.minus(thin.used));
                 lv.written = lv.written.plus(taken);
                 failing.extend((taken < more).then_some(lv.backing));
@@ -208,6 +213,7 @@ impl World {
             }
         }
         self.kernels.fail_write(&failing);
+        (0..self.boxes.len()).for_each(|at| self.after(60_000, Ev::Poll(at)));
     }
 
     /// As host.rs does.

@@ -50,6 +50,8 @@ pub(super) enum Ev {
     Tell(BoxId, u64, Box<Input>),
     /// A source is looked at.
     Look(BoxId, u64, Source),
+    /// The look at LVM that a daemon takes once a minute. The model has it only where it would find something.
+    Poll(BoxId),
     /// What was seen is told.
     Seen(BoxId, u64, Source, u64, Box<Facts>),
     /// DRBD's events are told.
@@ -336,6 +338,7 @@ impl World {
                 }
             }
             Ev::Look(at, life, source) => self.look(at, life, source),
+            Ev::Poll(at) => self.ask_to_look(at, Source::Vgs, 0),
             Ev::Seen(at, life, source, upto, facts) => self.seen(at, life, source, upto, *facts),
             Ev::Drbd(at, life) => self.tell_drbd(at, life),
             Ev::AllDrbd(at, life) => {

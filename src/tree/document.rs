@@ -25,6 +25,8 @@ pub struct Status {
     pub time: u64,
     /// The box that accepts requests.
     pub leader: Option<String>,
+    /// The boxes with a copy of the cluster store.
+    pub store: Vec<String>,
     /// The lines of `health`, the most severe first.
     pub problems: Vec<Problem>,
     /// All members.
@@ -43,6 +45,8 @@ pub struct Member {
     pub state: String,
     /// Its daemon is connected to the one that answered.
     pub reachable: bool,
+    /// As in `duty`.
+    pub duty: String,
     /// Its first IP address.
     pub address: String,
     /// As in `labels`.
@@ -89,6 +93,10 @@ pub struct Pool {
     pub size_bytes: u64,
     /// Allocated in a thick pool, written in the others.
     pub used_bytes: u64,
+    /// The largest copy that it accepts. The trash counts as free.
+    pub available_bytes: Option<u64>,
+    /// The sector size of its disks.
+    pub sector_bytes: u32,
     /// How full an LVM thin pool's metadata is, of the size to which it can grow.
     pub thin_metadata_percent: Option<u64>,
     /// How full LVM's metadata area is.
@@ -111,6 +119,12 @@ pub struct Volume {
     pub group: String,
     /// The pool that its copies should be in.
     pub pool: Option<String>,
+    /// As in `place`.
+    pub place: String,
+    /// The label that its copies are spread over.
+    pub spread: Option<String>,
+    /// A new copy is syncing to replace another. Snapshots are taken without it.
+    pub replaces_copy: bool,
     /// The path of its first device.
     pub device: Option<String>,
     /// The requested number.
@@ -152,6 +166,8 @@ pub struct Leg {
     pub disk: Option<String>,
     /// It is connected to the reachable copies, and UpToDate if it has data.
     pub healthy: bool,
+    /// The most that this copy takes of its pool. LVM thin pools tell it in sixteenths of the volume, ZFS not at all.
+    pub used_bytes: Option<u64>,
     /// What this copy lacks.
     pub out_of_sync_bytes: Option<u64>,
     /// The resync that writes this copy.
@@ -182,6 +198,10 @@ pub struct Snapshot {
     pub state: String,
     /// When it was requested.
     pub created: u64,
+    /// Neither a schedule nor a backup removes it.
+    pub manual: bool,
+    /// Its copies are the same on all boxes.
+    pub identical: bool,
     /// The boxes that have it.
     pub boxes: Vec<String>,
 }

@@ -53,6 +53,9 @@ pub struct Inventory {
     /// Even DRBD 8.4 can have two Primaries: there are three boxes, none of them older than 0.4.0.
     #[serde(default)]
     pub shares_on_84: bool,
+    /// No box is too old for a group's `local-after`.
+    #[serde(default)]
+    pub knows_local_after: bool,
     /// For `Wish::SettingsUnchanged`. Only with [`Scope::Cluster`] and [`Scope::OnePerGroup`], and if all boxes know that request.
     #[serde(default)]
     pub settings: Option<u32>,

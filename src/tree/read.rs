@@ -211,6 +211,10 @@ pub fn group_check_every(view: &View, args: &Args<'_>) -> Text {
     Some(if every_s == 0 { "never".to_owned() } else { span_text(every_s) })
 }
 
+pub fn group_local_after(view: &View, args: &Args<'_>) -> Text {
+    Some(args.group(view)?.local_after_s.map_or_else(|| "never".to_owned(), span_text))
+}
+
 pub fn box_labels(view: &View, args: &Args<'_>) -> Text {
     Some(args.member(view)?.labels.to_string())
 }

@@ -169,7 +169,7 @@ pub static TABLE: &[Row] = &[
     ),
     wish(
         "volumes/VOL/pool",
-        "the volume's pool; default uses the group's value",
+        "the volume's pool; default uses the group's value; add in-place=yes to let copies change pools within their boxes",
         read_volume::pool,
         write::pool,
     ),
@@ -550,6 +550,12 @@ pub static TABLE: &[Row] = &[
         write::group_check_every,
     ),
     wish(
+        "groups/GROUP/local-after",
+        "DRBD 9: a copy moves to a box that has used the volume without one for this long, like 10m; or never",
+        read::group_local_after,
+        write::group_local_after,
+    ),
+    wish(
         "groups/GROUP/snapshot-every",
         "how often each volume in a thin pool gets a snapshot auto-TIME: an interval like 1h, or never",
         snapshots::every,
@@ -637,7 +643,7 @@ pub static TABLE: &[Row] = &[
     ),
     wish(
         "nodes/BOX/key",
-        "the box's public key; write new to rotate it; reads new until that is done",
+        "the box's public key; write new to rotate it; reads new until that is done; write lost to let a reinstalled box join again",
         read::box_key,
         write::key,
     ),

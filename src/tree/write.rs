@@ -31,7 +31,7 @@ use crate::core::{
             token::Token,
             typed::{flag, pairs, words},
         },
-        wish::{DeviceChange, GroupChange, Or, VolumeChange, WipeOrder, Wish},
+        wish::{DeviceChange, GroupChange, KEY_LOST, Or, VolumeChange, WipeOrder, Wish},
     },
     status,
     world::view::View,
@@ -254,7 +254,22 @@ pub fn place(view: &View, args: &Args<'_>, value: &str) -> Wished {
 }
 
 pub fn pool(view: &View, args: &Args<'_>, value: &str) -> Wished {
-    change(view, args, &[("pool", value)])
+    let Some((pool, rest)) = value.split_once(char::is_whitespace) else {
+        return change(view, args, &[("pool", value)]);
+    };
+    let consent = pairs(rest).ok().and_then(|pairs| match pairs[..] {
+        [(key, value)] if key.eq_ignore_ascii_case("in-place") => flag(value),
+        _ => None,
+    });
+    let Some(in_place) = consent else {
+        let text =
+            format!("{} is not a pool: write its name, and at most in-place=yes after it", quote(value));
+        return Err(invalid(text));
+    };
+
+    let mut change = VolumeChange { in_place, ..VolumeChange::default() };
+    set(view, args, &mut change, "pool", pool)?;
+    Ok(Wish::ChangeVolume(VolumeName::new(args.volume)?, change))
 }
 
 pub fn group(view: &View, args: &Args<'_>, value: &str) -> Wished {
@@ -447,6 +462,11 @@ pub fn group_check_every(_: &View, args: &Args<'_>, value: &str) -> Wished {
     change_group(args, GroupChange { check_every_s, ..GroupChange::default() })
 }
 
+pub fn group_local_after(_: &View, args: &Args<'_>, value: &str) -> Wished {
+    let after_s = span_or_off(value, "never")?.unwrap_or_default();
+    change_group(args, GroupChange { local_after_s: Some(after_s), ..GroupChange::default() })
+}
+
 pub fn disk_pool(view: &View, args: &Args<'_>, value: &str) -> Wished {
     let (on, disk) = (BoxName::new(args.on)?, DiskName::new(args.disk)?);
     if value == "none" {
@@ -547,8 +567,12 @@ pub fn key(_: &View, args: &Args<'_>, value: &str) -> Wished {
         "new" => Ok(Wish::SetKey(on, None)),
         // A box that has to join again has none.
         "-" => Ok(Wish::SetKey(on, Some(String::new()))),
+        _ if value.eq_ignore_ascii_case(KEY_LOST) => Ok(Wish::SetKey(on, Some(KEY_LOST.to_owned()))),
         _ if hex::key(value).is_some() => Ok(Wish::SetKey(on, Some(value.to_ascii_lowercase()))),
-        _ => Err(invalid(format!("{} is neither \"new\" nor a key of 64 hexadecimal digits", quote(value)))),
+        _ => Err(invalid(format!(
+            "{} is neither \"new\" nor \"lost\" nor a key of 64 hexadecimal digits",
+            quote(value)
+        ))),
     }
 }
 

@@ -59,7 +59,7 @@ fn help_man_pages_and_completion_have_the_public_commands() {
         bash(&format!(". bash-completion/completions/holdfast; COMP_WORDS=(holdfast {line}); {ask}"))
     };
     let help = bash("holdfast manuals . && holdfast");
-    assert!(help.lines().count() <= 43 && help.lines().all(|line| line.len() <= 80), "{help}");
+    assert!(help.lines().count() <= 44 && help.lines().all(|line| line.len() <= 80), "{help}");
     let commands = complete("''");
     assert!(
         commands.contains("takeover") && !commands.contains("fence-peer") && !help.contains("fence-peer")

@@ -166,3 +166,23 @@ fn a_thin_pool_reports_only_what_can_be_allocated() {
     lab.ok(&spawn("second", left));
     assert_eq!(free(&mut lab), 0);
 }
+
+#[test]
+fn auto_diskful_sets_local_after_only_when_a_client_writes_it() {
+    const KEY: &str = "DrbdOptions/auto-diskful";
+    let mut lab = Lab::with_db(3, 9);
+    // As 0.3.0 stored it.
+    lab.run(&format!("write groups/g/properties {KEY}=5"));
+    lab.ok("PUT RG/g {'description':'other'}");
+    assert_eq!(lab.ok("GET RG/g")["props"][KEY], "5");
+    assert_eq!(lab.say("cat groups/g/local-after"), "never");
+
+    lab.ok(&format!("PUT RG/g {{'override_props':{{'{KEY}':'90'}}}}"));
+    assert_eq!(lab.ok("GET RG/g")["props"][KEY], "90");
+    assert_eq!(lab.say("cat groups/g/local-after"), "90m");
+    lab.refuses(&format!("PUT RG/g {{'override_props':{{'{KEY}':'soon'}}}}"), 213);
+
+    lab.ok(&format!("PUT RG/g {{'delete_props':['{KEY}']}}"));
+    assert!(lab.ok("GET RG/g")["props"][KEY].is_null());
+    assert_eq!(lab.say("cat groups/g/local-after"), "never");
+}

@@ -262,14 +262,51 @@ scene_labels() {
     echo auto >volumes/db/place
     echo rack=r1 >nodes/box2/labels
     echo rack=r2 >nodes/box3/labels
-    block volumes#spread-over-racks/1
+    block placement#spread-over-racks/1
     ends_with volumes/db/on/box3/kind replica
     cluster 3
     volume db
     echo zone=a >nodes/box2/labels
     echo zone=b >nodes/box3/labels
-    block volumes#copies-by-label/1
+    block placement#copies-by-label/1
     ends_with volumes/db/replicas 3
+}
+
+scene_rooms() {
+    cluster 5
+    volume db
+    echo room=a | tee nodes/box{1,2}/labels
+    echo room=b | tee nodes/box{3,4}/labels
+    block placement#two-rooms-and-a-witness/1
+    ends_with health 'ok sandbox*'
+    block placement#a-copy-where-the-volume-is-used/1
+    ends_with groups/default/local-after 10m
+}
+
+scene_balance() {
+    local name
+    cluster 4 8 4G
+    echo drain >nodes/box4/duty
+    for name in a b c d e f g h i j k l; do volume $name size=300M; done
+    echo active >nodes/box4/duty
+    model quiet
+
+    holdfast balance | head -n 1 | grep -q '^On DRBD 8.4' || fail "the warning is not first"
+    # The model's clock runs at real speed, unless it is driven.
+    while sleep 0.5; do echo 'run 5s' >/tmp/lab/control; done &
+    ! timeout 1 holdfast balance --apply || fail "it was not interrupted"
+    block placement#balance/1
+    kill $!
+    [ "$(holdfast balance --apply | tail -n 1)" = 'pool main: nothing to move' ] || fail "a second run has moves"
+    ends_with nodes/box4/volumes '? ? ? ? ?*'
+}
+
+scene_pool_in_place() {
+    volume db place=box1,box2
+    pool ssd box1 box2
+    block volumes#another-pool/2
+    ends_with pools/main/promised '[0-9][0-9][0-9]M'
+    ends_with volumes/db/pool ssd
 }
 
 scene_pools_and_groups() {

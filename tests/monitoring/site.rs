@@ -58,7 +58,7 @@ pub const FAULTS: [Fault; 6] = [
         code: "schedule-missed",
         cluster: THIN,
         script: "plug box1 sdd 4T; plug box2 sdd 4T; plug box3 sdd 4T; quiet; write volumes/db/size 3T; quiet; \
-            write groups/default/snapshot-every 1h; run 1m; write volumes/db/place box2 box3; run 75m",
+            write groups/default/snapshot-every 1h; run 1m; write volumes/db/spec replicas=3 place=auto; run 75m",
         command: "cat volumes/db/status",
         alerts: &["SnapshotMissed"],
     },

@@ -8,7 +8,7 @@ use super::{
     failure::Result,
     names::{DEFAULT_GROUP, Find},
     properties::{Edit, Props, take_options, with_options},
-    property_rules::{applied, setting_of},
+    property_rules::{AUTO_DISKFUL, applied, setting_of},
 };
 use crate::{
     core::model::{
@@ -38,6 +38,7 @@ pub fn props(seen: &Inventory, group: &Group) -> Props {
     let model =
         seen.group(DEFAULT_GROUP).ok().filter(|it| it.name != group.name).map(by_key).unwrap_or_default();
     let mut props = with_options(&group.properties, &Options::default());
+    props.extend(group.local_after_s.map(|after_s| (AUTO_DISKFUL.into(), after_s.div_ceil(60).to_string())));
     for (key, value) in by_key(group) {
         if let Some(text) = written(seen, group, &key, &value) {
             props.insert(key, text.to_owned());
@@ -59,6 +60,13 @@ pub fn take(seen: &Inventory, group: &Group, edit: &Edit, changes: &mut Props) -
     }
     changes.append(&mut marks);
     take_options(changes, &group.options)
+}
+
+/// The group's `local-after` in seconds if `changes` set it, or 0 if they end it. The stored property, which never has an
+/// effect, is then deleted.
+pub fn take_local_after(seen: &Inventory, changes: &mut Props) -> Option<u64> {
+    let minutes = changes.get_mut(AUTO_DISKFUL).filter(|_| seen.knows_local_after && !seen.manual_roles)?;
+    Some(std::mem::take(minutes).parse().map_or(0, |minutes: u64| minutes * 60))
 }
 
 /// Plans to pass changes of the controller's properties on to the groups.

@@ -87,6 +87,7 @@ fn configure(seen: &Inventory, plan: &mut Plan, old: &Group, body: Field<'_>, ed
         pool,
         options,
         spread: filter.spread,
+        local_after_s: group_options::take_local_after(seen, &mut changes),
         keeps_copies: true,
         ..GroupChange::default()
     };

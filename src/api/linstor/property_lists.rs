@@ -27,8 +27,8 @@ const WITHOUT_EFFECT: [(&str, &str); 11] = [
          DrbdOptions/Net/socket-check-timeout DrbdOptions/Resource/auto-promote-timeout DrbdOptions/Resource/twopc-*",
     ),
     (
-        "holdfast places copies by free space, and does not rebalance them",
-        "Autoplacer/Weights/* Autoplacer/MaxThroughput BalanceResources* DrbdOptions/auto-diskful*
+        "holdfast places copies by free space; to rebalance them, run holdfast balance",
+        "Autoplacer/Weights/* Autoplacer/MaxThroughput BalanceResources* DrbdOptions/auto-diskful-*
          Snapshot/BalanceAfterRestore",
     ),
     ("to keep copies off a box, set its duty in /cluster/nodes/BOX/duty", "AutoplaceTarget"),

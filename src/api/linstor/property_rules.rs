@@ -23,6 +23,9 @@ pub const MKFS_OPTIONS: &str = "FileSystem/MkfsParams";
 pub const AUTO_QUORUM: &str = "DrbdOptions/auto-quorum";
 pub const ON_NO_QUORUM: &str = "DrbdOptions/Resource/on-no-quorum";
 
+/// A group's `local-after`, in minutes.
+pub const AUTO_DISKFUL: &str = "DrbdOptions/auto-diskful";
+
 /// The kind of object that has a property.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Level {
@@ -170,6 +173,11 @@ pub fn check(seen: &Inventory, level: Level, key: &str, value: &str) -> Result<O
                 )
             })),
         },
+        AUTO_DISKFUL if level != Level::Group => pair.warn("set it on a resource group"),
+        AUTO_DISKFUL if value.parse::<u32>().is_err() => pair.refuse("use a number of minutes"),
+        AUTO_DISKFUL if seen.manual_roles => pair.warn("it requires DRBD 9"),
+        AUTO_DISKFUL if !seen.knows_local_after => pair.warn("set it again when all boxes run holdfast 0.4.0 or later"),
+        AUTO_DISKFUL => Ok(None),
         FILESYSTEM | MKFS_OPTIONS if !is_whole && level != Level::Device(0) => {
             pair.refuse("set it on a resource group, a resource definition or its volume 0")
         }

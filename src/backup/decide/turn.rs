@@ -50,7 +50,7 @@ pub(crate) enum Turn {
 pub(crate) fn obstacle(volume: &Volume) -> Option<String> {
     let is_settled = ["ready", "degraded", "moving"].contains(&volume.state.as_str())
         && volume.copies.iter().all(|it| it.resync.is_none());
-    (!is_settled).then(|| format!("the volume is {}", volume.detail))
+    (!is_settled && !volume.replaces_copy).then(|| format!("the volume is {}", volume.detail))
 }
 
 /// The snapshot that the next run builds on.

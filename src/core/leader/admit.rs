@@ -165,7 +165,7 @@ fn changes(world: &World<'_>, me: &BoxName, by: &BoxName, request: &Request) -> 
         Wish::SetNextAddress(name, address) => address::set_next(world, name, *address),
         Wish::SetAddresses(all) => address::set_all(world, all),
         Wish::SetSecondAddress(name, address) => address::set_second_address(world, me, name, *address),
-        Wish::SetKey(name, key) => member::set_key(intent, name, key.as_deref(), request),
+        Wish::SetKey(name, key) => member::set_key(world, name, key.as_deref(), request),
         Wish::RemoveBox(name) => member::remove(world, me, name, request),
         Wish::Join(newcomer, shown) => {
             let txn = member::join(intent, newcomer, shown, request)?;

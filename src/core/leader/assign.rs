@@ -2,6 +2,7 @@
 
 mod meta;
 mod removals;
+mod store_boxes;
 mod tip;
 mod volume;
 

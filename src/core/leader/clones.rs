@@ -5,10 +5,12 @@
 //! themselves UpToDate. And one that goes back gets a new id, port and minor, so a copy of before, on a box
 //! that was away, cannot even connect: it is removed like that of any volume that is gone.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use super::{
     new_resource::{first_assignment, gets_exact_name},
     place::Wanted,
-    replicas::{add_client, add_replicas, check_tie_breaker, take_leg},
+    replicas::{add_client, add_replicas, check_tie_breaker, find_places, take_leg},
     sectors,
     snapshots::is_going_back,
     trash::put_away,
@@ -16,8 +18,10 @@ use super::{
 };
 use crate::core::{
     model::{
+        backup::is_temporary,
         drbd::DrbdVersion,
         intent::{Assignment, Back, Change, Duty, Pool, Record, Round, Snapshot, SnapshotState, Txn, Volume},
+        layout::EVEN,
         refusal::{Errno, Refusal},
         storage::{lv::lvs_size_for, thin::OVERCOMMIT_PERCENT},
         values::{
@@ -90,7 +94,10 @@ pub fn assignment(
     }
     // Where the volume is to be elsewhere, its copies move afterwards.
     let is_unnamed = |on: &BoxName| volume.named().is_some_and(|named| !named.contains(on));
-    places.sort_by_key(|(on, _)| (is_unnamed(on), world.duty(on) != Duty::Active, old_pool(on).is_none()));
+    places.sort_by_cached_key(|(on, pool)| {
+        let load = world.usage(on, pool).unwrap_or_default().load();
+        (is_unnamed(on), world.duty(on) != Duty::Active, old_pool(on).is_none(), load)
+    });
     let Some((_, pool)) = places.first().copied() else {
         let (causes, mut ways): (Vec<_>, Vec<_>) =
             snapshot.on.iter().filter_map(|(on, pool)| why_not(on, pool)).unzip();
@@ -113,6 +120,35 @@ pub fn assignment(
     while add_client(world, &mut a, &wanted) {}
     check_tie_breaker(world, &mut a, &wanted);
     Ok(a)
+}
+
+/// The boxes that a new clone moves on to, if the pools with its snapshot cannot hold all that they promise, and others are
+/// clearly emptier. It shares no space with the snapshot there. Not on DRBD 8.4, where a move leaves one usable copy, and
+/// its user needs to know the boxes.
+pub(super) fn emptier_boxes(
+    world: &World<'_>,
+    volume: &Volume,
+    a: &Assignment,
+    drbd: DrbdVersion,
+) -> Option<BTreeSet<BoxName>> {
+    let pool = world
+        .intent
+        .pool_of(volume)
+        .filter(|_| drbd.is_9() && volume.named().is_none() && !is_temporary(volume.name.as_str()))?;
+    let (wanted, size) = (Wanted::of(world.intent, volume, &pool, drbd), lvs_size_for(a, drbd));
+    let usage = |on: &BoxName| world.usage(on, &pool).unwrap_or_default().with_copy(size, Size(0));
+    let is_overcommitted = |on: &BoxName| usage(on).used.plus(usage(on).unwritten) > usage(on).size;
+    if a.replicas().count() != wanted.replicas || !a.replicas().any(is_overcommitted) {
+        return None;
+    }
+
+    let best = BTreeSet::from_iter(
+        find_places(world, &Assignment { legs: BTreeMap::new(), ..a.clone() }, &wanted, wanted.replicas).0,
+    );
+    let (now, then) = (wanted.layout(world, a.replicas()).rate(), wanted.layout(world, &best).rate());
+    let moves = a.replicas().filter(|on| !best.contains(*on)).count() as u64;
+    (best.len() == wanted.replicas && then.risk() <= now.risk() && then.cost + moves * EVEN < now.cost)
+        .then_some(best)
 }
 
 /// Why a box cannot make a first copy that takes `needed` of the snapshot's pool, and the way out.
@@ -225,7 +261,7 @@ pub(super) fn replace_unused(
     at_s: u64,
     drbd: DrbdVersion,
 ) -> Result<Txn, String> {
-    let (new, removed) = volume.start_over(id);
+    let (mut new, removed) = volume.start_over(id);
     let mut a = assignment(world, &new, to, Some(old), drbd).map_err(|refusal| refusal.text)?;
     if mutant::is("go back under the old id") {
         let a = Assignment { born: false, from: a.from, ..old.clone() };
@@ -240,6 +276,17 @@ pub(super) fn replace_unused(
     if opener(world, old, volume).is_none() && gets_exact_name(&World { intent: &after, ..*world }, &new) {
         (a.resource, a.called) = (new.name.to_string(), None);
     }
+    if has_moved_since(world, volume, old, &a) {
+        (new.aim, new.aim_is_automatic) = (Some(old.replicas().cloned().collect()), false);
+    }
     txn.extend([Record::Volume(new), Record::Assignment(a)].map(Change::Put));
     Ok(txn)
+}
+
+/// The volume is healthy, and starts over on other boxes than it is on. Its copies then move back.
+fn has_moved_since(world: &World<'_>, volume: &Volume, old: &Assignment, new: &Assignment) -> bool {
+    volume.named().is_none()
+        && old.replicas().count() == usize::from(world.intent.replicas_of(volume))
+        && Replica::copies(world, old).all(|copy| copy.is_up_to_date())
+        && !old.replicas().eq(new.replicas())
 }

@@ -110,7 +110,7 @@ pub fn left_on(world: &World<'_>, a: &Assignment, on: &BoxName) -> Result<Left, 
         Some(DiskState::Diskless) | None if copy.is_some_and(is_held_whole) || is_left_behind => {
             Ok(Left::Whole)
         }
-        Some(DiskState::Inconsistent) => Ok(Left::Inconsistent),
+        Some(DiskState::Inconsistent) => Ok(if is_left_behind { Left::Whole } else { Left::Inconsistent }),
         Some(disk) => {
             refuse(Errno::Invalid, format!("the copy of {name} on {on} is {disk}, so it cannot be used"))
         }

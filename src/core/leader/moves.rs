@@ -1,21 +1,64 @@
-//! PURE: when a move by `mv` is over. From then on the volume's copies may lie wherever its `place` allows.
+//! PURE: when a move is over. From then on the volume's copies may lie wherever its `place` allows.
+
+use std::collections::BTreeSet;
 
 use super::place::labels_forbid;
 use crate::core::{
     model::{
+        backup::is_own_snapshot,
         drbd::DrbdVersion,
-        intent::{Assignment, Change, Duty, Record, Txn, Volume},
+        intent::{Assignment, Change, Duty, Intent, Record, Snapshot, Txn, Volume},
         storage::lv::lvs_size_for,
         values::names::{BoxName, VolumeName},
     },
     world::{World, replica::Replica},
 };
 
-/// Those of these volumes whose move is done or cannot be, without their [`Volume::aim`].
+/// Those of these volumes whose move is done or cannot be, without their [`Volume::aim`] or [`Volume::in_place`].
 pub fn ended<'a>(world: &World<'_>, names: impl Iterator<Item = &'a VolumeName>, drbd: DrbdVersion) -> Txn {
     let volumes = names.filter_map(|name| world.intent.volumes.get(name));
-    let over = volumes.filter(|volume| is_over(world, volume, drbd));
-    over.map(|volume| Change::Put(Record::Volume(Volume { aim: None, ..volume.clone() }))).collect()
+    volumes.filter_map(|volume| next(world, volume, drbd)).map(Record::Volume).map(Change::Put).collect()
+}
+
+fn next(world: &World<'_>, volume: &Volume, drbd: DrbdVersion) -> Option<Volume> {
+    let with_aim = |aim| Some(Volume { aim, aim_is_automatic: false, ..volume.clone() });
+    if let Some(boxes) = way_back(world.intent, volume) {
+        with_aim(Some(boxes))
+    } else if is_over(world, volume, drbd) || takes_from_user(world, volume) {
+        with_aim(None)
+    } else {
+        (volume.in_place && is_in_its_pool(world.intent, volume))
+            .then(|| Volume { in_place: false, ..volume.clone() })
+    }
+}
+
+/// An automatic move would strand a snapshot that was taken meanwhile: the copies that have it. A manual one keeps every
+/// copy beside it, and the base of the next backup or standby transfer needs one.
+fn way_back(intent: &Intent, volume: &Volume) -> Option<BTreeSet<BoxName>> {
+    let (aim, a) = (volume.automatic_aim()?, intent.assignments.get(&volume.id)?);
+    let holders =
+        |it: &Snapshot| BTreeSet::from_iter(a.replicas().filter(|on| it.on.contains_key(*on)).cloned());
+    let is_lost_base =
+        |it: &Snapshot| is_own_snapshot(it.name.as_str()) && !aim.iter().any(|on| it.on.contains_key(on));
+
+    let kept = intent.snapshots_of(volume).filter(|it| it.is_kept() && it.resource.id == a.id);
+    let needed = kept.filter(|it| it.is_manual() || is_lost_base(it));
+    needed.map(holders).find(|boxes| boxes.len() == aim.len() && boxes != aim)
+}
+
+/// An automatic move would take the copy of a box that has begun to use it.
+fn takes_from_user(world: &World<'_>, volume: &Volume) -> bool {
+    let Some((aim, a)) = volume.automatic_aim().zip(world.intent.assignments.get(&volume.id)) else {
+        return false;
+    };
+    a.born && Replica::copies(world, a).any(|copy| !aim.contains(copy.on) && copy.is_in_use())
+}
+
+/// All copies are in the volume's pool, and no old one is left.
+fn is_in_its_pool(intent: &Intent, volume: &Volume) -> bool {
+    let pool = intent.pool_of(volume);
+    let is_there = |a: &Assignment| a.legs.values().all(|leg| leg.pool.is_none() || leg.pool == pool);
+    intent.assignments.get(&volume.id).is_none_or(is_there) && intent.removals_of(&volume.id).next().is_none()
 }
 
 fn is_over(world: &World<'_>, volume: &Volume, drbd: DrbdVersion) -> bool {

@@ -1,4 +1,4 @@
-//! Which boxes a resource's replicas go to: filter, then score. Every refusal is kept, as a sentence for the
+//! Which boxes a resource's replicas go to: filter, then [rate](Layout::rate). Every refusal is kept, as a sentence for the
 //! operator.
 
 use std::{cmp::Reverse, collections::BTreeSet};
@@ -7,6 +7,7 @@ use super::{
     passed::{Cause, Passed},
     sectors,
     taken::clash,
+    vote_places::risk_with_vote,
 };
 use crate::core::{
     model::{
@@ -15,6 +16,7 @@ use crate::core::{
             bitmaps::{NODE_IDS, Peers},
         },
         intent::{Assignment, Duty, Intent, Removal, Volume},
+        layout::{Layout, Usage},
         report::Vg,
         values::{
             labels::Zones,
@@ -23,7 +25,7 @@ use crate::core::{
             size::Size,
         },
     },
-    world::World,
+    world::{World, layouts::site},
 };
 
 /// What is looked for.
@@ -38,6 +40,8 @@ pub struct Want<'a> {
     pub zones: Option<&'a Zones>,
     /// What the LVs of a replica take.
     pub size: Size,
+    /// How much of that is used once it is synced.
+    pub data: Size,
     /// [`Assignment::block_bytes`]
     pub block_bytes: u32,
     /// [`Wanted::mixed_sectors`]
@@ -50,6 +54,10 @@ pub struct Want<'a> {
     pub spread: Option<&'a LabelName>,
     /// The boxes whose replicas stay.
     pub beside: &'a BTreeSet<BoxName>,
+    /// The same for the rating.
+    pub layout: Layout<'a>,
+    /// [`Volume::in_place`]
+    pub in_place: bool,
 }
 
 type Filter = fn(&World<'_>, &BoxName, &Want<'_>) -> Result<(), String>;
@@ -110,7 +118,8 @@ fn has_label(world: &World<'_>, name: &BoxName, want: &Want<'_>) -> Result<(), S
 }
 
 fn is_not_leaving(world: &World<'_>, name: &BoxName, want: &Want<'_>) -> Result<(), String> {
-    let leaving = world.intent.removals.values().any(|l| &l.on == name && &l.id == want.id);
+    let mut there = world.intent.removals_of(want.id).map(|(_, it)| it).filter(|it| &it.on == name);
+    let leaving = there.any(|it| !(want.in_place && it.is_reserve_beside(want.pool)));
     (!leaving).then_some(()).ok_or_else(|| format!("{name} is still removing its old replica of this volume"))
 }
 
@@ -192,57 +201,65 @@ pub fn place(world: &World<'_>, want: &Want<'_>, count: usize) -> (Vec<BoxName>,
     let mut refusals = Vec::new();
     for name in world.intent.members.keys().filter(|name| !want.taken.contains(*name)) {
         match FILTERS.iter().find_map(|(filter, cause)| Some((filter(world, name, want).err()?, *cause))) {
-            None => fit.push(name.clone()),
+            None => fit.push((
+                name,
+                world.usage(name, want.pool).unwrap_or_default().with_copy(want.size, want.data),
+            )),
             Some((text, cause)) => refusals.push(Passed { on: name.clone(), cause, text }),
         }
     }
-    fit.sort_by_cached_key(|name| {
-        (Reverse(world.rank(name, want.pool)), world.intent.legs_on(name), name.clone())
-    });
+    fit.sort_by_cached_key(|(name, usage)| (usage.load(), world.intent.legs_on(name)));
     let (taken, why) = of_one_kind(world, want, count, &fit);
     refusals.extend(why);
     (taken, refusals)
 }
+
+/// A box that could take a copy, and its usage with that.
+type Candidate<'a> = (&'a BoxName, Usage);
 
 /// A volume without a sector size gets the one with which most of its copies fit.
 fn of_one_kind(
     world: &World<'_>,
     want: &Want<'_>,
     count: usize,
-    fit: &[BoxName],
+    fit: &[Candidate<'_>],
 ) -> (Vec<BoxName>, Vec<Passed>) {
     let blocks = |name: &BoxName| world.block_bytes(name, want.pool);
     let is_of = |name: &BoxName, kind: u32| [0, kind].contains(&blocks(name));
-    let mut kinds: BTreeSet<u32> = fit.iter().chain(want.beside).map(blocks).collect();
+    let mut kinds: BTreeSet<u32> = fit.iter().map(|(name, _)| *name).chain(want.beside).map(blocks).collect();
     kinds.retain(|kind| want.block_bytes == 0 && *kind > 0 && want.beside.iter().all(|on| is_of(on, *kind)));
     let of_kind = |kind: u32| {
-        let (taken, mut passed) = choose(world, want, count, fit.iter().filter(|name| is_of(name, kind)));
-        passed.extend(fit.iter().filter_map(|on| {
+        let (taken, mut passed) =
+            choose(world, want, count, fit.iter().filter(|(name, _)| is_of(name, kind)));
+        passed.extend(fit.iter().filter_map(|&(on, _)| {
             let text = world.wrong_blocks(on, want.pool, kind, true)?;
             Some(Passed { on: on.clone(), cause: Cause::Blocks, text })
         }));
         (taken, passed)
     };
     // Of two kinds the one with the best box.
-    let rank = |taken: &[BoxName]| (Reverse(taken.len()), fit.iter().position(|name| taken.contains(name)));
+    let rank =
+        |taken: &[BoxName]| (Reverse(taken.len()), fit.iter().position(|(name, _)| taken.contains(name)));
     let best = kinds.into_iter().map(of_kind).min_by_key(|(taken, _)| rank(taken));
     best.filter(|(taken, _)| taken.len() == count || !want.mixed_sectors)
         .unwrap_or_else(|| choose(world, want, count, fit.iter()))
 }
 
-/// The first of these boxes, best first, that are not too near to each other; and why others were passed
-/// over.
+/// The boxes that make the best layout, one after the other, and are not too near to each other; and why others were
+/// passed over. Among equals, the first wins.
 fn choose<'a>(
     world: &World<'_>,
     want: &Want<'_>,
     count: usize,
-    fit: impl Iterator<Item = &'a BoxName>,
+    fit: impl Iterator<Item = &'a Candidate<'a>>,
 ) -> (Vec<BoxName>, Vec<Passed>) {
-    let (mut taken, mut refusals) = (Vec::new(), Vec::new());
-    for name in fit {
-        if taken.len() == count {
-            break;
-        }
+    let (mut taken, mut refusals, mut layout) = (Vec::new(), Vec::new(), want.layout.clone());
+    let mut left =
+        Vec::from_iter(fit.filter_map(|&(name, usage)| Some((name, (site(world.intent, name)?, usage)))));
+    while taken.len() < count
+        && let Some(best) = (0..left.len()).min_by_key(|at| layout.rate_with(left[*at].1))
+    {
+        let (name, copy) = left.remove(best);
         if !fits_zone(world.intent, want.zones, name, want.beside.iter().chain(&taken)) {
             let text = format!(
                 "the boxes with the same label as {name} already have all the copies that the volume's \
@@ -260,7 +277,10 @@ fn choose<'a>(
                 );
                 refusals.push(Passed { on: name.clone(), cause: Cause::Spread, text });
             }
-            None => taken.push(name.clone()),
+            None => {
+                taken.push(name.clone());
+                layout.copies.push(copy);
+            }
         }
     }
     (taken, refusals)
@@ -285,18 +305,14 @@ pub fn may_join(world: &World<'_>, a: &Assignment, name: &BoxName, drbd: DrbdVer
         && has_node_id(world.intent, a)
 }
 
-/// The box that votes without a replica: of those that could, one that is near no replica, and has the fewest
-/// legs.
+/// The box that votes without a replica: of those that could, the safest, and then the one with the fewest legs.
 pub fn place_tie_breaker(world: &World<'_>, a: &Assignment, wanted: &Wanted<'_>) -> Option<BoxName> {
-    let zone = wanted.zones.filter(|zones| zones.values.len() > 1).map(|zones| &zones.label);
-    let is_near = |name: &BoxName| {
-        [zone, wanted.spread]
-            .map(|label| a.replicas().any(|other| are_near(world.intent, label, name, other)))
-    };
+    let labels = wanted.labels();
     let boxes = world.intent.staying().map(|member| &member.name);
     let could = boxes.filter(|name| may_join(world, a, name, wanted.drbd));
     let rank = |name: &&BoxName| {
-        (world.duty(name) != Duty::Active, is_near(name), world.intent.legs_on(name), (*name).clone())
+        let risk = risk_with_vote(world.intent, a, &labels, name);
+        (world.duty(name) != Duty::Active, risk, world.intent.legs_on(name), (*name).clone())
     };
     could.min_by_key(rank).cloned()
 }
@@ -335,6 +351,10 @@ pub struct Wanted<'a> {
     pub drbd: DrbdVersion,
     /// The label that no two of them have in common.
     pub spread: Option<&'a LabelName>,
+    /// Of the cluster store: the label over which they are spread as far as possible.
+    pub rooms: Option<&'a LabelName>,
+    /// [`Volume::in_place`]
+    pub in_place: bool,
     /// Boxes that are to have a leg, with a replica or without.
     pub clients: &'a Clients,
     /// Their disks may have smaller sectors than the resource.
@@ -350,13 +370,43 @@ impl<'a> Wanted<'a> {
         let replicas = usize::from(intent.replicas_of(volume)).min(replicas_max(drbd, volume.peers));
         let (only, spread) = (volume.named(), intent.spread_of(volume));
         let (zones, mixed_sectors) = (volume.zones.as_deref(), volume.sector_size == SectorSize::Mixed);
-        Self { replicas, only, zones, pool, drbd, spread, clients: &volume.clients, mixed_sectors }
+        let (clients, in_place) = (&volume.clients, volume.in_place);
+        Self { replicas, only, zones, pool, drbd, spread, rooms: None, in_place, clients, mixed_sectors }
     }
 
     /// Of the meta resource, whose file system does not depend on the sector size.
-    pub fn of_meta(replicas: usize, pool: &'a PoolName, drbd: DrbdVersion) -> Self {
+    pub fn of_meta(intent: &'a Intent, replicas: usize, pool: &'a PoolName, drbd: DrbdVersion) -> Self {
         let clients = const { &Clients::new() };
-        Self { replicas, only: None, zones: None, pool, drbd, spread: None, clients, mixed_sectors: true }
+        let rooms = intent.groups.get("default").and_then(|group| group.spread.label());
+        let (only, zones, spread) = (None, None, None);
+        Self {
+            replicas,
+            only,
+            zones,
+            pool,
+            drbd,
+            spread,
+            rooms,
+            in_place: false,
+            clients,
+            mixed_sectors: true,
+        }
+    }
+
+    /// The labels whose values are failure domains for this resource.
+    pub fn labels(&self) -> Vec<&'a LabelName> {
+        let zone = self.zones.filter(|zones| zones.values.len() > 1).map(|zones| &zones.label);
+        [zone, self.spread, self.rooms].into_iter().flatten().collect()
+    }
+
+    /// Copies on these boxes, with the present usage of their pools.
+    pub fn layout<'n>(&self, world: &World<'a>, boxes: impl IntoIterator<Item = &'n BoxName>) -> Layout<'a> {
+        let copy = |on| Some((site(world.intent, on)?, world.usage(on, self.pool).unwrap_or_default()));
+        Layout {
+            copies: boxes.into_iter().filter_map(copy).collect(),
+            labels: self.labels(),
+            ..Layout::default()
+        }
     }
 }
 

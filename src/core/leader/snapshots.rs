@@ -203,10 +203,20 @@ fn is_coming(copy: &Replica<'_>) -> bool {
     !copy.has_data() && copy.has_place() && !is_full && !copy.report().is_some_and(is_hindered)
 }
 
+/// A resync of the volume fills a copy that replaces another. That takes hours, so snapshots are taken without it.
+pub fn is_replacing_copy(world: &World<'_>, a: &Assignment) -> bool {
+    let wanted = world.intent.volume_of(a).map_or(u8::MAX, |volume| world.intent.replicas_of(volume));
+    Replica::copies(world, a).filter(Replica::is_up_to_date).count() >= wanted.into()
+        || world.intent.removals_of(&a.id).any(|(_, removal)| removal.reserve)
+}
+
 fn why_not_now(world: &World<'_>, a: &Assignment) -> Option<&'static str> {
     let is_small = |leg: Replica<'_>| leg.running().is_some_and(|(_, device)| a.is_larger_than(device));
-    if Replica::copies(world, a).any(|copy| copy.disk() == Some(DiskState::Inconsistent) || is_coming(&copy))
-    {
+    let is_in_the_way = |copy: Replica<'_>| match copy.disk() {
+        Some(DiskState::Inconsistent) => !is_replacing_copy(world, a),
+        Some(_) | None => is_coming(&copy),
+    };
+    if Replica::copies(world, a).any(is_in_the_way) {
         Some("a copy is resyncing")
     } else if world.intent.removals_of(&a.id).any(|(_, removal)| removal.is_linked()) {
         Some("a copy is moving")

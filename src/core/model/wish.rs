@@ -9,7 +9,7 @@ use super::{
     backup::{self, BackupWish},
     drbd::{bitmaps::Peers, options::Options},
     intent::{Checking, Duty, Group, Member, Place, PoolKind, Record, Round, Volume},
-    service,
+    layout, service,
     storage::{
         backing,
         wipe::{self, Wipe},
@@ -64,6 +64,9 @@ pub struct VolumeChange {
     pub once: bool,
     /// `pool`
     pub pool: Option<Or<PoolName>>,
+    /// With `pool`: sets [`Volume::in_place`].
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub in_place: bool,
     /// `group`
     pub group: Option<GroupName>,
     /// `options`
@@ -137,12 +140,14 @@ impl VolumeChange {
         if let Some(place) = self.place.as_ref().filter(|_| !self.once) {
             (to.place, to.zones) = (place.clone(), self.zones.clone().filter(|_| *place == Place::Auto));
         }
+        to.in_place =
+            self.in_place || to.in_place && self.pool.as_ref().is_none_or(|it| it.value() == to.pool);
         self.pool.iter().for_each(|pool| to.pool = pool.value());
         self.group.iter().for_each(|group| to.group.clone_from(group));
         self.options.iter().for_each(|options| to.options.clone_from(options));
         self.spread.iter().for_each(|spread| to.spread = spread.value());
         if self.once {
-            to.aim = self.place.as_ref().and_then(Place::boxes).cloned();
+            (to.aim, to.aim_is_automatic) = (self.place.as_ref().and_then(Place::boxes).cloned(), false);
         } else if lies(to) != before {
             to.aim = None; // the newer word counts
         }
@@ -180,6 +185,9 @@ pub struct GroupChange {
     pub spread: Option<Spread>,
     /// `check-every`, in seconds; 0: never.
     pub check_every_s: Option<u64>,
+    /// `local-after`, in seconds; 0: never.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub local_after_s: Option<u64>,
     /// `snapshot-every`, in seconds; 0: never.
     pub snapshot_every_s: Option<u64>,
     /// `snapshot-keep`
@@ -199,6 +207,7 @@ impl GroupChange {
         self.options.iter().for_each(|options| to.options.clone_from(options));
         self.spread.iter().for_each(|spread| to.spread.clone_from(spread));
         to.check_every_s = self.check_every_s.or(to.check_every_s);
+        to.local_after_s = self.local_after_s.or(to.local_after_s).filter(|after_s| *after_s > 0);
         to.schedule.every_s = self.snapshot_every_s.unwrap_or(to.schedule.every_s);
         self.snapshot_keep.iter().for_each(|keep| to.schedule.keep.clone_from(keep));
         to.schedule.yields = self.snapshot_yields.unwrap_or(to.schedule.yields);
@@ -382,7 +391,7 @@ pub enum Wish {
     /// `echo IP > nodes/BOX/second-address`, or `none` (None)
     SetSecondAddress(BoxName, Option<IpAddr>),
     /// `echo new > nodes/BOX/key` (None): the box is to make another key pair. The public key that was
-    /// written back: it is to keep that one.
+    /// written back: it is to keep that one. [`KEY_LOST`]: it may join again with another, and keeps its copies.
     SetKey(BoxName, Option<String>),
     /// `rmdir nodes/BOX`
     RemoveBox(BoxName),
@@ -408,6 +417,9 @@ pub enum Wish {
     SettingsUnchanged(u32),
 }
 
+/// In place of the key of a box whose system disk is lost.
+pub const KEY_LOST: &str = "lost";
+
 /// From this [`level`](super::report::Report::level) on, boxes know ZFS.
 const ZFS_SINCE_LEVEL: u32 = 3;
 /// From this one on, they know `force BOX` and `undo=no`.
@@ -420,6 +432,11 @@ pub const GUARDS_SINCE_LEVEL: u32 = 9;
 impl Wish {
     /// The lowest [`Report::level`](super::report::Report::level) of a box that knows it.
     pub fn level(&self) -> u32 {
+        if matches!(self, Self::ChangeVolume(_, change) if change.in_place)
+            || matches!(self, Self::ChangeGroup(_, change) if change.local_after_s > Some(0))
+        {
+            return layout::SINCE_LEVEL;
+        }
         if matches!(self, Self::Use(..) | Self::Snap(SnapWish::Adopt(..))) {
             return backing::SINCE_LEVEL;
         }

@@ -165,6 +165,9 @@ pub(super) struct Timers {
     pub(super) two_primaries: BTreeMap<(VolumeId, u64), u64>,
     /// DRBD 8.4: since when each box has stayed Primary of a volume whose role has moved.
     pub(super) handovers: BTreeMap<(VolumeId, BoxName), u64>,
+    /// Since when each box has used a volume without a copy, and when that is looked at next.
+    pub(super) remote_users: BTreeMap<(VolumeId, BoxName), u64>,
+    pub(super) users_ms: u64,
     /// When this box last heard no majority of the members.
     pub(super) cut_off_ms: u64,
     /// When it is looked at next which volumes are to be compared.
@@ -182,6 +185,8 @@ impl Timers {
         Self {
             trash_ms: now_ms,
             two_primaries: Default::default(),
+            remote_users: Default::default(),
+            users_ms: now_ms,
             handovers: BTreeMap::new(),
             cut_off_ms: now_ms,
             checks_ms: Default::default(),

@@ -28,6 +28,7 @@ use crate::core::{
         values::names::PoolName,
     },
     mutant,
+    world::replica::Replica,
 };
 
 /// One removal on this box.
@@ -55,6 +56,7 @@ type Rule = fn(&Leaving<'_>) -> Option<Next>;
 #[rustfmt::skip]
 const RULES: &[Named<Rule>] = &[
     (delete_superseded_store, "only the LV of a superseded copy of the store is removed"),
+    (delete_other_pools_copy, "of two copies on one box, only the removed one is deleted"),
     (delete_released_copy,    "a box that stays diskless deletes only its LV"),
     (wait_until_closed,       "a removed volume stays up while it is open"),
     (fail_frozen_io,          "a removed Primary that is frozen fails its I/O"),
@@ -193,13 +195,40 @@ fn delete_superseded_store(it: &Leaving<'_>) -> Option<Next> {
     Some(it.delete_lvs_if(are_all_good_elsewhere(it.here, a)))
 }
 
+/// A box that changes pools in place has two copies. The old one is deleted once all copies are usable, and the resource stays
+/// up. If the operator chooses the old one instead, the new one is taken down and deleted first.
+///
+/// Prevents: the old copy's removal takes down the new one. Or the fallback is deleted during the sync.
+fn delete_other_pools_copy(it: &Leaving<'_>) -> Option<Next> {
+    let Leaving { here, removal, .. } = *it;
+    let is_other_pool =
+        |leg: &Leg| leg.pool.as_ref().zip(removal.leg.pool.as_ref()).is_some_and(|(own, old)| own != old);
+    let (a, leg) = it.own.filter(|(a, leg)| a.id == removal.id && !a.is_meta() && is_other_pool(leg))?;
+    if a.goes_on_with() == Some(here.me) && !it.lvs.is_empty() {
+        let down =
+            Step::Down { resource: removal.resource.clone(), minor: removal.minor, only: Only::Closed };
+        return Some(Next::Do([vec![down], it.delete_lvs()].concat()));
+    }
+
+    let is_synced = Replica::new(&here.world, a, here.me, leg).is_up_to_date();
+    Some(it.delete_lvs_if(is_synced && (a.replicas().count() == 1 || are_all_good_elsewhere(here, a))))
+}
+
 /// A box that stays as a diskless leg keeps the resource up. Its detached LV is deleted once all other copies are usable,
-/// and one has [outlived](is_outlived) it.
+/// and one has [outlived](is_outlived) it. A reserve stays: the leader unlinks it, and adds the new copy.
 ///
 /// Prevents: the copy is detached, and another copy's disk dies before its box reports that. The deleted LV had the last data.
 fn delete_released_copy(it: &Leaving<'_>) -> Option<Next> {
     let (a, _) = it.diskless_leg()?;
-    Some(it.delete_lvs_if(are_all_good_elsewhere(it.here, a) && is_outlived(it.here, a, it.removal)))
+    let is_redundant = are_all_good_elsewhere(it.here, a) && is_outlived(it.here, a, it.removal);
+    if is_redundant && it.removal.is_reserve_of(a) && !it.is_empty {
+        return Some(if it.removal.is_linked() {
+            Next::Do(Vec::new())
+        } else {
+            Next::Wait(WaitsFor::Replacement)
+        });
+    }
+    Some(it.delete_lvs_if(is_redundant))
 }
 
 /// All legs of a removed volume stay up while a peer is Primary.

@@ -12,7 +12,7 @@ use super::{
     problem::{CLUSTER, Code, Problem},
     room, services, setup, snapshots,
     state::trouble_line,
-    store, wipe,
+    store, survival, wipe,
 };
 use crate::core::{
     leader::voting::voted_for_away,
@@ -98,6 +98,7 @@ pub fn advice(view: &View) -> Vec<Problem> {
         .chain(Code::QuorumAdvice.each(CLUSTER, without_vote(view)))
         .chain(Code::SystemAdvice.each(CLUSTER, setup::advice(view)))
         .chain(Code::CapacityAdvice.each(CLUSTER, room::advice(view)))
+        .chain(survival::advice(view))
         .chain(Code::SystemAdvice.each(CLUSTER, placing::mixed_sectors(view)))
         .chain(wipe::advice(view))
         .chain(unverified(view))
@@ -289,8 +290,8 @@ fn away(view: &View) -> impl Iterator<Item = Problem> {
     let text = |member: &Member| {
         if member.public_key.is_empty() {
             return format!(
-                "{}: has to join again, since the cluster store was lost and rebuilt: get a token with cat \
-                 /cluster/token, then run `holdfast join TOKEN --rebuild` on that box",
+                "{}: has to join again, since its key is lost: get a token with cat /cluster/token, then run \
+                 `holdfast join TOKEN` on that box, with --rebuild if the cluster was rebuilt",
                 member.name
             );
         }

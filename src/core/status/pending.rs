@@ -32,11 +32,12 @@ pub fn pending(view: &View, volume: &Volume) -> Vec<&'static str> {
     let mut devices = Replica::all(&world, a).filter_map(|leg| leg.running());
     let size =
         is_to_grow(a, volume) || devices.any(|(_, device)| device.size_kib > 0 && a.is_larger_than(device));
-    // To empty a box may take days, and was not asked of this volume.
+    // To empty a box may take days, and was not asked of this volume. Nor was an automatic move.
     let mut boxes = a.replicas().chain(view.intent.removals_of(&a.id).map(|(_, removal)| &removal.on));
     let drains = boxes.any(|on| world.duty(on) == Duty::Drain);
-    let moves =
-        volume.aim.is_some() || !drains && (is_moving(view, volume, a) || is_clearing(view, volume, a));
+    let is_unasked = drains || volume.automatic_aim().is_some();
+    let moves = volume.aim.is_some() && !volume.aim_is_automatic
+        || !is_unasked && (is_moving(view, volume, a) || is_clearing(view, volume, a));
     let drbd = a.replicas().find_map(|on| world.drbd(on));
     let vote = drbd.is_some_and(|drbd| lacks_vote(view, a, drbd));
     [

@@ -204,6 +204,8 @@ codes! {
         "The daemon has something else to report, such as a repaired store.";
     QuorumAdvice = "quorum-advice", Advice, "cat status",
         "Another vote for quorum (a third box or a tie-breaker) would make the cluster safer.";
+    SurvivalAdvice = "survival-advice", Advice, "cat status",
+        "The loss of one box, or of all with one value of a `spread` label, would stop the leader, a service or a replicated volume.";
     SystemAdvice = "system-advice", Advice, "cat health",
         "Check a box's kernel, clock, address, fstab or lvm.conf.";
     CapacityAdvice = "capacity-advice", Advice, "grep . nodes/*/pools/*/free",
@@ -221,7 +223,7 @@ codes! {
     BackupAdvice = "backup-advice", Advice, "grep ^never volumes/*/backed-up",
         "Volumes await their first off-site backup.";
     SnapshotAdvice = "snapshot-advice", Advice, "cat health",
-        "A thick snapshot is old, or a schedule keeps too few snapshots.";
+        "A thick snapshot is old, a schedule keeps too few snapshots, or some stay behind on a drained box.";
 }
 
 impl Code {

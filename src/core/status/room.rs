@@ -1,21 +1,17 @@
 //! What `health` says of room before a write is refused for the lack of it.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    ops::RangeBounds,
-};
+use std::{collections::BTreeSet, ops::RangeBounds};
 
-use super::problem::{Code, Problem};
+use super::{
+    healing::balance_first,
+    problem::{Code, Problem},
+};
 use crate::core::{
-    leader::place::labels_forbid,
     model::{
-        intent::{Duty, Pool, PoolKind},
+        intent::{Pool, PoolKind},
         report::Vg,
-        storage::{lv::lvs_size_for, thin::Thin},
-        values::{
-            names::{BoxName, PoolName},
-            size::Size,
-        },
+        storage::thin::Thin,
+        values::{names::BoxName, size::Size},
     },
     world::view::View,
 };
@@ -28,9 +24,6 @@ const SOON_DAYS: u64 = 14;
 const METADATA_ADVICE_PERCENT: u8 = 50;
 /// From this many percent on it is a problem.
 const METADATA_PROBLEM_PERCENT: u8 = 80;
-/// So many volumes are named in a line.
-const NAMED: usize = 5;
-
 /// A box's part of a pool.
 struct Part<'a> {
     on: &'a BoxName,
@@ -59,27 +52,27 @@ pub fn problems(view: &View) -> impl Iterator<Item = Problem> {
     let watched = view.intent.pools.values().filter(|pool| pool.warn_percent.is_some());
     parts(view, watched)
         .filter_map(|part| {
-            Some(Code::PoolNearlyFull.at(format!("nodes/{}/pools/{}", part.on, part.pool.name), full(&part)?))
+            Some(
+                Code::PoolNearlyFull
+                    .at(format!("nodes/{}/pools/{}", part.on, part.pool.name), full(view, &part)?),
+            )
         })
         .chain(metadata_areas(view, METADATA_PROBLEM_PERCENT..))
 }
 
-/// Other pools that are full or will be, and boxes whose copies would find no room elsewhere.
+/// Other pools that are full or will be.
 pub fn advice(view: &View) -> Vec<String> {
     let parts: Vec<_> = parts(view, view.intent.pools.values()).collect();
-    let line = |part: &Part<'_>| match (part.pool.warn_percent, full(part)) {
+    let line = |part: &Part<'_>| match (part.pool.warn_percent, full(view, part)) {
         (None, Some(line)) => Some(line),
         (Some(0), _) | (_, Some(_)) => None,
         (_, None) => fills(view, part),
     };
-    let heals = view.intent.cluster.as_ref().is_some_and(|cluster| cluster.heal_after_s.is_some());
-    let lost = view.alive.iter().filter(|_| heals).filter_map(|on| unhealed(view, &parts, on));
     parts
         .iter()
         .filter_map(line)
         .chain(parts.iter().filter_map(oversized))
         .chain(metadata_areas(view, METADATA_ADVICE_PERCENT..METADATA_PROBLEM_PERCENT).map(|it| it.text))
-        .chain(lost)
         .collect()
 }
 
@@ -113,7 +106,7 @@ fn oversized(Part { on, pool, vg, .. }: &Part<'_>) -> Option<String> {
     })
 }
 
-fn full(Part { on, pool, vg, idle, room }: &Part<'_>) -> Option<String> {
+fn full(view: &View, Part { on, pool, vg, idle, room }: &Part<'_>) -> Option<String> {
     // A thin one is as full as it is written: see `snapshots`.
     let limit = Some(pool.warn_percent.unwrap_or(FULL_PERCENT))
         .filter(|limit| *limit > 0 && pool.kind == PoolKind::Lvm)?;
@@ -121,10 +114,11 @@ fn full(Part { on, pool, vg, idle, room }: &Part<'_>) -> Option<String> {
     let percent =
         (used * 100).checked_div(vg.size.bytes().into()).filter(|percent| *percent >= limit.into())?;
     Some(format!(
-        "{on}: pool {0} is {percent}% full, {1} are left: add a disk, or move a copy away; pools/{0}/warn \
+        "{on}: pool {0} is {percent}% full, {1} are left: {2}add a disk, or move a copy away; pools/{0}/warn \
          sets the limit",
         pool.name,
-        room.about()
+        room.about(),
+        balance_first(view, on, &pool.name)
     ))
 }
 
@@ -148,48 +142,6 @@ fn fills(view: &View, Part { on, pool, room, .. }: &Part<'_>) -> Option<String> 
             pool.name,
             Size(bytes).about(),
             room.about()
-        )
-    })
-}
-
-/// Deals the box's copies out as the leader would: small ones first, each to the box with the most room. That a
-/// volume has no other box to go to at all is the operator's own choice, and not said.
-fn unhealed(view: &View, parts: &[Part<'_>], lost: &BoxName) -> Option<String> {
-    let (intent, drbd) = (&view.intent, view.world().drbd(lost)?);
-    let active = parts
-        .iter()
-        .filter(|part| view.world().duty(part.on) == Duty::Active && part.pool.warn_percent != Some(0));
-    let mut rooms: BTreeMap<(&BoxName, &PoolName), u64> =
-        active.map(|part| ((part.on, &part.pool.name), part.room.bytes())).collect();
-    let copies = intent.volumes.values().filter_map(|volume| {
-        let a = intent.assignments.get(&volume.id).filter(|a| a.replicas().count() > 1)?;
-        Some((volume, a, a.legs.get(lost)?.pool.as_ref()?))
-    });
-    let mut copies: Vec<_> = copies.collect();
-    copies.sort_by_key(|(_, a, _)| a.size);
-    let mut stuck = Vec::new();
-    for (volume, a, pool) in copies {
-        let beside: Vec<_> = a.replicas().filter(|on| *on != lost).collect();
-        let may = |on: &BoxName| {
-            !a.replicas().any(|holder| holder == on)
-                && volume.place.boxes().is_none_or(|named| named.contains(on))
-                && labels_forbid(intent, volume, on, beside.iter().copied()).is_none()
-        };
-        let allowed = rooms.iter_mut().filter(|((on, there), _)| *there == pool && may(on));
-        let Some(room) = allowed.map(|(_, room)| room).max() else { continue };
-        match room.checked_sub(lvs_size_for(a, drbd).bytes()) {
-            Some(rest) => *room = rest,
-            None => stuck.push(volume.name.as_str()),
-        }
-    }
-    if stuck.len() > NAMED {
-        stuck.splice(NAMED.., ["..."]);
-    }
-    (!stuck.is_empty()).then(|| {
-        format!(
-            "if {lost} were lost, no other box would have space for its copies of {}: plug more disks into \
-             the others",
-            stuck.join(", ")
         )
     })
 }

@@ -4,12 +4,13 @@ use std::collections::BTreeSet;
 
 use super::{
     advised::advised,
+    healing::{balance_first, listed},
     problem::{CLUSTER, Code, Problem},
 };
 use crate::core::{
     leader::schedule::obstacle,
     model::{
-        intent::{Assignment, Back, Pool, Snapshot, SnapshotState, Volume},
+        intent::{Assignment, Back, Duty, Pool, Snapshot, SnapshotState, Volume},
         refusal::one_line,
         report::{Report, Vg},
         storage::fallback,
@@ -61,7 +62,7 @@ pub fn problems(view: &View) -> Vec<Problem> {
                 Size(bytes).about()
             ),
         };
-        let enlarge = view.world().how_to_enlarge(on, name);
+        let enlarge = [balance_first(view, on, name), &view.world().how_to_enlarge(on, name)].concat();
         if vg.thin?.full {
             return Some(Code::PoolFull.at(
                 path,
@@ -92,8 +93,29 @@ pub fn problems(view: &View) -> Vec<Problem> {
 
 /// Thin pools that will be full soon, forgotten thick snapshots, and schedules that keep fewer snapshots than they seem to.
 pub fn advice(view: &View) -> impl Iterator<Item = Problem> {
-    let snapshots = left_behind(view).chain(short_schedules(view));
+    let snapshots = left_behind(view).chain(short_schedules(view)).chain(on_drained_boxes(view));
     Code::CapacityAdvice.each(CLUSTER, full_soon(view)).chain(Code::SnapshotAdvice.each(CLUSTER, snapshots))
+}
+
+/// Snapshots do not move, so a drain leaves them behind.
+fn on_drained_boxes(view: &View) -> impl Iterator<Item = String> {
+    let (intent, drains) = (&view.intent, |on: &BoxName| view.world().duty(on) == Duty::Drain);
+    intent.members.keys().filter(move |on| drains(on)).filter_map(move |on| {
+        let stays = |s: &&Snapshot| s.is_kept() && s.on.contains_key(on) && s.on.keys().all(drains);
+        let names = intent.volumes.values().flat_map(|volume| {
+            intent.snapshots_of(volume).filter(stays).map(move |s| format!("{}@{}", volume.name, s.name))
+        });
+        let names = Vec::from_iter(names);
+
+        (!names.is_empty()).then(|| {
+            format!(
+                "{on}: snapshots stay behind there that no box in service has ({} in all): {}; save them with \
+                 holdfast send, or remove them",
+                names.len(),
+                listed(&Vec::from_iter(names.iter().map(String::as_str)))
+            )
+        })
+    })
 }
 
 fn short_schedules(view: &View) -> impl Iterator<Item = String> {

@@ -85,7 +85,7 @@ fn costs(view: &View, leg: &Replica<'_>) -> Vec<String> {
     }
     // See `quorum-minimum-redundancy` in `res_file`.
     let replicas = a.replicas().count();
-    if nine && a.is_meta() && replicas > 2 && (1..majority(replicas)).contains(&copies) {
+    if nine && a.is_meta() && replicas > 2 && copies > 0 && copies * 2 < replicas {
         line(format!("{copies} of its {replicas} copies would be left, which is not a majority"));
     }
     let (members, others) =

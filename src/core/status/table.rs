@@ -22,7 +22,7 @@ use crate::core::{
 };
 
 /// Rows of cells to lines, each column as wide as its widest cell; nothing trails.
-fn columns(rows: &[Vec<String>]) -> Vec<String> {
+pub fn columns(rows: &[Vec<String>]) -> Vec<String> {
     let count = rows.iter().map(Vec::len).max().unwrap_or(0);
     let width =
         |column: usize| rows.iter().filter_map(|row| row.get(column)).map(String::len).max().unwrap_or(0);
@@ -46,6 +46,7 @@ pub fn status(view: &View) -> String {
         None => lines.push("this box belongs to no cluster".to_owned()),
     }
     lines.push(format!("leader  {}", view.leader.as_ref().map_or("none", BoxName::as_str)));
+    lines.extend(view.intent.meta().map(|store| format!("store   {}", place(view, store).replace('*', ""))));
     lines.push(match health(view).len() {
         0 => "health  ok".to_owned(),
         1 => "health  1 problem, see `health`".to_owned(),

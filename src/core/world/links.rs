@@ -4,6 +4,7 @@ use super::{World, replica::Replica};
 use crate::core::model::{
     drbd::{DiskState, DrbdVersion, Peer, Role, fence, vote::majority},
     intent::{Assignment, Intent},
+    layout,
     report::Report,
     values::names::BoxName,
 };
@@ -184,7 +185,6 @@ fn are_most_free(
 
 /// Whether DRBD 9 lets a side go on that has so many of the replicas, and so many of the legs that only vote.
 pub fn is_quorate(a: &Assignment, replicas: usize, tie_breakers: usize) -> bool {
-    let all = a.replicas().count();
-    replicas * 2 > all
-        || replicas * 2 == all && tie_breakers * 2 > a.legs.values().filter(|leg| leg.only_votes()).count()
+    let voters = a.legs.values().filter(|leg| leg.only_votes()).count();
+    layout::is_quorate((replicas, a.replicas().count()), (tie_breakers, voters))
 }

@@ -277,7 +277,12 @@ impl World<'_> {
         let has_data = copy.has_disk() && copy.lv().is_some_and(|(lv, _)| !lv.fresh);
         let is_out = match a.legs.get(&removal.on) {
             // The box has stayed for its vote, with the same node id.
-            Some(now) => now.pool.is_none() && now.node_id == leg.node_id,
+            Some(now @ Leg { pool: None, .. }) => now.node_id == leg.node_id,
+            // It changes pools in place, and its new copy is known to be incomplete.
+            Some(now @ Leg { pool: Some(pool), .. }) => {
+                let new = Replica::new(self, a, &removal.on, now);
+                removal.is_reserve_beside(pool) && !new.has_data() && !new.has_unknown_data()
+            }
             None => !removal.is_linked(),
         };
         (has_data && is_out && !a.is_meta()).then_some(leg)

@@ -39,15 +39,6 @@ impl World<'_> {
             .map_or_else(|| "add a disk there".to_owned(), |it| format!("enlarge {it}"))
     }
 
-    /// Ranks boxes for a copy: their [room](Self::room) without overcommit, less what is written. With overcommit,
-    /// a slightly larger pool would get all copies.
-    pub fn rank(&self, on: &BoxName, pool: &PoolName) -> Option<i128> {
-        let (room, vg) = (self.room(on, pool)?, self.current(on)?.vgs.known()?.get(pool)?);
-        let percent = self.intent.pools.get(pool).map_or(100, |pool| self.overcommit(pool));
-        let unbacked = i128::from(vg.thin_room().bytes() / 100) * (i128::from(percent) - 100);
-        Some(i128::from(room.bytes()) - unbacked - i128::from(vg.thin.unwrap_or_default().used.bytes()))
-    }
-
     /// The sync of a further copy could fill this box's thin pool: what can be written there, and the most that the
     /// sync writes. An operator who sets `overcommit` decides that by the ratio alone.
     pub fn sync_may_fill(&self, a: &Assignment, on: &BoxName, pool: &PoolName) -> Option<(Size, Size)> {
@@ -70,7 +61,7 @@ impl World<'_> {
     }
 
     /// The most that a full sync of the volume writes.
-    fn data_of(&self, a: &Assignment) -> Size {
+    pub(super) fn data_of(&self, a: &Assignment) -> Size {
         let size = a.devices().map(|(_, size)| size).fold(Size(0), Size::plus);
         let sources = Replica::copies(self, a).filter(Replica::is_up_to_date);
         sources.filter_map(|copy| Some(copy.lv()?.1.thin?.used.min(written(&copy)))).fold(size, Size::min)

@@ -11,7 +11,7 @@ use crate::{
             intent::{Change, Checking, Cluster, DiskWish, Member, Pool, Record, Stamp, Volume},
             refusal::{Errno, Refusal},
             values::{names::VolumeName, properties::Owner},
-            wish::{Request, ServeWish, SnapWish, VolumeChange, Wish},
+            wish::{KEY_LOST, Request, ServeWish, SnapWish, VolumeChange, Wish},
         },
     },
     sim::{
@@ -102,7 +102,8 @@ impl Checker {
             Change::Put(Record::Volume(new)) => match tip.get(&format!("volume/{}", new.name)) {
                 Some(Record::Volume(old)) => {
                     *new == Volume { two_primaries_s: 0, ..old.clone() }
-                        || *new == Volume { aim: None, ..old.clone() }
+                        || is_move_revised(old, new)
+                        || is_following(tip, old, new)
                         || is_cloned(old, new)
                         || is_creating(old) && is_recreated(old, new)
                         || is_service_placed(old, new)
@@ -114,6 +115,8 @@ impl Checker {
                                     was: new.was.clone(),
                                     secret: new.secret.clone(),
                                     back: new.back.clone(),
+                                    aim: new.aim.clone(),
+                                    aim_is_automatic: new.aim_is_automatic,
                                     ..old.clone()
                                 }
                 }
@@ -414,6 +417,9 @@ fn explains(wish: &Wish, id: &str, change: &Change) -> bool {
         (Wish::SetSecondAddress(name, address), Change::Put(Record::Member(m))) => {
             (&m.name, &m.second) == (name, address)
         }
+        (Wish::SetKey(name, Some(key)), Change::Put(Record::Member(m))) if key == KEY_LOST => {
+            &m.name == name && m.public_key.is_empty()
+        }
         (Wish::SetKey(name, key), Change::Put(Record::Member(m))) => {
             &m.name == name
                 && m.new_key == key.is_none()
@@ -434,11 +440,36 @@ fn explains(wish: &Wish, id: &str, change: &Change) -> bool {
     }
 }
 
+/// A move has ended, or an automatic one has turned back.
+fn is_move_revised(old: &Volume, new: &Volume) -> bool {
+    let aim = new.aim.clone().filter(|_| old.automatic_aim().is_some());
+    *new == Volume { aim, aim_is_automatic: false, ..old.clone() }
+        || *new == Volume { in_place: false, ..old.clone() }
+}
+
+/// A copy begins to move by its group's `local-after`.
+fn is_following(records: &Records, old: &Volume, new: &Volume) -> bool {
+    let Volume { aim, followed, .. } = new.clone();
+    matches!(records.get(&format!("group/{}", old.group)), Some(Record::Group(it)) if it.local_after_s.is_some())
+        && *new == Volume { aim, aim_is_automatic: true, followed, ..old.clone() }
+}
+
 /// A live clone has failed, or has got the layout of its source.
 fn is_cloned(old: &Volume, new: &Volume) -> bool {
-    let Volume { live_clone, undeployed, size, more, peers, pool, .. } = new.clone();
+    let Volume { live_clone, undeployed, size, more, peers, pool, aim, aim_is_automatic, .. } = new.clone();
     old.live_clone.is_some()
-        && *new == Volume { live_clone, undeployed, size, more, peers, pool, ..old.clone() }
+        && *new
+            == Volume {
+                live_clone,
+                undeployed,
+                size,
+                more,
+                peers,
+                pool,
+                aim,
+                aim_is_automatic,
+                ..old.clone()
+            }
 }
 
 /// It is made of a copy that the volume of this name goes on without.

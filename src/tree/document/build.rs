@@ -3,11 +3,12 @@
 use super::{Disk, Leg, Member, Pool, Resync, Snapshot, Status, Volume};
 use crate::{
     core::{
+        leader::snapshots::is_replacing_copy,
         model::{
             activity::Io,
-            drbd::minor_of,
+            drbd::{DiskState, minor_of},
             intent::{self, Assignment, Checking},
-            report::Vg,
+            report::{Lv, Vg},
             values::{
                 names::{BoxName, PoolName},
                 properties::Properties,
@@ -47,6 +48,13 @@ impl Status {
             on: view.me.as_ref().map(BoxName::to_string),
             time: view.activity.now_s,
             leader: view.leader.as_ref().map(BoxName::to_string),
+            store: view
+                .intent
+                .meta()
+                .into_iter()
+                .flat_map(Assignment::replicas)
+                .map(BoxName::to_string)
+                .collect(),
             problems: status::grouped(view, problems),
             boxes: view.intent.members.values().map(|it| member(view, it)).collect(),
             volumes: view.intent.volumes.values().map(|it| volume(view, it)).collect(),
@@ -69,6 +77,7 @@ fn member(view: &View, member: &intent::Member) -> Member {
         name: member.name.to_string(),
         state: first_word(&read::box_state(view, &args).unwrap_or_default()),
         reachable: view.alive.contains(&member.name),
+        duty: member.duty.as_str().to_owned(),
         address: member.address.to_string(),
         labels: member.labels.to_string(),
         version: known(read::box_version(view, &args)),
@@ -77,7 +86,7 @@ fn member(view: &View, member: &intent::Member) -> Member {
             .iter()
             .map(|name| disk(view, &Args { disk: name, ..args }))
             .collect(),
-        pools: vgs.map(|(name, vg)| pool(view, name, vg)).collect(),
+        pools: vgs.map(|(name, vg)| pool(view, &member.name, name, vg)).collect(),
     }
 }
 
@@ -93,13 +102,15 @@ fn disk(view: &View, args: &Args<'_>) -> Disk {
     }
 }
 
-fn pool(view: &View, name: &PoolName, vg: &Vg) -> Pool {
+fn pool(view: &View, on: &BoxName, name: &PoolName, vg: &Vg) -> Pool {
     let (size, used) = vg.thin.map_or((vg.size, vg.size.minus(vg.free)), |thin| (vg.thin_room(), thin.used));
     Pool {
         name: name.to_string(),
         kind: view.intent.pools.get(name).map_or(vg.kind(), |pool| pool.kind).as_str().to_owned(),
         size_bytes: size.bytes(),
         used_bytes: used.bytes(),
+        available_bytes: view.world().room(on, name).map(Size::bytes),
+        sector_bytes: view.world().block_bytes(on, name),
         thin_metadata_percent: fullness(vg).filter(|_| !vg.zpool).map(|(_, metadata)| metadata),
         lvm_metadata_percent: vg.metadata_percent,
     }
@@ -125,6 +136,13 @@ fn volume(view: &View, volume: &intent::Volume) -> Volume {
             .map(|first| volume.more.values().flatten().copied().fold(first, Size::plus).bytes()),
         group: volume.group.to_string(),
         pool: view.intent.pool_of(volume).map(|pool| pool.to_string()),
+        place: volume.place_text(" "),
+        spread: view.intent.spread_of(volume).map(ToString::to_string),
+        replaces_copy: a.is_some_and(|a| {
+            let mut copies = Replica::copies(&view.world(), a);
+            copies.any(|copy| copy.disk() == Some(DiskState::Inconsistent))
+                && is_replacing_copy(&view.world(), a)
+        }),
         device: read_volume::device(view, &Args { volume: volume.name.as_str(), ..Args::default() }),
         wanted_copies: view.intent.replicas_of(volume),
         usable_copies: a.map_or(0, |a| redundancy::usable_copies(view, a).len()),
@@ -176,6 +194,7 @@ fn legs(view: &View, volume: &intent::Volume, a: &Assignment) -> Vec<Leg> {
             primary: primaries.contains(&leg.on),
             disk: leg.disk().map(|disk| disk.to_string()),
             healthy: redundancy::is_healthy(view, &leg),
+            used_bytes: leg.lvs().map(Lv::written).reduce(Size::plus).map(Size::bytes),
             out_of_sync_bytes,
             resync,
             io,
@@ -191,6 +210,8 @@ fn snapshot(view: &View, snapshot: &intent::Snapshot) -> Snapshot {
         name: snapshot.name.to_string(),
         state: first_word(&snapshots::state_of(view, snapshot).1),
         created: snapshot.at_s,
+        manual: snapshot.is_manual(),
+        identical: snapshot.copies.are_identical(),
         boxes: snapshot.on.keys().map(BoxName::to_string).collect(),
     }
 }

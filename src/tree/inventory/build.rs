@@ -10,6 +10,7 @@ use crate::{
             backup::{Secrets, is_own_snapshot},
             drbd::{DrbdVersion, bitmaps::Peers, dual_primary, minor_of},
             intent::{self, Duty, Intent, SnapshotState, cluster::is_majority_of_use},
+            layout,
             report::Vg,
             step::lane,
             storage::{disk::Standing, lv},
@@ -68,6 +69,10 @@ impl Inventory {
                 && view.reports.values().all(|report| report.level >= GUARDS_SINCE_LEVEL))
             .then(|| view.intent.settings_fingerprint()),
             manual_roles: drbd.is_some_and(|drbd| !drbd.is_9()),
+            knows_local_after: intent
+                .members
+                .keys()
+                .all(|on| view.world().level(on) >= Some(layout::SINCE_LEVEL)),
             shares_on_84: is_majority_of_use(&intent.members)
                 && intent.members.keys().all(|on| view.world().level(on) >= Some(dual_primary::SINCE_LEVEL)),
             properties: intent.cluster.as_ref().map(|cluster| cluster.properties.clone()).unwrap_or_default(),

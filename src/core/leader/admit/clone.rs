@@ -91,7 +91,9 @@ pub(in crate::core::leader) fn make_clone(
     check_clone_places(world, &a, &new, drbd).map_err(|why| {
         why.reworded(format!("{} cannot be made from \"{}\": {why}", new.name, snapshot.name))
     })?;
-    let txn: Txn = [Record::Volume(new.clone()), Record::Assignment(a.clone())].map(Change::Put).into();
+    let aim = clones::emptier_boxes(world, &new, &a, drbd);
+    let moving = Volume { aim_is_automatic: aim.is_some(), aim, ..new.clone() };
+    let txn: Txn = [Record::Volume(moving), Record::Assignment(a.clone())].map(Change::Put).into();
     let (mut intent, mut grown) = (world.intent.clone(), Assignment { from: None, ..a.clone() });
     intent.apply(&put(Record::Assignment(a.clone())));
     grown.grow_to(&new);

@@ -9,7 +9,9 @@ use crate::core::{
         last_copy::{self, Left, check_has_copy},
         passed::{no_place, reasons, remedies},
         place::Wanted,
-        replicas::{continue_alone, find_places, find_places_later, leaving_copy, removal, staying},
+        replicas::{
+            continue_alone, find_places, find_places_later, leaving_copy, removal, staying, take_leg,
+        },
         split::split_pair,
         trash::is_kept,
     },
@@ -172,9 +174,11 @@ pub(super) fn check_places(
     by_mv: bool,
 ) -> Result<Vec<BoxName>, Refusal> {
     let Some(pool) = world.intent.pool_of(new) else { return Ok(Vec::new()) };
-    // 8.4: a box that keeps its old LV during a move is free again when the next move begins.
+    // A box that keeps its old LV during a move is free again when the next move begins.
     let mut intent = Cow::Borrowed(world.intent);
-    for (key, _) in world.intent.removals_of(&a.id).filter(|(_, order)| order.reserve && !drbd.is_9()) {
+    for (key, _) in
+        world.intent.removals_of(&a.id).filter(|(_, order)| order.reserve && (!drbd.is_9() || new.in_place))
+    {
         intent.to_mut().apply(&[Change::Delete(key.clone())]);
     }
     let world = &World { intent: &intent, ..*world };
@@ -186,15 +190,23 @@ pub(super) fn check_places(
     }
     // One has to be free to begin with.
     let (later, _) = find_places_later(world, a, &wanted, lacking);
-    if !boxes.is_empty() && later.len() == lacking {
+    let fits_in_place = later.len() == lacking && a.replicas().count() > 1;
+    if !boxes.is_empty() && later.len() == lacking || fits_in_place && new.in_place {
         return Ok(later);
     }
     // Who names a box is not told of the others.
     passed.retain(|one| !by_mv || new.named().is_none_or(|named| named.contains(&one.on)));
-    let (mut why, next) = (reasons(&passed), remedies(world.intent, new, &passed, 0));
+    let (mut why, mut next) = (reasons(&passed), remedies(world.intent, new, &passed, 0));
     let moves = a.legs.values().any(|leg| leg.pool.as_ref().is_some_and(|there| there != &pool));
     if moves {
         why += "; moving a copy between pools requires another box with a disk in the target pool";
+    }
+    if moves && fits_in_place {
+        next += &format!(
+            ", or change pools within each box, with one usable copy less until each sync ends (echo {pool} \
+             in-place=yes > volumes/{}/pool)",
+            new.name
+        );
     }
     let text = format!(
         "\"{}\" replicas of {} do not fit{}: it has a copy on {}; {why}; {next}",
@@ -344,6 +356,9 @@ fn go_on_with(
     let is_fallback = left_behind.as_ref().is_some_and(|(_, order, _)| order.reserve);
     if let Some((key, removal, leg)) = left_behind {
         txn.extend(dropped::forget(world.intent, removal));
+        if alone.replicas().any(|it| it == on) {
+            txn.extend(take_leg(&mut alone, on).map(|new| Change::Put(Record::Removal(new.unlinked()))));
+        }
         alone.gone.remove(&leg.node_id);
         alone.legs.insert(on.clone(), leg);
         alone.seed = Some(on.clone());

@@ -202,7 +202,18 @@ fn check_emptying(
         let spread = volume.and_then(|volume| world.intent.spread_of(volume));
         let (replicas, clients) = (a.replicas().count(), &Clients::new());
         let mixed_sectors = volume.is_none_or(|volume| volume.sector_size == SectorSize::Mixed);
-        let wanted = Wanted { replicas, only, zones, pool, drbd, spread, clients, mixed_sectors };
+        let wanted = Wanted {
+            replicas,
+            only,
+            zones,
+            pool,
+            drbd,
+            spread,
+            rooms: None,
+            in_place: false,
+            clients,
+            mixed_sectors,
+        };
         let (boxes, why) = find_places(world, a, &wanted, 1);
         if boxes.is_empty() {
             let what = if a.is_meta() { "the cluster store" } else { a.name() };

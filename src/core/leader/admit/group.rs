@@ -1,11 +1,12 @@
 //! Groups: made, changed, renamed, removed.
 
-use super::{copies, find_group, find_pool, limits, put, put_changed, refuse, volume};
+use super::{check_all_know, copies, find_group, find_pool, limits, put, put_changed, refuse, volume};
 use crate::core::{
     leader::replicas::add_replicas,
     model::{
         drbd::bitmaps::Peers,
         intent::{Change, Group, Intent, Record, Removed, Txn, Volume},
+        layout,
         refusal::{Errno, Refusal},
         values::{
             names::{BoxName, GroupName},
@@ -74,6 +75,9 @@ pub(super) fn change(
     }
     if let Some(pool) = &change.pool {
         find_pool(world.intent, pool)?;
+    }
+    if change.local_after_s > Some(0) {
+        check_all_know(world, layout::SINCE_LEVEL, "local-after")?;
     }
     if let Some(options) = &change.options {
         volume::check_options(world, me, options)?;

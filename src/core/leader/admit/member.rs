@@ -19,7 +19,7 @@ use crate::core::{
         refusal::{Errno, Refusal},
         util::hex,
         values::{labels::Labels, names::BoxName},
-        wish::Request,
+        wish::{KEY_LOST, Request},
     },
     world::{
         World,
@@ -58,13 +58,14 @@ pub(super) fn join(
             ),
         );
     }
-    // `rebuild` knows names and addresses, and no keys: whoever has a token and comes first under that name
+    // After `rebuild`, or `lost` in its `key`, a member has none: whoever has a token and comes first under that name
     // is it.
     if again.is_none() && intent.members.get(name).is_some_and(|there| !there.public_key.is_empty()) {
         return refuse(
             Errno::Exists,
             format!(
-                "a box named {name} belongs to the cluster already; to replace it, rmdir nodes/{name}, \
+                "a box named {name} belongs to the cluster already; if this is that box with a new system disk, echo \
+                 lost > nodes/{name}/key, and join with a new token; to replace it, rmdir nodes/{name}, \
                  wait until it is gone, and join with a new token; otherwise change this box's host name \
                  and reuse the token"
             ),
@@ -74,16 +75,12 @@ pub(super) fn join(
         return readdress(intent, there, Member { address: newcomer.address, ..there.clone() });
     }
     rename::check_no_alias(intent, name)?;
-    let known = intent.members.get(name).and_then(|known| known.second);
-    let second = known.filter(|second| *second != newcomer.address);
     let new = Member::new(name.clone(), newcomer.public_key.clone(), newcomer.address);
-    let member = Member {
-        token: Some(shown.to_owned()),
-        second,
-        uses: newcomer.uses.clone(),
-        level: newcomer.level,
-        ..new
-    };
+    let mut member = intent.members.get(name).cloned().unwrap_or(new);
+    (member.public_key, member.address) = (newcomer.public_key.clone(), newcomer.address);
+    (member.token, member.level) = (Some(shown.to_owned()), newcomer.level);
+    member.second = member.second.filter(|second| *second != newcomer.address);
+    member.uses.extend(newcomer.uses.clone());
     check_addresses(intent, &member)?;
     Ok(vec![Change::Put(Record::Member(member)), new_token(cluster, request)])
 }
@@ -97,13 +94,14 @@ fn new_token(cluster: &Cluster, request: &Request) -> Change {
 /// The box makes the key itself, when it hears of this: no other ever has its secret half. Whoever got hold
 /// of the old one has the box's store, and with it the token.
 pub(super) fn set_key(
-    intent: &Intent,
+    world: &World<'_>,
     name: &BoxName,
     key: Option<&str>,
     request: &Request,
 ) -> Result<Txn, Refusal> {
-    let old = find_box(intent, name)?;
+    let (intent, old) = (world.intent, find_box(world.intent, name)?);
     let new_key = match key {
+        Some(KEY_LOST) => return forget_key(world, old, request),
         Some(key) if key == old.public_key => false,
         Some(_) => {
             return refuse(
@@ -116,10 +114,7 @@ pub(super) fn set_key(
         None if old.public_key.is_empty() => {
             return refuse(
                 Errno::Busy,
-                format!(
-                    "{name} has to join again first, since the cluster store was lost and rebuilt; joining \
-                     generates a new key"
-                ),
+                format!("{name} has to join again first, since its key is lost; joining generates a new key"),
             );
         }
         None if old.leaving => {
@@ -132,6 +127,23 @@ pub(super) fn set_key(
     }
     let mut txn = put(Record::Member(Member { new_key, ..old.clone() }));
     txn.extend(intent.cluster.iter().filter(|_| new_key).map(|cluster| new_token(cluster, request)));
+    Ok(txn)
+}
+
+/// The box keeps its copies and settings, and may join again with another key. Its old system disk has the token.
+fn forget_key(world: &World<'_>, old: &Member, request: &Request) -> Result<Txn, Refusal> {
+    let name = &old.name;
+    if world.alive.contains(name) || old.leaving {
+        let why = if old.leaving {
+            "is being removed: rmdir it again, and join"
+        } else {
+            "is running: to rotate its key, write new"
+        };
+        return refuse(Errno::Busy, format!("\"{KEY_LOST}\" is for a reinstalled box, and {name} {why}"));
+    }
+
+    let mut txn = put(Record::Member(Member { public_key: String::new(), new_key: false, ..old.clone() }));
+    txn.extend(world.intent.cluster.iter().map(|cluster| new_token(cluster, request)));
     Ok(txn)
 }
 
@@ -421,7 +433,8 @@ fn refuse_held(world: &World<'_>, name: &BoxName, held: &[(Blocker, &Assignment)
             let without = match world.alive.contains(name) {
                 true => String::new(),
                 false => format!(
-                    "; if {name} is permanently lost, recover from another copy (echo only BOX > \
+                    "; if only its system disk is lost, echo lost > nodes/{name}/key, and join it again; if {name} \
+                     is permanently lost, recover from another copy (echo only BOX > \
                      volumes/VOL/check); if there is none, rmdir volumes/VOL"
                 ),
             };

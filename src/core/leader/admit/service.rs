@@ -263,8 +263,10 @@ fn check_free(world: &World<'_>, volume: &Volume, spec: &Spec) -> Result<(), Ref
 /// EBUSY for a request that would take a volume from its service.
 #[allow(clippy::wildcard_enum_match_arm)] // the others leave a volume that is in use alone
 pub(super) fn check_not_served(intent: &Intent, wish: &Wish) -> Result<(), Refusal> {
+    let is_built = |name| intent.volumes.get(name).is_some_and(|it| intent.assignments.contains_key(&it.id));
     let name = match wish {
-        Wish::RemoveVolume(name) | Wish::Snap(SnapWish::RollBackWithoutUndo(name, _)) => name,
+        Wish::RemoveVolume(name) if is_built(name) => name,
+        Wish::Snap(SnapWish::RollBackWithoutUndo(name, _)) => name,
         Wish::Snap(SnapWish::SetFrom(name, Some((of, _)))) if name == of => name,
         Wish::SetRole(name, on, primary)
             if intent.volumes.get(name).is_some_and(|it| (it.primary.as_ref() == Some(on)) != *primary) =>

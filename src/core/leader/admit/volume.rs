@@ -15,6 +15,7 @@ use crate::core::{
     model::{
         drbd::{DrbdVersion, bitmaps::Peers, dual_primary, numbers::DEVICES_MAX, options::Options},
         intent::{Assignment, Change, Intent, Place, Record, Txn, Volume, cluster::is_majority_of_use},
+        layout,
         refusal::{Errno, Refusal, quote},
         values::{
             labels::Spread,
@@ -221,6 +222,9 @@ pub(super) fn change(
     }
     if let Some(options) = &change.options {
         check_options(world, me, options)?;
+    }
+    if change.in_place {
+        check_all_know(world, layout::SINCE_LEVEL, "a pool change in place")?;
     }
     if let Some(peers) = change.peers {
         check_peers(world, me, old, peers)?;

@@ -3,12 +3,13 @@
 use std::collections::BTreeMap;
 
 use super::{
+    store_boxes,
     tip::is_complete,
     volume::{changed, end_check},
 };
 use crate::core::{
     leader::{
-        place::{Clients, Wanted, replicas_max},
+        place::{Wanted, replicas_max},
         replicas::{self, find_places},
         sectors,
         sync_turns::SyncTurns,
@@ -20,17 +21,17 @@ use crate::core::{
             bitmaps::Peers,
             numbers::{META_MINOR, META_NAME, META_PORT, META_SIZE},
         },
-        intent::{Assignment, Duty, Leg, META_BLOCK_BYTES, Txn},
+        intent::{Assignment, Duty, Intent, Leg, META_BLOCK_BYTES, Txn},
         values::names::{BoxName, PoolName, VolumeId},
     },
     world::{World, links::has_up_to_date},
 };
 
-/// The copies of the cluster store on DRBD 9. DRBD 8.4 allows only two.
+/// The usual number of copies of the cluster store on DRBD 9. DRBD 8.4 allows only two.
 pub const META_REPLICAS: usize = 3;
 
-fn wanted(pool: &PoolName, drbd: DrbdVersion) -> Wanted<'_> {
-    Wanted::of_meta(META_REPLICAS.min(replicas_max(drbd, Peers::USUAL)), pool, drbd)
+fn usual<'a>(intent: &'a Intent, pool: &'a PoolName, drbd: DrbdVersion) -> Wanted<'a> {
+    Wanted::of_meta(intent, META_REPLICAS.min(replicas_max(drbd, Peers::USUAL)), pool, drbd)
 }
 
 /// The store of a new cluster: one copy, on the box that founds it.
@@ -47,7 +48,10 @@ pub fn found_meta(me: &BoxName, pool: &PoolName, secret: String) -> Assignment {
 pub(super) fn assign_meta(world: &World<'_>, drbd: DrbdVersion) -> Txn {
     let Some(old) = world.intent.meta() else { return Txn::new() };
     let Some(pool) = old.legs.values().find_map(|leg| leg.pool.as_ref()) else { return Txn::new() };
-    let wanted = &wanted(pool, drbd);
+    let usual = usual(world.intent, pool, drbd);
+    let boxes = store_boxes::safest(world, old, &usual);
+    let wanted =
+        &boxes.as_ref().map_or(usual, |boxes| Wanted { replicas: boxes.len(), only: Some(boxes), ..usual });
     if is_decided(world, old, wanted) {
         return Txn::new();
     }
@@ -64,7 +68,7 @@ pub(super) fn assign_meta(world: &World<'_>, drbd: DrbdVersion) -> Txn {
 }
 
 fn is_decided(world: &World<'_>, a: &Assignment, wanted: &Wanted<'_>) -> bool {
-    is_complete(world.intent, a, wanted.replicas, wanted.drbd, &Clients::new())
+    is_complete(world.intent, a, wanted)
         && !replicas::has_stray(world, a, wanted)
         && !a.legs.values().any(|leg| leg.had_copy)
         && a.check.is_none()
@@ -75,7 +79,9 @@ fn is_decided(world: &World<'_>, a: &Assignment, wanted: &Wanted<'_>) -> bool {
 pub fn meta_has_place(world: &World<'_>, a: &Assignment) -> bool {
     let drbd = a.legs.keys().find_map(|name| world.drbd(name));
     let pool = a.legs.values().find_map(|leg| leg.pool.as_ref());
-    let Some(wanted) = pool.zip(drbd).map(|(pool, drbd)| wanted(pool, drbd)) else { return false };
+    let Some(wanted) = pool.zip(drbd).map(|(pool, drbd)| usual(world.intent, pool, drbd)) else {
+        return false;
+    };
 
     let staying = a.replicas().filter(|name| world.duty(name) != Duty::Drain).count();
     staying >= wanted.replicas || !find_places(world, a, &wanted, 1).0.is_empty()

@@ -4,10 +4,11 @@ use std::collections::BTreeSet;
 
 use crate::core::{
     leader::{
-        place::{Clients, are_near, misplaced, replicas_max},
+        place::{Wanted, are_near, misplaced},
         replicas::tie_breakers,
         sectors, snapshots,
         touched::LastLook,
+        vote_places::has_safer_place,
     },
     model::{
         drbd::{DrbdVersion, res_file},
@@ -95,12 +96,13 @@ fn is_decided(intent: &Intent, volume: &Volume, drbd: DrbdVersion) -> bool {
         return true;
     }
 
-    let replicas = usize::from(intent.replicas_of(volume)).min(replicas_max(drbd, volume.peers));
+    let Some(pool) = intent.pool_of(volume) else { return false };
+    let wanted = Wanted::of(intent, volume, &pool, drbd);
     intent.assignments.get(&volume.id).is_some_and(|a| {
         has_settings(intent, a, volume, drbd)
             && is_at_rest(intent, a)
-            && is_placed(intent, a, volume, replicas)
-            && is_complete(intent, a, replicas, drbd, &volume.clients)
+            && is_placed(intent, a, volume)
+            && is_complete(intent, a, &wanted)
     })
 }
 
@@ -127,26 +129,20 @@ fn is_at_rest(intent: &Intent, a: &Assignment) -> bool {
         && a.legs.keys().all(|name| intent.members.get(name).is_none_or(Member::is_in_service))
 }
 
-/// No copy is surplus, or has to move.
-fn is_placed(intent: &Intent, a: &Assignment, volume: &Volume, replicas: usize) -> bool {
+/// No copy has to move.
+fn is_placed(intent: &Intent, a: &Assignment, volume: &Volume) -> bool {
     let (pool, spread) = (intent.pool_of(volume), intent.spread_of(volume));
     let is_near = |(at, name)| a.replicas().take(at).any(|other| are_near(intent, spread, name, other));
-    pool.is_some()
-        && a.replicas().count() <= replicas
+    !volume.in_place
         && volume.aim.is_none()
         && misplaced(intent, volume, a).next().is_none()
         && a.legs.values().all(|leg| leg.pool.is_none() || leg.pool == pool)
         && !a.replicas().enumerate().any(is_near)
 }
 
-/// It has data, all its copies and clients, and the tie-breaker or votes that it can have.
-pub(super) fn is_complete(
-    intent: &Intent,
-    a: &Assignment,
-    replicas: usize,
-    drbd: DrbdVersion,
-    clients: &Clients,
-) -> bool {
+/// It has data, exactly its copies and clients, and the safest tie-breaker or the votes that it can have.
+pub(super) fn is_complete(intent: &Intent, a: &Assignment, wanted: &Wanted<'_>) -> bool {
+    let Wanted { replicas, drbd, clients, .. } = *wanted;
     let (present, needed) = tie_breakers(a, clients, false);
     let has_tie_breaker = present.len() == needed
         || present.len() < needed && intent.staying().all(|member| a.legs.contains_key(&member.name));
@@ -157,6 +153,7 @@ pub(super) fn is_complete(
     a.born
         && has_votes
         && !has_clients
-        && a.replicas().count() >= replicas
+        && a.replicas().count() == replicas
+        && !present.iter().any(|on| has_safer_place(intent, a, &wanted.labels(), on))
         && (has_tie_breaker || !drbd.is_9())
 }

@@ -121,16 +121,22 @@ impl Layout<'_> {
             || self.wanted.drbd.is_9() && !self.world.alive.contains(on) && self.blocks_request(on)
     }
 
-    /// The leg is a copy that has to move, a detached client, or a tie-breaker while the copies have to change.
+    /// The leg is a copy that has to move, a detached client, or a tie-breaker while it moves or the copies have to change.
     fn blocks_request(&self, on: &BoxName) -> bool {
         let is_as_wanted = self.copies == self.wanted.replicas && self.strays.is_empty();
         let are_copies_changing = !self.a.is_meta() && self.can_replace() && !is_as_wanted;
+        let is_changing = are_copies_changing || self.is_vote_moving();
         self.a.legs.get(on).is_some_and(|leg| match leg.pool {
             Some(_) => self.strays.contains(on),
-            None => {
-                !leg.had_copy && (leg.detached || are_copies_changing && !self.wanted.clients.contains(on))
-            }
+            None => !leg.had_copy && (leg.detached || is_changing && !self.wanted.clients.contains(on)),
         })
+    }
+
+    /// It has two tie-breakers, and DRBD needs both to break a tie.
+    fn is_vote_moving(&self) -> bool {
+        let diskless =
+            self.a.legs.iter().filter(|(_, leg)| leg.pool.is_none() && !leg.had_copy && !leg.detached);
+        diskless.filter(|(on, _)| !self.wanted.clients.contains(*on)).count() > 1
     }
 
     /// DRBD 9: the volume has one copy, and is to get more.
@@ -160,7 +166,23 @@ impl Layout<'_> {
         }
 
         let is_due = !self.lacks_copy || has_too_many || self.must_release_first();
-        if is_due { self.strays.clone() } else { Vec::new() }
+        if is_due { self.strays.clone() } else { self.changing_in_place() }
+    }
+
+    /// The copies that the operator allows to change pools within their boxes, since no other box can take them. One volume
+    /// releases a copy at a time, and only if the new one can start syncing.
+    fn changing_in_place(&self) -> Vec<BoxName> {
+        let Self { world, wanted, .. } = *self;
+        let awaits_copy = |it: &Removal| {
+            let a = world.intent.assignments.get(&it.id).filter(|_| world.alive.contains(&it.on));
+            a.is_some_and(|a| a.id == self.a.id || it.is_reserve_of(a))
+        };
+        let is_due = wanted.in_place
+            && self.copies > 1
+            && self.turns.as_ref().is_some_and(|turns| turns.has_come(world, self.a))
+            && !world.intent.removals.values().any(awaits_copy)
+            && find_places(world, self.a, wanted, 1).0.is_empty();
+        self.strays.iter().filter(|on| is_due && self.takes_next_copy(on)).cloned().collect()
     }
 
     /// DRBD 8.4 has no slot for a third copy, so a move releases the old one first. One volume does that at a time, since
@@ -316,18 +338,19 @@ fn add_early_tie_breaker(it: &mut Layout<'_>) -> Option<Decision> {
 }
 
 /// One [surplus](Layout::surplus) copy is released: preferably one whose box takes the next copy, then an unused one, then the
-/// one on the fullest box. On DRBD 8.4 its LV stays as a reserve, unless a single copy is wanted.
+/// one without which the layout rates best. If that leaves one copy of several, its LV stays as a reserve.
 ///
 /// Prevents: a move or a drain never ends. On 8.4, the only remaining copy fails during a move, with no fallback.
 fn release_surplus_copy(it: &mut Layout<'_>) -> Option<Decision> {
     let (world, wanted) = (it.world, it.wanted);
     let mut surplus = it.surplus();
     surplus.sort_by_cached_key(|on| {
-        (!it.takes_next_copy(on), !is_idle(world, it.a, on), world.rank(on, wanted.pool), Reverse(on.clone()))
+        let rest = wanted.layout(world, it.a.replicas().filter(|other| *other != on));
+        (!it.takes_next_copy(on), !is_idle(world, it.a, on), rest.rate(), Reverse(on.clone()))
     });
 
     let removal = surplus.iter().find_map(|on| release_copy(world, it.a, on, wanted.drbd))?;
-    let reserve = !wanted.drbd.is_9() && !it.a.is_meta() && wanted.replicas > 1;
+    let reserve = it.copies == 2 && !it.a.is_meta() && wanted.replicas > 1;
     Some(Decision::Removed(Removal { reserve, ..removal }))
 }
 

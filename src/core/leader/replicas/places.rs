@@ -11,6 +11,7 @@ use crate::core::{
     model::{
         drbd::DrbdVersion,
         intent::{Assignment, Duty, Volume},
+        layout::Layout,
         storage::lv,
         values::names::BoxName,
     },
@@ -119,19 +120,23 @@ pub(super) fn find_free(
     taken: &BTreeSet<BoxName>,
     count: usize,
 ) -> (Vec<BoxName>, Vec<Passed>) {
-    let Wanted { only, zones, pool, drbd, spread, mixed_sectors, .. } = *wanted;
+    let Wanted { only, zones, pool, drbd, spread, mixed_sectors, in_place, .. } = *wanted;
+    let (size, beside) = (lv::lvs_size_for(a, drbd), &staying(world, a, wanted));
     let want = Want {
         id: &a.id,
         taken,
         only,
         zones,
-        size: lv::lvs_size_for(a, drbd),
+        size,
+        data: world.space_for(a, pool, size),
         block_bytes: a.block_bytes,
         mixed_sectors: mixed_sectors || a.forced_blocks,
         pool,
         drbd,
         spread,
-        beside: &staying(world, a, wanted),
+        beside,
+        layout: Layout { user: world.user(a).map(BoxName::as_str), ..wanted.layout(world, beside) },
+        in_place,
     };
     place(world, &want, count)
 }

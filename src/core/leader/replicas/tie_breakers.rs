@@ -1,10 +1,15 @@
 //! DRBD 9: which diskless legs vote. An even number of copies needs an odd number of them.
 
+use std::cmp::Reverse;
+
 use super::legs::{add_diskless, is_idle, take_leg};
 use crate::core::{
-    leader::place::{Clients, Wanted, place_tie_breaker},
+    leader::{
+        place::{Clients, Wanted, place_tie_breaker},
+        vote_places::risk_with_vote,
+    },
     model::{
-        intent::{Assignment, Leg, Removal},
+        intent::{Assignment, Duty, Leg, Removal},
         rule,
         values::names::BoxName,
     },
@@ -12,8 +17,8 @@ use crate::core::{
 };
 
 /// Makes one change to the diskless legs. An unused former copy is removed first: DRBD lets only a peer break ties that was
-/// diskless when it connected, so that box needs a new node id. Then a missing tie-breaker is added, or an unused surplus
-/// one removed.
+/// diskless when it connected, so that box needs a new node id. Then a missing tie-breaker is added, or the least safe
+/// unused one removed if there are too many. One that has a safer place is added there first, and is surplus afterwards.
 pub fn check_tie_breaker(world: &World<'_>, a: &mut Assignment, wanted: &Wanted<'_>) -> Option<Removal> {
     if !wanted.drbd.is_9() || a.legs.is_empty() || a.legs.values().any(|leg| holds_last_quorum(world, a, leg))
     {
@@ -28,8 +33,23 @@ pub fn check_tie_breaker(world: &World<'_>, a: &mut Assignment, wanted: &Wanted<
     let (present, needed) = tie_breakers(a, wanted.clients, can_silence(world, a, wanted));
     let present: Vec<BoxName> = present.into_iter().cloned().collect();
     add_tie_breaker(world, a, wanted);
-    let surplus = present.iter().find(|on| present.len() > needed && is_idle(world, a, on))?;
-    take_leg(a, surplus)
+    if let ([now], 1) = (&present[..], needed)
+        && let Some(on) = safer_place(world, a, wanted, now)
+    {
+        add_diskless(world, a, on);
+    }
+
+    let surplus = present.iter().filter(|on| present.len() > needed && is_idle(world, a, on));
+    let worst = surplus.min_by_key(|on| Reverse(risk_with_vote(world.intent, a, &wanted.labels(), on)))?;
+    take_leg(a, worst)
+}
+
+/// Where the unused tie-breaker that is `now` on that box would survive more.
+fn safer_place(world: &World<'_>, a: &Assignment, wanted: &Wanted<'_>, now: &BoxName) -> Option<BoxName> {
+    let labels =
+        Some(wanted.labels()).filter(|labels| a.born && !labels.is_empty() && is_idle(world, a, now))?;
+    let risk = |on: &BoxName| risk_with_vote(world.intent, a, &labels, on);
+    place_tie_breaker(world, a, wanted).filter(|on| world.duty(on) == Duty::Active && risk(on) < risk(now))
 }
 
 /// A former copy stays while the only remaining copy reports a file with quorum that may still count it as one of two.

@@ -217,6 +217,7 @@ impl Aliases {
             self.boxes(service.run.as_mut().map(|run| &mut run.on));
             self.boxes(service.failed.as_mut().map(|failed| &mut failed.on));
         }
+        volume.followed = self.keys(&volume.followed);
         volume.aim.iter_mut().chain([&mut volume.clients]).for_each(|names| *names = self.set(names));
     }
 

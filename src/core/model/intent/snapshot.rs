@@ -6,6 +6,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::volume::Assignment;
 use crate::core::model::{
+    backup::is_own_snapshot,
     drbd::{DrbdVersion, bitmaps::Peers},
     storage::lv,
     values::{
@@ -158,6 +159,11 @@ impl Snapshot {
     /// It is there, or is being made.
     pub fn is_kept(&self) -> bool {
         matches!(self.state, SnapshotState::Taking | SnapshotState::Ready)
+    }
+
+    /// Neither a schedule nor a backup removes it.
+    pub fn is_manual(&self) -> bool {
+        !self.scheduled && !is_own_snapshot(self.name.as_str())
     }
 
     /// It is accepted, and waits for its turn. Boxes of every version do nothing about it meanwhile.

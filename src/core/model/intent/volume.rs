@@ -83,6 +83,15 @@ pub struct Volume {
     /// The boxes that are to have the copies after `mv`. The leader forgets it when they have them, or cannot.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub aim: Option<BTreeSet<BoxName>>,
+    /// The leader chose `aim`. Nobody waits for such a move, and it gives way to a user or a snapshot.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub aim_is_automatic: bool,
+    /// How often each box has got a copy by its group's `local-after`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub followed: BTreeMap<BoxName, u8>,
+    /// Until all copies are in its pool, each may change pools within its box, which leaves one copy less meanwhile.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub in_place: bool,
     /// None: as the group says.
     pub pool: Option<PoolName>,
     /// Which group's defaults hold.
@@ -189,6 +198,9 @@ impl Volume {
                 backup: None,
                 exact_name: false,
                 check_from_s: 0,
+                aim_is_automatic: false,
+                followed: BTreeMap::new(),
+                in_place: false,
                 ..self.clone()
             })
             .unwrap_or_default(),
@@ -206,6 +218,11 @@ impl Volume {
     /// The only boxes that may have a copy now, by `place` or by a move; None: no boxes are named.
     pub fn named(&self) -> Option<&BTreeSet<BoxName>> {
         self.aim.as_ref().or(self.place.boxes())
+    }
+
+    /// The boxes of a move that the leader has begun by itself.
+    pub fn automatic_aim(&self) -> Option<&BTreeSet<BoxName>> {
+        self.aim.as_ref().filter(|_| self.aim_is_automatic)
     }
 
     /// What `place` reads, with `between` its words.
@@ -230,6 +247,9 @@ impl Volume {
             place: Place::Auto,
             zones: None,
             aim: None,
+            aim_is_automatic: false,
+            followed: BTreeMap::new(),
+            in_place: false,
             pool: None,
             group,
             primary: None,
@@ -658,8 +678,8 @@ pub struct Removal {
     /// The node id in the copy's metadata, where `leg` has none any more. None: it is not known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub had_node_id: Option<u8>,
-    /// The copy was given up or (8.4) moves, beside a single other one. It is not deleted before the new copy is
-    /// placed and UpToDate.
+    /// The copy was given up, changes pools in place or (8.4) moves, beside a single other one. It is not deleted
+    /// before the new copy is placed and UpToDate.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub reserve: bool,
 }
@@ -696,6 +716,11 @@ impl Removal {
     /// It is a [`reserve`](Self::reserve), and the volume has no new copy yet.
     pub fn is_reserve_of(&self, a: &Assignment) -> bool {
         self.reserve && a.replicas().count() == 1
+    }
+
+    /// It is a [`reserve`](Self::reserve) that its box keeps beside a new copy in this other pool.
+    pub fn is_reserve_beside(&self, pool: &PoolName) -> bool {
+        self.reserve && !self.is_linked() && self.leg.pool.as_ref() != Some(pool)
     }
 
     /// The others need no link to it any more.

@@ -1,8 +1,10 @@
 //! What ends after a time: counted by whoever leads. A new leader begins to count anew, so it lasts longer,
 //! never shorter.
 
+use std::collections::BTreeSet;
+
 use crate::core::{
-    leader::{dual_primary::former_primary, recreate, trash::grow_older, verify},
+    leader::{dual_primary::former_primary, locality, recreate, trash::grow_older, verify},
     model::{
         intent::{Change, Record, Volume},
         values::names::BoxName,
@@ -18,6 +20,9 @@ const COUNTS: u64 = 24;
 
 /// Which volumes are to be compared is looked at so often.
 const CHECKS_EVERY_MS: u64 = 60_000;
+
+/// Which boxes use volumes without a copy is looked at so often.
+const USERS_EVERY_MS: u64 = 10_000;
 
 /// A new volume waits this long for the box that creates it.
 const CREATOR_AWAY_MS: u64 = 60_000;
@@ -108,6 +113,38 @@ impl Node {
         }
         if !returned.is_empty() {
             self.commit(returned, Vec::new());
+        }
+    }
+
+    /// The clock for [`locality::follow`]. A box gets one copy at a time, so that the next sees the space that it takes.
+    pub(in crate::core::node) fn follow_users(&mut self) {
+        let Lead::Yes { tip, durable: true, heir: None, .. } = &self.lead else {
+            return self.timers.remote_users.clear();
+        };
+        if self.now_ms < self.timers.users_ms || !self.has_room() {
+            return;
+        }
+        self.timers.users_ms = self.now_ms + USERS_EVERY_MS;
+        let (counted, drbd) = (std::mem::take(&mut self.timers.remote_users), self.mine().drbd_version);
+        let is_wanted = tip.intent.groups.values().any(|group| group.local_after_s.is_some());
+        let Some(drbd) = drbd.filter(|drbd| is_wanted && drbd.is_9()) else { return };
+
+        let world = World { intent: &tip.intent, reports: &self.reports, alive: &self.alive };
+        let busy =
+            BTreeSet::from_iter(tip.intent.volumes.values().filter_map(|it| it.automatic_aim()).flatten());
+        let mut moved = None;
+        for volume in tip.intent.volumes.values() {
+            let Some((user, wait_s)) = locality::remote_user(&world, volume) else { continue };
+            let key = (volume.id.clone(), user.clone());
+            let since_ms = counted.get(&key).copied().unwrap_or(self.now_ms);
+            self.timers.remote_users.insert(key, since_ms);
+            let is_due = self.now_ms.saturating_sub(since_ms) / 1_000 >= wait_s;
+            if is_due && moved.is_none() && !busy.contains(user) {
+                moved = locality::follow(&world, volume, user, drbd);
+            }
+        }
+        if let Some(volume) = moved {
+            self.commit(vec![Change::Put(Record::Volume(volume))], Vec::new());
         }
     }
 

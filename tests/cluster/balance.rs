@@ -1,0 +1,112 @@
+//! The plans of `holdfast balance`, carried out on model boxes.
+
+use std::collections::BTreeSet;
+
+use holdfast::{
+    balance::plan::{self, Plan},
+    core::model::layout::EVEN,
+    sim::{Command, Rng, Session},
+    tree::document::Status,
+};
+
+fn run(session: &mut Session, lines: &str) {
+    for line in lines.split("; ") {
+        assert_eq!(session.command(&Command::parse(line).unwrap()), Vec::<String>::new(), "{line}");
+    }
+}
+
+fn plan(session: &Session) -> Plan {
+    plan::all(&Status::of(&session.world.view(0).unwrap()), &BTreeSet::new()).remove(0)
+}
+
+/// box1 to box3 have 24 volumes, which are a quarter written if they are thin. box4 is empty.
+fn uneven(drbd: u8, kind: &str, seed: u64) -> Session {
+    let (mut session, mut rng) = (Session::new(), Rng::new(seed));
+    run(
+        &mut session,
+        &format!("cluster 4 {drbd} 8G; write pools/main/kind {kind}; write nodes/box4/duty away"),
+    );
+    for nr in 0..24 {
+        let mib = rng.within(2, 8) * 64;
+        let size = if kind == "thin" { mib * 4 } else { mib };
+        run(
+            &mut session,
+            &format!("mkdir volumes/v{nr}; write volumes/v{nr}/size {size}M; quiet; occupy v{nr} {mib}M"),
+        );
+    }
+    run(&mut session, "write nodes/box4/duty active; run 70s");
+    session
+}
+
+fn apply(session: &mut Session, plan: &Plan) {
+    for it in &plan.moves {
+        let on = format!("volumes/{}/on", it.volume);
+        run(session, &format!("mv {on}/{} {on}/{}; quiet; occupy {} 4K", it.from, it.to, it.volume));
+    }
+    run(session, "run 70s");
+}
+
+#[test]
+fn an_empty_box_is_filled_with_little_copying_and_a_second_plan_is_empty() {
+    for (drbd, kind, seed) in [(9, "lvm", 1), (8, "lvm", 2), (9, "thin", 3), (8, "thin", 4)] {
+        let mut session = uneven(drbd, kind, seed);
+        let first = plan(&session);
+        assert!(first.moves.iter().all(|it| it.to == "box4"), "{first:?}");
+        let mean = first.boxes.iter().map(|(_, before, _)| before.used.bytes()).sum::<u64>() / 4;
+        assert!(
+            (mean / 2..mean * 11 / 10).contains(&first.moves.iter().map(|it| it.bytes.bytes()).sum()),
+            "{first:?}"
+        );
+
+        apply(&mut session, &first);
+        let second = plan(&session);
+        assert!(
+            second.moves.is_empty() && second.difference() <= EVEN,
+            "{kind} on {drbd}: {first:?} {second:?}"
+        );
+        assert_eq!(session.world.check.broken, None);
+    }
+}
+
+#[test]
+fn place_spread_and_use_keep_copies_where_they_are() {
+    let mut session = uneven(9, "lvm", 1);
+    for (on, room) in [(1, "a"), (2, "b"), (3, "c"), (4, "a")] {
+        run(&mut session, &format!("write nodes/box{on}/labels room={room}"));
+    }
+    run(&mut session, "write groups/default/spread room; quiet");
+    let spread = plan(&session);
+    let [used, listed, ..] = &spread.moves[..] else { panic!("{spread:?}") };
+    run(&mut session, &format!("use {} {}", used.volume, used.from));
+    run(&mut session, &format!("write volumes/{}/place box1 box2 box3; quiet", listed.volume));
+
+    let bound = plan(&session);
+    assert!(
+        bound
+            .moves
+            .iter()
+            .all(|it| it.volume != listed.volume && (&it.volume, &it.from) != (&used.volume, &used.from))
+    );
+    apply(&mut session, &bound);
+    run(&mut session, "until file box1 health ok");
+    assert!(plan(&session).moves.is_empty());
+}
+
+#[test]
+fn scheduled_snapshots_are_listed_as_staying_and_manual_ones_keep_their_copies() {
+    let mut session = uneven(9, "thin", 3);
+    run(&mut session, "write groups/default/snapshot-every 1d; run 10m; quiet");
+    let scheduled = plan(&session);
+    assert!(
+        !scheduled.moves.is_empty() && scheduled.moves.iter().all(|it| it.stranded.len() == 1),
+        "{scheduled:?}"
+    );
+
+    let mut again = uneven(9, "thin", 3);
+    (0..24).for_each(|nr| run(&mut again, &format!("mkdir volumes/v{nr}/snapshots/s; quiet")));
+    let manual = plan(&again);
+    assert!(manual.moves.is_empty() && manual.obstacles.iter().any(|it| it.ends_with("@s")), "{manual:?}");
+
+    apply(&mut session, &scheduled);
+    assert_eq!(plan(&session).moves, []);
+}
