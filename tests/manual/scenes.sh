@@ -287,7 +287,7 @@ scene_balance() {
     local name
     cluster 4 8 4G
     echo drain >nodes/box4/duty
-    for name in a b c d e f g h i j k l; do volume $name size=300M; done
+    for name in a b c d e f g h i j k l; do mkdir volumes/$name && echo 300M >volumes/$name/size; done
     echo active >nodes/box4/duty
     model quiet
 
