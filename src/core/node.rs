@@ -30,7 +30,7 @@ mod votes;
 
 pub use input::{Facts, Input, Output};
 pub use peers::outbox::Outbox;
-pub(crate) use snapshots::TIDY_EVERY_MS;
+pub(crate) use snapshots::{ROUND_MS, TIDY_EVERY_MS};
 
 use std::{
     collections::{BTreeMap, BTreeSet},

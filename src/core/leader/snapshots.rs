@@ -203,11 +203,19 @@ fn is_coming(copy: &Replica<'_>) -> bool {
     !copy.has_data() && copy.has_place() && !is_full && !copy.report().is_some_and(is_hindered)
 }
 
-/// A resync of the volume fills a copy that replaces another. That takes hours, so snapshots are taken without it.
+/// A resync of the volume fills a copy that replaces another. That takes hours, so snapshots are taken without it,
+/// unless they would end with the move: a thick one is deleted with its copy.
 pub fn is_replacing_copy(world: &World<'_>, a: &Assignment) -> bool {
-    let wanted = world.intent.volume_of(a).map_or(u8::MAX, |volume| world.intent.replicas_of(volume));
-    Replica::copies(world, a).filter(Replica::is_up_to_date).count() >= wanted.into()
-        || world.intent.removals_of(&a.id).any(|(_, removal)| removal.reserve)
+    let Some(volume) = world.intent.volume_of(a) else { return false };
+    let good = || Replica::copies(world, a).filter(Replica::is_up_to_date);
+    let keeps_snapshot = |copy: Replica<'_>| {
+        copy.leg.pool.as_ref().is_some_and(|pool| world.intent.is_thin(pool))
+            || world.drbd(copy.on).is_some_and(|drbd| !may_leave(world, volume, copy.on, drbd))
+    };
+
+    let is_move = good().count() >= world.intent.replicas_of(volume).into()
+        || world.intent.removals_of(&a.id).any(|(_, removal)| removal.reserve);
+    is_move && good().any(keeps_snapshot)
 }
 
 fn why_not_now(world: &World<'_>, a: &Assignment) -> Option<&'static str> {

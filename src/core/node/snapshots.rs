@@ -23,7 +23,7 @@ const LOOK_EVERY_MS: u64 = 2_000;
 /// And so often at what needs a new look at LVM to have changed.
 pub(crate) const TIDY_EVERY_MS: u64 = 60_000;
 /// A round may take so long beside its pause: dirty pages are written before it.
-const ROUND_MS: u64 = 120_000;
+pub(crate) const ROUND_MS: u64 = 120_000;
 
 impl Node {
     /// What a job has made of this box's part in a round. The others wait for it, so they are told at once.

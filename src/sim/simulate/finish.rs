@@ -8,10 +8,11 @@ use crate::{
     core::{
         model::{
             drbd::{DiskState, Resource, numbers::META_NAME, res_file::may_fence},
-            intent::{Assignment, Intent, Leg, Record, Volume},
+            intent::{Assignment, Intent, Leg, Record, SnapshotState, Volume},
+            report::hold::PAUSE_S,
             values::names::{BoxName, VolumeId},
         },
-        node::TIDY_EVERY_MS,
+        node::{ROUND_MS, TIDY_EVERY_MS},
         plan::waits::WaitsFor,
         status::{cause::Cause, problem::Code, problems},
         world::links::have_met,
@@ -122,14 +123,20 @@ fn end_schedules(world: &mut World) {
     }
 }
 
-/// A snapshot that waits for a link or for its second attempt has no steps, and looks like rest. True if one waited.
+/// A snapshot that waits for a link, for its second attempt or for an LV that is lost has no steps, and looks like rest.
+/// True if one waited.
+#[allow(clippy::wildcard_enum_match_arm)] // only snapshots wait
 fn awaits_snapshot(world: &mut World) -> bool {
-    let is_waiting = |record: &Record| matches!(record, Record::Snapshot(s) if s.is_queued());
-    if !world.check.durable.values().any(is_waiting) {
-        return false;
-    }
+    let limit_ms = |record: &Record| match record {
+        Record::Snapshot(s) if s.is_queued() => Some(QUEUED_FOR_MS),
+        Record::Snapshot(s) if s.state == SnapshotState::Taking => {
+            Some(ROUND_MS + PAUSE_S * 1_000 + QUEUED_FOR_MS)
+        }
+        _ => None,
+    };
+    let Some(wait_ms) = world.check.durable.values().filter_map(limit_ms).max() else { return false };
 
-    world.run(QUEUED_FOR_MS);
+    world.run(wait_ms);
     true
 }
 
