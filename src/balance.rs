@@ -53,9 +53,7 @@ fn check_can_plan(status: &Status) -> Outcome {
         return fail("this box's daemon is older than this command: systemctl restart holdfast");
     }
     match status.boxes.iter().find(|it| !it.reachable) {
-        Some(away) => {
-            fail(format!("{} is away, so its copies may move anyway: see holdfast health", away.name))
-        }
+        Some(away) => fail(format!("{} is away, so no moves can be planned: see holdfast health", away.name)),
         None => Ok(()),
     }
 }

@@ -11,7 +11,7 @@ use std::{
     sync::Arc,
 };
 
-pub use meta::{META_REPLICAS, found_meta, meta_has_place};
+pub use meta::{META_REPLICAS, found_meta, meta_awaits_copy, meta_has_place};
 pub use tip::Tip;
 pub use volume::assign_volume;
 

@@ -11,6 +11,7 @@ use super::{
     problem::{CLUSTER, Code, Problem},
 };
 use crate::core::{
+    leader::{assign::meta_awaits_copy, place::Wanted, replicas::awaits_copy},
     model::{
         drbd::DrbdVersion,
         intent::{Assignment, Intent, Volume},
@@ -23,6 +24,8 @@ use crate::core::{
         view::View,
     },
 };
+
+const AWAIT_COPIES: &str = "wait for the copies that are being placed";
 
 /// What the loss of one domain would stop.
 #[derive(Default)]
@@ -47,9 +50,25 @@ pub(super) fn advice(view: &View) -> Vec<Problem> {
     let outages =
         if is_whole && intent.members.len() > 2 { outages(view, drbd, &labels) } else { BTreeMap::new() };
     let stops = outages.iter().map(|(domain, outage)| sentence(view, drbd, *domain, outage));
+    let stops = stops.chain(labels.iter().filter_map(|label| mistyped(intent, label)));
     let unhealed = Unhealed::new(view, drbd);
     let lacks_space = domains.into_iter().filter_map(|domain| unhealed.after(domain));
     Code::SurvivalAdvice.each(CLUSTER, stops).chain(Code::CapacityAdvice.each(CLUSTER, lacks_space)).collect()
+}
+
+/// Two values of the label that differ only in letter case. One room would count as two, and hide its loss.
+fn mistyped(intent: &Intent, label: &LabelName) -> Option<String> {
+    let mut seen = BTreeMap::new();
+    intent.members.values().find_map(|member| {
+        let (on, value) = (&member.name, member.labels.get(label)?);
+        let (other, first) = *seen.entry(value.as_str().to_ascii_lowercase()).or_insert((on, value));
+        (first != value).then(|| {
+            format!(
+                "{label}={first} on {other} and {label}={value} on {on} count as two places: if they are one, correct \
+                 nodes/{on}/labels"
+            )
+        })
+    })
 }
 
 /// The labels in any `spread`.
@@ -134,8 +153,15 @@ fn lacks_witness(view: &View, drbd: DrbdVersion, domain: Domain<'_>) -> bool {
 
 fn store_remedy(view: &View, drbd: DrbdVersion, domain: Domain<'_>) -> String {
     let intent = &view.intent;
+    if intent.meta().is_some_and(|store| meta_awaits_copy(&view.world(), store, drbd)) {
+        return AWAIT_COPIES.to_owned();
+    }
     if lacks_witness(view, drbd, domain) {
         return add_witness(domain);
+    }
+    let lacks_vote = |it: Layout<'_>| it.copies.len().is_multiple_of(2) && it.voters.is_empty();
+    if intent.meta().is_some_and(|store| lacks_vote(view.world().layout(store, drbd, &[]))) {
+        return "wait for the tie-breaker of the cluster store to connect".to_owned();
     }
 
     if let Some(((label, spread), group)) = spread_over(domain).zip(intent.groups.get("default"))
@@ -176,6 +202,11 @@ fn volume_remedy(view: &View, drbd: DrbdVersion, domain: Domain<'_>, volume: &Vo
     let legs = || intent.assignments.get(&volume.id).into_iter().flat_map(|a| &a.legs);
     let is_inside = |on| site(intent, on).is_some_and(|site| domain.has(site));
 
+    let built = intent.assignments.get(&volume.id).zip(intent.pool_of(volume));
+    if built.is_some_and(|(a, pool)| awaits_copy(&view.world(), a, &Wanted::of(intent, volume, &pool, drbd)))
+    {
+        return AWAIT_COPIES.to_owned();
+    }
     if intent.replicas_of(volume) == 1 {
         return format!("give it a second copy, with echo 2 > volumes/{name}/replicas");
     }

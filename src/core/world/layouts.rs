@@ -2,7 +2,7 @@
 
 use super::{World, replica::Replica};
 use crate::core::model::{
-    drbd::DrbdVersion,
+    drbd::{DrbdVersion, Peer},
     intent::{Assignment, Intent},
     layout::{Layout, Site, Usage},
     values::{
@@ -52,14 +52,19 @@ impl<'a> World<'a> {
         }
     }
 
-    /// The resource as it is assigned, with the votes of the boxes that are reachable.
+    /// The resource as it is assigned, with the votes of the boxes that are reachable. A tie-breaker must be connected:
+    /// DRBD 9 lets it keep a quorum, but never regain one (`calc_quorum` in drbd_state.c).
     pub fn layout(&self, a: &Assignment, drbd: DrbdVersion, labels: &[&'a LabelName]) -> Layout<'a> {
         let may_vote = |on: &&BoxName| match a.legs.get(*on) {
             Some(leg) => leg.only_votes(),
             None => !drbd.is_9(),
         };
+        let breaks_ties = |voter: Replica<'_>| {
+            let mut copies = Replica::copies(self, a).filter(Replica::is_up_to_date);
+            !voter.leg.had_copy && copies.all(|copy| copy.peer(&voter).is_some_and(Peer::is_connected))
+        };
         let votes =
-            |on: &&BoxName| self.alive.contains(*on) && a.legs.get(*on).is_none_or(|leg| !leg.had_copy);
+            |on: &&BoxName| self.alive.contains(*on) && Replica::of(self, a, on).is_none_or(breaks_ties);
         let (voters, absent): (Vec<_>, Vec<_>) = self.intent.members.keys().filter(may_vote).partition(votes);
 
         Layout {

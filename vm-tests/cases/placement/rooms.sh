@@ -36,7 +36,7 @@ for number in 1 2 3 4 5; do
     *) enter="join $(box 1 cat /cluster/token)" ;;
     esac
     must box $number "udevadm settle; holdfast $enter && systemctl enable --now holdfast"
-    until_box $number 120 "grep -x up /cluster/nodes/box$number/state"
+    until_box $number 120 "echo 1h >/cluster/heal-after"
 done
 GENERATION=$(generation)
 until_box 1 120 "[ \$(ls -d /cluster/nodes/*/pools/main | wc -l) = 4 ]"
@@ -50,7 +50,7 @@ case $GENERATION in
 8) store='box[12] box[34]' ;;
 9) store='box1 box2 box3 box4 (box5)' ;;
 esac
-until_box 1 400 "grep -x 'store *$store' /cluster/status && [ \"\$(cat /cluster/health)\" = ok ]"
+until_box 1 400 "grep -x 'store *$store' /cluster/status && grep -x ok /cluster/health && ! grep 'were lost' /cluster/health"
 until_synced db
 box 1 holdfast status
 

@@ -1,6 +1,6 @@
 //! The leader's decisions about the resource of the cluster store.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
     store_boxes,
@@ -50,8 +50,7 @@ pub(super) fn assign_meta(world: &World<'_>, drbd: DrbdVersion) -> Txn {
     let Some(pool) = old.legs.values().find_map(|leg| leg.pool.as_ref()) else { return Txn::new() };
     let usual = usual(world.intent, pool, drbd);
     let boxes = store_boxes::safest(world, old, &usual);
-    let wanted =
-        &boxes.as_ref().map_or(usual, |boxes| Wanted { replicas: boxes.len(), only: Some(boxes), ..usual });
+    let wanted = &on_boxes(usual, boxes.as_ref());
     if is_decided(world, old, wanted) {
         return Txn::new();
     }
@@ -65,6 +64,17 @@ pub(super) fn assign_meta(world: &World<'_>, drbd: DrbdVersion) -> Txn {
     // It is small, so it waits for no other resync.
     let change = replicas::change(world, &mut a, wanted, &mut Some(SyncTurns::default()));
     changed(Some(old), a, Txn::from_iter(change))
+}
+
+fn on_boxes<'a>(usual: Wanted<'a>, boxes: Option<&'a BTreeSet<BoxName>>) -> Wanted<'a> {
+    boxes.map_or(usual, |boxes| Wanted { replicas: boxes.len(), only: Some(boxes), ..usual })
+}
+
+/// The store is about to get a copy on another box.
+pub fn meta_awaits_copy(world: &World<'_>, a: &Assignment, drbd: DrbdVersion) -> bool {
+    let Some(pool) = a.legs.values().find_map(|leg| leg.pool.as_ref()) else { return false };
+    let usual = usual(world.intent, pool, drbd);
+    replicas::awaits_copy(world, a, &on_boxes(usual, store_boxes::safest(world, a, &usual).as_ref()))
 }
 
 fn is_decided(world: &World<'_>, a: &Assignment, wanted: &Wanted<'_>) -> bool {

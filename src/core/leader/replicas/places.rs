@@ -55,6 +55,11 @@ pub fn has_stray(world: &World<'_>, a: &Assignment, wanted: &Wanted<'_>) -> bool
     Replica::copies(world, a).any(|copy| is_stray(&copy, wanted))
 }
 
+/// Fewer copies stay than are wanted, and a box can take another.
+pub fn awaits_copy(world: &World<'_>, a: &Assignment, wanted: &Wanted<'_>) -> bool {
+    staying(world, a, wanted).len() < wanted.replicas && !find_places(world, a, wanted, 1).0.is_empty()
+}
+
 /// The boxes whose copies do not have to move.
 pub fn staying(world: &World<'_>, a: &Assignment, wanted: &Wanted<'_>) -> BTreeSet<BoxName> {
     let staying = Replica::copies(world, a).filter(|copy| !is_stray(copy, wanted));
