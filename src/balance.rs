@@ -16,7 +16,7 @@ use crate::{
     tree::document::Status,
 };
 
-/// A box reads the usage of its thin pools at least so often.
+/// A box reads the usage of its thin pools at least this often.
 const USAGE_WITHIN: Duration = Duration::from_secs(65);
 
 pub(crate) fn run(tree: Tree<'_>, apply: bool) -> Outcome {

@@ -23,7 +23,7 @@ use crate::{
 /// A plan ends a little below the limit, so that the next run finds nothing to do.
 const AIM: u64 = EVEN - POINT;
 
-/// Volumes and boxes, by name.
+/// Copies, as (volume, box).
 pub type Copies = BTreeSet<(String, String)>;
 
 /// One copy's move.
@@ -188,8 +188,8 @@ impl<'a> Planner<'a> {
         })
     }
 
-    /// The usage that the emptiest box ends with if the least is copied: what the boxes below it lack, those above it and
-    /// [`AIM`] can give.
+    /// The usage that the emptiest box reaches if the least is copied: the bytes missing below it equal the bytes in excess
+    /// above it plus [`AIM`].
     fn floor(&self) -> u64 {
         let (mut low, mut high) = (0, 100 * POINT);
         while high - low > POINT / 100 {
@@ -205,7 +205,7 @@ impl<'a> Planner<'a> {
         high
     }
 
-    /// The largest copy that neither box has to make up for, or else the smallest that is larger. An index of its `copies`.
+    /// The largest copy that overshoots on neither box, or else the smallest that does. An index into the source's `copies`.
     fn pick(&self, from: usize, to: usize, floor: u64) -> Option<usize> {
         let (source, target) = (&self.parts[from], &self.parts[to]);
         let amounts = [source.above(floor + AIM), target.below(floor)];
@@ -298,8 +298,8 @@ impl<'a> Volume<'a> {
         Size(data.filter(|_| expires && self.bytes_on(on).is_none()).unwrap_or_default())
     }
 
-    /// The snapshots that keep its copy on this box. A manual one would keep the space as well, and the next backup or standby
-    /// transfer needs its base beside a copy: the same one, if the base's copies differ.
+    /// The snapshots that keep its copy on this box: a manual one, which would keep its space anyway, and the base of the
+    /// next backup or standby transfer, unless another copy has an identical one.
     fn ties(&self, on: &str) -> impl Iterator<Item = &'a document::Snapshot> {
         let is_elsewhere = move |snapshot: &document::Snapshot| {
             let mut others = self.boxes.iter().filter(|other| other.name != on);

@@ -68,6 +68,11 @@ impl<'a> World<'a> {
         reported.or_else(|| self.intent.members.get(name)?.level)
     }
 
+    /// Every member has at least this [level](Self::level).
+    pub fn all_know(&self, level: u32) -> bool {
+        self.intent.members.keys().all(|on| self.level(on) >= Some(level))
+    }
+
     /// Where boxes are looked for until a leader has stored that, by the word of any box that is heard.
     pub fn sought(&self) -> Addresses {
         let told =

@@ -31,8 +31,7 @@ pub fn plan(view: &View, args: &Args<'_>) -> Text {
 
 pub fn set_plan(view: &View, args: &Args<'_>, value: &str) -> Result<Wish, Refusal> {
     let old = args.group(view).and_then(|group| group.backup.as_deref());
-    let has_older =
-        view.intent.members.keys().any(|on| view.world().level(on) < Some(Plan::READS_ALL_SINCE_LEVEL));
+    let has_older = !view.world().all_know(Plan::READS_ALL_SINCE_LEVEL);
     let with_kept = |new: Plan| if has_older { new } else { new.replacing(old) };
 
     let new = if is_off(value) { None } else { Some(with_kept(Plan::parse(value)?).into()) };

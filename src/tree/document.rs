@@ -166,7 +166,7 @@ pub struct Leg {
     pub disk: Option<String>,
     /// It is connected to the reachable copies, and UpToDate if it has data.
     pub healthy: bool,
-    /// The most that this copy takes of its pool. LVM thin pools tell it in sixteenths of the volume, ZFS not at all.
+    /// The most that this copy takes of its pool. LVM thin pools report it in sixteenths of the volume; ZFS does not.
     pub used_bytes: Option<u64>,
     /// What this copy lacks.
     pub out_of_sync_bytes: Option<u64>,

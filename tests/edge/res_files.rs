@@ -35,7 +35,7 @@ fn box_name(n: u8) -> BoxName {
 
 fn members(net: &str) -> BTreeMap<BoxName, Member> {
     let member = |n| Member::new(box_name(n), "5".repeat(64), format!("{net}{n}").parse().unwrap());
-    (1..=4).map(|n| (box_name(n), member(n))).collect()
+    (1..=5).map(|n| (box_name(n), member(n))).collect()
 }
 
 fn legs(diskful: u8, diskless: u8) -> BTreeMap<BoxName, Leg> {
@@ -88,6 +88,7 @@ fn cases() -> Vec<(&'static str, Assignment, DrbdVersion, &'static str)> {
         ("meta-one-box-9", meta(legs(1, 0)), NINE, v4),
         ("meta-three-boxes-9", meta(legs(3, 0)), NINE, v4),
         ("meta-two-and-voter-9", meta(legs(2, 1)), NINE, v6),
+        ("meta-four-and-voter-9", meta(legs(4, 1)), NINE, v4),
         ("meta-one-box-84", meta(legs(1, 0)), EIGHT, v4),
         ("meta-two-boxes-84", meta(legs(2, 0)), EIGHT, v4),
         ("volume-one-9", volume(legs(1, 0)), NINE, v4),
@@ -225,6 +226,7 @@ fn drbdadm_takes_every_file_and_makes_the_links_that_are_meant() {
         let wanted = match name {
             "meta-one-box-9" | "volume-one-9" => 0,
             "volume-two-and-two-clients-9" => 3,
+            "meta-four-and-voter-9" => 4,
             "meta-three-boxes-9"
             | "meta-two-and-voter-9"
             | "volume-two-and-voter-9"

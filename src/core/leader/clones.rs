@@ -124,7 +124,7 @@ pub fn assignment(
 
 /// The boxes that a new clone moves on to, if the pools with its snapshot cannot hold all that they promise, and others are
 /// clearly emptier. It shares no space with the snapshot there. Not on DRBD 8.4, where a move leaves one usable copy, and
-/// its user needs to know the boxes.
+/// only boxes with a copy can use the volume.
 pub(super) fn emptier_boxes(
     world: &World<'_>,
     volume: &Volume,

@@ -19,7 +19,7 @@ use crate::core::{
     world::{World, links::is_whole, snapshots::THIN_WARN_PERCENT, usage::primaries},
 };
 
-/// A box waits so many times longer for each copy that it has got before.
+/// A box waits this many times longer for each earlier copy.
 const BACK_OFF: u64 = 4;
 
 /// The only box that has the volume open, if it has no copy; and after how many seconds of that it is to get one.

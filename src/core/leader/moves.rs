@@ -32,8 +32,8 @@ fn next(world: &World<'_>, volume: &Volume, drbd: DrbdVersion) -> Option<Volume>
     }
 }
 
-/// An automatic move would strand a snapshot that was taken meanwhile: the copies that have it. A manual one keeps every
-/// copy beside it, and the base of the next backup or standby transfer needs one.
+/// The boxes to turn back to, if an automatic move would strand a snapshot taken meanwhile. A manual snapshot keeps all its
+/// copies; the base of the next backup or standby transfer keeps one.
 fn way_back(intent: &Intent, volume: &Volume) -> Option<BTreeSet<BoxName>> {
     let (aim, a) = (volume.automatic_aim()?, intent.assignments.get(&volume.id)?);
     let holders =

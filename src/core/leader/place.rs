@@ -54,7 +54,7 @@ pub struct Want<'a> {
     pub spread: Option<&'a LabelName>,
     /// The boxes whose replicas stay.
     pub beside: &'a BTreeSet<BoxName>,
-    /// The same for the rating.
+    /// The layout of the replicas that stay, to which each candidate is added.
     pub layout: Layout<'a>,
     /// [`Volume::in_place`]
     pub in_place: bool,

@@ -99,7 +99,7 @@ pub struct Layout<'a> {
     pub copies: Vec<(Site<'a>, Usage)>,
     /// The boxes that vote without a copy.
     pub voters: Vec<Site<'a>>,
-    /// So many further ones count for a majority, and give no vote.
+    /// The number of further voters that count towards a majority but cannot vote.
     pub absent: usize,
     /// DRBD 8.4: a lone copy needs a majority of all boxes. Otherwise the voters only break a tie between the copies.
     pub by_all_boxes: bool,
@@ -166,11 +166,11 @@ impl<'a> Layout<'a> {
             true => copies == self.copies.len() || (copies + voters) * 2 > self.copies.len() + all_voters,
             false => is_quorate((copies, self.copies.len()), (voters, all_voters)),
         };
-        copies > 0 && (has_majority || !self.has_quorum())
+        copies > 0 && (has_majority || !self.needs_majority())
     }
 
     /// A majority decides which copy continues. Among two boxes, either does.
-    pub fn has_quorum(&self) -> bool {
+    fn needs_majority(&self) -> bool {
         self.copies.len() + self.voters.len() + self.absent > 2
     }
 

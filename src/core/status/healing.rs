@@ -17,10 +17,10 @@ use crate::core::{
     world::{layouts::site, view::View},
 };
 
-/// So many names are in a line.
+/// The most names in one line.
 const NAMED: usize = 5;
 
-/// The first of these names.
+/// The first few of these names, with commas.
 pub(super) fn listed(names: &[&str]) -> String {
     let more = (names.len() > NAMED).then_some("...");
     Vec::from_iter(names.iter().copied().take(NAMED).chain(more)).join(", ")
@@ -60,13 +60,12 @@ impl<'a> Unhealed<'a> {
         let mut stuck = Vec::new();
         for (volume, a) in self.volumes.iter().filter(|(_, a)| a.replicas().any(is_lost)) {
             let mut beside = Vec::from_iter(a.replicas().filter(|on| !is_lost(on)));
-            let has_source = !beside.is_empty();
-            for pool in a
-                .legs
-                .iter()
-                .filter(|(on, _)| has_source && is_lost(on))
-                .filter_map(|(_, leg)| leg.pool.as_ref())
-            {
+            if beside.is_empty() {
+                continue;
+            }
+
+            let lost_legs = a.legs.iter().filter(|(on, _)| is_lost(on));
+            for pool in lost_legs.filter_map(|(_, leg)| leg.pool.as_ref()) {
                 let size = lvs_size_for(a, self.drbd);
                 let data = world.space_for(a, pool, size);
                 let allowed = parts

@@ -24,6 +24,7 @@ const SOON_DAYS: u64 = 14;
 const METADATA_ADVICE_PERCENT: u8 = 50;
 /// From this many percent on it is a problem.
 const METADATA_PROBLEM_PERCENT: u8 = 80;
+
 /// A box's part of a pool.
 struct Part<'a> {
     on: &'a BoxName,

@@ -16,7 +16,10 @@ use crate::core::{
         drbd::DrbdVersion,
         intent::{Assignment, Intent, Volume},
         layout::{Domain, Layout, SINCE_LEVEL},
-        values::{labels::Spread, names::LabelName},
+        values::{
+            labels::Spread,
+            names::{LabelName, PoolName},
+        },
         wish::{GroupChange, Or, VolumeChange, Wish},
     },
     world::{
@@ -136,7 +139,7 @@ fn add_witness(domain: Domain<'_>) -> String {
     }
 }
 
-/// A third value of the label, or a box without it, has a vote that neither side's loss takes along.
+/// Too few boxes or label values lie outside this domain to outvote it. A box without the label counts as a value of its own.
 fn lacks_witness(view: &View, drbd: DrbdVersion, domain: Domain<'_>) -> bool {
     let sites = view.alive.iter().filter_map(|on| site(&view.intent, on));
     let outside = Vec::from_iter(sites.filter(|site| !domain.has(*site)));
@@ -178,12 +181,11 @@ fn store_remedy(view: &View, drbd: DrbdVersion, domain: Domain<'_>) -> String {
     }
 
     let pool = intent.meta().and_then(|store| store.legs.values().find_map(|leg| leg.pool.as_ref()));
-    let is_upgraded = intent.members.keys().all(|on| view.world().level(on) >= Some(SINCE_LEVEL));
     match (pool, domain) {
         (Some(pool), Domain::Box(_)) => {
             format!("give another box a disk in pool {pool}, for a copy of the cluster store")
         }
-        (Some(pool), Domain::Label(..)) if is_upgraded => {
+        (Some(pool), Domain::Label(..)) if view.world().all_know(SINCE_LEVEL) => {
             format!(
                 "give one more box outside {domain} a disk in pool {pool}, for a copy of the cluster store"
             )
@@ -203,8 +205,11 @@ fn volume_remedy(view: &View, drbd: DrbdVersion, domain: Domain<'_>, volume: &Vo
     let is_inside = |on| site(intent, on).is_some_and(|site| domain.has(site));
 
     let built = intent.assignments.get(&volume.id).zip(intent.pool_of(volume));
-    if built.is_some_and(|(a, pool)| awaits_copy(&view.world(), a, &Wanted::of(intent, volume, &pool, drbd)))
-    {
+    let is_changing = |(a, pool): (&Assignment, PoolName)| {
+        let wanted = Wanted::of(intent, volume, &pool, drbd);
+        a.replicas().count() > wanted.replicas || awaits_copy(&view.world(), a, &wanted)
+    };
+    if built.is_some_and(is_changing) {
         return AWAIT_COPIES.to_owned();
     }
     if intent.replicas_of(volume) == 1 {
@@ -236,7 +241,7 @@ fn volume_remedy(view: &View, drbd: DrbdVersion, domain: Domain<'_>, volume: &Vo
             format!("{on} votes for {name} as a client: detach it, or use DRBD 9.3.1 or newer")
         }
         Some((on, _)) => format!(
-            "the vote of {name} moves by itself if volumes/{name}/spread has the label, and {on} has it closed"
+            "the tie-breaker of {name} moves by itself once its spread names that label, and it is closed on {on}"
         ),
         None => format!("wait for the tie-breaker of {name}, or see volumes/{name}/status"),
     }

@@ -95,6 +95,25 @@ fn a_surplus_copy_stays_until_all_see_each_other() {
 }
 
 #[test]
+fn a_refused_new_copy_is_released() {
+    let keeps_copy = |differs: fn(&mut View)| {
+        let mut view = healthy("3 9", "replicas=3");
+        db_mut(&mut view).legs.get_mut("box1").unwrap().joins = true;
+        device(&mut view, "box1").disk = DiskState::Inconsistent;
+        resource(&mut view, "box3").role = Role::Primary;
+        peer(&mut view, "box3").connection = ConnectionState::StandAlone;
+        differs(&mut view);
+        changed(&view, 3, SyncTurns::default()).legs["box1"].pool.is_some()
+    };
+
+    assert!(!keeps_copy(|_| {}));
+    assert!(keeps_copy(|view| other_copy(view).replication = ReplicationState::SyncTarget));
+    assert!(keeps_copy(|view| peer(view, "box3").connection = ConnectionState::Connecting));
+    assert!(keeps_copy(|view| db_mut(view).legs.get_mut("box1").unwrap().joins = false));
+    assert!(keeps_copy(|view| assert!(view.alive.remove("box3"))));
+}
+
+#[test]
 fn a_tie_breaker_stays_while_the_second_copy_waits() {
     let mut view = healthy("3 9", PAIR);
     let node_id = db_mut(&mut view).legs.remove("box2").unwrap().node_id;

@@ -69,12 +69,9 @@ impl Inventory {
                 && view.reports.values().all(|report| report.level >= GUARDS_SINCE_LEVEL))
             .then(|| view.intent.settings_fingerprint()),
             manual_roles: drbd.is_some_and(|drbd| !drbd.is_9()),
-            knows_local_after: intent
-                .members
-                .keys()
-                .all(|on| view.world().level(on) >= Some(layout::SINCE_LEVEL)),
+            knows_local_after: view.world().all_know(layout::SINCE_LEVEL),
             shares_on_84: is_majority_of_use(&intent.members)
-                && intent.members.keys().all(|on| view.world().level(on) >= Some(dual_primary::SINCE_LEVEL)),
+                && view.world().all_know(dual_primary::SINCE_LEVEL),
             properties: intent.cluster.as_ref().map(|cluster| cluster.properties.clone()).unwrap_or_default(),
             members: intent.members.values().map(|it| member(view, it, scope)).collect(),
             pools: intent.pools.values().map(|it| (it.name.clone(), pool(it))).collect(),

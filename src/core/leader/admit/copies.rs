@@ -203,7 +203,7 @@ pub(super) fn check_places(
     }
     if moves && fits_in_place {
         next += &format!(
-            ", or change pools within each box, with one usable copy less until each sync ends (echo {pool} \
+            ", or change pools within each box, with one usable copy fewer until each sync ends (echo {pool} \
              in-place=yes > volumes/{}/pool)",
             new.name
         );

@@ -130,7 +130,7 @@ pub(super) fn set_key(
     Ok(txn)
 }
 
-/// The box keeps its copies and settings, and may join again with another key. Its old system disk has the token.
+/// The box keeps its copies and settings, and may join again with another key. The token changes, since the old disk has it.
 fn forget_key(world: &World<'_>, old: &Member, request: &Request) -> Result<Txn, Refusal> {
     let name = &old.name;
     if world.alive.contains(name) || old.leaving {

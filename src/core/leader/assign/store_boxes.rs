@@ -23,8 +23,7 @@ const COPIES_MAX: usize = 4;
 /// The safest boxes for at least the `usual` number of copies. None: no label counts, too few boxes can have one, or the
 /// boxes are being restarted for the upgrade to this version.
 pub(super) fn safest(world: &World<'_>, a: &Assignment, usual: &Wanted<'_>) -> Option<BTreeSet<BoxName>> {
-    let all_know = world.intent.members.keys().all(|on| world.level(on) >= Some(SINCE_LEVEL));
-    let label = usual.rooms.filter(|_| all_know)?;
+    let label = usual.rooms.filter(|_| world.all_know(SINCE_LEVEL))?;
     let most = if usual.drbd.is_9() { COPIES_MAX } else { usual.replicas };
 
     let boxes = in_order(world, a, usual, label);

@@ -13,6 +13,7 @@ use crate::core::{
         sync_turns::SyncTurns,
     },
     model::{
+        drbd::{DiskState, Role},
         intent::{Assignment, Duty, Removal},
         rule::{self, Named},
         values::names::BoxName,
@@ -25,7 +26,7 @@ use crate::core::{
 };
 
 /// The resource's legs, and how they differ from the wanted ones.
-struct Layout<'a> {
+struct Legs<'a> {
     world: &'a World<'a>,
     a: &'a mut Assignment,
     wanted: &'a Wanted<'a>,
@@ -53,12 +54,13 @@ impl From<Option<Removal>> for Decision {
     }
 }
 
-type Rule = fn(&mut Layout<'_>) -> Option<Decision>;
+type Rule = fn(&mut Legs<'_>) -> Option<Decision>;
 
-/// The first that applies wins. Only the first three act while a leg is missing or syncing.
+/// The first that applies wins. Only the first four act while a leg is missing or syncing.
 #[rustfmt::skip]
 const RULES: &[Named<Rule>] = &[
     (release_lost_copy,     "a copy whose LV is lost is released"),
+    (release_refused_copy,  "a new copy that the Primary refuses is released"),
     (evict,                 "a leg on an evicted box is removed"),
     (attach_client,         "a client joins a connected resource"),
     (await_all_legs,        "nothing else changes until all legs are connected and UpToDate"),
@@ -84,14 +86,14 @@ pub(super) fn next(
     let lacks_copy = copies - strays.len() < wanted.replicas;
     let target = lacks_copy.then(|| place_now(world, a, wanted, turns)).flatten();
 
-    let mut layout = Layout { world, a, wanted, turns, copies, strays, lacks_copy, target };
-    match rule::all(RULES).find_map(|rule| rule(&mut layout))? {
+    let mut legs = Legs { world, a, wanted, turns, copies, strays, lacks_copy, target };
+    match rule::all(RULES).find_map(|rule| rule(&mut legs))? {
         Decision::Removed(removal) => Some(removal),
         Decision::Wait | Decision::Added => None,
     }
 }
 
-impl Layout<'_> {
+impl Legs<'_> {
     fn is_volume_on_9(&self) -> bool {
         self.wanted.drbd.is_9() && !self.a.is_meta()
     }
@@ -173,14 +175,14 @@ impl Layout<'_> {
     /// releases a copy at a time, and only if the new one can start syncing.
     fn changing_in_place(&self) -> Vec<BoxName> {
         let Self { world, wanted, .. } = *self;
-        let awaits_copy = |it: &Removal| {
+        let blocks_release = |it: &Removal| {
             let a = world.intent.assignments.get(&it.id).filter(|_| world.alive.contains(&it.on));
             a.is_some_and(|a| a.id == self.a.id || it.is_reserve_of(a))
         };
         let is_due = wanted.in_place
             && self.copies > 1
             && self.turns.as_ref().is_some_and(|turns| turns.has_come(world, self.a))
-            && !world.intent.removals.values().any(awaits_copy)
+            && !world.intent.removals.values().any(blocks_release)
             && find_places(world, self.a, wanted, 1).0.is_empty();
         self.strays.iter().filter(|on| is_due && self.takes_next_copy(on)).cloned().collect()
     }
@@ -212,7 +214,7 @@ impl Layout<'_> {
 /// the quorum.
 ///
 /// Prevents: a disk dies for good. Its leg never becomes UpToDate, so [`await_all_legs`] blocks the replacement.
-fn release_lost_copy(it: &mut Layout<'_>) -> Option<Decision> {
+fn release_lost_copy(it: &mut Legs<'_>) -> Option<Decision> {
     let are_all_told = it.a.replicas().all(|on| it.world.alive.contains(on) || it.is_abandoned(on));
     let is_lost = |copy: &Replica<'_>| copy.is_homeless() && copy.has_no_lv() && copy.is_redundant();
     let is_dispensable = |copy: &Replica<'_>| {
@@ -224,12 +226,33 @@ fn release_lost_copy(it: &mut Layout<'_>) -> Option<Decision> {
     Some(release_copy(it.world, it.a, &on, it.wanted.drbd).into())
 }
 
-/// A leg on an [abandoned](Layout::is_abandoned) box is removed without that box's help, once the others are
+/// DRBD 9: a joining copy is released, to be created again, if it stays Inconsistent beside an UpToDate copy that no longer
+/// syncs it, and has given up its link to an UpToDate Primary.
+///
+/// Prevents: C syncs from the Secondary A before the Primary B connects. C ends with A's bitmap UUID, which is random if A began
+/// the volume (`rotate_current_into_bitmap` in drbd_main.c). B and C refuse each other as unrelated data, and the move never ends.
+fn release_refused_copy(it: &mut Legs<'_>) -> Option<Decision> {
+    let copies = || Replica::copies(it.world, it.a);
+    let is_refused = |new: &Replica<'_>| {
+        let links = || copies().filter(Replica::is_up_to_date).filter_map(|old| Some((old, new.peer(&old)?)));
+        new.disk() == Some(DiskState::Inconsistent)
+            && links().any(|(_, link)| link.has_same())
+            && links().any(|(old, link)| {
+                link.is_standalone() && old.resource().is_some_and(|it| it.role == Role::Primary)
+            })
+    };
+    let are_all_told = copies().all(|copy| copy.is_heard());
+
+    let on = copies().filter(|copy| copy.leg.joins && are_all_told).find(is_refused)?.on.clone();
+    Some(release_copy(it.world, it.a, &on, it.wanted.drbd).into())
+}
+
+/// A leg on an [abandoned](Legs::is_abandoned) box is removed without that box's help, once the others are
 /// [known to do without it](Replica::is_done_without). A copy needs a replacement; if it leaves a single one, its LV stays
 /// as a reserve. A tie-breaker that is needed is replaced in the same commit, or else stays.
 ///
 /// Prevents: a box stays dead. Its leg never connects, so [`await_all_legs`] keeps the volume from regaining its redundancy.
-fn evict(it: &mut Layout<'_>) -> Option<Decision> {
+fn evict(it: &mut Legs<'_>) -> Option<Decision> {
     let (world, wanted) = (it.world, it.wanted);
     let is_due = |leg: &Replica<'_>| {
         it.is_abandoned(leg.on) && (!leg.has_copy() || it.has_replacement()) && leg.is_done_without()
@@ -256,7 +279,7 @@ fn evict(it: &mut Layout<'_>) -> Option<Decision> {
 ///
 /// Prevents: a guest's box dies, and the guest is to restart on a box without a copy. It would wait for the dead box, or for
 /// hours of resync.
-fn attach_client(it: &mut Layout<'_>) -> Option<Decision> {
+fn attach_client(it: &mut Legs<'_>) -> Option<Decision> {
     let (world, drbd) = (it.world, it.wanted.drbd);
     let is_ready = is_connected(world, it.a, drbd) || is_connected_majority(world, it.a, drbd);
     (is_ready && has_no_strangers(world, it.a, drbd) && add_client(world, it.a, it.wanted))
@@ -268,7 +291,7 @@ fn attach_client(it: &mut Layout<'_>) -> Option<Decision> {
 ///
 /// Prevents: DRBD counts a new peer before it connects. With another one missing too, the Primary loses its quorum. Or an old
 /// copy is released before the new one is synced.
-fn await_all_legs(it: &mut Layout<'_>) -> Option<Decision> {
+fn await_all_legs(it: &mut Legs<'_>) -> Option<Decision> {
     let (world, drbd) = (it.world, it.wanted.drbd);
     if is_whole(world, it.a, drbd) {
         return None;
@@ -287,7 +310,7 @@ fn await_all_legs(it: &mut Layout<'_>) -> Option<Decision> {
 ///
 /// Prevents: the two copies run without quorum until the sync has ended and the tie-breaker has joined. They are partitioned,
 /// and both are written.
-fn add_first_tie_breaker(it: &mut Layout<'_>) -> Option<Decision> {
+fn add_first_tie_breaker(it: &mut Legs<'_>) -> Option<Decision> {
     let target = it.usable_target().filter(|_| it.awaits_second_copy())?;
     let mut pair = it.a.clone();
     add_replicas(it.world.intent, &mut pair, slice::from_ref(&target), it.wanted.pool);
@@ -302,7 +325,7 @@ fn add_first_tie_breaker(it: &mut Layout<'_>) -> Option<Decision> {
 /// joining, for `joining::meet_old`.
 ///
 /// Prevents: a volume stays below its wanted redundancy, or a move never begins.
-fn add_copy(it: &mut Layout<'_>) -> Option<Decision> {
+fn add_copy(it: &mut Legs<'_>) -> Option<Decision> {
     let on = it.usable_target()?;
     let joins = it.is_volume_on_9() && it.copies.is_multiple_of(2);
 
@@ -315,7 +338,7 @@ fn add_copy(it: &mut Layout<'_>) -> Option<Decision> {
 ///
 /// Prevents: B last saw the new copy C as Inconsistent, which its metadata records like Outdated. A is released, B goes down,
 /// and C is written. B returns, needs no vote from C, and serves stale data.
-fn await_mutual_sync(it: &mut Layout<'_>) -> Option<Decision> {
+fn await_mutual_sync(it: &mut Legs<'_>) -> Option<Decision> {
     (it.wanted.drbd.is_9() && !it.surplus().is_empty() && !see_each_other(it.world, it.a))
         .then_some(Decision::Wait)
 }
@@ -324,7 +347,7 @@ fn await_mutual_sync(it: &mut Layout<'_>) -> Option<Decision> {
 /// with labels, by which the box that loses its copy may be the better place.
 ///
 /// Prevents: the third copy is removed, and another box fails before the tie-breaker has joined. The volume stops.
-fn add_early_tie_breaker(it: &mut Layout<'_>) -> Option<Decision> {
+fn add_early_tie_breaker(it: &mut Legs<'_>) -> Option<Decision> {
     let (world, wanted) = (it.world, it.wanted);
     let becomes_pair = it.is_volume_on_9() && it.a.legs.len() == 3 && it.copies == 3 && wanted.replicas == 2;
     let is_unconstrained = wanted.zones.is_none() && wanted.spread.is_none() && wanted.clients.is_empty();
@@ -337,11 +360,11 @@ fn add_early_tie_breaker(it: &mut Layout<'_>) -> Option<Decision> {
     Some(Decision::Added)
 }
 
-/// One [surplus](Layout::surplus) copy is released: preferably one whose box takes the next copy, then an unused one, then the
+/// One [surplus](Legs::surplus) copy is released: preferably one whose box takes the next copy, then an unused one, then the
 /// one without which the layout rates best. If that leaves one copy of several, its LV stays as a reserve.
 ///
 /// Prevents: a move or a drain never ends. On 8.4, the only remaining copy fails during a move, with no fallback.
-fn release_surplus_copy(it: &mut Layout<'_>) -> Option<Decision> {
+fn release_surplus_copy(it: &mut Legs<'_>) -> Option<Decision> {
     let (world, wanted) = (it.world, it.wanted);
     let mut surplus = it.surplus();
     surplus.sort_by_cached_key(|on| {
@@ -357,7 +380,7 @@ fn release_surplus_copy(it: &mut Layout<'_>) -> Option<Decision> {
 /// DRBD 9: a single copy keeps its diskless legs while its second copy has a place, but waits for its turn to sync.
 ///
 /// Prevents: [`adjust_tie_breakers`] removes the tie-breaker as surplus, and [`add_first_tie_breaker`] has to add it again.
-fn keep_tie_breaker(it: &mut Layout<'_>) -> Option<Decision> {
+fn keep_tie_breaker(it: &mut Legs<'_>) -> Option<Decision> {
     let is_waiting = it.awaits_second_copy() && !find_places(it.world, it.a, it.wanted, 1).0.is_empty();
     is_waiting.then_some(Decision::Wait)
 }
@@ -366,6 +389,6 @@ fn keep_tie_breaker(it: &mut Layout<'_>) -> Option<Decision> {
 /// missing one.
 ///
 /// Prevents: an even number of copies loses half, and stops because nobody breaks the tie.
-fn adjust_tie_breakers(it: &mut Layout<'_>) -> Option<Decision> {
+fn adjust_tie_breakers(it: &mut Legs<'_>) -> Option<Decision> {
     Some(check_tie_breaker(it.world, it.a, it.wanted).into())
 }

@@ -44,7 +44,7 @@ pub fn check_tie_breaker(world: &World<'_>, a: &mut Assignment, wanted: &Wanted<
     take_leg(a, worst)
 }
 
-/// Where the unused tie-breaker that is `now` on that box would survive more.
+/// A safer box for the unused tie-breaker that is on `now`.
 fn safer_place(world: &World<'_>, a: &Assignment, wanted: &Wanted<'_>, now: &BoxName) -> Option<BoxName> {
     let labels =
         Some(wanted.labels()).filter(|labels| a.born && !labels.is_empty() && is_idle(world, a, now))?;

@@ -360,7 +360,7 @@ pub struct Group {
     /// older version rather than by choice.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub check_every_s: Option<u64>,
-    /// A box that has used one of its volumes without a copy for so many seconds gets one. None: never.
+    /// A box that has used one of its volumes without a copy for this many seconds gets one. None: never.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub local_after_s: Option<u64>,
     /// The Unix group that may change its volumes, in place of the cluster's.

@@ -80,16 +80,16 @@ pub struct Volume {
     /// Where `place` is a label and not boxes. Older versions skip it, and read `auto`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub zones: Option<Box<Zones>>,
-    /// The boxes that are to have the copies after `mv`. The leader forgets it when they have them, or cannot.
+    /// The boxes that are to have the copies after a move. The leader forgets it when they have them, or cannot.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub aim: Option<BTreeSet<BoxName>>,
-    /// The leader chose `aim`. Nobody waits for such a move, and it gives way to a user or a snapshot.
+    /// `aim` is an optional move, for a clone or `local-after`. Nobody waits for it, and it gives way to a user or a snapshot.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub aim_is_automatic: bool,
     /// How often each box has got a copy by its group's `local-after`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub followed: BTreeMap<BoxName, u8>,
-    /// Until all copies are in its pool, each may change pools within its box, which leaves one copy less meanwhile.
+    /// Until all copies are in its pool, each may change pools within its box, which leaves one copy fewer meanwhile.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub in_place: bool,
     /// None: as the group says.
@@ -220,7 +220,7 @@ impl Volume {
         self.aim.as_ref().or(self.place.boxes())
     }
 
-    /// The boxes of a move that the leader has begun by itself.
+    /// The boxes of an [optional move](Self::aim_is_automatic).
     pub fn automatic_aim(&self) -> Option<&BTreeSet<BoxName>> {
         self.aim.as_ref().filter(|_| self.aim_is_automatic)
     }

@@ -21,7 +21,7 @@ const COUNTS: u64 = 24;
 /// Which volumes are to be compared is looked at so often.
 const CHECKS_EVERY_MS: u64 = 60_000;
 
-/// Which boxes use volumes without a copy is looked at so often.
+/// How often the leader looks for boxes that use a volume without a copy.
 const USERS_EVERY_MS: u64 = 10_000;
 
 /// A new volume waits this long for the box that creates it.

@@ -122,6 +122,15 @@ fn head(a: &Assignment, hosts: &[Host<'_>]) -> String {
     )
 }
 
+/// Whether the cluster store can count only UpToDate copies. With two, the loss of either would stop it. With four and a
+/// tie-breaker, the loss of the leader's room would: the survivors are Consistent for a moment, so they lose their quorum
+/// before the second box has timed out, and a tie-breaker restores none (`calc_quorum` in drbd_state.c).
+fn can_be_strict(hosts: &[Host<'_>]) -> bool {
+    let copies = hosts.iter().filter(|host| host.leg.pool.is_some()).count();
+    let has_tie_breaker = hosts.iter().any(|host| host.leg.only_votes() && !host.leg.had_copy);
+    copies > 2 && !(copies == 4 && has_tie_breaker)
+}
+
 fn options_9(text: &mut String, a: &Assignment, hosts: &[Host<'_>], drbd: DrbdVersion) {
     line!(text, "    options {{");
     line!(text, "        auto-promote {};", if a.is_meta() { "no" } else { "yes" });
@@ -136,8 +145,7 @@ fn options_9(text: &mut String, a: &Assignment, hosts: &[Host<'_>], drbd: DrbdVe
         line!(text, "        {NO_QUORUM}");
     } else {
         line!(text, "        {MAJORITY}");
-        // Of two copies a majority is both: then the loss of one would stop the third box's vote, too.
-        if a.is_meta() && hosts.iter().filter(|host| host.leg.pool.is_some()).count() > 2 {
+        if a.is_meta() && can_be_strict(hosts) {
             line!(text, "        # What is acknowledged is on a majority: whoever leads next has it.");
             line!(text, "        {STRICT}");
         }
