@@ -147,6 +147,15 @@ fn a_stalled_resync_keeps_its_marks_unless_the_primary_proves_the_copies_equal()
 }
 
 #[test]
+fn a_resync_is_cancelled_if_its_target_has_synced_from_a_third_copy() {
+    let plan = built_plan("box1", |view| {
+        stall_under_third_copy(view);
+        other_copy(view).disk = DiskState::Inconsistent;
+    });
+    assert!(plan.contains("LinkAnew"), "{plan}");
+}
+
+#[test]
 fn an_outdated_copy_gets_the_resync_that_it_waits_for() {
     for (state, is_due) in [(ReplicationState::WFBitMapT, true), (ReplicationState::Established, false)] {
         let plan = built_plan("box1", |view| {

@@ -6,7 +6,7 @@
 
 use crate::core::{
     model::{
-        drbd::{Peer, ReplicationState, Role},
+        drbd::{DiskState, Peer, ReplicationState, Role},
         step::Step,
     },
     plan::{here::Own, waits::Next},
@@ -21,7 +21,7 @@ pub(in crate::core::plan) fn resync(own: &Own<'_>) -> Option<Next> {
 /// The source of a one-sided resync needs a new generation, which is safe only while nobody writes.
 pub(in crate::core::plan) fn restart(own: &Own<'_>) -> Option<Next> {
     own.resource.filter(|it| !it.has_primary())?;
-    one_sided(own).map(|target| resync_to(own, &target))
+    one_sided(own, Peer::reconciles).map(|target| resync_to(own, &target))
 }
 
 fn resync_to(own: &Own<'_>, target: &Replica<'_>) -> Next {
@@ -34,10 +34,13 @@ fn resync_to(own: &Own<'_>, target: &Replica<'_>) -> Next {
 }
 
 /// Copies that are all in sync with the Primary's copy are equal, so a reconnect may clear the marks between them.
-/// The cluster store depends on this, since it is never unused. A resource with a client is excluded: those marks may be
-/// the only record of the client's last write.
+/// The cluster store depends on this, since it is never unused. A volume with a diskless leg is excluded: those marks may be
+/// the only record of a client's last write. The source may also wait for a copy that has meanwhile synced from a third.
 pub(in crate::core::plan) fn cancel(own: &Own<'_>) -> Option<Next> {
-    let (target, all) = (one_sided(own)?, || Replica::all(&own.here.world, own.a));
+    let has_missed_end = |link: &Peer| link.lacks_bitmap() && link.disk() == Some(DiskState::Inconsistent);
+    let target = one_sided(own, |link| link.reconciles() || has_missed_end(link))?;
+
+    let all = || Replica::all(&own.here.world, own.a).filter(|it| it.has_copy() || !own.a.is_meta());
     let primary =
         all().find(|it| it.is_up_to_date() && it.resource().is_some_and(|it| it.role == Role::Primary))?;
     all().all(|it| it.on == primary.on || primary.peer(&it).is_some_and(is_in_sync)).then(|| {
@@ -48,11 +51,11 @@ pub(in crate::core::plan) fn cancel(own: &Own<'_>) -> Option<Next> {
 
 /// The target of this copy's resync, if that has not joined it. Two copies can disagree on whether to resync after
 /// they lost a Primary (`maybe_reconcile_equal_uuid_bitmap`, 9.2.19 and 9.3.3). The source then waits for ever.
-fn one_sided<'a>(own: &Own<'a>) -> Option<Replica<'a>> {
-    own.resource.filter(|it| own.drbd.is_9() && it.peers.values().any(Peer::reconciles))?;
+fn one_sided<'a>(own: &Own<'a>, waits: impl Fn(&Peer) -> bool) -> Option<Replica<'a>> {
+    own.resource.filter(|it| own.drbd.is_9() && it.peers.values().any(&waits))?;
     let source = Replica::new(&own.here.world, own.a, own.here.me, own.leg);
     Replica::copies(&own.here.world, own.a).find(|copy| {
-        source.peer(copy).is_some_and(Peer::reconciles)
+        source.peer(copy).is_some_and(&waits)
             && copy.is_up_to_date()
             && copy.peer(&source).is_some_and(is_idle)
     })
