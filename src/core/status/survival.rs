@@ -1,7 +1,7 @@
 //! Which box or room the cluster could not lose, and what would change that.
 //!
 //! Nothing is predicted while a box is away and not evicted, nor for a volume that lacks a copy: those are problems already.
-//! A cluster of two boxes is advised to add a third instead.
+//! A volume that is syncing is rated as it will be. A cluster of two boxes is advised to add a third instead.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,6 +9,7 @@ use super::{
     advised::refusal,
     healing::{Unhealed, listed},
     problem::{CLUSTER, Code, Problem},
+    state::{State, resource_state},
 };
 use crate::core::{
     leader::{assign::meta_awaits_copy, place::Wanted, replicas::awaits_copy},
@@ -16,9 +17,10 @@ use crate::core::{
         drbd::DrbdVersion,
         intent::{Assignment, Intent, Volume},
         layout::{Domain, Layout, SINCE_LEVEL},
+        step::lane,
         values::{
             labels::Spread,
-            names::{LabelName, PoolName},
+            names::{BoxName, LabelName, PoolName},
         },
         wish::{GroupChange, Or, VolumeChange, Wish},
     },
@@ -94,7 +96,14 @@ fn outages<'a>(
 
     if let Some(store) = intent.meta().filter(is_complete) {
         let layout = world.layout(store, drbd, labels);
-        fatal(&layout).into_iter().for_each(|domain| outages.entry(domain).or_default().leader = true);
+        let only = only_able_leader(view, store, drbd).and_then(|on| site(intent, on));
+        let stops =
+            |domain: &Domain<'_>| !layout.survives(*domain) || only.is_some_and(|site| domain.has(site));
+        layout
+            .domains()
+            .into_iter()
+            .filter(stops)
+            .for_each(|it| outages.entry(it).or_default().leader = true);
     }
 
     for volume in intent.volumes.values() {
@@ -112,6 +121,14 @@ fn outages<'a>(
         }
     }
     outages
+}
+
+/// The leader, while the store's other copy is being synced, or no election is possible yet.
+fn only_able_leader<'a>(view: &'a View, store: &Assignment, drbd: DrbdVersion) -> Option<&'a BoxName> {
+    let state = resource_state(view, store, &lane(&store.resource));
+    let is_syncing = matches!(state, State::Syncing(_) | State::Moving(_));
+    let awaits_votes = matches!(state, State::Ready) && !store.elects(&view.intent.members, Some(drbd));
+    view.leader.as_ref().filter(|_| store.replicas().count() == 2 && (is_syncing || awaits_votes))
 }
 
 fn sentence(view: &View, drbd: DrbdVersion, domain: Domain<'_>, outage: &Outage<'_>) -> String {
@@ -156,7 +173,9 @@ fn lacks_witness(view: &View, drbd: DrbdVersion, domain: Domain<'_>) -> bool {
 
 fn store_remedy(view: &View, drbd: DrbdVersion, domain: Domain<'_>) -> String {
     let intent = &view.intent;
-    if intent.meta().is_some_and(|store| meta_awaits_copy(&view.world(), store, drbd)) {
+    let is_changing =
+        |store| meta_awaits_copy(&view.world(), store, drbd) || only_able_leader(view, store, drbd).is_some();
+    if intent.meta().is_some_and(is_changing) {
         return AWAIT_COPIES.to_owned();
     }
     if lacks_witness(view, drbd, domain) {

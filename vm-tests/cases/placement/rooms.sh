@@ -4,6 +4,7 @@
 # deadline: 2400
 . "$(dirname "$0")/../../lib/common.sh"
 . "$(dirname "$0")/../../lib/services.sh"
+SURVIVES="grep -x ok /cluster/health && ! grep 'were lost' /cluster/health"
 
 # lose_room N N: both boxes lose power while the service runs on one of them, and return.
 lose_room() {
@@ -15,14 +16,14 @@ lose_room() {
     count=$(acked "$here" db)
     for number; do must "$LAB" power-off "box$number"; done
 
-    until_box 5 180 "grep -x 'running on box[^$1$2]' $V/db/serving"
+    until_box 5 90 "grep -x 'running on box[^$1$2]' $V/db/serving"
     there=$(box 5 "sed -n '1s/^running on box//p' $V/db/serving")
     has_numbers "$there" db "$count"
     until_box 5 120 "mkdir /cluster/groups/without$1"
     box 5 holdfast status
 
     for number; do must "$LAB" power-on "box$number"; done
-    healthy 300 5
+    until_box 5 150 "$SURVIVES"
     until_synced db
 }
 
@@ -50,7 +51,7 @@ case $GENERATION in
 8) store='box[12] box[34]' ;;
 9) store='box1 box2 box3 box4 (box5)' ;;
 esac
-until_box 1 400 "grep -x 'store *$store' /cluster/status && grep -x ok /cluster/health && ! grep 'were lost' /cluster/health"
+until_box 1 200 "grep -x 'store *$store' /cluster/status && $SURVIVES"
 until_synced db
 box 1 holdfast status
 
