@@ -72,10 +72,11 @@ impl Vm {
             json!({ "type": "dgram", "id": "net0",
                 "local": { "type": "unix", "path": local }, "remote": { "type": "unix", "path": remote } }),
         )?;
+        // With the event index, one lost notification stops a queue for good ("TX timeout"). Without it, the next frame repeats it.
         self.qmp.execute(
             "device_add",
             json!({ "driver": "virtio-net-pci", "id": "nic0", "netdev": "net0", "bus": slot_name(slot),
-                "mac": mac_text(mac(number)), "romfile": "" }),
+                "mac": mac_text(mac(number)), "romfile": "", "event_idx": false }),
         )?;
         Ok(())
     }
