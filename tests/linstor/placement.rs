@@ -49,6 +49,16 @@ fn csi_gets_all_copies_at_once_with_a_single_required_node() {
 }
 
 #[test]
+fn csi_learns_that_a_claim_exceeds_the_pool() {
+    let mut lab = Lab::new(3, 9);
+    lab.ok("POST RG/g/spawn {'resource_definition_name':'db','volume_sizes':[999999999],'definitions_only':true}");
+    let (_, answer) =
+        lab.call("POST RD/db/autoplace {'select_filter':{'node_name_list':['box3'],'place_count':1}}");
+    let message = answer[0]["message"].as_str().unwrap();
+    assert!(message.contains("(box3 has too little space in pool main)"), "{message}");
+}
+
+#[test]
 fn node_properties_are_labels_that_spread_copies() {
     let mut lab = Lab::new(3, 9);
     for (on, zone) in [("box1", "a"), ("box2", "a"), ("box3", "b")] {

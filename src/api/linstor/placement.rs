@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use super::{
     call::Plan,
-    failure::{Code, Note, Result},
+    failure::{Code, Failure, Note, Result},
     filter::Filter,
     names::{self, Find},
     properties::of_device,
@@ -205,6 +205,21 @@ pub fn wanted(seen: &Inventory, volume: &Volume, filter: &Filter) -> Result<u8> 
     Ok(filter.additional.map(|more| holders.saturating_add(more)).or(filter.count).unwrap_or(usual))
 }
 
+/// Says why each of the `unfit` boxes can have no copy. Kubernetes shows this text for a claim that stays Pending.
+fn too_few_nodes(volume: &Volume, unfit: &BTreeSet<BoxName>) -> Failure {
+    let pool = volume.pool.as_ref().map_or_else(|| "its pool".to_owned(), |pool| format!("pool {pool}"));
+    let reasons = Vec::from_iter(unfit.iter().map(|on| match volume.place.boxes() {
+        Some(place) if !place.contains(on) => format!("{on} is not in its place"),
+        _ => format!("{on} has too little space in {pool}"),
+    }));
+    Code::NotEnoughNodes.because(format!(
+        "Not enough available nodes: too few of the requested nodes can hold \"{}\" ({}); see linstor \
+         storage-pool list",
+        volume.name,
+        reasons.join(", ")
+    ))
+}
+
 /// Plans an `autoplace` for `count` copies in all. False: the volume stays undeployed.
 pub fn automatically(
     seen: &Inventory,
@@ -231,12 +246,10 @@ pub fn automatically(
         // The leader forgets a list as soon as one of its boxes has no space.
         let fits = |on: &BoxName| filter.pool.is_some() || room(storage, volume, on).is_some();
         let is_allowed = |on: &BoxName| volume.place.boxes().is_none_or(|place| place.contains(on));
-        boxes.retain(|on| holders.contains(on) || fits(on) && is_allowed(on));
+        let unfit;
+        (boxes, unfit) = boxes.into_iter().partition(|on| holders.contains(on) || fits(on) && is_allowed(on));
         if boxes.len() < count.into() {
-            return Err(Code::NotEnoughNodes.because(format!(
-                "Not enough available nodes: too few of the requested nodes can hold \"{name}\"; see \
-                 linstor storage-pool list"
-            )));
+            return Err(too_few_nodes(volume, &unfit));
         }
         (change.place, change.once) = (Some(Place::Boxes(boxes.clone())), true);
     }
