@@ -22,7 +22,7 @@ SLOW := sim::mutants:: cluster::simulation:: cluster::survival:: cluster::matrix
 SCRIPTS := initramfs/hooks/holdfast vm-tests/cases/*/*.sh vm-tests/{lib,bench,long,image,stock}/*.sh vm-tests/{build-release,demo,lab,matrix,qualify,run,self-test,setup} .ci/{lint,run,stages} \
 	tests/offsite/{run,*.sh} \
 	tests/manual/blocks tests/manual/run tests/manual/*.sh tests/cli/sandbox/{with-devices,*.sh} tests/monitoring/get-prometheus monitoring/mail-hook \
-	deb/{build,Satellite} tests/linstor/get-python-linstor tests/kubernetes/{run,*.sh}
+	deb/{build,Satellite} tests/linstor/get-python-linstor kubernetes/failover/drbdsetup
 SEEDS ?= 2000
 CHAOS_CUTS ?= 100
 FROM ?= 0
@@ -97,9 +97,9 @@ iscsi: setup release
 s3-faults: setup $(PROGRAM)
 	RCLONE=$${RCLONE:?name an rclone of version 1.65 or later} tests/offsite/run $(PROGRAM) s3_faults
 
-# The overlay and docs/kubernetes.md on a real control plane. SNAPSHOTTER is the clone of external-snapshotter that the page names.
+# docs/kubernetes.md with real pods. KUBERNETES names a directory of container images: see docs/testing.md.
 kubernetes: setup release
-	tests/kubernetes/run $(PROGRAM) $(SNAPSHOTTER)
+	bash vm-tests/run long/kubernetes
 
 # Some eighty disks that are not blank, plugged into a real box.
 zoo: setup release
@@ -156,6 +156,9 @@ install: $(PROGRAM)
 	install -D -m 0644 -t $(DESTDIR)/usr/share/holdfast monitoring/alerts.yml monitoring/dashboard.json
 	install -m 0755 -t $(DESTDIR)/usr/share/holdfast monitoring/mail-hook
 	install -D -m 0644 -t $(DESTDIR)/usr/share/holdfast/kubernetes kubernetes/*.yaml
+	install -D -m 0644 -t $(DESTDIR)/usr/share/holdfast/kubernetes/affinity kubernetes/affinity/*.yaml
+	install -D -m 0644 -t $(DESTDIR)/usr/share/holdfast/kubernetes/failover kubernetes/failover/*.yaml
+	install -m 0755 -t $(DESTDIR)/usr/share/holdfast/kubernetes/failover kubernetes/failover/drbdsetup
 	install -D -m 0644 -t $(DESTDIR)/usr/share/doc/holdfast README.md CHANGELOG.md
 	rm -rf $(DESTDIR)/usr/share/doc/holdfast/docs
 	install -D -m 0644 -t $(DESTDIR)/usr/share/doc/holdfast/docs docs/*.md docs/*.png

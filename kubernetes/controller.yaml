@@ -4,6 +4,10 @@ kind: Deployment
 metadata:
   name: csi-controller
 spec:
+  # A pod cannot fail over without a controller.
+  replicas: 2
+  # There may be no node for a third.
+  strategy: {rollingUpdate: {maxSurge: 0, maxUnavailable: 100%}}
   selector:
     matchLabels: {app: csi-controller}
   template:
@@ -18,7 +22,11 @@ spec:
           requiredDuringSchedulingIgnoredDuringExecution:
             nodeSelectorTerms:
               - matchExpressions: [{key: linbit.com/hostname, operator: Exists}]
-      # No other pod can fail over until this one has, so it does not wait the usual five minutes.
+        podAntiAffinity:
+          # A mere preference would put both on the first node that registers.
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - {topologyKey: kubernetes.io/hostname, labelSelector: {matchLabels: {app: csi-controller}}}
+      # A lost one is replaced without the usual five minutes' wait.
       tolerations:
         - {key: node.kubernetes.io/unreachable, operator: Exists, effect: NoExecute, tolerationSeconds: 10}
         - {key: node.kubernetes.io/not-ready, operator: Exists, effect: NoExecute, tolerationSeconds: 10}
@@ -44,7 +52,8 @@ spec:
           securityContext: *unprivileged
         - name: attacher
           image: attacher
-          args: [--leader-election, --timeout=2m]
+          # If it was on the dead node, a failover waits for its lease.
+          args: [--leader-election, --timeout=2m, --leader-election-lease-duration=10s, --leader-election-renew-deadline=8s, --leader-election-retry-period=1s]
           volumeMounts: *socket
           securityContext: *unprivileged
         - name: resizer
@@ -55,6 +64,7 @@ spec:
           securityContext: *unprivileged
         - name: snapshotter
           image: snapshotter
-          args: [--leader-election, --timeout=2m]
+          # With `true`, it takes no snapshot until the CRDs for groups are installed.
+          args: [--leader-election, --timeout=2m, --feature-gates=CSIVolumeGroupSnapshot=false]
           volumeMounts: *socket
           securityContext: *unprivileged

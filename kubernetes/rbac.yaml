@@ -18,6 +18,8 @@ rules:
   - {verbs: [patch], apiGroups: [""], resources: [persistentvolumeclaims/status]}
   - {verbs: [patch], apiGroups: [storage.k8s.io], resources: [volumeattachments, volumeattachments/status]}
   - {verbs: [patch, update], apiGroups: [snapshot.storage.k8s.io], resources: [volumesnapshotcontents, volumesnapshotcontents/status]}
+  - {verbs: [get, list, watch], apiGroups: [groupsnapshot.storage.k8s.io], resources: [volumegroupsnapshotclasses, volumegroupsnapshotcontents]}
+  - {verbs: [patch, update], apiGroups: [groupsnapshot.storage.k8s.io], resources: [volumegroupsnapshotcontents, volumegroupsnapshotcontents/status]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding

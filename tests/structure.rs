@@ -1,5 +1,6 @@
 //! The repository itself: layering, references in the manual, installed files.
 
+mod failover_guard;
 mod fstab;
 mod manual;
 mod purity;

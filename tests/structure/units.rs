@@ -152,9 +152,9 @@ fn everything_is_installed() {
         return;
     };
     let planned = said(&planned);
-    let folders =
-        ["systemd", "udev-rules", "needrestart", "initramfs/hooks", "kubernetes", "docs", "docs/internals"];
-    for path in folders.into_iter().flat_map(files) {
+    let folders = ["systemd", "udev-rules", "needrestart", "initramfs/hooks", "docs", "docs/internals"];
+    let overlays = ["kubernetes", "kubernetes/affinity", "kubernetes/failover"];
+    for path in folders.into_iter().chain(overlays).flat_map(files) {
         // A folder is installed by its pattern.
         let folder = path.strip_prefix(repo()).unwrap().parent().unwrap().display().to_string();
         let kind = path.extension().map_or(String::new(), |kind| format!("*.{}", kind.to_str().unwrap()));

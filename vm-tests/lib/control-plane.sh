@@ -1,23 +1,23 @@
-# Starts a Kubernetes control plane on loopback, with its files in $work. It ends with the caller's PID namespace.
-# shellcheck shell=bash
-: "${work:?}"
+#!/bin/bash
+# control-plane.sh WORK SOCKETS: a Kubernetes control plane with its files in WORK, in the place of the lab's spare box4. SOCKETS is the
+# directory of the lab's switch. Run it in network and PID namespaces of its own, so that only the boxes reach it and it ends as a whole.
+set -euo pipefail
+cd "$1"
 
-openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=test -addext subjectAltName=IP:127.0.0.1 -keyout "$work/key" -out "$work/crt" 2>/dev/null
+openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=lab -addext subjectAltName=IP:10.96.0.1 -keyout key -out crt 2>/dev/null
 token=$(openssl rand -hex 16)
-echo "$token,admin,admin,system:masters" >"$work/tokens"
-
-export KUBECONFIG=$work/kubeconfig KUBECACHEDIR=$work/cache
-cat >"$KUBECONFIG" <<EOF
+echo "$token,admin,admin,system:masters" >tokens
+cat >kubeconfig <<EOF
 apiVersion: v1
 kind: Config
-clusters: [{name: test, cluster: {server: "https://127.0.0.1:6443", certificate-authority: $work/crt}}]
+clusters: [{name: lab, cluster: {server: "https://10.96.0.1", certificate-authority-data: $(base64 -w 0 crt)}}]
 users: [{name: admin, user: {token: "$token"}}]
-contexts: [{name: test, context: {cluster: test, user: admin, namespace: default}}]
-current-context: test
+contexts: [{name: lab, context: {cluster: lab, user: admin, namespace: default}}]
+current-context: lab
 EOF
 
 # The strictest default that a distribution may have.
-cat >"$work/admission" <<EOF
+cat >admission <<EOF
 apiVersion: apiserver.config.k8s.io/v1
 kind: AdmissionConfiguration
 plugins:
@@ -29,15 +29,27 @@ plugins:
       exemptions: {namespaces: [kube-system]}
 EOF
 
-ip link set lo up
-etcd --data-dir "$work/etcd" &>"$work/etcd.log" &
-kube-apiserver --etcd-servers http://127.0.0.1:2379 --bind-address 127.0.0.1 --advertise-address 127.0.0.1 --endpoint-reconciler-type none \
-    --tls-cert-file "$work/crt" --tls-private-key-file "$work/key" --token-auth-file "$work/tokens" --authorization-mode RBAC \
-    --service-account-issuer test --service-account-key-file "$work/key" --service-account-signing-key-file "$work/key" \
-    --service-cluster-ip-range 10.96.0.0/24 --allow-privileged --admission-control-config-file "$work/admission" &>"$work/apiserver.log" &
-eventually "the API server is ready" ok kubectl get --raw /readyz
+# The API server has its Service's address itself, so the boxes need no kube-proxy.
+ip -batch - <<EOF
+link set lo up
+address add 10.96.0.1/32 dev lo
+tuntap add lab mode tap
+link set lab address 52:54:00:4d:00:04 up
+address add 10.77.0.4/24 dev lab
+EOF
+for box in 1 2 3; do ip route add "10.88.$box.0/24" via "10.77.0.$box"; done
+socat TUN,tun-name=lab,tun-type=tap,iff-no-pi "UNIX-SENDTO:$2/switch4,bind=$2/nic4,unlink-early" &
 
-# No kubelet sends heartbeats, so a node is dead only when the test says so.
-kube-controller-manager --kubeconfig "$KUBECONFIG" --secure-port 0 --leader-elect=false --node-monitor-grace-period 1h \
-    --flex-volume-plugin-dir "$work/flex" &>"$work/controller-manager.log" &
-kube-scheduler --kubeconfig "$KUBECONFIG" --secure-port 0 --leader-elect=false &>"$work/scheduler.log" &
+etcd --data-dir etcd --unsafe-no-fsync &>etcd.log &
+kube-apiserver --etcd-servers http://127.0.0.1:2379 --secure-port 443 --advertise-address 10.96.0.1 --endpoint-reconciler-type none \
+    --tls-cert-file crt --tls-private-key-file key --token-auth-file tokens --authorization-mode RBAC \
+    --service-account-issuer lab --service-account-key-file key --service-account-signing-key-file key \
+    --service-cluster-ip-range 10.96.0.0/24 --kubelet-preferred-address-types InternalIP \
+    --allow-privileged --admission-control-config-file admission &>apiserver.log &
+until kubectl --kubeconfig kubeconfig get --raw /readyz &>/dev/null; do sleep 1; done
+
+# The timeouts are Kubernetes' defaults, but for the one that docs/kubernetes.md names.
+kube-controller-manager --kubeconfig kubeconfig --secure-port 0 --leader-elect=false --root-ca-file crt \
+    --flex-volume-plugin-dir "$PWD/flex" --attach-detach-reconcile-sync-period 2s -v 2 &>controller-manager.log &
+kube-scheduler --kubeconfig kubeconfig --secure-port 0 --leader-elect=false &>scheduler.log &
+wait -n

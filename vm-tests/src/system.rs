@@ -9,7 +9,8 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-const SYSTEM_DISK_SIZE: &str = "512M";
+/// Sparse. The container images of long/kubernetes.sh need most of it.
+const SYSTEM_DISK_SIZE: &str = "3G";
 /// Directories of which the changes are kept, as overlays.
 const LAYERED: [&str; 3] = ["etc", "var", "root"];
 
