@@ -47,6 +47,8 @@ Environment=GOGC=400
 EnvironmentFile=-/etc/kubernetes/environment
 # Once for each boot. A box resumes from a saved state, in which containerd runs without its configuration.
 ExecStartPre=sh -c 'mountpoint -q /var/lib/kubelet || { systemctl restart containerd && mount --bind /lab/system/kubelet /var/lib/kubelet; }'
+# A power cut can leave an empty file there, with which containerd never removes the pod's old sandbox.
+ExecStartPre=rm -rf /var/lib/cni/results
 ExecStartPre=ip route replace 10.96.0.1 via 10.77.0.4
 ExecStartPre=sysctl -q net.ipv4.ip_forward=1
 ExecStart=/usr/local/bin/kubelet --config /etc/kubernetes/kubelet.yaml --kubeconfig /etc/kubernetes/kubeconfig \\
