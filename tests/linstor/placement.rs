@@ -55,7 +55,7 @@ fn csi_learns_that_a_claim_exceeds_the_pool() {
     let (_, answer) =
         lab.call("POST RD/db/autoplace {'select_filter':{'node_name_list':['box3'],'place_count':1}}");
     let message = answer[0]["message"].as_str().unwrap();
-    assert!(message.contains("(box3 has too little space in pool main)"), "{message}");
+    assert!(message.contains("(box3 has too little space in pool thin)"), "{message}");
 }
 
 #[test]
