@@ -137,7 +137,7 @@ counted_beyond() {
     [ "$(counted "$1")" -gt "$2" ]
 }
 
-# writes NAME: the writer goes on, and has never ended.
+# writes NAME: the writer makes progress, and has never restarted.
 writes() {
     until_prints 200 '^[0-9]+$' counted "$1" >/dev/null
     eventually 100 counted_beyond "$1" "$(counted "$1")"

@@ -205,7 +205,7 @@ guarded() {
 
     for ((round = 1; ; round++)); do
         must take_snapshot app guest "$(volume_of early)"
-        ! agent_log "$(node_of early-0)" | grep 'is not demoted' || break
+        ! agent_log "$(node_of early-0)" | grep 'is not demoted: it is not shown as suspended' || break
         ((round < 5)) || fail "the controller has not seen any of 5 pauses"
     done
     writes early
@@ -354,7 +354,7 @@ resumed() {
     (($(kubectl logs "$1-0" | sed -n 's/^found //p') >= count)) || fail "$1 has lost some of $count numbers"
 }
 
-# others_write N: the pods on the other boxes go on without an error.
+# others_write N: the pods on the other boxes continue without an error.
 others_write() {
     local number
     for number in 1 2 3; do [ $number = "$1" ] || writes "on$number"; done
@@ -404,6 +404,7 @@ full_pool() {
 }
 
 need_kubernetes
+# Keep this order. group_snapshot needs snapshots, and isolated and power_cut need guarded.
 if [ -n "${DRBD_MODULES:-}" ]; then
     : "${PARTS:=mistakes snapshots group_snapshot resize full_pool hazard guarded isolated power_cut shared}"
 else
