@@ -25,8 +25,9 @@
 //! | `console`, `failure` | a command's output, and its error |
 //! | `log`, `random` | logging for journald; ids, keys and secrets |
 //!
-//! Deliberately absent: async outside `api`; a consensus protocol besides DRBD's; records of operations in
-//! progress (state is observed instead); any part in the I/O path; shrinking; automatic forced promotion.
+//! Deliberately absent: async outside `api`; a consensus protocol besides DRBD's; any part in the I/O path;
+//! shrinking; automatic forced promotion. The daemon keeps no records of operations in progress, but observes
+//! state instead. The tools in `backup` and `migrate` do keep such records, to resume after an interruption.
 
 pub mod api;
 mod backup;

@@ -471,8 +471,8 @@ pub static TABLE: &[Row] = &[
         each(
             dir(
                 "pools/POOL",
-                "one pool; on each box it is the volume group holdfast-POOL, which keeps its name if the \
-                 pool is renamed",
+                "one pool; on each box it is the volume group or zpool holdfast-POOL, which keeps its name \
+                 if the pool is renamed, or the existing storage that `use` names",
             ),
             names::POOLS,
         ),
