@@ -38,7 +38,7 @@ install_on() {
         systemctl daemon-reload && udevadm control --reload"
 }
 
-# replace N VERSION: as docs/install.md says. Nothing is asked of the other boxes.
+# replace N VERSION: as docs/upgrade.md says. Nothing is asked of the other boxes.
 replace() {
     say "box$1 gets the $2 version"
     install_on "$1" "$2"

@@ -59,10 +59,10 @@ say "all boxes and disks are lost ($SECONDS s)"
 must "$LAB" down
 need_cluster 2
 must box 1 "[ ! -e /cluster/pools/fast ] && [ ! -e /backup ] && tar -C / -x" <"$offsite"
-block 1 backup#recover-from-total-loss/1 "DAY=$day"
+block 1 backup#restore-a-cluster-from-streams/1 "DAY=$day"
 plug_in_fast_disks
-block 1 backup#recover-from-total-loss/2 "DAY=$day"
-block 1 backup#recover-from-total-loss/3 "DAY=$day"
+block 1 backup#restore-a-cluster-from-streams/2 "DAY=$day"
+block 1 backup#restore-a-cluster-from-streams/3 "DAY=$day"
 must box 1 "holdfast backup | diff /backup/$day/settings -"
 copies_have fast db "$db"
 copies_have main web "$web"
