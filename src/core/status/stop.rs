@@ -83,7 +83,7 @@ fn costs(view: &View, leg: &Replica<'_>) -> Vec<String> {
     if nine && a.legs.len() > 2 && !is_quorate(a, there(true), there(false)) {
         line(format!("{left} of its {} boxes would be left, which is not a majority", a.legs.len()));
     }
-    // See `quorum-minimum-redundancy` in `res_file`.
+    // See `can_be_strict` in res_file/write.rs.
     let replicas = a.replicas().count();
     if nine && a.is_meta() && replicas > 2 && copies > 0 && copies * 2 < replicas {
         line(format!("{copies} of its {replicas} copies would be left, which is not a majority"));

@@ -1,6 +1,6 @@
 #!/bin/bash
-# Two rooms and a witness, as docs/placement.md prints them. A service survives the loss of either room with every acknowledged write,
-# and requests keep working.
+# Two rooms and a witness, as docs/placement.md prints them. A service survives the loss of either room with what it wrote
+# before, and requests keep working.
 # deadline: 2400
 . "$(dirname "$0")/../../lib/common.sh"
 . "$(dirname "$0")/../../lib/services.sh"
