@@ -19,7 +19,7 @@ VM_FEW ?= snapshots/one-disk
 SLOW := sim::mutants:: cluster::simulation:: cluster::survival:: cluster::matrix:: cluster::growth:: small_worlds:: fuzz:: edge::peer:: \
 	edge::lvm_settings:: store::power_cut:: store::damage:: store::capacity:: cli::manual:: cli::sandbox:: tree::mount:: \
 	monitoring::prometheus:: api_server::page:: python::
-SCRIPTS := initramfs/hooks/holdfast vm-tests/cases/*/*.sh vm-tests/{lib,bench,long,image,stock}/*.sh vm-tests/{build-release,demo,lab,matrix,qualify,run,self-test,setup} .ci/{lint,run,stages} \
+SCRIPTS := initramfs/hooks/holdfast vm-tests/cases/*/*.sh vm-tests/{lib,bench,long,image,stock}/*.sh vm-tests/{build-release,demo,lab,qualify,run,self-test,setup} .ci/{lint,run,stages} \
 	tests/offsite/{run,*.sh} \
 	tests/manual/blocks tests/manual/run tests/manual/*.sh tests/cli/sandbox/{with-devices,*.sh} tests/monitoring/get-prometheus monitoring/mail-hook \
 	deb/{build,Satellite} tests/linstor/get-python-linstor kubernetes/failover/drbdsetup
@@ -81,15 +81,15 @@ vm-test: setup $(PROGRAM)
 contracts: setup release
 	bash vm-tests/run long/contracts
 
-# CHAOS_CUTS power cuts of the leader under requests, each request under each fault, and every kind of box failure. Two hours.
+# ROUNDS (100) of random requests and faults under load, CHAOS_CUTS power cuts of the leader, and every kind of box failure. Two hours.
 chaos: setup release
-	CHAOS_CUTS=$(CHAOS_CUTS) ALL_WAYS=yes bash vm-tests/run long/chaos long/fault-matrix leadership/leader-failover
+	CHAOS_CUTS=$(CHAOS_CUTS) ALL_WAYS=yes bash vm-tests/run long/random-faults long/chaos leadership/leader-failover
 
 # DRBD 8.4 without votes: split brain, and a Primary that froze before there were any. Ten minutes that `make test` does without.
 no-votes: setup release
 	bash vm-tests/run long/split-brain long/frozen-before-votes
 
-# libiscsi's conformance tests, on an exported volume and on a bare LV.
+# libiscsi's conformance tests, on an exported volume and on a DRBD device that was configured by hand.
 iscsi: setup release
 	bash vm-tests/run long/iscsi-conformance
 
@@ -105,7 +105,7 @@ kubernetes: setup release
 zoo: setup release
 	bash vm-tests/run long/disk-zoo
 
-# An ordinary Debian, installed as docs/install.md says, through reboots and power cuts. Half an hour for each of RELEASES.
+# An ordinary Debian, installed as docs/install.md says, through reboots and power cuts. 10 to 20 minutes for each of RELEASES.
 stock: setup release
 	bash vm-tests/run long/stock-debian
 

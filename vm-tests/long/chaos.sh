@@ -1,6 +1,6 @@
 #!/bin/bash
 # The leader loses power at random moments under a stream of wishes, again and again: no wish that was granted is lost, none is done
-# twice, and nothing is there that nobody asked for. CHAOS_CUTS says how often (100): `make chaos`; 36 does a handful.
+# twice, and nothing is there that nobody asked for. CHAOS_CUTS says how often (100): `make chaos`; leader-power-cuts does five.
 # deadline: 14400
 . "$(dirname "$0")/../lib/common.sh"
 cuts=${CHAOS_CUTS:-100}

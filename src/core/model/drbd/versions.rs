@@ -51,7 +51,7 @@ pub enum Class {
     Feature,
     /// It can lose or corrupt data, and only an upgrade removes it. `health` advises that.
     DataFault,
-    /// holdfast works around it. A workaround acts only on the faulty state, so it is never switched off.
+    /// holdfast works around it, or reports it. A workaround acts only on the faulty state, so it is never switched off.
     Defect,
 }
 
@@ -129,6 +129,12 @@ pub const TABLE: &[Entry] = &[
         Versions::Before(RECOMMENDED),
         "send no writes to a copy that was Outdated",
         "resyncs that copy",
+    ),
+    entry(
+        Class::Defect,
+        Versions::From(nine(3, 0)),
+        "stall writes while a copy is replaced whose disk failed under them",
+        "[reports it](troubleshooting.md#hung-requests)",
     ),
     entry(Class::Defect, Versions::Nine, "stall a resync after a Primary is lost", "restarts it"),
     entry(Class::Defect, Versions::Nine, "stay Negotiating in an attach", "attaches again"),

@@ -1,0 +1,35 @@
+"""The exceptions of docs/guarantees.md and docs/kernels.md that random rounds meet. They are counted, and repaired as the manual says.
+
+Each needs its own evidence, so that it cannot excuse another fault.
+"""
+
+from copies import LostBlocks
+from lab import BOXES, at_once, shell, succeeds, until
+from load import Volume
+
+
+def forget_evidence() -> None:
+    """The journal keeps the kernel's messages."""
+    at_once(lambda box: shell(box, "dmesg --clear"), BOXES)
+
+
+def missed_client_in_resync(volume: Volume, loss: LostBlocks) -> bool:
+    """On DRBD 9.3.3, what a diskless client writes during the resync of a returning copy may never reach that copy."""
+    is_affected = "grep -x '9.3.[0-3]' /sys/module/drbd/version"
+    was_resynced = f"dmesg | grep 'drbd {volume.name}/.*WFBitMapT because primary is diskless'"
+    return not loss.writers & set(volume.copies) and succeeds(loss.box, f"{is_affected} && {was_resynced}")
+
+
+def release_stalled_writes(volume: Volume, failed_box: str) -> bool:
+    """On DRBD 9.3, writes can stall while the copy on a failed disk is replaced. docs/troubleshooting.md has the command."""
+    is_stalled = f"dmesg | grep 'drbd {volume.name}/.* {failed_box}: We did not send a P_BARRIER' && grep 'pending for' {volume}/health"
+    return volume.user in BOXES and succeeds(volume.user, f"{is_stalled} && drbdadm disconnect {volume.name}:{failed_box}")
+
+
+def repair(volume: Volume, source: str) -> None:
+    """docs/volumes.md, verify and repair."""
+    is_over = f"cat {volume}/checked; grep -x none {volume}/check"
+    until(source, f"echo verify >{volume}/check")
+    until(source, f"{is_over} && grep differ {volume}/checked")
+    until(source, f"echo {source} >{volume}/check")
+    until(source, f"{is_over} && grep ^ok {volume}/checked")

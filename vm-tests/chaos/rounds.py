@@ -1,0 +1,197 @@
+"""Rounds of load, two routine requests and one fault. vm-tests/long/random-faults.sh prepares the cluster.
+
+SEED and a round's number determine its choices, but not the timing within the boxes.
+"""
+
+import os
+import sys
+import time
+from collections import Counter
+from collections.abc import Callable
+from dataclasses import dataclass
+from functools import partial
+from random import Random
+
+import copies
+import faults
+import listed
+import routine
+from faults import DroppedWrites, Fault
+from lab import BOXES, GENERATION, PATIENCE_S, Failure, at_once, say, shell, succeeds, until
+from load import BUSY_S, IDLE_S, Load, Session, Volume
+from routine import Request
+
+# The requests and the fault each begin at a random moment within this time.
+SPREAD_S = 6
+# The chance that nobody opens a volume in a round. DRBD then notices no fault of its disk.
+UNUSED = 0.15
+# `health` has reported a hung request by then.
+HUNG_AFTER_S = 100
+
+SERVICE = Volume("web", BUSY_S, mount="/srv/web", is_served=True)
+BY_HAND = [Volume("busy", BUSY_S), Volume("idle", IDLE_S), Volume("files", BUSY_S, mount="/mnt/files")]
+VOLUMES = [*BY_HAND, SERVICE]
+tally: Counter[str] = Counter()
+
+
+@dataclass
+class Event:
+    delay_s: float
+    text: str
+    action: Callable[[], None]
+
+    def happen(self) -> None:
+        time.sleep(self.delay_s)
+        self.action()
+
+
+def start(random: Random) -> Load:
+    """On DRBD 9, a volume's user can be its tie-breaker, as a diskless client."""
+    users = [(volume, random.choice(BOXES if GENERATION == 9 else volume.copies)) for volume in BY_HAND]
+    users = [pair for pair in users if random.random() >= UNUSED]
+    listed.forget_evidence()
+
+    load = Load()
+    load.follow(SERVICE)
+    at_once(lambda pair: load.use(*pair), users)
+    load.await_service(SERVICE, list(BOXES))
+    return load
+
+
+def ask(request: Request, box: str) -> None:
+    if request.captures:
+        request.counts_before = list(request.captures[0].counts)
+    request.is_accepted = succeeds(box, request.command)
+    tally["requests accepted" if request.is_accepted else "requests refused"] += 1
+
+
+def fail_over(volume: Volume, fault: Fault, load: Load) -> None:
+    survivors = [box for box in volume.copies if box != fault.box]
+    if volume.is_served:
+        load.await_service(volume, survivors)
+    else:
+        load.use(volume, survivors[0])
+    tally["failovers"] += 1
+
+
+def suffer(fault: Fault, load: Load, moving: list[Volume]) -> None:
+    fault.begin()
+    end = time.monotonic() + fault.seconds
+    if fault.needs_failover():
+        stranded = [volume for volume in VOLUMES if volume.user == fault.box and volume not in moving]
+        at_once(lambda volume: fail_over(volume, fault, load), stranded)
+        # docs/recovery.md: close the volumes on a box that was partitioned.
+        for session in load.sessions:
+            if session.box == fault.box and session.volume in stranded and not session.volume.is_served:
+                session.close()
+    time.sleep(max(0, end - time.monotonic()))
+    fault.end()
+
+
+def await_health(requests: list[Request], seconds: int = PATIENCE_S) -> None:
+    """No command helps: the accepted requests are done, and all boxes say `ok`."""
+    done = " && ".join(f"{{ {request.done}; }}" for request in requests if request.is_accepted) or "true"
+    settled = f"cat health; grep -qx ok health && ! grep -vx -e - volumes/*/pending && grep ^running {SERVICE}/serving"
+    at_once(lambda box: until(box, f"{settled} && {done}", seconds), BOXES)
+
+
+def await_recovery(requests: list[Request], fault: Fault) -> None:
+    """The same after a fault. Only a listed exception gets its command."""
+    try:
+        await_health(requests, HUNG_AFTER_S)
+    except Failure:
+        for volume in VOLUMES:
+            if fault.kind == "disk" and listed.release_stalled_writes(volume, fault.box):
+                say(f"    a listed defect of DRBD has stalled {volume}")
+                tally["listed stalls of DRBD"] += 1
+        await_health(requests)
+
+
+def check_copies(volume: Volume) -> bool:
+    """False if it met a listed exception, and has passed after the repair."""
+    try:
+        copies.check_volume(volume)
+        return True
+    except copies.LostBlocks as loss:
+        if not listed.missed_client_in_resync(volume, loss):
+            raise
+        say(f"    a listed data fault of DRBD: {loss}")
+        tally["listed data faults of DRBD"] += 1
+        listed.repair(volume, next(box for box in volume.copies if box != loss.box))
+        copies.check_volume(volume)
+        return False
+
+
+def judge(sessions: list[Session], fault: Fault, moving: list[Volume]) -> None:
+    """Nobody read stale data, and only those whom the fault has hit got errors."""
+    for session in sessions:
+        is_hit = fault.takes_box() and session.box == fault.box
+        may_have_one_copy = GENERATION == 8 and session.volume in moving
+        may_fail = is_hit or may_have_one_copy or session.volume.is_served
+        if session.has_read_stale_data() or (session.error and not may_fail):
+            raise Failure(session.error)
+
+
+def play(random: Random, load: Load, fault: Fault, requests: list[Request]) -> None:
+    moving = [request.moves for request in requests if request.moves]
+    operators = [box for box in BOXES if box != fault.box]
+    events = [Event(random.uniform(0, SPREAD_S), it.command, partial(ask, it, random.choice(operators))) for it in requests]
+    events.append(Event(random.uniform(1, SPREAD_S + 2), str(fault), partial(suffer, fault, load, moving)))
+    say(f"    in use: {', '.join(f'{volume.name} on {volume.user} of {volume.copies}' for volume in VOLUMES)}")
+    for event in sorted(events, key=lambda event: event.delay_s):
+        say(f"    after {event.delay_s:.1f} s: {event.text}")
+    at_once(Event.happen, events)
+
+    await_recovery(requests, fault)
+    load.stop()
+
+    await_health([])
+    sound = [volume for volume, is_sound in zip(VOLUMES, at_once(check_copies, VOLUMES)) if is_sound]
+    judge([session for session in load.sessions if session.volume in sound], fault, moving)
+    for request in requests:
+        if request.captures and request.is_accepted and request.captures[0] in sound:
+            is_taken = copies.check_snapshot(*request.captures, request.counts_before)
+            tally["snapshots checked" if is_taken else "snapshots failed"] += 1
+        until("box1", request.cleanup)
+    await_health([])
+
+
+def catch_planted_fault(random: Random) -> None:
+    """The same checks must fail after a copy that nobody reads has dropped writes."""
+    volume, load = BY_HAND[0], Load()
+    listed.forget_evidence()
+    load.use(volume, volume.copies[0])
+    try:
+        play(random, load, DroppedWrites(f"{volume.name}.0", volume.copies[1], "", 3), [])
+    except copies.LostBlocks as caught:
+        say(f"the planted fault was caught: {caught}")
+    else:
+        raise Failure("the planted fault was not caught")
+
+
+def main() -> None:
+    seed, first, count = (int(os.environ[name]) for name in ("SEED", "FROM", "ROUNDS"))
+    kinds = os.environ.get("FAULTS", "").split() or list(faults.KINDS)
+    if unknown := set(kinds) - set(faults.KINDS):
+        raise Failure(f"FAULTS has {unknown}: choose among {faults.KINDS}")
+
+    at_once(Volume.look, VOLUMES)
+    for number in range(first, first + count):
+        say(f"round {number} of seed {seed}, led by {shell('box1', 'cat leader')}")
+        random = Random(f"{seed}/{number}")
+        fault = Fault.draw(random, kinds)
+        load = start(random)
+        play(random, load, fault, routine.draw(random, VOLUMES))
+        tally.update(["rounds", fault.kind])
+        tally["blocks"] = sum(sum(volume.checked) for volume in VOLUMES)
+    catch_planted_fault(Random(seed))
+
+
+if __name__ == "__main__":
+    try:
+        main()
+    except Failure as failure:
+        say(f"FAILED: {failure}")
+        sys.exit(1)
+    finally:
+        say(", ".join(f"{name}: {count}" for name, count in sorted(tally.items())))
