@@ -21,7 +21,10 @@ use crate::{
                 disk::{Disk, PvOf},
                 fallback,
             },
-            values::names::{DiskIdent, DiskName, PoolName, VolumeId},
+            values::{
+                names::{DiskIdent, DiskName, PoolName, VolumeId},
+                size::Size,
+            },
         },
         node::Facts,
     },
@@ -189,7 +192,7 @@ impl RealHost {
             Step::CreateMd { lv, minor, peers } if self.zfs.has(&lv.pool) => {
                 self.zfs.make_md(lv, |device| self.drbd.create_md(*minor, device, *peers))
             }
-            Step::GrowLv { lv, size } if self.zfs.has(&lv.pool) => self.zfs.grow(lv, *size),
+            Step::GrowLv { lv, size, .. } if self.zfs.has(&lv.pool) => self.zfs.grow(lv, *size),
             Step::Tail { lv, act } if self.zfs.has(&lv.pool) => self.zfs.on_tail(lv, *act),
             Step::ActivateLv { lv } | Step::RefreshLv { lv } if self.zfs.has(&lv.pool) => {
                 self.zfs.activate(&lv.pool, &lv.name)
@@ -305,13 +308,13 @@ impl Host for RealHost {
             }
             Step::CreateLv { lv, volume, size, from } => match from {
                 LvFrom::Disks(pv) => self.lvm.create(lv, volume, *size, pv.as_deref()),
-                LvFrom::Thin => self.lvm.create_thin(lv, volume, *size, None),
-                LvFrom::Snapshot(of) => self.lvm.create_thin(lv, volume, *size, Some(of)),
+                LvFrom::Thin { headroom } => self.lvm.create_thin(lv, volume, *size, *headroom, None),
+                LvFrom::Snapshot(of) => self.lvm.create_thin(lv, volume, *size, Size(0), Some(of)),
             },
             Step::CreateMd { lv, minor, peers } => {
                 self.lvm.make_md(lv, |device| self.drbd.create_md(*minor, device, *peers))
             }
-            Step::GrowLv { lv, size } => self.lvm.grow(lv, *size),
+            Step::GrowLv { lv, size, headroom } => self.lvm.grow(lv, *size, *headroom),
             Step::Tail { lv, act } => self.lvm.on_tail(lv, *act),
             Step::ActivateLv { lv } => self.lvm.activate(lv),
             Step::RefreshLv { lv } => self.lvm.refresh(lv),

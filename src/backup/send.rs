@@ -4,6 +4,7 @@ use std::{
     collections::BTreeMap,
     fs::{self, File},
     io::{self, BufWriter, IsTerminal, Write},
+    ops::Range,
     os::fd::AsFd,
     path::PathBuf,
     sync::Arc,
@@ -106,7 +107,7 @@ impl Source {
             let old = old.map(|old| old.device(*nr)).transpose()?;
             let changed = new.changed(old);
             let extents = match old {
-                Some(old) => extent::incremental(&changed, new.length, old.length..length_of(&old.file)?),
+                Some(old) => extent::incremental(&changed, new.length, old.tail_below(new.length)?),
                 None => extent::within(&changed, 0..new.length).filter(|extent| !extent.is_hole).collect(),
             };
             let to_read =
@@ -157,10 +158,23 @@ impl Device {
         Programs::resolve().map(Arc::new).map_err(|error| error.to_string()).and_then(ask)
     }
 
+    /// What follows its data and may not read as zeroes, as far as a device of `length` bytes has grown into that. The
+    /// rest is unallocated headroom.
+    fn tail_below(&self, length: u64) -> io::Result<Range<u64>> {
+        let end = length_of(&self.file)?;
+        if length <= self.length {
+            return Ok(self.length..end);
+        }
+
+        let allocated = self.reported(None).unwrap_or_else(|_| Extent::everything());
+        let data = extent::within(&allocated, self.length..end.min(length)).filter(|it| !it.is_hole);
+        Ok(self.length..data.last().map_or(self.length, |it| it.range.end))
+    }
+
     /// All that differs from the data of `old`, including what it has grown by. Fails if its pool cannot tell.
     pub(crate) fn changes_since(&self, old: &Self) -> Result<Vec<Extent>, Failure> {
         let changed = self.reported(Some(old)).or_else(fail)?;
-        Ok(extent::incremental(&changed, self.length, old.length..length_of(&old.file)?))
+        Ok(extent::incremental(&changed, self.length, old.tail_below(self.length)?))
     }
 
     /// What its pool reports, or else everything.

@@ -279,7 +279,12 @@ impl Node {
         if self.links.report_dirty {
             wake = wake.min(self.links.report_sent_ms + REPORT_EVERY_MS);
         }
-        let due = [self.work.lanes.next_wake_ms(self.now_ms), self.lead_due_ms(), self.votes_due_ms()];
+        let due = [
+            self.work.lanes.next_wake_ms(self.now_ms),
+            self.lead_due_ms(),
+            self.votes_due_ms(),
+            self.counters_due_ms(),
+        ];
         for at in due.into_iter().flatten().chain(self.looks.settling.values().copied()) {
             wake = wake.min(at.max(self.now_ms + 10));
         }

@@ -14,12 +14,14 @@ mod call;
 mod candidates;
 mod costs;
 mod fresh;
+mod growth;
 mod pvs;
 pub mod report;
 mod retake;
 mod settings;
 mod shared;
 mod site;
+mod suspended;
 mod tail;
 mod thin;
 mod thin_check;
@@ -69,6 +71,8 @@ const DEADLINE: Duration = Duration::from_secs(120);
 const METADATA_AREA: [&str; 2] = ["--metadatasize", "15m"];
 /// Disks that are plugged in together are claimed together: the first waits so long for the others.
 const TOGETHER: Duration = Duration::from_millis(100);
+/// The daemon asks for a report once a minute, and after udev's events.
+const RECENT: Duration = Duration::from_secs(70);
 
 pub(crate) type Report = Result<Arc<VgReport>, StepError>;
 /// By device: the group that it is to be in, and which disk it is.
@@ -95,6 +99,8 @@ pub struct Lvm {
     fresh: Fresh,
     /// LVM's last report, and when it was asked for it.
     last: Mutex<Option<(Instant, Report)>>,
+    /// When the last command ended that may have changed something.
+    changed: Mutex<Instant>,
     costs: Costs,
     checks: FullChecks,
     placeholders: Placeholders,
@@ -112,6 +118,7 @@ impl Lvm {
             moves: Mutex::default(),
             fresh: Fresh::default(),
             last: Mutex::default(),
+            changed: Mutex::new(Instant::now()),
             costs: Costs::default(),
             checks: FullChecks::default(),
             placeholders: Placeholders::default(),
@@ -182,10 +189,20 @@ impl Lvm {
         pool: &PoolName,
         act: impl FnOnce(&report::Vg) -> Result<T, StepError>,
     ) -> Result<T, StepError> {
+        self.on_group_by(Self::report, pool, act)
+    }
+
+    /// The same, as `report` has it.
+    fn on_group_by<T>(
+        &self,
+        report: fn(&Self) -> Report,
+        pool: &PoolName,
+        act: impl FnOnce(&report::Vg) -> Result<T, StepError>,
+    ) -> Result<T, StepError> {
         let vg = lv::vg_name(pool);
         let lock = self.lock(&vg);
         let _turn = self.turn_unless_checked(&vg, &lock)?;
-        let report = self.report()?;
+        let report = report(self)?;
         if report.ambiguous.contains(&vg) {
             return Err(ambiguous(&vg));
         }
@@ -194,28 +211,6 @@ impl Lvm {
 
     fn switch_on(&self, lv: &LvRef, kind: Kind) -> Result<(), StepError> {
         self.lvchange_ay(kind).copy(lv).run_in_kernel()
-    }
-
-    /// Makes it at least so large.
-    pub fn grow(&self, lv: &LvRef, size: Size) -> Result<(), StepError> {
-        let vg = lv::vg_name(&lv.pool);
-        let lock = self.lock(&vg);
-        let _turn = lock.lock().unwrap_or_else(PoisonError::into_inner);
-        let report = self.report()?;
-        let found = find_in(&report, lv)?;
-        let Some(more) = size.bytes().checked_sub(found.size_bytes).filter(|more| *more > 0) else {
-            return Ok(());
-        };
-        if let Some(group) = report.vgs.get(&vg).filter(|_| found.kind == Kind::Thin) {
-            self.fit(group, Size(more))?;
-        }
-        let pvs = if found.kind == Kind::Thin { Vec::new() } else { self.allocatable(&vg, None)? };
-        self.lvm("lvextend")
-            .args(["-L", &size_arg(size)])
-            .copy(lv)
-            .args(pvs.iter().map(String::as_str))
-            .run()?;
-        tail::clear_new_end(lv, found)
     }
 
     /// Gives it to another volume, if it is not open. The tags change last: until then it is the old one's,
@@ -305,6 +300,25 @@ impl Lvm {
     /// one.
     fn report(&self) -> Report {
         self.report_since(Instant::now())
+    }
+
+    /// The last report, unless we have changed something since. It is only for steps that destroy nothing: after
+    /// somebody else's change LVM refuses them, and the next attempt follows a new report.
+    fn recent_report(&self) -> Report {
+        // A write to a shared group needs to know that all its devices are there: see `Call::run`.
+        if self
+            .ours
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .values()
+            .any(|it| it.site.backing.is_some())
+        {
+            return self.report();
+        }
+
+        let changed = *self.changed.lock().unwrap_or_else(PoisonError::into_inner);
+        let oldest = Instant::now().checked_sub(RECENT).unwrap_or(changed);
+        self.report_since(oldest.max(changed)).or_else(|_| self.report())
     }
 
     fn report_since(&self, asked: Instant) -> Report {
@@ -456,9 +470,11 @@ fn vg_facts(vg: &report::Vg) -> Vg {
 /// None: not ours.
 fn lv_facts(lv: &report::Lv) -> Option<Lv> {
     let is_measured = lv.kind == Kind::Thin && lv.active && lv.health.is_empty();
-    let unwritten =
-        if is_measured { u32::from(10_000_u16.saturating_sub(lv.data_hundredths)) / 625 } else { 0 };
-    tags::copy(&lv.tags, &lv.name, Size(lv.size_bytes), lv.active).map(|copy| Lv { unwritten, ..copy })
+    let (size, written) = (growth::counted(lv), thin::part(lv.size_bytes, lv.data_hundredths));
+    let sixteenths = size.minus(written).bytes().checked_div(size.bytes() / 16).filter(|_| is_measured);
+    let unwritten = sixteenths.and_then(|count| count.try_into().ok()).unwrap_or(0);
+    let copy = tags::copy(&lv.tags, &lv.name, size, lv.active)?;
+    Some(growth::with_headroom(Lv { unwritten, ..copy }, lv))
 }
 
 #[cfg(test)]

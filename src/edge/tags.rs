@@ -24,6 +24,8 @@ pub const ZEROED: &str = "holdfast.zeroed";
 pub const ROUND: &str = "holdfast.round=";
 /// Before the three offsets of a [`Tail`], in bytes: `ZEROED/OLD_LV/OLD_DEVICE`.
 pub const TAIL: &str = "holdfast.tail=";
+/// Before the size that counts, in bytes. The rest of the LV is [headroom](crate::core::model::storage::headroom).
+pub const SIZE: &str = "holdfast.size=";
 const VOLUME: &str = "holdfast.volume=";
 const DEVICE: &str = "holdfast.device=";
 const GENERATION: &str = "holdfast.generation=";
@@ -69,6 +71,7 @@ pub fn copy(tags: &Tags, name: &str, size: Size, active: bool) -> Option<Lv> {
         device_nr: value(tags, DEVICE)?.parse().ok()?,
         life: value(tags, GENERATION)?.parse().ok()?,
         size,
+        headroom: Size(0),
         fresh: tags.contains(FRESH),
         zeroed: tags.contains(ZEROED),
         active,

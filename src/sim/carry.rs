@@ -24,7 +24,7 @@ use crate::core::{
         message::Message,
         report::{Known, Source},
         step::{Job, LvFrom, Only, SnapStep, Step, StepClass, StepError, check_forgotten, check_source},
-        values::names::BoxName,
+        values::{names::BoxName, size::Size},
     },
     mutant,
     node::{Facts, Input, Output},
@@ -422,13 +422,13 @@ impl World {
             }
             Step::CreateLv { lv, size, from, .. } => match from {
                 LvFrom::Disks(pv) => machine.storage.create(lv, *size, pv.as_deref(), kernels),
-                LvFrom::Thin => machine.storage.create_thin(lv, *size, None, kernels),
-                LvFrom::Snapshot(of) => machine.storage.create_thin(lv, *size, Some(of), kernels),
+                LvFrom::Thin { headroom } => machine.storage.create_thin(lv, *size, *headroom, None, kernels),
+                LvFrom::Snapshot(of) => machine.storage.create_thin(lv, *size, Size(0), Some(of), kernels),
             },
             Step::Service(step) => self.service_step(at, step),
             Step::Snap(step) => self.snap_step(at, step),
             Step::CreateMd { lv, peers, .. } => machine.storage.create_md(lv, *peers, zeroes, kernels),
-            Step::GrowLv { lv, size } => machine.storage.grow(lv, *size, kernels),
+            Step::GrowLv { lv, size, headroom } => machine.storage.grow(lv, *size, *headroom, kernels),
             Step::Tail { lv, act } => self.tail_step(at, lv, *act),
             Step::WriteConf { resource, .. } if machine.has_foreign_conf(resource) => {
                 Err(failed(StepClass::Refused, format!("{resource}.res is not ours: left alone")))

@@ -129,6 +129,10 @@ pub struct LogicalVolume {
     pub tags: Option<LvRef>,
     /// In bytes, whole extents.
     pub size: Size,
+    /// What it has beyond that.
+    pub headroom: Size,
+    /// It was created empty, with headroom.
+    pub was_empty: bool,
     /// Just made, no metadata yet.
     pub fresh: bool,
     /// Read as zeroes when its metadata was made.
@@ -163,6 +167,8 @@ impl LogicalVolume {
             name,
             tags: None,
             size,
+            headroom: Size(0),
+            was_empty: false,
             fresh: false,
             zeroed: false,
             tail: Tail::default(),
@@ -387,15 +393,17 @@ impl Storage {
 
     fn lv_facts(&self, lv: &LogicalVolume) -> Option<Lv> {
         let tags = lv.tags.as_ref()?;
+        let is_unwritten = lv.was_empty && lv.tail == Tail::default();
         Some(Lv {
             name: lv.name.clone(),
             id: tags.id.clone(),
             device_nr: tags.device_nr,
             life: tags.life,
             size: lv.size,
+            headroom: lv.headroom,
             fresh: lv.fresh,
             zeroed: lv.zeroed,
-            tail: lv.tail,
+            tail: if is_unwritten { Tail { zeroed: lv.size, ..lv.tail } } else { lv.tail },
             unwritten: if lv.is_thin() {
                 (lv.size.minus(lv.written).0 / (lv.size.0 / 16).max(1)) as u32
             } else {
@@ -707,7 +715,13 @@ impl Storage {
     }
 
     /// Makes an LV larger.
-    pub fn grow(&mut self, lv: &LvRef, size: Size, kernels: &mut Kernels) -> Result<(), StepError> {
+    pub fn grow(
+        &mut self,
+        lv: &LvRef,
+        size: Size,
+        headroom: Size,
+        kernels: &mut Kernels,
+    ) -> Result<(), StepError> {
         let there = self.find(lv)?.size;
         let size = Size(size.bytes().next_multiple_of(EXTENT));
         let more = size.bytes().saturating_sub(there.bytes());
@@ -727,9 +741,11 @@ impl Storage {
             self.allocate_clean(&lv.pool, more, None)
         }?;
         let found = self.find(lv)?;
-        found.size = size;
+        let is_extended = more > found.headroom.bytes();
+        (found.size, found.headroom) =
+            (size, if is_extended { headroom } else { found.headroom.minus(Size(more)) });
         found.on.extend(on);
-        kernels.grow_backing(found.backing, size);
+        kernels.grow_backing(found.backing, size.plus(found.headroom));
         if !is_thin {
             kernels.soil(found.backing, there..size);
         }

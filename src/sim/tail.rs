@@ -28,7 +28,8 @@ impl World {
         let found = storage.find(lv)?;
         match step {
             TailStep::Mark { device } => {
-                found.tail = Tail { old_lv: found.size, old_device: device, ..found.tail }
+                found.tail =
+                    Tail { old_lv: found.size.plus(found.headroom), old_device: device, ..found.tail }
             }
             TailStep::MoveMetadata => self.kernels.move_metadata(found.backing, found.tail.old_lv),
             TailStep::Zero { from, mut to, unwritten_from, .. } => {

@@ -91,6 +91,7 @@ impl Storage {
         &mut self,
         lv: &LvRef,
         size: Size,
+        headroom: Size,
         of: Option<&SnapRef>,
         kernels: &mut Kernels,
     ) -> Result<(), StepError> {
@@ -108,7 +109,7 @@ impl Storage {
         let made = LogicalVolume::new(
             &lv.name,
             size,
-            backing.unwrap_or_else(|| kernels.new_backing(size)),
+            backing.unwrap_or_else(|| kernels.new_backing(size.plus(headroom))),
             self.now_ms,
         );
         let part = if is_thin { Part::Thin } else { Part::Linear };
@@ -116,6 +117,8 @@ impl Storage {
             tags: Some(lv.clone()),
             fresh: true,
             zeroed: true,
+            headroom: source.map_or(headroom, |of| of.size.plus(of.headroom).minus(size)),
+            was_empty: headroom > Size(0),
             on,
             part,
             ..made
@@ -137,7 +140,8 @@ impl Storage {
         let pool = &take.lv.pool;
         self.must_be_whole(pool)?;
         let of = self.named(pool, &take.of.name).filter(|_| self.named(pool, &take.lv.name).is_none());
-        let Some((size, backing)) = of.and_then(|of| Some((of.size, kernels.copy_backing(of.backing)?)))
+        let Some((size, headroom, backing)) =
+            of.and_then(|of| Some((of.size, of.headroom, kernels.copy_backing(of.backing)?)))
         else {
             return refused(format!("LV {} is there already, or its origin is not", take.lv.name));
         };
@@ -147,7 +151,7 @@ impl Storage {
             })?;
         let part = Part::Snapshot(take.lv.round.clone(), take.room.map(|_| take.of.name.clone()));
         let made = LogicalVolume::new(&take.lv.name, size, backing, self.now_ms);
-        self.lvs(pool).push(LogicalVolume { on, part, active: take.room.is_some(), ..made });
+        self.lvs(pool).push(LogicalVolume { on, part, headroom, active: take.room.is_some(), ..made });
         self.follow_thin(pool);
         Ok(())
     }

@@ -344,6 +344,7 @@ fn removals(disk: DiskState, other: Option<DiskState>) -> (usize, Vec<String>) {
         zeroed: false,
         tail: Default::default(),
         unwritten: Default::default(),
+        headroom: Default::default(),
         active: true,
     };
     let vgs = BTreeMap::from([(pool, Vg { lvs: [lv].into_iter().collect(), ..Vg::default() })]);

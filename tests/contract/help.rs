@@ -145,7 +145,7 @@ pub fn create_md(lv: &LvRef) -> Step {
 }
 
 pub fn grow(lv: &LvRef, size: Size) -> Step {
-    Step::GrowLv { lv: lv.clone(), size }
+    Step::GrowLv { lv: lv.clone(), size, headroom: Size(0) }
 }
 
 pub fn remove(lv: &LvRef) -> Step {

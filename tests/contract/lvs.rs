@@ -87,6 +87,7 @@ pub fn an_lv_is_made_once_and_is_fresh(b: &dyn Bench) {
         zeroed: false,
         tail: Default::default(),
         unwritten: Default::default(),
+        headroom: Default::default(),
         active: true,
     };
     assert_eq!(*after.lvs, [wanted]);

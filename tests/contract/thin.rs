@@ -16,6 +16,8 @@ use holdfast::core::model::{
     values::{names::VolumeId, size::Size},
 };
 
+const HEADROOM: Size = Size(16 * MIB);
+
 /// It is well both times. What is seen may differ: a thin pool counts its room late.
 fn twice(b: &dyn Bench, step: Step) {
     (0..2).for_each(|_| take(b, &step).unwrap());
@@ -66,7 +68,7 @@ pub fn disks_become_the_pools(b: &dyn Bench, zpool: bool) {
 }
 
 pub fn a_snapshot_outlives_its_copy(b: &dyn Bench) {
-    bring_up(b, LvFrom::Thin);
+    bring_up(b, LvFrom::Thin { headroom: if vg(b).zpool { Size(0) } else { HEADROOM } });
     b.write(MINOR, 1);
     let (round, size) = (ours().round, lv_size(b, SIZE));
     let takes = vec![Take { of: db_lv(), lv: ours(), called: "db/one".into(), size, room: None }];
@@ -114,6 +116,15 @@ pub fn a_clone_outlives_its_snapshot(b: &dyn Bench) {
 
 pub fn it_grows_gets_another_name_and_goes(b: &dyn Bench) {
     refused(b, grow(&LvRef { life: 2, ..db_lv() }, Size(128 * MIB)), StepClass::Refused);
+    // A clone has the headroom of its origin, but no promise that it reads as zeroes.
+    let sizes = || lv(b, "db.0").map(|lv| (lv.size, lv.headroom, lv.tail.zeroed));
+    let (size, more) = (lv_size(b, SIZE), Size(8 * MIB));
+    if !vg(b).zpool {
+        assert_eq!(sizes(), Some((size, HEADROOM, Size(0))));
+        twice(b, grow(&db_lv(), size.plus(more)));
+        assert_eq!(sizes(), Some((size.plus(more), HEADROOM.minus(more), Size(0))));
+    }
+
     twice(b, grow(&db_lv(), Size(128 * MIB - 512)));
     let other = LvRef { id: VolumeId::parse("ffffffffffffffff").unwrap(), ..lv_ref("other.0") };
     twice_when_closed(b, Step::RelabelLv { lv: db_lv(), name: other.name.clone(), id: other.id.clone() });

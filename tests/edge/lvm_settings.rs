@@ -304,7 +304,7 @@ fn a_shared_group_is_changed_only_in_our_own_lvs() {
     let id = VolumeId::parse("0123456789abcdef").unwrap();
     let lv = LvRef { pool: pool.clone(), name: "db.0".to_owned(), id, device_nr: 0, life: 1 };
     lvm.create(&lv, "db", Size(16 << 20), None).unwrap();
-    lvm.grow(&lv, Size(32 << 20)).unwrap();
+    lvm.grow(&lv, Size(32 << 20), Size(0)).unwrap();
     lvm.wipe(&pool, &WipeStep::MarkAll).unwrap();
     let vg = group(&lvm);
     assert_eq!((vg.lvs.len(), vg.lvs[0].size, vg.unwiped.dirty.len()), (1, Size(32 << 20), 2));

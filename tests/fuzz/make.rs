@@ -514,6 +514,7 @@ fn lv(random: &mut Random) -> Lv {
         zeroed: random.one_in(2),
         tail: Default::default(),
         unwritten: Default::default(),
+        headroom: Default::default(),
         active: random.one_in(2),
     }
 }

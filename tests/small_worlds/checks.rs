@@ -384,7 +384,7 @@ fn copies_are_called_equal_only_if_they_are(case: &Case<'_>) -> Result<(), Strin
 
 fn lvs_grow_under_an_attached_replica_or_before_their_metadata(case: &Case<'_>) -> Result<(), String> {
     case.each(|step| {
-        let Step::GrowLv { lv, size } = step else { return Ok(()) };
+        let Step::GrowLv { lv, size, .. } = step else { return Ok(()) };
         let now = case.lv_named(lv).map(|l| l.size);
         require(now.is_some_and(|now| now < *size), 9, || format!("{step}, which is {now:?}"))?;
         let Some((a, _)) = case.leg() else { return Err(format!("invariant 9: {step} without a leg")) };

@@ -392,6 +392,7 @@ fn vgs(w: &Wanted, is: LvIs, life: u32) -> Known<BTreeMap<PoolName, Vg>> {
         zeroed: true,
         tail: Default::default(),
         unwritten: Default::default(),
+        headroom: Default::default(),
         active: true,
     };
     let mut vg = Vg { size: Size(8 << 30), free: Size(4 << 30), extent: Size(4 << 20), ..Vg::default() };

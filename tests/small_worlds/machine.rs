@@ -138,6 +138,7 @@ impl Machine {
                     zeroed: false,
                     tail: Default::default(),
                     unwritten: Default::default(),
+                    headroom: Default::default(),
                     active: true,
                 };
                 self.vg(&lv.pool)?.lvs.push(made);
@@ -148,7 +149,7 @@ impl Machine {
                 (there.fresh, there.zeroed) = (false, true);
             }
             Step::Tail { .. } => panic!("no small world has a pinned device"),
-            Step::GrowLv { lv, size } => self.lv(lv)?.size = *size,
+            Step::GrowLv { lv, size, .. } => self.lv(lv)?.size = *size,
             Step::WriteConf { resource, text } => {
                 let file = ConfFile::of(text, false);
                 self.conf()?.insert(resource.clone(), file);

@@ -322,6 +322,7 @@ fn lv(a: &Assignment, major: u8) -> Lv {
         zeroed: true,
         tail: Default::default(),
         unwritten: Default::default(),
+        headroom: Default::default(),
         active: true,
     }
 }

@@ -124,6 +124,7 @@ fn seen(intent: &Intent, me: &BoxName, drbd: DrbdVersion) -> Seen {
             zeroed: false,
             tail: Default::default(),
             unwritten: Default::default(),
+            headroom: Default::default(),
             active: true,
         });
         seen.vgs.entry(in_pool.clone()).or_default().lvs.extend(lvs);

@@ -97,6 +97,7 @@ fn each_kind_of_trouble_has_its_word() {
                 zeroed: false,
                 tail: Default::default(),
                 unwritten: Default::default(),
+                headroom: Default::default(),
                 active: true,
             };
             change_report(v, "box2", |r| {
@@ -240,6 +241,7 @@ fn asleep(active: bool) -> View {
             zeroed: false,
             tail: Default::default(),
             unwritten: Default::default(),
+            headroom: Default::default(),
             active,
         };
         change_report(&mut view, name, |r| {

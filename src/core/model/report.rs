@@ -117,8 +117,11 @@ pub struct Lv {
     /// Which life of the leg.
     #[serde(rename = "generation")]
     pub life: u32,
-    /// The LV's size, metadata included.
+    /// The LV's size, metadata included, without its headroom.
     pub size: Size,
+    /// See [`headroom`](super::storage::headroom).
+    #[serde(default, skip_serializing_if = "is_empty")]
+    pub headroom: Size,
     /// It was just made: no DRBD metadata on it yet, never written by anyone.
     pub fresh: bool,
     /// All of it read as zeroes when its metadata was made, or as the snapshot that it is made of.
@@ -131,6 +134,10 @@ pub struct Lv {
     /// Of an LV in an LVM thin pool: how many whole sixteenths of it take no space. Coarse, so that it rarely changes.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub unwritten: u32,
+}
+
+fn is_empty(size: &Size) -> bool {
+    *size == Size(0)
 }
 
 impl Lv {

@@ -58,7 +58,10 @@ pub enum LvFrom {
     /// On the group's disks; on the PV with this device node, where it fits on one.
     Disks(Option<String>),
     /// In the group's thin pool, which is made or grows for it. It reads as zeroes.
-    Thin,
+    Thin {
+        /// See [`headroom`](super::storage::headroom).
+        headroom: Size,
+    },
     /// It has what this snapshot has: shared with it in a thin pool, else copied.
     Snapshot(SnapRef),
 }
@@ -188,6 +191,8 @@ pub enum Step {
         lv: LvRef,
         /// At least so large; rounded up to extents.
         size: Size,
+        /// Its new [`headroom`](super::storage::headroom), if the present one is too small.
+        headroom: Size,
     },
     /// Prepare the part of an LV into which its device grows.
     Tail {
@@ -600,12 +605,12 @@ impl fmt::Display for Step {
                 write!(f, "create LV {}/{} of {}", lv.pool, lv.name, size.about())?;
                 match from {
                     LvFrom::Disks(pv) => pv.iter().try_for_each(|pv| write!(f, " on {pv}")),
-                    LvFrom::Thin => f.write_str(" in the thin pool"),
+                    LvFrom::Thin { .. } => f.write_str(" in the thin pool"),
                     LvFrom::Snapshot(snapshot) => write!(f, " from snapshot {}", snapshot.name),
                 }
             }
             Step::CreateMd { lv, .. } => write!(f, "create metadata on {}/{}", lv.pool, lv.name),
-            Step::GrowLv { lv, size } => write!(f, "grow LV {}/{} to {}", lv.pool, lv.name, size.about()),
+            Step::GrowLv { lv, size, .. } => write!(f, "grow LV {}/{} to {}", lv.pool, lv.name, size.about()),
             Step::Tail { lv, act } => write!(f, "{act} LV {}/{}", lv.pool, lv.name),
             Step::ActivateLv { lv } => write!(f, "activate LV {}/{}", lv.pool, lv.name),
             Step::RefreshLv { lv } => {

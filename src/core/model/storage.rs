@@ -5,6 +5,7 @@ pub mod claim_policy;
 pub mod disk;
 pub mod extent;
 pub mod fallback;
+pub mod headroom;
 pub mod lv;
 pub mod lvs;
 pub mod tail;

@@ -18,6 +18,10 @@ use crate::core::{
 
 /// Counters are looked at so often while they change.
 const COUNT_EVERY_MS: u64 = 1_000;
+/// A resize follows the `.res` files with its pin within this time, and causes no event.
+const RESIZE_WITHIN_MS: u64 = 2_000;
+/// Meanwhile they are looked at so often.
+const COUNT_SOON_MS: u64 = 100;
 
 impl Node {
     pub(super) fn start_jobs(&mut self) {
@@ -109,6 +113,7 @@ impl Node {
         if result.is_ok() {
             self.note_spared(steps);
             self.note_formatted(steps);
+            self.note_pins(steps);
         }
         self.note_hold(steps, &result);
         self.work.temporary.end(steps, result.is_err(), self.now_ms);
@@ -152,6 +157,16 @@ impl Node {
         }
     }
 
+    fn note_pins(&mut self, steps: &[Step]) {
+        let is_smaller = |resource: &str| {
+            let both = self.intent.assignment_of(resource).zip(self.mine().resource(resource));
+            both.is_some_and(|(a, found)| found.devices.values().any(|device| a.is_larger_than(device)))
+        };
+        if steps.iter().any(|step| matches!(step, Step::WriteConf { resource, .. } if is_smaller(resource))) {
+            self.looks.resize_until_ms = self.now_ms + RESIZE_WITHIN_MS;
+        }
+    }
+
     /// A copy that leaves is compared before it is taken down, unless its LV is gone already.
     fn note_spared(&mut self, steps: &[Step]) {
         for step in steps {
@@ -172,11 +187,18 @@ impl Node {
 
     /// Counters are looked at only while something grows, or syncs on 8.4.
     pub(super) fn look_at_counters(&mut self) {
-        if self.now_ms >= self.looks.counted_ms + COUNT_EVERY_MS && self.work.planned.counts() {
+        let due_ms = self.counters_due_ms().unwrap_or(self.looks.counted_ms + COUNT_EVERY_MS);
+        if self.now_ms >= due_ms && self.work.planned.counts() {
             self.looks.counted_ms = self.now_ms;
             let request = self.next_look();
             self.out.push(Output::Observe(Source::Counters, request));
         }
+    }
+
+    /// The time of the next look, while a resize is expected.
+    pub(super) fn counters_due_ms(&self) -> Option<u64> {
+        let is_expected = self.now_ms < self.looks.resize_until_ms && self.work.planned.counts();
+        is_expected.then_some(self.looks.counted_ms + COUNT_SOON_MS)
     }
 
     /// Disks that are gone are given up after a while.

@@ -233,6 +233,8 @@ pub(super) struct Looks {
     /// Looks that were asked for up to then may have counted a device that is gone.
     pub(super) count_after: u64,
     pub(super) counted_ms: u64,
+    /// Until then another box may resize a device at any moment.
+    pub(super) resize_until_ms: u64,
     /// When it was last decided whether to look at the thin pools' usage, and when that was last done.
     pub(super) usage_ms: (u64, u64),
 }
@@ -249,6 +251,7 @@ impl Default for Looks {
             counted: Default::default(),
             count_after: Default::default(),
             counted_ms: Default::default(),
+            resize_until_ms: Default::default(),
             usage_ms: Default::default(),
         }
     }

@@ -105,12 +105,15 @@ fn readdress_copy(own: &Own<'_>, removal: &Removal, file: &ConfFile) -> Option<V
     })
 }
 
-/// A volume group of which all disks are gone is not there any more. Nobody has written or read since: DRBD
-/// does not know yet.
+/// A volume group of which all disks are gone is not there any more, and a failed thin pool recovers only once no LV in
+/// it is open. Nobody has written or read since: DRBD does not know yet.
 pub(super) fn detach_vanished(own: &Own<'_>) -> Option<Next> {
     let Own { here, a, leg, .. } = *own;
     let pool = leg.pool.as_ref()?;
-    let vanished = !here.report.vgs.known()?.contains_key(pool) && here.missing.is_given_up(pool);
+    let vanished = match here.report.vgs.known()?.get(pool) {
+        Some(vg) => vg.thin.is_some_and(|thin| thin.failed) && !a.is_meta(),
+        None => here.missing.is_given_up(pool),
+    };
     let due = here.current && a.born && vanished && own.resource.is_some_and(is_covered);
     due.then(|| Next::Do(vec![Step::Detach { resource: own.name() }]))
 }

@@ -312,6 +312,7 @@ pub(super) fn build_lvs(
     // All on one disk, if they fit.
     let together = one_disk(&room, &avoided, total(&lacking));
     for (nr, wanted) in lvs_wanted(a, drbd) {
+        let headroom = here.world.headroom(a, nr, pool, vg, wanted);
         let Some((_, lv)) = lv_of(here, a, leg, nr) else {
             let name = lv::lv_name_in(pool, &a.id, &a.resource, nr);
             let lv = LvRef { pool: pool.clone(), name, id: a.id.clone(), device_nr: nr, life: leg.life };
@@ -322,7 +323,7 @@ pub(super) fn build_lvs(
             let from = match here.world.intent.source_of(a) {
                 Some(snapshot) => LvFrom::Snapshot(snap_ref(snapshot, pool, nr)),
                 // A full thin pool must not stop the cluster store.
-                None if here.world.intent.is_thin(pool) && !a.is_meta() => LvFrom::Thin,
+                None if here.world.intent.is_thin(pool) && !a.is_meta() => LvFrom::Thin { headroom },
                 None => LvFrom::Disks(pv),
             };
             steps.make.push(Step::CreateLv { lv: lv.clone(), volume, size: wanted, from });
@@ -330,6 +331,11 @@ pub(super) fn build_lvs(
             continue;
         };
         let this = LvRef::of(pool, lv);
+        let (pin, end) = (a.pins.get(&nr).copied(), lv.size.plus(lv.headroom));
+        // The headroom is used up before the LV is extended, so former metadata stays close behind the device.
+        let uses_headroom = lv.size < end && pin.is_some_and(|pin| pin <= lv::data_in(end, drbd, a.peers));
+        let size = if uses_headroom { wanted.min(end) } else { wanted };
+        let extend = Step::GrowLv { lv: this.clone(), size, headroom };
         if lv.fresh && !here.current {
             return Err(WaitsFor::Leader);
         }
@@ -338,21 +344,23 @@ pub(super) fn build_lvs(
             // others have.
             if lv.size < wanted {
                 awaited_wipe().map_or(Ok(()), Err)?;
-                steps.make.push(Step::GrowLv { lv: this.clone(), size: wanted });
+                steps.make.push(extend);
             }
             steps.make.extend(format(here, a, this));
         } else if is_small(lv, wanted) {
             let tail = |act| Step::Tail { lv: this.clone(), act };
-            let extend = Step::GrowLv { lv: this.clone(), size: wanted };
-            let pin = a.pins.get(&nr).copied();
             let is_outgrown = pin > Some(lv::data_in(lv.size, drbd, a.peers));
+            let grow = |device| match uses_headroom {
+                true => vec![extend.clone()],
+                false => vec![tail(TailStep::Mark { device }), extend.clone()],
+            };
             if is_outgrown && !is_attached(here, &a.resource) {
                 // The others grew without this copy, and DRBD attaches no LV that is smaller than the pin.
                 here.current.then_some(()).ok_or(WaitsFor::Leader)?;
                 awaited_wipe().map_or(Ok(()), Err)?;
-                let mark = tail(TailStep::Mark { device: Size(0) });
                 steps.make.extend(move_metadata(pool, lv));
-                steps.make.extend([mark, extend, tail(TailStep::MoveMetadata)]);
+                steps.make.extend(grow(Size(0)));
+                steps.make.push(tail(TailStep::MoveMetadata));
             } else if let Some(why) = cannot_grow(here, a, drbd).or_else(awaited_wipe) {
                 steps.grow = Some(Next::Wait(why));
             } else if pin.is_none() {
@@ -360,7 +368,7 @@ pub(super) fn build_lvs(
             } else if let Some(copy) = Replica::new(&here.world, a, here.me, leg).growing(nr)
                 && (is_outgrown || Some(copy.device) >= pin && copy.is_used_up())
             {
-                steps.grow = Some(Next::Do(vec![tail(TailStep::Mark { device: copy.device }), extend]));
+                steps.grow = Some(Next::Do(grow(copy.device)));
             }
         }
     }

@@ -44,7 +44,7 @@ fn maintain(here: &Here<'_>, pool: &PoolName, vg: &Vg) -> Option<Step> {
     }
     let wanted = vg.thin_wanted(Size(0));
     let creates = wants_thin && wanted.data > Size(0) && vg.unwiped.lvs.is_empty() && !vg.has_volumes();
-    let needs_work = |thin: Thin| thin != wanted || thin.inactive || thin.autoactivates;
+    let needs_work = |thin: Thin| thin != wanted || thin.inactive || thin.failed || thin.autoactivates;
     (vg.manages_thin() && vg.thin.map_or(creates, needs_work))
         .then(|| Step::Snap(SnapStep::FitThin(pool.clone())))
 }

@@ -5,6 +5,7 @@ use crate::core::model::{
     intent::{Assignment, Pool, Removal},
     report::{Lv, Report, Vg},
     step::lane,
+    storage::headroom,
     values::{
         names::{BoxName, PoolName},
         size::Size,
@@ -30,6 +31,16 @@ impl World<'_> {
         let is_former =
             pool.overcommit_percent.is_none() && self.reports.values().any(|it| it.level < SINCE_LEVEL);
         if is_former { pool.overcommit().min(FORMER_PERCENT) } else { pool.overcommit() }
+    }
+
+    /// The headroom for an LV of this size. Only a pin keeps DRBD out of it, and another program would count it as
+    /// promised in its own thin pool.
+    pub fn headroom(&self, a: &Assignment, device_nr: u16, pool: &PoolName, vg: &Vg, size: Size) -> Size {
+        let is_current = |on| self.reports.get(on).is_some_and(|it| it.level >= headroom::SINCE_LEVEL);
+        let is_own_thin = self.intent.is_thin(pool) && vg.manages_thin() && !a.is_meta();
+        let is_due =
+            is_own_thin && a.pins.contains_key(&device_nr) && self.intent.members.keys().all(is_current);
+        if is_due { headroom::above(size) } else { Size(0) }
     }
 
     /// The advice for a pool that is running full on this box.

@@ -78,7 +78,7 @@ impl Lvm {
         if has_node(&lv.pool, &lv.name) {
             return Ok(());
         }
-        self.on_group(&lv.pool, |vg| {
+        self.on_group_by(Self::recent_report, &lv.pool, |vg| {
             let found = find_snapshot(vg, lv)?;
             if found.kind != Kind::Thin {
                 return self.lvchange_ay(found.kind).lv(&vg.name, &found.origin).run_in_kernel();

@@ -1,7 +1,7 @@
 //! One LVM command. Groups and LVs are given by the pool's names, which differ from LVM's in a shared group. The
 //! translation always adds the pool's prefix, so a command cannot name another program's LV.
 
-use std::{collections::BTreeSet, fs::File, sync::PoisonError, thread};
+use std::{collections::BTreeSet, fs::File, sync::PoisonError, thread, time::Instant};
 
 use super::{
     Lvm,
@@ -28,6 +28,8 @@ pub(super) struct Call<'a> {
     site: Option<Site>,
     /// Disks that it writes, which may not be in a pool yet.
     devices: BTreeSet<String>,
+    /// LVM's names of the existing LVs that it names.
+    lvs: Vec<String>,
 }
 
 /// Flushes the write caches of these disks. LVM never does, so a power cut could undo a change of its metadata, or tear it.
@@ -47,7 +49,7 @@ pub(super) fn flush(devices: BTreeSet<String>) {
 
 impl<'a> Call<'a> {
     pub fn new(lvm: &'a Lvm, kind: Kind, cmd: Cmd) -> Self {
-        Self { cmd, lvm, kind, site: None, devices: BTreeSet::new() }
+        Self { cmd, lvm, kind, site: None, devices: BTreeSet::new(), lvs: Vec::new() }
     }
 
     pub fn arg(mut self, arg: &str) -> Self {
@@ -82,7 +84,9 @@ impl<'a> Call<'a> {
 
     /// Adds `VG/LV`.
     pub fn lv(self, vg: &str, name: &str) -> Self {
-        self.translated(vg, |site| format!("{}/{}", site.group(), site.name(name)))
+        let mut call = self.translated(vg, |site| format!("{}/{}", site.group(), site.name(name)));
+        call.lvs.extend(call.site.as_ref().map(|site| site.name(name)));
+        call
     }
 
     /// The same for a copy.
@@ -124,7 +128,16 @@ impl<'a> Call<'a> {
 
     /// Runs a command that only changes the kernel's mappings.
     pub fn run_in_kernel(self) -> Result<(), StepError> {
-        self.ask().map(drop)
+        let (lvm, site, lvs) = (self.lvm, self.site.clone(), self.lvs.clone());
+        let result = self.ask().map(drop);
+        // A wedged command still runs.
+        if let (Err(error), Some(site)) = (&result, &site)
+            && error.class != StepClass::Wedged
+        {
+            lvm.resume_after(error, site, &lvs);
+        }
+        *lvm.changed.lock().unwrap_or_else(PoisonError::into_inner) = Instant::now();
+        result
     }
 
     /// Runs a command that only reads.

@@ -52,9 +52,14 @@ impl Site {
         format!("{}/{}", self.group(), self.thin_pool())
     }
 
-    /// Device-mapper's name of the thin pool.
+    /// Device-mapper's name of the LV that LVM calls so.
+    pub fn mapped(&self, lv: &str) -> String {
+        format!("{}-{}", self.group().replace('-', "--"), lv.replace('-', "--"))
+    }
+
+    /// The same of the thin pool.
     pub fn mapped_thin_pool(&self) -> String {
-        format!("{}-{}", self.group().replace('-', "--"), self.thin_pool().replace('-', "--"))
+        self.mapped(&self.thin_pool())
     }
 
     /// The same of its metadata.

@@ -35,9 +35,7 @@ impl Lvm {
         }
         let lock = self.lock(&lv::vg_name(&lv.pool));
         let _turn = lock.lock().unwrap_or_else(PoisonError::into_inner);
-        let stale = found.tags.iter().filter(|tag| tag.starts_with(tags::TAIL));
-        let cmd = stale.fold(self.lvm("lvchange"), |cmd, tag| cmd.args(["--deltag", tag]));
-        cmd.args(["--addtag", &tags::of_tail(new)]).copy(lv).run()
+        self.replace_tag(lv, &found, tags::TAIL, &tags::of_tail(new))
     }
 }
 

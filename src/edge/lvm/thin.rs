@@ -12,9 +12,11 @@ use std::{
 };
 
 use super::{
-    Lvm,
+    Call, Lvm,
     activation::{IGNORE_SKIP, NO_AUTOACTIVATION, SKIP, autoactivated},
-    find_in, foreign, lv_facts,
+    find_in, foreign,
+    growth::{counted, size_tag},
+    lv_facts,
     report::{self, Kind},
     site::Site,
     size_arg, thin_tools, vg_facts,
@@ -37,7 +39,7 @@ use crate::{
 };
 
 /// On a copy's LV: the snapshot's that it is made of.
-const FROM: &str = "holdfast.from=";
+pub(super) const FROM: &str = "holdfast.from=";
 /// A thin pool is created with this much data at most, and then extended. `lvcreate` writes zeroes over all metadata
 /// and its spare, 2 GiB for each TiB; `lvextend` writes none.
 const FIRST_DATA: Size = Size(8 << 30);
@@ -72,6 +74,7 @@ pub(super) fn pool_facts(vg: &report::Vg) -> Option<Thin> {
         full: pool.health == "out_of_data" || pool.health == "metadata_read_only" && !needs_check(pool),
         freeing: Size(0),
         inactive: !pool.active,
+        failed: has_failed_pool(vg),
         autoactivates: autoactivated(vg).next().is_some(),
         checking: false,
         has_others: vg.lvs.iter().any(is_others),
@@ -84,11 +87,16 @@ fn needs_check(pool: &report::Lv) -> bool {
     pool.health == "failed" || pool.health == "metadata_read_only" && pool.meta_hundredths < 9_000
 }
 
+/// Our own thin pool fails all I/O, although it has all its disks.
+fn has_failed_pool(vg: &report::Vg) -> bool {
+    own_pool_in(vg).is_some_and(|pool| pool.health == "failed" && !pool.partial)
+}
+
 /// Its snapshots. What a thin one costs is not in LVM's report.
 pub(super) fn snapshot_facts(vg: &report::Vg) -> BTreeMap<String, SnapLv> {
     let facts = |lv: &report::Lv| {
         let is_thick = lv.kind != Kind::Thin;
-        let size = Size(if is_thick { lv.origin_bytes } else { lv.size_bytes });
+        let size = if is_thick { Size(lv.origin_bytes) } else { counted(lv) };
         SnapLv { size, cost: is_thick.then_some(Size(lv.size_bytes)), active: lv.active, invalid: lv.invalid }
     };
     vg.lvs.iter().filter(|lv| is_snapshot(lv)).map(|lv| (lv.name.clone(), facts(lv))).collect()
@@ -107,10 +115,13 @@ pub(super) fn find_snapshot<'v>(vg: &'v report::Vg, lv: &SnapRef) -> Result<&'v 
 }
 
 impl Lvm {
-    /// Creates the group's thin pool, or activates it and grows it to what is promised in it. Afterwards LVM no longer
-    /// activates it at boot.
+    /// Creates the group's thin pool, or activates it, also after a failure, and grows it to what is promised in it.
+    /// Afterwards LVM no longer activates it at boot.
     pub fn fit_thin(&self, pool: &PoolName) -> Result<(), StepError> {
         let one_turn = |vg: &report::Vg| {
+            if has_failed_pool(vg) {
+                return self.deactivate_all(vg).and_then(|()| self.activate_thin_pool(vg)).and(Ok(false));
+            }
             let has_more = self.end_autoactivation(vg)?;
             // Its size depends on its usage, which the next report has.
             if own_pool_in(vg).is_some_and(|pool| !pool.active) {
@@ -205,11 +216,12 @@ impl Lvm {
         lv: &LvRef,
         volume: &str,
         size: Size,
+        headroom: Size,
         of: Option<&SnapRef>,
     ) -> Result<(), StepError> {
         let batch = self.fresh.batch(&lv.pool);
         let _queued = batch.read();
-        self.on_group(&lv.pool, |vg| {
+        self.on_group_by(Self::recent_report, &lv.pool, |vg| {
             if vg.lvs.iter().any(|there| there.name == lv.name) {
                 return self.reuse(lv);
             }
@@ -219,7 +231,10 @@ impl Lvm {
             let source = of.map(|of| find_snapshot(vg, of)).transpose()?;
             let cmd = self.lvm_on(source.map_or(Kind::Thin, |of| of.kind), "lvcreate").arg("-y");
             let mut cmd = match source {
-                None => cmd.args(["-Wn", "-V", &size_arg(size)]).in_thin_pool(&vg.name).group(&vg.name),
+                None => cmd
+                    .args(["-Wn", "-V", &size_arg(size.plus(headroom))])
+                    .in_thin_pool(&vg.name)
+                    .group(&vg.name),
                 Some(of) if of.kind == Kind::Thin => cmd.args(["-s", "-ay", "-prw"]).lv(&vg.name, &of.name),
                 Some(of) => cmd
                     .args(["-Wn", "-Zn", "-L", &size_arg(Size(of.origin_bytes))])
@@ -231,7 +246,12 @@ impl Lvm {
                 self.fit(vg, size)?;
                 cmd = cmd.args([SKIP, IGNORE_SKIP]);
             }
-            for tag in tags::of_new(lv, volume).into_iter().chain(of.map(|of| format!("{FROM}{}", of.name))) {
+            let counted = match source {
+                Some(of) => Some(counted(of)).filter(|size| size.bytes() < of.size_bytes),
+                None => (headroom > Size(0)).then_some(size),
+            };
+            let from = of.map(|of| format!("{FROM}{}", of.name));
+            for tag in tags::of_new(lv, volume).into_iter().chain(from).chain(counted.map(size_tag)) {
                 cmd = cmd.args(["--addtag", &tag]);
             }
             self.run_create(cmd, lv, is_thin.then_some(Kind::Thin))
@@ -269,14 +289,19 @@ impl Lvm {
             if !own_pool_in(vg).is_some_and(needs_check) {
                 return Ok(false);
             }
-            let change = |how| {
-                let active = vg.lvs.iter().filter(|lv| lv.pool == THIN_LV && lv.active);
-                active
-                    .fold(self.lvm_on(Kind::Thin, "lvchange").arg(how), |cmd, lv| cmd.lv(&vg.name, &lv.name))
-            };
-            change("-an").lv(&vg.name, THIN_LV).run_in_kernel()?;
-            change("-ay").arg(IGNORE_SKIP).copy(lv).run_in_kernel().and(Ok(true))
+            self.deactivate_all(vg)?;
+            self.lvchange_active(vg, "-ay").arg(IGNORE_SKIP).copy(lv).run_in_kernel().and(Ok(true))
         })
+    }
+
+    /// Deactivates the thin pool, and all LVs in it.
+    fn deactivate_all(&self, vg: &report::Vg) -> Result<(), StepError> {
+        self.lvchange_active(vg, "-an").lv(&vg.name, THIN_LV).run_in_kernel()
+    }
+
+    fn lvchange_active(&self, vg: &report::Vg, how: &str) -> Call<'_> {
+        let active = vg.lvs.iter().filter(|lv| lv.pool == THIN_LV && lv.active);
+        active.fold(self.lvm_on(Kind::Thin, "lvchange").arg(how), |cmd, lv| cmd.lv(&vg.name, &lv.name))
     }
 
     /// Makes room for these snapshots, and sees that each is of a copy of ours.
@@ -284,7 +309,7 @@ impl Lvm {
         if takes.is_empty() {
             return Ok(());
         }
-        let (report, mut more) = (self.report()?, BTreeMap::new());
+        let (report, mut more) = (self.recent_report()?, BTreeMap::new());
         for take in takes {
             let vg = lv::vg_name(&take.lv.pool);
             // Work in progress, such as the removal of the previous snapshot, would otherwise prolong the pause.
@@ -296,7 +321,9 @@ impl Lvm {
                 *more.entry(&take.lv.pool).or_default() += take.size.bytes();
             }
         }
-        more.into_iter().try_for_each(|(pool, bytes)| self.on_group(pool, |vg| self.fit(vg, Size(bytes))))
+        more.into_iter().try_for_each(|(pool, bytes)| {
+            self.on_group_by(Self::recent_report, pool, |vg| self.fit(vg, Size(bytes)))
+        })
     }
 
     /// Takes one. I/O is held meanwhile, so this is one command, and a thin one is activated later.
@@ -312,7 +339,7 @@ impl Lvm {
         let cmd = match take.room {
             // With chunks of 4 KiB, LVM's default, writes to the copy take five times as long.
             Some(room) => cmd.args(["-L", &size_arg(room), "-c", &size_arg(Size(CHUNK_BYTES))]),
-            None => cmd.args([SKIP, "-an"]),
+            None => cmd.args([SKIP, "-an", "--addtag", &size_tag(take.size)]),
         };
         cmd.arg("-n").name(&vg, &take.lv.name).copy(&take.of).run()
     }

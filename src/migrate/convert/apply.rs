@@ -10,7 +10,11 @@ use super::{
 };
 use crate::{
     console::say,
-    core::model::{drbd::res_file, step::Step, values::names::BoxName},
+    core::model::{
+        drbd::res_file,
+        step::Step,
+        values::{names::BoxName, size::Size},
+    },
     edge::{
         drbd::Drbd,
         store::{
@@ -35,10 +39,10 @@ pub(super) fn copies(plan: &Plan, me: &BoxName, lost: &[String], host: &dyn Host
     {
         survey::activate(host, &copy.lv)?;
         // This also checks the tags of an LV that is large enough.
-        host.apply(&Step::GrowLv { lv: copy.lv.clone(), size: *lv_size })?;
+        host.apply(&Step::GrowLv { lv: copy.lv.clone(), size: *lv_size, headroom: Size(0) })?;
         let path = copy.path();
         metadata::open(path.as_ref(), true)
-            .and_then(|file| copy.metadata.write_9(&file, *peers))
+            .and_then(|file| copy.metadata.write_9(&file, *lv_size, *peers))
             .map_err(about(path.as_ref()))?;
         say(format_args!("{path} is converted"));
     }

@@ -86,8 +86,9 @@ impl Metadata {
         }))
     }
 
-    /// Overwrites everything behind the device, so the result does not depend on what an interrupted run left.
-    pub fn write_9(&self, mut file: &File, peers: Peers) -> io::Result<()> {
+    /// Overwrites everything behind the device, so the result does not depend on what an interrupted run left. Only the
+    /// headroom between `counted` and the metadata stays unallocated.
+    pub fn write_9(&self, mut file: &File, counted: Size, peers: Peers) -> io::Result<()> {
         let lv = Size(file.seek(SeekFrom::End(0))?);
         let start = data_in(lv, NINE, peers);
         if start < self.device {
@@ -98,7 +99,10 @@ impl Metadata {
         transaction.resize(PAGE, 0);
         let end = [transaction.repeat(LOG_PAGES.into()), self.superblock(sectors, peers)].concat();
         let (at, zeroes) = (lv.0 - end.len() as u64, vec![0; CHUNK as usize]);
-        chunks(self.device.0..at).try_for_each(|(at, length)| file.write_all_at(&zeroes[..length], at))?;
+        let behind_device = chunks(self.device.0..counted.min(start).0);
+        behind_device
+            .chain(chunks(start.0..at))
+            .try_for_each(|(at, length)| file.write_all_at(&zeroes[..length], at))?;
         file.write_all_at(&end, at)?;
         file.sync_all()
     }

@@ -12,7 +12,7 @@ use crate::core::{
         drbd::bitmaps::Peers,
         intent::{Assignment, Intent, Record, Stamp, Volume},
         report::Vg,
-        storage::lv::lv_sizes,
+        storage::lv::{data_in, lv_sizes},
         values::{
             names::{BoxName, PoolName, VolumeId},
             size::Size,
@@ -144,12 +144,16 @@ impl Plan {
             refuse("has thick snapshots: remove them");
         }
         let (mut thick, mut thin) = (Size(0), Size(0));
-        for Job { copy, lv_size, .. } in
+        for Job { copy, lv_size, peers, .. } in
             self.jobs.iter().filter(|it| &it.on == on && &it.copy.lv.pool == pool)
         {
             let in_extents = |size: Size| Size(size.0.next_multiple_of(vg.extent.0.max(1)));
             if vg.zpool || vg.thin.is_some() && copy.lv.id != VolumeId::meta() {
-                thin = thin.plus(in_extents(lv_size.minus(copy.metadata.device)));
+                // Behind headroom, the metadata takes space of its own.
+                let found = vg.lvs.of(&copy.lv.id).find(|lv| lv.name == copy.lv.name);
+                let end = found.map(|lv| lv.size.plus(lv.headroom)).filter(|end| end > lv_size);
+                let metadata = end.map_or(Size(0), |end| end.minus(data_in(end, NINE, *peers)));
+                thin = thin.plus(in_extents(lv_size.minus(copy.metadata.device).plus(metadata)));
             } else {
                 thick = thick.plus(in_extents(lv_size.minus(copy.size)));
             }

@@ -68,7 +68,7 @@ fn the_result_equals_drbdmetas_whatever_an_interruption_left() {
     // Only extended, already converted, and torn.
     for garbage in [0, 0, 8 * MIB - device()] {
         lv.as_file().write_all_at(&vec![0xff; garbage as usize], device()).unwrap();
-        metadata.write_9(lv.as_file(), Peers::USUAL).unwrap();
+        metadata.write_9(lv.as_file(), Size(u64::MAX), Peers::USUAL).unwrap();
         assert!(fs::read(lv.path()).unwrap() == wanted);
     }
     assert_eq!(Metadata::read_84(lv.as_file()).unwrap(), None);
@@ -79,7 +79,7 @@ fn metadata_that_would_overlap_data_is_not_written() {
     let lv = image_84(CLEAN);
     let (before, metadata) =
         (fs::read(lv.path()).unwrap(), Metadata { device: Size(device() + 4096), ..read(&lv) });
-    assert!(metadata.write_9(lv.as_file(), Peers::USUAL).is_err());
+    assert!(metadata.write_9(lv.as_file(), Size(u64::MAX), Peers::USUAL).is_err());
     assert!(fs::read(lv.path()).unwrap() == before);
 }
 
@@ -216,6 +216,7 @@ fn without_disk(partial: &[&str]) -> Vg {
         active: true,
         tail: Default::default(),
         unwritten: 0,
+        headroom: Default::default(),
     };
     Vg {
         extent: Size(4 * MIB),

@@ -300,7 +300,7 @@ impl World {
         if let Some((invariant, text)) = self.kernels.take_damage() {
             self.check.fail(invariant, format!("{name}: {step}: {text}"));
         }
-        if let Step::GrowLv { lv, size } = step {
+        if let Step::GrowLv { lv, size, .. } = step {
             let there = self.boxes[at].storage.groups.get(&lv.pool).into_iter().flatten();
             if result.is_ok() && there.into_iter().any(|there| there.name == lv.name && there.size < *size) {
                 self.check.fail(9, format!("{name}: {step}: it is smaller"));

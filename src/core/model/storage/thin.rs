@@ -42,6 +42,9 @@ pub struct Thin {
     /// It is not active, so its usage is unknown.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub inactive: bool,
+    /// It is ours, and fails all I/O since its disks were away or gave errors. It has to be activated again.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub failed: bool,
     /// It is ours, and LVM would still activate it at boot, with a full check.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub autoactivates: bool,
