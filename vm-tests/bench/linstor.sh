@@ -25,17 +25,22 @@ thin_pool 4G
 together "systemctl start holdfast-api" 1 2 3
 measure_holdfast fast
 together "systemctl stop holdfast-api holdfast" 1 2 3
-for number in 1 2 3; do must "$LAB" add-disk box$number 4G --serial THEIRS$number; done
-together "drbdadm down all && udevadm settle && vgcreate -qq theirs /dev/disk/by-id/virtio-THEIRS? &&
-    lvcreate -qq -l 90%FREE -T theirs/thin" 1 2 3
+together "drbdadm down all && rm /etc/drbd.d/*.res && vgchange -qq -an holdfast-fast" 1 2 3
+for number in 1 2 3; do
+    # LVM would read that group's snapshots for LINSTOR as well.
+    must "$LAB" pull-disk box$number fast$number
+    must "$LAB" add-disk box$number 4G --serial THEIRS$number
+done
+together "udevadm settle && vgcreate -qq theirs /dev/disk/by-id/virtio-THEIRS? &&
+    lvcreate -qq -l 90%FREE --poolmetadatasize 64M -T theirs/thin" 1 2 3
 
 say "a cluster of LINSTOR; these options of Java are the fastest under emulation"
 for number in 1 2 3; do
     tar -C "$LINSTOR_SERVER" -c bin lib | must "$LAB" sh box$number 'mkdir /var/linstor && tar -C /var/linstor -x'
 done
 start="mkdir -p /etc/linstor /var/lib/linstor /var/lib/linstor.d && systemd-run -q -E JAVA_OPTS='-XX:TieredStopAtLevel=1 -XX:+UseSerialGC'"
-must box 1 "$start -u controller --working-directory /var/lib/linstor /var/linstor/bin/Controller --logs=/var/log/controller --config-directory=/etc/linstor"
-together "$start -u satellite /var/linstor/bin/Satellite --logs=/var/log/satellite --config-directory=/etc/linstor" 1 2 3
+must box 1 "$start -u linstor-controller --working-directory /var/lib/linstor /var/linstor/bin/Controller --logs=/var/log/controller --config-directory=/etc/linstor"
+together "$start -u linstor-satellite /var/linstor/bin/Satellite --logs=/var/log/satellite --config-directory=/etc/linstor" 1 2 3
 until_box 1 600 "curl -sf http://127.0.0.1:3370/v1/nodes"
 for number in 1 2 3; do
     until_box $number 600 "ss -Hltn sport 3366 | grep ."
@@ -46,6 +51,6 @@ for number in 1 2 3; do
     until_box 1 600 "curl -sf http://127.0.0.1:3370/v1/nodes/box$number | grep ONLINE"
     rest POST nodes/box$number/storage-pools '{"storage_pool_name":"fast","provider_kind":"LVM_THIN","props":{"StorDriver/StorPoolName":"theirs/thin"}}'
 done
-measure_linstor fast
+measure_linstor fast theirs/thin
 api_table "LINSTOR $(box 1 curl -s http://127.0.0.1:3370/v1/controller/version | sed 's/.*"version":"\([^"]*\)".*/\1/')"
 must "$LAB" down

@@ -14,6 +14,7 @@ from functools import cache
 GROUP = "bench"
 PLACEMENT = {"select_filter": {"node_name_list": ["box1", "box2"]}}
 SIZE_KIB = 64 * 1024
+FAR_KIB = 2 * 1024 * 1024
 BLOCK = b"benchmark block\n" * 256
 TIMEOUT_SECONDS = 1800
 
@@ -144,10 +145,30 @@ def clone(name, new):
     until_usable(new)
 
 
-def resize(name):
+def resize(name, size_kib=2 * SIZE_KIB):
     """Doubles the size."""
-    call("PUT", f"resource-definitions/{name}/volume-definitions/0", {"size_kib": 2 * SIZE_KIB})
-    until_usable(name, 2 * SIZE_KIB)
+    call("PUT", f"resource-definitions/{name}/volume-definitions/0", {"size_kib": size_kib})
+    until_usable(name, size_kib)
+
+
+def resize_far(name):
+    """Grows it beyond holdfast's headroom."""
+    resize(name, FAR_KIB)
+
+
+def pause(name):
+    """Takes a snapshot under synchronous writes, and returns the seconds of the slowest."""
+    longest = 0.0
+    with open(device(name), "r+b", buffering=0) as file, ThreadPoolExecutor(1) as threads:
+        taking = threads.submit(snapshot, name)
+        while not taking.done():
+            begin = time.monotonic()
+            os.pwrite(file.fileno(), BLOCK, 0)
+            os.fsync(file)
+            longest = max(longest, time.monotonic() - begin)
+            time.sleep(0.05)
+        taking.result()
+    return longest
 
 
 def delete(name):
@@ -171,18 +192,13 @@ def create_many(prefix, count):
         until_usable(name)
 
 
-def delete_many(prefix, count):
-    """Deletes the volumes of `create_many`."""
-    at_once(delete, prefix, count)
-
-
 def main():
     """Runs the job that the arguments name."""
-    jobs = (create_group, create, attach, snapshot, delete_snapshot, clone, resize, delete, create_many, delete_many)
+    jobs = (create_group, create, attach, snapshot, pause, delete_snapshot, clone, resize, resize_far, delete, create_many)
     job = {job.__name__: job for job in jobs}[sys.argv[2]]
     begin = time.monotonic()
-    job(*sys.argv[3:])
-    print(round((time.monotonic() - begin) * 1000))
+    seconds = job(*sys.argv[3:]) or time.monotonic() - begin
+    print(round(seconds * 1000))
 
 
 if __name__ == "__main__":
