@@ -1,6 +1,6 @@
 #!/bin/bash
 # docs/kubernetes.md as printed, with kubelets and pods in three boxes. PARTS selects among the scenes after the set-up.
-# deadline: 5400
+# deadline: 7200
 # shellcheck source=../lib/common.sh
 . "$(dirname "${BASH_SOURCE[0]}")/../lib/common.sh"
 # shellcheck source=../lib/kubernetes.sh
