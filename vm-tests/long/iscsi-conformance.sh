@@ -1,10 +1,12 @@
 #!/bin/bash
-# libiscsi's iscsi-test-cu: whatever passes on a bare LV with the same target settings also passes on a served volume.
+# libiscsi's iscsi-test-cu: whatever passes on a hand-configured DRBD device with the same target settings also passes on a served volume.
 # TESTS is a regular expression that selects tests by name.
 # deadline: 3600
 . "$(dirname "$0")/../lib/common.sh"
 . "$(dirname "$0")/../lib/services.sh"
+. "$(dirname "$0")/../lib/figures.sh"
 need_client
+. "$(dirname "$0")/../lib/by-hand.sh"
 
 INITIATOR=iqn.2026-01.com.example:host
 BARE=iqn.2026-01.com.example:bare
@@ -35,11 +37,12 @@ until_serving 'running on box.' lun
 move_to 2 lun
 served=$(box 1 "grep -om 1 'iqn[^ ]*' $V/lun/serving")
 
-say "the same target by hand, on an LV of the same disk"
-must box 2 "set -e; lvcreate -qy -n bare -L 64M holdfast-main
+say "the same target by hand, on DRBD's defaults and the same disks"
+make_by_hand 1 1
+must box 2 "set -e; drbdadm primary hand1
     device=$LIO/core/iblock_0/bare group=$LIO/iscsi/$BARE/tpgt_1
     mkdir -p \$device \$group/lun/lun_0
-    cd \$device; echo udev_path=/dev/holdfast-main/bare >control; echo 1 >enable
+    cd \$device; echo udev_path=\$(drbdadm sh-dev hand1/0) >control; echo 1 >enable
     echo 0123456789abcdef0000 >wwn/vpd_unit_serial; echo 0 >attrib/emulate_pr
     cd \$group; ln -s \$device lun/lun_0/device
     echo 0 >attrib/authentication; echo 0 >attrib/demo_mode_discovery
@@ -52,11 +55,12 @@ run_suite bare iscsi://10.77.0.2/$BARE/0
 run_suite served "iscsi://10.77.0.52/$served/0"
 must box 4 "[ \$((2 * \$(grep -c ^passed /run/bare))) -gt \$(wc -l </run/bare) ]"
 worse=$(box 4 "grep ^passed /run/bare | grep -vxFf /run/served | cut -d ' ' -f 2 | xargs")
-[ -z "$worse" ] || fail "passed only on the bare LV: $(box 4 "cd /run/served.logs; tail -vn 25 $worse")"
+[ -z "$worse" ] || fail "passed only by hand: $(box 4 "cd /run/served.logs; tail -vn 25 $worse")"
 until_serving 'running on box2' lun
 
 must box 2 "set -e; cd $LIO/iscsi/$BARE/tpgt_1; rm acls/*/lun_0/lun; rmdir acls/*/lun_0 acls/* np/*; rm lun/lun_0/device; rmdir lun/lun_0
-    cd $LIO; rmdir iscsi/$BARE{/tpgt_1,} core/iblock_0{/bare,}; udevadm settle; lvremove -qy holdfast-main/bare"
+    cd $LIO; rmdir iscsi/$BARE{/tpgt_1,} core/iblock_0{/bare,}; udevadm settle"
+remove_by_hand 1 1
 must "$LAB" power-off box4
 remove_served lun
 healthy 60
