@@ -3,6 +3,7 @@
 //! One thread runs it and owns all state. All others (FUSE, links, udev, DRBD's events, workers, stores,
 //! signals) post [`Event`]s. Nothing here sleeps or runs a command.
 
+pub mod batches;
 mod clock;
 pub mod cluster_store;
 pub mod event;
@@ -11,7 +12,6 @@ mod exports;
 pub mod monitor;
 pub mod nice;
 pub mod observers;
-pub mod recounts;
 pub mod sink;
 mod stores;
 mod udev_debounce;
@@ -93,8 +93,10 @@ pub struct Edges {
     pub host: Arc<dyn Host>,
     /// Looks at it.
     pub observers: Observers,
-    /// See [`recounts::start`].
+    /// See [`batches::recounts`].
     pub recounts: Sender<String>,
+    /// See [`batches::epochs`].
+    pub epochs: Sender<String>,
     /// See [`vouches::start`].
     pub vouches: Sender<Vouches>,
     /// Other boxes.
@@ -367,6 +369,7 @@ impl Daemon {
                 self.start_jobs();
             }
             Output::Recount(resource) => drop(self.edges.recounts.send(resource)),
+            Output::CloseEpoch(resource) => drop(self.edges.epochs.send(resource)),
             Output::Observe(Source::Vgs, request) => {
                 self.debounce.cover(Instant::now());
                 if self.in_burst {

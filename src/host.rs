@@ -65,6 +65,11 @@ pub trait Host: Send + Sync {
     fn have_peers_count(&self, _resources: &BTreeSet<String>) -> Result<(), StepError> {
         Ok(())
     }
+
+    /// See [`Output::CloseEpoch`](crate::core::node::Output::CloseEpoch). Blocks. Only a real kernel needs it.
+    fn close_epochs(&self, _resources: &BTreeSet<String>) -> Result<(), StepError> {
+        Ok(())
+    }
 }
 
 /// This machine.
@@ -257,6 +262,10 @@ impl Volumes for Drbd {
 impl Host for RealHost {
     fn have_peers_count(&self, resources: &BTreeSet<String>) -> Result<(), StepError> {
         self.drbd.have_peers_count(resources)
+    }
+
+    fn close_epochs(&self, resources: &BTreeSet<String>) -> Result<(), StepError> {
+        self.drbd.close_epochs(resources)
     }
 
     fn observe(&self, source: Source) -> Facts {

@@ -27,13 +27,12 @@ use crate::{
         world::shown::Shown,
     },
     daemon::{
-        Daemon, Edges,
+        Daemon, Edges, batches,
         cluster_store::ClusterStore,
         event::Event,
         monitor::{self, Notes},
         nice,
         observers::Observers,
-        recounts,
         sink::Sink,
         vouches,
     },
@@ -191,11 +190,11 @@ fn start_edges(
     let host: Arc<dyn Host> = Arc::new(host);
     let observers = Observers::start(&host, events)?;
     let fence = nice::run(Cluster, || listen_to_kernel(events))?;
-    let recounts = recounts::start(Arc::clone(&host))?;
     let edges = Edges {
+        recounts: batches::recounts(Arc::clone(&host))?,
+        epochs: batches::epochs(Arc::clone(&host))?,
         host,
         observers,
-        recounts,
         vouches: nice::run(Cluster, || vouches::start(vouches::path()))?,
         links,
         tree,

@@ -1,24 +1,17 @@
 //! Applies a [`Priority`] to a thread.
-//!
-//! On Linux each thread has its own nice value, which the threads and programs that it starts inherit (setpriority(2)).
 
 use std::sync::LazyLock;
 
-use rustix::process::{getpriority_process, setpriority_process};
+use rustix::process::getpriority_process;
 
-use crate::core::node::priority::Priority;
+use crate::{core::node::priority::Priority, edge::run::with_nice};
 
 /// The nice value that the daemon was started with.
 static BASE: LazyLock<i32> = LazyLock::new(|| getpriority_process(None).unwrap_or(0));
 
-/// Runs `work` in the calling thread with this priority. Without CAP_SYS_NICE a priority can only fall.
+/// Runs `work` in the calling thread with this priority.
 pub fn run<T>(priority: Priority, work: impl FnOnce() -> T) -> T {
-    let set = |nice| setpriority_process(None, nice).unwrap_or_else(|why| log::debug!("nice {nice}: {why}"));
-    let before = getpriority_process(None).unwrap_or(*BASE);
-    set(*BASE + nice_offset(priority));
-    let result = work();
-    set(before);
-    result
+    with_nice(*BASE + nice_offset(priority), work)
 }
 
 fn nice_offset(priority: Priority) -> i32 {

@@ -10,6 +10,7 @@ mod activity_log;
 mod answers;
 mod dry_run;
 mod dual_primary;
+mod epochs;
 pub mod events;
 pub mod fence_socket;
 pub mod files;
@@ -44,7 +45,7 @@ use patience::DEADLINE;
 
 use super::{
     outcome::{is_in_transit, is_written, refused, step_error, system_error},
-    run::{Cmd, Programs, RunError, Tool, run},
+    run::{Cmd, Programs, RunError, Tool, run, with_nice},
 };
 use crate::core::{
     model::{
@@ -79,6 +80,8 @@ const DOWN_TRIES: u32 = 40;
 const LOOK_PAUSE: Duration = Duration::from_millis(250);
 /// Settings that have to wait for a pause between writes are tried again after so long.
 const DISK_AGAIN: Duration = Duration::from_secs(300);
+/// An attach that is preempted just after it has told its peers misses their replies: see [`answers`].
+const ATTACH_NICE: i32 = -20;
 const FENCING_ON: &str = "--fencing=resource-and-stonith";
 
 /// The module that is loaded, if one is.
@@ -249,6 +252,7 @@ impl Drbd {
             .remove(&0)
             .ok_or_else(|| refused(format!("{resource}.res names no minor")))?;
         let running = if self.is_down(resource, &text) { None } else { self.look_at_each(resource)? };
+        let mut negotiates = false;
         if let Some(each) = running.clone() {
             let each = self.end_half_made_links(resource, each)?;
             let found = each.clone().as_one();
@@ -271,7 +275,8 @@ impl Drbd {
             if needs_source {
                 check_source(&found)?;
             }
-            for node_id in late_at_attach(&each).into_iter().filter(|_| attaches) {
+            negotiates = attaches && each.devices.values().any(|device| device.disk == DiskState::Diskless);
+            for node_id in late_at_attach(&each).into_iter().filter(|_| negotiates) {
                 // Refused to a Primary that would lose its quorum by that; then it is tried as it is.
                 let cut = self.drbdsetup().args(["disconnect", resource, &node_id.to_string()]);
                 if let Err(error) = call(&cut) {
@@ -299,7 +304,10 @@ impl Drbd {
                     call(&self.drbdsetup().args(["disk-options", &device.minor.to_string(), FENCING_ON]))
                 })
             }
-            Some(found) => self.adjust_but_size(resource, &file, &text, found, keeps_log),
+            Some(found) => {
+                let adjust = || self.adjust_but_size(resource, &file, &text, found, keeps_log);
+                if negotiates { with_nice(ATTACH_NICE, adjust) } else { adjust() }
+            }
         };
         let fenced = self.fence_again(resource);
         // Links come after disks, and were not made then.
@@ -686,17 +694,18 @@ fn call(cmd: &Cmd) -> Result<(), StepError> {
     run(cmd).map(drop).map_err(|error: RunError| step_error(&error))
 }
 
-/// A disk is to be attached: the node ids of the peers that are to connect after that. Seen with 9.2.18:
-/// while two peers are connected that both have newer data, each sends its bitmap, the disk stays
-/// Negotiating, and attach never returns; so it is compared with one of them first. That is the Primary,
-/// which may need this box's vote: it would not have it again before it notices that a third box has just
-/// died. And new metadata do not know of a diskless peer before that connects: its vote would not count.
+/// The node ids of the peers that connect only after a disk is attached.
+///
+/// An attach beside two copies is more likely to miss a reply, so a Secondary keeps only one of them. It prefers the Primary,
+/// which may need its vote. A Primary keeps all: it would outdate the others, and could then resync from an Outdated one.
+/// New metadata counts a diskless peer's vote only after that peer has connected again.
 fn late_at_attach(resource: &Resource) -> BTreeSet<u8> {
     let mut late = BTreeSet::new();
     for (nr, _) in resource.devices.iter().filter(|(_, device)| device.disk == DiskState::Diskless) {
         let up = resource.peers.iter().filter(|(_, peer)| peer.connection == ConnectionState::Connected);
         let up: Vec<_> = up.filter_map(|(id, peer)| Some((*id, peer.role, peer.devices.get(nr)?))).collect();
         let mut good: Vec<_> = up.iter().filter(|(_, _, d)| d.disk == DiskState::UpToDate).collect();
+        good.retain(|_| resource.role != Role::Primary);
         good.sort_by_key(|(_, role, _)| *role != Role::Primary);
         late.extend(
             good.into_iter().skip(1).chain(up.iter().filter(|(_, _, d)| d.client)).map(|(id, ..)| *id),

@@ -21,6 +21,7 @@ use nix::{
     unistd::Pid,
 };
 use pipes::{End, Pipes, STDOUT_LIMIT_BYTES, wait_until};
+use rustix::process::{getpriority_process, setpriority_process};
 use std::{
     fmt,
     fs::File,
@@ -40,6 +41,17 @@ pub use record::{Call, EVENTS_FILE, LIMIT_BYTES, RecordError, Recorder, Recordin
 pub const NO_DEADLINE: Duration = Duration::from_secs(365 * 86_400);
 /// How long a killed process may take to be gone before it counts as wedged.
 const REAP_LIMIT: Duration = Duration::from_secs(2);
+
+/// Runs `work` with this nice value. On Linux each thread has its own, which the threads and programs that it starts
+/// inherit (setpriority(2)). Without CAP_SYS_NICE the value can only rise.
+pub fn with_nice<T>(nice: i32, work: impl FnOnce() -> T) -> T {
+    let set = |nice| setpriority_process(None, nice).unwrap_or_else(|why| log::debug!("nice {nice}: {why}"));
+    let before = getpriority_process(None).unwrap_or(0);
+    set(nice);
+    let result = work();
+    set(before);
+    result
+}
 
 /// One call of a program.
 #[derive(Clone, Debug)]

@@ -129,6 +129,7 @@ impl Cluster3 {
             | Output::Stopped
             | Output::Run(_)
             | Output::Recount(_)
+            | Output::CloseEpoch(_)
             | Output::Observe(..)
             | Output::Members(_)
             | Output::JoinSecrets(_) => {}

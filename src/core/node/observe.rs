@@ -313,7 +313,7 @@ impl Node {
         self.work.errors.resource_changes(&name, old, resource.as_ref(), self.now_ms);
         self.work.stale.resource_changes(&name, old, resource.as_ref(), self.now_ms);
         if let Some(new) = &resource {
-            self.have_peers_count(old, new);
+            self.prompt_kernel(old, new);
             self.keep_missed_writes(self.records().on_change(old, new));
             self.note_met(new);
         }

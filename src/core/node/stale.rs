@@ -1,6 +1,6 @@
 //! Feeds [`core::stale`](crate::core::stale), and puts its results into this box's report and own store.
 
-pub(super) mod recount;
+pub(super) mod prompts;
 mod vouches;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -70,7 +70,7 @@ impl Node {
 
     /// The kernel has this resource, and no event has told its history.
     pub(super) fn resource_found(&mut self, found: &Resource) {
-        self.have_peers_count(None, found);
+        self.prompt_kernel(None, found);
         self.keep_missed_writes(self.records().on_unwatched_vote(found));
         self.keep_missed_writes(self.records().on_change(None, found));
         let unaccounted = self.records().is_unaccounted(found);

@@ -96,6 +96,8 @@ pub struct ConnectionSays {
     pub peer_name: Option<String>,
     pub connection: Option<ConnectionState>,
     pub role: Option<Role>,
+    /// Applications' writes that the peer has not confirmed with a barrier yet, in units of 512 bytes. Only DRBD 9 says it.
+    pub in_flight_sectors: Option<u64>,
 }
 
 /// What a line says of a volume at a peer.
@@ -182,6 +184,7 @@ fn connection(says: &Says<'_>) -> ConnectionSays {
         peer_name: says.text("conn-name"),
         connection: says.word("connection"),
         role: says.word("role"),
+        in_flight_sectors: says.get("ap-in-flight").and_then(|sectors| sectors.parse().ok()),
     }
 }
 

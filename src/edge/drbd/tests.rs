@@ -130,7 +130,7 @@ fn minors_are_read_from_the_file() {
 }
 
 #[test]
-fn a_disk_is_attached_apart_from_all_good_peers_but_one() {
+fn only_a_secondary_attaches_apart_from_all_good_peers_but_one() {
     let peer = |connection, disk| drbd::Peer {
         connection,
         devices: BTreeMap::from([(0, drbd::PeerDevice { disk, ..drbd::PeerDevice::default() })]),
@@ -144,7 +144,7 @@ fn a_disk_is_attached_apart_from_all_good_peers_but_one() {
     };
     use DiskState::{Diskless, UpToDate};
     assert_eq!(late_at_attach(&with(Role::Secondary, Diskless, [UpToDate; 2])), [2].into());
-    assert_eq!(late_at_attach(&with(Role::Primary, Diskless, [UpToDate; 2])), [2].into());
+    assert!(late_at_attach(&with(Role::Primary, Diskless, [UpToDate; 2])).is_empty());
     assert!(late_at_attach(&with(Role::Secondary, Diskless, [UpToDate, Diskless])).is_empty());
     let mut used = with(Role::Secondary, Diskless, [UpToDate; 2]);
     used.peers.get_mut(&2).unwrap().role = Role::Primary;

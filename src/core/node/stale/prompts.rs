@@ -1,24 +1,34 @@
-//! DRBD 9: a client or tie-breaker has its quorum from a copy that has one. Its kernel is told when that changes, but
-//! counts anew only when some other state changes, too (`state_has_changed` in drbd_state.c). Until then it can be read,
-//! whatever the others have written since. So the box of the copy sees to such a change.
+//! Changes after which DRBD 9 needs a prompt, outside any job.
 
 use crate::core::{
-    model::drbd::{DiskState, Resource},
+    model::drbd::{DiskState, Peer, Resource, Role},
     node::{Node, Output},
 };
 
 impl Node {
     /// The kernel has `new`. Without `old` it is not known how it came to that.
-    pub(in crate::core::node) fn have_peers_count(&mut self, old: Option<&Resource>, new: &Resource) {
+    pub(in crate::core::node) fn prompt_kernel(&mut self, old: Option<&Resource>, new: &Resource) {
         let is_ours =
             || self.intent.assignment_of(&new.name).is_some_and(|a| new.device_of(a.minor).is_some());
         if may_be_stale(old, new) && is_ours() {
             self.out.push(Output::Recount(new.name.clone()));
         }
+        if may_leave_epoch_open(old, new) && self.mine().drbd_version.is_some_and(|it| it.is_9()) && is_ours()
+        {
+            self.out.push(Output::CloseEpoch(new.name.clone()));
+        }
     }
 }
 
-/// The copy has gained or lost its quorum beside a peer without a disk.
+/// A peer of this Primary has just lost its disk.
+fn may_leave_epoch_open(old: Option<&Resource>, new: &Resource) -> bool {
+    let has_disk = |peer: &Peer| peer.is_connected() && peer.disk() != Some(DiskState::Diskless);
+    let had_disk = |id| old.is_none_or(|old| old.peers.get(id).is_some_and(has_disk));
+    new.role == Role::Primary && new.diskless_peers().any(|(id, _)| had_disk(id))
+}
+
+/// The copy has gained or lost its quorum beside a peer without a disk. That peer's kernel is told, but recounts only when
+/// another state changes too (`state_has_changed` in drbd_state.c). Until then it can read stale data.
 fn may_be_stale(old: Option<&Resource>, new: &Resource) -> bool {
     old.is_some_and(Resource::lacks_quorum) != new.lacks_quorum()
         && new.disk() == Some(DiskState::UpToDate)
@@ -28,7 +38,7 @@ fn may_be_stale(old: Option<&Resource>, new: &Resource) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::core::model::drbd::{ConnectionState, Device, Peer, PeerDevice};
+    use crate::core::model::drbd::{ConnectionState, Device, PeerDevice};
 
     fn copy(quorum: Option<bool>, connection: ConnectionState, theirs: DiskState) -> Resource {
         let device = Device { disk: DiskState::UpToDate, quorum, ..Device::default() };
@@ -50,5 +60,17 @@ mod tests {
         assert!(!may_be_stale(None, &of_84));
         assert!(!may_be_stale(Some(&with), &copy(Some(false), Connecting, DiskState::Diskless)));
         assert!(!may_be_stale(Some(&with), &copy(Some(false), Connected, DiskState::Inconsistent)));
+    }
+
+    #[test]
+    fn a_primary_checks_its_epoch_once_when_a_peer_loses_its_disk() {
+        use ConnectionState::{Connected, Connecting};
+        let primary = |connection, theirs| Resource { role: Role::Primary, ..copy(None, connection, theirs) };
+        let (failed, lost) = (primary(Connected, DiskState::Failed), primary(Connected, DiskState::Diskless));
+        assert!(may_leave_epoch_open(Some(&failed), &lost));
+        assert!(may_leave_epoch_open(None, &lost), "it may have failed while no daemon ran");
+        assert!(!may_leave_epoch_open(Some(&lost), &lost));
+        assert!(!may_leave_epoch_open(Some(&primary(Connecting, DiskState::DUnknown)), &lost));
+        assert!(!may_leave_epoch_open(Some(&failed), &Resource { role: Role::Secondary, ..lost }));
     }
 }
