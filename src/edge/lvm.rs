@@ -16,6 +16,7 @@ mod costs;
 mod fresh;
 mod growth;
 mod pvs;
+mod replugged;
 pub mod report;
 mod retake;
 mod settings;
@@ -139,6 +140,7 @@ impl Lvm {
                 for (pool, facts) in &mut vgs {
                     let Some(vg) = report.vgs.get(&lv::vg_name(pool)) else { continue };
                     self.costs.tell(&self.programs, vg, facts);
+                    facts.unmapped = replugged::unmapped(vg);
                     if let Some(thin) = &mut facts.thin {
                         thin.checking = self.checks.is_running(&Site::of(vg));
                     }
@@ -462,6 +464,7 @@ fn vg_facts(vg: &report::Vg) -> Vg {
         snapshots: thin::snapshot_facts(vg),
         unwiped,
         shared: None,
+        unmapped: BTreeSet::new(),
         is_for_store: pool_of(vg).is_some_and(|pool| pool.as_str() == STORE_POOL),
     }
     .within(vg.shared.clone())

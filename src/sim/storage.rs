@@ -382,6 +382,7 @@ impl Storage {
                 metadata_percent: None,
                 unwiped,
                 shared: None,
+                unmapped: BTreeSet::new(),
                 is_for_store: pool.as_str() == STORE_POOL,
             };
             let vg = vg.within(self.pvs(pool).find_map(|(_, drive)| self.candidate(drive.shared.as_ref()?)));

@@ -536,6 +536,7 @@ fn vg(random: &mut Random) -> Vg {
         zpool: random.one_in(9),
         unwiped: Default::default(),
         shared: None,
+        unmapped: [].into(),
         is_for_store: false,
         metadata_percent: random.one_in(2).then(|| random.below(256) as u8),
         thin: random.one_in(3).then(|| {

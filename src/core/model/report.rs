@@ -205,6 +205,9 @@ pub struct Vg {
     /// Names of our LVs that lie on those, at least in part.
     #[serde(default)]
     pub partial: BTreeSet<String>,
+    /// Names of our LVs that fail all I/O until they are refreshed, because their disk has returned as another device.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub unmapped: BTreeSet<String>,
     /// Device nodes of disks that are back, and without which the group went on.
     #[serde(default)]
     pub returned: BTreeSet<String>,

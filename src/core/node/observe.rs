@@ -212,7 +212,8 @@ impl Node {
         let mut resources = Vec::new();
         for (pool, old, new) in self.mine().vgs.known()?.changes(vgs.known()?) {
             let (old, new) = old.zip(new)?;
-            let is_whole = |vg: &Vg| vg.missing_pvs == 0 && vg.partial.is_empty();
+            let fails_io = |vg: &Vg| !vg.unmapped.is_empty() || vg.thin.is_some_and(|thin| thin.failed);
+            let is_whole = |vg: &Vg| vg.missing_pvs == 0 && vg.partial.is_empty() && !fails_io(vg);
             let is_full = |vg: &Vg| vg.thin.is_some_and(|thin| thin.full);
             if !is_whole(old)
                 || is_full(old) != is_full(new)

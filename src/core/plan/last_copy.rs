@@ -17,6 +17,7 @@ use crate::core::{
             res_file::{self, ConfFile},
         },
         intent::Removal,
+        report::Vg,
         step::Step,
     },
     stale::lost_copies::is_covered,
@@ -106,12 +107,14 @@ fn readdress_copy(own: &Own<'_>, removal: &Removal, file: &ConfFile) -> Option<V
 }
 
 /// A volume group of which all disks are gone is not there any more, and a failed thin pool recovers only once no LV in
-/// it is open. Nobody has written or read since: DRBD does not know yet.
+/// it is open. Nobody has written or read since: DRBD does not know yet. A replugged disk may have lost its cache, so its
+/// LV is not merely refreshed under DRBD.
 pub(super) fn detach_vanished(own: &Own<'_>) -> Option<Next> {
     let Own { here, a, leg, .. } = *own;
     let pool = leg.pool.as_ref()?;
+    let is_replugged = |vg: &Vg| vg.lvs.of(&a.id).any(|lv| vg.unmapped.contains(&lv.name));
     let vanished = match here.report.vgs.known()?.get(pool) {
-        Some(vg) => vg.thin.is_some_and(|thin| thin.failed) && !a.is_meta(),
+        Some(vg) => vg.thin.is_some_and(|thin| thin.failed) && !a.is_meta() || is_replugged(vg),
         None => here.missing.is_given_up(pool),
     };
     let due = here.current && a.born && vanished && own.resource.is_some_and(is_covered);

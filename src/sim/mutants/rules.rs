@@ -168,6 +168,19 @@ fn an_outdated_copy_gets_the_resync_that_it_waits_for() {
     }
 }
 
+#[test]
+fn an_idle_copy_on_a_replugged_disk_is_detached_unless_it_is_the_last() {
+    for (other, is_detached) in [(DiskState::UpToDate, true), (DiskState::Inconsistent, false)] {
+        let plan = built_plan("box1", |view| {
+            other_copy(view).disk = other;
+            if let Known::Known(vgs) = &mut Arc::make_mut(view.reports.get_mut("box1").unwrap()).vgs {
+                vgs.values_mut().for_each(|vg| vg.unmapped = ["db.0".to_owned()].into());
+            }
+        });
+        assert_eq!(plan.contains("Detach"), is_detached, "{plan}");
+    }
+}
+
 fn built_case_fails(rule: &str) -> bool {
     let (_, on, change, expected) = BUILT.iter().find(|(name, ..)| *name == rule).unwrap();
     !built_plan(on, change).contains(expected)

@@ -33,6 +33,12 @@ until_box 3 60 "journalctl -u holdfast | grep 'LVM left it suspended'"
 healthy 120 3
 demote 3 db
 
+say "it returns at once, and no request has noticed"
+must "$LAB" pull-disk box3 box3-d1
+must "$LAB" add-disk box3 4G --serial box3-d1
+until_box 3 120 "! find /sys/block/dm-*/slaves -xtype l | grep . && grep -x ok /cluster/health"
+expect_eq "what box3's LV has" "$(mark_in 3 /dev/holdfast-main/db.0)" first
+
 say "it returns at once, under a writer"
 use 2 db
 start_writer 2 db

@@ -30,9 +30,15 @@ more=$("$LAB" add-disk box2 4G)
 until_box 2 60 "disk=\$(basename \$(readlink -f /dev/disk/by-id/virtio-$more)); echo main >/cluster/nodes/box2/disks/\$disk/pool"
 until_box 2 60 "[ \$(vgs --noheadings -o pv_count holdfast-main) = 2 ]"
 make_volume 1 db "size=64M place=box2,box3"
+serial=$(disk_of_lv db.0)
+
+say "$serial is pulled out and put back while no request notices"
+must "$LAB" pull-disk box2 "$serial"
+must "$LAB" add-disk box2 4G --serial "$serial"
+until_box 2 60 "dd if=/dev/holdfast-main/db.0 of=/dev/null bs=4k count=1 iflag=direct"
+healthy 240
 use 2 db
 start_writer 2 db
-serial=$(disk_of_lv db.0)
 
 say "$serial is pulled out while it is written, and put into another slot soon"
 pull "$serial"
