@@ -4,7 +4,7 @@ Each needs its own evidence, so that it cannot excuse another fault.
 """
 
 from copies import LostBlocks
-from lab import BOXES, at_once, shell, succeeds, until
+from lab import BOXES, GENERATION, at_once, shell, succeeds, until
 from load import Volume
 
 
@@ -20,10 +20,11 @@ def missed_client_in_resync(volume: Volume, loss: LostBlocks) -> bool:
     return not loss.writers & set(volume.copies) and succeeds(loss.box, f"{is_affected} && {was_resynced}")
 
 
-def release_stalled_writes(volume: Volume, failed_box: str) -> bool:
-    """On DRBD 9.3, writes can stall while the copy on a failed disk is replaced. docs/troubleshooting.md has the command."""
-    is_stalled = f"dmesg | grep 'drbd {volume.name}/.* {failed_box}: We did not send a P_BARRIER' && grep 'pending for' {volume}/health"
-    return volume.user in BOXES and succeeds(volume.user, f"{is_stalled} && drbdadm disconnect {volume.name}:{failed_box}")
+def has_false_difference(volume: Volume) -> bool:
+    """On DRBD 9, a verification also counts the marks that a resync from two sources has left, although it finds none itself."""
+    has_found = f"dmesg | grep 'drbd {volume.name}/.*Out of sync: start='"
+    is_reported = GENERATION == 9 and succeeds("box1", f"grep differ {volume}/checked")
+    return is_reported and not any(succeeds(box, has_found) for box in BOXES)
 
 
 def repair(volume: Volume, source: str) -> None:

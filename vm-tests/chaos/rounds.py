@@ -17,7 +17,7 @@ import faults
 import listed
 import routine
 from faults import DroppedWrites, Fault
-from lab import BOXES, GENERATION, PATIENCE_S, Failure, at_once, say, shell, succeeds, until
+from lab import BOXES, GENERATION, Failure, at_once, say, shell, succeeds, until
 from load import BUSY_S, IDLE_S, Load, Session, Volume
 from routine import Request
 
@@ -25,8 +25,8 @@ from routine import Request
 SPREAD_S = 6
 # The chance that nobody opens a volume in a round. DRBD then notices no fault of its disk.
 UNUSED = 0.15
-# `health` has reported a hung request by then.
-HUNG_AFTER_S = 100
+# A reported difference is judged once the host has compared the copies.
+OK_OR_DIFFERENT = "ok|volumes/[a-z]*: [0-9]*K differ between .*"
 
 SERVICE = Volume("web", BUSY_S, mount="/srv/web", is_served=True)
 BY_HAND = [Volume("busy", BUSY_S), Volume("idle", IDLE_S), Volume("files", BUSY_S, mount="/mnt/files")]
@@ -88,23 +88,11 @@ def suffer(fault: Fault, load: Load, moving: list[Volume]) -> None:
     fault.end()
 
 
-def await_health(requests: list[Request], seconds: int = PATIENCE_S) -> None:
-    """No command helps: the accepted requests are done, and all boxes say `ok`."""
+def await_health(requests: list[Request], line: str = "ok") -> None:
+    """No command helps: the accepted requests are done, and on all boxes `health` has only such lines, and advice."""
     done = " && ".join(f"{{ {request.done}; }}" for request in requests if request.is_accepted) or "true"
-    settled = f"cat health; grep -qx ok health && ! grep -vx -e - volumes/*/pending && grep ^running {SERVICE}/serving"
-    at_once(lambda box: until(box, f"{settled} && {done}", seconds), BOXES)
-
-
-def await_recovery(requests: list[Request], fault: Fault) -> None:
-    """The same after a fault. Only a listed exception gets its command."""
-    try:
-        await_health(requests, HUNG_AFTER_S)
-    except Failure:
-        for volume in VOLUMES:
-            if fault.kind == "disk" and listed.release_stalled_writes(volume, fault.box):
-                say(f"    a listed defect of DRBD has stalled {volume}")
-                tally["listed stalls of DRBD"] += 1
-        await_health(requests)
+    settled = f"cat health && ! grep -vxE '{line}|advice: .*' health && ! grep -vx -e - volumes/*/pending && grep ^running {SERVICE}/serving"
+    at_once(lambda box: until(box, f"{settled} && {done}"), BOXES)
 
 
 def check_copies(volume: Volume) -> bool:
@@ -142,10 +130,10 @@ def play(random: Random, load: Load, fault: Fault, requests: list[Request]) -> N
         say(f"    after {event.delay_s:.1f} s: {event.text}")
     at_once(Event.happen, events)
 
-    await_recovery(requests, fault)
+    await_health(requests, OK_OR_DIFFERENT)
     load.stop()
 
-    await_health([])
+    await_health([], OK_OR_DIFFERENT)
     sound = [volume for volume, is_sound in zip(VOLUMES, at_once(check_copies, VOLUMES)) if is_sound]
     judge([session for session in load.sessions if session.volume in sound], fault, moving)
     for request in requests:
@@ -153,6 +141,10 @@ def play(random: Random, load: Load, fault: Fault, requests: list[Request]) -> N
             is_taken = copies.check_snapshot(*request.captures, request.counts_before)
             tally["snapshots checked" if is_taken else "snapshots failed"] += 1
         until("box1", request.cleanup)
+    for volume in filter(listed.has_false_difference, VOLUMES):
+        say(f"    a listed defect of DRBD: {volume} is said to differ")
+        tally["listed false differences"] += 1
+        listed.repair(volume, volume.user if volume.user in volume.copies else volume.copies[0])
     await_health([])
 
 
@@ -184,6 +176,7 @@ def main() -> None:
         play(random, load, fault, routine.draw(random, VOLUMES))
         tally.update(["rounds", fault.kind])
         tally["blocks"] = sum(sum(volume.checked) for volume in VOLUMES)
+        say(f"    passed, with {tally['blocks']} blocks so far")
     catch_planted_fault(Random(seed))
 
 

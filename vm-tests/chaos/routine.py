@@ -51,9 +51,8 @@ def place(random: Random, volume: Volume) -> Request:
 
 
 def verify(random: Random, volume: Volume) -> Request:
-    """The loss of a copy cancels it."""
-    done = f"cat {volume}/checked; grep -x none {volume}/check && grep -E '^(ok|-)' {volume}/checked"
-    return Request(f"echo verify >{volume}/check", done)
+    """The loss of a copy cancels it. `health` has its result."""
+    return Request(f"echo verify >{volume}/check", f"grep -x none {volume}/check")
 
 
 def tune(random: Random, volume: Volume) -> Request:

@@ -133,8 +133,14 @@ pub const TABLE: &[Entry] = &[
     entry(
         Class::Defect,
         Versions::From(nine(3, 0)),
-        "stall writes while a copy is replaced whose disk failed under them",
-        "[reports it](troubleshooting.md#hung-requests)",
+        "stall writes after a peer's disk has failed",
+        "reconnects that peer",
+    ),
+    entry(
+        Class::Defect,
+        Versions::Nine,
+        "keep blocks marked after a resync from two copies",
+        "reports them as differences; [repair](volumes.md#verify-and-repair) them",
     ),
     entry(Class::Defect, Versions::Nine, "stall a resync after a Primary is lost", "restarts it"),
     entry(Class::Defect, Versions::Nine, "stay Negotiating in an attach", "attaches again"),
