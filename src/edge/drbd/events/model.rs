@@ -40,9 +40,13 @@ impl Model {
                 resource.devices.remove(volume);
                 resource.peers.values_mut().for_each(|peer| drop(peer.devices.remove(volume)));
             }),
-            Event::Device(_, name, volume, says) => {
-                self.change(name, |resource| set_device(resource.devices.entry(*volume).or_default(), says))
-            }
+            Event::Device(_, name, volume, says) => self.change(name, |resource| {
+                let had_quorum = has_quorum(resource);
+                set_device(resource.devices.entry(*volume).or_default(), says);
+                if !had_quorum && has_quorum(resource) {
+                    end_quorum_freeze(resource);
+                }
+            }),
             Event::Connection(Verb::Destroy, name, node_id, _) => {
                 self.change_known(name, |resource| drop(resource.peers.remove(node_id)))
             }
@@ -97,6 +101,17 @@ impl Model {
         change(resource);
         (*resource != before).then(|| name.to_string())
     }
+}
+
+fn has_quorum(resource: &Resource) -> bool {
+    resource.devices.values().all(|device| device.quorum != Some(false))
+}
+
+/// DRBD 9 sends no event for the end of that freeze if `on-no-quorum` has changed to `io-error` meanwhile
+/// (`state_change_is_susp_quorum` in drbd_state.c).
+fn end_quorum_freeze(resource: &mut Resource) {
+    let others = Vec::from_iter(resource.suspended.split(',').filter(|why| *why != "quorum"));
+    resource.suspended = if others.is_empty() { "no".to_owned() } else { others.join(",") };
 }
 
 /// The two have agreed on whose data counts.

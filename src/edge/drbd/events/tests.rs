@@ -355,3 +355,16 @@ fn mangled_lines_never_panic() {
     }
     assert!((1_000..20_000).contains(&understood), "{understood}");
 }
+
+#[test]
+fn a_freeze_for_quorum_ends_with_the_quorum_even_without_an_event() {
+    for (frozen, left) in [("quorum", "no"), ("user,quorum", "user")] {
+        let lost = format!(
+            "change resource name:db suspended:{frozen}\nchange device name:db volume:0 quorum:no\n\
+             change device name:db volume:1 quorum:no\nchange device name:db volume:0 quorum:yes\n"
+        );
+        assert_eq!(replay(&lost).resources()["db"].suspended, frozen);
+        let regained = format!("{lost}change device name:db volume:1 quorum:yes\n");
+        assert_eq!(replay(&regained).resources()["db"].suspended, left);
+    }
+}
