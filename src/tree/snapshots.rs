@@ -23,7 +23,7 @@ use crate::core::{
         wish::{GroupChange, SnapWish, Whose, Wish},
     },
     world::{
-        snapshots::{lvs_on, vg_of},
+        snapshots::{lvs_on, needs_device, vg_of},
         view::View,
     },
 };
@@ -99,6 +99,7 @@ pub fn state(view: &View, args: &Args<'_>) -> Text {
 /// How close to ready it is, and its line.
 pub fn state_of(view: &View, snapshot: &Snapshot) -> (u8, String) {
     let lvs = || snapshot.on.keys().filter_map(|on| lvs_on(&view.world(), snapshot, on));
+    let has_devices = || !needs_device(&view.world(), snapshot) || lvs().flatten().all(|lv| lv.active);
     // As after the daemon's start. Its `device` may not be there.
     let mine = view.me.as_ref().filter(|me| snapshot.on.contains_key(*me));
     let is_unseen = mine.is_some_and(|me| view.world().current(me).is_none_or(|r| r.vgs.known().is_none()));
@@ -110,7 +111,7 @@ pub fn state_of(view: &View, snapshot: &Snapshot) -> (u8, String) {
         SnapshotState::Ready if lvs().next().is_none() => {
             (1, "away: no reachable box can read the snapshot".to_owned())
         }
-        SnapshotState::Ready if lvs().flatten().all(|lv| lv.active) => (3, "ready".to_owned()),
+        SnapshotState::Ready if has_devices() => (3, "ready".to_owned()),
         SnapshotState::Ready | SnapshotState::Taking | SnapshotState::Removed => {
             match snapshot.is_queued().then(|| view.world().snapshot_awaits_wipe(snapshot)).flatten() {
                 Some((on, pool)) => {

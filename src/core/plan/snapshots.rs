@@ -17,7 +17,7 @@ use crate::core::{
     world::{
         holds::held_by,
         replica::Replica,
-        snapshots::{lvs_on, vg_of},
+        snapshots::{lvs_on, needs_device, vg_of},
     },
 };
 
@@ -137,11 +137,11 @@ fn tend(here: &Here<'_>, snapshot: &Snapshot) -> Vec<SnapStep> {
             && snapshot.on.keys().any(|on| lvs_on(&here.world, snapshot, on).is_some())
     };
     let goes = here.current && (!snapshot.is_kept() || is_partial && is_given_up());
+    let is_read = snapshot.state == SnapshotState::Ready && needs_device(&here.world, snapshot);
     let step = |nr: &u16| {
         let lv = snap_ref(snapshot, pool, *nr);
         let there = vg.snapshots.get(&lv.name)?;
-        let is_asleep =
-            snapshot.state == SnapshotState::Ready && !there.active && !there.invalid && !is_partial;
+        let is_asleep = is_read && !there.active && !there.invalid && !is_partial;
         if goes { Some(SnapStep::Remove(lv)) } else { is_asleep.then_some(SnapStep::Activate(lv)) }
     };
     snapshot.resource.devices.keys().filter_map(step).collect()

@@ -24,6 +24,11 @@ pub fn lvs_on<'a>(world: &World<'a>, snapshot: &Snapshot, on: &BoxName) -> Optio
     snapshot.lv_names().map(lv).collect()
 }
 
+/// Whether it gets a device. A live clone's snapshot is only read where the clone has to copy it, in a thick pool.
+pub fn needs_device(world: &World<'_>, snapshot: &Snapshot) -> bool {
+    !snapshot.temporary || !snapshot.on.values().all(|pool| world.intent.is_thin(pool))
+}
+
 /// The box does not have it any more, and never will: not while a disk is away that may bring it back.
 pub fn is_lost_on(world: &World<'_>, snapshot: &Snapshot, on: &BoxName) -> bool {
     let is_gone =
