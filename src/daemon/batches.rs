@@ -5,11 +5,15 @@ use std::{
     io,
     sync::{
         Arc,
-        mpsc::{Sender, channel},
+        mpsc::{RecvTimeoutError, Sender, channel},
     },
+    time::Duration,
 };
 
 use crate::{core::model::step::StepError, host::Host};
+
+/// The pause before a batch that has failed is repeated.
+const RETRY_AFTER: Duration = Duration::from_secs(30);
 
 /// Starts the thread for [`Output::Recount`](crate::core::node::Output::Recount). It ends when the sender is dropped.
 ///
@@ -38,9 +42,15 @@ fn start(
 ) -> io::Result<Sender<String>> {
     let (sender, resources) = channel::<String>();
     std::thread::Builder::new().name(name.to_owned()).spawn(move || {
-        for first in &resources {
-            if let Err(error) = work(&resources.try_iter().chain([first]).collect()) {
-                log::warn!("{on_error}: {error}");
+        let mut batch = BTreeSet::new();
+        loop {
+            match resources.recv_timeout(if batch.is_empty() { Duration::MAX } else { RETRY_AFTER }) {
+                Err(RecvTimeoutError::Disconnected) => return,
+                first => batch.extend(first.into_iter().chain(resources.try_iter())),
+            }
+            match work(&batch) {
+                Ok(()) => batch.clear(),
+                Err(error) => log::warn!("{on_error}: {error}"),
             }
         }
     })?;

@@ -61,11 +61,11 @@ fn open_epochs(dump: &str) -> Result<Vec<(String, u8)>, String> {
         }
     }
 
-    let takes_no_writes = |peer: &Peer| {
-        peer.role == Role::Secondary && peer.devices.values().all(|device| device.disk == DiskState::Diskless)
+    let has_lost_disk = |peer: &Peer| {
+        peer.role == Role::Secondary && peer.devices.values().any(|device| device.disk == DiskState::Diskless)
     };
     busy.retain(|(name, id)| {
-        model.resources().get(name).and_then(|it| it.peers.get(id)).is_some_and(takes_no_writes)
+        model.resources().get(name).and_then(|it| it.peers.get(id)).is_some_and(has_lost_disk)
     });
     Ok(busy)
 }

@@ -19,7 +19,12 @@ pub(super) fn unmapped(vg: &report::Vg) -> BTreeSet<String> {
             .any(|part| maps_vanished(&format!("{}{part}", site.mapped_thin_pool())));
     let is_unmapped = |lv: &&report::Lv| match lv.kind {
         Kind::Thin => is_pool_unmapped,
-        Kind::Thick | Kind::ThinPool => maps_vanished(&site.mapped(&site.name(&lv.name))),
+        Kind::Thick | Kind::ThinPool => {
+            // The origin of a thick snapshot lies on a device of its own.
+            ["", "-real"]
+                .iter()
+                .any(|layer| maps_vanished(&format!("{}{layer}", site.mapped(&site.name(&lv.name)))))
+        }
     };
 
     let copies = vg.lvs.iter().filter(|lv| !site.is_partial && lv.active && lv_facts(lv).is_some());

@@ -12,6 +12,8 @@ use crate::core::model::drbd::{Device, Peer, PeerDevice, ReplicationState, Resou
 #[derive(Clone, Debug, Default)]
 pub struct Model {
     resources: BTreeMap<String, Resource>,
+    /// By resource: why its I/O is frozen, as last said.
+    freezes: BTreeMap<String, String>,
     ready: bool,
 }
 
@@ -33,20 +35,20 @@ impl Model {
     pub fn apply(&mut self, event: &Event) -> Option<String> {
         match event {
             Event::Resource(Verb::Destroy, name, _) => {
+                self.freezes.remove(name);
                 self.resources.remove(name).map(|resource| resource.name)
             }
-            Event::Resource(_, name, says) => self.change(name, |resource| set_resource(resource, says)),
+            Event::Resource(_, name, says) => {
+                self.freezes.extend(says.suspended.clone().map(|why| (name.clone(), why)));
+                self.change(name, |resource| set_resource(resource, says))
+            }
             Event::Device(Verb::Destroy, name, volume, _) => self.change_known(name, |resource| {
                 resource.devices.remove(volume);
                 resource.peers.values_mut().for_each(|peer| drop(peer.devices.remove(volume)));
             }),
-            Event::Device(_, name, volume, says) => self.change(name, |resource| {
-                let had_quorum = has_quorum(resource);
-                set_device(resource.devices.entry(*volume).or_default(), says);
-                if !had_quorum && has_quorum(resource) {
-                    end_quorum_freeze(resource);
-                }
-            }),
+            Event::Device(_, name, volume, says) => {
+                self.change(name, |resource| set_device(resource.devices.entry(*volume).or_default(), says))
+            }
             Event::Connection(Verb::Destroy, name, node_id, _) => {
                 self.change_known(name, |resource| drop(resource.peers.remove(node_id)))
             }
@@ -75,6 +77,8 @@ impl Model {
                 let mut resource = self.resources.remove(from)?;
                 resource.name.clone_from(to);
                 self.resources.insert(to.clone(), resource);
+                let freeze = self.freezes.remove(from);
+                self.freezes.extend(freeze.map(|why| (to.clone(), why)));
                 Some(to.clone())
             }
             Event::DumpEnd => {
@@ -99,19 +103,20 @@ impl Model {
         let resource = self.resources.get_mut(name)?;
         let before = resource.clone();
         change(resource);
+        if let Some(said) = self.freezes.get(name).filter(|_| self.ready) {
+            resource.suspended = true_freeze(resource, said);
+        }
         (*resource != before).then(|| name.to_string())
     }
 }
 
-fn has_quorum(resource: &Resource) -> bool {
-    resource.devices.values().all(|device| device.quorum != Some(false))
-}
-
-/// DRBD 9 sends no event for the end of that freeze if `on-no-quorum` has changed to `io-error` meanwhile
-/// (`state_change_is_susp_quorum` in drbd_state.c).
-fn end_quorum_freeze(resource: &mut Resource) {
-    let others = Vec::from_iter(resource.suspended.split(',').filter(|why| *why != "quorum"));
-    resource.suspended = if others.is_empty() { "no".to_owned() } else { others.join(",") };
+/// With a quorum, nothing is frozen for lack of one. DRBD 9 sends no event for the end of that freeze if `on-no-quorum` has
+/// changed to `io-error` (`state_change_is_susp_quorum` in drbd_state.c), and drbdsetup then keeps repeating it. Only a dump is exact.
+fn true_freeze(resource: &Resource, said: &str) -> String {
+    let has_quorum =
+        !resource.devices.is_empty() && resource.devices.values().all(|it| it.quorum == Some(true));
+    let reasons = Vec::from_iter(said.split(',').filter(|why| !has_quorum || *why != "quorum"));
+    if reasons.is_empty() { "no".to_owned() } else { reasons.join(",") }
 }
 
 /// The two have agreed on whose data counts.

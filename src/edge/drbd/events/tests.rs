@@ -360,11 +360,14 @@ fn mangled_lines_never_panic() {
 fn a_freeze_for_quorum_ends_with_the_quorum_even_without_an_event() {
     for (frozen, left) in [("quorum", "no"), ("user,quorum", "user")] {
         let lost = format!(
-            "change resource name:db suspended:{frozen}\nchange device name:db volume:0 quorum:no\n\
+            "exists -\nchange resource name:db suspended:{frozen}\nchange device name:db volume:0 quorum:no\n\
              change device name:db volume:1 quorum:no\nchange device name:db volume:0 quorum:yes\n"
         );
         assert_eq!(replay(&lost).resources()["db"].suspended, frozen);
         let regained = format!("{lost}change device name:db volume:1 quorum:yes\n");
         assert_eq!(replay(&regained).resources()["db"].suspended, left);
+        let repeated =
+            format!("{regained}change resource name:db suspended:{frozen} promotion_score:10102\n");
+        assert_eq!(replay(&repeated).resources()["db"].suspended, left);
     }
 }
