@@ -13,7 +13,7 @@ class LostBlocks(Failure):
 
     def __init__(self, what: str, box: str, missing: list[tuple[int, int]]) -> None:
         super().__init__(f"{what} on {box} lacks {len(missing)} acknowledged blocks: (lane, number) {missing[:5]}")
-        self.box = box
+        self.box, self.missing = box, missing
         self.writers = {BOXES[lane] for lane, _ in missing}
 
 

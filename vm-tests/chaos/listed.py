@@ -7,6 +7,8 @@ from copies import LostBlocks
 from lab import BOXES, GENERATION, at_once, shell, succeeds, until
 from load import Volume
 
+IS_AFFECTED = "grep -x '9.3.[0-3]' /sys/module/drbd/version"
+
 
 def forget_evidence() -> None:
     """The journal keeps the kernel's messages."""
@@ -15,16 +17,23 @@ def forget_evidence() -> None:
 
 def missed_client_in_resync(volume: Volume, loss: LostBlocks) -> bool:
     """On DRBD 9.3.3, what a diskless client writes during the resync of a returning copy may never reach that copy."""
-    is_affected = "grep -x '9.3.[0-3]' /sys/module/drbd/version"
-    was_resynced = f"dmesg | grep 'drbd {volume.name}/.*WFBitMapT because primary is diskless'"
-    return not loss.writers & set(volume.copies) and succeeds(loss.box, f"{is_affected} && {was_resynced}")
+    was_skipped = f"dmesg | grep 'drbd {volume.name}/.* {loss.box}: pdsk( .* -> Inconsistent ).* replication( yes -> no )'"
+    return all(box not in volume.copies and succeeds(box, f"{IS_AFFECTED} && {was_skipped}") for box in loss.writers)
+
+
+def acknowledged_frozen_write(volume: Volume, loss: LostBlocks) -> bool:
+    """On DRBD 9.3.3, a forced demotion reports success for the frozen write that only the local disk has. That is a writer's last."""
+    (lane, number), *others = loss.missing
+    was_forced = f"dmesg | grep -A 99 'drbd {volume.name}: susp-io( no -> quorum )' | grep 'drbd {volume.name}: Failing IOs'"
+    return not others and number == volume.counts[lane] - 1 and succeeds(BOXES[lane], f"{IS_AFFECTED} && {was_forced}")
 
 
 def has_false_difference(volume: Volume) -> bool:
     """On DRBD 9, a verification also counts the marks that a resync from two sources has left, although it finds none itself."""
+    has_left_marks = f"journalctl _TRANSPORT=kernel | grep 'drbd {volume.name}/.*expected n_oos:'"
     has_found = f"dmesg | grep 'drbd {volume.name}/.*Out of sync: start='"
     is_reported = GENERATION == 9 and succeeds("box1", f"grep differ {volume}/checked")
-    return is_reported and not any(succeeds(box, has_found) for box in BOXES)
+    return is_reported and any(succeeds(box, has_left_marks) for box in BOXES) and not any(succeeds(box, has_found) for box in BOXES)
 
 
 def repair(volume: Volume, source: str) -> None:

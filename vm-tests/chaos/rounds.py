@@ -25,8 +25,8 @@ from routine import Request
 SPREAD_S = 6
 # The chance that nobody opens a volume in a round. DRBD then notices no fault of its disk.
 UNUSED = 0.15
-# A reported difference is judged once the host has compared the copies.
-OK_OR_DIFFERENT = "ok|volumes/[a-z]*: [0-9]*K differ between .*"
+# `health` also reports the results of requests. A difference or a failed snapshot is judged once the host has compared the copies.
+OK_OR_RESULT = "ok|volumes/[a-z]*: ([0-9]*K differ between|snapshot s has failed:) .*"
 
 SERVICE = Volume("web", BUSY_S, mount="/srv/web", is_served=True)
 BY_HAND = [Volume("busy", BUSY_S), Volume("idle", IDLE_S), Volume("files", BUSY_S, mount="/mnt/files")]
@@ -101,11 +101,15 @@ def check_copies(volume: Volume) -> bool:
         copies.check_volume(volume)
         return True
     except copies.LostBlocks as loss:
-        if not listed.missed_client_in_resync(volume, loss):
+        if listed.missed_client_in_resync(volume, loss):
+            listed.repair(volume, next(box for box in volume.copies if box != loss.box))
+        elif listed.acknowledged_frozen_write(volume, loss):
+            # No copy has it.
+            volume.counts[loss.missing[0][0]] -= 1
+        else:
             raise
         say(f"    a listed data fault of DRBD: {loss}")
         tally["listed data faults of DRBD"] += 1
-        listed.repair(volume, next(box for box in volume.copies if box != loss.box))
         copies.check_volume(volume)
         return False
 
@@ -130,10 +134,10 @@ def play(random: Random, load: Load, fault: Fault, requests: list[Request]) -> N
         say(f"    after {event.delay_s:.1f} s: {event.text}")
     at_once(Event.happen, events)
 
-    await_health(requests, OK_OR_DIFFERENT)
+    await_health(requests, OK_OR_RESULT)
     load.stop()
 
-    await_health([], OK_OR_DIFFERENT)
+    await_health([], OK_OR_RESULT)
     sound = [volume for volume, is_sound in zip(VOLUMES, at_once(check_copies, VOLUMES)) if is_sound]
     judge([session for session in load.sessions if session.volume in sound], fault, moving)
     for request in requests:
