@@ -1,7 +1,7 @@
 //! Changes after which DRBD 9 needs a prompt, outside any job.
 
 use crate::core::{
-    model::drbd::{DiskState, Peer, Resource, Role},
+    model::drbd::{DiskState, Peer, Resource},
     node::{Node, Output},
 };
 
@@ -20,11 +20,13 @@ impl Node {
     }
 }
 
-/// A peer of this Primary has just lost its disk.
+/// A peer has just lost its disk. The role does not count: an open epoch outlasts a demotion, which may come first.
 fn may_leave_epoch_open(old: Option<&Resource>, new: &Resource) -> bool {
-    let has_disk = |peer: &Peer| peer.is_connected() && peer.disk() != Some(DiskState::Diskless);
+    let has_disk = |peer: &Peer| {
+        peer.is_connected() && !matches!(peer.disk(), Some(DiskState::Diskless | DiskState::DUnknown))
+    };
     let had_disk = |id| old.is_none_or(|old| old.peers.get(id).is_some_and(has_disk));
-    new.role == Role::Primary && new.diskless_peers().any(|(id, _)| had_disk(id))
+    new.diskless_peers().any(|(id, _)| had_disk(id))
 }
 
 /// The copy has gained or lost its quorum beside a peer without a disk. That peer's kernel is told, but recounts only when
@@ -63,14 +65,14 @@ mod tests {
     }
 
     #[test]
-    fn a_primary_checks_its_epoch_once_when_a_peer_loses_its_disk() {
+    fn the_epoch_is_checked_once_when_a_peer_loses_its_disk() {
         use ConnectionState::{Connected, Connecting};
-        let primary = |connection, theirs| Resource { role: Role::Primary, ..copy(None, connection, theirs) };
-        let (failed, lost) = (primary(Connected, DiskState::Failed), primary(Connected, DiskState::Diskless));
-        assert!(may_leave_epoch_open(Some(&failed), &lost));
+        let [failed, lost, new] = [DiskState::Failed, DiskState::Diskless, DiskState::DUnknown]
+            .map(|theirs| copy(None, Connected, theirs));
+        assert!(may_leave_epoch_open(Some(&failed), &lost), "the last user may have closed the volume");
         assert!(may_leave_epoch_open(None, &lost), "it may have failed while no daemon ran");
         assert!(!may_leave_epoch_open(Some(&lost), &lost));
-        assert!(!may_leave_epoch_open(Some(&primary(Connecting, DiskState::DUnknown)), &lost));
-        assert!(!may_leave_epoch_open(Some(&failed), &Resource { role: Role::Secondary, ..lost }));
+        assert!(!may_leave_epoch_open(Some(&new), &lost), "a tie-breaker has connected");
+        assert!(!may_leave_epoch_open(Some(&copy(None, Connecting, DiskState::DUnknown)), &lost));
     }
 }
