@@ -72,7 +72,11 @@ pub fn a_snapshot_outlives_its_copy(b: &dyn Bench) {
     b.write(MINOR, 1);
     let (round, size) = (ours().round, lv_size(b, SIZE));
     let takes = vec![Take { of: db_lv(), lv: ours(), called: "db/one".into(), size, room: None }];
-    let pause = if vg(b).zpool { Pause::None } else { Pause::Lvs(vec![db_lv()]) };
+    let pause = match (b.drbd().is_9(), vg(b).zpool) {
+        (true, _) => Pause::Drbd,
+        (false, true) => Pause::None,
+        (false, false) => Pause::Lvs(vec![db_lv()]),
+    };
     let held = vec![Held {
         resource: DB.into(),
         minor: MINOR,
