@@ -41,10 +41,13 @@ after_step() {
         kill \$(cat /run/follower); exit \$code"
 }
 
-# mapped N VOLUME: so many percent of its thin copy on box N take room.
+# mapped N VOLUME: the space that its thin copy on box N occupies, in percent of the volume's size. The LV is larger, by its headroom.
 mapped() {
     case ${KIND:-thin} in
-    thin) box "$1" "lvs --noheadings -o data_percent holdfast-fast/$2.0 | tr -d ' ' | cut -d . -f 1" ;;
+    thin)
+        box "$1" "lvs --noheadings --units b --nosuffix -o data_percent,lv_size holdfast-fast/$2.0 |
+            awk -v size=\$(numfmt --from=iec <$V/$2/size) '{ print int(\$1 * \$2 / size) }'"
+        ;;
     zfs) box "$1" "zpool sync; echo \$((100 * \$(zfs list -Hpo refer,volsize \$(readlink /dev/holdfast-fast/$2.0 | cut -d / -f 4-) | tr '\t' /)))" ;;
     esac
 }
