@@ -71,11 +71,11 @@ pub(super) fn meta(view: &View) -> Vec<Problem> {
             "the cluster's own state: degraded: {why}; it has fewer copies than required: {}",
             network::closed_port(view, meta).as_deref().unwrap_or("bring back the missing box or disk")
         )),
+        State::Syncing(_) => last_copy::single_of_store(view, meta),
         state @ (State::Unsized
         | State::Undeployed
         | State::Creating
         | State::Ready
-        | State::Syncing(_)
         | State::Moving(_)
         | State::Waiting
         | State::Growing

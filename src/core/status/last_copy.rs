@@ -1,4 +1,4 @@
-//! What `health` says when one usable copy of a volume is left, or none.
+//! What `health` says when one usable copy of a volume or of the cluster store is left, or none.
 
 use super::{redundancy::usable_copies, state::State};
 use crate::core::{
@@ -22,6 +22,18 @@ pub(super) fn single(view: &View, volume: &Volume, a: &Assignment, state: &State
         "volumes/{}: only one usable copy of {asked}, on {on}: keep {on} running until another is UpToDate",
         volume.name
     ))
+}
+
+/// The cluster store has two copies or more, and depends on one.
+pub(super) fn single_of_store(view: &View, store: &Assignment) -> Option<String> {
+    let [on] = &usable_copies(view, store)[..] else { return None };
+    let copies = store.replicas().count();
+    (copies > 1).then(|| {
+        format!(
+            "the cluster's own state: only one usable copy of {copies}, on {on}: keep {on} running until \
+             another is UpToDate"
+        )
+    })
 }
 
 /// What a stopped volume waits for if no box or disk is missing, but its thin copies were detached.

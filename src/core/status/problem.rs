@@ -147,7 +147,7 @@ codes! {
     StoreNearlyFull = "store-nearly-full", Warning, "ls trash",
         "The cluster store has reached 80% of its limit.";
     StoreDegraded = "store-degraded", Warning, "drbdadm status holdfast-meta",
-        "The cluster store lacks a copy, a connection or a quorum vote.";
+        "The cluster store lacks a copy, a connection or a quorum vote, or has only one usable copy.";
     VolumeStopped = "volume-stopped", Critical, "cat {path}/status",
         "A volume cannot be used.";
     VolumeFrozen = "volume-frozen", Critical, "cat {path}/status",
