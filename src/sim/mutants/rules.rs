@@ -147,6 +147,18 @@ fn a_stalled_resync_keeps_its_marks_unless_the_primary_proves_the_copies_equal()
 }
 
 #[test]
+fn a_resync_whose_target_is_the_primary_is_not_cancelled() {
+    let plan = built_plan("box1", |view| {
+        stall_under_third_copy(view);
+        resource(view, "box3").role = Role::Secondary;
+        resource(view, "box2").role = Role::Primary;
+        let links = resource(view, "box2").peers.values_mut().flat_map(|it| it.devices.values_mut());
+        links.for_each(|it| (it.disk, it.client) = (DiskState::UpToDate, false));
+    });
+    assert!(!plan.contains("LinkAnew"), "{plan}");
+}
+
+#[test]
 fn a_resync_is_cancelled_if_its_target_has_synced_from_a_third_copy() {
     let plan = built_plan("box1", |view| {
         stall_under_third_copy(view);

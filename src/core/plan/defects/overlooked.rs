@@ -36,13 +36,14 @@ fn resync_to(own: &Own<'_>, target: &Replica<'_>) -> Next {
 /// Copies that are all in sync with the Primary's copy are equal, so a reconnect may clear the marks between them.
 /// The cluster store depends on this, since it is never unused. A volume with a diskless leg is excluded: those marks may be
 /// the only record of a client's last write. The source may also wait for a copy that has meanwhile synced from a third.
+/// If the target is the Primary, the source cannot check its state before the reconnect, so nothing is planned.
 pub(in crate::core::plan) fn cancel(own: &Own<'_>) -> Option<Next> {
     let has_missed_end = |link: &Peer| link.lacks_bitmap() && link.disk() == Some(DiskState::Inconsistent);
     let target = one_sided(own, |link| link.reconciles() || has_missed_end(link))?;
 
     let all = || Replica::all(&own.here.world, own.a).filter(|it| it.has_copy() || !own.a.is_meta());
-    let primary =
-        all().find(|it| it.is_up_to_date() && it.resource().is_some_and(|it| it.role == Role::Primary))?;
+    let is_primary = |it: &Replica<'_>| it.resource().is_some_and(|it| it.role == Role::Primary);
+    let primary = all().find(|it| it.on != target.on && it.is_up_to_date() && is_primary(it))?;
     all().all(|it| it.on == primary.on || primary.peer(&it).is_some_and(is_in_sync)).then(|| {
         let (node_id, under) = (target.leg.node_id, Some(primary.leg.node_id));
         Next::Do(vec![Step::LinkAnew { resource: own.name(), node_id, under }])
