@@ -214,7 +214,7 @@ pub enum Output {
     /// DRBD 9: have the peers of this resource that have no disk count their quorum anew. It changes no data and no
     /// link, so it waits for no job.
     Recount(String),
-    /// DRBD 9: a peer of this Primary has lost its disk. Disconnect it if DRBD keeps waiting for it, whatever job runs.
+    /// DRBD 9: a peer in this resource has lost its disk. Disconnect it if DRBD keeps waiting for it, whatever job runs.
     CloseEpoch(String),
     /// Look at this again. The number is larger than in any request before.
     Observe(Source, u64),

@@ -17,23 +17,20 @@ pub(super) fn single(view: &View, volume: &Volume, a: &Assignment, state: &State
     if asked < 2 || !a.born || matches!(state, State::Ready | State::Stopped(_)) {
         return None;
     }
-    let [on] = &usable_copies(view, a)[..] else { return None };
-    Some(format!(
-        "volumes/{}: only one usable copy of {asked}, on {on}: keep {on} running until another is UpToDate",
-        volume.name
-    ))
+    one_left(view, a, &format!("volumes/{}", volume.name), asked.into())
 }
 
 /// The cluster store has two copies or more, and depends on one.
 pub(super) fn single_of_store(view: &View, store: &Assignment) -> Option<String> {
-    let [on] = &usable_copies(view, store)[..] else { return None };
     let copies = store.replicas().count();
-    (copies > 1).then(|| {
-        format!(
-            "the cluster's own state: only one usable copy of {copies}, on {on}: keep {on} running until \
-             another is UpToDate"
-        )
-    })
+    one_left(view, store, "the cluster's own state", copies).filter(|_| copies > 1)
+}
+
+fn one_left(view: &View, a: &Assignment, about: &str, copies: usize) -> Option<String> {
+    let [on] = &usable_copies(view, a)[..] else { return None };
+    Some(format!(
+        "{about}: only one usable copy of {copies}, on {on}: keep {on} running until another is UpToDate"
+    ))
 }
 
 /// What a stopped volume waits for if no box or disk is missing, but its thin copies were detached.
