@@ -111,6 +111,19 @@ scene_metadata_area() {
     ends_with health 'ok *'
 }
 
+scene_rollback_on_84() {
+    cluster 3 8
+    mkdir pools/fast
+    echo thin >pools/fast/kind
+    pool fast box1 box2
+    volume db pool=fast
+    holdfast wait --primary db
+    ONLY=1,2 block snapshots#take-a-snapshot/1
+    mount --mkdir -t tmpfs none /srv/db
+    block snapshots#roll-back/1
+    ends_with volumes/db/snapshots 'before-upgrade undo-*'
+}
+
 scene_snapshots() {
     volume db
     ONLY=1,2 block snapshots#create-a-thin-pool/1
@@ -132,7 +145,8 @@ scene_snapshots() {
     block snapshots#clone/2
     ends_with volumes/copy/state ready
     mount --mkdir -t tmpfs none /srv/db
-    block snapshots#roll-back/1
+    ONLY=1 block snapshots#roll-back/1
+    ONLY=3 block snapshots#roll-back/1
     ends_with volumes/db/snapshots 'before-upgrade undo-*'
     block snapshots#schedules/1
     model 'run 120s'
