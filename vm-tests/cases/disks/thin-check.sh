@@ -111,6 +111,7 @@ foreign_pool() {
 
     say "its owner's check holds LVM's lock, and is then killed"
     halt guest thick
+    must box 1 "[ ! -e /dev/holdfast-plain/new.0 ] || drbdadm down new" # from flagged_pool
     must box 1 "vgchange -an $UNCHECKED pve holdfast-plain && touch /run/hold && systemd-run -q -u owner vgchange -aay pve"
     until_box 1 30 "pgrep -x slow-check"
     must box 1 "systemctl start holdfast"
