@@ -42,14 +42,14 @@ for number in 3 2; do
     make_volume 1 ballast "size=200M pool=fast place=box$number"
     promote $number ballast
     must box $number "dd if=/dev/zero of=$V/ballast/device bs=1M count=190 oflag=direct status=none"
-    must box 2 "fstrim /mnt/db && dd if=/dev/zero of=/mnt/db/zeroes bs=1M count=40 conv=fsync status=none"
+    # Not zeroes: DRBD 8.4 can crash if a copy detaches while it resyncs those (docs/guarantees.md).
+    must box 2 "fstrim /mnt/db && dd if=/dev/urandom of=/mnt/db/filler bs=1M count=40 conv=fsync status=none"
     until_box 1 90 "grep 'box$number: pool fast is full' /cluster/health"
     writer_goes_on 2 db
     must "$LAB" add-disk box$number 268M --serial more$number
-    # DRBD 9 can resync the zeroes before that. The pool would then still be full, and purge its trash.
     until_box 1 60 "grep 'box$number .* fast: .* of 504M' /cluster/status"
     must box 1 "holdfast wait db --synced --timeout 600"
-    must box 2 "rm /mnt/db/zeroes && sync -f /mnt/db && fstrim /mnt/db"
+    must box 2 "rm /mnt/db/filler && sync -f /mnt/db && fstrim /mnt/db"
     demote $number ballast
     remove_volume 1 ballast
     healthy 90

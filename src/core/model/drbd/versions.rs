@@ -153,6 +153,12 @@ pub const TABLE: &[Entry] = &[
     ),
     entry(Class::Defect, Versions::Eight, "strand requests in `suspend-io`", "takes snapshots without it"),
     entry(Class::Defect, Versions::Eight, "strand a flush when it loses its peer", "reports it"),
+    entry(
+        Class::Defect,
+        Versions::Eight,
+        "crash the box if a thin copy's disk fails or fills during its resync",
+        "treats it as a dead box",
+    ),
     INHERITED_QUORUM,
     SUSPEND_FREEZES,
     SILENT_CLIENTS,
