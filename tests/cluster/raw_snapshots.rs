@@ -2,9 +2,11 @@
 
 use holdfast::{
     core::{
+        leader::rounds,
         model::{
             activity::{Activity, Hung, Sample},
-            intent::{Record, Snapshot},
+            drbd::DiskState,
+            intent::{Change, Record, Snapshot},
             report::hold::Written,
             values::names::BoxName,
         },
@@ -14,6 +16,8 @@ use holdfast::{
     sim::{Command, Session},
 };
 use serde_json::{Value, json};
+
+use crate::support::sample_cluster::change_resource;
 
 const OLDER_LEVEL: u32 = Written::SINCE_LEVEL - 1;
 
@@ -85,6 +89,8 @@ fn a_snapshot_that_meets_a_fault_is_taken_again() {
         ("crash box2; run 2s; start box2", "box2 box3"),
         ("crash box1; run 2s; start box1", "box2 box3"),
         ("cut box2 box3", "box2"),
+        ("cut box2 box3; run 24s; mend", "box2 box3"),
+        ("cut box2 box3; run 60s; mend", "box2 box3"),
         ("power-off box3", "box2"),
     ] {
         for step in ["Prepare", "Hold", "Take"] {
@@ -97,6 +103,22 @@ fn a_snapshot_that_meets_a_fault_is_taken_again() {
             assert_eq!(site.see("cat volumes/db/snapshots/s/on"), boxes, "{fault} at {step}");
         }
     }
+}
+
+#[test]
+fn a_snapshot_waits_for_a_connected_copy_that_has_not_begun_its_resync() {
+    let mut site = Site::new("thin", &["db"]);
+    let mut view = site.0.world.view(0).unwrap();
+    site.tell("mkdir volumes/db/snapshots/s; until step box2 snapshots Prepare");
+    let snapshot = site.record();
+    let is_queued = |view: &View| {
+        let txn = rounds::in_turn(&view.world(), vec![snapshot.clone()]);
+        matches!(&txn[..], [Change::Put(Record::Snapshot(stored))] if stored.is_queued())
+    };
+    assert!(!is_queued(&view));
+
+    change_resource(&mut view, "box3", "db", |db| db.devices.get_mut(&0).unwrap().disk = DiskState::Outdated);
+    assert!(is_queued(&view));
 }
 
 #[test]

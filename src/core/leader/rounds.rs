@@ -8,6 +8,7 @@ use super::{
 };
 use crate::core::{
     model::{
+        drbd::DiskState,
         intent::{Change, Intent, Round, Snapshot, SnapshotState, Txn},
         report::hold::Hold,
         util::hex,
@@ -16,6 +17,7 @@ use crate::core::{
     mutant,
     world::{
         World,
+        replica::Replica,
         snapshots::{lacks_link, lvs_on},
     },
 };
@@ -23,7 +25,7 @@ use crate::core::{
 /// A round whose turn it is waits so long for links that are being made. A second attempt always does, since DRBD
 /// may not have noticed the fault yet.
 const SETTLE_MS: u64 = 20_000;
-/// A second attempt waits so long for a daemon's restart, the votes or a short resync.
+/// A second attempt waits so long for a daemon's restart, a link, the votes or a short resync.
 const RECOVERY_MS: u64 = 90_000;
 
 /// The records of a new round. It is queued unless it can start now.
@@ -36,10 +38,12 @@ pub fn in_turn(world: &World<'_>, mut round: Vec<Snapshot>) -> Txn {
     round.into_iter().map(keep).collect()
 }
 
-/// A link is about to be made, or a box may still hold I/O for a snapshot that was called off.
+/// A link or a resync is about to begin, or a box may still hold I/O for a snapshot that was called off.
 fn is_unsettled(world: &World<'_>, snapshot: &Snapshot) -> bool {
     let is_going = |s: &Snapshot| !s.is_kept() && s.on.keys().any(|on| world.alive.contains(on));
-    world.intent.assignments.get(&snapshot.resource.id).is_some_and(|a| lacks_link(world, a))
+    let awaits_resync = |copy: Replica<'_>| copy.disk() == Some(DiskState::Outdated);
+    let is_rejoining = |a| lacks_link(world, a) || Replica::copies(world, a).any(awaits_resync);
+    world.intent.assignments.get(&snapshot.resource.id).is_some_and(is_rejoining)
         || world.intent.unready.values().any(|s| s.of == snapshot.of && is_going(s))
 }
 
@@ -61,6 +65,7 @@ pub fn start_late(world: &World<'_>, round: &Round, waited_ms: u64) -> Txn {
     let queued = members(world.intent, round);
     let may_recover = waited_ms < RECOVERY_MS && queued.iter().any(|s| s.retried);
     match start(world, &queued) {
+        Ok(_) if may_recover && queued.iter().any(|s| is_unsettled(world, s)) => Txn::new(),
         Ok(txn) => txn,
         Err(_) if may_recover => Txn::new(),
         Err(why) => fail(&queued, &why),
