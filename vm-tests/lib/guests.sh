@@ -4,6 +4,9 @@
 
 LIB=$(dirname "$LAB")/lib
 GUEST_LOG=/run/guest.log
+# Not a multiple of 256 KiB. For such sizes, QEMU 7.2 clears the dirty bitmap without resetting the emulator's TLB
+# (cpu_physical_memory_sync_dirty_bitmap), so a migration can miss writes to memory and corrupt the guest. KVM is not affected.
+GUEST_MEMORY=16392k
 
 # guest_cluster: a fresh cluster of three boxes with QEMU and libvirt.
 guest_cluster() {
@@ -36,7 +39,7 @@ make_guest_volume() {
 guest_writes() {
     local count="grep -c ' box$1 wrote' $GUEST_LOG" before
     before=$(box 1 "$count; true")
-    until_box 1 60 "[ \$($count) -gt $((before + 5)) ] || grep -E 'stale|repeated' $GUEST_LOG"
+    until_box 1 60 "[ \$($count) -gt $((before + 5)) ] || grep -E 'stale|repeated' $GUEST_LOG || ! tail -n 3 $GUEST_LOG"
     guest_lost_nothing
 }
 
@@ -111,8 +114,8 @@ install_qemu() {
 
 # start_qemu N [OPTION...]: on box N, with the disk DISK.
 start_qemu() {
-    must box "$1" "${QEMU:-qemu-system-x86_64} -machine smm=off -accel tcg,tb-size=8 -m 16 -nodefaults -display none -daemonize -pidfile /run/qemu.pid \
-        -blockdev driver=host_device,node-name=disk,filename=${DISK:-/dev/holdfast/web},cache.direct=on \
+    must box "$1" "${QEMU:-qemu-system-x86_64} -machine smm=off -accel tcg,tb-size=8 -m $GUEST_MEMORY -nodefaults -display none \
+        -daemonize -pidfile /run/qemu.pid -blockdev driver=host_device,node-name=disk,filename=${DISK:-/dev/holdfast/web},cache.direct=on \
         -device virtio-blk-pci,drive=disk -serial udp:10.77.0.1:4000 -monitor tcp:127.0.0.1:4444,server,nowait ${*:2}"
 }
 
@@ -136,13 +139,16 @@ kill_qemu() {
 
 # libvirt
 
-# domain NAME DEVICE: the XML of the guest.
+# domain NAME DEVICE: the XML of the guest. libvirt rounds memory to MiB, so QEMU's own options override it.
 domain() {
-    echo "<domain type='qemu'><name>$1</name><uuid>$(md5sum <<<"$1" | cut -c 1-32)</uuid><memory unit='MiB'>16</memory>
+    echo "<domain type='qemu' xmlns:qemu='http://libvirt.org/schemas/domain/qemu/1.0'>
+        <name>$1</name><uuid>$(md5sum <<<"$1" | cut -c 1-32)</uuid><memory unit='MiB'>16</memory>
         <os><type machine='pc'>hvm</type></os><features><acpi/><smm state='off'/><tcg><tb-cache unit='MiB'>8</tb-cache></tcg></features>
         <devices><controller type='usb' model='none'/><memballoon model='none'/>
         <disk type='block'><driver name='qemu' type='raw' cache='none'/><source dev='$2'/><target dev='vda' bus='virtio'/></disk>
-        <serial type='udp'><source mode='connect' host='10.77.0.1' service='4000'/></serial></devices></domain>"
+        <serial type='udp'><source mode='connect' host='10.77.0.1' service='4000'/></serial></devices>
+        <qemu:commandline>$(printf "<qemu:arg value='%s'/>" -m size=$GUEST_MEMORY -machine memory-backend=unaligned \
+            -object "memory-backend-ram,id=unaligned,size=$GUEST_MEMORY")</qemu:commandline></domain>"
 }
 
 # The libvirts of all boxes reach each other. The boxes share an image, so each needs an identity of its own.
