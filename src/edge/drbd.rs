@@ -44,7 +44,7 @@ pub use hold::{Holds, process::hold};
 use patience::DEADLINE;
 
 use super::{
-    outcome::{is_in_transit, is_written, refused, step_error, system_error},
+    outcome::{is_in_transit, is_written, lacks_quorum, refused, step_error, system_error},
     run::{Cmd, Programs, RunError, Tool, run, with_nice},
 };
 use crate::core::{
@@ -297,6 +297,8 @@ impl Drbd {
         let keeps_log = running
             .as_ref()
             .map_or(Ok(false), |found| self.must_keep_activity_log(resource, &text, found))?;
+        let enables_quorum =
+            running.as_ref().map_or(Ok(false), |found| self.enables_quorum_on_primary(found, &text))?;
         let adjusted = match &running {
             None => self.up(resource, &file, &text, is_new),
             Some(found) if self.lacks_only_fencing(found, &text) => {
@@ -309,6 +311,12 @@ impl Drbd {
                 if negotiates { with_nice(ATTACH_NICE, adjust) } else { adjust() }
             }
         };
+        if let Some(before) = &running
+            && enables_quorum
+            && adjusted.as_ref().is_err_and(lacks_quorum)
+        {
+            self.postpone_quorum(before, &file)?;
+        }
         let fenced = self.fence_again(resource);
         // Links come after disks, and were not made then.
         let is_written = adjusted.as_ref().is_err_and(is_written);

@@ -41,6 +41,14 @@ pub fn needs_primary(error: &StepError) -> bool {
     error.text.contains(NEEDS_PRIMARY)
 }
 
+/// DRBD 9 refuses a state change after which a Primary would have no quorum.
+const NO_QUORUM: &str = "(-25) No quorum";
+
+/// Whether a state change was refused for lack of quorum.
+pub fn lacks_quorum(error: &StepError) -> bool {
+    error.text.contains(NO_QUORUM)
+}
+
 /// DRBD resizes nothing while a resync runs: the one that the resize before this began, or another's.
 const RESYNCS: &str = "(130) Resize not allowed during resync";
 

@@ -46,6 +46,20 @@ impl Planned {
         self.words.first().is_some_and(|verb| verb == "disk-options")
     }
 
+    /// It ends a link, or configures one without starting it.
+    pub fn prepares_link(&self) -> bool {
+        let verbs = ["disconnect", "del-path", "del-peer", "new-peer", "new-path"];
+        self.words.first().is_some_and(|verb| verbs.contains(&verb.as_str()))
+    }
+
+    /// The node id of the peer that it connects.
+    pub fn connects(&self) -> Option<u8> {
+        match &self.words[..] {
+            [verb, _, node_id] if verb == "connect" => node_id.parse().ok(),
+            _ => None,
+        }
+    }
+
     pub fn resizes(&self) -> bool {
         self.words.first().is_some_and(|verb| verb == "resize" || verb == "check-resize")
     }

@@ -3,18 +3,26 @@
 //! The kernel counts anew when `quorum` or `on-no-quorum` changes, and not for `quorum-minimum-redundancy`
 //! (`set_resource_options` in drbd_main.c).
 
-use std::{collections::BTreeSet, fs, io::ErrorKind, path::PathBuf};
+use std::{
+    collections::BTreeSet,
+    fs,
+    io::ErrorKind,
+    path::{Path, PathBuf},
+};
 
 use super::{Drbd, call, files::replace};
 use crate::{
     core::model::{
         drbd::{
-            PeerDevice, Resource,
+            ConnectionState, PeerDevice, Resource, Role,
             res_file::{self, ResFile},
         },
         step::StepError,
     },
-    edge::outcome::{refused, system_error},
+    edge::{
+        outcome::{refused, step_error, system_error},
+        run::run,
+    },
 };
 
 impl Drbd {
@@ -42,6 +50,34 @@ impl Drbd {
             .and(self.set_options(resource, &["--quorum=majority"]))?;
         self.note(resource, crc);
         Ok(())
+    }
+
+    /// Whether `adjust` by the file `text` enables quorum on a Primary that has had a peer without it.
+    pub(super) fn enables_quorum_on_primary(&self, found: &Resource, text: &str) -> Result<bool, StepError> {
+        if found.role != Role::Primary || found.peers.is_empty() || !ResFile(text).needs_majority() {
+            return Ok(false);
+        }
+
+        // Its output has the links' secret, and omits the default, which is `quorum off`.
+        let show = self.drbdsetup().recorded_by(None).args(["show", &found.name]);
+        let shown = run(&show).map_err(|error| step_error(&error))?.stdout;
+        Ok(!shown.lines().any(|line| line.split_whitespace().next() == Some("quorum")))
+    }
+
+    /// Rolls back the quorum that a failed `adjust` by `file` has enabled, and updates the links that ran `before` it.
+    ///
+    /// A Primary still counts a peer that it lost with quorum off (`update_members` in drbd_state.c). It accepts the
+    /// option, but then refuses every state change as a loss of quorum, including those that would reconnect it.
+    /// New peers stay StandAlone: only their refused `connect` tells the next `adjust` that this has happened again.
+    pub(super) fn postpone_quorum(&self, before: &Resource, file: &Path) -> Result<(), StepError> {
+        let resource = &before.name;
+        self.set_options(resource, &["--quorum=off"])?;
+
+        let ran =
+            |id| before.peers.get(&id).is_some_and(|peer| peer.connection != ConnectionState::StandAlone);
+        let mut commands = self.dry_run(resource, file, "adjust")?;
+        commands.retain(|it| it.prepares_link() || it.connects().is_some_and(ran));
+        commands.iter().try_for_each(|it| self.run_planned(resource, it))
     }
 
     /// Has the peers without a disk count their quorum anew. They do that when their resync is paused or resumed, and

@@ -91,6 +91,7 @@ impl Cluster {
         let at = wanted.at;
         let mut failed = Vec::new();
         let node = self.nodes.entry(at).or_insert_with(|| new_node(wanted));
+        let enables_quorum = node.role == Role::Primary && !node.options.majority && wanted.options.majority;
         let refused = refuses(node, &wanted.options);
         if refused.is_some() {
             let Options { same, two_primaries, .. } = node.options.clone();
@@ -99,6 +100,10 @@ impl Cluster {
             node.options.clone_from(&wanted.options);
         }
         failed.extend(refused.map(str::to_owned));
+        if enables_quorum && self.nodes.get(&at).is_some_and(|node| !self.has_quorum(node, world)) {
+            return Err(self.postpone_quorum(wanted, world));
+        }
+        let Some(node) = self.nodes.get(&at) else { return Ok(()) };
         let has_disk = node.backing.is_some();
         let other_disk = has_disk && wanted.me.disk.as_deref() != Some(node.path.as_str());
         if wanted.me.disk.is_none() && !node.client || other_disk {
@@ -131,12 +136,30 @@ impl Cluster {
             }
         }
         self.settle(world);
-        self.connect_peers(wanted, &mut failed, world);
+        self.connect_peers(wanted, |_| true, &mut failed, world);
         if wanted.no_peer {
             failed.push("cannot configure network without knowing my peer.".to_owned());
         }
         self.settle(world);
         if failed.is_empty() { Ok(()) } else { Err(failed.join("; ")) }
+    }
+
+    /// The kernel refuses all state changes, so the edge turns quorum off again, and updates only the links that ran.
+    fn postpone_quorum(&mut self, wanted: &Wanted<'_>, world: &mut World) -> String {
+        let mut failed = vec!["State change failed: (-25) No quorum".to_owned()];
+        let mut ran = BTreeSet::new();
+        if let Some(node) = self.nodes.get_mut(&wanted.at) {
+            node.options.majority = false;
+            ran.extend(
+                node.links.iter().filter(|it| it.state != ConnectionState::StandAlone).map(|it| it.id),
+            );
+        }
+
+        self.remove_peers(wanted, &mut failed, world);
+        self.add_peers(wanted);
+        self.connect_peers(wanted, |id| ran.contains(&id), &mut failed, world);
+        self.settle(world);
+        failed.join("; ")
     }
 
     fn attach_more(&mut self, wanted: &Wanted<'_>, world: &mut World) {
@@ -227,10 +250,20 @@ impl Cluster {
     }
 
     /// `connect`: a Primary refuses one that would cost it quorum.
-    fn connect_peers(&mut self, wanted: &Wanted<'_>, failed: &mut Vec<String>, world: &mut World) {
+    fn connect_peers(
+        &mut self,
+        wanted: &Wanted<'_>,
+        is_due: impl Fn(u8) -> bool,
+        failed: &mut Vec<String>,
+        world: &mut World,
+    ) {
         let at = wanted.at;
         let ids: Vec<(u8, bool)> = self.nodes.get(&at).map_or(Vec::new(), |node| {
-            node.links.iter().map(|l| (l.id, l.state == ConnectionState::StandAlone)).collect()
+            node.links
+                .iter()
+                .filter(|l| is_due(l.id))
+                .map(|l| (l.id, l.state == ConnectionState::StandAlone))
+                .collect()
         });
         for (id, alone) in ids {
             let Some(node) = self.nodes.get(&at) else { return };

@@ -127,6 +127,9 @@ impl Cluster {
             if world.nine && suspended != node.suspended_since.is_some() {
                 node.suspended_since = suspended.then_some(world.now_ms);
             }
+            // With quorum off, losing a peer changes nothing on a Primary, so it starts no cluster-wide state change.
+            let keeps_lost = world.nine && node.role == Role::Primary && !node.options.majority;
+            let members = if keeps_lost { members | node.members } else { members };
             // The boxes agree on who is there only if all that are connected answer.
             if !silent && members != node.members {
                 node.members = members;

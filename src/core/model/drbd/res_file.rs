@@ -79,6 +79,11 @@ impl<'a> ResFile<'a> {
         self.0.contains(FENCING)
     }
 
+    /// DRBD 9: it enables quorum by majority.
+    pub fn needs_majority(self) -> bool {
+        self.0.contains(MAJORITY)
+    }
+
     /// Without a quorum I/O waits, and does not fail.
     pub fn suspends(self) -> bool {
         self.0.contains("on-no-quorum suspend-io;")

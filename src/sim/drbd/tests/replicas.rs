@@ -108,6 +108,25 @@ fn two_absent_peers_at_once_cost_a_primary_its_quorum_so_the_second_is_refused()
 }
 
 #[test]
+fn a_primary_that_lost_its_peer_gets_quorum_only_when_they_have_met() {
+    let mut lab = Lab::ready(NINE, 2, 0);
+    lab.primary(1);
+    lab.k.power_off(2);
+    lab.run(20_000);
+    lab.add_leg(3, false);
+
+    let refusal = lab.up(1).unwrap_err();
+    assert!(refusal.text.contains("(-25) No quorum"), "{refusal}");
+    assert_eq!(lab.link(1, 3), ConnectionState::StandAlone);
+    lab.k.write(1, DB).unwrap();
+
+    lab.up(2).unwrap();
+    lab.run(20_000);
+    lab.up(1).unwrap();
+    lab.all_equal(&[1, 2]);
+}
+
+#[test]
 fn a_secondary_with_two_absent_peers_has_no_quorum() {
     let mut lab = Lab::ready(NINE, 1, 0);
     lab.add_leg(2, true);
