@@ -22,9 +22,11 @@ is_back() {
     must box 1 "holdfast wait --here --timeout 120 $1 && head -n 1 $V/$1/device | grep -x $1"
 }
 
-# halt RESOURCE...: stops the daemon, and takes these down.
+# halt RESOURCE...: stops the daemon, and takes these down. The daemon's last command outlives it, and may still activate the pool.
 halt() {
-    must box 1 "systemctl stop holdfast && drbdadm down $*"
+    must box 1 "systemctl stop holdfast"
+    until_box 1 60 "! grep -qs . /sys/fs/cgroup/system.slice/holdfast.service/cgroup.procs"
+    must box 1 "drbdadm down $*"
 }
 
 full_checks() {
