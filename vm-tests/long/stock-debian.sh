@@ -194,6 +194,7 @@ three_boxes() {
         join=$(at n1 "cat /cluster/token")
         must at "n$n" "holdfast join $join"
     done
+    for n in 2 3; do eventually 60 at n1 "grep -x claimed /cluster/nodes/n$n/disks/vdb/state"; done
     is_well n1
     volume n1 "size=64M place=n1,n2"
     # health is ok during the initial sync.
