@@ -80,6 +80,12 @@ pub fn copy(tags: &Tags, name: &str, size: Size, active: bool) -> Option<Lv> {
     })
 }
 
+/// The size of an LV of `size_bytes` without its headroom. The tag is ahead of the LV while that is being extended.
+pub fn counted_size(tags: &Tags, size_bytes: u64) -> Size {
+    let tagged = value(tags, SIZE).and_then(|bytes| bytes.parse().ok());
+    Size(tagged.unwrap_or(u64::MAX).min(size_bytes))
+}
+
 /// The tag that says this.
 pub fn of_tail(tail: Tail) -> String {
     format!("{TAIL}{}/{}/{}", tail.zeroed.0, tail.old_lv.0, tail.old_device.0)

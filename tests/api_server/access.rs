@@ -85,7 +85,7 @@ fn the_daemons_socket_refuses_other_users() {
 
 #[test]
 fn credentials_that_a_release_issued_stay_valid() {
-    ["7107538", "57e2fa4d"].into_iter().for_each(check_credentials_of);
+    ["7107538", "57e2fa4d", "b02d74eb"].into_iter().for_each(check_credentials_of);
 }
 
 fn check_credentials_of(release: &str) {

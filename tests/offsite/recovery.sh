@@ -13,7 +13,11 @@ released() {
             count=$((count + 1))
         done <"$dir/sums"
     done
-    ((count >= 3))
+    ((count >= 7))
+
+    dir=/released/b02d74eb/offsite
+    holdfast offsite restore db --set --at "$(awk 'NR == 1 { print $2 }' $dir/sums)" --from $dir/target --secrets $dir/secrets replicas=1 place=box1
+    [ "$(head -qn 1 volumes/{db,log}/device | xargs)" = 'first first' ]
 }
 
 lost_catalog() {

@@ -20,7 +20,7 @@ fn the_daemon_does_not_start_with_the_other_drbd_generation() {
             }
             says(run(right, daemon), "holdfast init");
         };
-        for release in ["14cf50a", "7107538", "57e2fa4d"] {
+        for release in ["14cf50a", "7107538", "57e2fa4d", "b02d74eb"] {
             sh(&format!("cp {REPO}/tests/released/{release}/res/* /etc/drbd.d"));
             check("8.4.11", "9.3.3");
         }

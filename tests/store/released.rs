@@ -9,6 +9,8 @@
 //!
 //! 57e2fa4d adds pools in a shared volume group and in its thin pool, the groups' tags, and the settings, secrets and state of
 //! off-site backups. Its target, written with restic 0.14, is restored in tests/offsite/recovery.sh.
+//!
+//! b02d74eb adds a set, a guest, and the sizes of LVs with headroom. Its target has the backups of a set.
 
 use std::{
     collections::BTreeMap,
@@ -40,9 +42,11 @@ use holdfast::{
 };
 use serde_json::Value;
 
-const RELEASES: [&str; 4] = ["43a7046", "14cf50a", "7107538", "57e2fa4d"];
+use crate::support::builders::EIGHT;
+
+const RELEASES: [&str; 5] = ["43a7046", "14cf50a", "7107538", "57e2fa4d", "b02d74eb"];
 /// Those with an event log and services.
-const WITH_SERVICES: [&str; 2] = ["7107538", "57e2fa4d"];
+const WITH_SERVICES: [&str; 3] = ["7107538", "57e2fa4d", "b02d74eb"];
 
 /// A copy to open: opening writes.
 struct Copy(PathBuf);
@@ -214,6 +218,7 @@ fn the_tags_of_thick_thin_and_zfs_storage_match_their_records() {
     check_tags("14cf50a", &["lvm-tags.txt", "zfs-list.txt"], (4, 3, 1));
     check_tags("7107538", &["lvm-tags.txt"], (8, 2, 1));
     check_tags("57e2fa4d", &["lvm-tags.txt"], (11, 5, 1));
+    check_tags("b02d74eb", &["lvm-tags.txt"], (12, 5, 1));
 }
 
 fn intent_of(release: &str) -> Intent {
@@ -261,6 +266,26 @@ fn offsite_backups_keep_their_settings_secrets_and_state() {
 
     let state = intent.volumes["in-thin"].backup.as_ref().unwrap();
     assert!(backup::is_own_snapshot(state.stored.base.as_ref().unwrap()));
+}
+
+#[test]
+fn a_set_and_a_guest_keep_their_settings() {
+    let intent = intent_of("b02d74eb");
+    let in_set = intent.volumes.values().filter(|volume| volume.set().is_some_and(|set| set == "shop"));
+    assert_eq!(Vec::from_iter(in_set.map(|volume| volume.name.as_str())), ["clone", "guest"]);
+    assert_eq!(intent.volumes["guest"].service.as_ref().unwrap().spec.to_string(), "vm=web");
+}
+
+#[test]
+fn an_lv_that_grew_into_its_headroom_has_the_size_of_its_volume() {
+    let (intent, name) = (intent_of("b02d74eb"), lv::lv_name("guest", 0));
+    let tags = tags::parse(&listing("b02d74eb", "lvm-tags.txt")[&name][1]);
+    let size_bytes = listing("b02d74eb", "lvm-sizes.txt")[&name][1].parse().unwrap();
+    let counted = tags::counted_size(&tags, size_bytes);
+
+    let needed = lv::lvs_size_for(&intent.assignments[&intent.volumes["guest"].id], EIGHT);
+    assert_eq!(counted.bytes(), needed.bytes().next_multiple_of(4 << 20));
+    assert!(size_bytes > counted.bytes() + (1000 << 20));
 }
 
 /// `counts`: of volumes, snapshots and volumes in the trash.

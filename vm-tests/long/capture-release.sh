@@ -1,7 +1,7 @@
 #!/bin/bash
 # Collects what one version stores, for tests/released/$COMMIT: LAB_DAEMON names its binary. The cluster has thick and thin volumes,
-# snapshots, a clone, a schedule, a volume in the trash, services, properties, credentials, pools in shared storage, and the settings of
-# off-site backups. ZFS_MODULES adds a ZFS volume.
+# snapshots, a clone, a schedule, a set, a volume in the trash, services, a guest, properties, credentials, pools in shared storage, an LV
+# that has grown into its headroom, and the settings of off-site backups. ZFS_MODULES adds a ZFS volume.
 # deadline: 2400
 . "$(dirname "$0")/../lib/common.sh"
 . "$(dirname "$0")/../lib/thin.sh"
@@ -36,6 +36,11 @@ for pool in main thin vg-thick vg-data vg-thin ${ZFS_MODULES:+zfs}; do
     must box 1 "mkdir $V/in-$pool/snapshots/s && holdfast wait in-$pool@s --timeout 300"
 done
 must box 1 "mkdir $V/clone && echo in-thin@s >$V/clone/from && holdfast wait clone --timeout 300"
+
+say "a set, a guest that never runs, and growth into the headroom"
+make_volume 1 guest "size=8M pool=thin"
+must box 1 "set -e; cd $V; echo shop | tee {guest,clone}/set; echo 16M >guest/size; holdfast wait guest --timeout 300
+    echo vm=web >guest/serve; echo none >guest/serve-on"
 
 say "services, properties and credentials"
 must box 1 "printf '[Service]\nExecStart=sleep infinity\n' >/run/systemd/system/app.service && systemctl daemon-reload"
@@ -91,6 +96,7 @@ must box 1 "set -e; sleep 12; cd /run/out; systemctl stop holdfast
     drbdadm primary holdfast-meta; mount /dev/drbd999 /mnt; cp -r /mnt/store cluster
     cut -sf 2 cluster/export.txt >records.json; sed -n 's/^identity\t//p' box/identity/export.txt >identity.json
     lvs --noheadings --separator ' ' -o lv_name,lv_tags >lvm-tags.txt
+    lvs --noheadings --separator ' ' --units b --nosuffix -o lv_name,lv_size >lvm-sizes.txt
     vgs --noheadings --separator ' ' -o vg_name,vg_uuid,vg_tags >vg-tags.txt"
 [ -z "${ZFS_MODULES:-}" ] || must box 1 "cd /run/out &&
     zfs list -Hp -r -t filesystem,volume,snapshot -s createtxg -o name,used,available,volsize,defer_destroy,holdfast:tags >zfs-list.txt"

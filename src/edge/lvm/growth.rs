@@ -23,10 +23,9 @@ pub(super) fn size_tag(size: Size) -> String {
     format!("{SIZE}{}", size.bytes())
 }
 
-/// An LV's size without its headroom. The tag is ahead of the LV while that is being extended.
+/// An LV's size without its headroom.
 pub(super) fn counted(lv: &report::Lv) -> Size {
-    let tagged = tags::value(&lv.tags, SIZE).and_then(|bytes| bytes.parse().ok());
-    Size(tagged.unwrap_or(u64::MAX).min(lv.size_bytes))
+    tags::counted_size(&lv.tags, lv.size_bytes)
 }
 
 /// Adds the headroom to the facts of a copy whose size is [`counted`].

@@ -121,8 +121,17 @@ fn a_released_backup_with_services_and_properties_is_restored_whole() {
 
 #[test]
 fn a_released_backup_with_shared_pools_and_an_offsite_target_is_restored_whole() {
-    let Some(lab) = Lab::start("a_released_backup_with_shared_pools", "8") else { return };
-    lab.copy_backup_of("57e2fa4d");
+    restores_with_shared_pools("57e2fa4d", &["/use:vg-data=vg0/data", "/wipe:all", "/backup:to=s3:"]);
+}
+
+#[test]
+fn a_released_backup_with_a_set_and_a_guest_is_restored_whole() {
+    restores_with_shared_pools("b02d74eb", &["shop", "/serve:vm=web"]);
+}
+
+fn restores_with_shared_pools(release: &str, parts: &[&str]) {
+    let Some(lab) = Lab::start(&format!("a_released_backup_of_{release}"), "8") else { return };
+    lab.copy_backup_of(release);
     // The model has one pool in each group.
     lab.good("sed -i s/vg-thin=vg0/vg-thin=vg1/ /settings");
     for (disk, storage) in [("sdd", "vg0"), ("sde", "vg0/data"), ("sdf", "vg1")] {
@@ -131,7 +140,7 @@ fn a_released_backup_with_shared_pools_and_an_offsite_target_is_restored_whole()
     }
     // The volumes' turn comes before box1 has reported their pools.
     lab.sandbox.control("stale box1 2s");
-    restores_whole(&lab, &["/use:vg-data=vg0/data", "/wipe:all", "/backup:to=s3:"]);
+    restores_whole(&lab, parts);
 }
 
 /// The released settings, which have these `parts`, are saved again as they were, and the released stream has its data.

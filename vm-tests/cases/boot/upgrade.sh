@@ -7,7 +7,7 @@
 . "$(dirname "$0")/../../lib/common.sh"
 . "$(dirname "$0")/../../lib/services.sh"
 
-COMMIT=${COMMIT:-57e2fa4d}
+COMMIT=${COMMIT:-b02d74eb}
 declare -A ADDRESS=([app]=10.77.0.50 [moved]=10.77.0.51 [stopped]=10.77.0.52) started=()
 repo=$(cd "$(dirname "$0")/../../.." && pwd -P)
 git -C "$repo" cat-file -e "$COMMIT^{commit}" 2>/dev/null ||

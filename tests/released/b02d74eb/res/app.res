@@ -1,0 +1,43 @@
+# Made by holdfast for volume app (id e1bbbb95814bc3cd). Do not edit: it is written again.
+# Without holdfast: `drbdadm up app` brings it up, `drbdadm down app` takes it down.
+# Legs: box1=0/1 (node id and life of each)
+resource "app" {
+    net {
+        protocol C;
+        verify-alg crc32c;
+        max-buffers 8000;
+        cram-hmac-alg sha256;
+        shared-secret "982ee320f20a1dd889512c17734e5b87";
+        # A busy box may not answer for a moment (by default: half a second); without both peers there is no majority.
+        ping-timeout 20;
+        # Each new link would wait as long. This is what it waits by default.
+        socket-check-timeout 5;
+        # Clients wait while a dead box goes unnoticed.
+        ping-int 2;
+    }
+    disk {
+        on-io-error detach;
+        c-max-rate 1G;
+        c-min-rate 4M;
+        c-fill-target 1M;
+    }
+    on "box1" {
+        address ipv4 10.77.0.1:7007;
+        volume 0 {
+            device minor 1007;
+            disk "/dev/holdfast-main/app.0";
+            meta-disk internal;
+            disk { size 32768s; }
+        }
+    }
+    # There is no other replica; drbdadm wants two hosts, so this one is a word, and nobody is there.
+    on "holdfast-nobody" {
+        address ipv4 127.77.77.77:7007;
+        volume 0 {
+            device minor 1007;
+            disk "/dev/holdfast-main/app.0";
+            meta-disk internal;
+            disk { size 32768s; }
+        }
+    }
+}

@@ -1,0 +1,41 @@
+# Made by holdfast for volume in-main (id 47850ef8d0b10822). Do not edit: it is written again.
+# Without holdfast: `drbdadm up in-main` brings it up, `drbdadm down in-main` takes it down.
+# Legs: box1=0/1 (node id and life of each)
+resource "in-main" {
+    net {
+        protocol C;
+        verify-alg crc32c;
+        max-buffers 8000;
+        cram-hmac-alg sha256;
+        shared-secret "3ca67cdb5f94493d4f3fd6e1acfe613a";
+        # A busy box may not answer for a moment (by default: half a second); without both peers there is no majority.
+        ping-timeout 20;
+        # Each new link would wait as long. This is what it waits by default.
+        socket-check-timeout 5;
+    }
+    disk {
+        on-io-error detach;
+        c-max-rate 1G;
+        c-min-rate 4M;
+        c-fill-target 1M;
+    }
+    on "box1" {
+        address ipv4 10.77.0.1:7000;
+        volume 0 {
+            device minor 1000;
+            disk "/dev/holdfast-main/in-main.0";
+            meta-disk internal;
+            disk { size 16384s; }
+        }
+    }
+    # There is no other replica; drbdadm wants two hosts, so this one is a word, and nobody is there.
+    on "holdfast-nobody" {
+        address ipv4 127.77.77.77:7000;
+        volume 0 {
+            device minor 1000;
+            disk "/dev/holdfast-main/in-main.0";
+            meta-disk internal;
+            disk { size 16384s; }
+        }
+    }
+}
