@@ -38,7 +38,9 @@ fn acts<'v>(here: &Here<'_>, pool: &PoolName, vg: &'v Vg) -> Vec<(Option<&'v Str
         };
         acts.extend(act.map(|act| (None, act)));
     }
-    let dirty = unwiped.dirty.iter().filter(|device| wipes && is_whole && !leaving.contains(device.as_str()));
+    // A new daemon may know LVM before it knows which disks are leaving.
+    let collects = wipes && is_whole && here.report.disks.known().is_some();
+    let dirty = unwiped.dirty.iter().filter(|device| collects && !leaving.contains(device.as_str()));
     acts.extend(dirty.map(|device| (Some(device), WipeStep::Collect(device.clone()))));
     for (lv, parts) in &unwiped.lvs {
         let is_lost = vg.partial.contains(lv) && here.missing.is_given_up(pool);
