@@ -79,6 +79,17 @@ pub enum Word {
         at: usize,
         serial: String,
     },
+    /// Fail all reads and writes of a disk, which stays plugged in.
+    BreakDisk {
+        #[arg(value_name = "BOX", value_parser = box_number)]
+        at: usize,
+        serial: String,
+    },
+    /// Replace a box that is off by a new machine with the same name and address, and without data disks.
+    Replace {
+        #[arg(value_name = "BOX", value_parser = box_number)]
+        at: usize,
+    },
     /// Cut a box's power.
     PowerOff {
         #[arg(value_name = "BOX", value_parser = box_number)]

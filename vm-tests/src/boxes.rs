@@ -231,9 +231,25 @@ impl Boxes {
     /// Limits the writes to a disk until it is pulled or its box loses power. 0 ends the limit.
     pub fn throttle(&self, number: usize, serial: &str, bytes_per_s: u64) -> Result<()> {
         let mut state = self.state(number)?;
-        let disk = state.disks.iter().find(|disk| disk.serial == serial);
-        let slot = disk.with_context(|| format!("{} has no disk {serial}", name(number)))?.slot;
+        let slot = slot_of(&state, number, serial)?;
         awake(&mut state, number)?.throttle(slot, bytes_per_s)
+    }
+
+    /// Fails all I/O of a disk until it is pulled or its box loses power.
+    pub fn break_disk(&self, number: usize, serial: &str) -> Result<()> {
+        let mut state = self.state(number)?;
+        let slot = slot_of(&state, number, serial)?;
+        awake(&mut state, number)?.break_disk(slot)
+    }
+
+    /// Makes a box that is off a new machine: without data disks, and with a fresh system at its next boot.
+    pub fn replace(&self, number: usize) -> Result<()> {
+        let mut state = self.state(number)?;
+        if state.vm.is_some() {
+            bail!("{} has power: run power-off first", name(number));
+        }
+        state.disks.clear();
+        Ok(fs::remove_file(self.paths.of_box(&name(number)).join("system.raw"))?)
     }
 
     fn owner(&self, serial: &str) -> Result<Option<usize>> {
@@ -268,6 +284,11 @@ impl Boxes {
             state.disks.iter().map(|disk| format!("{} ({} MiB)", disk.serial, disk.bytes >> 20)).collect();
         Ok(format!("{:<6} {:<7} {:<10} {}", name(number), power, address(number), disks.join(", ")))
     }
+}
+
+fn slot_of(state: &State, number: usize, serial: &str) -> Result<usize> {
+    let disk = state.disks.iter().find(|disk| disk.serial == serial);
+    Ok(disk.with_context(|| format!("{} has no disk {serial}", name(number)))?.slot)
 }
 
 fn awake(state: &mut State, number: usize) -> Result<&mut Vm> {

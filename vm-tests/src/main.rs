@@ -102,6 +102,8 @@ fn act(word: Word) -> Result<i32> {
         }
         Word::Throttle { at, serial, bytes_per_s } => Request::Throttle { at, serial, bytes_per_s },
         Word::PullDisk { at, serial } => Request::PullDisk { at, serial },
+        Word::BreakDisk { at, serial } => Request::BreakDisk { at, serial },
+        Word::Replace { at } => Request::Replace { at },
         Word::PowerOff { at } => Request::PowerOff { at },
         Word::PowerOn { at, cold } => Request::PowerOn { at, cold },
         Word::Cut { at, other } => Request::Cut { at, other },

@@ -18,6 +18,10 @@ pub enum Request {
     Throttle { at: usize, serial: String, bytes_per_s: u64 },
     /// Pull a disk out.
     PullDisk { at: usize, serial: String },
+    /// Fail all I/O of a disk.
+    BreakDisk { at: usize, serial: String },
+    /// Make a box that is off a new machine.
+    Replace { at: usize },
     /// Take the power away.
     PowerOff { at: usize },
     /// Give it back.

@@ -92,6 +92,8 @@ impl Server {
             }
             Request::Throttle { at, serial, bytes_per_s } => self.boxes.throttle(at, &serial, bytes_per_s)?,
             Request::PullDisk { at, serial } => self.boxes.pull_disk(at, &serial)?,
+            Request::BreakDisk { at, serial } => self.boxes.break_disk(at, &serial)?,
+            Request::Replace { at } => self.boxes.replace(at)?,
             Request::PowerOff { at } => self.boxes.power_off(at)?,
             Request::PowerOn { at, cold } => self.boxes.power_on(at, cold)?,
             Request::Cut { at, other } => self.cut(at, other)?,

@@ -95,7 +95,8 @@ impl Vm {
             "blockdev-add",
             json!({ "driver": format, "node-name": node_name(slot), "discard": "unmap", "detect-zeroes": "off",
                 "cache": { "no-flush": true },
-                "file": { "driver": "file", "filename": file, "discard": "unmap", "cache": { "no-flush": true } } }),
+                "file": { "driver": "file", "node-name": file_node_name(slot), "filename": file, "discard": "unmap",
+                    "cache": { "no-flush": true } } }),
         )?;
         let sector_bytes = if lacks.small_sectors { 4096 } else { 512 };
         let plugged = self.qmp.execute(
@@ -116,6 +117,13 @@ impl Vm {
         let limits = json!({ "id": format!("{}/virtio-backend", device_name(slot)),
             "bps": 0, "bps_rd": 0, "bps_wr": bytes_per_s, "iops": 0, "iops_rd": 0, "iops_wr": 0 });
         self.qmp.execute("block_set_io_throttle", limits).map(drop)
+    }
+
+    /// Fails all reads and writes of the raw disk in `slot`: QEMU's image shrinks to nothing, and the guest is not told.
+    pub fn break_disk(&mut self, slot: usize) -> Result<()> {
+        let empty = json!({ "driver": "raw", "node-name": node_name(slot), "file": file_node_name(slot), "size": 0,
+            "discard": "unmap", "cache": { "no-flush": true } });
+        self.qmp.execute("blockdev-reopen", json!({ "options": [empty] })).map(drop)
     }
 
     /// Takes the disk in `slot` out, whatever the guest does with it.
@@ -165,6 +173,10 @@ fn slot_name(slot: usize) -> String {
 
 fn device_name(slot: usize) -> String {
     format!("disk{slot}")
+}
+
+fn file_node_name(slot: usize) -> String {
+    format!("{}-file", node_name(slot))
 }
 
 fn node_name(slot: usize) -> String {

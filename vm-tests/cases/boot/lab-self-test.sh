@@ -72,6 +72,9 @@ echo from a file >"$file"
 must "$LAB" add-disk box3 32M --serial other --from "$file"
 rm "$file"
 expect_eq "what was in the file" "$(box 3 'head -c 11 /dev/disk/by-id/virtio-other')" "from a file"
+must "$LAB" break-disk box3 other
+must_fail box 3 "dd if=/dev/disk/by-id/virtio-other count=1 iflag=direct"
+must box 3 "[ -b /dev/disk/by-id/virtio-other ]"
 
 say "the plug: what was written to disk is there afterwards"
 must box 2 'echo kept > /var/lib/holdfast/kept; echo kept > /etc/kept; echo kept >/root/kept
