@@ -179,7 +179,7 @@ impl RealHost {
     #[allow(clippy::wildcard_enum_match_arm)] // the others are the same for all pools
     fn on_zfs(&self, step: &Step) -> Option<Result<(), StepError>> {
         Some(match step {
-            Step::ClaimDisk { pool, device, ident, zpool: true } => {
+            Step::ClaimDisk { pool, device, ident, zpool: true, .. } => {
                 self.zfs.claim(pool, device, || self.disks.must_be_blank(device, ident))
             }
             Step::EmptyDisk { pool, device, ident } | Step::ReleaseDisk { pool, device, ident }
@@ -238,11 +238,6 @@ impl RealHost {
         }
         disks
     }
-
-    fn claim(&self, pool: &PoolName, device: &str, ident: &DiskIdent) -> Result<(), StepError> {
-        let check = |device: &str, ident: &DiskIdent| self.disks.must_be_blank(device, ident);
-        self.lvm.claim(pool, device, ident, check, |device, ident| self.disks.clean(device, ident))
-    }
 }
 
 impl Volumes for Drbd {
@@ -294,7 +289,12 @@ impl Host for RealHost {
             return taken;
         }
         match step {
-            Step::ClaimDisk { pool, device, ident, .. } => self.claim(pool, device, ident),
+            Step::ClaimDisk { pool, device, ident, released, .. } => {
+                let check = |device: &str, ident: &DiskIdent| self.disks.must_be_blank(device, ident);
+                self.lvm.claim(pool, device, ident, released, check, |device, ident| {
+                    self.disks.clean(device, ident)
+                })
+            }
             Step::TakeBack { pool, device, ident } => {
                 self.lvm.take_back(pool, device, || self.disks.clean(device, ident))
             }

@@ -16,6 +16,7 @@ mod guests;
 mod holds;
 mod host;
 mod lost;
+mod lost_disks;
 mod machine;
 pub mod monitors;
 #[cfg(test)]

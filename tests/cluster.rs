@@ -11,6 +11,7 @@ mod plan;
 mod properties;
 mod raw_snapshots;
 mod recount;
+mod replacement;
 mod restart;
 mod services;
 mod sets;

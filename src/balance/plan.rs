@@ -232,6 +232,7 @@ impl<'a> Planner<'a> {
             && source.pool.sector_bytes == target.pool.sector_bytes
             && volume.can_leave(from)
             && volume.allows(from, target.site)
+            && volume.can_be_served_on(to)
             && volume.layout(from, (target.site, after)).rate()
                 < volume.layout(from, (source.site, source.usage)).rate()
             && !is_fixed(from)
@@ -316,6 +317,11 @@ impl<'a> Volume<'a> {
             && !self.is_pinned
             && !facts.copies.iter().any(|it| it.on == on && it.primary)
             && self.ties(on).next().is_none()
+    }
+
+    /// A move to a box that cannot run the service would cost a failover.
+    fn can_be_served_on(&self, on: &str) -> bool {
+        self.facts.service.is_none() || self.facts.service_boxes.iter().any(|it| it == on)
     }
 
     /// Whether `place` and `spread` allow the copy of `from` on that box.

@@ -12,6 +12,7 @@ pub mod guests;
 pub mod last_copy;
 mod live_clones;
 pub mod locality;
+pub mod losses;
 mod moves;
 mod new_resource;
 mod pairs;

@@ -24,10 +24,10 @@ mod snapshots;
 pub mod waits;
 mod wipe;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use here::{Here, removals_elsewhere};
-use lvs::{activate_first, has_room_beside_bad_disk, lacking, lv_of, total};
+use lvs::{activate_first, has_room_beside_bad_disk, is_spare, lacking, lv_of, pool_with_missing, total};
 use removal::{
     carry_out,
     redundancy::{is_lost_for_good, was_released},
@@ -39,7 +39,7 @@ use waits::{Next, WaitsFor};
 use super::{
     model::{
         drbd::{DrbdVersion, Peer, Resource, Role},
-        intent::{Assignment, Leg, PoolKind, Removal},
+        intent::{Assignment, DiskWish, Leg, PoolKind, Removal},
         report::Vg,
         step::{Job, Step, lane},
         storage::disk::{Disk, Standing},
@@ -137,6 +137,7 @@ pub fn plan(
             || a.legs.values().any(|leg| leg.had_copy)
             || !part.job.steps.is_empty() && (a.is_meta() || facts.is_some_and(Resource::has_primary))
             || here.report.missed_writes.contains_key(&a.id)
+            || pool_with_missing(here, a, leg).is_some()
             || facts.is_some_and(|r| r.lacks_quorum() && r.peers.values().any(Peer::has_lost_disk))
             || facts.is_some_and(Resource::is_stranded)
             || facts.is_some_and(|r| r.is_used() && r.peers.values().any(|peer| peer.role == Role::Primary))
@@ -153,6 +154,9 @@ pub fn plan(
         part.waits = Some(WaitsFor::Check(pool));
     }
     services::wind_down(here, resource, a.map(|(a, _)| a), &mut part.job.steps);
+    if part.job.steps.is_empty() {
+        part.job.steps.extend(services::without_copy(here, resource));
+    }
     part.minds_others |= part.waits.is_some() && part.job.steps.is_empty();
     quorum::strict::switch(here, resource, a, &mut part.job.steps);
     quorum::dual_primary::switch_fencing(here, resource, &mut part.job.steps);
@@ -161,7 +165,7 @@ pub fn plan(
 }
 
 /// Its disk is gone for good or is to go, or gives errors and there is no room beside it, or others took the
-/// room.
+/// room, or its group stays incomplete.
 fn is_homeless(here: &Here<'_>, a: &Assignment, leg: &Leg) -> bool {
     let (Some(pool), Some(vgs), Some(drbd)) = (&leg.pool, here.report.vgs.known(), here.report.drbd_version)
     else {
@@ -169,6 +173,11 @@ fn is_homeless(here: &Here<'_>, a: &Assignment, leg: &Leg) -> bool {
     };
     if !a.born || !here.current {
         return false;
+    }
+    if pool_with_missing(here, a, leg)
+        .is_some_and(|pool| here.missing.is_stuck(pool) && is_spare(here, a, leg, pool))
+    {
+        return true;
     }
     if let Some((pool, _)) = lv_of(here, a, leg, 0) {
         let back = here.world.given_back(here.me, here.report, pool);
@@ -183,10 +192,11 @@ fn is_homeless(here: &Here<'_>, a: &Assignment, leg: &Leg) -> bool {
             || has_room_beside_bad_disk(here, a, leg, drbd) == Some(false);
     }
     match vgs.get(pool) {
+        Some(vg) if vg.missing_pvs > 0 => here.missing.is_stuck(pool),
         Some(vg) => {
             let size = total(&lacking(here, a, leg, drbd));
             let takes = here.world.wrong_blocks(here.me, pool, a.block_bytes, a.exact_blocks).is_none();
-            vg.missing_pvs == 0 && (!has_room(here, a, pool, vg, size) || size.bytes() > 0 && !takes)
+            !has_room(here, a, pool, vg, size) || size.bytes() > 0 && !takes
         }
         None => {
             here.world.pool_is_gone(here.me, here.report, pool)
@@ -257,6 +267,7 @@ fn disk_jobs(here: &Here<'_>) -> BTreeMap<String, Vec<Step>> {
                 device,
                 ident,
                 zpool: vg.map_or_else(is_zfs, |vg| vg.zpool),
+                released: released_disks(here),
             }
         } else if vg.is_some_and(|vg| vg.returned.contains(&device)) {
             Step::TakeBack { pool: pool.clone(), device, ident }
@@ -276,6 +287,16 @@ fn disk_jobs(here: &Here<'_>) -> BTreeMap<String, Vec<Step>> {
         jobs.insert(format!("nodes/{}/pools/{pool}", here.me), vec![step]);
     }
     jobs
+}
+
+/// The device nodes of this box's disks that are to be in no pool.
+fn released_disks(here: &Here<'_>) -> BTreeSet<String> {
+    let wish = |disk: &Disk| here.world.intent.disks.get(&DiskWish::key(here.me, &disk.ident));
+    let disks = here.report.disks.known().into_iter().flatten().map(|(_, disk)| disk);
+    disks
+        .filter(|disk| wish(disk).is_some_and(|it| it.pool.is_none()))
+        .map(|disk| disk.device.clone())
+        .collect()
 }
 
 /// A disk that is in a pool, and that the operator wants to have back. Where its group has no room for what

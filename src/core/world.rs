@@ -8,6 +8,7 @@ pub mod holds;
 pub mod inactive_replicas;
 pub mod layouts;
 pub mod links;
+mod lost_disks;
 pub mod membership;
 pub mod replica;
 pub mod services;

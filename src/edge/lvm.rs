@@ -15,6 +15,7 @@ mod candidates;
 mod costs;
 mod fresh;
 mod growth;
+mod leftovers;
 mod pvs;
 mod replugged;
 pub mod report;
@@ -440,6 +441,7 @@ fn vg_facts(vg: &report::Vg) -> Vg {
     let pvs: BTreeMap<_, _> =
         there().map(|pv| (pv.device.clone(), Size(pv.free_bytes).plus(held(pv)))).collect();
     let used = there().map(|pv| (pv.device.clone(), Size(pv.used_bytes).minus(held(pv))));
+    let marked = vg.pvs.iter().filter(|pv| pv.is_marked_missing()).map(|pv| &pv.device);
     let mut lying: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
     for lv in vg.lvs.iter().filter(|lv| lv_facts(lv).is_some()) {
         for device in &lv.devices {
@@ -456,7 +458,7 @@ fn vg_facts(vg: &report::Vg) -> Vg {
         lying,
         missing_pvs: vg.missing_pvs,
         partial: vg.lvs.iter().filter(|lv| lv.partial).map(|lv| lv.name.clone()).collect(),
-        returned: vg.returned.clone(),
+        returned: vg.returned.iter().chain(marked).cloned().collect(),
         lvs: vg.lvs.iter().filter_map(lv_facts).collect(),
         thin: thin::pool_facts(vg),
         zpool: false,

@@ -401,13 +401,15 @@ impl World {
         let (zeroes, nine) = (self.boxes[at].zeroes, self.version.is_9());
         let (machine, kernels) = (&mut self.boxes[at], &mut self.kernels);
         match step {
-            Step::ClaimDisk { pool, device, ident, zpool: true } => {
+            Step::ClaimDisk { pool, device, ident, zpool: true, .. } => {
                 machine.storage.claim_for_zpool(pool, device, ident, kernels)
             }
             Step::ReleaseDisk { pool, device, ident } if machine.storage.zpools.contains(pool) => {
                 machine.storage.release_from_zpool(pool, device, ident)
             }
-            Step::ClaimDisk { pool, device, ident, .. } => machine.storage.claim(pool, device, ident),
+            Step::ClaimDisk { pool, device, ident, .. } => {
+                machine.storage.claim(pool, device, ident, kernels)
+            }
             Step::TakeBack { pool, device, ident } => machine.storage.take_back(pool, device, ident),
             Step::EmptyDisk { pool, device, ident } => machine.storage.empty(pool, device, ident),
             Step::ReleaseDisk { pool, device, ident } => machine.storage.release(pool, device, ident),

@@ -118,6 +118,8 @@ pub enum Command {
     Occupy(String, Size),
     /// `pull BOX SLOT`
     Pull(String, DiskName),
+    /// `pull-idle BOX SLOT`: like `pull`, but DRBD notices it for each volume only when that is next used.
+    PullIdle(String, DiskName),
     /// `replug BOX SERIAL SLOT`: a disk that was pulled comes back in this slot, and works.
     Replug(String, String, DiskName),
     /// `wipe BOX SLOT`: the disk is blank.
@@ -281,6 +283,7 @@ impl Command {
             ["thin-check", at, pool, "begins"] => Self::ThinCheck(owned(at), owned(pool), true),
             ["thin-check", at, pool, "ends"] => Self::ThinCheck(owned(at), owned(pool), false),
             ["pull", at, in_slot] => Self::Pull(owned(at), slot(in_slot)?),
+            ["pull-idle", at, in_slot] => Self::PullIdle(owned(at), slot(in_slot)?),
             ["replug", at, serial, in_slot] => Self::Replug(owned(at), owned(serial), slot(in_slot)?),
             ["wipe", at, in_slot] => Self::Wipe(owned(at), slot(in_slot)?),
             ["fill", at, in_slot, what] => Self::Fill(owned(at), slot(in_slot)?, owned(what)),
@@ -375,6 +378,7 @@ impl fmt::Display for Command {
             Self::ThinCheck(at, pool, true) => write!(f, "thin-check {at} {pool} begins"),
             Self::ThinCheck(at, pool, false) => write!(f, "thin-check {at} {pool} ends"),
             Self::Pull(at, slot) => write!(f, "pull {at} {slot}"),
+            Self::PullIdle(at, slot) => write!(f, "pull-idle {at} {slot}"),
             Self::Replug(at, serial, slot) => write!(f, "replug {at} {serial} {slot}"),
             Self::Wipe(at, slot) => write!(f, "wipe {at} {slot}"),
             Self::Fill(at, slot, what) => write!(f, "fill {at} {slot} {what}"),

@@ -403,6 +403,11 @@ impl World {
                     self.excuse(at);
                 }
             }
+            Command::PullIdle(at, slot) => {
+                let number = self.named(at)?;
+                self.boxes[number].storage.overlook_loss(slot, &mut self.kernels);
+                self.one(&Command::Pull(at.clone(), slot.clone()))?;
+            }
             Command::Rot(volume, at, spot) => {
                 let at = self.named(at)?;
                 self.kernels.rot(at, volume, *spot);

@@ -76,6 +76,8 @@ pub struct Drive {
     pub since_ms: u64,
     /// It is a PV whose group went on without it.
     pub left_behind: bool,
+    /// Its group was changed while it was away, and still has LVs on it. LVM ignores it until it is restored.
+    pub marked_missing: bool,
     /// Bytes in one of its logical blocks.
     pub block_bytes: u32,
     /// lvm.conf hides it from LVM. The kernel uses it as before.
@@ -85,13 +87,13 @@ pub struct Drive {
 }
 
 impl Drive {
-    fn works(&self) -> bool {
+    pub(super) fn works(&self) -> bool {
         self.slot.is_some() && !self.failed
     }
 
     /// LVM has it.
     pub(super) fn is_shown(&self) -> bool {
-        self.works() && !self.hidden
+        self.works() && !self.hidden && !self.marked_missing
     }
 
     pub(super) fn pv_bytes(&self) -> u64 {
@@ -232,6 +234,7 @@ impl Storage {
             in_use,
             since_ms,
             left_behind,
+            marked_missing: false,
             block_bytes: 512,
             hidden: false,
             shared: None,
@@ -289,6 +292,7 @@ impl Storage {
     pub fn wipe(&mut self, drive: usize, kernels: &mut Kernels) {
         if let Some(d) = self.drives.get_mut(drive) {
             (d.content, d.since_ms, d.left_behind, d.shared) = (Content::Blank, self.now_ms, false, None);
+            d.marked_missing = false;
         }
         for group in self.groups.values_mut() {
             group.retain(|lv| {
@@ -363,7 +367,7 @@ impl Storage {
                     SnapLv { size: lv.size, cost, active: lv.active && self.usable(lv), invalid: lv.invalid },
                 )
             };
-            let returned = self.drives.iter().filter(|d| d.left_behind && d.works());
+            let returned = self.drives.iter().filter(|d| (d.left_behind || d.marked_missing) && d.works());
             let returned = returned.filter(|d| d.content == Content::Pv(pool.clone()));
             let vg = Vg {
                 size: Size(size),
@@ -382,7 +386,7 @@ impl Storage {
                 metadata_percent: None,
                 unwiped,
                 shared: None,
-                unmapped: BTreeSet::new(),
+                unmapped: all().filter(|lv| self.is_unmapped(lv)).map(|lv| lv.name.clone()).collect(),
                 is_for_store: pool.as_str() == STORE_POOL,
             };
             let vg = vg.within(self.pvs(pool).find_map(|(_, drive)| self.candidate(drive.shared.as_ref()?)));
@@ -439,7 +443,13 @@ impl Storage {
     // ---- steps
 
     /// Makes a drive a PV.
-    pub fn claim(&mut self, pool: &PoolName, device: &str, ident: &DiskIdent) -> Result<(), StepError> {
+    pub fn claim(
+        &mut self,
+        pool: &PoolName,
+        device: &str,
+        ident: &DiskIdent,
+        kernels: &mut Kernels,
+    ) -> Result<(), StepError> {
         let Some(drive) = self.drives.iter_mut().find(|d| d.slot.is_some() && d.device() == device) else {
             return Err(failed(StepClass::Gone, format!("{device} is not there")));
         };
@@ -452,6 +462,8 @@ impl Storage {
         }
         if self.there(pool) {
             self.must_be_whole(pool)?;
+        } else {
+            self.clear_away(pool, kernels)?;
         }
         let blocks: BTreeSet<u32> = self.pvs(pool).map(|(_, drive)| drive.block_bytes).collect();
         if self.there(pool) && blocks.len() == 1 && !blocks.contains(&seen.block_bytes) {
@@ -488,7 +500,7 @@ impl Storage {
             return refused(format!("there are still partial LVs in pool {pool}"));
         }
         for drive in self.drives.iter_mut().filter(|d| d.content == Content::Pv(pool.clone()) && !d.works()) {
-            drive.left_behind = true;
+            (drive.left_behind, drive.marked_missing) = (true, false);
         }
         Ok(())
     }
@@ -502,8 +514,9 @@ impl Storage {
         if !there || &drive.ident != ident || drive.failed || drive.content != Content::Pv(pool.clone()) {
             return refused(format!("{device} is not a disk that pool {pool} went on without"));
         }
-        drive.left_behind = false;
-        self.dirty.insert(self.member(pool, device, ident)?);
+        let was_left_behind = drive.left_behind;
+        (drive.left_behind, drive.marked_missing) = (false, false);
+        self.dirty.extend(Some(self.member(pool, device, ident)?).filter(|_| was_left_behind));
         Ok(())
     }
 
@@ -768,6 +781,7 @@ impl Storage {
             it.backing == backing || matches!(&it.part, Part::Snapshot(_, Some(of)) if *of == lv.name)
         };
         self.retire(&lv.pool, goes, zeroes, kernels);
+        self.mark_missing(&lv.pool);
         Ok(())
     }
 

@@ -30,7 +30,7 @@ impl Storage {
             old.for_each(|drive| drive.content = Content::Foreign("gpt".to_owned()));
             self.groups.remove(pool).into_iter().flatten().for_each(|lv| kernels.drop_backing(lv.backing));
         }
-        self.claim(pool, device, ident)?;
+        self.claim(pool, device, ident, kernels)?;
         self.zpools.insert(pool.clone());
         if self.thin(pool).is_none() {
             let made = LogicalVolume::new(THIN_LV, Size(0), kernels.new_backing(Size(0)), self.now_ms);

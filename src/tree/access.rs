@@ -122,6 +122,7 @@ impl<'a> Check<'a> {
             | Wish::SetProperties(Owner::Credentials, _)
             | Wish::Backup(_)
             | Wish::SetDiskPool(..)
+            | Wish::LoseDisk(..)
             | Wish::WipeDisk(..)
             | Wish::AdoptGroup(..)
             | Wish::Use(..)

@@ -139,6 +139,8 @@ pub struct Volume {
     pub service: Option<Serving>,
     /// That service's kind of export, or else its first unit or its mount point.
     pub service_name: Option<String>,
+    /// The boxes that are known to have all that its service needs, whether or not they have a copy.
+    pub service_boxes: Vec<String>,
     /// What a platform uses it for: `VM 100`, `claim NAMESPACE/NAME`, or its name in Incus. It is foreign text.
     pub consumer: Option<String>,
     /// The name in its file `set`.

@@ -108,9 +108,10 @@ pub fn state_of(view: &View, snapshot: &Snapshot) -> (u8, String) {
         SnapshotState::Ready if is_unseen => {
             (1, "away: this box has not seen the snapshot's LVs yet".to_owned())
         }
-        SnapshotState::Ready if lvs().next().is_none() => {
-            (1, "away: no reachable box can read the snapshot".to_owned())
-        }
+        SnapshotState::Ready if lvs().next().is_none() => match view.world().snapshot_lost_on(snapshot) {
+            Some(on) => (1, format!("away: it is lost with a disk of {on}")),
+            None => (1, "away: no reachable box can read the snapshot".to_owned()),
+        },
         SnapshotState::Ready if has_devices() => (3, "ready".to_owned()),
         SnapshotState::Ready | SnapshotState::Taking | SnapshotState::Removed => {
             match snapshot.is_queued().then(|| view.world().snapshot_awaits_wipe(snapshot)).flatten() {

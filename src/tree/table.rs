@@ -733,7 +733,8 @@ pub static TABLE: &[Row] = &[
     ),
     wish(
         "nodes/BOX/disks/DISK/pool",
-        "the disk's pool; none empties the disk and stops automatic claiming; for a disk that is not \
+        "the disk's pool; none empties the disk and stops automatic claiming; for a lost disk, \
+         'none lose=NAME,...' also gives up these last copies; for a disk that is not \
          blank, 'POOL wipe=SERIAL' erases it, and 'POOL adopt=VG' adopts its volume group",
         read::disk_pool,
         write::disk_pool,

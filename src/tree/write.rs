@@ -475,6 +475,11 @@ pub fn disk_pool(view: &View, args: &Args<'_>, value: &str) -> Wished {
     let Some((pool, order)) = value.split_once(' ') else {
         return Ok(Wish::SetDiskPool(on, disk, Some(PoolName::new(value)?)));
     };
+    if let Some(list) = order.trim_start().strip_prefix("lose=").filter(|_| pool.eq_ignore_ascii_case("none"))
+    {
+        let names = list.split([',', ' ']).filter(|name| !name.is_empty());
+        return Ok(Wish::LoseDisk(on, disk, names.map(str::to_owned).collect()));
+    }
     if let Some(group) = order.trim_start().strip_prefix("adopt=").filter(|group| !group.is_empty()) {
         return Ok(Wish::AdoptGroup(on, disk, PoolName::new(pool)?, group.to_owned()));
     }
@@ -486,7 +491,7 @@ pub fn disk_pool(view: &View, args: &Args<'_>, value: &str) -> Wished {
             Ok(Wish::WipeDisk(on, disk, PoolName::new(pool)?, order))
         }
         Some(_) | None => Err(invalid(format!(
-            "{} is neither none, POOL, 'POOL wipe=SERIAL' nor 'POOL adopt=VG': write one of these",
+            "{} is neither none, 'none lose=NAME,...', POOL, 'POOL wipe=SERIAL' nor 'POOL adopt=VG': write one of these",
             quote(value)
         ))),
     }

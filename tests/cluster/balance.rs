@@ -110,3 +110,18 @@ fn scheduled_snapshots_are_listed_as_staying_and_manual_ones_keep_their_copies()
     apply(&mut session, &scheduled);
     assert_eq!(plan(&session).moves, []);
 }
+
+#[test]
+fn a_service_moves_only_to_a_box_that_can_run_it() {
+    for (fault, moves) in [("quiet", true), ("service box3 lacks", false)] {
+        let mut session = Session::new();
+        run(&mut session, &format!("cluster 3 9 4G; {fault}; write nodes/box3/duty away"));
+        for name in ["a", "b", "c"] {
+            let it = format!("volumes/{name}");
+            run(&mut session, &format!("mkdir {it}; write {it}/spec size=1G filesystem=ext4; quiet"));
+            run(&mut session, &format!("write {it}/serve mount=/srv/{name} units={name}.service; quiet"));
+        }
+        run(&mut session, "write nodes/box3/duty active; run 70s");
+        assert_eq!(!plan(&session).moves.is_empty(), moves, "{fault}");
+    }
+}

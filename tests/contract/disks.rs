@@ -114,8 +114,13 @@ pub fn zero_all(b: &dyn Bench) {
 pub fn a_disk_of_one_pool_is_not_anothers(b: &dyn Bench) {
     let disk = disk(b, &b.disks()[0]);
     let other = PoolName::new("other").unwrap();
-    let step =
-        Step::ClaimDisk { pool: other.clone(), device: disk.device.clone(), ident: disk.ident, zpool: false };
+    let step = Step::ClaimDisk {
+        pool: other.clone(),
+        device: disk.device.clone(),
+        ident: disk.ident,
+        zpool: false,
+        released: Default::default(),
+    };
     refused(b, step, StepClass::Refused);
     assert_eq!(vg_of(b, &other), None);
     assert_eq!(standing(b, &disk.device), Standing::Claimed(pool()));

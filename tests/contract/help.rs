@@ -133,7 +133,7 @@ pub fn refused(b: &dyn Bench, step: Step, class: StepClass) {
 }
 
 pub fn claim(device: &str, ident: DiskIdent) -> Step {
-    Step::ClaimDisk { pool: pool(), device: device.into(), ident, zpool: false }
+    Step::ClaimDisk { pool: pool(), device: device.into(), ident, zpool: false, released: Default::default() }
 }
 
 pub fn create(lv: &LvRef, size: Size) -> Step {

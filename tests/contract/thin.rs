@@ -59,7 +59,16 @@ pub fn disks_become_the_pools(b: &dyn Bench, zpool: bool) {
     let mut size = Size(0);
     for device in b.disks() {
         let ident = disk(b, &device).ident;
-        twice(b, Step::ClaimDisk { pool: pool(), device: device.clone(), ident, zpool });
+        twice(
+            b,
+            Step::ClaimDisk {
+                pool: pool(),
+                device: device.clone(),
+                ident,
+                zpool,
+                released: Default::default(),
+            },
+        );
         until(b, "claimed", || standing(b, &device) == Standing::Claimed(pool()));
         let vg = vg(b);
         assert!(vg.size > size && vg.zpool == zpool && vg.pvs.contains_key(&device), "{vg:?}");

@@ -223,7 +223,14 @@ fn what_the_admin_hides_from_lvm_stays_hidden_and_so_do_drbds_devices() {
         assert_eq!(lvm.hides(&second, &ident), Ok(hides), "{filters}");
         assert_eq!(lvm.hides(&first, &ident), Ok(false), "{filters}");
         let wiped = |_: &str, _: &DiskIdent| -> Result<(), StepError> { panic!("{filters}") };
-        let claimed = lvm.claim(&PoolName::new("main").unwrap(), &second, &ident, |_, _| Ok(()), wiped);
+        let claimed = lvm.claim(
+            &PoolName::new("main").unwrap(),
+            &second,
+            &ident,
+            &Default::default(),
+            |_, _| Ok(()),
+            wiped,
+        );
         assert_eq!(claimed.is_err(), hides, "{filters}: {claimed:?}");
         if !hides {
             sh(&format!("vgreduce holdfast-main {second}; pvremove {second}")).unwrap();
@@ -264,7 +271,8 @@ fn a_small_metadata_area_is_reported_and_grows_when_its_disk_is_added_again() {
     settings("");
     let (lvm, main) = (lvm(), PoolName::new("main").unwrap());
     let claim = |pool: &PoolName, disk: &str| {
-        lvm.claim(pool, disk, &DiskIdent::new(disk), |_, _| Ok(()), |_, _| Ok(())).unwrap()
+        lvm.claim(pool, disk, &DiskIdent::new(disk), &Default::default(), |_, _| Ok(()), |_, _| Ok(()))
+            .unwrap()
     };
     // These tags take as much room as 1,000 snapshots.
     let fill =
@@ -314,7 +322,7 @@ fn a_shared_group_is_changed_only_in_our_own_lvs() {
     let sequence = || sh("vgs -o vg_seqno vg0").unwrap();
     let (unchanged, ident) = (sequence(), DiskIdent::new("third"));
     lvm.unshare(&pool).unwrap_err();
-    lvm.claim(&pool, &third, &ident, |_, _| Ok(()), |_, _| Ok(())).unwrap_err();
+    lvm.claim(&pool, &third, &ident, &Default::default(), |_, _| Ok(()), |_, _| Ok(())).unwrap_err();
     lvm.empty(&pool, &first, || Ok(())).unwrap_err();
     lvm.release(&pool, &second, || Ok(())).unwrap_err();
     sh(&format!("mv {second} /run")).unwrap();

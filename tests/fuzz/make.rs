@@ -307,6 +307,7 @@ fn removal(random: &mut Random) -> Removal {
         becomes: None,
         had_node_id: None,
         reserve: false,
+        for_snapshot: false,
         resource: resource_name(random, &id),
         id,
         minor: 999 + random.below(4) as u32,

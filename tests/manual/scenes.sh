@@ -191,6 +191,19 @@ scene_dead_disk() {
     ends_with volumes/db/state ready
 }
 
+scene_dead_disk_with_last_copies() {
+    volume scratch replicas=1 place=box2
+    volume db replicas=1 place=box2
+    mkdir volumes/db/snapshots/monday
+    model 'run 60s'
+    echo replicas=2 place=box1,box2 >volumes/db/spec
+    model 'run 60s' 'pull-idle box2 sdb' 'run 60s'
+    block recovery#a-disk-dies/2
+    model 'plug box2 sdc 100G' 'run 60s'
+    ends_with volumes/db/state ready
+    [ ! -e volumes/scratch ]
+}
+
 scene_split_brain() {
     cluster 2 8
     volume db place=box1,box2

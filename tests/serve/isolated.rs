@@ -53,6 +53,7 @@ pub fn says(text: Option<String>, words: &str) {
 pub fn config(line: &str) -> Config {
     let (id, spec) = (VolumeId::parse("0123456789abcdef").unwrap(), Spec::parse(line).unwrap());
     Config {
+        is_candidate: false,
         peers: Default::default(),
         resource: "db".to_owned(),
         id,

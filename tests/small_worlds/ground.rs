@@ -312,6 +312,7 @@ fn removal(nth: Nth, order: &Order) -> Option<Record> {
         becomes: None,
         had_node_id: None,
         reserve: false,
+        for_snapshot: false,
     }))
 }
 

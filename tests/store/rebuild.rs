@@ -311,6 +311,7 @@ fn what_is_brought_never_replaces_what_the_cluster_knows() {
         becomes: None,
         had_node_id: None,
         reserve: false,
+        for_snapshot: false,
     };
     leaving.apply(&[Change::Put(Record::Removal(removal))]);
     assert!(!bring(&leaving, &|_, _| {}), "what is being removed does not come back");

@@ -220,6 +220,7 @@ fn grant(view: &mut View, wish: Wish) {
         | Wish::SetHealAfter(_)
         | Wish::SetDuty(..)
         | Wish::SetDiskPool(..)
+        | Wish::LoseDisk(..)
         | Wish::WipeDisk(..)
         | Wish::AdoptGroup(..)
         | Wish::Use(..)

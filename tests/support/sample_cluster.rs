@@ -276,6 +276,7 @@ pub fn world() -> View {
         becomes: None,
         had_node_id: None,
         reserve: false,
+        for_snapshot: false,
     };
     change_intent(&mut view, |intent| intent.removals.insert("leave/9/box2/1".to_owned(), removal));
     view.plan = vec!["adjust web".to_owned(), "remove gone.res".to_owned()];

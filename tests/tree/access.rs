@@ -86,7 +86,8 @@ fn row(wish: &Wish) -> &'static str {
         SetHealAfter(_) | SetTrashKeep(_) | SetDuty(..) | SetLabels(..) | SettingsUnchanged(_) => CLUSTER,
         SetProperties(Owner::Member(_) | Owner::Cluster, _) => CLUSTER,
         Serve(_, Line(_) | Chap(_)) | SetProperties(Owner::Credentials, _) | SetOperators(..) => ROOT,
-        SetDiskPool(..) | WipeDisk(..) | AdoptGroup(..) | SetPoolClaim(..) | SetPoolWipe(..) => ROOT,
+        SetDiskPool(..) | LoseDisk(..) | WipeDisk(..) | AdoptGroup(..) | SetPoolClaim(..)
+        | SetPoolWipe(..) => ROOT,
         MakePool(_) | RemovePool(_) | RenamePool(..) | Use(..) => ROOT,
         Snap(SetKind(..) | SetOvercommit(..) | SetPause(_)) => ROOT,
         RenameBox(..) | RemoveBox(_) | TakeOver(_) | Join(..) | Bring(..) => ROOT,

@@ -144,6 +144,7 @@ fn changes_nothing(view: &View, wish: &Wish) -> bool {
             }
         }
         Wish::SetRole(name, on, primary) => (intent.volumes[name].primary.as_ref() == Some(on)) == *primary,
+        Wish::LoseDisk(..) => false,
         Wish::SetDiskPool(on, disk, pool) => {
             let disk = &view.reports[on].disks.known().unwrap()[disk];
             let now = intent.disks.values().find(|wish| &wish.on == on && wish.ident == disk.ident);
@@ -280,6 +281,16 @@ fn writes_become_wishes() {
     let set = |pool| Wish::SetDiskPool(world::on("box1"), vdc.clone(), pool);
     assert_eq!(wish(&view, "nodes/box1/disks/vdc/pool", "main"), set(Some(world::pool("main"))));
     assert_eq!(wish(&view, "nodes/box1/disks/vdc/pool", "none"), set(None));
+    let lose = Wish::LoseDisk(world::on("box1"), vdc.clone(), ["db".to_owned(), "web@*".to_owned()].into());
+    let mut upgraded = view.clone();
+    for name in view.reports.keys() {
+        world::change_report(&mut upgraded, name.as_str(), |report| {
+            report.level = holdfast::core::model::report::LEVEL
+        });
+    }
+    for text in ["none lose=db,web@*", "None  lose=web@*, db,\r\n"] {
+        assert_eq!(wish(&upgraded, "nodes/box1/disks/vdc/pool", text), lose);
+    }
     let Wish::WipeDisk(_, _, pool, order) = wish(&view, "nodes/box1/disks/vdd/pool", "main wipe=WD 1 x")
     else {
         panic!("it is an order")

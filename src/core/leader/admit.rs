@@ -14,16 +14,20 @@ mod deploy;
 mod disk;
 mod full_store;
 mod group;
+mod last_copies;
 mod limits;
 mod member;
 mod order;
 mod properties;
+mod release;
 mod rename;
 mod restore;
 mod service;
 mod snapshot;
 mod transaction;
 mod volume;
+
+use std::collections::BTreeSet;
 
 use super::trash;
 use crate::core::{
@@ -99,7 +103,8 @@ fn changes(world: &World<'_>, me: &BoxName, by: &BoxName, request: &Request) -> 
         Wish::ChangeVolume(name, change) => deploy::change(world, me, name, change, request),
         Wish::Check(name, what) => copies::check(world, name, what, request),
         Wish::SetRole(name, on, primary) => volume::set_role(world, name, on, *primary),
-        Wish::SetDiskPool(on, disk, None) => disk::hand_back(world, on, disk),
+        Wish::SetDiskPool(on, disk, None) => release::release(world, (on, disk), &BTreeSet::new(), request),
+        Wish::LoseDisk(on, disk, named) => release::release(world, (on, disk), named, request),
         Wish::SetDiskPool(on, disk, Some(pool)) => disk::hand_over(world, on, disk, pool, None),
         Wish::WipeDisk(on, disk, pool, order) => disk::hand_over(world, on, disk, pool, Some(order)),
         Wish::AdoptGroup(on, disk, pool, group) => disk::adopt(world, on, disk, pool, group),

@@ -58,6 +58,8 @@ pub struct Want<'a> {
     pub layout: Layout<'a>,
     /// [`Volume::in_place`]
     pub in_place: bool,
+    /// [`Wanted::served`]
+    pub served: Option<&'a str>,
 }
 
 type Filter = fn(&World<'_>, &BoxName, &Want<'_>) -> Result<(), String>;
@@ -195,6 +197,13 @@ fn holds_data(world: &World<'_>, name: &BoxName, want: &Want<'_>) -> Result<(), 
     })
 }
 
+/// The box passes the filters that depend on neither its free space nor the operator's rules, and that time does not change.
+pub fn suits(world: &World<'_>, name: &BoxName, want: &Want<'_>) -> bool {
+    [stays as Filter, has_same_drbd, has_free_numbers, has_pool, has_sector_size]
+        .iter()
+        .all(|filter| filter(world, name, want).is_ok())
+}
+
 /// Up to `count` boxes for further replicas, best first; and why each other box was not taken.
 pub fn place(world: &World<'_>, want: &Want<'_>, count: usize) -> (Vec<BoxName>, Vec<Passed>) {
     let mut fit = Vec::new();
@@ -246,7 +255,7 @@ fn of_one_kind(
 }
 
 /// The boxes that make the best layout, one after the other, and are not too near to each other; and why others were
-/// passed over. Among equals, the first wins.
+/// passed over. Those that can run the volume's service come first. Among equals, the first wins.
 fn choose<'a>(
     world: &World<'_>,
     want: &Want<'_>,
@@ -257,7 +266,8 @@ fn choose<'a>(
     let mut left =
         Vec::from_iter(fit.filter_map(|&(name, usage)| Some((name, (site(world.intent, name)?, usage)))));
     while taken.len() < count
-        && let Some(best) = (0..left.len()).min_by_key(|at| layout.rate_with(left[*at].1))
+        && let Some(best) = (0..left.len())
+            .min_by_key(|at| (world.fitness(want.served, left[*at].0), layout.rate_with(left[*at].1)))
     {
         let (name, copy) = left.remove(best);
         if !fits_zone(world.intent, want.zones, name, want.beside.iter().chain(&taken)) {
@@ -286,15 +296,15 @@ fn choose<'a>(
     (taken, refusals)
 }
 
-/// The box can get a leg without a replica now. What it still has to remove may be on a disk that is away,
-/// and be down.
+/// The box can get a leg without a replica now. What it still has to remove may be on a disk that is away
+/// or stay for a snapshot, and be down.
 pub fn may_join(world: &World<'_>, a: &Assignment, name: &BoxName, drbd: DrbdVersion) -> bool {
     let is_away = |removal: &Removal| {
         let Some(report) = world.current(name) else { return false };
         let misses = |vg: &Vg| vg.missing_pvs > 0;
         let vgs = report.vgs.known().zip(removal.leg.pool.as_ref());
         let gone = vgs.is_some_and(|(vgs, pool)| vgs.get(pool).is_none_or(misses));
-        gone && !removal.is_linked() && report.resource(&removal.resource).is_none()
+        (gone || removal.for_snapshot) && !removal.is_linked() && report.resource(&removal.resource).is_none()
     };
     !a.legs.contains_key(name)
         && world.alive.contains(name)
@@ -359,6 +369,8 @@ pub struct Wanted<'a> {
     pub clients: &'a Clients,
     /// Their disks may have smaller sectors than the resource.
     pub mixed_sectors: bool,
+    /// If the volume has a service: the resource name under which the boxes report what they lack for it.
+    pub served: Option<&'a str>,
 }
 
 /// Boxes that are to have a leg of a resource, with a replica or without.
@@ -371,7 +383,21 @@ impl<'a> Wanted<'a> {
         let (only, spread) = (volume.named(), intent.spread_of(volume));
         let (zones, mixed_sectors) = (volume.zones.as_deref(), volume.sector_size == SectorSize::Mixed);
         let (clients, in_place) = (&volume.clients, volume.in_place);
-        Self { replicas, only, zones, pool, drbd, spread, rooms: None, in_place, clients, mixed_sectors }
+        let served =
+            volume.service.as_ref().and_then(|_| Some(intent.assignments.get(&volume.id)?.resource.as_str()));
+        Self {
+            replicas,
+            only,
+            zones,
+            pool,
+            drbd,
+            spread,
+            rooms: None,
+            in_place,
+            clients,
+            mixed_sectors,
+            served,
+        }
     }
 
     /// Of the meta resource, whose file system does not depend on the sector size.
@@ -390,6 +416,7 @@ impl<'a> Wanted<'a> {
             in_place: false,
             clients,
             mixed_sectors: true,
+            served: None,
         }
     }
 

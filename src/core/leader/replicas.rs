@@ -13,7 +13,7 @@ pub(super) mod tie_breakers;
 
 pub use alone::{continue_alone, lead_alone, leaving_copy, recreate_alone};
 pub use legs::{add_client, add_replicas, leave_out, removal, take_leg};
-pub use places::{awaits_copy, find_places, find_places_later, has_stray, staying};
+pub use places::{awaits_copy, could_take, find_places, find_places_later, has_stray, staying};
 pub use tie_breakers::{check_silence, check_tie_breaker, tie_breakers};
 
 use super::{pairs::keep_quorum, place::Wanted, sync_turns::SyncTurns};

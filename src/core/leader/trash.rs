@@ -94,11 +94,12 @@ pub(super) fn find<'a>(intent: &'a Intent, label: &str) -> Result<&'a Removed, R
 }
 
 /// What is in the trash and has its only copy in that box's part of the pool, on a disk that is missing.
-pub fn last_on<'a>(world: &World<'a>, on: &BoxName, pool: &PoolName) -> Option<&'a Removed> {
-    world.intent.trash.values().find(|removed| {
+pub fn last_on<'a>(world: &World<'a>, on: &BoxName, pool: &PoolName) -> Vec<&'a Removed> {
+    let is_last = |removed: &&Removed| {
         let leg = removed.assignment.legs.get(on).filter(|leg| leg.pool.as_ref() == Some(pool));
         leg.is_some_and(|leg| !is_there(world, removed, on, leg)) && without(world, removed, on).is_none()
-    })
+    };
+    world.intent.trash.values().filter(is_last).collect()
 }
 
 /// What is in the trash goes for good.
@@ -106,7 +107,8 @@ pub fn purge(intent: &Intent, label: &str) -> Result<Txn, Refusal> {
     find(intent, label).map(clear)
 }
 
-fn clear(removed: &Removed) -> Txn {
+/// The same for an entry that is known.
+pub(super) fn clear(removed: &Removed) -> Txn {
     let mut txn = vec![Change::Delete(Record::Trash(removed.clone()).key())];
     txn.extend(removed.assignment.legs.keys().flat_map(|on| let_go(removed, on)));
     txn

@@ -502,6 +502,7 @@ impl Intent {
             resource: a.resource.clone(),
             id: volume.first_id().clone(),
             minors: a.devices().map(|(nr, _)| (nr, minor_of(a.minor, nr))).collect(),
+            is_candidate: false,
         })
     }
 

@@ -51,7 +51,7 @@ use setup::Setup;
 use vouch::Vouches;
 
 /// [`Report::level`] of this version.
-pub const LEVEL: u32 = 11;
+pub const LEVEL: u32 = 12;
 
 /// By volume and claimant: the [`Claim::since_ms`] that was ruled on, and the ruling.
 pub type Rulings = BTreeMap<VolumeId, BTreeMap<BoxName, (u64, Ruling)>>;
@@ -208,7 +208,7 @@ pub struct Vg {
     /// Names of our LVs that fail all I/O until they are refreshed, because their disk has returned as another device.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub unmapped: BTreeSet<String>,
-    /// Device nodes of disks that are back, and without which the group went on.
+    /// Device nodes of disks that are back, and that LVM does not use by itself: the group was changed without them.
     #[serde(default)]
     pub returned: BTreeSet<String>,
     /// Our LVs in it.

@@ -102,9 +102,18 @@ pub struct Config {
     /// For a guest: the addresses of the boxes with a copy.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub peers: BTreeMap<BoxName, IpAddr>,
+    /// This box has no copy, and only checks whether it could run the service.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_candidate: bool,
 }
 
 impl Config {
+    /// The same for a box without a copy.
+    #[must_use]
+    pub fn for_candidate(self) -> Self {
+        Self { is_candidate: true, peers: BTreeMap::new(), chap: None, ..self }
+    }
+
     /// A checksum that changes with it.
     pub fn crc(&self) -> u32 {
         hex::crc(&serde_json::to_string(self).unwrap_or_default())

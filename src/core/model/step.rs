@@ -3,7 +3,7 @@
 mod growth;
 mod snapshot;
 
-use std::fmt;
+use std::{collections::BTreeSet, fmt};
 
 use serde::{Deserialize, Serialize};
 
@@ -102,6 +102,9 @@ pub enum Step {
         ident: DiskIdent,
         /// The pool is a zpool, and no VG.
         zpool: bool,
+        /// The device nodes of the box's disks that are to be in no pool. A new VG replaces what the kernel still maps
+        /// of its predecessor, but only if that leads to no other disk than these.
+        released: BTreeSet<String>,
     },
     /// Wipe the signatures off a disk that is somebody else's, as the operator ordered. Looked at again right
     /// before.

@@ -1,7 +1,10 @@
 //! A wish: one write, mkdir, rmdir or rename in the tree, parsed. Whether it is granted is for `admit` to
 //! say.
 
-use std::{collections::BTreeMap, net::IpAddr};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    net::IpAddr,
+};
 
 use serde::{Deserialize, Serialize};
 
@@ -334,6 +337,8 @@ pub enum Wish {
     SetRole(VolumeName, BoxName, bool),
     /// `echo POOL > nodes/BOX/disks/DISK/pool`, or `none`.
     SetDiskPool(BoxName, DiskName, Option<PoolName>),
+    /// `echo none lose=NAME,... > nodes/BOX/disks/DISK/pool`: releases a lost disk, and gives up these last copies.
+    LoseDisk(BoxName, DiskName, BTreeSet<String>),
     /// `echo "POOL wipe=SERIAL" > nodes/BOX/disks/DISK/pool`: what is on it goes first.
     WipeDisk(BoxName, DiskName, PoolName, WipeOrder),
     /// `echo "POOL adopt=VG" > nodes/BOX/disks/DISK/pool`: the volume group that it is in becomes the pool's.
@@ -428,10 +433,15 @@ const FORCE_SINCE_LEVEL: u32 = 4;
 pub const PLATFORMS_SINCE_LEVEL: u32 = 6;
 /// From this one on, they know [`Wish::SettingsUnchanged`], [`GroupChange::keeps_copies`] and [`Volume::exact_name`].
 pub const GUARDS_SINCE_LEVEL: u32 = 9;
+/// From this one on, they know [`Wish::LoseDisk`], and keep a lost copy for its thick snapshot.
+pub const LOSE_SINCE_LEVEL: u32 = 12;
 
 impl Wish {
     /// The lowest [`Report::level`](super::report::Report::level) of a box that knows it.
     pub fn level(&self) -> u32 {
+        if matches!(self, Self::LoseDisk(..)) {
+            return LOSE_SINCE_LEVEL;
+        }
         if matches!(self, Self::ChangeVolume(_, change) if change.in_place)
             || matches!(self, Self::ChangeGroup(_, change) if change.local_after_s > Some(0))
         {

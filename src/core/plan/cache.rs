@@ -263,7 +263,9 @@ impl PlanCache {
             self.fences.clear();
             self.resyncing.clear();
             let legs = intent.assignments.values().filter(|a| a.legs.contains_key(here.me));
-            resources = legs.map(|a| a.resource.clone()).collect();
+            let served = intent.volumes.values().filter(|volume| volume.service.is_some());
+            let served = served.filter_map(|volume| intent.assignments.get(&volume.id));
+            resources = legs.chain(served).map(|a| a.resource.clone()).collect();
             resources
                 .extend(intent.removals.values().filter(|l| &l.on == here.me).map(|l| l.resource.clone()));
             resources

@@ -16,9 +16,9 @@ use crate::core::{
             DiskState, Peer, Resource,
             res_file::{self, ConfFile},
         },
-        intent::Removal,
+        intent::{Assignment, Removal},
         report::Vg,
-        step::Step,
+        step::{Only, Step},
     },
     stale::lost_copies::is_covered,
     world::replica::Replica,
@@ -112,13 +112,34 @@ fn readdress_copy(own: &Own<'_>, removal: &Removal, file: &ConfFile) -> Option<V
 pub(super) fn detach_vanished(own: &Own<'_>) -> Option<Next> {
     let Own { here, a, leg, .. } = *own;
     let pool = leg.pool.as_ref()?;
-    let is_replugged = |vg: &Vg| vg.lvs.of(&a.id).any(|lv| vg.unmapped.contains(&lv.name));
     let vanished = match here.report.vgs.known()?.get(pool) {
-        Some(vg) => vg.thin.is_some_and(|thin| thin.failed) && !a.is_meta() || is_replugged(vg),
-        None => here.missing.is_given_up(pool),
+        Some(vg) => is_mapped_to_nothing(a, vg),
+        None => here.missing.is_given_up(pool) || here.world.pool_is_gone(here.me, here.report, pool),
     };
     let due = here.current && a.born && vanished && own.resource.is_some_and(is_covered);
     due.then(|| Next::Do(vec![Step::Detach { resource: own.name() }]))
+}
+
+/// The copy's disks are there, but it fails all I/O until it is closed and refreshed.
+fn is_mapped_to_nothing(a: &Assignment, vg: &Vg) -> bool {
+    vg.thin.is_some_and(|thin| thin.failed) && !a.is_meta()
+        || vg.lvs.of(&a.id).any(|lv| vg.unmapped.contains(&lv.name))
+}
+
+/// The only copy of an unused volume goes down when its disk is back, and comes up on a refreshed LV.
+///
+/// Prevents: the disk returns before DRBD has noticed its loss. The volume is `ready`, but its next request fails, and it
+/// keeps a failed thin pool from recovering for all other copies.
+pub(super) fn reopen_only_copy(own: &Own<'_>) -> Option<Next> {
+    let Own { here, a, leg, .. } = *own;
+    let (resource, device) = own.own_running().filter(|_| here.current && a.born && !a.is_meta())?;
+    let copy = own.replica();
+    copy.lv().filter(|(_, vg)| copy.has_disk() && is_mapped_to_nothing(a, vg))?;
+
+    let is_unused = !resource.has_primary() && device.open != Some(true);
+    let down = Step::Down { resource: own.name(), minor: a.minor, only: Only::Unused };
+    (is_unused && !device.is_diskless() && copy.is_only_copy())
+        .then(|| Next::Do([down].into_iter().chain(refresh_lvs(here, &a.id, leg)).collect()))
 }
 
 /// A copy that a full thin pool has cut off would fail again at its first write. The last one is attached all

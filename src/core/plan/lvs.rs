@@ -31,8 +31,20 @@ pub(super) fn remove_lvs(mut lvs: Vec<(&PoolName, &Lv)>) -> Vec<Step> {
     lvs.into_iter().map(|(pool, lv)| Step::RemoveLv { lv: LvRef::of(pool, lv) }).collect()
 }
 
-/// The LVs of a leg that goes are removed, or given to a volume in the trash.
+/// The LVs of a leg that goes are removed, or given to a volume in the trash. Those that a snapshot needs stay readable.
 pub(super) fn dispose(here: &Here<'_>, removal: &Removal, lvs: Vec<(&PoolName, &Lv)>) -> Vec<Step> {
+    if here.world.snapshot_keeping(removal).is_some() {
+        let is_unmapped = |(pool, lv): &(&PoolName, &Lv)| {
+            here.report
+                .vgs
+                .known()
+                .and_then(|vgs| vgs.get(*pool))
+                .is_some_and(|vg| vg.unmapped.contains(&lv.name))
+        };
+        let unmapped = lvs.into_iter().filter(is_unmapped);
+        return unmapped.map(|(pool, lv)| Step::RefreshLv { lv: LvRef::of(pool, lv) }).collect();
+    }
+
     let mut trash = here.world.intent.trash.values().map(|removed| &removed.assignment);
     // What is left of it would keep its volume group from going on without the disk.
     let is_lost = |(pool, lv): &(&PoolName, &Lv)| {
@@ -115,7 +127,7 @@ pub(super) fn pool_with_missing<'a>(here: &Here<'a>, a: &Assignment, leg: &Leg) 
     vg.partial.contains(&lv.name).then_some(pool)
 }
 
-/// A copy on a disk that is given up makes room for a new one, unless it may be the last.
+/// A copy on a disk that is given up makes room for a new one, unless it may be the last, or has a thick snapshot.
 pub(super) fn give_up_missing(own: &Own<'_>) -> Option<Next> {
     let Own { here, a, leg, .. } = *own;
     let pool = own.on_missing.filter(|pool| here.current && a.born && here.missing.is_given_up(pool))?;
@@ -124,14 +136,17 @@ pub(super) fn give_up_missing(own: &Own<'_>) -> Option<Next> {
         // Nobody has written or read since: DRBD does not know yet.
         return is_covered(resource).then(|| Next::Do(vec![Step::Detach { resource: own.name() }]));
     }
-    let replaced = || here.is_replaced(a, leg);
-    // Or the operator said that the disk is gone for good.
-    let let_go = || {
+    let goes = is_spare(here, a, leg, pool) && own.replica().thick_snapshot().is_none();
+    goes.then(|| Next::Do(remove_lvs(here.lvs_of(&a.id, leg.life))))
+}
+
+/// Another box has all that is in this copy on a missing disk, or the operator has released that disk.
+pub(super) fn is_spare(here: &Here<'_>, a: &Assignment, leg: &Leg, pool: &PoolName) -> bool {
+    let is_released = || {
         !here.world.waits_for_disk(here.me, here.report, pool)
             && Replica::new(&here.world, a, here.me, leg).is_redundant()
     };
-    let spare = (replaced() || let_go()) && has_good_elsewhere(here, a);
-    spare.then(|| Next::Do(remove_lvs(here.lvs_of(&a.id, leg.life))))
+    (here.is_replaced(a, leg) || is_released()) && has_good_elsewhere(here, a)
 }
 
 /// DRBD 9: the copy is on a disk that is away, and may be the newest. This kernel, without it, would lend its

@@ -3,6 +3,7 @@
 //! A volume group that misses a disk takes no change, so nothing can be made or grown in it. What lay on the
 //! disk is removed from it as soon as that is nobody's last copy, the group goes on without the disk, and the
 //! copies are made anew where there is room. A disk that was pulled out by mistake has a while to come back.
+//! A last copy stays until the operator releases the disk, and the other copies then go to other boxes.
 //! What must not go in: how a copy is made (`plan`), and what LVM and DRBD are told (edge).
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,6 +16,8 @@ use crate::core::model::{
 
 /// How long a disk that is gone is waited for.
 pub const WAIT_MS: u64 = 30_000;
+/// A group that still misses it after so long is not about to be repaired.
+const STUCK_MS: u64 = 2 * WAIT_MS;
 
 /// What a box remembers of disks that went away while its daemon runs.
 #[derive(Clone, Debug, Default)]
@@ -25,6 +28,8 @@ pub struct MissingDisks {
     since_ms: BTreeMap<PoolName, u64>,
     /// Those that have for so long that the disks are given up.
     given_up: BTreeSet<PoolName>,
+    /// Those of these that could have been repaired by now.
+    stuck: BTreeSet<PoolName>,
     /// Those that have for as long as a box that is away is waited for.
     overdue: BTreeSet<PoolName>,
 }
@@ -57,11 +62,13 @@ impl MissingDisks {
             let for_long = self.since_ms.iter().filter(|(_, since_ms)| now_ms >= since_ms.saturating_add(ms));
             for_long.map(|(pool, _)| pool.clone()).collect()
         };
-        let mut now =
-            (missed_for(WAIT_MS), heal_after_ms.map(|ms| missed_for(ms.max(WAIT_MS))).unwrap_or_default());
-        now.0.retain(|pool| !shared.contains(pool) || now.1.contains(pool));
-        let changed = (&now.0, &now.1) != (&self.given_up, &self.overdue);
-        (self.given_up, self.overdue) = now;
+        let overdue = heal_after_ms.map(|ms| missed_for(ms.max(WAIT_MS))).unwrap_or_default();
+        let mut given_up = missed_for(WAIT_MS);
+        given_up.retain(|pool| !shared.contains(pool) || overdue.contains(pool));
+        let stuck = &missed_for(STUCK_MS) & &given_up;
+
+        let changed = (&given_up, &stuck, &overdue) != (&self.given_up, &self.stuck, &self.overdue);
+        (self.given_up, self.stuck, self.overdue) = (given_up, stuck, overdue);
         changed
     }
 
@@ -73,6 +80,11 @@ impl MissingDisks {
     /// The pool's missing disks are not waited for any more.
     pub fn is_given_up(&self, pool: &PoolName) -> bool {
         self.given_up.contains(pool)
+    }
+
+    /// Something keeps the pool's group from going on without them, such as a last copy.
+    pub fn is_stuck(&self, pool: &PoolName) -> bool {
+        self.stuck.contains(pool)
     }
 
     /// They have been missing for as long as a box that is away is waited for.

@@ -63,6 +63,7 @@ const RULES: &[(Class, Rule, &str)] = &[
     (Routine,    bring_up::see_files,              "unreadable .res files are left alone"),
     (LastCopy,   last_copy::keep_copy,             "a leaving copy stays until the others have its data"),
     (LastCopy,   last_copy::detach_vanished,       "a copy whose volume group is gone is detached"),
+    (LastCopy,   last_copy::reopen_only_copy,      "an only copy is reopened when its disk is back"),
     (Records,    meta_split::recreate,             "a diverged copy of the cluster store is recreated"),
     (Defect,     negotiating::reconnect,           "a Primary reconnects to a peer stuck in Negotiating"),
     (Defect,     overlooked::resync,               "a copy that is wrongly taken for stale gets its writes"),

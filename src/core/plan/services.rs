@@ -13,7 +13,7 @@ use crate::core::{
         },
         intent::Assignment,
         rule,
-        service::{Phase, Run, ServiceStep},
+        service::{Config, Phase, Run, ServiceStep},
         step::Step,
     },
     mutant,
@@ -73,9 +73,37 @@ pub(super) fn is_due(here: &Here<'_>, a: &Assignment) -> bool {
 /// Each box with a copy gets the configuration in advance, and reports what it lacks for it.
 pub(super) fn configure(own: &Own<'_>) -> Option<Next> {
     let config = own.here.world.intent.service_config(own.a).filter(|_| own.leg.pool.is_some())?;
-    let unit = own.here.report.services.known()?.get(&own.a.resource);
+    write_config(own.here, config).map(|step| Next::Do(vec![step]))
+}
+
+fn write_config(here: &Here<'_>, config: Config) -> Option<Step> {
+    let unit = here.report.services.known()?.get(&config.resource);
     unit.is_none_or(|unit| !unit.phase.is_active() && unit.crc != config.crc())
-        .then(|| Next::Do(vec![Step::Service(ServiceStep::Configure(config.into()))]))
+        .then(|| Step::Service(ServiceStep::Configure(config.into())))
+}
+
+/// So does each other box with storage, so that a new copy can go where the service could run. The rest remove their unit.
+pub(super) fn without_copy(here: &Here<'_>, name: &str) -> Option<Step> {
+    let intent = here.world.intent;
+    let a = intent.assignment_of(name);
+    let config = a.and_then(|a| intent.service_config(a));
+    if !here.current || config.is_some() && a.is_some_and(|a| a.replicas().any(|on| on == here.me)) {
+        return None;
+    }
+
+    match config.filter(|_| has_storage(here)) {
+        Some(config) => write_config(here, config.for_candidate()),
+        None => {
+            here.report.unit(name).filter(|unit| !unit.phase.is_active())?;
+            Some(Step::Service(ServiceStep::Remove { resource: name.to_owned() }))
+        }
+    }
+}
+
+fn has_storage(here: &Here<'_>) -> bool {
+    let intent = here.world.intent;
+    intent.disks.values().any(|disk| &disk.on == here.me && disk.pool.is_some())
+        || intent.members.get(here.me).is_some_and(|me| !me.uses.is_empty())
 }
 
 /// On the chosen box, the start replaces the promotion.
@@ -141,12 +169,6 @@ pub(super) fn wind_down(here: &Here<'_>, name: &str, a: Option<&Assignment>, ste
         return steps.retain(|_| !fails_io && !demotes);
     };
     if !unit.phase.is_active() {
-        let has_copy = |a: &&Assignment| a.replicas().any(|on| on == here.me);
-        let is_candidate =
-            a.filter(has_copy).and_then(|a| here.world.intent.volume_of(a)?.service.as_ref()).is_some();
-        if steps.is_empty() && here.current && !is_candidate {
-            steps.push(Step::Service(ServiceStep::Remove { resource: name.to_owned() }));
-        }
         return;
     }
     let stop = Step::Service(ServiceStep::Stop { resource: name.to_owned() });

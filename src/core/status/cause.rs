@@ -42,6 +42,8 @@ pub enum Cause {
 /// Why a volume is stopped. It is displayed as the detail in `state`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Stop {
+    /// The only copy is on a missing or failed disk of this box.
+    Lost(BoxName),
     /// The disk of this box's copy is missing, and that copy may be the newest.
     NewestLost(BoxName),
     /// DRBD has suspended I/O: where and why.
@@ -72,6 +74,7 @@ pub enum Stop {
 impl fmt::Display for Stop {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
+            Self::Lost(on) => write!(f, "its only copy is lost with a disk of {on}"),
             Self::NewestLost(name) => {
                 write!(f, "the copy on {name} may be the newest, and its disk is missing")
             }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::{
     advised::advised,
-    cause::Cause,
+    cause::{Cause, Stop},
     hung, initial_sync, last_copy, mounts, network, placing,
     problem::{CLUSTER, Code, Problem},
     state::{State, resource_state, spare, volume_state},
@@ -49,7 +49,7 @@ pub(super) fn meta(view: &View) -> Vec<Problem> {
         let stays = view.intent.members.get(*name).is_some_and(stays);
         let has_disk = |pool: &&PoolName| {
             let avoided = view.world().avoided(name, report, pool);
-            let vg = vgs.and_then(|vgs| vgs.get(*pool));
+            let vg = vgs.and_then(|vgs| vgs.get(*pool)).filter(|vg| vg.missing_pvs == 0);
             vg.is_some_and(|vg| vg.pvs.keys().any(|pv| !avoided.contains(pv.as_str())))
         };
         stays && !replicas.contains(name) && pools.iter().any(has_disk)
@@ -322,6 +322,10 @@ fn sentence(view: &View, assignment: Option<&Assignment>, about: &str, state: &S
                 .as_deref()
                 .unwrap_or("bring back the missing box or disk, or provide space on another box")
         )),
+        State::Stopped(why @ Stop::Lost(_)) if assignment.is_some_and(|a| !a.is_meta()) => Some(format!(
+            "{about}: stopped: {why}; it continues if that disk returns; otherwise release the disk as health says, and \
+             restore the volume from a backup"
+        )),
         State::Stopped(why) => {
             if let Some(asleep) = assignment.and_then(|assignment| sleeping(view, assignment)) {
                 return Some(format!("{about}: stopped: {why}; a copy exists but is inactive: {asleep}"));
@@ -485,7 +489,12 @@ fn split(view: &View, assignment: &Assignment, about: &str) -> Option<String> {
             Some(why) => format!("permanently discards the changes on {on} ({why})"),
             None => format!("puts the copy on {on} into the trash for {keep}"),
         };
+        let has_disk = |on| {
+            Replica::of(&view.world(), assignment, on)
+                .is_some_and(|copy| copy.disk() != Some(DiskState::Diskless))
+        };
         let choice = |kept, dropped| match view.alive.contains(kept) {
+            true if !has_disk(kept) => format!("to keep the copy on {kept}, bring its disk back first"),
             true => format!("`echo only {kept} > {about}/check` {}", drops(dropped)),
             false => format!("to keep the copy on {kept}, bring that box back first"),
         };

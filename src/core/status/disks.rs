@@ -1,15 +1,26 @@
 //! What `health` says of disks that were given to a pool and are not in it.
 
+use std::collections::BTreeSet;
+
 use super::{
     advised::{advised, refusal},
     cause::Cause,
+    healing::listed,
     problem::{Code, Problem},
 };
 use crate::core::{
-    leader::trash,
+    leader::{
+        losses::{losses, words},
+        place::Wanted,
+        replicas::find_places,
+    },
     model::{
-        intent::{DiskWish, PoolKind},
-        storage::disk::{Disk, Standing},
+        intent::{DiskWish, PoolKind, Volume},
+        report::{Report, Vg},
+        storage::{
+            disk::{Disk, Standing},
+            thin::THIN_LV,
+        },
         values::names::{BoxName, PoolName},
         wish::Wish,
     },
@@ -40,11 +51,12 @@ pub(super) fn handed_over(view: &View) -> Vec<Problem> {
                 )
             }
             Some(Standing::Unfit(why)) => format!(
-                "{place} ({}) of pool {pool} fails: {why}{}; {}: {none}{}; then replace the disk",
+                "{place} ({}) of pool {pool} fails: {why}{}; {}: {none}{}{}; then replace the disk",
                 wish.which(),
                 concerned(view, wish, pool),
                 when_to_give_up(view, &wish.on, pool),
                 instead(view, &wish.on, pool),
+                held_up(view, &wish.on, pool),
             ),
             Some(Standing::Claimed(there)) if there != pool => format!(
                 "{place} was handed to pool {pool}, but pool {there} claimed it first: to leave it there, \
@@ -76,10 +88,11 @@ pub(super) fn handed_over(view: &View) -> Vec<Problem> {
             },
             None => format!(
                 "{place} ({}) of pool {pool} is missing{}: plug it in again; if it is permanently lost, \
-                 remove it from the pool: {none}{}",
+                 remove it from the pool: {none}{}{}",
                 wish.which(),
                 concerned(view, wish, pool),
                 instead(view, &wish.on, pool),
+                held_up(view, &wish.on, pool),
             ),
         };
         Some(Code::DiskUnusable.at(place, text).because(cause))
@@ -87,13 +100,81 @@ pub(super) fn handed_over(view: &View) -> Vec<Problem> {
     view.intent.disks.values().filter_map(problem).collect()
 }
 
-/// The command that takes the disk out of its pool.
-fn give_up(view: &View, DiskWish { on, name, .. }: &DiskWish) -> String {
-    advised(
-        view,
-        Wish::SetDiskPool(on.clone(), name.clone(), None),
-        format!("echo none > nodes/{on}/disks/{name}/pool"),
+/// The command that takes the disk out of its pool, or what has to be done before.
+fn give_up(view: &View, DiskWish { on, name, pool, .. }: &DiskWish) -> String {
+    let (world, file) = (view.world(), format!("nodes/{on}/disks/{name}/pool"));
+    let release = Wish::SetDiskPool(on.clone(), name.clone(), None);
+    let lost = Vec::from_iter(pool.iter().flat_map(|pool| losses(&world, on, pool)));
+    if lost.is_empty() || refusal(view, release.clone()).is_none() {
+        return advised(view, release, format!("echo none > {file}"));
+    }
+    if let Some(obstacle) = lost.iter().find_map(|loss| loss.obstacle(&world)) {
+        return format!("not possible yet ({obstacle})");
+    }
+
+    let named = words(&lost);
+    let list = Vec::from_iter(named.iter().map(String::as_str)).join(",");
+    let command = format!("echo none lose={list} > {file}, which deletes these last copies");
+    advised(view, Wish::LoseDisk(on.clone(), name.clone(), named), command)
+}
+
+/// The volumes whose lost copies no other box can take, if last copies keep this box from recreating them.
+fn held_up(view: &View, on: &BoxName, pool: &PoolName) -> String {
+    let world = view.world();
+    let waits = |volume: &&Volume| {
+        let a = view.intent.assignments.get(&volume.id);
+        let copy = a.and_then(|a| Replica::of(&world, a, on)).filter(|it| it.leg.pool.as_ref() == Some(pool));
+        copy.filter(|it| !it.has_disk() && it.is_redundant()).zip(world.drbd(on)).is_some_and(
+            |(copy, drbd)| {
+                let wanted = Wanted::of(&view.intent, volume, pool, drbd);
+                !drbd.is_9() && copy.is_in_use() || find_places(&world, copy.a, &wanted, 1).0.is_empty()
+            },
+        )
+    };
+
+    let names = Vec::from_iter(view.intent.volumes.values().filter(waits).map(|it| it.name.as_str()));
+    if names.is_empty() || losses(&world, on, pool).is_empty() {
+        return String::new();
+    }
+    format!(
+        "; until then, the last copies on it keep {on} from recreating those of {}, which no other box can take",
+        listed(&names)
     )
+}
+
+/// What a pool that misses disks waits for.
+pub(super) fn incomplete(view: &View, on: &BoxName, report: &Report, pool: &PoolName, vg: &Vg) -> Problem {
+    let world = view.world();
+    let how = match (world.awaited_disk(on, report, pool), foreign_partial(vg)) {
+        (Some(wish), _) if world.is_plugged_in(wish) => {
+            "one is connected but unusable (see that disk's problem)".to_owned()
+        }
+        (None, Some(name)) => {
+            let path = vg.lvm_name(&view.intent.vg_name(pool), name);
+            format!(
+                "LV {path} on them is not holdfast's, and blocks the repair, so run lvremove -ff {path} there"
+            )
+        }
+        (Some(_) | None, _) => "reconnect the missing disks".to_owned(),
+    };
+    let text = format!(
+        "{on}: pool {pool} misses {} of its disks: {how}; if there is space, lost copies are recreated from an UpToDate \
+         copy after 30 seconds; for a disk that vanished while the box was off, the heal-after setting gives the delay",
+        vg.missing_pvs
+    );
+    Code::PoolIncomplete.at(format!("nodes/{on}/pools/{pool}"), text)
+}
+
+/// An LV on a missing disk that holdfast does not remove, since it did not create it.
+fn foreign_partial(vg: &Vg) -> Option<&String> {
+    let copies = BTreeSet::from_iter(vg.lvs.iter().map(|lv| &lv.name));
+    let is_ours = |name: &String| {
+        name == THIN_LV
+            || copies.contains(name)
+            || vg.snapshots.contains_key(name)
+            || vg.unwiped.lvs.contains_key(name)
+    };
+    vg.partial.iter().find(|name| !is_ours(name))
 }
 
 fn when_to_give_up(view: &View, on: &BoxName, pool: &PoolName) -> &'static str {
@@ -101,7 +182,7 @@ fn when_to_give_up(view: &View, on: &BoxName, pool: &PoolName) -> &'static str {
     let legs = view.intent.assignments.values().filter_map(|a| Replica::of(&world, a, on));
     if legs.filter(|copy| copy.leg.pool.as_ref() == Some(pool)).all(|copy| copy.is_redundant())
         && !view.intent.removals.values().any(|removal| &removal.on == on && removal.is_linked())
-        && trash::last_on(&world, on, pool).is_none()
+        && losses(&world, on, pool).is_empty()
     {
         "other boxes have all of its data, so release it"
     } else {

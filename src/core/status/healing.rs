@@ -3,7 +3,10 @@
 use std::collections::BTreeMap;
 
 use crate::core::{
-    leader::place::labels_forbid,
+    leader::{
+        place::{Wanted, labels_forbid},
+        replicas::could_take,
+    },
     model::{
         drbd::DrbdVersion,
         intent::{Assignment, Duty, Intent, Volume},
@@ -14,7 +17,7 @@ use crate::core::{
             size::Size,
         },
     },
-    world::{layouts::site, view::View},
+    world::{layouts::site, services::Fitness, view::View},
 };
 
 /// The most names in one line.
@@ -76,10 +79,15 @@ impl<'a> Unhealed<'a> {
                     continue;
                 }
 
-                let fitting =
-                    allowed.filter(|(_, (room, usage))| *room >= size && usage.used.plus(data) <= usage.size);
+                let wanted = Wanted::of(intent, volume, pool, self.drbd);
+                let mut fitting = Vec::from_iter(
+                    allowed.filter(|(_, (room, usage))| *room >= size && usage.used.plus(data) <= usage.size),
+                );
+                fitting.sort_by_cached_key(|((_, on), (_, usage))| {
+                    (world.fitness(wanted.served, on), usage.with_copy(size, data).load())
+                });
                 let Some(((_, on), part)) =
-                    fitting.min_by_key(|(_, (_, usage))| usage.with_copy(size, data).load())
+                    fitting.into_iter().find(|((_, on), _)| could_take(&world, a, &wanted, on))
                 else {
                     stuck.push(volume.name.as_str());
                     break;
@@ -112,8 +120,9 @@ fn may_take(intent: &Intent, volume: &Volume, beside: &[&BoxName], on: &BoxName)
 
 /// The first remedy for a box's full pool, if a much emptier box could take one of its copies. Otherwise empty.
 pub(super) fn balance_first(view: &View, full: &BoxName, pool: &PoolName) -> &'static str {
-    let intent = &*view.intent;
-    let share = |on| view.world().usage(on, pool).map(Usage::share);
+    let (intent, world) = (&*view.intent, view.world());
+    let Some(drbd) = world.drbd(full) else { return "" };
+    let share = |on| world.usage(on, pool).map(Usage::share);
     let limit = share(full).unwrap_or_default().saturating_sub(EVEN);
     let emptier = Vec::from_iter(active_boxes(view).filter(|on| share(on).is_some_and(|it| it < limit)));
 
@@ -121,7 +130,13 @@ pub(super) fn balance_first(view: &View, full: &BoxName, pool: &PoolName) -> &'s
         let is_there = |a: &&Assignment| a.legs.get(full).is_some_and(|leg| leg.pool.as_ref() == Some(pool));
         intent.assignments.get(&volume.id).filter(is_there).is_some_and(|a| {
             let beside = Vec::from_iter(a.replicas().filter(|on| *on != full));
-            volume.place.boxes().is_none() && emptier.iter().any(|on| may_take(intent, volume, &beside, on))
+            let wanted = Wanted::of(intent, volume, pool, drbd);
+            let is_target = |on: &&BoxName| {
+                may_take(intent, volume, &beside, on)
+                    && could_take(&world, a, &wanted, on)
+                    && world.fitness(wanted.served, on) == Fitness::Fit
+            };
+            volume.place.boxes().is_none() && emptier.iter().any(is_target)
         })
     };
     if !emptier.is_empty() && intent.volumes.values().any(can_move) { "run holdfast balance, " } else { "" }

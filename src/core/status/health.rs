@@ -7,7 +7,7 @@ use super::{
     backings, backups,
     cause::Cause,
     copies::{EARLY, meta, replication, sleeping},
-    disks::handed_over,
+    disks::{handed_over, incomplete},
     initial_sync, mounts, network, orphan_lvs, placing,
     problem::{CLUSTER, Code, Problem},
     room, services, setup, snapshots,
@@ -397,26 +397,10 @@ fn box_problems(view: &View, name: &BoxName, report: &Report, lines: &mut Vec<Pr
                     .at(&path, format!("{name}: its volume groups cannot be read: {}", one_line(why))),
             );
         }
-        Known::Known(vgs) => lines.extend(
-            vgs.iter().filter(|(_, vg)| vg.missing_pvs > 0 && vg.shared.is_none()).map(|(pool, vg)| {
-                let is_there = view
-                    .world()
-                    .awaited_disk(name, report, pool)
-                    .is_some_and(|wish| view.world().is_plugged_in(wish));
-                let how = if is_there {
-                    "one is connected but unusable (see that disk's problem)"
-                } else {
-                    "reconnect the missing disks"
-                };
-                let text = format!(
-                    "{name}: pool {pool} misses {} of its disks: {how}; if there is space, lost copies are \
-                     recreated from an UpToDate copy after 30 seconds; for a disk that vanished while the \
-                     box was off, the heal-after setting gives the delay",
-                    vg.missing_pvs
-                );
-                Code::PoolIncomplete.at(format!("{path}/pools/{pool}"), text)
-            }),
-        ),
+        Known::Known(vgs) => {
+            let missing = vgs.iter().filter(|(_, vg)| vg.missing_pvs > 0 && vg.shared.is_none());
+            lines.extend(missing.map(|(pool, vg)| incomplete(view, name, report, pool, vg)));
+        }
     }
     lines.extend(Code::FstabBroken.each(&path, mounts::never_mounted(view, name, report)));
 }

@@ -102,6 +102,9 @@ pub(super) fn leg_state(view: &View, assignment: &Assignment, name: &BoxName) ->
     if device.disk != DiskState::UpToDate {
         return LegState::Bad(format!("the copy on {name} is {}", device.disk));
     }
+    if leg.is_some_and(|leg| leg.is_on_lost_disk()) {
+        return LegState::Bad(format!("{name} is missing the disk with its copy"));
+    }
     if device.quorum == Some(false) {
         return LegState::Bad(format!("{name} has no quorum"));
     }

@@ -60,7 +60,7 @@ fn is_clearing(view: &View, volume: &Volume, a: &Assignment) -> bool {
         view.current(&order.on).is_some_and(|report| {
             let is_stuck = report.trouble.contains_key(&lane(&order.resource))
                 || report.waits.contains_key(&order.resource);
-            !is_stuck && !view.world().may_return(&order.on, report, order)
+            !is_stuck && !order.for_snapshot && !view.world().may_return(&order.on, report, order)
         })
     });
     is_at_work && volume_state(view, volume) == State::Ready

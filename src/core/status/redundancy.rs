@@ -12,7 +12,9 @@ use crate::core::{
 /// The boxes whose copies can serve I/O now, including those that are being removed.
 pub fn usable_copies(view: &View, a: &Assignment) -> Vec<BoxName> {
     let all = view.intent.with_leaving(a);
-    Replica::copies(&view.world(), &all).filter(Replica::can_be_used).map(|copy| copy.on.clone()).collect()
+    let usable =
+        Replica::copies(&view.world(), &all).filter(|copy| copy.can_be_used() && !copy.is_on_lost_disk());
+    usable.map(|copy| copy.on.clone()).collect()
 }
 
 /// The fewest box failures that would cost the resource its quorum, or on DRBD 8.4 its majority of votes. 0: that has

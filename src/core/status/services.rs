@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::problem::{Code, Problem};
 use crate::core::{
-    leader::services::holder,
+    leader::{place::Wanted, replicas::find_places, services::holder},
     model::{
         intent::{Assignment, Volume},
         refusal::one_line,
@@ -14,7 +14,11 @@ use crate::core::{
         step::lane,
         values::{names::BoxName, properties::READ_WRITE},
     },
-    world::{replica::Replica, services::Obstacle, view::View},
+    world::{
+        replica::Replica,
+        services::{Fitness, Obstacle},
+        view::View,
+    },
 };
 
 /// The first line of `serving`, as it appears in `status.json`.
@@ -174,8 +178,8 @@ pub(super) fn problems(view: &View, volume: &Volume) -> Vec<Problem> {
     for leg in Replica::copies(&view.world(), a).filter(|_| volume.wanted_service().is_some()) {
         let unit = leg.unit().filter(|_| serving.on.as_deref() != Some(leg.on.as_str()));
         let stuck = unit.filter(|unit| unit.phase == Phase::Stopping).and_then(|unit| unit.why.as_ref());
-        let why =
-            stuck.map(|why| format!("is still stopping the service: {why}")).or_else(|| unit?.lacks.clone());
+        let lacks = || Some(format!("{}{}", unit?.lacks.as_ref()?, alternative(view, volume, &leg)));
+        let why = stuck.map(|why| format!("is still stopping the service: {why}")).or_else(lacks);
         all.extend(why.map(|why| {
             Code::ServiceUnready
                 .at(&about, format!("{about}: its service cannot fail over to {}, which {why}", leg.on))
@@ -183,6 +187,29 @@ pub(super) fn problems(view: &View, volume: &Volume) -> Vec<Problem> {
         all.extend(Code::ServiceUnready.each(&about, unreachable_libvirts(&leg, &about)));
     }
     all
+}
+
+/// The boxes that are known to have all that the volume's service needs. Empty if it has none.
+pub fn fit_boxes<'a>(view: &'a View, volume: &Volume) -> impl Iterator<Item = &'a BoxName> + use<'a> {
+    let a = view.intent.assignments.get(&volume.id).filter(|_| volume.service.is_some());
+    let is_fit =
+        move |on: &&BoxName| a.is_some_and(|a| view.world().fitness(Some(&a.resource), on) == Fitness::Fit);
+    view.intent.members.keys().filter(is_fit)
+}
+
+/// Follows what this copy's box lacks: where the copy could go instead, or that there is no such box.
+fn alternative(view: &View, volume: &Volume, copy: &Replica<'_>) -> String {
+    let (world, name) = (view.world(), &volume.name);
+    let (Some(pool), Some(drbd)) = (&copy.leg.pool, world.drbd(copy.on)) else { return String::new() };
+    let wanted = Wanted::of(&view.intent, volume, pool, drbd);
+
+    match find_places(&world, copy.a, &wanted, 1).0.pop().map(|on| (world.fitness(wanted.served, &on), on)) {
+        Some((Fitness::Fit, to)) => {
+            format!("; or move that copy: mv volumes/{name}/on/{} volumes/{name}/on/{to}", copy.on)
+        }
+        Some((Fitness::Unknown, _)) => String::new(),
+        Some((Fitness::Lacking, _)) | None => "; no box that can run it could take that copy".to_owned(),
+    }
 }
 
 /// The boxes to which this one could not migrate a guest. One that is away has a line of its own.

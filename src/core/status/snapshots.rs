@@ -18,7 +18,7 @@ use crate::core::{
         wish::{SnapWish, Whose, Wish},
     },
     world::{
-        snapshots::{fullness, is_crowded, lvs_on, vg_of},
+        snapshots::{fullness, is_crowded, lvs_on},
         view::View,
     },
 };
@@ -93,7 +93,10 @@ pub fn problems(view: &View) -> Vec<Problem> {
 
 /// Thin pools that will be full soon, forgotten thick snapshots, and schedules that keep fewer snapshots than they seem to.
 pub fn advice(view: &View) -> impl Iterator<Item = Problem> {
-    let snapshots = left_behind(view).chain(short_schedules(view)).chain(on_drained_boxes(view));
+    let snapshots = left_behind(view)
+        .chain(on_replaced_copies(view))
+        .chain(short_schedules(view))
+        .chain(on_drained_boxes(view));
     Code::CapacityAdvice.each(CLUSTER, full_soon(view)).chain(Code::SnapshotAdvice.each(CLUSTER, snapshots))
 }
 
@@ -115,6 +118,19 @@ fn on_drained_boxes(view: &View) -> impl Iterator<Item = String> {
                 listed(&Vec::from_iter(names.iter().map(String::as_str)))
             )
         })
+    })
+}
+
+/// Thick snapshots that have returned with their disk, after their copy was replaced.
+fn on_replaced_copies(view: &View) -> impl Iterator<Item = String> {
+    view.intent.removals.values().filter_map(|removal| {
+        let (world, on) = (view.world(), &removal.on);
+        let snapshot = &world.snapshot_keeping(removal).filter(|it| lvs_on(&world, it, on).is_some())?.name;
+        let name = view.intent.assignments.get(&removal.id)?.name();
+        Some(format!(
+            "volumes/{name}: {on} keeps an old copy for snapshot {snapshot}, and cannot take a new one; to free it: rmdir \
+             volumes/{name}/snapshots/{snapshot}"
+        ))
     })
 }
 
@@ -252,23 +268,19 @@ pub fn of_volume(view: &View, volume: &Volume) -> Vec<Problem> {
             let wish = Wish::Snap(SnapWish::Remove(Whose::Volume(name.clone()), snapshot.name.clone()));
             advised(view, wish, format!("rmdir volumes/{name}/snapshots/{}", snapshot.name))
         };
-        let misses = |on: &&BoxName| {
-            vg_of(&world, snapshot, on).is_some_and(|vg| vg.partial.contains(&snapshot.lv_name(0)))
-        };
         match &snapshot.state {
             SnapshotState::Failed(why) => {
                 Some(format!("snapshot {} has failed: {}; {}", snapshot.name, one_line(why), rmdir()))
             }
-            SnapshotState::Ready if !snapshot.on.keys().any(|on| lvs_on(&world, snapshot, on).is_some()) => {
-                let on = snapshot.on.keys().find(misses)?;
-                Some(format!(
-                    "snapshot {} is on a missing disk of {on}, and blocks the repair of its pool: \
-                     reconnect the disk, or {}",
+            SnapshotState::Ready => world.snapshot_lost_on(snapshot).map(|on| {
+                format!(
+                    "snapshot {} is lost with a disk of {on}, and no other box can read it: it returns with that disk; \
+                     if it is not needed, {}",
                     snapshot.name,
                     rmdir()
-                ))
-            }
-            SnapshotState::Ready | SnapshotState::Taking | SnapshotState::Removed => None,
+                )
+            }),
+            SnapshotState::Taking | SnapshotState::Removed => None,
         }
     };
     let is_scheduled = view.intent.group_of(volume).is_some_and(|group| group.schedule.every_s > 0);

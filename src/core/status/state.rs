@@ -238,6 +238,11 @@ pub fn resource_state(view: &View, assignment: &Assignment, about: &str) -> Stat
         return failed().or(lost).unwrap_or(State::Creating);
     }
     let world = view.world();
+    if let Some(copy) =
+        Replica::copies(&world, assignment).find(|it| it.is_on_lost_disk() && it.is_only_copy())
+    {
+        return State::Stopped(Stop::Lost(copy.on.clone()));
+    }
     let is_away = |name: &&BoxName| {
         Replica::of(&world, assignment, name).is_none_or(|it| it.awaited_unknown_copy().is_none())
     };
@@ -248,7 +253,8 @@ pub fn resource_state(view: &View, assignment: &Assignment, about: &str) -> Stat
     let is_held = left_out_and_counted(view, assignment).is_some()
         && !Replica::copies(&world, assignment).any(|copy| copy.can_be_used())
         && primaries(&world, assignment).is_empty();
-    if is_held || !assignment.legs.keys().any(|name| works_on(&world, assignment, name)) {
+    let are_all_lost = Replica::copies(&world, assignment).all(|copy| copy.is_on_lost_disk());
+    if is_held || are_all_lost || !assignment.legs.keys().any(|name| works_on(&world, assignment, name)) {
         return unusable(view, assignment);
     }
     if let Some(state) = frozen_in_use(view, assignment) {

@@ -104,12 +104,13 @@ fn boxes(view: &View) -> Vec<Vec<String>> {
 }
 
 /// How many copies this box has that can go, or that it has not removed yet. That of the cluster's own state
-/// stays where no other box could have it.
+/// stays where no other box could have it, and a replaced one does not count while it waits for its lost disk.
 pub fn copies_on(view: &View, name: &BoxName) -> usize {
     let goes = |a: &Assignment| !a.is_meta() || meta_has_place(&view.world(), a);
     let there = view.intent.assignments.values().filter(|a| a.replicas().any(|holder| holder == name));
     let copies = there.filter(|a| goes(a)).count();
-    copies + view.intent.removals.values().filter(|removal| &removal.on == name).count()
+    let removals = view.intent.removals.values().filter(|removal| &removal.on == name);
+    copies + removals.filter(|removal| !view.world().is_dormant(removal)).count()
 }
 
 fn disks(report: &Report) -> String {

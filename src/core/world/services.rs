@@ -6,6 +6,7 @@
 use std::fmt;
 
 use super::{
+    World,
     links::{is_quorate, may_win, newest_is_lost},
     replica::Replica,
 };
@@ -59,6 +60,33 @@ impl fmt::Display for Obstacle<'_> {
             Self::Unguarded(on) => {
                 write!(f, "cannot tell whether {on} uses the volume, because there is no third quorum vote")
             }
+        }
+    }
+}
+
+/// Whether a box could run a service if it had a copy. Lower is better.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Fitness {
+    /// It has all that the service needs, or there is no service.
+    Fit,
+    /// It has not checked the current configuration.
+    Unknown,
+    /// See [`Unit::lacks`].
+    Lacking,
+}
+
+impl World<'_> {
+    /// The box's fitness for the service of this resource. None: the volume has no service.
+    pub fn fitness(&self, resource: Option<&str>, on: &BoxName) -> Fitness {
+        let Some(resource) = resource else { return Fitness::Fit };
+        let config = self.intent.assignment_of(resource).and_then(|a| self.intent.service_config(a));
+        let is_current = |unit: &&Unit| {
+            config.is_some_and(|it| unit.crc == it.crc() || unit.crc == it.for_candidate().crc())
+        };
+        match self.reports.get(on).and_then(|report| report.unit(resource)).filter(is_current) {
+            Some(Unit { lacks: None, .. }) => Fitness::Fit,
+            Some(_) => Fitness::Lacking,
+            None => Fitness::Unknown,
         }
     }
 }

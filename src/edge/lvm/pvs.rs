@@ -1,9 +1,9 @@
 //! The disks of a pool's volume group: claiming, adopting, emptying and releasing them.
 
-use std::{fs, path::Path, sync::PoisonError, thread};
+use std::{collections::BTreeSet, path::Path, sync::PoisonError, thread};
 
 use super::{
-    DEADLINE, Lvm, METADATA_AREA, TOGETHER, ambiguous, foreign, pool_of,
+    Lvm, METADATA_AREA, TOGETHER, ambiguous, foreign, pool_of,
     report::Vg,
     wipe::{CLEAN, DIRTY},
 };
@@ -13,12 +13,7 @@ use crate::{
         storage::lv,
         values::names::{DiskIdent, PoolName},
     },
-    edge::{
-        disks::residue::is_marked,
-        outcome::{refused, step_error, system_error},
-        run::{Tool, run},
-        tags::OURS,
-    },
+    edge::{disks::residue::is_marked, outcome::refused, tags::OURS},
 };
 
 fn shared(vg: &str) -> StepError {
@@ -40,11 +35,13 @@ impl Lvm {
     /// about signatures that it finds, and nobody says yes. `check` is asked last of all: the turn and the
     /// report may take minutes, in which another disk may have come by that name. Who has the turn takes the
     /// disks along that wait for theirs. `clean` wipes one that LVM made a PV of and then did not take.
+    /// `released`: see [`Step::ClaimDisk`](crate::core::model::step::Step::ClaimDisk).
     pub fn claim(
         &self,
         pool: &PoolName,
         device: &str,
         ident: &DiskIdent,
+        released: &BTreeSet<String>,
         check: impl Fn(&str, &DiskIdent) -> Result<(), StepError> + Sync,
         clean: impl Fn(&str, &DiskIdent) -> Result<(), StepError>,
     ) -> Result<(), StepError> {
@@ -84,8 +81,8 @@ impl Lvm {
         match report.vgs.get(&vg) {
             _ if report.ambiguous.contains(&vg) => Err(ambiguous(&vg)),
             None => {
+                self.clear_away(&vg, released)?;
                 check(device, ident)?;
-                self.clear_away(&vg)?;
                 let mut how = vec!["vgcreate", "--addtag", OURS, "--addtag", CLEAN];
                 if is_marked(Path::new(device)) {
                     how.extend(["--addtag", DIRTY]);
@@ -126,26 +123,6 @@ impl Lvm {
                 mine
             }
         }
-    }
-
-    /// Removes from the kernel what is left of a group of which all disks are gone: LVM makes no other of
-    /// that name before. What is still open is refused.
-    fn clear_away(&self, vg: &str) -> Result<(), StepError> {
-        let Ok(left) = fs::read_dir(Path::new("/dev").join(vg)) else { return Ok(()) };
-        for link in left.flatten() {
-            // udev's links are relative. Ours led to shared storage.
-            if fs::read_link(link.path()).is_ok_and(|target| target.is_absolute()) {
-                drop(fs::remove_file(link.path()));
-            }
-            let Ok(device) = fs::canonicalize(link.path()) else { continue };
-            let sys = Path::new("/sys/block").join(device.file_name().unwrap_or_default());
-            let name =
-                fs::read_to_string(sys.join("dm/name")).map_err(|e| system_error("device-mapper", &e))?;
-            let cmd = self.programs.cmd(Tool::Dmsetup, DEADLINE).args(["remove", "--retry", name.trim_end()]);
-            run(&cmd).map_err(|error| step_error(&error))?;
-        }
-        drop(fs::remove_dir(Path::new("/dev").join(vg)));
-        Ok(())
     }
 
     /// Gives somebody's group the pool's name and our tag. `device` is one of its disks; `check` as in
@@ -198,9 +175,9 @@ impl Lvm {
         })
     }
 
-    /// Takes a disk into the pool's group that was in it, and without which the group went on. `wipe` makes it
-    /// blank, so that it is claimed like any other if this is cut short. `vgck --updatemetadata` would leave a
-    /// PV without a group, which could be anybody's.
+    /// Takes a [returned](crate::core::model::report::Vg::returned) disk back into the pool's group, with its LVs
+    /// if the group still lists it. Otherwise `wipe` makes it blank, so that it is claimed like any other if this
+    /// is cut short. `vgck --updatemetadata` would leave a PV without a group, which could be anybody's.
     pub fn take_back(
         &self,
         pool: &PoolName,
@@ -208,8 +185,12 @@ impl Lvm {
         wipe: impl FnOnce() -> Result<(), StepError>,
     ) -> Result<(), StepError> {
         self.on_own_group(pool, |vg| {
-            if vg.pvs.iter().any(|pv| pv.device == device) {
-                return Ok(());
+            match vg.pvs.iter().find(|pv| pv.device == device) {
+                Some(pv) if pv.is_marked_missing() => {
+                    return self.lvm("vgextend").args(["--restoremissing", &vg.name, device]).run();
+                }
+                Some(_) => return Ok(()),
+                None => {}
             }
             if !vg.returned.contains(device) {
                 return Err(refused(format!(

@@ -101,8 +101,15 @@ pub struct Pv {
     pub free_bytes: u64,
     /// The others together; all there could be where LVM does not say.
     pub used_bytes: u64,
-    /// The device is not there.
+    /// The device is not there, or is [marked so](Pv::is_marked_missing).
     pub missing: bool,
+}
+
+impl Pv {
+    /// It is back, but the group was changed without it. LVM ignores it until `vgextend --restoremissing`.
+    pub fn is_marked_missing(&self) -> bool {
+        self.missing && self.device.starts_with('/')
+    }
 }
 
 /// What a logical volume is.

@@ -177,6 +177,10 @@ impl Lvm {
 
     /// Creates the thin pool with these sizes, and returns them.
     fn create_pool(&self, vg: &report::Vg, thin: Thin) -> Result<Thin, StepError> {
+        if vg.shared.is_none() {
+            self.unmap_predecessor(vg)?;
+        }
+
         // An interrupted lvcreate leaves the empty metadata as a plain LV with the pool's name and tag.
         let is_unfinished =
             |lv: &&report::Lv| lv.name == THIN_LV && lv.kind == Kind::Thick && lv.tags.contains(OURS);

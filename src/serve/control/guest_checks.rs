@@ -7,7 +7,7 @@ use crate::serve::{
     system::call,
 };
 
-/// After a check that found nothing. Each logs in to the other boxes.
+/// After a check that found nothing, or on a box without a copy. Each logs in to the other boxes.
 const GOOD_FOR: Duration = Duration::from_secs(120);
 const BAD_FOR: Duration = Duration::from_secs(15);
 const DEADLINE: Duration = Duration::from_secs(300);
@@ -18,10 +18,10 @@ pub(super) fn result(files: &Files, crc: u32) -> Checked {
 }
 
 /// Checks again if that is due, which takes minutes if a box does not answer. True if the result differs.
-pub(super) fn refresh(files: &Files, resource: &str, crc: u32) -> bool {
+pub(super) fn refresh(files: &Files, resource: &str, crc: u32, is_candidate: bool) -> bool {
     let is_fresh = |(checked, age): (Checked, Duration)| {
         let is_good = checked.lacks.is_none() && checked.unreachable.is_empty();
-        checked.crc == crc && age < if is_good { GOOD_FOR } else { BAD_FOR }
+        checked.crc == crc && age < if is_good || is_candidate { GOOD_FOR } else { BAD_FOR }
     };
     if files.checked().is_some_and(is_fresh) {
         return false;

@@ -28,7 +28,7 @@ use crate::{
 };
 
 const REFRESH_EVERY: Duration = Duration::from_secs(10);
-/// For software that was complete.
+/// For software that was complete, and on a box without a copy, where it may never be.
 const RECHECK_EVERY: Duration = Duration::from_secs(60);
 
 /// What is lacking for one configuration.
@@ -36,6 +36,7 @@ const RECHECK_EVERY: Duration = Duration::from_secs(60);
 struct Lacks {
     crc: u32,
     is_guest: bool,
+    is_candidate: bool,
     software: Option<String>,
     software_checked: Instant,
     place: Option<String>,
@@ -46,6 +47,7 @@ impl Lacks {
         Self {
             crc: config.crc(),
             is_guest: config.spec.vm.is_some(),
+            is_candidate: config.is_candidate,
             software: None,
             software_checked: Instant::now(),
             place: None,
@@ -56,7 +58,10 @@ impl Lacks {
         let network = Network::new(config, files);
         let place = network.lacks().or_else(|| mount::lacks(config));
         match before {
-            Some(it) if it.software.is_none() && it.software_checked.elapsed() < RECHECK_EVERY => {
+            Some(it)
+                if (it.software.is_none() || it.is_candidate)
+                    && it.software_checked.elapsed() < RECHECK_EVERY =>
+            {
                 Self { place, ..it.clone() }
             }
             _ => Self { software: missing_software(config, &network), place, ..Self::nothing(config) },
@@ -180,7 +185,12 @@ impl Observer {
             thread::sleep(REFRESH_EVERY);
             let all = observer.lacks().clone().into_iter().filter(|(_, it)| it.is_guest);
             let has_changed = |(resource, it): &(String, Lacks)| {
-                guest_checks::refresh(&Files::new(&observer.root, resource), resource, it.crc)
+                guest_checks::refresh(
+                    &Files::new(&observer.root, resource),
+                    resource,
+                    it.crc,
+                    it.is_candidate,
+                )
             };
             all.filter(has_changed).count() > 0
         };

@@ -39,6 +39,8 @@ pub(super) fn lacks(config: &Config, domain: Domain<'_>) -> Option<String> {
     match domain.disks().and_then(|disks| Ok((disks, domain.has_autostart()?))) {
         Err(why) => Some(format!("lacks the domain {name} ({why}): define it there with virsh define")),
         Ok((_, true)) => Some(format!("starts the domain {name} at boot: run virsh autostart --disable {name} there")),
+        // Without a copy, the volume's devices may not exist here.
+        Ok(_) if config.is_candidate => None,
         Ok((disks, false)) => disks.iter().find(|disk| minor_of(config, disk).is_none()).map(|disk| {
             format!(
                 "gives the domain {name} the disk {:?}, which is no device of the volume and would not follow it: \

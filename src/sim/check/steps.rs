@@ -128,7 +128,10 @@ impl World {
     fn count(&self, by: BoxId, id: &VolumeId) -> Copies {
         let mut copies = Copies::default();
         for (at, lv) in self.replicas(id).filter(|(_, lv)| !lv.fresh && self.is_good(id, lv.backing)) {
-            let attached = self.kernels.replica(lv.backing).is_some_and(|r| r.attached.is_some());
+            // DRBD may not have noticed yet that its disk is lost.
+            let is_mapped = self.boxes[at].storage.usable(lv) && !lv.stale;
+            let attached =
+                is_mapped && self.kernels.replica(lv.backing).is_some_and(|r| r.attached.is_some());
             let member = self.check.durable.get(&format!("member/{}", self.boxes[at].name));
             let ordered = |record: &Record| matches!(record, Record::Removal(l) if &l.id == id && l.on == self.boxes[at].name);
             // A copy of the store may hold its own order in a commit that a power cut left, and that nobody was told of.

@@ -336,6 +336,15 @@ fn explains(wish: &Wish, id: &str, change: &Change) -> bool {
         }
         // One that is missing is forgotten.
         (Wish::SetDiskPool(on, _, None), Change::Delete(key)) => key.starts_with(&format!("disk/{on}/")),
+        (Wish::LoseDisk(_, _, named), Change::Delete(key)) if key.starts_with("volume/") => {
+            named.contains(&key["volume/".len()..])
+        }
+        (Wish::LoseDisk(_, _, named), Change::Put(Record::Volume(v))) => {
+            named.contains(v.name.as_str()) && v.undeployed
+        }
+        (Wish::LoseDisk(on, disk, _), _) => {
+            explains(&Wish::SetDiskPool(on.clone(), disk.clone(), None), id, change)
+        }
         (Wish::WipeDisk(on, _, pool, _), Change::Put(Record::Disk(d))) => {
             (&d.on, d.pool.as_ref()) == (on, Some(pool))
         }
@@ -510,7 +519,7 @@ fn holds(wish: &Wish, id: &str, records: &Records) -> bool {
         Wish::RemovePool(name) => !records.contains_key(&format!("pool/{name}")),
         Wish::RemoveGroup(name) => !records.contains_key(&format!("group/{name}")),
         // Which disk was meant by its name is known only to the box.
-        Wish::SetDiskPool(_, _, None) | Wish::SetToken(_) => true,
+        Wish::SetDiskPool(_, _, None) | Wish::LoseDisk(..) | Wish::SetToken(_) => true,
         // It has led since it was asked: what it committed first names it.
         Wish::TakeOver(name) => {
             matches!(records.get("cluster"), Some(Record::Cluster(c)) if &c.leader == name)

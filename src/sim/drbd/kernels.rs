@@ -37,6 +37,8 @@ pub struct Kernels {
     told: Vec<usize>,
     /// What was so for a moment only, while a step was taken: DRBD tells of that, too.
     passing: Vec<(BoxId, Resource)>,
+    /// Attached disks whose failure DRBD notices only when their resource does something.
+    overlooked: BTreeSet<BackingId>,
 }
 
 /// The error of a command that failed with these words.
@@ -72,6 +74,7 @@ impl Kernels {
             wakes: BTreeSet::new(),
             told: Vec::new(),
             passing: Vec::new(),
+            overlooked: BTreeSet::new(),
         }
     }
 
@@ -113,9 +116,23 @@ impl Kernels {
     pub fn fail_backing(&mut self, id: BackingId) {
         let Some(backing) = self.world.disks.get_mut(id) else { return };
         backing.failed = true;
-        if let Some((cluster, at)) = backing.attached {
+        if let Some((cluster, at)) = backing.attached.filter(|_| !self.overlooked.contains(&id)) {
             self.with(cluster, |cluster, world| cluster.disk_failed(at, world));
         }
+    }
+
+    /// The disk is about to fail. If its resource is idle, DRBD does not notice that yet.
+    pub fn overlook(&mut self, id: BackingId) {
+        let attached = self.world.disks.get(id).and_then(|backing| backing.attached);
+        if attached.is_some_and(|(index, _)| self.clusters[index].runs.is_empty()) {
+            self.overlooked.insert(id);
+        }
+    }
+
+    fn notice_failures(&mut self, index: usize) {
+        let attached = |id: &BackingId| self.world.disks.get(*id)?.attached.filter(|(of, _)| *of == index);
+        let noticed = Vec::from_iter(self.overlooked.extract_if(.., |id| attached(id).is_some()));
+        noticed.into_iter().for_each(|id| self.fail_backing(id));
     }
 
     /// One write finds no space on these copies of a resource. Their metadata can still be written.
@@ -710,6 +727,7 @@ impl Kernels {
 
     /// Does something to a cluster and keeps in mind that it may have something to tell.
     fn with<T>(&mut self, index: usize, act: impl FnOnce(&mut Cluster, &mut World) -> T) -> Option<T> {
+        self.notice_failures(index);
         let quiet = self.clusters.get(index)?.changed.is_empty();
         let result = self.timed(index, act);
         if quiet && !self.clusters[index].changed.is_empty() {

@@ -148,6 +148,7 @@ fn volume(view: &View, volume: &intent::Volume) -> Volume {
         usable_copies: a.map_or(0, |a| redundancy::usable_copies(view, a).len()),
         quorum_margin: failures.map(|failures| failures as i64 - 1),
         service: status::services::serving(view, volume),
+        service_boxes: status::services::fit_boxes(view, volume).map(BoxName::to_string).collect(),
         service_name: volume.service.as_ref().and_then(|service| service_name(&service.spec)),
         consumer: consumer(&volume.properties),
         set: volume.set(),

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use super::{check_all_know, disk::check_no_last_copy, find_pool, find_staying, put, put_changed, refuse};
+use super::{
+    check_all_know, find_pool, find_staying, last_copies::check_no_last_copy, put, put_changed, refuse,
+};
 use crate::core::{
     model::{
         intent::{Intent, Member, Pool, Record, Txn},

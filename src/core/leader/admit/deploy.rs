@@ -1,7 +1,5 @@
 //! A volume gets its first copies and its file system, or gives all copies up and keeps its snapshots.
 
-use std::collections::BTreeSet;
-
 use super::{find_staying, find_volume, refuse, snapshot::thick_snapshot, transaction::last_of_each, volume};
 use crate::core::{
     leader::{
@@ -74,8 +72,7 @@ fn undeploy(world: &World<'_>, old: &Volume, a: &Assignment, request: &Request) 
     let (new, removed) = old.start_over(&id);
     let mut txn = volume::remove_copies(world, &removed, a, request)
         .map_err(|why| why.reworded(why.text.replace("rmdir again", "try again")))?;
-    let new = Volume { undeployed: true, primary: None, aim: None, clients: BTreeSet::new(), ..new };
-    txn.push(Change::Put(Record::Volume(new)));
+    txn.push(Change::Put(Record::Volume(new.without_copies())));
     Ok(txn)
 }
 

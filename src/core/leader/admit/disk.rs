@@ -1,33 +1,21 @@
-//! Disks: handed over to a pool, wiped, adopted, handed back.
+//! Disks: handed over to a pool, wiped, adopted.
 
-use std::collections::BTreeSet;
-
-use super::{find_pool, find_staying, put, refuse};
+use super::{find_pool, find_staying, last_copies::check_not_last, put, refuse};
 use crate::core::{
-    leader::{
-        disks::twin,
-        passed::{Cause, reasons, remedies},
-        place::{Clients, Wanted},
-        replicas::find_places,
-        trash,
-    },
+    leader::disks::twin,
     model::{
-        intent::{Assignment, Change, DiskWish, PoolKind, Record, Txn},
+        intent::{Change, DiskWish, PoolKind, Record, Txn},
         refusal::{Errno, Refusal, one_line, quote},
         storage::disk::{Disk, Standing, VOLUME_GROUP},
-        values::{
-            names::{BoxName, DiskName, PoolName},
-            sector_size::SectorSize,
-            size::Size,
-        },
+        values::names::{BoxName, DiskName, PoolName},
         wish::WipeOrder,
     },
     mutant,
-    world::{World, blocks::other_blocks, replica::Replica},
+    world::{World, blocks::other_blocks},
 };
 
 /// A disk of a box that is heard, and what was said of it before.
-fn find_disk<'a>(
+pub(super) fn find_disk<'a>(
     world: &World<'a>,
     on: &BoxName,
     name: &DiskName,
@@ -47,7 +35,12 @@ fn find_disk<'a>(
 
 /// What is said of a disk is kept under what it calls itself: where another in the same box does so too, it
 /// would be said of both.
-fn check_twin(world: &World<'_>, on: &BoxName, name: &DiskName, disk: &Disk) -> Result<(), Refusal> {
+pub(super) fn check_twin(
+    world: &World<'_>,
+    on: &BoxName,
+    name: &DiskName,
+    disk: &Disk,
+) -> Result<(), Refusal> {
     let disks = world.current(on).and_then(|report| report.disks.known()).into_iter().flatten();
     let mut twins = disks.filter(|(other, there)| there.ident == disk.ident && *other != name);
     let Some((twin, _)) = twins.next() else { return Ok(()) };
@@ -59,194 +52,6 @@ fn check_twin(world: &World<'_>, on: &BoxName, name: &DiskName, disk: &Disk) -> 
             disk.ident
         ),
     )
-}
-
-/// From now on it is in no pool, and no policy takes it. One that is missing is gone for good.
-pub(super) fn hand_back(world: &World<'_>, on: &BoxName, name: &DiskName) -> Result<Txn, Refusal> {
-    if let Some(wish) = missing(world, on, name) {
-        check_not_last(world, wish)?;
-        return Ok(vec![Change::Delete(DiskWish::key(on, &wish.ident))]);
-    }
-    let (disk, there) = find_disk(world, on, name)?;
-    check_twin(world, on, name, disk)?;
-    let path = format!("nodes/{on}/disks/{name}");
-    let in_pool = there.is_some_and(|wish| wish.pool.is_some());
-    let group = there.and_then(|wish| wish.adopt.as_ref());
-    if let Some(group) = group.filter(|group| disk.standing == Standing::in_group(group)) {
-        let of_group = |wish: &&DiskWish| &wish.on == on && wish.adopt.as_ref() == Some(group);
-        let wishes = world.intent.disks.values().filter(of_group);
-        return Ok(wishes.map(|wish| Change::Delete(DiskWish::key(on, &wish.ident))).collect());
-    }
-    match &disk.standing {
-        Standing::Claimed(_) if there.is_some() && !in_pool => Ok(Txn::new()),
-        Standing::Claimed(pool) => {
-            let back = put(Record::Disk(DiskWish::of(on.clone(), name.clone(), disk, None)));
-            let mut intent = world.intent.clone();
-            intent.apply(&back);
-            check_emptying(&World { intent: &intent, ..*world }, on, pool, disk, &path)?;
-            Ok(back)
-        }
-        Standing::Foreign(what) | Standing::InUse(what) if in_pool && disk.is_foreign_pv() => refuse(
-            Errno::Failed,
-            format!(
-                "{path} may hold pool data, so it is not released: the disk shows as {what}, but LVM does \
-                 not list it in the pool's volume group; check `vgs` and `pvs` on {on}"
-            ),
-        ),
-        Standing::Foreign(_) | Standing::Unfit(_) | Standing::InUse(_) | Standing::Blank => {
-            let fails = there.filter(|_| disk.standing != Standing::Blank);
-            fails.map_or(Ok(()), |wish| check_not_last(world, wish))?;
-            let wish = DiskWish::of(on.clone(), name.clone(), disk, None);
-            Ok(if there.is_some() && !in_pool { Txn::new() } else { put(Record::Disk(wish)) })
-        }
-    }
-}
-
-/// Nobody says by the way that the last copy of something is gone for good.
-fn check_not_last(world: &World<'_>, wish: &DiskWish) -> Result<(), Refusal> {
-    let is = if world.is_plugged_in(wish) {
-        "cannot be used: see its reason file"
-    } else {
-        "is missing: plug it in again"
-    };
-    let place = format!("nodes/{}/disks/{}, which {is}", wish.on, wish.name);
-    wish.pool.iter().try_for_each(|pool| check_no_last_copy(world, &wish.on, pool, &place))
-}
-
-/// The same for all that is missing of a box's pool. `place` names that, and how to get it back.
-pub(super) fn check_no_last_copy(
-    world: &World<'_>,
-    on: &BoxName,
-    pool: &PoolName,
-    place: &str,
-) -> Result<(), Refusal> {
-    let lost = world.lost_with(on, pool);
-    let is_last =
-        |a: &&Assignment| a.born && Replica::of(world, a, on).is_some_and(|copy| !copy.is_redundant());
-    let Some(a) = lost.filter(|a| !a.is_meta()).find(is_last) else {
-        let Some(removed) = trash::last_on(world, on, pool) else {
-            return Ok(());
-        };
-        return refuse(
-            Errno::Busy,
-            format!(
-                "the only copy of trash/{0} is on {place}; if that volume is not \
-                 needed, rmdir trash/{0} first",
-                removed.label()
-            ),
-        );
-    };
-    refuse(
-        Errno::Busy,
-        format!(
-            "no other copy of {0} is known to be UpToDate; the last one is on \
-             {place}. If another box with a copy of {0} is away, bring that box back. If the disk is lost, \
-             recover from another copy (echo only BOX > volumes/{0}/check), or remove the volume (rmdir \
-             volumes/{0})",
-            a.name()
-        ),
-    )
-}
-
-/// What lies on a disk that is to go finds room: on the box's other disks of the pool, or else each copy on
-/// another box. `world`: as it is when the disk gets nothing new.
-fn check_emptying(
-    world: &World<'_>,
-    on: &BoxName,
-    pool: &PoolName,
-    disk: &Disk,
-    path: &str,
-) -> Result<(), Refusal> {
-    let report = world.current(on);
-    let vg = report.and_then(|report| report.vgs.known()?.get(pool));
-    let vg = vg.filter(|vg| vg.missing_pvs == 0);
-    let (Some(report), Some(vg), Some(drbd)) = (report, vg, world.drbd(on)) else {
-        return refuse(
-            Errno::Failed,
-            format!(
-                "{path} cannot be emptied now: another disk of pool {pool} on {on} is missing or \
-                 unreadable: see health"
-            ),
-        );
-    };
-    if vg.zpool && vg.pvs.len() > 1 && !vg.used.is_empty() && vg.pvs.get(&disk.device) == Some(&Size(0)) {
-        let text = format!(
-            "{path} cannot be emptied: it is full, or part of a mirror or raidz; use zpool detach, replace or remove on {on}"
-        );
-        return refuse(Errno::NotSupported, text);
-    }
-    if world.fits_elsewhere(on, report, pool, &disk.device) {
-        return Ok(());
-    }
-    // A thin pool leaves a disk only as a whole, and snapshots move to no other box.
-    let mut snapshots = world.intent.snapshots.values().filter(|s| s.is_kept() && s.on.get(on) == Some(pool));
-    if let Some(snapshot) = snapshots.next() {
-        let text = format!(
-            "{path} cannot be emptied: the other disks of pool {pool} on {on} have no space for it, and \
-             snapshots like {} do not move to other boxes; add disks, or rmdir the snapshots",
-            snapshot.name
-        );
-        return refuse(Errno::NoSpace, text);
-    }
-    let (names, used) = (vg.lying.get(&disk.device), vg.used.get(&disk.device).copied().unwrap_or_default());
-    let lvs = vg.lvs.iter().filter(|lv| names.is_some_and(|names| names.contains(&lv.name)));
-    let (mut stuck, mut next) = (Vec::new(), vec!["add disks".to_owned()]);
-    let ids: BTreeSet<_> = lvs.map(|lv| &lv.id).collect();
-    for a in ids.into_iter().filter_map(|id| world.intent.assignments.get(id)) {
-        if world.follows(on, report, pool, &disk.device, a) {
-            continue;
-        }
-        let volume = world.intent.volume_of(a);
-        let only = volume.and_then(|volume| volume.place.boxes());
-        let zones = volume.and_then(|volume| volume.zones.as_deref());
-        let spread = volume.and_then(|volume| world.intent.spread_of(volume));
-        let (replicas, clients) = (a.replicas().count(), &Clients::new());
-        let mixed_sectors = volume.is_none_or(|volume| volume.sector_size == SectorSize::Mixed);
-        let wanted = Wanted {
-            replicas,
-            only,
-            zones,
-            pool,
-            drbd,
-            spread,
-            rooms: None,
-            in_place: false,
-            clients,
-            mixed_sectors,
-        };
-        let (boxes, why) = find_places(world, a, &wanted, 1);
-        if boxes.is_empty() {
-            let what = if a.is_meta() { "the cluster store" } else { a.name() };
-            if let Some(volume) = volume.filter(|_| stuck.is_empty()) {
-                let rules: Vec<_> = why.iter().filter(|one| one.cause != Cause::Room).cloned().collect();
-                next.extend((!rules.is_empty()).then(|| remedies(world.intent, volume, &rules, 0)));
-            }
-            stuck.push(format!("{what}: {}", reasons(&why)));
-        }
-    }
-    if stuck.is_empty() && (!vg.lvs.is_empty() || vg.has_empty_thin()) {
-        return Ok(());
-    }
-    let room = Size(world.room_beside(on, report, pool, vg, &disk.device));
-    refuse(
-        Errno::NoSpace,
-        format!(
-            "{path} cannot be emptied: it holds {}, the other disks of pool {pool} on {on} have {} free, \
-             and no other box can take {}; {}",
-            used.beside(room),
-            room.beside(used),
-            if stuck.is_empty() { "its copies".to_owned() } else { stuck.join(" / ") },
-            next.join(", or ")
-        ),
-    )
-}
-
-/// A disk that was to be in a pool, had this name, and is not plugged in. Another in its slot may have the
-/// name now: what is said of that counts once the missing one is dealt with.
-fn missing<'a>(world: &World<'a>, on: &BoxName, name: &DiskName) -> Option<&'a DiskWish> {
-    let disks = world.current(on)?.disks.known()?;
-    let mut wishes = world.intent.disks.values().filter(|wish| &wish.on == on && &wish.name == name);
-    wishes.find(|wish| wish.pool.is_some() && !disks.values().any(|disk| disk.ident == wish.ident))
 }
 
 fn check_takes_disks(world: &World<'_>, on: &BoxName, pool: &PoolName) -> Result<(), Refusal> {

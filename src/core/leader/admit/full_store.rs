@@ -69,6 +69,7 @@ fn recovers(intent: &Intent, wish: &Wish) -> bool {
             | Wish::Check(..)
             | Wish::SetRole(..)
             | Wish::SetDiskPool(..)
+            | Wish::LoseDisk(..)
             | Wish::WipeDisk(..)
             | Wish::AdoptGroup(..)
             | Wish::Use(..)

@@ -17,6 +17,7 @@ use crate::core::{
         intent::{Assignment, Duty, Removal},
         rule::{self, Named},
         values::names::BoxName,
+        wish::LOSE_SINCE_LEVEL,
     },
     world::{
         World,
@@ -208,7 +209,7 @@ impl Legs<'_> {
     }
 }
 
-/// A redundant copy whose LV is gone, and whose box has no room for a new one, is released. It needs a replacement, or has
+/// A redundant copy whose LV is gone or on a lost disk, and whose box has no room for a new one, is released. It needs a replacement, or has
 /// to be surplus with a disk that cannot return. The boxes of all copies must be reachable or abandoned: one that is not
 /// told would go on counting the diskless box as a copy. A copy of the cluster store needs neither, since it counts against
 /// the quorum.
@@ -216,14 +217,22 @@ impl Legs<'_> {
 /// Prevents: a disk dies for good. Its leg never becomes UpToDate, so [`await_all_legs`] blocks the replacement.
 fn release_lost_copy(it: &mut Legs<'_>) -> Option<Decision> {
     let are_all_told = it.a.replicas().all(|on| it.world.alive.contains(on) || it.is_abandoned(on));
-    let is_lost = |copy: &Replica<'_>| copy.is_homeless() && copy.has_no_lv() && copy.is_redundant();
+    let is_lost = |copy: &Replica<'_>| {
+        copy.is_homeless() && (copy.has_no_lv() || copy.misses_disk()) && copy.is_redundant()
+    };
     let is_dispensable = |copy: &Replica<'_>| {
         it.has_replacement() || it.copies > it.wanted.replicas && copy.is_gone_for_good()
     };
     let is_due = |copy: &Replica<'_>| it.a.is_meta() || are_all_told && is_dispensable(copy);
+    // An older box would remove the LV, and the snapshot with it.
+    let is_upgraded = || it.world.reports.values().all(|report| report.level >= LOSE_SINCE_LEVEL);
+    let spares_snapshot =
+        |copy: &Replica<'_>| copy.has_no_lv() || copy.thick_snapshot().is_none() || is_upgraded();
 
-    let on = Replica::copies(it.world, it.a).filter(is_lost).find(is_due)?.on.clone();
-    Some(release_copy(it.world, it.a, &on, it.wanted.drbd).into())
+    let copy = Replica::copies(it.world, it.a).filter(is_lost).filter(spares_snapshot).find(is_due)?;
+    let (on, for_snapshot) = (copy.on.clone(), copy.thick_snapshot().is_some());
+    let removal = release_copy(it.world, it.a, &on, it.wanted.drbd);
+    Some(removal.map(|removal| Removal { for_snapshot, ..removal }).into())
 }
 
 /// DRBD 9: a joining copy is released, to be created again, if it stays Inconsistent beside an UpToDate copy that no longer
@@ -360,8 +369,8 @@ fn add_early_tie_breaker(it: &mut Legs<'_>) -> Option<Decision> {
     Some(Decision::Added)
 }
 
-/// One [surplus](Legs::surplus) copy is released: preferably one whose box takes the next copy, then an unused one, then the
-/// one without which the layout rates best. If that leaves one copy of several, its LV stays as a reserve.
+/// One [surplus](Legs::surplus) copy is released: preferably one whose box takes the next copy, then an unused one, then one
+/// whose box cannot run the service, then the one without which the layout rates best. If that leaves one copy of several, its LV stays as a reserve.
 ///
 /// Prevents: a move or a drain never ends. On 8.4, the only remaining copy fails during a move, with no fallback.
 fn release_surplus_copy(it: &mut Legs<'_>) -> Option<Decision> {
@@ -369,7 +378,8 @@ fn release_surplus_copy(it: &mut Legs<'_>) -> Option<Decision> {
     let mut surplus = it.surplus();
     surplus.sort_by_cached_key(|on| {
         let rest = wanted.layout(world, it.a.replicas().filter(|other| *other != on));
-        (!it.takes_next_copy(on), !is_idle(world, it.a, on), rest.rate(), Reverse(on.clone()))
+        let fitness = Reverse(world.fitness(wanted.served, on));
+        (!it.takes_next_copy(on), !is_idle(world, it.a, on), fitness, rest.rate(), Reverse(on.clone()))
     });
 
     let removal = surplus.iter().find_map(|on| release_copy(world, it.a, on, wanted.drbd))?;

@@ -108,5 +108,6 @@ pub fn removal(a: &Assignment, on: &BoxName, leg: Leg) -> Removal {
         becomes: None,
         had_node_id: None,
         reserve: false,
+        for_snapshot: false,
     }
 }

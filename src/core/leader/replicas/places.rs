@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, iter};
 use crate::core::{
     leader::{
         passed::Passed,
-        place::{Want, Wanted, are_near, fits_zone, place},
+        place::{Want, Wanted, are_near, fits_zone, place, suits},
         sync_turns::SyncTurns,
     },
     model::{
@@ -21,8 +21,8 @@ use crate::core::{
 /// The copy has to move: its box is not [allowed](is_allowed), a preferred copy is too near, or its zone is full.
 pub(super) fn is_stray(copy: &Replica<'_>, wanted: &Wanted<'_>) -> bool {
     let Replica { world, a, .. } = copy;
-    let preferred =
-        Replica::copies(world, a).filter(|other| is_preferred(other, copy) && is_apart(other, wanted));
+    let preferred = Replica::copies(world, a)
+        .filter(|other| is_preferred(other, copy, wanted) && is_apart(other, wanted));
     !is_apart(copy, wanted)
         || !fits_zone(world.intent, wanted.zones, copy.on, preferred.map(|other| other.on))
 }
@@ -37,9 +37,10 @@ fn is_allowed(copy: &Replica<'_>, wanted: &Wanted<'_>) -> bool {
     is_wanted && box_stays && !copy.is_homeless()
 }
 
-/// Of two copies that are too near, one in use stays, or else the first by name.
-fn is_preferred(one: &Replica<'_>, other: &Replica<'_>) -> bool {
-    (!one.is_in_use(), one.on) < (!other.is_in_use(), other.on)
+/// Of two copies that are too near, one in use stays, or else one whose box can run the service, or the first by name.
+fn is_preferred(one: &Replica<'_>, other: &Replica<'_>, wanted: &Wanted<'_>) -> bool {
+    let rank = |copy: &Replica<'_>| (!copy.is_in_use(), copy.world.fitness(wanted.served, copy.on));
+    (rank(one), one.on) < (rank(other), other.on)
 }
 
 /// It is allowed, and no allowed copy that is preferred shares its `spread` label.
@@ -47,7 +48,8 @@ fn is_apart(copy: &Replica<'_>, wanted: &Wanted<'_>) -> bool {
     let Replica { world, a, on, .. } = copy;
     let mut near = Replica::copies(world, a)
         .filter(|other| other.on != *on && are_near(world.intent, wanted.spread, on, other.on));
-    is_allowed(copy, wanted) && !near.any(|other| is_allowed(&other, wanted) && is_preferred(&other, copy))
+    is_allowed(copy, wanted)
+        && !near.any(|other| is_allowed(&other, wanted) && is_preferred(&other, copy, wanted))
 }
 
 /// Some copy has to move.
@@ -125,11 +127,23 @@ pub(super) fn find_free(
     taken: &BTreeSet<BoxName>,
     count: usize,
 ) -> (Vec<BoxName>, Vec<Passed>) {
-    let Wanted { only, zones, pool, drbd, spread, mixed_sectors, in_place, .. } = *wanted;
-    let (size, beside) = (lv::lvs_size_for(a, drbd), &staying(world, a, wanted));
-    let want = Want {
+    let beside = staying(world, a, wanted);
+    let layout = Layout { user: world.user(a).map(BoxName::as_str), ..wanted.layout(world, &beside) };
+    place(world, &Want { taken, beside: &beside, layout, ..want(world, a, wanted) }, count)
+}
+
+/// With enough free space, this box could take a copy, unless the volume's own settings forbid that.
+pub fn could_take(world: &World<'_>, a: &Assignment, wanted: &Wanted<'_>, on: &BoxName) -> bool {
+    suits(world, on, &want(world, a, wanted))
+}
+
+/// One copy, regardless of the others.
+fn want<'a>(world: &World<'_>, a: &'a Assignment, wanted: &Wanted<'a>) -> Want<'a> {
+    let Wanted { only, zones, pool, drbd, spread, mixed_sectors, in_place, served, .. } = *wanted;
+    let (size, none) = (lv::lvs_size_for(a, drbd), const { &BTreeSet::new() });
+    Want {
         id: &a.id,
-        taken,
+        taken: none,
         only,
         zones,
         size,
@@ -139,9 +153,9 @@ pub(super) fn find_free(
         pool,
         drbd,
         spread,
-        beside,
-        layout: Layout { user: world.user(a).map(BoxName::as_str), ..wanted.layout(world, beside) },
+        beside: none,
+        layout: Layout::default(),
         in_place,
-    };
-    place(world, &want, count)
+        served,
+    }
 }

@@ -138,6 +138,7 @@ impl Aliases {
             Wish::SetRole(_, on, _)
             | Wish::Serve(_, ServeWish::Move(on))
             | Wish::SetDiskPool(on, _, None)
+            | Wish::LoseDisk(on, ..)
             | Wish::SetDuty(on, _)
             | Wish::SetLabels(on, _)
             | Wish::TakeOver(on)

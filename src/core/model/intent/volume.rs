@@ -215,6 +215,12 @@ impl Volume {
         (Self { id: id.clone(), was, secret, back: None, ..self.clone() }, removed)
     }
 
+    /// The same volume, undeployed, and without what only its copies could have.
+    #[must_use]
+    pub fn without_copies(self) -> Self {
+        Self { undeployed: true, primary: None, aim: None, clients: BTreeSet::new(), ..self }
+    }
+
     /// The only boxes that may have a copy now, by `place` or by a move; None: no boxes are named.
     pub fn named(&self) -> Option<&BTreeSet<BoxName>> {
         self.aim.as_ref().or(self.place.boxes())
@@ -682,6 +688,10 @@ pub struct Removal {
     /// before the new copy is placed and UpToDate.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub reserve: bool,
+    /// The copy was replaced while its disk was lost, and has a thick snapshot, which needs its LV. That stays for as long as
+    /// the snapshot does.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub for_snapshot: bool,
 }
 
 /// A volume that was removed and can be restored.

@@ -245,10 +245,14 @@ fn is_blank(e: &Evidence) -> bool {
     fit && clean && idle && pv_of.is_none()
 }
 
-/// See [`Disk::is_foreign_pv`]. libblkid calls the labels `LVM1_member` and `LVM2_member`.
+/// libblkid calls the labels `LVM1_member` and `LVM2_member`.
+fn is_lvm_label(opinion: &Opinion) -> bool {
+    matches!(opinion, Opinion::Found(what) if what.starts_with("LVM"))
+}
+
+/// See [`Disk::is_foreign_pv`].
 pub fn is_foreign_pv(e: &Evidence) -> bool {
-    let is_label = |opinion: &Opinion| matches!(opinion, Opinion::Found(what) if what.starts_with("LVM"));
-    let has_label = is_label(&e.udev) || is_label(&e.probe);
+    let has_label = is_lvm_label(&e.udev) || is_lvm_label(&e.probe);
     matches!(e.pv_of, Some(PvOf::Other(_))) || has_label && matches!(taken(e), Some(Standing::Foreign(_)))
 }
 
@@ -261,6 +265,12 @@ fn taken(e: &Evidence) -> Option<Standing> {
     }
     if let Some(how) = e.mounted.as_ref().or(e.partition_in_use.as_ref()) {
         return Some(Standing::InUse(how.clone()));
+    }
+    // A PV that has died keeps udev's record, and the LVs that were mapped on it.
+    if let Opinion::Unsure(why) = &e.probe
+        && is_lvm_label(&e.udev)
+    {
+        return Some(Standing::Unfit(format!("it cannot be read: {why}")));
     }
     if let Some(holder) = e.holders.first() {
         return Some(Standing::InUse(format!("held by {holder}")));
