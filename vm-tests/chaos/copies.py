@@ -49,7 +49,7 @@ def check_volume(volume: Volume) -> None:
 
     if volume.is_served:
         shell(volume.user, f"fsfreeze -f {volume.mount}")
-    images = at_once(lambda box: read(box, f"/dev/holdfast-main/{volume.name}.0", volume.size_bytes), volume.copies)
+    images = at_once(lambda box: read(box, f"/dev/holdfast-{volume.pool}/{volume.name}.0", volume.size_bytes), volume.copies)
     if volume.is_served:
         shell(volume.user, f"fsfreeze -u {volume.mount}")
 

@@ -25,16 +25,16 @@ def say(text: str) -> None:
     print(time.strftime("%T"), text, flush=True)
 
 
-def attempt(*words: str) -> subprocess.CompletedProcess[bytes]:
+def attempt(*words: str, stdin: bytes = b"") -> subprocess.CompletedProcess[bytes]:
     try:
-        return subprocess.run([LAB, *words], stdin=subprocess.DEVNULL, capture_output=True, timeout=2 * PATIENCE_S)
+        return subprocess.run([LAB, *words], input=stdin, capture_output=True, timeout=2 * PATIENCE_S)
     except subprocess.TimeoutExpired:
         raise Failure(f"no answer: {' '.join(words)}") from None
 
 
-def lab(*words: str) -> bytes:
+def lab(*words: str, stdin: bytes = b"") -> bytes:
     """The output of a command of the lab. Raises Failure unless it succeeds."""
-    result = attempt(*words)
+    result = attempt(*words, stdin=stdin)
     if result.returncode != 0:
         raise Failure(f"{' '.join(words)}: {(result.stdout[-2000:] + result.stderr).decode(errors='replace')}")
     return result.stdout

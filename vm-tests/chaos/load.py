@@ -20,6 +20,7 @@ class Volume:
     pause_s: float
     mount: str | None = None
     is_served: bool = False
+    pool: str = "main"
     # For each lane: the acknowledged blocks, and how many of them have been found on the copies.
     counts: list[int] = field(default_factory=lambda: [0] * blocks.LANES)
     checked: list[int] = field(default_factory=lambda: [0] * blocks.LANES)

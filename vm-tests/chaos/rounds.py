@@ -1,4 +1,4 @@
-"""Rounds of load, two routine requests and one fault. vm-tests/long/random-faults.sh prepares the cluster.
+"""Rounds of load, two routine requests and one fault. vm-tests/long/random-faults.sh starts the cluster.
 
 SEED and a round's number determine its choices, but not the timing within the boxes.
 """
@@ -14,6 +14,8 @@ from random import Random
 
 import copies
 import faults
+import hardware
+import keepsakes
 import listed
 import routine
 from faults import DroppedWrites, Fault
@@ -29,7 +31,7 @@ UNUSED = 0.15
 OK_OR_RESULT = "ok|volumes/[a-z]*: ([0-9]*K differ between|snapshot s has failed:) .*"
 
 SERVICE = Volume("web", BUSY_S, mount="/srv/web", is_served=True)
-BY_HAND = [Volume("busy", BUSY_S), Volume("idle", IDLE_S), Volume("files", BUSY_S, mount="/mnt/files")]
+BY_HAND = [Volume("busy", BUSY_S), Volume("idle", IDLE_S), Volume("files", BUSY_S, mount="/mnt/files", pool="thick")]
 VOLUMES = [*BY_HAND, SERVICE]
 tally: Counter[str] = Counter()
 
@@ -133,6 +135,10 @@ def play(random: Random, load: Load, fault: Fault, requests: list[Request]) -> N
     for event in sorted(events, key=lambda event: event.delay_s):
         say(f"    after {event.delay_s:.1f} s: {event.text}")
     at_once(Event.happen, events)
+    for request in requests:
+        if request.captures and fault.destroys_copies() and not succeeds(operators[0], f"[ -e {request.captures[1]} ]"):
+            request.is_accepted = False
+            tally["new snapshots lost or refused"] += 1
 
     await_health(requests, OK_OR_RESULT)
     load.stop()
@@ -150,6 +156,33 @@ def play(random: Random, load: Load, fault: Fault, requests: list[Request]) -> N
         tally["listed false differences"] += 1
         listed.repair(volume, volume.user if volume.user in volume.copies else volume.copies[0])
     await_health([])
+    keepsakes.check()
+
+
+def prepare() -> None:
+    """Each box gets a disk for the thick pool, and the volumes are created."""
+    shell("box1", "echo 'blank size>=2G' >pools/main/claim && mkdir pools/thick && echo 'blank size<=2G' >pools/thick/claim")
+    for box in BOXES:
+        hardware.plug_blank(box, "thick")
+        hardware.install_load(box)
+    until("box1", "[ $(ls -d nodes/*/pools/thick | wc -l) = 3 ]")
+
+    for volume in VOLUMES:
+        spec = "size=24M filesystem=ext4" if volume.mount else "size=12M"
+        shell("box1", f"mkdir {volume} && echo {spec} pool={volume.pool} >{volume}/spec")
+    shell("box1", f"holdfast wait --synced --timeout 600 {' '.join(volume.name for volume in VOLUMES)}")
+    at_once(Volume.look, VOLUMES)
+    at_once(create_file, [volume for volume in VOLUMES if volume.mount])
+    shell("box1", f"echo mount={SERVICE.mount} units=chaos.service >{SERVICE}/serve && holdfast wait --timeout 300 {SERVICE.name}")
+    await_health([])
+    at_once(Volume.look, VOLUMES)
+
+
+def create_file(volume: Volume) -> None:
+    box, mount = volume.copies[0], volume.mount
+    until(box, f"holdfast wait --primary --timeout 20 {volume.name}")
+    shell(box, f"mount --mkdir {volume}/device {mount} && truncate -s 12M {mount}/blocks && umount {mount}")
+    until(box, f"grep ^9 nodes/{box}/drbd || echo secondary >{volume}/on/{box}/role; grep -x -e - {volume}/used-by")
 
 
 def catch_planted_fault(random: Random) -> None:
@@ -171,13 +204,14 @@ def main() -> None:
     if unknown := set(kinds) - set(faults.KINDS):
         raise Failure(f"FAULTS has {unknown}: choose among {faults.KINDS}")
 
-    at_once(Volume.look, VOLUMES)
+    prepare()
     for number in range(first, first + count):
         say(f"round {number} of seed {seed}, led by {shell('box1', 'cat leader')}")
         random = Random(f"{seed}/{number}")
         fault = Fault.draw(random, kinds)
+        keepsakes.renew(random, VOLUMES, number)
         load = start(random)
-        play(random, load, fault, routine.draw(random, VOLUMES))
+        play(random, load, fault, routine.draw(random, VOLUMES, fault.destroys_copies()))
         tally.update(["rounds", fault.kind])
         tally["blocks"] = sum(sum(volume.checked) for volume in VOLUMES)
         say(f"    passed, with {tally['blocks']} blocks so far")

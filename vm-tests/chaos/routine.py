@@ -87,7 +87,12 @@ def cycle(random: Random, volume: Volume) -> Request:
 KINDS: list[Callable[[Random, Volume], Request]] = [grow, snapshot, place, verify, tune, move_service, move_leader, cycle]
 
 
-def draw(random: Random, volumes: list[Volume]) -> list[Request]:
+# These have a single complete copy for a while, or name a box that must keep its copy.
+NEED_ALL_COPIES = (place, cycle)
+
+
+def draw(random: Random, volumes: list[Volume], copies_get_destroyed: bool) -> list[Request]:
     """Two requests of different kinds, which may concern the same volume."""
+    kinds = [kind for kind in KINDS if not (copies_get_destroyed and kind in NEED_ALL_COPIES)]
     service = next(volume for volume in volumes if volume.is_served)
-    return [kind(random, service if kind is move_service else random.choice(volumes)) for kind in random.sample(KINDS, 2)]
+    return [kind(random, service if kind is move_service else random.choice(volumes)) for kind in random.sample(kinds, 2)]

@@ -1,10 +1,12 @@
 #!/bin/bash
 # Three boxes with one disk each, after `init --thin`. A volume is snapshotted under a raw reader and writer, and rolled back. The box that
 # writes to it and leads loses power; another reads all that was acknowledged. Then the first one returns and resyncs.
-# deadline: 1200
+# Its disk dies, and is replaced as the manual says.
+# deadline: 1500
 . "$(dirname "$0")/../../lib/common.sh"
 . "$(dirname "$0")/../../lib/thin.sh"
 . "$(dirname "$0")/../../lib/raw.sh"
+. "$(dirname "$0")/../../lib/dead-disks.sh"
 must "$LAB" down
 must "$LAB" up 3 --thin
 GENERATION=$(generation)
@@ -65,4 +67,13 @@ until_state 1 db ready 60
 mount_on 1 db
 must box 1 "grep -x more /mnt/db/more && sha256sum -c /mnt/db/sum"
 healthy 120
+
+say "the disk of box1 dies under the mounted volume, and its replacement takes the copy"
+disk_dies 1 box1-d1 pull-disk
+release_disk 1
+plug_blank 1 new1
+must box 1 "seq 100 >/mnt/db/numbers && sync /mnt/db/numbers"
+has_healed 1 db
+unmount 1 db
+stores_numbers 1 db 100
 must "$LAB" down
