@@ -17,9 +17,13 @@ pub(super) fn refusal(view: &View, wish: Wish) -> Option<Refusal> {
 
 /// `command`, which makes this wish; or why that is not possible yet.
 pub(super) fn advised(view: &View, wish: Wish, command: String) -> String {
-    let Some(refusal) = refusal(view, wish) else { return command };
+    refusal(view, wish).map_or(command, |refusal| not_yet(&refusal))
+}
+
+/// In place of a command that would get this refusal.
+pub(super) fn not_yet(refusal: &Refusal) -> String {
     // What the refusal advises in turn may be refused as well.
-    let text = refusal.text;
+    let text = &refusal.text;
     let first = ["echo ", "rmdir "].iter().filter_map(|verb| text.find(verb)).min();
     let end = first.and_then(|at| text[..at].rfind(';').or_else(|| text[..at].rfind(':')));
     format!("not possible yet ({})", &text[..end.unwrap_or(text.len())])

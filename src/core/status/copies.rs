@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::{
-    advised::advised,
+    advised::{advised, not_yet},
     cause::{Cause, Stop},
     hung, initial_sync, last_copy, mounts, network, placing,
     problem::{CLUSTER, Code, Problem},
@@ -13,6 +13,7 @@ use crate::core::{
     leader::{
         assign::META_REPLICAS,
         dropped::why_not_kept,
+        last_copy::left_on,
         place,
         split::{are_split, split_pair},
     },
@@ -489,14 +490,12 @@ fn split(view: &View, assignment: &Assignment, about: &str) -> Option<String> {
             Some(why) => format!("permanently discards the changes on {on} ({why})"),
             None => format!("puts the copy on {on} into the trash for {keep}"),
         };
-        let has_disk = |on| {
-            Replica::of(&view.world(), assignment, on)
-                .is_some_and(|copy| copy.disk() != Some(DiskState::Diskless))
-        };
-        let choice = |kept, dropped| match view.alive.contains(kept) {
-            true if !has_disk(kept) => format!("to keep the copy on {kept}, bring its disk back first"),
-            true => format!("`echo only {kept} > {about}/check` {}", drops(dropped)),
-            false => format!("to keep the copy on {kept}, bring that box back first"),
+        let choice = |kept, dropped| match left_on(&view.world(), assignment, kept) {
+            _ if !view.alive.contains(kept) => {
+                format!("to keep the copy on {kept}, bring that box back first")
+            }
+            Ok(_) => format!("`echo only {kept} > {about}/check` {}", drops(dropped)),
+            Err(refusal) => format!("keeping the copy on {kept} is {}", not_yet(&refusal)),
         };
         let nine = [one, other].iter().any(|on| view.world().drbd(on).is_some_and(|drbd| drbd.is_9()));
         let role = if nine {

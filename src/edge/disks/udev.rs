@@ -119,7 +119,6 @@ impl Disks {
             let uses = Uses::read().map_err(|e| format!("the mount table cannot be read: {e}"))?;
             let some_pv = records.iter().any(|record| record.opinion() == Opinion::Found(PV.to_owned()));
             let pvs = pvs(some_pv).map_err(|error| error.text)?;
-            lock(&self.answers).retain(|device, _| records.iter().any(|record| record.device == *device));
             let seen: Vec<_> = records.iter().map(|record| (record, evidence(record, &uses, &pvs))).collect();
             // No probe would change the other answers, and a disk that is to be left alone is not read,
             // either.
@@ -201,8 +200,12 @@ impl Disks {
     }
 
     /// Asks each of these disks what is on it, unless that is known, and waits for the answers for a while.
-    /// Who had none the last time is asked again, but not waited for.
+    /// Who had none the last time is asked again, but not waited for. The answers of all other disks are forgotten:
+    /// a PV that LVM stops listing may have died since.
     fn ask<'a>(&self, records: impl Iterator<Item = &'a Record>) {
+        let records = Vec::from_iter(records);
+        lock(&self.answers).retain(|device, _| records.iter().any(|record| record.device == *device));
+
         let (done, answered) = mpsc::channel();
         for record in records {
             let mut answers = lock(&self.answers);
@@ -332,5 +335,8 @@ mod tests {
         fs::write(folder.join("gate"), "\n").unwrap();
         from.recv_timeout(Duration::from_secs(60)).unwrap();
         assert_eq!(said(), Opinion::Clean);
+
+        disks.ask([].into_iter());
+        assert!(lock(&disks.answers).is_empty(), "an answer outlived the time in which its disk was free");
     }
 }

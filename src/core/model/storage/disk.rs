@@ -269,6 +269,7 @@ fn taken(e: &Evidence) -> Option<Standing> {
     // A PV that has died keeps udev's record, and the LVs that were mapped on it.
     if let Opinion::Unsure(why) = &e.probe
         && is_lvm_label(&e.udev)
+        && unfit(e).is_none()
     {
         return Some(Standing::Unfit(format!("it cannot be read: {why}")));
     }

@@ -115,8 +115,10 @@ pub(in crate::core::plan) fn needs_source(own: &Own<'_>) -> bool {
     own.here.report.missed_writes.contains_key(&own.a.id) && sees_up_to_date(own)
 }
 
+/// An idle peer stays UpToDate without its disk, but could not be the source of a resync.
 fn sees_up_to_date(own: &Own<'_>) -> bool {
-    own.resource.is_some_and(Resource::has_up_to_date_peer)
+    let is_false_source = |copy: Replica<'_>| copy.is_up_to_date() && copy.is_on_lost_disk();
+    own.resource.is_some_and(Resource::has_up_to_date_peer) && !other_copies(own, own.a).any(is_false_source)
 }
 
 /// A box that votes without its disk, or whose returned copy is not in sync yet, closes its link to each absent copy that

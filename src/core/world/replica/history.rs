@@ -117,7 +117,7 @@ impl<'a> Replica<'a> {
         let link = other.peer(self);
         let is_one_sided =
             self.peer(other).is_some_and(Peer::is_connected) && !link.is_some_and(Peer::is_connected);
-        self.has_data() && !is_one_sided && !link.is_some_and(Peer::has_lost_disk)
+        self.has_data() && !self.is_on_lost_disk() && !is_one_sided && !link.is_some_and(Peer::has_lost_disk)
     }
 
     /// Its disk is back, and its record lists `other` as newer. If each lists the other, both disks failed at once: neither
