@@ -15,7 +15,7 @@ use std::{fs::OpenOptions, os::unix::fs::OpenOptionsExt, path::Path, time::Durat
 use nix::fcntl::OFlag;
 
 use crate::{
-    core::model::storage::disk::Opinion,
+    core::model::storage::disk::{Opinion, is_lvm_label},
     edge::run::{Output, Programs, RunError, Tool, run},
 };
 
@@ -28,6 +28,12 @@ const AMBIVALENT: i32 = 8;
 /// Whether a disk is blank: neither a signature nor anything else on it. Blocks for two deadlines at most.
 pub fn blank(programs: &Programs, device: &str) -> Opinion {
     let signature = signature(programs, device);
+    // The LVs on a dead PV keep it open, so blkid still finds its label in the page cache.
+    if is_lvm_label(&signature)
+        && let unreadable @ Opinion::Unsure(_) = data(programs, device)
+    {
+        return unreadable;
+    }
     if signature != Opinion::Clean {
         return signature;
     }

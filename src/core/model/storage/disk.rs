@@ -245,8 +245,8 @@ fn is_blank(e: &Evidence) -> bool {
     fit && clean && idle && pv_of.is_none()
 }
 
-/// libblkid calls the labels `LVM1_member` and `LVM2_member`.
-fn is_lvm_label(opinion: &Opinion) -> bool {
+/// It is the label of a PV, which libblkid calls `LVM1_member` or `LVM2_member`.
+pub fn is_lvm_label(opinion: &Opinion) -> bool {
     matches!(opinion, Opinion::Found(what) if what.starts_with("LVM"))
 }
 
