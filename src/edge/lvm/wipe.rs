@@ -120,6 +120,12 @@ impl Lvm {
 
     fn abandon(&self, vg: &Vg, lv: &Lv) -> Result<(), StepError> {
         self.mark_dirty(vg, |pv| if pv.missing { lv.partial } else { lv.devices.contains(&pv.device) })?;
+
+        // LVM reloads an active origin without its snapshot, and refuses that for a partial one.
+        let is_stuck_origin = |it: &&Lv| it.name == lv.origin && it.partial && it.active && !it.open;
+        if let Some(origin) = vg.lvs.iter().find(is_stuck_origin) {
+            self.lvm("lvchange").arg("-an").lv(&vg.name, &origin.name).run()?;
+        }
         self.remove_lv(&vg.name, lv)
     }
 
