@@ -131,7 +131,8 @@ impl Kernels {
 
     fn notice_failures(&mut self, index: usize) {
         let attached = |id: &BackingId| self.world.disks.get(*id)?.attached.filter(|(of, _)| *of == index);
-        let noticed = Vec::from_iter(self.overlooked.extract_if(.., |id| attached(id).is_some()));
+        let noticed = Vec::from_iter(self.overlooked.iter().copied().filter(|id| attached(id).is_some()));
+        self.overlooked.retain(|id| !noticed.contains(id));
         noticed.into_iter().for_each(|id| self.fail_backing(id));
     }
 

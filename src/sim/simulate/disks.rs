@@ -73,7 +73,7 @@ fn is_missed(drive: &Drive) -> bool {
 fn missed<'w>(world: &'w World, rng: &mut Rng) -> Option<(&'w Machine, &'w Drive, DiskName)> {
     let drives = world.boxes.iter().flat_map(|m| m.storage.drives.iter().map(move |drive| (m, drive)));
     let (machine, drive) = *rng.pick(&Vec::from_iter(drives.filter(|(_, drive)| is_missed(drive))))?;
-    let mut slots = ('b'..='h').filter_map(|letter| DiskName::new(&format!("sd{letter}")).ok());
+    let mut slots = ('b'..='h').filter_map(|letter| DiskName::new(format!("sd{letter}")).ok());
     Some((machine, drive, slots.find(|slot| machine.storage.in_slot(slot).is_none())?))
 }
 
