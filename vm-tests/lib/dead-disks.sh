@@ -28,7 +28,8 @@ has_healed() {
 
 # stores_numbers N VOLUME COUNT: the file system on box N's own LV has that many numbers. DRBD could read them from the peer.
 stores_numbers() {
-    must box "$1" "dd if=/dev/holdfast-main/$2.0 of=/run/image bs=1M count=\$(tr -d M <$V/$2/size) iflag=direct status=none &&
+    must box "$1" "device=\$(readlink $V/$2/device) && lv=\$(drbdadm sh-ll-dev minor-\${device#/dev/drbd}) &&
+        dd if=\$lv of=/run/image bs=1M count=\$(tr -d M <$V/$2/size) iflag=direct status=none &&
         debugfs -R 'cat numbers' /run/image | head -n $3 | cmp - <(seq $3) && rm /run/image"
     say "the new disk of box$1 has all $3 acknowledged numbers"
 }
