@@ -21,8 +21,8 @@ SLOW := sim::mutants:: cluster::simulation:: cluster::survival:: cluster::matrix
 	monitoring::prometheus:: api_server::page:: python::
 SCRIPTS := initramfs/hooks/holdfast vm-tests/cases/*/*.sh vm-tests/{lib,bench,long,image,stock}/*.sh vm-tests/{build-release,demo,lab,qualify,run,self-test,setup} .ci/{lint,run,stages} \
 	tests/offsite/{run,*.sh} \
-	tests/manual/blocks tests/manual/run tests/manual/*.sh tests/cli/sandbox/{with-devices,*.sh} tests/monitoring/get-prometheus monitoring/mail-hook \
-	deb/{build,Satellite} tests/linstor/get-python-linstor kubernetes/failover/drbdsetup
+	tests/manual/blocks tests/manual/run tests/manual/*.sh tests/cli/sandbox/{with-devices,*.sh} tests/monitoring/get-prometheus packaging/monitoring/mail-hook \
+	packaging/deb/{build,Satellite} tests/linstor/get-python-linstor packaging/kubernetes/failover/drbdsetup
 SEEDS ?= 2000
 CHAOS_CUTS ?= 100
 FROM ?= 0
@@ -147,18 +147,16 @@ install: $(PROGRAM)
 	install -D -m 0755 systemd/generator $(DESTDIR)/usr/lib/systemd/system-generators/holdfast
 	install -D -m 0755 initramfs/hooks/holdfast $(DESTDIR)/usr/share/initramfs-tools/hooks/holdfast
 	install -D -m 0644 -t $(DESTDIR)/usr/share/holdfast/initramfs initramfs/*.rules
-	@# Versions before 0.4.0 loaded DRBD with this script.
-	rm -f $(DESTDIR)/usr/share/initramfs-tools/scripts/init-premount/holdfast
 	install -D -m 0644 -t $(DESTDIR)/usr/lib/udev/rules.d udev-rules/*.rules
-	install -D -m 0644 -t $(DESTDIR)/etc/needrestart/conf.d needrestart/holdfast.conf
+	install -D -m 0644 -t $(DESTDIR)/etc/needrestart/conf.d packaging/needrestart/holdfast.conf
 	umask 022 && $(PROGRAM) manuals $(DESTDIR)/usr/share
 	install -d $(DESTDIR)/etc/holdfast/hooks.d
-	install -D -m 0644 -t $(DESTDIR)/usr/share/holdfast monitoring/alerts.yml monitoring/dashboard.json
-	install -m 0755 -t $(DESTDIR)/usr/share/holdfast monitoring/mail-hook
-	install -D -m 0644 -t $(DESTDIR)/usr/share/holdfast/kubernetes kubernetes/*.yaml
-	install -D -m 0644 -t $(DESTDIR)/usr/share/holdfast/kubernetes/affinity kubernetes/affinity/*.yaml
-	install -D -m 0644 -t $(DESTDIR)/usr/share/holdfast/kubernetes/failover kubernetes/failover/*.yaml
-	install -m 0755 -t $(DESTDIR)/usr/share/holdfast/kubernetes/failover kubernetes/failover/drbdsetup
+	install -D -m 0644 -t $(DESTDIR)/usr/share/holdfast packaging/monitoring/alerts.yml packaging/monitoring/dashboard.json
+	install -m 0755 -t $(DESTDIR)/usr/share/holdfast packaging/monitoring/mail-hook
+	install -D -m 0644 -t $(DESTDIR)/usr/share/holdfast/kubernetes packaging/kubernetes/*.yaml
+	install -D -m 0644 -t $(DESTDIR)/usr/share/holdfast/kubernetes/affinity packaging/kubernetes/affinity/*.yaml
+	install -D -m 0644 -t $(DESTDIR)/usr/share/holdfast/kubernetes/failover packaging/kubernetes/failover/*.yaml
+	install -m 0755 -t $(DESTDIR)/usr/share/holdfast/kubernetes/failover packaging/kubernetes/failover/drbdsetup
 	install -D -m 0644 -t $(DESTDIR)/usr/share/doc/holdfast README.md CHANGELOG.md
 	rm -rf $(DESTDIR)/usr/share/doc/holdfast/docs
 	install -D -m 0644 -t $(DESTDIR)/usr/share/doc/holdfast/docs docs/*.md docs/*.png
@@ -166,14 +164,14 @@ install: $(PROGRAM)
 
 # Separate, because it would overwrite a file of an installed LINSTOR.
 install-linstor:
-	install -D -m 0755 deb/Satellite $(DESTDIR)/usr/share/linstor-server/bin/Satellite
+	install -D -m 0755 packaging/deb/Satellite $(DESTDIR)/usr/share/linstor-server/bin/Satellite
 
 # The packages holdfast and holdfast-linstor, here, with what the two rules above install. They serve this Debian or Ubuntu and newer ones.
 deb: $(PROGRAM)
 	rm -rf target/deb
 	$(MAKE) install DESTDIR=target/deb/debian/holdfast
 	$(MAKE) install-linstor DESTDIR=target/deb/debian/holdfast-linstor
-	deb/build
+	packaging/deb/build
 
 setup:
 	@bash vm-tests/setup

@@ -12,7 +12,8 @@ fn the_unit_has_no_privileges_and_nothing_else_starts_it() {
     let value = |key| unit.lines().rev().find_map(|line| line.strip_prefix(key)?.strip_prefix('=')).unwrap();
     assert_eq!(["DynamicUser", "CapabilityBoundingSet", "LimitCORE"].map(value), ["yes", "", "0"]);
     assert_eq!(Path::new("/run").join(value("RuntimeDirectory")), Path::new(API_DIR));
-    let others = concat!(include_str!("../../systemd/holdfast.service"), include_str!("../../deb/postinst"));
+    let others =
+        concat!(include_str!("../../systemd/holdfast.service"), include_str!("../../packaging/deb/postinst"));
     assert!(others.lines().all(|line| !line.contains("holdfast-api") || line.contains("try-restart")));
 }
 
@@ -21,7 +22,7 @@ fn the_satellite_has_the_controllers_version() {
     let Some(lab) = Lab::start() else { return };
     let answer: serde_json::Value =
         serde_json::from_str(&ask(&lab.http, "GET /v1/controller/version", "").1).unwrap();
-    let said = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/deb/Satellite"))
+    let said = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/packaging/deb/Satellite"))
         .arg("--version")
         .output()
         .unwrap();

@@ -59,7 +59,7 @@ impl Scratch {
         let check = json!({"expr": fired, "eval_time": format!("{}m", minutes - 1), "exp_samples": Vec::from_iter(expected)});
         let test =
             json!({"interval": "1m", "input_series": Vec::from_iter(input), "promql_expr_test": [check]});
-        let file = json!({"rule_files": [path::absolute("monitoring/alerts.yml").unwrap()], "tests": [test]});
+        let file = json!({"rule_files": [path::absolute("packaging/monitoring/alerts.yml").unwrap()], "tests": [test]});
         promtool(&["test", "rules", &self.file(&file.to_string())]);
     }
 
@@ -111,7 +111,7 @@ fn metrics_and_rules_pass_promtool() {
     let Some(scratch) = Scratch::new() else { return };
     let metrics = File::open(scratch.file(&Site::busy().read("metrics"))).unwrap();
     assert!(Command::new(PROMTOOL).args(["check", "metrics"]).stdin(metrics).status().unwrap().success());
-    promtool(&["test", "rules", "monitoring/alerts.test.yml"]);
+    promtool(&["test", "rules", "packaging/monitoring/alerts.test.yml"]);
 }
 
 #[test]
@@ -159,7 +159,8 @@ fn every_query_of_the_dashboard_returns_data() {
         }
     }
     let url = scratch.serve(&(history + "# EOF\n"));
-    let dashboard: Value = serde_json::from_slice(&fs::read("monitoring/dashboard.json").unwrap()).unwrap();
+    let dashboard: Value =
+        serde_json::from_slice(&fs::read("packaging/monitoring/dashboard.json").unwrap()).unwrap();
     let targets =
         dashboard["panels"].as_array().unwrap().iter().flat_map(|panel| panel["targets"].as_array().unwrap());
     let mut queries: Vec<_> = targets.map(|target| (target["expr"].as_str().unwrap(), "=>")).collect();

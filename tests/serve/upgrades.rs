@@ -50,7 +50,7 @@ fn needrestart_defers_services_and_their_units() {
     isolated(|| {
         let units = "dbus holdfast holdfast-serve@db pg pg@main pgbouncer";
         let deferred =
-            || sh(&format!("perl -we '{DEFERRED}' {units} <{REPO}/needrestart/holdfast.conf 2>&1"));
+            || sh(&format!("perl -we '{DEFERRED}' {units} <{REPO}/packaging/needrestart/holdfast.conf 2>&1"));
         fake_systemctl("echo pg.service; echo pg@main.service pg@other.service");
         files().configure(&config("mount=/srv/db")).unwrap();
         assert_eq!(deferred(), "dbus holdfast-serve@db");

@@ -1,4 +1,4 @@
-//! What `kubernetes/failover/drbdsetup` lets piraeus-ha-controller see and do.
+//! What `packaging/kubernetes/failover/drbdsetup` lets piraeus-ha-controller see and do.
 
 use std::{fs, os::unix::fs::PermissionsExt, path::Path, process::Command};
 
@@ -6,7 +6,7 @@ const CLAIM: &str = "pvc-10986b06-72c4-45a9-81a3-2cc1eeb4be17";
 
 /// Runs the guard over a `drbdsetup` that answers with `answer`, or says that it demotes. None: the guard refused.
 fn guarded(arguments: &str, answer: &str) -> Option<String> {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("kubernetes/failover");
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("packaging/kubernetes/failover");
     let temp = tempfile::tempdir().unwrap();
     let real = temp.path().join("drbdsetup");
     fs::write(&real, "#!/bin/sh\n[ $1 = secondary ] && echo demoted || echo \"$ANSWER\"\n").unwrap();

@@ -139,7 +139,7 @@ fn a_service_outlives_the_daemon_but_stops_first_at_shutdown() {
         ["holdfast.service", "network.target"].iter().all(|unit| of("After").iter().any(|it| it == unit))
     );
     assert!(["Requires", "BindsTo", "PartOf", "WantedBy"].iter().all(|key| of(key).is_empty()));
-    for script in files("deb") {
+    for script in files("packaging/deb") {
         assert!(!fs::read_to_string(&script).unwrap().contains("holdfast-serve"), "{script:?}");
     }
 }
@@ -152,8 +152,9 @@ fn everything_is_installed() {
         return;
     };
     let planned = said(&planned);
-    let folders = ["systemd", "udev-rules", "needrestart", "initramfs/hooks", "docs", "docs/internals"];
-    let overlays = ["kubernetes", "kubernetes/affinity", "kubernetes/failover"];
+    let folders =
+        ["systemd", "udev-rules", "packaging/needrestart", "initramfs/hooks", "docs", "docs/internals"];
+    let overlays = ["packaging/kubernetes", "packaging/kubernetes/affinity", "packaging/kubernetes/failover"];
     for path in folders.into_iter().chain(overlays).flat_map(files) {
         // A folder is installed by its pattern.
         let folder = path.strip_prefix(repo()).unwrap().parent().unwrap().display().to_string();

@@ -49,7 +49,7 @@ install_kubelet() {
 host_block() {
     local script
     script=$("$repo/tests/manual/blocks" "$@") || fail "block $1 cannot be read"
-    (cd "$work" && bash -c "${script//\/usr\/share\/holdfast/$repo}") || fail "block $1"
+    (cd "$work" && bash -c "${script//\/usr\/share\/holdfast/$repo/packaging}") || fail "block $1"
 }
 
 # until_prints SECONDS PATTERN COMMAND...: until a line of its output matches the regular expression, which is shown.

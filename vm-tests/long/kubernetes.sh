@@ -173,7 +173,7 @@ agent_log() {
 # Without the overlay's `drbdsetup`, the controller turns a snapshot into I/O errors.
 hazard() {
     local round
-    cp -r "$repo/kubernetes/failover" "$work/unguarded"
+    cp -r "$repo/packaging/kubernetes/failover" "$work/unguarded"
     sed -i '/name: PATH/d' "$work/unguarded/agent.yaml"
     must kubectl apply -k "$work/unguarded"
     rolled_out holdfast ds/failover

@@ -54,7 +54,7 @@ events() {
 hooks() {
     mkdir "$work/hooks"
     printf '#!/bin/sh\nsleep 600\n' >"$work/hooks/1-hangs"
-    { echo '#!/bin/sh'; echo "mail() { { echo \"\$2\"; cat; } >>$work/mail.log; }"; cat "$repo/monitoring/mail-hook"; } >"$work/hooks/2-mail"
+    { echo '#!/bin/sh'; echo "mail() { { echo \"\$2\"; cat; } >>$work/mail.log; }"; cat "$repo/packaging/monitoring/mail-hook"; } >"$work/hooks/2-mail"
     chmod 755 "$work"/hooks/*
     holdfast hooks --mount "$lab/box1" --timeout 2 "$work/hooks" >"$work/hooks.log" 2>&1 &
     eventually grep '^following' "$work/hooks.log"

@@ -14,7 +14,7 @@ say "hooks and the timer"
 for number in 2 3; do
     must box $number "mkdir -p /usr/share/holdfast /var/lib/prometheus/node-exporter && cat >/usr/share/holdfast/mail-hook &&
         printf '#!/bin/sh\necho \$2 >>/run/mail; cat >>/run/mail\n' >/usr/local/bin/mail && chmod +x /usr/local/bin/mail" \
-        <"$(dirname "$0")/../../../monitoring/mail-hook"
+        <"$(dirname "$0")/../../../packaging/monitoring/mail-hook"
     block $number monitoring#mail-and-other-hooks/1
     until_box $number 30 "journalctl -u holdfast-hooks | grep following"
 done
