@@ -52,7 +52,7 @@ scene_dropped_copy() {
         model 'ask box1 rmdir nodes/box3' 'stop box3' 'run 10s' 'rmdir volumes/db' 'run 10s'
         mv trash/db@* volumes/db
         model 'run 10s' 'start box3' quiet
-        ONLY=$alternative block internals/procedures#an-interrupted-removal/1 'TIME=*'
+        ONLY=$alternative block boxes#an-interrupted-removal/1 'TIME=*'
         ends_with nodes 'box1 box2 box4'
     done
 }
@@ -64,12 +64,12 @@ scene_addresses() {
     block boxes#change-an-address/1
     ends_with nodes/box2/address 10.0.0.9
     ip address show eth0 | grep -F 10.0.0.9 || fail "eth0 has lost its new address"
-    block internals/procedures#all-boxes-are-in-another-network/1
+    block boxes#all-boxes-are-in-another-network/1
     ends_with nodes/box3/address 10.5.0.3
     block boxes#a-second-network/1
     ends_with nodes/box3/second-address 10.1.0.3
     cluster 3
-    block internals/procedures#from-ipv4-to-ipv6/1
+    block boxes#from-ipv4-to-ipv6/1
     ends_with nodes/box2/address '*fd00::2*'
 }
 
@@ -106,7 +106,7 @@ scene_disks() {
 scene_metadata_area() {
     model 'plug box2 sdc 4G' 'run 10s' quiet
     volume db place=box1,box2
-    block internals/procedures#lvms-metadata-area/1
+    block disks#lvms-metadata-area/1
     ends_with nodes/box2/disks/sdb/state claimed
     ends_with health 'ok *'
 }

@@ -1,7 +1,7 @@
 //! PURE: DRBD's options that suit the disks and links of a new volume. What an operator sets goes over them.
 //!
 //! DRBD's own defaults suit a link of 1 Gbit/s. Each of these counts for one end only, so boxes that do not know
-//! of them go on with the others. docs/internals/tuning.md has the reason and the price of each. What must not go in:
+//! of them go on with the others. docs/tuning.md has the reason and the price of each. What must not go in:
 //! anything that risks data, like leaving out flushes: no disk says that its battery is good.
 
 use crate::core::{

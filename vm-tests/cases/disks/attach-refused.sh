@@ -29,6 +29,6 @@ until_box 1 60 "grep 'box2 is Negotiating.* do not demote or reboot box3.*Split-
 must box 3 "mount $V/db/device /mnt/db && echo newest >/mnt/db/letter && sync"
 
 say "the copy is discarded"
-block 2 internals/procedures#a-copy-stays-negotiating/1
+block 2 rare-failures#a-copy-stays-negotiating/1
 unmount 3 db
 ends_with_newest 2 db

@@ -54,7 +54,7 @@ until_box 1 30 "rmdir $V/ballast"
 until_box 1 60 "grep 'purged trash/ballast@' /cluster/events"
 # DRBD 8.4 needs the operator if box3's disk failed first and also returned first.
 until_box 1 60 "grep -e '^ok$' -e 'to discard the copy on box2' /cluster/health"
-if box 1 "sleep 10; grep 'to discard the copy on box2' /cluster/health"; then block 2 internals/procedures#a-copy-stays-negotiating/1; fi
+if box 1 "sleep 10; grep 'to discard the copy on box2' /cluster/health"; then block 2 rare-failures#a-copy-stays-negotiating/1; fi
 healthy 60
 must box 1 "holdfast wait db --synced --timeout 300"
 for number in 2 3; do box $number "dmesg | grep -E 'disk\\( (Negotiating|Attaching|Outdated)|Forced|Resync done' | tail -n 12"; done

@@ -46,7 +46,7 @@ must box 2 "mkdir -p /srv/db"
 ONLY="$((GENERATION == 9 ? 2 : 1)),\$" block 2 recovery#a-box-dies/1
 must box 2 "grep -x first /srv/db/letter && umount /srv/db"
 demote 2 db
-IN=/root BETWEEN='cat /mnt/letter >>/run/seen 2>/dev/null || true' block 2 internals/procedures#inspect-a-copy/1
+IN=/root BETWEEN='cat /mnt/letter >>/run/seen 2>/dev/null || true' block 2 rare-failures#inspect-a-copy/1
 must box 2 "grep -x first /run/seen"
 until_box 2 60 "drbdadm dstate db | grep -x UpToDate/UpToDate"
 
@@ -56,10 +56,10 @@ for number in 2 1; do must box $number "systemctl stop holdfast"; done
 must box 2 "drbdadm disconnect db"
 must box 1 "drbdadm down all"
 IN=/root block 1 recovery#without-the-daemon/1
-IN=/root block 2 internals/procedures#fail-over-without-a-leader/1
+IN=/root block 2 rare-failures#fail-over-without-a-leader/1
 both "echo \$HOSTNAME >/srv/db/letter && umount /srv/db"
-IN=/root block 1 internals/procedures#restore-the-cluster-store/1
-IN=/root block 1 internals/procedures#split-brain-with-a-partial-resync/1
+IN=/root block 1 rare-failures#restore-the-cluster-store/1
+IN=/root block 1 rare-failures#split-brain-with-a-partial-resync/1
 must box 2 "drbdadm connect db && systemctl start holdfast && drbdadm secondary db"
 until_box 1 60 "drbdadm dstate db | grep -x UpToDate/UpToDate && grep box /cluster/leader"
 
@@ -81,6 +81,6 @@ until_box 2 60 "grep -x box1 /cluster/leader && drbdsetup status db"
 block 2 boxes#rename-a-box/1 box3=box2
 must box 2 "systemctl stop holdfast && rm -r /var/lib/holdfast.lost && drbdadm down all"
 until_box 1 60 "rmdir /cluster/nodes/oak"
-IN=/root block 2 internals/procedures#a-store-is-damaged/1 "TOKEN=$(token)"
+IN=/root block 2 rare-failures#a-store-is-damaged/1 "TOKEN=$(token)"
 expect_eq "the members" "$(box 1 'cd /cluster/nodes && echo *')" "box1 oak"
 must "$LAB" down
