@@ -1,5 +1,5 @@
 //! Each verb on a volume, with each fault at each step that it takes, on the model: what is done while the
-//! fault lasts is the table in docs/internals/simulated.md (`HOLDFAST_RENEW=1` writes it); once it is over, all is done
+//! fault lasts is the table in docs/measured.md (`HOLDFAST_RENEW=1` writes it); once it is over, all is done
 //! and nothing is left over.
 
 mod dead_box;
@@ -237,7 +237,7 @@ fn what_is_asked_is_done_whatever_fails_and_leaves_nothing_over() {
     println!("{runs} runs\n{table}");
     let wrong: Vec<_> = rows.into_iter().flat_map(|(.., wrong)| wrong).collect();
     assert!(wrong.is_empty(), "{} of {runs}:\n{}", wrong.len(), wrong.join("\n"));
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/internals/simulated.md");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/measured.md");
     let said = fs::read_to_string(&path).unwrap();
     let (head, rest) = said.split_once("| while |").unwrap();
     let (_, tail) = rest.split_once("\n\n").unwrap();
