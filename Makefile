@@ -16,7 +16,7 @@ VM_TESTS ?=
 # The VM smoke test of `make test`. `.ci/run` lists the scripts that CI adds.
 VM_FEW ?= snapshots/one-disk
 # Tests that `make check` leaves to `make test`: they are slow, or need root.
-SLOW := sim::mutants:: cluster::simulation:: cluster::survival:: cluster::matrix:: cluster::growth:: small_worlds:: fuzz:: edge::peer:: \
+SLOW := mutants:: cluster::simulation:: cluster::survival:: cluster::matrix:: cluster::growth:: small_worlds:: fuzz:: edge::peer:: \
 	edge::lvm_settings:: store::power_cut:: store::damage:: store::capacity:: cli::manual:: cli::sandbox:: tree::mount:: \
 	monitoring::prometheus:: api_server::page:: python::
 SCRIPTS := initramfs/hooks/holdfast vm-tests/cases/*/*.sh vm-tests/{lib,bench,long,image,stock}/*.sh vm-tests/{build-release,demo,lab,qualify,run,self-test,setup} .ci/{lint,run,stages} \
@@ -33,9 +33,9 @@ demo: setup
 	bash vm-tests/demo
 
 check:
-	$(CARGO) fmt --check
+	$(CARGO) fmt --all --check
 	$(CARGO) clippy --all-targets --quiet -- -D warnings
-	$(CARGO) test --no-fail-fast --lib --test all --test scripts --test api_server --test linstor --test serve -- $(SLOW:%=--skip %) 2>&1 | tests/tally
+	$(CARGO) test --no-fail-fast --lib --test all --test cli --test scripts --test api_server --test linstor --test serve -- $(SLOW:%=--skip %) 2>&1 | tests/tally
 
 test:
 	@.ci/stages setup lint build unit smoke
@@ -47,7 +47,7 @@ build: setup
 lint: setup
 	shellcheck -x -P SCRIPTDIR $(SCRIPTS)
 	.ci/lint
-	$(CARGO) fmt --check
+	$(CARGO) fmt --all --check
 	$(CARGO) clippy --all-targets --quiet -- -D warnings
 	cd vm-tests && $(CARGO) fmt --check && $(CARGO) clippy --all-targets --quiet -- -D warnings
 

@@ -16,10 +16,10 @@ use std::{
     time::{Duration, Instant},
 };
 
-use holdfast::{
-    core::world::view::View,
-    daemon::{monitor::Notes, sink::Sink},
-    edge::socket::Socket,
+use holdfast_core::world::view::View;
+use holdfast_daemon::{
+    event_loop::{monitor::Notes, sink::Sink},
+    socket::Socket,
 };
 use nix::{
     sys::signal::{SIGTERM, kill},

@@ -6,12 +6,10 @@ use std::{
     time::{Duration, Instant},
 };
 
-use holdfast::{
-    balance::plan::{self, Plan},
-    core::model::layout::{EVEN, POINT},
-    sim::{Command, Rng, Session},
-    tree,
-};
+use holdfast_model::layout::{EVEN, POINT};
+use holdfast_sim::{Command, Rng, Session};
+use holdfast_tools::balance::plan::{self, Plan};
+use holdfast_tree::{self as tree};
 
 const VOLUMES: usize = 2_000;
 /// So many requests are on their way at once.

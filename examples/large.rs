@@ -4,11 +4,9 @@
 
 use std::{process::ExitCode, time::Instant};
 
-use holdfast::{
-    core::model::message::Message,
-    sim::{Command, Session, World, version},
-    tree,
-};
+use holdfast_model::message::Message;
+use holdfast_sim::{Command, Session, World, version};
+use holdfast_tree::{self as tree};
 
 /// So many requests are on their way at once.
 const TOGETHER: usize = 100;

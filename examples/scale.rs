@@ -11,20 +11,19 @@ mod multiplied;
 
 use std::{sync::Arc, time::Instant};
 
-use holdfast::{
-    core::{
-        model::{
-            drbd::{Resource, Role},
-            message::Message,
-            report::{Report, changes::ReportChanges},
-            values::names::{BoxName, VolumeName},
-            wish::{Request, Wish},
-        },
-        node::{Facts, Input, Node, Outbox, Output},
-        world::view::View,
-    },
-    tree,
+use holdfast_core::{
+    node::{Facts, Input, Node, Outbox, Output},
+    world::view::View,
 };
+use holdfast_model::{
+    drbd::{Resource, Role},
+    message::Message,
+    report::{Report, changes::ReportChanges},
+    values::names::{BoxName, VolumeName},
+    wish::{Request, Wish},
+};
+use holdfast_tree::{self as tree};
+
 use multiplied::{cluster, known};
 
 const VOLUMES: [usize; 3] = [100, 1_000, 10_000];

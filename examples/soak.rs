@@ -21,7 +21,7 @@ use std::{
     time::Instant,
 };
 
-use holdfast::sim::{
+use holdfast_sim::{
     Command, script,
     simulate::{self, Done, Failure, Operator},
 };

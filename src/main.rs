@@ -1,7 +1,7 @@
-//! The entry point; see `cli`.
+//! The entry point. docs/architecture.md shows the crates.
 
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
-    holdfast::cli::main()
+    holdfast_tools::cli::main()
 }

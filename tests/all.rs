@@ -1,7 +1,6 @@
 //! What holdfast promises, tested from outside, as one program: what these have in common is compiled once.
 #![allow(clippy::unwrap_used)]
 
-mod cli;
 mod cluster;
 mod contract;
 mod edge;

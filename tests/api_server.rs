@@ -1,11 +1,6 @@
 //! The server around LINSTOR's calls: the built program, a sandbox, and clients on loopback.
 #![allow(clippy::unwrap_used)]
 
-#[path = "support/poll.rs"]
-mod poll;
-#[path = "support/skip.rs"]
-mod skip;
-
 mod api_server {
     mod access;
     mod browser;

@@ -17,13 +17,11 @@ pub mod uses;
 
 use std::{any::Any, collections::BTreeMap};
 
-use holdfast::{
-    core::model::{
-        drbd::{DrbdVersion, Resource},
-        intent::Member,
-        values::names::{BoxName, PoolName},
-    },
-    host::Host,
+use holdfast_daemon::host::Host;
+use holdfast_model::{
+    drbd::{DrbdVersion, Resource},
+    intent::Member,
+    values::names::{BoxName, PoolName},
 };
 
 pub type Members = BTreeMap<BoxName, Member>;

@@ -2,6 +2,7 @@
 
 mod lvm_settings;
 mod model_contract;
+mod model_host;
 mod peer;
 mod recorded;
 mod res_files;

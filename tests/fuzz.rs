@@ -15,13 +15,9 @@ mod messages;
 mod node;
 mod paths;
 mod peer;
-pub mod random;
 mod report_changes;
-mod runs;
 mod system;
 mod values;
 mod words;
-
-use holdfast::sim::Rng;
 
 use crate::support::sample_cluster;

@@ -14,24 +14,22 @@ mod recording;
 
 use std::{path::Path, sync::Arc, time::Duration};
 
+use holdfast_edge::{disks::udev::Monitor, drbd::meta::Meta, run::Programs};
+use holdfast_model::{
+    drbd::{
+        bitmaps::Peers,
+        numbers::{META_MINOR, META_NAME, META_PORT, META_SIZE},
+    },
+    step::{LvFrom, LvRef, SeedHow, Step, StepClass},
+    storage::{lv, wipe::WipeStep},
+    values::names::VolumeId,
+};
+
 use contract::{
     Bench,
     help::{disk, down, lv_ref, refused, twice, twice_when_closed},
 };
 use real_bench::{RealBench, disks, sh};
-
-use holdfast::{
-    core::model::{
-        drbd::{
-            bitmaps::Peers,
-            numbers::{META_MINOR, META_NAME, META_PORT, META_SIZE},
-        },
-        step::{LvFrom, LvRef, SeedHow, Step, StepClass},
-        storage::{lv, wipe::WipeStep},
-        values::names::VolumeId,
-    },
-    edge::{disks::udev::Monitor, drbd::meta::Meta, run::Programs},
-};
 
 #[test]
 #[ignore = "needs blank disks in a box"]

@@ -21,5 +21,3 @@ mod retries;
 mod roles;
 #[path = "linstor/semantics.rs"]
 mod semantics;
-#[path = "support/skip.rs"]
-mod skip;

@@ -4,12 +4,10 @@
 //! `HOLDFAST_RENEW=1` rewrites the file.
 //! `seeds::TOPIC::NAME` replays tests/seeds/TOPIC/NAME.txt, which once broke an invariant, with several timings.
 
-#[path = "support/golden.rs"]
-mod golden;
-
 use std::{fs, io, path::Path, process::ExitCode};
 
-use holdfast::sim::{script, simulate};
+use holdfast_sim::{script, simulate};
+use holdfast_testkit::{golden, in_repo};
 use libtest_mimic::{Arguments, Failed, Trial};
 
 /// Every seed is replayed with this many timings.
@@ -18,7 +16,7 @@ const TIMINGS_MIN: usize = 3;
 const TIMINGS_MAX: u64 = 64;
 
 fn main() -> io::Result<ExitCode> {
-    let tests = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests");
+    let tests = in_repo("tests");
     let mut all = trials("plan", &tests.join("plan"), compare)?;
     all.extend(trials("seeds", &tests.join("seeds"), replay)?);
     all.sort_by(|a, b| a.name().cmp(b.name()));

@@ -1,11 +1,6 @@
 //! Services, as far as they can be tested without boxes.
 #![allow(clippy::unwrap_used)]
 
-#[path = "support/poll.rs"]
-mod poll;
-#[path = "support/skip.rs"]
-mod skip;
-
 mod serve {
     mod isolated;
     mod line;

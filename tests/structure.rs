@@ -3,7 +3,6 @@
 mod failover_guard;
 mod fstab;
 mod manual;
-mod purity;
 mod rooms;
 mod setup;
 mod source;

@@ -2,22 +2,20 @@
 
 use std::collections::BTreeMap;
 
-use holdfast::{
-    core::model::{
-        drbd::{
-            Resource,
-            numbers::Numbers,
-            res_file::{self, ConfFile},
-        },
-        intent::{Assignment, Intent, Volume},
-        report::{Known, Lv, Report},
-        values::{
-            names::{BoxName, VolumeId, VolumeName},
-            size::Size,
-        },
+use holdfast_model::{
+    drbd::{
+        Resource,
+        numbers::Numbers,
+        res_file::{self, ConfFile},
     },
-    sim::{Session, script, version},
+    intent::{Assignment, Intent, Volume},
+    report::{Known, Lv, Report},
+    values::{
+        names::{BoxName, VolumeId, VolumeName},
+        size::Size,
+    },
 };
+use holdfast_sim::{Session, script, version};
 
 pub fn known<T>(fact: &mut Known<T>) -> &mut T {
     let Known::Known(fact) = fact else { panic!("the model sees everything") };

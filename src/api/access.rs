@@ -3,6 +3,9 @@
 use std::{net::IpAddr, path::Path, sync::Arc, time::Duration};
 
 use base64::{Engine, engine::general_purpose::STANDARD};
+use holdfast_daemon::socket::protocol::{Access, Query};
+use holdfast_edge::{sink::Caller, system::users};
+use holdfast_model::refusal::quote;
 use hyper::http::{request::Parts, uri::Authority};
 use nix::unistd::geteuid;
 use tokio::{
@@ -15,14 +18,6 @@ use super::{
     credentials::{clients, digest_of},
     link::Link,
     linstor::{Response, error, is_query},
-};
-use crate::{
-    core::model::refusal::quote,
-    edge::{
-        sink::Caller,
-        socket::protocol::{Access, Query},
-        system::users,
-    },
 };
 
 const UNAVAILABLE: &str = "the service is unavailable";

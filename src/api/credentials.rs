@@ -9,19 +9,16 @@
 //! Certificates do not expire, so a wrong clock does no harm; a client is valid while it is listed.
 
 use base64::{Engine, engine::general_purpose::STANDARD};
+use holdfast_edge::random;
+use holdfast_model::{
+    util::hex,
+    values::properties::{Properties, READ_WRITE},
+};
 use rcgen::{
     BasicConstraints, Certificate, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
     KeyUsagePurpose,
 };
 use ring::digest::{SHA256, digest};
-
-use crate::{
-    core::model::{
-        util::hex,
-        values::properties::{Properties, READ_WRITE},
-    },
-    random,
-};
 
 /// The key of the certificate authority.
 pub const AUTHORITY: &str = "authority";

@@ -8,23 +8,19 @@ use std::{
     time::{Duration, Instant},
 };
 
+use holdfast_daemon::socket::protocol::{Query, encode, receive};
+use holdfast_edge::sink::Caller;
+use holdfast_model::{
+    refusal::{Errno, Refusal},
+    wish::Wish,
+};
+use holdfast_tree::inventory::{Inventory, Scope};
 use serde::de::DeserializeOwned;
 use tokio::runtime::Handle;
 
 use super::{
     linstor::Cluster,
     memory::{Budget, INVENTORY_BYTES, Lease},
-};
-use crate::{
-    core::model::{
-        refusal::{Errno, Refusal},
-        wish::Wish,
-    },
-    edge::{
-        sink::Caller,
-        socket::protocol::{Query, encode, receive},
-    },
-    tree::inventory::{Inventory, Scope},
 };
 
 /// The daemon gives up on a commit after 10 s.

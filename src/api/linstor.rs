@@ -33,10 +33,8 @@ mod zone;
 
 use std::time::Duration;
 
-use crate::{
-    core::model::{refusal::Refusal, wish::Wish},
-    tree::inventory::{Inventory, Scope},
-};
+use holdfast_model::{refusal::Refusal, wish::Wish};
+use holdfast_tree::inventory::{Inventory, Scope};
 
 /// One call's connection to the daemon.
 pub trait Cluster {

@@ -3,6 +3,11 @@
 use std::{io::Read, path::Path, time::Instant};
 
 use flate2::{Compression, bufread::GzEncoder};
+use holdfast_daemon::socket::{
+    CONNECTIONS,
+    protocol::{File, Query},
+};
+use holdfast_edge::sink::Caller;
 use http_body_util::Full;
 use hyper::{
     Method, StatusCode,
@@ -17,13 +22,6 @@ use super::{
     link::{Call, Link},
     linstor::{self, Request, Response, error},
     memory::{self, SEEN_BY_CHANGES, SEEN_BY_READS},
-};
-use crate::edge::{
-    sink::Caller,
-    socket::{
-        CONNECTIONS,
-        protocol::{File, Query},
-    },
 };
 
 /// Reads never wait for the cluster, but a long list takes much memory.

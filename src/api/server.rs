@@ -9,6 +9,7 @@ use std::{
     time::Duration,
 };
 
+use holdfast_edge::log::Seldom;
 use hyper::{Request, body::Incoming, server::conn::http1, service::service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use nix::sys::{
@@ -32,7 +33,6 @@ use super::{
     routes::{self, Reply},
     tls::Tls,
 };
-use crate::log::Seldom;
 
 /// LINSTOR's ports. The Proxmox plugin can use no others.
 const HTTP_PORT: u16 = 3370;

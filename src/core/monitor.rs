@@ -11,19 +11,19 @@ mod scope;
 
 use std::{collections::BTreeSet, sync::Arc};
 
+use holdfast_model::{
+    activity::{Activity, Latency, News},
+    values::names::{BoxName, VolumeName},
+};
+
+use super::{
+    status::problem::{CLUSTER, Problem},
+    world::view::View,
+};
 use changes::Changes;
 use journal::Journal;
 use problems::Problems;
 use resyncs::Resyncs;
-
-use super::{
-    model::{
-        activity::{Activity, Latency, News},
-        values::names::{BoxName, VolumeName},
-    },
-    status::problem::{CLUSTER, Problem},
-    world::view::View,
-};
 
 /// A daemon that has just started hears the other boxes one by one, which is no change in the cluster.
 const STARTUP_MS: u64 = 5_000;

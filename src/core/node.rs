@@ -26,31 +26,33 @@ mod requests;
 mod snapshots;
 mod stale;
 mod state;
+#[cfg(feature = "mutants")]
+pub mod tamper;
 mod votes;
 
 pub use input::{Facts, Input, Output};
 pub use peers::outbox::Outbox;
-pub(crate) use snapshots::{ROUND_MS, TIDY_EVERY_MS};
+pub use snapshots::{ROUND_MS, TIDY_EVERY_MS};
 
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
 };
 
-use observe::recent::Recent;
-use state::{Asker, Lead, Leadership, Links, Looks, Pairs, Takeover, Timers, Votes, Waiting, Work, Writes};
+use holdfast_model::{
+    intent::{Change, Intent, Member, Record, Txn, moved},
+    report::{LEVEL, Report, Source},
+    step::lane,
+    values::names::BoxName,
+};
 
 use super::{
     leader::assign,
-    model::{
-        intent::{Change, Intent, Member, Record, Txn, moved},
-        report::{LEVEL, Report, Source},
-        step::lane,
-        values::names::BoxName,
-    },
     plan::waits::Standstills,
     world::{World, view::View},
 };
+use observe::recent::Recent;
+use state::{Asker, Lead, Leadership, Links, Looks, Pairs, Takeover, Timers, Votes, Waiting, Work, Writes};
 
 /// Reports are sent no faster than this: a sync changes its counters many times a second.
 const REPORT_EVERY_MS: u64 = 200;
@@ -71,7 +73,7 @@ pub struct Node {
     /// The box that said that it leads, while its word is current here.
     leader: Option<BoxName>,
     lead: Lead,
-    /// See [`Here::adrift`](crate::core::plan::here::Here::adrift).
+    /// See [`Here::adrift`](crate::plan::here::Here::adrift).
     adrift: bool,
     /// The number of the newest request to look at something.
     newest_look: u64,

@@ -17,7 +17,7 @@ pub mod queue;
 mod quorum;
 mod removal;
 pub mod resyncs;
-pub(crate) mod rules;
+pub mod rules;
 mod running;
 mod services;
 mod snapshots;
@@ -26,6 +26,17 @@ mod wipe;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use holdfast_model::{
+    drbd::{DrbdVersion, Peer, Resource, Role},
+    intent::{Assignment, DiskWish, Leg, PoolKind, Removal},
+    mutant,
+    report::Vg,
+    step::{Job, Step, lane},
+    storage::disk::{Disk, Standing},
+    values::{names::PoolName, size::Size},
+};
+
+use super::world::blocks::other_blocks;
 use here::{Here, removals_elsewhere};
 use lvs::{activate_first, has_room_beside_bad_disk, is_spare, lacking, lv_of, pool_with_missing, total};
 use removal::{
@@ -35,19 +46,6 @@ use removal::{
 };
 use running::waits_for_role;
 use waits::{Next, WaitsFor};
-
-use super::{
-    model::{
-        drbd::{DrbdVersion, Peer, Resource, Role},
-        intent::{Assignment, DiskWish, Leg, PoolKind, Removal},
-        report::Vg,
-        step::{Job, Step, lane},
-        storage::disk::{Disk, Standing},
-        values::{names::PoolName, size::Size},
-    },
-    mutant,
-    world::blocks::other_blocks,
-};
 
 /// What is to be done about one resource, and what else is made from the same facts.
 #[derive(Debug, PartialEq, Eq)]

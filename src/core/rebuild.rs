@@ -11,27 +11,26 @@ use std::{
     net::IpAddr,
 };
 
-use super::{
-    leader::replicas::tie_breakers,
-    model::{
-        drbd::{
-            DrbdVersion, Resource, Role,
-            numbers::{META_MINOR, META_NAME, META_PORT, META_SIZE, MINOR_FIRST, MORE_PORTS, PORTS},
-            res_file::{self, Content, ResFile},
-        },
-        intent::{Assignment, DiskWish, Group, Leg, Member, Pool, PoolKind, Record, Volume},
-        report::Vg,
-        storage::{
-            backing::Backing,
-            disk::{Disk, Standing},
-            fallback, lv, thin,
-        },
-        values::{
-            names::{BoxName, DiskName, GroupName, PoolName, VolumeId, VolumeName},
-            size::Size,
-        },
+use holdfast_model::{
+    drbd::{
+        DrbdVersion, Resource, Role,
+        numbers::{META_MINOR, META_NAME, META_PORT, META_SIZE, MINOR_FIRST, MORE_PORTS, PORTS},
+        res_file::{self, Content, ResFile},
+    },
+    intent::{Assignment, DiskWish, Group, Leg, Member, Pool, PoolKind, Record, Volume},
+    report::Vg,
+    storage::{
+        backing::Backing,
+        disk::{Disk, Standing},
+        fallback, lv, thin,
+    },
+    values::{
+        names::{BoxName, DiskName, GroupName, PoolName, VolumeId, VolumeName},
+        size::Size,
     },
 };
+
+use super::leader::replicas::tie_breakers;
 
 /// What a box sees of itself.
 #[derive(Clone, Debug)]

@@ -31,13 +31,13 @@ pub mod unnoticed_partition;
 pub mod untrusted_votes;
 pub mod witness;
 
+use holdfast_model::drbd::Resource;
+
 use dual_primary::DualPrimaries;
 use lost_copies::LostCopies;
 use unnoticed_partition::LastLinks;
 use untrusted_votes::UntrustedVotes;
 use witness::Witness;
-
-use super::model::drbd::Resource;
 
 /// The evidence that a daemon keeps outside its report.
 #[derive(Clone, Debug, Default)]

@@ -25,7 +25,7 @@ use std::{
     sync::Arc,
 };
 
-use super::model::{
+use holdfast_model::{
     drbd::DrbdVersion,
     intent::{Assignment, DiskWish, Duty, Intent, Leg, Removal},
     report::{Lv, Report, Vg},

@@ -41,28 +41,28 @@ use std::{
 
 use folder::FolderCache;
 pub use hold::{Holds, process::hold};
-use patience::DEADLINE;
+use holdfast_model::{
+    drbd::{
+        self, ConnectionState, Counters, DiskState, DrbdVersion, Resource, Role,
+        bitmaps::Peers,
+        covered, fence,
+        numbers::META_NAME,
+        res_file::{self, ConfFile, ResFile},
+        versions::SILENT_CLIENTS,
+    },
+    report::Known,
+    step::{
+        Only, SeedHow, StepClass, StepError, check_forgotten, check_source,
+        errors::{is_in_transit, is_written, lacks_quorum, refused},
+    },
+};
 
 use super::{
-    outcome::{is_in_transit, is_written, lacks_quorum, refused, step_error, system_error},
+    outcome::{step_error, system_error},
     run::{Cmd, Programs, RunError, Tool, run, with_nice},
 };
-use crate::core::{
-    model::{
-        drbd::{
-            self, ConnectionState, Counters, DiskState, DrbdVersion, Resource, Role,
-            bitmaps::Peers,
-            fence,
-            numbers::META_NAME,
-            res_file::{self, ConfFile, ResFile},
-            versions::SILENT_CLIENTS,
-        },
-        report::Known,
-        step::{Only, SeedHow, StepClass, StepError, check_forgotten, check_source},
-    },
-    stale::lost_copies,
-};
 use events::{Model, parse_line};
+use patience::DEADLINE;
 
 /// Where drbdadm finds files by itself.
 const FOLDER: &str = "/etc/drbd.d";
@@ -536,7 +536,7 @@ impl Drbd {
 
     /// Lets go of a copy on a disk that is gone.
     pub fn detach(&self, resource: &str) -> Result<(), StepError> {
-        if !lost_copies::is_to_be_detached(&self.needed(resource)?).map_err(refused)? {
+        if !covered::is_to_be_detached(&self.needed(resource)?).map_err(refused)? {
             return Ok(());
         }
         call(&self.drbdadm(resource).args(["detach", resource]))

@@ -37,23 +37,9 @@ use std::{
     time::{Duration, Instant},
 };
 
-use call::Call;
-use costs::Costs;
-use fresh::Fresh;
-use retake::Placeholders;
-use settings::Settings;
-use site::Site;
-use thin_check::FullChecks;
-
-use super::{
-    disks::zero,
-    outcome::{refused, system_error},
-    run::{NO_DEADLINE, Programs, Tool},
-    tags::{self, ID, OURS},
-};
-use crate::core::model::{
+use holdfast_model::{
     report::{Known, Lv, Vg},
-    step::{LvRef, StepClass, StepError},
+    step::{LvRef, StepClass, StepError, errors::refused},
     storage::{
         backing::{Candidate, STORE_POOL},
         disk::PvOf,
@@ -64,7 +50,21 @@ use crate::core::model::{
         size::Size,
     },
 };
+
+use super::{
+    disks::zero,
+    outcome::system_error,
+    run::{NO_DEADLINE, Programs, Tool},
+    tags::{self, ID, OURS},
+};
+use call::Call;
+use costs::Costs;
+use fresh::Fresh;
 use report::{Kind, VgReport};
+use retake::Placeholders;
+use settings::Settings;
+use site::Site;
+use thin_check::FullChecks;
 
 /// LVM scans all disks; on an emulated machine under load it takes 20 s, and a dying disk takes longer.
 const DEADLINE: Duration = Duration::from_secs(120);

@@ -1,6 +1,6 @@
 //! The way from the tree and the local socket to the loop.
 
-use crate::core::model::{refusal::Refusal, wish::Wish};
+use holdfast_model::{refusal::Refusal, wish::Wish};
 
 /// How a request is answered: once, from any thread. Dropping it answers EIO.
 pub type Answer = Box<dyn FnOnce(Result<(), Refusal>) + Send>;

@@ -15,9 +15,8 @@ use std::{
     os::unix::fs::FileExt,
 };
 
+use holdfast_model::{storage::thin::CHUNK_BYTES, values::names::SnapshotName};
 use serde::{Deserialize, Serialize};
-
-use crate::core::model::{storage::thin::CHUNK_BYTES, values::names::SnapshotName};
 
 const FIRST: &[u8] = b"holdfast stream 1\n";
 const HEAD: u8 = b'H';
@@ -340,7 +339,7 @@ mod tests {
     #[test]
     fn a_damaged_stream_is_refused() {
         let all = [send(&[7; 600], None), send(&[0; 600], Some(&[7; 600]))];
-        crate::fuzz::runs::runs(5_000, |run| {
+        holdfast_testkit::runs::runs(5_000, |run| {
             let whole = run.random.pick(&all);
             let stream = run.random.damage(whole, &all);
             run.note(&stream);

@@ -2,10 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use super::outcome::refused;
-use crate::core::model::{
+use holdfast_model::{
     report::{Lv, Tail},
-    step::{LvRef, StepError, Take},
+    step::{LvRef, StepError, Take, errors::refused},
     values::{names::VolumeId, size::Size},
 };
 
@@ -24,7 +23,7 @@ pub const ZEROED: &str = "holdfast.zeroed";
 pub const ROUND: &str = "holdfast.round=";
 /// Before the three offsets of a [`Tail`], in bytes: `ZEROED/OLD_LV/OLD_DEVICE`.
 pub const TAIL: &str = "holdfast.tail=";
-/// Before the size that counts, in bytes. The rest of the LV is [headroom](crate::core::model::storage::headroom).
+/// Before the size that counts, in bytes. The rest of the LV is [headroom](holdfast_model::storage::headroom).
 pub const SIZE: &str = "holdfast.size=";
 const VOLUME: &str = "holdfast.volume=";
 const DEVICE: &str = "holdfast.device=";

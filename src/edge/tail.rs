@@ -1,4 +1,4 @@
-//! Writes to the [tail](crate::core::model::storage::tail) of an LV or zvol, below DRBD.
+//! Writes to the [tail](holdfast_model::storage::tail) of an LV or zvol, below DRBD.
 //!
 //! All I/O is synchronous, in this process, and past the page cache. So nothing is written after a killed daemon has
 //! ended, when the range may be in use. What must not go in: tags, which callers have checked right before.
@@ -13,14 +13,14 @@ use std::{
     time::{Duration, Instant},
 };
 
-use nix::fcntl::{FallocateFlags, OFlag, fallocate};
-
-use super::outcome::system_error;
-use crate::core::model::{
+use holdfast_model::{
     report::Tail,
     step::{StepError, TailStep},
     values::size::Size,
 };
+use nix::fcntl::{FallocateFlags, OFlag, fallocate};
+
+use super::outcome::system_error;
 use metadata::Superblock;
 
 /// Zeroed in one call. A hard disk takes half a second.

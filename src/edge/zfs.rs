@@ -21,27 +21,25 @@ use std::{
     time::{Duration, Instant},
 };
 
-use listing::{Dataset, EXTENT_BYTES, Listing, NAME, PROPERTY, REMOVED};
+use holdfast_model::{
+    report::Vg,
+    step::{LvRef, SnapRef, StepClass, StepError, TailStep, Take, errors::refused},
+    storage::lv,
+    values::{
+        names::{PoolName, VolumeId},
+        size::Size,
+    },
+};
 
 use super::{
     disks::blkid,
-    outcome::{refused, step_error, system_error},
+    outcome::{step_error, system_error},
     run::{Cmd, Programs, run},
     tags::{self, FRESH, ID, OURS, ROUND, Tags, ZEROED},
     tail::Backing,
 };
-use crate::{
-    core::model::{
-        report::Vg,
-        step::{LvRef, SnapRef, StepClass, StepError, TailStep, Take},
-        storage::lv,
-        values::{
-            names::{PoolName, VolumeId},
-            size::Size,
-        },
-    },
-    random,
-};
+use crate::random;
+use listing::{Dataset, EXTENT_BYTES, Listing, NAME, PROPERTY, REMOVED};
 
 /// Each change waits until all that was written before it is on the disks.
 const DEADLINE: Duration = Duration::from_secs(120);

@@ -3,17 +3,18 @@
 
 use std::collections::BTreeSet;
 
-use super::{
-    drbd::Kernels,
-    storage::{Content, Drive, LogicalVolume, Part, Storage, refused},
-};
-use crate::core::model::{
+use holdfast_model::{
     step::StepError,
     storage::{
         backing::{Backing, Candidate, Form},
         thin::{THIN_LV, Thin},
     },
     values::{names::PoolName, size::Size},
+};
+
+use super::{
+    drbd::Kernels,
+    storage::{Content, Drive, LogicalVolume, Part, Storage, refused},
 };
 
 /// The bytes of each drive that a thin pool leaves free.
@@ -58,7 +59,7 @@ impl Storage {
         })
     }
 
-    /// See [`Step::Share`](crate::core::model::step::Step::Share).
+    /// See [`Step::Share`](holdfast_model::step::Step::Share).
     pub(super) fn share(
         &mut self,
         pool: &PoolName,

@@ -5,6 +5,20 @@ use std::{
     sync::Arc,
 };
 
+use holdfast_core::node::{Facts, Input, Output};
+use holdfast_model::{
+    drbd::{
+        Resource, covered,
+        dual_primary::{DualStep, can_continue, has_stale_freeze, is_fenced},
+        fence, res_file,
+    },
+    message::Message,
+    mutant,
+    report::{Known, Source},
+    step::{Job, LvFrom, Only, SnapStep, Step, StepClass, StepError, check_forgotten, check_source},
+    values::{names::BoxName, size::Size},
+};
+
 use self::res_file::ResFile;
 use super::{
     condition::step_kind,
@@ -13,22 +27,6 @@ use super::{
     net::{Pair, TIMEOUT_MS, TIMEOUT_SPREAD_MS, pair},
     storage::failed,
     world::{Ev, World},
-};
-use crate::core::{
-    model::{
-        drbd::{
-            Resource,
-            dual_primary::{DualStep, can_continue, has_stale_freeze, is_fenced},
-            fence, res_file,
-        },
-        message::Message,
-        report::{Known, Source},
-        step::{Job, LvFrom, Only, SnapStep, Step, StepClass, StepError, check_forgotten, check_source},
-        values::{names::BoxName, size::Size},
-    },
-    mutant,
-    node::{Facts, Input, Output},
-    stale::lost_copies,
 };
 
 /// How soon it is looked at again whether the kernel is through with a command.
@@ -509,7 +507,7 @@ impl World {
             Step::Detach { resource } => {
                 let found = self.found(at, resource)?;
                 let due =
-                    lost_copies::is_to_be_detached(&found).map_err(|why| failed(StepClass::Refused, why))?;
+                    covered::is_to_be_detached(&found).map_err(|why| failed(StepClass::Refused, why))?;
                 if due { self.kernels.detach_by_force(at, resource) } else { Ok(()) }
             }
             Step::DetachByForce { .. } | Step::ResumeIo { .. } => self.release_step(at, step),

@@ -14,7 +14,12 @@ mod wishes;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use wishes::Asked;
+use holdfast_model::{
+    drbd::{ConnectionState, Peer, Resource, Role, res_file},
+    intent::{Assignment, Intent, Record, Stamp, Volume},
+    values::names::{BoxName, DiskIdent, VolumeId},
+    wish::Wish,
+};
 
 use super::{
     drbd::{BackingId, BoxId, Version},
@@ -22,12 +27,7 @@ use super::{
     storage::LogicalVolume,
     world::World,
 };
-use crate::core::model::{
-    drbd::{ConnectionState, Peer, Resource, Role, res_file},
-    intent::{Assignment, Intent, Record, Stamp, Volume},
-    values::names::{BoxName, DiskIdent, VolumeId},
-    wish::Wish,
-};
+use wishes::Asked;
 
 /// An invariant that does not hold.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -4,14 +4,15 @@
 
 use std::fmt;
 
+use holdfast_model::{
+    refusal::quote,
+    values::{date::span, names::DiskName, size::Size},
+};
+
 use super::{
     condition::{self, Condition},
     drbd::Spot,
     machine::{Eye, ServiceFault, StepFault},
-};
-use crate::core::model::{
-    refusal::quote,
-    values::{date::span, names::DiskName, size::Size},
 };
 
 /// What an operator does in the tree. In a path, `trash/NAME@*` is the newest entry of that name.

@@ -4,8 +4,9 @@
 
 use std::fmt;
 
+use holdfast_model::step::Step;
+
 use super::{drbd::BoxId, world::World};
-use crate::core::model::step::Step;
 
 /// How long `until` waits.
 const TIMEOUT_S: u64 = 120;

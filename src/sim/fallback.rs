@@ -1,7 +1,8 @@
 //! `holdfast before-resync` on a model box. It takes no time here, and needs no daemon.
 
+use holdfast_model::storage::fallback;
+
 use super::world::World;
-use crate::core::model::storage::fallback;
 
 impl World {
     /// Runs the handler for each resync that has just begun to overwrite a consistent copy.

@@ -3,11 +3,13 @@
 //!
 //! What must not go in: what is answered; that is the node's, as on a real box.
 
+use holdfast_core::node::Input;
+use holdfast_model::drbd::fence::FenceCode;
+
 use super::{
     drbd::{BoxId, HelperCall},
     world::{Ev, World},
 };
-use crate::core::{model::drbd::fence::FenceCode, node::Input};
 
 /// As `edge::drbd::fence_socket::ASK_WITHIN`.
 const ASK_WITHIN_MS: u64 = 8_000;
@@ -58,22 +60,19 @@ impl World {
 mod tests {
     use std::collections::BTreeSet;
 
-    use super::*;
-    use crate::{
-        core::model::{
-            drbd::{
-                ConnectionState, DiskState, DrbdVersion, Role, bitmaps::Peers, options::Options, res_file,
-            },
-            intent::{Assignment, Leg},
-            step::{SeedHow, Step, StepClass},
-            storage::lv,
-            values::{
-                names::{PoolName, VolumeId},
-                size::Size,
-            },
+    use holdfast_model::{
+        drbd::{ConnectionState, DiskState, DrbdVersion, Role, bitmaps::Peers, options::Options, res_file},
+        intent::{Assignment, Leg},
+        step::{SeedHow, Step, StepClass},
+        storage::lv,
+        values::{
+            names::{PoolName, VolumeId},
+            size::Size,
         },
-        sim::drbd::{BoxId, IoError},
     };
+
+    use super::*;
+    use crate::drbd::{BoxId, IoError};
 
     const EIGHT: DrbdVersion = DrbdVersion { major: 8, minor: 4, patch: 11 };
     const DB: &str = "db";

@@ -1,10 +1,11 @@
 //! A guest's unit, as `serve::guest` with a libvirt that needs only a network between the two boxes.
 
-use super::{drbd::BoxId, machine::Guest, world::World};
-use crate::core::model::{
+use holdfast_model::{
     drbd::{Role, dual_primary::primary_peers},
     service::{Config, Phase, Unit},
 };
+
+use super::{drbd::BoxId, machine::Guest, world::World};
 
 /// How long the memory is copied.
 const COPY_MS: u64 = 3_000;

@@ -2,16 +2,17 @@
 
 use std::collections::BTreeMap;
 
+use holdfast_model::{
+    intent::Round,
+    report::hold::{Held, Pause},
+    step::{StepClass, StepError},
+};
+
 use super::{
     drbd::BoxId,
     machine::Holding,
     storage::{failed, refused},
     world::World,
-};
-use crate::core::model::{
-    intent::Round,
-    report::hold::{Held, Pause},
-    step::{StepClass, StepError},
 };
 
 /// A request counts as in flight for this long.

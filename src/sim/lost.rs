@@ -1,17 +1,18 @@
 //! Every store is lost, and the cluster is made again from what the boxes still have, by the real `rebuild`.
 
-use super::{drbd::BoxId, world::World};
-use crate::core::{
-    model::{
-        intent::{Change, Cluster, Intent, Member, Record, Stamp},
-        report::{Known, Source},
-        storage::backing::{Backing, STORE_POOL},
-        values::names::PoolName,
-        wish::Wish,
-    },
+use holdfast_core::{
     node::Facts,
     rebuild::{Seen, rebuild},
 };
+use holdfast_model::{
+    intent::{Change, Cluster, Intent, Member, Record, Stamp},
+    report::{Known, Source},
+    storage::backing::{Backing, STORE_POOL},
+    values::names::PoolName,
+    wish::Wish,
+};
+
+use super::{drbd::BoxId, world::World};
 
 impl World {
     /// All daemons are dead, and every store is gone: the boxes' own ones, and what was on the meta resource.

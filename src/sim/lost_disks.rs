@@ -1,12 +1,13 @@
 //! What LVM and device-mapper keep of a model box's lost disks.
 
+use holdfast_model::{
+    step::{StepClass, StepError},
+    values::names::{DiskName, PoolName, VolumeId},
+};
+
 use super::{
     drbd::Kernels,
     storage::{Content, LogicalVolume, Storage, failed},
-};
-use crate::core::model::{
-    step::{StepClass, StepError},
-    values::names::{DiskName, PoolName, VolumeId},
 };
 
 impl Storage {

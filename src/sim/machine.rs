@@ -2,25 +2,24 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use holdfast_core::node::{Node, Outbox};
+use holdfast_model::{
+    drbd::{Resource, res_file, vote::Vote},
+    intent::{Change, Intent, Record, Round, Txn},
+    report::{
+        LEVEL, Source,
+        hold::{Held, Pause, WrittenResources},
+        missed_writes::MissedWrites,
+        mounts::Mounts,
+        vouch::Vouches,
+    },
+    service::Unit,
+    util::{hex, memo::Memo, shared::Shared},
+    values::names::{BoxName, VolumeId},
+};
+
 use self::res_file::{ConfFile, ResFile};
 use super::storage::Storage;
-use crate::core::{
-    model::{
-        drbd::{Resource, res_file, vote::Vote},
-        intent::{Change, Intent, Record, Round, Txn},
-        report::{
-            LEVEL, Source,
-            hold::{Held, Pause, WrittenResources},
-            missed_writes::MissedWrites,
-            mounts::Mounts,
-            vouch::Vouches,
-        },
-        service::Unit,
-        util::{hex, memo::Memo, shared::Shared},
-        values::names::{BoxName, VolumeId},
-    },
-    node::{Node, Outbox},
-};
 
 /// Records by key.
 pub type Records = Shared<String, Record>;

@@ -2,8 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use holdfast_core::{monitor::Monitor, world::view::View};
+use holdfast_model::activity::News;
+
 use super::{drbd::BoxId, world::World};
-use crate::core::{model::activity::News, monitor::Monitor, world::view::View};
 
 /// As often as the daemon observes.
 const EVERY_MS: u64 = 1_000;

@@ -5,14 +5,16 @@ mod built;
 mod rules;
 mod services;
 mod states;
+mod takeover;
 
 use std::{collections::BTreeSet, fs, io, thread};
+
+use holdfast_model::mutant;
 
 use super::{
     script,
     simulate::{self, Operator},
 };
-use crate::core::mutant;
 
 /// Found within so many runs, or the invariant is not being checked.
 const SEEDS: u64 = 500;
@@ -144,7 +146,7 @@ fn a_harmless_message_changes_at_most_three_transcripts() -> io::Result<()> {
     };
     assert!(events("") < events("send a harmless message"), "the message is sent");
     let mut changed = Vec::new();
-    for topic in fs::read_dir("tests/plan")? {
+    for topic in fs::read_dir(holdfast_testkit::in_repo("tests/plan"))? {
         for file in fs::read_dir(topic?.path())? {
             let path = file?.path();
             let text = fs::read_to_string(&path)?;

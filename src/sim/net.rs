@@ -7,8 +7,9 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use holdfast_model::message::Message;
+
 use super::drbd::BoxId;
-use crate::core::model::message::Message;
 
 /// A link goes down so long after its wire was cut; the ends differ by up to [`TIMEOUT_SPREAD_MS`].
 pub const TIMEOUT_MS: u64 = 3_000;

@@ -62,7 +62,7 @@ pub fn commands(script: &str) -> Result<Vec<Command>, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::sim::simulate;
+    use crate::simulate;
 
     const START: &str =
         "> cluster 3 9\n> mkdir volumes/db\n> write volumes/db/spec size=1G place=box1,box2\n";

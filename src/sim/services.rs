@@ -2,18 +2,19 @@
 
 use std::collections::BTreeMap;
 
+use holdfast_model::{
+    drbd::Role,
+    report::Source,
+    service::{GuestState, Phase, ServiceStep, Unit},
+    step::{StepClass, StepError},
+};
+
 use super::{
     check::assignments,
     drbd::{BoxId, IoError},
     machine::ServiceFault,
     storage::failed,
     world::{Ev, World},
-};
-use crate::core::model::{
-    drbd::Role,
-    report::Source,
-    service::{GuestState, Phase, ServiceStep, Unit},
-    step::{StepClass, StepError},
 };
 
 impl World {

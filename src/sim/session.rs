@@ -2,33 +2,32 @@
 
 #![allow(clippy::wildcard_enum_match_arm)] // one command at a time is told apart
 
+use holdfast_core::{
+    leader::assign::found_meta,
+    node::Input,
+    world::{shown::Shown, view::View},
+};
+use holdfast_model::{
+    drbd::{DrbdVersion, Role, numbers::META_NAME},
+    fstab::{Entry, Surroundings, findings::findings},
+    intent::{Cluster, DiskWish, Group, Pool, Record},
+    refusal::Refusal,
+    report::{Source, mounts::Stopped},
+    storage::{claim_policy::Policy, disk::Standing, fallback},
+    values::{
+        names::{DiskIdent, DiskName, GroupName, PoolName},
+        size::Size,
+    },
+    wish::Wish,
+};
+use holdfast_tree::{self as tree};
+
 use super::{
     command::{Command, Verb},
     drbd::BoxId,
     machine::{Machine, MetaStore, Records},
     storage::Content,
     world::World,
-};
-use crate::{
-    core::{
-        leader::assign::found_meta,
-        model::{
-            drbd::{DrbdVersion, Role, numbers::META_NAME},
-            fstab::{Entry, Surroundings, findings::findings},
-            intent::{Cluster, DiskWish, Group, Pool, Record},
-            refusal::Refusal,
-            report::{Source, mounts::Stopped},
-            storage::{claim_policy::Policy, disk::Standing, fallback},
-            values::{
-                names::{DiskIdent, DiskName, GroupName, PoolName},
-                size::Size,
-            },
-            wish::Wish,
-        },
-        node::Input,
-        world::{shown::Shown, view::View},
-    },
-    tree,
 };
 
 /// An answer is waited for so long.

@@ -49,6 +49,8 @@ mod thin;
 
 pub use finish::finish;
 
+use holdfast_model::values::size::Size;
+
 use super::{
     check::Broken,
     command::{Command, Verb},
@@ -56,7 +58,6 @@ use super::{
     session::Session,
     world::World,
 };
-use crate::core::model::values::size::Size;
 
 /// Commands of a run: a seed names a run only together with it.
 pub const LENGTH: usize = 300;

@@ -6,11 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{
-    drbd::{BackingId, Kernels},
-    zpool,
-};
-use crate::core::model::{
+use holdfast_model::{
     drbd::bitmaps::Peers,
     intent::Round,
     report::{Lv, SnapLv, Tail, Vg},
@@ -25,6 +21,11 @@ use crate::core::model::{
         names::{DiskIdent, DiskName, PoolName, VolumeId},
         size::Size,
     },
+};
+
+use super::{
+    drbd::{BackingId, Kernels},
+    zpool,
 };
 
 /// LVM's extent.

@@ -3,18 +3,17 @@
 
 use std::collections::VecDeque;
 
+use holdfast_core::node::Input;
+use holdfast_model::{
+    drbd::{fence::may_miss_write, numbers::META_NAME},
+    intent::{Change, Record, Txn},
+    storage::disk::Standing,
+};
+
 use super::{
     drbd::{BoxId, IoError},
     machine::{MetaStore, Records, apply},
     world::{Ev, World},
-};
-use crate::core::{
-    model::{
-        drbd::{fence::may_miss_write, numbers::META_NAME},
-        intent::{Change, Record, Txn},
-        storage::disk::Standing,
-    },
-    node::Input,
 };
 
 /// A write that hangs is tried again so soon.

@@ -1,11 +1,12 @@
 //! The model's side of [`TailStep`]. It has none of the real edge's guards: a wrong range breaks an invariant.
 
-use super::{drbd::BoxId, world::World};
-use crate::core::model::{
+use holdfast_model::{
     report::Tail,
     step::{LvRef, StepError, TailStep},
     values::size::Size,
 };
+
+use super::{drbd::BoxId, world::World};
 
 /// A hard disk without write-zeroes: about 150 MB/s.
 pub(super) const BYTES_PER_MS: u64 = 148 << 10;

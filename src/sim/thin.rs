@@ -3,18 +3,19 @@
 //! A thin pool is an LV without tags; what lies in it lies on all of its disks, and takes no room there. Only
 //! `occupy` writes into it. After `overflow` it is full until it grows or loses a snapshot.
 
-use super::{
-    drbd::{BoxId, Kernels},
-    storage::{LogicalVolume, Part, Storage, failed, refused},
-    world::{Ev, World},
-};
-use crate::core::model::{
+use holdfast_model::{
     step::{LvRef, SnapRef, SnapStep, StepClass, StepError, Take},
     storage::{
         lv::lv_name,
         thin::{THIN_LV, Thin},
     },
     values::{names::PoolName, size::Size},
+};
+
+use super::{
+    drbd::{BoxId, Kernels},
+    storage::{LogicalVolume, Part, Storage, failed, refused},
+    world::{Ev, World},
 };
 
 impl LogicalVolume {

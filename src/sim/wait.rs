@@ -1,11 +1,12 @@
 //! `holdfast wait` on a model box. It ends at the first event after which the real command could.
 
+use holdfast_tree::{self as tree, wait};
+
 use super::{
     command::{Until, Verb},
     drbd::BoxId,
     world::World,
 };
-use crate::tree::{self, wait};
 
 /// As with `--timeout 300`.
 const TIMEOUT_MS: u64 = 300_000;

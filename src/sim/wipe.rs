@@ -2,15 +2,16 @@
 
 use std::collections::BTreeMap;
 
+use holdfast_model::{
+    step::StepError,
+    storage::wipe::{LV_PREFIX, Unwiped, WipeStep},
+    values::{names::PoolName, size::Size},
+};
+
 use super::{
     drbd::Kernels,
     storage::{LogicalVolume, Part, Storage},
     tail::BYTES_PER_MS,
-};
-use crate::core::model::{
-    step::StepError,
-    storage::wipe::{LV_PREFIX, Unwiped, WipeStep},
-    values::{names::PoolName, size::Size},
 };
 
 /// The bytes that a step zeroes, and the milliseconds that it takes. `zeroes`: the disks have write-zeroes.

@@ -10,6 +10,18 @@ use std::{
     sync::Arc,
 };
 
+use holdfast_core::node::{Facts, Input, Node, Outbox};
+use holdfast_model::{
+    drbd::{DrbdVersion, fence::FenceCode, res_file::ResFile, versions::SILENT_CLIENTS},
+    intent::{Intent, Member, Record},
+    refusal::Refusal,
+    report::{Known, Report, Source},
+    service::Phase,
+    step::Job,
+    values::names::BoxName,
+    wish::{Request, Wish},
+};
+
 use super::{
     check::Checker,
     condition::Condition,
@@ -19,19 +31,6 @@ use super::{
     rng::Rng,
     storage::Drive,
     streams::Streams,
-};
-use crate::core::{
-    model::{
-        drbd::{DrbdVersion, fence::FenceCode, res_file::ResFile, versions::SILENT_CLIENTS},
-        intent::{Intent, Member, Record},
-        refusal::Refusal,
-        report::{Known, Report, Source},
-        service::Phase,
-        step::Job,
-        values::names::BoxName,
-        wish::{Request, Wish},
-    },
-    node::{Facts, Input, Node, Outbox},
 };
 
 /// The model's clock starts here, in seconds since 1970: 2026-01-01.

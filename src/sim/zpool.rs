@@ -2,11 +2,7 @@
 //!
 //! How much is on each drive is not modelled, so a drive leaves it only when it is empty.
 
-use super::{
-    drbd::Kernels,
-    storage::{Content, LogicalVolume, Part, Storage},
-};
-use crate::core::model::{
+use holdfast_model::{
     report::Vg,
     step::StepError,
     storage::thin::{THIN_LV, Thin},
@@ -14,6 +10,11 @@ use crate::core::model::{
         names::{DiskIdent, PoolName},
         size::Size,
     },
+};
+
+use super::{
+    drbd::Kernels,
+    storage::{Content, LogicalVolume, Part, Storage},
 };
 
 impl Storage {

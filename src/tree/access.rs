@@ -7,18 +7,16 @@ use std::{
     slice,
 };
 
-use crate::core::{
-    model::{
-        backup::is_own_snapshot,
-        intent::{Intent, Volume},
-        refusal::{Errno, Refusal},
-        values::{
-            names::{UnixGroup, VolumeName},
-            properties::Owner,
-        },
-        wish::{PLATFORMS_SINCE_LEVEL, ServeWish, SnapWish, VolumeChange, Whose, Wish},
+use holdfast_core::world::view::View;
+use holdfast_model::{
+    backup::is_own_snapshot,
+    intent::{Intent, Volume},
+    refusal::{Errno, Refusal},
+    values::{
+        names::{UnixGroup, VolumeName},
+        properties::Owner,
     },
-    world::view::View,
+    wish::{PLATFORMS_SINCE_LEVEL, ServeWish, SnapWish, VolumeChange, Whose, Wish},
 };
 
 /// Whose rights a request has.

@@ -1,14 +1,12 @@
 //! The users' names in a path, and what they stand for.
 
-use crate::core::{
-    model::{
-        drbd::numbers::DEVICES_MAX,
-        intent::{Assignment, DiskWish, Group, Leg, Member, Pool, Removed, Volume},
-        report::{Report, Vg},
-        storage::disk::Disk,
-        values::names::BoxName,
-    },
-    world::view::View,
+use holdfast_core::world::view::View;
+use holdfast_model::{
+    drbd::numbers::DEVICES_MAX,
+    intent::{Assignment, DiskWish, Group, Leg, Member, Pool, Removed, Volume},
+    report::{Report, Vg},
+    storage::disk::Disk,
+    values::names::BoxName,
 };
 
 /// The users' names in a path; empty where it has none of that kind.

@@ -2,22 +2,21 @@
 
 use std::collections::BTreeMap;
 
+use holdfast_core::world::view::View;
+use holdfast_model::{
+    refusal::{Refusal, quote},
+    values::{
+        names::{BoxName, PoolName},
+        properties::{Owner, Properties},
+        typed::pairs,
+    },
+    wish::Wish,
+};
+
 use super::{
     args::Args,
     read_volume::{Text, or_none},
     value::invalid,
-};
-use crate::core::{
-    model::{
-        refusal::{Refusal, quote},
-        values::{
-            names::{BoxName, PoolName},
-            properties::{Owner, Properties},
-            typed::pairs,
-        },
-        wish::Wish,
-    },
-    world::view::View,
 };
 
 pub fn storage(view: &View, args: &Args<'_>) -> Text {

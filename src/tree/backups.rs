@@ -1,19 +1,17 @@
 //! The files `backup`, `backup-secrets`, `backup-state` and `backed-up`.
 
+use holdfast_core::{status::backups, world::view::View};
+use holdfast_model::{
+    backup::{BackupWish, Plan, SINCE_LEVEL, Secrets},
+    refusal::Refusal,
+    values::names::{GroupName, VolumeName},
+    wish::{GroupChange, Wish},
+};
+
 use super::{
     args::Args,
     read_volume::{Text, or_none},
     value::{invalid, is_off},
-};
-use crate::core::{
-    model::{
-        backup::{BackupWish, Plan, SINCE_LEVEL, Secrets},
-        refusal::Refusal,
-        values::names::{GroupName, VolumeName},
-        wish::{GroupChange, Wish},
-    },
-    status::backups,
-    world::view::View,
 };
 
 /// What is read may be written back, also to a leader that knows no backups.

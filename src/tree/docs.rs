@@ -2,13 +2,14 @@
 
 use std::fmt::Write;
 
+use holdfast_core::world::view::{SANDBOX, View};
+
 use super::{
     args::Args,
     read::Text,
     row::{Kind, Row, Verb, is_slot},
     table::TABLE,
 };
-use crate::core::world::view::{SANDBOX, View};
 
 const HEAD: &str = "\
 /cluster: a pool of replicated block devices, driven by mkdir, echo and rmdir.

@@ -5,12 +5,9 @@
 
 pub(super) mod build;
 
+use holdfast_core::status::{backups::Backup, problem::Problem, services::Serving};
+use holdfast_model::activity::Io;
 use serde::{Deserialize, Serialize};
-
-use crate::core::{
-    model::activity::Io,
-    status::{backups::Backup, problem::Problem, services::Serving},
-};
 
 /// The cluster as one box sees it.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]

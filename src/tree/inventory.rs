@@ -9,9 +9,7 @@ use std::{
     net::IpAddr,
 };
 
-use serde::{Deserialize, Serialize};
-
-use crate::core::model::{
+use holdfast_model::{
     drbd::options::Options,
     intent::{Duty, Group, Place, PoolKind, SnapshotState},
     values::{
@@ -21,6 +19,7 @@ use crate::core::model::{
         size::Size,
     },
 };
+use serde::{Deserialize, Serialize};
 
 /// What an [`Inventory`] lists besides boxes, pools and groups.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

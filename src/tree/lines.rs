@@ -3,19 +3,18 @@
 //! Shells ignore errors of close(2), and no write says whether another follows. So each write requests all lines
 //! so far. If one is refused, the earlier ones are undone and the later ones are refused too.
 
+use holdfast_core::world::view::View;
+use holdfast_model::{
+    intent::Volume,
+    refusal::{Errno, Refusal},
+    values::properties::Properties,
+    wish::{DeviceChange, Or, ServeWish, VolumeChange, Wish},
+};
+
 use super::{
     path,
     value::{invalid, is_blank_rest},
     verbs::{self, for_leader},
-};
-use crate::core::{
-    model::{
-        intent::Volume,
-        refusal::{Errno, Refusal},
-        values::properties::Properties,
-        wish::{DeviceChange, Or, ServeWish, VolumeChange, Wish},
-    },
-    world::view::View,
 };
 
 /// What was written through one open file.

@@ -5,14 +5,15 @@ use std::{
     fmt::{Display, Write},
 };
 
+use holdfast_core::{
+    status::{backups::Backup, problem::Severity},
+    world::view::View,
+};
+use holdfast_model::{activity::Latency, drbd::numbers::RECORDS_MAX, util::ascii};
+
 use super::{
     args::Args,
     document::{Leg, Pool, Status, Volume},
-};
-use crate::core::{
-    model::{activity::Latency, drbd::numbers::RECORDS_MAX, util::ascii},
-    status::{backups::Backup, problem::Severity},
-    world::view::View,
 };
 
 /// A name without the prefix, its help, and its value for one object. Names that end in `_total` are counters.

@@ -3,7 +3,8 @@
 
 use std::collections::BTreeSet;
 
-use crate::core::{model::values::names::UnixGroup, world::view::View};
+use holdfast_core::world::view::View;
+use holdfast_model::values::names::UnixGroup;
 
 fn of_cluster(view: &View) -> Option<&UnixGroup> {
     view.intent.cluster.as_ref()?.operators.as_ref()

@@ -2,12 +2,14 @@
 
 use std::sync::LazyLock;
 
+use holdfast_core::world::view::View;
+use holdfast_model::util::ascii;
+
 use super::{
     args::{Args, DIR_MODE},
     row::{Act, Kind, Row},
     table::TABLE,
 };
-use crate::core::{model::util::ascii, world::view::View};
 
 /// For each row, the rows of what is in it.
 static CHILDREN: LazyLock<Vec<Vec<usize>>> = LazyLock::new(|| {

@@ -1,14 +1,13 @@
 //! The files `properties` and `credentials`.
 
-use super::{args::Args, read_volume::Text, value::invalid};
-use crate::core::{
-    model::{
-        refusal::Refusal,
-        values::properties::{Owner, Properties},
-        wish::Wish,
-    },
-    world::view::View,
+use holdfast_core::world::view::View;
+use holdfast_model::{
+    refusal::Refusal,
+    values::properties::{Owner, Properties},
+    wish::Wish,
 };
+
+use super::{args::Args, read_volume::Text, value::invalid};
 
 /// The object in whose directory the file is.
 fn owner<'v>(view: &'v View, args: &Args<'_>) -> (Owner, Option<&'v Properties>) {

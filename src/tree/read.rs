@@ -1,22 +1,23 @@
 //! What files outside of volumes/ print. `-` stands for what is not known.
 
-use super::args::Args;
-use crate::core::{
+use holdfast_core::{
     leader::disks::{pool_for, twin},
-    model::{
-        intent::{DiskWish, Duty},
-        refusal,
-        report::{ErrorLine, Vg},
-        storage::disk::{Disk, Standing},
-        values::{
-            date::{span_text, utc},
-            names::{BoxName, DiskName, PoolName},
-            size::Size,
-        },
-    },
     status::{self, state},
     world::view::{self, SANDBOX, View},
 };
+use holdfast_model::{
+    intent::{DiskWish, Duty},
+    refusal,
+    report::{ErrorLine, Vg},
+    storage::disk::{Disk, Standing},
+    values::{
+        date::{span_text, utc},
+        names::{BoxName, DiskName, PoolName},
+        size::Size,
+    },
+};
+
+use super::args::Args;
 
 pub(crate) type Text = Option<String>;
 

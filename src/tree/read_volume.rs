@@ -1,22 +1,23 @@
 //! What the files of a volume print.
 
-use super::{
-    args::Args,
-    read::{or_ok, refusals},
-};
-use crate::core::{
-    model::{
-        drbd::minor_of,
-        intent::{Assignment, Checking, Volume},
-        refusal,
-        step::lane,
-        values::{date::span_text, names::BoxName, sector_size::SectorSize, size::Size},
-    },
+use holdfast_core::{
     status::{self, state},
     world::{
         usage::{primaries, was_on},
         view::View,
     },
+};
+use holdfast_model::{
+    drbd::minor_of,
+    intent::{Assignment, Checking, Volume},
+    refusal,
+    step::lane,
+    values::{date::span_text, names::BoxName, sector_size::SectorSize, size::Size},
+};
+
+use super::{
+    args::Args,
+    read::{or_ok, refusals},
 };
 
 pub(crate) type Text = Option<String>;

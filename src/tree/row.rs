@@ -1,13 +1,12 @@
 //! What a row of the tree's table consists of.
 
-use super::args::Args;
-use crate::core::{
-    model::{
-        refusal::{Errno, Refusal},
-        wish::Wish,
-    },
-    world::view::View,
+use holdfast_core::world::view::View;
+use holdfast_model::{
+    refusal::{Errno, Refusal},
+    wish::Wish,
 };
+
+use super::args::Args;
 
 /// The words in paths that stand for users' names.
 pub const SLOTS: [&str; 8] = ["POOL", "GROUP", "BOX", "DISK", "VOL", "VOL@TIME", "N", "SNAP"];

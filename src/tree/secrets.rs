@@ -1,6 +1,6 @@
 //! Keeps secrets out of refusals, which everyone may read in `errors`.
 
-use crate::core::model::{
+use holdfast_model::{
     refusal::Refusal,
     values::{service::secret_key, token::PREFIX},
 };

@@ -1,22 +1,20 @@
 //! The files `serve`, `serve-on`, `serve-chap` and `serving`.
 
+use holdfast_core::{status::services, world::view::View};
+use holdfast_model::{
+    refusal::Refusal,
+    service::SINCE_LEVEL,
+    values::{
+        names::{BoxName, VolumeName},
+        service::{Chap, Spec},
+    },
+    wish::{ServeWish, VolumeChange, Wish},
+};
+
 use super::{
     args::Args,
     read_volume::{Text, or_none},
     value::{invalid, is_off},
-};
-use crate::core::{
-    model::{
-        refusal::Refusal,
-        service::SINCE_LEVEL,
-        values::{
-            names::{BoxName, VolumeName},
-            service::{Chap, Spec},
-        },
-        wish::{ServeWish, VolumeChange, Wish},
-    },
-    status::services,
-    world::view::View,
 };
 
 fn ask(view: &View, args: &Args<'_>, wish: ServeWish) -> Result<Wish, Refusal> {

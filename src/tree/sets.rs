@@ -1,19 +1,18 @@
 //! The files `set` and `snapshot-together`.
 
-use super::{args::Args, read_volume::Text, value::invalid};
-use crate::core::{
-    model::{
-        intent::set::SET_PROPERTY,
-        refusal::{Refusal, quote},
-        values::{
-            names::{GroupName, SnapshotName, VolumeName},
-            properties::{Owner, Properties},
-            typed::words,
-        },
-        wish::{GroupChange, SnapWish, Whose, Wish},
+use holdfast_core::world::view::View;
+use holdfast_model::{
+    intent::set::SET_PROPERTY,
+    refusal::{Refusal, quote},
+    values::{
+        names::{GroupName, SnapshotName, VolumeName},
+        properties::{Owner, Properties},
+        typed::words,
     },
-    world::view::View,
+    wish::{GroupChange, SnapWish, Whose, Wish},
 };
+
+use super::{args::Args, read_volume::Text, value::invalid};
 
 pub fn read(view: &View, args: &Args<'_>) -> Text {
     Some(args.volume(view)?.set().unwrap_or_else(|| "none".to_owned()))

@@ -2,30 +2,31 @@
 
 use std::collections::BTreeSet;
 
-use super::{
-    args::Args,
-    row::Names,
-    value::{invalid, span_or_off},
-};
-use crate::core::{
+use holdfast_core::{
     leader::snapshots::is_going_back,
-    model::{
-        intent::{Back, PoolKind, Snapshot, SnapshotState, Volume},
-        refusal::{Refusal, one_line, quote},
-        report::hold::{PAUSE_MAX_S, PAUSE_S},
-        values::{
-            date::{span, span_text, utc},
-            names::{BoxName, GroupName, PoolName, SnapshotName, VolumeName},
-            schedule::Keep,
-            size::Size,
-            typed::{Number, flag},
-        },
-        wish::{GroupChange, SnapWish, Whose, Wish},
-    },
     world::{
         snapshots::{lvs_on, needs_device, vg_of},
         view::View,
     },
+};
+use holdfast_model::{
+    intent::{Back, PoolKind, Snapshot, SnapshotState, Volume},
+    refusal::{Refusal, one_line, quote},
+    report::hold::{PAUSE_MAX_S, PAUSE_S},
+    values::{
+        date::{span, span_text, utc},
+        names::{BoxName, GroupName, PoolName, SnapshotName, VolumeName},
+        schedule::Keep,
+        size::Size,
+        typed::{Number, flag},
+    },
+    wish::{GroupChange, SnapWish, Whose, Wish},
+};
+
+use super::{
+    args::Args,
+    row::Names,
+    value::{invalid, span_or_off},
 };
 
 type Text = Option<String>;

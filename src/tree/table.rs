@@ -4,12 +4,13 @@
 //! directory has only one of the two kinds in it (rule 14). To add a file, add a row; everything else follows
 //! from it.
 
+use holdfast_model::refusal::Errno;
+
 use super::{
     backings, backups, docs, document, metrics, names, properties, read, read_volume,
     row::{Act, Names, Read, Row, Target, Verb, Write},
     services, sets, snapshots, write,
 };
-use crate::core::model::refusal::Errno;
 
 const FIXED: &str = "mkdir works only in volumes, pools, groups and their snapshots directories";
 const KEPT: &str = "this directory is built in; rmdir works on volumes, snapshots, pools, groups and boxes";

@@ -2,20 +2,19 @@
 
 use std::collections::BTreeSet;
 
-use super::args::VALUE_MAX_BYTES;
-use crate::core::{
-    model::{
-        intent::Place,
-        refusal::{Errno, Refusal, quote},
-        values::{
-            date::span,
-            names::{BoxName, LabelName},
-            typed::{flag, masked, unquoted, words},
-        },
-        wish::Or,
+use holdfast_core::world::view::View;
+use holdfast_model::{
+    intent::Place,
+    refusal::{Errno, Refusal, quote},
+    values::{
+        date::span,
+        names::{BoxName, LabelName},
+        typed::{flag, masked, unquoted, words},
     },
-    world::view::View,
+    wish::Or,
 };
+
+use super::args::VALUE_MAX_BYTES;
 
 /// Bytes of a bad input that are looked at for a sentence: more than it quotes.
 const QUOTE_MAX_BYTES: usize = 320;

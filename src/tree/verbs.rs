@@ -1,21 +1,20 @@
 //! The verbs: write, mkdir, rmdir and rename. Each gives a wish for the leader, or a refusal.
 
+use holdfast_core::world::view::View;
+use holdfast_model::{
+    intent::{Assignment, Place, Volume, aliases::Aliases},
+    refusal::{Errno, Refusal, quote},
+    report::Report,
+    values::names::{BoxName, VolumeName},
+    wish::{VolumeChange, Wish},
+};
+
 use super::{
     access::{Role, authorise, check_api_needs},
     path::{self, Fit},
     row::{Act, Verb},
     secrets::{has_secret, redacted},
     value::{keyword, value, value_for},
-};
-use crate::core::{
-    model::{
-        intent::{Assignment, Place, Volume, aliases::Aliases},
-        refusal::{Errno, Refusal, quote},
-        report::Report,
-        values::names::{BoxName, VolumeName},
-        wish::{VolumeChange, Wish},
-    },
-    world::view::View,
 };
 
 fn missing(path: &str) -> Refusal {

@@ -2,7 +2,7 @@
 //!
 //! Each function returns what is still missing, as a sentence; None ends the wait.
 
-use crate::core::status::snapshots::STAYED;
+use holdfast_core::status::snapshots::STAYED;
 
 fn has(words: &str, word: &str) -> bool {
     words.split(' ').any(|one| one == word)

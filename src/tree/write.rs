@@ -3,38 +3,36 @@
 
 use std::collections::BTreeMap;
 
+use holdfast_core::{status, world::view::View};
+use holdfast_model::{
+    drbd::{bitmaps::Peers, numbers::DEVICES_MAX, options::Options},
+    intent::{Checking, Duty, Place},
+    refusal::{Errno, Refusal, quote},
+    storage::{
+        claim_policy::Policy,
+        disk::Disk,
+        wipe::{self, Wipe},
+    },
+    util::hex,
+    values::{
+        addresses::{self, ip},
+        filesystem::Filesystem,
+        labels::{Labels, Spread, Zones},
+        names::{BoxName, ClusterName, DiskName, GroupName, PoolName, UnixGroup, VolumeName},
+        sector_size::SectorSize,
+        size::Size,
+        token::Token,
+        typed::{flag, pairs, words},
+    },
+    wish::{DeviceChange, GroupChange, KEY_LOST, Or, VolumeChange, WipeOrder, Wish},
+};
+
 use super::{
     args::Args,
     read_volume::promotes_by_opening,
     value::{
         invalid, is_off, keyword, or_default, place as parse_place, replicas as parse_replicas, span_or_off,
     },
-};
-use crate::core::{
-    model::{
-        drbd::{bitmaps::Peers, numbers::DEVICES_MAX, options::Options},
-        intent::{Checking, Duty, Place},
-        refusal::{Errno, Refusal, quote},
-        storage::{
-            claim_policy::Policy,
-            disk::Disk,
-            wipe::{self, Wipe},
-        },
-        util::hex,
-        values::{
-            addresses::{self, ip},
-            filesystem::Filesystem,
-            labels::{Labels, Spread, Zones},
-            names::{BoxName, ClusterName, DiskName, GroupName, PoolName, UnixGroup, VolumeName},
-            sector_size::SectorSize,
-            size::Size,
-            token::Token,
-            typed::{flag, pairs, words},
-        },
-        wish::{DeviceChange, GroupChange, KEY_LOST, Or, VolumeChange, WipeOrder, Wish},
-    },
-    status,
-    world::view::View,
 };
 
 type Wished = Result<Wish, Refusal>;

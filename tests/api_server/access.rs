@@ -8,13 +8,13 @@ use std::{
     thread,
 };
 
+use holdfast_testkit::{poll::until, skip::skip};
 use tokio_rustls::rustls::{
     ClientConfig, ClientConnection, RootCertStore, StreamOwned, crypto,
     pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject},
 };
 
 use super::lab::{Lab, ask, connect, curl, exchange, request};
-use crate::{poll::until, skip::skip};
 
 /// Debian's nobody, of the group nogroup.
 const NOBODY: u32 = 65534;

@@ -7,10 +7,10 @@ use std::{
 };
 
 use base64::{Engine, engine::general_purpose::STANDARD};
+use holdfast_testkit::{poll::until, skip::skip};
 use serde_json::{Value, json};
 
 use super::lab::{Lab, Process};
-use crate::{poll::until, skip::skip};
 
 const COMMAND: &str = "exec chromium --headless --no-sandbox --disable-gpu --disable-dev-shm-usage --hide-scrollbars --window-size=1100,1000 \
     --disable-background-networking --no-proxy-server --host-resolver-rules='MAP * ~NOTFOUND, EXCLUDE 127.0.0.1' \

@@ -2,11 +2,12 @@
 
 use std::{fs, io::Write};
 
+use holdfast_testkit::poll::until;
+
 use super::{
     access::certificate,
     lab::{Lab, ask, connect, exchange, request},
 };
-use crate::poll::until;
 
 const GROUPS: &str = "POST /v1/resource-groups";
 

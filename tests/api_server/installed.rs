@@ -2,7 +2,7 @@
 
 use std::{path::Path, process::Command};
 
-use holdfast::edge::socket::API_DIR;
+use holdfast_daemon::socket::API_DIR;
 
 use super::lab::{Lab, ask};
 

@@ -8,6 +8,7 @@ use std::{
     process::{Child, Command, Output, Stdio},
 };
 
+use holdfast_testkit::{poll::TIMEOUT, skip::skip};
 use nix::{
     sys::{
         signal::{Signal, kill},
@@ -15,8 +16,6 @@ use nix::{
     },
     unistd::Pid,
 };
-
-use crate::{poll::TIMEOUT, skip::skip};
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_holdfast");
 

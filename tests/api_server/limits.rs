@@ -5,7 +5,7 @@ use std::{
     os::unix::net::UnixStream,
 };
 
-use holdfast::edge::socket::CONNECTIONS;
+use holdfast_daemon::socket::CONNECTIONS;
 use nix::sys::resource::{Resource::RLIMIT_NOFILE, getrlimit, setrlimit};
 
 use super::{

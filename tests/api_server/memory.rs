@@ -7,13 +7,13 @@ use std::{
     thread,
 };
 
+use holdfast_testkit::poll::until;
 use nix::sys::signal::{SIGCONT, SIGSTOP};
 
 use super::{
     lab::{Answer, Lab, ask, connect, exchange, request},
     limits::raise_file_limit,
 };
-use crate::poll::until;
 
 const CAP_MIB: usize = 256;
 const CALLS: usize = 256;

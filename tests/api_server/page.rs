@@ -1,5 +1,6 @@
 //! The web page in Chromium.
 
+use holdfast_testkit::poll::until;
 use nix::sys::signal::{SIGCONT, SIGSTOP};
 use serde_json::json;
 
@@ -7,7 +8,6 @@ use super::{
     browser::Browser,
     lab::{Lab, ask},
 };
-use crate::poll::until;
 
 const MARKUP: &str = "<img src=x onerror=alert(1)>";
 

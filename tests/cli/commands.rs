@@ -7,23 +7,18 @@ use std::{
     process::{Command, Stdio},
 };
 
-use holdfast::{
-    core::{
-        leader::assign::found_meta,
-        model::{
-            intent::{Cluster, Intent, Member, Record},
-            values::{
-                names::{BoxName, PoolName},
-                token::Token,
-            },
-        },
+use holdfast_core::leader::assign::found_meta;
+use holdfast_daemon::own_store::{self, Identity, Local};
+use holdfast_edge::{peer, store::db::Store};
+use holdfast_model::{
+    intent::{Cluster, Intent, Member, Record},
+    values::{
+        names::{BoxName, PoolName},
+        token::Token,
     },
-    edge::{peer, store::db::Store},
-    own_store::{self, Identity, Local},
 };
+use holdfast_testkit::poll::until;
 use nix::sys::inotify::{AddWatchFlags, InitFlags, Inotify};
-
-use crate::support::poll::until;
 
 #[test]
 fn what_could_not_be_said_is_an_error_but_a_closed_pipe_is_none() {

@@ -12,10 +12,8 @@ use std::{
     sync::{Arc, Mutex},
 };
 
-use holdfast::{
-    core::model::drbd::fence::FenceCode,
-    edge::drbd::fence_socket::{FenceRequest, FenceSocket},
-};
+use holdfast_edge::drbd::fence_socket::{FenceRequest, FenceSocket};
+use holdfast_model::drbd::fence::FenceCode;
 
 fn socket_in(place: &tempfile::TempDir) -> PathBuf {
     place.path().join("run/fence")

@@ -21,7 +21,7 @@ use std::{
     thread::{self},
 };
 
-use crate::support::poll::{TIMEOUT, until};
+use holdfast_testkit::poll::{TIMEOUT, until};
 
 /// Who is nobody in Debian.
 const NOBODY: &str = "65534";

@@ -2,24 +2,19 @@
 
 use std::sync::Arc;
 
-use holdfast::{
-    core::{
-        leader::admit::admit,
-        model::{
-            intent::Intent,
-            refusal::Errno,
-            report::{Known, SnapLv},
-            values::{
-                names::{SnapshotName, VolumeName},
-                sector_size::SectorSize,
-                size::Size,
-            },
-            wish::{Prepared, Request, SnapWish, VolumeChange, Wish},
-        },
-        world::view::View,
+use holdfast_core::{leader::admit::admit, world::view::View};
+use holdfast_model::{
+    intent::Intent,
+    refusal::Errno,
+    report::{Known, SnapLv},
+    values::{
+        names::{SnapshotName, VolumeName},
+        sector_size::SectorSize,
+        size::Size,
     },
-    sim::{Command, Session},
+    wish::{Prepared, Request, SnapWish, VolumeChange, Wish},
 };
+use holdfast_sim::{Command, Session};
 
 use crate::support::sample_cluster::{change_report, id, on};
 

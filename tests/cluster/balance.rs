@@ -2,12 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use holdfast::{
-    balance::plan::{self, Plan},
-    core::model::layout::EVEN,
-    sim::{Command, Rng, Session},
-    tree::document::Status,
-};
+use holdfast_model::layout::EVEN;
+use holdfast_sim::{Command, Rng, Session};
+use holdfast_tools::balance::plan::{self, Plan};
+use holdfast_tree::document::Status;
 
 fn run(session: &mut Session, lines: &str) {
     for line in lines.split("; ") {

@@ -8,22 +8,20 @@ use std::{
     sync::Arc,
 };
 
-use holdfast::core::{
-    model::{
-        drbd::{
-            ConnectionState, DiskState, Peer, PeerDevice, Resource, Role,
-            fence::FenceCode,
-            numbers::META_NAME,
-            vote::{Vote, VoteMessage},
-        },
-        intent::Intent,
-        message::Message,
-        report::{Known, Report},
-        step::{Job, Step},
-        values::names::VolumeId,
-        wish::{Request, Wish},
+use holdfast_core::node::{Facts, Input, Node, Output};
+use holdfast_model::{
+    drbd::{
+        ConnectionState, DiskState, Peer, PeerDevice, Resource, Role,
+        fence::FenceCode,
+        numbers::META_NAME,
+        vote::{Vote, VoteMessage},
     },
-    node::{Facts, Input, Node, Output},
+    intent::Intent,
+    message::Message,
+    report::{Known, Report},
+    step::{Job, Step},
+    values::names::VolumeId,
+    wish::{Request, Wish},
 };
 
 use crate::support::builders::{self, EIGHT, on};

@@ -1,9 +1,7 @@
 //! Growth in the model, at real sizes: 10 TiB on hard disks that write 150 MB/s and cannot zero faster.
 
-use holdfast::{
-    core::model::{drbd::DiskState, report::LEVEL},
-    sim::{Command, Session, simulate::finish},
-};
+use holdfast_model::{drbd::DiskState, report::LEVEL};
+use holdfast_sim::{Command, Session, simulate::finish};
 
 const GIB: u64 = 1 << 30;
 const TIB: u64 = 1 << 40;

@@ -2,23 +2,19 @@
 
 use std::collections::BTreeSet;
 
-use holdfast::{
-    core::{
-        model::{
-            drbd::{
-                minor_of,
-                numbers::{DEVICES_MAX, META_MINOR, META_PORT, Numbers, PEER_PORT},
-            },
-            intent::{Intent, Leg, Record},
-            report::{Known, Lv, Report, changes::ReportChanges},
-            storage::lv::lv_size_for,
-            values::names::{BoxName, VolumeName},
-        },
-        world::view::View,
+use holdfast_core::world::view::View;
+use holdfast_edge::peer::types::MAX_MESSAGE_BYTES;
+use holdfast_model::{
+    drbd::{
+        minor_of,
+        numbers::{DEVICES_MAX, META_MINOR, META_PORT, Numbers, PEER_PORT},
     },
-    edge::peer::types::MAX_MESSAGE_BYTES,
-    sim::{Command, Session},
+    intent::{Intent, Leg, Record},
+    report::{Known, Lv, Report, changes::ReportChanges},
+    storage::lv::lv_size_for,
+    values::names::{BoxName, VolumeName},
 };
+use holdfast_sim::{Command, Session};
 
 fn tell(session: &mut Session, line: &str) -> Vec<String> {
     session.command(&Command::parse(line).unwrap())

@@ -6,17 +6,13 @@ mod dead_box;
 
 use std::{fmt::Write, fs, path::Path, thread};
 
-use holdfast::{
-    core::{
-        model::{
-            intent::Assignment,
-            values::names::{BoxName, VolumeName},
-        },
-        world::{replica::Replica, view::View},
-    },
-    sim::{Command, Session, simulate::finish},
-    tree,
+use holdfast_core::world::{replica::Replica, view::View};
+use holdfast_model::{
+    intent::Assignment,
+    values::names::{BoxName, VolumeName},
 };
+use holdfast_sim::{Command, Session, simulate::finish};
+use holdfast_tree::{self as tree};
 
 /// So long a fault lasts, and after so much of it a box is given up.
 const LASTS: &str = "run 120s";
@@ -241,5 +237,5 @@ fn what_is_asked_is_done_whatever_fails_and_leaves_nothing_over() {
     let said = fs::read_to_string(&path).unwrap();
     let (head, rest) = said.split_once("| while |").unwrap();
     let (_, tail) = rest.split_once("\n\n").unwrap();
-    crate::support::golden::golden(path, &format!("{head}{table}\n{tail}"));
+    holdfast_testkit::golden::golden(path, &format!("{head}{table}\n{tail}"));
 }

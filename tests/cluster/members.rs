@@ -7,31 +7,31 @@ use std::{
     sync::Arc,
 };
 
-use holdfast::core::{
+use holdfast_core::{
     leader::{
         admit::admit,
         assign::{Tip, assign},
         replicas::take_leg,
     },
-    model::{
-        drbd::{
-            ConnectionState, Device, DiskState, Peer, PeerDevice, ReplicationState, Resource, Role,
-            numbers::META_NAME,
-            res_file::ConfFile,
-            vote::{Vote, VoteMessage},
-        },
-        intent::{Change, Intent, Record, Removed, Stamp, Txn},
-        message::Message,
-        refusal::{Errno, Refusal},
-        report::{Known, Lv, Report, Vg},
-        step::Step,
-        values::names::{BoxName, PoolName, VolumeId},
-        wish::{Request, Wish},
-    },
     node::{Input, Node, Output},
     plan::{here::Here, plan},
     status::health,
     world::{World, view::View},
+};
+use holdfast_model::{
+    drbd::{
+        ConnectionState, Device, DiskState, Peer, PeerDevice, ReplicationState, Resource, Role,
+        numbers::META_NAME,
+        res_file::ConfFile,
+        vote::{Vote, VoteMessage},
+    },
+    intent::{Change, Intent, Record, Removed, Stamp, Txn},
+    message::Message,
+    refusal::{Errno, Refusal},
+    report::{Known, Lv, Report, Vg},
+    step::Step,
+    values::names::{BoxName, PoolName, VolumeId},
+    wish::{Request, Wish},
 };
 
 use crate::support::{

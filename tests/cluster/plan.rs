@@ -1,9 +1,7 @@
 //! Properties of the plan that must hold at every instant, which a transcript (tests/scripts.rs) cannot show.
 
-use holdfast::{
-    core::model::drbd::{DiskState, ReplicationState, Resource, Role, numbers::META_NAME},
-    sim::{Command, Session},
-};
+use holdfast_model::drbd::{DiskState, ReplicationState, Resource, Role, numbers::META_NAME};
+use holdfast_sim::{Command, Session};
 
 /// A box is emptied, looked at all the time.
 #[test]

@@ -2,10 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use holdfast::{
-    core::model::{drbd::DrbdVersion, intent::Record},
-    sim::{Command, Session},
-};
+use holdfast_model::{drbd::DrbdVersion, intent::Record};
+use holdfast_sim::{Command, Session};
 
 fn session(lines: &[&str]) -> Session {
     let mut session = Session::new();

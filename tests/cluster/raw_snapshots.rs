@@ -1,20 +1,14 @@
 //! Snapshots on DRBD 8.4 of volumes that are written meanwhile.
 
-use holdfast::{
-    core::{
-        leader::rounds,
-        model::{
-            activity::{Activity, Hung, Sample},
-            drbd::DiskState,
-            intent::{Change, Record, Snapshot},
-            report::hold::Written,
-            values::names::BoxName,
-        },
-        status,
-        world::view::View,
-    },
-    sim::{Command, Session},
+use holdfast_core::{leader::rounds, status, world::view::View};
+use holdfast_model::{
+    activity::{Activity, Hung, Sample},
+    drbd::DiskState,
+    intent::{Change, Record, Snapshot},
+    report::hold::Written,
+    values::names::BoxName,
 };
+use holdfast_sim::{Command, Session};
 use serde_json::{Value, json};
 
 use crate::support::sample_cluster::change_resource;

@@ -3,13 +3,11 @@
 
 use std::collections::BTreeMap;
 
-use holdfast::core::{
-    model::{
-        drbd::{ConnectionState, DiskState, Peer, PeerDevice, Resource, numbers::META_NAME},
-        intent::Assignment,
-        report::{Known, Report},
-    },
-    node::{Facts, Input, Node, Output},
+use holdfast_core::node::{Facts, Input, Node, Output};
+use holdfast_model::{
+    drbd::{ConnectionState, DiskState, Peer, PeerDevice, Resource, numbers::META_NAME},
+    intent::Assignment,
+    report::{Known, Report},
 };
 
 use crate::support::builders::{self, NINE, nth};

@@ -1,6 +1,6 @@
 //! A disk dies and is replaced as docs/recovery.md says, in the model. vm-tests/cases/disks/replace-disk.sh has the real LVM.
 
-use holdfast::sim::{Command, Session};
+use holdfast_sim::{Command, Session};
 
 /// Commands with `; ` between them. None may print anything.
 fn run(session: &mut Session, lines: &str, case: &str) {

@@ -1,6 +1,6 @@
 //! Requests that reach the leader before a restarted daemon has read its pools.
 
-use holdfast::sim::{Command, Session};
+use holdfast_sim::{Command, Session};
 
 fn ask(session: &mut Session, line: &str) -> String {
     session.command(&Command::parse(line).unwrap()).join("\n")

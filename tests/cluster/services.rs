@@ -1,6 +1,6 @@
 //! Failover of services, with many timings. The messages are in tests/plan/services.
 
-use holdfast::sim::{Command, Session, simulate};
+use holdfast_sim::{Command, Session, simulate};
 
 fn say(session: &mut Session, line: &str) -> String {
     session.command(&Command::parse(line).unwrap()).join("\n")

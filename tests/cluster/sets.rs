@@ -1,6 +1,6 @@
 //! Scheduled snapshots of volumes that belong together.
 
-use holdfast::sim::{Command, Session};
+use holdfast_sim::{Command, Session};
 
 fn see(session: &mut Session, lines: &str) -> String {
     let said = lines.split("; ").flat_map(|line| session.command(&Command::parse(line).unwrap()));

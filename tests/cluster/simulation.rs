@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use holdfast::sim::{script, simulate};
+use holdfast_sim::{script, simulate};
 
 #[test]
 fn no_invariant_breaks_under_any_of_the_seeds() {

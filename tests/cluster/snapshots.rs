@@ -2,10 +2,8 @@
 
 use std::sync::Arc;
 
-use holdfast::{
-    sim::{Command, Session},
-    tree,
-};
+use holdfast_sim::{Command, Session};
+use holdfast_tree::{self as tree};
 
 fn see(session: &mut Session, line: &str) -> String {
     session.command(&Command::parse(line).unwrap()).join("\n")

@@ -2,22 +2,20 @@
 
 use std::collections::BTreeSet;
 
-use holdfast::{
-    core::{
-        leader::{
-            passed::Cause,
-            place::{Wanted, labels_forbid},
-            replicas::find_places,
-        },
-        model::{
-            intent::{Assignment, Volume},
-            service::Phase,
-            values::names::BoxName,
-        },
-        world::view::View,
+use holdfast_core::{
+    leader::{
+        passed::Cause,
+        place::{Wanted, labels_forbid},
+        replicas::find_places,
     },
-    sim::{Command, Rng, Session, version},
+    world::view::View,
 };
+use holdfast_model::{
+    intent::{Assignment, Volume},
+    service::Phase,
+    values::names::BoxName,
+};
+use holdfast_sim::{Command, Rng, Session, version};
 
 const VOLUMES: u64 = 5;
 

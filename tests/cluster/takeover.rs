@@ -4,21 +4,21 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use holdfast::core::{
-    model::{
-        drbd::{
-            ConnectionState, DiskState, DrbdVersion, Peer, PeerDevice, ReplicationState, Resource, Role,
-            numbers::META_NAME, res_file::ConfFile, vote::Grant,
-        },
-        intent::{Change, Cluster, Intent, Record, Stamp},
-        message::Message,
-        refusal::Errno,
-        report::{Known, Report},
-        values::names::VolumeId,
-        wish::{Request, Wish},
-    },
+use holdfast_core::{
     node::{Facts, Input, Node, Output},
     status::health,
+};
+use holdfast_model::{
+    drbd::{
+        ConnectionState, DiskState, DrbdVersion, Peer, PeerDevice, ReplicationState, Resource, Role,
+        numbers::META_NAME, res_file::ConfFile, vote::Grant,
+    },
+    intent::{Change, Cluster, Intent, Record, Stamp},
+    message::Message,
+    refusal::Errno,
+    report::{Known, Report},
+    values::names::VolumeId,
+    wish::{Request, Wish},
 };
 
 use crate::support::builders::{self, EIGHT, NINE, on};

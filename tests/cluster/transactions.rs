@@ -1,18 +1,16 @@
 //! Several requests as one, as the API makes them.
 
-use holdfast::{
-    core::model::{
-        refusal::Errno,
-        values::{
-            names::{BoxName, VolumeName},
-            properties::{Owner, Properties},
-            size::Size,
-        },
-        wish::{PLATFORMS_SINCE_LEVEL, VolumeChange, Wish},
+use holdfast_model::{
+    refusal::Errno,
+    values::{
+        names::{BoxName, VolumeName},
+        properties::{Owner, Properties},
+        size::Size,
     },
-    sim::{Command, Session},
-    tree,
+    wish::{PLATFORMS_SINCE_LEVEL, VolumeChange, Wish},
 };
+use holdfast_sim::{Command, Session};
+use holdfast_tree::{self as tree};
 
 fn run(session: &mut Session, lines: &str) -> String {
     lines

@@ -6,14 +6,12 @@ use std::{
     sync::Arc,
 };
 
-use holdfast::core::{
-    leader::assign::{Tip, assign},
-    model::{
-        drbd::{ConnectionState, DiskState, Peer, PeerDevice, Resource, Role, numbers::META_NAME},
-        intent::Assignment,
-        report::{Known, Report},
-        values::names::{BoxName, VolumeId},
-    },
+use holdfast_core::leader::assign::{Tip, assign};
+use holdfast_model::{
+    drbd::{ConnectionState, DiskState, Peer, PeerDevice, Resource, Role, numbers::META_NAME},
+    intent::Assignment,
+    report::{Known, Report},
+    values::names::{BoxName, VolumeId},
 };
 
 use crate::support::builders::{self, EIGHT, on};

@@ -1,7 +1,7 @@
 //! Wiping in the model, on hard disks that cannot zero faster than they write.
 //! vm-tests/cases/disks/wipe.sh checks the bytes.
 
-use holdfast::sim::{Command, Session};
+use holdfast_sim::{Command, Session};
 
 /// Two boxes with one disk each.
 struct Site(Session);

@@ -1,16 +1,17 @@
 //! Claiming disks.
 
-use super::{
-    Bench, Spoil,
-    help::{claim, create, disk, lv_ref, pool, refused, remove, standing, take, twice, until, vg, vg_of},
-};
-use holdfast::core::model::{
+use holdfast_model::{
     step::{LvFrom, Step, StepClass},
     storage::{disk::Standing, wipe::WipeStep},
     values::{
         names::{DiskIdent, PoolName},
         size::Size,
     },
+};
+
+use super::{
+    Bench, Spoil,
+    help::{claim, create, disk, lv_ref, pool, refused, remove, standing, take, twice, until, vg, vg_of},
 };
 
 pub fn a_disk_is_taken_only_as_the_one_that_was_seen(b: &dyn Bench) {
@@ -125,6 +126,6 @@ pub fn a_disk_of_one_pool_is_not_anothers(b: &dyn Bench) {
     assert_eq!(vg_of(b, &other), None);
     assert_eq!(standing(b, &disk.device), Standing::Claimed(pool()));
     // And what has no group gets no LV.
-    let lv = holdfast::core::model::step::LvRef { pool: other, ..lv_ref("db.0") };
+    let lv = holdfast_model::step::LvRef { pool: other, ..lv_ref("db.0") };
     refused(b, create(&lv, super::help::SIZE), StepClass::Refused);
 }

@@ -1,27 +1,26 @@
 //! What all contracts use: names and sizes, looking, and taking steps.
 
-use super::Bench;
-use holdfast::core::{
-    model::{
-        drbd::{
-            Counters, Device, Resource,
-            bitmaps::Peers,
-            res_file::{self, ConfFile},
-        },
-        intent::{Assignment, Leg},
-        report::{Known, Lv, Source, Vg},
-        step::{LvFrom, LvRef, Only, Step, StepClass, StepError},
-        storage::{
-            disk::{Disk, Standing},
-            lv,
-        },
-        values::{
-            names::{DiskIdent, PoolName, VolumeId},
-            size::Size,
-        },
+use holdfast_core::node::Facts;
+use holdfast_model::{
+    drbd::{
+        Counters, Device, Resource,
+        bitmaps::Peers,
+        res_file::{self, ConfFile},
     },
-    node::Facts,
+    intent::{Assignment, Leg},
+    report::{Known, Lv, Source, Vg},
+    step::{LvFrom, LvRef, Only, Step, StepClass, StepError},
+    storage::{
+        disk::{Disk, Standing},
+        lv,
+    },
+    values::{
+        names::{DiskIdent, PoolName, VolumeId},
+        size::Size,
+    },
 };
+
+use super::Bench;
 
 pub const MIB: u64 = 1 << 20;
 pub const DB: &str = "db";

@@ -1,18 +1,19 @@
 //! Making, filling, and not touching LVs.
 
-use super::{
-    Bench,
-    help::{
-        MIB, SIZE, create, create_md, db_lv, grow, id, lv, lv_ref, lv_size, pool, refused, remove, take,
-        twice, vg,
-    },
-};
-use holdfast::core::model::{
+use holdfast_model::{
     report::Lv,
     step::{LvFrom, LvRef, Step, StepClass},
     values::{
         names::{PoolName, VolumeId},
         size::Size,
+    },
+};
+
+use super::{
+    Bench,
+    help::{
+        MIB, SIZE, create, create_md, db_lv, grow, id, lv, lv_ref, lv_size, pool, refused, remove, take,
+        twice, vg,
     },
 };
 

@@ -1,18 +1,19 @@
 //! Files, and bringing a resource up until it has data.
 
+use holdfast_model::{
+    drbd::{
+        ConnectionState, DiskState, Role,
+        res_file::{self, ConfFile},
+    },
+    step::{SeedHow, Step, StepClass},
+};
+
 use super::{
     Bench,
     help::{
         DB, MINOR, SIZE, adjust, connect, counters, demote, detach_by_force, device, device_size, disconnect,
         down, file, found, lone, promote, refused, remove_conf, resize, resume_io, text, twice, write_conf,
     },
-};
-use holdfast::core::model::{
-    drbd::{
-        ConnectionState, DiskState, Role,
-        res_file::{self, ConfFile},
-    },
-    step::{SeedHow, Step, StepClass},
 };
 
 pub fn seed(how: SeedHow) -> Step {

@@ -1,5 +1,13 @@
 //! What a thin pool and a zpool both promise: one volume's life with a snapshot and a clone.
 
+use holdfast_model::{
+    intent::Round,
+    report::hold::{Held, Pause},
+    step::{LvFrom, LvRef, SeedHow, SnapRef, SnapStep, Step, StepClass, Take},
+    storage::disk::Standing,
+    values::{names::VolumeId, size::Size},
+};
+
 use super::{
     Bench,
     help::{
@@ -7,13 +15,6 @@ use super::{
         pool, promote, refused, remove, remove_conf, standing, take, text, twice_when_closed, until, vg,
         vg_of, write_conf,
     },
-};
-use holdfast::core::model::{
-    intent::Round,
-    report::hold::{Held, Pause},
-    step::{LvFrom, LvRef, SeedHow, SnapRef, SnapStep, Step, StepClass, Take},
-    storage::disk::Standing,
-    values::{names::VolumeId, size::Size},
 };
 
 const HEADROOM: Size = Size(16 * MIB);

@@ -1,5 +1,12 @@
 //! Promises of two or three boxes to each other. Each runs in all of them at once; `meet` keeps them in step.
 
+use holdfast_model::{
+    drbd::{ConnectionState, DiskState, Peer, PeerDevice, ReplicationState, Resource, Role, bitmaps::Peers},
+    intent::Assignment,
+    step::{LvFrom, LvRef, Only, SeedHow, Step, StepClass},
+    values::size::Size,
+};
+
 use super::{
     Bench,
     help::{
@@ -8,12 +15,6 @@ use super::{
         promote, refused, remove, remove_conf, resize, resume_io, standing, take, text, twice,
         twice_when_closed, until, vg, write_conf,
     },
-};
-use holdfast::core::model::{
-    drbd::{ConnectionState, DiskState, Peer, PeerDevice, ReplicationState, Resource, Role, bitmaps::Peers},
-    intent::Assignment,
-    step::{LvFrom, LvRef, Only, SeedHow, Step, StepClass},
-    values::size::Size,
 };
 
 /// Another volume of the same boxes.
@@ -137,7 +138,7 @@ pub fn replicas_find_each_other_and_are_declared_equal(all: &Boxes<'_>) {
         let disk = disk(b, &b.disks()[0]);
         twice(b, claim(&disk.device, disk.ident));
         until(b, "claimed", || {
-            matches!(standing(b, &disk.device), holdfast::core::model::storage::disk::Standing::Claimed(_))
+            matches!(standing(b, &disk.device), holdfast_model::storage::disk::Standing::Claimed(_))
         });
         all.make_replica(&db_lv(), DB, MINOR, SIZE);
     }

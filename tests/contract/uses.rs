@@ -1,5 +1,11 @@
 //! A resource that has data: used, grown, taken down, brought back, removed.
 
+use holdfast_model::{
+    drbd::{DiskState, Role},
+    step::{LvRef, StepClass},
+    values::{names::VolumeId, size::Size},
+};
+
 use super::{
     Bench,
     help::{
@@ -7,11 +13,6 @@ use super::{
         found, grow, lv, lv_size, pool, promote, refused, remove, remove_conf, resize, twice,
         twice_when_closed, until, vg,
     },
-};
-use holdfast::core::model::{
-    drbd::{DiskState, Role},
-    step::{LvRef, StepClass},
-    values::{names::VolumeId, size::Size},
 };
 
 /// Ready, as a contract found it.

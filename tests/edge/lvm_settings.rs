@@ -12,17 +12,15 @@ use std::{
     sync::{Arc, mpsc::channel},
 };
 
-use holdfast::{
-    core::model::{
-        report::{Known, Vg},
-        step::{LvRef, StepError},
-        storage::wipe::WipeStep,
-        values::{
-            names::{DiskIdent, PoolName, VolumeId},
-            size::Size,
-        },
+use holdfast_edge::{disks::zero, lvm::Lvm, run::Programs};
+use holdfast_model::{
+    report::{Known, Vg},
+    step::{LvRef, StepError},
+    storage::wipe::WipeStep,
+    values::{
+        names::{DiskIdent, PoolName, VolumeId},
+        size::Size,
     },
-    edge::{disks::zero, lvm::Lvm, run::Programs},
 };
 
 /// Set in the namespace: the loop devices, and a folder of the test's own.
@@ -53,7 +51,7 @@ fn inside(test: &str) -> bool {
         return true;
     }
     if let Err(missing) = Programs::resolve() {
-        crate::support::skip::skip(&missing.to_string());
+        holdfast_testkit::skip::skip(&missing.to_string());
         return false;
     }
     let temp = tempfile::tempdir().unwrap();
@@ -87,7 +85,7 @@ fn inside(test: &str) -> bool {
             let why = String::from_utf8_lossy(&output.stderr);
             assert!(output.status.success() && said.contains("1 passed"), "{said}\n{why}");
         }
-        Err(why) => crate::support::skip::skip(&why.to_string()),
+        Err(why) => holdfast_testkit::skip::skip(&why.to_string()),
     }
     false
 }

@@ -7,20 +7,22 @@ use std::{
     time::Duration,
 };
 
-use crate::contract::{self, Bench, Held, Members, Spoil};
-use holdfast::{
-    core::model::{
-        drbd::{DrbdVersion, Resource},
-        values::{
-            names::{BoxName, DiskIdent, DiskName, PoolName},
-            size::Size,
-        },
+use holdfast_daemon::host::Host;
+use holdfast_model::{
+    drbd::{DrbdVersion, Resource},
+    values::{
+        names::{BoxName, DiskIdent, DiskName, PoolName},
+        size::Size,
     },
-    host::Host,
-    sim::{
-        Content, LogicalVolume, ModelHost, World,
-        drbd::{BoxId, Version},
-    },
+};
+use holdfast_sim::{
+    Content, LogicalVolume, World,
+    drbd::{BoxId, Version},
+};
+
+use crate::{
+    contract::{self, Bench, Held, Members, Spoil},
+    edge::model_host::ModelHost,
 };
 
 const EIGHT: DrbdVersion = DrbdVersion { major: 8, minor: 4, patch: 11 };

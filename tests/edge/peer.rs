@@ -17,14 +17,13 @@ use std::{
     time::{Duration, Instant},
 };
 
-use holdfast::edge::peer::{
+use holdfast_edge::peer::{
     Identity, Links, join,
     types::{
         LinkKeys, MAX_HANDSHAKES, MAX_HANDSHAKES_FROM_ONE, MAX_MESSAGE_BYTES, Member, PeerError, PeerEvent,
         QUEUE_BYTES,
     },
 };
-
 use nix::sys::socket::{AddressFamily, SockFlag, SockType, SockaddrIn, bind, connect, socket};
 
 const LIMIT: Duration = Duration::from_secs(20);
@@ -236,7 +235,7 @@ fn two_members_talk_both_ways_in_order() {
 fn an_idle_link_stays_up() {
     let (a, b) = linked();
     // Longer than the time after which silence is death.
-    std::thread::sleep(Duration::from_millis(holdfast::edge::peer::types::DEAD_AFTER_MS + 1_000));
+    std::thread::sleep(Duration::from_millis(holdfast_edge::peer::types::DEAD_AFTER_MS + 1_000));
     assert!(a.drained().is_empty() && b.drained().is_empty());
     assert!(a.links.send("b", b"x".to_vec()));
     assert_eq!(b.message("a"), b"x");

@@ -10,14 +10,13 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use crate::support::recording::{self, Recording, replay};
-use holdfast::{
-    core::model::{
-        drbd::{DiskState, Role},
-        step::StepClass,
-    },
-    edge::{lvm::report::VgReport, outcome::class_of},
+use holdfast_edge::lvm::report::VgReport;
+use holdfast_model::{
+    drbd::{DiskState, Role},
+    step::{StepClass, errors::class_of},
 };
+
+use crate::support::recording::{self, Recording, replay};
 
 const VERSIONS: [&str; 2] = ["8.4", "9.2"];
 

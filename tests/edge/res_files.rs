@@ -10,7 +10,7 @@ use std::{
     process::Command,
 };
 
-use holdfast::core::model::{
+use holdfast_model::{
     drbd::{
         DrbdVersion,
         numbers::{META_MINOR, META_NAME, META_PORT, META_SIZE},
@@ -125,7 +125,7 @@ fn files_are_written_as_the_golden_ones() {
         let assignment = Assignment { asks: fenced, fenced, ..assignment };
         let members = if name.ends_with("-paths") { with_seconds(members(net)) } else { members(net) };
         let text = res_file::render(&assignment, &members, drbd);
-        crate::support::golden::golden(golden_path(name), &text);
+        holdfast_testkit::golden::golden(golden_path(name), &text);
     }
 }
 
@@ -165,7 +165,7 @@ fn up(drbd: DrbdVersion, file: &Path) -> Option<String> {
     let name = file.display();
     let tool = if drbd.is_9() { "/usr/sbin/drbdadm" } else { "/lib/drbd/drbdadm-84" };
     if !PathBuf::from(tool).exists() {
-        crate::support::skip::skip(&format!("{name}: {tool} is not installed (package drbd-utils)"));
+        holdfast_testkit::skip::skip(&format!("{name}: {tool} is not installed (package drbd-utils)"));
         return None;
     }
     // The file's own host names hold here, and `-d` only prints: neither the module nor root is needed.

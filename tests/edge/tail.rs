@@ -6,13 +6,11 @@ use std::{
     process::Command,
 };
 
-use holdfast::{
-    core::model::{
-        drbd::bitmaps::Peers, report::Tail, step::TailStep, storage::lv::data_in, values::size::Size,
-    },
-    edge::tail::Backing,
-    sim::version,
+use holdfast_edge::tail::Backing;
+use holdfast_model::{
+    drbd::bitmaps::Peers, report::Tail, step::TailStep, storage::lv::data_in, values::size::Size,
 };
+use holdfast_sim::version;
 
 const MIB: u64 = 1 << 20;
 const MINOR: u32 = 990;
@@ -28,7 +26,7 @@ struct Image {
 impl Image {
     fn new(name: &str, major: u8, bytes: u64) -> Option<Self> {
         if !fs::exists("/usr/sbin/drbdmeta").unwrap() || !nix::unistd::geteuid().is_root() {
-            crate::support::skip::skip("it needs drbdmeta and root");
+            holdfast_testkit::skip::skip("it needs drbdmeta and root");
             return None;
         }
         let path = format!("{}/tail-{name}", env!("CARGO_TARGET_TMPDIR"));

@@ -8,15 +8,13 @@ use std::{
     path::Path,
 };
 
-use holdfast::{
-    core::model::{
-        storage::disk::{Evidence, Opinion, Standing, standing},
-        values::size::Size,
-    },
-    edge::{
-        disks::blkid::{self, zeroes},
-        run::Programs,
-    },
+use holdfast_edge::{
+    disks::blkid::{self, zeroes},
+    run::Programs,
+};
+use holdfast_model::{
+    storage::disk::{Evidence, Opinion, Standing, standing},
+    values::size::Size,
 };
 
 /// Its name, and what `tests/zoo/pack` printed.
@@ -100,7 +98,7 @@ fn none_of_the_zoo_is_taken_but_the_truly_blank() {
         }
     }
     if let Err(missing) = programs {
-        crate::support::skip::skip(&format!("blkid was not asked about {skipped} disks: {missing}"));
+        holdfast_testkit::skip::skip(&format!("blkid was not asked about {skipped} disks: {missing}"));
     }
     println!("{others} disks that are not blank, {blank} that are");
     assert!(wrong.is_empty(), "taken and not blank, or blank and not taken: {wrong:?}");
@@ -111,7 +109,7 @@ fn none_of_the_zoo_is_taken_but_the_truly_blank() {
 fn why_a_disk_without_a_signature_is_left_alone_says_what_to_do() {
     let programs = match Programs::resolve() {
         Ok(programs) => programs.with_own(env!("CARGO_BIN_EXE_holdfast")),
-        Err(missing) => return crate::support::skip::skip(&missing.to_string()),
+        Err(missing) => return holdfast_testkit::skip::skip(&missing.to_string()),
     };
     let scratch = tempfile::NamedTempFile::new().unwrap().into_temp_path();
     let device = scratch.to_str().unwrap();

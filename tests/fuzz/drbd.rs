@@ -3,14 +3,11 @@
 
 use std::{collections::BTreeMap, fs, os::unix::fs::PermissionsExt, sync::mpsc::channel, time::Duration};
 
-use super::{
-    make,
-    runs::{all_fixtures, fixture, is_sentence, runs},
-};
-use holdfast::{
-    core::model::drbd::{DrbdVersion, Resource, parse_out_of_sync},
-    edge::drbd::events::{Event, EventStream, Model, StreamEvent, Verb, parse_line},
-};
+use holdfast_edge::drbd::events::{Event, EventStream, Model, StreamEvent, Verb, parse_line};
+use holdfast_model::drbd::{DrbdVersion, Resource, parse_out_of_sync};
+use holdfast_testkit::runs::{all_fixtures, fixture, is_sentence, runs};
+
+use super::make;
 
 const NINE: DrbdVersion = DrbdVersion { major: 9, minor: 2, patch: 18 };
 

@@ -2,17 +2,16 @@
 
 use std::{fs, path::PathBuf};
 
-use super::{
-    make,
+use holdfast_core::world::view::View;
+use holdfast_daemon::own_store;
+use holdfast_edge::store::{export_paths, read_export, types::Records, write_export};
+use holdfast_model::intent::Intent;
+use holdfast_testkit::{
     random::Random,
     runs::{is_sentence, runs},
-    sample_cluster as world,
 };
-use holdfast::{
-    core::{model::intent::Intent, world::view::View},
-    edge::store::{export_paths, read_export, types::Records, write_export},
-    own_store,
-};
+
+use super::{make, sample_cluster as world};
 
 struct Place(tempfile::TempDir);
 

@@ -3,12 +3,14 @@
 
 use std::{fs, path::Path};
 
-use super::{
-    make,
+use holdfast_edge::run::Call;
+use holdfast_sim::Command;
+use holdfast_testkit::{
     random::Random,
     runs::{is_sentence, runs},
 };
-use holdfast::{edge::run::Call, sim::Command};
+
+use super::make;
 
 fn call(random: &mut Random) -> Call {
     let output = |random: &mut Random| (0..random.below(4)).map(|_| make::text(random)).collect::<String>();

@@ -3,14 +3,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast::edge::lvm::report::{Lv, Pv, Vg, VgReport};
-use serde_json::{Map, Value, json};
-
-use super::{
-    make,
+use holdfast_edge::lvm::report::{Lv, Pv, Vg, VgReport};
+use holdfast_testkit::{
     random::Random,
     runs::{all_fixtures, is_sentence, runs},
 };
+use serde_json::{Map, Value, json};
+
+use super::make;
 
 fn tags(random: &mut Random) -> BTreeSet<String> {
     let words = ["holdfast", "holdfast.id=0000000000000001", "holdfast.fresh", "x"];

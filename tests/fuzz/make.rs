@@ -5,8 +5,7 @@ use std::{
     net::{IpAddr, Ipv6Addr},
 };
 
-use super::random::Random;
-use holdfast::core::model::{
+use holdfast_model::{
     drbd::{
         ConnectionState, Device, DiskState, DrbdVersion, Peer, PeerDevice, ReplicationState, Resource, Role,
         bitmaps::Peers,
@@ -41,6 +40,7 @@ use holdfast::core::model::{
     },
     wish::{DeviceChange, GroupChange, Or, Request, SnapWish, VolumeChange, Whose, WipeOrder, Wish},
 };
+use holdfast_testkit::random::Random;
 
 const BOXES: [&str; 4] = ["box1", "box2", "box3", "box4"];
 const NAMES: [&str; 6] = ["db", "web", "a", "..9", "x.0", "default"];
@@ -96,8 +96,8 @@ pub fn on(random: &mut Random) -> BoxName {
 
 pub fn address(random: &mut Random) -> IpAddr {
     match random.below(3) {
-        0 => IpAddr::V6(Ipv6Addr::from(u128::from(random.next()) << 64 | u128::from(random.next()))),
-        _ => IpAddr::from([10, 0, 0, random.next() as u8]),
+        0 => IpAddr::V6(Ipv6Addr::from(u128::from(random.any()) << 64 | u128::from(random.any()))),
+        _ => IpAddr::from([10, 0, 0, random.any() as u8]),
     }
 }
 
@@ -223,7 +223,7 @@ pub fn volume(random: &mut Random) -> Volume {
         exact_name: false,
         undeployed: random.one_in(9),
         live_clone: random.one_in(9).then(|| {
-            LiveClone { of: id(random), round: id(random), at_s: random.next(), failure: maybe(random, text) }
+            LiveClone { of: id(random), round: id(random), at_s: random.any(), failure: maybe(random, text) }
                 .into()
         }),
         filesystem: maybe(random, filesystem),
@@ -271,8 +271,8 @@ pub fn assignment(random: &mut Random) -> Assignment {
         fenced: random.one_in(2),
         seed: maybe(random, on),
         legs: some(random, 4, |random| (on(random), leg(random))).into_iter().collect(),
-        gone: (0..random.below(3)).map(|_| random.next() as u8).collect(),
-        left_out: (0..random.below(2)).map(|_| (on(random), random.next() as u8)).collect(),
+        gone: (0..random.below(3)).map(|_| random.any() as u8).collect(),
+        left_out: (0..random.below(2)).map(|_| (on(random), random.any() as u8)).collect(),
         lives: random.below(3) as u32,
         block_bytes: *random.pick(&[0, 512, 4096]),
         exact_blocks: false,
@@ -291,7 +291,7 @@ pub fn assignment(random: &mut Random) -> Assignment {
             number: random.below(3) as u32,
             force: false,
             on_failing_disk: false,
-            at_s: random.next(),
+            at_s: random.any(),
             differs_kib: maybe(random, Random::next),
         }),
         unformatted: random.one_in(9),
@@ -324,8 +324,8 @@ fn removed(random: &mut Random) -> Removed {
     Removed {
         volume,
         assignment,
-        at_s: random.next() >> 30,
-        kept_s: random.next() >> random.below(64),
+        at_s: random.any() >> 30,
+        kept_s: random.any() >> random.below(64),
         unseen: false,
     }
 }
@@ -350,7 +350,7 @@ fn snapshot(random: &mut Random) -> Snapshot {
         of: id(random),
         round: id(random),
         name: snapshot_name(random),
-        at_s: random.next() >> 30,
+        at_s: random.any() >> 30,
         scheduled: random.one_in(2),
         retried: false,
         group_size: None,
@@ -398,8 +398,8 @@ fn cluster(random: &mut Random) -> Cluster {
         preferred: None,
         snapshot_pause_s: maybe(random, Random::number),
         operators: None,
-        heal_after_s: maybe(random, |random| random.next() >> random.below(64)),
-        trash_keep_s: random.next() >> random.below(64),
+        heal_after_s: maybe(random, |random| random.any() >> random.below(64)),
+        trash_keep_s: random.any() >> random.below(64),
         properties: properties(random),
         credentials: properties(random),
     }
@@ -427,7 +427,7 @@ fn member(random: &mut Random) -> Member {
 
 /// Of an epoch long ago: a leader gives way to who began later.
 pub fn stamp(random: &mut Random) -> Stamp {
-    let revision = if random.one_in(9) { random.number() } else { random.next() >> (25 + random.below(39)) };
+    let revision = if random.one_in(9) { random.number() } else { random.any() >> (25 + random.below(39)) };
     Stamp { epoch: random.below(5) as u64, revision }
 }
 
@@ -443,7 +443,7 @@ pub fn record(random: &mut Random) -> Record {
             pool: pool(random),
             options: word(random, &OPTIONS),
             spread: spread(random),
-            check_every_s: Some(random.next()),
+            check_every_s: Some(random.any()),
             local_after_s: maybe(random, Random::next),
             schedule: Schedule { every_s: random.number(), yields: random.one_in(2), ..Schedule::default() },
             backup: None,
@@ -615,9 +615,7 @@ pub fn resources(random: &mut Random) -> BTreeMap<String, Resource> {
 pub fn version(random: &mut Random) -> DrbdVersion {
     match random.below(3) {
         0 => DrbdVersion { major: 8, minor: 4, patch: 11 },
-        1 => {
-            DrbdVersion { major: random.next() as u8, minor: random.next() as u8, patch: random.next() as u8 }
-        }
+        1 => DrbdVersion { major: random.any() as u8, minor: random.any() as u8, patch: random.any() as u8 },
         _ => DrbdVersion { major: 9, minor: 2, patch: 18 },
     }
 }
@@ -718,7 +716,7 @@ pub fn report(random: &mut Random) -> Report {
         votes: some(random, 2, |random| (id(random), grant(random))).into_iter().collect(),
         unsure: some(random, 2, id).into_iter().collect(),
         fences: some(random, 2, |random| (id(random), random.below(3) as u32)).into_iter().collect(),
-        checked: some(random, 2, |random| (id(random), (random.below(3) as u32, random.next())))
+        checked: some(random, 2, |random| (id(random), (random.below(3) as u32, random.any())))
             .into_iter()
             .collect(),
         key: if random.one_in(9) { text(random) } else { key(random) },
@@ -824,7 +822,7 @@ fn wish(random: &mut Random) -> Wish {
         9 => Wish::RemoveGroup(group_name(random)),
         10 => {
             let change = GroupChange {
-                replicas: maybe(random, |random| random.next() as u8),
+                replicas: maybe(random, |random| random.any() as u8),
                 pool: maybe(random, pool),
                 options: maybe(random, |random| word(random, &OPTIONS)),
                 spread: maybe(random, spread),
@@ -844,7 +842,7 @@ fn wish(random: &mut Random) -> Wish {
             0 => Wish::RenameVolume(volume_name(random), volume_name(random)),
             1 => Wish::BringBack(text(random), volume_name(random)),
             2 => Wish::Purge(text(random)),
-            _ => Wish::SetTrashKeep(random.next()),
+            _ => Wish::SetTrashKeep(random.any()),
         },
         12 => Wish::Bring(member(random), key(random), some(random, 6, record)),
         _ => Wish::Join(member(random), key(random)),

@@ -1,11 +1,13 @@
 //! What boxes say to each other, as text: any text is a message or an error, and a message reads back the
 //! same.
 
-use super::{make, runs::runs};
-use holdfast::core::model::{
+use holdfast_model::{
     intent::Record,
     message::{JoinAnswer, JoinAsk, Message},
 };
+use holdfast_testkit::runs::runs;
+
+use super::make;
 
 #[test]
 fn every_message_reads_back_and_every_other_text_is_one_or_an_error() {

@@ -6,23 +6,21 @@ use std::{
     sync::Arc,
 };
 
-use super::{
-    make, paths,
+use holdfast_core::node::{Facts, Input, Node, Output};
+use holdfast_model::{
+    drbd::res_file::{self, ConfFile},
+    intent::{Change, Intent, Record, Stamp, Txn},
+    message::Message,
+    report::{Known, Report, Source},
+    step::{Job, Step, StepClass, StepError},
+    values::names::BoxName,
+};
+use holdfast_testkit::{
     random::Random,
     runs::{Run, runs},
-    sample_cluster as world,
 };
-use holdfast::core::{
-    model::{
-        drbd::res_file::{self, ConfFile},
-        intent::{Change, Intent, Record, Stamp, Txn},
-        message::Message,
-        report::{Known, Report, Source},
-        step::{Job, Step, StepClass, StepError},
-        values::names::BoxName,
-    },
-    node::{Facts, Input, Node, Output},
-};
+
+use super::{make, paths, sample_cluster as world};
 
 /// A write is answered in 10 s; and a second for the clock's tick.
 const ANSWERED_WITHIN_MS: u64 = 11_000;

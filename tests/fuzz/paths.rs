@@ -2,24 +2,20 @@
 
 use std::collections::BTreeSet;
 
+use holdfast_core::world::view::View;
+use holdfast_model::{
+    intent::Intent,
+    refusal::Errno,
+    report::Known,
+    wish::{SnapWish, VolumeChange, Whose, Wish},
+};
+use holdfast_testkit::{random::Random, runs::runs};
+use holdfast_tree::{self as tree, Kind};
+
 use super::{
     make,
-    random::Random,
-    runs::runs,
     sample_cluster::{self as world, walk},
     values::check_refusal,
-};
-use holdfast::{
-    core::{
-        model::{
-            intent::Intent,
-            refusal::Errno,
-            report::Known,
-            wish::{SnapWish, VolumeChange, Whose, Wish},
-        },
-        world::view::View,
-    },
-    tree::{self, Kind},
 };
 
 /// Files that may have more than one line.

@@ -9,17 +9,17 @@ use std::{
     time::Duration,
 };
 
-use snow::{Builder, HandshakeState, TransportState};
-
-use super::{
-    make,
-    random::Random,
-    runs::{is_sentence, runs},
-};
-use holdfast::edge::peer::{
+use holdfast_edge::peer::{
     Identity, Links, join,
     types::{LinkKeys, MAX_JOIN_BYTES, Member, PeerEvent},
 };
+use holdfast_testkit::{
+    random::Random,
+    runs::{is_sentence, runs},
+};
+use snow::{Builder, HandshakeState, TransportState};
+
+use super::make;
 
 const LIMIT: Duration = Duration::from_secs(60);
 const PATTERN: &str = "Noise_XXpsk3_25519_ChaChaPoly_BLAKE2s";

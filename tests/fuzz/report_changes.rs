@@ -2,12 +2,11 @@
 
 use std::sync::Arc;
 
-use holdfast::core::{
-    model::{intent::Intent, message::Message, report::Report, values::names::BoxName},
-    node::{Input, Node, Outbox},
-};
+use holdfast_core::node::{Input, Node, Outbox};
+use holdfast_model::{intent::Intent, message::Message, report::Report, values::names::BoxName};
+use holdfast_testkit::runs::runs;
 
-use super::{make, runs::runs};
+use super::make;
 
 fn wired(message: &Message) -> Message {
     serde_json::from_slice(&serde_json::to_vec(message).unwrap()).unwrap()

@@ -1,7 +1,6 @@
 //! Files of the system that are not ours: `/etc/fstab`, other `.res` files, `/proc/drbd`.
 
-use super::runs::damaged;
-use holdfast::core::model::{
+use holdfast_model::{
     boot_units::{UnitFile, boot_units},
     drbd::{
         fence::{may_miss_write, parse_peer_disk},
@@ -10,6 +9,7 @@ use holdfast::core::model::{
     fstab::{Surroundings, Table, findings::findings},
     report::mounts::FstabLine,
 };
+use holdfast_testkit::runs::damaged;
 
 const FSTAB: [&str; 5] = [
     "/cluster/volumes/db/device /srv/db ext4 _netdev,nofail 0 0\n",

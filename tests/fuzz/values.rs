@@ -1,31 +1,29 @@
 //! What is written into files: refused in a sentence, or taken, and then it reads back and may be written
 //! again.
 
+use holdfast_core::{
+    leader::admit::admit,
+    world::{World, view::View},
+};
+use holdfast_model::{
+    backup::BackupWish,
+    intent::{Change, Check, Checking, DiskWish, Intent, PoolKind, Record, moved},
+    refusal::Refusal,
+    service::{self, Service},
+    storage::claim_policy::Policy,
+    values::{
+        names::{BoxName, DiskName, PoolName},
+        properties::Owner,
+        service::Spec,
+    },
+    wish::{Request, ServeWish, SnapWish, Wish},
+};
+use holdfast_testkit::runs::{Run, is_sentence, runs};
+use holdfast_tree::{self as tree, Kind};
+
 use super::{
     make,
-    runs::{Run, is_sentence, runs},
     sample_cluster::{self as world, walk},
-};
-use holdfast::core::model::values::properties::Owner;
-use holdfast::core::model::{
-    service::{self, Service},
-    values::service::Spec,
-    wish::ServeWish,
-};
-use holdfast::{
-    core::{
-        leader::admit::admit,
-        model::{
-            backup::BackupWish,
-            intent::{Change, Check, Checking, DiskWish, Intent, PoolKind, Record, moved},
-            refusal::Refusal,
-            storage::claim_policy::Policy,
-            values::names::{BoxName, DiskName, PoolName},
-            wish::{Request, SnapWish, Wish},
-        },
-        world::{World, view::View},
-    },
-    tree::{self, Kind},
 };
 
 const SCRAPS: [&[u8]; 28] = [

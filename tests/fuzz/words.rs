@@ -1,11 +1,6 @@
 //! Names, sizes, ids and tokens: what is taken is what the rule says, and prints as it was read.
 
-use super::{
-    make,
-    random::Random,
-    runs::{Run, is_sentence, runs},
-};
-use holdfast::core::model::{
+use holdfast_model::{
     refusal::Refusal,
     util::hex,
     values::{
@@ -14,6 +9,12 @@ use holdfast::core::model::{
         token::Token,
     },
 };
+use holdfast_testkit::{
+    random::Random,
+    runs::{Run, is_sentence, runs},
+};
+
+use super::make;
 
 const WORDS: [&str; 16] = [
     "db",
@@ -155,8 +156,7 @@ fn sizes_print_as_they_read_and_never_overflow() {
 }
 
 fn token(random: &mut Random) -> Token {
-    let address =
-        |random: &mut Random| std::net::SocketAddr::new(make::address(random), random.next() as u16);
+    let address = |random: &mut Random| std::net::SocketAddr::new(make::address(random), random.any() as u16);
     Token {
         cluster: make::text(random).chars().take(60).collect(),
         server: make::name(random),

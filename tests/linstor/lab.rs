@@ -2,17 +2,15 @@
 
 use std::time::Duration;
 
-use holdfast::{
-    api::linstor::{Cluster, Request, serve},
-    core::model::{
-        refusal::{Errno, Refusal},
-        wish::Wish,
-    },
-    sim::{Command, Session},
-    tree::{
-        self,
-        inventory::{Inventory, Scope},
-    },
+use holdfast_api::linstor::{Cluster, Request, serve};
+use holdfast_model::{
+    refusal::{Errno, Refusal},
+    wish::Wish,
+};
+use holdfast_sim::{Command, Session};
+use holdfast_tree::{
+    self as tree,
+    inventory::{Inventory, Scope},
 };
 use serde_json::Value;
 

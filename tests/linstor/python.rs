@@ -7,12 +7,11 @@ use std::{
     process::{Command, Stdio},
 };
 
+use holdfast_testkit::skip::skip;
 use nix::{
     sys::signal::{Signal, kill},
     unistd::Pid,
 };
-
-use crate::skip::skip;
 
 #[test]
 fn python_linstor_manages_a_volume_in_the_sandbox() {

@@ -1,6 +1,6 @@
 //! Calls that fail, are repeated, or overlap with others.
 
-use holdfast::core::model::{
+use holdfast_model::{
     intent::Volume,
     values::names::{GroupName, VolumeId, VolumeName},
 };

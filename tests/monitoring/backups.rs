@@ -1,11 +1,9 @@
 //! The daemon's part of off-site backups: the schedule, the record of runs, and what is reported without any run.
 
-use holdfast::{
-    core::model::backup::{Destination, Plan, State},
-    tree::{
-        self,
-        inventory::{Inventory, Scope},
-    },
+use holdfast_model::backup::{Destination, Plan, State};
+use holdfast_tree::{
+    self as tree,
+    inventory::{Inventory, Scope},
 };
 
 use super::site::{Site, THIN};

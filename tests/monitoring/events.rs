@@ -1,6 +1,6 @@
 //! `events` tells what happened.
 
-use holdfast::core::model::activity::Event;
+use holdfast_model::activity::Event;
 
 use super::site::{FAULTS, Site, THIN};
 

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, fs};
 
-use holdfast::core::status::problem::Code;
+use holdfast_core::status::problem::Code;
 use serde_json::Value;
 
 use super::site::{FAULTS, HOSTILE, Site};
@@ -63,7 +63,7 @@ fn the_reference_has_every_code_and_metric() {
         let ((name, help), series) = (lines[0].split_once(' ').unwrap(), series(lines[2]));
         page += &format!("| `{name}` | {} | {help} |\n", series.split_once(' ').unwrap_or_default().1);
     }
-    crate::support::golden::golden("docs/monitoring-reference.md", &page);
+    holdfast_testkit::golden::golden("docs/monitoring-reference.md", &page);
 }
 
 #[test]

@@ -7,10 +7,10 @@ use std::{
     process::{Child, Command},
 };
 
+use holdfast_testkit::{poll::until, skip};
 use serde_json::{Value, json};
 
 use super::site::{FAULTS, Site, THIN};
-use crate::support::{poll::until, skip};
 
 const PROMTOOL: &str = "target/prometheus/usr/bin/promtool";
 

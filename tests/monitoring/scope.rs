@@ -2,10 +2,8 @@
 
 use std::{fs, path::Path};
 
-use holdfast::{
-    core::{monitor::Monitor, world::view::View},
-    sim::{Command, Session},
-};
+use holdfast_core::{monitor::Monitor, world::view::View};
+use holdfast_sim::{Command, Session};
 
 /// Runs a plan script's commands with pauses between them, and returns how many events box1 logged.
 fn compare(script: &Path) -> usize {

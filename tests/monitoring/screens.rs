@@ -1,9 +1,8 @@
 //! What `top` shows at 80 by 24.
 
-use holdfast::{
-    top::{Screen, Theme},
-    tree::document::Volume,
-};
+use holdfast_testkit::golden::golden;
+use holdfast_tools::top::{Screen, Theme};
+use holdfast_tree::document::Volume;
 use ratatui::{
     buffer::Buffer,
     crossterm::event::KeyCode::{self, Char, Down, End, Enter, Esc, Tab},
@@ -12,7 +11,6 @@ use ratatui::{
 };
 
 use super::site::{FAULTS, Site};
-use crate::support::golden::golden;
 
 const FULL: Theme = Theme { colour: true, unicode: true };
 

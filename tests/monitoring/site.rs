@@ -2,17 +2,13 @@
 
 use std::sync::Arc;
 
-use holdfast::{
-    core::{
-        model::{
-            activity::{Io, News, Sample},
-            report::Known,
-        },
-        world::view::View,
-    },
-    sim::{Command, Session, monitors::Monitors},
-    tree::{self, document::Status},
+use holdfast_core::world::view::View;
+use holdfast_model::{
+    activity::{Io, News, Sample},
+    report::Known,
 };
+use holdfast_sim::{Command, Session, monitors::Monitors};
+use holdfast_tree::{self as tree, document::Status};
 
 /// Text that would break out of a JSON string, a label, a shell word or a terminal.
 pub const HOSTILE: &str = "a\"b\\c\u{1b}[2J\u{7f}\u{9b} $(id) \u{e4}\u{1f4be}";

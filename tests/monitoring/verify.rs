@@ -2,10 +2,9 @@
 
 use std::sync::Arc;
 
-use holdfast::{
-    core::{model::intent::Group, status},
-    tree::document::Status,
-};
+use holdfast_core::status;
+use holdfast_model::intent::Group;
+use holdfast_tree::document::Status;
 
 use super::site::Site;
 

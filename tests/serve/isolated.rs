@@ -2,15 +2,12 @@
 
 use std::{fs, path::Path, process::Command, thread};
 
-use holdfast::{
-    core::model::{
-        service::Config,
-        values::{names::VolumeId, service::Spec},
-    },
-    serve::files::{Files, ROOT},
+use holdfast_daemon::serve::files::{Files, ROOT};
+use holdfast_model::{
+    service::Config,
+    values::{names::VolumeId, service::Spec},
 };
-
-use crate::skip::skip;
+use holdfast_testkit::skip::skip;
 
 const INSIDE: &str = "HOLDFAST_TEST_ISOLATED";
 

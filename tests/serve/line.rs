@@ -1,6 +1,6 @@
 //! The `serve` line and CHAP credentials, as typed.
 
-use holdfast::core::model::values::{
+use holdfast_model::values::{
     names::VolumeId,
     service::{Chap, MountPoint, Spec},
 };

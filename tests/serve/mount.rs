@@ -7,13 +7,11 @@ use std::{
     process::Command,
 };
 
-use holdfast::{
-    core::model::values::service::MountPoint,
-    serve::mount::{Filesystem, Unmounting, flush, resolve},
-};
+use holdfast_daemon::serve::mount::{Filesystem, Unmounting, flush, resolve};
+use holdfast_model::values::service::MountPoint;
+use holdfast_testkit::{poll::until, skip::skip};
 
 use super::isolated::{isolated, says, sh};
-use crate::{poll::until, skip::skip};
 
 /// A loop device on /run/NAME, which the kernel detaches at its last close.
 struct Disk {

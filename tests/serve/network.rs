@@ -7,10 +7,11 @@ use std::{
     time::Duration,
 };
 
-use holdfast::{edge::system::address, serve::network::Network};
+use holdfast_daemon::serve::network::Network;
+use holdfast_edge::system::address;
+use holdfast_testkit::poll::until;
 
 use super::isolated::{config, files, isolated, says, sh};
-use crate::poll::until;
 
 const BOTH: &str = "address=192.0.2.50/24,2001:db8::50/64";
 const IPS: [&str; 2] = ["192.0.2.50", "2001:db8::50"];

@@ -2,25 +2,22 @@
 
 use std::{cell::Cell, sync::mpsc};
 
-use holdfast::{
-    core::model::{
-        service::{Config, Phase, ServiceStep, Unit},
-        step::{StepClass, StepError},
-    },
-    edge::outcome::refused,
-    serve::{
-        control::{Services, Volumes},
-        files::ROOT,
-        network::Network,
-        supervisor::KILLED,
-    },
+use holdfast_daemon::serve::{
+    control::{Services, Volumes},
+    files::ROOT,
+    network::Network,
+    supervisor::KILLED,
 };
+use holdfast_model::{
+    service::{Config, Phase, ServiceStep, Unit},
+    step::{StepClass, StepError, errors::refused},
+};
+use holdfast_testkit::poll::TIMEOUT;
 
 use super::{
     isolated::{config, fake_systemctl, files, isolated, says, sh, systemctl_calls},
     network::{held, wired},
 };
-use crate::poll::TIMEOUT;
 
 #[derive(Default)]
 struct Volume {

@@ -6,18 +6,16 @@ use std::{
     time::Duration,
 };
 
-use holdfast::{
-    core::model::service::Phase,
-    edge::drbd::events::{Model, parse_line},
-    serve::{
-        access::Access,
-        files::Files,
-        supervisor::{Event, KILLED, Machine, Stage, Supervisor, Timing},
-    },
+use holdfast_daemon::serve::{
+    access::Access,
+    files::Files,
+    supervisor::{Event, KILLED, Machine, Stage, Supervisor, Timing},
 };
+use holdfast_edge::drbd::events::{Model, parse_line};
+use holdfast_model::service::Phase;
+use holdfast_testkit::poll::until;
 
 use super::isolated::config;
-use crate::poll::until;
 
 const START: &str = "+Volume +Mount +Addresses +Export +Units +Open";
 const STOP: &str = "-Units -Addresses -Export -Mount -Volume";

@@ -2,7 +2,7 @@
 
 use std::{fs, path::Path};
 
-use holdfast::serve::units::Units;
+use holdfast_daemon::serve::units::Units;
 
 use super::isolated::{config, fake_systemctl, isolated, says, sh, systemctl_calls};
 

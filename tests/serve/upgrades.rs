@@ -31,7 +31,7 @@ fn the_daemon_does_not_start_with_the_other_drbd_generation() {
         says(run("9.3.3", daemon), "see holdfast convert --help");
         convert("*");
         check("9.3.3", "8.4.11");
-        sh(&format!("touch {}", holdfast::edge::drbd::generation::JOURNAL));
+        sh(&format!("touch {}", holdfast_edge::drbd::generation::JOURNAL));
         for module in ["8.4.11", "9.3.3"] {
             says(run(module, daemon), "until holdfast convert --yes has completed");
         }

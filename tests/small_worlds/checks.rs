@@ -1,18 +1,14 @@
 //! What has to hold of every plan, whatever the state it was made from: one small function each. The number
 //! in a message is that of the invariant in docs/architecture.md; 0 is what plans promise by themselves.
 
-use holdfast::core::{
-    model::{
-        drbd::{
-            ConnectionState, Device, DiskState, Peer, ReplicationState, Resource, Role, res_file::ConfFile,
-        },
-        intent::{Assignment, Leg, Removal},
-        report::{Lv, Report},
-        step::{LvRef, SeedHow, Step},
-        storage::lv,
-        values::names::VolumeId,
-    },
-    plan::{Part, here::Here},
+use holdfast_core::plan::{Part, here::Here};
+use holdfast_model::{
+    drbd::{ConnectionState, Device, DiskState, Peer, ReplicationState, Resource, Role, res_file::ConfFile},
+    intent::{Assignment, Leg, Removal},
+    report::{Lv, Report},
+    step::{LvRef, SeedHow, Step},
+    storage::lv,
+    values::names::VolumeId,
 };
 
 use super::ground::own_file;

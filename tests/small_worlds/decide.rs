@@ -2,30 +2,29 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use holdfast_core::leader::{
+    admit::admit,
+    assign::{Tip, assign},
+};
+use holdfast_model::{
+    drbd::{
+        DiskState,
+        numbers::{META_PORT, MINOR_FIRST, PORT_FIRST},
+    },
+    intent::*,
+    storage::lv,
+    values::{
+        names::{BoxName, VolumeId},
+        size::Size,
+    },
+    wish::{Request, Wish},
+};
+
 use super::{
     every::Every,
     ground::{boxes, version},
     states::all,
     wishes::*,
-};
-use holdfast::core::{
-    leader::{
-        admit::admit,
-        assign::{Tip, assign},
-    },
-    model::{
-        drbd::{
-            DiskState,
-            numbers::{META_PORT, MINOR_FIRST, PORT_FIRST},
-        },
-        intent::*,
-        storage::lv,
-        values::{
-            names::{BoxName, VolumeId},
-            size::Size,
-        },
-        wish::{Request, Wish},
-    },
 };
 
 fn require(holds: bool, invariant: u8, text: &str) -> Result<(), String> {

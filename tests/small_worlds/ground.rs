@@ -7,24 +7,23 @@ use std::{
     sync::Arc,
 };
 
-use holdfast::core::{
-    model::{
-        drbd::{
-            ConnectionState, Device, DiskState, DrbdVersion, Peer, PeerDevice, ReplicationState, Resource,
-            Role,
-            bitmaps::Peers,
-            numbers::{META_NAME, MINOR_FIRST, PORT_FIRST},
-            res_file::{self, ConfFile},
-        },
-        intent::*,
-        report::{Known, Lv, Report, Vg},
-        storage::lv,
-        util::shared::Shared,
-        values::{names::*, size::Size},
-    },
+use holdfast_core::{
     plan::{Part, disk_errors::DiskErrors, here::Here, missing_disks::MissingDisks, plan},
     stale::Evidence,
     world::World,
+};
+use holdfast_model::{
+    drbd::{
+        ConnectionState, Device, DiskState, DrbdVersion, Peer, PeerDevice, ReplicationState, Resource, Role,
+        bitmaps::Peers,
+        numbers::{META_NAME, MINOR_FIRST, PORT_FIRST},
+        res_file::{self, ConfFile},
+    },
+    intent::*,
+    report::{Known, Lv, Report, Vg},
+    storage::lv,
+    util::shared::Shared,
+    values::{names::*, size::Size},
 };
 
 pub use crate::support::builders::pool;
@@ -32,7 +31,7 @@ pub use crate::support::builders::pool;
 /// Nothing is frozen in these worlds.
 static NO_LOSS: std::sync::LazyLock<(MissingDisks, DiskErrors, Evidence)> =
     std::sync::LazyLock::new(Default::default);
-static NO_VOTES: BTreeMap<VolumeId, holdfast::core::model::drbd::vote::Verdict> = BTreeMap::new();
+static NO_VOTES: BTreeMap<VolumeId, holdfast_model::drbd::vote::Verdict> = BTreeMap::new();
 
 pub const ME: usize = 1;
 pub const SMALL: Size = Size(64 << 20);

@@ -3,25 +3,24 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
+use holdfast_core::plan::Part;
+use holdfast_model::{
+    drbd::{
+        ConnectionState, Device, DiskState, Peer, ReplicationState, Resource, Role, dual_primary::DualStep,
+        res_file::ConfFile,
+    },
+    intent::*,
+    report::{Known, Lv, Report, Vg},
+    step::{LvRef, SeedHow, Step},
+    storage::lv,
+    util::shared::Shared,
+    values::names::{BoxName, PoolName},
+};
+
 use super::{
     checks::{Case, check},
     ground::*,
     states::CONNECTING,
-};
-use holdfast::core::{
-    model::{
-        drbd::{
-            ConnectionState, Device, DiskState, Peer, ReplicationState, Resource, Role,
-            dual_primary::DualStep, res_file::ConfFile,
-        },
-        intent::*,
-        report::{Known, Lv, Report, Vg},
-        step::{LvRef, SeedHow, Step},
-        storage::lv,
-        util::shared::Shared,
-        values::names::{BoxName, PoolName},
-    },
-    plan::Part,
 };
 
 /// See the module.

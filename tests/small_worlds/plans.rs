@@ -3,21 +3,20 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
+use holdfast_core::plan::cache::PlanCache;
+use holdfast_model::{
+    drbd::{DiskState as D, Role},
+    intent::Intent,
+    report::Known,
+    step::{Job, Step},
+    util::shared::Shared,
+};
+
 use super::{
     checks::{Case, check},
     every::Every,
     ground::*,
     states::*,
-};
-use holdfast::core::{
-    model::{
-        drbd::{DiskState as D, Role},
-        intent::Intent,
-        report::Known,
-        step::{Job, Step},
-        util::shared::Shared,
-    },
-    plan::cache::PlanCache,
 };
 
 /// One state through `plan` and all checks.
@@ -295,10 +294,10 @@ fn together(one: (&Wanted, &Seen), other: (&Wanted, &Seen)) -> (Intent, Seen) {
     let mut seen = one.1.clone();
     for (name, theirs) in &other.1.reports {
         let report = Arc::make_mut(seen.reports.get_mut(name).unwrap());
-        let theirs = holdfast::core::model::report::Report::clone(theirs);
+        let theirs = holdfast_model::report::Report::clone(theirs);
         let add = |vgs: &mut Known<_>| {
             if let (Known::Known(mine), Some(more)) = (vgs, theirs.vgs.known()) {
-                let mine: &mut Shared<_, holdfast::core::model::report::Vg> = mine;
+                let mine: &mut Shared<_, holdfast_model::report::Vg> = mine;
                 for (pool, vg) in more {
                     mine.get_mut(pool).unwrap().lvs.extend(vg.lvs.iter().cloned());
                 }

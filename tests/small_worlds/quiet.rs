@@ -4,22 +4,21 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use holdfast_core::plan::waits::{Unseen, WaitsFor};
+use holdfast_model::{
+    drbd::{ConnectionState, DiskState, Peer, Role},
+    intent::*,
+    step::Step,
+    storage::lv,
+    values::{names::BoxName, size::Size},
+};
+
 use super::{
     checks::{Case, is_right},
     every::Every,
     ground::*,
     machine::Machine,
     states::*,
-};
-use holdfast::core::{
-    model::{
-        drbd::{ConnectionState, DiskState, Peer, Role},
-        intent::*,
-        step::Step,
-        storage::lv,
-        values::{names::BoxName, size::Size},
-    },
-    plan::waits::{Unseen, WaitsFor},
 };
 
 /// The longest way: take the old one down, build, be told that it is born, grow, resize, become Primary; and

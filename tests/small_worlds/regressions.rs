@@ -1,13 +1,14 @@
 //! What walking small worlds found, one state each.
 
+use holdfast_model::{
+    drbd::{ConnectionState, DiskState, ReplicationState, Role},
+    step::Step,
+};
+
 use super::{
     ground::*,
     plans::plan_and_check,
     states::{CONNECTING, DISK, GOOD, PLAIN, TO_PRIMARY, VOTE, link, there},
-};
-use holdfast::core::model::{
-    drbd::{ConnectionState, DiskState, ReplicationState, Role},
-    step::Step,
 };
 
 fn planned(order: Order, facts: Facts) -> Vec<String> {

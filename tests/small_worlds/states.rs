@@ -5,8 +5,9 @@ use std::{
     thread,
 };
 
+use holdfast_model::drbd::{ConnectionState as C, DiskState as D, ReplicationState as R, Role};
+
 use super::{every::Every, ground::*};
-use holdfast::core::model::drbd::{ConnectionState as C, DiskState as D, ReplicationState as R, Role};
 
 /// Whether the long lists are walked.
 pub fn all() -> bool {

@@ -6,28 +6,29 @@ use std::{
     sync::Arc,
 };
 
+use holdfast_core::{
+    leader::{assign::found_meta, replicas::removal},
+    world::World,
+};
+use holdfast_model::{
+    drbd::{
+        ConnectionState, Device, DiskState, ReplicationState, Resource, Role,
+        numbers::{MINOR_FIRST, PORT_FIRST},
+    },
+    intent::*,
+    report::{Known, Lv, Report, Vg},
+    storage::{
+        disk::{Disk, Standing},
+        lv,
+    },
+    values::{names::*, size::Size},
+    wish::{GroupChange, Or, VolumeChange, WipeOrder, Wish},
+};
+
 use super::{
     every::Every,
     ground::{boxes, peer, pool, version},
     states::{all, list},
-};
-use holdfast::core::{
-    leader::{assign::found_meta, replicas::removal},
-    model::{
-        drbd::{
-            ConnectionState, Device, DiskState, ReplicationState, Resource, Role,
-            numbers::{MINOR_FIRST, PORT_FIRST},
-        },
-        intent::*,
-        report::{Known, Lv, Report, Vg},
-        storage::{
-            disk::{Disk, Standing},
-            lv,
-        },
-        values::{names::*, size::Size},
-        wish::{GroupChange, Or, VolumeChange, WipeOrder, Wish},
-    },
-    world::World,
 };
 
 pub const SIZE: Size = Size(64 << 20);

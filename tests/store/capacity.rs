@@ -8,26 +8,21 @@ use std::{
     sync::Arc,
 };
 
-use holdfast::{
-    core::{
-        leader::admit::admit,
-        model::{
-            drbd::{
-                numbers::{META_SIZE, Numbers, RECORDS_MAX},
-                options::Options,
-            },
-            intent::{Assignment, Change, Group, Intent, Record, Txn, Volume},
-            refusal::{Errno, Refusal},
-            values::names::{BoxName, GroupName, VolumeId, VolumeName},
-            wish::{Request, Wish},
-        },
-        world::view::View,
+use holdfast_core::{leader::admit::admit, world::view::View};
+use holdfast_daemon::own_store;
+use holdfast_edge::store::{db::Store, write_export};
+use holdfast_model::{
+    drbd::{
+        numbers::{META_SIZE, Numbers, RECORDS_MAX},
+        options::Options,
     },
-    edge::store::{db::Store, write_export},
-    own_store,
-    sim::{Command, Session},
-    tree,
+    intent::{Assignment, Change, Group, Intent, Record, Txn, Volume},
+    refusal::{Errno, Refusal},
+    values::names::{BoxName, GroupName, VolumeId, VolumeName},
+    wish::{Request, Wish},
 };
+use holdfast_sim::{Command, Session};
+use holdfast_tree::{self as tree};
 
 /// ext4 takes so much of the meta resource for itself.
 const FILE_SYSTEM_BYTES: u64 = 16 << 20;

@@ -5,16 +5,14 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use holdfast::core::{
-    model::{
-        drbd::{DiskState, DrbdVersion, numbers::META_NAME},
-        intent::*,
-        message::Message,
-        report::{Known, Report},
-        values::names::*,
-        wish::{Request, Wish},
-    },
-    node::{Facts, Input, Node, Output},
+use holdfast_core::node::{Facts, Input, Node, Output};
+use holdfast_model::{
+    drbd::{DiskState, DrbdVersion, numbers::META_NAME},
+    intent::*,
+    message::Message,
+    report::{Known, Report},
+    values::names::*,
+    wish::{Request, Wish},
 };
 
 use crate::support::builders::{self, on as b, pool};

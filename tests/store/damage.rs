@@ -14,25 +14,23 @@ use std::{
     time::Duration,
 };
 
-use holdfast::{
-    core::model::{
-        drbd::vote::{Grant, Vote},
-        intent::{Change, Intent, Pool, Record},
-        values::names::{BoxName, PoolName, VolumeId},
+use holdfast_daemon::own_store::{self, Identity, Ledger, Local, OWN_CARE};
+use holdfast_edge::{
+    peer,
+    store::{
+        StoreEvent, StoreThread,
+        db::Store,
+        export_paths, read_export,
+        types::{Care, Op, Rebuilt, Records},
+        write_export,
     },
-    edge::{
-        peer,
-        store::{
-            StoreEvent, StoreThread,
-            db::Store,
-            export_paths, read_export,
-            types::{Care, Op, Rebuilt, Records},
-            write_export,
-        },
-    },
-    own_store::{self, Identity, Ledger, Local, OWN_CARE},
-    sim::Rng,
 };
+use holdfast_model::{
+    drbd::vote::{Grant, Vote},
+    intent::{Change, Intent, Pool, Record},
+    values::names::{BoxName, PoolName, VolumeId},
+};
+use holdfast_sim::Rng;
 
 /// As old as the record `n` says.
 const CARE: Care = Care { age, last_resort: |_| None, only_newest: |_| false };

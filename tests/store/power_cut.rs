@@ -21,18 +21,15 @@ use std::{
     time::{Duration, Instant},
 };
 
+use holdfast_daemon::own_store::OWN_CARE;
+use holdfast_edge::store::{
+    StoreEvent, StoreThread,
+    db::Store,
+    types::{Op, Records},
+};
 use nix::{
     fcntl::OFlag,
     mount::{MntFlags, MsFlags, mount, umount2},
-};
-
-use holdfast::{
-    edge::store::{
-        StoreEvent, StoreThread,
-        db::Store,
-        types::{Op, Records},
-    },
-    own_store::OWN_CARE,
 };
 
 /// Cuts of a normal run, unless the time ends before.

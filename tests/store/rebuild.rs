@@ -3,27 +3,26 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast::core::{
+use holdfast_core::{
     leader::admit::admit,
-    model::{
-        drbd::{
-            Device, DiskState, DrbdVersion, Peer, Resource, Role,
-            bitmaps::Peers,
-            numbers::{META_MINOR, META_NAME, META_PORT, META_SIZE, MINOR_FIRST, PORT_FIRST},
-            options::Options,
-            res_file::{self, ResFile},
-        },
-        intent::*,
-        report::Lv,
-        storage::lv,
-        values::{names::*, size::Size},
-        wish::{Request, Wish},
-    },
     rebuild::{Found, Seen, rebuild},
     world::World,
 };
-
-use crate::fuzz::random::Random;
+use holdfast_model::{
+    drbd::{
+        Device, DiskState, DrbdVersion, Peer, Resource, Role,
+        bitmaps::Peers,
+        numbers::{META_MINOR, META_NAME, META_PORT, META_SIZE, MINOR_FIRST, PORT_FIRST},
+        options::Options,
+        res_file::{self, ResFile},
+    },
+    intent::*,
+    report::Lv,
+    storage::lv,
+    values::{names::*, size::Size},
+    wish::{Request, Wish},
+};
+use holdfast_testkit::random::Random;
 
 const NINE: DrbdVersion = DrbdVersion { major: 9, minor: 2, patch: 18 };
 const EIGHT: DrbdVersion = DrbdVersion { major: 8, minor: 4, patch: 11 };

@@ -18,27 +18,25 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use holdfast::{
-    core::{
-        model::{
-            activity::Event,
-            backup::{self, Plan, Secrets},
-            drbd::res_file::ResFile,
-            intent::{Intent, Record},
-            message::Message,
-            service::Phase,
-            storage::{backing::Form, lv, thin::THIN_LV},
-            values::{names::PoolName, size::Size},
-        },
-        monitor::Monitor,
-    },
-    edge::{
-        lvm::report::MARKER,
-        store::{db::Store, export_paths, read_export},
-        tags,
-    },
+use holdfast_core::monitor::Monitor;
+use holdfast_daemon::{
     own_store,
     serve::{files::Files, supervisor::Stage},
+};
+use holdfast_edge::{
+    lvm::report::MARKER,
+    store::{db::Store, export_paths, read_export},
+    tags,
+};
+use holdfast_model::{
+    activity::Event,
+    backup::{self, Plan, Secrets},
+    drbd::res_file::ResFile,
+    intent::{Intent, Record},
+    message::Message,
+    service::Phase,
+    storage::{backing::Form, lv, thin::THIN_LV},
+    values::{names::PoolName, size::Size},
 };
 use serde_json::Value;
 

@@ -9,7 +9,7 @@ use std::{
     process::Command,
 };
 
-use holdfast::core::model::fstab::{line::Line, paths::unit_name};
+use holdfast_model::fstab::{line::Line, paths::unit_name};
 use tempfile::TempDir;
 
 const TABLE: &str = include_str!("../fixtures/fstab.txt");

@@ -5,10 +5,10 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use holdfast::core::model::drbd::versions::{self, Class, Entry};
+use holdfast_model::drbd::versions::{self, Class, Entry};
+use holdfast_testkit::golden::golden;
 
 use super::source::sources;
-use crate::support::golden::golden;
 
 fn pages() -> Vec<PathBuf> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
@@ -67,7 +67,7 @@ fn missing(page: &Path, text: &str) -> Vec<String> {
     let links = text.split("](").skip(1).filter_map(|rest| rest.split(')').next());
     let links = links.filter(|link| !link.contains("://") && !leads_somewhere(page, link));
     let words = || text.split(|c: char| c.is_whitespace() || "`|(),;:#\"".contains(c));
-    let folders = ["src/", "tests/", "vm-tests/", "docs/", "systemd/", "examples/"];
+    let folders = ["src/", "tests/", "vm-tests/", "docs/", "systemd/", "examples/", "packaging/"];
     let paths = words().map(|word| word.trim_end_matches('.'));
     let paths = paths.filter(|word| folders.iter().any(|folder| word.starts_with(folder)) && !is_there(word));
     let names = text.split('`').skip(1).step_by(2).filter(|code| {

@@ -1,7 +1,5 @@
-//! Who may name whom: the rooms of `core`, no cycles between top-level modules, and no long circles of files anywhere.
-//!
-//! A file that others lean on can be read first, and changed without reading what leans on it. What imports
-//! say is read from the source, tests excepted.
+//! Which module may name which within a crate, where Cargo cannot say it: the parts of `core`, the edges, and no long
+//! circles of files. Imports are read from the source, tests excepted.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -10,24 +8,29 @@ use std::{
 
 use super::source::{code_text, paths, sources};
 
-/// What each room of `core` may name besides itself, from those that know least on. `mutant` is for all: it
-/// lets tests break a rule.
-const DOORS: [(&str, &[&str]); 9] = [
-    ("model", &[]),
-    ("world", &["model"]),
-    ("leader", &["model", "world"]),
-    ("stale", &["model", "world"]),
-    ("plan", &["model", "world", "stale"]),
-    ("rebuild", &["model", "world", "leader"]),
-    ("status", &["model", "world", "leader", "plan"]),
-    ("monitor", &["model", "world", "status"]),
-    ("node", &["model", "world", "leader", "stale", "plan", "status"]),
+/// What each part of a crate may name besides itself, from those that know least on.
+const DOORS: [(&str, &[&str]); 12] = [
+    ("core::world", &[]),
+    ("core::leader", &["world"]),
+    ("core::stale", &["world"]),
+    ("core::plan", &["world", "stale"]),
+    ("core::rebuild", &["world", "leader"]),
+    ("core::status", &["world", "leader", "plan"]),
+    ("core::monitor", &["world", "status"]),
+    ("core::node", &["world", "leader", "stale", "plan", "status"]),
+    // The host brings edges together. These doors are for probing or zeroing a device, netlink, and the mount table.
+    ("edge::disks", &["system"]),
+    ("edge::drbd", &["system", "disks"]),
+    ("edge::lvm", &["disks"]),
+    ("edge::zfs", &["disks"]),
 ];
+/// All edges may name these.
+const SHARED_EDGES: [&str; 7] = ["log", "outcome", "random", "run", "sink", "tags", "tail"];
 
 /// So many files may name each other in a circle: parts that are one thing, and were split to be read.
 const CIRCLE_MAX: usize = 3;
 
-/// A module, from the crate's root on: `["core", "plan", "lvs"]`.
+/// A module, from its crate on: `["core", "plan", "lvs"]`.
 type Module = Vec<String>;
 
 /// The module of a file below src/.
@@ -49,7 +52,7 @@ fn arrows(files: &[(Module, String)]) -> Arrows {
     let names = |here: &Module, path: &[String]| {
         let ups = path.iter().take_while(|part| *part == "super").count();
         let from_root = path.first().is_some_and(|part| part == "crate");
-        let base = if from_root { &[][..] } else { &here[..here.len().checked_sub(ups)?] };
+        let base = if from_root { &here[..1] } else { &here[..here.len().checked_sub(ups)?] };
         let rest = path.iter().skip(ups).filter(|part| !["crate", "self"].contains(&part.as_str()));
         let mut there: Module = base.iter().chain(rest).cloned().collect();
         while !modules.contains(&there) {
@@ -77,26 +80,19 @@ fn source() -> Vec<(Module, String)> {
 
 /// What goes through a door that is shut.
 fn trespasses(arrows: &Arrows) -> Vec<String> {
-    let room = |module: &Module| match &module[..] {
-        [core, room, ..] if core == "core" => Some(room.clone()),
-        _ => None,
-    };
     let mut found = Vec::new();
     for (from, named) in arrows {
-        let Some(own) = room(from).filter(|own| own != "mutant") else { continue };
-        let Some((_, open)) = DOORS.iter().find(|(name, _)| *name == own) else {
-            found.push(format!("core/{own} is no room: add it to DOORS, or put the file into one"));
-            continue;
-        };
-        for to in named {
-            let may = |there: &str| there == own || there == "mutant" || open.contains(&there);
-            if !room(to).is_some_and(|there| may(&there)) {
-                found.push(format!(
-                    "{} names {}: core/{own} may name {open:?}",
-                    from.join("::"),
-                    to.join("::")
-                ));
-            }
+        let [of_crate, own, ..] = &from[..] else { continue };
+        let doors = DOORS.iter().find(|(part, _)| *part == format!("{of_crate}::{own}"));
+        let open =
+            [doors.map_or(&[][..], |(_, open)| open), if of_crate == "edge" { &SHARED_EDGES } else { &[] }]
+                .concat();
+        let is_shut =
+            |to: &&Module| to.get(1).is_some_and(|there| there != own && !open.contains(&there.as_str()));
+        if ["core", "edge"].contains(&of_crate.as_str()) {
+            found.extend(
+                named.iter().filter(is_shut).map(|to| format!("{} names {}", from.join("::"), to.join("::"))),
+            );
         }
     }
     found
@@ -123,22 +119,6 @@ fn circles(arrows: &Arrows) -> Vec<Vec<String>> {
     all.into_iter().collect()
 }
 
-/// The top-level modules that depend on themselves through others.
-fn top_level_cycles(arrows: &Arrows) -> Vec<String> {
-    let top = |module: &Module| Module::from_iter(module.first().cloned());
-    let mut merged = Arrows::new();
-    for (from, named) in arrows {
-        merged.entry(top(from)).or_default().extend(named.iter().map(top).filter(|to| *to != top(from)));
-    }
-    merged.keys().filter(|module| reach(&merged, module).contains(module)).flatten().cloned().collect()
-}
-
-#[test]
-fn top_level_modules_form_no_cycle() {
-    let found = top_level_cycles(&arrows(&source()));
-    assert!(found.is_empty(), "these depend on each other: {found:?}");
-}
-
 #[test]
 fn rooms_name_only_what_they_may() {
     let arrows = arrows(&source());
@@ -157,22 +137,20 @@ fn no_long_circles_of_files() {
 fn it_would_be_seen() {
     let file = |module: &str, text: &str| (module.split("::").map(str::to_owned).collect(), text.to_owned());
     let doors = [
-        file(
-            "core::model::size",
-            "use crate::core::{leader::{place, assign::{self, assign}}, model::names::X};",
-        ),
+        file("core::world::size", "use crate::{leader::{place, assign::{self, assign}}, world::names::X};"),
         file("core::leader::place", "fn f() { super::super::plan::lvs::f(); super::assign::f() }"),
         file("core::leader::assign", "use std::fmt;"),
         file("core::plan::lvs", "use super::lvs;"),
-        file("core::attic", ""),
+        file("edge::peer", "use crate::{run, store};"),
+        file("edge::run", ""),
+        file("edge::store", ""),
     ];
     assert_eq!(trespasses(&arrows(&doors)).len(), 4);
     let ring = ["a", "b", "c", "d", "a"];
-    let ring: Vec<_> =
-        ring.windows(2).map(|w| file(w[0], &format!("use crate::{{{}::X, y}};", w[1]))).collect();
-    assert_eq!(circles(&arrows(&ring)), [["a", "b", "c", "d"]]);
+    let ring: Vec<_> = ring
+        .windows(2)
+        .map(|w| file(&format!("x::{}", w[0]), &format!("use crate::{{{}::X, y}};", w[1])))
+        .collect();
+    assert_eq!(circles(&arrows(&ring)), [["x::a", "x::b", "x::c", "x::d"]]);
     assert!(circles(&arrows(&ring[..3])).is_empty());
-    let crossed = [file("a::x", ""), file("b::y", "use crate::a::x;"), file("a::z", "use crate::b::y;")];
-    assert_eq!(top_level_cycles(&arrows(&crossed)), ["a", "b"]);
-    assert!(top_level_cycles(&arrows(&crossed[..2])).is_empty());
 }

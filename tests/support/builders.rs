@@ -2,13 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use holdfast::core::{
-    leader::assign::found_meta,
-    model::{
-        drbd::{Device, DiskState, DrbdVersion, Resource},
-        intent::{Assignment, Cluster, Intent, Leg, Member, Record, Stamp},
-        values::names::{BoxName, PoolName},
-    },
+use holdfast_core::leader::assign::found_meta;
+use holdfast_model::{
+    drbd::{Device, DiskState, DrbdVersion, Resource},
+    intent::{Assignment, Cluster, Intent, Leg, Member, Record, Stamp},
+    values::names::{BoxName, PoolName},
 };
 
 pub const NINE: DrbdVersion = DrbdVersion { major: 9, minor: 2, patch: 19 };

@@ -13,17 +13,12 @@ use std::{
     thread::JoinHandle,
 };
 
+use holdfast_core::world::view::View;
+use holdfast_daemon::fuse::Mounted;
+use holdfast_edge::sink::{Answer, Caller, Sink};
+use holdfast_model::{refusal::Refusal, report::ErrorLine, wish::Wish};
+
 use crate::support::sample_cluster as world;
-use holdfast::{
-    core::{
-        model::{refusal::Refusal, report::ErrorLine, wish::Wish},
-        world::view::View,
-    },
-    edge::{
-        fuse::Mounted,
-        sink::{Answer, Caller, Sink},
-    },
-};
 
 enum Event {
     Wish(String, Box<Wish>, Answer),

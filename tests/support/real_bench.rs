@@ -13,25 +13,23 @@ use std::{
     time::{Duration, Instant},
 };
 
+use holdfast_daemon::host::{Host, RealHost};
+use holdfast_edge::{
+    drbd::{
+        events::{EventStream, StreamEvent},
+        module_version,
+    },
+    run::{Programs, Recording, Tool},
+};
+use holdfast_model::{
+    drbd::{DrbdVersion, Resource},
+    intent::Member,
+    storage::lv,
+    values::names::{BoxName, PoolName},
+};
 use nix::fcntl::OFlag;
 
 use crate::contract::{Bench, Held, Members, Spoil};
-use holdfast::{
-    core::model::{
-        drbd::{DrbdVersion, Resource},
-        intent::Member,
-        storage::lv,
-        values::names::{BoxName, PoolName},
-    },
-    edge::{
-        drbd::{
-            events::{EventStream, StreamEvent},
-            module_version,
-        },
-        run::{Programs, Recording, Tool},
-    },
-    host::{Host, RealHost},
-};
 
 /// Nothing new for so long: the kernel has told all.
 const QUIET: Duration = Duration::from_millis(600);

@@ -2,17 +2,14 @@
 
 use std::{collections::BTreeMap, fs, path::Path};
 
-use holdfast::{
-    core::model::{
-        drbd::{DrbdVersion, parse_out_of_sync},
-        step::StepClass,
-    },
-    edge::{
-        drbd::events::{Model, parse_line},
-        lvm::report::VgReport,
-        outcome::class_of,
-        run::{Call, EVENTS_FILE},
-    },
+use holdfast_edge::{
+    drbd::events::{Model, parse_line},
+    lvm::report::VgReport,
+    run::{Call, EVENTS_FILE},
+};
+use holdfast_model::{
+    drbd::{DrbdVersion, parse_out_of_sync},
+    step::{StepClass, errors::class_of},
 };
 
 /// A folder, read.

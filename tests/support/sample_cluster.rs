@@ -3,28 +3,22 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use holdfast::{
-    core::{
-        model::{
-            drbd::{
-                ConnectionState, Device, DiskState, DrbdVersion, Peer, PeerDevice, ReplicationState,
-                Resource, Role,
-            },
-            intent::{
-                Assignment, Cluster, DiskWish, Group, Intent, Leg, Member, Place, Pool, Removal, Stamp,
-                Volume,
-            },
-            report::{ErrorLine, Known, Report, Vg},
-            storage::disk::{Disk, Standing},
-            values::{
-                names::{DiskIdent, DiskName, GroupName, VolumeId, VolumeName},
-                size::Size,
-            },
-        },
-        world::view::View,
+use holdfast_core::world::view::View;
+use holdfast_model::{
+    drbd::{
+        ConnectionState, Device, DiskState, DrbdVersion, Peer, PeerDevice, ReplicationState, Resource, Role,
     },
-    tree::{self, Kind},
+    intent::{
+        Assignment, Cluster, DiskWish, Group, Intent, Leg, Member, Place, Pool, Removal, Stamp, Volume,
+    },
+    report::{ErrorLine, Known, Report, Vg},
+    storage::disk::{Disk, Standing},
+    values::{
+        names::{DiskIdent, DiskName, GroupName, VolumeId, VolumeName},
+        size::Size,
+    },
 };
+use holdfast_tree::{self as tree, Kind};
 
 pub const G: u64 = 1 << 30;
 pub use super::builders::{EIGHT, NINE, on, pool};
@@ -345,7 +339,7 @@ pub fn walk(view: &View) -> Vec<(String, Kind)> {
 pub fn upgraded() -> View {
     let mut view = world();
     for name in ["box1", "box2", "box3"] {
-        change_report(&mut view, name, |report| report.level = holdfast::core::model::report::LEVEL);
+        change_report(&mut view, name, |report| report.level = holdfast_model::report::LEVEL);
     }
     view
 }

@@ -1,25 +1,21 @@
 //! Each role with each kind of request.
 
-use crate::support::sample_cluster as world;
-use holdfast::{
-    core::{
-        leader::admit::admit,
-        model::{
-            intent::{Group, Removed},
-            refusal::Errno,
-            service::Service,
-            values::{
-                names::{GroupName, SnapshotName, UnixGroup, VolumeName},
-                properties::Owner,
-                service::Spec,
-            },
-            wish::{Request, ServeWish, SnapWish, Whose, Wish},
-        },
-        world::view::View,
+use holdfast_core::{leader::admit::admit, world::view::View};
+use holdfast_model::{
+    intent::{Group, Removed},
+    refusal::Errno,
+    service::Service,
+    values::{
+        names::{GroupName, SnapshotName, UnixGroup, VolumeName},
+        properties::Owner,
+        service::Spec,
     },
-    sim::{Command, Session},
-    tree::{self, Role},
+    wish::{Request, ServeWish, SnapWish, Whose, Wish},
 };
+use holdfast_sim::{Command, Session};
+use holdfast_tree::{self as tree, Role};
+
+use crate::support::sample_cluster as world;
 
 /// Who is allowed. Users are named by their Unix groups: `ops` has the cluster, `dev` and `hr` a group each.
 const ROOT: &str = "root";

@@ -11,22 +11,18 @@ use std::{
     time::{Duration, Instant},
 };
 
+use holdfast_core::world::view::View;
+use holdfast_model::{
+    values::{names::VolumeName, size::Size},
+    wish::Wish,
+};
+use holdfast_testkit::poll::until;
+use holdfast_tree::{self as tree};
 use nix::poll::{PollFd, PollFlags, poll};
 
 use crate::support::{
     mounted_tree::{Site, place, skipped},
-    poll::until,
     sample_cluster as world,
-};
-use holdfast::{
-    core::{
-        model::{
-            values::{names::VolumeName, size::Size},
-            wish::Wish,
-        },
-        world::view::View,
-    },
-    tree,
 };
 
 fn site(test: &str) -> Option<Site> {

@@ -2,22 +2,20 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use crate::support::{golden::golden, sample_cluster as world, sample_cluster::walk};
-use holdfast::{
-    core::{
-        model::{
-            backup::BackupWish,
-            intent::{Checking, Place, Pool},
-            refusal::Errno,
-            report::{Known, Vg},
-            storage::disk::Standing,
-            values::size::Size,
-            wish::{Or, ServeWish, SnapWish, VolumeChange, Wish},
-        },
-        world::view::View,
-    },
-    tree::{self, Kind},
+use holdfast_core::world::view::View;
+use holdfast_model::{
+    backup::BackupWish,
+    intent::{Checking, Place, Pool},
+    refusal::Errno,
+    report::{Known, Vg},
+    storage::disk::Standing,
+    values::size::Size,
+    wish::{Or, ServeWish, SnapWish, VolumeChange, Wish},
 };
+use holdfast_testkit::golden::golden;
+use holdfast_tree::{self as tree, Kind};
+
+use crate::support::{sample_cluster as world, sample_cluster::walk};
 
 fn text(view: &View, path: &str) -> String {
     String::from_utf8(tree::read(view, path).unwrap_or_else(|| panic!("no {path}"))).unwrap()
@@ -285,7 +283,7 @@ fn writes_become_wishes() {
     let mut upgraded = view.clone();
     for name in view.reports.keys() {
         world::change_report(&mut upgraded, name.as_str(), |report| {
-            report.level = holdfast::core::model::report::LEVEL
+            report.level = holdfast_model::report::LEVEL
         });
     }
     for text in ["none lose=db,web@*", "None  lose=web@*, db,\r\n"] {
@@ -310,8 +308,8 @@ fn writes_become_wishes() {
 #[test]
 fn mkdir_and_rmdir_become_wishes_where_they_are_verbs() {
     let view = world::world();
-    let name = |name: &str| holdfast::core::model::values::names::VolumeName::new(name).unwrap();
-    let group = holdfast::core::model::values::names::GroupName::new("fast").unwrap();
+    let name = |name: &str| holdfast_model::values::names::VolumeName::new(name).unwrap();
+    let group = holdfast_model::values::names::GroupName::new("fast").unwrap();
     assert_eq!(tree::mkdir(&view, "volumes/new"), Ok(Wish::MakeVolume(name("new"))));
     assert_eq!(tree::rmdir(&view, "volumes/db"), Ok(Wish::RemoveVolume(name("db"))));
     assert_eq!(tree::mkdir(&view, "pools/ssd"), Ok(Wish::MakePool(world::pool("ssd"))));
@@ -480,7 +478,7 @@ const SCRAPS: [&[u8]; 16] = [
 fn nothing_that_is_written_or_named_panics() {
     let view = world::world_84();
     let paths: Vec<String> = walk(&view).into_iter().map(|(path, _)| path).collect();
-    let mut random = crate::fuzz::random::Random::new(1);
+    let mut random = holdfast_testkit::random::Random::new(1);
     let mut next = |limit| random.below(limit);
     for _ in 0..40_000 {
         let path = &paths[next(paths.len())];

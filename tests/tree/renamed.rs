@@ -1,10 +1,9 @@
 //! After `mv` of boxes and pools the whole tree has the new names, and the .res files have both.
 
-use holdfast::{
-    core::{model::drbd::res_file::ResFile, world::view::View},
-    sim::{Command, Session},
-    tree,
-};
+use holdfast_core::world::view::View;
+use holdfast_model::drbd::res_file::ResFile;
+use holdfast_sim::{Command, Session};
+use holdfast_tree::{self as tree};
 
 /// Paths and texts of all below `path`, but for what does not stay the same over a write.
 fn all(view: &View, path: &str) -> Vec<String> {

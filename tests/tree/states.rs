@@ -1,21 +1,21 @@
 //! Which word a volume's state has, and what `health` says, for each kind of trouble.
 
-use world::{EIGHT, G, NINE, change_intent, change_report, change_resource};
-
-use crate::support::sample_cluster as world;
-use holdfast::core::{
-    model::{
-        drbd::{ConnectionState, DiskState, ReplicationState, Resource, Role},
-        intent::Duty,
-        report::{Known, Lv, Waits},
-        values::{names::BoxName, size::Size},
-    },
+use holdfast_core::{
     status::{
         awaited_here, down_here, health, open_here,
         state::{state_line, volume_state},
     },
     world::view::View,
 };
+use holdfast_model::{
+    drbd::{ConnectionState, DiskState, ReplicationState, Resource, Role},
+    intent::Duty,
+    report::{Known, Lv, Waits},
+    values::{names::BoxName, size::Size},
+};
+use world::{EIGHT, G, NINE, change_intent, change_report, change_resource};
+
+use crate::support::sample_cluster as world;
 
 /// `db` of 1G on box1 and box2 with all well, and box3 voting.
 fn well() -> View {
@@ -216,9 +216,7 @@ fn who_is_not_ready_says_what_is_waited_for() {
     assert_eq!(line(&view), state(&view), "who is away may not wait any more");
 }
 
-fn assigned(
-    intent: &mut holdfast::core::model::intent::Intent,
-) -> &mut holdfast::core::model::intent::Assignment {
+fn assigned(intent: &mut holdfast_model::intent::Intent) -> &mut holdfast_model::intent::Assignment {
     intent.assignments.get_mut(&world::id(1)).unwrap()
 }
 
@@ -370,7 +368,7 @@ fn two_hold_the_store(view: &mut View) {
 /// The other boxes have a disk in the pool, and no copy of the cluster's state.
 fn state_on_box1_only(view: &mut View) {
     change_intent(view, |i| {
-        let meta = i.assignments.get_mut(&holdfast::core::model::values::names::VolumeId::meta()).unwrap();
+        let meta = i.assignments.get_mut(&holdfast_model::values::names::VolumeId::meta()).unwrap();
         meta.legs.retain(|name, _| name.as_str() == "box1");
     });
     for name in ["box2", "box3"] {
@@ -500,7 +498,7 @@ fn with_8_4_a_volume_is_open_to_its_primary() {
     assert_eq!(awaited_here(&view), ["db"]);
     change_resource(&mut view, "box1", "db", |r| r.role = Role::Primary);
     assert_eq!(awaited_here(&view), Vec::<String>::new());
-    let used_by = |view: &View| holdfast::tree::read(view, "volumes/db/used-by").unwrap();
+    let used_by = |view: &View| holdfast_tree::read(view, "volumes/db/used-by").unwrap();
     view.promoting.insert("db".to_owned());
     assert_eq!((open_here(&view), used_by(&view)), (vec![], b"-\n".to_vec()), "it may be read-only still");
     view.promoting.clear();

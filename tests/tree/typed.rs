@@ -1,7 +1,8 @@
 //! Values as people type them: taken where one thing can be meant, else refused with the text to type.
 
+use holdfast_tree::{self as tree};
+
 use crate::support::sample_cluster as world;
-use holdfast::tree;
 
 const SIZE: &str = "volumes/db/size";
 
@@ -143,7 +144,7 @@ fn no_refusal_of_any_file_quotes_a_secret() {
 
 #[test]
 fn a_first_line_that_timed_out_is_undone_only_if_another_follows() {
-    use holdfast::core::model::{
+    use holdfast_model::{
         refusal::{Errno, Refusal},
         wish::{ServeWish, Wish},
     };

@@ -2,27 +2,23 @@
 
 use std::sync::Arc;
 
-use crate::support::sample_cluster as world;
-use holdfast::{
-    core::{
-        leader::admit::admit,
-        model::{
-            drbd::{
-                DrbdVersion,
-                res_file::{self, ResFile},
-            },
-            refusal::{Errno, Refusal},
-            report::{
-                Known,
-                setup::{Kernel, Setup},
-            },
-            wish::Request,
-        },
-        world::view::View,
+use holdfast_core::{leader::admit::admit, world::view::View};
+use holdfast_model::{
+    drbd::{
+        DrbdVersion,
+        res_file::{self, ResFile},
     },
-    sim::{Command, Session, version},
-    tree,
+    refusal::{Errno, Refusal},
+    report::{
+        Known,
+        setup::{Kernel, Setup},
+    },
+    wish::Request,
 };
+use holdfast_sim::{Command, Session, version};
+use holdfast_tree::{self as tree};
+
+use crate::support::sample_cluster as world;
 
 const DAY_S: u64 = 86_400;
 

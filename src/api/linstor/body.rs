@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use holdfast_model::refusal::quote;
 use serde_json::Value;
 
 use super::failure::{Code, Failure, Result, all};
-use crate::core::model::refusal::quote;
 
 /// An empty body is null.
 pub fn parse(bytes: &[u8]) -> Result<Value> {

@@ -5,6 +5,12 @@ use std::{
     time::Duration,
 };
 
+use holdfast_model::{
+    refusal::{Errno, Kind},
+    values::names::{BoxName, VolumeName},
+    wish::{VolumeChange, Wish},
+};
+use holdfast_tree::inventory::{Inventory, Scope, Volume};
 use serde_json::{Value, json};
 
 use super::{
@@ -13,14 +19,6 @@ use super::{
     failure::{A_WHILE, Code, DEADLINE, ERROR, Failure, Note, Result},
     names::{self, Find},
     properties::Props,
-};
-use crate::{
-    core::model::{
-        refusal::{Errno, Kind},
-        values::names::{BoxName, VolumeName},
-        wish::{VolumeChange, Wish},
-    },
-    tree::inventory::{Inventory, Scope, Volume},
 };
 
 /// The daemon answers a commit within this time.

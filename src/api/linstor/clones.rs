@@ -2,6 +2,12 @@
 
 use std::collections::BTreeSet;
 
+use holdfast_model::{
+    intent::Place,
+    values::{names::BoxName, properties::Owner},
+    wish::{Or, SnapWish, Wish},
+};
+use holdfast_tree::inventory::{Scope, Snapshot, Volume};
 use serde_json::json;
 
 use super::{
@@ -14,14 +20,6 @@ use super::{
     placement::group_of,
     properties::{DEVICES, EDIT, Edit, MIGRATING, under},
     sizes, snapshots, zone,
-};
-use crate::{
-    core::model::{
-        intent::Place,
-        values::{names::BoxName, properties::Owner},
-        wish::{Or, SnapWish, Wish},
-    },
-    tree::inventory::{Scope, Snapshot, Volume},
 };
 
 const SOURCE: &str = "linstor/clone-of";

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use holdfast_model::{refusal::quote, values::properties::Owner};
+use holdfast_tree::inventory::{Inventory, Scope};
 use serde_json::json;
 
 use super::{
@@ -14,10 +16,6 @@ use super::{
     properties::{EDIT, Edit, under},
     property_rules::Level,
     routes::unserved,
-};
-use crate::{
-    core::model::{refusal::quote, values::properties::Owner},
-    tree::inventory::{Inventory, Scope},
 };
 
 const STORES: &str = "linstor/store/";

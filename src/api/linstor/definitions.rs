@@ -1,5 +1,11 @@
 //! Resource definitions: volumes. One that has no resources is an undeployed volume.
 
+use holdfast_model::{
+    intent::{Group, Place},
+    values::{properties::Owner, typed::flag},
+    wish::{Or, SnapWish, Whose, Wish},
+};
+use holdfast_tree::inventory::{Inventory, Scope, Volume};
 use serde_json::{Value, json};
 
 use super::{
@@ -14,14 +20,6 @@ use super::{
     properties::{self, EDIT, EXTERNAL_NAME, Edit},
     property_rules::{POOL, TWO_PRIMARIES},
     roles, sizes, zone,
-};
-use crate::{
-    core::model::{
-        intent::{Group, Place},
-        values::{properties::Owner, typed::flag},
-        wish::{Or, SnapWish, Whose, Wish},
-    },
-    tree::inventory::{Inventory, Scope, Volume},
 };
 
 /// LINSTOR also shows DRBD's shared secret here.

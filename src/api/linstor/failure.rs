@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::core::model::refusal::{Errno, Refusal};
+use holdfast_model::refusal::{Errno, Refusal};
 
 /// The type bits of a `ret_code`. A success has none.
 pub const ERROR: i64 = -1 << 62;

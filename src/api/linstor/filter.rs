@@ -1,19 +1,18 @@
 //! LINSTOR's `select_filter`: placement constraints. Each is applied, ignored with a warning, or refused.
 
+use holdfast_model::{
+    refusal::quote,
+    values::{
+        labels::Spread,
+        names::{LabelName, PoolName},
+    },
+};
+use holdfast_tree::inventory::Inventory;
+
 use super::{
     body::Field,
     failure::{Code, Failure, LAG, Result, all},
     names::{Find, label_of},
-};
-use crate::{
-    core::model::{
-        refusal::quote,
-        values::{
-            labels::Spread,
-            names::{LabelName, PoolName},
-        },
-    },
-    tree::inventory::Inventory,
 };
 
 const APPLIED: &str = "place_count additional_place_count node_name_list storage_pool storage_pool_list \

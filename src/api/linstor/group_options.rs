@@ -3,21 +3,20 @@
 //! The daemon knows only a group's options. So the controller's are copied into each group that has no value of its own,
 //! and are not shown there: CSI fails if a group shows any other text for a property than its class has.
 
+use holdfast_model::{
+    drbd::options::Options,
+    intent::Group,
+    values::properties::Properties,
+    wish::{GroupChange, Wish},
+};
+use holdfast_tree::inventory::Inventory;
+
 use super::{
     call::Plan,
     failure::Result,
     names::{DEFAULT_GROUP, Find},
     properties::{Edit, Props, take_options, with_options},
     property_rules::{AUTO_DISKFUL, applied, setting_of},
-};
-use crate::{
-    core::model::{
-        drbd::options::Options,
-        intent::Group,
-        values::properties::Properties,
-        wish::{GroupChange, Wish},
-    },
-    tree::inventory::Inventory,
 };
 
 /// With an option's key: a client has set it on this group, in this spelling.

@@ -2,6 +2,12 @@
 
 use std::collections::BTreeSet;
 
+use holdfast_model::{
+    intent::Group,
+    values::properties::{Owner, Properties},
+    wish::{GroupChange, Wish},
+};
+use holdfast_tree::inventory::{Inventory, Scope};
 use serde_json::{Value, json};
 
 use super::{
@@ -16,14 +22,6 @@ use super::{
     property_rules::{Level, POOL},
     sizes,
     zone::SAME,
-};
-use crate::{
-    core::model::{
-        intent::Group,
-        values::properties::{Owner, Properties},
-        wish::{GroupChange, Wish},
-    },
-    tree::inventory::{Inventory, Scope},
 };
 
 const DESCRIPTION: &str = "linstor/description";

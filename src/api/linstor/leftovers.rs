@@ -1,18 +1,17 @@
 //! What a failed attempt leaves behind, and how the next attempt continues with it. Proxmox never cleans up.
 
+use holdfast_model::{
+    intent::Group,
+    values::{names::VolumeName, properties::Owner},
+    wish::Wish,
+};
+use holdfast_tree::inventory::{Inventory, Volume};
+
 use super::{
     call::{Call, Plan},
     failure::Result,
     names::{self, Find},
     properties::{Edit, of_definition, under},
-};
-use crate::{
-    core::model::{
-        intent::Group,
-        values::{names::VolumeName, properties::Owner},
-        wish::Wish,
-    },
-    tree::inventory::{Inventory, Volume},
 };
 
 /// The [identity](Call::identity) of the call that deployed the volume, and then gave up waiting for it.

@@ -1,16 +1,15 @@
 //! Names as LINSTOR treats them: compared without regard to case, and shown as first written.
 
+use holdfast_model::{
+    intent::Group,
+    refusal::quote,
+    values::names::{BoxName, GroupName, LabelName, NAME_MAX_BYTES, PoolName, VolumeName},
+};
+use holdfast_tree::inventory::{Inventory, Leg, Member, Scope, Volume};
+
 use super::{
     body::Field,
     failure::{Code, Failure, LAG, Result},
-};
-use crate::{
-    core::model::{
-        intent::Group,
-        refusal::quote,
-        values::names::{BoxName, GroupName, LabelName, NAME_MAX_BYTES, PoolName, VolumeName},
-    },
-    tree::inventory::{Inventory, Leg, Member, Scope, Volume},
 };
 
 pub const DEFAULT_GROUP: &str = "DfltRscGrp";

@@ -1,5 +1,12 @@
 //! Nodes: boxes. The property `Aux/rack` is the label `rack`.
 
+use holdfast_model::{
+    drbd::numbers::PEER_PORT,
+    intent::Duty,
+    values::{labels::Labels, names::LabelName, properties::Owner},
+    wish::Wish,
+};
+use holdfast_tree::inventory::{Inventory, Member, Scope};
 use serde_json::{Value, json};
 
 use super::{
@@ -10,15 +17,6 @@ use super::{
     properties::{EDIT, Edit, Props, under},
     property_rules::Level,
     space::provider,
-};
-use crate::{
-    core::model::{
-        drbd::numbers::PEER_PORT,
-        intent::Duty,
-        values::{labels::Labels, names::LabelName, properties::Owner},
-        wish::Wish,
-    },
-    tree::inventory::{Inventory, Member, Scope},
 };
 
 fn labels(member: &Member) -> Props {

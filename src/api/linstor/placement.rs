@@ -5,6 +5,18 @@
 
 use std::collections::BTreeSet;
 
+use holdfast_model::{
+    intent::{Group, Place},
+    values::{
+        filesystem::Filesystem,
+        names::{BoxName, VolumeName},
+        properties::{Owner, Properties},
+        size::Size,
+    },
+    wish::{Or, VolumeChange},
+};
+use holdfast_tree::inventory::{Inventory, Volume};
+
 use super::{
     call::Plan,
     failure::{Code, Failure, Note, Result},
@@ -13,19 +25,6 @@ use super::{
     properties::of_device,
     property_rules::{FILESYSTEM, MKFS_OPTIONS},
     zone,
-};
-use crate::{
-    core::model::{
-        intent::{Group, Place},
-        values::{
-            filesystem::Filesystem,
-            names::{BoxName, VolumeName},
-            properties::{Owner, Properties},
-            size::Size,
-        },
-        wish::{Or, VolumeChange},
-    },
-    tree::inventory::{Inventory, Volume},
 };
 
 /// The box that is to get one of the first copies.

@@ -5,6 +5,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use holdfast_model::{
+    drbd::options::{Options, TABLE},
+    values::{
+        names::{BoxName, VolumeName},
+        properties::{Owner, Properties},
+        typed::flag,
+    },
+    wish::{Or, Wish},
+};
+use holdfast_tree::inventory::{Inventory, Volume};
+
 use super::{
     body::Field,
     call::Plan,
@@ -14,18 +25,6 @@ use super::{
     property_rules::{
         self, AUTO_QUORUM, FILESYSTEM, Level, ON_NO_QUORUM, POOL, TWO_PRIMARIES, applied, key_of, setting_of,
     },
-};
-use crate::{
-    core::model::{
-        drbd::options::{Options, TABLE},
-        values::{
-            names::{BoxName, VolumeName},
-            properties::{Owner, Properties},
-            typed::flag,
-        },
-        wish::{Or, Wish},
-    },
-    tree::inventory::{Inventory, Volume},
 };
 
 /// Properties, or changes to them, in which an empty value deletes.

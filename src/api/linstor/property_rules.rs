@@ -2,17 +2,16 @@
 //!
 //! One that is not applied gets a warning if data is at least as safe without it. Any other is refused, as is an unknown one.
 
+use holdfast_model::{
+    drbd::options::{Options, Section, Setting, TABLE},
+    refusal::quote,
+    values::{filesystem::Filesystem, typed::flag},
+};
+use holdfast_tree::inventory::Inventory;
+
 use super::{
     failure::{Code, Result},
     property_lists::{FIXED, PROTECTING, STORAGE_OPTIONS, is_bookkeeping, is_in, why_without_effect},
-};
-use crate::{
-    core::model::{
-        drbd::options::{Options, Section, Setting, TABLE},
-        refusal::quote,
-        values::{filesystem::Filesystem, typed::flag},
-    },
-    tree::inventory::Inventory,
 };
 
 pub const TWO_PRIMARIES: &str = "DrbdOptions/Net/allow-two-primaries";

@@ -2,6 +2,14 @@
 
 use std::collections::BTreeSet;
 
+use holdfast_model::{
+    intent::Place,
+    refusal::quote,
+    values::{names::BoxName, properties::Owner},
+    wish::{Or, VolumeChange},
+};
+use holdfast_tree::inventory::{Inventory, Scope, Volume};
+
 use super::{
     Response,
     body::Field,
@@ -14,15 +22,6 @@ use super::{
     properties::{EDIT, Edit, MIGRATING, of_device, of_leg},
     property_rules::{Level, POOL},
     roles, sizes, zone,
-};
-use crate::{
-    core::model::{
-        intent::Place,
-        refusal::quote,
-        values::{names::BoxName, properties::Owner},
-        wish::{Or, VolumeChange},
-    },
-    tree::inventory::{Inventory, Scope, Volume},
 };
 
 const UNSUPPORTED: &str =

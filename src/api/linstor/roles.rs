@@ -6,18 +6,17 @@
 
 use std::time::Duration;
 
+use holdfast_model::{
+    values::{names::BoxName, properties::Owner},
+    wish::Wish,
+};
+use holdfast_tree::inventory::{Inventory, Leg, Volume};
+
 use super::{
     call::{Call, Plan, expect},
     failure::{Code, Failure, LAG, Result},
     names::{self, Find},
     properties::CHOSE_TWO_PRIMARIES,
-};
-use crate::{
-    core::model::{
-        values::{names::BoxName, properties::Owner},
-        wish::Wish,
-    },
-    tree::inventory::{Inventory, Leg, Volume},
 };
 
 /// A box retries a refused demotion within this time, so an older refusal does not count.

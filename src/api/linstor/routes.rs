@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use holdfast_model::refusal::quote;
 use percent_encoding::percent_decode_str;
 
 use super::{
@@ -12,7 +13,6 @@ use super::{
     failure::{Note, Result},
     filter, groups, nodes, resources, sizes, snapshots, space, views,
 };
-use crate::core::model::refusal::quote;
 
 // The operation and object bits of a `ret_code`.
 const CREATE: i64 = 0x100_0000;

@@ -2,6 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use holdfast_model::{
+    drbd::numbers::DEVICES_MAX,
+    values::{names::VolumeName, properties::Owner, size::Size},
+    wish::{DeviceChange, VolumeChange},
+};
+use holdfast_tree::inventory::{Device, Inventory, Volume};
 use serde_json::{Value, json};
 
 use super::{
@@ -13,14 +19,6 @@ use super::{
     placement,
     properties::{EDIT, Edit, of_device, under},
     property_rules::{Level, POOL},
-};
-use crate::{
-    core::model::{
-        drbd::numbers::DEVICES_MAX,
-        values::{names::VolumeName, properties::Owner, size::Size},
-        wish::{DeviceChange, VolumeChange},
-    },
-    tree::inventory::{Device, Inventory, Volume},
 };
 
 /// DRBD's limit of 1 PiB (`DRBD_MAX_SECTORS_FLEX`).

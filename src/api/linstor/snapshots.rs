@@ -2,6 +2,12 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
+use holdfast_model::{
+    intent::SnapshotState,
+    values::names::SnapshotName,
+    wish::{SnapWish, Whose, Wish},
+};
+use holdfast_tree::inventory::{Inventory, Scope, Snapshot, Volume, is_undo};
 use serde_json::{Value, json};
 
 use super::{
@@ -12,14 +18,6 @@ use super::{
     names::{self, Find, missing, pick, uuid},
     placement, roles,
     sizes::kib,
-};
-use crate::{
-    core::model::{
-        intent::SnapshotState,
-        values::names::SnapshotName,
-        wish::{SnapWish, Whose, Wish},
-    },
-    tree::inventory::{Inventory, Scope, Snapshot, Volume, is_undo},
 };
 
 /// The leader's limit, checked before any volume is looked up.

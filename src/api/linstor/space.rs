@@ -2,6 +2,12 @@
 
 use std::{cmp::Reverse, collections::BTreeMap};
 
+use holdfast_model::{
+    intent::{Group, PoolKind},
+    storage::thin::THIN_LV,
+    values::size::Size,
+};
+use holdfast_tree::inventory::{Inventory, Member, Pool, Scope, Space};
 use serde_json::{Value, json};
 
 use super::{
@@ -12,14 +18,6 @@ use super::{
     names::{self, DISKLESS_POOL, Find, uuid},
     properties::Props,
     sizes::kib,
-};
-use crate::{
-    core::model::{
-        intent::{Group, PoolKind},
-        storage::thin::THIN_LV,
-        values::size::Size,
-    },
-    tree::inventory::{Inventory, Member, Pool, Scope, Space},
 };
 
 /// Proxmox does not write zeroes to the two thin kinds.

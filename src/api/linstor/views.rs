@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use holdfast_model::values::names::{BoxName, PoolName};
+use holdfast_tree::inventory::{Device, Inventory, Leg, Volume};
 use serde_json::{Value, json};
 
 use super::{
@@ -14,10 +16,6 @@ use super::{
     property_rules::POOL,
     sizes::{self, kib},
     space::provider,
-};
-use crate::{
-    core::model::values::names::{BoxName, PoolName},
-    tree::inventory::{Device, Inventory, Leg, Volume},
 };
 
 struct Resource<'a> {

@@ -5,23 +5,22 @@ use std::{
     collections::{BTreeMap, BTreeSet},
 };
 
+use holdfast_model::{
+    intent::{Group, Place},
+    refusal::quote,
+    values::{
+        labels::Zones,
+        names::{BoxName, PoolName, VolumeName},
+        properties::Owner,
+        size::Size,
+    },
+};
+use holdfast_tree::inventory::Inventory;
+
 use super::{
     call::Plan,
     failure::{Code, Note, Result},
     filter::{Filter, same_label},
-};
-use crate::{
-    core::model::{
-        intent::{Group, Place},
-        refusal::quote,
-        values::{
-            labels::Zones,
-            names::{BoxName, PoolName, VolumeName},
-            properties::Owner,
-            size::Size,
-        },
-    },
-    tree::inventory::Inventory,
 };
 
 /// On a group: its rule. On a volume: the rule that its `place` comes from.

@@ -29,23 +29,22 @@ mod volume;
 
 use std::collections::BTreeSet;
 
-use super::trash;
-use crate::core::{
-    model::{
-        intent::{
-            Assignment, Change, Cluster, Group, Intent, Member, Pool, Record, Txn, Volume, aliases::Aliases,
-        },
-        refusal::{Errno, Refusal},
-        storage::claim_policy::Policy,
-        util::hex,
-        values::{
-            names::{BoxName, ClusterName, GroupName, PoolName, VolumeName},
-            typed::check_is_no_word,
-        },
-        wish::{PLATFORMS_SINCE_LEVEL, Request, Wish},
+use holdfast_model::{
+    intent::{
+        Assignment, Change, Cluster, Group, Intent, Member, Pool, Record, Txn, Volume, aliases::Aliases,
     },
-    world::{World, shown::Shown, view::View},
+    refusal::{Errno, Refusal},
+    storage::claim_policy::Policy,
+    util::hex,
+    values::{
+        names::{BoxName, ClusterName, GroupName, PoolName, VolumeName},
+        typed::check_is_no_word,
+    },
+    wish::{PLATFORMS_SINCE_LEVEL, Request, Wish},
 };
+
+use super::trash;
+use crate::world::{World, shown::Shown, view::View};
 
 fn refuse<T>(errno: Errno, text: impl Into<String>) -> Result<T, Refusal> {
     Err(Refusal::new(errno, text))

@@ -15,22 +15,21 @@ pub use meta::{META_REPLICAS, found_meta, meta_awaits_copy, meta_has_place};
 pub use tip::Tip;
 pub use volume::assign_volume;
 
+use holdfast_model::{
+    drbd::DrbdVersion,
+    intent::{Intent, Txn, Volume},
+    report::Report,
+    values::{
+        names::{BoxName, VolumeName},
+        size::Size,
+    },
+};
+
 use super::{
     clones, disks, exact_names, growth, live_clones, moves, rounds, sync_turns::SyncTurns, trash,
     voting::votes_over,
 };
-use crate::core::{
-    model::{
-        drbd::DrbdVersion,
-        intent::{Intent, Txn, Volume},
-        report::Report,
-        values::{
-            names::{BoxName, VolumeName},
-            size::Size,
-        },
-    },
-    world::{World, replica::Replica},
-};
+use crate::world::{World, replica::Replica};
 
 /// The transaction so far. Each decision sees the changes of those before it.
 struct Draft<'a> {

@@ -7,6 +7,20 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use holdfast_model::{
+    backup::is_temporary,
+    drbd::DrbdVersion,
+    intent::{Assignment, Back, Change, Duty, Pool, Record, Round, Snapshot, SnapshotState, Txn, Volume},
+    layout::EVEN,
+    mutant,
+    refusal::{Errno, Refusal},
+    storage::{lv::lvs_size_for, thin::OVERCOMMIT_PERCENT},
+    values::{
+        names::{BoxName, PoolName},
+        size::Size,
+    },
+};
+
 use super::{
     new_resource::{first_assignment, gets_exact_name},
     place::Wanted,
@@ -16,26 +30,11 @@ use super::{
     trash::put_away,
     tuning, unpaused,
 };
-use crate::core::{
-    model::{
-        backup::is_temporary,
-        drbd::DrbdVersion,
-        intent::{Assignment, Back, Change, Duty, Pool, Record, Round, Snapshot, SnapshotState, Txn, Volume},
-        layout::EVEN,
-        refusal::{Errno, Refusal},
-        storage::{lv::lvs_size_for, thin::OVERCOMMIT_PERCENT},
-        values::{
-            names::{BoxName, PoolName},
-            size::Size,
-        },
-    },
-    mutant,
-    world::{
-        World,
-        replica::Replica,
-        snapshots::{lvs_on, vg_of},
-        usage::opener,
-    },
+use crate::world::{
+    World,
+    replica::Replica,
+    snapshots::{lvs_on, vg_of},
+    usage::opener,
 };
 
 /// The resource of a volume that begins as this snapshot. `old`: the one that it replaces, whose room it gets.

@@ -2,20 +2,19 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::voting::{left_to_vote, outvoted};
-use crate::core::{
-    model::{
-        intent::{Change, DiskWish, Member, Record, Txn},
-        refusal::quote,
-        storage::{
-            claim_policy::Policy,
-            disk::{Disk, Standing},
-        },
-        util::hex,
-        values::names::{BoxName, DiskName, PoolName},
+use holdfast_model::{
+    intent::{Change, DiskWish, Member, Record, Txn},
+    refusal::quote,
+    storage::{
+        claim_policy::Policy,
+        disk::{Disk, Standing},
     },
-    world::{World, blocks::other_blocks, membership::behind},
+    util::hex,
+    values::names::{BoxName, DiskName, PoolName},
 };
+
+use super::voting::{left_to_vote, outvoted};
+use crate::world::{World, blocks::other_blocks, membership::behind};
 
 /// The pool that takes a blank disk of box `on` by itself, or why none does. The first by name, unless a udev
 /// rule names one.
@@ -194,12 +193,13 @@ fn is_order_over(wish: &DiskWish, disk: &Disk) -> bool {
 mod tests {
     use std::collections::{BTreeMap, BTreeSet};
 
-    use super::*;
-    use crate::core::model::{
+    use holdfast_model::{
         intent::{Change, DiskWish, Intent, Member, Pool, Record},
         report::{Known, Report},
         values::names::DiskIdent,
     };
+
+    use super::*;
 
     /// What becomes of the first disk, sdb, in a box with all these.
     fn taken_by(disks: &[Disk], more: &[Record]) -> Result<String, String> {

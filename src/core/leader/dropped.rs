@@ -5,23 +5,22 @@
 //! From then on it is kept, restored and cleared away like any other there. Its box gives the LVs the new
 //! volume's name and tags in place of removing them: see [`Removal::becomes`].
 
+use holdfast_model::{
+    drbd::DiskState,
+    intent::{Assignment, Change, Check, Checking, Intent, Place, Record, Removal, Removed, Txn, Volume},
+    storage::lv::lvs_size_for,
+    values::names::{BoxName, VolumeId, VolumeName},
+    wish::Request,
+};
+
 use super::{
     new_resource::{first_assignment, name_for_trash},
     replicas::{continue_alone, removal},
     trash::keeps_a_copy,
 };
-use crate::core::{
-    model::{
-        drbd::DiskState,
-        intent::{Assignment, Change, Check, Checking, Intent, Place, Record, Removal, Removed, Txn, Volume},
-        storage::lv::lvs_size_for,
-        values::names::{BoxName, VolumeId, VolumeName},
-        wish::Request,
-    },
-    world::{World, replica::Replica},
-};
+use crate::world::{World, replica::Replica};
 
-/// From this [`level`](crate::core::model::report::Report::level) on, boxes know of it.
+/// From this [`level`](holdfast_model::report::Report::level) on, boxes know of it.
 const SINCE_LEVEL: u32 = 1;
 
 /// Why this copy would not be kept; None: it would. Nothing else in the trash has to go for it.

@@ -3,20 +3,19 @@
 //! On DRBD 9 that is for as long as the operator permits it, since opening the device promotes it. On 8.4 it is only during a
 //! handover: the role has moved, and the box that had it keeps the device open. That box is demoted as soon as it closes it.
 
-use crate::core::{
-    model::{
-        drbd::{
-            DrbdVersion,
-            dual_primary::{SINCE_LEVEL, is_fenced},
-        },
-        intent::{Assignment, Volume},
-        values::names::BoxName,
+use holdfast_model::{
+    drbd::{
+        DrbdVersion,
+        dual_primary::{SINCE_LEVEL, is_fenced},
     },
-    world::{
-        World,
-        replica::Replica,
-        usage::{are_two_primary, primaries},
-    },
+    intent::{Assignment, Volume},
+    values::names::BoxName,
+};
+
+use crate::world::{
+    World,
+    replica::Replica,
+    usage::{are_two_primary, primaries},
 };
 
 /// The next value of [`Assignment::two_primaries`]. It never ends during a migration.

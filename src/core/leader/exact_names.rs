@@ -1,17 +1,16 @@
 //! PURE: an entry in the trash yields its resource name to a new volume.
 
+use holdfast_model::{
+    intent::{Assignment, Change, Record, Removal, Removed, Txn, Volume},
+    util::hex,
+    values::names::VolumeId,
+    wish::{Request, Wish},
+};
+
 use super::{
     dropped::to_trash, new_resource::name_for_trash, replicas::removal, taken::free_numbers, trash::without,
 };
-use crate::core::{
-    model::{
-        intent::{Assignment, Change, Record, Removal, Removed, Txn, Volume},
-        util::hex,
-        values::names::VolumeId,
-        wish::{Request, Wish},
-    },
-    world::World,
-};
+use crate::world::World;
 
 /// The next step, if one is due.
 pub(super) fn next(world: &World<'_>) -> Option<Txn> {

@@ -1,19 +1,18 @@
 //! The leader's part of a growth: it raises a device's [pin](Assignment::pins) as far as all copies have zeroed.
 
-use super::replicas::are_compared;
-use crate::core::{
-    model::{
-        drbd::DrbdVersion,
-        intent::{Assignment, Change, Record, Txn, Volume},
-        storage::tail::Growing,
-        values::size::Size,
-    },
+use holdfast_model::{
+    drbd::DrbdVersion,
+    intent::{Assignment, Change, Record, Txn, Volume},
     mutant,
-    world::{World, replica::Replica},
+    storage::tail::Growing,
+    values::size::Size,
 };
 
-/// The first [level](crate::core::model::report::Report::level) that writes sizes into `.res` files.
-pub(crate) const SINCE_LEVEL: u32 = 4;
+use super::replicas::are_compared;
+use crate::world::{World, replica::Replica};
+
+/// The first [level](holdfast_model::report::Report::level) that writes sizes into `.res` files.
+pub const SINCE_LEVEL: u32 = 4;
 
 /// An older version would undo a pin with each `drbdadm adjust`.
 pub(super) fn can_pin(world: &World<'_>) -> bool {

@@ -1,13 +1,14 @@
 //! A guest's live migration. The source's run stays the service's run until the guest has left it, and
 //! [`Service::next`] is the target's. So a failed migration only drops `next`.
 
-use crate::core::{
+use holdfast_model::{
+    intent::Assignment,
+    service::{Failure, Phase, Service},
+    step::lane,
+};
+
+use crate::{
     leader::dual_primary::can_share,
-    model::{
-        intent::Assignment,
-        service::{Failure, Phase, Service},
-        step::lane,
-    },
     world::{World, replica::Replica},
 };
 

@@ -3,23 +3,22 @@
 //! Both `health` and the leader ask here, so that what is advised is also accepted. What must not go in: the
 //! transaction (`admit::copies`).
 
-use super::{clones, split::are_split};
-use crate::core::{
-    model::{
-        drbd::DiskState,
-        intent::{Assignment, Copies, Leg, Removal, Snapshot, SnapshotState, Taken, Volume},
-        refusal::{Errno, Refusal},
-        storage::{
-            fallback,
-            lv::{data_in, lv_sizes, size_for_lv},
-        },
-        values::{
-            date::stamp,
-            names::{BoxName, SnapshotName},
-        },
+use holdfast_model::{
+    drbd::DiskState,
+    intent::{Assignment, Copies, Leg, Removal, Snapshot, SnapshotState, Taken, Volume},
+    refusal::{Errno, Refusal},
+    storage::{
+        fallback,
+        lv::{data_in, lv_sizes, size_for_lv},
     },
-    world::{World, inactive_replicas::asleep, links::newest_is_lost, replica::Replica},
+    values::{
+        date::stamp,
+        names::{BoxName, SnapshotName},
+    },
 };
+
+use super::{clones, split::are_split};
+use crate::world::{World, inactive_replicas::asleep, links::newest_is_lost, replica::Replica};
 
 /// What the chosen box has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -2,19 +2,18 @@
 //!
 //! Each step follows from the records, so any leader continues where another stopped.
 
+use holdfast_model::{
+    intent::{Change, Intent, LiveClone, Record, Snapshot, SnapshotState, Txn, Volume},
+    refusal::{Errno, Refusal},
+    values::names::{BoxName, SnapshotName},
+};
+
 use super::{
     admit::clone::make_clone,
     rounds::in_turn,
     snapshots::{Begin, begin, remove},
 };
-use crate::core::{
-    model::{
-        intent::{Change, Intent, LiveClone, Record, Snapshot, SnapshotState, Txn, Volume},
-        refusal::{Errno, Refusal},
-        values::names::{BoxName, SnapshotName},
-    },
-    world::{World, snapshots::lvs_on},
-};
+use crate::world::{World, snapshots::lvs_on};
 
 /// Begins the snapshot. Empty while the source is busy, as during a resync; a refusal if waiting would not help.
 pub(super) fn take_snapshot(world: &World<'_>, source: &Volume, clone: &LiveClone) -> Result<Txn, Refusal> {

@@ -2,22 +2,21 @@
 
 use std::collections::BTreeSet;
 
+use holdfast_model::{
+    backup::is_own_snapshot,
+    drbd::DrbdVersion,
+    intent::{Assignment, Intent, Snapshot, Volume},
+    layout::POINT,
+    storage::lv::lvs_size_for,
+    values::names::BoxName,
+};
+
 use super::{
     place::Wanted,
     replicas::{find_places, has_stray},
     snapshots::is_under_way,
 };
-use crate::core::{
-    model::{
-        backup::is_own_snapshot,
-        drbd::DrbdVersion,
-        intent::{Assignment, Intent, Snapshot, Volume},
-        layout::POINT,
-        storage::lv::lvs_size_for,
-        values::names::BoxName,
-    },
-    world::{World, links::is_whole, snapshots::THIN_WARN_PERCENT, usage::primaries},
-};
+use crate::world::{World, links::is_whole, snapshots::THIN_WARN_PERCENT, usage::primaries};
 
 /// A box waits this many times longer for each earlier copy.
 const BACK_OFF: u64 = 4;

@@ -4,14 +4,13 @@
 
 use std::collections::BTreeSet;
 
-use super::{replicas::removal, snapshots, trash};
-use crate::core::{
-    model::{
-        intent::{Assignment, Change, Record, Removed, Snapshot, Txn, Volume},
-        values::names::{BoxName, PoolName, VolumeId},
-    },
-    world::{World, replica::Replica, snapshots::is_lost_on, usage::opener},
+use holdfast_model::{
+    intent::{Assignment, Change, Record, Removed, Snapshot, Txn, Volume},
+    values::names::{BoxName, PoolName, VolumeId},
 };
+
+use super::{replicas::removal, snapshots, trash};
+use crate::world::{World, replica::Replica, snapshots::is_lost_on, usage::opener};
 
 /// Something of which no other box has, or may have, a copy.
 pub enum Loss<'a> {
@@ -99,7 +98,7 @@ impl Loss<'_> {
         Some(format!("{name} is in use on {on}, so first unmount it there{}", role.unwrap_or_default()))
     }
 
-    /// Deletes it, without the trash. `on`: the box with the lost disk. `seed`: as in a [request](crate::core::model::wish::Request::seed), and unique to this loss.
+    /// Deletes it, without the trash. `on`: the box with the lost disk. `seed`: as in a [request](holdfast_model::wish::Request::seed), and unique to this loss.
     pub(super) fn give_up(&self, world: &World<'_>, on: &BoxName, seed: &str) -> Txn {
         match self {
             Self::Volume(volume, a) => give_up_volume(world, volume, a, on, seed),

@@ -2,17 +2,16 @@
 
 use std::collections::BTreeSet;
 
-use super::place::labels_forbid;
-use crate::core::{
-    model::{
-        backup::is_own_snapshot,
-        drbd::DrbdVersion,
-        intent::{Assignment, Change, Duty, Intent, Record, Snapshot, Txn, Volume},
-        storage::lv::lvs_size_for,
-        values::names::{BoxName, VolumeName},
-    },
-    world::{World, replica::Replica},
+use holdfast_model::{
+    backup::is_own_snapshot,
+    drbd::DrbdVersion,
+    intent::{Assignment, Change, Duty, Intent, Record, Snapshot, Txn, Volume},
+    storage::lv::lvs_size_for,
+    values::names::{BoxName, VolumeName},
 };
+
+use super::place::labels_forbid;
+use crate::world::{World, replica::Replica};
 
 /// Those of these volumes whose move is done or cannot be, without their [`Volume::aim`] or [`Volume::in_place`].
 pub fn ended<'a>(world: &World<'_>, names: impl Iterator<Item = &'a VolumeName>, drbd: DrbdVersion) -> Txn {

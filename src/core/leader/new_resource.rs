@@ -2,17 +2,16 @@
 
 use std::collections::BTreeMap;
 
-use super::{growth, taken};
-use crate::core::{
-    model::{
-        drbd::numbers::Numbers,
-        intent::{Assignment, Removal, Removed, Volume},
-        refusal::Refusal,
-        values::{names::VolumeName, sector_size::SectorSize, size::Size},
-        wish::GUARDS_SINCE_LEVEL,
-    },
-    world::{World, replica::Replica},
+use holdfast_model::{
+    drbd::numbers::Numbers,
+    intent::{Assignment, Removal, Removed, Volume},
+    refusal::Refusal,
+    values::{names::VolumeName, sector_size::SectorSize, size::Size},
+    wish::GUARDS_SINCE_LEVEL,
 };
+
+use super::{growth, taken};
+use crate::world::{World, replica::Replica};
 
 /// A name, a minor and a port that are free; no legs yet.
 pub(super) fn first_assignment(

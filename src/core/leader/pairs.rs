@@ -1,16 +1,15 @@
 //! DRBD 9: two copies without a third leg run without quorum. So their tie-breaker is added in the same commit that would
 //! leave them alone, whether or not they are connected.
 
-use super::{place::Wanted, replicas::tie_breakers::add_tie_breaker};
-use crate::core::{
-    model::{
-        drbd::DrbdVersion,
-        intent::{Assignment, Volume},
-        rule,
-        values::names::BoxName,
-    },
-    world::World,
+use holdfast_model::{
+    drbd::DrbdVersion,
+    intent::{Assignment, Volume},
+    rule,
+    values::names::BoxName,
 };
+
+use super::{place::Wanted, replicas::tie_breakers::add_tie_breaker};
+use crate::world::World;
 
 fn is_pair(world: &World<'_>, a: &Assignment, drbd: DrbdVersion) -> bool {
     drbd.is_9() && !a.is_meta() && a.replicas().count() == 2 && world.intent.with_leaving(a).legs.len() == 2

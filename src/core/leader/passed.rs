@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::core::model::{
+use holdfast_model::{
     intent::{Intent, Volume},
     refusal::{Errno, Kind, Refusal},
     values::names::BoxName,

@@ -3,30 +3,29 @@
 
 use std::{cmp::Reverse, collections::BTreeSet};
 
+use holdfast_model::{
+    drbd::{
+        DrbdVersion,
+        bitmaps::{NODE_IDS, Peers},
+    },
+    intent::{Assignment, Duty, Intent, Removal, Volume},
+    layout::{Layout, Usage},
+    report::Vg,
+    values::{
+        labels::Zones,
+        names::{BoxName, LabelName, PoolName, VolumeId},
+        sector_size::SectorSize,
+        size::Size,
+    },
+};
+
 use super::{
     passed::{Cause, Passed},
     sectors,
     taken::clash,
     vote_places::risk_with_vote,
 };
-use crate::core::{
-    model::{
-        drbd::{
-            DrbdVersion,
-            bitmaps::{NODE_IDS, Peers},
-        },
-        intent::{Assignment, Duty, Intent, Removal, Volume},
-        layout::{Layout, Usage},
-        report::Vg,
-        values::{
-            labels::Zones,
-            names::{BoxName, LabelName, PoolName, VolumeId},
-            sector_size::SectorSize,
-            size::Size,
-        },
-    },
-    world::{World, layouts::site},
-};
+use crate::world::{World, layouts::site};
 
 /// What is looked for.
 pub struct Want<'a> {

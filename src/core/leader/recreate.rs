@@ -3,16 +3,15 @@
 //! That box may have declared its copy UpToDate, so no other may do so for the same resource. The volume gets a new
 //! one, as in a rollback, and whatever may hold data goes to the trash.
 
-use super::{assign::assign_volume, clones, dropped, trash::put_away};
-use crate::core::{
-    model::{
-        drbd::{DrbdVersion, Peer, Resource},
-        intent::{Assignment, Change, Record, Txn, Volume},
-        values::names::{BoxName, VolumeId},
-        wish::{Request, Wish},
-    },
-    world::{World, replica::Replica},
+use holdfast_model::{
+    drbd::{DrbdVersion, Peer, Resource},
+    intent::{Assignment, Change, Record, Txn, Volume},
+    values::names::{BoxName, VolumeId},
+    wish::{Request, Wish},
 };
+
+use super::{assign::assign_volume, clones, dropped, trash::put_away};
+use crate::world::{World, replica::Replica};
 
 /// Added to the old id to derive new ones. The ids within one transaction are much closer together.
 const ID_STEP: usize = 1 << 24;

@@ -16,19 +16,18 @@ pub use legs::{add_client, add_replicas, leave_out, removal, take_leg};
 pub use places::{awaits_copy, could_take, find_places, find_places_later, has_stray, staying};
 pub use tie_breakers::{check_silence, check_tie_breaker, tie_breakers};
 
+use holdfast_model::{
+    drbd::{DrbdVersion, Peer},
+    intent::{Assignment, Change, Record, Removal},
+    rule,
+    values::names::BoxName,
+};
+
 use super::{pairs::keep_quorum, place::Wanted, sync_turns::SyncTurns};
-use crate::core::{
-    model::{
-        drbd::{DrbdVersion, Peer},
-        intent::{Assignment, Change, Record, Removal},
-        rule,
-        values::names::BoxName,
-    },
-    world::{
-        World,
-        links::{count_new, have_joined, is_whole},
-        replica::Replica,
-    },
+use crate::world::{
+    World,
+    links::{count_new, have_joined, is_whole},
+    replica::Replica,
 };
 
 /// Makes the next change to `a`'s legs, if one is due and safe now. Returns the change to its removals that belongs to it.
@@ -58,7 +57,7 @@ pub fn change(
     change
 }
 
-/// Records that all kernels count a [joining](crate::core::model::intent::Leg::joins) copy, and then that it has joined.
+/// Records that all kernels count a [joining](holdfast_model::intent::Leg::joins) copy, and then that it has joined.
 ///
 /// Prevents: the copy stays marked as joining, so no original copy can be evicted, and `joining::meet_old` keeps holding them
 /// back. The first stage is recorded because the next leader may not reach all boxes.

@@ -2,24 +2,23 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use holdfast_model::{
+    drbd::DiskState,
+    intent::{Change, Intent, Round, Snapshot, SnapshotState, Txn},
+    mutant,
+    report::hold::Hold,
+    util::hex,
+    values::names::BoxName,
+};
+
 use super::{
     snapshots::{Begin, keep, lay_out, remove},
     unpaused::Writes,
 };
-use crate::core::{
-    model::{
-        drbd::DiskState,
-        intent::{Change, Intent, Round, Snapshot, SnapshotState, Txn},
-        report::hold::Hold,
-        util::hex,
-        values::names::BoxName,
-    },
-    mutant,
-    world::{
-        World,
-        replica::Replica,
-        snapshots::{lacks_link, lvs_on},
-    },
+use crate::world::{
+    World,
+    replica::Replica,
+    snapshots::{lacks_link, lvs_on},
 };
 
 /// A round whose turn it is waits so long for links that are being made. A second attempt always does, since DRBD

@@ -3,23 +3,22 @@
 
 use std::collections::BTreeSet;
 
+use holdfast_model::{
+    intent::{Change, Round, Snapshot, SnapshotState, Txn, Volume, set::TOGETHER_MAX},
+    values::{
+        date::stamp,
+        names::{PoolName, SnapshotName},
+        schedule::Schedule,
+    },
+};
+
 use super::{
     rounds::in_turn,
     snapshots::{Begin, begin, remove},
 };
-use crate::core::{
-    model::{
-        intent::{Change, Round, Snapshot, SnapshotState, Txn, Volume, set::TOGETHER_MAX},
-        values::{
-            date::stamp,
-            names::{PoolName, SnapshotName},
-            schedule::Schedule,
-        },
-    },
-    world::{
-        World,
-        snapshots::{is_crowded, vg_of},
-    },
+use crate::world::{
+    World,
+    snapshots::{is_crowded, vg_of},
 };
 
 /// The volumes whose group has a schedule, or has had one.

@@ -1,16 +1,15 @@
 //! PURE: which sector size a volume has. DRBD takes it from the disks, so placement has to keep it.
 
-use crate::core::{
-    model::{
-        intent::{Assignment, Volume},
-        refusal::{Errno, Refusal},
-        values::{
-            names::{BoxName, PoolName},
-            sector_size::{FORCED_BYTES, SMALLEST_BYTES, SectorSize},
-        },
+use holdfast_model::{
+    intent::{Assignment, Volume},
+    refusal::{Errno, Refusal},
+    values::{
+        names::{BoxName, PoolName},
+        sector_size::{FORCED_BYTES, SMALLEST_BYTES, SectorSize},
     },
-    world::{World, replica::Replica},
 };
+
+use crate::world::{World, replica::Replica};
 
 /// The sector size of these pools, if it is known for all and equal.
 pub(super) fn common<'a>(

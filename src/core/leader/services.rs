@@ -1,16 +1,15 @@
 //! Which box runs a volume's service. A choice only permits a start: the box checks again, and DRBD has the last word.
 
-use super::{guests, place::Wanted, replicas::staying, snapshots::is_going_back};
-use crate::core::{
-    model::{
-        intent::{Assignment, Duty, Volume},
-        rule,
-        service::{Failure, Phase, Run, Service},
-        step::lane,
-        values::names::BoxName,
-    },
-    world::{World, replica::Replica, services::Obstacle},
+use holdfast_model::{
+    intent::{Assignment, Duty, Volume},
+    rule,
+    service::{Failure, Phase, Run, Service},
+    step::lane,
+    values::names::BoxName,
 };
+
+use super::{guests, place::Wanted, replicas::staying, snapshots::is_going_back};
+use crate::world::{World, replica::Replica, services::Obstacle};
 
 /// The pause before a box that has failed is tried again. It doubles with each further failure.
 const BACK_OFF_MS: u64 = 5_000;

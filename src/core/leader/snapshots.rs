@@ -4,25 +4,24 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{place::Wanted, replicas::staying, unpaused};
-use crate::core::{
-    model::{
-        drbd::{DiskState, DrbdVersion, Peer, Role, options::Section},
-        intent::{
-            Assignment, Back, Change, Copies, Intent, Record, Round, Snapshot, SnapshotState, Taken, Volume,
-        },
-        refusal::Errno,
-        report::{Report, Vg},
-        step::lane,
-        storage::lv::{lv_size_for, snapshot_room},
-        values::{
-            names::{BoxName, PoolName, SnapshotName, VolumeName},
-            schedule::SNAPSHOTS_MAX,
-            size::Size,
-        },
+use holdfast_model::{
+    drbd::{DiskState, DrbdVersion, Peer, Role, options::Section},
+    intent::{
+        Assignment, Back, Change, Copies, Intent, Record, Round, Snapshot, SnapshotState, Taken, Volume,
     },
-    world::{World, holds::held_by, replica::Replica, snapshots::fullness, usage::opener},
+    refusal::Errno,
+    report::{Report, Vg},
+    step::lane,
+    storage::lv::{lv_size_for, snapshot_room},
+    values::{
+        names::{BoxName, PoolName, SnapshotName, VolumeName},
+        schedule::SNAPSHOTS_MAX,
+        size::Size,
+    },
 };
+
+use super::{place::Wanted, replicas::staying, unpaused};
+use crate::world::{World, holds::held_by, replica::Replica, snapshots::fullness, usage::opener};
 
 /// From so many percent on a thin pool gets no further snapshot.
 const FULL_PERCENT: u64 = 95;

@@ -1,13 +1,12 @@
 //! PURE: whether copies of a resource are in split brain. Only an operator says which of them counts.
 
-use crate::core::{
-    model::{
-        drbd::{ConnectionState, Device, DiskState, Peer, ReplicationState, Resource, Role},
-        intent::Assignment,
-        values::names::BoxName,
-    },
-    world::World,
+use holdfast_model::{
+    drbd::{ConnectionState, Device, DiskState, Peer, ReplicationState, Resource, Role},
+    intent::Assignment,
+    values::names::BoxName,
 };
+
+use crate::world::World;
 
 /// The first two boxes whose copies each have writes that the other lacks.
 pub fn split_pair<'a>(world: &World<'_>, a: &'a Assignment) -> Option<(&'a BoxName, &'a BoxName)> {

@@ -6,17 +6,16 @@
 
 use std::collections::BTreeMap;
 
-use crate::core::{
-    model::{
-        drbd::{DiskState, Peer, ReplicationState},
-        intent::Assignment,
-        step::lane,
-        values::names::BoxName,
-    },
-    world::{
-        World,
-        replica::{AT_ONCE, Replica},
-    },
+use holdfast_model::{
+    drbd::{DiskState, Peer, ReplicationState},
+    intent::Assignment,
+    step::lane,
+    values::names::BoxName,
+};
+
+use crate::world::{
+    World,
+    replica::{AT_ONCE, Replica},
 };
 
 /// How many volumes sync, by box that has a copy of them: from which one DRBD reads is its own choice.

@@ -3,22 +3,21 @@
 
 use std::collections::BTreeSet;
 
-use crate::core::{
-    model::{
-        drbd::{
-            foreign::Foreign,
-            minor_of,
-            numbers::{MORE_PORTS, Numbers, PORTS},
-        },
-        intent::{Assignment, Volume},
-        refusal::{Errno, Refusal},
-        values::names::BoxName,
+use holdfast_model::{
+    drbd::{
+        foreign::Foreign,
+        minor_of,
+        numbers::{MORE_PORTS, Numbers, PORTS},
     },
+    intent::{Assignment, Volume},
     mutant,
-    world::World,
+    refusal::{Errno, Refusal},
+    values::names::BoxName,
 };
 
-/// From this [`level`](crate::core::model::report::Report::level) on, boxes know of [`MORE_PORTS`]: an older
+use crate::world::World;
+
+/// From this [`level`](holdfast_model::report::Report::level) on, boxes know of [`MORE_PORTS`]: an older
 /// one would not rebuild a cluster that has them.
 const MORE_SINCE_LEVEL: u32 = 1;
 

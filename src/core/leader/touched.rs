@@ -5,15 +5,14 @@ use std::{
     sync::Arc,
 };
 
-use crate::core::{
-    model::{
-        intent::{Assignment, Removal},
-        report::Report,
-        util::shared::Shared,
-        values::names::{BoxName, VolumeId},
-    },
-    world::World,
+use holdfast_model::{
+    intent::{Assignment, Removal},
+    report::Report,
+    util::shared::Shared,
+    values::names::{BoxName, VolumeId},
 };
+
+use crate::world::World;
 
 /// What was known at the last look.
 #[derive(Clone, Debug, Default)]

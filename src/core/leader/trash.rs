@@ -6,17 +6,16 @@
 
 use std::{cmp::Reverse, collections::BTreeMap};
 
-use super::replicas::{removal, take_leg};
-use crate::core::{
-    model::{
-        drbd::{DiskState, DrbdVersion, Peer},
-        intent::{Assignment, Change, Intent, Leg, Record, Removal, Removed, Txn, Volume},
-        refusal::{Errno, Refusal, quote},
-        report::Lv,
-        values::names::{BoxName, PoolName, VolumeId},
-    },
-    world::{World, links::have_met, replica::Replica},
+use holdfast_model::{
+    drbd::{DiskState, DrbdVersion, Peer},
+    intent::{Assignment, Change, Intent, Leg, Record, Removal, Removed, Txn, Volume},
+    refusal::{Errno, Refusal, quote},
+    report::Lv,
+    values::names::{BoxName, PoolName, VolumeId},
 };
+
+use super::replicas::{removal, take_leg};
+use crate::world::{World, links::have_met, replica::Replica};
 
 /// How many purged entries a pool remembers: more than go between two looks of a monitor.
 const PURGES_KEPT: usize = 16;

@@ -4,10 +4,11 @@
 //! of them go on with the others. docs/tuning.md has the reason and the price of each. What must not go in:
 //! anything that risks data, like leaving out flushes: no disk says that its battery is good.
 
-use crate::core::{
-    model::{drbd::options::Options, intent::Assignment, storage::disk::Standing, values::names::BoxName},
-    world::{World, replica::Replica},
+use holdfast_model::{
+    drbd::options::Options, intent::Assignment, storage::disk::Standing, values::names::BoxName,
 };
+
+use crate::world::{World, replica::Replica};
 
 /// Links of at least so many Mbit/s, whether a disk may rotate, and what suits that. The first that fits counts.
 const TABLE: [(u32, bool, &str); 3] = [

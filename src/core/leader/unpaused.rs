@@ -1,21 +1,20 @@
-//! PURE: snapshots on DRBD 8.4, which are taken without [suspending](crate::core::model::report::hold::Pause) the
+//! PURE: snapshots on DRBD 8.4, which are taken without [suspending](holdfast_model::report::hold::Pause) the
 //! resource: who takes part, and what follows from the writes that arrive meanwhile.
 
 use std::collections::BTreeSet;
 
-use crate::core::{
-    model::{
-        drbd::{DrbdVersion, res_file},
-        intent::{Assignment, Copies, Round, Snapshot},
-        report::hold::{Written, WrittenResources},
-        values::names::BoxName,
-    },
+use holdfast_model::{
+    drbd::{DrbdVersion, res_file},
+    intent::{Assignment, Copies, Round, Snapshot},
     mutant,
-    world::{
-        World,
-        holds::{has_unseen_writer, held_by, is_older, is_used_raw},
-        replica::Replica,
-    },
+    report::hold::{Written, WrittenResources},
+    values::names::BoxName,
+};
+
+use crate::world::{
+    World,
+    holds::{has_unseen_writer, held_by, is_older, is_used_raw},
+    replica::Replica,
 };
 
 fn all_know_differing_copies(world: &World<'_>) -> bool {

@@ -2,22 +2,21 @@
 //!
 //! Its position and the time of the last result are in the assignment, so a new leader continues where the old one stopped.
 
-use super::{snapshots::is_to_grow, sync_turns::SyncTurns};
-use crate::core::{
-    model::{
-        drbd::{DrbdVersion, Resource},
-        intent::{Assignment, Check, Checking, VerifyPass, Volume},
-        values::size::Size,
-    },
-    world::{
-        World,
-        differences::{has_failing_disk, may_be_from_guest},
-        links::is_whole,
-        replica::Replica,
-    },
+use holdfast_model::{
+    drbd::{DrbdVersion, Resource},
+    intent::{Assignment, Check, Checking, VerifyPass, Volume},
+    values::size::Size,
 };
 
-/// The first [level](crate::core::model::report::Report::level) that verifies in slices.
+use super::{snapshots::is_to_grow, sync_turns::SyncTurns};
+use crate::world::{
+    World,
+    differences::{has_failing_disk, may_be_from_guest},
+    links::is_whole,
+    replica::Replica,
+};
+
+/// The first [level](holdfast_model::report::Report::level) that verifies in slices.
 const SINCE_LEVEL: u32 = 9;
 
 /// Begins or resumes the verification that has waited longest, unless one is running. A volume that has to give way holds

@@ -1,14 +1,13 @@
 //! DRBD 9: where a tie-breaker belongs.
 
-use crate::core::{
-    model::{
-        intent::{Assignment, Duty, Intent},
-        values::names::{BoxName, LabelName},
-    },
-    world::layouts::by_domains,
+use holdfast_model::{
+    intent::{Assignment, Duty, Intent},
+    values::names::{BoxName, LabelName},
 };
 
-/// The [risk](crate::core::model::layout::Rating::risk) of the copies with their tie-breaker on this box.
+use crate::world::layouts::by_domains;
+
+/// The [risk](holdfast_model::layout::Rating::risk) of the copies with their tie-breaker on this box.
 pub fn risk_with_vote(
     intent: &Intent,
     a: &Assignment,

@@ -2,17 +2,16 @@
 
 use std::collections::BTreeSet;
 
-use crate::core::{
-    model::{
-        drbd::{DrbdVersion, res_file, vote::majority},
-        intent::{Assignment, Change, Record, Txn, cluster},
-        values::names::{BoxName, VolumeId},
-    },
-    world::{
-        World,
-        links::{have_met, have_parted},
-        membership::knows_members,
-    },
+use holdfast_model::{
+    drbd::{DrbdVersion, res_file, vote::majority},
+    intent::{Assignment, Change, Record, Txn, is_majority_of_use},
+    values::names::{BoxName, VolumeId},
+};
+
+use crate::world::{
+    World,
+    links::{have_met, have_parted},
+    membership::knows_members,
 };
 
 /// What leads to votes about it (8.4), one step a commit: the files ask, and then, once both kernels were
@@ -34,7 +33,7 @@ fn is_fenced(world: &World<'_>, a: &Assignment) -> bool {
     let members = &world.intent.members;
     let votes = |name: &BoxName| world.current(name).is_some_and(|report| !report.unsure.contains(&a.id));
     let enough = || members.keys().filter(|name| votes(name)).count() >= majority(members.len());
-    let of_use = cluster::is_majority_of_use(members);
+    let of_use = is_majority_of_use(members);
     let kernels = a.replicas().count() == 2 && a.replicas().all(|name| asks(name) && votes(name));
     a.born && of_use && kernels && enough() && have_met(world, a)
 }
@@ -50,7 +49,7 @@ pub(crate) fn votes_over(world: &World<'_>, touched: &BTreeSet<VolumeId>) -> Txn
     let over = |a: &&Assignment| {
         let single =
             intent.with_leaving(a).replicas().filter(|name| intent.members.contains_key(*name)).count() < 2;
-        let of_use = cluster::is_majority_of_use(&intent.members);
+        let of_use = is_majority_of_use(&intent.members);
         let too_soon = !a.fenced && have_parted(world, a);
         let both_know = || a.replicas().all(|name| knows_members(world, name));
         single || too_soon || !of_use && have_met(world, a) && both_know()
@@ -110,5 +109,5 @@ pub fn left_to_vote<'a>(world: &World<'a>, leaving: &BoxName) -> Option<&'a Assi
     rest.remove(leaving);
     let two = |a: &&Assignment| a.replicas().filter(|name| rest.contains_key(*name)).count() == 2;
     let mut voted = world.intent.assignments.values().filter(|a| a.fenced).filter(two);
-    voted.find(|a| !cluster::is_majority_of_use(&rest) && !have_met(world, a))
+    voted.find(|a| !is_majority_of_use(&rest) && !have_met(world, a))
 }

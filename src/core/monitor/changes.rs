@@ -2,13 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use holdfast_model::{
+    intent::Volume,
+    step::lane,
+    values::names::{BoxName, VolumeId, VolumeName},
+};
+
 use super::Entry;
-use crate::core::{
-    model::{
-        intent::Volume,
-        step::lane,
-        values::names::{BoxName, VolumeId, VolumeName},
-    },
+use crate::{
     status::{
         problem::CLUSTER,
         redundancy::usable_copies,

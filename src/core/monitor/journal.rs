@@ -2,12 +2,13 @@
 
 use std::collections::VecDeque;
 
-use super::Entry;
-use crate::core::model::{
+use holdfast_model::{
     activity::Event,
     util::{ascii, shared::Shared},
     values::date::utc,
 };
+
+use super::Entry;
 
 /// Requests, events about volumes and all other events each have this much space. So neither a busy script nor a thousand
 /// degraded volumes push out the line that says which box died.

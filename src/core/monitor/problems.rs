@@ -2,15 +2,16 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
+use holdfast_model::{
+    intent::{SnapshotState, Volume},
+    report::Report,
+    step::lane,
+    storage::disk::Standing,
+    values::names::VolumeName,
+};
+
 use super::Entry;
-use crate::core::{
-    model::{
-        intent::{SnapshotState, Volume},
-        report::Report,
-        step::lane,
-        storage::disk::Standing,
-        values::names::VolumeName,
-    },
+use crate::{
     status::{
         self,
         problem::{Code, Problem},

@@ -2,11 +2,12 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use crate::core::{
-    model::{
-        intent::Volume,
-        values::names::{BoxName, VolumeId},
-    },
+use holdfast_model::{
+    intent::Volume,
+    values::names::{BoxName, VolumeId},
+};
+
+use crate::{
     status::{redundancy::out_of_sync_bytes, sync_done_hundredths},
     world::view::View,
 };

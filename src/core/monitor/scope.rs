@@ -5,14 +5,13 @@
 
 use std::{collections::BTreeSet, mem::take, sync::Arc};
 
-use crate::core::{
-    model::{
-        intent::Intent,
-        report::{Report, Vg},
-        values::names::{VolumeId, VolumeName},
-    },
-    world::view::View,
+use holdfast_model::{
+    intent::Intent,
+    report::{Report, Vg},
+    values::names::{VolumeId, VolumeName},
 };
+
+use crate::world::view::View;
 
 /// None: any volume may be affected.
 pub(super) fn affected(old: &View, new: &View) -> Option<BTreeSet<VolumeName>> {

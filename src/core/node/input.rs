@@ -5,7 +5,7 @@ use std::{
     net::IpAddr,
 };
 
-use crate::core::model::{
+use holdfast_model::{
     drbd::{Counters, Resource, fence::FenceCode, res_file::ConfFile, vote::Vote},
     intent::{Member, Record, Round, Txn},
     message::Message,
@@ -82,7 +82,7 @@ pub enum Input {
     Kept {
         /// The public keys of its own pairs, the oldest first.
         own: Vec<String>,
-        /// Of the members' keys: [`Intent::keys_crc`](crate::core::model::intent::Intent::keys_crc).
+        /// Of the members' keys: [`Intent::keys_crc`](holdfast_model::intent::Intent::keys_crc).
         known: u32,
     },
     /// All requests to look at it up to this number are answered: the look began after they were made.
@@ -196,7 +196,7 @@ pub enum Output {
         /// False: forget it.
         alone: bool,
     },
-    /// Replace the stored [vouches](crate::core::stale::witness). They must not outlive the daemon, except in a power cut.
+    /// Replace the stored [vouches](crate::stale::witness). They must not outlive the daemon, except in a power cut.
     KeepVouches(Vouches),
     /// The cluster is founded: it never will be again.
     Founded,

@@ -2,15 +2,16 @@
 
 pub(super) mod temporary_primary;
 
+use holdfast_model::{
+    drbd::Role,
+    intent::{Assignment, DiskWish},
+    report::{Source, TroubleKind},
+    step::{Only, Step, StepClass, StepError},
+    storage::disk::Standing,
+};
+
 use super::{Node, Output};
-use crate::core::{
-    model::{
-        drbd::Role,
-        intent::{Assignment, DiskWish},
-        report::{Source, TroubleKind},
-        step::{Only, Step, StepClass, StepError},
-        storage::disk::Standing,
-    },
+use crate::{
     plan::{here::Here, waits::WaitsFor},
     status::state::WEDGED,
     world::replica::Replica,

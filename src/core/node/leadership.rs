@@ -8,18 +8,17 @@ pub(super) mod timers;
 
 use std::{collections::VecDeque, sync::Arc};
 
+use holdfast_model::{
+    drbd::{ConnectionState, DiskState, Peer, PeerDevice, Resource, Role, fence::linked_disk, vote::Verdict},
+    intent::{Assignment, Change, Cluster, Duty, Intent, Leg, Record, Stamp},
+    message::Message,
+    report::Report,
+    values::names::BoxName,
+};
+
 use super::{Lead, Node, Output, state::Pending, votes::would_lead_unasked};
-use crate::core::{
+use crate::{
     leader::assign::{Tip, assign},
-    model::{
-        drbd::{
-            ConnectionState, DiskState, Peer, PeerDevice, Resource, Role, fence::linked_disk, vote::Verdict,
-        },
-        intent::{Assignment, Change, Cluster, Duty, Intent, Leg, Record, Stamp},
-        message::Message,
-        report::Report,
-        values::names::BoxName,
-    },
     world::{links::may_win, replica::Replica},
 };
 

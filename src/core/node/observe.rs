@@ -9,8 +9,7 @@ use std::{
     net::IpAddr,
 };
 
-use super::{Facts, Node, Output};
-use crate::core::model::{
+use holdfast_model::{
     drbd::{
         Counters, Device, DiskState, DrbdVersion, Peer, PeerDevice, ReplicationState, Resource,
         res_file::ConfFile,
@@ -25,6 +24,8 @@ use crate::core::model::{
     util::shared::Shared,
     values::names::{DiskIdent, DiskName, PoolName},
 };
+
+use super::{Facts, Node, Output};
 
 /// A disk has to be blank and unchanged for so long before a pool takes it by itself: time for who plugged it
 /// in to do something with it, or to take it out again.
@@ -459,18 +460,16 @@ fn put_counters(resource: &mut Resource, counters: &BTreeMap<u32, Counters>) -> 
 #[cfg(test)]
 #[allow(clippy::unwrap_used)]
 mod tests {
-    use super::*;
-    use crate::core::{
-        leader::disks::pool_for,
-        model::{
-            drbd::Device,
-            intent::{Change, Intent, Member, Pool, Record},
-            report::{Report, Source},
-            storage::{claim_policy::Policy, disk::NvmeIdents},
-            values::names::BoxName,
-        },
-        node::Input,
+    use holdfast_model::{
+        drbd::Device,
+        intent::{Change, Intent, Member, Pool, Record},
+        report::{Report, Source},
+        storage::{claim_policy::Policy, disk::NvmeIdents},
+        values::names::BoxName,
     };
+
+    use super::*;
+    use crate::{leader::disks::pool_for, node::Input};
 
     /// Found in boxes: a volume that came after a larger one was taken for as large, and never grew.
     #[test]

@@ -8,16 +8,17 @@ pub(super) mod token;
 
 use std::sync::Arc;
 
-use super::{
-    Node, Output,
-    state::{Asker, Lead},
-};
-use crate::core::model::{
+use holdfast_model::{
     drbd::vote::VoteMessage,
     intent::{Change, Intent, Record, Stamp, Txn},
     message::Message,
     values::names::BoxName,
     wish::Request,
+};
+
+use super::{
+    Node, Output,
+    state::{Asker, Lead},
 };
 
 /// So far ahead of what is known here no commit can be: epochs are seconds since 1970, and a thousand commits

@@ -1,12 +1,13 @@
 //! Decides which work goes first on a busy box.
 
-use super::input::Input;
-use crate::core::model::{
+use holdfast_model::{
     drbd::numbers::META_NAME,
     intent::Intent,
     service::ServiceStep,
     step::{Job, SnapStep, Step, lane},
 };
+
+use super::input::Input;
 
 /// The most urgent comes first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

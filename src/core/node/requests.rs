@@ -2,18 +2,19 @@
 
 use std::sync::Arc;
 
+use holdfast_model::{
+    intent::{Change, DONE_KEPT, Done, Record, Txn, Volume, aliases::Aliases},
+    message::Message,
+    refusal::{Errno, Refusal},
+    report::{ErrorLine, Known, Report},
+    util::shared::Shared,
+    values::{addresses::SEEK_FOR_S, names::BoxName},
+    wish::{Request, SnapWish, Wish},
+};
+
 use super::{Asker, Lead, Node, Output, Waiting};
-use crate::core::{
+use crate::{
     leader::{admit::admit_from, voting::voted_for_away},
-    model::{
-        intent::{Change, DONE_KEPT, Done, Record, Txn, Volume, aliases::Aliases},
-        message::Message,
-        refusal::{Errno, Refusal},
-        report::{ErrorLine, Known, Report},
-        util::shared::Shared,
-        values::{addresses::SEEK_FOR_S, names::BoxName},
-        wish::{Request, SnapWish, Wish},
-    },
     world::World,
 };
 

@@ -1,19 +1,20 @@
 //! Snapshots over time: how far this box is with those that are being taken, and the leader's clock for them.
 
+use holdfast_model::{
+    drbd::Resource,
+    intent::{Change, Record, Round, SnapshotState, Txn},
+    report::hold::{Hold, Written, WrittenResources},
+    step::{SnapStep, Step, StepError},
+    util::hex,
+    values::{names::BoxName, size::Size},
+};
+
 use super::{Lead, Node, state::SnapshotLooks};
-use crate::core::{
+use crate::{
     leader::{
         rounds::{next_rounds, retry_or_fail, start_late},
         schedule,
         snapshots::keep,
-    },
-    model::{
-        drbd::Resource,
-        intent::{Change, Record, Round, SnapshotState, Txn},
-        report::hold::{Hold, Written, WrittenResources},
-        step::{SnapStep, Step, StepError},
-        util::hex,
-        values::{names::BoxName, size::Size},
     },
     world::{World, snapshots::is_lost_on},
 };
@@ -21,9 +22,9 @@ use crate::core::{
 /// The leader looks at schedules so often.
 const LOOK_EVERY_MS: u64 = 2_000;
 /// And so often at what needs a new look at LVM to have changed.
-pub(crate) const TIDY_EVERY_MS: u64 = 60_000;
+pub const TIDY_EVERY_MS: u64 = 60_000;
 /// A round may take so long beside its pause: dirty pages are written before it.
-pub(crate) const ROUND_MS: u64 = 120_000;
+pub const ROUND_MS: u64 = 120_000;
 
 impl Node {
     /// What a job has made of this box's part in a round. The others wait for it, so they are told at once.

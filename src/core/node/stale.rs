@@ -1,17 +1,18 @@
-//! Feeds [`core::stale`](crate::core::stale), and puts its results into this box's report and own store.
+//! Feeds [`core::stale`](crate::stale), and puts its results into this box's report and own store.
 
 pub(super) mod prompts;
 mod vouches;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use holdfast_model::{
+    drbd::{Resource, numbers::META_NAME},
+    report::{Report, missed_writes::MissedWrites},
+    values::names::{BoxName, VolumeId},
+};
+
 use super::{Node, Output};
-use crate::core::{
-    model::{
-        drbd::{Resource, numbers::META_NAME},
-        report::{Report, missed_writes::MissedWrites},
-        values::names::{BoxName, VolumeId},
-    },
+use crate::{
     stale::{
         dual_primary::rulings,
         missed_writes::{Records, Testimony, Update},

@@ -6,23 +6,24 @@ use std::{
     sync::Arc,
 };
 
-use super::{jobs::temporary_primary::TemporaryPrimaries, observe::missed_schedules::Missed};
-use crate::core::{
-    leader::assign::Tip,
-    model::{
-        drbd::{
-            Counters,
-            vote::{Tally, Verdict, Vote, VoteMessage},
-        },
-        intent::{Intent, Member, Round, Stamp, Txn, VerifyRange},
-        service::Service,
-        values::{
-            addresses::Addresses,
-            names::{BoxName, DiskName, PoolName, VolumeId},
-            size::Size,
-        },
-        wish::Request,
+use holdfast_model::{
+    drbd::{
+        Counters,
+        vote::{Tally, Verdict, Vote, VoteMessage},
     },
+    intent::{Intent, Member, Round, Stamp, Txn, VerifyRange},
+    service::Service,
+    values::{
+        addresses::Addresses,
+        names::{BoxName, DiskName, PoolName, VolumeId},
+        size::Size,
+    },
+    wish::Request,
+};
+
+use super::{jobs::temporary_primary::TemporaryPrimaries, observe::missed_schedules::Missed};
+use crate::{
+    leader::assign::Tip,
     plan::{cache::PlanCache, disk_errors::DiskErrors, missing_disks::MissingDisks, queue::JobQueues},
     stale::Evidence,
 };

@@ -12,27 +12,25 @@ mod sweep;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use holdfast_model::{
+    drbd::{
+        ConnectionState, Device, DiskState, DrbdVersion, Peer, Resource, Role,
+        fence::{self, FenceCode},
+        numbers::META_NAME,
+        vote::{Outcome, Tally, Verdict, Vote, VoteMessage},
+    },
+    intent::{Assignment, Stamp},
+    message::Message,
+    mutant,
+    step::{Step, lane},
+    values::names::{BoxName, VolumeId},
+};
+
 use super::{
     Node, Output,
     state::{Asker, Campaign, Due},
 };
-use crate::core::{
-    model::{
-        drbd::{
-            ConnectionState, Device, DiskState, DrbdVersion, Peer, Resource, Role,
-            fence::{self, FenceCode},
-            numbers::META_NAME,
-            vote::{Outcome, Tally, Verdict, Vote, VoteMessage},
-        },
-        intent::{Assignment, Stamp},
-        message::Message,
-        step::{Step, lane},
-        values::names::{BoxName, VolumeId},
-    },
-    mutant,
-    stale::dual_primary::may_ask_for_votes,
-    world::replica::Replica,
-};
+use crate::{stale::dual_primary::may_ask_for_votes, world::replica::Replica};
 
 /// A kernel is answered within that; `edge::drbd::fence_socket` gives up half a second later.
 const ANSWER_WITHIN_MS: u64 = 6_500;

@@ -1,5 +1,10 @@
 //! Ordinary work: brings a leg's LVs, .res file and kernel to the wanted state.
 
+use holdfast_model::{
+    drbd::{Device, DiskState, Peer, Resource},
+    step::Step,
+};
+
 use super::{
     growth::grow_to_meet,
     here::{Own, forgotten, is_detached, lacks_pin, needs_new_file},
@@ -8,13 +13,7 @@ use super::{
     running::{differs, role},
     waits::{Next, Unseen, WaitsFor},
 };
-use crate::core::{
-    model::{
-        drbd::{Device, DiskState, Peer, Resource},
-        step::Step,
-    },
-    world::replica::Replica,
-};
+use crate::world::replica::Replica;
 
 /// The LVs, the .res file, and the kernel by that.
 pub(super) fn bring_up(own: &Own<'_>) -> Option<Next> {

@@ -5,20 +5,21 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{
-    Part, claims,
-    here::Here,
-    plan, resyncs,
-    snapshots::{self, RoundPart},
-    waits::WaitsFor,
-};
-use crate::core::model::{
+use holdfast_model::{
     drbd::{numbers::META_NAME, res_file},
     intent::{Assignment, Change, Intent, Leg, Record, Removal},
     report::Known,
     step::{Job, Step, lane},
     util::shared::Shared,
     values::names::VolumeId,
+};
+
+use super::{
+    Part, claims,
+    here::Here,
+    plan, resyncs,
+    snapshots::{self, RoundPart},
+    waits::WaitsFor,
 };
 
 /// What has to be planned anew.

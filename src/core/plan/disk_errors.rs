@@ -2,14 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::core::model::{
+use holdfast_model::{
     drbd::{DiskState, Resource},
     storage::disk::Disk,
     util::shared::Shared,
     values::names::{DiskIdent, DiskName},
 };
 
-use crate::core::stale::lost_copies::is_attached;
+use crate::stale::lost_copies::is_attached;
 
 /// A disk is failing once errors have detached a copy on it this many times within [`ERRORS_MS`].
 const ERRORS: usize = 3;
@@ -109,8 +109,10 @@ fn is_cut_off(old: Option<&Resource>, new: Option<&Resource>) -> bool {
 #[cfg(test)]
 #[allow(clippy::unwrap_used)]
 mod tests {
+    use holdfast_model::drbd::ConnectionState;
+
     use super::*;
-    use crate::core::{model::drbd::ConnectionState, stale::lost_copies::tests::resource};
+    use crate::stale::lost_copies::tests::resource;
 
     #[test]
     fn a_copy_that_is_attached_again_the_third_time_within_a_day_had_errors() {

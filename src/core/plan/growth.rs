@@ -4,21 +4,20 @@
 //! Zeroes are written below DRBD, so never on a range that any kernel could expose. A box zeroes only above the
 //! pin, and the leader raises the pin only over what is zeroed.
 
+use holdfast_model::{
+    drbd::{DiskState, Peer, Role, minor_of},
+    mutant,
+    step::{LvRef, NewSize, Step, TailStep},
+    storage::lv,
+    values::size::Size,
+};
+
 use super::{
     here::{Own, lacks_pin, out_of_step},
     lvs::lv_steps,
     waits::{Next, WaitsFor},
 };
-use crate::core::{
-    model::{
-        drbd::{DiskState, Peer, Role, minor_of},
-        step::{LvRef, NewSize, Step, TailStep},
-        storage::lv,
-        values::size::Size,
-    },
-    mutant,
-    world::replica::Replica,
-};
+use crate::world::replica::Replica;
 
 /// Extends an LV, as `build_lvs` has found.
 pub(super) fn grow(own: &Own<'_>) -> Option<Next> {

@@ -2,28 +2,29 @@
 
 use std::collections::BTreeMap;
 
+use holdfast_model::{
+    drbd::{
+        ConnectionState, Device, DiskState, DrbdVersion, ReplicationState, Resource, Role,
+        res_file::{self, ConfFile},
+        vote::Verdict,
+    },
+    intent::{Assignment, Leg, Removal, moved},
+    report::{Lv, Report},
+    step::Step,
+    storage::{fallback, thin},
+    values::{
+        addresses::Addresses,
+        names::{BoxName, PoolName, VolumeId},
+        size::Size,
+    },
+};
+
 use super::{
     disk_errors::DiskErrors,
     missing_disks::MissingDisks,
     waits::{Next, Unseen, WaitsFor},
 };
-use crate::core::{
-    model::{
-        drbd::{
-            ConnectionState, Device, DiskState, DrbdVersion, ReplicationState, Resource, Role,
-            res_file::{self, ConfFile},
-            vote::Verdict,
-        },
-        intent::{Assignment, Leg, Removal, moved},
-        report::{Lv, Report},
-        step::Step,
-        storage::{fallback, thin},
-        values::{
-            addresses::Addresses,
-            names::{BoxName, PoolName, VolumeId},
-            size::Size,
-        },
-    },
+use crate::{
     stale::Evidence,
     world::{World, replica::Replica},
 };

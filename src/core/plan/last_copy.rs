@@ -1,5 +1,16 @@
 //! Rules that keep a copy until another has its data, and that handle a missing or full disk below it.
 
+use holdfast_model::{
+    drbd::{
+        DiskState, Peer, Resource,
+        covered::is_covered,
+        res_file::{self, ConfFile},
+    },
+    intent::{Assignment, Removal},
+    report::Vg,
+    step::{Only, Step},
+};
+
 use super::{
     bring_up::{demote, is_unadjusted},
     defects::addresses::is_moved,
@@ -10,19 +21,7 @@ use super::{
     running::role,
     waits::{Next, Unseen, WaitsFor},
 };
-use crate::core::{
-    model::{
-        drbd::{
-            DiskState, Peer, Resource,
-            res_file::{self, ConfFile},
-        },
-        intent::{Assignment, Removal},
-        report::Vg,
-        step::{Only, Step},
-    },
-    stale::lost_copies::is_covered,
-    world::replica::Replica,
-};
+use crate::world::replica::Replica;
 
 /// What is due where the box is to go on without its copy, as long as its own file or kernel has that. None: all
 /// others are known to have what is in it, and the kernel may let go of it.

@@ -5,25 +5,23 @@ use std::{
     collections::{BTreeMap, BTreeSet},
 };
 
+use holdfast_model::{
+    drbd::{Device, DiskState, DrbdVersion, Peer, Role, covered::is_covered, minor_of},
+    intent::{Assignment, Leg, Removal, Snapshot},
+    report::Lv,
+    step::{LvFrom, LvRef, Only, SnapRef, Step, TailStep},
+    storage::lv,
+    values::{
+        names::{PoolName, VolumeId},
+        size::Size,
+    },
+};
+
 use super::{
     here::{Here, LvSteps, Own, elsewhere, has_good_elsewhere, is_detached, out_of_step},
     waits::{Next, Unseen, WaitsFor},
 };
-use crate::core::{
-    model::{
-        drbd::{Device, DiskState, DrbdVersion, Peer, Role, minor_of},
-        intent::{Assignment, Leg, Removal, Snapshot},
-        report::Lv,
-        step::{LvFrom, LvRef, Only, SnapRef, Step, TailStep},
-        storage::lv,
-        values::{
-            names::{PoolName, VolumeId},
-            size::Size,
-        },
-    },
-    stale::lost_copies::is_covered,
-    world::{replica::Replica, snapshots::lvs_on},
-};
+use crate::world::{replica::Replica, snapshots::lvs_on};
 
 /// The first device's goes last: as long as it is there, there is something of the copy.
 pub(super) fn remove_lvs(mut lvs: Vec<(&PoolName, &Lv)>) -> Vec<Step> {

@@ -8,7 +8,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::core::model::{
+use holdfast_model::{
     report::{Known, Vg},
     util::shared::Shared,
     values::names::PoolName,

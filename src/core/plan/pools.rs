@@ -1,7 +1,6 @@
 //! The steps for a box's pools as a whole: repair, the thin pool, and the marker in shared storage.
 
-use super::here::Here;
-use crate::core::model::{
+use holdfast_model::{
     intent::DiskWish,
     report::Vg,
     step::{SnapStep, Step},
@@ -11,6 +10,8 @@ use crate::core::model::{
         size::Size,
     },
 };
+
+use super::here::Here;
 
 /// The next step of each pool that needs one.
 pub(super) fn steps<'a>(here: &Here<'a>) -> Vec<(&'a PoolName, Step)> {

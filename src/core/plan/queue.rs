@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::core::model::{
+use holdfast_model::{
     drbd::dual_primary::DualStep,
     report::Source,
     step::{Job, SnapStep, Step, StepClass},

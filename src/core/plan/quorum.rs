@@ -1,4 +1,4 @@
-//! Rules that keep a stale copy from gaining quorum, and two sides from both having it. [`stale`](crate::core::stale) states
+//! Rules that keep a stale copy from gaining quorum, and two sides from both having it. [`stale`](crate::stale) states
 //! the principle and holds the evidence; `rules` has the order and the class of each rule.
 //!
 //! Each box applies them to its own leg. In the sequences, A, B and C are boxes with copies, and T is a tie-breaker.

@@ -7,29 +7,27 @@
 mod needed;
 pub(super) mod redundancy;
 
-use needed::keep_reachable;
-use redundancy::{is_outlived, is_redundant};
+use holdfast_model::{
+    drbd::{
+        Device, DrbdVersion, Peer, Resource, Role, dual_primary::DualStep, numbers::META_NAME,
+        res_file::ConfFile, vote::Verdict,
+    },
+    intent::{Assignment, Leg, Removal},
+    mutant,
+    report::Lv,
+    rule::{self, Named},
+    step::{Only, Step},
+    values::names::PoolName,
+};
 
 use super::{
     here::{Here, are_all_good_elsewhere, has_good_elsewhere, primary_peer, split_from_leader},
     lvs::dispose,
     waits::{Next, WaitsFor},
 };
-use crate::core::{
-    model::{
-        drbd::{
-            Device, DrbdVersion, Peer, Resource, Role, dual_primary::DualStep, numbers::META_NAME,
-            res_file::ConfFile, vote::Verdict,
-        },
-        intent::{Assignment, Leg, Removal},
-        report::Lv,
-        rule::{self, Named},
-        step::{Only, Step},
-        values::names::PoolName,
-    },
-    mutant,
-    world::replica::Replica,
-};
+use crate::world::replica::Replica;
+use needed::keep_reachable;
+use redundancy::{is_outlived, is_redundant};
 
 /// One removal on this box.
 struct Leaving<'a> {

@@ -3,17 +3,16 @@
 
 use std::collections::BTreeSet;
 
-use super::here::Here;
-use crate::core::{
-    model::{
-        drbd::{DiskState, Peer, PeerDevice, ReplicationState, Resource},
-        intent::Round,
-        report::{Report, Vg},
-        step::{Job, SnapRef, SnapStep, Step},
-        storage::fallback,
-    },
-    world::replica::AT_ONCE,
+use holdfast_model::{
+    drbd::{DiskState, Peer, PeerDevice, ReplicationState, Resource},
+    intent::Round,
+    report::{Report, Vg},
+    step::{Job, SnapRef, SnapStep, Step},
+    storage::fallback,
 };
+
+use super::here::Here;
+use crate::world::replica::AT_ONCE;
 
 /// A resync that has less left is done before others would be told to wait.
 const LARGE_KIB: u64 = 256 << 10;

@@ -4,6 +4,10 @@
 //! [classes](Class) interleave. tests/rules.txt names a test that fails without each rule.
 
 use Class::{Defect, EmptyVote, LastCopy, NoQuorum, Records, Routine, TieBreaker, Voters};
+use holdfast_model::{
+    intent::{Assignment, Leg},
+    mutant,
+};
 
 use super::{
     bring_up,
@@ -19,10 +23,6 @@ use super::{
     running::{check, format, seed, sync},
     services::{configure, migrate, ping, start, start_or_role},
     waits::{Next, Unseen, WaitsFor},
-};
-use crate::core::{
-    model::intent::{Assignment, Leg},
-    mutant,
 };
 
 /// Why a rule exists. docs/internals/quorum.md explains the first three.
@@ -141,7 +141,7 @@ fn change(own: &Own<'_>) -> Option<Next> {
 }
 
 /// The names of all rules but the routine ones.
-#[cfg(test)]
-pub(crate) fn special_cases() -> impl Iterator<Item = &'static str> {
+#[cfg(feature = "mutants")]
+pub fn special_cases() -> impl Iterator<Item = &'static str> {
     RULES.iter().filter(|(class, ..)| *class != Routine).map(|(.., name)| *name)
 }

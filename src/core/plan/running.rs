@@ -1,26 +1,25 @@
 //! A resource that is up, made as it is wanted: its role, its size, its links, the comparison of its copies.
 
+use holdfast_model::{
+    drbd::{
+        ConnectionState, Device, DiskState, Peer, PeerDevice, ReplicationState, Resource, Role, fence,
+        vote::Verdict,
+    },
+    intent::{Assignment, Leg},
+    mutant,
+    report::Report,
+    step::{SeedHow, Step, lane},
+    values::names::{BoxName, PoolName},
+};
+
 use super::{
     here::{Here, Own, elsewhere, primary_peer},
     quorum::missed_writes::switches_links,
     waits::{Next, WaitsFor},
 };
-use crate::core::{
-    model::{
-        drbd::{
-            ConnectionState, Device, DiskState, Peer, PeerDevice, ReplicationState, Resource, Role, fence,
-            vote::Verdict,
-        },
-        intent::{Assignment, Leg},
-        report::Report,
-        step::{SeedHow, Step, lane},
-        values::names::{BoxName, PoolName},
-    },
-    mutant,
-    world::{
-        links::{self, is_whole},
-        replica::Replica,
-    },
+use crate::world::{
+    links::{self, is_whole},
+    replica::Replica,
 };
 
 /// What the kernel has is not what the .res file says: something is missing, left over, or was given up.

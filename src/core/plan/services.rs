@@ -1,24 +1,22 @@
 //! This box's part of a volume's service. Only a leader's current word starts or moves one.
 
+use holdfast_model::{
+    drbd::{
+        Device, DiskState, Peer, Resource, Role,
+        dual_primary::{DualStep, bit},
+    },
+    intent::Assignment,
+    mutant, rule,
+    service::{Config, Phase, Run, ServiceStep},
+    step::Step,
+};
+
 use super::{
     here::{Here, Own},
     running::{may_be_second_primary, role},
     waits::Next,
 };
-use crate::core::{
-    model::{
-        drbd::{
-            Device, DiskState, Peer, Resource, Role,
-            dual_primary::{DualStep, bit},
-        },
-        intent::Assignment,
-        rule,
-        service::{Config, Phase, Run, ServiceStep},
-        step::Step,
-    },
-    mutant,
-    world::replica::Replica,
-};
+use crate::world::replica::Replica;
 
 /// The run that this box is chosen for, also as the target of a migration.
 fn own_run<'a>(here: &Here<'a>, a: &Assignment) -> Option<&'a Run> {

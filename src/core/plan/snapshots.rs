@@ -3,22 +3,21 @@
 
 use std::collections::BTreeMap;
 
-use super::{here::Here, lvs::snap_ref};
-use crate::core::{
-    model::{
-        intent::{Round, Snapshot, SnapshotState},
-        report::hold::{Held, Hold, PAUSE_S},
-        step::{Job, LvRef, SnapStep, Step, Take},
-        storage::lv::snapshot_room,
-        util::hex,
-        values::names::BoxName,
-    },
+use holdfast_model::{
+    intent::{Round, Snapshot, SnapshotState},
     mutant,
-    world::{
-        holds::held_by,
-        replica::Replica,
-        snapshots::{lvs_on, needs_device, vg_of},
-    },
+    report::hold::{Held, Hold, PAUSE_S},
+    step::{Job, LvRef, SnapStep, Step, Take},
+    storage::lv::snapshot_room,
+    util::hex,
+    values::names::BoxName,
+};
+
+use super::{here::Here, lvs::snap_ref};
+use crate::world::{
+    holds::held_by,
+    replica::Replica,
+    snapshots::{lvs_on, needs_device, vg_of},
 };
 
 /// What is to be done about the snapshots of one instant.

@@ -2,8 +2,7 @@
 
 use std::{collections::BTreeMap, fmt};
 
-use super::missing_disks;
-use crate::core::model::{
+use holdfast_model::{
     drbd::numbers::META_NAME,
     report::Waits,
     step::Step,
@@ -12,6 +11,8 @@ use crate::core::model::{
         size::Size,
     },
 };
+
+use super::missing_disks;
 
 /// What a rule of the plan answers.
 #[derive(Clone, Debug, PartialEq, Eq)]

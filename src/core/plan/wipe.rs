@@ -1,12 +1,13 @@
 //! The steps that zero freed space. Each disk wipes one LV at a time, in the disk's lane.
 
-use super::here::Here;
-use crate::core::model::{
+use holdfast_model::{
     report::Vg,
     step::Step,
     storage::wipe::{Wipe, WipeStep},
     values::{names::PoolName, size::Size},
 };
+
+use super::here::Here;
 
 /// Steps with their lanes. Of several in one lane, the first is next.
 pub(super) fn steps(here: &Here<'_>, pool: &PoolName, vg: &Vg) -> Vec<(String, Step)> {

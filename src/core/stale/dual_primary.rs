@@ -6,20 +6,19 @@
 
 use std::collections::BTreeMap;
 
-use crate::core::{
-    model::{
-        drbd::{
-            Counters, Device, Peer, Resource, Role,
-            dual_primary::{Claim, Rank, Ruling, can_continue, is_fenced, primary_peers},
-            vote::Verdict,
-        },
-        intent::Assignment,
-        report::Rulings,
-        rule,
-        values::names::{BoxName, VolumeId},
+use holdfast_model::{
+    drbd::{
+        Counters, Device, Peer, Resource, Role,
+        dual_primary::{Claim, Rank, Ruling, can_continue, is_fenced, primary_peers},
+        vote::Verdict,
     },
-    world::{World, replica::Replica},
+    intent::Assignment,
+    report::Rulings,
+    rule,
+    values::names::{BoxName, VolumeId},
 };
+
+use crate::world::{World, replica::Replica};
 
 /// DRBD notices a silent peer within twice `ping-int`, plus `ping-timeout` (`drbd_ack_receiver`). That is 22 s at most with
 /// holdfast's settings.

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::core::model::{
-    drbd::{Device, DiskState, Peer, Resource, Role, numbers::META_NAME},
+use holdfast_model::{
+    drbd::{DiskState, Resource, Role, covered::is_covered, numbers::META_NAME},
     rule::{self, Named},
 };
 
@@ -264,37 +264,12 @@ fn is_complete(resource: &Resource) -> bool {
     resource.disk().is_some_and(DiskState::has_data)
 }
 
-/// A connected peer has all the data of this box's copy.
-pub fn is_covered(resource: &Resource) -> bool {
-    let Some(device) = resource.device() else { return false };
-    if device.torn || device.disk == DiskState::Inconsistent {
-        return resource.has_up_to_date_peer();
-    }
-    device.disk == DiskState::UpToDate && resource.peers.values().any(Peer::has_same)
-}
-
-/// Whether a copy on a missing disk has to be detached. False: it already is.
-///
-/// # Errors
-/// A sentence, if it is not covered and has to stay.
-pub fn is_to_be_detached(resource: &Resource) -> Result<bool, String> {
-    if resource.devices.values().all(Device::is_diskless) {
-        return Ok(false);
-    }
-    if is_covered(resource) {
-        return Ok(true);
-    }
-    Err(format!(
-        "no other copy of {} is known to have all of this copy's data, so this copy is kept",
-        resource.name
-    ))
-}
-
 #[cfg(test)]
 #[allow(clippy::unwrap_used)]
 pub(crate) mod tests {
+    use holdfast_model::drbd::{ConnectionState, Device, Peer, PeerDevice, ReplicationState};
+
     use super::*;
-    use crate::core::model::drbd::{ConnectionState, PeerDevice, ReplicationState};
 
     pub fn resource(mine: DiskState, connection: ConnectionState, theirs: DiskState) -> Resource {
         let device = Device { disk: mine, ..Device::default() };

@@ -9,17 +9,16 @@ mod events;
 
 use std::collections::BTreeSet;
 
-use super::lost_copies::LostCopies;
-use crate::core::{
-    model::{
-        drbd::{DiskState, DrbdVersion, Peer, Resource},
-        intent::Assignment,
-        report::{Report, missed_writes::MissedWrites},
-        rule,
-        values::names::{BoxName, VolumeId},
-    },
-    world::{World, replica::Replica},
+use holdfast_model::{
+    drbd::{DiskState, DrbdVersion, Peer, Resource},
+    intent::Assignment,
+    report::{Report, missed_writes::MissedWrites},
+    rule,
+    values::names::{BoxName, VolumeId},
 };
+
+use super::lost_copies::LostCopies;
+use crate::world::{World, replica::Replica};
 
 /// A volume's new record. None deletes it.
 pub type Update = (VolumeId, Option<MissedWrites>);

@@ -6,14 +6,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::core::{
-    model::{
-        drbd::{Peer, Resource, Role},
-        intent::Assignment,
-        values::names::{BoxName, VolumeId},
-    },
-    world::{World, replica::Replica},
+use holdfast_model::{
+    drbd::{Peer, Resource, Role},
+    intent::Assignment,
+    values::names::{BoxName, VolumeId},
 };
+
+use crate::world::{World, replica::Replica};
 
 /// By resource, the unreachable boxes whose last report here showed a link to this box's copy. If a tie-breaker contradicts that
 /// afterwards, its report is the newer one.

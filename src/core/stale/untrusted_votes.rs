@@ -6,14 +6,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::core::{
-    model::{
-        drbd::{DiskState, DrbdVersion, Peer, Resource},
-        rule::{self, Named},
-        values::names::BoxName,
-    },
-    world::{World, replica::Replica},
+use holdfast_model::{
+    drbd::{DiskState, DrbdVersion, Peer, Resource},
+    rule::{self, Named},
+    values::names::BoxName,
 };
+
+use crate::world::{World, replica::Replica};
 
 /// The votes that this box's copies have received, and may not be able to trust.
 #[derive(Clone, Debug, Default)]

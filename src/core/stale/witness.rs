@@ -11,16 +11,15 @@
 
 use std::collections::BTreeSet;
 
-use crate::core::{
-    model::{
-        drbd::{ConnectionState, Peer, Role},
-        intent::Assignment,
-        report::vouch::{Vouch, Vouches},
-        rule::{self, Named},
-        util::hex,
-    },
-    world::replica::Replica,
+use holdfast_model::{
+    drbd::{ConnectionState, Peer, Role},
+    intent::Assignment,
+    report::vouch::{Vouch, Vouches},
+    rule::{self, Named},
+    util::hex,
 };
+
+use crate::world::replica::Replica;
 
 /// This box's records.
 #[derive(Clone, Debug, Default)]

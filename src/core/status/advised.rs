@@ -1,13 +1,11 @@
 //! A command is advised only if the leader would accept it now.
 
-use crate::core::{
-    leader::admit::admit,
-    model::{
-        refusal::Refusal,
-        wish::{Request, Wish},
-    },
-    world::view::View,
+use holdfast_model::{
+    refusal::Refusal,
+    wish::{Request, Wish},
 };
+
+use crate::{leader::admit::admit, world::view::View};
 
 /// Why the leader would refuse this request now.
 pub(super) fn refusal(view: &View, wish: Wish) -> Option<Refusal> {

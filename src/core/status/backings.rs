@@ -1,19 +1,18 @@
 //! What `health` says of pools that live in existing storage.
 
+use holdfast_model::{
+    report::Report,
+    storage::backing::{Backing, Form},
+    values::names::{BoxName, PoolName},
+    wish::Wish,
+};
+
 use super::{
     advised::{advised, refusal},
     cause::Cause,
     problem::{Code, Problem},
 };
-use crate::core::{
-    model::{
-        report::Report,
-        storage::backing::{Backing, Form},
-        values::names::{BoxName, PoolName},
-        wish::Wish,
-    },
-    world::view::View,
-};
+use crate::world::view::View;
 
 pub(super) fn problems(view: &View) -> Vec<Problem> {
     let mut problems = Vec::new();

@@ -1,17 +1,15 @@
 //! What `backed-up`, `health` and `status.json` say of off-site backups.
 
+use holdfast_model::{
+    backup::Destination,
+    intent::Volume,
+    util::ascii,
+    values::date::{span_text, utc},
+};
 use serde::{Deserialize, Serialize};
 
 use super::problem::{CLUSTER, Code, Problem};
-use crate::core::{
-    model::{
-        backup::Destination,
-        intent::Volume,
-        util::ascii,
-        values::date::{span_text, utc},
-    },
-    world::view::View,
-};
+use crate::world::view::View;
 
 /// One destination of a volume.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::core::model::values::names::{BoxName, DiskName, PoolName, VolumeId};
+use holdfast_model::values::names::{BoxName, DiskName, PoolName, VolumeId};
 
 /// The cause of a problem that may need an operator's decision.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -2,6 +2,18 @@
 
 use std::collections::BTreeSet;
 
+use holdfast_model::{
+    drbd::{DiskState, DrbdVersion, Peer, Role, bitmaps::Peers, fence::linked_disk, vote::majority},
+    intent::{Assignment, Duty, Member, Removal, Volume},
+    report::Report,
+    step::lane,
+    values::{
+        date::span_text,
+        names::{BoxName, PoolName},
+    },
+    wish::Wish,
+};
+
 use super::{
     advised::{advised, not_yet},
     cause::{Cause, Stop},
@@ -9,24 +21,13 @@ use super::{
     problem::{CLUSTER, Code, Problem},
     state::{State, resource_state, spare, volume_state},
 };
-use crate::core::{
+use crate::{
     leader::{
         assign::META_REPLICAS,
         dropped::why_not_kept,
         last_copy::left_on,
         place,
         split::{are_split, split_pair},
-    },
-    model::{
-        drbd::{DiskState, DrbdVersion, Peer, Role, bitmaps::Peers, fence::linked_disk, vote::majority},
-        intent::{Assignment, Duty, Member, Removal, Volume},
-        report::Report,
-        step::lane,
-        values::{
-            date::span_text,
-            names::{BoxName, PoolName},
-        },
-        wish::Wish,
     },
     world::{
         blocker::Blocker, differences::may_be_from_guest, inactive_replicas::asleep, links::may_win,
@@ -354,7 +355,7 @@ fn sentence(view: &View, assignment: Option<&Assignment>, about: &str, state: &S
 }
 
 /// A box keeps what it is to remove, since no other copy is known to be good: see
-/// [`plan`](crate::core::plan::plan).
+/// [`plan`](crate::plan::plan).
 fn kept(view: &View, assignment: &Assignment, about: &str) -> Vec<Problem> {
     let world = view.world();
     if !assignment.born || Replica::copies(&world, assignment).any(|copy| copy.is_up_to_date()) {

@@ -2,27 +2,28 @@
 
 use std::collections::BTreeSet;
 
+use holdfast_model::{
+    intent::{DiskWish, PoolKind, Volume},
+    report::{Report, Vg},
+    storage::{
+        disk::{Disk, Standing},
+        thin::THIN_LV,
+    },
+    values::names::{BoxName, PoolName},
+    wish::Wish,
+};
+
 use super::{
     advised::{advised, refusal},
     cause::Cause,
     healing::listed,
     problem::{Code, Problem},
 };
-use crate::core::{
+use crate::{
     leader::{
         losses::{losses, words},
         place::Wanted,
         replicas::find_places,
-    },
-    model::{
-        intent::{DiskWish, PoolKind, Volume},
-        report::{Report, Vg},
-        storage::{
-            disk::{Disk, Standing},
-            thin::THIN_LV,
-        },
-        values::names::{BoxName, PoolName},
-        wish::Wish,
     },
     world::{blocks::other_blocks, replica::Replica, view::View},
 };

@@ -5,15 +5,14 @@ use std::{
     collections::{BTreeMap, BTreeSet},
 };
 
+use holdfast_model::{drbd::DiskState, intent::Assignment};
+
 use super::{
     problem::{CLUSTER, Code, Effect, Problem},
     redundancy::is_healthy,
     services::serving,
 };
-use crate::core::{
-    model::{drbd::DiskState, intent::Assignment},
-    world::{replica::Replica, view::View},
-};
+use crate::world::{replica::Replica, view::View};
 
 /// Causes that take a whole box.
 const BOX: &[Code] = &[Code::BoxAway, Code::BoxMaintenance];

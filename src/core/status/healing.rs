@@ -2,20 +2,21 @@
 
 use std::collections::BTreeMap;
 
-use crate::core::{
+use holdfast_model::{
+    drbd::DrbdVersion,
+    intent::{Assignment, Duty, Intent, Volume},
+    layout::{Domain, EVEN, Usage},
+    storage::lv::lvs_size_for,
+    values::{
+        names::{BoxName, PoolName},
+        size::Size,
+    },
+};
+
+use crate::{
     leader::{
         place::{Wanted, labels_forbid},
         replicas::could_take,
-    },
-    model::{
-        drbd::DrbdVersion,
-        intent::{Assignment, Duty, Intent, Volume},
-        layout::{Domain, EVEN, Usage},
-        storage::lv::lvs_size_for,
-        values::{
-            names::{BoxName, PoolName},
-            size::Size,
-        },
     },
     world::{layouts::site, services::Fitness, view::View},
 };

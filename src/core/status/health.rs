@@ -2,6 +2,17 @@
 
 use std::collections::BTreeSet;
 
+use holdfast_model::{
+    drbd::{numbers::PEER_PORT, vote::majority},
+    intent::{Assignment, DiskWish, Duty, Member, Volume},
+    refusal::one_line,
+    report::{Known, Report, TroubleKind},
+    step::lane,
+    storage::disk::{Disk, Standing},
+    values::{date::utc, names::BoxName},
+    wish::Wish,
+};
+
 use super::{
     advised::advised,
     backings, backups,
@@ -14,18 +25,8 @@ use super::{
     state::trouble_line,
     store, survival, wipe,
 };
-use crate::core::{
+use crate::{
     leader::voting::voted_for_away,
-    model::{
-        drbd::{numbers::PEER_PORT, vote::majority},
-        intent::{Assignment, DiskWish, Duty, Member, Volume},
-        refusal::one_line,
-        report::{Known, Report, TroubleKind},
-        step::lane,
-        storage::disk::{Disk, Standing},
-        values::{date::utc, names::BoxName},
-        wish::Wish,
-    },
     world::{
         replica::Replica,
         view::{SANDBOX, View},
@@ -123,7 +124,7 @@ fn unverified(view: &View) -> impl Iterator<Item = Problem> {
     })
 }
 
-/// DRBD 9: see [`Leg::had_copy`](crate::core::model::intent::Leg).
+/// DRBD 9: see [`Leg::had_copy`](holdfast_model::intent::Leg).
 fn without_vote(view: &View) -> impl Iterator<Item = String> {
     let even = view.intent.assignments.values().filter(|a| a.replicas().count().is_multiple_of(2));
     let legs = even.filter(|a| !a.is_meta()).flat_map(|a| Replica::all(&view.world(), a));

@@ -1,16 +1,15 @@
 //! What of this box can be used now, for those who wait for it while the box boots.
 
+use holdfast_model::{
+    drbd::{DiskState, DrbdVersion, Resource},
+    refusal::one_line,
+};
+
 use super::{
     leg::{Sight, sight},
     pending::is_replaced,
 };
-use crate::core::{
-    model::{
-        drbd::{DiskState, DrbdVersion, Resource},
-        refusal::one_line,
-    },
-    world::{replica::Replica, usage::works_on, view::View},
-};
+use crate::world::{replica::Replica, usage::works_on, view::View};
 
 /// This box's own parts of resources that should be in the kernel and are not, or not with their disk: each
 /// with why. Other boxes are not waited for, nor is a thin pool's check: that would delay the mounts of other pools.

@@ -1,14 +1,13 @@
 //! Applications' requests that do not complete, although DRBD has not suspended them.
 
-use super::problem::{Code, Problem};
-use crate::core::{
-    model::{
-        activity::Hung,
-        drbd::{Peer, Resource, minor_of},
-        intent::Assignment,
-    },
-    world::{replica::Replica, view::View},
+use holdfast_model::{
+    activity::Hung,
+    drbd::{Peer, Resource, minor_of},
+    intent::Assignment,
 };
+
+use super::problem::{Code, Problem};
+use crate::world::{replica::Replica, view::View};
 
 /// One problem for each box on which the volume has such a request.
 pub(super) fn problems(view: &View, a: &Assignment, about: &str) -> Vec<Problem> {

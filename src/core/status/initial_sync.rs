@@ -1,15 +1,14 @@
 //! A new volume that is still getting its copies has lost nothing, so that is advice and raises no alert.
 
+use holdfast_model::{intent::Volume, step::lane};
+
 use super::{
     last_copy::single,
     placing::no_place,
     problem::{CLUSTER, Code, Problem},
     state::{State, resource_state, volume_state},
 };
-use crate::core::{
-    model::{intent::Volume, step::lane},
-    world::view::View,
-};
+use crate::world::view::View;
 
 /// The advice names this many volumes.
 const NAMED: usize = 5;

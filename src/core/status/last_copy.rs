@@ -1,13 +1,14 @@
 //! What `health` says when one usable copy of a volume or of the cluster store is left, or none.
 
+use holdfast_model::{
+    intent::{Assignment, Checking, Volume},
+    values::names::BoxName,
+    wish::Wish,
+};
+
 use super::{redundancy::usable_copies, state::State};
-use crate::core::{
+use crate::{
     leader::last_copy::{Left, force_advice, left_on, snapshot, user},
-    model::{
-        intent::{Assignment, Checking, Volume},
-        values::names::BoxName,
-        wish::Wish,
-    },
     world::{replica::Replica, usage::primaries, view::View},
 };
 

@@ -1,15 +1,14 @@
 //! What is known of one leg of a resource, from its own box's report or, failing that, from its peers'.
 
-use crate::core::{
-    model::{
-        drbd::{ConnectionState, Device, DiskState, Peer, PeerDevice, ReplicationState, Resource},
-        intent::{Assignment, Checking, Leg, Volume},
-        report::Known,
-        step::lane,
-        values::{date::utc, names::BoxName},
-    },
-    world::{replica::Replica, view::View},
+use holdfast_model::{
+    drbd::{ConnectionState, Device, DiskState, Peer, PeerDevice, ReplicationState, Resource},
+    intent::{Assignment, Checking, Leg, Volume},
+    report::Known,
+    step::lane,
+    values::{date::utc, names::BoxName},
 };
+
+use crate::world::{replica::Replica, view::View};
 
 /// How much this box knows of a leg.
 #[derive(Clone, Copy, Debug)]

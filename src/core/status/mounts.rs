@@ -3,19 +3,18 @@
 
 use std::collections::BTreeSet;
 
-use crate::core::{
-    model::{
-        drbd::minor_of,
-        fstab::{devices::in_tree, paths::is_within},
-        intent::{Assignment, Intent},
-        report::{
-            Report,
-            mounts::{Cause, Fault, FstabLine, Harm, Reliance, Stopped, volume_in},
-        },
-        values::names::BoxName,
+use holdfast_model::{
+    drbd::minor_of,
+    fstab::{devices::in_tree, paths::is_within},
+    intent::{Assignment, Intent},
+    report::{
+        Report,
+        mounts::{Cause, Fault, FstabLine, Harm, Reliance, Stopped, volume_in},
     },
-    world::{usage::works_on, view::View},
+    values::names::BoxName,
 };
+
+use crate::world::{usage::works_on, view::View};
 
 /// Lines of the box's /etc/fstab that depend on a volume and that no boot mounts correctly, with what to do.
 pub fn never_mounted(view: &View, name: &BoxName, report: &Report) -> Vec<String> {

@@ -1,14 +1,13 @@
 //! What `health` says of the boxes' addresses, and of the way between them.
 
-use crate::core::{
-    model::{
-        drbd::{ConnectionState, DiskState},
-        intent::Assignment,
-        report::Report,
-        values::names::BoxName,
-    },
-    world::{replica::Replica, view::View},
+use holdfast_model::{
+    drbd::{ConnectionState, DiskState},
+    intent::Assignment,
+    report::Report,
+    values::names::BoxName,
 };
+
+use crate::world::{replica::Replica, view::View};
 
 /// A line for each address that the box should have, and has not.
 pub fn lacking(view: &View, name: &BoxName, report: &Report) -> Vec<String> {

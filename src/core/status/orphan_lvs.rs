@@ -2,19 +2,18 @@
 //! volume that was removed while the box was no member, or made by a leader whose commits a takeover has lost.
 //! Nothing removes them, and they keep their names.
 
+use holdfast_model::{
+    intent::Assignment,
+    report::Lv,
+    values::names::{BoxName, PoolName},
+};
+
 use super::{
     cause::Cause,
     problem::{Code, Problem},
     snapshots::ZFS_LIST,
 };
-use crate::core::{
-    model::{
-        intent::Assignment,
-        report::Lv,
-        values::names::{BoxName, PoolName},
-    },
-    world::view::View,
-};
+use crate::world::view::View;
 
 /// A line for each, with the commands that remove it.
 pub fn lvs(view: &View) -> Vec<Problem> {

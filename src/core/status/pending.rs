@@ -1,23 +1,24 @@
 //! What was asked of a volume and is not so yet, whatever its state is called: `pending`, for `holdfast wait`.
 
+use holdfast_model::{
+    drbd::{DrbdVersion, Peer, res_file::may_fence, vote::majority},
+    intent::{Assignment, Duty, Volume},
+    step::lane,
+    values::names::BoxName,
+    wish::PLATFORMS_SINCE_LEVEL,
+};
+
 use super::{
     services::serving,
     state::{State, is_moving, volume_state},
     stop::is_there,
 };
-use crate::core::{
+use crate::{
     leader::{
         place::Wanted,
         replicas::check_tie_breaker,
         snapshots::{is_going_back, is_to_grow, is_under_way},
         taken::clash,
-    },
-    model::{
-        drbd::{DrbdVersion, Peer, res_file::may_fence, vote::majority},
-        intent::{Assignment, Duty, Volume},
-        step::lane,
-        values::names::BoxName,
-        wish::PLATFORMS_SINCE_LEVEL,
     },
     world::{World, links::is_whole, replica::Replica, snapshots::lacks_link, view::View},
 };

@@ -1,17 +1,18 @@
 //! What `health` says of where copies lie: not as `place` and `spread` ask, or without a place to go to.
 
+use holdfast_model::{
+    intent::{Assignment, Duty, Place, Volume},
+    values::{names::BoxName, sector_size::SectorSize},
+    wish::{VolumeChange, Wish},
+};
+
 use super::advised::advised;
-use crate::core::{
+use crate::{
     leader::{
         passed::{Cause, Passed, reasons, remedies},
         place::{Wanted, are_near, fits_zone, labels_forbid},
         replicas::{find_places, staying},
         sectors,
-    },
-    model::{
-        intent::{Assignment, Duty, Place, Volume},
-        values::{names::BoxName, sector_size::SectorSize},
-        wish::{VolumeChange, Wish},
     },
     world::{replica::Replica, view::View},
 };

@@ -2,10 +2,10 @@
 
 use std::fmt::Display;
 
+use holdfast_model::refusal::one_line;
 use serde::{Deserialize, Serialize};
 
 use super::cause::Cause;
-use crate::core::model::refusal::one_line;
 
 /// How urgent a problem is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

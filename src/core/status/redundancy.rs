@@ -1,13 +1,12 @@
 //! How far a volume is from an outage, in numbers.
 
+use holdfast_model::{drbd::vote::majority, intent::Assignment, values::names::BoxName};
+
 use super::{
     leg::{LegState, leg_state},
     stop::is_there,
 };
-use crate::core::{
-    model::{drbd::vote::majority, intent::Assignment, values::names::BoxName},
-    world::{links::is_quorate, replica::Replica, view::View},
-};
+use crate::world::{links::is_quorate, replica::Replica, view::View};
 
 /// The boxes whose copies can serve I/O now, including those that are being removed.
 pub fn usable_copies(view: &View, a: &Assignment) -> Vec<BoxName> {

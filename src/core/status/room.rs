@@ -2,19 +2,18 @@
 
 use std::{collections::BTreeSet, ops::RangeBounds};
 
+use holdfast_model::{
+    intent::{Pool, PoolKind},
+    report::Vg,
+    storage::thin::Thin,
+    values::{names::BoxName, size::Size},
+};
+
 use super::{
     healing::balance_first,
     problem::{Code, Problem},
 };
-use crate::core::{
-    model::{
-        intent::{Pool, PoolKind},
-        report::Vg,
-        storage::thin::Thin,
-        values::{names::BoxName, size::Size},
-    },
-    world::view::View,
-};
+use crate::world::view::View;
 
 /// So full a box's part of a pool may be, in percent, where `warn` says nothing else.
 const FULL_PERCENT: u8 = 90;

@@ -2,18 +2,18 @@
 
 use std::fmt;
 
+use holdfast_model::{
+    intent::{Assignment, Volume},
+    refusal::one_line,
+    service::{Failure, Phase, Service},
+    step::lane,
+    values::{names::BoxName, properties::READ_WRITE},
+};
 use serde::{Deserialize, Serialize};
 
 use super::problem::{Code, Problem};
-use crate::core::{
+use crate::{
     leader::{place::Wanted, replicas::find_places, services::holder},
-    model::{
-        intent::{Assignment, Volume},
-        refusal::one_line,
-        service::{Failure, Phase, Service},
-        step::lane,
-        values::{names::BoxName, properties::READ_WRITE},
-    },
     world::{
         replica::Replica,
         services::{Fitness, Obstacle},

@@ -1,18 +1,17 @@
 //! What `health` says of the system around holdfast on each box.
 
-use super::problem::{Code, Problem};
-use crate::core::{
-    model::{
-        drbd::{
-            foreign::Foreign,
-            versions::{self, Class},
-        },
-        refusal::quote,
-        report::setup::{LOOK_EVERY_S, Setup},
-        values::{date::span_text, names::BoxName},
+use holdfast_model::{
+    drbd::{
+        foreign::Foreign,
+        versions::{self, Class},
     },
-    world::view::View,
+    refusal::quote,
+    report::setup::{LOOK_EVERY_S, Setup},
+    values::{date::span_text, names::BoxName},
 };
+
+use super::problem::{Code, Problem};
+use crate::world::view::View;
 
 /// Boxes read their clocks at different moments: only more than this is a difference, in seconds.
 const CLOCKS_APART_S: u64 = 3 * LOOK_EVERY_S;

@@ -2,21 +2,22 @@
 
 use std::collections::BTreeSet;
 
+use holdfast_model::{
+    intent::{Assignment, Back, Duty, Pool, Snapshot, SnapshotState, Volume},
+    refusal::one_line,
+    report::{Report, Vg},
+    storage::fallback,
+    values::{date::span_text, names::BoxName, schedule::Keep, size::Size},
+    wish::{SnapWish, Whose, Wish},
+};
+
 use super::{
     advised::advised,
     healing::{balance_first, listed},
     problem::{CLUSTER, Code, Problem},
 };
-use crate::core::{
+use crate::{
     leader::schedule::obstacle,
-    model::{
-        intent::{Assignment, Back, Duty, Pool, Snapshot, SnapshotState, Volume},
-        refusal::one_line,
-        report::{Report, Vg},
-        storage::fallback,
-        values::{date::span_text, names::BoxName, schedule::Keep, size::Size},
-        wish::{SnapWish, Whose, Wish},
-    },
     world::{
         snapshots::{fullness, is_crowded, lvs_on},
         view::View,

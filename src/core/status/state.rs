@@ -2,21 +2,22 @@
 
 use std::fmt;
 
+use holdfast_model::{
+    drbd::{Device, DiskState, Resource, Role},
+    intent::{Assignment, Duty, Place, Volume},
+    refusal::one_line,
+    report::TroubleKind,
+    step::lane,
+    values::names::BoxName,
+};
+
 use super::{
     cause::Stop,
     leg::{LegState, leg_state},
     placing::no_place,
 };
-use crate::core::{
+use crate::{
     leader::{place::misplaced, split::split_pair},
-    model::{
-        drbd::{Device, DiskState, Resource, Role},
-        intent::{Assignment, Duty, Place, Volume},
-        refusal::one_line,
-        report::TroubleKind,
-        step::lane,
-        values::names::BoxName,
-    },
     world::{
         links::{can_win, newest_is_lost},
         replica::Replica,

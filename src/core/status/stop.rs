@@ -1,19 +1,18 @@
 //! What it would cost to stop a box now, for who wants to switch it off or restart it: `nodes/BOX/health`.
 
+use holdfast_model::{
+    drbd::{DiskState, Peer, Role, vote::majority},
+    intent::{Assignment, Leg},
+    values::names::BoxName,
+};
+
 use super::{
     leg::{LegState, leg_state},
     mounts::never_mounted,
     services::can_move_from,
     setup::after_reboot,
 };
-use crate::core::{
-    model::{
-        drbd::{DiskState, Peer, Role, vote::majority},
-        intent::{Assignment, Leg},
-        values::names::BoxName,
-    },
-    world::{links::is_quorate, replica::Replica, view::View},
-};
+use crate::world::{links::is_quorate, replica::Replica, view::View};
 
 /// What could not be used any more without this box, a sentence for each; empty: nothing.
 pub fn stopping_costs(view: &View, name: &BoxName) -> Vec<String> {

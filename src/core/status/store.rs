@@ -1,7 +1,8 @@
 //! How full the cluster store is.
 
+use holdfast_model::{drbd::numbers::RECORDS_MAX, intent::Intent};
+
 use super::problem::{CLUSTER, Code, Problem};
-use crate::core::model::{drbd::numbers::RECORDS_MAX, intent::Intent};
 
 const WARN_PERCENT: u64 = 80;
 

@@ -5,25 +5,26 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use holdfast_model::{
+    drbd::DrbdVersion,
+    intent::{Assignment, Intent, Volume},
+    layout::{Domain, Layout, SINCE_LEVEL},
+    step::lane,
+    values::{
+        labels::Spread,
+        names::{BoxName, LabelName, PoolName},
+    },
+    wish::{GroupChange, Or, VolumeChange, Wish},
+};
+
 use super::{
     advised::refusal,
     healing::{Unhealed, listed},
     problem::{CLUSTER, Code, Problem},
     state::{State, resource_state},
 };
-use crate::core::{
+use crate::{
     leader::{assign::meta_awaits_copy, place::Wanted, replicas::awaits_copy},
-    model::{
-        drbd::DrbdVersion,
-        intent::{Assignment, Intent, Volume},
-        layout::{Domain, Layout, SINCE_LEVEL},
-        step::lane,
-        values::{
-            labels::Spread,
-            names::{BoxName, LabelName, PoolName},
-        },
-        wish::{GroupChange, Or, VolumeChange, Wish},
-    },
     world::{
         layouts::{by_domains, site},
         view::View,

@@ -2,6 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use holdfast_model::{
+    intent::{Assignment, Duty, Volume},
+    report::Report,
+    storage::disk::Standing,
+    values::{names::BoxName, size::Size},
+};
+
 use super::{
     health::{health, volume_health},
     leg::{disk_word, kind_word, links_words, sync_done_hundredths},
@@ -10,14 +17,8 @@ use super::{
     state::{State, state_line, volume_state},
     wipe,
 };
-use crate::core::{
+use crate::{
     leader::assign::meta_has_place,
-    model::{
-        intent::{Assignment, Duty, Volume},
-        report::Report,
-        storage::disk::Standing,
-        values::{names::BoxName, size::Size},
-    },
     world::{replica::Replica, usage::primaries, view::View},
 };
 

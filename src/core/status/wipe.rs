@@ -1,15 +1,14 @@
 //! What `status` and `health` say about free space that may hold old data.
 
-use super::problem::{Code, Problem};
-use crate::core::{
-    model::{
-        intent::Pool,
-        report::{Report, Vg},
-        storage::wipe::{SINCE_LEVEL, Wipe},
-        values::{names::BoxName, size::Size},
-    },
-    world::view::View,
+use holdfast_model::{
+    intent::Pool,
+    report::{Report, Vg},
+    storage::wipe::{SINCE_LEVEL, Wipe},
+    values::{names::BoxName, size::Size},
 };
+
+use super::problem::{Code, Problem};
+use crate::world::view::View;
 
 /// A pool's volume group on each reachable box, if it is wiped at all.
 fn groups<'v>(view: &'v View, pool: &'v Pool) -> impl Iterator<Item = (&'v BoxName, &'v Report, &'v Vg)> {

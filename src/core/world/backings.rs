@@ -1,7 +1,6 @@
 //! Pools that live in existing storage, and space for the cluster store beside a thin pool.
 
-use super::World;
-use crate::core::model::{
+use holdfast_model::{
     report::{Report, Vg},
     storage::backing::Backing,
     values::{
@@ -9,6 +8,8 @@ use crate::core::model::{
         size::Size,
     },
 };
+
+use super::World;
 
 impl<'a> World<'a> {
     /// The backing that a pool has on a box, or is to have. No disk can be added to the pool there.

@@ -1,12 +1,13 @@
 //! Whether a resource can do without its leg on one box.
 
+use holdfast_model::{
+    drbd::{DiskState, Peer},
+    intent::is_majority_of_use,
+};
+
 use super::{
     links::{has_no_strangers, is_linked},
     replica::Replica,
-};
-use crate::core::model::{
-    drbd::{DiskState, Peer},
-    intent::cluster::is_majority_of_use,
 };
 
 /// What keeps a leg where it is, in the order in which it is said.

@@ -2,13 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use super::World;
-use crate::core::model::{
+use holdfast_model::{
     intent::DiskWish,
     report::Report,
     storage::disk::{Disk, Standing},
     values::names::{BoxName, PoolName},
 };
+
+use super::World;
 
 /// Why a disk does not go into the box's part of a pool though it is blank: LVM takes no disks with different
 /// logical blocks into one group. Where they differ already it takes any.

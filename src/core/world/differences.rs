@@ -1,7 +1,8 @@
 //! Whether the differences that a verification found can have a harmless cause.
 
+use holdfast_model::{intent::Assignment, storage::disk::Disk};
+
 use super::{World, replica::Replica};
-use crate::core::model::{intent::Assignment, storage::disk::Disk};
 
 /// A guest can explain differences between these copies, and no failing disk does.
 ///

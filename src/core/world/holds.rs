@@ -1,16 +1,15 @@
 //! What each box holds while a snapshot is taken, and how.
 
-use super::{World, replica::Replica};
-use crate::core::{
-    model::{
-        drbd::{DrbdVersion, Role, minor_of},
-        intent::{Assignment, PoolKind, Snapshot},
-        report::hold::{Held, Pause, Written},
-        step::LvRef,
-        values::names::BoxName,
-    },
+use holdfast_model::{
+    drbd::{DrbdVersion, Role, minor_of},
+    intent::{Assignment, PoolKind, Snapshot},
     mutant,
+    report::hold::{Held, Pause, Written},
+    step::LvRef,
+    values::names::BoxName,
 };
+
+use super::{World, replica::Replica};
 
 /// The box runs a holdfast that calls `suspend-io` on DRBD 8.4, and takes all copies of a snapshot for identical.
 pub fn is_older(world: &World<'_>, on: &BoxName) -> bool {

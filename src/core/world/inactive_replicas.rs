@@ -4,8 +4,9 @@
 //! One that a boot left inactive may be the newest, and comes up with one command. One that only other boxes
 //! reach may be in use.
 
+use holdfast_model::{drbd::DiskState, intent::Assignment, report::Known, values::names::BoxName};
+
 use super::{World, replica::Replica};
-use crate::core::model::{drbd::DiskState, intent::Assignment, report::Known, values::names::BoxName};
 
 impl Replica<'_> {
     /// Whether the copy lies in a thin pool that is being checked.

@@ -1,7 +1,6 @@
 //! The facts that a [`Layout`] is made of.
 
-use super::{World, replica::Replica};
-use crate::core::model::{
+use holdfast_model::{
     drbd::{DrbdVersion, Peer},
     intent::{Assignment, Intent},
     layout::{Layout, Site, Usage},
@@ -10,6 +9,8 @@ use crate::core::model::{
         size::Size,
     },
 };
+
+use super::{World, replica::Replica};
 
 /// These boxes with copies and those with votes, for a rating by failure domains alone.
 pub fn by_domains<'a, 'n>(

@@ -1,13 +1,14 @@
 //! All legs of a resource together: are they there, good and connected, and is the newest copy among them.
 
-use super::{World, replica::Replica};
-use crate::core::model::{
+use holdfast_model::{
     drbd::{DiskState, DrbdVersion, Peer, Role, fence, vote::majority},
     intent::{Assignment, Intent},
     layout,
     report::Report,
     values::names::BoxName,
 };
+
+use super::{World, replica::Replica};
 
 /// A first copy is there once the daemon that makes it is through with it: before that nobody can open it.
 pub(crate) fn has_up_to_date(world: &World<'_>, a: &Assignment) -> bool {
@@ -106,7 +107,7 @@ pub(crate) fn see_each_other(world: &World<'_>, a: &Assignment) -> bool {
 }
 
 /// By their boxes' last words, the kernels of all other copies have a link for the one that
-/// [joins](crate::core::model::intent::Leg::joins), and know that it has a disk.
+/// [joins](holdfast_model::intent::Leg::joins), and know that it has a disk.
 pub(crate) fn count_new(world: &World<'_>, a: &Assignment) -> bool {
     let counts = |old: &Replica<'_>, id: u8| {
         let report = world.reports.get(old.on)?;

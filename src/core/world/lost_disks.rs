@@ -1,12 +1,13 @@
 //! What lies on a disk that is missing or has failed. LVM tells that; DRBD notices it only at its next request.
 
-use super::{World, replica::Replica, snapshots::lvs_on};
-use crate::core::model::{
+use holdfast_model::{
     intent::{DiskWish, Removal, Snapshot, SnapshotState},
     report::Report,
     storage::disk::{Disk, Standing},
     values::names::{BoxName, PoolName},
 };
+
+use super::{World, replica::Replica, snapshots::lvs_on};
 
 impl<'a> World<'a> {
     /// The box is heard, and reports its LVs.

@@ -1,7 +1,8 @@
 //! Who knows who the members are: what is asked before a box is taken out.
 
+use holdfast_model::{drbd::vote::majority, values::names::BoxName};
+
 use super::World;
-use crate::core::model::{drbd::vote::majority, values::names::BoxName};
 
 /// Who has to keep the present membership before `leaving` may be taken out of it: those that are not known
 /// to, unless most members are. Majorities have a box in common only where memberships are one step apart, so

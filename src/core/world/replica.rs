@@ -7,8 +7,7 @@
 mod history;
 mod redundancy;
 
-use super::World;
-use crate::core::model::{
+use holdfast_model::{
     drbd::{
         Device, DiskState, DrbdVersion, Peer, Resource, Role, fence::linked_disk, res_file::ConfFile,
         vote::majority,
@@ -19,6 +18,8 @@ use crate::core::model::{
     storage::tail::Growing,
     values::{names::BoxName, size::Size},
 };
+
+use super::World;
 
 /// No further copy starts to or from a box on which so many volumes sync.
 pub(crate) const AT_ONCE: usize = 2;

@@ -5,19 +5,18 @@
 
 use std::fmt;
 
+use holdfast_model::{
+    drbd::{DiskState, DrbdVersion, Peer},
+    mutant,
+    report::Report,
+    service::{Phase, Run, Unit},
+    values::names::BoxName,
+};
+
 use super::{
     World,
     links::{is_quorate, may_win, newest_is_lost},
     replica::Replica,
-};
-use crate::core::{
-    model::{
-        drbd::{DiskState, DrbdVersion, Peer},
-        report::Report,
-        service::{Phase, Run, Unit},
-        values::names::BoxName,
-    },
-    mutant,
 };
 
 /// Why a service does not start on a box. The text follows that box's name.

@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
+use holdfast_model::{intent::aliases::Aliases, report::Report, values::names::BoxName};
+
 use super::view::View;
-use crate::core::model::{intent::aliases::Aliases, report::Report, values::names::BoxName};
 
 /// Translates views. It keeps the last one and its translation: most of the next is the same.
 #[derive(Debug, Default)]

@@ -1,13 +1,14 @@
 //! Snapshots as the boxes have them now, and how full the thin pools are that they lie in.
 
-use super::{World, replica::Replica};
-use crate::core::model::{
+use holdfast_model::{
     drbd::Peer,
     intent::{Assignment, Pool, Snapshot},
     report::{SnapLv, Vg},
     storage::thin::Thin,
     values::names::BoxName,
 };
+
+use super::{World, replica::Replica};
 
 /// So full a thin pool may be, in percent, where `warn` says nothing else.
 pub const THIN_WARN_PERCENT: u8 = 80;

@@ -1,7 +1,6 @@
 //! Space in thin pools, where what is promised says little about what is written.
 
-use super::{World, replica::Replica, snapshots::fullness};
-use crate::core::model::{
+use holdfast_model::{
     intent::{Assignment, Pool, Removal},
     report::{Lv, Report, Vg},
     step::lane,
@@ -11,6 +10,8 @@ use crate::core::model::{
         size::Size,
     },
 };
+
+use super::{World, replica::Replica, snapshots::fullness};
 
 /// Boxes below this [level](Report::level) create no LV beyond [`FORMER_PERCENT`], unless `overcommit` is set.
 const SINCE_LEVEL: u32 = 9;

@@ -3,11 +3,12 @@
 //! The leader chose them by what boxes had said a moment before, and some may not have been heard. What must not
 //! go in: what is done about it (leader, plan).
 
-use super::{World, replica::Replica};
-use crate::core::model::{
+use holdfast_model::{
     drbd::{DiskState, DrbdVersion},
     intent::{Duty, Removal, Removed},
 };
+
+use super::{World, replica::Replica};
 
 impl<'a> World<'a> {
     /// The volume in the trash that this copy is to be removed from, and as bits the node ids under which its

@@ -5,14 +5,15 @@
 //! now: [`primaries`]. And [`Replica::is_idle`] is not the opposite of being in use: of a box that is not
 //! heard neither is known.
 
-use super::{
-    World,
-    replica::{Replica, lacks_votes},
-};
-use crate::core::model::{
+use holdfast_model::{
     drbd::{DiskState, DrbdVersion, Peer, Resource, Role},
     intent::{Assignment, Volume},
     values::names::BoxName,
+};
+
+use super::{
+    World,
+    replica::{Replica, lacks_votes},
 };
 
 /// It is Primary here, or something has it open. Newer tools than Debian 12's tell of readers, too.

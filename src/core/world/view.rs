@@ -6,8 +6,7 @@ use std::{
     sync::Arc,
 };
 
-use super::World;
-use crate::core::model::{
+use holdfast_model::{
     activity::Activity,
     drbd::numbers::PEER_PORT,
     intent::Intent,
@@ -19,6 +18,8 @@ use crate::core::model::{
         token::Token,
     },
 };
+
+use super::World;
 
 /// The note that says that nothing of it is real: no problem, so it is not counted as one.
 pub const SANDBOX: &str =

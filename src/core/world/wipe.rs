@@ -1,7 +1,6 @@
 //! Which requests have to wait until freed space is zeroed.
 
-use super::World;
-use crate::core::model::{
+use holdfast_model::{
     intent::Snapshot,
     report::{Report, Vg},
     storage::lv::snapshot_room,
@@ -10,6 +9,8 @@ use crate::core::model::{
         size::Size,
     },
 };
+
+use super::World;
 
 fn sum_up_to(needs: &[(&VolumeId, u64)], limit: u64) -> Size {
     needs.iter().filter(|(_, bytes)| *bytes <= limit).map(|(_, bytes)| Size(*bytes)).fold(Size(0), Size::plus)

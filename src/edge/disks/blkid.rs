@@ -12,12 +12,10 @@ pub mod zeroes;
 
 use std::{fs::OpenOptions, os::unix::fs::OpenOptionsExt, path::Path, time::Duration};
 
+use holdfast_model::storage::disk::{Opinion, is_lvm_label};
 use nix::fcntl::OFlag;
 
-use crate::{
-    core::model::storage::disk::{Opinion, is_lvm_label},
-    edge::run::{Output, Programs, RunError, Tool, run},
-};
+use crate::run::{Output, Programs, RunError, Tool, run};
 
 /// A disk that does not answer reads in this time is not one to take.
 const DEADLINE: Duration = Duration::from_secs(30);
@@ -130,7 +128,7 @@ mod tests {
     #[test]
     fn a_blank_file_is_clean_a_signature_is_found_and_what_cannot_be_read_is_unsure() {
         let Ok(programs) = Programs::resolve() else {
-            crate::skip::skip("a program is not installed");
+            holdfast_testkit::skip::skip("a program is not installed");
             return;
         };
         let path = tempfile::NamedTempFile::new().unwrap().into_temp_path();
@@ -148,7 +146,7 @@ mod tests {
 
     #[test]
     fn a_damaged_answer_names_only_what_is_in_it() {
-        crate::fuzz::runs::damaged(&["DEVNAME=/dev/vdb\nTYPE=ext4\nPTTYPE=gpt\n"], |text| {
+        holdfast_testkit::runs::damaged(&["DEVNAME=/dev/vdb\nTYPE=ext4\nPTTYPE=gpt\n"], |text| {
             let is_said = |what: &str| what == "something unknown" || text.contains(&format!("TYPE={what}"));
             assert!(matches!(found(text), Opinion::Found(what) if is_said(&what)));
         });

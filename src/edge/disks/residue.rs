@@ -45,7 +45,7 @@ pub fn is_marked(device: &Path) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::edge::disks::blkid::zeroes::{Found, look};
+    use crate::disks::blkid::zeroes::{Found, look};
 
     #[test]
     fn a_marked_disk_is_blank() -> io::Result<()> {

@@ -26,21 +26,19 @@ use std::{
     time::{Duration, Instant},
 };
 
-use record::{Record, Uses};
+use holdfast_model::{
+    report::Known,
+    step::{StepClass, StepError, errors::refused},
+    storage::disk::{Disk, Evidence, Opinion, PvOf, Standing, is_foreign_pv, standing, unfit},
+    values::names::{DiskIdent, DiskName},
+};
 
 use super::{blkid, residue};
 use crate::{
-    core::model::{
-        report::Known,
-        step::{StepClass, StepError},
-        storage::disk::{Disk, Evidence, Opinion, PvOf, Standing, is_foreign_pv, standing, unfit},
-        values::names::{DiskIdent, DiskName},
-    },
-    edge::{
-        outcome::{refused, step_error, system_error},
-        run::{Programs, Tool, run},
-    },
+    outcome::{step_error, system_error},
+    run::{Programs, Tool, run},
 };
+use record::{Record, Uses};
 
 /// The volume group of each device that LVM shows in one.
 pub type PvPools = BTreeMap<String, PvOf>;
@@ -310,7 +308,7 @@ mod tests {
     #[test]
     fn a_disk_that_does_not_answer_holds_up_nobody_and_is_heard_later() {
         let Ok(programs) = Programs::resolve() else {
-            crate::skip::skip("a program is not installed");
+            holdfast_testkit::skip::skip("a program is not installed");
             return;
         };
         let temp = tempfile::tempdir().unwrap();

@@ -127,7 +127,7 @@ pub fn from_end(device: &Path, extent_bytes: u64, time: Duration, is_urgent: boo
     let (until, mut left) = (Instant::now() + time, size_bytes);
     while left > 0 && (left == size_bytes || Instant::now() < until || !left.is_multiple_of(extent_bytes)) {
         let (start, begun) = ((left - 1) / CHUNK_BYTES * CHUNK_BYTES, Instant::now());
-        crate::edge::tail::zero(&file, start..left)?;
+        crate::tail::zero(&file, start..left)?;
         left = start;
         if !is_urgent {
             thread::sleep(begun.elapsed());

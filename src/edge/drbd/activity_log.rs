@@ -1,14 +1,13 @@
 //! DRBD 9 deadlocks if `al-extents` changes on a copy that a peer writes to. `drbd_al_shrink` locks the activity log, and
 //! waits for the peer's earlier writes. Those end only with a packet that is queued behind a write that needs the lock.
 
-use super::Drbd;
-use crate::{
-    core::model::{
-        drbd::{Resource, Role},
-        step::StepError,
-    },
-    edge::{outcome::step_error, run::run},
+use holdfast_model::{
+    drbd::{Resource, Role},
+    step::StepError,
 };
+
+use super::Drbd;
+use crate::{outcome::step_error, run::run};
 
 /// `DRBD_AL_EXTENTS_DEF` in drbd_limits.h.
 const DEFAULT_EXTENTS: &str = "1237";

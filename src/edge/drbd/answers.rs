@@ -5,14 +5,13 @@
 
 use std::{fs, io::ErrorKind, thread::sleep};
 
-use super::{Drbd, LOOK_PAUSE, call};
-use crate::{
-    core::model::{
-        drbd::{ConnectionState, DiskState, Peer, Resource, Role},
-        step::{StepClass, StepError},
-    },
-    edge::outcome::system_error,
+use holdfast_model::{
+    drbd::{ConnectionState, DiskState, Peer, Resource, Role},
+    step::{StepClass, StepError},
 };
+
+use super::{Drbd, LOOK_PAUSE, call};
+use crate::outcome::system_error;
 
 /// A peer's answer is there in less than a second, or is waited for so often.
 pub(super) const ANSWER_LOOKS: u32 = 20;
@@ -22,7 +21,7 @@ const LINK_LOOKS: u32 = 120;
 const LOCK: &str = "/var/lock/drbd-147-";
 
 impl Drbd {
-    /// See [`Step::EndAttach`](crate::core::model::step::Step::EndAttach). As a rule the answer is only late, and
+    /// See [`Step::EndAttach`](holdfast_model::step::Step::EndAttach). As a rule the answer is only late, and
     /// nothing is done. To end a link would end the wait, too; but the copy would then believe its metadata, however
     /// old it is.
     ///
@@ -52,7 +51,7 @@ impl Drbd {
     }
 
     /// Before `adjust`, which opens them again: ends the links that are
-    /// [half made](crate::core::model::drbd::Peer::is_half_made). Busy if a disk was Negotiating: what was planned
+    /// [half made](holdfast_model::drbd::Peer::is_half_made). Busy if a disk was Negotiating: what was planned
     /// may not hold any more.
     pub(super) fn end_half_made_links(&self, resource: &str, found: Resource) -> Result<Resource, StepError> {
         if !negotiating(&found).is_empty() {
@@ -80,7 +79,7 @@ impl Drbd {
         if half_made.is_empty() { Ok(found) } else { self.needed_each(resource) }
     }
 
-    /// See [`Step::LinkAnew`](crate::core::model::step::Step::LinkAnew). As a rule the answer is only late, and
+    /// See [`Step::LinkAnew`](holdfast_model::step::Step::LinkAnew). As a rule the answer is only late, and
     /// nothing is done.
     pub fn link_anew(&self, resource: &str, node_id: u8, under: Option<u8>) -> Result<(), StepError> {
         let peer = |found: Resource| found.peers.get(&node_id).cloned().unwrap_or_default();
@@ -154,8 +153,9 @@ fn negotiating(found: &Resource) -> Vec<u32> {
 
 #[cfg(test)]
 mod tests {
+    use holdfast_model::drbd::{PeerDevice, ReplicationState};
+
     use super::*;
-    use crate::core::model::drbd::{PeerDevice, ReplicationState};
 
     #[test]
     fn a_reconnect_is_dropped_when_the_primary_that_justified_it_changes() {

@@ -7,14 +7,13 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use holdfast_model::{drbd::res_file::ResFile, step::StepError};
+
 use super::{Drbd, call, netlink};
 use crate::{
-    core::model::{drbd::res_file::ResFile, step::StepError},
-    edge::{
-        outcome::step_error,
-        run::{Tool, run},
-        system::address,
-    },
+    outcome::step_error,
+    run::{Tool, run},
+    system::address,
 };
 
 /// Where drbdadm notes the file of each resource and minor (registry.c in drbd-utils).

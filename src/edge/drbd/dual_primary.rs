@@ -5,17 +5,16 @@
 
 use std::{fs, io::ErrorKind, path::PathBuf};
 
-use super::{Drbd, FENCING_ON, call};
-use crate::{
-    core::model::{
-        drbd::{
-            Resource,
-            dual_primary::{DualStep, bit, can_continue, has_stale_freeze, is_fenced},
-        },
-        step::StepError,
+use holdfast_model::{
+    drbd::{
+        Resource,
+        dual_primary::{DualStep, bit, can_continue, has_stale_freeze, is_fenced},
     },
-    edge::outcome::system_error,
+    step::StepError,
 };
+
+use super::{Drbd, FENCING_ON, call};
+use crate::outcome::system_error;
 
 /// The note while links are being changed: any of them may have fencing.
 const UNKNOWN: u32 = u32::MAX;
@@ -78,7 +77,7 @@ impl Drbd {
         }
     }
 
-    /// See [`ConfFile::fenced`](crate::core::model::drbd::res_file::ConfFile::fenced).
+    /// See [`ConfFile::fenced`](holdfast_model::drbd::res_file::ConfFile::fenced).
     pub(super) fn fenced(&self, resource: &str) -> u32 {
         fs::read_to_string(self.fenced_path(resource)).map_or(0, |text| text.parse().unwrap_or(UNKNOWN))
     }

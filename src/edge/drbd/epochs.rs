@@ -5,20 +5,16 @@
 
 use std::{collections::BTreeSet, thread::sleep, time::Duration};
 
+use holdfast_model::{
+    drbd::{DiskState, Peer, Role},
+    step::{StepError, errors::refused},
+};
+
 use super::{
     Drbd, call,
     events::{Event, Model, parse_line},
 };
-use crate::{
-    core::model::{
-        drbd::{DiskState, Peer, Role},
-        step::StepError,
-    },
-    edge::{
-        outcome::{refused, step_error},
-        run::run,
-    },
-};
+use crate::{outcome::step_error, run::run};
 
 /// The writes that were on their way to the lost disk have been answered by then.
 const DRAINED_WITHIN: Duration = Duration::from_secs(3);

@@ -16,7 +16,7 @@ mod tests;
 pub use model::Model;
 pub use stream::{EventStream, StreamEvent};
 
-use crate::core::model::drbd::{ConnectionState, DiskState, ReplicationState, Role};
+use holdfast_model::drbd::{ConnectionState, DiskState, ReplicationState, Role};
 
 /// What happened to an object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

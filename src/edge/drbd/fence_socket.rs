@@ -22,7 +22,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use crate::core::model::drbd::fence::FenceCode;
+use holdfast_model::drbd::fence::FenceCode;
 
 /// Where the daemon listens.
 pub const SOCKET: &str = "/run/holdfast/fence";
@@ -224,7 +224,7 @@ mod tests {
 
     #[test]
     fn a_damaged_question_is_refused_or_is_one_whole_name() {
-        crate::fuzz::runs::damaged(&["db\n", "holdfast-meta\n"], |text| {
+        holdfast_testkit::runs::damaged(&["db\n", "holdfast-meta\n"], |text| {
             let (mut asks, hears) = UnixStream::pair().unwrap();
             asks.write_all(text.as_bytes()).unwrap();
             asks.shutdown(std::net::Shutdown::Write).unwrap();

@@ -10,20 +10,19 @@ use std::{
     time::Instant,
 };
 
+use holdfast_model::{
+    drbd::{
+        numbers::META_NAME,
+        res_file::{self, ConfFile, ResFile},
+    },
+    report::Known,
+    step::{StepClass, StepError, errors::refused},
+};
+
 use super::{DEADLINE, Drbd};
 use crate::{
-    core::model::{
-        drbd::{
-            numbers::META_NAME,
-            res_file::{self, ConfFile, ResFile},
-        },
-        report::Known,
-        step::{StepClass, StepError},
-    },
-    edge::{
-        outcome::{refused, system_error},
-        run::{Cmd, Tool, run},
-    },
+    outcome::system_error,
+    run::{Cmd, Tool, run},
 };
 
 impl Drbd {

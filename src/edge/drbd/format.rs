@@ -2,19 +2,18 @@
 
 use std::{fs::File, io::Read, time::Duration};
 
+use holdfast_model::{
+    drbd::res_file::ResFile,
+    step::{StepError, errors::refused},
+    storage::disk::Opinion,
+    values::filesystem::{Filesystem, Kind},
+};
+
 use super::{Drbd, call, patience};
 use crate::{
-    core::model::{
-        drbd::res_file::ResFile,
-        step::StepError,
-        storage::disk::Opinion,
-        values::filesystem::{Filesystem, Kind},
-    },
-    edge::{
-        disks::{blkid, zero},
-        outcome::{refused, system_error},
-        run::Programs,
-    },
+    disks::{blkid, zero},
+    outcome::system_error,
+    run::Programs,
 };
 
 /// For the journal of up to 2 GiB, on a busy hard disk.

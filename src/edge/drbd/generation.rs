@@ -5,8 +5,9 @@
 
 use std::{io, path::Path};
 
+use holdfast_model::drbd::{DrbdVersion, res_file::ResFile};
+
 use super::{FOLDER, files};
-use crate::core::model::drbd::{DrbdVersion, res_file::ResFile};
 
 /// Exists from the first change of `holdfast convert` to its last. The box fits neither generation meanwhile.
 pub const JOURNAL: &str = "/etc/drbd.d/holdfast-conversion.json";

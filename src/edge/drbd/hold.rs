@@ -16,18 +16,14 @@ use std::{
     time::Duration,
 };
 
-use super::{DEADLINE, Drbd};
-use crate::{
-    core::model::{
-        intent::Round,
-        report::hold::{Held, Pause, WrittenResources},
-        step::StepError,
-    },
-    edge::{
-        outcome::{refused, system_error},
-        run::Programs,
-    },
+use holdfast_model::{
+    intent::Round,
+    report::hold::{Held, Pause, WrittenResources},
+    step::{StepError, errors::refused},
 };
+
+use super::{DEADLINE, Drbd};
+use crate::{outcome::system_error, run::Programs};
 use process::{BY_ORDER, HELD, argument};
 use watch::Watch;
 

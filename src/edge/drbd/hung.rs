@@ -9,7 +9,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use crate::core::model::activity::Hung;
+use holdfast_model::activity::Hung;
 
 /// A request counts as hung from this age on.
 const LIMIT: Duration = Duration::from_secs(60);

@@ -13,6 +13,12 @@ use std::{
     time::Duration,
 };
 
+use holdfast_model::{
+    drbd::numbers::{META_MINOR, META_NAME},
+    intent::META_BLOCK_BYTES,
+    step::{StepClass, StepError},
+    storage::disk::Opinion,
+};
 use nix::{
     errno::Errno,
     mount::{MntFlags, MsFlags, mount, umount2},
@@ -20,17 +26,9 @@ use nix::{
 
 use super::Drbd;
 use crate::{
-    core::model::{
-        drbd::numbers::{META_MINOR, META_NAME},
-        intent::META_BLOCK_BYTES,
-        step::{StepClass, StepError},
-        storage::disk::Opinion,
-    },
-    edge::{
-        disks::blkid,
-        run::{Programs, RunError, Tool, run},
-        system::mountinfo::{self, Mount},
-    },
+    disks::blkid,
+    run::{Programs, RunError, Tool, run},
+    system::mountinfo::{self, Mount},
 };
 
 /// Where it is mounted.

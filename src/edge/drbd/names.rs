@@ -11,8 +11,9 @@ use std::{
     time::{Duration, Instant},
 };
 
+use holdfast_model::drbd::res_file::ResFile;
+
 use super::Drbd;
-use crate::core::model::drbd::res_file::ResFile;
 
 /// Tells the udev rule to drop the link of drbd-utils.
 const RENAMED: &str = "HOLDFAST_RENAMED=1\n";

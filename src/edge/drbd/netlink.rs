@@ -12,15 +12,13 @@ use std::{
     time::Duration,
 };
 
+use holdfast_model::{
+    step::{StepClass, StepError},
+    values::size::Size,
+};
 use nix::{libc, sys::socket::SockProtocol::NetlinkGeneric};
 
-use crate::{
-    core::model::{
-        step::{StepClass, StepError},
-        values::size::Size,
-    },
-    edge::system::netlink::{attribute, encode_ip, field, message, request, value_of},
-};
+use crate::system::netlink::{attribute, encode_ip, field, message, request, value_of};
 
 const VERSION: u8 = 2;
 const NO_MINOR: u32 = u32::MAX;

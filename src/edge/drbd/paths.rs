@@ -2,14 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use super::{Drbd, call};
-use crate::{
-    core::model::{drbd::res_file::ResFile, step::StepError},
-    edge::{
-        outcome::{refused, step_error},
-        run::run,
-    },
+use holdfast_model::{
+    drbd::res_file::ResFile,
+    step::{StepError, errors::refused},
 };
+
+use super::{Drbd, call};
+use crate::{outcome::step_error, run::run};
 
 impl Drbd {
     /// DRBD 9 refuses to take away the path that is in use while there is another, and 9.2.18 has a bug by

@@ -7,7 +7,7 @@
 
 use std::{fs, time::Duration};
 
-use crate::core::model::drbd::{DrbdVersion, bitmaps::Peers};
+use holdfast_model::drbd::{DrbdVersion, bitmaps::Peers};
 
 /// A change of state that all peers have to agree to takes as long as the slowest (twopc-timeout: 30 s), and
 /// adjust is many processes.

@@ -10,23 +10,22 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use holdfast_model::{
+    drbd::{
+        ConnectionState, PeerDevice, Resource, Role,
+        res_file::{self, ResFile},
+    },
+    step::{StepError, errors::refused},
+};
+
 use super::{Drbd, call, files::replace};
 use crate::{
-    core::model::{
-        drbd::{
-            ConnectionState, PeerDevice, Resource, Role,
-            res_file::{self, ResFile},
-        },
-        step::StepError,
-    },
-    edge::{
-        outcome::{refused, step_error, system_error},
-        run::run,
-    },
+    outcome::{step_error, system_error},
+    run::run,
 };
 
 impl Drbd {
-    /// See [`Step::DropQuorum`](crate::core::model::step::Step::DropQuorum). 32 is the most that DRBD takes.
+    /// See [`Step::DropQuorum`](holdfast_model::step::Step::DropQuorum). 32 is the most that DRBD takes.
     pub fn drop_quorum(&self, resource: &str) -> Result<(), StepError> {
         if !self.needed(resource)?.has_quorum_alone() {
             return Ok(());
@@ -35,7 +34,7 @@ impl Drbd {
         self.set_options(resource, &["--quorum=32"])
     }
 
-    /// See [`Step::RegainQuorum`](crate::core::model::step::Step::RegainQuorum).
+    /// See [`Step::RegainQuorum`](holdfast_model::step::Step::RegainQuorum).
     ///
     /// # Errors
     /// What drbdsetup says. `adjust` then sets the quorum of the file.
@@ -103,7 +102,7 @@ impl Drbd {
             .fold(Ok(()), Result::and)
     }
 
-    /// See [`Step::StrictQuorum`](crate::core::model::step::Step::StrictQuorum).
+    /// See [`Step::StrictQuorum`](holdfast_model::step::Step::StrictQuorum).
     ///
     /// # Errors
     /// What drbdsetup says, or the system of the note.

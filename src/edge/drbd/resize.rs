@@ -6,21 +6,19 @@ use std::{
     time::{Duration, Instant},
 };
 
-use super::{Drbd, LOOK_PAUSE, call};
-use crate::{
-    core::model::{
-        drbd::{
-            ConnectionState, Resource, Role,
-            res_file::{self, ResFile},
-        },
-        step::{NewSize, StepClass, StepError},
+use holdfast_model::{
+    drbd::{
+        ConnectionState, Resource, Role,
+        res_file::{self, ResFile},
     },
-    edge::{
-        outcome::{needs_primary, refused, too_early},
-        run::Tool,
-        tail::device_size,
+    step::{
+        NewSize, StepClass, StepError,
+        errors::{needs_primary, refused, too_early},
     },
 };
+
+use super::{Drbd, LOOK_PAUSE, call};
+use crate::{run::Tool, tail::device_size};
 
 /// ERR_NEED_APV_93: 8.4 refuses `--assume-clean` on a resource that was not connected since it came up.
 const NEVER_CONNECTED: &str = "Protocol version 93 required";
@@ -28,7 +26,7 @@ const NEVER_CONNECTED: &str = "Protocol version 93 required";
 const ANSWER_WITHIN: Duration = Duration::from_secs(2);
 
 impl Drbd {
-    /// See [`Step::Resize`](crate::core::model::step::Step::Resize). DRBD resizes nothing while a resync runs or an LV
+    /// See [`Step::Resize`](holdfast_model::step::Step::Resize). DRBD resizes nothing while a resync runs or an LV
     /// is too small. That is no error: the size that is observed tells.
     ///
     /// # Errors

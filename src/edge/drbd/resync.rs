@@ -2,15 +2,13 @@
 
 use std::thread::sleep;
 
-use super::{Drbd, LOOK_PAUSE, answers::ANSWER_LOOKS, call};
-use crate::{
-    core::model::{
-        drbd::{DiskState, Peer, Resource, Role, fence},
-        step::StepError,
-        storage::fallback,
-    },
-    edge::outcome::refused,
+use holdfast_model::{
+    drbd::{DiskState, Peer, Resource, Role, fence},
+    step::{StepError, errors::refused},
+    storage::fallback,
 };
+
+use super::{Drbd, LOOK_PAUSE, answers::ANSWER_LOOKS, call};
 
 fn marked_kib(peer: &Peer) -> u64 {
     peer.devices.values().map(|device| device.out_of_sync_kib).sum()
@@ -78,7 +76,7 @@ impl Drbd {
         marked.try_for_each(|(nr, _)| self.send_marked(resource, *id, *nr))
     }
 
-    /// See [`Step::ResyncOverlooked`](crate::core::model::step::Step::ResyncOverlooked).
+    /// See [`Step::ResyncOverlooked`](holdfast_model::step::Step::ResyncOverlooked).
     ///
     /// # Errors
     /// What drbdsetup says.
@@ -141,8 +139,9 @@ impl Drbd {
 
 #[cfg(test)]
 mod tests {
+    use holdfast_model::drbd::{Device, PeerDevice, ReplicationState};
+
     use super::*;
-    use crate::core::model::drbd::{Device, PeerDevice, ReplicationState};
 
     /// An UpToDate copy with an idle link to peer 1.
     fn seeing(role: Role, disk: DiskState) -> Resource {

@@ -6,11 +6,12 @@ use std::{
     time::{Duration, Instant},
 };
 
-use super::{Drbd, hung};
-use crate::core::model::{
+use holdfast_model::{
     activity::{Io, Sample},
     drbd::{Resource, numbers::META_MINOR},
 };
+
+use super::{Drbd, hung};
 
 /// Reading the bitmaps' sizes starts a program, so it is done less often than reading the I/O counters.
 const BITMAPS_EVERY: Duration = Duration::from_secs(30);

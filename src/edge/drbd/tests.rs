@@ -1,14 +1,15 @@
 use std::os::unix::fs::PermissionsExt;
 
+use holdfast_model::drbd::res_file::{self, ConfFile};
+
 use super::{paths::strayed, *};
-use crate::core::model::drbd::res_file::{self, ConfFile};
 
 /// Files in a folder of their own; programs that do not matter here.
 fn drbd() -> Option<(Drbd, tempfile::TempDir)> {
     let programs = match Programs::resolve() {
         Ok(programs) => Arc::new(programs),
         Err(missing) => {
-            crate::skip::skip(&missing.to_string());
+            holdfast_testkit::skip::skip(&missing.to_string());
             return None;
         }
     };
@@ -190,8 +191,8 @@ fn metadata_of_any_size_are_written_in_time() {
         let drbd = DrbdVersion::parse_proc_drbd(&format!("version: {drbd}")).unwrap();
         let peers = Peers::parse(peers).unwrap();
         for shift in 30..50 {
-            let device = crate::core::model::values::size::Size(1 << shift);
-            let lv = crate::core::model::storage::lv::lv_size_for(device, drbd, peers).bytes();
+            let device = holdfast_model::values::size::Size(1 << shift);
+            let lv = holdfast_model::storage::lv::lv_size_for(device, drbd, peers).bytes();
             let mib = (lv - device.bytes()) >> 20;
             let deadline = patience::for_bytes(lv, Some(drbd), peers);
             assert!(deadline.as_secs() + 8 >= 60 + mib, "{mib} MiB in {deadline:?}, 1 MiB/s");

@@ -1,18 +1,19 @@
 //! Starts and stops DRBD's online verification.
 
-use super::{Drbd, call};
-use crate::core::model::{
+use holdfast_model::{
     drbd::{DiskState, PeerDevice, ReplicationState},
     intent::VerifyRange,
     step::StepError,
 };
+
+use super::{Drbd, call};
 
 const SECTOR_BYTES: u64 = 512;
 /// The largest sector number that drbdsetup accepts.
 const BEYOND_END: u64 = 1 << 41;
 
 impl Drbd {
-    /// See [`Step::Verify`](crate::core::model::step::Step::Verify).
+    /// See [`Step::Verify`](holdfast_model::step::Step::Verify).
     ///
     /// # Errors
     /// What drbdsetup says.

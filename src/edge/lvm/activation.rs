@@ -10,16 +10,17 @@ use std::{
     time::Duration,
 };
 
+use holdfast_model::{
+    step::{LvRef, SnapRef, StepError},
+    storage::{lv, thin::THIN_LV},
+    values::names::PoolName,
+};
+
 use super::{
     Call, Lvm, find_in, lv_facts,
     report::{self, Kind},
     thin::{find_snapshot, is_snapshot, own_pool_in},
     thin_check::is_active,
-};
-use crate::core::model::{
-    step::{LvRef, SnapRef, StepError},
-    storage::{lv, thin::THIN_LV},
-    values::names::PoolName,
 };
 
 /// For the `lvcreate` of a thin LV, which refuses `--setautoactivation` (2.03.16).

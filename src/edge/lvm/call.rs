@@ -3,21 +3,17 @@
 
 use std::{collections::BTreeSet, fs::File, sync::PoisonError, thread, time::Instant};
 
+use holdfast_model::{
+    step::{LvRef, StepClass, StepError, errors::refused},
+    storage::lv,
+};
+
 use super::{
     Lvm,
     report::{Kind, Vg},
     site::Site,
 };
-use crate::{
-    core::model::{
-        step::{LvRef, StepClass, StepError},
-        storage::lv,
-    },
-    edge::{
-        outcome::refused,
-        run::{Cmd, Output},
-    },
-};
+use crate::run::{Cmd, Output};
 
 pub(super) struct Call<'a> {
     cmd: Cmd,

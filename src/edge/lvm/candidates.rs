@@ -5,18 +5,17 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use holdfast_model::{
+    storage::backing::{Backing, Candidate, Form},
+    values::size::Size,
+};
+
 use super::{
     pool_of,
     report::{Kind, Lv, Vg, VgReport},
     thin::part,
 };
-use crate::{
-    core::model::{
-        storage::backing::{Backing, Candidate, Form},
-        values::size::Size,
-    },
-    edge::tags::OURS,
-};
+use crate::tags::OURS;
 
 /// Parts of the sysfs paths of iSCSI, Fibre Channel and NVMe-oF devices.
 const NETWORKED: [&str; 3] = ["/session", "/rport-", "/nvme-fabrics/"];

@@ -8,11 +8,10 @@ use std::{
     time::{Duration, Instant},
 };
 
+use holdfast_model::{report::Vg, values::size::Size};
+
 use super::{report, site::Site, thin::is_snapshot, thin_tools};
-use crate::{
-    core::model::{report::Vg, values::size::Size},
-    edge::run::Programs,
-};
+use crate::run::Programs;
 
 /// After a read comes a rest so many times as long, and at least [`REST`].
 const RESTS: u32 = 100;

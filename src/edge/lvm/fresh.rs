@@ -9,23 +9,21 @@ use std::{
     time::{Duration, Instant},
 };
 
+use holdfast_model::{
+    step::{LvRef, StepClass, StepError},
+    storage::lv,
+    values::{
+        names::{PoolName, VolumeId},
+        size::Size,
+    },
+};
 use nix::fcntl::OFlag;
 
 use super::{Call, Lvm, activation::NO_AUTOACTIVATION, busy, foreign, full_name, report::Kind, size_arg};
 use crate::{
-    core::model::{
-        step::{LvRef, StepClass, StepError},
-        storage::lv,
-        values::{
-            names::{PoolName, VolumeId},
-            size::Size,
-        },
-    },
-    edge::{
-        disks::zero,
-        outcome::system_error,
-        tags::{self, FRESH, ZEROED},
-    },
+    disks::zero,
+    outcome::system_error,
+    tags::{self, FRESH, ZEROED},
 };
 
 /// For so long an LV that lvcreate has made is not asked about: the next step of its job begins at once.

@@ -1,6 +1,13 @@
-//! Growing an LV: into its [headroom](crate::core::model::storage::headroom) by a tag, or else by `lvextend`.
+//! Growing an LV: into its [headroom](holdfast_model::storage::headroom) by a tag, or else by `lvextend`.
 
 use std::sync::PoisonError;
+
+use holdfast_model::{
+    report::{Lv, Tail},
+    step::{LvRef, StepError},
+    storage::lv,
+    values::size::Size,
+};
 
 use super::{
     Lvm, find_in,
@@ -8,15 +15,7 @@ use super::{
     size_arg, tail,
     thin::FROM,
 };
-use crate::{
-    core::model::{
-        report::{Lv, Tail},
-        step::{LvRef, StepError},
-        storage::lv,
-        values::size::Size,
-    },
-    edge::tags::{self, SIZE},
-};
+use crate::tags::{self, SIZE};
 
 /// The tag that says which part of an LV counts.
 pub(super) fn size_tag(size: Size) -> String {

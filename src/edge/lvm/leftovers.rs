@@ -9,13 +9,12 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use holdfast_model::step::{StepClass, StepError, errors::refused};
+
 use super::{DEADLINE, Lvm, report::Vg};
 use crate::{
-    core::model::step::{StepClass, StepError},
-    edge::{
-        outcome::{refused, step_error, system_error},
-        run::{Tool, run},
-    },
+    outcome::{step_error, system_error},
+    run::{Tool, run},
 };
 
 const SYS_BLOCK: &str = "/sys/block";

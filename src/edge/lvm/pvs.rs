@@ -2,19 +2,18 @@
 
 use std::{collections::BTreeSet, path::Path, sync::PoisonError, thread};
 
+use holdfast_model::{
+    step::{StepClass, StepError, errors::refused},
+    storage::lv,
+    values::names::{DiskIdent, PoolName},
+};
+
 use super::{
     Lvm, METADATA_AREA, TOGETHER, ambiguous, foreign, pool_of,
     report::Vg,
     wipe::{CLEAN, DIRTY},
 };
-use crate::{
-    core::model::{
-        step::{StepClass, StepError},
-        storage::lv,
-        values::names::{DiskIdent, PoolName},
-    },
-    edge::{disks::residue::is_marked, outcome::refused, tags::OURS},
-};
+use crate::{disks::residue::is_marked, tags::OURS};
 
 fn shared(vg: &str) -> StepError {
     refused(format!(
@@ -35,7 +34,7 @@ impl Lvm {
     /// about signatures that it finds, and nobody says yes. `check` is asked last of all: the turn and the
     /// report may take minutes, in which another disk may have come by that name. Who has the turn takes the
     /// disks along that wait for theirs. `clean` wipes one that LVM made a PV of and then did not take.
-    /// `released`: see [`Step::ClaimDisk`](crate::core::model::step::Step::ClaimDisk).
+    /// `released`: see [`Step::ClaimDisk`](holdfast_model::step::Step::ClaimDisk).
     pub fn claim(
         &self,
         pool: &PoolName,
@@ -175,7 +174,7 @@ impl Lvm {
         })
     }
 
-    /// Takes a [returned](crate::core::model::report::Vg::returned) disk back into the pool's group, with its LVs
+    /// Takes a [returned](holdfast_model::report::Vg::returned) disk back into the pool's group, with its LVs
     /// if the group still lists it. Otherwise `wipe` makes it blank, so that it is claimed like any other if this
     /// is cut short. `vgck --updatemetadata` would leave a PV without a group, which could be anybody's.
     pub fn take_back(

@@ -5,10 +5,12 @@
 //! never an empty report: whoever believed that there is no volume group would make one. Format: `lvm
 //! fullreport --reportformat json --units b --nosuffix` of LVM 2.03.16, where every value is a string.
 
-use serde::Deserialize;
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::{core::model::storage::backing::Candidate, edge::tags};
+use holdfast_model::storage::backing::Candidate;
+use serde::Deserialize;
+
+use crate::tags;
 
 /// What `lvm fullreport` is asked, so that its standard output is what `VgReport::parse` reads. Its report of
 /// disks' segments is not wanted.

@@ -11,16 +11,15 @@ use std::{
     sync::{Mutex, MutexGuard, PoisonError},
 };
 
+use holdfast_model::{
+    step::{SnapRef, StepError, Take, errors::refused},
+    storage::lv,
+};
+
 use super::{DEADLINE, Lvm, find_in, foreign, site::Site, thin::find_snapshot};
 use crate::{
-    core::model::{
-        step::{SnapRef, StepError, Take},
-        storage::lv,
-    },
-    edge::{
-        outcome::{refused, step_error},
-        run::{Tool, run},
-    },
+    outcome::step_error,
+    run::{Tool, run},
 };
 
 /// A snapshot's LV that is to be taken again.

@@ -13,13 +13,15 @@ use std::{
     sync::{Arc, Mutex, PoisonError},
 };
 
+use holdfast_model::{
+    step::{StepError, errors::refused},
+    values::names::DiskIdent,
+};
+
 use super::{DEADLINE, site::Site, thin_check::QUICK};
 use crate::{
-    core::model::{step::StepError, values::names::DiskIdent},
-    edge::{
-        outcome::{refused, step_error},
-        run::{Cmd, Output, Programs, RunError, Tool, run},
-    },
+    outcome::step_error,
+    run::{Cmd, Output, Programs, RunError, Tool, run},
 };
 
 /// Where LVM's settings are: lvm.conf, lvmlocal.conf, and those by tag.

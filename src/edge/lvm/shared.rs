@@ -5,6 +5,12 @@
 
 use std::{collections::BTreeSet, fs, io};
 
+use holdfast_model::{
+    step::{StepError, errors::refused},
+    storage::{backing::Backing, lv, thin::THIN_LV},
+    values::names::PoolName,
+};
+
 use super::{
     Lvm, ambiguous,
     call::flush,
@@ -13,16 +19,8 @@ use super::{
     site::Site,
 };
 use crate::{
-    core::model::{
-        step::StepError,
-        storage::{backing::Backing, lv, thin::THIN_LV},
-        values::names::PoolName,
-    },
-    edge::{
-        outcome::refused,
-        run::{NO_DEADLINE, Tool},
-        tags::{OURS, Tags},
-    },
+    run::{NO_DEADLINE, Tool},
+    tags::{OURS, Tags},
 };
 
 /// Adds a group for each marker.

@@ -6,8 +6,9 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use holdfast_model::storage::{backing::Backing, lv, thin::THIN_LV};
+
 use super::report::Vg;
-use crate::core::model::storage::{backing::Backing, lv, thin::THIN_LV};
 
 #[derive(Clone, Default)]
 pub(super) struct Site {

@@ -6,11 +6,10 @@
 
 use std::{collections::BTreeSet, fs};
 
+use holdfast_model::step::StepError;
+
 use super::{DEADLINE, Lvm, site::Site};
-use crate::{
-    core::model::step::StepError,
-    edge::run::{Tool, run},
-};
+use crate::run::{Tool, run};
 
 /// libdevmapper's words as it loads a table and as it exits. The error has only the first lines.
 const LEFT_SUSPENDED: [&str; 2] = ["known to be suspended", "still suspended"];

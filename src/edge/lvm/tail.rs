@@ -6,18 +6,17 @@ use std::{
     sync::PoisonError,
 };
 
+use holdfast_model::{
+    step::{LvRef, StepError, TailStep},
+    storage::lv,
+    values::size::Size,
+};
+
 use super::{
     Lvm,
     report::{self, Kind},
 };
-use crate::{
-    core::model::{
-        step::{LvRef, StepError, TailStep},
-        storage::lv,
-        values::size::Size,
-    },
-    edge::{outcome::system_error, tags, tail::Backing},
-};
+use crate::{outcome::system_error, tags, tail::Backing};
 
 impl Lvm {
     /// See [`TailStep`].

@@ -11,6 +11,17 @@ use std::{
     sync::PoisonError,
 };
 
+use holdfast_model::{
+    report::SnapLv,
+    step::{LvRef, SnapRef, StepClass, StepError, Take, errors::refused},
+    storage::{
+        extent::Extent,
+        lv,
+        thin::{CHUNK_BYTES, THIN_LV, Thin},
+    },
+    values::{names::PoolName, size::Size},
+};
+
 use super::{
     Call, Lvm,
     activation::{IGNORE_SKIP, NO_AUTOACTIVATION, SKIP, autoactivated},
@@ -22,20 +33,8 @@ use super::{
     size_arg, thin_tools, vg_facts,
 };
 use crate::{
-    core::model::{
-        report::SnapLv,
-        step::{LvRef, SnapRef, StepClass, StepError, Take},
-        storage::{
-            extent::Extent,
-            lv,
-            thin::{CHUNK_BYTES, THIN_LV, Thin},
-        },
-        values::{names::PoolName, size::Size},
-    },
-    edge::{
-        outcome::{refused, system_error},
-        tags::{self, OURS, ROUND},
-    },
+    outcome::system_error,
+    tags::{self, OURS, ROUND},
 };
 
 /// On a copy's LV: the snapshot's that it is made of.

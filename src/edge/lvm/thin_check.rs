@@ -16,13 +16,12 @@ use std::{
     time::{Duration, Instant},
 };
 
+use holdfast_model::step::{StepClass, StepError, errors::refused};
+
 use super::{DEADLINE, Lvm, site::Site};
 use crate::{
-    core::model::step::{StepClass, StepError},
-    edge::{
-        outcome::{refused, step_error, system_error},
-        run::{Cmd, NO_DEADLINE, Output, Programs, RunError, Tool, run},
-    },
+    outcome::{step_error, system_error},
+    run::{Cmd, NO_DEADLINE, Output, Programs, RunError, Tool, run},
 };
 
 /// For `sh -c`, with `thin_check` as `$0` and the metadata as `$1`. It fails if the superblock's flags, four bytes at

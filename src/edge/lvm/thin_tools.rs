@@ -15,11 +15,10 @@ use std::{
     time::{Duration, Instant},
 };
 
+use holdfast_model::{storage::extent::Extent, values::size::Size};
+
 use super::site::Site;
-use crate::{
-    core::model::{storage::extent::Extent, values::size::Size},
-    edge::run::{Cmd, Programs, Tool, run},
-};
+use crate::run::{Cmd, Programs, Tool, run};
 
 const LOCKS: &str = "/run/holdfast";
 /// Which metadata snapshots of shared pools are ours. The kernel keeps one over a reboot (`held_root` in dm-thin-metadata.c).
@@ -278,7 +277,7 @@ mod tests {
 
     #[test]
     fn no_line_of_a_damaged_answer_is_left_out() {
-        crate::fuzz::runs::damaged(&[DELTA], |text| {
+        holdfast_testkit::runs::damaged(&[DELTA], |text| {
             let Some(ranges) = parse_delta(text, true) else { return };
             let lines = text.lines().map(str::trim).take_while(|line| !line.starts_with("</superblock"));
             let is_frame = |line: &&str| {

@@ -3,26 +3,21 @@
 
 use std::{path::Path, sync::PoisonError, time::Duration};
 
+use holdfast_model::{
+    step::{StepError, errors::refused},
+    storage::{
+        lv,
+        wipe::{LV_PREFIX, Unwiped, WipeStep},
+    },
+    values::{names::PoolName, size::Size},
+};
+
 use super::{
     Lvm, foreign,
     report::{Lv, MARKER, Pv, Vg},
     size_arg,
 };
-use crate::{
-    core::model::{
-        step::StepError,
-        storage::{
-            lv,
-            wipe::{LV_PREFIX, Unwiped, WipeStep},
-        },
-        values::{names::PoolName, size::Size},
-    },
-    edge::{
-        disks::zero,
-        outcome::{refused, system_error},
-        tags::Tags,
-    },
-};
+use crate::{disks::zero, outcome::system_error, tags::Tags};
 
 /// On an LV that only holds freed extents.
 const WIPE: &str = "holdfast.wipe";

@@ -99,7 +99,8 @@ pub struct JoinRequest {
     pub secret: [u8; 32],
     /// Where its connection comes from.
     pub address: SocketAddr,
-    pub(crate) answer: SyncSender<Vec<u8>>,
+    /// Takes one answer; see [`JoinRequest::answer`].
+    pub answer: SyncSender<Vec<u8>>,
 }
 
 impl JoinRequest {

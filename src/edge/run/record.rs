@@ -7,8 +7,6 @@
 //! one line in the log. What must not go in: secrets (lines are given to `without_secrets`), and what an
 //! output means.
 
-use super::{Ended, without_secrets};
-use crate::core::model::refusal::quote;
 use std::{
     fmt, fs,
     io::{self, Write},
@@ -22,6 +20,10 @@ use std::{
     thread::JoinHandle,
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
+
+use holdfast_model::refusal::quote;
+
+use super::{Ended, without_secrets};
 
 /// All files of a recording together, those of earlier daemons in the same folder included.
 pub const LIMIT_BYTES: u64 = 64 << 20;

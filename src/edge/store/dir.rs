@@ -14,13 +14,13 @@ use std::{
     time::{Duration, Instant, SystemTime, UNIX_EPOCH},
 };
 
+use holdfast_model::values::date::utc;
 use nix::{
     fcntl::{Flock, FlockArg},
     sys::statvfs::statvfs,
 };
 
 use super::types::{StoreError, io_error};
-use crate::core::model::values::date::utc;
 
 /// The store's directory, and the data file in it.
 pub(super) const DB: &str = "db";

@@ -11,6 +11,7 @@
 //! all lines before it. Written beside, synced, renamed into place; the ones before are kept as `export.1`
 //! and `export.2`. When to write one is the caller's decision.
 
+use std::fmt::Write as _;
 use std::{
     fs::{self, File},
     io::{Read, Write},
@@ -18,13 +19,13 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use holdfast_model::util::hex;
+
 use super::{
     dir::sync_dir,
     record,
     types::{Records, StoreError, io_error},
 };
-use crate::core::model::util::hex;
-use std::fmt::Write as _;
 
 /// Newest first.
 const NAMES: [&str; 3] = ["export.txt", "export.1", "export.2"];

@@ -12,10 +12,10 @@ use std::{
     os::{fd::AsRawFd, unix::fs::FileExt},
 };
 
+use holdfast_model::storage::thin::CHUNK_BYTES;
 use nix::fcntl::{FallocateFlags, fallocate};
 
 use super::{Frame, Reader, ZERO_CHUNK, parts, reads_as_zeroes};
-use crate::core::model::storage::thin::CHUNK_BYTES;
 
 /// The caller is asked again how to zero after so many bytes: a copy may have started to move.
 const STEP_BYTES: u64 = 1 << 30;

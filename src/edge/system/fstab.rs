@@ -10,8 +10,7 @@ use std::{
     path::Path,
 };
 
-use super::{mountinfo::Mount, mounts::drbd_minor, setup::foreign};
-use crate::core::model::{
+use holdfast_model::{
     fstab::{
         Entry, Surroundings, Table,
         devices::{Device, Resources},
@@ -22,6 +21,8 @@ use crate::core::model::{
     },
     report::mounts::Mounts,
 };
+
+use super::{mountinfo::Mount, mounts::drbd_minor, setup::foreign};
 
 /// Not in /var, which may be unmounted when generators run.
 const TAGS: &str = "etc/drbd.d/holdfast-fstab-tags";
@@ -172,8 +173,10 @@ fn replace(path: &Path, text: &str) -> io::Result<()> {
 #[cfg(test)]
 #[allow(clippy::unwrap_used)]
 mod tests {
+    use holdfast_model::report::mounts::Cause;
+
     use super::*;
-    use crate::{core::model::report::mounts::Cause, edge::system::mountinfo};
+    use crate::system::mountinfo;
 
     const DB: &str =
         "# Made by holdfast for volume db (id 1).\nresource \"db\" {\n volume 0 {\n device minor 1000;\n";

@@ -21,6 +21,11 @@ use std::{
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
+use holdfast_model::{
+    fstab::paths::resolve,
+    report::mounts::{FstabLine, Mounts, Stopped},
+    values::service::MountPoint,
+};
 use nix::{
     errno::Errno,
     poll::{PollFd, PollFlags, PollTimeout, poll},
@@ -33,11 +38,6 @@ use nix::{
 use super::{
     fstab,
     mountinfo::{self, Mount},
-};
-use crate::core::model::{
-    fstab::paths::resolve,
-    report::mounts::{FstabLine, Mounts, Stopped},
-    values::service::MountPoint,
 };
 
 /// The kernel's major number for DRBD (Documentation/admin-guide/devices.txt).

@@ -17,10 +17,9 @@ use std::{
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
-use crate::{
-    core::model::report::setup::{Kernel, LOOK_EVERY_S, Setup},
-    edge::run::{Cmd, Programs, Tool, find, run},
-};
+use holdfast_model::report::setup::{Kernel, LOOK_EVERY_S, Setup};
+
+use crate::run::{Cmd, Programs, Tool, find, run};
 
 const DEADLINE: Duration = Duration::from_secs(20);
 /// What every Ethernet passes, in bytes.
@@ -159,8 +158,9 @@ fn hides_drbd(said: &str, has_list: bool) -> bool {
 #[cfg(test)]
 #[allow(clippy::unwrap_used)]
 mod tests {
+    use holdfast_model::drbd::foreign::Foreign;
+
     use super::*;
-    use crate::core::model::drbd::foreign::Foreign;
 
     /// What `look` finds in a root directory with these files.
     fn within<T>(files: &[(&str, &str)], look: impl Fn(&Path) -> T) -> T {

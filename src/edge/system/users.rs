@@ -4,7 +4,7 @@ use std::ffi::CString;
 
 use nix::unistd::{Group, User, getgrouplist};
 
-use crate::edge::sink::Caller;
+use crate::sink::Caller;
 
 /// The name for `events`: a login name, a uid that has none, or `api:NAME`.
 pub fn name(caller: Caller) -> String {

@@ -7,8 +7,9 @@
 
 use std::{fs::File, io};
 
+use holdfast_model::values::size::Size;
+
 use super::{PAGE, read, write, zero};
-use crate::core::model::values::size::Size;
 
 const SECTOR: u64 = 512;
 const COPY_BYTES: u64 = 4 << 20;

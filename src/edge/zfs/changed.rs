@@ -8,8 +8,9 @@ use std::{
     thread,
 };
 
+use holdfast_model::storage::extent::Extent;
+
 use super::{Zfs, dataset_of};
-use crate::core::model::storage::extent::Extent;
 
 /// `zfs send` reads all data to list it. That is faster than reading the holes, which takes no disk, only for a
 /// zvol that is so many times as large as its data.

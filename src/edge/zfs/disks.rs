@@ -6,21 +6,20 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use holdfast_model::{
+    step::{StepClass, StepError, errors::refused},
+    storage::lv,
+    values::names::PoolName,
+};
+
 use super::{
     DEADLINE, Zfs,
     listing::{self, Leaf, PROPERTY},
 };
 use crate::{
-    core::model::{
-        step::{StepClass, StepError},
-        storage::lv,
-        values::names::PoolName,
-    },
-    edge::{
-        outcome::{refused, step_error},
-        run::{RunError, Tool, run},
-        tags::OURS,
-    },
+    outcome::step_error,
+    run::{RunError, Tool, run},
+    tags::OURS,
 };
 
 fn sys(device: &str) -> PathBuf {

@@ -5,14 +5,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::{
-    core::model::{
-        report::{SnapLv, Vg},
-        storage::thin::Thin,
-        values::size::Size,
-    },
-    edge::tags::{self, ROUND, Tags},
+use holdfast_model::{
+    report::{SnapLv, Vg},
+    storage::thin::Thin,
+    values::size::Size,
 };
+
+use crate::tags::{self, ROUND, Tags};
 
 /// The user property that has our tags, with commas between them.
 pub const PROPERTY: &str = "holdfast:tags";

@@ -9,22 +9,21 @@ use std::{
     time::{Duration, Instant},
 };
 
+use holdfast_model::{
+    step::{StepError, errors::refused},
+    storage::{
+        backing::{Backing, Candidate, Form},
+        lv,
+    },
+    values::{names::PoolName, size::Size},
+};
+
 use super::{
     Zfs,
     listing::{EXTENT_BYTES, PROPERTY},
     own_pool, working,
 };
-use crate::{
-    core::model::{
-        step::StepError,
-        storage::{
-            backing::{Backing, Candidate, Form},
-            lv,
-        },
-        values::{names::PoolName, size::Size},
-    },
-    edge::{outcome::refused, tags::OURS},
-};
+use crate::tags::OURS;
 
 /// A backing is at most this far below its zpool. Container engines create thousands of datasets further down.
 const DEPTH: usize = 2;

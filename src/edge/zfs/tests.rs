@@ -1,13 +1,12 @@
 //! What ZFS 2.1.11 said in vm-tests/cases/snapshots/zfs-snapshots.sh.
 
+use holdfast_model::{storage::extent::Extent, values::size::Size};
+use holdfast_testkit::runs::damaged;
+
 use super::{
     changed,
     listing::{Leaf, Listing, REMOVED, leaves},
     shared::Datasets,
-};
-use crate::{
-    core::model::{storage::extent::Extent, values::size::Size},
-    fuzz::runs::damaged,
 };
 
 const DATASETS: &str = include_str!("../../../tests/fixtures/zfs/zfs-list.txt");

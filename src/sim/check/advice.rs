@@ -3,22 +3,21 @@
 //! The commands are read from the text, as an operator would, and put to the leader's decision without being
 //! committed. Commands for other programs are not checked.
 
-use crate::{
-    core::{
-        leader::admit::admit,
-        model::{
-            refusal::{Errno, Refusal},
-            wish::Request,
-        },
-        status::{
-            problem::{Code, Problem},
-            problems,
-        },
-        world::{shown::Shown, view::View},
+use holdfast_core::{
+    leader::admit::admit,
+    status::{
+        problem::{Code, Problem},
+        problems,
     },
-    sim::world::World,
-    tree,
+    world::{shown::Shown, view::View},
 };
+use holdfast_model::{
+    refusal::{Errno, Refusal},
+    wish::Request,
+};
+use holdfast_tree::{self as tree};
+
+use crate::world::World;
 
 /// `echo VALUE > PATH`, or without a value `rmdir PATH`.
 struct Advised<'a> {
@@ -72,7 +71,7 @@ fn refusal(view: &View, stored: &View, command: &Advised<'_>) -> Option<Refusal>
 
 impl World {
     /// Tries what the leader's `health` advises now.
-    pub(in crate::sim) fn check_advice(&mut self) {
+    pub(crate) fn check_advice(&mut self) {
         let leader = self.leader().filter(|_| !self.check.off);
         let Some(stored) = leader.and_then(|at| Some(self.boxes[at].node()?.view())) else { return };
         let view = Shown::default().of(stored.clone());

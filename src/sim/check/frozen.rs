@@ -2,18 +2,17 @@
 
 #![allow(clippy::wildcard_enum_match_arm)] // most records and steps do not concern a check
 
+use holdfast_model::{
+    drbd::{Role, dual_primary::is_fenced, options::Section, vote::majority},
+    intent::Record,
+    values::names::BoxName,
+};
+
 use super::{assignments, knows_votes};
 use crate::{
-    core::model::{
-        drbd::{Role, dual_primary::is_fenced, options::Section, vote::majority},
-        intent::Record,
-        values::names::BoxName,
-    },
-    sim::{
-        drbd::BoxId,
-        machine::{Eye, Machine},
-        world::World,
-    },
+    drbd::BoxId,
+    machine::{Eye, Machine},
+    world::World,
 };
 
 /// Nothing may hang longer.
@@ -95,7 +94,7 @@ impl World {
     }
 
     /// What has to hold at any time.
-    pub(in crate::sim) fn check_world(&mut self) {
+    pub(crate) fn check_world(&mut self) {
         if self.now_ms < self.check.looked_ms + 500 {
             return;
         }

@@ -4,14 +4,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Checker, assignment, stamp_of, volume};
-use crate::{
-    core::model::{
-        intent::{Assignment, Record, Removal, Stamp},
-        values::names::{BoxName, VolumeId},
-    },
-    sim::{drbd::BoxId, machine::Records},
+use holdfast_model::{
+    intent::{Assignment, Record, Removal, Stamp},
+    values::names::{BoxName, VolumeId},
 };
+
+use super::{Checker, assignment, stamp_of, volume};
+use crate::{drbd::BoxId, machine::Records};
 
 impl Checker {
     /// What a daemon takes for current never goes back while it lives.
@@ -147,7 +146,7 @@ fn changed(old: &Assignment, new: &Assignment) -> Option<String> {
     if numbers(old) != numbers(new) {
         return Some(format!("{}'s minor, port or secret changes", new.resource));
     }
-    let other = |(name, leg): (&BoxName, &crate::core::model::intent::Leg)| {
+    let other = |(name, leg): (&BoxName, &holdfast_model::intent::Leg)| {
         new.legs.get(name).is_some_and(|n| n.node_id != leg.node_id && n.life == leg.life)
     };
     old.legs.iter().any(other).then(|| format!("a node-id of {} changes", new.resource))

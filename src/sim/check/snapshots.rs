@@ -5,18 +5,17 @@
 
 use std::collections::BTreeSet;
 
-use crate::{
-    core::model::{
-        intent::{Record, Snapshot, SnapshotState},
-        report::hold::PAUSE_S,
-        values::names::VolumeId,
-    },
-    sim::{drbd::Version, machine::Records, storage::Part, world::World},
+use holdfast_model::{
+    intent::{Record, Snapshot, SnapshotState},
+    report::hold::PAUSE_S,
+    values::names::VolumeId,
 };
+
+use crate::{drbd::Version, machine::Records, storage::Part, world::World};
 
 impl World {
     /// What the LVs of a snapshot hold, on the boxes that are said to have it.
-    pub(in crate::sim) fn contents_of(&self, snapshot: &Snapshot) -> BTreeSet<Version> {
+    pub(crate) fn contents_of(&self, snapshot: &Snapshot) -> BTreeSet<Version> {
         let lvs = snapshot.on.iter().filter_map(|(on, pool)| {
             self.boxes[self.find(on.as_str())?].storage.named(pool, &snapshot.lv_name(0))
         });
@@ -53,7 +52,7 @@ impl World {
     }
 
     /// One commit is durable.
-    pub(in crate::sim) fn check_snapshots(&mut self, before: &Records, after: &Records) {
+    pub(crate) fn check_snapshots(&mut self, before: &Records, after: &Records) {
         for (key, old, new) in before.changes(after) {
             match (old, new) {
                 (None, Some(Record::Snapshot(s))) => {
@@ -130,7 +129,7 @@ impl World {
     }
 
     /// When all is quiet: no snapshot is on its way, and each LV of one belongs to one that is ready.
-    pub(in crate::sim) fn check_snapshots_are_at_rest(&mut self) {
+    pub(crate) fn check_snapshots_are_at_rest(&mut self) {
         let all = || Self::snapshots_in(&self.check.durable);
         let mut wrong: Vec<_> = all()
             .filter(|s| s.state == SnapshotState::Taking)

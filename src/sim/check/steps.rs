@@ -4,29 +4,26 @@
 
 use std::collections::BTreeSet;
 
+use holdfast_core::leader::{
+    assign::META_REPLICAS,
+    growth,
+    place::{are_near, fits_zone},
+};
+use holdfast_model::{
+    drbd::{DiskState, Peer, Resource, Role, dual_primary::DualStep, numbers::META_NAME},
+    intent::{Assignment, Change, Duty, Intent, Record, Removal, Stamp, Txn, Volume},
+    step::{Only, SeedHow, Step, StepError},
+    values::names::{BoxName, VolumeId},
+    wish::Wish,
+};
+
 use super::{assignment, assignments, resource, stamp_of, volume, volumes};
 use crate::{
-    core::{
-        leader::{
-            assign::META_REPLICAS,
-            growth,
-            place::{are_near, fits_zone},
-        },
-        model::{
-            drbd::{DiskState, Peer, Resource, Role, dual_primary::DualStep, numbers::META_NAME},
-            intent::{Assignment, Change, Duty, Intent, Record, Removal, Stamp, Txn, Volume},
-            step::{Only, SeedHow, Step, StepError},
-            values::names::{BoxName, VolumeId},
-            wish::Wish,
-        },
-    },
-    sim::{
-        drbd::{BoxId, Version},
-        machine::{Machine, Records},
-        net::{TIMEOUT_MS, TIMEOUT_SPREAD_MS},
-        storage::{Content, Drive, LogicalVolume},
-        world::World,
-    },
+    drbd::{BoxId, Version},
+    machine::{Machine, Records},
+    net::{TIMEOUT_MS, TIMEOUT_SPREAD_MS},
+    storage::{Content, Drive, LogicalVolume},
+    world::World,
 };
 
 /// What is somebody else's for so long was known to be when the step was planned.
@@ -36,7 +33,7 @@ const KNOWN_AFTER_MS: u64 = 30_000;
 const JOB_MS: u64 = 2_000;
 
 /// What there was before a step.
-pub(in crate::sim) struct Before {
+pub(crate) struct Before {
     resource: Option<VolumeId>,
     copies: Copies,
     foreign: bool,
@@ -175,7 +172,7 @@ impl World {
             && self.check.asked.values().any(|asked| asked.at == at && asked.wish == order())
     }
 
-    pub(in crate::sim) fn before_step(&self, at: BoxId, step: &Step) -> Before {
+    pub(crate) fn before_step(&self, at: BoxId, step: &Step) -> Before {
         let resource = self.wanted(step).filter(|_| !self.ends_own_fork(at, step));
         let copies = resource.as_ref().map_or(Copies::default(), |id| self.count(at, id));
         let found = resource_of(step).and_then(|name| self.kernels.look(at, name));
@@ -222,7 +219,7 @@ impl World {
 
     /// A copy is to go only where as many are left as are wanted. With 8.4, which has no third, one may go
     /// before another comes.
-    pub(in crate::sim) fn check_leaves(&mut self, before: &Records, after: &Records) {
+    pub(crate) fn check_leaves(&mut self, before: &Records, after: &Records) {
         let new = before.changes(after).filter_map(|(_, old, new)| new.filter(|_| old.is_none()));
         let new = new.filter_map(|r| if let Record::Removal(l) = r { Some(l) } else { None });
         // A leg without a copy takes none along, also where an earlier one still lies on its box.
@@ -289,7 +286,7 @@ impl World {
         }
     }
 
-    pub(in crate::sim) fn check_step(
+    pub(crate) fn check_step(
         &mut self,
         before: Before,
         at: BoxId,
@@ -416,7 +413,7 @@ impl World {
     }
 
     /// See [`Checker::recalled`].
-    pub(in crate::sim) fn note_recalled(&mut self, before: &Records, after: &Records) {
+    pub(crate) fn note_recalled(&mut self, before: &Records, after: &Records) {
         let gone =
             before.changes(after).filter_map(|(key, old, new)| Some((key, old.filter(|_| new.is_none())?)));
         let removals = gone.filter(|(_, record)| matches!(record, Record::Removal(_)));
@@ -425,7 +422,7 @@ impl World {
     }
 
     /// See [`Checker::unheard`].
-    pub(in crate::sim) fn note_unheard(&mut self, at: BoxId, txn: &Txn) {
+    pub(crate) fn note_unheard(&mut self, at: BoxId, txn: &Txn) {
         let removals = txn.iter().filter_map(|change| match change {
             Change::Put(Record::Removal(removal)) => Some(removal),
             Change::Put(_) | Change::Delete(_) => None,
@@ -440,7 +437,7 @@ impl World {
     }
 
     /// A write was acknowledged. One on a box whose copy an operator has given up is given up, too.
-    pub(in crate::sim) fn note_written(&mut self, at: BoxId, id: VolumeId, content: Version) {
+    pub(crate) fn note_written(&mut self, at: BoxId, id: VolumeId, content: Version) {
         let has_leg = |a: &Assignment| a.id == id && a.legs.contains_key(&self.boxes[at].name);
         let a = assignments(&self.check.durable).find(|a| has_leg(a));
         if let Some(dropped) = self.check.dropped.get(&(id.clone(), at)).filter(|_| a.is_none()) {
@@ -511,7 +508,7 @@ impl World {
     }
 
     /// A volume is removed, or is to go on with what one box has: what only others had is not missed.
-    pub(in crate::sim) fn check_given_up(&mut self, txn: &Txn) {
+    pub(crate) fn check_given_up(&mut self, txn: &Txn) {
         for change in txn {
             if let Change::Delete(key) = change {
                 self.check.removed.extend(key.strip_prefix("assignment/").map(str::to_owned));

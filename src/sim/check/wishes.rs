@@ -2,22 +2,19 @@
 
 #![allow(clippy::wildcard_enum_match_arm)] // most records and steps do not concern a check
 
+use holdfast_core::leader::snapshots::is_going_back;
+use holdfast_model::{
+    backup::BackupWish,
+    intent::{Change, Checking, Cluster, DiskWish, Member, Pool, Record, Stamp, Volume},
+    refusal::{Errno, Refusal},
+    values::{names::VolumeName, properties::Owner},
+    wish::{KEY_LOST, Request, ServeWish, SnapWish, VolumeChange, Wish},
+};
+
 use super::{Checker, assignment, stamp_of, volumes};
 use crate::{
-    core::{
-        leader::snapshots::is_going_back,
-        model::{
-            backup::BackupWish,
-            intent::{Change, Checking, Cluster, DiskWish, Member, Pool, Record, Stamp, Volume},
-            refusal::{Errno, Refusal},
-            values::{names::VolumeName, properties::Owner},
-            wish::{KEY_LOST, Request, ServeWish, SnapWish, VolumeChange, Wish},
-        },
-    },
-    sim::{
-        drbd::BoxId,
-        machine::{Machine, Records, apply},
-    },
+    drbd::BoxId,
+    machine::{Machine, Records, apply},
 };
 
 /// A write that somebody waits for, or waited.

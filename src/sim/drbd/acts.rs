@@ -2,13 +2,14 @@
 
 use std::collections::BTreeSet;
 
+use holdfast_model::drbd::{ConnectionState, DiskState, ReplicationState, Role};
+
 use super::{
     cluster::{Cluster, Link, World},
     disk::JUST_CREATED,
     fence::NOT_OUTDATED,
     types::BoxId,
 };
-use crate::core::model::drbd::{ConnectionState, DiskState, ReplicationState, Role};
 
 /// What the kernel answers, with the exit code of the tool.
 pub(super) type Answer = Result<(), (u8, &'static str)>;

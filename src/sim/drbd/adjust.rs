@@ -5,15 +5,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use holdfast_model::{
+    drbd::{ConnectionState, DiskState, ReplicationState, Role, res_file::NOBODY},
+    values::size::Size,
+};
+
 use super::{
     attach::no_such,
     cluster::{Cluster, Link, Node, Options, Told, Volume, World},
     res::{Conf, Host},
     types::{BackingId, BoxId},
-};
-use crate::core::model::{
-    drbd::{ConnectionState, DiskState, ReplicationState, Role, res_file::NOBODY},
-    values::size::Size,
 };
 
 const NOT_C: &str = "Failure: (139) Protocol C required";

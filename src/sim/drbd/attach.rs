@@ -1,10 +1,11 @@
 //! A replica comes and goes: attach, detach, disks that die.
 
+use holdfast_model::drbd::{DiskState, Role};
+
 use super::{
     cluster::{Cluster, World},
     types::{BackingId, BoxId},
 };
-use crate::core::model::drbd::{DiskState, Role};
 
 impl Cluster {
     /// `drbdsetup attach`. The error is the tool's words.

@@ -4,13 +4,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use holdfast_model::drbd::{ConnectionState, DiskState, ReplicationState, Role};
+
 use super::{
     acts::Answer,
     disk::{Disks, Md},
     types::{BackingId, BoxId, BySpot, HelperCall, Version},
     versions::Versions,
 };
-use crate::core::model::drbd::{ConnectionState, DiskState, ReplicationState, Role};
 
 /// What all resources share.
 pub(super) struct World {

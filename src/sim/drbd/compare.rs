@@ -3,8 +3,9 @@
 //! From drbd_uuid_compare and disk_states_to_strategy (drbd_receiver.c of 9.2.18), and drbd_uuid_compare of
 //! 8.4 as of Linux 6.1. What must not go in: what becomes of the link and the disks (link.rs).
 
+use holdfast_model::drbd::{DiskState, Role};
+
 use super::disk::{JUST_CREATED, Md};
-use crate::core::model::drbd::{DiskState, Role};
 
 /// One end of a link.
 pub(super) struct Side<'a> {

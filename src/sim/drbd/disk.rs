@@ -4,8 +4,9 @@
 
 use std::ops::Range;
 
+use holdfast_model::drbd::bitmaps::Peers;
+
 use super::types::{BackingId, BoxId, BySpot, Version};
-use crate::core::model::drbd::bitmaps::Peers;
 
 /// The current id of a replica on which nothing ever was.
 pub(super) const JUST_CREATED: u64 = 4;

@@ -6,12 +6,13 @@
 //! is silent, those of drbd_nl.c and drbd_state.c of 8.4 (`conn_try_outdate_peer`, `drbd_set_role`,
 //! `sanitize_state`). What must not go in: who answers what to the kernel (sim/fence.rs).
 
+use holdfast_model::drbd::{ConnectionState, DiskState, Role};
+
 use super::{
     acts::{Answer, NO_DATA, NO_MINOR},
     cluster::{Cluster, Helper, Link, Node, Promotion, World},
     types::{BoxId, HelperCall},
 };
-use crate::core::model::drbd::{ConnectionState, DiskState, Role};
 
 /// The handler that was asked for is given up after that, as if it had answered 1. The kernel itself has no
 /// limit.

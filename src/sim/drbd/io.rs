@@ -1,10 +1,11 @@
 //! The use of the device: open, write, read. `settle` has prepared what these need, so that they do little.
 
+use holdfast_model::drbd::{DiskState, Role};
+
 use super::{
     cluster::{Cluster, Node, World},
     types::{BoxId, IoError, OpenError, Version},
 };
-use crate::core::model::drbd::{DiskState, Role};
 
 /// What one write marks as missing elsewhere.
 const WRITE_KIB: u64 = 4;

@@ -4,6 +4,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use holdfast_model::{
+    drbd::{ConnectionState, Counters, DiskState, DrbdVersion, Resource, Role, bitmaps::Peers},
+    intent::VerifyRange,
+    step::{
+        NewSize, SeedHow, StepClass, StepError,
+        errors::{class_of, needs_primary, refused, too_early},
+    },
+    values::size::Size,
+};
+
 use super::{
     acts::Answer,
     adjust::Wanted,
@@ -12,15 +22,6 @@ use super::{
     res,
     types::{BackingId, BoxId, HelperCall, IoError, OpenError, ReplicaView, Spot, UseView, Version},
     versions::Versions,
-};
-use crate::{
-    core::model::{
-        drbd::{ConnectionState, Counters, DiskState, DrbdVersion, Resource, Role, bitmaps::Peers},
-        intent::VerifyRange,
-        step::{NewSize, SeedHow, StepClass, StepError},
-        values::size::Size,
-    },
-    edge::outcome::{class_of, needs_primary, refused, too_early},
 };
 
 /// What a resync goes at, unless told otherwise: 200 MiB/s.

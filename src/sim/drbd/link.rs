@@ -1,12 +1,13 @@
 //! Links: made, noticed to be lost, given up.
 
+use holdfast_model::drbd::{ConnectionState, DiskState, ReplicationState, Role};
+
 use super::{
     cluster::{Cluster, Node, World},
     compare::{Side, Verdict, compare},
     disk::{ACTIVITY_LOG_KIB, Md},
     types::BoxId,
 };
-use crate::core::model::drbd::{ConnectionState, DiskState, ReplicationState, Role};
 
 /// How soon the next attempt follows one that failed, and how soon the first one comes.
 const RETRY_MS: u64 = 1000;

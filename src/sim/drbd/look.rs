@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use holdfast_model::drbd::{
+    ConnectionState, Counters, Device, DiskState, Peer, PeerDevice, ReplicationState, Resource,
+};
+
 use super::{
     cluster::{Cluster, Link, Node, World},
     types::{BoxId, UseView},
-};
-use crate::core::model::drbd::{
-    ConnectionState, Counters, Device, DiskState, Peer, PeerDevice, ReplicationState, Resource,
 };
 
 impl Cluster {

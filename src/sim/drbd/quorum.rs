@@ -3,11 +3,12 @@
 //!
 //! What must not go in: what follows from it for I/O and roles (io.rs, acts.rs).
 
+use holdfast_model::drbd::{DiskState, Role};
+
 use super::{
     cluster::{Cluster, Node, World},
     types::BoxId,
 };
-use crate::core::model::drbd::{DiskState, Role};
 
 fn majority(voters: usize) -> usize {
     voters / 2 + 1

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::core::model::{
+use holdfast_model::{
     drbd::{options::TABLE, res_file},
     values::size::Size,
 };

@@ -1,12 +1,13 @@
 //! What follows from a change, worked out until nothing follows any more: what each box sees of its peers,
 //! quorum, who is outdated, which resync runs, and what events tell.
 
+use holdfast_model::drbd::{ConnectionState, DiskState, ReplicationState, Role};
+
 use super::{
     cluster::{Cluster, Node, Told, World},
     disk::Md,
     types::BoxId,
 };
-use crate::core::model::drbd::{ConnectionState, DiskState, ReplicationState, Role};
 
 /// More rounds than any change needs.
 const ROUNDS: usize = 12;

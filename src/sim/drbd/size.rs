@@ -2,16 +2,17 @@
 
 use std::ops::Range;
 
+use holdfast_model::{
+    drbd::{DiskState, ReplicationState, Role},
+    step::NewSize,
+    values::size::Size,
+};
+
 use super::{
     cluster::{Cluster, Link, World},
     disk::JUST_CREATED,
     kernels::Kernels,
     types::{BackingId, BoxId},
-};
-use crate::core::model::{
-    drbd::{DiskState, ReplicationState, Role},
-    step::NewSize,
-    values::size::Size,
 };
 
 fn in_kib(range: Range<Size>) -> Range<u64> {

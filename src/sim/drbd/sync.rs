@@ -1,14 +1,15 @@
 //! Generations and resyncs: a new generation begun, a resync begun, broken off and ended.
 
+use holdfast_model::{
+    drbd::{DiskState, ReplicationState, Role},
+    intent::VerifyRange,
+};
+
 use super::{
     acts::Answer,
     cluster::{Cluster, Link, Node, Run, World},
     disk::JUST_CREATED,
     types::{BoxId, Spot},
-};
-use crate::core::model::{
-    drbd::{DiskState, ReplicationState, Role},
-    intent::VerifyRange,
 };
 
 const NOT_CONNECTED: (u8, &str) = (17, "State change failed: (-15) Need a connection for this");

@@ -2,8 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::*;
-use crate::core::model::{
+use holdfast_model::{
     drbd::{
         ConnectionState, DiskState, DrbdVersion, PeerDevice, ReplicationState, Resource, Role,
         bitmaps::Peers, options::Options, res_file,
@@ -16,6 +15,8 @@ use crate::core::model::{
         size::Size,
     },
 };
+
+use super::*;
 
 mod acts;
 mod fencing;

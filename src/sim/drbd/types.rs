@@ -1,6 +1,6 @@
 //! What the model is asked and told.
 
-use crate::core::model::drbd::Role;
+use holdfast_model::drbd::Role;
 
 /// Index of a box.
 pub type BoxId = usize;

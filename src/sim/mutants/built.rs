@@ -3,22 +3,21 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use crate::{
-    core::{
-        model::{
-            drbd::{Device, Peer, PeerDevice, Resource, res_file},
-            intent::{Assignment, Change, Record},
-            report::{Known, Report},
-        },
-        plan::{
-            here::Here,
-            missing_disks::{MissingDisks, WAIT_MS},
-            plan,
-        },
-        world::{replica::Replica, view::View},
+use holdfast_core::{
+    plan::{
+        here::Here,
+        missing_disks::{MissingDisks, WAIT_MS},
+        plan,
     },
-    sim::{Command, Session},
+    world::{replica::Replica, view::View},
 };
+use holdfast_model::{
+    drbd::{Device, Peer, PeerDevice, Resource, res_file},
+    intent::{Assignment, Change, Record},
+    report::{Known, Report},
+};
+
+use crate::{Command, Session};
 
 /// Copies on box1 and box2. On DRBD 9, box3 breaks ties.
 pub(super) const PAIR: &str = "place=box1,box2";

@@ -1,23 +1,23 @@
 //! Each named rule is switched off once, and a test has to notice.
 #![allow(clippy::unwrap_used)]
 
-use std::{collections::BTreeSet, env, fs, path::Path, process, sync::Arc};
+use std::{collections::BTreeSet, fs, path::Path, sync::Arc};
+
+use holdfast_core::{plan::rules, world::view::View};
+use holdfast_model::{
+    drbd::{DiskState, PeerDevice, ReplicationState, Role},
+    intent::Leg,
+    mutant,
+    report::Known,
+    values::names::BoxName,
+};
+use holdfast_testkit::{
+    in_repo,
+    rules::{table, unit_test_fails},
+};
 
 use super::built::{PAIR, device, healthy, other_copy, plan_of, resource};
-use crate::{
-    core::{
-        model::{
-            drbd::{DiskState, PeerDevice, ReplicationState, Role},
-            intent::Leg,
-            report::Known,
-            values::names::BoxName,
-        },
-        mutant,
-        plan::rules,
-        world::view::View,
-    },
-    sim::{script, simulate},
-};
+use crate::{script, simulate};
 
 /// A script has to need its rule with this many timings, so that it does not depend on a lucky one.
 const PROOFS: usize = 3;
@@ -208,7 +208,7 @@ fn built_plan(on: &str, change: impl FnOnce(&mut View)) -> String {
 /// Whether a plan script's transcript differs, or a regression seed breaks an invariant. None: an `until` failed, which
 /// shows nothing about the rule.
 fn script_fails(path: &str, timing: u64) -> Option<bool> {
-    let text = fs::read_to_string(path).unwrap();
+    let text = fs::read_to_string(in_repo(path)).unwrap();
     let commands = script::commands(&text).unwrap();
     if path.starts_with("tests/plan/") {
         return script::transcript_with_timing(&text, timing).ok().map(|seen| seen != text);
@@ -227,18 +227,12 @@ fn needs(rule: &'static str, fails: impl Fn() -> Option<bool>) -> bool {
     without == Some(true) && fails() == Some(false)
 }
 
-/// Whether that unit test of this library fails without the rule. The ordinary run shows that it passes with the rule.
-fn unit_test_fails(rule: &str, test: &str) -> bool {
-    let mut command = process::Command::new(env::current_exe().unwrap());
-    !command.args(["--exact", test]).env(mutant::VARIABLE, rule).output().unwrap().status.success()
-}
-
 fn is_guarded(rule: &'static str, test: &str) -> bool {
     if test == "-" {
         return needs(rule, || Some(built_case_fails(rule)));
     }
-    if test.contains("::") {
-        return unit_test_fails(rule, test);
+    if let Some(test) = test.strip_prefix("sim::") {
+        return unit_test_fails(test, (mutant::VARIABLE, rule));
     }
     let proofs = (0..TIMINGS).filter(|timing| needs(rule, || script_fails(test, *timing)));
     proofs.take(PROOFS).count() == PROOFS
@@ -257,18 +251,10 @@ fn named_rules(path: &Path) -> BTreeSet<String> {
     places.filter_map(|place| Some(place.split('"').nth(1)?.to_owned())).collect()
 }
 
-/// Each rule with its test.
-fn table() -> Vec<(&'static str, &'static str)> {
-    fs::read_to_string("tests/rules.txt")
-        .unwrap()
-        .leak()
-        .lines()
-        .filter_map(|line| line.split_once(" | "))
-        .collect()
-}
-
 fn assert_guarded(rows: &[(&'static str, &str)]) {
-    let unguarded = Vec::from_iter(rows.iter().filter(|(rule, test)| !is_guarded(rule, test)));
+    // The core runs its own unit tests without their rules.
+    let rows = rows.iter().filter(|(_, test)| !test.starts_with("core::"));
+    let unguarded = Vec::from_iter(rows.filter(|(rule, test)| !is_guarded(rule, test)));
     assert!(unguarded.is_empty(), "these tests do not show that their rule is needed: {unguarded:#?}");
 }
 
@@ -284,7 +270,7 @@ fn each_other_named_rule_is_needed() {
     let rows = &table()[rules::special_cases().count()..];
     assert_eq!(
         BTreeSet::from_iter(rows.iter().map(|(rule, _)| (*rule).to_owned())),
-        named_rules(Path::new("src/core"))
+        ["src/model", "src/core"].into_iter().flat_map(|it| named_rules(&in_repo(it))).collect()
     );
     assert_guarded(rows);
 }

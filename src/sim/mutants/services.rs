@@ -1,10 +1,9 @@
 //! The rules that protect a service's clients, each broken on purpose.
 
+use holdfast_model::mutant;
+
 use super::{Operator, is_found};
-use crate::{
-    core::mutant,
-    sim::{Command, Session},
-};
+use crate::{Command, Session};
 
 fn run(session: &mut Session, lines: &[&str]) {
     for line in lines {

@@ -3,28 +3,27 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
+use holdfast_core::{
+    leader::{
+        assign::assign_volume,
+        place::Wanted,
+        replicas::{self, check_silence, check_tie_breaker, removal, take_leg},
+        sync_turns::SyncTurns,
+    },
+    stale::{lost_copies::LostCopies, missed_writes::Records, untrusted_votes::doubted, witness},
+    world::view::View,
+};
+use holdfast_model::{
+    drbd::{ConnectionState, DiskState, ReplicationState, Role},
+    intent::{Assignment, Change, Leg, Record, Removed},
+    report::{Known, missed_writes::MissedWrites},
+    values::names::BoxName,
+};
+
 use super::built::{
     PAIR, db, db_mut, device, healthy, leg, other_copy, peer, plan_of, put, report, resource,
 };
-use crate::{
-    core::{
-        leader::{
-            assign::assign_volume,
-            place::Wanted,
-            replicas::{self, check_silence, check_tie_breaker, removal, take_leg},
-            sync_turns::SyncTurns,
-        },
-        model::{
-            drbd::{ConnectionState, DiskState, ReplicationState, Role},
-            intent::{Assignment, Change, Leg, Record, Removed},
-            report::{Known, missed_writes::MissedWrites},
-            values::names::BoxName,
-        },
-        stale::{lost_copies::LostCopies, missed_writes::Records, untrusted_votes::doubted, witness},
-        world::view::View,
-    },
-    sim::version,
-};
+use crate::version;
 
 fn name(on: &str) -> BoxName {
     BoxName::new(on).unwrap()

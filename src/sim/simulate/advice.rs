@@ -2,35 +2,34 @@
 
 use std::collections::BTreeSet;
 
+use holdfast_core::{
+    plan::waits::WaitsFor,
+    status::{
+        cause::{Cause, Stop},
+        problems,
+    },
+    world::{replica::Replica, view::View},
+};
+use holdfast_model::{
+    drbd::{DiskState, numbers::META_NAME},
+    intent::{Assignment, Record},
+    report::Source,
+    step::{LvRef, lane},
+    values::{
+        names::{BoxName, DiskName},
+        size::Size,
+    },
+    wish::Wish,
+};
+
 use super::finish::{ANSWERED_WITHIN_MS, split};
 use crate::{
-    core::{
-        model::{
-            drbd::{DiskState, numbers::META_NAME},
-            intent::{Assignment, Record},
-            report::Source,
-            step::{LvRef, lane},
-            values::{
-                names::{BoxName, DiskName},
-                size::Size,
-            },
-            wish::Wish,
-        },
-        plan::waits::WaitsFor,
-        status::{
-            cause::{Cause, Stop},
-            problems,
-        },
-        world::{replica::Replica, view::View},
-    },
-    sim::{
-        check::{assignments, knows_votes},
-        command::Verb,
-        drbd::BoxId,
-        machine::{Machine, MetaStore, Mind},
-        storage::Content,
-        world::World,
-    },
+    check::{assignments, knows_votes},
+    command::Verb,
+    drbd::BoxId,
+    machine::{Machine, MetaStore, Mind},
+    storage::Content,
+    world::World,
 };
 
 /// The typed causes of the problems in `health`.

@@ -1,24 +1,23 @@
 //! One volume that every box tries to write, clients too, while its boxes go off and its disks are pulled out, and put
 //! back or replaced. Other operators take a disk away only while all other copies are good.
 
+use holdfast_model::{
+    intent::{Assignment, DiskWish, Record},
+    values::names::DiskName,
+};
+
 use super::{
     VOTED_WITHIN_MS,
     generate::some_box,
     moves::{VOLUME, repair, write},
 };
 use crate::{
-    core::model::{
-        intent::{Assignment, DiskWish, Record},
-        values::names::DiskName,
-    },
-    sim::{
-        check::assignments,
-        command::{Command, Verb},
-        machine::Machine,
-        rng::Rng,
-        storage::Drive,
-        world::World,
-    },
+    check::assignments,
+    command::{Command, Verb},
+    machine::Machine,
+    rng::Rng,
+    storage::Drive,
+    world::World,
 };
 
 /// So many boxes have a fault at a time, at most.

@@ -1,31 +1,30 @@
 //! The end of a run: the faults stop, and the cluster has to come to rest with all that it acknowledged.
 
+use holdfast_core::{
+    node::{ROUND_MS, TIDY_EVERY_MS},
+    plan::waits::WaitsFor,
+    status::{cause::Cause, problem::Code, problems},
+    world::links::have_met,
+};
+use holdfast_model::{
+    drbd::{DiskState, Resource, numbers::META_NAME, res_file::may_fence},
+    intent::{Assignment, Intent, Leg, Record, SnapshotState, Volume},
+    report::hold::PAUSE_S,
+    values::names::{BoxName, VolumeId},
+};
+
 use super::advice::{
     add_disks, choose_last_copies, clear_away, end_tie, give_up_taken_disks, meet_left_out,
     remove_strange_lvs, take_over,
 };
 use crate::{
-    core::{
-        model::{
-            drbd::{DiskState, Resource, numbers::META_NAME, res_file::may_fence},
-            intent::{Assignment, Intent, Leg, Record, SnapshotState, Volume},
-            report::hold::PAUSE_S,
-            values::names::{BoxName, VolumeId},
-        },
-        node::{ROUND_MS, TIDY_EVERY_MS},
-        plan::waits::WaitsFor,
-        status::{cause::Cause, problem::Code, problems},
-        world::links::have_met,
-    },
-    sim::{
-        check::{assignments, kept},
-        command::Verb,
-        drbd::BoxId,
-        machine::Records,
-        net::pair,
-        session::Session,
-        world::World,
-    },
+    check::{assignments, kept},
+    command::Verb,
+    drbd::BoxId,
+    machine::Records,
+    net::pair,
+    session::Session,
+    world::World,
 };
 
 /// Everything has to be quiet so soon after the faults stopped.

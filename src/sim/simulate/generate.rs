@@ -1,20 +1,19 @@
 //! The next command of a run: a wish, a use of a device, a fault or its repair.
 
+use holdfast_model::{
+    drbd::{Role, numbers::META_NAME},
+    intent::Assignment,
+    values::{names::DiskName, size::Size},
+};
+
 use crate::{
-    core::model::{
-        drbd::{Role, numbers::META_NAME},
-        intent::Assignment,
-        values::{names::DiskName, size::Size},
-    },
-    sim::{
-        check::assignments,
-        command::{Command, Verb},
-        drbd::BoxId,
-        machine::{Eye, Machine, StepFault},
-        rng::Rng,
-        storage::Content,
-        world::World,
-    },
+    check::assignments,
+    command::{Command, Verb},
+    drbd::BoxId,
+    machine::{Eye, Machine, StepFault},
+    rng::Rng,
+    storage::Content,
+    world::World,
 };
 
 /// A clock jumps by so much.

@@ -1,15 +1,14 @@
 //! An operator in a hurry: what people do when something is wrong. They repeat a wish, take it back, cross
 //! a colleague's, reboot, pull the wrong disk, and give orders that are meant for boxes that are gone for good.
 
+use holdfast_model::intent::Assignment;
+
 use super::generate::{some_box, some_volume};
 use crate::{
-    core::model::intent::Assignment,
-    sim::{
-        check::assignments,
-        command::{Command, Verb},
-        rng::Rng,
-        world::World,
-    },
+    check::assignments,
+    command::{Command, Verb},
+    rng::Rng,
+    world::World,
 };
 
 /// There is something to lose from the start: a volume with data in it.

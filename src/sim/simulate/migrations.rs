@@ -1,15 +1,14 @@
 //! Live migrations with one failure at a time: of a served guest, and of one that a platform moves with the permanent permission.
 
+use holdfast_model::intent::Assignment;
+
 use super::{
     generate::some_box,
     hurry,
     moves::VOLUME,
     serving::{fault, pause, repair, write},
 };
-use crate::{
-    core::model::intent::Assignment,
-    sim::{check::assignments, command::Command, rng::Rng, world::World},
-};
+use crate::{check::assignments, command::Command, rng::Rng, world::World};
 
 pub(super) fn first_volume(nine: bool, rng: &mut Rng) -> Vec<Command> {
     let mut writes =

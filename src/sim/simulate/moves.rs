@@ -1,15 +1,14 @@
 //! One volume whose copies come and go all the time, while up to two boxes fail, and every box tries to write it.
 //! Other operators seldom have a fault, a write and a second fault within one move.
 
+use holdfast_model::{drbd::Role, intent::Assignment};
+
 use super::generate::some_box;
 use crate::{
-    core::model::{drbd::Role, intent::Assignment},
-    sim::{
-        check::assignments,
-        command::{Command, Verb},
-        rng::Rng,
-        world::World,
-    },
+    check::assignments,
+    command::{Command, Verb},
+    rng::Rng,
+    world::World,
 };
 
 /// The one of [`first_volume`](super::hurry::first_volume).

@@ -1,6 +1,6 @@
 //! The three site outages of docs/guarantees.md, under an open volume and a service.
 
-use crate::sim::{check::assignments, command::Command, rng::Rng, session::Session};
+use crate::{check::assignments, command::Command, rng::Rng, session::Session};
 
 /// The invariant that an I/O error or a stopped volume breaks here.
 pub(super) const INVARIANT: u8 = 18;

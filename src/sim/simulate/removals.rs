@@ -5,7 +5,7 @@ use super::{
     generate::{some_box, stranger},
     moves::{VOLUME, repair, write},
 };
-use crate::sim::{
+use crate::{
     check::assignments,
     command::{Command, Verb},
     rng::Rng,

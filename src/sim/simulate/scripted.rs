@@ -4,13 +4,12 @@
 //! The run fails if a request or a wait fails, if an accepted snapshot or rollback fails, if a device cannot be
 //! written after its wait or is the one from before a rollback, or if `health` is silent on a missed schedule.
 
-use crate::{
-    core::model::{
-        intent::{Back, Record, SnapshotState},
-        values::size::Size,
-    },
-    sim::{command::Command, rng::Rng, session::Session},
+use holdfast_model::{
+    intent::{Back, Record, SnapshotState},
+    values::size::Size,
 };
+
+use crate::{command::Command, rng::Rng, session::Session};
 
 /// The invariant that this operator checks.
 pub(super) const INVARIANT: u8 = 15;

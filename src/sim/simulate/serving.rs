@@ -1,18 +1,15 @@
 //! One served volume under routine requests, with one failure at a time as in docs/guarantees.md.
 
+use holdfast_core::status::services::serving;
+use holdfast_model::{intent::Assignment, values::names::DiskName};
+
 use super::{generate::some_box, hurry, moves::VOLUME};
 use crate::{
-    core::{
-        model::{intent::Assignment, values::names::DiskName},
-        status::services::serving,
-    },
-    sim::{
-        check::assignments,
-        command::{Command, Verb},
-        machine::{ServiceFault, StepFault},
-        rng::Rng,
-        world::World,
-    },
+    check::assignments,
+    command::{Command, Verb},
+    machine::{ServiceFault, StepFault},
+    rng::Rng,
+    world::World,
 };
 
 /// The longest back-off, and then some.

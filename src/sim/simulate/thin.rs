@@ -1,20 +1,19 @@
 //! An operator whose volumes lie in a thin pool: takes snapshots in use, clones them, goes back, lets the
 //! pool run full. Now and then the pool is a thick one, where the snapshots run full.
 
+use holdfast_model::{
+    intent::Record,
+    values::{names::DiskName, size::Size},
+};
+
 use super::{
     generate::{some_box, some_volume},
     hurry,
 };
 use crate::{
-    core::model::{
-        intent::Record,
-        values::{names::DiskName, size::Size},
-    },
-    sim::{
-        command::{Command, Verb},
-        rng::Rng,
-        world::World,
-    },
+    command::{Command, Verb},
+    rng::Rng,
+    world::World,
 };
 
 fn write(path: &str, value: &str) -> Verb {

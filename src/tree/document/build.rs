@@ -1,26 +1,25 @@
 //! Builds the [`Status`] of a view, with the same words that the single files print.
 
-use super::{Disk, Leg, Member, Pool, Resync, Snapshot, Status, Volume};
-use crate::{
-    core::{
-        leader::snapshots::is_replacing_copy,
-        model::{
-            activity::Io,
-            drbd::{DiskState, minor_of},
-            intent::{self, Assignment, Checking},
-            report::{Lv, Vg},
-            values::{
-                names::{BoxName, PoolName},
-                properties::Properties,
-                service::Spec,
-                size::Size,
-            },
-        },
-        status::{self, redundancy, state::state_line},
-        world::{replica::Replica, snapshots::fullness, usage::primaries, view::View},
-    },
-    tree::{args::Args, names, read, read_volume, snapshots},
+use holdfast_core::{
+    leader::snapshots::is_replacing_copy,
+    status::{self, redundancy, state::state_line},
+    world::{replica::Replica, snapshots::fullness, usage::primaries, view::View},
 };
+use holdfast_model::{
+    activity::Io,
+    drbd::{DiskState, minor_of},
+    intent::{self, Assignment, Checking},
+    report::{Lv, Vg},
+    values::{
+        names::{BoxName, PoolName},
+        properties::Properties,
+        service::Spec,
+        size::Size,
+    },
+};
+
+use super::{Disk, Leg, Member, Pool, Resync, Snapshot, Status, Volume};
+use crate::{args::Args, names, read, read_volume, snapshots};
 
 /// The text of `status.json`. Like every file it is ASCII, so other characters get JSON's escapes.
 pub fn json(view: &View, _: &Args<'_>) -> Option<String> {

@@ -2,33 +2,32 @@
 
 use std::collections::BTreeSet;
 
-use super::{Device, Disk, Inventory, Leg, Member, Pool, Scope, Snapshot, Space, Volume, is_undo};
-use crate::{
-    core::{
-        leader::{place::Wanted, replicas::find_places},
-        model::{
-            backup::{Secrets, is_own_snapshot},
-            drbd::{DrbdVersion, bitmaps::Peers, dual_primary, minor_of},
-            intent::{self, Duty, Intent, SnapshotState, cluster::is_majority_of_use},
-            layout,
-            report::Vg,
-            step::lane,
-            storage::{disk::Standing, lv},
-            values::{
-                names::{BoxName, PoolName},
-                size::Size,
-            },
-            wish::GUARDS_SINCE_LEVEL,
-        },
-        status::{self, state::state_line},
-        world::{
-            replica::Replica,
-            usage::{primaries, works_on},
-            view::View,
-        },
+use holdfast_core::{
+    leader::{place::Wanted, replicas::find_places},
+    status::{self, state::state_line},
+    world::{
+        replica::Replica,
+        usage::{primaries, works_on},
+        view::View,
     },
-    tree::snapshots,
 };
+use holdfast_model::{
+    backup::{Secrets, is_own_snapshot},
+    drbd::{DrbdVersion, bitmaps::Peers, dual_primary, minor_of},
+    intent::{self, Duty, Intent, SnapshotState, is_majority_of_use},
+    layout,
+    report::Vg,
+    step::lane,
+    storage::{disk::Standing, lv},
+    values::{
+        names::{BoxName, PoolName},
+        size::Size,
+    },
+    wish::GUARDS_SINCE_LEVEL,
+};
+
+use super::{Device, Disk, Inventory, Leg, Member, Pool, Scope, Snapshot, Space, Volume, is_undo};
+use crate::snapshots;
 
 /// How drbdsetup words `SS_DEVICE_IN_USE` (drbd_strings.c).
 const HELD_OPEN: &str = "Device is held open by someone";

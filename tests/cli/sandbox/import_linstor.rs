@@ -4,8 +4,9 @@
 
 use std::process::Stdio;
 
+use holdfast_testkit::golden::golden;
+
 use super::{Sandbox, skipped, until};
-use crate::support::golden::golden;
 
 const RECORDING: &str = "tests/fixtures/import-linstor";
 const THIN: &str = "pm-837b4245";

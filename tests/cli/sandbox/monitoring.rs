@@ -35,7 +35,7 @@ fn a_hook_that_others_can_replace_does_not_run() {
 #[test]
 fn a_hook_behind_another_users_symlink_or_directory_does_not_run() {
     if !nix::unistd::geteuid().is_root() {
-        return crate::support::skip::skip("only root can give files to another user");
+        return holdfast_testkit::skip::skip("only root can give files to another user");
     }
     run("foreign_hooks");
 }

@@ -2,9 +2,10 @@
 
 use std::{fs, process::Stdio};
 
+use holdfast_model::values::properties::Properties;
+use holdfast_testkit::random::Random;
+
 use super::{Sandbox, skipped};
-use crate::fuzz::random::Random;
-use holdfast::core::model::values::properties::Properties;
 
 const HOLDFAST: &str = env!("CARGO_BIN_EXE_holdfast");
 const ISCSI: &str = "export=iscsi allow=iqn.2026-01.com.example:a address=192.0.2";

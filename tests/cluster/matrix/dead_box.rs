@@ -1,7 +1,7 @@
 //! Each kind of request on a 50G volume while a box stays dead: it finishes, or is refused at once. The volume's copies
 //! are on box2 and box3, and box1 leads. Thick and thin pools alternate.
 
-use holdfast::sim::{Command, Session, simulate::finish};
+use holdfast_sim::{Command, Session, simulate::finish};
 
 /// A full sync takes 25 s, so it outlasts `heal-after`, as real ones do.
 const SYNC_KIB_PER_S: u64 = 2 << 20;

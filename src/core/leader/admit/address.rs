@@ -2,15 +2,14 @@
 
 use std::net::IpAddr;
 
-use super::{find_box, put, put_changed, refuse};
-use crate::core::{
-    model::{
-        intent::{Intent, Member, Record, Txn, moved},
-        refusal::{Errno, Refusal},
-        values::{addresses::Addresses, names::BoxName},
-    },
-    world::World,
+use holdfast_model::{
+    intent::{Intent, Member, Record, Txn, moved},
+    refusal::{Errno, Refusal},
+    values::{addresses::Addresses, names::BoxName},
 };
+
+use super::{find_box, put, put_changed, refuse};
+use crate::world::World;
 
 /// All or none of them. They are checked against each other, so they may change places, or the family.
 pub(super) fn set_all(world: &World<'_>, all: &Addresses) -> Result<Txn, Refusal> {

@@ -1,23 +1,21 @@
 //! A volume without copies takes over from another program: it gets snapshots whose LVs `holdfast import-linstor` has prepared.
 
-use super::{check_all_know, find_volume, put, refuse};
-use crate::core::{
-    leader::taken,
-    model::{
-        intent::{Copies, Record, Snapshot, SnapshotState, Taken, Txn, Volume},
-        refusal::{Errno, Refusal},
-        report::Vg,
-        storage::{backing, lv::lv_size_for},
-        values::{
-            names::{BoxName, VolumeName},
-            schedule::SNAPSHOTS_MAX,
-            sector_size::SectorSize,
-            size::Size,
-        },
-        wish::Prepared,
+use holdfast_model::{
+    intent::{Copies, Record, Snapshot, SnapshotState, Taken, Txn, Volume},
+    refusal::{Errno, Refusal},
+    report::Vg,
+    storage::{backing, lv::lv_size_for},
+    values::{
+        names::{BoxName, VolumeName},
+        schedule::SNAPSHOTS_MAX,
+        sector_size::SectorSize,
+        size::Size,
     },
-    world::World,
+    wish::Prepared,
 };
+
+use super::{check_all_know, find_volume, put, refuse};
+use crate::{leader::taken, world::World};
 
 /// EBUSY until the boxes report all LVs, and the other program's DRBD resource of this name is gone.
 pub(super) fn snapshots(

@@ -2,19 +2,18 @@
 
 use std::collections::BTreeMap;
 
+use holdfast_model::{
+    intent::{Intent, Member, Pool, Record, Txn},
+    refusal::{Errno, Refusal, quote},
+    report::Vg,
+    storage::backing::{self, Backing, Form, SINCE_LEVEL, STORE_POOL},
+    values::names::{BoxName, PoolName},
+};
+
 use super::{
     check_all_know, find_pool, find_staying, last_copies::check_no_last_copy, put, put_changed, refuse,
 };
-use crate::core::{
-    model::{
-        intent::{Intent, Member, Pool, Record, Txn},
-        refusal::{Errno, Refusal, quote},
-        report::Vg,
-        storage::backing::{self, Backing, Form, SINCE_LEVEL, STORE_POOL},
-        values::names::{BoxName, PoolName},
-    },
-    world::World,
-};
+use crate::world::World;
 
 pub(super) fn set(
     world: &World<'_>,

@@ -1,14 +1,13 @@
 //! Writes into `backup`, `backup-secrets` and `backup-state`.
 
-use super::{check_all_know, find_group, find_volume, put_changed, refuse};
-use crate::core::{
-    model::{
-        backup::{BackupWish, SINCE_LEVEL},
-        intent::{Group, Record, Txn, Volume},
-        refusal::{Errno, Refusal},
-    },
-    world::World,
+use holdfast_model::{
+    backup::{BackupWish, SINCE_LEVEL},
+    intent::{Group, Record, Txn, Volume},
+    refusal::{Errno, Refusal},
 };
+
+use super::{check_all_know, find_group, find_volume, put_changed, refuse};
+use crate::world::World;
 
 pub(super) fn decide(world: &World<'_>, wish: &BackupWish) -> Result<Txn, Refusal> {
     let txn = match wish {

@@ -2,23 +2,24 @@
 
 use std::collections::BTreeMap;
 
+use holdfast_model::{
+    drbd::DrbdVersion,
+    intent::{Assignment, Change, Intent, LiveClone, Record, Round, Snapshot, Txn, Volume},
+    refusal::{Errno, Refusal},
+    values::{
+        names::{BoxName, VolumeName},
+        size::Size,
+    },
+};
+
 use super::{
     copies::{check_growth, check_places},
     find_volume,
     limits::{check_legs, check_replicas, check_store},
     put, refuse,
 };
-use crate::core::{
+use crate::{
     leader::{clones, live_clones},
-    model::{
-        drbd::DrbdVersion,
-        intent::{Assignment, Change, Intent, LiveClone, Record, Round, Snapshot, Txn, Volume},
-        refusal::{Errno, Refusal},
-        values::{
-            names::{BoxName, VolumeName},
-            size::Size,
-        },
-    },
     world::World,
 };
 
@@ -62,7 +63,7 @@ fn with_sizes(intent: &Intent, old: &Volume, source: &BTreeMap<u16, Size>) -> Re
 }
 
 /// Deploys a volume with the data of a snapshot.
-pub(in crate::core::leader) fn make_clone(
+pub(in crate::leader) fn make_clone(
     world: &World<'_>,
     me: &BoxName,
     old: &Volume,

@@ -2,8 +2,23 @@
 
 use std::borrow::Cow;
 
+use holdfast_model::{
+    drbd::DrbdVersion,
+    intent::{
+        Assignment, Change, Check, Checking, Intent, Leg, Place, Record, Round, Snapshot, SnapshotState, Txn,
+        Volume,
+    },
+    refusal::{Errno, Refusal},
+    storage::lv,
+    values::{
+        names::{BoxName, PoolName, VolumeName},
+        size::Size,
+    },
+    wish::Request,
+};
+
 use super::{find_volume, put, refuse, words};
-use crate::core::{
+use crate::{
     leader::{
         clones, dropped,
         last_copy::{self, Left, check_has_copy},
@@ -14,20 +29,6 @@ use crate::core::{
         },
         split::split_pair,
         trash::is_kept,
-    },
-    model::{
-        drbd::DrbdVersion,
-        intent::{
-            Assignment, Change, Check, Checking, Intent, Leg, Place, Record, Round, Snapshot, SnapshotState,
-            Txn, Volume,
-        },
-        refusal::{Errno, Refusal},
-        storage::lv,
-        values::{
-            names::{BoxName, PoolName, VolumeName},
-            size::Size,
-        },
-        wish::Request,
     },
     world::{World, replica::Replica},
 };

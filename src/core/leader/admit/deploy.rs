@@ -1,7 +1,15 @@
 //! A volume gets its first copies and its file system, or gives all copies up and keeps its snapshots.
 
+use holdfast_model::{
+    drbd::DrbdVersion,
+    intent::{Assignment, Change, Intent, Record, Txn, Volume},
+    refusal::{Errno, Kind, Refusal},
+    values::names::{BoxName, VolumeId, VolumeName},
+    wish::{Request, VolumeChange},
+};
+
 use super::{find_staying, find_volume, refuse, snapshot::thick_snapshot, transaction::last_of_each, volume};
-use crate::core::{
+use crate::{
     leader::{
         assign::assign_volume,
         new_resource::first_assignment,
@@ -9,13 +17,6 @@ use crate::core::{
         place::Wanted,
         replicas::{add_replicas, find_places},
         snapshots::is_under_way,
-    },
-    model::{
-        drbd::DrbdVersion,
-        intent::{Assignment, Change, Intent, Record, Txn, Volume},
-        refusal::{Errno, Kind, Refusal},
-        values::names::{BoxName, VolumeId, VolumeName},
-        wish::{Request, VolumeChange},
     },
     world::World,
 };

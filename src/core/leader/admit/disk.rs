@@ -1,16 +1,17 @@
 //! Disks: handed over to a pool, wiped, adopted.
 
-use super::{find_pool, find_staying, last_copies::check_not_last, put, refuse};
-use crate::core::{
-    leader::disks::twin,
-    model::{
-        intent::{Change, DiskWish, PoolKind, Record, Txn},
-        refusal::{Errno, Refusal, one_line, quote},
-        storage::disk::{Disk, Standing, VOLUME_GROUP},
-        values::names::{BoxName, DiskName, PoolName},
-        wish::WipeOrder,
-    },
+use holdfast_model::{
+    intent::{Change, DiskWish, PoolKind, Record, Txn},
     mutant,
+    refusal::{Errno, Refusal, one_line, quote},
+    storage::disk::{Disk, Standing, VOLUME_GROUP},
+    values::names::{BoxName, DiskName, PoolName},
+    wish::WipeOrder,
+};
+
+use super::{find_pool, find_staying, last_copies::check_not_last, put, refuse};
+use crate::{
+    leader::disks::twin,
     world::{World, blocks::other_blocks},
 };
 

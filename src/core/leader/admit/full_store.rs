@@ -1,7 +1,6 @@
 //! What a full cluster store still accepts: requests that do not grow it, removals and recovery.
 
-use super::refuse;
-use crate::core::model::{
+use holdfast_model::{
     backup::BackupWish,
     drbd::numbers::RECORDS_MAX,
     intent::{Intent, Txn, Volume},
@@ -9,6 +8,8 @@ use crate::core::model::{
     values::{properties::Owner, size::Size},
     wish::{DeviceChange, ServeWish, SnapWish, VolumeChange, Wish},
 };
+
+use super::refuse;
 
 /// Properties may still grow by so many bytes: platforms mark a volume before they delete or migrate it.
 const SMALL_BYTES: u64 = 256;

@@ -1,22 +1,20 @@
 //! Groups: made, changed, renamed, removed.
 
-use super::{check_all_know, copies, find_group, find_pool, limits, put, put_changed, refuse, volume};
-use crate::core::{
-    leader::replicas::add_replicas,
-    model::{
-        drbd::bitmaps::Peers,
-        intent::{Change, Group, Intent, Record, Removed, Txn, Volume},
-        layout,
-        refusal::{Errno, Refusal},
-        values::{
-            names::{BoxName, GroupName},
-            properties::Properties,
-            typed::check_is_no_word,
-        },
-        wish::GroupChange,
+use holdfast_model::{
+    drbd::bitmaps::Peers,
+    intent::{Change, Group, Intent, Record, Removed, Txn, Volume},
+    layout,
+    refusal::{Errno, Refusal},
+    values::{
+        names::{BoxName, GroupName},
+        properties::Properties,
+        typed::check_is_no_word,
     },
-    world::World,
+    wish::GroupChange,
 };
+
+use super::{check_all_know, copies, find_group, find_pool, limits, put, put_changed, refuse, volume};
+use crate::{leader::replicas::add_replicas, world::World};
 
 pub(super) fn make(intent: &Intent, name: &GroupName, id: &str) -> Result<Txn, Refusal> {
     if intent.groups.contains_key(name) {

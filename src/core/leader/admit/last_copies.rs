@@ -1,13 +1,14 @@
 //! Refuses requests that would give up a last copy on a lost disk in passing.
 
+use holdfast_model::{
+    intent::{Assignment, DiskWish, Snapshot, SnapshotState},
+    refusal::{Errno, Refusal},
+    values::names::{BoxName, PoolName},
+};
+
 use super::refuse;
-use crate::core::{
+use crate::{
     leader::trash,
-    model::{
-        intent::{Assignment, DiskWish, Snapshot, SnapshotState},
-        refusal::{Errno, Refusal},
-        values::names::{BoxName, PoolName},
-    },
     world::{World, replica::Replica, snapshots::lvs_on},
 };
 

@@ -1,19 +1,17 @@
 //! What the cluster store and DRBD have room for.
 
-use super::refuse;
-use crate::core::{
-    leader::place::replicas_max,
-    model::{
-        drbd::{
-            DrbdVersion,
-            bitmaps::{NODE_IDS, Peers},
-        },
-        intent::{Intent, Volume},
-        refusal::{Errno, Refusal},
-        values::names::{BoxName, VolumeName},
+use holdfast_model::{
+    drbd::{
+        DrbdVersion,
+        bitmaps::{NODE_IDS, Peers},
     },
-    world::World,
+    intent::{Intent, Volume},
+    refusal::{Errno, Refusal},
+    values::names::{BoxName, VolumeName},
 };
+
+use super::refuse;
+use crate::{leader::place::replicas_max, world::World};
 
 /// The cluster's store has room for further records.
 pub(super) fn check_store(intent: &Intent, name: &VolumeName) -> Result<(), Refusal> {

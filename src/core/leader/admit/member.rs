@@ -1,10 +1,19 @@
 //! Who belongs to the cluster: joining and its token, taking a box out.
 
+use holdfast_model::{
+    drbd::numbers::Numbers,
+    intent::{Assignment, Change, Cluster, Duty, Intent, Member, Pool, PoolKind, Record, Txn, Volume},
+    refusal::{Errno, Refusal},
+    util::hex,
+    values::{labels::Labels, names::BoxName},
+    wish::{KEY_LOST, Request},
+};
+
 use super::{
     address::{check_addresses, readdress},
     find_box, put, refuse, rename, snapshot, words,
 };
-use crate::core::{
+use crate::{
     leader::{
         pairs::give_quorum,
         passed::{reasons, remedies},
@@ -12,14 +21,6 @@ use crate::core::{
         replicas::{add_replicas, find_places, leave_out, take_leg},
         trash,
         voting::{left_to_vote, outvoted},
-    },
-    model::{
-        drbd::numbers::Numbers,
-        intent::{Assignment, Change, Cluster, Duty, Intent, Member, Pool, PoolKind, Record, Txn, Volume},
-        refusal::{Errno, Refusal},
-        util::hex,
-        values::{labels::Labels, names::BoxName},
-        wish::{KEY_LOST, Request},
     },
     world::{
         World,

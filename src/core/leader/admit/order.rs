@@ -3,15 +3,16 @@
 //! Most can wait: `assign` leaves the size, legs and options of a volume alone meanwhile. The others are known by
 //! what they would commit, so a new kind of request is covered too.
 
+use holdfast_model::{
+    intent::{Assignment, Change, Checking, Intent, LiveClone, Record, Snapshot, Txn},
+    refusal::{Errno, Refusal},
+    values::names::{BoxName, VolumeName},
+    wish::Wish,
+};
+
 use super::refuse;
-use crate::core::{
+use crate::{
     leader::snapshots::{is_going_back, may_leave},
-    model::{
-        intent::{Assignment, Change, Checking, Intent, LiveClone, Record, Snapshot, Txn},
-        refusal::{Errno, Refusal},
-        values::names::{BoxName, VolumeName},
-        wish::Wish,
-    },
     world::World,
 };
 

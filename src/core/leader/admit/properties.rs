@@ -1,11 +1,12 @@
 //! Properties change by key, so that writers of different keys do not undo each other.
 
-use super::{find_box, find_group, find_volume, put, refuse};
-use crate::core::model::{
+use holdfast_model::{
     intent::{Intent, Record, Txn},
     refusal::{Errno, Refusal, quote},
     values::properties::{ALL_MAX_BYTES, Owner, PAIR_MAX_BYTES, Properties},
 };
+
+use super::{find_box, find_group, find_volume, put, refuse};
 
 pub(super) fn set(intent: &Intent, owner: &Owner, changes: &Properties) -> Result<Txn, Refusal> {
     if let Some(key) = changes.unfit_key() {

@@ -2,27 +2,28 @@
 
 use std::collections::BTreeSet;
 
+use holdfast_model::{
+    intent::{Change, DiskWish, Record, Txn},
+    refusal::{Errno, Refusal, quote},
+    storage::disk::{Disk, Standing},
+    values::{
+        names::{BoxName, DiskName, PoolName},
+        size::Size,
+    },
+    wish::Request,
+};
+
 use super::{
     disk::{check_twin, find_disk},
     last_copies::{check_not_last, where_lost},
     put, refuse,
 };
-use crate::core::{
+use crate::{
     leader::{
         losses::{Loss, losses, words},
         passed::{Cause, reasons, remedies},
         place::Wanted,
         replicas::find_places,
-    },
-    model::{
-        intent::{Change, DiskWish, Record, Txn},
-        refusal::{Errno, Refusal, quote},
-        storage::disk::{Disk, Standing},
-        values::{
-            names::{BoxName, DiskName, PoolName},
-            size::Size,
-        },
-        wish::Request,
     },
     world::World,
 };

@@ -2,18 +2,17 @@
 //!
 //! Sentences are worded for the intent that people see, in which the alias is the first name.
 
-use super::{find_box, find_pool, put_changed, refuse};
-use crate::core::{
-    model::{
-        intent::{Intent, Member, Pool, Record, Txn, Volume},
-        refusal::{Errno, Refusal},
-        values::{
-            names::{BoxName, PoolName},
-            typed::check_is_no_word,
-        },
+use holdfast_model::{
+    intent::{Intent, Member, Pool, Record, Txn, Volume},
+    refusal::{Errno, Refusal},
+    values::{
+        names::{BoxName, PoolName},
+        typed::check_is_no_word,
     },
-    world::World,
 };
+
+use super::{find_box, find_pool, put_changed, refuse};
+use crate::world::World;
 
 pub(super) fn pool(world: &World<'_>, name: &PoolName, to: &PoolName) -> Result<Txn, Refusal> {
     let old = find_pool(world.intent, name)?;

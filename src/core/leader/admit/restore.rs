@@ -1,19 +1,20 @@
 //! A volume comes back from the trash.
 
+use holdfast_model::{
+    intent::{Assignment, Change, Record, Removal, Txn},
+    refusal::{Errno, Refusal},
+    values::names::VolumeName,
+    wish::Request,
+};
+
 use super::{refuse, volume::check_other_name};
-use crate::core::{
+use crate::{
     leader::{
         dropped,
         pairs::give_quorum,
         replicas::{removal, take_leg},
         taken::clash,
         trash::{find, is_there},
-    },
-    model::{
-        intent::{Assignment, Change, Record, Removal, Txn},
-        refusal::{Errno, Refusal},
-        values::names::VolumeName,
-        wish::Request,
     },
     world::{World, replica::Replica},
 };

@@ -1,22 +1,23 @@
 //! Writes into `serve`, `serve-on` and `serve-chap`, and the requests that a service rules out.
 
+use holdfast_model::{
+    drbd::dual_primary,
+    intent::{Intent, Record, Txn, Volume},
+    refusal::{Errno, Refusal, quote},
+    service::{Run, SINCE_LEVEL, Service},
+    values::{
+        names::{BoxName, VolumeName},
+        service::{Export, Spec},
+    },
+    wish::{ServeWish, SnapWish, Wish},
+};
+
 use super::{check_all_know, find_box, find_volume, put_changed, refuse, words};
-use crate::core::{
+use crate::{
     leader::{
         guests::can_migrate,
         services::{holder, is_to_be_left, migrates, new_run, with_role},
         snapshots::is_going_back,
-    },
-    model::{
-        drbd::dual_primary,
-        intent::{Intent, Record, Txn, Volume},
-        refusal::{Errno, Refusal, quote},
-        service::{Run, SINCE_LEVEL, Service},
-        values::{
-            names::{BoxName, VolumeName},
-            service::{Export, Spec},
-        },
-        wish::{ServeWish, SnapWish, Wish},
     },
     world::{World, replica::Replica, services::Obstacle},
 };

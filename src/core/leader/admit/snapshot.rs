@@ -2,6 +2,21 @@
 
 use std::collections::BTreeSet;
 
+use holdfast_model::{
+    backup::is_own_snapshot,
+    intent::{
+        Assignment, Back, Intent, Pool, PoolKind, Record, Round, Snapshot, SnapshotState, Txn, Volume,
+        set::TOGETHER_MAX,
+    },
+    refusal::{Errno, Refusal},
+    storage::backing,
+    values::{
+        date::stamp,
+        names::{BoxName, PoolName, SnapshotName, VolumeId, VolumeName},
+    },
+    wish::{Request, SnapWish, Whose, Wish},
+};
+
 use super::{
     adopt, change_cluster, check_all_know,
     clone::{self, make_clone},
@@ -9,25 +24,11 @@ use super::{
     limits::check_replicas,
     put, put_changed, refuse, words,
 };
-use crate::core::{
+use crate::{
     leader::{
         clones,
         rounds::in_turn,
         snapshots::{Begin, begin, is_going_back, is_under_way, remove},
-    },
-    model::{
-        backup::is_own_snapshot,
-        intent::{
-            Assignment, Back, Intent, Pool, PoolKind, Record, Round, Snapshot, SnapshotState, Txn, Volume,
-            set::TOGETHER_MAX,
-        },
-        refusal::{Errno, Refusal},
-        storage::backing,
-        values::{
-            date::stamp,
-            names::{BoxName, PoolName, SnapshotName, VolumeId, VolumeName},
-        },
-        wish::{Request, SnapWish, Whose, Wish},
     },
     world::{
         World,

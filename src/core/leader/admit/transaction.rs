@@ -2,16 +2,15 @@
 
 use std::collections::BTreeSet;
 
-use super::{decide, find_volume};
-use crate::core::{
-    model::{
-        intent::{Change, Intent, Txn, aliases::Aliases},
-        refusal::{Errno, Kind, Refusal},
-        values::names::{BoxName, VolumeName},
-        wish::{Request, Wish},
-    },
-    world::World,
+use holdfast_model::{
+    intent::{Change, Intent, Txn, aliases::Aliases},
+    refusal::{Errno, Kind, Refusal},
+    values::names::{BoxName, VolumeName},
+    wish::{Request, Wish},
 };
+
+use super::{decide, find_volume};
+use crate::world::World;
 
 pub(super) fn all(
     world: &World<'_>,

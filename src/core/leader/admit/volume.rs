@@ -1,5 +1,19 @@
 //! Volumes: made, changed, renamed, removed.
 
+use holdfast_model::{
+    drbd::{DrbdVersion, bitmaps::Peers, dual_primary, numbers::DEVICES_MAX, options::Options},
+    intent::{Assignment, Change, Intent, Place, Record, Txn, Volume, is_majority_of_use},
+    layout, mutant,
+    refusal::{Errno, Refusal, quote},
+    values::{
+        labels::Spread,
+        names::{BoxName, GroupName, VolumeId, VolumeName},
+        size::Size,
+        typed::check_is_no_word,
+    },
+    wish::{DeviceChange, Or, Request, VolumeChange},
+};
+
 use super::{
     check_all_know,
     copies::{asks_for_places, check_growth, check_place, check_places, check_zones},
@@ -7,25 +21,11 @@ use super::{
     limits::{check_legs, check_replicas, check_store},
     put, refuse, snapshot, words,
 };
-use crate::core::{
+use crate::{
     leader::{
         assign::assign_volume, dropped, dual_primary::can_share, new_resource::first_assignment,
         place::replicas_max, sectors, trash,
     },
-    model::{
-        drbd::{DrbdVersion, bitmaps::Peers, dual_primary, numbers::DEVICES_MAX, options::Options},
-        intent::{Assignment, Change, Intent, Place, Record, Txn, Volume, cluster::is_majority_of_use},
-        layout,
-        refusal::{Errno, Refusal, quote},
-        values::{
-            labels::Spread,
-            names::{BoxName, GroupName, VolumeId, VolumeName},
-            size::Size,
-            typed::check_is_no_word,
-        },
-        wish::{DeviceChange, Or, Request, VolumeChange},
-    },
-    mutant,
     world::{World, links::newest_is_lost, replica::Replica, usage::opener},
 };
 

@@ -2,27 +2,28 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use holdfast_model::{
+    drbd::{
+        DrbdVersion,
+        bitmaps::Peers,
+        numbers::{META_MINOR, META_NAME, META_PORT, META_SIZE},
+    },
+    intent::{Assignment, Duty, Intent, Leg, META_BLOCK_BYTES, Txn},
+    values::names::{BoxName, PoolName, VolumeId},
+};
+
 use super::{
     store_boxes,
     tip::is_complete,
     volume::{changed, end_check},
 };
-use crate::core::{
+use crate::{
     leader::{
         place::{Wanted, replicas_max},
         replicas::{self, find_places},
         sectors,
         sync_turns::SyncTurns,
         voting::begin_votes,
-    },
-    model::{
-        drbd::{
-            DrbdVersion,
-            bitmaps::Peers,
-            numbers::{META_MINOR, META_NAME, META_PORT, META_SIZE},
-        },
-        intent::{Assignment, Duty, Intent, Leg, META_BLOCK_BYTES, Txn},
-        values::names::{BoxName, PoolName, VolumeId},
     },
     world::{World, links::has_up_to_date},
 };

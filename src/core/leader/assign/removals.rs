@@ -2,13 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use crate::core::{
+use holdfast_model::{
+    intent::{Assignment, Change, Leg, Record, Removal, Txn},
+    rule::{self, Named},
+    values::names::{BoxName, VolumeId},
+};
+
+use crate::{
     leader::replicas::removal,
-    model::{
-        intent::{Assignment, Change, Leg, Record, Removal, Txn},
-        rule::{self, Named},
-        values::names::{BoxName, VolumeId},
-    },
     world::{World, replica::Replica},
 };
 

@@ -2,16 +2,17 @@
 
 use std::collections::BTreeSet;
 
-use crate::core::{
+use holdfast_model::{
+    drbd::DrbdVersion,
+    intent::Assignment,
+    layout::SINCE_LEVEL,
+    values::names::{BoxName, LabelName},
+};
+
+use crate::{
     leader::{
         place::Wanted,
         replicas::{find_places, staying},
-    },
-    model::{
-        drbd::DrbdVersion,
-        intent::Assignment,
-        layout::SINCE_LEVEL,
-        values::names::{BoxName, LabelName},
     },
     world::{World, layouts::by_domains},
 };

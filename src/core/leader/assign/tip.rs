@@ -2,18 +2,19 @@
 
 use std::collections::BTreeSet;
 
-use crate::core::{
+use holdfast_model::{
+    drbd::{DrbdVersion, res_file},
+    intent::{Assignment, Change, Intent, Member, Record, Volume},
+    values::names::{VolumeId, VolumeName},
+};
+
+use crate::{
     leader::{
         place::{Wanted, are_near, misplaced},
         replicas::tie_breakers,
         sectors, snapshots,
         touched::LastLook,
         vote_places::has_safer_place,
-    },
-    model::{
-        drbd::{DrbdVersion, res_file},
-        intent::{Assignment, Change, Intent, Member, Record, Volume},
-        values::names::{VolumeId, VolumeName},
     },
     world::World,
 };

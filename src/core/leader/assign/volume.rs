@@ -1,6 +1,15 @@
 //! The leader's decisions about one volume: its first legs, its settings, and its progress.
 
-use crate::core::{
+use holdfast_model::{
+    drbd::DrbdVersion,
+    intent::{Assignment, Change, Record, Txn, Volume},
+    mutant,
+    refusal::{Errno, Refusal},
+    rule,
+    values::names::BoxName,
+};
+
+use crate::{
     leader::{
         clones, dual_primary, growth,
         new_resource::first_assignment,
@@ -15,14 +24,6 @@ use crate::core::{
         tuning, unpaused, verify,
         voting::begin_votes,
     },
-    model::{
-        drbd::DrbdVersion,
-        intent::{Assignment, Change, Record, Txn, Volume},
-        refusal::{Errno, Refusal},
-        rule,
-        values::names::BoxName,
-    },
-    mutant,
     world::{
         World,
         links::{has_lost_first_copy, has_up_to_date},

@@ -2,11 +2,12 @@
 
 use std::slice;
 
-use super::legs::{add_replicas, take_leg};
-use crate::core::model::{
+use holdfast_model::{
     intent::{Assignment, Change, Intent, Record, Removal, Txn},
     values::names::{BoxName, PoolName},
 };
+
+use super::legs::{add_replicas, take_leg};
 
 fn unlink(removal: Removal) -> Change {
     Change::Put(Record::Removal(removal.unlinked()))

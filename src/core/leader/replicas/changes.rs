@@ -2,22 +2,23 @@
 
 use std::{cmp::Reverse, collections::BTreeSet, slice};
 
+use holdfast_model::{
+    drbd::{DiskState, Role},
+    intent::{Assignment, Duty, Removal},
+    rule::{self, Named},
+    values::names::BoxName,
+    wish::LOSE_SINCE_LEVEL,
+};
+
 use super::{
     legs::{add_client, add_diskless, add_replicas, is_idle, leave_out, release_copy, take_leg},
     places::{find_free, find_places, is_stray, others_lack, place_now},
     tie_breakers::{add_tie_breaker, check_tie_breaker},
 };
-use crate::core::{
+use crate::{
     leader::{
         place::{Wanted, has_node_id, place_tie_breaker, replicas_max},
         sync_turns::SyncTurns,
-    },
-    model::{
-        drbd::{DiskState, Role},
-        intent::{Assignment, Duty, Removal},
-        rule::{self, Named},
-        values::names::BoxName,
-        wish::LOSE_SINCE_LEVEL,
     },
     world::{
         World,

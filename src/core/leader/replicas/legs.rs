@@ -1,12 +1,13 @@
 //! The edits that add a leg to an assignment or remove one. They decide nothing.
 
-use crate::core::{
+use holdfast_model::{
+    drbd::{DrbdVersion, bitmaps::NODE_IDS},
+    intent::{Assignment, Intent, Leg, Removal},
+    values::names::{BoxName, PoolName},
+};
+
+use crate::{
     leader::place::{Wanted, may_join, node_ids},
-    model::{
-        drbd::{DrbdVersion, bitmaps::NODE_IDS},
-        intent::{Assignment, Intent, Leg, Removal},
-        values::names::{BoxName, PoolName},
-    },
     world::{World, replica::Replica},
 };
 

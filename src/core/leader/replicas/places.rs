@@ -2,18 +2,19 @@
 
 use std::{collections::BTreeSet, iter};
 
-use crate::core::{
+use holdfast_model::{
+    drbd::DrbdVersion,
+    intent::{Assignment, Duty, Volume},
+    layout::Layout,
+    storage::lv,
+    values::names::BoxName,
+};
+
+use crate::{
     leader::{
         passed::Passed,
         place::{Want, Wanted, are_near, fits_zone, place, suits},
         sync_turns::SyncTurns,
-    },
-    model::{
-        drbd::DrbdVersion,
-        intent::{Assignment, Duty, Volume},
-        layout::Layout,
-        storage::lv,
-        values::names::BoxName,
     },
     world::{World, replica::Replica},
 };

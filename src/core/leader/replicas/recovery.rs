@@ -1,16 +1,17 @@
 //! Rules that revise an earlier decision after a failure. They come before those in `changes`.
 
+use holdfast_model::{
+    drbd::DiskState,
+    intent::{Assignment, Change, Leg, Record, Removal},
+    rule::{self, Named},
+};
+
 use super::{
     legs::{add_replicas, take_leg},
     places::find_places,
 };
-use crate::core::{
+use crate::{
     leader::place::Wanted,
-    model::{
-        drbd::DiskState,
-        intent::{Assignment, Change, Leg, Record, Removal},
-        rule::{self, Named},
-    },
     world::{World, links::newest_is_lost, replica::Replica},
 };
 

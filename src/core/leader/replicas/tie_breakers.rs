@@ -2,16 +2,17 @@
 
 use std::cmp::Reverse;
 
+use holdfast_model::{
+    intent::{Assignment, Duty, Leg, Removal},
+    rule,
+    values::names::BoxName,
+};
+
 use super::legs::{add_diskless, is_idle, take_leg};
-use crate::core::{
+use crate::{
     leader::{
         place::{Clients, Wanted, place_tie_breaker},
         vote_places::risk_with_vote,
-    },
-    model::{
-        intent::{Assignment, Duty, Leg, Removal},
-        rule,
-        values::names::BoxName,
     },
     world::{World, replica::Replica},
 };
@@ -73,7 +74,7 @@ pub fn tie_breakers<'a>(a: &'a Assignment, clients: &Clients, silent: bool) -> (
 }
 
 /// Adds one if it is needed, and a box can take it.
-pub(in crate::core::leader) fn add_tie_breaker(world: &World<'_>, a: &mut Assignment, wanted: &Wanted<'_>) {
+pub(in crate::leader) fn add_tie_breaker(world: &World<'_>, a: &mut Assignment, wanted: &Wanted<'_>) {
     let (present, needed) = tie_breakers(a, wanted.clients, can_silence(world, a, wanted));
     if present.len() < needed
         && let Some(on) = place_tie_breaker(world, a, wanted)
@@ -121,7 +122,7 @@ fn has_tie_breaker(world: &World<'_>, a: &Assignment, clients: &Clients) -> bool
 }
 
 /// Sets [`Leg::detached`] in the request that leaves these `clients`, and clears it when the box is back.
-pub(in crate::core::leader) fn note_detached(world: &World<'_>, a: &mut Assignment, clients: &Clients) {
+pub(in crate::leader) fn note_detached(world: &World<'_>, a: &mut Assignment, clients: &Clients) {
     let before = world.intent.volume_of(a).map(|volume| &volume.clients);
     for (on, leg) in a.legs.iter_mut().filter(|(_, leg)| leg.pool.is_none()) {
         let was_client = leg.detached || before.is_some_and(|before| before.contains(on));

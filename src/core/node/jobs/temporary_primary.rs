@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::core::model::{
+use holdfast_model::{
     drbd::{Resource, Role, numbers::META_NAME},
     step::{Job, SeedHow, Step},
 };
@@ -22,18 +22,18 @@ struct Moment {
 }
 
 #[derive(Debug, Default)]
-pub(in crate::core::node) struct TemporaryPrimaries {
+pub(in crate::node) struct TemporaryPrimaries {
     /// By resource.
     own: BTreeMap<String, Moment>,
     /// Resources that are being made Primary for somebody.
-    pub(in crate::core::node) asked: BTreeSet<String>,
+    pub(in crate::node) asked: BTreeSet<String>,
     /// Resources whose demotion has begun, until it fails or DRBD reports it.
-    pub(in crate::core::node) demoting: BTreeSet<String>,
+    pub(in crate::node) demoting: BTreeSet<String>,
 }
 
 impl TemporaryPrimaries {
     /// This job starts; `is_primary`: somebody uses the resource already.
-    pub(in crate::core::node) fn begin(&mut self, job: &Job, is_primary: impl Fn(&str) -> bool) {
+    pub(in crate::node) fn begin(&mut self, job: &Job, is_primary: impl Fn(&str) -> bool) {
         for step in &job.steps {
             if let Some(resource) = step.promotes() {
                 self.own.remove(resource); // that one is for who asked for it
@@ -49,7 +49,7 @@ impl TemporaryPrimaries {
     }
 
     /// These steps have ended, or were not taken.
-    pub(in crate::core::node) fn end(&mut self, steps: &[Step], failed: bool, now_ms: u64) {
+    pub(in crate::node) fn end(&mut self, steps: &[Step], failed: bool, now_ms: u64) {
         for step in steps {
             if let Some(resource) = step.promotes() {
                 self.asked.remove(resource);
@@ -65,7 +65,7 @@ impl TemporaryPrimaries {
     }
 
     /// Marks what DRBD says of a resource. Once it was Primary and is not any more, that is over.
-    pub(in crate::core::node) fn mark(&mut self, name: &str, resource: &mut Resource) {
+    pub(in crate::node) fn mark(&mut self, name: &str, resource: &mut Resource) {
         let is_primary = resource.role == Role::Primary;
         if !is_primary {
             self.demoting.remove(name);
@@ -80,7 +80,7 @@ impl TemporaryPrimaries {
     }
 
     /// Resources for which the last event has had its time.
-    pub(in crate::core::node) fn take_over(&mut self, now_ms: u64) -> Vec<String> {
+    pub(in crate::node) fn take_over(&mut self, now_ms: u64) -> Vec<String> {
         let is_over = |moment: &Moment| moment.until_ms.is_some_and(|until_ms| now_ms >= until_ms);
         let over = self.own.iter().filter(|(_, moment)| is_over(moment)).map(|(name, _)| name.clone());
         let over: Vec<String> = over.collect();

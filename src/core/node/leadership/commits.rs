@@ -2,16 +2,15 @@
 
 use std::sync::Arc;
 
-use crate::core::{
-    model::{
-        intent::{Change, Record, Stamp, Txn},
-        message::Message,
-    },
+use holdfast_model::{
+    intent::{Change, Record, Stamp, Txn},
+    message::Message,
     mutant,
-    node::{
-        Lead, Node, Output,
-        state::{Asker, Pending},
-    },
+};
+
+use crate::node::{
+    Lead, Node, Output,
+    state::{Asker, Pending},
 };
 
 /// Commits that may be on their way to the disk at once; the store's thread takes them together.
@@ -20,7 +19,7 @@ const COMMITS_IN_FLIGHT: usize = 128;
 impl Node {
     /// Queues a commit. An empty one waits for the last before it, or is one with a mere stamp: only who can
     /// still commit may say that it is so already.
-    pub(in crate::core::node) fn commit(&mut self, mut txn: Txn, askers: Vec<Asker>) {
+    pub(in crate::node) fn commit(&mut self, mut txn: Txn, askers: Vec<Asker>) {
         let Lead::Yes { tip, queue, .. } = &mut self.lead else { return };
         if txn.is_empty()
             && let Some(last) = queue.back_mut()
@@ -33,7 +32,7 @@ impl Node {
     }
 
     /// Queues a commit that has its stamp.
-    pub(in crate::core::node) fn push_commit(&mut self, txn: Txn, askers: Vec<Asker>) {
+    pub(in crate::node) fn push_commit(&mut self, txn: Txn, askers: Vec<Asker>) {
         let Lead::Yes { tip, queue, .. } = &mut self.lead else { return };
         tip.apply(&txn);
         let seq = self.leadership.next_seq;
@@ -44,7 +43,7 @@ impl Node {
         early.into_iter().for_each(|asker| self.answer(asker, Ok(())));
     }
 
-    pub(in crate::core::node) fn committed(&mut self, seq: u64, result: Result<(), String>) {
+    pub(in crate::node) fn committed(&mut self, seq: u64, result: Result<(), String>) {
         let Lead::Yes { queue, durable, .. } = &mut self.lead else { return };
         // One of a store that was given up says nothing of the one that is open now.
         if !queue.iter().any(|p| p.seq == seq) {
@@ -88,7 +87,7 @@ impl Node {
     }
 
     /// Commits that were held back count as soon as the votes are in.
-    pub(in crate::core::node) fn release_held(&mut self) {
+    pub(in crate::node) fn release_held(&mut self) {
         if self.leadership.held.is_some() && !self.awaits_votes() {
             for seq in self.leadership.held.take().into_iter().flatten() {
                 self.committed(seq, Ok(()));
@@ -108,14 +107,14 @@ impl Node {
         self.set_leader(Some(self.me.clone()));
     }
 
-    pub(in crate::core::node) fn has_room(&self) -> bool {
+    pub(in crate::node) fn has_room(&self) -> bool {
         matches!(&self.lead, Lead::Yes { queue, heir: None, .. } if queue.len() < COMMITS_IN_FLIGHT)
             && !self.awaits_copy()
             && !self.awaits_votes()
     }
 
     /// Wishes that waited for a leader.
-    pub(in crate::core::node) fn grant_backlog(&mut self) {
+    pub(in crate::node) fn grant_backlog(&mut self) {
         while self.has_room()
             && let Some((asker, request, since)) = self.writes.backlog.pop_front()
         {

@@ -1,11 +1,12 @@
 //! The leader's clock for [`services::decide`]. A new leader starts each back-off again.
 
-use crate::core::{
+use holdfast_model::{
+    drbd::vote::majority,
+    intent::{Change, Record, Txn},
+};
+
+use crate::{
     leader::services,
-    model::{
-        drbd::vote::majority,
-        intent::{Change, Record, Txn},
-    },
     node::{Lead, Node},
     world::World,
 };
@@ -15,7 +16,7 @@ const CHECK_EVERY_MS: u64 = 1_000;
 
 impl Node {
     /// All services that are due move in one commit.
-    pub(in crate::core::node) fn place_services(&mut self, has_news: bool) {
+    pub(in crate::node) fn place_services(&mut self, has_news: bool) {
         if self.alive.len() < majority(self.intent.members.len()) {
             self.timers.cut_off_ms = self.now_ms;
         }

@@ -18,15 +18,16 @@ use std::{
     sync::Arc,
 };
 
-use crate::core::{
-    leader::replicas::lead_alone,
-    model::{
-        drbd::DrbdVersion,
-        intent::{Change, Cluster, Intent, Record, Stamp, Txn},
-        message::Message,
-        values::names::{BoxName, VolumeId},
-    },
+use holdfast_model::{
+    drbd::DrbdVersion,
+    intent::{Change, Cluster, Intent, Record, Stamp, Txn},
+    message::Message,
     mutant,
+    values::names::{BoxName, VolumeId},
+};
+
+use crate::{
+    leader::replicas::lead_alone,
     node::{
         Lead, Node, Output,
         state::{Begun, Offer},
@@ -37,7 +38,7 @@ use crate::core::{
 const TAKEN_WITHIN_MS: u64 = 3_000;
 
 /// The changes that make `new` of `old`, but for the stamp.
-pub(in crate::core::node) fn difference(old: &Intent, new: &Intent) -> Txn {
+pub(in crate::node) fn difference(old: &Intent, new: &Intent) -> Txn {
     let by_key = |intent: &Intent| -> BTreeMap<String, Record> {
         intent.records().into_iter().map(|record| (record.key(), record)).collect()
     };
@@ -89,10 +90,7 @@ fn shown(stamp: Stamp) -> String {
 impl Node {
     /// What a leadership begins with, from what the store on the meta resource holds: the state, the epoch's
     /// first commit, which is in that state already, and what to remember. The error is why there is none.
-    pub(in crate::core::node) fn begin_with(
-        &mut self,
-        stored: Intent,
-    ) -> Result<(Intent, Txn, Begun), String> {
+    pub(in crate::node) fn begin_with(&mut self, stored: Intent) -> Result<(Intent, Txn, Begun), String> {
         let (known, own) = (self.intent.stamp, Arc::clone(&self.intent));
         let is_empty = stored == Intent::default();
         if !is_empty && cluster_id(&stored) != cluster_id(&own) {
@@ -173,7 +171,7 @@ impl Node {
 
     /// Whether a box with this stamp has a commit that is missing here, and that this box should have to
     /// lead.
-    pub(in crate::core::node) fn lacks(&self, stamp: Stamp) -> bool {
+    pub(in crate::node) fn lacks(&self, stamp: Stamp) -> bool {
         match &self.lead {
             // Another may have begun to lead in the same second, and have come further.
             Lead::Yes { begun, tip, durable: true, .. } => begun.lacks(stamp) || stamp > tip.intent.stamp,
@@ -184,18 +182,18 @@ impl Node {
 
     /// A box in touch has said that it knows commits that this leader's store lacks: they come first, or what
     /// is granted could undo them.
-    pub(in crate::core::node) fn awaits_copy(&self) -> bool {
+    pub(in crate::node) fn awaits_copy(&self) -> bool {
         let Lead::Yes { begun, .. } = &self.lead else { return false };
         !begun.granted && self.links.known.values().any(|stamp| begun.lacks(*stamp))
     }
 
     /// Shows what this box has to one that leads, or is to.
-    pub(in crate::core::node) fn offer(&mut self, to: &BoxName) {
+    pub(in crate::node) fn offer(&mut self, to: &BoxName) {
         self.out.push(Output::Send(to.clone(), Message::Copy(Arc::new(self.known_intent().records()))));
     }
 
     /// Another box has what may be newer.
-    pub(in crate::core::node) fn take_copy(&mut self, from: BoxName, copy: Intent) {
+    pub(in crate::node) fn take_copy(&mut self, from: BoxName, copy: Intent) {
         if cluster_id(&copy) != cluster_id(&self.intent) {
             return;
         }
@@ -269,7 +267,7 @@ impl Node {
 
     /// What a leader tells is older than what is here, or began from what was: it is told so. True: it is
     /// not followed yet, or this box would undo what it has built since.
-    pub(in crate::core::node) fn check_older(&mut self, from: &BoxName, new: Stamp) -> bool {
+    pub(in crate::node) fn check_older(&mut self, from: &BoxName, new: Stamp) -> bool {
         let mine = self.intent.stamp;
         let is_heard = self.leader.as_ref().is_none_or(|leader| leader == from);
         if new.epoch < mine.epoch && is_heard {
@@ -293,7 +291,7 @@ impl Node {
     }
 
     /// A leader that has not taken this box's copy over in time is followed as it is.
-    pub(in crate::core::node) fn check_offer(&mut self) {
+    pub(in crate::node) fn check_offer(&mut self) {
         let Some(offer) = &mut self.links.offer else { return };
         if offer.until_ms.take_if(|ms| self.now_ms >= *ms).is_some() && self.intent.stamp.epoch < offer.epoch
         {

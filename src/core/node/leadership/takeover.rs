@@ -5,28 +5,26 @@
 //! store. No other box learns of that before it leads, and it gives up if it hears a leader. [`eligibility`] has the rules.
 
 mod eligibility;
-#[cfg(test)]
-mod tests;
 mod wording;
 
 use std::sync::Arc;
 
-use eligibility::{Candidate, Means};
+use holdfast_model::{
+    drbd::DiskState,
+    intent::{Assignment, Change, Check, Checking, Intent, Record},
+    refusal::{Errno, Refusal},
+    values::names::{BoxName, PoolName, VolumeId},
+};
 
-use crate::core::{
+use crate::{
     leader::replicas,
-    model::{
-        drbd::DiskState,
-        intent::{Assignment, Change, Check, Checking, Intent, Record},
-        refusal::{Errno, Refusal},
-        values::names::{BoxName, PoolName, VolumeId},
-    },
     node::{Node, state::Lead},
 };
+use eligibility::{Candidate, Means};
 
 impl Node {
     /// Whether the box `name` may take over, asked on this box.
-    pub(in crate::core::node) fn may_take_over(&self, name: &BoxName) -> Result<(), Refusal> {
+    pub(in crate::node) fn may_take_over(&self, name: &BoxName) -> Result<(), Refusal> {
         let me = &self.me;
         if name != me {
             let text = format!(
@@ -39,7 +37,7 @@ impl Node {
     }
 
     /// What a takeover by this box would mean now, as lines for the operator, or why it is refused.
-    pub(in crate::core::node) fn takeover(&self) -> Result<Vec<String>, Refusal> {
+    pub(in crate::node) fn takeover(&self) -> Result<Vec<String>, Refusal> {
         let (Some(cluster), Some(meta)) = (&self.intent.cluster, self.intent.meta()) else {
             let text = format!("{} knows no cluster yet, so it cannot take over", self.me);
             return Err(Refusal::new(Errno::NotPermitted, text));
@@ -57,13 +55,13 @@ impl Node {
 
     /// DRBD 8.4 without an election: a pending takeover replaces the votes for this box's copy of the store. The kernel asks
     /// when it is frozen, and before it promotes.
-    pub(in crate::core::node) fn goes_on_by_order(&self, id: &VolumeId) -> bool {
+    pub(in crate::node) fn goes_on_by_order(&self, id: &VolumeId) -> bool {
         let meta = self.intent.meta().filter(|meta| &meta.id == id && !self.elects(meta));
         self.is_ordered() && meta.is_some_and(|meta| self.means(meta).is_some())
     }
 
     /// Acts on a pending takeover, so that a frozen store resumes at once.
-    pub(in crate::core::node) fn check_order(&mut self) {
+    pub(in crate::node) fn check_order(&mut self) {
         self.continue_alone();
         if self.nobody_elects() {
             self.judge(&VolumeId::meta());
@@ -104,7 +102,7 @@ impl Node {
     }
 
     /// Abandons the takeover, because another box leads or has a newer state.
-    pub(in crate::core::node) fn end_order(&mut self) {
+    pub(in crate::node) fn end_order(&mut self) {
         if let Some(before) = self.takeover.before_order.take() {
             self.founding = false;
             self.replace_intent(Arc::unwrap_or_clone(before));
@@ -112,12 +110,12 @@ impl Node {
     }
 
     /// The committed intent, without the changes of a pending takeover.
-    pub(in crate::core::node) fn known_intent(&self) -> &Intent {
+    pub(in crate::node) fn known_intent(&self) -> &Intent {
         self.takeover.before_order.as_ref().unwrap_or(&self.intent)
     }
 
     /// Remembers when this box's copy was last in sync with all others.
-    pub(in crate::core::node) fn note_meeting(&mut self) {
+    pub(in crate::node) fn note_meeting(&mut self) {
         let Some(meta) = self.intent.meta() else { return };
         if self.meta_disk(meta) == Some(DiskState::UpToDate) && self.meets_all(meta) {
             self.takeover.met_s = Some(self.now_s);
@@ -125,7 +123,7 @@ impl Node {
     }
 
     /// The answer to a takeover that has not succeeded within its write's time.
-    pub(in crate::core::node) fn why_not_taken_over(&self) -> Refusal {
+    pub(in crate::node) fn why_not_taken_over(&self) -> Refusal {
         match (&self.lead, self.takeover()) {
             (Lead::Failed { why, .. }, _) => {
                 Refusal::new(Errno::Failed, format!("{} tried to take over and could not: {why}", self.me))

@@ -3,12 +3,13 @@
 
 use std::collections::BTreeSet;
 
-use crate::core::{
+use holdfast_model::{
+    intent::{Change, Record, Volume},
+    values::names::BoxName,
+};
+
+use crate::{
     leader::{dual_primary::former_primary, locality, recreate, trash::grow_older, verify},
-    model::{
-        intent::{Change, Record, Volume},
-        values::names::BoxName,
-    },
     node::{Lead, Node},
     world::World,
 };
@@ -32,7 +33,7 @@ const HANDOVER_MS: u64 = 60_000;
 
 impl Node {
     /// A volume whose creating box is lost starts over on the others.
-    pub(in crate::core::node) fn check_creators(&mut self) {
+    pub(in crate::node) fn check_creators(&mut self) {
         if self.leadership.silent.is_empty() || self.awaits_copy() || self.awaits_votes() {
             return;
         }
@@ -53,7 +54,7 @@ impl Node {
     }
 
     /// Removed volumes that have been kept for long enough go.
-    pub(in crate::core::node) fn check_trash(&mut self) {
+    pub(in crate::node) fn check_trash(&mut self) {
         let counted_ms = std::mem::replace(&mut self.timers.trash_ms, self.now_ms);
         let Lead::Yes { tip, durable: true, heir: None, .. } = &self.lead else { return };
         let Some(cluster) = tip.intent.cluster.as_ref().filter(|_| !tip.intent.trash.is_empty()) else {
@@ -69,7 +70,7 @@ impl Node {
     }
 
     /// Volumes that two boxes may have open at once are for one again.
-    pub(in crate::core::node) fn check_two_primaries(&mut self) {
+    pub(in crate::node) fn check_two_primaries(&mut self) {
         let Lead::Yes { tip, durable: true, heir: None, .. } = &self.lead else {
             return self.timers.two_primaries.clear();
         };
@@ -92,7 +93,7 @@ impl Node {
 
     /// DRBD 8.4: nobody announces the end of a migration, and only a demotion tells whether a device is closed. So a box that
     /// keeps it open gets the role back, and the other one is tried. A permission with a time limit defers that.
-    pub(in crate::core::node) fn check_handovers(&mut self) {
+    pub(in crate::node) fn check_handovers(&mut self) {
         let counted = std::mem::take(&mut self.timers.handovers);
         let Lead::Yes { tip, durable: true, heir: None, .. } = &self.lead else { return };
         let world = World { intent: &tip.intent, reports: &self.reports, alive: &self.alive };
@@ -117,7 +118,7 @@ impl Node {
     }
 
     /// The clock for [`locality::follow`]. A box gets one copy at a time, so that the next sees the space that it takes.
-    pub(in crate::core::node) fn follow_users(&mut self) {
+    pub(in crate::node) fn follow_users(&mut self) {
         let Lead::Yes { tip, durable: true, heir: None, .. } = &self.lead else {
             return self.timers.remote_users.clear();
         };
@@ -149,7 +150,7 @@ impl Node {
     }
 
     /// The clock for [`verify::next`].
-    pub(in crate::core::node) fn schedule_verification(&mut self) {
+    pub(in crate::node) fn schedule_verification(&mut self) {
         let Lead::Yes { tip, durable: true, heir: None, .. } = &self.lead else { return };
         if self.now_ms < self.timers.checks_ms {
             return;

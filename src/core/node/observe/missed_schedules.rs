@@ -6,9 +6,10 @@ use std::{
     sync::Arc,
 };
 
-use crate::core::{
+use holdfast_model::values::names::VolumeId;
+
+use crate::{
     leader::schedule::{due, obstacle},
-    model::values::names::VolumeId,
     world::World,
 };
 
@@ -21,20 +22,20 @@ const SLACK_S: u64 = 60;
 const FIRST_BACKUP_MS: u64 = 3_600_000;
 
 #[derive(Debug, Default)]
-pub(in crate::core::node) struct Missed {
+pub(in crate::node) struct Missed {
     look_ms: u64,
     /// Since when a snapshot has been due, by the volume and the time of its newest.
     due_ms: BTreeMap<(VolumeId, Option<u64>), u64>,
     /// The result, by each volume's first id.
-    pub(in crate::core::node) volumes: Arc<BTreeSet<VolumeId>>,
+    pub(in crate::node) volumes: Arc<BTreeSet<VolumeId>>,
     /// Since when a destination has had no backup, by its checksum.
     empty_ms: BTreeMap<u32, u64>,
     /// The result for backups.
-    pub(in crate::core::node) backups: Arc<BTreeSet<(VolumeId, &'static str)>>,
+    pub(in crate::node) backups: Arc<BTreeSet<(VolumeId, &'static str)>>,
 }
 
 impl Missed {
-    pub(in crate::core::node) fn look(&mut self, world: &World<'_>, now_ms: u64, now_s: u64) {
+    pub(in crate::node) fn look(&mut self, world: &World<'_>, now_ms: u64, now_s: u64) {
         if now_ms < self.look_ms {
             return;
         }

@@ -2,14 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use crate::core::{
-    model::{
-        intent::{Change, Intent, Record},
-        util::shared::Shared,
-        values::names::VolumeId,
-    },
-    world::{World, links::is_whole, replica::Replica},
+use holdfast_model::{
+    intent::{Change, Intent, Record},
+    util::shared::Shared,
+    values::names::VolumeId,
 };
+
+use crate::world::{World, links::is_whole, replica::Replica};
 
 /// By then a daemon has dialled all others, and was told if it is no member any more.
 const EARLY_MS: u64 = 20_000;
@@ -23,14 +22,14 @@ const INITIAL_SYNC_MS: u64 = 48 * 3_600_000;
 const NEW_EVERY_MS: u64 = 250;
 
 #[derive(Debug)]
-pub(in crate::core::node) struct Recent {
+pub(in crate::node) struct Recent {
     started_ms: u64,
-    /// See [`View::new`](crate::core::world::view::View).
-    pub(in crate::core::node) new: Shared<VolumeId, u64>,
+    /// See [`View::new`](crate::world::view::View).
+    pub(in crate::node) new: Shared<VolumeId, u64>,
     /// When those are examined next.
     new_due_ms: u64,
     /// Until when resources that got other legs, another name or another number of Primaries may still be making their links.
-    pub(in crate::core::node) linking: Shared<VolumeId, u64>,
+    pub(in crate::node) linking: Shared<VolumeId, u64>,
     /// The same, the earliest first.
     linked: VecDeque<(u64, VolumeId)>,
     /// Until when copies that were added count as joining, by resource and node id.
@@ -38,7 +37,7 @@ pub(in crate::core::node) struct Recent {
 }
 
 impl Recent {
-    pub(in crate::core::node) fn new(now_ms: u64) -> Self {
+    pub(in crate::node) fn new(now_ms: u64) -> Self {
         Self {
             started_ms: now_ms,
             new: Shared::new(),
@@ -50,7 +49,7 @@ impl Recent {
     }
 
     /// `txn` will be applied to `intent`.
-    pub(in crate::core::node) fn note(&mut self, intent: &Intent, txn: &[Change], now_ms: u64) {
+    pub(in crate::node) fn note(&mut self, intent: &Intent, txn: &[Change], now_ms: u64) {
         for change in txn {
             let Change::Put(Record::Assignment(new)) = change else { continue };
             let old = intent.assignments.get(&new.id);
@@ -74,7 +73,7 @@ impl Recent {
     }
 
     /// A copy has joined when its resource was seen whole and no other is to follow, or its time is over.
-    pub(in crate::core::node) fn forget(&mut self, world: &World<'_>, now_ms: u64) {
+    pub(in crate::node) fn forget(&mut self, world: &World<'_>, now_ms: u64) {
         self.forget_new(world, now_ms);
         let over = self.linked.partition_point(|(until_ms, _)| *until_ms <= now_ms);
         for (until_ms, id) in self.linked.drain(..over) {
@@ -114,11 +113,11 @@ impl Recent {
         }
     }
 
-    pub(in crate::core::node) fn joining(&self) -> BTreeSet<(VolumeId, u8)> {
+    pub(in crate::node) fn joining(&self) -> BTreeSet<(VolumeId, u8)> {
         self.until_ms.keys().cloned().collect()
     }
 
-    pub(in crate::core::node) fn has_just_started(&self, now_ms: u64) -> bool {
+    pub(in crate::node) fn has_just_started(&self, now_ms: u64) -> bool {
         now_ms < self.started_ms + EARLY_MS
     }
 }

@@ -1,12 +1,11 @@
 //! Polls the usage of thin pools while something depends on it. No event tells of writes or of freed space.
 
-use crate::core::{
-    model::{
-        drbd::{DiskState, Resource, numbers::META_NAME},
-        report::{Source, Vg},
-    },
-    node::{Node, Output},
+use holdfast_model::{
+    drbd::{DiskState, Resource, numbers::META_NAME},
+    report::{Source, Vg},
 };
+
+use crate::node::{Node, Output};
 
 /// The shortest time between two looks.
 const PAUSE_MS: u64 = 2_000;
@@ -15,7 +14,7 @@ const BYTES_PER_MS: u64 = 4 << 20;
 
 impl Node {
     /// The trash has to go before a pool is full, and the copies in a full one wait for space.
-    pub(in crate::core::node) fn look_at_usage(&mut self) {
+    pub(in crate::node) fn look_at_usage(&mut self) {
         let (checked_ms, looked_ms) = self.looks.usage_ms;
         if self.now_ms < checked_ms + PAUSE_MS {
             return;

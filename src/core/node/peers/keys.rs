@@ -10,17 +10,16 @@
 //! The pair before stays until the next one is made: a box whose store was restored may know that one again.
 //! What is older goes then, if every member is known to have kept the record that made it worthless.
 
-use crate::core::{
-    mutant,
-    node::{Node, Output},
-};
+use holdfast_model::mutant;
+
+use crate::node::{Node, Output};
 
 /// A pair that was asked for and did not come is asked for again after so long.
 const NEW_KEY_AGAIN_MS: u64 = 10_000;
 
 impl Node {
     /// What is on this box's disk now, more than once.
-    pub(in crate::core::node) fn kept(&mut self, own: Vec<String>, known: u32) {
+    pub(in crate::node) fn kept(&mut self, own: Vec<String>, known: u32) {
         let newest = own.last().cloned().unwrap_or_default();
         self.pairs.keys = own;
         if (&self.mine().key, self.mine().known_keys) == (&newest, known) {
@@ -32,7 +31,7 @@ impl Node {
     }
 
     /// The operator wants another pair, and there is none yet that is newer than the one that all know.
-    pub(in crate::core::node) fn check_key(&mut self) {
+    pub(in crate::node) fn check_key(&mut self) {
         let Some(me) = self.intent.members.get(&self.me).filter(|member| member.new_key) else { return };
         if self.pairs.keys.last() != Some(&me.public_key) || self.now_ms < self.pairs.new_key_ms {
             return;

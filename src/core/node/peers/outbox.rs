@@ -2,15 +2,14 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use crate::core::{
-    model::{
-        intent::Record,
-        message::Message,
-        report::{Report, changes::ReportChanges},
-        values::names::BoxName,
-    },
-    node::{Input, Node},
+use holdfast_model::{
+    intent::Record,
+    message::Message,
+    report::{Report, changes::ReportChanges},
+    values::names::BoxName,
 };
+
+use crate::node::{Input, Node};
 
 /// See the module.
 #[derive(Debug, Default)]

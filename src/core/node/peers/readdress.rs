@@ -4,21 +4,22 @@
 //! writer was answered, and this box reports the addresses meanwhile. Whoever hears that uses them for the
 //! daemons' links and for the meta resource. Nothing is stored or forced: a wrong address is a cut wire.
 
-use crate::core::{
+use holdfast_model::{
+    drbd::numbers::META_NAME,
+    refusal::{Errno, Refusal},
+    step::lane,
+    values::{addresses::SEEK_FOR_S, date::span_text},
+    wish::Wish,
+};
+
+use crate::{
     leader::admit::admit,
-    model::{
-        drbd::numbers::META_NAME,
-        refusal::{Errno, Refusal},
-        step::lane,
-        values::{addresses::SEEK_FOR_S, date::span_text},
-        wish::Wish,
-    },
     node::{Node, Output},
 };
 
 impl Node {
     /// No leader came for this write. True: it has new addresses, and its writer is answered now.
-    pub(in crate::core::node) fn seek(&mut self, ticket: u64) -> bool {
+    pub(in crate::node) fn seek(&mut self, ticket: u64) -> bool {
         let Some(waiting) = self.writes.waiting.iter().find(|w| w.ticket == ticket && !w.seeks) else {
             return false;
         };
@@ -27,7 +28,7 @@ impl Node {
         }
         let about = waiting.about.clone();
         if let Err(refusal) = admit(&self.world(), &self.me, &waiting.request) {
-            self.answer(crate::core::node::Asker::Here { ticket }, Err(refusal));
+            self.answer(crate::node::Asker::Here { ticket }, Err(refusal));
             return true;
         }
         self.writes.waiting.retain(|older| !older.seeks);
@@ -45,7 +46,7 @@ impl Node {
     }
 
     /// This box's report, links and meta resource follow what waits here and elsewhere.
-    pub(in crate::core::node) fn check_sought(&mut self) {
+    pub(in crate::node) fn check_sought(&mut self) {
         let wish = self.writes.waiting.iter().find(|w| w.seeks).map(|w| &w.request.wish);
         let own = if let Some(Wish::SetAddresses(all)) = wish { all.clone() } else { Default::default() };
         if self.mine().sought != own {

@@ -2,13 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use crate::core::{
-    model::{
-        intent::{Change, Duty, Intent, Member, Record, Txn},
-        values::names::BoxName,
-    },
-    node::{Lead, Node},
+use holdfast_model::{
+    intent::{Change, Duty, Intent, Member, Record, Txn},
+    values::names::BoxName,
 };
+
+use crate::node::{Lead, Node};
 
 /// A box that is to be emptied and goes away is given up after that.
 const DRAIN_AWAY_S: u64 = 30;
@@ -19,7 +18,7 @@ const VOTES_MS: u64 = 3_000;
 impl Node {
     /// Members that have been away for long are given up, and are back when they are heard. Their levels are recorded
     /// for the time when they are not.
-    pub(in crate::core::node) fn check_silent(&mut self) {
+    pub(in crate::node) fn check_silent(&mut self) {
         let (alive, now) = (&self.alive, (self.now_ms, self.now_s));
         let members = &self.intent.members;
         self.leadership.silent.retain(|name, _| !alive.contains(name) && members.contains_key(name));
@@ -48,7 +47,7 @@ impl Node {
     }
 
     /// That box is given up, or will be in a moment.
-    pub(in crate::core::node) fn is_about_given_up(&self, name: &BoxName) -> bool {
+    pub(in crate::node) fn is_about_given_up(&self, name: &BoxName) -> bool {
         let due_ms = || {
             let (since_ms, _) = self.leadership.silent.get(name)?;
             let after_s = given_up_after_s(&self.intent, self.intent.members.get(name)?)?;
@@ -58,7 +57,7 @@ impl Node {
     }
 
     /// For who looks at it: when that will be, as this box counts.
-    pub(in crate::core::node) fn gives_up_s(&self) -> BTreeMap<BoxName, u64> {
+    pub(in crate::node) fn gives_up_s(&self) -> BTreeMap<BoxName, u64> {
         let due = self.leadership.silent.iter().filter_map(|(name, (_, since_s))| {
             let after_s = given_up_after_s(&self.intent, self.intent.members.get(name)?)?;
             Some((name.clone(), since_s.saturating_add(after_s)))

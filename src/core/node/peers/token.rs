@@ -5,14 +5,13 @@
 
 use std::sync::Arc;
 
-use crate::core::{
-    model::{
-        intent::{Change, Cluster, Record, Stamp, Txn},
-        message::Message,
-        values::names::BoxName,
-    },
-    node::{Lead, Node, Output},
+use holdfast_model::{
+    intent::{Change, Cluster, Record, Stamp, Txn},
+    message::Message,
+    values::names::BoxName,
 };
+
+use crate::node::{Lead, Node, Output};
 
 impl Node {
     /// [`Node::keep_secret`] is to be called.
@@ -26,7 +25,7 @@ impl Node {
     }
 
     /// To a commit of this leader that takes boxes out, adds that their token is worth nothing.
-    pub(in crate::core::node) fn renew_token(&mut self, txn: &mut Txn) {
+    pub(in crate::node) fn renew_token(&mut self, txn: &mut Txn) {
         let is_removal =
             |change: &Change| matches!(change, Change::Delete(key) if key.starts_with("member/"));
         let Lead::Yes { tip, .. } = &self.lead else { return };
@@ -42,7 +41,7 @@ impl Node {
     }
 
     /// Everything that is wanted, for all members.
-    pub(in crate::core::node) fn tell_state(&mut self) {
+    pub(in crate::node) fn tell_state(&mut self) {
         let state = self.state();
         let members = self.links.linked.iter().filter(|name| !self.is_out(name));
         let sent: Vec<_> = members.map(|name| Output::Send(name.clone(), state.clone())).collect();
@@ -51,7 +50,7 @@ impl Node {
 
     /// A commit, for all who are linked. Who is out by it hears of that, and not of the next token, which may
     /// also be made of the request's digits.
-    pub(in crate::core::node) fn tell_commit(&mut self, from: Stamp, txn: &Arc<Txn>) {
+    pub(in crate::node) fn tell_commit(&mut self, from: Stamp, txn: &Arc<Txn>) {
         let is_secret =
             |change: &&Change| matches!(change, Change::Put(Record::Cluster(_) | Record::Done(_)));
         let told = |name: &BoxName| match self.is_out(name) {

@@ -1,13 +1,12 @@
 //! Changes after which DRBD 9 needs a prompt, outside any job.
 
-use crate::core::{
-    model::drbd::{DiskState, Peer, Resource},
-    node::{Node, Output},
-};
+use holdfast_model::drbd::{DiskState, Peer, Resource};
+
+use crate::node::{Node, Output};
 
 impl Node {
     /// The kernel has `new`. Without `old` it is not known how it came to that.
-    pub(in crate::core::node) fn prompt_kernel(&mut self, old: Option<&Resource>, new: &Resource) {
+    pub(in crate::node) fn prompt_kernel(&mut self, old: Option<&Resource>, new: &Resource) {
         let is_ours =
             || self.intent.assignment_of(&new.name).is_some_and(|a| new.device_of(a.minor).is_some());
         if may_be_stale(old, new) && is_ours() {
@@ -39,8 +38,9 @@ fn may_be_stale(old: Option<&Resource>, new: &Resource) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use holdfast_model::drbd::{ConnectionState, Device, PeerDevice};
+
     use super::*;
-    use crate::core::model::drbd::{ConnectionState, Device, PeerDevice};
 
     fn copy(quorum: Option<bool>, connection: ConnectionState, theirs: DiskState) -> Resource {
         let device = Device { disk: DiskState::UpToDate, quorum, ..Device::default() };

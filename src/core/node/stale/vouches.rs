@@ -1,13 +1,14 @@
 //! Feeds [`witness`], stores its records, and reports those that a copy waits for.
 
-use crate::core::{
-    model::{
-        drbd::Resource,
-        intent::{Change, Record, Txn},
-        report::{Known, Report, vouch::Vouches},
-        util::shared::Shared,
-        values::names::BoxName,
-    },
+use holdfast_model::{
+    drbd::Resource,
+    intent::{Change, Record, Txn},
+    report::{Known, Report, vouch::Vouches},
+    util::shared::Shared,
+    values::names::BoxName,
+};
+
+use crate::{
     node::{Node, Output},
     stale::witness,
     world::replica::Replica,
@@ -42,14 +43,14 @@ impl Node {
     }
 
     /// A box is gone, or any assignment may have changed.
-    pub(in crate::core::node) fn review_all_vouches(&mut self) {
+    pub(in crate::node) fn review_all_vouches(&mut self) {
         let up = self.reports[&self.me].drbd.known().into_iter().flat_map(Shared::keys);
         let witness = &mut self.work.stale.witness;
         witness.due.extend(up.chain(witness.records.keys()).cloned());
     }
 
     /// DRBD's events have ended or begun. Whatever was or is up may have changed unseen.
-    pub(in crate::core::node) fn void_vouches(&mut self, now: &Known<Shared<String, Resource>>) {
+    pub(in crate::node) fn void_vouches(&mut self, now: &Known<Shared<String, Resource>>) {
         let up = [&self.reports[&self.me].drbd, now].into_iter().filter_map(Known::known);
         let witness = &mut self.work.stale.witness;
         let before = witness.records.len();
@@ -63,7 +64,7 @@ impl Node {
     }
 
     /// Another box has just sent this report.
-    pub(in crate::core::node) fn hear_of_copies(&mut self, from: &BoxName, new: &Report) {
+    pub(in crate::node) fn hear_of_copies(&mut self, from: &BoxName, new: &Report) {
         let Some(old) =
             self.reports.get(from).filter(|old| old.doubted == new.doubted && old.alone == new.alone)
         else {
@@ -74,7 +75,7 @@ impl Node {
     }
 
     /// `txn` is about to be applied.
-    pub(in crate::core::node) fn note_changed_legs(&mut self, txn: &Txn) {
+    pub(in crate::node) fn note_changed_legs(&mut self, txn: &Txn) {
         let resources = txn.iter().filter_map(|change| match change {
             Change::Put(Record::Assignment(a)) => Some(a.resource.clone()),
             Change::Put(_) => None,

@@ -1,19 +1,17 @@
 //! DRBD 8.4: keeps [`Report::contested`]. Without votes, a copy that stands alone is made Primary on the operator's
 //! word that the other box is off or has let go. That word is wrong if the box goes on saying that it is Primary.
 
-use crate::core::{
-    model::{
-        drbd::{Peer, Role},
-        report::Report,
-        values::names::BoxName,
-    },
-    node::Node,
-    plan::waits::WaitsFor,
+use holdfast_model::{
+    drbd::{Peer, Role},
+    report::Report,
+    values::names::BoxName,
 };
+
+use crate::{node::Node, plan::waits::WaitsFor};
 
 impl Node {
     /// Another box has just said this. What waits for that box to close it knew of the operator's word before.
-    pub(in crate::core::node) fn note_contested(&mut self, from: &BoxName, report: &Report) {
+    pub(in crate::node) fn note_contested(&mut self, from: &BoxName, report: &Report) {
         let is_closing = |why: &WaitsFor| matches!(why, WaitsFor::Closed(Some(by)) if by == from);
         let waiting =
             self.work.planned.waits().filter(|(name, why)| is_closing(why) && is_primary(report, name));
@@ -26,7 +24,7 @@ impl Node {
 
     /// It ends when that box has let go or has no copy any more, when the role is taken from this one, and with a
     /// takeover, which says that the other is off.
-    pub(in crate::core::node) fn sweep_contested(&mut self) {
+    pub(in crate::node) fn sweep_contested(&mut self) {
         let stands = |name: &str, by: &BoxName| {
             let may_use = |report: &Report| report.drbd.known().is_none() || is_primary(report, name);
             let has_let_go = |peer: &Peer| peer.is_connected() && peer.role == Role::Secondary;

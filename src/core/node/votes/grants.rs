@@ -2,16 +2,15 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use super::Counted;
-use crate::core::{
-    model::{
-        drbd::{DiskState, Role, vote::VoteMessage},
-        intent::{Assignment, Stamp, cluster},
-        message::Message,
-        values::names::{BoxName, VolumeId},
-    },
-    node::{Node, Output, state::Due},
+use holdfast_model::{
+    drbd::{DiskState, Role, vote::VoteMessage},
+    intent::{Assignment, Stamp, is_majority_of_use},
+    message::Message,
+    values::names::{BoxName, VolumeId},
 };
+
+use super::Counted;
+use crate::node::{Node, Output, state::Due};
 
 impl Node {
     /// Whether it is not granted now, whoever holds it. What keeps two sides apart is `Vote::ask`; here it
@@ -60,7 +59,7 @@ impl Node {
         a.is_some_and(|a| self.sides(a).any(|side| !sides.contains(side)))
     }
 
-    pub(in crate::core::node) fn vote_message(&mut self, from: BoxName, message: VoteMessage) {
+    pub(in crate::node) fn vote_message(&mut self, from: BoxName, message: VoteMessage) {
         // Its link may not be cut yet.
         let stranger = !self.intent.members.contains_key(&from);
         match message {
@@ -114,7 +113,7 @@ impl Node {
     pub(super) fn check_unsure(&mut self) {
         let intent = Arc::clone(&self.intent);
         let two = |a: &&Assignment| {
-            let votes = a.fenced || cluster::is_majority_of_use(&intent.members);
+            let votes = a.fenced || is_majority_of_use(&intent.members);
             votes && self.sides(a).count() == 2 && !self.is_known(&a.id)
         };
         let unsure: BTreeSet<VolumeId> =
@@ -158,13 +157,13 @@ impl Node {
     }
 
     /// Its link is new: it may have begun anew.
-    pub(in crate::core::node) fn untold(&mut self, name: &BoxName) {
+    pub(in crate::node) fn untold(&mut self, name: &BoxName) {
         self.votes.told.retain(|(to, _)| to != name);
     }
 
     /// Boxes that are members no more, or that have a new life under an old name: what they granted is void,
     /// and what they said.
-    pub(in crate::core::node) fn forget_voters(&mut self, gone: &BTreeSet<BoxName>) {
+    pub(in crate::node) fn forget_voters(&mut self, gone: &BTreeSet<BoxName>) {
         for name in gone {
             self.untold(name);
             self.votes.freed.values_mut().for_each(|freed| freed.retain(|side| side != name));

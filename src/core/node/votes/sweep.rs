@@ -2,12 +2,13 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use crate::core::{
-    model::{
-        drbd::{DrbdVersion, fence::FenceCode, vote::Vote},
-        report::Source,
-        values::names::{BoxName, VolumeId},
-    },
+use holdfast_model::{
+    drbd::{DrbdVersion, fence::FenceCode, vote::Vote},
+    report::Source,
+    values::names::{BoxName, VolumeId},
+};
+
+use crate::{
     node::{Node, Output, state::Campaign},
     world::membership,
 };
@@ -19,7 +20,7 @@ const MIND_MS: u64 = 1_000;
 
 impl Node {
     /// When something is to be done about votes though nothing happens.
-    pub(in crate::core::node) fn votes_due_ms(&self) -> Option<u64> {
+    pub(in crate::node) fn votes_due_ms(&self) -> Option<u64> {
         let owes = self.reports.iter().any(|(name, report)| name != &self.me && !report.unsure.is_empty());
         let needs = self.votes.campaigns.values().any(Campaign::needs_grants);
         let lags = !self.left_behind().is_empty() || !self.caught_up().is_empty();
@@ -28,7 +29,7 @@ impl Node {
     }
 
     /// Asks for what is needed, gives back what is not, and answers the kernels that have waited long enough.
-    pub(in crate::core::node) fn check_votes(&mut self) {
+    pub(in crate::node) fn check_votes(&mut self) {
         if self.now_ms < self.votes.sweep_ms {
             return;
         }
@@ -145,12 +146,12 @@ impl Node {
     }
 
     /// The kernel was looked at.
-    pub(in crate::core::node) fn links_seen(&mut self, met: BTreeSet<String>) {
+    pub(in crate::node) fn links_seen(&mut self, met: BTreeSet<String>) {
         self.votes.met = met;
     }
 
     /// All requests to look at it up to this number are answered by what was seen.
-    pub(in crate::core::node) fn links_looked(&mut self, upto: u64) {
+    pub(in crate::node) fn links_looked(&mut self, upto: u64) {
         let met = std::mem::take(&mut self.votes.met);
         let ids = met.iter().filter_map(|name| Some(self.intent.assignment_of(name)?.id.clone()));
         for id in ids.collect::<Vec<_>>() {

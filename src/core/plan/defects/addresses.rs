@@ -1,11 +1,12 @@
 //! DRBD 9: a link that gets other addresses is ended, and a copy that leaves a Primary is outdated. These rules keep
 //! that from the last good copy, where the Primary has none of its own.
 
-use crate::core::{
-    model::drbd::{
-        DiskState, Role,
-        res_file::{self, ConfFile},
-    },
+use holdfast_model::drbd::{
+    DiskState, Role,
+    res_file::{self, ConfFile},
+};
+
+use crate::{
     plan::{
         here::{Here, Own, can_attach, needs_new_file},
         lvs::by_old_file,
@@ -15,13 +16,13 @@ use crate::core::{
 };
 
 /// Only addresses have changed since the file was written.
-pub(in crate::core::plan) fn is_moved(text: &str, file: &ConfFile) -> bool {
+pub(in crate::plan) fn is_moved(text: &str, file: &ConfFile) -> bool {
     res_file::crc(text) != file.crc && res_file::crc_but_addresses(text) == file.crc_but_addresses
 }
 
 /// DRBD 9 outdates the copy that leaves a Primary, if that has another good one. A Primary whose own copy is being
 /// filled believes an old copy that has just come back: then no good one would be left.
-pub(in crate::core::plan) fn keep_source(own: &Own<'_>) -> Option<Next> {
+pub(in crate::plan) fn keep_source(own: &Own<'_>) -> Option<Next> {
     let Own { here, a, drbd, .. } = *own;
     let file = own.file.filter(|file| drbd.is_9() && file.majority && needs_new_file(own))?;
     let is_filled = |copy: &Replica<'_>| {
@@ -40,7 +41,7 @@ pub(in crate::core::plan) fn keep_source(own: &Own<'_>) -> Option<Next> {
 /// A Primary that ends a link checks only at the start that another good copy is left, and that one may be dead
 /// without its knowing (`change_cluster_wide_state` in drbd_state.c). So it goes last: a box that has written the new
 /// file was alive after the change.
-pub(in crate::core::plan) fn follow_copies(own: &Own<'_>) -> Option<Next> {
+pub(in crate::plan) fn follow_copies(own: &Own<'_>) -> Option<Next> {
     let Own { here, a, leg, drbd, .. } = *own;
     own.resource
         .filter(|r| drbd.is_9() && r.role == Role::Primary && r.disk() == Some(DiskState::Diskless))?;

@@ -1,23 +1,22 @@
 //! DRBD 9 can miss a peer's answer during an attach, and then stays Negotiating.
 
-use crate::core::{
-    model::{
-        drbd::{DiskState, Peer, Role},
-        step::Step,
-        values::names::BoxName,
-    },
-    plan::{here::Own, waits::Next},
+use holdfast_model::{
+    drbd::{DiskState, Peer, Role},
+    step::Step,
+    values::names::BoxName,
 };
+
+use crate::plan::{here::Own, waits::Next};
 
 /// DRBD 9: where Negotiating outlasts the job that attached the disk, the kernel has missed a peer's answer. Once the copy is
 /// detached, the other rules say when it is attached again.
-pub(in crate::core::plan) fn end_attach(own: &Own<'_>) -> Option<Next> {
+pub(in crate::plan) fn end_attach(own: &Own<'_>) -> Option<Next> {
     let (_, device) = own.own_running().filter(|_| own.drbd.is_9())?;
     (device.disk == DiskState::Negotiating).then(|| Next::Do(vec![Step::EndAttach { resource: own.name() }]))
 }
 
 /// DRBD 9: a peer still waits for what this Primary answered when its disk was attached.
-pub(in crate::core::plan) fn reconnect(own: &Own<'_>) -> Option<Next> {
+pub(in crate::plan) fn reconnect(own: &Own<'_>) -> Option<Next> {
     let Own { here, a, .. } = *own;
     let resource = own.resource.filter(|r| own.drbd.is_9() && r.role == Role::Primary)?;
     let negotiates = |name: &BoxName| {

@@ -5,16 +5,17 @@
 //! newer generation, so copies of one generation differ only in the writes that were in flight. As after a power cut,
 //! the Primary's copy decides those. DRBD may have cleared their marks, so the resync is a full one.
 
-use crate::core::{
-    model::{
-        drbd::DiskState,
-        step::{SeedHow, Step},
-    },
+use holdfast_model::{
+    drbd::DiskState,
+    step::{SeedHow, Step},
+};
+
+use crate::{
     plan::{here::Own, waits::Next},
     world::replica::Replica,
 };
 
-pub(in crate::core::plan) fn revive(own: &Own<'_>) -> Option<Next> {
+pub(in crate::plan) fn revive(own: &Own<'_>) -> Option<Next> {
     let Own { here, a, .. } = *own;
     let primary = here.report.missed_writes.get(&a.id)?.primary?;
     let (resource, _) = own.own_running().filter(|(it, _)| here.current && it.is_outdated_everywhere())?;

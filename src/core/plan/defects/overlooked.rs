@@ -4,22 +4,23 @@
 //! finished connecting, that ignores it (`receive_state` in drbd_receiver.c, 9.3.3), and only marks its writes from then
 //! on. Reconnecting would clear the marks without a resync.
 
-use crate::core::{
-    model::{
-        drbd::{DiskState, Peer, ReplicationState, Role},
-        step::Step,
-    },
+use holdfast_model::{
+    drbd::{DiskState, Peer, ReplicationState, Role},
+    step::Step,
+};
+
+use crate::{
     plan::{here::Own, waits::Next},
     world::replica::Replica,
 };
 
-pub(in crate::core::plan) fn resync(own: &Own<'_>) -> Option<Next> {
+pub(in crate::plan) fn resync(own: &Own<'_>) -> Option<Next> {
     let source = Replica::new(&own.here.world, own.a, own.here.me, own.leg);
     source.overlooked_copy().filter(|_| source.is_up_to_date()).map(|target| resync_to(own, &target))
 }
 
 /// The source of a one-sided resync needs a new generation, which is safe only while nobody writes.
-pub(in crate::core::plan) fn restart(own: &Own<'_>) -> Option<Next> {
+pub(in crate::plan) fn restart(own: &Own<'_>) -> Option<Next> {
     own.resource.filter(|it| !it.has_primary())?;
     one_sided(own, Peer::reconciles).map(|target| resync_to(own, &target))
 }
@@ -37,7 +38,7 @@ fn resync_to(own: &Own<'_>, target: &Replica<'_>) -> Next {
 /// The cluster store depends on this, since it is never unused. A volume with a diskless leg is excluded: those marks may be
 /// the only record of a client's last write. The source may also wait for a copy that has meanwhile synced from a third.
 /// If the target is the Primary, the source cannot check its state before the reconnect, so nothing is planned.
-pub(in crate::core::plan) fn cancel(own: &Own<'_>) -> Option<Next> {
+pub(in crate::plan) fn cancel(own: &Own<'_>) -> Option<Next> {
     let has_missed_end = |link: &Peer| link.lacks_bitmap() && link.disk() == Some(DiskState::Inconsistent);
     let target = one_sided(own, |link| link.reconciles() || has_missed_end(link))?;
 

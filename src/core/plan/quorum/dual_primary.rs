@@ -1,17 +1,18 @@
 //! DRBD 9: two Primaries that lose only their link both keep quorum. So that link has fencing while both are Primary, and
 //! `stale::dual_primary` decides which continues. A single Primary has no fencing, and needs no daemon.
 
-use crate::core::{
-    model::{
-        drbd::{
-            Device, Resource, Role,
-            dual_primary::{DualStep, SINCE_LEVEL, bit, is_fenced, primary_peers},
-            res_file::ConfFile,
-            vote::Verdict,
-        },
-        rule,
-        step::Step,
+use holdfast_model::{
+    drbd::{
+        Device, Resource, Role,
+        dual_primary::{DualStep, SINCE_LEVEL, bit, is_fenced, primary_peers},
+        res_file::ConfFile,
+        vote::Verdict,
     },
+    rule,
+    step::Step,
+};
+
+use crate::{
     plan::{
         here::{Here, Own},
         waits::{Next, WaitsFor},
@@ -23,7 +24,7 @@ use crate::core::{
 /// its links open and its file current.
 ///
 /// Prevents: the target of a migration dies, and the guest on the source stays frozen until that box is back.
-pub(in crate::core::plan) fn thaw(own: &Own<'_>) -> Option<Next> {
+pub(in crate::plan) fn thaw(own: &Own<'_>) -> Option<Next> {
     let (resource, _) = own.own_running().filter(|(resource, _)| own.drbd.is_9() && is_fenced(resource))?;
     let step = |act| vec![Step::DualPrimary { resource: own.name(), act }];
     let closed = resource.peers.iter().filter(|(_, peer)| peer.is_standalone());
@@ -44,7 +45,7 @@ pub(in crate::core::plan) fn thaw(own: &Own<'_>) -> Option<Next> {
 /// not: it would resync that copy, and the other would then forget which of its writes that lacks.
 ///
 /// Prevents: the source loses its link to a copy, and writes on. The target is a client, and keeps reading from that copy.
-pub(in crate::core::plan) fn drop_stale_copy(own: &Own<'_>) -> Option<Next> {
+pub(in crate::plan) fn drop_stale_copy(own: &Own<'_>) -> Option<Next> {
     let is_diskless_primary =
         |(it, device): &(&Resource, &Device)| it.role == Role::Primary && device.is_diskless();
     let (resource, _) =
@@ -61,7 +62,7 @@ pub(in crate::core::plan) fn drop_stale_copy(own: &Own<'_>) -> Option<Next> {
 ///
 /// Prevents: the link between a migration's source and target fails. The source writes with the tie-breaker's vote, and the
 /// guest resumes on the target's stale copy.
-pub(in crate::core::plan) fn switch_fencing(here: &Here<'_>, name: &str, steps: &mut Vec<Step>) {
+pub(in crate::plan) fn switch_fencing(here: &Here<'_>, name: &str, steps: &mut Vec<Step>) {
     let file = here.report.conf.known().and_then(|files| files.get(name));
     let (Some(file), Some(resources)) = (file, here.report.drbd.known()) else { return };
     let resource = resources.get(name);

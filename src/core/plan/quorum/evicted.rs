@@ -3,13 +3,14 @@
 //!
 //! Old and new majorities share a copy only as long as no other vote is added.
 
-use crate::core::{
-    model::{
-        drbd::{ConnectionState, DiskState, Peer, Resource, res_file::ConfFile},
-        intent::{Assignment, Removal},
-        step::Step,
-        values::names::BoxName,
-    },
+use holdfast_model::{
+    drbd::{ConnectionState, DiskState, Peer, Resource, res_file::ConfFile},
+    intent::{Assignment, Removal},
+    step::Step,
+    values::names::BoxName,
+};
+
+use crate::{
     plan::{
         here::{Here, Own, can_attach, has_good_elsewhere},
         lvs::by_old_file,
@@ -23,7 +24,7 @@ use crate::core::{
 ///
 /// Prevents: of three copies, A is evicted and T is added. B has not dropped A, and has quorum with it. C has dropped A,
 /// and keeps quorum with T. Both sides are written.
-pub(in crate::core::plan) fn vote_last(own: &Own<'_>) -> Option<Next> {
+pub(in crate::plan) fn vote_last(own: &Own<'_>) -> Option<Next> {
     let Own { here, a, leg, drbd, .. } = *own;
     let is_new_voter = leg.pool.is_none() && own.file.is_none();
     if !drbd.is_9() || !is_new_voter || a.gone.is_empty() {
@@ -60,7 +61,7 @@ fn is_known_down(world: &World<'_>, peer: &Peer, resource: &str) -> bool {
 ///
 /// Prevents: A is evicted while it is away. It returns before B and T have dropped it, and writes with T's vote while B
 /// is partitioned. Then B drops A, and serves stale data.
-pub(in crate::core::plan) fn drop_last(own: &Own<'_>) -> Option<Next> {
+pub(in crate::plan) fn drop_last(own: &Own<'_>) -> Option<Next> {
     let Own { a, leg, .. } = *own;
     let file = own.file.filter(|file| can_tie(file))?;
     let (on, id) = a.left_out().find(|(_, id)| file.has_disk(*id))?;
@@ -146,7 +147,7 @@ fn tie_breakers<'a>(me: &Replica<'a>) -> impl Iterator<Item = Replica<'a>> {
 }
 
 /// If this box's copy was left out: the remaining copies that have not dropped it yet. See [`drop_last`].
-pub(in crate::core::plan) fn still_counting<'a>(
+pub(in crate::plan) fn still_counting<'a>(
     here: &Here<'a>,
     a: &'a Assignment,
     removal: &Removal,
@@ -157,7 +158,7 @@ pub(in crate::core::plan) fn still_counting<'a>(
 }
 
 /// A remaining copy has no quorum, or would have none without the left-out copy on this box.
-pub(in crate::core::plan) fn is_awaited(here: &Here<'_>, a: &Assignment, removal: &Removal) -> bool {
+pub(in crate::plan) fn is_awaited(here: &Here<'_>, a: &Assignment, removal: &Removal) -> bool {
     let file = here.report.conf.known().and_then(|files| files.get(&removal.resource));
     let can_come_up =
         file.zip(removal.had_node_id).is_some_and(|(file, id)| can_tie(file) && file.has_disk(id))
@@ -169,7 +170,7 @@ pub(in crate::core::plan) fn is_awaited(here: &Here<'_>, a: &Assignment, removal
 }
 
 /// The steps for a copy that [`is_awaited`]. It connects only to copies, since a tie-breaker would let it continue alone.
-pub(in crate::core::plan) fn meet(name: &str, up: Option<&Resource>) -> Vec<Step> {
+pub(in crate::plan) fn meet(name: &str, up: Option<&Resource>) -> Vec<Step> {
     let Some(up) = up.filter(|up| up.peers.values().all(|peer| peer.is_client() || !peer.is_standalone()))
     else {
         return vec![Step::adjust(name.to_owned(), Vec::new())];
@@ -180,7 +181,7 @@ pub(in crate::core::plan) fn meet(name: &str, up: Option<&Resource>) -> Vec<Step
 }
 
 /// A remaining copy has quorum only with the left-out one, so it drops that while it is up.
-pub(in crate::core::plan) fn holds_quorum(here: &Here<'_>, a: &Assignment, removal: &Removal) -> bool {
+pub(in crate::plan) fn holds_quorum(here: &Here<'_>, a: &Assignment, removal: &Removal) -> bool {
     still_counting(here, a, removal).any(|copy| removal.had_node_id.is_some_and(|id| depends_on(&copy, id)))
 }
 

@@ -1,10 +1,11 @@
-//! DRBD 9: a box that has [released its copy](crate::core::model::intent::Leg::had_copy) keeps a full vote with each
+//! DRBD 9: a box that has [released its copy](holdfast_model::intent::Leg::had_copy) keeps a full vote with each
 //! copy whose file does not call it diskless yet. It could give that vote to two copies in turn.
 //!
 //! `withhold_vote` prevents that only while the box's daemon watches.
 
-use crate::core::{
-    model::step::Step,
+use holdfast_model::step::Step;
+
+use crate::{
     plan::{
         here::{Own, has_good_elsewhere, is_detached, needs_new_file},
         waits::{Next, WaitsFor},
@@ -22,7 +23,7 @@ fn can_diverge(own: &Own<'_>) -> bool {
 ///
 /// Prevents: B has released its copy. A is down, and C writes with B's vote. B and C lose power. B boots, does not know
 /// whom it voted for, and gives the stale A a majority.
-pub(in crate::core::plan) fn come_up_last(own: &Own<'_>) -> Option<Next> {
+pub(in crate::plan) fn come_up_last(own: &Own<'_>) -> Option<Next> {
     let Own { here, a, leg, drbd, .. } = *own;
     if !leg.had_copy || own.resource.is_some() || !can_diverge(own) {
         return None;
@@ -49,7 +50,7 @@ fn may_be_up_to_date(copy: Replica<'_>) -> bool {
 ///
 /// Prevents: B releases its copy, and its daemon dies. A is partitioned, and C writes with B's vote and fails. A
 /// reconnects to B, and has a majority on stale data.
-pub(in crate::core::plan) fn shun_former_copy(own: &Own<'_>) -> Option<Next> {
+pub(in crate::plan) fn shun_former_copy(own: &Own<'_>) -> Option<Next> {
     let Own { here, a, leg, .. } = *own;
     let file = own.file.filter(|_| leg.pool.is_some() && can_diverge(own))?;
     let (resource, _) = own.own_running().filter(|(it, _)| it.lacks_quorum() && !it.has_up_to_date_peer())?;

@@ -1,15 +1,14 @@
 //! DRBD 8.4: a Primary that loses its peer freezes its I/O (`fencing resource-and-stonith`) until the boxes have voted on
 //! which copy continues. These rules carry out the result.
 
-use crate::core::{
-    model::{
-        drbd::{Device, DiskState, Peer, Resource, Role, fence, res_file, vote::Verdict},
-        report::TroubleKind,
-        rule::{self, Named},
-        step::{Step, lane},
-    },
-    plan::here::Own,
+use holdfast_model::{
+    drbd::{Device, DiskState, Peer, Resource, Role, fence, res_file, vote::Verdict},
+    report::TroubleKind,
+    rule::{self, Named},
+    step::{Step, lane},
 };
+
+use crate::plan::here::Own;
 
 /// This box's copy, which is Primary.
 struct Primary<'a> {

@@ -1,17 +1,18 @@
 //! DRBD 9: rules for the time in which a new copy [joins](Leg::joins). Each kernel counts votes by its own file, so an
 //! *original* copy that does not know of the new one has another majority than those that do.
 
-use crate::core::{
-    model::{
-        drbd::{
-            DiskState, Peer, Resource,
-            res_file::{self, ConfFile},
-        },
-        intent::Leg,
-        report::Known,
-        step::Step,
-        values::names::BoxName,
+use holdfast_model::{
+    drbd::{
+        DiskState, Peer, Resource,
+        res_file::{self, ConfFile},
     },
+    intent::Leg,
+    report::Known,
+    step::Step,
+    values::names::BoxName,
+};
+
+use crate::{
     plan::{
         growth::grow_to_meet,
         here::{Own, forgotten, has_good_elsewhere, needs_new_file},
@@ -32,7 +33,7 @@ fn short_file(own: &Own<'_>) -> String {
 }
 
 /// This box has that file. It came from the box's own records, so restoring the links needs no leader.
-pub(in crate::core::plan) fn has_short_file(own: &Own<'_>) -> bool {
+pub(in crate::plan) fn has_short_file(own: &Own<'_>) -> bool {
     own.a.legs.values().any(|leg| leg.joins)
         && own.file.is_some_and(|file| file.crc == res_file::crc(&short_file(own)))
 }
@@ -42,7 +43,7 @@ pub(in crate::core::plan) fn has_short_file(own: &Own<'_>) -> bool {
 ///
 /// Prevents: A goes down just as C is added. B is written, and fails. A returns with the new file, and forms a majority
 /// with the empty C on stale data.
-pub(in crate::core::plan) fn keep_voters(own: &Own<'_>) -> Option<Next> {
+pub(in crate::plan) fn keep_voters(own: &Own<'_>) -> Option<Next> {
     let Own { here, a, .. } = *own;
     let file = own.file.filter(|file| own.drbd.is_9() && !a.is_meta() && file.has_disk(own.leg.node_id))?;
     let others = Replica::copies(&here.world, a).filter(|copy| copy.on != here.me);
@@ -69,7 +70,7 @@ pub(in crate::core::plan) fn keep_voters(own: &Own<'_>) -> Option<Next> {
 ///
 /// Prevents: C joins A and B, but B never learns of it. A is partitioned, and B writes with T's vote. A then forms a
 /// majority with C, and both sides are written.
-pub(in crate::core::plan) fn meet_old(own: &Own<'_>) -> Option<Next> {
+pub(in crate::plan) fn meet_old(own: &Own<'_>) -> Option<Next> {
     let Own { here, a, leg, .. } = *own;
     let new = a.legs.values().find(|new| new.joins && is_original(leg))?;
     let (other, _) = a.legs.iter().find(|(on, leg)| *on != here.me && is_original(leg))?;
@@ -140,14 +141,14 @@ fn is_isolated(own: &Own<'_>, resource: &Resource, new: &Leg) -> bool {
 
 /// A kernel with this file and link counts the leg as what it is. The file may be ahead of the kernel, which then takes a
 /// new copy for the tie-breaker that its box was before.
-pub(in crate::core::plan) fn is_counted(leg: &Leg, file: &ConfFile, link: Option<&Peer>) -> bool {
+pub(in crate::plan) fn is_counted(leg: &Leg, file: &ConfFile, link: Option<&Peer>) -> bool {
     let has_copy = leg.pool.is_some();
     let knows = |peer: &Peer| file.adjusted || peer.device().is_some_and(|device| device.client != has_copy);
     file.has_disk(leg.node_id) == has_copy && link.is_some_and(|peer| !peer.is_standalone() && knows(peer))
 }
 
 /// An original copy is up here, and its kernel does not count the joining one yet.
-pub(in crate::core::plan) fn is_new_to_kernel(own: &Own<'_>) -> bool {
+pub(in crate::plan) fn is_new_to_kernel(own: &Own<'_>) -> bool {
     let is_known = |new: &Leg| own.file.is_some_and(|file| file.adjusted && file.has_disk(new.node_id));
     is_original(own.leg)
         && own.resource.is_some()
@@ -168,7 +169,7 @@ fn has_missed_partition(own: &Own<'_>, other: &BoxName) -> bool {
 /// With more legs, old and new majorities overlap.
 ///
 /// Prevents: the leader A still runs by a file for two, without quorum. It is partitioned, and B and C elect a second leader.
-pub(in crate::core::plan) fn follow_leader(own: &Own<'_>) -> Option<Next> {
+pub(in crate::plan) fn follow_leader(own: &Own<'_>) -> Option<Next> {
     let Own { here, a, leg, drbd, .. } = *own;
     let has_joined = own.file.is_some_and(|file| file.has_disk(leg.node_id) == leg.pool.is_some());
     if !a.is_meta() || !drbd.is_9() || a.legs.len() != 3 || has_joined || leg.had_copy {

@@ -1,18 +1,17 @@
 //! The few changes that a box makes without a leader, mostly so that one can be elected.
 
+use holdfast_model::{
+    drbd::{Role, res_file},
+    intent::Assignment,
+    step::Step,
+};
+
 use super::{frozen, joining::has_short_file};
-use crate::core::{
-    model::{
-        drbd::{Role, res_file},
-        intent::Assignment,
-        step::Step,
-    },
-    plan::{
-        bring_up::{is_unadjusted, needs_no_leader},
-        here::{Here, Own, can_attach, forgotten, needs_new_file},
-        lvs::by_old_file,
-        waits::{Next, WaitsFor},
-    },
+use crate::plan::{
+    bring_up::{is_unadjusted, needs_no_leader},
+    here::{Here, Own, can_attach, forgotten, needs_new_file},
+    lvs::by_old_file,
+    waits::{Next, WaitsFor},
 };
 
 /// DRBD 8.4: a Primary that is frozen or has lost its data follows the rules in [`frozen`], before all others and also
@@ -20,7 +19,7 @@ use crate::core::{
 ///
 /// Prevents: a Primary loses its peer and freezes. Another rule waits for a disk, a file or a leader, so I/O never resumes
 /// although the vote is decided.
-pub(in crate::core::plan) fn thaw(own: &Own<'_>) -> Option<Next> {
+pub(in crate::plan) fn thaw(own: &Own<'_>) -> Option<Next> {
     let steps = frozen::next(own)?;
     let steps = if steps.is_empty() { readdress(own) } else { Some(steps) };
     Some(steps.map_or(Next::Wait(WaitsFor::Votes), Next::Do))
@@ -31,7 +30,7 @@ pub(in crate::core::plan) fn thaw(own: &Own<'_>) -> Option<Next> {
 ///
 /// Prevents: a daemon restarts with a local store that is older than its running resource. It restores a former set of
 /// voters, and has quorum apart from the others.
-pub(in crate::core::plan) fn keep_old_file(own: &Own<'_>) -> Option<Next> {
+pub(in crate::plan) fn keep_old_file(own: &Own<'_>) -> Option<Next> {
     if !needs_new_file(own) || own.resource.is_none() || own.here.current || has_short_file(own) {
         return None;
     }
@@ -61,6 +60,6 @@ fn readdress(own: &Own<'_>) -> Option<Vec<Step>> {
 }
 
 /// The cluster store continues with only this box's copy, for example after a takeover.
-pub(in crate::core::plan) fn stands_alone(here: &Here<'_>, a: &Assignment) -> bool {
+pub(in crate::plan) fn stands_alone(here: &Here<'_>, a: &Assignment) -> bool {
     a.is_meta() && !a.gone.is_empty() && a.legs.keys().eq([here.me])
 }

@@ -1,11 +1,12 @@
 //! While a leg is being removed, the kernels disagree on who votes. These rules order the change.
 
+use holdfast_model::{
+    drbd::{DiskState, Resource, Role},
+    intent::Removal,
+};
+
 use super::{evicted::holds_quorum, leaderless::stands_alone};
-use crate::core::{
-    model::{
-        drbd::{DiskState, Resource, Role},
-        intent::Removal,
-    },
+use crate::{
     plan::{
         bring_up::needs_adjust,
         here::{Own, can_attach, has_good_elsewhere, is_up_there, needs_new_file, removals_elsewhere},
@@ -21,7 +22,7 @@ use crate::core::{
 ///
 /// Prevents: the removed leg is still Primary when the others drop it, and both sides are written. Or two copies run
 /// without quorum between two tie-breakers, and a stale one is opened.
-pub(in crate::core::plan) fn keep_links(own: &Own<'_>) -> Option<Next> {
+pub(in crate::plan) fn keep_links(own: &Own<'_>) -> Option<Next> {
     let Own { here, a, .. } = *own;
     if !needs_adjust(own) || stands_alone(here, a) {
         return None;
@@ -74,7 +75,7 @@ fn is_sync_source(own: &Own<'_>, resource: &Resource, removal: &Removal) -> bool
 ///
 /// Prevents: an evicted box returns, attaches its copy, and is made a tie-breaker. DRBD compares that copy with no other,
 /// so `adjust` never detaches it, and it stays UpToDate with stale data.
-pub(in crate::core::plan) fn drop_given_up_copy(own: &Own<'_>) -> Option<Next> {
+pub(in crate::plan) fn drop_given_up_copy(own: &Own<'_>) -> Option<Next> {
     let Own { here, a, leg, .. } = *own;
     let resource = own.resource.filter(|_| leg.pool.is_none() && !needs_new_file(own))?;
     let has_idle_copy = resource.role == Role::Secondary && resource.disk() == Some(DiskState::UpToDate);

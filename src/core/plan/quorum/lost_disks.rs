@@ -1,11 +1,12 @@
 //! DRBD 9: a copy that may be stale does not use the vote of a box that has lost its disk, or of another stale copy.
 
+use holdfast_model::{
+    drbd::{DiskState, Peer},
+    step::Step,
+};
+
 use super::missed_writes::{Awaited, awaited, stay_detached};
-use crate::core::{
-    model::{
-        drbd::{DiskState, Peer},
-        step::Step,
-    },
+use crate::{
     plan::{
         bring_up::{bring_up, demote, needs_adjust},
         growth::grow_to_meet,
@@ -21,7 +22,7 @@ use crate::core::{
 ///
 /// Prevents: A loses its disk. B is written, and loses its disk and its daemon. A attaches, and DRBD calls it UpToDate
 /// beside the diskless B, whose vote gives it quorum on stale data.
-pub(in crate::core::plan) fn wait_for_unheard(own: &Own<'_>) -> Option<Next> {
+pub(in crate::plan) fn wait_for_unheard(own: &Own<'_>) -> Option<Next> {
     let Own { here, a, drbd, .. } = *own;
     let (resource, _) = own.own_running().filter(|(it, _)| is_detached(own) && !it.has_up_to_date_peer())?;
     if !drbd.is_9() || !a.born || a.is_meta() {
@@ -34,13 +35,13 @@ pub(in crate::core::plan) fn wait_for_unheard(own: &Own<'_>) -> Option<Next> {
     Some(Next::Wait(WaitsFor::Newest(lost.on.clone())))
 }
 
-/// An unused copy drops a quorum that it has only through an [untrusted vote](crate::core::stale::untrusted_votes). Closing
+/// An unused copy drops a quorum that it has only through an [untrusted vote](crate::stale::untrusted_votes). Closing
 /// the link would not do, since a quorum survives an orderly disconnect. `adjust` would restore the quorum, so it waits
 /// unless it has other work.
 ///
 /// Prevents: A is down, and B loses its disk and its daemon. C writes with B's vote, and fails. A returns, and B's kernel
 /// gives it a majority on stale data.
-pub(in crate::core::plan) fn refuse_vote(own: &Own<'_>) -> Option<Next> {
+pub(in crate::plan) fn refuse_vote(own: &Own<'_>) -> Option<Next> {
     let voter = own.here.stale.votes.voter(&own.here.world, own.here.me, &own.a.resource)?;
     let (resource, device) = own.own_running()?;
     if resource.has_quorum_alone() && resource.peers.values().any(Peer::has_lost_disk) {
@@ -57,7 +58,7 @@ pub(in crate::core::plan) fn refuse_vote(own: &Own<'_>) -> Option<Next> {
 ///
 /// Prevents: A is down, and B loses its disk. C writes, and fails. A and B's disk return, both UpToDate by their metadata.
 /// They form a stale majority, and may overwrite C.
-pub(in crate::core::plan) fn meet_newer(own: &Own<'_>) -> Option<Next> {
+pub(in crate::plan) fn meet_newer(own: &Own<'_>) -> Option<Next> {
     let knows_newer_copies = own.replica().awaited_unknown_copy().is_none();
     match awaited(own).filter(|_| knows_newer_copies) {
         None => stay_detached(own, own.leg).map(|wait| demote(own).unwrap_or(wait)),

@@ -1,12 +1,11 @@
 //! Resolves a split brain of the cluster store in favour of the leader's copy.
 
-use crate::core::{
-    model::step::{LvRef, Only, Step},
-    plan::{
-        here::{Own, split_from_leader},
-        lvs::lv_of,
-        waits::Next,
-    },
+use holdfast_model::step::{LvRef, Only, Step};
+
+use crate::plan::{
+    here::{Own, split_from_leader},
+    lvs::lv_of,
+    waits::Next,
 };
 
 /// Deletes this box's copy of the cluster store once DRBD reports a split brain between it and the leader's UpToDate
@@ -15,7 +14,7 @@ use crate::core::{
 ///
 /// Prevents: a leader dies with an unacknowledged commit, and another is elected. The two copies never connect again, so
 /// the store stays without redundancy.
-pub(in crate::core::plan) fn recreate(own: &Own<'_>) -> Option<Next> {
+pub(in crate::plan) fn recreate(own: &Own<'_>) -> Option<Next> {
     let Own { here, a, leg, .. } = *own;
     let node_id = split_from_leader(here, a, own.resource?)?;
     let (pool, lv) = lv_of(here, a, leg, 0)?;

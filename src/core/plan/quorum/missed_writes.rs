@@ -1,16 +1,17 @@
 //! DRBD 9: rules for a box whose copy is or was without its disk. Its
-//! [record](crate::core::model::report::missed_writes::MissedWrites) lists the *newer* copies, which may have been written
+//! [record](holdfast_model::report::missed_writes::MissedWrites) lists the *newer* copies, which may have been written
 //! with its vote meanwhile. The others may be *stale*.
 
 use std::collections::BTreeSet;
 
-use crate::core::{
-    model::{
-        drbd::{DiskState, Peer, Resource},
-        intent::{Assignment, Leg},
-        step::Step,
-        values::names::BoxName,
-    },
+use holdfast_model::{
+    drbd::{DiskState, Peer, Resource},
+    intent::{Assignment, Leg},
+    step::Step,
+    values::names::BoxName,
+};
+
+use crate::{
     plan::{
         here::Own,
         waits::{Next, WaitsFor},
@@ -19,7 +20,7 @@ use crate::core::{
 };
 
 /// What is known of the other copies, if some are newer and some may be stale.
-pub(in crate::core::plan) struct Awaited {
+pub(in crate::plan) struct Awaited {
     /// The box of a newer copy.
     pub newer: BoxName,
     /// The daemon of a newer copy is reachable.
@@ -35,7 +36,7 @@ pub(in crate::core::plan) struct Awaited {
 }
 
 /// See [`Awaited`]. Copies that were evicted or dropped with `only` do not count.
-pub(in crate::core::plan) fn awaited(own: &Own<'_>) -> Option<Awaited> {
+pub(in crate::plan) fn awaited(own: &Own<'_>) -> Option<Awaited> {
     let Own { here, a, leg, .. } = *own;
     let listed = &here.report.missed_writes.get(&a.id).filter(|_| leg.pool.is_some())?.copies;
     let all = here.world.intent.with_leaving(a);
@@ -84,7 +85,7 @@ fn is_connected_and_current(own: &Own<'_>, copy: &Replica<'_>) -> bool {
 ///
 /// Prevents: B loses its disk, and C writes and fails. B's disk returns and is UpToDate by its metadata, so a program
 /// opens stale data.
-pub(in crate::core::plan) fn stay_detached(own: &Own<'_>, leg: &Leg) -> Option<Next> {
+pub(in crate::plan) fn stay_detached(own: &Own<'_>, leg: &Leg) -> Option<Next> {
     let Own { here, a, .. } = *own;
     let copy = Replica::new(&here.world, a, here.me, leg);
     let on = if sees_up_to_date(own) { copy.awaited_unknown_copy() } else { copy.awaited_newer_copy() };
@@ -96,7 +97,7 @@ pub(in crate::core::plan) fn stay_detached(own: &Own<'_>, leg: &Leg) -> Option<N
 ///
 /// Prevents: B loses its disk while C is being synced. C finishes and is written, and A is removed. B's disk returns. With
 /// the new file, the "Outdated" C is the only absent copy, so DRBD gives B quorum on stale data.
-pub(in crate::core::plan) fn distrust_outdated(own: &Own<'_>) -> Option<Next> {
+pub(in crate::plan) fn distrust_outdated(own: &Own<'_>) -> Option<Next> {
     let Own { here, a, .. } = *own;
     let listed = &here.report.missed_writes.get(&a.id).filter(|_| !sees_up_to_date(own))?.copies;
     let (resource, _) =
@@ -111,7 +112,7 @@ pub(in crate::core::plan) fn distrust_outdated(own: &Own<'_>) -> Option<Next> {
 }
 
 /// The copy here may lack writes, and is attached only because an UpToDate peer is connected. The step checks that again.
-pub(in crate::core::plan) fn needs_source(own: &Own<'_>) -> bool {
+pub(in crate::plan) fn needs_source(own: &Own<'_>) -> bool {
     own.here.report.missed_writes.contains_key(&own.a.id) && sees_up_to_date(own)
 }
 
@@ -126,7 +127,7 @@ fn sees_up_to_date(own: &Own<'_>) -> bool {
 ///
 /// Prevents: A is down, and B loses its disk. C writes with B's vote, and fails. A returns, forms a majority with B's
 /// vote, and serves stale data.
-pub(in crate::core::plan) fn withhold_vote(own: &Own<'_>) -> Option<Next> {
+pub(in crate::plan) fn withhold_vote(own: &Own<'_>) -> Option<Next> {
     let (awaited, is_diskless) = (awaited(own), votes_without_disk(own));
     let resource = own.resource.filter(|_| is_diskless || awaited.is_some())?;
     let all = &own.here.world.intent.with_leaving(own.a);
@@ -195,7 +196,7 @@ impl Voter<'_> {
 }
 
 /// Closed links are left to [`withhold_vote`].
-pub(in crate::core::plan) fn switches_links(own: &Own<'_>) -> bool {
+pub(in crate::plan) fn switches_links(own: &Own<'_>) -> bool {
     votes_without_disk(own) || awaited(own).is_some()
 }
 

@@ -1,23 +1,21 @@
 //! DRBD 9: *strict* quorum (`quorum-minimum-redundancy majority`) counts only UpToDate copies. Beside enough of those, a strict
 //! copy needs no daemon.
 
-use crate::core::{
-    model::{
-        drbd::{DiskState, Peer, Resource, res_file::ConfFile},
-        intent::{Assignment, Leg},
-        rule,
-        step::Step,
-    },
-    plan::here::Here,
-    stale::untrusted_votes::doubted,
+use holdfast_model::{
+    drbd::{DiskState, Peer, Resource, res_file::ConfFile},
+    intent::{Assignment, Leg},
+    rule,
+    step::Step,
 };
+
+use crate::{plan::here::Here, stale::untrusted_votes::doubted};
 
 /// A copy that [may be stale](may_be_stale) is strict while it is down or without quorum, until the daemon has seen that the
 /// other votes can be trusted. Adds the step that begins or ends this. `own` is this box's leg, unless that is being removed.
 ///
 /// Prevents: a stale A connects to B, which has lost its disk. The kernel counts B's vote at once, and a program opens A
 /// before `refuse_vote` can drop the quorum.
-pub(in crate::core::plan) fn switch(
+pub(in crate::plan) fn switch(
     here: &Here<'_>,
     name: &str,
     own: Option<(&Assignment, &Leg)>,

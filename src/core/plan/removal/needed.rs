@@ -1,12 +1,13 @@
 //! A removed copy that may have the only current data. The others must be able to sync from it, or must not wait for it.
 
-use crate::core::{
-    model::{
-        drbd::{DiskState, DrbdVersion, Peer, Resource, Role, fence, res_file},
-        intent::{Assignment, Removal},
-        rule::{self, Named},
-        step::{Only, Step},
-    },
+use holdfast_model::{
+    drbd::{DiskState, DrbdVersion, Peer, Resource, Role, fence, res_file},
+    intent::{Assignment, Removal},
+    rule::{self, Named},
+    step::{Only, Step},
+};
+
+use crate::{
     plan::{
         here::{Here, has_good_elsewhere},
         lvs::refresh_lvs,

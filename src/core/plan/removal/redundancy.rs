@@ -1,11 +1,12 @@
 //! Evidence that other copies have all the data of a removed one.
 
-use crate::core::{
-    model::{
-        drbd::{Device, DiskState, DrbdVersion, Resource},
-        intent::{Assignment, Leg, Removal},
-    },
+use holdfast_model::{
+    drbd::{Device, DiskState, DrbdVersion, Resource},
+    intent::{Assignment, Leg, Removal},
     mutant,
+};
+
+use crate::{
     plan::{
         here::{Here, are_all_good_elsewhere, has_good_elsewhere},
         quorum::evicted::still_counting,
@@ -82,7 +83,7 @@ fn links_to_removed<'a>(
 
 /// Nobody waits for the copy's missing disk any more. Either another copy had all its data when it was lost or taken down,
 /// or it has been missing for so long that the volume continues without it.
-pub(in crate::core::plan) fn is_lost_for_good(here: &Here<'_>, removal: &Removal) -> bool {
+pub(in crate::plan) fn is_lost_for_good(here: &Here<'_>, removal: &Removal) -> bool {
     let Some(pool) = &removal.leg.pool else { return false };
     let (lost, a) = (&here.stale.lost, here.world.intent.assignments.get(&removal.id));
     let was_spared = lost.was_spared(&removal.resource)
@@ -94,7 +95,7 @@ pub(in crate::core::plan) fn is_lost_for_good(here: &Here<'_>, removal: &Removal
 
 /// The box continues as a diskless leg in both its file and its kernel, and all remaining copies are usable. Its old copy
 /// will never be compared, so no link has to wait for that disk.
-pub(in crate::core::plan) fn was_released(here: &Here<'_>, own: Option<(&Assignment, &Leg)>) -> bool {
+pub(in crate::plan) fn was_released(here: &Here<'_>, own: Option<(&Assignment, &Leg)>) -> bool {
     own.is_some_and(|(a, leg)| {
         let file = here.report.conf.known().and_then(|files| files.get(&a.resource));
         leg.had_copy

@@ -2,15 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use crate::core::{
-    model::{
-        drbd::{DiskState, Peer, Resource, Role},
-        intent::{Assignment, Leg},
-        report::missed_writes::MissedWrites,
-        rule::{self, Named},
-    },
-    stale::lost_copies::is_gone,
+use holdfast_model::{
+    drbd::{DiskState, Peer, Resource, Role},
+    intent::{Assignment, Leg},
+    report::missed_writes::MissedWrites,
+    rule::{self, Named},
 };
+
+use crate::stale::lost_copies::is_gone;
 
 /// The kernel has `new` in place of `old`.
 struct Event<'a> {

@@ -1,12 +1,13 @@
 //! Whether a copy may be the newest, or stale, although DRBD's states do not show it.
 
-use super::Replica;
-use crate::core::model::{
+use holdfast_model::{
     drbd::{DiskState, DrbdVersion, Peer, Resource, Role, vote::majority},
     report::{Report, missed_writes::MissedWrites},
     rule::{self, Named},
     values::names::BoxName,
 };
+
+use super::Replica;
 
 type Rule = fn(&Replica<'_>) -> bool;
 
@@ -55,7 +56,7 @@ impl<'a> Replica<'a> {
 
     /// By its box's last report, the copy lost its disk while no other had all its data. The cluster store is exempt: each box
     /// caches it in its local store, and offers that to the next leader.
-    pub(in crate::core::world) fn was_lost_alone(&self) -> bool {
+    pub(in crate::world) fn was_lost_alone(&self) -> bool {
         !self.a.is_meta() && self.last_report().is_some_and(|report| report.alone.contains(&self.a.resource))
     }
 

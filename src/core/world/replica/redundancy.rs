@@ -1,7 +1,8 @@
 //! Whether another copy has all the data of this one.
 
+use holdfast_model::drbd::{DiskState, Peer, Resource};
+
 use super::Replica;
-use crate::core::model::drbd::{DiskState, Peer, Resource};
 
 impl Replica<'_> {
     /// Another usable copy is known to have all its data. If this one is attached and may be current, DRBD has to have compared

@@ -20,9 +20,8 @@ use std::{
     path::Path,
 };
 
+use holdfast_model::values::size::Size;
 use nix::fcntl::OFlag;
-
-use crate::core::model::values::size::Size;
 
 const END_BYTES: u64 = 16 << 20;
 /// XFS rounds the size of a group up to blocks of 4 KiB, so the 31st begins up to 124 KiB behind the 31st

@@ -6,18 +6,16 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use holdfast_model::{
+    storage::disk::{Disk, NvmeIdents, Opinion, Standing},
+    values::{
+        names::{DiskIdent, DiskName},
+        size::Size,
+    },
+};
 use nix::libc;
 
-use crate::{
-    core::model::{
-        storage::disk::{Disk, NvmeIdents, Opinion, Standing},
-        values::{
-            names::{DiskIdent, DiskName},
-            size::Size,
-        },
-    },
-    edge::system::mountinfo::{self, Mount},
-};
+use crate::system::mountinfo::{self, Mount};
 
 /// Whole devices that are no disks: virtual, or on top of others, or with media that come and go.
 const NO_DISKS: [&str; 12] =

@@ -10,13 +10,11 @@ use std::{
     time::{Duration, Instant},
 };
 
+use holdfast_model::values::names::DiskIdent;
 use serde::Deserialize;
 
 use super::{Late, record::Record};
-use crate::{
-    core::model::values::names::DiskIdent,
-    edge::run::{Programs, run_to_end},
-};
+use crate::run::{Programs, run_to_end};
 
 /// A disk is asked so often.
 const EVERY: Duration = Duration::from_secs(3_600);
@@ -165,6 +163,6 @@ mod tests {
     #[test]
     fn a_damaged_answer_of_a_good_disk_is_no_failure() {
         let good = r#"{"device":{"name":"/dev/sdb"},"smart_status":{"passed":true}}"#;
-        crate::fuzz::runs::damaged(&[good], |text| assert_ne!(says_failing(text), Some(true)));
+        holdfast_testkit::runs::damaged(&[good], |text| assert_ne!(says_failing(text), Some(true)));
     }
 }

@@ -5,8 +5,9 @@
 
 use std::collections::BTreeMap;
 
+use holdfast_model::drbd::{Device, Peer, PeerDevice, ReplicationState, Resource};
+
 use super::{ConnectionSays, DeviceSays, Event, PeerDeviceSays, ResourceSays, Verb};
-use crate::core::model::drbd::{Device, Peer, PeerDevice, ReplicationState, Resource};
 
 /// What the lines so far add up to. Begin with a fresh one whenever the stream was restarted.
 #[derive(Clone, Debug, Default)]

@@ -15,11 +15,10 @@ use std::{
     time::{Duration, Instant},
 };
 
+use holdfast_model::drbd::{DrbdVersion, Resource};
+
 use super::{Event, Model, parse_line};
-use crate::{
-    core::model::drbd::{DrbdVersion, Resource},
-    edge::run::{Recorder, start_talker},
-};
+use crate::run::{Recorder, start_talker};
 
 /// A line longer than this is dropped; the longest seen is 500 bytes.
 const LINE_LIMIT_BYTES: usize = 16 << 10;
@@ -282,7 +281,7 @@ mod tests {
     use std::sync::mpsc::{Receiver, channel};
 
     use super::*;
-    use crate::edge::run::{EVENTS_FILE, Recording};
+    use crate::run::{EVENTS_FILE, Recording};
 
     const LIMIT: Duration = Duration::from_secs(20);
 

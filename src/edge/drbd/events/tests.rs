@@ -1,13 +1,11 @@
-use std::{
-    collections::BTreeMap,
-    path::{Path, PathBuf},
-};
+use std::{collections::BTreeMap, path::PathBuf};
+
+use holdfast_model::drbd::{Device, Peer, PeerDevice, Resource};
 
 use super::*;
-use crate::core::model::drbd::{Device, Peer, PeerDevice, Resource};
 
 fn fixtures() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/drbd")
+    holdfast_testkit::in_repo("tests/fixtures/drbd")
 }
 
 fn fixture(name: &str) -> String {
@@ -333,7 +331,7 @@ fn a_long_line_is_quoted_in_part() {
 fn mangled_lines_never_panic() {
     let text = fixture("9.2.18/events2-full-stream.n2.txt") + &fixture("8.4.11/events2-stream.n4.txt");
     let lines: Vec<&str> = text.lines().collect();
-    let mut random = crate::fuzz::random::Random::new(1);
+    let mut random = holdfast_testkit::random::Random::new(1);
     let mut below = |limit| random.below(limit);
     let mut model = Model::default();
     let mut understood = 0;

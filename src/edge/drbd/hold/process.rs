@@ -16,22 +16,23 @@ use std::{
     time::{Duration, Instant},
 };
 
+use holdfast_model::{
+    drbd::{dual_primary::is_fenced, res_file::ResFile, versions::SUSPEND_FREEZES},
+    report::hold::Held,
+    step::{
+        StepError,
+        errors::{is_locked, refused},
+    },
+    storage::lv::lv_path,
+};
 use nix::sys::stat::{major, minor};
 use serde::{Deserialize, Serialize};
 
 use super::{Places, each};
 use crate::{
-    core::model::{
-        drbd::{dual_primary::is_fenced, res_file::ResFile, versions::SUSPEND_FREEZES},
-        report::hold::Held,
-        step::StepError,
-        storage::lv::lv_path,
-    },
-    edge::{
-        drbd::{Drbd, call},
-        outcome::{is_locked, refused, system_error},
-        run::{NO_DEADLINE, Programs, Tool, run},
-    },
+    drbd::{Drbd, call},
+    outcome::system_error,
+    run::{NO_DEADLINE, Programs, Tool, run},
 };
 
 const NOTES: &str = "/run/holdfast/holds";

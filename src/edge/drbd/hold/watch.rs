@@ -4,14 +4,12 @@
 
 use std::fs;
 
-use crate::{
-    core::model::{report::hold::Held, step::StepError},
-    edge::{
-        drbd::Drbd,
-        outcome::{refused, step_error},
-        run::run,
-    },
+use holdfast_model::{
+    report::hold::Held,
+    step::{StepError, errors::refused},
 };
+
+use crate::{drbd::Drbd, outcome::step_error, run::run};
 
 /// The fields of `stat` that count written and discarded sectors, from 0.
 const CHANGED_SECTORS: [usize; 2] = [6, 13];

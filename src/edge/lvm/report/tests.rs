@@ -1,7 +1,7 @@
 use super::*;
 
 fn fixture(name: &str) -> String {
-    let folder = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/lvm");
+    let folder = holdfast_testkit::in_repo("tests/fixtures/lvm");
     std::fs::read_to_string(folder.join(name)).unwrap()
 }
 

@@ -1,6 +1,7 @@
-use super::*;
-use crate::edge::run::{Cmd, run};
 use std::sync::Arc;
+
+use super::*;
+use crate::run::{Cmd, run};
 
 fn record(dir: &Path) -> Recorder {
     Recording::open(dir).unwrap().start().unwrap()

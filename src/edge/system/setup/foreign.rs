@@ -6,14 +6,13 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use crate::{
-    core::model::drbd::{
-        foreign::{Foreign, RESERVED, includes},
-        numbers::PORT_FIRST,
-        res_file::ResFile,
-    },
-    edge::system::sockets,
+use holdfast_model::drbd::{
+    foreign::{Foreign, RESERVED, includes},
+    numbers::PORT_FIRST,
+    res_file::ResFile,
 };
+
+use crate::system::sockets;
 
 /// Below `root`. `show`: what `drbdsetup show all` prints; asked only if a device has no file.
 pub(super) fn look(root: &Path, show: impl Fn() -> String) -> Foreign {
@@ -45,7 +44,7 @@ fn once(root: &Path, show: &impl Fn() -> String) -> Foreign {
 }
 
 /// What holdfast's own files name, and what others do.
-pub(in crate::edge::system) fn in_files(root: &Path) -> (Foreign, Foreign) {
+pub(in crate::system) fn in_files(root: &Path) -> (Foreign, Foreign) {
     let (mut ours, mut theirs, mut seen) = (Foreign::default(), Foreign::default(), BTreeSet::new());
     let mut files = [matching(root, "etc/drbd.conf"), matching(root, "etc/drbd.d/*.res")].concat();
     while let Some(path) = files.pop() {

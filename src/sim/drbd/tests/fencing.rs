@@ -713,9 +713,9 @@ fn frozen_looks_like_what_was_written_down_of_8_4() {
          exists device name:db volume:0 minor:1000 disk:UpToDate size:1048576 blocked:upper\n\
          exists peer-device name:db peer-node-id:0 conn-name:peer volume:0 replication:Off peer-disk:DUnknown resync-suspended:no\n\
          exists -\n";
-    let mut model = crate::edge::drbd::events::Model::default();
+    let mut model = holdfast_edge::drbd::events::Model::default();
     for line in lines.lines() {
-        model.apply(&crate::edge::drbd::events::parse_line(line).unwrap());
+        model.apply(&holdfast_edge::drbd::events::parse_line(line).unwrap());
     }
     assert_eq!(recorded::shape(&lab.look(1)), recorded::shape(&model.resources()[DB]));
 }

@@ -1,10 +1,11 @@
 //! What the model tells against what real kernels told, in the fields that decisions are made from.
 
+use holdfast_edge::drbd::events::{Model, parse_line};
+
 use super::*;
-use crate::edge::drbd::events::{Model, parse_line};
 
 fn recorded(name: &str) -> Resource {
-    let root = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/drbd");
+    let root = holdfast_testkit::in_repo("tests/fixtures/drbd");
     let text = std::fs::read_to_string(root.join(format!("{name}.events2-now.txt"))).unwrap();
     let mut model = Model::default();
     for line in text.lines() {
@@ -15,7 +16,7 @@ fn recorded(name: &str) -> Resource {
 
 /// The fields that decisions are made from, the same whatever the boxes are called.
 pub(super) fn shape(resource: &Resource) -> Vec<String> {
-    let device = |d: &crate::core::model::drbd::Device| {
+    let device = |d: &holdfast_model::drbd::Device| {
         let size = d.size_kib > 0;
         format!(
             "{} client:{} quorum:{:?} backing:{} size:{size}",
@@ -25,7 +26,7 @@ pub(super) fn shape(resource: &Resource) -> Vec<String> {
             d.backing.is_some()
         )
     };
-    let peer = |p: &crate::core::model::drbd::Peer| {
+    let peer = |p: &holdfast_model::drbd::Peer| {
         let d = &p.devices[&0];
         let waits = &d.resync_suspended;
         let named = p.name.as_deref().map(|name| if name == "peer" { "peer" } else { "its name" });

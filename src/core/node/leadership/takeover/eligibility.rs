@@ -3,16 +3,17 @@
 //! A takeover risks two leaders and lost requests. So it is refused whenever a leader runs or can be elected, or a better copy
 //! is reachable.
 
-use crate::core::{
+use holdfast_model::{
+    drbd::{DiskState, Peer, Resource, Role, bitmaps::Peers, numbers::META_SIZE},
+    intent::Assignment,
+    report::Vg,
+    rule::{self, Named},
+    storage::lv::lv_size_for,
+    values::names::{BoxName, PoolName},
+};
+
+use crate::{
     leader::replicas::leaving_copy,
-    model::{
-        drbd::{DiskState, Peer, Resource, Role, bitmaps::Peers, numbers::META_SIZE},
-        intent::Assignment,
-        report::Vg,
-        rule::{self, Named},
-        storage::lv::lv_size_for,
-        values::names::{BoxName, PoolName},
-    },
     node::Node,
     world::{
         inactive_replicas::asleep,
@@ -304,7 +305,7 @@ impl Node {
 
     /// This box's side has no majority now: too many boxes are away, or (8.4) have voted for the other copy, or have lost
     /// their votes.
-    pub(in crate::core::node) fn lacks_majority(&self, meta: &Assignment) -> bool {
+    pub(in crate::node) fn lacks_majority(&self, meta: &Assignment) -> bool {
         let elects = self.elects(meta);
         // A takeover that failed before this daemon started has left the kernel without quorum enabled.
         let file = self.mine().conf.known().and_then(|files| files.get(&meta.resource));

@@ -1,19 +1,17 @@
 //! What the operator reads about a takeover: why it is refused, or what it risks.
 
-use super::eligibility::{Candidate, Means, Obstacle};
-use crate::core::{
-    leader::voting::voted_for_away,
-    model::{
-        drbd::numbers::{META_NAME, META_SIZE},
-        intent::Cluster,
-        refusal::{
-            Errno::{self, Busy, Failed, NotPermitted},
-            Refusal,
-        },
-        values::{date::utc, names::BoxName},
+use holdfast_model::{
+    drbd::numbers::{META_NAME, META_SIZE},
+    intent::Cluster,
+    refusal::{
+        Errno::{self, Busy, Failed, NotPermitted},
+        Refusal,
     },
-    world::replica::Replica,
+    values::{date::utc, names::BoxName},
 };
+
+use super::eligibility::{Candidate, Means, Obstacle};
+use crate::{leader::voting::voted_for_away, world::replica::Replica};
 
 fn words<'a>(names: impl IntoIterator<Item = &'a BoxName>) -> String {
     names.into_iter().map(BoxName::as_str).collect::<Vec<_>>().join(" ")

@@ -1,0 +1,51 @@
+//! What a box lacks for a guest. `holdfast serve --check` finds that out, so that the daemon never talks to libvirt.
+
+use std::{fs, thread};
+
+use holdfast_edge::run::find;
+use holdfast_model::service::Config;
+
+use super::virsh::{Disk, Domain, reach};
+use crate::serve::{files::Checked, machine::path_of};
+
+/// Checks this box's domain, and the libvirt of each box with a copy but this one. Takes a minute if one does not answer.
+pub fn run(config: &Config) -> Checked {
+    let Some(name) = &config.spec.vm else { return Checked::default() };
+    let own = holdfast_edge::system::address::all().unwrap_or_default();
+    let others = config.peers.iter().filter(|(_, ip)| own.iter().all(|one| one.ip != **ip));
+    let others = others.filter(|_| find("virsh").is_some());
+
+    let unreachable = thread::scope(|scope| {
+        let tries = Vec::from_iter(others.map(|(on, ip)| (on, scope.spawn(|| reach(*ip)))));
+        tries.into_iter().filter_map(|(on, tried)| Some((on.clone(), tried.join().ok()?.err()?))).collect()
+    });
+    Checked { crc: config.crc(), lacks: lacks(config, Domain(name.as_str())), unreachable }
+}
+
+/// The minor of the volume's device that this disk is.
+pub(super) fn minor_of(config: &Config, disk: &Disk) -> Option<u32> {
+    let device = fs::canonicalize(&disk.source).ok()?;
+    config.minors.values().copied().find(|minor| path_of(*minor) == device)
+}
+
+/// Why the guest cannot run here, and the remedy: a clause that follows the box's name.
+pub(super) fn lacks(config: &Config, domain: Domain<'_>) -> Option<String> {
+    let name = domain.0;
+    if find("virsh").is_none() {
+        return Some("lacks libvirt: install libvirt-daemon-system and libvirt-clients".to_owned());
+    }
+
+    match domain.disks().and_then(|disks| Ok((disks, domain.has_autostart()?))) {
+        Err(why) => Some(format!("lacks the domain {name} ({why}): define it there with virsh define")),
+        Ok((_, true)) => Some(format!("starts the domain {name} at boot: run virsh autostart --disable {name} there")),
+        // Without a copy, the volume's devices may not exist here.
+        Ok(_) if config.is_candidate => None,
+        Ok((disks, false)) => disks.iter().find(|disk| minor_of(config, disk).is_none()).map(|disk| {
+            format!(
+                "gives the domain {name} the disk {:?}, which is no device of the volume and would not follow it: \
+                 change that with virsh edit {name}",
+                disk.source
+            )
+        }),
+    }
+}

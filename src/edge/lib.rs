@@ -1,0 +1,20 @@
+//! Adapters for external systems, one module each. They execute and report; `core` decides.
+//!
+//! All may use `run`, `outcome`, `sink`, `tags` and `tail`. tests/structure/rooms.rs lists and enforces the
+//! few other dependencies between them.
+
+pub mod disks;
+pub mod drbd;
+pub mod log;
+pub mod lvm;
+pub mod outcome;
+pub mod peer;
+pub mod random;
+pub mod run;
+pub mod sink;
+pub mod store;
+pub mod stream;
+pub mod system;
+pub mod tags;
+pub mod tail;
+pub mod zfs;

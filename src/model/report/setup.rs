@@ -1,0 +1,47 @@
+//! What a box tells of the system around holdfast: what works today, and may hurt tomorrow.
+
+use std::{collections::BTreeMap, net::IpAddr};
+
+use serde::{Deserialize, Serialize};
+
+use crate::drbd::foreign::Foreign;
+
+/// A box looks at all this so often, in seconds.
+pub const LOOK_EVERY_S: u64 = 60;
+
+/// All of it. What could not be looked at is empty, and nothing is said of it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Setup {
+    /// When it looked, in seconds since 1970 by its own clock; 0: not yet.
+    pub at_s: u64,
+    /// The kernel's host name.
+    pub host_name: String,
+    /// Its addresses on interfaces with an MTU above 1500, and that MTU in bytes.
+    pub large_mtus: BTreeMap<IpAddr, u32>,
+    /// Its addresses on interfaces that tell their speed, and that in Mbit/s.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub links_mbit: BTreeMap<IpAddr, u32>,
+    /// The newest kernel that is installed.
+    pub next_kernel: Option<Kernel>,
+    /// The version of the DRBD module that is installed for the running kernel, if that is not the loaded one. It may
+    /// be another build of the same version.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub unloaded_drbd: Option<String>,
+    /// It runs virtual machines, and its own LVM looks into DRBD's devices.
+    pub lvm_sees_guests: bool,
+    /// Its drbd-utils do not know the option `block-size`.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub lacks_block_size: bool,
+    /// What others use of DRBD's names, minors and ports.
+    pub foreign: Foreign,
+}
+
+/// An installed kernel.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Kernel {
+    /// As `uname -r` would say.
+    pub release: String,
+    /// The generation of its DRBD module, 8 or 9; None: it has none.
+    pub drbd: Option<u8>,
+}
