@@ -12,7 +12,7 @@
 //! | `peers` | messages, silence, addresses and keys of the other boxes |
 //! | `observe` | this box's own facts |
 //! | `stale` | evidence about stale copies |
-//! | `votes` | DRBD 8.4's substitute for quorum |
+//! | `votes`, `voting` | DRBD 8.4's substitute for quorum |
 //! | `jobs`, `snapshots` | the steps that this box takes |
 //! | `priority` | which jobs go first |
 
@@ -29,6 +29,7 @@ mod state;
 #[cfg(feature = "mutants")]
 pub mod tamper;
 mod votes;
+mod voting;
 
 pub use input::{Facts, Input, Output};
 pub use peers::outbox::Outbox;
@@ -52,7 +53,9 @@ use super::{
     world::{World, view::View},
 };
 use observe::recent::Recent;
-use state::{Asker, Lead, Leadership, Links, Looks, Pairs, Takeover, Timers, Votes, Waiting, Work, Writes};
+use peers::silence::Silence;
+use state::{Asker, Lead, Leadership, Links, Looks, Pairs, Takeover, Timers, Waiting, Work, Writes};
+use votes::Votes;
 
 /// Reports are sent no faster than this: a sync changes its counters many times a second.
 const REPORT_EVERY_MS: u64 = 200;
@@ -82,6 +85,7 @@ pub struct Node {
     refusals: BTreeMap<String, String>,
     notes: Vec<String>,
     votes: Votes,
+    silence: Silence,
     /// Of the token after the next removal.
     next_secret: Option<String>,
     facts_changed: bool,
@@ -124,6 +128,7 @@ impl Node {
             refusals: BTreeMap::new(),
             notes: Vec::new(),
             votes: Votes::default(),
+            silence: Silence::default(),
             next_secret: None,
             facts_changed: true,
             out: Vec::new(),
@@ -174,7 +179,7 @@ impl Node {
             Input::Refused { about, refusal } => self.keep_refusal(about, &refusal),
             Input::Facts(facts) => self.facts(facts),
             Input::Kept { own, known } => self.kept(own, known),
-            Input::Looked(Source::Links, upto) => self.links_looked(upto),
+            Input::Looked(Source::Links, upto) => self.with_votes(|votes, cx| votes.links_looked(cx, upto)),
             Input::Looked(source, upto) => {
                 if source == Source::Counters {
                     self.counters_looked(upto);
@@ -190,10 +195,18 @@ impl Node {
             }
             Input::Message(from, message) => self.message(from, message),
             Input::StoreOpened(result) => self.store_opened(result),
-            Input::WrittenAlone => self.written_alone(),
+            Input::WrittenAlone => {
+                if self.has_begun() && self.with_votes(Votes::written_alone) {
+                    self.leadership.held.get_or_insert_default();
+                }
+            }
             Input::Committed { seq, result } => self.committed(seq, result),
-            Input::FencePeer { ticket, resource } => self.fence_peer(ticket, &resource),
-            Input::VoteKept { seq, durable } => self.vote_kept(seq, durable),
+            Input::FencePeer { ticket, resource } => {
+                self.with_votes(|votes, cx| votes.fence_peer(cx, ticket, &resource))
+            }
+            Input::VoteKept { seq, durable } => {
+                self.with_votes(|votes, cx| votes.vote_kept(cx, seq, durable))
+            }
             Input::WrittenDuring(round, resources) => self.note_written(round, resources),
             Input::JobDone { lane, steps, result } => self.job_done(&lane, &steps, result),
         }
@@ -222,7 +235,7 @@ impl Node {
     /// Votes come first, since on DRBD 8.4 they are the quorum. A leader that has lost it steps down here, before it can
     /// decide anything.
     fn settle_leadership(&mut self) {
-        self.check_votes();
+        self.with_votes(Votes::sweep);
         self.check_quorum();
         self.note_meeting();
         self.try_lead();
@@ -284,7 +297,7 @@ impl Node {
         let due = [
             self.work.lanes.next_wake_ms(self.now_ms),
             self.lead_due_ms(),
-            self.votes_due_ms(),
+            self.votes.due_ms(&self.vote_context()),
             self.counters_due_ms(),
         ];
         for at in due.into_iter().flatten().chain(self.looks.settling.values().copied()) {
@@ -348,7 +361,7 @@ impl Node {
             self.links.unwelcome.retain(|name, _| known(name));
             self.takeover.gone_s.retain(|name, _| known(name));
             self.out.push(Output::Members(members.clone()));
-            self.forget_voters(&gone);
+            self.votes.forget_voters(&gone);
         }
         let (_, secrets) = &mut self.links.told;
         if !self.intent.join_secrets().map(|(secret, _)| secret).eq(secrets.iter()) {
@@ -394,7 +407,7 @@ impl Node {
             alive: self.alive.clone(),
             leader: self.leader.clone(),
             removed: self.removed(),
-            gives_up_s: self.gives_up_s(),
+            gives_up_s: self.silence.gives_up_s(&self.intent),
             takeover: self.takeover().unwrap_or_else(|why| vec![format!("no: {}", why.text)]),
             is_early: self.recent.has_just_started(self.now_ms)
                 && self.reports.len() == 1

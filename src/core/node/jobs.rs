@@ -242,7 +242,7 @@ impl Node {
             missing: &self.work.missing,
             errors: &self.work.errors,
             stale: &self.work.stale,
-            verdicts: &self.votes.verdicts,
+            verdicts: self.votes.verdicts(),
         }
     }
 }

@@ -181,7 +181,7 @@ impl Node {
         match linked_disk(resource) {
             Some(DiskState::UpToDate | DiskState::Inconsistent) => true,
             None if !would_lead_unasked(resource) => may_win(&self.world(), meta, &self.me),
-            Some(_) | None => self.votes.verdicts.get(&meta.id) == Some(&Verdict::Won),
+            Some(_) | None => self.votes.verdicts().get(&meta.id) == Some(&Verdict::Won),
         }
     }
 
@@ -262,7 +262,7 @@ impl Node {
         let resource = meta.and_then(|meta| self.mine().resource(&meta.resource));
         let frozen = resource.is_some_and(|r| r.is_frozen_by("fencing"));
         let gone = resource.is_some_and(lost_all_data);
-        let lost = meta.is_some_and(|meta| self.votes.verdicts.get(&meta.id) == Some(&Verdict::Lost));
+        let lost = meta.is_some_and(|meta| self.votes.verdicts().get(&meta.id) == Some(&Verdict::Lost));
         let waits = frozen || self.awaits_votes();
         let waited_ms = self.leadership.unvoted_ms;
         self.leadership.unvoted_ms = waits.then_some(waited_ms.unwrap_or(self.now_ms));

@@ -55,7 +55,7 @@ impl Node {
                 false
             }
             Facts::Links(met) => {
-                self.links_seen(met);
+                self.votes.links_seen(met);
                 false
             }
             Facts::Addresses(addresses) => self.addresses(addresses),
@@ -317,7 +317,7 @@ impl Node {
         if let Some(new) = &resource {
             self.prompt_kernel(old, new);
             self.keep_missed_writes(self.records().on_change(old, new));
-            self.note_met(new);
+            self.with_votes(|votes, cx| votes.note_met(cx, new));
         }
         self.tell_alone();
         if let Some(device_nr) = self.work.errors.device_with_errors(&name)

@@ -85,7 +85,7 @@ impl Node {
         self.out.push(Output::Send(name.clone(), self.hello()));
         self.out.push(Output::Send(name.clone(), Message::Report(Arc::clone(&self.reports[&self.me]))));
         self.links.unwelcome.remove(&name);
-        self.untold(&name);
+        self.votes.untold(&name);
         self.links.linked.insert(name);
     }
 
@@ -200,7 +200,7 @@ impl Node {
             }
             Message::Ask(request) => self.asked(from, &request, None),
             Message::AskAgain { request, since } => self.asked(from, &request, Some(since)),
-            Message::Vote(message) => self.vote_message(from, message),
+            Message::Vote(message) => self.with_votes(|votes, cx| votes.vote_message(cx, from, message)),
             Message::Answer { seed, result } => self.answered(&from, &seed, result),
         }
     }

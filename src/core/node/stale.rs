@@ -1,5 +1,6 @@
 //! Feeds [`core::stale`](crate::stale), and puts its results into this box's report and own store.
 
+mod contested;
 pub(super) mod prompts;
 mod vouches;
 

@@ -7,10 +7,7 @@ use std::{
 };
 
 use holdfast_model::{
-    drbd::{
-        Counters,
-        vote::{Tally, Verdict, Vote, VoteMessage},
-    },
+    drbd::Counters,
     intent::{Intent, Member, Round, Stamp, Txn, VerifyRange},
     service::Service,
     values::{
@@ -55,65 +52,6 @@ pub(super) enum Lead {
         /// Who leads next: nothing more is granted.
         heir: Option<BoxName>,
     },
-}
-
-/// What happens when a change of a vote is durable.
-#[derive(Debug)]
-pub(super) enum Due {
-    /// Another box is answered.
-    Send(BoxName, VoteMessage),
-    /// The round may be used; and this box's own vote counts, if that is among what is durable then.
-    Own { id: VolumeId, round: u64, mine: bool },
-    /// Writers are told that their commit is made. The box's own store has taken it before this vote.
-    Answer(Vec<Asker>),
-}
-
-/// What this box asks for, for one resource.
-#[derive(Debug, Default)]
-pub(super) struct Campaign {
-    /// The newest ask, until what it brought is given back.
-    pub(super) tally: Option<Tally>,
-    /// Its round is durable here: others may hear of it.
-    pub(super) begun: bool,
-    /// A kernel may have been told that the peer is outdated, or the only good copy is protected by it: only
-    /// a look ends it.
-    pub(super) relied: bool,
-    /// This daemon has seen a majority for what is relied on. Boxes that join later change nothing about that.
-    pub(super) won: bool,
-    /// The kernels that wait for an answer, and until when.
-    pub(super) calls: Vec<(u64, u64)>,
-    /// Looks up to this one began before the newest question.
-    pub(super) after_look: u64,
-    /// When it was asked for first, or a kernel was told that its peer is outdated: what that does is seen a
-    /// moment later.
-    pub(super) told_ms: u64,
-    /// When whoever has not granted it is asked again.
-    pub(super) again_ms: u64,
-}
-
-impl Campaign {
-    pub(super) fn needs_grants(&self) -> bool {
-        self.relied || self.tally.is_some() || !self.calls.is_empty()
-    }
-}
-
-/// All about votes on one box.
-#[derive(Debug, Default)]
-pub(super) struct Votes {
-    /// As they are to be kept: some of it may not be durable yet.
-    pub(super) kept: BTreeMap<VolumeId, Vote>,
-    pub(super) next_seq: u64,
-    pub(super) due: VecDeque<(u64, Due)>,
-    pub(super) campaigns: BTreeMap<VolumeId, Campaign>,
-    pub(super) verdicts: BTreeMap<VolumeId, Verdict>,
-    /// Which sides need no older grant of what is not [`Vote::known`] yet.
-    pub(super) freed: BTreeMap<VolumeId, BTreeSet<BoxName>>,
-    /// To whom this box, a side, has said so since they are linked, of those who still are unsure.
-    pub(super) told: BTreeSet<(BoxName, VolumeId)>,
-    /// What the newest look found connected and UpToDate on both sides.
-    pub(super) met: BTreeSet<String>,
-    pub(super) sweep_ms: u64,
-    pub(super) minded_ms: u64,
 }
 
 /// Whom an answer is for: a waiting writer on this box, or another box's request.
@@ -290,8 +228,6 @@ pub(super) struct Leadership {
     pub(super) give_back_ms: u64,
     /// To whom this box handed the lead over, and when, for some time.
     pub(super) handed_over: Option<(BoxName, u64)>,
-    /// Since when members are not heard: on the clock of `now_ms`, and in seconds since 1970.
-    pub(super) silent: BTreeMap<BoxName, (u64, u64)>,
     /// The daemon is to end.
     pub(super) stopping: bool,
     pub(super) next_seq: u64,
@@ -307,7 +243,6 @@ impl Default for Leadership {
             leaderless_ms: Default::default(),
             give_back_ms: Default::default(),
             handed_over: Default::default(),
-            silent: Default::default(),
             stopping: Default::default(),
             next_seq: 1,
             unvoted_ms: Default::default(),

@@ -71,7 +71,7 @@ impl Node {
         } else {
             self.tell_commit(from, &done.txn);
         }
-        self.acknowledge(done.askers);
+        self.with_votes(|votes, _| votes.acknowledge(done.askers));
         done.note.into_iter().for_each(|text| self.note(text));
         self.facts_changed = true;
         self.publish_members();

@@ -64,7 +64,7 @@ impl Node {
     pub(in crate::node) fn check_order(&mut self) {
         self.continue_alone();
         if self.nobody_elects() {
-            self.judge(&VolumeId::meta());
+            self.with_votes(|votes, cx| votes.judge(cx, &VolumeId::meta()));
         }
     }
 

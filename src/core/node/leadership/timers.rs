@@ -32,17 +32,26 @@ const CREATOR_AWAY_MS: u64 = 60_000;
 const HANDOVER_MS: u64 = 60_000;
 
 impl Node {
+    pub(in crate::node) fn check_silent(&mut self) {
+        let world = World { intent: &self.intent, reports: &self.reports, alive: &self.alive };
+        self.silence.look(&world, self.now_ms, self.now_s);
+        let Lead::Yes { tip, durable: true, heir: None, .. } = &self.lead else { return };
+        let txn = self.silence.updates(&World { intent: &tip.intent, ..world }, self.now_ms);
+        if !txn.is_empty() {
+            self.commit(txn, Vec::new());
+        }
+    }
+
     /// A volume whose creating box is lost starts over on the others.
     pub(in crate::node) fn check_creators(&mut self) {
-        if self.leadership.silent.is_empty() || self.awaits_copy() || self.awaits_votes() {
+        if self.silence.is_empty() || self.awaits_copy() || self.awaits_votes() {
             return;
         }
         let Lead::Yes { tip, durable: true, heir: None, .. } = &self.lead else { return };
         let world = World { intent: &tip.intent, ..self.world() };
         let is_lost = |on: &BoxName| {
-            let silent = self.leadership.silent.get(on);
-            world.is_given_up(on)
-                || silent.is_some_and(|(since_ms, _)| self.now_ms >= since_ms + CREATOR_AWAY_MS)
+            let silent = self.silence.since_ms(on);
+            world.is_given_up(on) || silent.is_some_and(|since_ms| self.now_ms >= since_ms + CREATOR_AWAY_MS)
         };
         let txn = self.mine().drbd_version.and_then(|drbd| {
             tip.open_volumes()

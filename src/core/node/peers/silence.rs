@@ -7,7 +7,7 @@ use holdfast_model::{
     values::names::BoxName,
 };
 
-use crate::node::{Lead, Node};
+use crate::world::World;
 
 /// A box that is to be emptied and goes away is given up after that.
 const DRAIN_AWAY_S: u64 = 30;
@@ -15,51 +15,61 @@ const DRAIN_AWAY_S: u64 = 30;
 /// in their order.
 const VOTES_MS: u64 = 3_000;
 
-impl Node {
-    /// Members that have been away for long are given up, and are back when they are heard. Their levels are recorded
-    /// for the time when they are not.
-    pub(in crate::node) fn check_silent(&mut self) {
-        let (alive, now) = (&self.alive, (self.now_ms, self.now_s));
-        let members = &self.intent.members;
-        self.leadership.silent.retain(|name, _| !alive.contains(name) && members.contains_key(name));
+/// Every box counts, so that a new leader need not begin anew.
+#[derive(Debug, Default)]
+pub(in crate::node) struct Silence {
+    /// Since when members are not heard: on the clock of `now_ms`, and in seconds since 1970.
+    since: BTreeMap<BoxName, (u64, u64)>,
+}
+
+impl Silence {
+    /// Starts and ends the count of each member.
+    pub(in crate::node) fn look(&mut self, world: &World<'_>, now_ms: u64, now_s: u64) {
+        let (alive, members, now) = (world.alive, &world.intent.members, (now_ms, now_s));
+        self.since.retain(|name, _| !alive.contains(name) && members.contains_key(name));
         for member in members.values().filter(|member| !alive.contains(&member.name)) {
-            let since = self.leadership.silent.entry(member.name.clone()).or_insert(now);
+            let since = self.since.entry(member.name.clone()).or_insert(now);
             // An announced absence does not count.
             *since = if member.duty == Duty::Away { now } else { *since };
         }
-        let Lead::Yes { tip, durable: true, heir: None, .. } = &self.lead else { return };
-        let is_over = |member: &Member| {
-            let after_s = given_up_after_s(&tip.intent, member)?;
-            let (since_ms, _) = self.leadership.silent.get(&member.name)?;
-            let due_ms = since_ms.saturating_add(after_s.saturating_mul(1_000));
-            (member.given_up || self.now_ms >= due_ms).then_some(())
-        };
+    }
+
+    pub(in crate::node) fn is_empty(&self) -> bool {
+        self.since.is_empty()
+    }
+
+    pub(in crate::node) fn since_ms(&self, name: &BoxName) -> Option<u64> {
+        self.since.get(name).map(|(since_ms, _)| *since_ms)
+    }
+
+    /// For the leader: members that have been away for long are given up, and are back when they are heard. Their
+    /// levels are recorded for the time when they are not.
+    pub(in crate::node) fn updates(&self, world: &World<'_>, now_ms: u64) -> Txn {
         let update = |member: &Member| {
-            let given_up = is_over(member).is_some();
-            let level = self.world().current(&member.name).map(|report| report.level).or(member.level);
+            let given_up =
+                self.due_ms(world.intent, member).is_some_and(|due_ms| member.given_up || now_ms >= due_ms);
+            let level = world.current(&member.name).map(|report| report.level).or(member.level);
             ((given_up, level) != (member.given_up, member.level))
                 .then(|| Change::Put(Record::Member(Member { given_up, level, ..member.clone() })))
         };
-        let txn: Txn = tip.intent.members.values().filter_map(update).collect();
-        if !txn.is_empty() {
-            self.commit(txn, Vec::new());
-        }
+        world.intent.members.values().filter_map(update).collect()
     }
 
     /// That box is given up, or will be in a moment.
-    pub(in crate::node) fn is_about_given_up(&self, name: &BoxName) -> bool {
-        let due_ms = || {
-            let (since_ms, _) = self.leadership.silent.get(name)?;
-            let after_s = given_up_after_s(&self.intent, self.intent.members.get(name)?)?;
-            Some(since_ms.saturating_add(after_s.saturating_mul(1_000)))
-        };
-        self.world().is_given_up(name) || due_ms().is_some_and(|due_ms| self.now_ms + VOTES_MS >= due_ms)
+    pub(in crate::node) fn is_about_given_up(&self, world: &World<'_>, name: &BoxName, now_ms: u64) -> bool {
+        let due_ms = || self.due_ms(world.intent, world.intent.members.get(name)?);
+        world.is_given_up(name) || due_ms().is_some_and(|due_ms| now_ms + VOTES_MS >= due_ms)
+    }
+
+    fn due_ms(&self, intent: &Intent, member: &Member) -> Option<u64> {
+        let after_s = given_up_after_s(intent, member)?;
+        Some(self.since_ms(&member.name)?.saturating_add(after_s.saturating_mul(1_000)))
     }
 
     /// For who looks at it: when that will be, as this box counts.
-    pub(in crate::node) fn gives_up_s(&self) -> BTreeMap<BoxName, u64> {
-        let due = self.leadership.silent.iter().filter_map(|(name, (_, since_s))| {
-            let after_s = given_up_after_s(&self.intent, self.intent.members.get(name)?)?;
+    pub(in crate::node) fn gives_up_s(&self, intent: &Intent) -> BTreeMap<BoxName, u64> {
+        let due = self.since.iter().filter_map(|(name, (_, since_s))| {
+            let after_s = given_up_after_s(intent, intent.members.get(name)?)?;
             Some((name.clone(), since_s.saturating_add(after_s)))
         });
         due.collect()
