@@ -8,17 +8,20 @@
 //! |---|---|
 //! | `input`, `state` | the interface to the loop; what is kept between events |
 //! | `requests` | a write's way to the leader, and its answer |
-//! | `leadership` | elections, commits, takeovers and the leader's timers |
+//! | `leadership`, `leading` | elections, commits, takeovers and the leader's timers |
 //! | `peers` | messages, silence, addresses and keys of the other boxes |
 //! | `observe` | this box's own facts |
 //! | `stale` | evidence about stale copies |
 //! | `votes`, `voting` | DRBD 8.4's substitute for quorum |
 //! | `jobs`, `snapshots` | the steps that this box takes |
 //! | `priority` | which jobs go first |
+//!
+//! `Votes` and `Leadership` own their state and never see the node. `voting` and `leading` connect them to it.
 
 mod input;
 mod jobs;
 mod leadership;
+mod leading;
 mod observe;
 mod peers;
 pub mod priority;
@@ -32,8 +35,8 @@ mod votes;
 mod voting;
 
 pub use input::{Facts, Input, Output};
+pub use leadership::{ROUND_MS, TIDY_EVERY_MS};
 pub use peers::outbox::Outbox;
-pub use snapshots::{ROUND_MS, TIDY_EVERY_MS};
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -48,13 +51,13 @@ use holdfast_model::{
 };
 
 use super::{
-    leader::assign,
     plan::waits::Standstills,
     world::{World, view::View},
 };
+use leadership::Leadership;
 use observe::recent::Recent;
 use peers::silence::Silence;
-use state::{Asker, Lead, Leadership, Links, Looks, Pairs, Takeover, Timers, Waiting, Work, Writes};
+use state::{Asker, Links, Looks, Pairs, Waiting, Work, Writes};
 use votes::Votes;
 
 /// Reports are sent no faster than this: a sync changes its counters many times a second.
@@ -64,7 +67,6 @@ const REPORT_EVERY_MS: u64 = 200;
 #[derive(Debug)]
 pub struct Node {
     me: BoxName,
-    founding: bool,
     now_ms: u64,
     now_s: u64,
     intent: Arc<Intent>,
@@ -75,27 +77,21 @@ pub struct Node {
     alive: BTreeSet<BoxName>,
     /// The box that said that it leads, while its word is current here.
     leader: Option<BoxName>,
-    lead: Lead,
     /// See [`Here::adrift`](crate::plan::here::Here::adrift).
     adrift: bool,
     /// The number of the newest request to look at something.
     newest_look: u64,
     /// What is waited for, and since when.
     standstills: Standstills,
-    refusals: BTreeMap<String, String>,
     notes: Vec<String>,
     votes: Votes,
     silence: Silence,
-    /// Of the token after the next removal.
-    next_secret: Option<String>,
     facts_changed: bool,
     out: Vec<Output>,
-    timers: Timers,
     recent: Recent,
     looks: Looks,
     writes: Writes,
     leadership: Leadership,
-    takeover: Takeover,
     pairs: Pairs,
     links: Links,
     work: Work,
@@ -115,31 +111,25 @@ impl Node {
         let mut node = Self {
             alive: BTreeSet::from([me.clone()]),
             me,
-            founding,
             now_ms,
             now_s,
             intent: Arc::new(intent),
             reports,
             leader: None,
-            lead: Lead::No,
             adrift: false,
             newest_look: 0,
             standstills: Standstills::default(),
-            refusals: BTreeMap::new(),
             notes: Vec::new(),
             votes: Votes::default(),
             silence: Silence::default(),
-            next_secret: None,
             facts_changed: true,
             out: Vec::new(),
-            timers: Timers::new(now_ms),
             recent: Recent::new(now_ms),
-            looks: Looks::default(),
-            writes: Writes::default(),
-            leadership: Leadership::default(),
-            takeover: Takeover::default(),
+            looks: Looks { udev_is_done: true, ..Looks::default() },
+            writes: Writes { expire_ms: u64::MAX, ..Writes::default() },
+            leadership: Leadership::new(founding, now_ms),
             pairs: Pairs::default(),
-            links: Links::default(),
+            links: Links { report_dirty: true, ..Links::default() },
             work: Work::default(),
         };
         node.publish_members();
@@ -148,12 +138,7 @@ impl Node {
 
     /// This box leads and takes writes.
     pub fn leads(&self) -> bool {
-        matches!(self.lead, Lead::Yes { durable: true, .. })
-    }
-
-    /// It leads, or will once its first commit is durable: what it has is newer than what others say.
-    fn has_begun(&self) -> bool {
-        matches!(self.lead, Lead::Yes { .. })
+        self.leadership.leads()
     }
 
     /// The newest committed intent here.
@@ -174,7 +159,10 @@ impl Node {
         (self.now_ms, self.now_s) = (now_ms, now_s);
         match input {
             Input::Tick => {}
-            Input::Stop => self.stop(),
+            Input::Stop => {
+                self.leadership.stop();
+                self.facts_changed = true;
+            }
             Input::Wish { ticket, about, request } => self.wish(ticket, about, request),
             Input::Refused { about, refusal } => self.keep_refusal(about, &refusal),
             Input::Facts(facts) => self.facts(facts),
@@ -194,13 +182,13 @@ impl Node {
                 }
             }
             Input::Message(from, message) => self.message(from, message),
-            Input::StoreOpened(result) => self.store_opened(result),
+            Input::StoreOpened(result) => self.with_lead(|lead, cx| lead.store_opened(cx, result)),
             Input::WrittenAlone => {
-                if self.has_begun() && self.with_votes(Votes::written_alone) {
-                    self.leadership.held.get_or_insert_default();
+                if self.leadership.has_begun() && self.with_votes(Votes::written_alone) {
+                    self.leadership.hold_commits();
                 }
             }
-            Input::Committed { seq, result } => self.committed(seq, result),
+            Input::Committed { seq, result } => self.with_lead(|lead, cx| lead.committed(cx, seq, result)),
             Input::FencePeer { ticket, resource } => {
                 self.with_votes(|votes, cx| votes.fence_peer(cx, ticket, &resource))
             }
@@ -236,12 +224,16 @@ impl Node {
     /// decide anything.
     fn settle_leadership(&mut self) {
         self.with_votes(Votes::sweep);
-        self.check_quorum();
-        self.note_meeting();
-        self.try_lead();
+        let vote = self.meta_vote();
+        self.with_lead(|lead, cx| lead.check_quorum(cx, vote));
+        self.with_lead(Leadership::note_meeting);
+
+        // The commits that were released may have changed it.
+        let vote = self.meta_vote();
+        self.with_lead(|lead, cx| lead.try_lead(cx, vote));
         self.check_adrift();
-        self.check_offer();
-        self.forget_heir();
+        self.with_lead(Leadership::check_offer);
+        self.facts_changed |= self.leadership.forget_heir(self.now_ms);
     }
 
     /// Precedes the report, so that no box hears of a copy's state without the doubts about it.
@@ -260,20 +252,18 @@ impl Node {
 
     /// Reacts to new facts first, so that retried requests and timers see the new assignments. Only the leader commits.
     fn do_leader_work(&mut self) {
-        let has_news = std::mem::take(&mut self.facts_changed);
-        self.place_services(has_news);
+        let (has_news, vote) = (std::mem::take(&mut self.facts_changed), self.meta_vote());
+        self.with_lead(|lead, cx| lead.place_services(cx, vote, has_news));
         if has_news {
-            self.decide();
+            self.with_lead(|lead, cx| lead.decide(cx, vote));
         }
         self.retry();
-        self.check_silent();
-        self.check_creators();
-        self.check_trash();
-        self.check_two_primaries();
-        self.check_handovers();
-        self.follow_users();
-        self.schedule_verification();
-        self.check_snapshots();
+
+        let world = World { intent: &self.intent, reports: &self.reports, alive: &self.alive };
+        self.silence.look(&world, self.now_ms, self.now_s);
+        self.with_lead(|lead, cx| lead.run_timers(cx, vote));
+        self.review_snapshots();
+        self.with_lead(Leadership::check_snapshots);
     }
 
     /// Plans once, from everything that the other phases have changed. Only then may the daemon stop.
@@ -296,7 +286,7 @@ impl Node {
         }
         let due = [
             self.work.lanes.next_wake_ms(self.now_ms),
-            self.lead_due_ms(),
+            self.leadership.lead_due_ms(&self.lead_context(), self.meta_vote()),
             self.votes.due_ms(&self.vote_context()),
             self.counters_due_ms(),
         ];
@@ -359,7 +349,7 @@ impl Node {
             let known = |name: &BoxName| name == &self.me || self.intent.members.contains_key(name);
             self.reports.retain(|name, _| known(name));
             self.links.unwelcome.retain(|name, _| known(name));
-            self.takeover.gone_s.retain(|name, _| known(name));
+            self.links.gone_s.retain(|name, _| known(name));
             self.out.push(Output::Members(members.clone()));
             self.votes.forget_voters(&gone);
         }
@@ -370,32 +360,18 @@ impl Node {
         }
     }
 
-    /// The cluster goes on without this box: what to do about it.
-    pub(super) fn removed(&self) -> Option<String> {
-        let cluster = self.intent.cluster.as_ref()?;
-        let by = self.links.unwelcome.iter().next().filter(|_| self.links.linked.is_empty());
-        let why = match by {
-            _ if !self.intent.members.contains_key(&self.me) => "it is no longer a member".to_owned(),
-            Some((name, why)) => format!("{name} rejects its connection: {why}"),
-            None => return None,
-        };
-        Some(format!(
-            "{} was removed from cluster {} ({why}): its copies are stale, so do not use them; to rejoin: systemctl stop holdfast, \
-             holdfast leave, and holdfast join TOKEN with the token of a member",
-            self.me, cluster.name
-        ))
-    }
-
     /// There is nothing to do on this box, as far as it knows.
     pub fn has_no_plan(&self) -> bool {
-        self.work.planned.jobs().next().is_none() && !self.owes_hand_over() && self.looks.settling.is_empty()
+        self.work.planned.jobs().next().is_none()
+            && !self.leadership.owes_hand_over(&self.lead_context())
+            && self.looks.settling.is_empty()
     }
 
     /// What can be shown now.
     pub fn view(&self) -> View {
-        let mut notes = self.notes.clone();
-        notes.extend(self.refusals.values().cloned());
-        if let (Lead::Failed { why, .. }, None) = (&self.lead, &self.leader) {
+        let (cx, mut notes) = (self.lead_context(), self.notes.clone());
+        notes.extend(self.leadership.refusals().cloned());
+        if let (Some(why), None) = (self.leadership.failure(), &self.leader) {
             notes.push(format!("{} cannot lead: {why}", self.me));
         }
         let steps = self.work.planned.jobs().flat_map(|j| j.steps.iter().map(|s| format!("{}: {s}", j.lane)));
@@ -406,17 +382,17 @@ impl Node {
             reports: self.reports.clone(),
             alive: self.alive.clone(),
             leader: self.leader.clone(),
-            removed: self.removed(),
+            removed: cx.removed(),
             gives_up_s: self.silence.gives_up_s(&self.intent),
-            takeover: self.takeover().unwrap_or_else(|why| vec![format!("no: {}", why.text)]),
+            takeover: self.leadership.takeover(&cx).unwrap_or_else(|why| vec![format!("no: {}", why.text)]),
             is_early: self.recent.has_just_started(self.now_ms)
                 && self.reports.len() == 1
                 && self.intent.members.len() > 1,
             joining: self.recent.joining(),
             new: self.recent.new.clone(),
             linking: self.recent.linking.clone(),
-            stale_backups: self.timers.missed.backups.clone(),
-            missed: self.timers.missed.volumes.clone(),
+            stale_backups: self.looks.missed.backups.clone(),
+            missed: self.looks.missed.volumes.clone(),
             promoting: self.work.temporary.asked.clone(),
             demoting: self.work.temporary.demoting.clone(),
             notes,
@@ -434,10 +410,6 @@ impl Node {
 
     /// For tests: what was planned and decided as things changed is what would be from nothing.
     pub fn is_right(&self) -> bool {
-        let decided = match &self.lead {
-            Lead::Yes { tip, .. } => assign::is_right(tip, &self.reports, &self.alive, &self.me),
-            Lead::No | Lead::Opening { .. } | Lead::Failed { .. } => true,
-        };
-        decided && self.work.planned.is_right(self.here())
+        self.leadership.is_right(&self.lead_context()) && self.work.planned.is_right(self.here())
     }
 }

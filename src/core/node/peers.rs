@@ -16,10 +16,7 @@ use holdfast_model::{
     wish::Request,
 };
 
-use super::{
-    Node, Output,
-    state::{Asker, Lead},
-};
+use super::{Node, Output, state::Asker};
 
 /// So far ahead of what is known here no commit can be: epochs are seconds since 1970, and a thousand commits
 /// a second make fewer in thirty years.
@@ -79,7 +76,7 @@ fn led_with(message: &Message) -> Option<Stamp> {
 impl Node {
     pub(super) fn link_up(&mut self, name: BoxName) {
         // Links come up one by one at the start, when there is much else to report.
-        let is_news = !self.recent.has_just_started(self.now_ms) || self.takeover.gone_s.contains_key(&name);
+        let is_news = !self.recent.has_just_started(self.now_ms) || self.links.gone_s.contains_key(&name);
         self.links.report_dirty |= is_news;
         Arc::make_mut(self.reports.entry(self.me.clone()).or_default()).hears.insert(name.clone());
         self.out.push(Output::Send(name.clone(), self.hello()));
@@ -97,15 +94,13 @@ impl Node {
         if self.alive.remove(name) {
             self.note_ahead(name);
         }
-        self.takeover.gone_s.insert(name.clone(), self.now_s);
+        self.links.gone_s.insert(name.clone(), self.now_s);
         self.work.planned.others_changed();
         if self.leader.as_ref() == Some(name) {
             self.set_leader(None);
         }
         // Who kept this box from leading may be the one that is gone.
-        if let Lead::Failed { again_ms, .. } = &mut self.lead {
-            *again_ms = self.now_ms;
-        }
+        self.leadership.retry_at(self.now_ms);
         self.facts_changed = true;
         self.grant_backlog();
     }
@@ -120,16 +115,17 @@ impl Node {
                 "{from} tells of an impossibly high revision of the cluster store: its message is ignored"
             ));
         }
-        if let Some(stamp) = led_with(&message).filter(|stamp| self.is_outdone(&from, *stamp)) {
-            self.yield_to(&from, stamp);
+        let is_outdone = |stamp: &Stamp| self.leadership.is_outdone(&self.lead_context(), &from, *stamp);
+        if let Some(stamp) = led_with(&message).filter(is_outdone) {
+            self.with_lead(|lead, cx| lead.yield_to(cx, &from, stamp));
         }
-        if led_with(&message).is_some() && !self.has_begun() {
-            self.end_order();
+        if led_with(&message).is_some() && !self.leadership.has_begun() {
+            self.with_lead(|lead, _| lead.end_order());
         }
         match message {
             Message::Hello { stamp, leads } => {
                 self.links.known.insert(from.clone(), stamp);
-                if self.lacks(stamp) {
+                if self.leadership.lacks(&self.lead_context(), stamp) {
                     self.out.push(Output::Send(from, Message::Recall));
                 } else if self.leads() {
                     let same = stamp == self.intent.stamp;
@@ -148,7 +144,7 @@ impl Node {
             }
             // Two lead: the one that began earlier gives up when it hears of the other.
             Message::State(_) if self.leads() => self.out.push(Output::Send(from, self.hello())),
-            Message::Current(_) | Message::Commit { .. } if self.has_begun() => {}
+            Message::Current(_) | Message::Commit { .. } if self.leadership.has_begun() => {}
             Message::Current(stamp) if self.has_commit_of(&from, stamp) => self.follow(from),
             Message::Current(_) => self.out.push(Output::Send(from, Message::Behind)),
             Message::Named(records) => {
@@ -160,7 +156,7 @@ impl Node {
                 // A box that was taken out was not told all of that commit.
                 if !new.members.contains_key(&from) {
                     self.links.out.insert(from, new.stamp);
-                } else if new.stamp > self.intent.stamp && minds && !self.has_begun() {
+                } else if new.stamp > self.intent.stamp && minds && !self.leadership.has_begun() {
                     self.take_over(new);
                 }
             }
@@ -172,9 +168,10 @@ impl Node {
             Message::Behind => {}
             // It led, too, and would not hear of this box.
             Message::Resigned if self.leads() => self.out.push(Output::Send(from, self.state())),
-            Message::Recall => self.offer(&from),
+            Message::Recall => self.with_lead(|lead, cx| lead.offer(cx, &from)),
             Message::Copy(records) => {
-                self.take_copy(from, Intent::from_records(Arc::unwrap_or_clone(records)));
+                let copy = Intent::from_records(Arc::unwrap_or_clone(records));
+                self.with_lead(|lead, cx| lead.take_copy(cx, from, copy));
             }
             Message::Resigned => {
                 if self.leader.as_ref() == Some(&from) {
@@ -228,7 +225,7 @@ impl Node {
     /// Takes everything over from a leader, unless what is known here is newer.
     fn take_state(&mut self, from: BoxName, records: Vec<Record>) {
         let new = Intent::from_records(records);
-        if self.has_begun() || self.check_older(&from, new.stamp) {
+        if self.leadership.has_begun() || self.with_lead(|lead, cx| lead.check_older(cx, &from, new.stamp)) {
             return;
         }
         // In one epoch the newer revision has all that the older one has: this one may have been read from
@@ -243,7 +240,7 @@ impl Node {
 
     /// Everything that was known is replaced.
     pub(super) fn take_over(&mut self, new: Intent) {
-        self.end_order();
+        self.with_lead(|lead, _| lead.end_order());
         self.out.push(Output::Save { whole: true, txn: new.whole() });
         self.replace_intent(new);
         self.publish_members();

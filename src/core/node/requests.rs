@@ -12,7 +12,7 @@ use holdfast_model::{
     wish::{Request, SnapWish, Wish},
 };
 
-use super::{Asker, Lead, Node, Output, Waiting};
+use super::{Asker, Node, Output, Waiting};
 use crate::{
     leader::{admit::admit_from, voting::voted_for_away},
     world::World,
@@ -41,7 +41,7 @@ fn is_order(request: &Request) -> bool {
 impl Node {
     pub(super) fn wish(&mut self, ticket: u64, about: String, request: Request) {
         let order = if let (Wish::TakeOver(name), None) = (&request.wish, &self.leader) {
-            Some(self.may_take_over(name))
+            Some(self.leadership.may_take_over(&self.lead_context(), name))
         } else {
             None
         };
@@ -111,6 +111,19 @@ impl Node {
         self.try_to_grant(asker, request, since, self.now_ms);
     }
 
+    fn has_room(&self) -> bool {
+        self.leadership.has_room(&self.lead_context(), self.meta_vote())
+    }
+
+    /// Wishes that waited for a leader.
+    pub(super) fn grant_backlog(&mut self) {
+        while self.has_room()
+            && let Some((asker, request, since)) = self.writes.backlog.pop_front()
+        {
+            self.grant(asker, &request, since);
+        }
+    }
+
     /// See [`Self::patience_ms`].
     pub(super) fn retry(&mut self) {
         for (asker, request, first_ms) in std::mem::take(&mut self.writes.retried) {
@@ -138,7 +151,7 @@ impl Node {
     }
 
     fn try_to_grant(&mut self, asker: Asker, request: &Request, since: Option<u64>, first_ms: u64) {
-        let Lead::Yes { tip, .. } = &self.lead else { return };
+        let Some(tip) = self.leadership.tip() else { return };
         if !self.has_room() {
             self.writes.backlog.push_back((asker, request.clone(), since));
             return;
@@ -146,7 +159,7 @@ impl Node {
         let intent = &tip.intent;
         let revision = intent.stamp.revision;
         if intent.done.values().any(|seed| seed == &request.seed) {
-            return self.commit(Txn::new(), vec![asker]);
+            return self.with_lead(|lead, _| lead.commit(Txn::new(), vec![asker]));
         }
         if since.is_some_and(|since| revision.saturating_sub(since) >= DONE_KEPT) {
             let text = "too much was changed since the first attempt, so it is unknown whether this request was \
@@ -162,13 +175,13 @@ impl Node {
             Err(refusal) => self.answer(asker, Err(refusal)),
             Ok(mut txn) => {
                 // Who was ordered to lead has granted nothing by that.
-                if let (Lead::Yes { begun, .. }, false) = (&mut self.lead, is_order(request)) {
-                    begun.granted = true;
+                if !is_order(request) {
+                    self.leadership.note_granted();
                 }
                 if !txn.is_empty() {
                     txn.push(Change::Put(Record::Done(Done::new(revision.saturating_add(1), &request.seed))));
                 }
-                self.commit(txn, vec![asker]);
+                self.with_lead(|lead, _| lead.commit(txn, vec![asker]));
             }
         }
     }
@@ -245,7 +258,8 @@ impl Node {
         if self.now_ms < self.writes.expire_ms {
             return;
         }
-        let leader_within_ms = if self.may_succeed() { SUCCESSOR_WITHIN_MS } else { LEADER_WITHIN_MS };
+        let leader_within_ms =
+            if self.lead_context().may_succeed() { SUCCESSOR_WITHIN_MS } else { LEADER_WITHIN_MS };
         let has_time = |w: &Waiting| w.asked_at.is_some() || is_order(&w.request);
         let within_ms = |w: &Waiting| if has_time(w) { ANSWER_WITHIN_MS } else { leader_within_ms };
         let ends_ms = |w: &Waiting| w.since_ms + if w.seeks { SEEK_FOR_S * 1_000 } else { within_ms(w) };
@@ -264,7 +278,7 @@ impl Node {
                 continue;
             }
             let refusal = if order && !asked {
-                self.why_not_taken_over()
+                self.leadership.why_not_taken_over(&self.lead_context())
             } else if asked {
                 Refusal::new(
                     Errno::TimedOut,
@@ -291,10 +305,11 @@ impl Node {
                  copy"
             );
         }
-        let lacks_majority = self.intent.meta().is_some_and(|meta| self.lacks_majority(meta));
-        match (&self.lead, leader) {
-            (Lead::Failed { why, .. }, _) if !lacks_majority => why.clone(),
-            _ if self.may_succeed() => format!(
+        let cx = self.lead_context();
+        let lacks_majority = self.intent.meta().is_some_and(|meta| cx.lacks_majority(meta));
+        match (self.leadership.failure(), leader) {
+            (Some(why), _) if !lacks_majority => why.to_owned(),
+            _ if cx.may_succeed() => format!(
                 "{} cannot reach a leader; an election needs a majority of the boxes that hold the cluster \
                  store",
                 self.me

@@ -29,5 +29,5 @@ pub fn beliefs(node: &mut Node) -> Beliefs<'_> {
 
 /// Why the node would refuse a takeover now.
 pub fn takeover_refusal(node: &Node) -> Option<Refusal> {
-    node.takeover().err()
+    node.leadership.takeover(&node.lead_context()).err()
 }

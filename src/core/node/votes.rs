@@ -134,6 +134,7 @@ impl Votes {
         std::mem::take(&mut self.effects)
     }
 
+    /// What the plan is told, by resource.
     pub(super) fn verdicts(&self) -> &BTreeMap<VolumeId, Verdict> {
         &self.verdicts
     }
@@ -151,7 +152,7 @@ impl Votes {
     pub(super) fn awaits_votes(&self, cx: &Context<'_>) -> bool {
         let needs_votes =
             |copy: OwnCopy<'_>| copy.is_ahead || copy.is_alone() && copy.has_peer_without_disk();
-        cx.world.intent.meta().is_some_and(|meta| {
+        cx.intent.meta().is_some_and(|meta| {
             cx.voted_copy(&meta.id).is_some_and(needs_votes)
                 && !self.campaigns.get(&meta.id).is_some_and(|campaign| campaign.won)
                 && cx.by_order != Some(&meta.id)
@@ -227,8 +228,8 @@ impl Votes {
     /// Answers with [`Output::FenceAnswer`], now or at a later input; who asked gives up by itself after some
     /// seconds.
     pub(super) fn fence_peer(&mut self, cx: &Context<'_>, ticket: u64, resource: &str) {
-        let id = cx.world.intent.assignment_of(resource).map(|a| a.id.clone());
-        if id.as_ref().is_some_and(|id| cx.by_order == Some(id)) {
+        let id = cx.intent.assignment_of(resource).map(|a| a.id.clone());
+        if id.is_some() && id.as_ref() == cx.by_order {
             return self.output(Output::FenceAnswer { ticket, code: FenceCode::PeerOutdated });
         }
         let whole = |copy: OwnCopy<'_>| !copy.is_partial();
@@ -250,8 +251,7 @@ impl Votes {
 
     /// The copies may part again before the next sweep.
     pub(super) fn note_met(&mut self, cx: &Context<'_>, resource: &Resource) {
-        let a =
-            cx.world.intent.assignment_of(&resource.name).filter(|a| resource.device_of(a.minor).is_some());
+        let a = cx.intent.assignment_of(&resource.name).filter(|a| resource.device_of(a.minor).is_some());
         if let Some(a) = a.filter(|a| self.is_copy_behind(&a.id) && fence::has_met(resource)) {
             self.catch_up(&a.id);
         }
@@ -268,7 +268,7 @@ impl Votes {
     fn left_behind(&self, cx: &Context<'_>) -> Vec<VolumeId> {
         let alone = cx.lost.alone().iter().filter(|resource| resource.as_str() == META_NAME);
         let lost = cx.lost.passed().chain(alone);
-        let lost = lost.filter_map(|resource| cx.world.intent.assignment_of(resource));
+        let lost = lost.filter_map(|resource| cx.intent.assignment_of(resource));
         let due = lost.map(|a| &a.id).filter(|id| {
             let gone = cx.voted_copy(id).is_some_and(|copy| copy.disk() == Some(DiskState::Diskless));
             let held = || self.campaigns.get(*id).is_some_and(|c| c.calls.is_empty() && c.needs_grants());
@@ -301,7 +301,7 @@ impl Votes {
         if self.is_copy_behind(id) || is_frozen && cx.awaits_rival(id) {
             return;
         }
-        let place = cx.world.intent.members.keys().take_while(|name| *name != cx.me).count() as u64;
+        let place = cx.intent.members.keys().take_while(|name| *name != cx.me).count() as u64;
         let Some(copy) = cx.voted_copy(id) else { return };
         let primary = copy.is_primary();
         let own = !self.may_not_grant(cx, id, cx.me, &cx.counted(), primary);
@@ -339,7 +339,7 @@ impl Votes {
         let Some(tally) = &campaign.tally else { return };
         let Counted { members, stamp } = cx.counted();
         let ask = VoteMessage::Ask { id: id.clone(), round: tally.round, members, stamp, primary };
-        let lacking = cx.world.intent.members.keys().filter(|name| *name != cx.me);
+        let lacking = cx.intent.members.keys().filter(|name| *name != cx.me);
         let lacking = lacking.filter(|name| cx.linked.contains(*name) && !tally.granted.contains(*name));
         let asks = lacking.map(|name| Output::Send(name.clone(), Message::Vote(ask.clone())));
         self.effects.extend(asks.map(Effect::Output));
@@ -366,7 +366,7 @@ impl Votes {
         round: u64,
         answer: Result<(), Option<BoxName>>,
     ) {
-        if !cx.world.intent.members.contains_key(&from) {
+        if !cx.intent.members.contains_key(&from) {
             return;
         }
         let tally = self.campaigns.get_mut(id).and_then(|campaign| campaign.tally.as_mut());
@@ -385,16 +385,17 @@ impl Votes {
             true => true, // on its way to the box's store
             false => cx.linked.contains(name),
         };
-        let outcome = campaign.tally.as_ref().map_or(Outcome::Failed, |tally| {
-            tally.outcome(cx.world.intent.members.keys(), may_answer, copy.other)
-        });
+        let outcome = campaign
+            .tally
+            .as_ref()
+            .map_or(Outcome::Failed, |tally| tally.outcome(cx.intent.members.keys(), may_answer, copy.other));
         let is_lost = || cx.runs_elsewhere(id, &copy) || self.is_outvoted_unasked(cx, id, &copy);
         if outcome != Outcome::Won && is_lost() { Outcome::Lost } else { outcome }
     }
 
     /// A copy that is behind asks nobody, so no answer would end its freeze.
     fn is_outvoted_unasked(&self, cx: &Context<'_>, id: &VolumeId, copy: &OwnCopy<'_>) -> bool {
-        let own = || Replica::of(&cx.world, cx.world.intent.assignments.get(id)?, cx.me);
+        let own = || Replica::of(&cx.world, cx.intent.assignments.get(id)?, cx.me);
         copy.is_frozen() && self.is_copy_behind(id) && own().is_some_and(|own| own.is_outvoted())
     }
 
@@ -404,7 +405,7 @@ impl Votes {
         let (alone, primary) = (copy.is_alone(), copy.is_primary());
         let (outcome, apart) = (self.outcome(cx, id), cx.is_taken_apart(id));
         // A copy that leaves may still have votes while its box removes it, and counts on this one.
-        let is_last = cx.world.intent.assignments.get(id).is_some_and(|a| a.replicas().eq([cx.me]));
+        let is_last = cx.intent.assignments.get(id).is_some_and(|a| a.replicas().eq([cx.me]));
         let Some(campaign) = self.campaigns.get_mut(id) else { return };
         match outcome {
             Outcome::Won if apart => self.fails(cx, id, FenceCode::NotKnown),
@@ -459,10 +460,8 @@ impl Votes {
     }
 
     fn send_release(&mut self, cx: &Context<'_>, to: BoxName, id: &VolumeId, round: u64) {
-        let sides =
-            cx.world.intent.assignments.get(id).into_iter().flat_map(|a| cx.sides(a)).cloned().collect();
-        let release = VoteMessage::Release { id: id.clone(), round, sides, stamp: cx.world.intent.stamp };
-        self.send(to, release);
+        let sides = cx.intent.assignments.get(id).into_iter().flat_map(|a| cx.sides(a)).cloned().collect();
+        self.send(to, VoteMessage::Release { id: id.clone(), round, sides, stamp: cx.intent.stamp });
     }
 
     /// The other copy counts from now on: this one asks for no votes before it has met that.
@@ -472,7 +471,7 @@ impl Votes {
         self.give_votes_back(cx, id);
     }
 
-    /// What the plan is told.
+    /// Renews the verdict on a resource.
     pub(super) fn judge(&mut self, cx: &Context<'_>, id: &VolumeId) {
         let told = self.campaigns.get(id).is_some_and(|c| cx.now_ms < c.told_ms + TOLD_MS);
         let verdict = match self.outcome(cx, id) {
@@ -486,7 +485,7 @@ impl Votes {
             None => self.verdicts.remove(id),
         };
         if old != verdict
-            && let Some(a) = cx.world.intent.assignments.get(id)
+            && let Some(a) = cx.intent.assignments.get(id)
         {
             self.effects.push(Effect::Replan(a.resource.clone()));
         }

@@ -1,4 +1,4 @@
-//! Connects [`Votes`] to the node: lends it what it reads, and carries out its effects. No decision belongs here.
+//! Connects [`Votes`] to the node: lends it what it reads, and carries out its effects.
 
 use std::collections::BTreeMap;
 
@@ -19,6 +19,7 @@ impl Node {
         Context {
             me: &self.me,
             now_ms: self.now_ms,
+            intent: &self.intent,
             world: self.world(),
             mine: self.mine(),
             committed: self.known_intent(),
@@ -30,13 +31,9 @@ impl Node {
             leader: self.leader.as_ref(),
             adrift: self.adrift,
             leads: self.leads(),
-            holds_commits: self.leadership.held.is_some(),
-            by_order: self.intent.meta().map(|meta| &meta.id).filter(|id| self.goes_on_by_order(id)),
+            holds_commits: self.leadership.holds_commits(),
+            by_order: self.lead_context().goes_on_by_order(),
         }
-    }
-
-    pub(super) fn awaits_votes(&self) -> bool {
-        self.votes.awaits_votes(&self.vote_context())
     }
 
     /// Runs `act`, and then its effects.

@@ -1,22 +1,29 @@
-//! The leader's commits: from the queue to the store, and who is told when they count.
+//! The leader's commits: from the queue to the store, and when they count.
 
 use std::sync::Arc;
 
 use holdfast_model::{
-    intent::{Change, Record, Stamp, Txn},
-    message::Message,
+    intent::{Change, Cluster, Record, Stamp, Txn},
     mutant,
 };
 
-use crate::node::{
-    Lead, Node, Output,
-    state::{Asker, Pending},
-};
+use super::{Context, Effect, Lead, Leadership, MetaVote};
+use crate::node::{Output, state::Asker};
 
 /// Commits that may be on their way to the disk at once; the store's thread takes them together.
 const COMMITS_IN_FLIGHT: usize = 128;
 
-impl Node {
+/// A commit on its way to the store.
+#[derive(Debug)]
+pub(in crate::node) struct Pending {
+    seq: u64,
+    pub txn: Arc<Txn>,
+    pub askers: Vec<Asker>,
+    /// What `health` is to say once it is durable, and only then: one that leads no longer must not say it.
+    pub note: Option<String>,
+}
+
+impl Leadership {
     /// Queues a commit. An empty one waits for the last before it, or is one with a mere stamp: only who can
     /// still commit may say that it is so already.
     pub(in crate::node) fn commit(&mut self, mut txn: Txn, askers: Vec<Asker>) {
@@ -28,97 +35,87 @@ impl Node {
         }
         let Stamp { epoch, revision } = tip.intent.stamp;
         txn.push(Change::Put(Record::Stamp(Stamp { epoch, revision: revision.saturating_add(1) })));
-        self.push_commit(txn, askers);
+        self.push_commit(txn, askers, None);
     }
 
     /// Queues a commit that has its stamp.
-    pub(in crate::node) fn push_commit(&mut self, txn: Txn, askers: Vec<Asker>) {
-        let Lead::Yes { tip, queue, .. } = &mut self.lead else { return };
+    pub(super) fn push_commit(&mut self, txn: Txn, askers: Vec<Asker>, note: Option<String>) {
+        let Lead::Yes { tip, .. } = &mut self.lead else { return };
         tip.apply(&txn);
-        let seq = self.leadership.next_seq;
-        self.leadership.next_seq += 1;
-        let early = if mutant::is("answer before the commit") { askers.clone() } else { Vec::new() };
-        queue.push_back(Pending { seq, txn: Arc::new(txn.clone()), askers, note: None });
-        self.out.push(Output::Commit { seq, txn });
-        early.into_iter().for_each(|asker| self.answer(asker, Ok(())));
+        let early = mutant::is("answer before the commit").then(|| Effect::Answer(askers.clone()));
+        let commit = Pending { note, ..self.send_to_store(txn, askers) };
+        if let Lead::Yes { queue, .. } = &mut self.lead {
+            queue.push_back(commit);
+        }
+        self.effects.extend(early);
     }
 
-    pub(in crate::node) fn committed(&mut self, seq: u64, result: Result<(), String>) {
+    pub(super) fn send_to_store(&mut self, txn: Txn, askers: Vec<Asker>) -> Pending {
+        self.seq += 1;
+        self.output(Output::Commit { seq: self.seq, txn: txn.clone() });
+        Pending { seq: self.seq, txn: Arc::new(txn), askers, note: None }
+    }
+
+    /// A commit is durable, or the store failed.
+    pub(in crate::node) fn committed(&mut self, cx: &Context<'_>, seq: u64, result: Result<(), String>) {
         let Lead::Yes { queue, durable, .. } = &mut self.lead else { return };
         // One of a store that was given up says nothing of the one that is open now.
         if !queue.iter().any(|p| p.seq == seq) {
             return;
         }
         if let Err(why) = result {
-            return self.resign(why);
+            return self.resign(cx, why);
         }
-        if let Some(held) = &mut self.leadership.held {
+        if let Some(held) = &mut self.held {
             return held.push(seq);
         }
-        if queue.front().is_none_or(|p| p.seq != seq) {
-            return;
-        }
-        let Some(done) = queue.pop_front() else { return };
-        let first = !std::mem::replace(durable, true);
-        let from = self.intent.stamp;
-        self.apply(&done.txn);
-        // An epoch that began within a leadership took another box's copy over.
-        let newly = first || self.intent.stamp.epoch != from.epoch;
-        let txn = if newly { self.intent.whole() } else { Txn::clone(&done.txn) };
-        self.out.push(Output::Save { whole: newly, txn });
-        if newly {
-            self.became_leader();
-        } else {
-            self.tell_commit(from, &done.txn);
-        }
-        self.with_votes(|votes, _| votes.acknowledge(done.askers));
-        done.note.into_iter().for_each(|text| self.note(text));
-        self.facts_changed = true;
-        self.publish_members();
-        self.forward();
-        // A refused one leaves no commit behind that would call for the next.
-        self.grant_backlog();
-        if let Lead::Yes { heir: Some(heir), queue, .. } = &self.lead
-            && queue.is_empty()
+        if queue.front().is_some_and(|p| p.seq == seq)
+            && let Some(commit) = queue.pop_front()
         {
-            let why = format!("it handed over leadership to {heir}");
-            self.resign(why);
+            let is_first = !std::mem::replace(durable, true);
+            self.effects.push(Effect::Committed { commit, is_first });
         }
+    }
+
+    /// 8.4: from now on, durable commits count only with the votes.
+    pub(in crate::node) fn hold_commits(&mut self) {
+        self.held.get_or_insert_default();
+    }
+
+    pub(in crate::node) fn holds_commits(&self) -> bool {
+        self.held.is_some()
     }
 
     /// Commits that were held back count as soon as the votes are in.
-    pub(in crate::node) fn release_held(&mut self) {
-        if self.leadership.held.is_some() && !self.awaits_votes() {
-            for seq in self.leadership.held.take().into_iter().flatten() {
-                self.committed(seq, Ok(()));
-            }
-        }
+    pub(super) fn release_held(&mut self, vote: MetaVote) {
+        let released = self.held.take_if(|_| !vote.is_awaited);
+        self.effects.extend(released.into_iter().flatten().map(Effect::Released));
     }
 
-    fn became_leader(&mut self) {
-        if std::mem::replace(&mut self.founding, false) {
-            self.out.push(Output::Founded);
-        }
-        // Before they are told what would take its place.
-        let more = self.links.known.iter().filter(|(_, stamp)| self.lacks(**stamp));
-        let asks: Vec<_> = more.map(|(name, _)| Output::Send(name.clone(), Message::Recall)).collect();
-        self.out.extend(asks);
-        self.tell_state();
-        self.set_leader(Some(self.me.clone()));
-    }
-
-    pub(in crate::node) fn has_room(&self) -> bool {
+    /// Another request may be granted now.
+    pub(in crate::node) fn has_room(&self, cx: &Context<'_>, vote: MetaVote) -> bool {
         matches!(&self.lead, Lead::Yes { queue, heir: None, .. } if queue.len() < COMMITS_IN_FLIGHT)
-            && !self.awaits_copy()
-            && !self.awaits_votes()
+            && !self.awaits_copy(cx)
+            && !vote.is_awaited
     }
 
-    /// Wishes that waited for a leader.
-    pub(in crate::node) fn grant_backlog(&mut self) {
-        while self.has_room()
-            && let Some((asker, request, since)) = self.writes.backlog.pop_front()
+    pub(in crate::node) fn needs_secret(&self) -> bool {
+        self.next_secret.is_none()
+    }
+
+    pub(in crate::node) fn keep_secret(&mut self, secret: String) {
+        self.next_secret = Some(secret);
+    }
+
+    /// To a commit of this leader that takes boxes out, adds that their token is worth nothing.
+    pub(super) fn renew_token(&mut self, txn: &mut Txn) {
+        let is_removal =
+            |change: &Change| matches!(change, Change::Delete(key) if key.starts_with("member/"));
+        let Lead::Yes { tip, .. } = &self.lead else { return };
+        if let Some(cluster) = tip.intent.cluster.as_ref().filter(|_| txn.iter().any(is_removal))
+            && let Some(join_secret) = self.next_secret.take()
         {
-            self.grant(asker, &request, since);
+            txn.push(Change::Put(Record::Cluster(Cluster { join_secret, ..cluster.clone() })));
         }
     }
 }

@@ -26,19 +26,43 @@ use holdfast_model::{
     values::names::{BoxName, VolumeId},
 };
 
-use crate::{
-    leader::replicas::lead_alone,
-    node::{
-        Lead, Node, Output,
-        state::{Begun, Offer},
-    },
-};
+use super::{Context, Effect, Lead, Leadership};
+use crate::{leader::replicas::lead_alone, node::Output};
 
 /// A leader that takes a copy over has done so by then.
 const TAKEN_WITHIN_MS: u64 = 3_000;
 
+/// What a leadership began with.
+#[derive(Debug)]
+pub(super) struct Begun {
+    /// The newest commit that it has of others' epochs.
+    base: Stamp,
+    /// The epochs that it began.
+    epochs: BTreeSet<u64>,
+    /// It has granted wishes: what it has must not be replaced any more.
+    granted: bool,
+    /// By an operator's order: which copies of the store there are is its own word.
+    by_order: bool,
+}
+
+impl Begun {
+    fn lacks(&self, stamp: Stamp) -> bool {
+        !self.epochs.contains(&stamp.epoch) && stamp > self.base
+    }
+}
+
+/// A leader was shown commits that its store lacks.
+#[derive(Debug)]
+pub(super) struct Offer {
+    to: BoxName,
+    /// In which it led then.
+    epoch: u64,
+    /// It is not followed before, in that epoch. None: that is over.
+    until_ms: Option<u64>,
+}
+
 /// The changes that make `new` of `old`, but for the stamp.
-pub(in crate::node) fn difference(old: &Intent, new: &Intent) -> Txn {
+fn difference(old: &Intent, new: &Intent) -> Txn {
     let by_key = |intent: &Intent| -> BTreeMap<String, Record> {
         intent.records().into_iter().map(|record| (record.key(), record)).collect()
     };
@@ -87,31 +111,35 @@ fn shown(stamp: Stamp) -> String {
     format!("election term {}, revision {}", stamp.epoch, stamp.revision)
 }
 
-impl Node {
+impl Leadership {
     /// What a leadership begins with, from what the store on the meta resource holds: the state, the epoch's
     /// first commit, which is in that state already, and what to remember. The error is why there is none.
-    pub(in crate::node) fn begin_with(&mut self, stored: Intent) -> Result<(Intent, Txn, Begun), String> {
-        let (known, own) = (self.intent.stamp, Arc::clone(&self.intent));
+    pub(super) fn begin_with(
+        &mut self,
+        cx: &Context<'_>,
+        stored: Intent,
+    ) -> Result<(Intent, Txn, Begun), String> {
+        let (known, own) = (cx.intent.stamp, cx.intent);
         let is_empty = stored == Intent::default();
-        if !is_empty && cluster_id(&stored) != cluster_id(&own) {
+        if !is_empty && cluster_id(&stored) != cluster_id(own) {
             return Err(
                 "the store on holdfast-meta belongs to another cluster, and is left unchanged".to_owned()
             );
         }
         // A store that is opened by order may end with commits that nobody was told of, and another has led since.
-        let is_takeover = self.takeover.before_order.is_some() || self.is_ordered();
+        let is_takeover = self.before_order.is_some() || cx.is_ordered;
         let is_ahead = known.revision > stored.stamp.revision || is_takeover;
         let takes_own = self.founding && is_empty || known > stored.stamp && is_ahead;
         if is_empty && !takes_own {
             // Whoever has a copy answers, and with it the next try succeeds.
-            self.tell_others(&Message::Recall);
+            self.effects.push(Effect::TellOthers(Message::Recall));
             return Err(
                 "the store on holdfast-meta is empty, and this box has no cached copy: requesting one from \
                  the other boxes"
                     .to_owned(),
             );
         }
-        let by_order = self.takeover.before_order.take().is_some();
+        let by_order = self.before_order.take().is_some();
         if takes_own && (!self.founding || by_order) {
             let had = if is_empty { "was empty".to_owned() } else { format!("had {}", shown(stored.stamp)) };
             self.note(format!(
@@ -127,82 +155,81 @@ impl Node {
                 shown(known)
             ));
         }
-        let mut txn = if takes_own { difference(&stored, &own) } else { Txn::new() };
+        let mut txn = if takes_own { difference(&stored, own) } else { Txn::new() };
         // The order is younger than what is stored.
-        let legs = stored.meta().filter(|meta| by_order && !takes_own && !meta.legs.keys().eq([&self.me]));
-        if let Some((alone, removals)) = legs.map(|meta| lead_alone(&stored, meta, &self.me)) {
+        let legs = stored.meta().filter(|meta| by_order && !takes_own && !meta.legs.keys().eq([cx.me]));
+        if let Some((alone, removals)) = legs.map(|meta| lead_alone(&stored, meta, cx.me)) {
             txn.extend(removals);
             txn.push(Change::Put(Record::Assignment(alone)));
         }
         let mut tip = stored;
         let base = if takes_own { known } else { tip.stamp };
-        let stamp = self.next_epoch([tip.stamp, known]);
+        let stamp = cx.next_epoch([tip.stamp, known]);
         tip.apply(&txn);
         tip.stamp = base;
-        if is_left_behind(&tip, &self.me) {
-            self.take_over(tip);
+        if is_left_behind(&tip, cx.me) {
+            self.effects.push(Effect::Adopt(tip));
             return Err("this copy of the cluster store has missed commits".to_owned());
         }
-        if let Some(leader) = self.leads_unelected(&tip).filter(|_| !by_order).cloned() {
-            self.take_over(tip);
+        if let Some(leader) = cx.leads_unelected(&tip).filter(|_| !by_order).cloned() {
+            self.effects.push(Effect::Adopt(tip));
             return Err(format!("the cluster store names {leader} as the fixed leader"));
         }
-        self.replace_intent(tip.clone());
+        self.effects.push(Effect::Replace(tip.clone()));
         // Without a majority to ask it is who led last that leads.
-        let other = tip.cluster.as_ref().filter(|cluster| cluster.leader != self.me || cluster.named);
-        txn.extend(other.map(|cluster| self.leads_in(cluster)));
+        let other = tip.cluster.as_ref().filter(|cluster| cluster.leader != *cx.me || cluster.named);
+        txn.extend(other.map(|cluster| cx.leads_in(cluster)));
         txn.push(Change::Put(Record::Stamp(stamp)));
         tip.apply(&txn);
         Ok((tip, txn, Begun { base, epochs: BTreeSet::from([stamp.epoch]), granted: false, by_order }))
     }
 
-    /// DRBD 9: this box was elected, and the store is on too few boxes for that by now. The vote was that of a box
-    /// that is out, and the one that the store names goes on without a quorum: that one.
-    fn leads_unelected<'a>(&self, stored: &'a Intent) -> Option<&'a BoxName> {
-        let nine = self.mine().drbd_version.is_some_and(DrbdVersion::is_9);
-        let (meta, leader) = (stored.meta()?, &stored.cluster.as_ref()?.leader);
-        let has_ended = nine && self.may_succeed() && !self.elects(&stored.with_leaving(meta));
-        (has_ended && leader != &self.me && meta.replicas().any(|on| on == leader)).then_some(leader)
-    }
-
-    fn leads_in(&self, cluster: &Cluster) -> Change {
-        Change::Put(Record::Cluster(Cluster { leader: self.me.clone(), named: false, ..cluster.clone() }))
-    }
-
     /// Whether a box with this stamp has a commit that is missing here, and that this box should have to
     /// lead.
-    pub(in crate::node) fn lacks(&self, stamp: Stamp) -> bool {
+    pub(in crate::node) fn lacks(&self, cx: &Context<'_>, stamp: Stamp) -> bool {
         match &self.lead {
             // Another may have begun to lead in the same second, and have come further.
             Lead::Yes { begun, tip, durable: true, .. } => begun.lacks(stamp) || stamp > tip.intent.stamp,
-            Lead::Failed { .. } => self.intent.stamp == Stamp::default() && stamp > Stamp::default(),
+            Lead::Failed { .. } => cx.intent.stamp == Stamp::default() && stamp > Stamp::default(),
             Lead::Yes { .. } | Lead::Opening { .. } | Lead::No => false,
         }
     }
 
     /// A box in touch has said that it knows commits that this leader's store lacks: they come first, or what
     /// is granted could undo them.
-    pub(in crate::node) fn awaits_copy(&self) -> bool {
+    pub(super) fn awaits_copy(&self, cx: &Context<'_>) -> bool {
         let Lead::Yes { begun, .. } = &self.lead else { return false };
-        !begun.granted && self.links.known.values().any(|stamp| begun.lacks(*stamp))
+        !begun.granted && cx.links.known.values().any(|stamp| begun.lacks(*stamp))
+    }
+
+    /// A request was granted, so no other box's copy may replace the store any more.
+    pub(in crate::node) fn note_granted(&mut self) {
+        if let Lead::Yes { begun, .. } = &mut self.lead {
+            begun.granted = true;
+        }
+    }
+
+    fn note(&mut self, line: String) {
+        self.effects.push(Effect::Note(line));
     }
 
     /// Shows what this box has to one that leads, or is to.
-    pub(in crate::node) fn offer(&mut self, to: &BoxName) {
-        self.out.push(Output::Send(to.clone(), Message::Copy(Arc::new(self.known_intent().records()))));
+    pub(in crate::node) fn offer(&mut self, cx: &Context<'_>, to: &BoxName) {
+        let records = Arc::new(self.known_intent(cx.intent).records());
+        self.output(Output::Send(to.clone(), Message::Copy(records)));
     }
 
     /// Another box has what may be newer.
-    pub(in crate::node) fn take_copy(&mut self, from: BoxName, copy: Intent) {
-        if cluster_id(&copy) != cluster_id(&self.intent) {
+    pub(in crate::node) fn take_copy(&mut self, cx: &Context<'_>, from: BoxName, copy: Intent) {
+        if cluster_id(&copy) != cluster_id(cx.intent) {
             return;
         }
-        let lacks = self.lacks(copy.stamp);
+        let lacks = self.lacks(cx, copy.stamp);
         let stamp = match &self.lead {
-            Lead::Yes { tip, .. } => self.next_epoch([tip.intent.stamp, copy.stamp]),
+            Lead::Yes { tip, .. } => cx.next_epoch([tip.intent.stamp, copy.stamp]),
             Lead::No | Lead::Opening { .. } | Lead::Failed { .. } => Stamp::default(),
         };
-        let leads = copy.cluster.as_ref().map(|cluster| self.leads_in(cluster));
+        let leads = copy.cluster.as_ref().map(|cluster| cx.leads_in(cluster));
         match &mut self.lead {
             Lead::Yes { tip, begun, durable: true, .. } if lacks => {
                 let (base, granted) = (begun.base, begun.granted);
@@ -226,30 +253,65 @@ impl Node {
                          recent changes are present"
                     )
                 };
-                self.push_commit(txn, Vec::new());
                 // The copy may be of who led next, and this box a leader of old: then the commit fails.
-                if let Lead::Yes { queue, .. } = &mut self.lead
-                    && let Some(commit) = queue.back_mut()
-                {
-                    commit.note = Some(note);
-                }
+                self.push_commit(txn, Vec::new(), Some(note));
             }
-            Lead::Yes { durable: true, .. } => {
-                // It may have followed this box since it said what it knows: that is awaited no longer.
-                self.links.known.insert(from.clone(), copy.stamp);
-                self.facts_changed = true;
-                self.grant_backlog();
-                let state = self.state();
-                self.out.push(Output::Send(from, state));
-            }
+            // It may have followed this box since it said what it knows: that is awaited no longer.
+            Lead::Yes { durable: true, .. } => self.effects.push(Effect::NotAhead(from, copy.stamp)),
             // Without a stamp: it knows who it is and no more.
-            Lead::No | Lead::Opening { .. } | Lead::Failed { .. }
-                if self.intent.stamp == Stamp::default() =>
-            {
-                self.take_over(copy);
+            Lead::No | Lead::Opening { .. } | Lead::Failed { .. } if cx.intent.stamp == Stamp::default() => {
+                self.effects.push(Effect::Adopt(copy));
             }
             Lead::No | Lead::Opening { .. } | Lead::Failed { .. } | Lead::Yes { .. } => {}
         }
+    }
+
+    /// What a leader tells is older than what is here, or began from what was: it is told so. True: it is
+    /// not followed yet, or this box would undo what it has built since.
+    pub(in crate::node) fn check_older(&mut self, cx: &Context<'_>, from: &BoxName, new: Stamp) -> bool {
+        let mine = cx.intent.stamp;
+        let is_heard = cx.leader.is_none_or(|leader| leader == from);
+        if new.epoch < mine.epoch && is_heard {
+            self.offer(cx, from);
+        } else if new.epoch > mine.epoch && new.revision <= mine.revision {
+            if let Some(offer) = self.offer.as_ref().filter(|offer| offer.epoch == new.epoch) {
+                return offer.until_ms.is_some();
+            }
+            self.note(format!(
+                "{from} leads with a cluster store ({}) that lacks changes cached on this box ({}): \
+                 sending them to the leader",
+                shown(new),
+                shown(mine)
+            ));
+            self.offer(cx, from);
+            let until_ms = Some(cx.now_ms + TAKEN_WITHIN_MS);
+            self.offer = Some(Offer { to: from.clone(), epoch: new.epoch, until_ms });
+            return true;
+        }
+        false
+    }
+
+    /// A leader that has not taken this box's copy over in time is followed as it is.
+    pub(in crate::node) fn check_offer(&mut self, cx: &Context<'_>) {
+        let Some(offer) = &mut self.offer else { return };
+        if offer.until_ms.take_if(|ms| cx.now_ms >= *ms).is_some() && cx.intent.stamp.epoch < offer.epoch {
+            self.effects.push(Effect::Output(Output::Send(offer.to.clone(), Message::Behind)));
+        }
+    }
+}
+
+impl Context<'_> {
+    /// DRBD 9: this box was elected, and the store is on too few boxes for that by now. The vote was that of a box
+    /// that is out, and the one that the store names goes on without a quorum: that one.
+    fn leads_unelected<'a>(&self, stored: &'a Intent) -> Option<&'a BoxName> {
+        let nine = self.mine.drbd_version.is_some_and(DrbdVersion::is_9);
+        let (meta, leader) = (stored.meta()?, &stored.cluster.as_ref()?.leader);
+        let has_ended = nine && self.may_succeed() && !self.elects(&stored.with_leaving(meta));
+        (has_ended && leader != self.me && meta.replicas().any(|on| on == leader)).then_some(leader)
+    }
+
+    fn leads_in(&self, cluster: &Cluster) -> Change {
+        Change::Put(Record::Cluster(Cluster { leader: self.me.clone(), named: false, ..cluster.clone() }))
     }
 
     /// Newer than all of these, in an epoch that no leadership had: not only larger, since this box need not
@@ -262,40 +324,6 @@ impl Node {
         Stamp {
             epoch: if mutant::is("keep the epoch") { epoch } else { next },
             revision: revision.saturating_add(1),
-        }
-    }
-
-    /// What a leader tells is older than what is here, or began from what was: it is told so. True: it is
-    /// not followed yet, or this box would undo what it has built since.
-    pub(in crate::node) fn check_older(&mut self, from: &BoxName, new: Stamp) -> bool {
-        let mine = self.intent.stamp;
-        let is_heard = self.leader.as_ref().is_none_or(|leader| leader == from);
-        if new.epoch < mine.epoch && is_heard {
-            self.offer(from);
-        } else if new.epoch > mine.epoch && new.revision <= mine.revision {
-            if let Some(offer) = self.links.offer.as_ref().filter(|offer| offer.epoch == new.epoch) {
-                return offer.until_ms.is_some();
-            }
-            self.note(format!(
-                "{from} leads with a cluster store ({}) that lacks changes cached on this box ({}): \
-                 sending them to the leader",
-                shown(new),
-                shown(mine)
-            ));
-            self.offer(from);
-            let until_ms = Some(self.now_ms + TAKEN_WITHIN_MS);
-            self.links.offer = Some(Offer { to: from.clone(), epoch: new.epoch, until_ms });
-            return true;
-        }
-        false
-    }
-
-    /// A leader that has not taken this box's copy over in time is followed as it is.
-    pub(in crate::node) fn check_offer(&mut self) {
-        let Some(offer) = &mut self.links.offer else { return };
-        if offer.until_ms.take_if(|ms| self.now_ms >= *ms).is_some() && self.intent.stamp.epoch < offer.epoch
-        {
-            self.out.push(Output::Send(offer.to.clone(), Message::Behind));
         }
     }
 }

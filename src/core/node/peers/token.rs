@@ -6,35 +6,24 @@
 use std::sync::Arc;
 
 use holdfast_model::{
-    intent::{Change, Cluster, Record, Stamp, Txn},
+    intent::{Change, Record, Stamp, Txn},
     message::Message,
     values::names::BoxName,
 };
 
-use crate::node::{Lead, Node, Output};
+use crate::node::{Node, Output};
 
 impl Node {
     /// [`Node::keep_secret`] is to be called.
     pub fn needs_secret(&self) -> bool {
-        self.next_secret.is_none()
+        self.leadership.needs_secret()
     }
 
     /// What the token after the next removal is made of: 64 random hexadecimal digits, known to nobody else.
     pub fn keep_secret(&mut self, secret: String) {
-        self.next_secret = Some(secret);
+        self.leadership.keep_secret(secret);
     }
 
-    /// To a commit of this leader that takes boxes out, adds that their token is worth nothing.
-    pub(in crate::node) fn renew_token(&mut self, txn: &mut Txn) {
-        let is_removal =
-            |change: &Change| matches!(change, Change::Delete(key) if key.starts_with("member/"));
-        let Lead::Yes { tip, .. } = &self.lead else { return };
-        if let Some(cluster) = tip.intent.cluster.as_ref().filter(|_| txn.iter().any(is_removal))
-            && let Some(join_secret) = self.next_secret.take()
-        {
-            txn.push(Change::Put(Record::Cluster(Cluster { join_secret, ..cluster.clone() })));
-        }
-    }
     /// Who was taken out a moment ago may still be linked.
     fn is_out(&self, name: &BoxName) -> bool {
         !self.intent.members.contains_key(name)

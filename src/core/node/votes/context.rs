@@ -19,10 +19,13 @@ use crate::{
     world::World,
 };
 
-/// It stays the same during a call, so this box's report lacks the call's [effects](super::Effect).
+/// What the votes may read. It stays the same during a call, so this box's report lacks the call's
+/// [effects](super::Effect).
 pub(in crate::node) struct Context<'a> {
     pub me: &'a BoxName,
     pub now_ms: u64,
+    /// That of `world`.
+    pub intent: &'a Intent,
     pub world: World<'a>,
     pub mine: &'a Report,
     /// The intent without the changes of a pending takeover.
@@ -119,19 +122,15 @@ pub(in crate::node) fn would_lead_unasked(resource: &Resource) -> bool {
 impl Context<'_> {
     /// The boxes with a copy, also one that leaves.
     pub(super) fn sides<'a>(&'a self, a: &'a Assignment) -> impl Iterator<Item = &'a BoxName> {
-        let removals = self
-            .world
-            .intent
-            .removals_of(&a.id)
-            .map(|(_, removal)| removal)
-            .filter(|removal| removal.is_linked());
+        let removals =
+            self.intent.removals_of(&a.id).map(|(_, removal)| removal).filter(|removal| removal.is_linked());
         let leaving = removals.map(|removal| &removal.on).filter(|on| !a.legs.contains_key(*on));
         a.replicas().chain(leaving)
     }
 
     /// One of this box's copies, of a resource that has two (8.4).
     pub(super) fn copy(&self, id: &VolumeId) -> Option<OwnCopy<'_>> {
-        let a = self.world.intent.assignments.get(id)?;
+        let a = self.intent.assignments.get(id)?;
         if self.mine.drbd_version.is_none_or(DrbdVersion::is_9) || !self.sides(a).any(|on| on == self.me) {
             return None;
         }
@@ -145,44 +144,36 @@ impl Context<'_> {
 
     /// The same, if boxes vote about it.
     pub(super) fn voted_copy(&self, id: &VolumeId) -> Option<OwnCopy<'_>> {
-        self.copy(id).filter(|_| self.world.intent.assignments.get(id).is_some_and(|a| a.fenced))
+        self.copy(id).filter(|_| self.intent.assignments.get(id).is_some_and(|a| a.fenced))
     }
 
     /// This copy may be one of two Primaries, and must not ask for votes yet.
     pub(super) fn awaits_rival(&self, id: &VolumeId) -> bool {
         let is_primary = || self.copy(id).is_some_and(|copy| copy.is_primary());
-        let a = self.world.intent.assignments.get(id).filter(|a| a.two_primaries && is_primary());
+        let a = self.intent.assignments.get(id).filter(|a| a.two_primaries && is_primary());
         a.is_some_and(|a| !may_ask_for_votes(&self.world, a, self.me, self.now_ms))
     }
 
     pub(super) fn counted(&self) -> Counted {
-        Counted {
-            members: self.world.intent.members.keys().cloned().collect(),
-            stamp: self.world.intent.stamp,
-        }
+        Counted { members: self.intent.members.keys().cloned().collect(), stamp: self.intent.stamp }
     }
 
     /// This box's copy was to go, and is down and without its file: the other had all of it. The votes for it
     /// are of no use, and without a leader nobody else could end them.
     pub(super) fn is_let_go(&self, id: &VolumeId) -> bool {
-        let Some(a) = self.world.intent.assignments.get(id) else { return false };
-        let mine = self.mine;
+        let Some(a) = self.intent.assignments.get(id) else { return false };
         !a.legs.contains_key(self.me)
-            && mine.drbd.known().is_some_and(|all| !all.contains_key(&a.resource))
-            && mine.conf.known().is_some_and(|all| !all.contains_key(&a.resource))
+            && self.mine.drbd.known().is_some_and(|all| !all.contains_key(&a.resource))
+            && self.mine.conf.known().is_some_and(|all| !all.contains_key(&a.resource))
     }
 
     /// This copy is frozen under a Primary, and the other one is or was in use: it became Primary after the two had
     /// parted, which takes a majority, even if not all of that can be asked any more. Of the cluster's
     /// own state it is enough that the other led last, once nobody has for long.
     pub(super) fn runs_elsewhere(&self, id: &VolumeId, copy: &OwnCopy<'_>) -> bool {
-        let is_heard = self.world.alive.contains(copy.other);
-        let Some(there) = self.world.reports.get(copy.other).filter(|_| copy.is_frozen() && is_heard) else {
-            return false;
-        };
-        let Some(a) = self.world.intent.assignments.get(id) else { return false };
+        let Some(there) = self.world.current(copy.other).filter(|_| copy.is_frozen()) else { return false };
+        let Some(a) = self.intent.assignments.get(id) else { return false };
         let led_last = self
-            .world
             .intent
             .cluster
             .as_ref()
@@ -205,19 +196,19 @@ impl Context<'_> {
     /// go on with meanwhile could be gone a moment later. It asks again.
     pub(super) fn is_taken_apart(&self, id: &VolumeId) -> bool {
         let detaches = |step: &Step| matches!(step, Step::DetachByForce { .. });
-        let a = self.world.intent.assignments.get(id);
+        let a = self.intent.assignments.get(id);
         a.is_some_and(|a| self.lanes.takes(&lane(&a.resource), detaches))
     }
 
     /// It knows less than this box of who belongs to the cluster: of boxes that joined, or of those that were
     /// removed, which may know as little, and make a majority with it.
     pub(super) fn is_behind(&self, counted: &Counted) -> bool {
-        counted.stamp < self.world.intent.stamp && !self.world.intent.members.keys().eq(&counted.members)
+        counted.stamp < self.intent.stamp && !self.intent.members.keys().eq(&counted.members)
     }
 
     /// That box has not heard yet that the resource does without its copy.
     pub(super) fn is_former_side(&self, id: &VolumeId, on: &BoxName, stamp: Stamp) -> bool {
-        let a = self.world.intent.assignments.get(id).filter(|_| stamp < self.world.intent.stamp);
+        let a = self.intent.assignments.get(id).filter(|_| stamp < self.intent.stamp);
         a.is_some_and(|a| !self.sides(a).any(|side| side == on))
     }
 
@@ -228,7 +219,7 @@ impl Context<'_> {
         sides: &BTreeSet<BoxName>,
         stamp: Stamp,
     ) -> bool {
-        let a = self.world.intent.assignments.get(id).filter(|_| self.world.intent.stamp < stamp);
+        let a = self.intent.assignments.get(id).filter(|_| self.intent.stamp < stamp);
         a.is_some_and(|a| self.sides(a).any(|side| !sides.contains(side)))
     }
 }

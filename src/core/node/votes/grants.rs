@@ -24,7 +24,7 @@ impl Votes {
         counted: &Counted,
         primary: bool,
     ) -> bool {
-        let Some(a) = cx.world.intent.assignments.get(id).filter(|a| a.fenced) else { return true };
+        let Some(a) = cx.intent.assignments.get(id).filter(|a| a.fenced) else { return true };
         if !cx.sides(a).any(|name| name == side) || cx.is_behind(counted) {
             return true;
         }
@@ -34,21 +34,20 @@ impl Votes {
             return true;
         }
         let Some(other) = cx.sides(a).find(|name| *name != side) else { return true };
-        let there = cx.world.current(other);
-        let resource = there.and_then(|report| report.resource(&a.resource));
+        let resource = cx.world.current(other).and_then(|report| report.resource(&a.resource));
         // A Primary that runs, or could, is not outvoted by a Secondary whose wire is cut.
         let used = resource
             .is_some_and(|r| r.role == Role::Primary && r.disk_of(a.minor) == Some(DiskState::UpToDate));
         used && (!primary || other == cx.me)
     }
 
+    /// Another box asks for a vote, answers, or gives one back.
     pub(in crate::node) fn vote_message(&mut self, cx: &Context<'_>, from: BoxName, message: VoteMessage) {
         // Its link may not be cut yet.
-        let stranger = !cx.world.intent.members.contains_key(&from);
+        let stranger = !cx.intent.members.contains_key(&from);
         match message {
             VoteMessage::Ask { id, round, .. } if stranger => {
-                let denied = VoteMessage::Denied { id, round, holder: None };
-                self.send(from, denied);
+                self.send(from, VoteMessage::Denied { id, round, holder: None });
             }
             _ if stranger => {}
             VoteMessage::Ask { id, round, members, stamp, primary } => {
@@ -81,7 +80,7 @@ impl Votes {
     }
 
     fn check_known(&mut self, cx: &Context<'_>, id: &VolumeId) {
-        let Some(a) = cx.world.intent.assignments.get(id) else { return };
+        let Some(a) = cx.intent.assignments.get(id) else { return };
         let all = |freed: &BTreeSet<BoxName>| cx.sides(a).all(|side| freed.contains(side));
         if !self.is_known(id) && self.freed.get(id).is_some_and(all) {
             self.kept.entry(id.clone()).or_default().known = true;
@@ -95,13 +94,12 @@ impl Votes {
     /// Resources with two copies of which it does not know that. Of its own copies, what it relied on is not
     /// known either.
     pub(super) fn check_unsure(&mut self, cx: &Context<'_>) {
-        let intent = cx.world.intent;
         let two = |a: &&Assignment| {
-            let votes = a.fenced || is_majority_of_use(&intent.members);
+            let votes = a.fenced || is_majority_of_use(&cx.intent.members);
             votes && cx.sides(a).count() == 2 && !self.is_known(&a.id)
         };
         let unsure: BTreeSet<VolumeId> =
-            intent.assignments.values().filter(two).map(|a| a.id.clone()).collect();
+            cx.intent.assignments.values().filter(two).map(|a| a.id.clone()).collect();
         for id in &unsure {
             let freed = self.freed.get(id).is_some_and(|freed| freed.contains(cx.me));
             if !freed && cx.copy(id).is_some() {
@@ -123,7 +121,7 @@ impl Votes {
         let needs = |id: &VolumeId| self.campaigns.get(id).is_some_and(|campaign| campaign.relied);
         let due = pairs.filter(|(name, id)| {
             let told = self.told.contains(&((*name).clone(), (*id).clone()));
-            !told && cx.copy(id).is_some() && !needs(id) && cx.world.intent.members.contains_key(*name)
+            !told && cx.copy(id).is_some() && !needs(id) && cx.intent.members.contains_key(*name)
         });
         let due: Vec<(BoxName, VolumeId)> = due.map(|(name, id)| (name.clone(), id.clone())).collect();
         for (name, id) in due {
@@ -165,7 +163,7 @@ impl Votes {
             Some(held) if held.side != from => Some(held.side.clone()),
             Some(_) | None => None,
         };
-        let known = cx.world.intent.assignments.contains_key(&id);
+        let known = cx.intent.assignments.contains_key(&id);
         let denied = VoteMessage::Denied { id: id.clone(), round, holder: holder.clone().filter(|_| known) };
         if self.may_not_grant(cx, &id, &from, counted, primary) {
             return self.send(from, denied);

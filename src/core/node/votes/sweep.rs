@@ -40,7 +40,7 @@ impl Votes {
         for id in self.left_behind(cx) {
             self.stay_behind(cx, &id);
         }
-        let copies = cx.world.intent.assignments.values();
+        let copies = cx.intent.assignments.values();
         let alone = copies.filter(|a| cx.voted_copy(&a.id).is_some_and(|copy| copy.is_alone()));
         let mut ids: BTreeSet<VolumeId> = alone.map(|a| a.id.clone()).collect();
         ids.extend(self.campaigns.keys().cloned());
@@ -61,7 +61,7 @@ impl Votes {
         }
         let Some(campaign) = self.campaigns.get(id) else { return };
         let wanted = alone || !campaign.calls.is_empty();
-        let single = cx.world.intent.assignments.contains_key(id) && cx.copy(id).is_none();
+        let single = cx.intent.assignments.contains_key(id) && cx.copy(id).is_none();
         // The other copy is gone for good. Whoever knows that grants it to nobody else.
         if single && campaign.needs_grants() && membership::most_know_members(&cx.world) {
             return self.give_votes_back(cx, id);
@@ -120,9 +120,8 @@ impl Votes {
         if cx.leader.is_none() {
             return;
         }
-        let intent = cx.world.intent;
-        let known = |id: &VolumeId| intent.assignments.get(id);
-        self.freed.retain(|id, _| intent.assignments.contains_key(id));
+        let known = |id: &VolumeId| cx.intent.assignments.get(id);
+        self.freed.retain(|id, _| cx.intent.assignments.contains_key(id));
         // A box that has forgotten a volume is unsure again when that comes back from the trash.
         self.told.retain(|(name, id)| {
             known(id).is_some() && cx.world.reports.get(name).is_some_and(|report| report.unsure.contains(id))
@@ -154,7 +153,7 @@ impl Votes {
     /// All requests to look at it up to this number are answered by what was seen.
     pub(in crate::node) fn links_looked(&mut self, cx: &Context<'_>, upto: u64) {
         let met = std::mem::take(&mut self.met);
-        for id in met.iter().filter_map(|name| Some(&cx.world.intent.assignment_of(name)?.id)) {
+        for id in met.iter().filter_map(|name| Some(&cx.intent.assignment_of(name)?.id)) {
             let over = self.campaigns.get(id).is_some_and(|campaign| {
                 campaign.calls.is_empty() && campaign.needs_grants() && upto > campaign.after_look
             });

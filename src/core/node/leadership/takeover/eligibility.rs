@@ -14,7 +14,7 @@ use holdfast_model::{
 
 use crate::{
     leader::replicas::leaving_copy,
-    node::Node,
+    node::leadership::Context,
     world::{
         inactive_replicas::asleep,
         links::{can_win, may_win},
@@ -65,11 +65,11 @@ pub(super) enum Obstacle<'a> {
 
 /// This box, asked to take over.
 pub(super) struct Candidate<'a> {
-    pub(super) node: &'a Node,
+    pub(super) cx: &'a Context<'a>,
     pub(super) meta: &'a Assignment,
-    /// See [`Node::has_lost_copies`].
+    /// See [`Context::has_lost_copies`].
     has_lost_copies: bool,
-    /// See [`Node::has_lost_majority`].
+    /// See [`Context::has_lost_majority`].
     has_lost_majority: bool,
 }
 
@@ -94,12 +94,12 @@ const RULES: &[Named<Rule>] = &[
 ];
 
 impl<'a> Candidate<'a> {
-    pub(super) fn new(node: &'a Node, meta: &'a Assignment) -> Self {
+    pub(super) fn new(cx: &'a Context<'a>, meta: &'a Assignment) -> Self {
         Self {
-            node,
+            cx,
             meta,
-            has_lost_copies: node.has_lost_copies(meta),
-            has_lost_majority: node.has_lost_majority(meta),
+            has_lost_copies: cx.has_lost_copies(meta),
+            has_lost_majority: cx.has_lost_majority(meta),
         }
     }
 
@@ -113,43 +113,43 @@ impl<'a> Candidate<'a> {
 
     /// The boxes that could also lead: those with a copy, or else after a loss the other legs, or else all members.
     pub(super) fn rivals(&self) -> Vec<&'a BoxName> {
-        let is_other = |name: &&BoxName| **name != self.node.me;
+        let is_other = |name: &&BoxName| *name != self.cx.me;
         let mut rivals = Vec::from_iter(self.meta.replicas().filter(is_other));
         if rivals.is_empty() && (self.has_lost_copies || self.has_lost_majority) {
             rivals.extend(self.meta.legs.keys().filter(is_other));
         }
         if rivals.is_empty() && self.has_lost_copies {
-            rivals.extend(self.node.intent.members.keys().filter(is_other));
+            rivals.extend(self.cx.intent.members.keys().filter(is_other));
         }
         rivals
     }
 
     fn other_reachable(&self) -> impl Iterator<Item = &'a BoxName> + use<'a> {
-        let node = self.node;
-        node.alive.iter().filter(move |name| **name != node.me)
+        let cx = self.cx;
+        cx.world.alive.iter().filter(move |name| *name != cx.me)
     }
 
     /// The pool of this box's copy, if it is to have one.
     fn pool(&self) -> Option<&'a PoolName> {
-        self.meta.legs.get(&self.node.me)?.pool.as_ref()
+        self.meta.legs.get(self.cx.me)?.pool.as_ref()
     }
 
     /// The store's resource here, if its copy is the one to lead with.
     fn own_copy(&self) -> Option<&'a Resource> {
-        let resource = self.node.mine().resource(&self.meta.resource);
+        let resource = self.cx.mine.resource(&self.meta.resource);
         resource.filter(|it| !self.has_lost_copies && it.device_of(self.meta.minor).is_some())
     }
 
     /// No good copy is reachable. An Outdated copy here is used, and so is a linked one that is still up: it may be the newest that
     /// is left. An Inconsistent one is as good as none, unless it can still sync from a peer.
     fn replace_copy(&self) -> Result<Means, Obstacle<'a>> {
-        let Self { node, meta, .. } = *self;
-        let mut peers = node.mine().resource(&meta.resource).into_iter().flat_map(|it| it.peers.values());
+        let Self { cx, meta, .. } = *self;
+        let mut peers = cx.mine.resource(&meta.resource).into_iter().flat_map(|it| it.peers.values());
         let has_source =
             peers.any(|peer| peer.is_connected() && peer.disk().is_some_and(DiskState::has_data));
-        let is_being_removed = leaving_copy(&node.intent, meta, &node.me).is_some();
+        let is_being_removed = leaving_copy(cx.intent, meta, cx.me).is_some();
 
-        match (self.pool(), node.meta_disk(meta)) {
+        match (self.pool(), cx.meta_disk(meta)) {
             (Some(pool), _) if !meta.born => Ok(Means::NewCopy(pool.clone())),
             (Some(_), Some(DiskState::Outdated)) => Ok(Means::OldCopy),
             (Some(pool), Some(DiskState::Inconsistent)) if !has_source => Ok(Means::NewCopy(pool.clone())),
@@ -160,7 +160,7 @@ impl<'a> Candidate<'a> {
     }
 
     fn pool_with_space(&self) -> Option<PoolName> {
-        let mine = self.node.mine();
+        let mine = self.cx.mine;
         let needed = lv_size_for(META_SIZE, mine.drbd_version?, Peers::USUAL);
         let fits = |vg: &Vg| vg.missing_pvs == 0 && vg.thick_free() >= needed;
         mine.vgs.known()?.iter().find(|(_, vg)| fits(vg)).map(|(pool, _)| pool.clone())
@@ -171,14 +171,14 @@ impl<'a> Candidate<'a> {
 ///
 /// Prevents: it leads its old state beside the real cluster, and builds volumes that were moved or removed since.
 fn was_removed<'a>(it: &Candidate<'a>) -> Option<Obstacle<'a>> {
-    it.node.removed().map(Obstacle::Removed)
+    it.cx.removed().map(Obstacle::Removed)
 }
 
 /// This box knows a leader, and reaches it.
 ///
 /// Prevents: two leaders accept requests, and the cluster store has a split brain.
 fn has_leader<'a>(it: &Candidate<'a>) -> Option<Obstacle<'a>> {
-    it.node.leader.as_ref().map(Obstacle::Leader)
+    it.cx.leader.map(Obstacle::Leader)
 }
 
 /// A reachable box reports a leader that this one cannot reach.
@@ -186,8 +186,8 @@ fn has_leader<'a>(it: &Candidate<'a>) -> Option<Obstacle<'a>> {
 /// Prevents: one link fails, the operator takes the leader for dead, and there are two.
 fn has_remote_leader<'a>(it: &Candidate<'a>) -> Option<Obstacle<'a>> {
     it.other_reachable().find_map(|heard_by| {
-        let leader = it.node.reports.get(heard_by)?.leader.as_ref()?;
-        (*leader != it.node.me).then_some(Obstacle::RemoteLeader { leader, heard_by })
+        let leader = it.cx.world.reports.get(heard_by)?.leader.as_ref()?;
+        (leader != it.cx.me).then_some(Obstacle::RemoteLeader { leader, heard_by })
     })
 }
 
@@ -195,8 +195,8 @@ fn has_remote_leader<'a>(it: &Candidate<'a>) -> Option<Obstacle<'a>> {
 ///
 /// Prevents: a takeover in a short outage forks the store, although a majority is about to elect a leader with all commits.
 fn can_elect<'a>(it: &Candidate<'a>) -> Option<Obstacle<'a>> {
-    let is_possible = it.node.elects(it.meta) && !it.has_lost_copies && !it.has_lost_majority;
-    is_possible.then(|| if it.node.lacks_majority(it.meta) { Obstacle::TooSoon } else { Obstacle::Election })
+    let is_possible = it.cx.elects(it.meta) && !it.has_lost_copies && !it.has_lost_majority;
+    is_possible.then(|| if it.cx.lacks_majority(it.meta) { Obstacle::TooSoon } else { Obstacle::Election })
 }
 
 /// No other box could lead, and this one has not lost its copy. It becomes the leader by itself.
@@ -210,7 +210,7 @@ fn is_only_candidate<'a>(it: &Candidate<'a>) -> Option<Obstacle<'a>> {
 ///
 /// Prevents: that copy has the newest commits, and only fails to come up. The takeover discards it.
 fn has_inactive_copy<'a>(it: &Candidate<'a>) -> Option<Obstacle<'a>> {
-    let (on, why) = asleep(&it.node.world(), it.meta, Some(&it.node.me)).into_iter().next()?;
+    let (on, why) = asleep(&it.cx.world, it.meta, Some(it.cx.me)).into_iter().next()?;
     Some(Obstacle::InactiveCopy(on, why))
 }
 
@@ -218,7 +218,7 @@ fn has_inactive_copy<'a>(it: &Candidate<'a>) -> Option<Obstacle<'a>> {
 ///
 /// Prevents: it leads with the only copy of the store, and then removes itself.
 fn is_leaving<'a>(it: &Candidate<'a>) -> Option<Obstacle<'a>> {
-    it.node.intent.members.get(&it.node.me).is_none_or(|member| member.leaving).then_some(Obstacle::NoMember)
+    it.cx.intent.members.get(it.cx.me).is_none_or(|member| member.leaving).then_some(Obstacle::NoMember)
 }
 
 /// No good copy is reachable, but another reachable box reports that it is Primary of the store.
@@ -226,13 +226,13 @@ fn is_leaving<'a>(it: &Candidate<'a>) -> Option<Obstacle<'a>> {
 /// Prevents: that box still writes to a copy that is out of this one's reach, and there are two stores.
 fn is_used_elsewhere<'a>(it: &Candidate<'a>) -> Option<Obstacle<'a>> {
     let is_primary = |name: &&BoxName| {
-        let resource = it.node.reports.get(*name).and_then(|report| report.resource(&it.meta.resource));
+        let resource = it.cx.world.reports.get(*name).and_then(|report| report.resource(&it.meta.resource));
         resource.is_some_and(|resource| resource.role == Role::Primary)
     };
     it.other_reachable().filter(|_| it.has_lost_copies).find(is_primary).map(Obstacle::InUse)
 }
 
-/// This box has no copy, and the good ones are not [lost](Node::has_lost_copies).
+/// This box has no copy, and the good ones are not [lost](Context::has_lost_copies).
 ///
 /// Prevents: the store is rebuilt from cached records, and loses commits that a reachable copy has.
 fn lacks_copy<'a>(it: &Candidate<'a>) -> Option<Obstacle<'a>> {
@@ -268,20 +268,20 @@ fn lacks_quorum<'a>(it: &Candidate<'a>) -> Option<Obstacle<'a>> {
 /// Prevents: the leader's daemon hangs or dies with the store open. DRBD refuses a second Primary, so the takeover would only
 /// time out.
 fn is_open_on_peer<'a>(it: &Candidate<'a>) -> Option<Obstacle<'a>> {
-    let Candidate { node, meta, .. } = *it;
+    let Candidate { cx, meta, .. } = *it;
     it.own_copy().filter(|resource| resource.role != Role::Primary)?;
 
     let is_primary = |peer: &Peer| peer.is_connected() && peer.role == Role::Primary;
-    let mut others = meta.legs.iter().filter(|(name, _)| **name != node.me);
+    let mut others = meta.legs.iter().filter(|(name, _)| *name != cx.me);
     let (on, _) =
-        others.find(|(_, leg)| node.mine().peer(&meta.resource, leg.node_id).is_some_and(is_primary))?;
+        others.find(|(_, leg)| cx.mine.peer(&meta.resource, leg.node_id).is_some_and(is_primary))?;
     Some(Obstacle::OpenOnPeer(on))
 }
 
-impl Node {
+impl Context<'_> {
     /// There has been no leader for 15 seconds, and no reachable box that could lead has a good copy of the store.
     pub(super) fn has_lost_copies(&self, meta: &Assignment) -> bool {
-        self.adrift && Replica::copies(&self.world(), meta).all(|copy| self.is_lost(&copy))
+        self.adrift && Replica::copies(&self.world, meta).all(|copy| self.is_lost(&copy))
     }
 
     /// Unknown facts of a reachable box never make its copy lost.
@@ -308,17 +308,13 @@ impl Node {
     pub(in crate::node) fn lacks_majority(&self, meta: &Assignment) -> bool {
         let elects = self.elects(meta);
         // A takeover that failed before this daemon started has left the kernel without quorum enabled.
-        let file = self.mine().conf.known().and_then(|files| files.get(&meta.resource));
+        let file = self.mine.conf.known().and_then(|files| files.get(&meta.resource));
         let is_alone = elects && !meta.fenced && file.is_some_and(|file| file.adjusted && !file.majority);
         // A box that has just started will soon know its votes.
         let wins = if self.adrift { can_win } else { may_win };
 
         self.meta_quorum() == Some(false)
             || is_alone
-            || elects && meta.fenced && !wins(&self.world(), meta, &self.me)
-    }
-
-    pub(super) fn meta_disk(&self, meta: &Assignment) -> Option<DiskState> {
-        self.mine().resource(&meta.resource)?.disk()
+            || elects && meta.fenced && !wins(&self.world, meta, self.me)
     }
 }

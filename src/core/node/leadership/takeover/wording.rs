@@ -37,7 +37,7 @@ impl Obstacle<'_> {
 
 impl Candidate<'_> {
     pub(super) fn refusal(&self, obstacle: Obstacle<'_>) -> Refusal {
-        let (me, errno) = (&self.node.me, obstacle.errno());
+        let (me, errno) = (self.cx.me, obstacle.errno());
         let text = match obstacle {
             Obstacle::Removed(sentence) => sentence,
             Obstacle::Leader(leader) => format!(
@@ -82,7 +82,7 @@ impl Candidate<'_> {
                 words(self.meta.replicas())
             ),
             Obstacle::CopyDown => {
-                let why = Replica::of(&self.node.world(), self.meta, me).and_then(|copy| copy.why_asleep());
+                let why = Replica::of(&self.cx.world, self.meta, me).and_then(|copy| copy.why_asleep());
                 let why = why.as_deref().unwrap_or("see health");
                 format!("{me}'s copy of the cluster store is down, or its state is unknown: {why}")
             }
@@ -104,26 +104,26 @@ impl Candidate<'_> {
 
     /// On DRBD 8.4 all boxes vote, and on 9 the store's legs.
     fn voters(&self) -> String {
-        if self.meta.fenced { words(self.node.intent.members.keys()) } else { words(self.meta.legs.keys()) }
+        if self.meta.fenced { words(self.cx.intent.members.keys()) } else { words(self.meta.legs.keys()) }
     }
 
-    /// What a takeover means now. The first line begins with this box's name.
-    pub(super) fn consequences(&self, cluster: &Cluster, means: &Means) -> Vec<String> {
-        let (node, me, rivals) = (self.node, &self.node.me, self.rivals());
+    /// What a takeover means now. The first line begins with this box's name. `met_s`: when its copy was last in sync.
+    pub(super) fn consequences(&self, cluster: &Cluster, means: &Means, met_s: Option<u64>) -> Vec<String> {
+        let (cx, me, rivals) = (self.cx, self.cx.me, self.rivals());
         let (one_of, others) = (if rivals.len() > 1 { "one of " } else { "" }, words(rivals));
         let mut lines = vec![match &cluster.leader {
             last if last == me => format!("{me} can lead, without waiting for the other copy"),
             last => format!("{me} can lead, instead of {last}, the last or designated leader"),
         }];
 
-        lines.extend(node.intent.members.keys().filter(|name| *name != me).map(|name| self.away_line(name)));
-        if node.mine().resource(&self.meta.resource).is_some_and(|it| it.is_frozen_by("fencing")) {
+        lines.extend(cx.intent.members.keys().filter(|name| *name != me).map(|name| self.away_line(name)));
+        if cx.mine.resource(&self.meta.resource).is_some_and(|it| it.is_frozen_by("fencing")) {
             lines.push(format!(
                 "frozen: the cluster store waits for the copy on {others}; a takeover resumes I/O without that copy"
             ));
         }
-        lines.push(self.copy_line(means, &others));
-        if let Some((side, voters)) = voted_for_away(&node.world(), self.meta) {
+        lines.push(self.copy_line(means, &others, met_s));
+        if let Some((side, voters)) = voted_for_away(&cx.world, self.meta) {
             lines.push(format!(
                 "votes: {} voted to continue with the copy on {side}, which received writes after this \
                  box's copy disconnected",
@@ -149,23 +149,23 @@ impl Candidate<'_> {
     }
 
     fn away_line(&self, name: &BoxName) -> String {
-        let node = self.node;
-        match node.takeover.gone_s.get(name) {
-            _ if node.alive.contains(name) => format!("away: {name} is reachable, but is not the leader"),
+        let cx = self.cx;
+        match cx.links.gone_s.get(name) {
+            _ if cx.world.alive.contains(name) => format!("away: {name} is reachable, but is not the leader"),
             Some(at_s) => format!("away: {name} has been unreachable since {}", utc(*at_s)),
             None => format!(
                 "away: {name} has been unreachable since holdfast started here, {}",
-                utc(node.mine().since_s)
+                utc(cx.mine.since_s)
             ),
         }
     }
 
-    fn copy_line(&self, means: &Means, others: &str) -> String {
-        let disk = self.node.meta_disk(self.meta).unwrap_or_default();
+    fn copy_line(&self, means: &Means, others: &str, met_s: Option<u64>) -> String {
+        let disk = self.cx.meta_disk(self.meta).unwrap_or_default();
         match means {
             Means::Copy => format!(
                 "copy: this box's copy of the cluster store is {disk} as far as this box knows; {}",
-                self.last_sync(others)
+                self.last_sync(others, met_s)
             ),
             Means::OldCopy => format!(
                 "copy: no UpToDate copy of the cluster store is reachable; a takeover uses this box's \
@@ -178,14 +178,14 @@ impl Candidate<'_> {
         }
     }
 
-    fn last_sync(&self, others: &str) -> String {
-        let node = self.node;
-        match node.takeover.met_s {
-            _ if node.meets_all(self.meta) => format!("it is connected to the copy on {others}, and in sync"),
+    fn last_sync(&self, others: &str, met_s: Option<u64>) -> String {
+        let cx = self.cx;
+        match met_s {
+            _ if cx.meets_all(self.meta) => format!("it is connected to the copy on {others}, and in sync"),
             Some(at_s) => format!("it was in sync with the copy on {others} until {}", utc(at_s)),
             None => format!(
                 "it has not connected to the copy on {others} since holdfast started here, {}: it may be STALE",
-                utc(node.mine().since_s)
+                utc(cx.mine.since_s)
             ),
         }
     }
