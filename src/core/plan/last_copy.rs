@@ -25,6 +25,9 @@ use crate::world::replica::Replica;
 
 /// What is due where the box is to go on without its copy, as long as its own file or kernel has that. None: all
 /// others are known to have what is in it, and the kernel may let go of it.
+///
+/// Prevents: B is written during a partition, while the operator moves the volume to A. B drops its copy before A has
+/// resynced, and those writes are lost.
 pub(super) fn keep_copy(own: &Own<'_>) -> Option<Next> {
     let Own { here, a, leg, .. } = *own;
     let file = own.file?;
@@ -108,6 +111,9 @@ fn readdress_copy(own: &Own<'_>, removal: &Removal, file: &ConfFile) -> Option<V
 /// A volume group of which all disks are gone is not there any more, and a failed thin pool recovers only once no LV in
 /// it is open. Nobody has written or read since: DRBD does not know yet. A replugged disk may have lost its cache, so its
 /// LV is not merely refreshed under DRBD.
+///
+/// Prevents: the disks of an idle copy vanish. DRBD still reports it as UpToDate, so it counts as a good copy and is
+/// not replaced.
 pub(super) fn detach_vanished(own: &Own<'_>) -> Option<Next> {
     let Own { here, a, leg, .. } = *own;
     let pool = leg.pool.as_ref()?;
@@ -143,6 +149,9 @@ pub(super) fn reopen_only_copy(own: &Own<'_>) -> Option<Next> {
 
 /// A copy that a full thin pool has cut off would fail again at its first write. The last one is attached all
 /// the same: it can be read, and files can be removed from it. Roles change meanwhile as ever.
+///
+/// Prevents: the copy is attached, fails at its next write and is detached, over and over. These attempts keep the role
+/// from moving to a box with space.
 pub(super) fn wait_for_room(own: &Own<'_>) -> Option<Next> {
     let Own { here, a, leg, .. } = *own;
     let pool = leg.pool.as_ref().filter(|_| !a.is_meta() && is_detached(own) && !needs_new_file(own))?;
@@ -153,13 +162,21 @@ pub(super) fn wait_for_room(own: &Own<'_>) -> Option<Next> {
         .then(|| role().unwrap_or_else(|| Next::Wait(WaitsFor::Full(pool.clone()))))
 }
 
-/// DRBD 8.4: it was used without its disk, and is not any more.
+/// A leg whose LVs cannot be made now waits for them. It is only demoted: on DRBD 8.4 it may have been used without its
+/// disk.
+///
+/// Prevents: the leg's disk is gone or holds other data, so its LVs cannot be made. It is brought up all the same,
+/// which fails at every try. Or it stays Primary, and no other box can take the role.
 pub(super) fn close_without_lvs(own: &Own<'_>) -> Option<Next> {
     let why = own.lvs.as_ref().err()?;
     Some(demote(own).unwrap_or_else(|| Next::Wait(why.clone())))
 }
 
-/// `drbdadm` brings nothing up without the disk that the file names.
+/// A copy on a missing disk stays down and waits for it. `drbdadm` brings nothing up without the disk that the file
+/// names.
+///
+/// Prevents: a box boots without one of its disks. `drbdadm adjust` fails at every try, and `health` shows that error
+/// instead of the wait for the disk.
 pub(super) fn stay_without_disk(own: &Own<'_>) -> Option<Next> {
     let pool = own.on_missing.filter(|_| own.running().is_none())?;
     Some(Next::Wait(WaitsFor::Disk(pool.clone())))

@@ -126,6 +126,9 @@ pub(super) fn pool_with_missing<'a>(here: &Here<'a>, a: &Assignment, leg: &Leg) 
 }
 
 /// A copy on a disk that is given up makes room for a new one, unless it may be the last, or has a thick snapshot.
+///
+/// Prevents: a disk dies, and only the same box may hold the copy. The lost LV stays, so no new one is made on its
+/// other disk, and the volume stays degraded.
 pub(super) fn give_up_missing(own: &Own<'_>) -> Option<Next> {
     let Own { here, a, leg, .. } = *own;
     let pool = own.on_missing.filter(|pool| here.current && a.born && here.missing.is_given_up(pool))?;
@@ -150,6 +153,9 @@ pub(super) fn is_spare(here: &Here<'_>, a: &Assignment, leg: &Leg, pool: &PoolNa
 /// DRBD 9: the copy is on a disk that is away, and may be the newest. This kernel, without it, would lend its
 /// vote to an older copy. So the resource is down here until the disk is back, or the others have shown that
 /// they are a majority without this box.
+///
+/// Prevents: A takes writes that B misses, and then loses its disk. B gets quorum with the vote of diskless A, and
+/// serves stale data.
 pub(super) fn stay_down(own: &Own<'_>) -> Option<Next> {
     let Own { here, a, .. } = *own;
     let pool = own.pool_away()?;
@@ -168,6 +174,9 @@ pub(super) fn stay_down(own: &Own<'_>) -> Option<Next> {
 /// DRBD 9: without its LV this kernel cannot be adjusted. As long as it takes a box for one without a disk, it refuses
 /// the copy that this is to get. Its vote goes with it, so beside a Primary it goes down only for the sake of a single
 /// good copy, and while no other box is missing.
+///
+/// Prevents: B loses its disk just as the tie-breaker is to get a copy. B's kernel refuses that copy, so it never
+/// becomes UpToDate, and the volume is left with one.
 pub(super) fn make_way(own: &Own<'_>) -> Option<Next> {
     let Own { here, a, .. } = *own;
     own.pool_away().filter(|_| here.current && own.drbd.is_9() && own.lvs.is_err())?;
@@ -215,6 +224,9 @@ pub(super) fn has_room_beside_bad_disk(
 
 /// Removes a copy that errors cut off again and again, where another box has all of it and another disk here
 /// has room. Else it is attached again, for as long as the disk does that.
+///
+/// Prevents: a disk keeps giving errors. The copy is attached, resynced and cut off over and over, although a good disk
+/// in the same box has space.
 pub(super) fn leave_bad_disk(own: &Own<'_>) -> Option<Next> {
     let Own { here, a, leg, drbd, .. } = *own;
     let (_, device) = own.own_running().filter(|(_, device)| device.disk == DiskState::Diskless)?;

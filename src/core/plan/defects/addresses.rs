@@ -20,8 +20,11 @@ pub(in crate::plan) fn is_moved(text: &str, file: &ConfFile) -> bool {
     res_file::crc(text) != file.crc && res_file::crc_but_addresses(text) == file.crc_but_addresses
 }
 
-/// DRBD 9 outdates the copy that leaves a Primary, if that has another good one. A Primary whose own copy is being
-/// filled believes an old copy that has just come back: then no good one would be left.
+/// While a Primary's own copy is being filled, it and its source keep their old addresses. DRBD 9 outdates a copy that
+/// leaves a Primary, if that seems to have another good one, such as an old copy that has just come back.
+///
+/// Prevents: an address changes while the Primary's copy resyncs. Its source disconnects and is outdated, and no
+/// UpToDate copy is left.
 pub(in crate::plan) fn keep_source(own: &Own<'_>) -> Option<Next> {
     let Own { here, a, drbd, .. } = *own;
     let file = own.file.filter(|file| drbd.is_9() && file.majority && needs_new_file(own))?;
@@ -41,6 +44,9 @@ pub(in crate::plan) fn keep_source(own: &Own<'_>) -> Option<Next> {
 /// A Primary that ends a link checks only at the start that another good copy is left, and that one may be dead
 /// without its knowing (`change_cluster_wide_state` in drbd_state.c). So it goes last: a box that has written the new
 /// file was alive after the change.
+///
+/// Prevents: A dies unnoticed, and the diskless Primary ends its link to B for a new address. That outdates B, the last
+/// good copy, and the Primary's I/O stops.
 pub(in crate::plan) fn follow_copies(own: &Own<'_>) -> Option<Next> {
     let Own { here, a, leg, drbd, .. } = *own;
     own.resource

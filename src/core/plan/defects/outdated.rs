@@ -15,6 +15,11 @@ use crate::{
     world::replica::Replica,
 };
 
+/// All copies are Outdated, and agree on who was Primary. That box's copy becomes UpToDate, and the others resync from
+/// it.
+///
+/// Prevents: both thin pools run full at the same write, and both copies are Outdated. The volume stays stopped even
+/// after space is freed.
 pub(in crate::plan) fn revive(own: &Own<'_>) -> Option<Next> {
     let Own { here, a, .. } = *own;
     let primary = here.report.missed_writes.get(&a.id)?.primary?;

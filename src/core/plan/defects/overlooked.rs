@@ -14,12 +14,19 @@ use crate::{
     world::replica::Replica,
 };
 
+/// This UpToDate copy resyncs a connected one that its kernel wrongly takes for stale.
+///
+/// Prevents: B reports UpToDate, but gets none of A's writes. A fails, and B serves stale data.
 pub(in crate::plan) fn resync(own: &Own<'_>) -> Option<Next> {
     let source = Replica::new(&own.here.world, own.a, own.here.me, own.leg);
     source.overlooked_copy().filter(|_| source.is_up_to_date()).map(|target| resync_to(own, &target))
 }
 
-/// The source of a one-sided resync needs a new generation, which is safe only while nobody writes.
+/// A resync that its target has not joined is started again. The source needs a new generation for that, which is safe
+/// only while nobody writes.
+///
+/// Prevents: two copies lose their Primary, and only one begins to resync. It waits for the other's bitmap for good,
+/// and sends it no writes.
 pub(in crate::plan) fn restart(own: &Own<'_>) -> Option<Next> {
     own.resource.filter(|it| !it.has_primary())?;
     one_sided(own, Peer::reconciles).map(|target| resync_to(own, &target))
@@ -38,6 +45,9 @@ fn resync_to(own: &Own<'_>, target: &Replica<'_>) -> Next {
 /// The cluster store depends on this, since it is never unused. A volume with a diskless leg is excluded: those marks may be
 /// the only record of a client's last write. The source may also wait for a copy that has meanwhile synced from a third.
 /// If the target is the Primary, the source cannot check its state before the reconnect, so nothing is planned.
+///
+/// Prevents: a one-sided resync stalls on a resource that is always in use, so [`restart`] never applies. The two
+/// copies never see each other as UpToDate.
 pub(in crate::plan) fn cancel(own: &Own<'_>) -> Option<Next> {
     let has_missed_end = |link: &Peer| link.lacks_bitmap() && link.disk() == Some(DiskState::Inconsistent);
     let target = one_sided(own, |link| link.reconciles() || has_missed_end(link))?;
