@@ -106,7 +106,7 @@ impl Daemon {
         for output in self.node.take(self.now_ms, 1 << 31, input) {
             #[allow(clippy::wildcard_enum_match_arm)] // the machine is left out
             match output {
-                Output::Send(to, message) => drop(self.outbox.write(&self.node, &to, message).expect("JSON")),
+                Output::Send(to, message) => drop(self.outbox.write(&to, message).expect("JSON")),
                 Output::OpenStore { .. } => self.take(Input::StoreOpened(Ok(self.node.intent().records()))),
                 Output::Commit { seq, .. } => self.take(Input::Committed { seq, result: Ok(()) }),
                 Output::Answer { result, .. } => {

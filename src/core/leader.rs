@@ -7,7 +7,7 @@ pub mod disks;
 pub mod dropped;
 pub mod dual_primary;
 mod exact_names;
-pub mod growth;
+mod growth;
 pub mod guests;
 pub mod last_copy;
 mod live_clones;

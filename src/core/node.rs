@@ -45,7 +45,7 @@ use std::{
 
 use holdfast_model::{
     intent::{Change, Intent, Member, Record, Txn, moved},
-    report::{LEVEL, Report, Source},
+    report::{Report, Source},
     step::lane,
     values::names::BoxName,
 };
@@ -98,15 +98,10 @@ pub struct Node {
 }
 
 impl Node {
-    /// For the model: reports the [level](Report::level) of an older version, so that all boxes do without what is newer.
-    pub fn pose_as(&mut self, level: u32) {
-        self.change_mine().level = level;
-    }
-
     /// A box that starts with what its own store says.
     pub fn new(me: BoxName, intent: Intent, founding: bool, mine: Report, now_ms: u64) -> Self {
         let now_s = mine.since_s;
-        let mine = Report { takes_changes: true, takes_edits: true, level: LEVEL, ..mine };
+        let mine = Report { takes_changes: true, takes_edits: true, ..mine };
         let reports = BTreeMap::from([(me.clone(), Arc::new(mine))]);
         let mut node = Self {
             alive: BTreeSet::from([me.clone()]),

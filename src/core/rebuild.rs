@@ -85,7 +85,6 @@ pub fn rebuild(seen: &Seen, found: bool) -> Result<Found, String> {
     let addresses = addresses(files.iter().map(|(file, _)| file))?;
     let member = |(name, address): (&BoxName, &(IpAddr, Option<IpAddr>))| Member {
         second: address.1,
-        level: None,
         ..Member::new(name.clone(), String::new(), address.0)
     };
     let members: BTreeMap<BoxName, Member> =

@@ -32,7 +32,7 @@ use holdfast_model::{
     storage::{
         backing::STORE_LV,
         disk::{Disk, Standing},
-        lv,
+        lv_sizes::lv_sizes,
     },
     values::{
         addresses::Addresses,
@@ -61,17 +61,6 @@ impl<'a> World<'a> {
     /// The DRBD module of a box, by its current or last report.
     pub fn drbd(&self, name: &BoxName) -> Option<DrbdVersion> {
         self.reports.get(name)?.drbd_version
-    }
-
-    /// The [level](Report::level) of a box's holdfast, by its last report or else by the store.
-    pub fn level(&self, name: &BoxName) -> Option<u32> {
-        let reported = self.reports.get(name).map(|report| report.level);
-        reported.or_else(|| self.intent.members.get(name)?.level)
-    }
-
-    /// Every member has at least this [level](Self::level).
-    pub fn all_know(&self, level: u32) -> bool {
-        self.intent.members.keys().all(|on| self.level(on) >= Some(level))
     }
 
     /// Where boxes are looked for until a leader has stored that, by the word of any box that is heard.
@@ -314,7 +303,7 @@ impl<'a> World<'a> {
 
     fn thin_limit(&self, pool: &PoolName, vg: &Vg) -> Option<Size> {
         let pool = self.intent.pools.get(pool).filter(|pool| pool.kind.is_thin())?;
-        let limit = (vg.thin_room().bytes() / 100).saturating_mul(self.overcommit(pool).into());
+        let limit = (vg.thin_room().bytes() / 100).saturating_mul(pool.overcommit().into());
         Some(Size(limit - limit % vg.extent.bytes().max(1)))
     }
 
@@ -340,7 +329,7 @@ impl<'a> World<'a> {
         let Some((vg, drbd)) = vg.zip(report.drbd_version) else { return Vec::new() };
         let lacks = |a: &Assignment| {
             let Some(leg) = a.legs.get(name).filter(|leg| leg.pool.as_ref() == Some(pool)) else { return 0 };
-            let lacks = lv::lv_sizes(a, drbd).map(|(nr, size)| {
+            let lacks = lv_sizes(a, drbd).map(|(nr, size)| {
                 let there = vg.lvs.of(&a.id).find(|lv| (lv.life, lv.device_nr) == (leg.life, nr));
                 size.bytes().saturating_sub(there.map_or(0, |lv| lv.size.bytes()))
             });

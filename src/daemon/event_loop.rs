@@ -14,6 +14,7 @@ pub mod nice;
 pub mod observers;
 pub mod sink;
 mod stores;
+mod too_old;
 mod udev_debounce;
 pub mod vouches;
 mod workers;
@@ -49,6 +50,7 @@ use holdfast_model::{
     activity::{Activity, News},
     drbd::numbers::PEER_PORT,
     intent::Member,
+    level,
     message::{JoinAnswer, JoinAsk, Message},
     refusal::{Errno, Refusal},
     report::{Source, vouch::Vouches},
@@ -70,6 +72,7 @@ use event::Event;
 use exports::Exports;
 use monitor::{Note, Notes};
 use observers::Observers;
+use too_old::{TooOld, Verdict};
 use udev_debounce::UdevDebounce;
 use workers::Workers;
 
@@ -125,6 +128,7 @@ pub(crate) enum Asker {
 pub struct Daemon {
     node: Node,
     outbox: Outbox,
+    too_old: TooOld,
     shown: Shown,
     activity: Arc<Activity>,
     edges: Edges,
@@ -178,6 +182,7 @@ impl Daemon {
             next_view_ms: 0,
             debounce: UdevDebounce::default(),
             outbox: Outbox::default(),
+            too_old: TooOld::default(),
             shown: Shown::default(),
             activity: Arc::default(),
             members: Vec::new(),
@@ -248,7 +253,8 @@ impl Daemon {
         if self.activity.now_s != now_s() {
             Arc::make_mut(&mut self.activity).now_s = now_s();
         }
-        let view = View { activity: Arc::clone(&self.activity), ..self.shown.of(self.node.view()) };
+        let mut view = View { activity: Arc::clone(&self.activity), ..self.shown.of(self.node.view()) };
+        view.notes.extend(self.too_old.notes(self.node.intent()));
         self.edges.tree.publish(Arc::new(view));
         // The tree adds notes of its own.
         self.edges.socket.publish(self.edges.tree.viewer()());
@@ -257,7 +263,13 @@ impl Daemon {
 
     fn take(&mut self, event: Event) {
         match event {
-            Event::Node(input) => self.node_takes(input),
+            Event::Node(input) => match self.too_old.judge(&input) {
+                Verdict::Take => self.node_takes(input),
+                Verdict::Ignore => {}
+                Verdict::TurnAway(name) => {
+                    self.edges.links.turn_away(name.as_str(), &level::too_old(name.as_str()), too_old::PAUSE);
+                }
+            },
             Event::Wish { about, wish, answer } => self.wish(about, wish, Asker::Writer(answer)),
             Event::Refused { about, refusal, answer } => {
                 self.node_takes(Input::Refused { about, refusal: refusal.clone() });
@@ -409,7 +421,7 @@ impl Daemon {
     }
 
     fn send(&mut self, name: &BoxName, message: Message) {
-        let bytes = self.outbox.write(&self.node, name, message);
+        let bytes = self.outbox.write(name, message);
         let bytes = bytes.inspect_err(|error| log::error!("a message to {name} cannot be encoded: {error}"));
         if !bytes.is_ok_and(|bytes| self.edges.links.send(name.as_str(), bytes)) {
             self.outbox.lost(name);
@@ -418,9 +430,7 @@ impl Daemon {
 
     fn broadcast(&self, news: &News) {
         let Ok(bytes) = serde_json::to_vec(news).map(Arc::new) else { return };
-        for (name, _) in
-            self.node.world().reports.iter().filter(|(_, report)| report.level >= News::SINCE_LEVEL)
-        {
+        for name in self.node.world().reports.keys() {
             self.edges.links.send(name.as_str(), Arc::clone(&bytes));
         }
     }
@@ -490,7 +500,11 @@ impl Daemon {
     }
 
     fn join(&mut self, request: JoinRequest, ask: JoinAsk) {
-        if let Err(refusal) = ask.check_level(self.node.intent()) {
+        if ask.level < level::PREVIOUS {
+            let refusal = Refusal::new(
+                Errno::NotSupported,
+                format!("{} runs a holdfast before 0.4.0: upgrade it, and join again", ask.name),
+            );
             return self.welcome(request, Err(refusal));
         }
         let member = Member {

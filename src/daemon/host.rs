@@ -104,11 +104,9 @@ impl RealHost {
         Self { services: Services::new(files::ROOT, changed), ..self }
     }
 
-    /// Lets I/O go on that was held when a daemon before this one was killed, and adds the links that an older version
-    /// did not make.
+    /// Lets I/O go on that was held when a daemon before this one was killed.
     pub fn recover(&self) {
         self.holds.recover();
-        self.drbd.upgrade_names();
     }
 
     /// Takes the [fallback snapshot](fallback) of a copy that is about to be resynced, if it is to get one. `of`: the

@@ -145,11 +145,6 @@ pub enum News {
     Sample(BoxName, Arc<Sample>),
 }
 
-impl News {
-    /// Boxes below this [level](super::report::Report::level) are sent none.
-    pub const SINCE_LEVEL: u32 = 5;
-}
-
 /// One line of `events`: six words, then free text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Event<'a> {

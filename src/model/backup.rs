@@ -17,8 +17,6 @@ use super::{
     },
 };
 
-/// From this [`level`](super::report::Report::level) on, boxes keep these records.
-pub const SINCE_LEVEL: u32 = Plan::SINCE_LEVEL;
 const SNAPSHOT_PREFIX: &str = "holdfast-backup-";
 
 /// The name of the snapshot that a run takes at this time, in seconds since 1970.

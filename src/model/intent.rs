@@ -30,6 +30,7 @@ use super::{
         options::Options,
         versions::INHERITED_QUORUM,
     },
+    level,
     service::Config,
     storage::{backing::Backing, lv},
     util::{hex, memo::Memo, shared::Shared},
@@ -39,7 +40,9 @@ use super::{
     },
 };
 
-pub use cluster::{Cluster, DiskWish, Duty, Group, Member, Pool, PoolKind, is_majority_of_use, moved};
+pub use cluster::{
+    Cluster, DiskWish, Duty, Group, Member, PAUSE_MAX_S, PAUSE_S, Pool, PoolKind, is_majority_of_use, moved,
+};
 pub use snapshot::{Back, Copies, LiveClone, Round, Snapshot, SnapshotState, Taken};
 pub use tally::Tally;
 pub use verify::{VerifyPass, VerifyRange};
@@ -187,6 +190,17 @@ pub struct Intent {
 }
 
 impl Intent {
+    /// The cluster's [level](crate::level): the lowest that is stored for a member. A box that is away keeps the one that it
+    /// last reported, so only a downgrade lowers it.
+    pub fn level(&self) -> u32 {
+        self.least_upgraded().map_or(level::CURRENT, |(level, _)| level)
+    }
+
+    /// That level, and a box that has it.
+    pub fn least_upgraded(&self) -> Option<(u32, &BoxName)> {
+        self.members.values().map(|member| (member.level.unwrap_or(level::PREVIOUS), &member.name)).min()
+    }
+
     /// Takes the changes of `txn` over, in order.
     pub fn apply(&mut self, txn: &[Change]) {
         for change in txn {

@@ -7,10 +7,6 @@ use std::fmt;
 
 use super::values::{labels::Labels, names::LabelName, size::Size};
 
-/// From this [level](super::report::Report::level) on, boxes know `local-after`, a pool change in place, and a cluster store with
-/// four copies.
-pub const SINCE_LEVEL: u32 = 11;
-
 /// One percentage point of a [`Usage`].
 pub const POINT: u64 = 10_000_000;
 

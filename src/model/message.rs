@@ -7,10 +7,10 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     drbd::vote::VoteMessage,
-    intent::{Intent, Record, Stamp, Txn},
-    refusal::{Errno, Refusal},
+    intent::{Record, Stamp, Txn},
+    refusal::Refusal,
     report::{Report, changes::ReportChanges},
-    storage::backing::{Backing, SINCE_LEVEL, STORE_POOL},
+    storage::backing::Backing,
     values::names::{BoxName, PoolName},
     wish::Request,
 };
@@ -88,28 +88,9 @@ pub struct JoinAsk {
     /// The existing storage that its pools live in.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub uses: BTreeMap<PoolName, Backing>,
-    /// Its [`Report::level`]. 0: below 9.
+    /// Its [`Report::level`].
     #[serde(default)]
     pub level: u32,
-}
-
-impl JoinAsk {
-    /// Checks that the newcomer's version can work in this cluster.
-    ///
-    /// # Errors
-    /// EOPNOTSUPP if it would put the cluster store into a thin pool, or forget the boxes' backings.
-    pub fn check_level(&self, intent: &Intent) -> Result<(), Refusal> {
-        let needs_more = intent.pools.get(STORE_POOL).is_some_and(|pool| pool.kind.is_thin())
-            || intent.members.values().any(|member| !member.uses.is_empty());
-        if self.level >= SINCE_LEVEL || !needs_more {
-            return Ok(());
-        }
-        let text = format!(
-            "{} runs an older holdfast, which does not support this cluster's storage: upgrade it, and join again",
-            self.name
-        );
-        Err(Refusal::new(Errno::NotSupported, text))
-    }
 }
 
 /// What it is told.
@@ -120,22 +101,4 @@ pub enum JoinAnswer {
     Welcome(Vec<Record>),
     /// It does not.
     Refused(Refusal),
-}
-
-#[cfg(test)]
-#[allow(clippy::unwrap_used)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn an_older_box_cannot_join_a_cluster_with_a_thin_main() {
-        let old: JoinAsk = serde_json::from_str(r#"{"name":"box2","address":"10.0.0.2"}"#).unwrap();
-        let [thick, thin] = ["lvm", "thin"].map(|kind| {
-            let pool = serde_json::json!({"pool": {"name": "main", "kind": kind}});
-            Intent::from_records([serde_json::from_value(pool).unwrap()])
-        });
-        old.check_level(&thick).unwrap();
-        assert_eq!(old.check_level(&thin).unwrap_err().errno, Errno::NotSupported);
-        JoinAsk { level: SINCE_LEVEL, ..old }.check_level(&thin).unwrap();
-    }
 }

@@ -4,8 +4,6 @@ use std::{collections::BTreeSet, fmt};
 
 use serde::{Deserialize, Serialize};
 
-use super::older;
-
 /// The closed table of errors that a write, mkdir, rmdir or rename may answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Errno {
@@ -88,35 +86,14 @@ impl Kind {
 
 /// Why something was not done: nothing was changed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(from = "Received")]
 pub struct Refusal {
     /// What the system call answers.
     pub errno: Errno,
     /// One sentence: the input in quotes, the reason, the next thing to try.
     pub text: String,
     /// Usually none.
+    #[serde(default)]
     pub kinds: BTreeSet<Kind>,
-}
-
-/// A box before 0.4.0 sends no kinds.
-#[derive(Deserialize)]
-struct Received {
-    errno: Errno,
-    text: String,
-    kinds: Option<BTreeSet<Kind>>,
-}
-
-impl From<Received> for Refusal {
-    fn from(Received { errno, text, kinds }: Received) -> Self {
-        if let Some(kinds) = kinds {
-            return Self { errno, text, kinds };
-        }
-
-        Self::new(errno, &text)
-            .with(older::is_conflict(&text).then_some(Kind::Conflict))
-            .with(older::is_about_named_box(&text).then_some(Kind::NamedBox))
-            .with(older::is_about_sectors(&text).then_some(Kind::Sectors))
-    }
 }
 
 impl Refusal {

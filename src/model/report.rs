@@ -26,7 +26,6 @@ use super::{
         vote::Grant,
     },
     intent::{Member, PoolKind, Round},
-    older,
     refusal::Kind,
     service::Unit,
     storage::{
@@ -49,9 +48,6 @@ use missed_writes::MissedWrites;
 use mounts::Mounts;
 use setup::Setup;
 use vouch::Vouches;
-
-/// [`Report::level`] of this version.
-pub const LEVEL: u32 = 12;
 
 /// By volume and claimant: the [`Claim::since_ms`] that was ruled on, and the ruling.
 pub type Rulings = BTreeMap<VolumeId, BTreeMap<BoxName, (u64, Ruling)>>;
@@ -412,13 +408,13 @@ pub struct Report {
     pub drbd_version: Option<DrbdVersion>,
     /// That module and its tools know clients that do not vote.
     pub silent_clients: bool,
-    /// Its version reads what has changed in a report, in place of all of it.
+    /// Always set: without it, 0.4.0 sends whole reports in place of their changes.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub takes_changes: bool,
-    /// The same of the LVs of a pool.
+    /// The same for the LVs of a pool.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub takes_edits: bool,
-    /// Rises with each version that has requests, records or messages which earlier ones do not know.
+    /// The [level](crate::level) of its release.
     #[serde(skip_serializing_if = "is_zero")]
     pub level: u32,
     /// Seconds since 1970 when this daemon started.
@@ -445,7 +441,7 @@ pub struct Report {
     pub candidates: Vec<Candidate>,
     /// Its DRBD resources, also those of others.
     pub drbd: Known<Shared<String, Resource>>,
-    /// The .res files that are there, by resource. The default: an older version, which does not tell.
+    /// The .res files that are there, by resource.
     pub conf: Known<Shared<String, ConfFile>>,
     /// What this box tried and failed at, by `volumes/VOL` or `nodes/BOX/...`; an entry goes when it
     /// succeeds.
@@ -527,7 +523,7 @@ pub struct Report {
     /// What it knows of mounts of volumes.
     #[serde(skip_serializing_if = "Mounts::is_empty")]
     pub mounts: Mounts,
-    /// The system around holdfast. None: an older version.
+    /// The system around holdfast. None: not looked at yet.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub setup: Option<Arc<Setup>>,
 }
@@ -560,9 +556,7 @@ impl Report {
 
     /// How the last job of that lane failed. None: it did not.
     pub fn trouble_kind(&self, lane: &str) -> Option<TroubleKind> {
-        let derived =
-            if older::is_wedged(self.trouble.get(lane)?) { TroubleKind::Wedged } else { TroubleKind::Failed };
-        Some(self.trouble_kinds.get(lane).copied().unwrap_or(derived))
+        self.trouble_kinds.get(lane).copied()
     }
 
     /// The resources that it has failed to demote, since they are open.

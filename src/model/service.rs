@@ -13,9 +13,6 @@ use super::{
     },
 };
 
-/// From this [`level`](super::report::Report::level) on, boxes know services.
-pub const SINCE_LEVEL: u32 = 7;
-
 /// What the operator wrote, and where the leader runs it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Service {

@@ -6,8 +6,6 @@ mod snapshot;
 
 use std::{collections::BTreeSet, fmt};
 
-use serde::{Deserialize, Serialize};
-
 use super::{
     drbd::{DiskState, Peer, Resource, Role, bitmaps::Peers, dual_primary::DualStep},
     intent::VerifyRange,
@@ -21,24 +19,9 @@ use super::{
     },
 };
 
+pub use crate::storage::lv::LvRef;
 pub use growth::{NewSize, TailStep};
 pub use snapshot::{SnapRef, SnapStep, Take};
-
-/// Which LV, told by everything that must match before it is touched.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct LvRef {
-    /// The volume group is `holdfast-POOL`.
-    pub pool: PoolName,
-    /// The LV's name.
-    pub name: String,
-    /// Tag: whose it is.
-    pub id: VolumeId,
-    /// Tag: which device of the volume.
-    pub device_nr: u16,
-    /// Tag: which life of the leg.
-    #[serde(rename = "generation")]
-    pub life: u32,
-}
 
 impl LvRef {
     /// An LV as it was reported in that pool.

@@ -7,6 +7,7 @@ pub mod extent;
 pub mod fallback;
 pub mod headroom;
 pub mod lv;
+pub mod lv_sizes;
 pub mod lvs;
 pub mod tail;
 pub mod thin;

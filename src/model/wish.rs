@@ -9,14 +9,11 @@ use std::{
 use serde::{Deserialize, Serialize};
 
 use super::{
-    backup::{self, BackupWish},
+    backup::BackupWish,
     drbd::{bitmaps::Peers, options::Options},
     intent::{Checking, Duty, Group, Member, Place, PoolKind, Record, Round, Volume},
-    layout, service,
-    storage::{
-        backing,
-        wipe::{self, Wipe},
-    },
+    level,
+    storage::wipe::Wipe,
     values::{
         addresses::Addresses,
         filesystem::Filesystem,
@@ -24,7 +21,7 @@ use super::{
         names::{BoxName, DiskName, GroupName, PoolName, SnapshotName, UnixGroup, VolumeName},
         properties::{Owner, Properties},
         schedule::Keep,
-        sector_size::{self, SectorSize},
+        sector_size::SectorSize,
         service::{Chap, Spec},
         size::Size,
     },
@@ -62,8 +59,7 @@ pub struct VolumeChange {
     pub place: Option<Place>,
     /// With `place` auto: the label that was written there.
     pub zones: Option<Box<Zones>>,
-    /// The boxes in `place` are only where the copies move now. A leader of an older version writes them into
-    /// `place`.
+    /// The boxes in `place` are only where the copies move now.
     pub once: bool,
     /// `pool`
     pub pool: Option<Or<PoolName>>,
@@ -123,13 +119,6 @@ pub enum DeviceChange {
 }
 
 impl VolumeChange {
-    /// It takes [`PLATFORMS_SINCE_LEVEL`].
-    fn is_for_platforms(&self) -> bool {
-        self.deployed == Some(false)
-            || self.two_primaries_always == Some(true)
-            || matches!(self.filesystem, Some(Or::Set(_)))
-    }
-
     /// Makes the volume what is asked.
     pub fn apply(&self, to: &mut Volume) {
         let lies =
@@ -197,7 +186,7 @@ pub struct GroupChange {
     pub snapshot_keep: Option<Keep>,
     /// `snapshot-yield`
     pub snapshot_yields: Option<bool>,
-    /// No existing copy is removed or moved: see [`GroupChange::spare`]. It takes [`GUARDS_SINCE_LEVEL`].
+    /// No existing copy is removed or moved: see [`GroupChange::spare`].
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub keeps_copies: bool,
 }
@@ -229,11 +218,6 @@ impl GroupChange {
             new.spread.get_or_insert_with(|| old.spread.clone());
         }
         new
-    }
-
-    /// It is about the group's schedule.
-    fn is_of_schedule(&self) -> bool {
-        self.snapshot_every_s.is_some() || self.snapshot_keep.is_some() || self.snapshot_yields.is_some()
     }
 }
 
@@ -417,89 +401,17 @@ pub enum Wish {
     All(Vec<Wish>),
     /// A condition in a transaction: EBUSY unless the volume still has this [`Volume::fingerprint`].
     Unchanged(VolumeName, u32),
-    /// The same for [`Intent::settings_fingerprint`](super::intent::Intent::settings_fingerprint). It takes
-    /// [`GUARDS_SINCE_LEVEL`].
+    /// The same for [`Intent::settings_fingerprint`](super::intent::Intent::settings_fingerprint).
     SettingsUnchanged(u32),
 }
 
 /// In place of the key of a box whose system disk is lost.
 pub const KEY_LOST: &str = "lost";
 
-/// From this [`level`](super::report::Report::level) on, boxes know ZFS.
-const ZFS_SINCE_LEVEL: u32 = 3;
-/// From this one on, they know `force BOX` and `undo=no`.
-const FORCE_SINCE_LEVEL: u32 = 4;
-/// From this one on, they know transactions, properties, live clones, `deployed`, `filesystem` and permanent `two-primaries`.
-pub const PLATFORMS_SINCE_LEVEL: u32 = 6;
-/// From this one on, they know [`Wish::SettingsUnchanged`], [`GroupChange::keeps_copies`] and [`Volume::exact_name`].
-pub const GUARDS_SINCE_LEVEL: u32 = 9;
-/// From this one on, they know [`Wish::LoseDisk`], and keep a lost copy for its thick snapshot.
-pub const LOSE_SINCE_LEVEL: u32 = 12;
-
 impl Wish {
-    /// The lowest [`Report::level`](super::report::Report::level) of a box that knows it.
+    /// The lowest [level](crate::level) of a box that knows it.
     pub fn level(&self) -> u32 {
-        if matches!(self, Self::LoseDisk(..)) {
-            return LOSE_SINCE_LEVEL;
-        }
-        if matches!(self, Self::ChangeVolume(_, change) if change.in_place)
-            || matches!(self, Self::ChangeGroup(_, change) if change.local_after_s > Some(0))
-        {
-            return layout::SINCE_LEVEL;
-        }
-        if matches!(self, Self::Use(..) | Self::Snap(SnapWish::Adopt(..))) {
-            return backing::SINCE_LEVEL;
-        }
-        if let Self::Backup(BackupWish::Plan(_, Some(plan))) = self {
-            return plan.level();
-        }
-        if matches!(self, Self::Backup(_)) {
-            return backup::SINCE_LEVEL;
-        }
-        if matches!(self, Self::SetPoolWipe(..)) {
-            return wipe::SINCE_LEVEL;
-        }
-        if matches!(self, Self::ChangeVolume(_, change) if change.sector_size.is_some_and(|it| !it.is_auto()))
-        {
-            return sector_size::SINCE_LEVEL;
-        }
-        if matches!(self, Self::Serve(_, ServeWish::Line(Some(spec))) if spec.vm.is_some()) {
-            return super::drbd::dual_primary::SINCE_LEVEL;
-        }
-        if matches!(self, Self::Serve(..)) {
-            return service::SINCE_LEVEL;
-        }
-        if matches!(self, Self::All(_) | Self::Snap(SnapWish::Clone(..)))
-            || matches!(self, Self::SetProperties(_, changes) if !changes.is_empty())
-            || matches!(self, Self::ChangeVolume(_, change) if change.is_for_platforms())
-        {
-            return PLATFORMS_SINCE_LEVEL;
-        }
-        if matches!(self, Self::ChangeVolume(_, change) if change.peers.is_some_and(|peers| !peers.is_usual()))
-        {
-            return Peers::SINCE_LEVEL;
-        }
-        if matches!(self, Self::Snap(SnapWish::RollBackWithoutUndo(..)) | Self::Check(_, Checking::Force(_)))
-        {
-            return FORCE_SINCE_LEVEL;
-        }
-        if matches!(self, Self::Snap(SnapWish::SetKind(_, PoolKind::Zfs))) {
-            return ZFS_SINCE_LEVEL;
-        }
-        if matches!(self, Self::Snap(_)) || matches!(self, Self::ChangeGroup(_, c) if c.is_of_schedule()) {
-            return 2;
-        }
-        u32::from(matches!(
-            self,
-            Self::RenamePool(..) | Self::RenameBox(..) | Self::SetNextAddress(..) | Self::SetAddresses(_)
-        ))
-    }
-
-    /// A leader that reports no [`Setup`](super::report::setup::Setup) is too old for it: it would not answer, or drop a
-    /// part.
-    pub fn is_new(&self) -> bool {
-        matches!(self, Self::SetPoolWarn(..) | Self::SetOperators(..) | Self::RenameGroup(..))
-            || matches!(self, Self::ChangeVolume(_, change) if change.zones.is_some())
+        if matches!(self, Self::LoseDisk(..)) { level::CURRENT } else { level::PREVIOUS }
     }
 }
 

@@ -625,7 +625,7 @@ impl World {
     fn send(&mut self, from: BoxId, to: &BoxName, message: Message) {
         // box2 sends what has changed. The others send whole reports, like the version before.
         let message = match self.boxes[from].mind.as_mut().filter(|_| from == 1) {
-            Some(mind) => mind.outbox.shorten(&mind.node, to, message),
+            Some(mind) => mind.outbox.shorten(to, message),
             None => message,
         };
         if self.events.is_multiple_of(AS_JSON_EVERY) {

@@ -113,6 +113,12 @@ pub struct Checker {
 }
 
 impl Checker {
+    /// Every state of the cluster store that it remembers.
+    pub(super) fn all_records(&mut self) -> impl Iterator<Item = &mut Records> {
+        let history = self.history.iter_mut().map(|(_, records)| records);
+        history.chain(self.tips.values_mut()).chain([&mut self.durable])
+    }
+
     /// An invariant does not hold; only the first counts.
     pub fn fail(&mut self, invariant: u8, text: String) {
         let void = self.off || self.forked && matches!(invariant, 3 | 4);

@@ -160,8 +160,10 @@ pub enum Command {
     Until(Vec<Condition>),
     /// `run MS`
     Run(u64),
-    /// `level N`: all daemons report this level of an older version.
+    /// `level N`: daemons report this level from their next start on.
     Level(u32),
+    /// `unpin VOLUME`: while all daemons restart, the new volume loses its pins, as if a release before 0.2.0 had created it.
+    Unpin(String),
     /// `exact-names`: from now on, a change to a volume also sets its `exact_name`, as the API does on DRBD 9.
     ExactNames,
     /// `quiet`: until nothing is done any more.
@@ -310,6 +312,7 @@ impl Command {
                 rest.split(|word| *word == "and").map(Condition::from_words).collect::<Option<_>>()?,
             ),
             ["run", ms] => Self::Run(time(ms)?),
+            ["unpin", volume] => Self::Unpin((*volume).to_owned()),
             ["level", level] => Self::Level(level.parse().ok()?),
             ["exact-names"] => Self::ExactNames,
             ["quiet"] => Self::Quiet,
@@ -403,6 +406,7 @@ impl fmt::Display for Command {
             Self::Wait(at, Until::Primary, what) => write!(f, "wait {at} --primary {what}"),
             Self::Until(conditions) => write!(f, "until {}", condition::joined(conditions)),
             Self::Run(ms) => write!(f, "run {ms}ms"),
+            Self::Unpin(volume) => write!(f, "unpin {volume}"),
             Self::Level(level) => write!(f, "level {level}"),
             Self::ExactNames => write!(f, "exact-names"),
             Self::Quiet => write!(f, "quiet"),

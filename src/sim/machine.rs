@@ -6,8 +6,9 @@ use holdfast_core::node::{Node, Outbox};
 use holdfast_model::{
     drbd::{Resource, res_file, vote::Vote},
     intent::{Change, Intent, Record, Round, Txn},
+    level,
     report::{
-        LEVEL, Source,
+        Source,
         hold::{Held, Pause, WrittenResources},
         missed_writes::MissedWrites,
         mounts::Mounts,
@@ -310,7 +311,7 @@ impl Machine {
             mounted: false,
             lingers: false,
             zeroes,
-            level: LEVEL,
+            level: level::CURRENT,
             fault: None,
             blind: BTreeSet::new(),
             stale_ms: 0,

@@ -492,12 +492,8 @@ impl World {
                 self.boxes[at].votes.clear();
             }
             Command::Wait(at, until, what) => self.wait(self.named(at)?, *until, what)?,
-            Command::Level(level) => {
-                for machine in &mut self.boxes {
-                    machine.level = *level;
-                    machine.mind.iter_mut().for_each(|mind| mind.node.pose_as(*level));
-                }
-            }
+            Command::Level(level) => self.boxes.iter_mut().for_each(|machine| machine.level = *level),
+            Command::Unpin(volume) => self.unpin(volume),
             Command::ExactNames => self.exact_names = self.version.is_9(),
             Command::Usurp(at) => self.usurp(self.named(at)?),
             Command::Boxes(..)

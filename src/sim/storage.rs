@@ -860,7 +860,7 @@ fn disk(drive: &Drive) -> Disk {
         content: if drive.content == Content::Blank { String::new() } else { drive.since_ms.to_string() },
         steer: drive.steer.clone(),
         settled: true,
-        foreign_pv: Some(is_foreign_pv(&evidence)),
+        foreign_pv: is_foreign_pv(&evidence),
         standing: standing(&evidence),
     };
     disk.mind_hidden(|_| Ok(drive.hidden));

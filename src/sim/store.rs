@@ -6,7 +6,7 @@ use std::collections::VecDeque;
 use holdfast_core::node::Input;
 use holdfast_model::{
     drbd::{fence::may_miss_write, numbers::META_NAME},
-    intent::{Change, Record, Txn},
+    intent::{Assignment, Change, Record, Txn},
     storage::disk::Standing,
 };
 
@@ -24,6 +24,24 @@ impl World {
         if let Some(mind) = self.boxes[at].mind.as_mut() {
             mind.store = store;
         }
+    }
+
+    /// Takes the pins of this resource out of every stored state, while all daemons are stopped.
+    pub(super) fn unpin(&mut self, resource: &str) {
+        let all = 0..self.boxes.len();
+        all.clone().for_each(|at| self.crash(at));
+
+        let local = self.boxes.iter_mut().filter_map(|machine| machine.saved.as_mut());
+        for records in local.chain(self.contents.values_mut()).chain(self.check.all_records()) {
+            let unpinned = |record: &Record| {
+                let Record::Assignment(a) = record else { return None };
+                let new = Assignment { pins: [].into(), ..a.clone() };
+                (a.resource == resource).then_some(Change::Put(Record::Assignment(new)))
+            };
+            let txn = Txn::from_iter(records.values().filter_map(unpinned));
+            apply(records, false, &txn);
+        }
+        all.for_each(|at| self.start(at));
     }
 
     /// Promote, mount, open, read: as daemon/cluster_store.rs has it done.

@@ -584,6 +584,7 @@ impl World {
         let intent = Intent::from_records(saved.values().cloned());
         let report = Report {
             version: env!("CARGO_PKG_VERSION").to_owned(),
+            level: machine.level,
             kernel: "model".to_owned(),
             drbd_version: Some(self.version),
             setup: Some(Default::default()),
@@ -596,9 +597,7 @@ impl World {
             },
             ..Report::default()
         };
-        let node = Node::new(machine.name.clone(), intent, machine.founding, report, self.now_ms);
-        let mut node = node;
-        node.pose_as(machine.level);
+        let mut node = Node::new(machine.name.clone(), intent, machine.founding, report, self.now_ms);
         node.remember_votes(machine.votes.clone());
         node.remember_missed_writes(machine.missed_writes.clone());
         node.remember_alone(machine.alone.clone());

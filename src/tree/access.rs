@@ -16,7 +16,7 @@ use holdfast_model::{
         names::{UnixGroup, VolumeName},
         properties::Owner,
     },
-    wish::{PLATFORMS_SINCE_LEVEL, ServeWish, SnapWish, VolumeChange, Whose, Wish},
+    wish::{ServeWish, SnapWish, VolumeChange, Whose, Wish},
 };
 
 /// Whose rights a request has.
@@ -44,8 +44,7 @@ pub fn authorised(view: &View, role: &Role, wish: Wish) -> Result<Wish, Refusal>
     let parts = if let Wish::All(all) = &wish { all.as_slice() } else { slice::from_ref(&wish) };
     let volumes = parts.iter().flat_map(data_at_stake).filter_map(|name| view.intent.volumes.get(name));
     let guards = Vec::from_iter(volumes.map(|it| Wish::Unchanged(it.name.clone(), it.fingerprint())));
-    let is_supported = view.reports.values().all(|report| report.level >= PLATFORMS_SINCE_LEVEL);
-    if *role == Role::Root || guards.is_empty() || !is_supported {
+    if *role == Role::Root || guards.is_empty() {
         return Ok(wish);
     }
     Ok(Wish::All([&guards[..], parts].concat()))

@@ -33,7 +33,7 @@ pub fn read(view: &View, args: &Args<'_>) -> Text {
 pub fn write(view: &View, args: &Args<'_>, value: &str) -> Result<Wish, Refusal> {
     let on = BoxName::new(args.on)?;
     if read(view, args).is_some_and(|now| now == value) {
-        // This changes nothing, also while the storage is absent or a box runs an older version.
+        // This changes nothing, also while the storage is absent.
         return Ok(Wish::SetProperties(Owner::Member(on), Properties::default()));
     }
     let malformed = |part: &str| {

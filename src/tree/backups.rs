@@ -2,10 +2,10 @@
 
 use holdfast_core::{status::backups, world::view::View};
 use holdfast_model::{
-    backup::{BackupWish, Plan, SINCE_LEVEL, Secrets},
+    backup::{BackupWish, Plan, Secrets},
     refusal::Refusal,
     values::names::{GroupName, VolumeName},
-    wish::{GroupChange, Wish},
+    wish::Wish,
 };
 
 use super::{
@@ -14,26 +14,14 @@ use super::{
     value::{invalid, is_off},
 };
 
-/// What is read may be written back, also to a leader that knows no backups.
-fn ask(view: &View, now: Text, value: &str, wish: BackupWish) -> Result<Wish, Refusal> {
-    let has_older = view.reports.values().any(|report| report.level < SINCE_LEVEL);
-    if has_older && is_off(value) && now.as_deref() == Some("none") {
-        return Ok(Wish::ChangeGroup(GroupName::new("default")?, GroupChange::default()));
-    }
-    Ok(Wish::Backup(wish))
-}
-
 pub fn plan(view: &View, args: &Args<'_>) -> Text {
     or_none(args.group(view)?.backup.as_ref())
 }
 
 pub fn set_plan(view: &View, args: &Args<'_>, value: &str) -> Result<Wish, Refusal> {
     let old = args.group(view).and_then(|group| group.backup.as_deref());
-    let has_older = !view.world().all_know(Plan::READS_ALL_SINCE_LEVEL);
-    let with_kept = |new: Plan| if has_older { new } else { new.replacing(old) };
-
-    let new = if is_off(value) { None } else { Some(with_kept(Plan::parse(value)?).into()) };
-    ask(view, plan(view, args), value, BackupWish::Plan(GroupName::new(args.group)?, new))
+    let new = if is_off(value) { None } else { Some(Plan::parse(value)?.replacing(old).into()) };
+    Ok(Wish::Backup(BackupWish::Plan(GroupName::new(args.group)?, new)))
 }
 
 pub fn group_id(view: &View, args: &Args<'_>) -> Text {
@@ -51,18 +39,18 @@ pub fn set_secrets(view: &View, args: &Args<'_>, value: &str) -> Result<Wish, Re
         new.clone_from(&group.backup_secrets);
         new.assign(value)?;
     }
-    ask(view, secrets(view, args), value, BackupWish::Secrets(GroupName::new(args.group)?, new))
+    Ok(Wish::Backup(BackupWish::Secrets(GroupName::new(args.group)?, new)))
 }
 
 pub fn state(view: &View, args: &Args<'_>) -> Text {
     or_none(args.volume(view)?.backup.as_ref().and_then(|state| serde_json::to_string(state).ok()))
 }
 
-pub fn set_state(view: &View, args: &Args<'_>, value: &str) -> Result<Wish, Refusal> {
+pub fn set_state(_: &View, args: &Args<'_>, value: &str) -> Result<Wish, Refusal> {
     let unfit =
         |_| invalid("\"backup-state\" is written by holdfast offsite: write none to reset it".to_owned());
     let new = if is_off(value) { None } else { Some(serde_json::from_str(value).map_err(unfit)?) };
-    ask(view, state(view, args), value, BackupWish::State(VolumeName::new(args.volume)?, new))
+    Ok(Wish::Backup(BackupWish::State(VolumeName::new(args.volume)?, new)))
 }
 
 pub fn backed_up(view: &View, args: &Args<'_>) -> Text {

@@ -142,7 +142,7 @@ impl Lines {
             }
             (Some(_), _) => return Vec::from_iter(verbs::write(view, path, &self.old_text, 0)),
         };
-        wishes.into_iter().map_while(|wish| for_leader(view, path, wish).ok()).collect()
+        wishes.into_iter().map_while(|wish| for_leader(view, wish).ok()).collect()
     }
 }
 

@@ -3,12 +3,11 @@
 use holdfast_core::{status::services, world::view::View};
 use holdfast_model::{
     refusal::Refusal,
-    service::SINCE_LEVEL,
     values::{
         names::{BoxName, VolumeName},
         service::{Chap, Spec},
     },
-    wish::{ServeWish, VolumeChange, Wish},
+    wish::{ServeWish, Wish},
 };
 
 use super::{
@@ -17,39 +16,28 @@ use super::{
     value::{invalid, is_off},
 };
 
-fn ask(view: &View, args: &Args<'_>, wish: ServeWish) -> Result<Wish, Refusal> {
-    let name = VolumeName::new(args.volume)?;
-    // What is read may be written back, also to a leader that knows no services.
-    let changes_nothing = matches!(wish, ServeWish::Line(None) | ServeWish::Chap(None) | ServeWish::Auto)
-        && view.reports.values().any(|report| report.level < SINCE_LEVEL)
-        && args
-            .volume(view)
-            .is_some_and(|it| it.service.is_none() && it.chap.is_none() && !it.service_stopped);
-    Ok(if changes_nothing {
-        Wish::ChangeVolume(name, VolumeChange::default())
-    } else {
-        Wish::Serve(name, wish)
-    })
+fn ask(args: &Args<'_>, wish: ServeWish) -> Result<Wish, Refusal> {
+    Ok(Wish::Serve(VolumeName::new(args.volume)?, wish))
 }
 
 pub fn line(view: &View, args: &Args<'_>) -> Text {
     or_none(args.volume(view)?.service.as_ref().map(|service| &service.spec))
 }
 
-pub fn set_line(view: &View, args: &Args<'_>, value: &str) -> Result<Wish, Refusal> {
-    ask(view, args, ServeWish::Line(if is_off(value) { None } else { Some(Spec::parse(value)?.into()) }))
+pub fn set_line(_: &View, args: &Args<'_>, value: &str) -> Result<Wish, Refusal> {
+    ask(args, ServeWish::Line(if is_off(value) { None } else { Some(Spec::parse(value)?.into()) }))
 }
 
 pub fn chap(view: &View, args: &Args<'_>) -> Text {
     or_none(args.volume(view)?.chap.as_ref())
 }
 
-pub fn set_chap(view: &View, args: &Args<'_>, value: &str) -> Result<Wish, Refusal> {
+pub fn set_chap(_: &View, args: &Args<'_>, value: &str) -> Result<Wish, Refusal> {
     let chap = || {
         Chap::parse(value)
             .map_err(|why| invalid(format!("what was written into \"serve-chap\" is refused, since {why}")))
     };
-    ask(view, args, ServeWish::Chap(if is_off(value) { None } else { Some(chap()?.into()) }))
+    ask(args, ServeWish::Chap(if is_off(value) { None } else { Some(chap()?.into()) }))
 }
 
 pub fn on(view: &View, args: &Args<'_>) -> Text {
@@ -65,7 +53,7 @@ pub fn set_on(view: &View, args: &Args<'_>, value: &str) -> Result<Wish, Refusal
         _ if is_off(value) && !view.intent.members.contains_key(value) => ServeWish::Stop,
         _ => ServeWish::Move(BoxName::new(value)?),
     };
-    ask(view, args, wish)
+    ask(args, wish)
 }
 
 pub fn serving(view: &View, args: &Args<'_>) -> Text {

@@ -10,9 +10,8 @@ use holdfast_core::{
     },
 };
 use holdfast_model::{
-    intent::{Back, PoolKind, Snapshot, SnapshotState, Volume},
+    intent::{Back, PAUSE_MAX_S, PAUSE_S, PoolKind, Snapshot, SnapshotState, Volume},
     refusal::{Refusal, one_line, quote},
-    report::hold::{PAUSE_MAX_S, PAUSE_S},
     values::{
         date::{span, span_text, utc},
         names::{BoxName, GroupName, PoolName, SnapshotName, VolumeName},
@@ -288,7 +287,7 @@ pub fn set_kind(_: &View, args: &Args<'_>, value: &str) -> Wished {
 }
 
 pub fn overcommit(view: &View, args: &Args<'_>) -> Text {
-    let percent = view.world().overcommit(args.pool(view)?);
+    let percent = args.pool(view)?.overcommit();
     Some(
         format!("{}.{:02}", percent / 100, percent % 100)
             .trim_end_matches('0')

@@ -1,10 +1,9 @@
 //! The verbs: write, mkdir, rmdir and rename. Each gives a wish for the leader, or a refusal.
 
-use holdfast_core::world::view::View;
+use holdfast_core::{leader::admit::check_level, world::view::View};
 use holdfast_model::{
     intent::{Assignment, Place, Volume, aliases::Aliases},
     refusal::{Errno, Refusal, quote},
-    report::Report,
     values::names::{BoxName, VolumeName},
     wish::{VolumeChange, Wish},
 };
@@ -57,11 +56,11 @@ fn parse(view: &View, path: &str, bytes: &[u8], offset: u64) -> Result<Wish, Ref
         // A name that is given, not chosen, stays as it was typed.
         Act::Wish(_, write) if path == "name" => write(view, &fit.args, &value(bytes, offset)?),
         Act::Wish(_, write) => write(view, &fit.args, keyword(view, &value_for(path, bytes, offset)?))
-            .and_then(|wish| for_leader(view, path, wish)),
+            .and_then(|wish| for_leader(view, wish)),
         // Everyone may read the errors, and what is quoted there may be a part of the secret.
         Act::Secret(_, write) => {
             write(view, &fit.args, &value_for(path, bytes, offset).map_err(|_| not_quoted(path))?)
-                .and_then(|wish| for_leader(view, path, wish))
+                .and_then(|wish| for_leader(view, wish))
         }
         Act::Fact(_) => Err(Refusal::new(
             Errno::NotPermitted,
@@ -90,32 +89,18 @@ pub fn write_command(view: &View, path: &str, bytes: &[u8]) -> String {
 /// Several requests as one, with the rights of [`Role::Client`].
 ///
 /// # Errors
-/// EPERM for a request that only root may make, and EOPNOTSUPP while a box runs an older version.
+/// EPERM for a request that only root may make.
 pub fn transaction(view: &View, wishes: Vec<Wish>) -> Result<Wish, Refusal> {
     wishes.iter().try_for_each(check_api_needs)?;
     let all = Wish::All(wishes);
     authorise(&view.intent, &Role::Client, &all)?;
-    for_leader(view, "volumes", all)
+    for_leader(view, all)
 }
 
-/// The leader knows boxes and pools by their first names.
-pub(super) fn for_leader(view: &View, path: &str, wish: Wish) -> Result<Wish, Refusal> {
-    known_to_all(view, path, Aliases::of(&view.intent).wish(wish))
-}
-
-/// Any box may lead next, and would forget what it does not know.
-fn known_to_all(view: &View, path: &str, wish: Wish) -> Result<Wish, Refusal> {
-    let is_old = |report: &Report| wish.is_new() && report.setup.is_none() || report.level < wish.level();
-    match view.reports.iter().find(|(_, report)| is_old(report)) {
-        Some((old, _)) => Err(Refusal::new(
-            Errno::NotSupported,
-            format!(
-                "{} cannot be changed in this way yet: {old} runs an older holdfast; upgrade that box first",
-                quote(path)
-            ),
-        )),
-        None => Ok(wish),
-    }
+/// The leader knows boxes and pools by their first names, and may be of the previous release.
+pub(super) fn for_leader(view: &View, wish: Wish) -> Result<Wish, Refusal> {
+    check_level(&view.intent, &wish)?;
+    Ok(Aliases::of(&view.intent).wish(wish))
 }
 
 /// The parent must be there, the name itself need not.
@@ -140,13 +125,13 @@ pub fn mkdir(view: &View, path: &str) -> Result<Wish, Refusal> {
             format!("{} is there already: choose another name", quote(path)),
         ));
     }
-    for_leader(view, path, verb(&fit.row().mkdir, &fit, path, "made")?)
+    for_leader(view, verb(&fit.row().mkdir, &fit, path, "made")?)
 }
 
 /// What removing the directory `path` asks for.
 pub fn rmdir(view: &View, path: &str) -> Result<Wish, Refusal> {
     let fit = path::find(view, path).ok_or_else(|| missing(path))?;
-    for_leader(view, path, verb(&fit.row().rmdir, &fit, path, "removed")?)
+    for_leader(view, verb(&fit.row().rmdir, &fit, path, "removed")?)
 }
 
 fn verb(verb: &Verb, fit: &Fit<'_>, path: &str, done: &str) -> Result<Wish, Refusal> {
@@ -162,7 +147,7 @@ fn verb(verb: &Verb, fit: &Fit<'_>, path: &str, done: &str) -> Result<Wish, Refu
 /// moves to another box. Never EXDEV or EINVAL: mv would begin to copy.
 pub fn rename(view: &View, from: &str, to: &str) -> Result<Wish, Refusal> {
     // After EOPNOTSUPP mv tries a second time.
-    for_leader(view, from, renamed(view, from, to)?).map_err(|old| Refusal::new(Errno::Busy, old.text))
+    for_leader(view, renamed(view, from, to)?).map_err(|old| Refusal::new(Errno::Busy, old.text))
 }
 
 fn renamed(view: &View, from: &str, to: &str) -> Result<Wish, Refusal> {

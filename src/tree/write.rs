@@ -8,11 +8,7 @@ use holdfast_model::{
     drbd::{bitmaps::Peers, numbers::DEVICES_MAX, options::Options},
     intent::{Checking, Duty, Place},
     refusal::{Errno, Refusal, quote},
-    storage::{
-        claim_policy::Policy,
-        disk::Disk,
-        wipe::{self, Wipe},
-    },
+    storage::{claim_policy::Policy, disk::Disk, wipe::Wipe},
     util::hex,
     values::{
         addresses::{self, ip},
@@ -499,7 +495,7 @@ pub fn pool_claim(_: &View, args: &Args<'_>, value: &str) -> Wished {
     Ok(Wish::SetPoolClaim(PoolName::new(args.pool)?, Policy::parse(value)?.to_string()))
 }
 
-pub fn pool_wipe(view: &View, args: &Args<'_>, value: &str) -> Wished {
+pub fn pool_wipe(_: &View, args: &Args<'_>, value: &str) -> Wished {
     let wipe = match value.to_ascii_lowercase().as_str() {
         "all" => Wipe::All,
         "freed" | "default" => Wipe::Freed,
@@ -509,11 +505,6 @@ pub fn pool_wipe(view: &View, args: &Args<'_>, value: &str) -> Wished {
             return Err(invalid(format!("{} is not a wipe setting: write freed, all or none", quote(value))));
         }
     };
-    // What is read may be written back, also to an older leader. Every version accepts this no-op.
-    let has_older = view.reports.values().any(|report| report.level < wipe::SINCE_LEVEL);
-    if let Some(pool) = args.pool(view).filter(|pool| has_older && pool.wipe == wipe) {
-        return Ok(Wish::SetPoolClaim(pool.name.clone(), pool.claim.to_string()));
-    }
     Ok(Wish::SetPoolWipe(PoolName::new(args.pool)?, wipe))
 }
 

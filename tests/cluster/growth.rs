@@ -1,26 +1,27 @@
 //! Growth in the model, at real sizes: 10 TiB on hard disks that write 150 MB/s and cannot zero faster.
 
-use holdfast_model::{drbd::DiskState, report::LEVEL};
+use holdfast_model::drbd::DiskState;
 use holdfast_sim::{Command, Session, simulate::finish};
 
 const GIB: u64 = 1 << 30;
 const TIB: u64 = 1 << 40;
-/// The last level whose `.res` files have no sizes.
-const UNPINNED_LEVEL: u32 = 3;
 
 /// Four boxes. box1 leads, box2 uses the volume db, and box3 has its other copy.
 struct Site(Session);
 
 impl Site {
-    /// `level`: that of the version which makes the volume.
-    fn new(major: u8, level: u32) -> Self {
+    fn new(major: u8) -> Self {
+        Self::created_with(major, "quiet")
+    }
+
+    /// `then`: the commands that follow the request for the volume.
+    fn created_with(major: u8, then: &str) -> Self {
         let mut site = Self(Session::new());
         site.tell(&format!("cluster 4 {major} 18T"));
-        site.install(level, 0..4);
         site.0.world.boxes.iter_mut().for_each(|machine| machine.zeroes = true);
-        site.tell("mkdir volumes/db; write volumes/db/spec size=10T place=box2,box3; quiet");
+        site.tell("mkdir volumes/db; write volumes/db/spec size=10T place=box2,box3");
+        site.tell(then);
         site.0.world.boxes.iter_mut().for_each(|machine| machine.zeroes = false);
-        site.install(LEVEL, 0..4);
         site.open("box2");
         site
     }
@@ -34,14 +35,6 @@ impl Site {
 
     fn ask(&mut self, line: &str) -> Vec<String> {
         self.0.command(&Command::parse(line).unwrap())
-    }
-
-    fn install(&mut self, level: u32, boxes: std::ops::Range<usize>) {
-        for at in boxes {
-            if std::mem::replace(&mut self.0.world.boxes[at].level, level) != level {
-                self.tell(&format!("crash box{0}; start box{0}; run 10s; quiet", at + 1));
-            }
-        }
     }
 
     fn open(&mut self, on: &str) {
@@ -75,7 +68,7 @@ impl Site {
 #[test]
 fn a_terabyte_is_added_in_stages_while_both_copies_stay_up_to_date() {
     for major in [8, 9] {
-        let mut site = Site::new(major, LEVEL);
+        let mut site = Site::new(major);
         assert_eq!(site.sizes(), [10 * TIB; 2]);
         site.tell("write volumes/db/size 11T");
         assert_eq!(site.until_size(10 * TIB + GIB, 60), 0, "the first stage");
@@ -91,7 +84,10 @@ fn a_terabyte_is_added_in_stages_while_both_copies_stay_up_to_date() {
 #[test]
 fn a_volume_of_an_older_version_keeps_its_size_and_resyncs_one_page_once() {
     for major in [8, 9] {
-        let mut site = Site::new(major, UNPINNED_LEVEL);
+        let mut site = Site::created_with(
+            major,
+            "unpin db; run 30s; quiet; write preferred-leader box1; run 10s; quiet",
+        );
         let before = site.sizes();
         assert!(before[0] > 10 * TIB + 4096);
         site.tell(&format!("write volumes/db/size {}; quiet", 10 * TIB + 4096));
@@ -105,20 +101,9 @@ fn a_volume_of_an_older_version_keeps_its_size_and_resyncs_one_page_once() {
 }
 
 #[test]
-fn beside_an_older_version_no_file_has_a_size_and_volumes_still_grow() {
-    for major in [8, 9] {
-        let mut site = Site::new(major, LEVEL);
-        site.install(UNPINNED_LEVEL, 2..3);
-        assert!(!site.0.world.boxes[1].conf["db"].contains(" size "));
-        site.tell("write volumes/db/size 10241G");
-        site.until_size(10_241 * GIB, 60);
-    }
-}
-
-#[test]
 fn sizes_that_follow_each_other_at_any_moment_end_at_the_last() {
     for (major, after_ms) in [8, 9].into_iter().flat_map(|major| (0..12).map(move |n| (major, n * n * 150))) {
-        let mut site = Site::new(major, LEVEL);
+        let mut site = Site::new(major);
         site.tell(&format!("write volumes/db/size 10242G; run {after_ms}ms; write volumes/db/size 10244G"));
         assert_eq!(site.until_size(10_244 * GIB, 120), 0);
         assert_eq!(site.sizes(), [10_244 * GIB; 2]);
@@ -131,7 +116,7 @@ fn one_failure_after_any_step_of_a_growth_loses_nothing_and_it_finishes_later() 
     for (major, fault) in [8, 9].into_iter().flat_map(|major| faults.map(|fault| (major, fault))) {
         for steps in 0.. {
             println!("DRBD {major}: {fault} after {steps} steps");
-            let mut site = Site::new(major, LEVEL);
+            let mut site = Site::new(major);
             site.tell("write volumes/db/size 10241G");
             let until = site.0.world.steps_taken + steps;
             while site.0.world.steps_taken < until && site.0.world.step(600_000) {}

@@ -13,8 +13,6 @@ use serde_json::{Value, json};
 
 use crate::support::sample_cluster::change_resource;
 
-const OLDER_LEVEL: u32 = Written::SINCE_LEVEL - 1;
-
 /// Three boxes. box1 leads; box2 and box3 have the copies of each volume, and box2 uses them.
 struct Site(Session, Vec<&'static str>);
 
@@ -43,11 +41,6 @@ impl Site {
         let said = self.0.command(&Command::parse(line).unwrap()).join("\n");
         assert_eq!(self.0.world.check.broken, None, "{line}");
         said
-    }
-
-    fn downgrade(&mut self, number: usize) {
-        self.0.world.boxes[number - 1].level = OLDER_LEVEL;
-        self.tell(&format!("crash box{number}; start box{number}; run 10s; quiet"));
     }
 
     /// Takes the snapshot s of a volume or group while all volumes get this request, and returns its state.
@@ -141,7 +134,7 @@ fn a_clone_of_differing_copies_is_resynced_by_checksum() {
 }
 
 #[test]
-fn an_older_version_reads_one_box_from_the_record_of_differing_copies() {
+fn the_record_of_differing_copies_keeps_its_stored_form() {
     let mut site = Site::new("thin", &["db"]);
     site.snapshot_under("put", "volumes/db");
     let snapshot = site.record();
@@ -152,25 +145,6 @@ fn an_older_version_reads_one_box_from_the_record_of_differing_copies() {
     let alone = Snapshot { on: snapshot.on.clone().into_iter().take(1).collect(), ..snapshot.clone() };
     for record in [snapshot, alone].map(Record::Snapshot) {
         assert_eq!(serde_json::from_str::<Record>(&serde_json::to_string(&record).unwrap()).unwrap(), record);
-    }
-}
-
-#[test]
-fn beside_an_older_box_only_an_upgraded_one_takes_it() {
-    for (older, taker) in [(2, "box3"), (3, "box2")] {
-        let mut site = Site::new("thin", &["db"]);
-        site.downgrade(older);
-        assert_eq!(site.snapshot_under("put", "volumes/db"), "ready");
-        assert_eq!(site.see("cat volumes/db/snapshots/s/on"), taker);
-    }
-}
-
-#[test]
-fn a_group_on_an_older_primary_is_paused_by_its_peer() {
-    for (kind, state) in [("thin", "ready"), ("zfs", "failed: several devices")] {
-        let mut site = Site::new(kind, &["data", "log"]);
-        site.downgrade(2);
-        assert!(site.snapshot_under("put", "groups/default").starts_with(state), "{kind}");
     }
 }
 
@@ -192,17 +166,6 @@ fn a_hung_request_gets_only_a_command_that_keeps_the_data() {
 
     site.tell("power-off box3; run 60s");
     assert_eq!(command(&site, Hung::Disk), "ssh box2 dmesg");
-}
-
-#[test]
-fn after_a_downgrade_a_clone_begins_on_one_box() {
-    let mut site = Site::new("thin", &["db"]);
-    site.snapshot_under("put", "volumes/db");
-    site.downgrade(2);
-
-    site.tell("mkdir volumes/copy; write volumes/copy/from db@s");
-    let intent = &site.0.world.view(0).unwrap().intent;
-    assert_eq!(intent.assignment_of("copy").unwrap().replicas().count(), 1);
 }
 
 #[test]

@@ -7,7 +7,7 @@ use holdfast_model::{
         properties::{Owner, Properties},
         size::Size,
     },
-    wish::{PLATFORMS_SINCE_LEVEL, VolumeChange, Wish},
+    wish::{VolumeChange, Wish},
 };
 use holdfast_sim::{Command, Session};
 use holdfast_tree::{self as tree};
@@ -67,20 +67,4 @@ fn what_only_root_may_request_is_refused() {
     for wish in [remove.clone(), Wish::All(vec![remove]), credential] {
         assert_eq!(commit(session, vec![wish]), Err(Errno::NotPermitted));
     }
-}
-
-#[test]
-fn nothing_is_stored_that_an_older_box_would_drop() {
-    let session = &mut Session::new();
-    run(session, "cluster 3 9; mkdir volumes/a; mkdir volumes/b");
-    session.world.boxes[2].level = PLATFORMS_SINCE_LEVEL - 1;
-    run(session, "crash box3; start box3; run 10s");
-    assert_eq!(commit(session, create("c", 8)), Err(Errno::NotSupported));
-    for write in ["properties a=1", "deployed 0", "filesystem ext4", "two-primaries always", "from b@"] {
-        assert!(
-            run(session, &format!("write volumes/a/{write}")).contains("box3 runs an older holdfast"),
-            "{write}"
-        );
-    }
-    assert_eq!(run(session, "write volumes/a/two-primaries 10m"), "");
 }

@@ -292,7 +292,7 @@ pub fn assignment(random: &mut Random) -> Assignment {
             force: false,
             on_failing_disk: false,
             at_s: random.any(),
-            differs_kib: maybe(random, Random::next),
+            differs_kib: maybe(random, Random::any),
         }),
         unformatted: random.one_in(9),
         checksum_resync: random.one_in(9),
@@ -444,7 +444,7 @@ pub fn record(random: &mut Random) -> Record {
             options: word(random, &OPTIONS),
             spread: spread(random),
             check_every_s: Some(random.any()),
-            local_after_s: maybe(random, Random::next),
+            local_after_s: maybe(random, Random::any),
             schedule: Schedule { every_s: random.number(), yields: random.one_in(2), ..Schedule::default() },
             backup: None,
             backup_secrets: Default::default(),
@@ -493,7 +493,7 @@ fn disk(random: &mut Random) -> Disk {
         steer: maybe(random, text),
         ails: maybe(random, text),
         settled: random.one_in(2),
-        foreign_pv: maybe(random, |random| random.one_in(2)),
+        foreign_pv: random.one_in(2),
         standing: match random.below(5) {
             0 => Standing::Claimed(pool(random)),
             1 => Standing::Blank,
@@ -786,7 +786,7 @@ fn wish(random: &mut Random) -> Wish {
                 spread: maybe(random, |random| or(random, spread)),
                 peers: None,
                 hold: maybe(random, |random| random.one_in(2)),
-                two_primaries_s: maybe(random, Random::next),
+                two_primaries_s: maybe(random, Random::any),
                 devices: (0..random.below(3))
                     .map(|_| {
                         let change = match random.below(3) {
@@ -826,7 +826,7 @@ fn wish(random: &mut Random) -> Wish {
                 pool: maybe(random, pool),
                 options: maybe(random, |random| word(random, &OPTIONS)),
                 spread: maybe(random, spread),
-                check_every_s: maybe(random, Random::next),
+                check_every_s: maybe(random, Random::any),
                 snapshot_every_s: maybe(random, Random::number),
                 ..GroupChange::default()
             };

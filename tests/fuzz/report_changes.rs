@@ -13,39 +13,27 @@ fn wired(message: &Message) -> Message {
 }
 
 #[test]
-fn a_box_has_each_report_whole_and_only_one_that_reads_changes_is_sent_any() {
+fn a_box_has_each_report_whole_although_only_the_first_on_a_link_is_sent_whole() {
     let [from, to] = ["box1", "box2"].map(|name| BoxName::new(name).unwrap());
     runs(300, |run| {
-        let [mut sender, mut receiver] =
-            [&from, &to].map(|me| Node::new(me.clone(), Intent::default(), false, Report::default(), 0));
+        let mut receiver = Node::new(to.clone(), Intent::default(), false, Report::default(), 0);
         let mut outbox = Outbox::default();
-        // Each link may be to another version.
-        for (takes_changes, takes_edits) in [(true, true), (true, false), (false, false), (true, true)] {
-            let theirs =
-                Message::Report(Arc::new(Report { takes_changes, takes_edits, ..Report::default() }));
-            for input in
-                [Input::LinkDown(to.clone()), Input::LinkUp(to.clone()), Input::Message(to.clone(), theirs)]
-            {
-                outbox.note(&input);
-                sender.take(0, 0, input);
-            }
+        for _link in 0..2 {
+            outbox.note(&Input::LinkUp(to.clone()));
             receiver.take(0, 0, Input::LinkUp(from.clone()));
             let mut sent = Vec::new();
             for nr in 0..3 {
                 let whole = Message::Report(Arc::new(make::report(&mut run.random)));
-                sent.push(wired(&outbox.shorten(&sender, &to, whole.clone())));
-                assert_eq!(matches!(sent[nr], Message::Changes(_)), takes_changes && nr > 0);
-                assert!(takes_edits || !serde_json::to_string(&sent[nr]).unwrap().contains(r#""lists":{"#));
+                sent.push(wired(&outbox.shorten(&to, whole.clone())));
+                assert_eq!(matches!(sent[nr], Message::Changes(_)), nr > 0);
                 receiver.take(0, 0, Input::Message(from.clone(), sent[nr].clone()));
                 assert_eq!(Message::Report(Arc::clone(&receiver.view().reports[&from])), wired(&whole));
             }
             let last = receiver.view().reports[&from].clone();
             receiver.take(0, 0, Input::LinkDown(from.clone()));
-            if takes_changes {
-                receiver.take(0, 0, Input::LinkUp(from.clone()));
-                receiver.take(0, 0, Input::Message(from.clone(), sent[1].clone()));
-                assert_eq!(receiver.view().reports[&from], last, "changes of the link before");
-            }
+            receiver.take(0, 0, Input::LinkUp(from.clone()));
+            receiver.take(0, 0, Input::Message(from.clone(), sent[1].clone()));
+            assert_eq!(receiver.view().reports[&from], last, "changes of the link before");
         }
     });
 }

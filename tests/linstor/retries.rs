@@ -95,14 +95,6 @@ fn no_change_of_a_group_costs_a_copy() {
 }
 
 #[test]
-fn beside_an_older_box_a_group_with_volumes_keeps_its_count() {
-    let mut lab = Lab::with_db(3, 9);
-    lab.run("level 8; run 5s");
-    assert!(lab.refuses("PUT RG/g {'select_filter':{'place_count':1}}", 234).contains("older holdfast"));
-    lab.ok("PUT RG/g {'override_props':{'DrbdOptions/Net/protocol':'B'}}");
-}
-
-#[test]
 fn concurrent_edits_lose_nothing() {
     let (mut lab, option) = (Lab::with_db(3, 9), "DrbdOptions/Net/max-buffers");
     for (call, key, other, both) in [

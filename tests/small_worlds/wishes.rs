@@ -256,7 +256,7 @@ impl Small {
             steer: None,
             ails: None,
             settled: false,
-            foreign_pv: None,
+            foreign_pv: false,
             standing: Standing::Blank,
         };
         let with = |disk: &str, standing| {

@@ -43,7 +43,7 @@ fn cluster(random: &mut Random, drbd: DrbdVersion) -> Intent {
     let net = if random.below(2) == 0 { "10.0.0." } else { "fd00::" };
     for n in 1..=boxes {
         let address = format!("{net}{n}").parse().unwrap();
-        let member = Member { level: None, ..Member::new(b(n), String::new(), address) };
+        let member = Member::new(b(n), String::new(), address);
         intent.apply(&[Change::Put(Record::Member(member))]);
     }
     for nr in 0..=random.below(6) {

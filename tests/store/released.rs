@@ -35,7 +35,7 @@ use holdfast_model::{
     intent::{Intent, Record},
     message::Message,
     service::Phase,
-    storage::{backing::Form, lv, thin::THIN_LV},
+    storage::{backing::Form, lv, lv_sizes::lvs_size_for, thin::THIN_LV},
     values::{names::PoolName, size::Size},
 };
 use serde_json::Value;
@@ -281,7 +281,7 @@ fn an_lv_that_grew_into_its_headroom_has_the_size_of_its_volume() {
     let size_bytes = listing("b02d74eb", "lvm-sizes.txt")[&name][1].parse().unwrap();
     let counted = tags::counted_size(&tags, size_bytes);
 
-    let needed = lv::lvs_size_for(&intent.assignments[&intent.volumes["guest"].id], EIGHT);
+    let needed = lvs_size_for(&intent.assignments[&intent.volumes["guest"].id], EIGHT);
     assert_eq!(counted.bytes(), needed.bytes().next_multiple_of(4 << 20));
     assert!(size_bytes > counted.bytes() + (1000 << 20));
 }

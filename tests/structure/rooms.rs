@@ -61,6 +61,8 @@ fn arrows(files: &[(Module, String)]) -> Arrows {
         (&there != here).then_some(there)
     };
     let of = |(module, text): &(Module, String)| {
+        // A module that re-exports the items of its own files depends on them.
+        let text = &text.replace("pub use ", "pub use self::").replace("self::crate::", "crate::");
         let named = paths(text, &["crate::", "super::", "self::"])
             .into_iter()
             .filter_map(|path| names(module, &path))

@@ -117,7 +117,7 @@ pub fn disk(device: &str, standing: Standing) -> (DiskName, Disk) {
         content: String::new(),
         steer: None,
         ails: None,
-        foreign_pv: None,
+        foreign_pv: false,
         settled: false,
         standing,
     };
@@ -136,7 +136,7 @@ pub fn report(name: &str, version: DrbdVersion) -> Report {
     }
     Report {
         setup: Some(Arc::default()),
-        level: 3,
+        level: holdfast_model::level::CURRENT,
         version: "0.1.0".to_owned(),
         kernel: "6.12.57+deb13-amd64".to_owned(),
         drbd_version: Some(version),
@@ -333,13 +333,4 @@ pub fn walk(view: &View) -> Vec<(String, Kind)> {
         at += 1;
     }
     all
-}
-
-/// [`world`] with boxes that know every request.
-pub fn upgraded() -> View {
-    let mut view = world();
-    for name in ["box1", "box2", "box3"] {
-        change_report(&mut view, name, |report| report.level = holdfast_model::report::LEVEL);
-    }
-    view
 }

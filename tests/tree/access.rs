@@ -39,7 +39,7 @@ fn allowed(view: &View, wish: &Wish) -> String {
 
 /// All volumes, and one in the trash, belong to `dev`.
 fn cluster() -> View {
-    let mut view = world::upgraded();
+    let mut view = world::world();
     world::change_intent(&mut view, |intent| {
         intent.cluster.as_mut().unwrap().operators = UnixGroup::new("ops").ok();
         intent.groups.get_mut("default").unwrap().operators = UnixGroup::new("dev").ok();

@@ -280,14 +280,8 @@ fn writes_become_wishes() {
     assert_eq!(wish(&view, "nodes/box1/disks/vdc/pool", "main"), set(Some(world::pool("main"))));
     assert_eq!(wish(&view, "nodes/box1/disks/vdc/pool", "none"), set(None));
     let lose = Wish::LoseDisk(world::on("box1"), vdc.clone(), ["db".to_owned(), "web@*".to_owned()].into());
-    let mut upgraded = view.clone();
-    for name in view.reports.keys() {
-        world::change_report(&mut upgraded, name.as_str(), |report| {
-            report.level = holdfast_model::report::LEVEL
-        });
-    }
     for text in ["none lose=db,web@*", "None  lose=web@*, db,\r\n"] {
-        assert_eq!(wish(&upgraded, "nodes/box1/disks/vdc/pool", text), lose);
+        assert_eq!(wish(&view, "nodes/box1/disks/vdc/pool", text), lose);
     }
     let Wish::WipeDisk(_, _, pool, order) = wish(&view, "nodes/box1/disks/vdd/pool", "main wipe=WD 1 x")
     else {

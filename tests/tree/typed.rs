@@ -8,7 +8,7 @@ const SIZE: &str = "volumes/db/size";
 
 #[test]
 fn what_can_mean_one_thing_is_the_same_as_its_plain_form() {
-    let view = world::upgraded();
+    let view = world::world();
     let cases: &[(&str, &str, &[&str])] = &[
         (SIZE, "20G", &["20GiB", "20Gi", "20 G", "20 gib", "20.0G", "size=20G", "\"20G\"", "21474836480B"]),
         (SIZE, "20G", &["\u{feff}20G\r\n", "20G\n\n", "\n20G", "20\u{a0}G", "20\tG"]),
@@ -69,7 +69,7 @@ fn what_can_mean_one_thing_is_the_same_as_its_plain_form() {
 
 #[test]
 fn what_can_mean_two_things_is_refused_with_what_to_type() {
-    let view = world::upgraded();
+    let view = world::world();
     for (path, typed, advice) in [
         (SIZE, "20 GB", "write 20G for powers of 1024, or 20000000000"),
         (SIZE, "1,000M", "write 1000M or 1M"),
@@ -92,7 +92,7 @@ fn what_can_mean_two_things_is_refused_with_what_to_type() {
 
 #[test]
 fn a_name_is_not_taken_for_a_word_in_another_case() {
-    let mut view = world::upgraded();
+    let mut view = world::world();
     let write = |view: &_, path, value: &str| tree::write(view, path, value.as_bytes(), 0).unwrap();
     assert_ne!(write(&view, "name", "Primary"), write(&view, "name", "primary"));
     world::change_intent(&mut view, |intent| {
@@ -104,7 +104,7 @@ fn a_name_is_not_taken_for_a_word_in_another_case() {
 
 #[test]
 fn options_of_mkfs_are_not_taken_for_keys_of_spec() {
-    let view = world::upgraded();
+    let view = world::world();
     let write = |file, value: &str| {
         tree::write(&view, &format!("volumes/fresh/{file}"), value.as_bytes(), 0).unwrap()
     };
@@ -124,7 +124,7 @@ fn options_of_mkfs_are_not_taken_for_keys_of_spec() {
 #[test]
 fn no_refusal_of_any_file_quotes_a_secret() {
     const SECRET: &str = "5ec2e75ec2e75ec2e7";
-    let view = world::upgraded();
+    let view = world::world();
     let mut refused = 0;
     for (path, _) in world::walk(&view) {
         let mut forms =
@@ -148,7 +148,7 @@ fn a_first_line_that_timed_out_is_undone_only_if_another_follows() {
         refusal::{Errno, Refusal},
         wish::{ServeWish, Wish},
     };
-    let (view, path) = (crate::support::sample_cluster::upgraded(), "volumes/db/serve");
+    let (view, path) = (crate::support::sample_cluster::world(), "volumes/db/serve");
     let mut lines = tree::Lines::default();
     lines.write(&view, path, b"export=nfs address=192.0.2.5/24 allow=192.0.2.0/24\n", 0).unwrap();
     assert_eq!(lines.answered(&view, path, Some(&Refusal::new(Errno::TimedOut, "no answer"))), []);

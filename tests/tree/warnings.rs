@@ -173,50 +173,19 @@ fn without_a_free_port_no_smaller_size_is_advised() {
 }
 
 #[test]
-fn the_thousandth_volume_has_a_port_of_the_second_range_once_all_boxes_know_it() {
+fn the_thousandth_volume_has_a_port_of_the_second_range() {
     let mut view = cluster();
     tell(&mut view, "box3", |setup| setup.foreign.ports = (7_000..8_000).collect());
-    let mut older = view.clone();
-    world::change_report(&mut older, "box2", |report| report.level = 0);
-    let text = write(&mut older, "volumes/db/size", "1G", 1).unwrap_err().text;
-    assert!(
-        text.contains("from 7000 to 7998 are in use") && text.contains("upgrade holdfast on box2"),
-        "{text}"
-    );
     write(&mut view, "volumes/db/size", "1G", 1).unwrap();
     let a = &view.intent.assignments[&view.intent.volumes["db"].id];
     assert_eq!((a.minor, a.port), (20_000, 20_000));
 }
 
 #[test]
-fn what_an_older_box_would_forget_is_refused_until_it_is_upgraded() {
-    let mut view = cluster();
-    world::change_report(&mut view, "box3", |report| report.setup = None);
-    for (path, value) in [("volumes/db/place", "zone:a"), ("operators", "staff"), ("pools/main/warn", "80%")]
-    {
-        let refusal = write(&mut view, path, value, 1).unwrap_err();
-        assert!(
-            refusal.errno == Errno::NotSupported && refusal.text.contains("box3 runs an older"),
-            "{refusal}"
-        );
-    }
-    write(&mut view, "volumes/db/size", "1G", 1).unwrap();
-}
-
-#[test]
 fn a_target_of_an_older_version_only_gets_advice_to_read_all() {
     let mut view = cluster();
-    let set_level =
-        |view: &mut View, level| world::change_report(view, "box3", |report| report.level = level);
-    set_level(&mut view, 9);
-    for newer in ["read-all=1y", "keep=12mo", "keep=365d"] {
-        let refusal =
-            write(&mut view, "groups/default/backup", &format!("to=/backup {newer}"), 1).unwrap_err();
-        assert_eq!(refusal.errno, Errno::NotSupported, "{newer}");
-    }
-    write(&mut view, "groups/default/backup", "to=/backup", 1).unwrap();
-
-    set_level(&mut view, 10);
+    let stored = Some(holdfast_model::backup::Plan::parse("to=/backup").unwrap().into());
+    std::sync::Arc::make_mut(&mut view.intent).groups.get_mut("default").unwrap().backup = stored;
     write(&mut view, "groups/default/backup-secrets", "RESTIC_PASSWORD=hush", 1).unwrap();
     write(&mut view, "groups/default/backup", "to=/backup keep=365d", 1).unwrap();
     assert!(read(&view, "health").contains("add read-all=1y"));
@@ -259,33 +228,6 @@ fn snapshots_leave_a_reserve_in_a_shared_groups_metadata_area() {
             write(&mut view.clone(), "snapshot-together", "s db", 1).err().map(|it| it.errno),
             refusal
         );
-    }
-}
-
-#[test]
-fn a_pool_is_no_zpool_while_a_box_knows_only_thin_pools() {
-    let mut view = cluster();
-    world::change_report(&mut view, "box3", |report| report.level = 2);
-    let refusal = write(&mut view, "pools/main/kind", "zfs", 1).unwrap_err();
-    assert!(refusal.text.contains("box3 runs an older"), "{refusal}");
-}
-
-#[test]
-fn the_leader_refuses_more_peers_for_an_older_box_that_the_writer_has_not_heard() {
-    let mut view = cluster();
-    let wish = tree::write(&view, "volumes/db/peers", b"31", 0).unwrap();
-    world::change_report(&mut view, "box3", |report| report.level = 2);
-    let request = Request { at_s: DAY_S, seed: "5".repeat(64), wish };
-    let refusal = admit(&view.world(), &world::on("box1"), &request).unwrap_err();
-    assert!(refusal.text.contains("box3 runs an older"), "{refusal}");
-}
-
-#[test]
-fn nothing_is_renamed_while_a_box_would_forget_it() {
-    let mut view = cluster();
-    world::change_report(&mut view, "box3", |report| report.level = 0);
-    for (from, to) in [("pools/main", "pools/hdd"), ("nodes/box1", "nodes/oak")] {
-        assert_eq!(tree::rename(&view, from, to).unwrap_err().errno, Errno::Busy);
     }
 }
 

@@ -40,7 +40,7 @@ use holdfast_model::{
         names::{BoxName, ClusterName, GroupName, PoolName, VolumeName},
         typed::check_is_no_word,
     },
-    wish::{PLATFORMS_SINCE_LEVEL, Request, Wish},
+    wish::{Request, Wish},
 };
 
 use super::trash;
@@ -75,12 +75,6 @@ fn decide(world: &World<'_>, me: &BoxName, by: &BoxName, request: &Request) -> R
     if matches!(request.wish, Wish::All(_)) {
         return Ok(txn);
     }
-    if request.wish.level() == PLATFORMS_SINCE_LEVEL
-        && let Err(refusal) = check_all_know(world, PLATFORMS_SINCE_LEVEL, "this setting")
-        && !has_platform_settings(world.intent)
-    {
-        return Err(refusal);
-    }
     full_store::check(world.intent, &request.wish, &txn)?;
     order::check(world, &request.wish, &txn).map(|()| txn)
 }
@@ -92,6 +86,7 @@ fn changes(world: &World<'_>, me: &BoxName, by: &BoxName, request: &Request) -> 
     if hex::key(&request.seed).is_none() {
         return refuse(Errno::Invalid, "the request carries no valid seed (64 hexadecimal digits)");
     }
+    check_level(intent, &request.wish)?;
     service::check_not_served(intent, &request.wish)?;
     match &request.wish {
         Wish::MakeVolume(name) => volume::make(intent, name, request),
@@ -201,38 +196,17 @@ fn set_preferred_leader(intent: &Intent, name: &BoxName) -> Result<Txn, Refusal>
     change_cluster(intent, |cluster| cluster.preferred = Some(name.clone()))
 }
 
-/// Before the first record that takes a holdfast of this [level](Wish::level). The box where it was written has
-/// asked only those that it has heard.
-fn check_all_know(world: &World<'_>, level: u32, what: &str) -> Result<(), Refusal> {
-    let lags = |on: &&BoxName| world.level(on) < Some(level);
-    match world.intent.members.keys().find(lags) {
-        Some(on) if world.reports.contains_key(on) => refuse(
-            Errno::NotSupported,
-            format!(
-                "{on} runs an older holdfast, which does not support {what}: upgrade holdfast on that box \
-                 first"
-            ),
-        ),
-        Some(on) => refuse(
-            Errno::Busy,
-            format!(
-                "whether the holdfast on {on} supports {what} is unknown, because that box has not \
-                 reported to the leader: bring {on} back first"
-            ),
-        ),
-        None => Ok(()),
-    }
-}
-
-/// All boxes were seen with [`PLATFORMS_SINCE_LEVEL`] when the first of these was stored.
-fn has_platform_settings(intent: &Intent) -> bool {
-    let has_one = |v: &Volume| {
-        !v.properties.is_empty() || v.undeployed || v.two_primaries_always || v.filesystem.is_some()
+/// Any box may lead next, and would forget what it does not know. The tree asks too, since an older leader would not answer.
+pub fn check_level(intent: &Intent, wish: &Wish) -> Result<(), Refusal> {
+    let Some((_, on)) = intent.least_upgraded().filter(|(level, _)| *level < wish.level()) else {
+        return Ok(());
     };
-    intent.cluster.iter().any(|it| !it.properties.is_empty() || !it.credentials.is_empty())
-        || intent.members.values().any(|it| !it.properties.is_empty())
-        || intent.groups.values().any(|it| !it.properties.is_empty())
-        || intent.volumes.values().any(has_one)
+    refuse(
+        Errno::NotSupported,
+        format!(
+            "this request is new in this release of holdfast, which {on} does not run yet: upgrade that box, or rmdir nodes/{on}"
+        ),
+    )
 }
 
 fn put(record: Record) -> Txn {

@@ -26,8 +26,7 @@ use holdfast_model::{
 };
 
 use super::{
-    clones, disks, exact_names, growth, live_clones, moves, rounds, sync_turns::SyncTurns, trash,
-    voting::votes_over,
+    clones, disks, exact_names, live_clones, moves, rounds, sync_turns::SyncTurns, trash, voting::votes_over,
 };
 use crate::world::{World, replica::Replica};
 
@@ -96,7 +95,6 @@ pub fn assign(
     draft.decide(disks::disks);
     draft.decide(|world| votes_over(world, &touched));
     draft.decide(|world| moves::ended(world, open.iter(), drbd));
-    draft.decide(growth::unpin_for_older);
     draft.decide(rounds::decide);
 
     tip::update_open(open, &draft.world(), drbd);

@@ -14,7 +14,7 @@ use holdfast_model::{
     layout::EVEN,
     mutant,
     refusal::{Errno, Refusal},
-    storage::{lv::lvs_size_for, thin::OVERCOMMIT_PERCENT},
+    storage::{lv_sizes::lvs_size_for, thin::OVERCOMMIT_PERCENT},
     values::{
         names::{BoxName, PoolName},
         size::Size,
@@ -28,7 +28,7 @@ use super::{
     sectors,
     snapshots::is_going_back,
     trash::put_away,
-    tuning, unpaused,
+    tuning,
 };
 use crate::world::{
     World,
@@ -171,7 +171,7 @@ fn why_not_on(
             format!("{}, or rmdir a snapshot", world.how_to_enlarge(on, pool)),
         ));
     }
-    let can_rise = |it: &Pool| it.kind.is_thin() && world.overcommit(it) < OVERCOMMIT_PERCENT;
+    let can_rise = |it: &Pool| it.kind.is_thin() && it.overcommit() < OVERCOMMIT_PERCENT;
     let promise = if world.intent.pools.get(pool).is_some_and(can_rise) {
         format!("raise pools/{pool}/overcommit, or ")
     } else {
@@ -193,9 +193,7 @@ fn why_not_on(
 
 /// The box stays, and says that it has the snapshot.
 fn can_begin(world: &World<'_>, snapshot: &Snapshot, on: &BoxName) -> bool {
-    world.intent.staying().any(|member| &member.name == on)
-        && lvs_on(world, snapshot, on).is_some()
-        && unpaused::can_read(world, snapshot, on)
+    world.intent.staying().any(|member| &member.name == on) && lvs_on(world, snapshot, on).is_some()
 }
 
 /// A box lost the snapshot before it made its first copy of it: the others begin without that one. If there is no

@@ -8,7 +8,7 @@
 use holdfast_model::{
     drbd::DiskState,
     intent::{Assignment, Change, Check, Checking, Intent, Place, Record, Removal, Removed, Txn, Volume},
-    storage::lv::lvs_size_for,
+    storage::lv_sizes::lvs_size_for,
     values::names::{BoxName, VolumeId, VolumeName},
     wish::Request,
 };
@@ -20,9 +20,6 @@ use super::{
 };
 use crate::world::{World, replica::Replica};
 
-/// From this [`level`](holdfast_model::report::Report::level) on, boxes know of it.
-const SINCE_LEVEL: u32 = 1;
-
 /// Why this copy would not be kept; None: it would. Nothing else in the trash has to go for it.
 pub fn why_not_kept(copy: &Replica<'_>) -> Option<&'static str> {
     let Replica { world, a, on, leg } = copy;
@@ -32,8 +29,6 @@ pub fn why_not_kept(copy: &Replica<'_>) -> Option<&'static str> {
     };
     if world.intent.cluster.as_ref().is_none_or(|cluster| cluster.trash_keep_s == 0) {
         Some("trash-keep is 0s")
-    } else if world.reports.values().any(|report| report.level < SINCE_LEVEL) {
-        Some("a box runs an older holdfast")
     } else if world.is_leaving(on) {
         Some("that box is being removed")
     } else if !copy.disk().is_some_and(DiskState::has_data) {

@@ -4,10 +4,7 @@
 //! handover: the role has moved, and the box that had it keeps the device open. That box is demoted as soon as it closes it.
 
 use holdfast_model::{
-    drbd::{
-        DrbdVersion,
-        dual_primary::{SINCE_LEVEL, is_fenced},
-    },
+    drbd::{DrbdVersion, dual_primary::is_fenced},
     intent::{Assignment, Volume},
     values::names::BoxName,
 };
@@ -32,14 +29,13 @@ pub(super) fn is_allowed(world: &World<'_>, a: &Assignment, volume: &Volume, drb
 
     let is_undecided = || Replica::all(world, a).filter_map(|leg| leg.resource()).any(is_fenced);
     let goes_on = a.two_primaries && (former_primary(world, a, volume).is_some() || is_undecided());
-    let begins =
-        (migrates_guest || is_permitted && refuses_handover(world, a, volume)) && can_share(world, a);
+    let begins = (migrates_guest || is_permitted && refuses_handover(world, a, volume)) && can_share(a);
     begins || goes_on || are_two_primary(world, a)
 }
 
-/// DRBD 8.4: votes decide between two Primaries, and both boxes know how.
-pub fn can_share(world: &World<'_>, a: &Assignment) -> bool {
-    a.fenced && a.replicas().count() == 2 && a.replicas().all(|on| world.level(on) >= Some(SINCE_LEVEL))
+/// DRBD 8.4: votes decide between two Primaries.
+pub fn can_share(a: &Assignment) -> bool {
+    a.fenced && a.replicas().count() == 2
 }
 
 /// DRBD 8.4: the box that is still Primary, although the role has moved to another.

@@ -2,7 +2,7 @@
 
 use holdfast_model::{
     drbd::DrbdVersion,
-    intent::{Assignment, Change, Record, Txn, Volume},
+    intent::{Assignment, Volume},
     mutant,
     storage::tail::Growing,
     values::size::Size,
@@ -11,24 +11,6 @@ use holdfast_model::{
 use super::replicas::are_compared;
 use crate::world::{World, replica::Replica};
 
-/// The first [level](holdfast_model::report::Report::level) that writes sizes into `.res` files.
-pub const SINCE_LEVEL: u32 = 4;
-
-/// An older version would undo a pin with each `drbdadm adjust`.
-pub(super) fn can_pin(world: &World<'_>) -> bool {
-    let mut reports = world.intent.members.keys().filter_map(|on| world.reports.get(on));
-    reports.all(|report| report.level >= SINCE_LEVEL)
-}
-
-/// Beside an older version no file keeps a size: it would truncate a device that the other box has let grow.
-pub(super) fn unpin_for_older(world: &World<'_>) -> Txn {
-    if can_pin(world) {
-        return Txn::new();
-    }
-    let pinned = world.intent.assignments.values().filter(|a| !a.pins.is_empty());
-    pinned.map(|a| Change::Put(Record::Assignment(Assignment { pins: [].into(), ..a.clone() }))).collect()
-}
-
 /// Takes over the sizes that the volume asks for. A device of an older version is pinned at its present size in the
 /// same commit, so the request waits until that size is known and final.
 pub(super) fn take_sizes(world: &World<'_>, a: &mut Assignment, volume: &Volume) {
@@ -36,7 +18,7 @@ pub(super) fn take_sizes(world: &World<'_>, a: &mut Assignment, volume: &Volume)
     later.grow_to(volume);
     let mut pins = a.pins.clone();
     for ((nr, old), (_, new)) in a.devices().zip(later.devices()) {
-        if new == old || pins.contains_key(&nr) || !can_pin(world) {
+        if new == old || pins.contains_key(&nr) {
             continue;
         }
         let sizes = Replica::copies(world, a).filter(Replica::has_data).filter_map(|copy| copy.size(nr));

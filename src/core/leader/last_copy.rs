@@ -9,7 +9,8 @@ use holdfast_model::{
     refusal::{Errno, Refusal},
     storage::{
         fallback,
-        lv::{data_in, lv_sizes, size_for_lv},
+        lv::{data_in, size_for_lv},
+        lv_sizes::lv_sizes,
     },
     values::{
         date::stamp,

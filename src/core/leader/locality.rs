@@ -7,7 +7,7 @@ use holdfast_model::{
     drbd::DrbdVersion,
     intent::{Assignment, Intent, Snapshot, Volume},
     layout::POINT,
-    storage::lv::lvs_size_for,
+    storage::lv_sizes::lvs_size_for,
     values::names::BoxName,
 };
 

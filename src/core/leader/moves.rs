@@ -6,7 +6,7 @@ use holdfast_model::{
     backup::is_own_snapshot,
     drbd::DrbdVersion,
     intent::{Assignment, Change, Duty, Intent, Record, Snapshot, Txn, Volume},
-    storage::lv::lvs_size_for,
+    storage::lv_sizes::lvs_size_for,
     values::names::{BoxName, VolumeName},
 };
 

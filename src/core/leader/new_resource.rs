@@ -7,10 +7,9 @@ use holdfast_model::{
     intent::{Assignment, Removal, Removed, Volume},
     refusal::Refusal,
     values::{names::VolumeName, sector_size::SectorSize, size::Size},
-    wish::GUARDS_SINCE_LEVEL,
 };
 
-use super::{growth, taken};
+use super::taken;
 use crate::world::{World, replica::Replica};
 
 /// A name, a minor and a port that are free; no legs yet.
@@ -23,7 +22,7 @@ pub(super) fn first_assignment(
     let resource =
         if gets_exact_name(world, volume) { volume.name.to_string() } else { free_name(world, &volume.name) };
     let more: BTreeMap<_, _> = volume.more.iter().filter_map(|(nr, size)| Some((*nr, (*size)?))).collect();
-    let pinned = more.iter().chain([(&0, &size)]).filter(|_| growth::can_pin(world));
+    let pinned = more.iter().chain([(&0, &size)]);
     Ok(Assignment {
         called: (resource != volume.name.as_str()).then(|| volume.name.clone()),
         pins: pinned.map(|(nr, size)| (*nr, size.in_pages())).collect(),
@@ -63,9 +62,7 @@ pub(super) fn gets_exact_name(world: &World<'_>, volume: &Volume) -> bool {
         Replica::copies(world, &kept.assignment).all(|copy| copy.has_disk())
             && orders.all(|(_, order)| order.leg.pool.is_none() || world.alive.contains(&order.on))
     };
-    volume.exact_name
-        && world.reports.values().all(|report| report.level >= GUARDS_SINCE_LEVEL)
-        && is_free(world, volume.name.as_str(), can_yield)
+    volume.exact_name && is_free(world, volume.name.as_str(), can_yield)
 }
 
 fn is_free(world: &World<'_>, name: &str, can_yield: impl Fn(&Removed) -> bool) -> bool {

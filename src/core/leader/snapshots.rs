@@ -20,7 +20,7 @@ use holdfast_model::{
     },
 };
 
-use super::{place::Wanted, replicas::staying, unpaused};
+use super::{place::Wanted, replicas::staying};
 use crate::world::{World, holds::held_by, replica::Replica, snapshots::fullness, usage::opener};
 
 /// From so many percent on a thin pool gets no further snapshot.
@@ -96,8 +96,7 @@ pub(super) fn lay_out(world: &World<'_>, volume: &Volume, what: &Begin<'_>) -> R
     if let Some(why) = why_not_now(world, a) {
         return Err(busy(why));
     }
-    let mut good =
-        Vec::from_iter(Replica::copies(world, a).filter(|copy| is_good(copy) && !is_cut_off(copy)));
+    let good = Vec::from_iter(Replica::copies(world, a).filter(|copy| is_good(copy) && !is_cut_off(copy)));
     let Some(drbd) = good.first().and_then(|copy| world.drbd(copy.on)) else {
         return Err((Errno::Busy, format!("it is stopped; see volumes/{name}/health")));
     };
@@ -112,8 +111,7 @@ pub(super) fn lay_out(world: &World<'_>, volume: &Volume, what: &Begin<'_>) -> R
     let is_linked = |leg: &Replica<'_>| {
         good.iter().any(|copy| copy.on == leg.on || copy.peer(leg).is_some_and(Peer::is_connected))
     };
-    let mut holders: BTreeSet<_> =
-        Replica::all(world, a).filter(is_linked).map(|leg| leg.on.clone()).collect();
+    let holders: BTreeSet<_> = Replica::all(world, a).filter(is_linked).map(|leg| leg.on.clone()).collect();
     let silent = holders.iter().find(|on| !world.alive.contains(*on));
     if let Some(on) = silent.or(opener(world, a, volume).filter(|on| !holders.contains(*on))) {
         return Err((
@@ -127,9 +125,6 @@ pub(super) fn lay_out(world: &World<'_>, volume: &Volume, what: &Begin<'_>) -> R
             Errno::Busy,
             format!("the copy on {} may be newer, and that box is away; see health", copy.on),
         ));
-    }
-    if !drbd.is_9() {
-        unpaused::without_older(world, a, what.near, (&mut good, &mut holders));
     }
     let snapshot = Snapshot {
         of: volume.first_id().clone(),

@@ -17,10 +17,6 @@ use holdfast_model::{
 
 use crate::world::World;
 
-/// From this [`level`](holdfast_model::report::Report::level) on, boxes know of [`MORE_PORTS`]: an older
-/// one would not rebuild a cluster that has them.
-const MORE_SINCE_LEVEL: u32 = 1;
-
 /// The lowest numbers that a new volume can have. ENOSPC: there are none.
 pub fn free_numbers(world: &World<'_>, volume: &Volume) -> Result<Numbers, Refusal> {
     let intent = world.intent;
@@ -30,24 +26,15 @@ pub fn free_numbers(world: &World<'_>, volume: &Volume) -> Result<Numbers, Refus
     let used: BTreeSet<u32> = leaving.chain(kept).collect();
     let free =
         intent.unassigned_numbers().find(|n| !used.contains(&n.minor) && !are_foreign(world, volume, *n));
-    let older = world.reports.iter().find(|(_, report)| report.level < MORE_SINCE_LEVEL);
-    let more = match (free, older) {
-        (Some(free), Some((on, _))) if !PORTS.contains(&free.port) => {
-            format!("; or upgrade holdfast on {on} to get more ports")
-        }
-        (Some(free), _) => return Ok(free),
-        (None, _) => String::new(),
-    };
-    let mut ports = format!("from {} to {}", PORTS.start, PORTS.end - 1);
-    if free.is_none() {
-        ports = format!("{ports} and from {} to {}", MORE_PORTS.start, MORE_PORTS.end - 1);
-    }
-    let text = format!(
-        "{} cannot be made: all ports {ports} are in use; each volume needs one, even in the trash: rmdir \
-         a volume in trash{more}",
-        volume.name
-    );
-    Err(Refusal::new(Errno::NoSpace, text))
+    free.ok_or_else(|| {
+        let [usual, more] = [PORTS, MORE_PORTS].map(|ports| format!("from {} to {}", ports.start, ports.end - 1));
+        let text = format!(
+            "{} cannot be made: all ports {usual} and {more} are in use; each volume needs one, even in the trash: \
+             rmdir a volume in trash",
+            volume.name
+        );
+        Refusal::new(Errno::NoSpace, text)
+    })
 }
 
 fn foreign<'a>(world: &World<'a>) -> impl Iterator<Item = &'a Foreign> {

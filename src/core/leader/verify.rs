@@ -16,9 +16,6 @@ use crate::world::{
     replica::Replica,
 };
 
-/// The first [level](holdfast_model::report::Report::level) that verifies in slices.
-const SINCE_LEVEL: u32 = 9;
-
 /// Begins or resumes the verification that has waited longest, unless one is running. A volume that has to give way holds
 /// up no other. Differences that no guest explains stay known until somebody repairs them.
 pub fn next(world: &World<'_>, drbd: DrbdVersion, now_s: u64) -> Option<Assignment> {
@@ -95,12 +92,9 @@ fn is_wanted(world: &World<'_>, a: &Assignment, volume: &Volume) -> bool {
         && a.check.as_ref().is_none_or(is_past)
 }
 
-/// Its size, options or legs are about to change, or one of its boxes is missing or has yet to be upgraded.
+/// Its size, options or legs are about to change, or one of its boxes is missing.
 fn gives_way(world: &World<'_>, a: &Assignment, volume: &Volume, drbd: DrbdVersion) -> bool {
-    let is_ready = |copy: Replica<'_>| {
-        copy.report().is_some_and(|report| report.level >= SINCE_LEVEL)
-            && copy.running().is_some_and(|(_, device)| !a.is_larger_than(device))
-    };
+    let is_ready = |copy: Replica<'_>| copy.running().is_some_and(|(_, device)| !a.is_larger_than(device));
     is_to_grow(a, volume)
         || a.options != world.intent.options_of(volume)
         || !is_whole(world, a, drbd)

@@ -25,10 +25,9 @@ impl Node {
                 Some(_) | None => return,
             },
             SnapStep::LetGo { round, all_taken } => match self.mine().holds.get(round) {
-                Some(Hold::Taken(..)) if self.mine().written.contains_key(round) => {
-                    (round, Hold::Failed(Written::NEEDS_UPGRADE.to_owned()))
+                Some(Hold::Taken(_, holds)) if *all_taken || self.mine().written.contains_key(round) => {
+                    (round, Hold::Done(*holds))
                 }
-                Some(Hold::Taken(_, holds)) if *all_taken => (round, Hold::Done(*holds)),
                 // Another box, or the leader, says why.
                 Some(_) | None => (round, Hold::Failed(String::new())),
             },
@@ -44,7 +43,7 @@ impl Node {
         self.send_report();
     }
 
-    /// Writes are reported only where they matter, so that a round of a single LV succeeds under an older leader too.
+    /// Writes are reported only where they matter: in a round of several LVs.
     pub(super) fn note_written(&mut self, round: Round, resources: WrittenResources) {
         let snapshots = self.intent.taking().filter(|s| s.round == round);
         let lvs: usize = snapshots.map(|s| s.on.len() * s.resource.devices.len()).sum();

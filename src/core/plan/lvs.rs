@@ -10,7 +10,10 @@ use holdfast_model::{
     intent::{Assignment, Leg, Removal, Snapshot},
     report::Lv,
     step::{LvFrom, LvRef, Only, SnapRef, Step, TailStep},
-    storage::lv,
+    storage::{
+        lv,
+        lv_sizes::{lv_sizes, lvs_size_for},
+    },
     values::{
         names::{PoolName, VolumeId},
         size::Size,
@@ -219,7 +222,7 @@ pub(super) fn has_room_beside_bad_disk(
         .filter(|vg| vg.missing_pvs == 0 && (vg.thin.is_none() || a.is_meta()))?;
     let avoided = here.world.avoided(here.me, here.report, pool);
     let lies_on = |device: &&str| vg.has_part_on(device, &a.id, leg.life);
-    avoided.iter().any(lies_on).then(|| one_disk(&vg.pvs, &avoided, lv::lvs_size_for(a, drbd)).is_some())
+    avoided.iter().any(lies_on).then(|| one_disk(&vg.pvs, &avoided, lvs_size_for(a, drbd)).is_some())
 }
 
 /// Removes a copy that errors cut off again and again, where another box has all of it and another disk here
@@ -242,7 +245,7 @@ pub(super) fn leave_bad_disk(own: &Own<'_>) -> Option<Next> {
 /// The LVs of a replica, by number of their device, and how large they have to be; the first one last: where
 /// it is there, all are.
 fn lvs_wanted(a: &Assignment, drbd: DrbdVersion) -> Vec<(u16, Size)> {
-    let mut devices: Vec<_> = lv::lv_sizes(a, drbd).collect();
+    let mut devices: Vec<_> = lv_sizes(a, drbd).collect();
     devices.reverse();
     devices
 }
@@ -440,7 +443,7 @@ fn short_elsewhere(here: &Here<'_>, a: &Assignment, drbd: DrbdVersion) -> Option
         copy.lv().filter(|(_, vg)| vg.thin.is_none()).is_some_and(|(_, vg)| {
             let lvs = vg.lvs.of(&a.id).filter(|lv| lv.life == copy.leg.life);
             lvs.map(|lv| lv.size.bytes()).fold(vg.free.bytes(), u64::saturating_add)
-                < lv::lvs_size_for(a, drbd).bytes()
+                < lvs_size_for(a, drbd).bytes()
         })
     };
     let short: Vec<_> = Replica::copies(&here.world, a).filter(is_short).map(|copy| copy.on).collect();

@@ -4,9 +4,9 @@
 use std::collections::BTreeMap;
 
 use holdfast_model::{
-    intent::{Round, Snapshot, SnapshotState},
+    intent::{PAUSE_S, Round, Snapshot, SnapshotState},
     mutant,
-    report::hold::{Held, Hold, PAUSE_S},
+    report::hold::{Held, Hold},
     step::{Job, LvRef, SnapStep, Step, Take},
     storage::lv::snapshot_room,
     util::hex,

@@ -6,7 +6,7 @@ use holdfast_model::{
     drbd::DrbdVersion,
     intent::{Assignment, Duty, Intent, Volume},
     layout::{Domain, EVEN, Usage},
-    storage::lv::lvs_size_for,
+    storage::lv_sizes::lvs_size_for,
     values::{
         names::{BoxName, PoolName},
         size::Size,

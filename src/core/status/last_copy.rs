@@ -1,9 +1,8 @@
 //! What `health` says when one usable copy of a volume or of the cluster store is left, or none.
 
 use holdfast_model::{
-    intent::{Assignment, Checking, Volume},
+    intent::{Assignment, Volume},
     values::names::BoxName,
-    wish::Wish,
 };
 
 use super::{redundancy::usable_copies, state::State};
@@ -71,9 +70,7 @@ pub(super) fn choices(view: &View, a: &Assignment) -> Vec<String> {
                  writes since that copy was last UpToDate: echo only {on} > volumes/{name}/check"
             ));
         }
-        let force =
-            view.intent.volume_of(a).map(|v| Wish::Check(v.name.clone(), Checking::Force(on.clone())));
-        if force.is_some_and(|wish| view.reports.values().all(|report| report.level >= wish.level())) {
+        if view.intent.volume_of(a).is_some() {
             choices.push(force_advice(name, on));
         }
     }

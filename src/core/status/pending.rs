@@ -5,7 +5,6 @@ use holdfast_model::{
     intent::{Assignment, Duty, Volume},
     step::lane,
     values::names::BoxName,
-    wish::PLATFORMS_SINCE_LEVEL,
 };
 
 use super::{
@@ -115,8 +114,7 @@ pub(super) fn is_replaced(view: &View, leg: &Replica<'_>) -> bool {
 
 /// Its box has yet to allow a second Primary, or to forbid one.
 fn lacks_two_primaries(leg: &Replica<'_>) -> bool {
-    let report = leg.report().filter(|report| report.level >= PLATFORMS_SINCE_LEVEL);
-    let file = report.and_then(|report| report.conf.known()?.get(&leg.a.resource));
+    let file = leg.report().and_then(|report| report.conf.known()?.get(&leg.a.resource));
     file.is_some_and(|file| file.two_primaries != leg.a.two_primaries)
 }
 

@@ -26,7 +26,7 @@ use crate::{
     },
 };
 
-/// How the text of a wedged command begins in `Report::trouble`. Boxes before 0.4.0 recognise it by that.
+/// How the text of a wedged command begins in `Report::trouble`.
 pub const WEDGED: &str = "wedged: ";
 
 /// A volume's state: one word, then detail.

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use holdfast_model::{
     drbd::DrbdVersion,
     intent::{Assignment, Intent, Volume},
-    layout::{Domain, Layout, SINCE_LEVEL},
+    layout::{Domain, Layout},
     step::lane,
     values::{
         labels::Spread,
@@ -205,12 +205,12 @@ fn store_remedy(view: &View, drbd: DrbdVersion, domain: Domain<'_>) -> String {
         (Some(pool), Domain::Box(_)) => {
             format!("give another box a disk in pool {pool}, for a copy of the cluster store")
         }
-        (Some(pool), Domain::Label(..)) if view.world().all_know(SINCE_LEVEL) => {
+        (Some(pool), Domain::Label(..)) => {
             format!(
                 "give one more box outside {domain} a disk in pool {pool}, for a copy of the cluster store"
             )
         }
-        (_, _) => "upgrade holdfast on all boxes".to_owned(),
+        (None, _) => "give another box a disk, for a copy of the cluster store".to_owned(),
     }
 }
 

@@ -3,7 +3,7 @@
 use holdfast_model::{
     intent::Pool,
     report::{Report, Vg},
-    storage::wipe::{SINCE_LEVEL, Wipe},
+    storage::wipe::Wipe,
     values::{names::BoxName, size::Size},
 };
 
@@ -32,21 +32,18 @@ pub(super) fn progress(view: &View) -> impl Iterator<Item = String> {
     })
 }
 
-/// One for each pool whose free space has an unknown history, once all boxes can wipe it.
+/// One for each pool whose free space has an unknown history.
 pub(super) fn advice(view: &View) -> impl Iterator<Item = Problem> {
-    let is_supported = view.reports.values().all(|report| report.level >= SINCE_LEVEL);
-    view.intent.pools.values().filter(move |pool| is_supported && pool.wipe == Wipe::Freed).filter_map(
-        |pool| {
-            let unknown = groups(view, pool).filter(|(_, _, vg)| vg.unwiped.unknown);
-            let boxes = Vec::from_iter(unknown.map(|(on, ..)| on.as_str())).join(" ");
-            let path = format!("pools/{}", pool.name);
-            (!boxes.is_empty()).then(|| {
+    view.intent.pools.values().filter(|pool| pool.wipe == Wipe::Freed).filter_map(|pool| {
+        let unknown = groups(view, pool).filter(|(_, _, vg)| vg.unwiped.unknown);
+        let boxes = Vec::from_iter(unknown.map(|(on, ..)| on.as_str())).join(" ");
+        let path = format!("pools/{}", pool.name);
+        (!boxes.is_empty()).then(|| {
             let text = format!(
                 "{path}: new volumes may expose deleted data, because the free space on {boxes} is not known \
                  to be zeroed; to wipe it in the background: echo all > {path}/wipe"
             );
             Code::WipeAdvice.at(&path, text)
         })
-        },
-    )
+    })
 }

@@ -2,36 +2,21 @@
 
 use holdfast_model::{
     drbd::{DrbdVersion, Role, minor_of},
-    intent::{Assignment, PoolKind, Snapshot},
+    intent::{PoolKind, Snapshot},
     mutant,
-    report::hold::{Held, Pause, Written},
+    report::hold::{Held, Pause},
     step::LvRef,
     values::names::BoxName,
 };
 
 use super::{World, replica::Replica};
 
-/// The box runs a holdfast that calls `suspend-io` on DRBD 8.4, and takes all copies of a snapshot for identical.
-pub fn is_older(world: &World<'_>, on: &BoxName) -> bool {
-    world.level(on) < Some(Written::SINCE_LEVEL)
-}
-
 /// DRBD 8.4: it is Primary, and has a device without a mounted file system, whose writes no freeze stops.
-pub fn is_used_raw(leg: &Replica<'_>) -> bool {
+fn is_used_raw(leg: &Replica<'_>) -> bool {
     let Some((report, resource)) = leg.report().zip(leg.resource()) else { return false };
     let is_mounted = |nr| report.mounts.points.iter().any(|(_, it)| *it == Some(minor_of(leg.a.minor, nr)));
 
     resource.role == Role::Primary && !leg.a.devices().all(|(nr, _)| is_mounted(nr))
-}
-
-/// DRBD 8.4: an older box that does not take part in the snapshot. See `leader::unpaused::without_older`.
-fn is_left_out(leg: &Replica<'_>, snapshot: &Snapshot) -> bool {
-    !snapshot.resource.drbd.is_9() && is_older(&leg.world, leg.on) && !snapshot.holders.contains(leg.on)
-}
-
-/// Such a box uses the volume, so no holder can count its writes.
-pub fn has_unseen_writer(world: &World<'_>, a: &Assignment, snapshot: &Snapshot) -> bool {
-    Replica::all(world, a).any(|leg| is_left_out(&leg, snapshot) && is_used_raw(&leg))
 }
 
 /// What a box holds while the snapshot is taken. None: it has no leg of the resource.
@@ -44,15 +29,13 @@ pub fn held_by(world: &World<'_>, snapshot: &Snapshot, by: &BoxName) -> Option<H
         let others = Replica::all(world, a).filter(|leg| leg.on != by && such(leg));
         others.map(|leg| if nine { leg.leg.node_id } else { 0 }).collect()
     };
-    let suspends = nine || is_older(world, by) || mutant::is("suspend I/O on 8.4");
+    let suspends = nine || mutant::is("suspend I/O on 8.4");
 
     Some(Held {
         resource: a.resource.clone(),
         minor: a.minor,
-        peers: ids(&|leg| snapshot.holders.contains(leg.on) || is_left_out(leg, snapshot)),
-        copies: ids(&|leg| {
-            snapshot.on.contains_key(leg.on) || is_left_out(leg, snapshot) && is_used_raw(leg)
-        }),
+        peers: ids(&|leg| snapshot.holders.contains(leg.on)),
+        copies: ids(&|leg| snapshot.on.contains_key(leg.on)),
         here: snapshot.on.contains_key(by),
         pause: if suspends {
             Pause::Drbd
@@ -65,7 +48,7 @@ pub fn held_by(world: &World<'_>, snapshot: &Snapshot, by: &BoxName) -> Option<H
 /// DRBD 8.4: the LVs to suspend so that the round's devices keep the order of their writes. None: there is no need,
 /// or no way.
 ///
-/// A Secondary does this only for a Primary that is left out, since it would block that box's freeze. A zvol cannot be
+/// Only a Primary does this, since a Secondary would block its freeze. A zvol cannot be
 /// suspended, and LVM takes no snapshot of a suspended thick LV.
 fn lvs_to_suspend(copy: &Replica<'_>, snapshot: &Snapshot) -> Option<Vec<LvRef>> {
     let (intent, pool) = (copy.world.intent, copy.leg.pool.as_ref()?);
@@ -77,8 +60,7 @@ fn lvs_to_suspend(copy: &Replica<'_>, snapshot: &Snapshot) -> Option<Vec<LvRef>>
         PoolKind::Zfs => false,
     };
 
-    let is_due =
-        has_several_devices && (is_used_raw(copy) || has_unseen_writer(&copy.world, copy.a, snapshot));
+    let is_due = has_several_devices && is_used_raw(copy);
     (is_due && can_suspend && copy.is_up_to_date() && !mutant::is("let a group's writes pass"))
         .then(|| copy.lvs().map(|lv| LvRef::of(pool, lv)).collect())
 }

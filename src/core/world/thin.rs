@@ -1,7 +1,7 @@
 //! Space in thin pools, where what is promised says little about what is written.
 
 use holdfast_model::{
-    intent::{Assignment, Pool, Removal},
+    intent::{Assignment, Removal},
     report::{Lv, Report, Vg},
     step::lane,
     storage::headroom,
@@ -13,9 +13,6 @@ use holdfast_model::{
 
 use super::{World, replica::Replica, snapshots::fullness};
 
-/// Boxes below this [level](Report::level) create no LV beyond [`FORMER_PERCENT`], unless `overcommit` is set.
-const SINCE_LEVEL: u32 = 9;
-const FORMER_PERCENT: u16 = 150;
 /// From this usage on, the trash is purged. It is not `warn`: changing a warning must not delete data.
 const PURGE_PERCENT: u64 = 80;
 
@@ -27,20 +24,11 @@ fn written(copy: &Replica<'_>) -> Size {
 }
 
 impl World<'_> {
-    /// The [overcommit](Pool::overcommit) that all boxes apply.
-    pub fn overcommit(&self, pool: &Pool) -> u16 {
-        let is_former =
-            pool.overcommit_percent.is_none() && self.reports.values().any(|it| it.level < SINCE_LEVEL);
-        if is_former { pool.overcommit().min(FORMER_PERCENT) } else { pool.overcommit() }
-    }
-
     /// The headroom for an LV of this size. Only a pin keeps DRBD out of it, and another program would count it as
     /// promised in its own thin pool.
     pub fn headroom(&self, a: &Assignment, device_nr: u16, pool: &PoolName, vg: &Vg, size: Size) -> Size {
-        let is_current = |on| self.reports.get(on).is_some_and(|it| it.level >= headroom::SINCE_LEVEL);
         let is_own_thin = self.intent.is_thin(pool) && vg.manages_thin() && !a.is_meta();
-        let is_due =
-            is_own_thin && a.pins.contains_key(&device_nr) && self.intent.members.keys().all(is_current);
+        let is_due = is_own_thin && a.pins.contains_key(&device_nr);
         if is_due { headroom::above(size) } else { Size(0) }
     }
 

@@ -133,7 +133,7 @@ impl Disks {
                 let of_use = matches!(disk.standing, Standing::Claimed(_) | Standing::Blank);
                 let fails = of_use && self.smart.fails(&self.programs, record, self.late.as_ref());
                 let ails = fails.then(|| "SMART reports that it is failing".to_owned());
-                (record.name.clone(), Disk { ails, foreign_pv: Some(is_foreign_pv(&evidence)), ..disk })
+                (record.name.clone(), Disk { ails, foreign_pv: is_foreign_pv(&evidence), ..disk })
             });
             Ok(disks.collect())
         };

@@ -28,7 +28,7 @@ pub(super) struct Name {
     minor: u32,
     /// Below `/dev`.
     link: String,
-    /// The first line of its note. Version 0.1 wrote no other.
+    /// The first line of its note.
     claim: String,
     note: String,
 }
@@ -100,13 +100,6 @@ impl Drbd {
             }
             sleep(LINK_PAUSE + begun.elapsed() / 4);
         }
-    }
-
-    /// Completes the notes of devices that version 0.1 brought up.
-    pub fn upgrade_names(&self) {
-        let all = self.files().into_iter().flatten().flat_map(|(resource, conf)| names(&resource, &conf));
-        all.filter(|name| self.read_note(name.minor) == name.claim)
-            .for_each(|name| self.write_note(name.minor, &name.note));
     }
 
     fn read_note(&self, minor: u32) -> String {

@@ -54,17 +54,12 @@ fn the_device_from_before_a_rollback_loses_the_name_for_good() {
     let Some((drbd, _temp)) = drbd() else { return };
     let conf = |minor| format!("{} for volume db (id x)\n{}", res_file::MARK, device(0, minor));
     let has_name = |minor| fs::read_to_string(drbd.device_file(minor)).unwrap().contains("by-res/db/0");
-    // As version 0.1 and udev left it.
-    drbd.write_conf("db", &conf(1000)).unwrap();
-    fs::create_dir_all(&drbd.devices).unwrap();
-    fs::write(drbd.device_file(1000), "HOLDFAST_VOLUME=db\n").unwrap();
+    drbd.name_devices("db", &conf(1000));
     fs::create_dir_all(drbd.dev.join("drbd/by-res/db")).unwrap();
     std::os::unix::fs::symlink("../../../drbd1000", drbd.dev.join("drbd/by-res/db/0")).unwrap();
-    drbd.upgrade_names();
     assert!(has_name(1000));
     drbd.name_devices("db.2", &conf(1001));
     drbd.name_devices("db", &conf(1000));
-    drbd.upgrade_names();
     assert_eq!([1000, 1001].map(has_name), [false, true]);
 }
 

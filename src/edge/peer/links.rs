@@ -76,6 +76,8 @@ pub(super) struct State {
     pub(super) join_secrets: Vec<[u8; 32]>,
     /// This box's own key pairs, the one that counts first.
     own: Vec<Identity>,
+    /// Until when a member that was [turned away](Links::turn_away) gets no link.
+    barred: BTreeMap<String, Instant>,
     last_id: u64,
 }
 
@@ -228,6 +230,16 @@ impl Links {
         queued
     }
 
+    /// Cuts this member's link, and closes its connections for that long. It is not told why: a daemon takes any stated
+    /// refusal for its removal from the cluster.
+    pub fn turn_away(&self, name: &str, why: &str, pause: Duration) {
+        let mut state = self.shared.lock();
+        state.barred.insert(name.to_owned(), Instant::now() + pause);
+        if let Some(link) = state.links.get_mut(name) {
+            link.cut(why);
+        }
+    }
+
     /// Ends all links and frees the port. No further event begins; one that is being told already may still
     /// arrive.
     pub fn stop(self) {
@@ -303,7 +315,9 @@ impl Shared {
         loop {
             let outdated = dialler.is_some() && state.diallers.get(name).copied() != dialler;
             let outdated = outdated.then_some("this box no longer connects to it");
-            if let Some(why) = self.objection(&state, name, &channel.remote_key).or(outdated) {
+            let is_barred = state.barred.get(name).is_some_and(|until| Instant::now() < *until);
+            let barred = is_barred.then_some("its last link was turned away");
+            if let Some(why) = self.objection(&state, name, &channel.remote_key).or(outdated).or(barred) {
                 return Err(PeerError::RefusedHere { name: name.to_owned(), address: channel.address, why });
             }
             let Some(old) = state.links.get_mut(name) else { break };

@@ -107,10 +107,6 @@ pub struct Plan {
 }
 
 impl Plan {
-    /// From this [`level`](crate::report::Report::level) on, boxes keep plans.
-    pub const SINCE_LEVEL: u32 = 9;
-    /// From this one on, they know `read-all`, and a `keep` with months or more than 255 backups.
-    pub const READS_ALL_SINCE_LEVEL: u32 = 10;
     /// The default of `timeout`, in seconds.
     pub const TIMEOUT_S: u64 = 600;
 
@@ -216,13 +212,6 @@ impl Plan {
     #[must_use]
     pub fn for_new_target(self) -> Self {
         Self { read_all_s: self.read_all_s.or(Some(YEAR_S)), ..self }
-    }
-
-    /// The lowest [`level`](crate::report::Report::level) of a box that knows all of it.
-    pub fn level(&self) -> u32 {
-        let is_newer =
-            self.read_all_s.is_some() || self.keep.as_ref().is_some_and(|keep| !keep.suits_snapshots());
-        if is_newer { Self::READS_ALL_SINCE_LEVEL } else { Self::SINCE_LEVEL }
     }
 
     /// Says so if `keep` lets each backup replace the one before for longer than a day.

@@ -19,9 +19,6 @@ impl Peers {
     /// Where nothing else is asked for. LINSTOR's number too, so that metadata fits either.
     pub const USUAL: Self = Self(7);
 
-    /// From this [level](crate::report::Report::level) on, boxes know of other numbers.
-    pub const SINCE_LEVEL: u32 = 3;
-
     /// A number, or `default`.
     pub fn parse(text: &str) -> Result<Self, Refusal> {
         if text == "default" {

@@ -7,9 +7,6 @@ use serde::{Deserialize, Serialize};
 
 use super::{Peer, Resource, Role};
 
-/// From this [`level`](crate::report::Report::level) on, boxes know claims, two Primaries on DRBD 8.4, and guests.
-pub const SINCE_LEVEL: u32 = 11;
-
 /// A Primary that is frozen by fencing asks to continue without the other one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Claim {

@@ -228,10 +228,10 @@ pub struct ConfFile {
     /// The sum of its [pins](pins()), if it has any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pinned: Option<Size>,
-    /// It allows two Primaries. Older versions do not report this.
+    /// It allows two Primaries.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub two_primaries: bool,
-    /// The checksum of its volume's name. Older versions do not tell it.
+    /// The checksum of its volume's name.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name_crc: Option<u32>,
 }

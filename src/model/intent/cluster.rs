@@ -8,10 +8,7 @@ use super::growth_history::Growth;
 use crate::{
     backup::{Plan, Secrets},
     drbd::options::Options,
-    report::{
-        LEVEL,
-        hold::{PAUSE_MAX_S, PAUSE_S},
-    },
+    level,
     storage::{
         backing::{Backing, Form},
         claim_policy::Policy,
@@ -27,6 +24,11 @@ use crate::{
         schedule::Schedule,
     },
 };
+
+/// For so long I/O is held at most where nobody has said otherwise, in seconds.
+pub const PAUSE_S: u64 = 8;
+/// And where somebody has: file systems and clusters above give up after a minute.
+pub const PAUSE_MAX_S: u64 = 60;
 
 /// The cluster as a whole. One record.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -175,7 +177,7 @@ pub struct Member {
     /// It has been away for so long that the others do without it, until it is heard again.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub given_up: bool,
-    /// The [`LEVEL`] that it last reported, for a leader that has never heard it. Older versions do not keep this.
+    /// The [`level`] that it last reported. None: a release before 0.4.0 stored it, and it has not reported since.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub level: Option<u32>,
     /// Where it stands, or what else it has in common with others.
@@ -205,7 +207,7 @@ impl Member {
             new_key: false,
             duty,
             given_up,
-            level: Some(LEVEL),
+            level: Some(level::CURRENT),
             labels,
             uses: BTreeMap::new(),
             properties: Properties::default(),

@@ -7,7 +7,7 @@ use crate::values::size::Size;
 /// About two minutes on an idle hard disk.
 const SLICE: Size = Size(16 << 30);
 
-/// An unfinished scheduled verification. It is no `Check`: older versions would take a slice for the whole volume.
+/// An unfinished scheduled verification.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct VerifyPass {
     /// When it began, in seconds since 1970.

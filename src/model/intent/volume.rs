@@ -77,7 +77,7 @@ pub struct Volume {
     /// Where.
     #[serde(default)]
     pub place: Place,
-    /// Where `place` is a label and not boxes. Older versions skip it, and read `auto`.
+    /// Where `place` is a label and not boxes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub zones: Option<Box<Zones>>,
     /// The boxes that are to have the copies after a move. The leader forgets it when they have them, or cannot.
@@ -140,7 +140,7 @@ pub struct Volume {
     /// controller finds volumes by that name.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub exact_name: bool,
-    /// It gets no copies, even with a size. An older version gives it some all the same, so ask
+    /// It gets no copies, even with a size. Releases before 0.2.0 gave it some all the same, so ask
     /// [`Intent::is_undeployed`](super::Intent::is_undeployed).
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub undeployed: bool,
@@ -188,8 +188,8 @@ impl Volume {
         self.primary.as_ref().filter(|_| self.wanted_service().is_none())
     }
 
-    /// A checksum that changes with the record, and tells nothing of its secrets. It leaves out the fields that an
-    /// older box drops.
+    /// A checksum that changes with the record, and tells nothing of its secrets. Its input is fixed, because another
+    /// release may check it.
     pub fn fingerprint(&self) -> u32 {
         hex::crc(
             &serde_json::to_string(&Self {
@@ -399,7 +399,7 @@ pub struct Assignment {
     #[serde(default, skip_serializing_if = "is_zero")]
     pub block_bytes: u32,
     /// All copies were seen to have that size, and no box may create one with smaller sectors. Never set for 512
-    /// bytes. An older leader, which places such copies, drops it.
+    /// bytes.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub exact_blocks: bool,
     /// DRBD's `block-size` gives the device that size, so the disks may have smaller sectors.
@@ -448,8 +448,7 @@ pub enum Checking {
     From(BoxName),
     /// What is missing is gone for good: it goes on with the copy on this box alone, however old that is.
     Only(BoxName),
-    /// The same, even if that copy is Inconsistent. It is stored as `Only` with [`Check::force`], which older
-    /// versions can read.
+    /// The same, even if that copy is Inconsistent. It is stored as `Only` with [`Check::force`].
     Force(BoxName),
 }
 

@@ -1,7 +1,7 @@
 //! What differs between two reports of a box: all that is sent of the second to whoever has the first.
 //!
 //! A link delivers in order and loses nothing while it is up. So the first report on each link is whole, and
-//! changes that come before it are ignored. Only a box that says [`Report::takes_changes`] is sent any.
+//! changes that come before it are ignored.
 
 use std::{collections::BTreeMap, mem::take, sync::Arc};
 
@@ -89,7 +89,7 @@ impl ReportChanges {
         }
     }
 
-    /// The same without the LVs that `old` has, too. Only for a box that says [`Report::takes_edits`].
+    /// The same without the LVs that `old` has, too.
     #[must_use]
     pub fn shorter(mut self, old: &Report) -> Self {
         let lists = both(&mut self.vgs, old).map(|(pool, old, new)| (pool.clone(), Lists::take(old, new)));

@@ -12,13 +12,8 @@ use super::Report;
 use crate::{
     drbd::{DiskState, Peer, Resource, Role},
     intent::Round,
-    step::LvRef,
+    storage::lv::LvRef,
 };
-
-/// For so long I/O is held at most where nobody has said otherwise, in seconds.
-pub const PAUSE_S: u64 = 8;
-/// And where somebody has: file systems and clusters above give up after a minute.
-pub const PAUSE_MAX_S: u64 = 60;
 
 /// How far one box is with one round. Only in its daemon's memory.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -44,8 +39,6 @@ impl Hold {
 }
 
 /// DRBD 8.4: a box has completed a round, and applications wrote meanwhile.
-///
-/// Its [`Hold`] then says `Failed`, because an older leader would take the copies for identical.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Written {
     /// As in [`Hold::Done`].
@@ -57,16 +50,8 @@ pub struct Written {
 /// By DRBD's name: whether the writes stayed unacknowledged until all snapshots were taken.
 pub type WrittenResources = BTreeMap<String, bool>;
 
-impl Written {
-    /// Boxes below this [level](Report::level) call `suspend-io` on 8.4, and know no snapshots whose copies differ.
-    pub const SINCE_LEVEL: u32 = 10;
-    /// Why the snapshot fails if such a box leads, or takes part.
-    pub const NEEDS_UPGRADE: &str = "the volume was written during the snapshot, which DRBD 8.4 cannot prevent \
-        and holdfast before 0.4.0 cannot record; upgrade all boxes, or name an upgraded one in preferred-leader";
-}
-
 impl Report {
-    /// How far this box is with a round, for a reader that knows [`Written`].
+    /// How far this box is with a round. 0.4.0 reports one that was [`Written`] as failed.
     pub fn hold(&self, round: &Round) -> Option<Hold> {
         Some(match (self.holds.get(round)?, self.written.get(round)) {
             (Hold::Failed(_), Some(written)) => Hold::Done(written.holds),

@@ -17,10 +17,10 @@ pub struct Mounts {
     /// Lines of /etc/fstab for DRBD devices, in their order.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub lines: Vec<FstabLine>,
-    /// Lines of /etc/fstab that depend on a volume, and that the generator cannot correct. Since 0.4.0.
+    /// Lines of /etc/fstab that depend on a volume, and that the generator cannot correct.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub faults: Vec<Fault>,
-    /// Paths that lines of /etc/fstab need at boot, and that no line for a volume provides. Since 0.4.0.
+    /// Paths that lines of /etc/fstab need at boot, and that no line for a volume provides.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub reliances: Vec<Reliance>,
     /// File systems on DRBD devices that have stopped after errors.

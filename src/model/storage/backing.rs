@@ -10,8 +10,6 @@ use crate::{
     values::size::Size,
 };
 
-/// The protocol level from which boxes know backings, and keep the cluster store thick in a thin pool.
-pub const SINCE_LEVEL: u32 = 9;
 /// The pool that `holdfast init` puts the cluster store in. A rename does not change this name.
 pub const STORE_POOL: &str = "main";
 /// The size of the cluster store's LV, with DRBD's metadata.

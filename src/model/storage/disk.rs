@@ -9,7 +9,6 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    older,
     refusal::quote,
     values::{
         names::{DiskIdent, PoolName},
@@ -114,9 +113,9 @@ pub struct Disk {
     /// that udev had no events left to work on.
     #[serde(default)]
     pub settled: bool,
-    /// The answer of [`is_foreign_pv`]. None: a box before 0.4.0.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub foreign_pv: Option<bool>,
+    /// It has an LVM label, but LVM does not list it in a pool's volume group: see [`is_foreign_pv`].
+    #[serde(default)]
+    pub foreign_pv: bool,
     /// The answer of [`standing`].
     pub standing: Standing,
 }
@@ -131,15 +130,6 @@ pub struct NvmeIdents {
 }
 
 impl Disk {
-    /// It has an LVM label, but LVM does not list it in a pool's volume group.
-    pub fn is_foreign_pv(&self) -> bool {
-        match (self.foreign_pv, &self.standing) {
-            (Some(answer), _) => answer,
-            (None, Standing::Foreign(what) | Standing::InUse(what)) => older::is_about_lvm(what),
-            (None, _) => false,
-        }
-    }
-
     /// Leaves it alone if the admin hides it from LVM. That is only asked of one that LVM could be given, as
     /// it is or wiped.
     pub fn mind_hidden(&mut self, hides: impl FnOnce(&Self) -> Result<bool, String>) {
@@ -250,7 +240,7 @@ pub fn is_lvm_label(opinion: &Opinion) -> bool {
     matches!(opinion, Opinion::Found(what) if what.starts_with("LVM"))
 }
 
-/// See [`Disk::is_foreign_pv`].
+/// See [`Disk::foreign_pv`].
 pub fn is_foreign_pv(e: &Evidence) -> bool {
     let has_label = is_lvm_label(&e.udev) || is_lvm_label(&e.probe);
     matches!(e.pv_of, Some(PvOf::Other(_))) || has_label && matches!(taken(e), Some(Standing::Foreign(_)))
@@ -346,7 +336,7 @@ impl Disk {
             steer: None,
             ails: None,
             settled: true,
-            foreign_pv: None,
+            foreign_pv: false,
             standing: Standing::Blank,
         }
     }

@@ -5,9 +5,6 @@
 
 use crate::values::size::Size;
 
-/// The first [level](crate::report::Report::level) that does not count headroom as promised.
-pub const SINCE_LEVEL: u32 = 11;
-
 const LEAST: Size = Size(1 << 30);
 /// Its part of DRBD's bitmap does take space: 56 MiB, with the usual 7 slots of DRBD 9.
 const MOST: Size = Size(256 << 30);

@@ -3,14 +3,31 @@
 //! Why here: box and leader must come to the same sizes and names, and DRBD's metadata lies at the end of the
 //! same LV.
 
+use serde::{Deserialize, Serialize};
+
 use crate::{
     drbd::{DrbdVersion, bitmaps::Peers, numbers::META_NAME},
-    intent::Assignment,
     values::{
         names::{PoolName, VolumeId},
         size::Size,
     },
 };
+
+/// Which LV, told by everything that must match before it is touched.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct LvRef {
+    /// The volume group is `holdfast-POOL`.
+    pub pool: PoolName,
+    /// The LV's name.
+    pub name: String,
+    /// Tag: whose it is.
+    pub id: VolumeId,
+    /// Tag: which device of the volume.
+    pub device_nr: u16,
+    /// Tag: which life of the leg.
+    #[serde(rename = "generation")]
+    pub life: u32,
+}
 
 /// The volume group of a pool.
 pub fn vg_name(pool: &PoolName) -> String {
@@ -51,19 +68,6 @@ pub fn lv_size_for(size: Size, drbd: DrbdVersion, peers: Peers) -> Size {
         gross = size.bytes().saturating_add(bitmap).saturating_add(fixed);
     }
     Size(gross.checked_next_multiple_of(EXTENT).unwrap_or(u64::MAX / EXTENT * EXTENT))
-}
-
-/// The same for each device of a volume, by number. A pinned one has a spare page, with which its next growth begins.
-pub fn lv_sizes(a: &Assignment, drbd: DrbdVersion) -> impl Iterator<Item = (u16, Size)> {
-    a.devices().map(move |(nr, size)| {
-        let size = if a.pins.contains_key(&nr) { size.in_pages().plus(Size::PAGE) } else { size };
-        (nr, lv_size_for(size, drbd, a.peers))
-    })
-}
-
-/// The sum of those.
-pub fn lvs_size_for(a: &Assignment, drbd: DrbdVersion) -> Size {
-    lv_sizes(a, drbd).map(|(_, size)| size).fold(Size(0), Size::plus)
 }
 
 /// The size of the device that DRBD makes of an LV: see [`lv_size_for`].

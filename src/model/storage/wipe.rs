@@ -9,8 +9,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::values::size::Size;
 
-/// The protocol level from which a box wipes.
-pub const SINCE_LEVEL: u32 = 8;
 /// The name of an LV that holds freed extents begins with this. No volume's name does.
 pub const LV_PREFIX: &str = "holdfast-wipe-";
 

@@ -49,7 +49,7 @@ pub struct Keep {
     last: u16,
     /// In the order of [`UNITS`].
     spans: [u16; 4],
-    /// Of the calendar. Only for backups; version 0.3.0 ignores them.
+    /// Of the calendar. Only for backups.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     months: Option<u16>,
 }
@@ -117,7 +117,7 @@ impl Keep {
         }
     }
 
-    /// Whether [`Keep::parse`] takes it, and so version 0.3.0.
+    /// Whether [`Keep::parse`] takes it.
     pub fn suits_snapshots(&self) -> bool {
         Self::parse(&self.to_string()).is_ok()
     }

@@ -11,8 +11,6 @@ use crate::refusal::{Errno, Refusal, quote};
 pub const SMALLEST_BYTES: u32 = 512;
 /// The largest sectors that DRBD supports.
 pub const FORCED_BYTES: u32 = 4096;
-/// From this [level](crate::report::Report::level) on, a leader knows the setting.
-pub const SINCE_LEVEL: u32 = 9;
 
 /// Which disks may hold a volume's copies. DRBD takes the device's sector size from them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -6,8 +6,7 @@
 use std::collections::BTreeSet;
 
 use holdfast_model::{
-    intent::{Record, Snapshot, SnapshotState},
-    report::hold::PAUSE_S,
+    intent::{PAUSE_S, Record, Snapshot, SnapshotState},
     values::names::VolumeId,
 };
 

@@ -6,7 +6,6 @@ use std::collections::BTreeSet;
 
 use holdfast_core::leader::{
     assign::META_REPLICAS,
-    growth,
     place::{are_near, fits_zone},
 };
 use holdfast_model::{
@@ -342,10 +341,8 @@ impl World {
         // And a disk that is attached shows others that they
         // are cut off from the Primary. So does a quorum that the Primary gets back.
         // Devices of older versions are not pinned, and grow with a resync: see docs/guarantees.md.
-        let unpins =
-            matches!(step, Step::Adjust { .. }) && self.boxes.iter().any(|m| m.level < growth::SINCE_LEVEL);
         let syncs = matches!(step, Step::InvalidateRemote { .. })
-            || (unpins || matches!(step, Step::Resize { .. }))
+            || matches!(step, Step::Resize { .. })
                 && self.kernels.resyncs_old_metadata(at, resource_of(step))
             || relinks
             || matches!(step, Step::StrictQuorum { on: false, .. }) && has_primary

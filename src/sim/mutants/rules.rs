@@ -92,7 +92,7 @@ const BUILT: [Case; 9] = [
         },
         "InStep",
     ),
-    // The leader of the first release adds a copy without marking it as joining.
+    // The first release stored a new copy without marking it as joining.
     (
         "a copy that may be stale gives a new one no vote",
         "box1",

@@ -8,8 +8,7 @@ use holdfast_core::{
 };
 use holdfast_model::{
     drbd::{DiskState, Resource, numbers::META_NAME, res_file::may_fence},
-    intent::{Assignment, Intent, Leg, Record, SnapshotState, Volume},
-    report::hold::PAUSE_S,
+    intent::{Assignment, Intent, Leg, PAUSE_S, Record, SnapshotState, Volume},
     values::names::{BoxName, VolumeId},
 };
 

@@ -149,6 +149,7 @@ fn first_report(version: DrbdVersion) -> Report {
     let kernel = nix::sys::utsname::uname();
     Report {
         version: env!("CARGO_PKG_VERSION").to_owned(),
+        level: holdfast_model::level::CURRENT,
         kernel: kernel.map_or_else(|_| String::new(), |u| u.release().to_string_lossy().into_owned()),
         drbd_version: Some(version),
         setup: Some(Setup { host_name: setup::host_name(), ..Setup::default() }.into()),

@@ -8,8 +8,8 @@ use holdfast_daemon::own_store::{self, Identity, Local};
 use holdfast_edge::{peer, run::Programs};
 use holdfast_model::{
     intent::{Intent, Record},
+    level,
     message::{JoinAnswer, JoinAsk},
-    report::LEVEL,
     storage::backing::STORE_POOL,
     values::{
         names::{BoxName, PoolName},
@@ -60,7 +60,7 @@ pub(super) fn run(
         address,
         found: found.records.clone(),
         uses: found.uses.clone(),
-        level: LEVEL,
+        level: level::CURRENT,
     })?;
     let mut failures = Vec::new();
     for at in &token.addresses {

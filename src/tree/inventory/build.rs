@@ -13,9 +13,8 @@ use holdfast_core::{
 };
 use holdfast_model::{
     backup::{Secrets, is_own_snapshot},
-    drbd::{DrbdVersion, bitmaps::Peers, dual_primary, minor_of},
+    drbd::{DrbdVersion, bitmaps::Peers, minor_of},
     intent::{self, Duty, Intent, SnapshotState, is_majority_of_use},
-    layout,
     report::Vg,
     step::lane,
     storage::{disk::Standing, lv},
@@ -23,7 +22,6 @@ use holdfast_model::{
         names::{BoxName, PoolName},
         size::Size,
     },
-    wish::GUARDS_SINCE_LEVEL,
 };
 
 use super::{Device, Disk, Inventory, Leg, Member, Pool, Scope, Snapshot, Space, Volume, is_undo};
@@ -57,20 +55,18 @@ impl Inventory {
         let pool = |it: &intent::Pool| Pool {
             kind: it.kind,
             vg: intent.vg_name(&it.name),
-            overcommit_percent: view.world().overcommit(it),
+            overcommit_percent: it.overcommit(),
         };
         let drbd = view.leader.iter().chain(view.reports.keys()).find_map(|on| view.world().drbd(on));
         Self {
             id: intent.cluster.as_ref().map(|cluster| cluster.id.clone()).unwrap_or_default(),
             time_s: view.activity.now_s,
             leader: view.leader.clone(),
-            settings: (matches!(scope, Scope::Cluster | Scope::OnePerGroup)
-                && view.reports.values().all(|report| report.level >= GUARDS_SINCE_LEVEL))
-            .then(|| view.intent.settings_fingerprint()),
+            settings: matches!(scope, Scope::Cluster | Scope::OnePerGroup)
+                .then(|| view.intent.settings_fingerprint()),
             manual_roles: drbd.is_some_and(|drbd| !drbd.is_9()),
-            knows_local_after: view.world().all_know(layout::SINCE_LEVEL),
-            shares_on_84: is_majority_of_use(&intent.members)
-                && view.world().all_know(dual_primary::SINCE_LEVEL),
+            knows_local_after: true,
+            shares_on_84: is_majority_of_use(&intent.members),
             properties: intent.cluster.as_ref().map(|cluster| cluster.properties.clone()).unwrap_or_default(),
             members: intent.members.values().map(|it| member(view, it, scope)).collect(),
             pools: intent.pools.values().map(|it| (it.name.clone(), pool(it))).collect(),

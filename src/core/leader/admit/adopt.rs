@@ -4,7 +4,7 @@ use holdfast_model::{
     intent::{Copies, Record, Snapshot, SnapshotState, Taken, Txn, Volume},
     refusal::{Errno, Refusal},
     report::Vg,
-    storage::{backing, lv::lv_size_for},
+    storage::lv::lv_size_for,
     values::{
         names::{BoxName, VolumeName},
         schedule::SNAPSHOTS_MAX,
@@ -14,7 +14,7 @@ use holdfast_model::{
     wish::Prepared,
 };
 
-use super::{check_all_know, find_volume, put, refuse};
+use super::{find_volume, put, refuse};
 use crate::{leader::taken, world::World};
 
 /// EBUSY until the boxes report all LVs, and the other program's DRBD resource of this name is gone.
@@ -24,7 +24,6 @@ pub(super) fn snapshots(
     name: &VolumeName,
     all: &[Prepared],
 ) -> Result<Txn, Refusal> {
-    check_all_know(world, backing::SINCE_LEVEL, "imports")?;
     let volume = find_volume(world.intent, name)?;
     if volume.was.is_some()
         || world.intent.is_deployed(volume)

@@ -6,13 +6,11 @@ use holdfast_model::{
     intent::{Intent, Member, Pool, Record, Txn},
     refusal::{Errno, Refusal, quote},
     report::Vg,
-    storage::backing::{self, Backing, Form, SINCE_LEVEL, STORE_POOL},
+    storage::backing::{self, Backing, Form, STORE_POOL},
     values::names::{BoxName, PoolName},
 };
 
-use super::{
-    check_all_know, find_pool, find_staying, last_copies::check_no_last_copy, put, put_changed, refuse,
-};
+use super::{find_pool, find_staying, last_copies::check_no_last_copy, put, put_changed, refuse};
 use crate::world::World;
 
 pub(super) fn set(
@@ -27,7 +25,6 @@ pub(super) fn set(
             format!("the storage of {on} cannot be checked now: see health, then try again"),
         );
     };
-    check_supported(world)?;
     let (mut new, mut txn) = (old.clone(), Txn::new());
     for (name, typed) in changes {
         let (pool, vg) = (find_pool(world.intent, name)?, vgs.get(name));
@@ -60,10 +57,7 @@ pub(super) fn set(
 
 /// The newcomer has checked its storage itself, but does not know the pools.
 pub(super) fn check_newcomer(world: &World<'_>, newcomer: &Member) -> Result<(), Refusal> {
-    newcomer.uses.iter().try_for_each(|(pool, backing)| {
-        check_supported(world)?;
-        check_kind(find_pool(world.intent, pool)?, backing)
-    })
+    newcomer.uses.iter().try_for_each(|(pool, backing)| check_kind(find_pool(world.intent, pool)?, backing))
 }
 
 /// Without LVM's cluster lock, writing the metadata of a group that two boxes see can corrupt its other LVs.
@@ -85,11 +79,6 @@ fn check_is_local(world: &World<'_>, on: &BoxName, backing: &Backing) -> Result<
         ),
         None => Ok(()),
     }
-}
-
-fn check_supported(world: &World<'_>) -> Result<(), Refusal> {
-    let is_first = world.intent.members.values().all(|member| member.uses.is_empty());
-    if is_first { check_all_know(world, SINCE_LEVEL, "existing storage") } else { Ok(()) }
 }
 
 fn check_kind(pool: &Pool, backing: &Backing) -> Result<(), Refusal> {

@@ -9,7 +9,7 @@ use holdfast_model::{
         Volume,
     },
     refusal::{Errno, Refusal},
-    storage::lv,
+    storage::lv_sizes::lvs_size_for,
     values::{
         names::{BoxName, PoolName, VolumeName},
         size::Size,
@@ -139,7 +139,7 @@ pub(super) fn check_growth(
             ),
         );
     }
-    let sizes = [later, a].map(|a| lv::lvs_size_for(a, drbd).bytes());
+    let sizes = [later, a].map(|a| lvs_size_for(a, drbd).bytes());
     let more = Size(sizes[0].saturating_sub(sizes[1]));
     let short = |(name, pool): (&BoxName, &PoolName)| {
         let room = world.last_room(name, pool)?;

@@ -3,7 +3,6 @@
 use holdfast_model::{
     drbd::bitmaps::Peers,
     intent::{Change, Group, Intent, Record, Removed, Txn, Volume},
-    layout,
     refusal::{Errno, Refusal},
     values::{
         names::{BoxName, GroupName},
@@ -13,7 +12,7 @@ use holdfast_model::{
     wish::GroupChange,
 };
 
-use super::{check_all_know, copies, find_group, find_pool, limits, put, put_changed, refuse, volume};
+use super::{copies, find_group, find_pool, limits, put, put_changed, refuse, volume};
 use crate::{leader::replicas::add_replicas, world::World};
 
 pub(super) fn make(intent: &Intent, name: &GroupName, id: &str) -> Result<Txn, Refusal> {
@@ -73,9 +72,6 @@ pub(super) fn change(
     }
     if let Some(pool) = &change.pool {
         find_pool(world.intent, pool)?;
-    }
-    if change.local_after_s > Some(0) {
-        check_all_know(world, layout::SINCE_LEVEL, "local-after")?;
     }
     if let Some(options) = &change.options {
         volume::check_options(world, me, options)?;

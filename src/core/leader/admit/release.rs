@@ -66,7 +66,7 @@ pub(super) fn release(
             intent.apply(&back);
             check_emptying(&World { intent: &intent, ..*world }, on, pool, disk, &path).map(|()| back)
         }
-        (Standing::Foreign(what) | Standing::InUse(what), Some(_)) if disk.is_foreign_pv() => refuse(
+        (Standing::Foreign(what) | Standing::InUse(what), Some(_)) if disk.foreign_pv => refuse(
             Errno::Failed,
             format!(
                 "{path} may hold pool data, so it is not released: the disk shows as {what}, but LVM does \

@@ -1,10 +1,9 @@
 //! Writes into `serve`, `serve-on` and `serve-chap`, and the requests that a service rules out.
 
 use holdfast_model::{
-    drbd::dual_primary,
     intent::{Intent, Record, Txn, Volume},
     refusal::{Errno, Refusal, quote},
-    service::{Run, SINCE_LEVEL, Service},
+    service::{Run, Service},
     values::{
         names::{BoxName, VolumeName},
         service::{Export, Spec},
@@ -12,7 +11,7 @@ use holdfast_model::{
     wish::{ServeWish, SnapWish, Wish},
 };
 
-use super::{check_all_know, find_box, find_volume, put_changed, refuse, words};
+use super::{find_box, find_volume, put_changed, refuse, words};
 use crate::{
     leader::{
         guests::can_migrate,
@@ -33,9 +32,6 @@ pub(super) fn decide(world: &World<'_>, name: &VolumeName, wish: &ServeWish) -> 
         }
         (ServeWish::Line(Some(spec)), now) => {
             check_free(world, old, spec)?;
-            if spec.vm.is_some() {
-                check_all_know(world, dual_primary::SINCE_LEVEL, "guests")?;
-            }
             let has_run = now.as_ref().is_some_and(|now| now.has_run && now.spec.addresses == spec.addresses);
             *now =
                 Some(Service { has_run, run: restart(world, old), ..Service::new(Spec::clone(spec)) }.into());
@@ -77,7 +73,7 @@ pub(super) fn decide(world: &World<'_>, name: &VolumeName, wish: &ServeWish) -> 
         );
     }
     let new = with_role(world, old, new);
-    check_fit(world, &new)?;
+    check_fit(&new)?;
     Ok(put_changed(Record::Volume, old, new))
 }
 
@@ -188,7 +184,7 @@ fn is_apart(leg: &Replica<'_>) -> bool {
         .any(|other| other.on != leg.on && !(other.is_heard() && leg.sees_good(&other)))
 }
 
-fn check_fit(world: &World<'_>, new: &Volume) -> Result<(), Refusal> {
+fn check_fit(new: &Volume) -> Result<(), Refusal> {
     let name = &new.name;
     if new.wanted_service().is_some() && new.permits_two_primaries() {
         return refuse(
@@ -209,10 +205,6 @@ fn check_fit(world: &World<'_>, new: &Volume) -> Result<(), Refusal> {
                  volumes/{name}/serve-chap"
             ),
         );
-    }
-    let is_new = |volume: &Volume| volume.service.is_some() || volume.chap.is_some();
-    if is_new(new) && !world.intent.volumes.values().any(is_new) {
-        return check_all_know(world, SINCE_LEVEL, "services");
     }
     Ok(())
 }

@@ -9,7 +9,6 @@ use holdfast_model::{
         set::TOGETHER_MAX,
     },
     refusal::{Errno, Refusal},
-    storage::backing,
     values::{
         date::stamp,
         names::{BoxName, PoolName, SnapshotName, VolumeId, VolumeName},
@@ -18,7 +17,7 @@ use holdfast_model::{
 };
 
 use super::{
-    adopt, change_cluster, check_all_know,
+    adopt, change_cluster,
     clone::{self, make_clone},
     find_group, find_pool, find_volume,
     limits::check_replicas,
@@ -48,20 +47,13 @@ pub(super) fn decide(
     let Some(round) = Round::parse(request.id_digits()) else {
         return refuse(Errno::Invalid, "the request carries no id");
     };
-    if intent.snapshots.is_empty() && !intent.pools.keys().any(|pool| intent.is_thin(pool)) {
-        check_all_know(world, request.wish.level(), "thin pools and snapshots")?;
-    }
-    let is_first_zfs = || intent.pools.values().all(|pool| pool.kind != PoolKind::Zfs);
-    if matches!(wish, SnapWish::SetKind(_, PoolKind::Zfs)) && is_first_zfs() {
-        check_all_know(world, request.wish.level(), "ZFS")?;
-    }
     match wish {
         SnapWish::SetKind(name, kind) => set_kind(world, name, *kind),
         SnapWish::SetOvercommit(name, percent) => match find_pool(intent, name)? {
-            pool if world.overcommit(pool) == *percent => Ok(Txn::new()),
+            pool if pool.overcommit() == *percent => Ok(Txn::new()),
             pool if pool.kind.is_thin() => {
                 let unset = Pool { overcommit_percent: None, ..pool.clone() };
-                let is_default = unset.overcommit() == *percent && world.overcommit(&unset) == *percent;
+                let is_default = unset.overcommit() == *percent;
                 Ok(put(Record::Pool(Pool { overcommit_percent: (!is_default).then_some(*percent), ..unset })))
             }
             _ => refuse(
@@ -236,9 +228,6 @@ fn set_kind(world: &World<'_>, name: &PoolName, kind: PoolKind) -> Result<Txn, R
             kind.as_str()
         );
         return refuse(Errno::Busy, text);
-    }
-    if old.kind != kind && name.as_str() == backing::STORE_POOL {
-        check_all_know(world, backing::SINCE_LEVEL, "the cluster store beside a thin pool")?;
     }
     let changes_tools = (old.kind == PoolKind::Zfs) != (kind == PoolKind::Zfs) && !is_so;
     if changes_tools

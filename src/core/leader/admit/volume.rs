@@ -1,9 +1,9 @@
 //! Volumes: made, changed, renamed, removed.
 
 use holdfast_model::{
-    drbd::{DrbdVersion, bitmaps::Peers, dual_primary, numbers::DEVICES_MAX, options::Options},
+    drbd::{DrbdVersion, bitmaps::Peers, numbers::DEVICES_MAX, options::Options},
     intent::{Assignment, Change, Intent, Place, Record, Txn, Volume, is_majority_of_use},
-    layout, mutant,
+    mutant,
     refusal::{Errno, Refusal, quote},
     values::{
         labels::Spread,
@@ -15,7 +15,6 @@ use holdfast_model::{
 };
 
 use super::{
-    check_all_know,
     copies::{asks_for_places, check_growth, check_place, check_places, check_zones},
     deploy, find_group, find_pool, find_staying, find_volume,
     limits::{check_legs, check_replicas, check_store},
@@ -192,9 +191,6 @@ fn check_peers(world: &World<'_>, me: &BoxName, old: &Volume, peers: Peers) -> R
                 old.peers
             ),
         ),
-        _ if world.intent.volumes.values().all(|volume| volume.peers.is_usual()) => {
-            check_all_know(world, Peers::SINCE_LEVEL, "more than 7 peers")
-        }
         Some(_) | None => Ok(()),
     }
 }
@@ -222,9 +218,6 @@ pub(super) fn change(
     }
     if let Some(options) = &change.options {
         check_options(world, me, options)?;
-    }
-    if change.in_place {
-        check_all_know(world, layout::SINCE_LEVEL, "a pool change in place")?;
     }
     if let Some(peers) = change.peers {
         check_peers(world, me, old, peers)?;
@@ -342,9 +335,6 @@ fn check_two_primaries(world: &World<'_>, me: &BoxName, name: &VolumeName) -> Re
                  close it on one box, then open it on the other"
             ),
         ),
-        Some(drbd) if !drbd.is_9() => {
-            check_all_know(world, dual_primary::SINCE_LEVEL, "two Primaries on DRBD 8.4")
-        }
         Some(_) | None => Ok(()),
     }
 }
@@ -499,8 +489,7 @@ pub(super) fn set_role(
     let mut new = volume.clone();
     if primary {
         let a = world.intent.assignments.get(&volume.id);
-        let may_share =
-            a.is_some_and(|a| a.two_primaries || volume.permits_two_primaries() && can_share(world, a));
+        let may_share = a.is_some_and(|a| a.two_primaries || volume.permits_two_primaries() && can_share(a));
         if let Some(now) = volume.primary.as_ref().filter(|now| *now != on && !may_share) {
             return refuse(
                 Errno::Busy,

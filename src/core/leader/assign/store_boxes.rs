@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 use holdfast_model::{
     drbd::DrbdVersion,
     intent::Assignment,
-    layout::SINCE_LEVEL,
     values::names::{BoxName, LabelName},
 };
 
@@ -21,10 +20,9 @@ use crate::{
 /// one dead box.
 const COPIES_MAX: usize = 4;
 
-/// The safest boxes for at least the `usual` number of copies. None: no label counts, too few boxes can have one, or the
-/// boxes are being restarted for the upgrade to this version.
+/// The safest boxes for at least the `usual` number of copies. None: no label counts, or too few boxes can have one.
 pub(super) fn safest(world: &World<'_>, a: &Assignment, usual: &Wanted<'_>) -> Option<BTreeSet<BoxName>> {
-    let label = usual.rooms.filter(|_| world.all_know(SINCE_LEVEL))?;
+    let label = usual.rooms?;
     let most = if usual.drbd.is_9() { COPIES_MAX } else { usual.replicas };
 
     let boxes = in_order(world, a, usual, label);

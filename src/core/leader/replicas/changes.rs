@@ -5,9 +5,9 @@ use std::{cmp::Reverse, collections::BTreeSet, slice};
 use holdfast_model::{
     drbd::{DiskState, Role},
     intent::{Assignment, Duty, Removal},
+    level,
     rule::{self, Named},
     values::names::BoxName,
-    wish::LOSE_SINCE_LEVEL,
 };
 
 use super::{
@@ -225,8 +225,8 @@ fn release_lost_copy(it: &mut Legs<'_>) -> Option<Decision> {
         it.has_replacement() || it.copies > it.wanted.replicas && copy.is_gone_for_good()
     };
     let is_due = |copy: &Replica<'_>| it.a.is_meta() || are_all_told && is_dispensable(copy);
-    // An older box would remove the LV, and the snapshot with it.
-    let is_upgraded = || it.world.reports.values().all(|report| report.level >= LOSE_SINCE_LEVEL);
+    // 0.4.0 would remove the LV, and the snapshot with it.
+    let is_upgraded = || it.world.intent.level() >= level::CURRENT;
     let spares_snapshot =
         |copy: &Replica<'_>| copy.has_no_lv() || copy.thick_snapshot().is_none() || is_upgraded();
 

@@ -6,7 +6,7 @@ use holdfast_model::{
     drbd::DrbdVersion,
     intent::{Assignment, Duty, Volume},
     layout::Layout,
-    storage::lv,
+    storage::lv_sizes::lvs_size_for,
     values::names::BoxName,
 };
 
@@ -141,7 +141,7 @@ pub fn could_take(world: &World<'_>, a: &Assignment, wanted: &Wanted<'_>, on: &B
 /// One copy, regardless of the others.
 fn want<'a>(world: &World<'_>, a: &'a Assignment, wanted: &Wanted<'a>) -> Want<'a> {
     let Wanted { only, zones, pool, drbd, spread, mixed_sectors, in_place, served, .. } = *wanted;
-    let (size, none) = (lv::lvs_size_for(a, drbd), const { &BTreeSet::new() });
+    let (size, none) = (lvs_size_for(a, drbd), const { &BTreeSet::new() });
     Want {
         id: &a.id,
         taken: none,

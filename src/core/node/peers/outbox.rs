@@ -9,7 +9,7 @@ use holdfast_model::{
     values::names::BoxName,
 };
 
-use crate::node::{Input, Node};
+use crate::node::Input;
 
 /// See the module.
 #[derive(Debug, Default)]
@@ -37,12 +37,12 @@ impl Outbox {
         self.reports.remove(to);
     }
 
-    /// The bytes to send for a message that `node` has put out.
+    /// The bytes to send for a message that the node has put out.
     ///
     /// # Errors
     /// It cannot be written as JSON.
-    pub fn write(&mut self, node: &Node, to: &BoxName, message: Message) -> serde_json::Result<Bytes> {
-        let message = self.shorten(node, to, message);
+    pub fn write(&mut self, to: &BoxName, message: Message) -> serde_json::Result<Bytes> {
+        let message = self.shorten(to, message);
         let Message::State(records) = &message else { return serde_json::to_vec(&message).map(Arc::new) };
         let bytes = match self.state.take().filter(|(last, _)| Arc::ptr_eq(last, records)) {
             Some((_, bytes)) => bytes,
@@ -52,13 +52,10 @@ impl Outbox {
         Ok(bytes)
     }
 
-    /// What to send in place of a message that `node` has put out.
-    pub fn shorten(&mut self, node: &Node, to: &BoxName, message: Message) -> Message {
+    /// What to send in place of a message that the node has put out.
+    pub fn shorten(&mut self, to: &BoxName, message: Message) -> Message {
         let Message::Report(new) = &message else { return message };
-        let old = self.reports.insert(to.clone(), Arc::clone(new));
-        let there = node.world().current(to).filter(|there| there.takes_changes);
-        let Some((old, there)) = old.zip(there) else { return message };
-        let changes = ReportChanges::between(&old, new);
-        Message::Changes(Box::new(if there.takes_edits { changes.shorter(&old) } else { changes }))
+        let Some(old) = self.reports.insert(to.clone(), Arc::clone(new)) else { return message };
+        Message::Changes(Box::new(ReportChanges::between(&old, new).shorter(&old)))
     }
 }

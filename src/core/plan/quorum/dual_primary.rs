@@ -4,7 +4,7 @@
 use holdfast_model::{
     drbd::{
         Device, Resource, Role,
-        dual_primary::{DualStep, SINCE_LEVEL, bit, is_fenced, primary_peers},
+        dual_primary::{DualStep, bit, is_fenced, primary_peers},
         res_file::ConfFile,
         vote::Verdict,
     },
@@ -70,10 +70,7 @@ pub(in crate::plan) fn switch_fencing(here: &Here<'_>, name: &str, steps: &mut V
         return;
     }
 
-    // An older daemon gives no rulings, so a freeze would never end.
-    let mut legs = here.world.intent.assignment_of(name).into_iter().flat_map(|a| a.legs.keys());
-    let all_rule = legs.all(|on| here.world.level(on) >= Some(SINCE_LEVEL));
-    let wanted = resource.filter(|_| all_rule).map_or(0, |resource| rivals(file, resource));
+    let wanted = resource.map_or(0, |resource| rivals(file, resource));
     if wanted != file.fenced && rule::is_on("the link between two Primaries has fencing") {
         *steps = vec![Step::DualPrimary { resource: name.to_owned(), act: DualStep::Fence(wanted) }];
     }

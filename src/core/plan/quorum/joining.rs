@@ -177,7 +177,7 @@ pub(in crate::plan) fn follow_leader(own: &Own<'_>) -> Option<Next> {
     }
 
     let leader = here.report.leader.as_ref().filter(|name| *name != here.me)?;
-    // An older version does not report its files.
+    // A daemon that has just started has not read its files yet.
     let report = here.world.reports.get(leader).filter(|report| report.conf != Known::default())?;
     let file = report.conf.known().and_then(|files| files.get(&a.resource));
     let link = report.peer(&a.resource, leg.node_id);

@@ -201,7 +201,7 @@ impl Record {
             steer: self.property("HOLDFAST_POOL").map(short),
             ails: None,
             settled: udev_is_done,
-            foreign_pv: None,
+            foreign_pv: false,
             standing,
         }
     }

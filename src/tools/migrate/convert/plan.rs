@@ -8,7 +8,7 @@ use holdfast_model::{
     drbd::bitmaps::Peers,
     intent::{Assignment, Intent, Record, Stamp, Volume},
     report::Vg,
-    storage::lv::{data_in, lv_sizes},
+    storage::{lv::data_in, lv_sizes::lv_sizes},
     values::{
         names::{BoxName, PoolName, VolumeId},
         size::Size,

@@ -8,7 +8,7 @@ use holdfast_model::{
     intent::{Assignment, Leg, Member, Record, Removed, Stamp, Volume},
     report::{Lv, SnapLv, Vg},
     step::{LvRef, SnapStep, Step},
-    storage::{lv, thin::Thin, wipe::WipeStep},
+    storage::{lv, lv_sizes::lv_sizes, thin::Thin, wipe::WipeStep},
     values::{
         names::{BoxName, GroupName, PoolName, VolumeId, VolumeName},
         size::Size,
@@ -119,7 +119,7 @@ fn cluster() -> Surveys {
     a.more.insert(1, Size(64 * MIB));
     let mut copies = Vec::new();
     for a in [&a, &meta, &trashed] {
-        for (device_nr, size) in lv::lv_sizes(a, EIGHT) {
+        for (device_nr, size) in lv_sizes(a, EIGHT) {
             let device = a.pins.get(&device_nr).copied().unwrap_or(lv::data_in(size, EIGHT, a.peers));
             let name = lv::lv_name(&a.resource, device_nr);
             let lv = LvRef { pool: pool.clone(), name, id: a.id.clone(), device_nr, life: 1 };
@@ -157,7 +157,7 @@ fn every_device_keeps_its_size_and_fits_a_further_copy() {
         let a = all.find(|a| a.id == lv.id).unwrap();
         assert!(!a.asks && !a.fenced && !a.is_growing());
         assert_eq!(a.pins[&lv.device_nr], metadata.device);
-        assert!(lv::lv_sizes(a, NINE).any(|new| new == (lv.device_nr, job.lv_size)));
+        assert!(lv_sizes(a, NINE).any(|new| new == (lv.device_nr, job.lv_size)));
         assert!(lv::data_in(job.lv_size, NINE, job.peers) > metadata.device);
     }
 }
