@@ -73,7 +73,7 @@ pub fn clients(credentials: &Properties) -> impl Iterator<Item = Client<'_>> {
 
 /// Comparing digests in variable time reveals nothing about a random token.
 pub(super) fn digest_of(bytes: &[u8]) -> String {
-    hex::text(digest(&SHA256, bytes).as_ref())
+    hex::encode(digest(&SHA256, bytes).as_ref())
 }
 
 /// New credentials.
@@ -95,15 +95,18 @@ impl Authority {
     pub fn generate() -> Result<String, Error> {
         let key = KeyPair::generate()?;
         let certificate = Self::params(&key).self_signed(&key)?;
-        Ok(format!("{}:{}", hex::text(key.serialized_der()), hex::text(certificate.der())))
+        Ok(format!("{}:{}", hex::encode(key.serialized_der()), hex::encode(certificate.der())))
     }
 
     /// The cluster's authority.
     pub fn of(credentials: &Properties) -> Result<Self, Error> {
         let parse = || {
             let (key, certificate) = credentials.get(AUTHORITY)?.split_once(':')?;
-            let key = KeyPair::try_from(hex::bytes(key)?).ok()?;
-            Some(Self { issuer: Issuer::new(Self::params(&key), key), certificate: hex::bytes(certificate)? })
+            let key = KeyPair::try_from(hex::decode(key).ok()?).ok()?;
+            Some(Self {
+                issuer: Issuer::new(Self::params(&key), key),
+                certificate: hex::decode(certificate).ok()?,
+            })
         };
         parse().ok_or(Error::Authority)
     }

@@ -5,10 +5,10 @@
 use std::{
     collections::BTreeMap,
     net::IpAddr,
-    sync::{Mutex, MutexGuard, PoisonError},
     time::{Duration, Instant},
 };
 
+use parking_lot::{Mutex, MutexGuard};
 use tokio::task::{AbortHandle, Id};
 
 /// For connections that have not made an authorised request yet.
@@ -37,10 +37,6 @@ pub(super) struct Lobby {
     admitted: Mutex<Vec<Seat>>,
 }
 
-fn lock(seats: &Mutex<Vec<Seat>>) -> MutexGuard<'_, Vec<Seat>> {
-    seats.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 fn add(seats: &mut Vec<Seat>, seat: Seat, limit: usize) {
     seats.retain(|seat| !seat.task.is_finished());
     seats.push(seat);
@@ -55,20 +51,20 @@ fn add(seats: &mut Vec<Seat>, seat: Seat, limit: usize) {
 
 impl Lobby {
     pub fn enter(&self, source: Source, task: AbortHandle) {
-        add(&mut lock(&self.waiting), Seat { source, since: Instant::now(), task }, SEATS);
+        add(&mut self.waiting.lock(), Seat { source, since: Instant::now(), task }, SEATS);
     }
 
     /// For each authorised request.
     pub fn admit(&self, task: Id) {
-        let take = |seats| lock(seats).extract_if(.., |seat| seat.task.id() == task).next();
+        let take = |seats| seats.lock().extract_if(.., |seat| seat.task.id() == task).next();
         if let Some(seat) = take(&self.waiting).or_else(|| take(&self.admitted)) {
-            add(&mut lock(&self.admitted), seat, ADMITTED);
+            add(&mut self.admitted.lock(), seat, ADMITTED);
         }
     }
 
     /// Closes connections whose time is up. Returns the time until the next one's is.
     pub fn expire(&self) -> Duration {
-        let mut seats = lock(&self.waiting);
+        let mut seats = self.waiting.lock();
         seats.extract_if(.., |seat| seat.since.elapsed() >= STAY).for_each(|seat| seat.task.abort());
         seats.first().map_or(STAY, |seat| STAY.saturating_sub(seat.since.elapsed()))
     }

@@ -1,12 +1,9 @@
 //! The TLS handshake. The server's certificate is made for the name or address that the client has used, so DNS aliases
 //! and new addresses need no setup, and strangers learn no names.
 
-use std::{
-    collections::BTreeMap,
-    error::Error,
-    sync::{Arc, Mutex, PoisonError},
-};
+use std::{collections::BTreeMap, error::Error, sync::Arc};
 
+use parking_lot::Mutex;
 use rcgen::ExtendedKeyUsagePurpose;
 use tokio::net::TcpStream;
 use tokio_rustls::{
@@ -45,7 +42,7 @@ impl Tls {
             .get(AUTHORITY)
             .ok_or("there are no credentials: create them with holdfast api issue NAME DIR")?;
         let config = {
-            let (authority, configs) = &mut *self.0.lock().unwrap_or_else(PoisonError::into_inner);
+            let (authority, configs) = &mut *self.0.lock();
             if authority != record {
                 (*authority, *configs) = (record.to_owned(), BTreeMap::new());
             }

@@ -510,11 +510,11 @@ impl Daemon {
         let member = Member {
             uses: ask.uses,
             level: Some(ask.level),
-            ..Member::new(ask.name, hex::text(&request.public_key), ask.address)
+            ..Member::new(ask.name, hex::encode(request.public_key), ask.address)
         };
         log::info!("{} at {} requests to join with a token", member.name, member.address);
         let about = format!("nodes/{}", member.name);
-        let shown = hex::text(&request.secret);
+        let shown = hex::encode(request.secret);
         let wish = match ask.found.is_empty() {
             true => Wish::Join(member, shown),
             false => Wish::Bring(member, shown, ask.found),

@@ -25,7 +25,7 @@ use std::{
     io,
     path::{Path, PathBuf},
     sync::{
-        Arc, Mutex, PoisonError, RwLock,
+        Arc,
         mpsc::{Sender, SyncSender},
     },
     time::{Duration, SystemTime},
@@ -46,9 +46,10 @@ use holdfast_model::{
 };
 use holdfast_tree::{self as tree, Role, args};
 use nix::unistd::{getegid, geteuid};
+use parking_lot::{Mutex, RwLock};
 
 use handles::{Handles, OpenFile, Read};
-use shared::{BLOCK_BYTES, Shared, file_type, guarded, lock};
+use shared::{BLOCK_BYTES, Shared, file_type, guarded};
 
 /// Requests up to this size: a value has 4096 bytes, and longer writes must arrive whole to be refused.
 const WRITE_MAX_BYTES: u32 = 64 * 1024;
@@ -126,9 +127,9 @@ impl Mounted {
 
     /// From now on reads are served from `view`. Whoever polls a file whose text it changes is woken soon.
     pub fn publish(&self, view: Arc<View>) {
-        let mut shown = self.shared.view.write().unwrap_or_else(PoisonError::into_inner);
+        let mut shown = self.shared.view.write();
         *shown = view;
-        let gids = lock(&self.shared.gids);
+        let gids = self.shared.gids.lock();
         gids::note_unknown(&mut shown, &gids);
         if !gids.keys().eq(tree::all_operators(&shown)) {
             let _ = self.other_operators.try_send(());
@@ -210,7 +211,7 @@ impl<S: Sink> Tree<S> {
         Box::new(move |result| {
             // One that timed out may still be made.
             let refused = result.as_ref().is_err_and(|refusal| refusal.errno != Errno::TimedOut);
-            lock(&shared.refused).answered(about, refused);
+            shared.refused.lock().answered(about, refused);
             answer(result);
         })
     }
@@ -228,7 +229,7 @@ impl<S: Sink> Tree<S> {
 
     /// Refuses what a program may try on each file of the tree.
     fn refuse_once(&self, request: &Request, path: &str, refusal: Refusal, answer: Answer) {
-        let is_first = lock(&self.shared.refused).is_first_of(request.pid());
+        let is_first = self.shared.refused.lock().is_first_of(request.pid());
         if is_first { self.sink.refused(tree::about(path), refusal, answer) } else { answer(Err(refusal)) }
     }
 
@@ -241,7 +242,7 @@ impl<S: Sink> Tree<S> {
 
     fn listing(&self, path: &str) -> Option<Vec<Listed>> {
         let entries = tree::list(&self.shared.view(), path)?;
-        let inodes = lock(&self.shared.inodes);
+        let inodes = self.shared.inodes.lock();
         let above = path.rsplit_once('/').map_or("", |(above, _)| above);
         let mut listed = vec![
             (inodes.number(path), FileType::Directory, ".".to_owned()),
@@ -256,10 +257,10 @@ impl<S: Sink> Tree<S> {
 
     fn look(&self, path: &str, reply: ReplyEntry) {
         let view = self.shared.view();
-        let ino = lock(&self.shared.inodes).number(path);
+        let ino = self.shared.inodes.lock().number(path);
         match self.shared.attr(&view, path, ino) {
             Some(attr) => {
-                let (_, generation) = lock(&self.shared.inodes).give(path);
+                let (_, generation) = self.shared.inodes.lock().give(path);
                 reply.entry(&TTL, &attr, Generation(generation));
             }
             None => reply.error(Code::ENOENT),
@@ -268,7 +269,7 @@ impl<S: Sink> Tree<S> {
 
     fn read_at(&self, read: Read) {
         let view = self.shared.view();
-        let mut files = lock(&self.shared.files);
+        let mut files = self.shared.files.lock();
         let Some(file) = files.get(read.handle) else { return read.reply.error(Code::EBADF) };
         // From the beginning: a fresh text, as with sysfs. Later parts belong to that one.
         if read.offset == 0 || file.text.is_none() {
@@ -304,7 +305,7 @@ impl<S: Sink> Filesystem for Tree<S> {
     }
 
     fn forget(&self, _: &Request, ino: INodeNo, count: u64) {
-        lock(&self.shared.inodes).forget(ino.0, count);
+        self.shared.inodes.lock().forget(ino.0, count);
     }
 
     fn getattr(&self, _: &Request, ino: INodeNo, _: Option<FileHandle>, reply: ReplyAttr) {
@@ -374,7 +375,7 @@ impl<S: Sink> Filesystem for Tree<S> {
                     let writer = (flags.acc_mode() != OpenAccMode::O_RDONLY)
                         .then(|| (self.shared.role(request, &path), Arc::default()));
                     let file = OpenFile { path, by_group, writer, text: None, waiter: None };
-                    match lock(&self.shared.files).add(file, weight, self.shared.is_owner(request)) {
+                    match self.shared.files.lock().add(file, weight, self.shared.is_owner(request)) {
                         Some(handle) => reply.opened(FileHandle(handle), FopenFlags::FOPEN_DIRECT_IO),
                         None => reply.error(Code::ENFILE),
                     }
@@ -420,7 +421,7 @@ impl<S: Sink> Filesystem for Tree<S> {
             let view = self.shared.view();
             // The kernel asked when it was opened. Since then the name may have gone to somebody else's volume.
             let file =
-                lock(&self.shared.files).get(handle.0).map(|file| (file.by_group, file.writer.clone()));
+                self.shared.files.lock().get(handle.0).map(|file| (file.by_group, file.writer.clone()));
             let Some((by_group, Some((role, lines)))) = file else { return reply.error(Code::EBADF) };
             // An earlier line may have changed the group; `Lines` checks that the volume is the same.
             let is_later_line = offset > 0 && tree::takes_lines(&path);
@@ -466,7 +467,7 @@ impl<S: Sink> Filesystem for Tree<S> {
         _: bool,
         reply: ReplyEmpty,
     ) {
-        lock(&self.shared.files).remove(handle.0);
+        self.shared.files.lock().remove(handle.0);
         reply.ok();
     }
 
@@ -474,7 +475,7 @@ impl<S: Sink> Filesystem for Tree<S> {
         guarded("opendir", || {
             let path = self.shared.path(ino);
             match path.filter(|path| tree::resolve(&self.shared.view(), path).is_some()) {
-                Some(_) => match lock(&self.dirs).add(Vec::new(), 1, self.shared.is_owner(request)) {
+                Some(_) => match self.dirs.lock().add(Vec::new(), 1, self.shared.is_owner(request)) {
                     Some(handle) => reply.opened(FileHandle(handle), FopenFlags::empty()),
                     None => reply.error(Code::ENFILE),
                 },
@@ -485,7 +486,7 @@ impl<S: Sink> Filesystem for Tree<S> {
 
     fn readdir(&self, _: &Request, ino: INodeNo, handle: FileHandle, offset: u64, mut reply: ReplyDirectory) {
         guarded("readdir", || {
-            let mut dirs = lock(&self.dirs);
+            let mut dirs = self.dirs.lock();
             let Some(listed) = dirs.get(handle.0) else { return reply.error(Code::EBADF) };
             if offset == 0 {
                 let Some(fresh) = self.shared.path(ino).and_then(|path| self.listing(&path)) else {
@@ -504,7 +505,7 @@ impl<S: Sink> Filesystem for Tree<S> {
     }
 
     fn releasedir(&self, _: &Request, _: INodeNo, handle: FileHandle, _: OpenFlags, reply: ReplyEmpty) {
-        lock(&self.dirs).remove(handle.0);
+        self.dirs.lock().remove(handle.0);
         reply.ok();
     }
 
@@ -515,7 +516,7 @@ impl<S: Sink> Filesystem for Tree<S> {
             let (shared, made) = (Arc::clone(&self.shared), path.clone());
             let answer: Answer = Box::new(move |answer| match answer {
                 Ok(()) => {
-                    let (ino, generation) = lock(&shared.inodes).give(&made);
+                    let (ino, generation) = shared.inodes.lock().give(&made);
                     let attr = shared.attributes(ino, FileType::Directory, args::DIR_MODE, 0);
                     reply.entry(&TTL, &attr, Generation(generation));
                 }
@@ -542,7 +543,7 @@ impl<S: Sink> Filesystem for Tree<S> {
             let (shared, removed, answer) = (Arc::clone(&self.shared), path.clone(), empty(reply));
             let answer: Answer = Box::new(move |result| {
                 if result.is_ok() {
-                    lock(&shared.inodes).removed(&removed);
+                    shared.inodes.lock().removed(&removed);
                 }
                 answer(result);
             });
@@ -650,7 +651,7 @@ impl<S: Sink> Filesystem for Tree<S> {
         reply: ReplyPoll,
     ) {
         guarded("poll", || {
-            let mut files = lock(&self.shared.files);
+            let mut files = self.shared.files.lock();
             let Some(file) = files.get(handle.0) else { return reply.error(Code::EBADF) };
             if tree::is_costly(&file.path) {
                 // As for a regular file.

@@ -34,7 +34,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     fs,
     path::{Path, PathBuf},
-    sync::{Arc, Mutex, PoisonError},
+    sync::Arc,
     thread::sleep,
     time::{Duration, Instant},
 };
@@ -56,6 +56,7 @@ use holdfast_model::{
         errors::{is_in_transit, is_written, lacks_quorum, refused},
     },
 };
+use parking_lot::Mutex;
 
 use super::{
     outcome::{step_error, system_error},
@@ -237,7 +238,7 @@ impl Drbd {
             cmd.args(["v08", device, "internal", "create-md"])
         };
         call(&cmd)?;
-        self.new_metadata.lock().unwrap_or_else(PoisonError::into_inner).insert(minor);
+        self.new_metadata.lock().insert(minor);
         Ok(())
     }
 
@@ -359,7 +360,7 @@ impl Drbd {
 
     /// Whether all devices in this file have got their metadata since the last `adjust`.
     fn take_new_metadata(&self, text: &str) -> bool {
-        let mut new = self.new_metadata.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut new = self.new_metadata.lock();
         let minors = BTreeSet::from_iter(ResFile(text).minors().into_values());
         let are_new = minors.is_subset(&new);
         new.retain(|minor| !minors.contains(minor));

@@ -1,7 +1,6 @@
 //! Adapters for external systems, one module each. They execute and report; `core` decides.
 //!
-//! All may use `run`, `outcome`, `sink`, `tags` and `tail`. tests/structure/rooms.rs lists and enforces the
-//! few other dependencies between them.
+//! tests/structure/rooms.rs lists and enforces the few dependencies between them.
 
 pub mod disks;
 pub mod drbd;
@@ -10,6 +9,7 @@ pub mod lvm;
 pub mod outcome;
 pub mod peer;
 pub mod random;
+pub mod replace;
 pub mod run;
 pub mod sink;
 pub mod store;

@@ -4,11 +4,11 @@ use std::{
     collections::BTreeMap,
     io::Write,
     net::SocketAddr,
-    sync::{Mutex, PoisonError},
     time::{Duration, Instant},
 };
 
 use log::{Level, LevelFilter, Log, Metadata, Record};
+use parking_lot::Mutex;
 
 struct Lines;
 
@@ -61,7 +61,7 @@ impl Seldom {
     }
 
     fn due(&self, line: &str, now: Instant) -> Option<String> {
-        let mut said = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut said = self.0.lock();
         let mut kind = kind_of(line);
         if said.len() >= KINDS && !said.contains_key(&kind) {
             said.retain(|_, (at, _)| now.duration_since(*at) < AGAIN_AFTER);

@@ -33,7 +33,7 @@ mod wipe;
 use std::{
     collections::{BTreeMap, BTreeSet},
     path::Path,
-    sync::{Arc, Mutex, PoisonError},
+    sync::Arc,
     time::{Duration, Instant},
 };
 
@@ -50,6 +50,7 @@ use holdfast_model::{
         size::Size,
     },
 };
+use parking_lot::Mutex;
 
 use super::{
     disks::zero,
@@ -154,7 +155,7 @@ impl Lvm {
 
     /// The groups and thin pools that a pool could share, by the last report.
     pub fn candidates(&self) -> Vec<Candidate> {
-        match &*self.last.lock().unwrap_or_else(PoisonError::into_inner) {
+        match &*self.last.lock() {
             Some((_, Ok(report))) => candidates::all(report),
             Some((_, Err(_))) | None => Vec::new(),
         }
@@ -221,7 +222,7 @@ impl Lvm {
     pub fn relabel(&self, lv: &LvRef, name: &str, id: &VolumeId) -> Result<(), StepError> {
         let vg = lv::vg_name(&lv.pool);
         let lock = self.lock(&vg);
-        let _turn = lock.lock().unwrap_or_else(PoisonError::into_inner);
+        let _turn = lock.lock();
         match self.find(lv) {
             Err(error) if error.class == StepClass::Gone => return Ok(()),
             Ok(found) if found.open => return Err(busy(lv)),
@@ -240,7 +241,7 @@ impl Lvm {
     pub fn remove(&self, lv: &LvRef) -> Result<(), StepError> {
         let vg = lv::vg_name(&lv.pool);
         let lock = self.lock(&vg);
-        let turn = lock.lock().unwrap_or_else(PoisonError::into_inner);
+        let turn = lock.lock();
         self.fresh.forget(lv);
         let report = self.report()?;
         let found = match find_in(&report, lv) {
@@ -270,7 +271,7 @@ impl Lvm {
         let zero = || zero::cheaply(Path::new(&device)).map_err(|e| system_error(&device, &e));
         // If its disk was unplugged, the kernel still maps the old device.
         if zero().or_else(|_| self.refresh(lv).and_then(|()| zero()))? {
-            let _turn = lock.lock().unwrap_or_else(PoisonError::into_inner);
+            let _turn = lock.lock();
             return self.remove_lv(&vg, found);
         }
         self.on_group(&lv.pool, |group| self.retire(group, found))
@@ -283,7 +284,7 @@ impl Lvm {
     }
 
     fn site(&self, vg: &str) -> Site {
-        let ours = self.ours.lock().unwrap_or_else(PoisonError::into_inner);
+        let ours = self.ours.lock();
         ours.get(vg).map_or_else(|| Site { vg: vg.to_owned(), ..Site::default() }, |it| it.site.clone())
     }
 
@@ -295,7 +296,7 @@ impl Lvm {
     }
 
     fn is_ours(&self, vg: &str) -> Result<bool, StepError> {
-        let seen = self.ours.lock().unwrap_or_else(PoisonError::into_inner).contains_key(vg);
+        let seen = self.ours.lock().contains_key(vg);
         Ok(seen || self.report()?.vgs.get(vg).is_some_and(|vg| pool_of(vg).is_some()))
     }
 
@@ -309,23 +310,17 @@ impl Lvm {
     /// somebody else's change LVM refuses them, and the next attempt follows a new report.
     fn recent_report(&self) -> Report {
         // A write to a shared group needs to know that all its devices are there: see `Call::run`.
-        if self
-            .ours
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .values()
-            .any(|it| it.site.backing.is_some())
-        {
+        if self.ours.lock().values().any(|it| it.site.backing.is_some()) {
             return self.report();
         }
 
-        let changed = *self.changed.lock().unwrap_or_else(PoisonError::into_inner);
+        let changed = *self.changed.lock();
         let oldest = Instant::now().checked_sub(RECENT).unwrap_or(changed);
         self.report_since(oldest.max(changed)).or_else(|_| self.report())
     }
 
     fn report_since(&self, asked: Instant) -> Report {
-        let mut last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last = self.last.lock();
         if let Some((_, report)) = last.as_ref().filter(|(begun, _)| *begun >= asked) {
             return report.clone();
         }
@@ -351,7 +346,7 @@ impl Lvm {
             .filter(|vg| pool_of(vg).is_some())
             .map(|vg| (vg.name.clone(), Ours { site: Site::of(vg), clean: wipe::clean_devices(vg) }))
             .collect();
-        *self.ours.lock().unwrap_or_else(PoisonError::into_inner) = ours;
+        *self.ours.lock() = ours;
         Ok(report)
     }
 
@@ -361,7 +356,7 @@ impl Lvm {
     }
 
     fn lock(&self, vg: &str) -> Arc<Mutex<()>> {
-        let mut locks = self.locks.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut locks = self.locks.lock();
         Arc::clone(locks.entry(vg.to_owned()).or_default())
     }
 

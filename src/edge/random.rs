@@ -6,5 +6,5 @@ use holdfast_model::util::hex;
 pub fn key() -> Result<String, getrandom::Error> {
     let mut bytes = [0; 32];
     getrandom::fill(&mut bytes)?;
-    Ok(hex::text(&bytes))
+    Ok(hex::encode(bytes))
 }

@@ -16,7 +16,7 @@ use std::{
     fs,
     os::unix::fs::{PermissionsExt, symlink},
     path::{Path, PathBuf},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
     thread,
     time::{Duration, Instant},
 };
@@ -30,6 +30,7 @@ use holdfast_model::{
         size::Size,
     },
 };
+use parking_lot::{Mutex, MutexGuard};
 
 use super::{
     disks::blkid,
@@ -386,7 +387,7 @@ impl Zfs {
     }
 
     fn turn(&self) -> MutexGuard<'_, ()> {
-        self.turn.lock().unwrap_or_else(PoisonError::into_inner)
+        self.turn.lock()
     }
 
     fn cmd(&self, program: &str) -> Result<Cmd, StepError> {

@@ -84,7 +84,7 @@ pub fn token(_: &View, _: &Args<'_>, value: &str) -> Wished {
         // Not quoted: everyone may read the errors, and most of a token may be in it.
         Refusal::new(Errno::Invalid, format!("what was written is neither \"new\" nor a token: {error}"))
     })?;
-    Ok(Wish::SetToken(Some(hex::text(&token.secret))))
+    Ok(Wish::SetToken(Some(hex::encode(token.secret))))
 }
 
 fn change(view: &View, args: &Args<'_>, changes: &[(&str, &str)]) -> Wished {

@@ -99,11 +99,11 @@ fn idents_are_bounded_words_and_stay_as_they_are() {
         let is_id = text.len() == 16 && text.chars().all(|c| matches!(c, '0'..='9' | 'a'..='f'));
         assert_eq!(VolumeId::parse(&text).is_some(), is_id);
         let key: [u8; 32] = run.random.bytes(32).try_into().unwrap();
-        let digits = hex::text(&key);
+        let digits = hex::encode(key);
         assert_eq!(hex::key(&digits), Some(key));
         let damaged = String::from_utf8_lossy(&run.random.damage(digits.as_bytes(), &[])).into_owned();
         if let Some(key) = hex::key(&damaged) {
-            assert_eq!(hex::text(&key), damaged.to_lowercase());
+            assert_eq!(hex::encode(key), damaged.to_lowercase());
         }
     });
 }

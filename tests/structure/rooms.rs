@@ -25,7 +25,7 @@ const DOORS: [(&str, &[&str]); 12] = [
     ("edge::zfs", &["disks"]),
 ];
 /// All edges may name these.
-const SHARED_EDGES: [&str; 7] = ["log", "outcome", "random", "run", "sink", "tags", "tail"];
+const SHARED_EDGES: [&str; 8] = ["log", "outcome", "random", "replace", "run", "sink", "tags", "tail"];
 
 /// So many files may name each other in a circle: parts that are one thing, and were split to be read.
 const CIRCLE_MAX: usize = 3;

@@ -9,7 +9,7 @@ use std::{
     os::unix::fs::DirBuilderExt,
     path::Path,
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc,
         mpsc::{Receiver, RecvTimeoutError, Sender, SyncSender, channel, sync_channel},
     },
     time::Duration,
@@ -26,6 +26,7 @@ use holdfast_edge::{
     },
 };
 use holdfast_model::drbd::numbers::META_MINOR;
+use parking_lot::{Mutex, MutexGuard};
 
 use super::event::Event;
 
@@ -39,10 +40,6 @@ enum Order {
 }
 
 type Shared = Arc<Mutex<Option<StoreThread>>>;
-
-fn lock(shared: &Shared) -> MutexGuard<'_, Option<StoreThread>> {
-    shared.lock().unwrap_or_else(PoisonError::into_inner)
-}
 
 /// The way to the thread.
 pub struct ClusterStore {
@@ -75,12 +72,12 @@ impl ClusterStore {
 
     /// False: there will be no answer.
     pub fn commit(&self, seq: u64, ops: Vec<Op>) -> bool {
-        lock(&self.store).as_ref().is_some_and(|store| store.commit(seq, ops))
+        self.store.lock().as_ref().is_some_and(|store| store.commit(seq, ops))
     }
 
     /// Writes the text export beside the store.
     pub fn export(&self, records: Records) {
-        let taken = lock(&self.store).as_ref().is_some_and(|store| store.export(records));
+        let taken = self.store.lock().as_ref().is_some_and(|store| store.export(records));
         if !taken {
             log::warn!(
                 "the export (backup) of the cluster store on holdfast-meta was not written: the store \
@@ -148,7 +145,7 @@ fn open(
     };
     let tell = move |event: StoreEvent| drop(events.send(Event::Meta(event)));
     let thread = StoreThread::start_apart(OWN.into(), dir, look, tell).map_err(|e| e.to_string())?;
-    *lock(store) = Some(thread);
+    *store.lock() = Some(thread);
     Ok(())
 }
 
@@ -176,7 +173,7 @@ fn make_way(dir: &Path, cluster: &str) -> Result<(), StoreError> {
 }
 
 fn close(mount: &Meta, store: &Shared) {
-    let thread = lock(store).take();
+    let thread = store.lock().take();
     let stopped = thread.map_or(Ok(()), StoreThread::stop);
     if let Err(error) = &stopped {
         log::warn!("the store on holdfast-meta: {error}");

@@ -8,6 +8,7 @@ use std::{
 };
 
 use holdfast_core::monitor::Monitor;
+use holdfast_edge::replace;
 use holdfast_model::activity::Event;
 
 const EVENTS: &str = "events";
@@ -48,7 +49,7 @@ impl EventFiles {
             .filter(|bytes| *bytes < REWRITE_AFTER_BYTES);
         match appended {
             Some(_) => write(File::options().append(true).open(path)?, &new)?,
-            None => replace(&path, &text_after(0))?,
+            None => replace::durably(&path, &text_after(0), replace::PUBLIC)?,
         }
         if new.lines().filter_map(Event::parse).any(|event| matches!(event.kind, "problem" | "cleared")) {
             replace(
@@ -63,13 +64,6 @@ impl EventFiles {
 
 fn write(mut file: File, text: &str) -> io::Result<()> {
     file.write_all(text.as_bytes()).and_then(|()| file.sync_data())
-}
-
-fn replace(path: &Path, text: &str) -> io::Result<()> {
-    let new = path.with_extension("new");
-    write(File::create(&new)?, text)?;
-    fs::rename(new, path)?;
-    path.parent().map_or(Ok(()), |dir| File::open(dir)?.sync_all())
 }
 
 #[cfg(test)]

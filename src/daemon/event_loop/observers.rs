@@ -7,7 +7,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     panic::{AssertUnwindSafe, catch_unwind},
     sync::{
-        Arc, Mutex, PoisonError,
+        Arc,
         atomic::{AtomicBool, Ordering},
         mpsc::{RecvTimeoutError, SyncSender, sync_channel},
     },
@@ -16,6 +16,7 @@ use std::{
 
 use holdfast_core::node::{Facts, Input};
 use holdfast_model::report::{Known, Source, mounts::Mounts};
+use parking_lot::Mutex;
 
 use super::event::Event;
 use crate::host::Host;
@@ -62,7 +63,7 @@ impl Observers {
                             Err(RecvTimeoutError::Disconnected) => return,
                         }
                     }
-                    let (upto, asked) = *requests.lock().unwrap_or_else(PoisonError::into_inner);
+                    let (upto, asked) = *requests.lock();
                     let begun = Instant::now();
                     // Steps wait for what is seen; a bug in looking must not let them wait for ever.
                     let seen = catch_unwind(AssertUnwindSafe(|| host.observe_since(source, asked)));
@@ -106,7 +107,7 @@ impl Observers {
 
     fn ask(&self, source: Source, request: u64, at_once: bool) {
         let observer = self.of(source);
-        let mut newest = observer.newest.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut newest = observer.newest.lock();
         *newest = (newest.0.max(request), Instant::now());
         drop(newest);
         observer.at_once.fetch_or(at_once, Ordering::SeqCst);

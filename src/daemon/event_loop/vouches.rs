@@ -9,7 +9,7 @@ use std::{
     sync::mpsc::{Sender, channel},
 };
 
-use holdfast_edge::drbd::files::replace;
+use holdfast_edge::replace;
 use holdfast_model::report::vouch::Vouches;
 
 /// Where the unit has the file.
@@ -41,7 +41,7 @@ pub fn start(path: Option<PathBuf>) -> io::Result<Sender<Vouches>> {
 
 /// If that fails, as on a full disk, the stale records are erased.
 fn write(path: &Path, records: &Vouches) -> io::Result<()> {
-    replace(path, &serde_json::to_string(records)?).or_else(|error| {
+    replace::durably(path, serde_json::to_string(records)?, replace::PRIVATE).or_else(|error| {
         fs::File::create(path)?.sync_all()?;
         Err(error)
     })
@@ -64,7 +64,7 @@ mod tests {
         )]);
         write(&path, &records).unwrap();
         assert_eq!(read(&path), records);
-        fs::create_dir(dir.path().join("vouches.new")).unwrap();
+        fs::create_dir(dir.path().join("vouches.holdfast-new")).unwrap();
         write(&path, &records).unwrap_err();
         assert!(read(&path).is_empty());
     }

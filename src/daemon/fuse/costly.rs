@@ -13,7 +13,7 @@ use holdfast_tree::{self as tree};
 
 use super::{
     handles::Read,
-    shared::{Shared, guarded, lock},
+    shared::{Shared, guarded},
 };
 
 /// An open file keeps its text, so one of these counts as this many towards the limit for non-root users.
@@ -28,9 +28,9 @@ pub(super) fn start(shared: &Arc<Shared>) -> io::Result<Sender<Read>> {
 }
 
 fn render(shared: &Shared, read: Read) {
-    let path = lock(&shared.files).get(read.handle).map(|file| file.path.clone());
+    let path = shared.files.lock().get(read.handle).map(|file| file.path.clone());
     let text = path.and_then(|path| tree::read(&shared.view(), &path));
-    if let Some(file) = lock(&shared.files).get(read.handle) {
+    if let Some(file) = shared.files.lock().get(read.handle) {
         file.text = text;
         read.answer(file.text.as_deref());
     }

@@ -5,7 +5,7 @@
 use std::{
     io,
     sync::{
-        Arc, PoisonError,
+        Arc,
         mpsc::{RecvTimeoutError, SyncSender, sync_channel},
     },
     thread,
@@ -17,7 +17,7 @@ use holdfast_model::values::names::UnixGroup;
 use holdfast_tree::{self as tree};
 use nix::unistd::Group;
 
-use super::shared::{Gids, Shared, lock};
+use super::shared::{Gids, Shared};
 
 /// A group may be made, or get another number, at any time.
 const AGAIN: Duration = Duration::from_secs(10);
@@ -41,10 +41,10 @@ fn look(shared: &Shared) {
     let gid = |name: &UnixGroup| Some(Group::from_name(name.as_str()).ok()??.gid.as_raw());
     let found: Gids =
         tree::all_operators(&shared.view()).into_iter().map(|name| (name.clone(), gid(name))).collect();
-    *lock(&shared.gids) = found;
+    *shared.gids.lock() = found;
     // `health` may have a line more or less.
-    let mut view = shared.view.write().unwrap_or_else(PoisonError::into_inner);
-    note_unknown(&mut view, &lock(&shared.gids));
+    let mut view = shared.view.write();
+    note_unknown(&mut view, &shared.gids.lock());
 }
 
 /// Gives the view a line in `health` for each group that is not known here, and for no other.

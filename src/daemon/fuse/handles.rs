@@ -1,12 +1,10 @@
 //! What is open: one snapshot per open file or directory, and who waits for a file to change.
 
-use std::{
-    collections::HashMap,
-    sync::{Arc, Mutex},
-};
+use std::{collections::HashMap, sync::Arc};
 
 use fuser::{Errno, ReplyData};
 use holdfast_tree::{Lines, Role};
+use parking_lot::Mutex;
 
 /// A read(2) that waits for its answer.
 pub struct Read {

@@ -1,15 +1,13 @@
 //! Makes the requests of a write to a file that takes several [`Lines`], one after the other and without waiting.
 
-use std::{
-    sync::{Arc, Mutex},
-    vec,
-};
+use std::{sync::Arc, vec};
 
 use holdfast_edge::sink::{Answer, Caller, Sink};
 use holdfast_model::{refusal::Refusal, wish::Wish};
 use holdfast_tree::{self as tree, Lines, Role};
+use parking_lot::Mutex;
 
-use super::shared::{Shared, lock};
+use super::shared::Shared;
 
 /// One write(2).
 pub(super) struct Write {
@@ -23,7 +21,7 @@ pub(super) struct Write {
 
 impl Write {
     pub fn start(self: Arc<Self>, bytes: &[u8], offset: u64, answer: Answer) {
-        let asked = lock(&self.lines).write(&self.shared.view(), &self.path, bytes, offset);
+        let asked = self.lines.lock().write(&self.shared.view(), &self.path, bytes, offset);
         if asked.as_ref().is_ok_and(Vec::is_empty) {
             return answer(Ok(()));
         }
@@ -49,9 +47,9 @@ impl Write {
     }
 
     fn finish(self: Arc<Self>, result: Result<(), Refusal>, answer: Answer) {
-        let undo = lock(&self.lines).answered(&self.shared.view(), &self.path, result.as_ref().err());
+        let undo = self.lines.lock().answered(&self.shared.view(), &self.path, result.as_ref().err());
         let Err(refusal) = result else {
-            self.log(lock(&self.lines).text());
+            self.log(self.lines.lock().text());
             return answer(Ok(()));
         };
         if undo.is_empty() {
@@ -63,7 +61,7 @@ impl Write {
             if let (Ok(()), Some(now)) = (result, tree::read(&view, &this.path)) {
                 this.log(&now);
             }
-            let refusal = lock(&this.lines).undone(&view, &this.path, &refusal);
+            let refusal = this.lines.lock().undone(&view, &this.path, &refusal);
             this.refuse(refusal, answer);
         });
         self.ask(undo.into_iter(), report);

@@ -15,7 +15,7 @@ use std::{
 
 use holdfast_tree::{self as tree};
 
-use super::shared::{Shared, guarded, lock};
+use super::shared::{Shared, guarded};
 
 /// Starts the thread. It looks at the newest view whenever something is sent, and ends with the sender.
 pub(super) fn start(shared: &Arc<Shared>) -> io::Result<SyncSender<()>> {
@@ -34,12 +34,12 @@ fn follow(shared: &Shared, views: &Receiver<()>) {
 fn wake(shared: &Shared) {
     let view = shared.view();
     let polled: BTreeSet<String> =
-        lock(&shared.files).iter_mut().filter(|f| f.waiter.is_some()).map(|f| f.path.clone()).collect();
+        shared.files.lock().iter_mut().filter(|f| f.waiter.is_some()).map(|f| f.path.clone()).collect();
     // Whoever reads goes on meanwhile; and each path's text is made once.
     let texts = polled.into_iter().map(|path| (tree::read(&view, &path), path));
     let texts: BTreeMap<_, _> = texts.map(|(text, path)| (path, text)).collect();
     let mut woken = Vec::new();
-    for file in lock(&shared.files).iter_mut() {
+    for file in shared.files.lock().iter_mut() {
         if texts.get(&file.path).is_some_and(|text| *text != file.text) {
             woken.extend(file.waiter.take());
         }

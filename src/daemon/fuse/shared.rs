@@ -5,7 +5,7 @@ use std::{
     ffi::OsStr,
     fs,
     panic::{AssertUnwindSafe, catch_unwind},
-    sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock},
+    sync::Arc,
     time::SystemTime,
 };
 
@@ -13,6 +13,7 @@ use fuser::{FileAttr, FileType, INodeNo, PollNotifier, Request};
 use holdfast_core::world::view::View;
 use holdfast_model::values::names::UnixGroup;
 use holdfast_tree::{self as tree, Kind, Role};
+use parking_lot::{Mutex, MutexGuard, RwLock};
 
 use super::{
     handles::{Handles, OpenFile},
@@ -38,14 +39,9 @@ pub(super) struct Shared {
     pub owner: (u32, u32),
 }
 
-/// A panic elsewhere must not take the tree down with it: what these hold is whole after every statement.
-pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 impl Shared {
     pub(super) fn view(&self) -> Arc<View> {
-        Arc::clone(&self.view.read().unwrap_or_else(PoisonError::into_inner))
+        Arc::clone(&self.view.read())
     }
 
     /// Root may have as many files open as it likes, and whoever made the mount.
@@ -56,7 +52,7 @@ impl Shared {
     /// The number of the group that may write there besides root.
     pub(super) fn operators(&self, view: &View, path: &str) -> Option<u32> {
         let name = tree::operators(view, path)?;
-        *lock(&self.gids).get(name)?
+        *self.gids.lock().get(name)?
     }
 
     /// The role of a caller whom the kernel has allowed to write at `path`. FUSE does not pass supplementary
@@ -71,13 +67,13 @@ impl Shared {
             Some(groups) => gids.extend(groups.split_whitespace().filter_map(|gid| gid.parse::<u32>().ok())),
             None => gids.extend(self.operators(&self.view(), path)),
         }
-        let known = lock(&self.gids);
+        let known = self.gids.lock();
         let own = known.iter().filter(|(_, gid)| gid.is_some_and(|gid| gids.contains(&gid)));
         Role::User(own.map(|(name, _)| name.clone()).collect())
     }
 
     pub(super) fn path(&self, ino: INodeNo) -> Option<String> {
-        lock(&self.inodes).path(ino.0)
+        self.inodes.lock().path(ino.0)
     }
 
     /// The path of a name in a directory. A name that is not UTF-8 is in no table: what is shown of it ends
@@ -102,7 +98,7 @@ impl Shared {
             (attr.gid, attr.perm) = (gid, attr.perm | 0o020);
         }
         // By this `holdfast wait` knows how old a refusal is, whatever other boxes' clocks say.
-        let refused = path.strip_suffix("/error").and_then(|about| lock(&self.refused).at(about));
+        let refused = path.strip_suffix("/error").and_then(|about| self.refused.lock().at(about));
         Some(FileAttr { mtime: refused.unwrap_or(attr.mtime), ..attr })
     }
 

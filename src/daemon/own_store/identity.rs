@@ -27,7 +27,7 @@ impl fmt::Debug for KeyPair {
 
 impl KeyPair {
     fn new(keys: &peer::Identity, number: u32) -> Self {
-        Self { secret_key: hex::text(&keys.secret_key), public_key: hex::text(&keys.public_key), number }
+        Self { secret_key: hex::encode(keys.secret_key), public_key: hex::encode(keys.public_key), number }
     }
 
     /// The keys; None where they are damaged.

@@ -12,6 +12,7 @@ use std::{
     time::Duration,
 };
 
+use holdfast_edge::replace;
 use holdfast_model::{
     service::{Config, GuestState, Phase},
     values::names::BoxName,
@@ -102,13 +103,9 @@ impl Files {
     }
 
     fn write(&self, name: &str, value: &impl Serialize) -> Result<(), String> {
-        let write = || {
-            let new = self.0.join(name).with_extension("new");
-            let mut file = File::options().write(true).create(true).truncate(true).mode(0o600).open(&new)?;
-            file.write_all((serde_json::to_string(value)? + "\n").as_bytes())?;
-            fs::rename(new, self.0.join(name))
-        };
-        write().map_err(|error| self.failed(name, error))
+        let text = serde_json::to_string(value).map_err(|error| self.failed(name, error))? + "\n";
+        replace::in_memory(&self.0.join(name), text, replace::PRIVATE)
+            .map_err(|error| self.failed(name, error))
     }
 
     /// Creates the directory, and replaces the configuration.

@@ -6,7 +6,7 @@ mod virsh;
 use std::{
     net::IpAddr,
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc,
         atomic::{AtomicBool, Ordering::SeqCst},
     },
     thread::{self, sleep},
@@ -15,6 +15,7 @@ use std::{
 
 use holdfast_model::service::{Config, Phase};
 use nix::sys::signal::{Signal, kill};
+use parking_lot::{Mutex, MutexGuard};
 
 use self::virsh::{Domain, DomainState};
 use super::{
@@ -55,10 +56,6 @@ pub struct Guest {
     sizes_bytes: Mutex<Vec<u64>>,
 }
 
-fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 impl Guest {
     /// Changes nothing yet. The caller keeps `is_alone` current.
     pub fn new(config: Config, files: Files, is_9: bool, is_alone: Arc<AtomicBool>) -> Self {
@@ -94,13 +91,13 @@ impl Guest {
     }
 
     fn boot(&self) -> Result<(), String> {
-        *locked(&self.sizes_bytes) = self.volume.sizes_bytes();
+        *self.sizes_bytes.lock() = self.volume.sizes_bytes();
         self.domain().start()
     }
 
     /// Waits for the source's migration. Until the source has given up its role, libvirt is busy and seldom asked.
     fn receive(&self, is_stopping: &dyn Fn() -> bool) -> Result<(), String> {
-        *locked(&self.sizes_bytes) = self.volume.sizes_bytes();
+        *self.sizes_bytes.lock() = self.volume.sizes_bytes();
         let (mut shared_until, mut asked) = (Instant::now(), Instant::now());
         while !is_stopping() {
             let is_alone = self.is_alone.load(SeqCst);
@@ -208,7 +205,7 @@ impl Guest {
 
     /// A failed attempt is repeated at the next check.
     fn follow_growth(&self) {
-        let (sizes, mut known) = (self.volume.sizes_bytes(), locked(&self.sizes_bytes));
+        let (sizes, mut known) = (self.volume.sizes_bytes(), self.sizes_bytes.lock());
         if sizes == *known {
             return;
         }
@@ -281,7 +278,7 @@ impl Machine for Guest {
         if let Some(order) = state.migration.filter(|order| !has_failed(order)) {
             return self.migrate(order);
         }
-        if locked(&self.leaving_since).is_some_and(|since| since.elapsed() >= ORDERED_WITHIN) {
+        if self.leaving_since.lock().is_some_and(|since| since.elapsed() >= ORDERED_WITHIN) {
             return self.end(false, "no other box has taken the guest");
         }
         Ok(())
@@ -310,7 +307,7 @@ impl Machine for Guest {
     fn leaves_first(&self) -> bool {
         let is_running = |phase| phase == Phase::Running;
         let state = self.files.update(|state| state.guest.is_leaving |= is_running(state.phase));
-        locked(&self.leaving_since).get_or_insert_with(Instant::now);
+        self.leaving_since.lock().get_or_insert_with(Instant::now);
         state.is_ok_and(|state| is_running(state.phase))
     }
 }

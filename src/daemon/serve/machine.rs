@@ -3,10 +3,7 @@
 use std::{
     fs,
     path::PathBuf,
-    sync::{
-        Mutex, MutexGuard, PoisonError,
-        atomic::{AtomicBool, Ordering::SeqCst},
-    },
+    sync::atomic::{AtomicBool, Ordering::SeqCst},
     time::{Duration, Instant},
 };
 
@@ -19,6 +16,7 @@ use holdfast_model::{
     step::{StepClass, errors::class_of},
 };
 use nix::sys::stat::makedev;
+use parking_lot::{Mutex, MutexGuard};
 
 use super::{
     export,
@@ -109,7 +107,7 @@ impl RealMachine {
     }
 
     fn work(&self) -> MutexGuard<'_, Work> {
-        self.work.lock().unwrap_or_else(PoisonError::into_inner)
+        self.work.lock()
     }
 
     fn minors(&self) -> impl Iterator<Item = u32> {

@@ -4,15 +4,13 @@
 //! follows DRBD and never touches the volume. How each stage is done is the [`Machine`]'s business.
 
 use std::{
-    sync::{
-        Condvar, Mutex, MutexGuard, PoisonError,
-        mpsc::{Receiver, Sender},
-    },
+    sync::mpsc::{Receiver, Sender},
     thread,
     time::{Duration, Instant},
 };
 
 use holdfast_model::service::Phase;
+use parking_lot::{Condvar, Mutex, MutexGuard};
 
 use super::{
     access::Access,
@@ -165,13 +163,14 @@ impl<'a> Supervisor<'a> {
     }
 
     fn shared(&self) -> MutexGuard<'_, Shared> {
-        self.shared.lock().unwrap_or_else(PoisonError::into_inner)
+        self.shared.lock()
     }
 
     /// Whether the condition holds, or comes to hold within a tick.
     fn awaits(&self, condition: impl Fn(&Shared) -> bool) -> bool {
-        let waited = self.changed.wait_timeout_while(self.shared(), self.timing.tick, |it| !condition(it));
-        condition(&waited.unwrap_or_else(PoisonError::into_inner).0)
+        let mut shared = self.shared();
+        self.changed.wait_while_for(&mut shared, |it| !condition(it), self.timing.tick);
+        condition(&shared)
     }
 
     /// A state that cannot be written must not hold the stop up.

@@ -2,7 +2,7 @@
 
 use std::{
     sync::{
-        Arc, Condvar, Mutex, MutexGuard, PoisonError,
+        Arc,
         atomic::{AtomicU32, Ordering},
     },
     thread,
@@ -10,6 +10,7 @@ use std::{
 };
 
 use holdfast_core::world::view::View;
+use parking_lot::{Condvar, Mutex, MutexGuard};
 
 /// What a look costs besides rendering: system calls, and the API's own work.
 const OVERHEAD: Duration = Duration::from_micros(250);
@@ -31,10 +32,6 @@ pub(super) struct Seen {
     cost: Duration,
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 /// With this rest between their looks, all waiting connections together use a quarter of a core.
 fn rest(cost: Duration, waiting: u32) -> Duration {
     ((cost + OVERHEAD) * 4 * waiting).min(LONGEST_REST)
@@ -48,18 +45,18 @@ impl Views {
 
     /// Wakes one waiting thread, which wakes the others.
     pub fn publish(&self, view: Option<Arc<View>>) {
-        let mut newest = lock(&self.newest);
+        let mut newest = self.newest.lock();
         *newest = newest.as_ref().map(|(number, _)| number + 1).zip(view);
         self.published.notify_one();
     }
 
     pub fn newest(&self) -> Option<(u64, Arc<View>)> {
-        lock(&self.newest).clone()
+        self.newest.lock().clone()
     }
 
     /// One at a time, so that any number of connections leave the other cores to the loop.
     pub fn render<T>(&self, seen: &mut Seen, render: impl FnOnce(&View) -> T) -> Option<T> {
-        let _turn = lock(&self.rendering);
+        let _turn = self.rendering.lock();
         let ((number, view), begun) = (self.newest()?, Instant::now());
         let rendered = render(&view);
         *seen = Seen { number, cost: begun.elapsed() };
@@ -70,8 +67,10 @@ impl Views {
         let rest = rest(seen.cost, self.waiting.fetch_add(1, Ordering::Relaxed) + 1).min(at_most);
         thread::sleep(rest);
         let is_seen = |newest: &mut Option<(u64, _)>| newest.as_ref().is_some_and(|it| it.0 == seen.number);
-        let woken = self.published.wait_timeout_while(lock(&self.newest), at_most - rest, is_seen);
-        let number = woken.unwrap_or_else(PoisonError::into_inner).0.as_ref().map_or(0, |it| it.0);
+        let mut newest = self.newest.lock();
+        self.published.wait_while_for(&mut newest, is_seen, at_most - rest);
+        let number = newest.as_ref().map_or(0, |it| it.0);
+        drop(newest);
         if std::mem::replace(&mut seen.number, number) != number {
             self.published.notify_all();
         }

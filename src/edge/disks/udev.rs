@@ -19,7 +19,7 @@ use std::{
     io,
     path::Path,
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc,
         mpsc::{self, Sender},
     },
     thread,
@@ -32,6 +32,7 @@ use holdfast_model::{
     storage::disk::{Disk, Evidence, Opinion, PvOf, Standing, is_foreign_pv, standing, unfit},
     values::names::{DiskIdent, DiskName},
 };
+use parking_lot::{Mutex, MutexGuard};
 
 use super::{blkid, residue};
 use crate::{
@@ -78,10 +79,6 @@ impl Answer {
 /// By device node.
 type Answers = Mutex<BTreeMap<String, Answer>>;
 
-fn lock(answers: &Answers) -> MutexGuard<'_, BTreeMap<String, Answer>> {
-    answers.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 /// Called when a disk answers that nobody waits for any more.
 type Late = Arc<dyn Fn() + Send + Sync>;
 
@@ -125,7 +122,7 @@ impl Disks {
             };
             self.ask(seen.iter().filter(|(_, evidence)| free(evidence)).map(|(record, _)| *record));
             let disks = seen.into_iter().map(|(record, mut evidence)| {
-                let opinion = lock(&self.answers).get(&record.device).map(|answer| answer.opinion.clone());
+                let opinion = self.answers.lock().get(&record.device).map(|answer| answer.opinion.clone());
                 if let Some(opinion) = opinion.filter(|_| free(&evidence)) {
                     add(&mut evidence, record, opinion);
                 }
@@ -172,7 +169,7 @@ impl Disks {
         }
         let wiped = run(&self.programs.cmd(Tool::Wipefs, WIPE_DEADLINE).args(["-a", device]));
         // The next look is at the device, also where udev has not seen yet that it changed.
-        lock(&self.answers).remove(device);
+        self.answers.lock().remove(device);
         wiped.map_err(|error| step_error(&error))?;
         residue::make_blank(Path::new(device)).map_err(|error| system_error(device, &error))
     }
@@ -181,7 +178,7 @@ impl Disks {
     /// of its metadata behind.
     pub fn clean(&self, device: &str, ident: &DiskIdent) -> Result<(), StepError> {
         one(device, ident)?;
-        lock(&self.answers).remove(device);
+        self.answers.lock().remove(device);
         residue::make_blank(Path::new(device)).map_err(|error| system_error(device, &error))
     }
 
@@ -191,7 +188,7 @@ impl Disks {
         let uses = Uses::read().map_err(|e| refused(format!("the mount table cannot be read: {e}")))?;
         let opinion = blkid::blank(&self.programs, device);
         let answer = Answer { of: record.clone(), opinion: opinion.clone(), asked: false };
-        lock(&self.answers).insert(device.to_owned(), answer);
+        self.answers.lock().insert(device.to_owned(), answer);
         let mut evidence = evidence(&record, &uses, pvs);
         add(&mut evidence, &record, opinion);
         Ok(record.disk(standing(&evidence), false))
@@ -202,11 +199,11 @@ impl Disks {
     /// a PV that LVM stops listing may have died since.
     fn ask<'a>(&self, records: impl Iterator<Item = &'a Record>) {
         let records = Vec::from_iter(records);
-        lock(&self.answers).retain(|device, _| records.iter().any(|record| record.device == *device));
+        self.answers.lock().retain(|device, _| records.iter().any(|record| record.device == *device));
 
         let (done, answered) = mpsc::channel();
         for record in records {
-            let mut answers = lock(&self.answers);
+            let mut answers = self.answers.lock();
             let last = answers.get(&record.device).filter(|answer| answer.of == *record);
             if last.is_some_and(|answer| answer.asked || answer.holds()) {
                 continue;
@@ -219,7 +216,7 @@ impl Disks {
             drop(answers);
             if let Err(error) = self.probe(record.clone(), done) {
                 log::warn!("{} is not probed: {error}", record.device);
-                lock(&self.answers).remove(&record.device);
+                self.answers.lock().remove(&record.device);
             }
         }
         drop(done);
@@ -236,7 +233,7 @@ impl Disks {
             (Arc::clone(&self.programs), Arc::clone(&self.answers), self.late.clone());
         let probe = move || {
             let opinion = blkid::blank(&programs, &of.device);
-            let mut answers = lock(&answers);
+            let mut answers = answers.lock();
             // Unless the disk is gone, or changed and was asked again.
             let Some(answer) = answers.get_mut(&of.device).filter(|answer| answer.of == of) else { return };
             let is_new = answer.opinion != opinion;
@@ -323,7 +320,7 @@ mod tests {
         let disks = Disks::new(programs).telling(move || to.send(()).unwrap());
         let device = folder.join("disk").display().to_string();
         let record = Record { device: device.clone(), ..record::tests::record(&[]) };
-        let said = || lock(&disks.answers)[&device].opinion.clone();
+        let said = || disks.answers.lock()[&device].opinion.clone();
 
         disks.ask([&record].into_iter());
         assert!(matches!(said(), Opinion::Unsure(_)), "{:?}", said());
@@ -335,6 +332,6 @@ mod tests {
         assert_eq!(said(), Opinion::Clean);
 
         disks.ask([].into_iter());
-        assert!(lock(&disks.answers).is_empty(), "an answer outlived the time in which its disk was free");
+        assert!(disks.answers.lock().is_empty(), "an answer outlived the time in which its disk was free");
     }
 }

@@ -6,7 +6,6 @@ use std::{
     io::{self, ErrorKind, Write},
     os::unix::fs::OpenOptionsExt,
     path::{Path, PathBuf},
-    sync::PoisonError,
     time::Instant,
 };
 
@@ -22,6 +21,7 @@ use holdfast_model::{
 use super::{DEADLINE, Drbd};
 use crate::{
     outcome::system_error,
+    replace,
     run::{Cmd, Tool, run},
 };
 
@@ -73,7 +73,7 @@ impl Drbd {
         if before != res_file::crc(text) && Some(before) != res_file::crc_before_fencing(text) {
             self.forget_note(resource).map_err(failed)?;
         }
-        replace(&path, &res_file::keep_pins(&old, text)).map_err(failed)
+        replace::durably(&path, res_file::keep_pins(&old, text), replace::PRIVATE).map_err(failed)
     }
 
     /// Before a resource gets its first file. With one, `adjust` would change what somebody else runs under the
@@ -112,7 +112,7 @@ impl Drbd {
 
     /// A note in memory says that adjust brought the kernel to the text with this checksum.
     fn is_kept(&self, resource: &str, crc: u32) -> bool {
-        let kept = self.kept.lock().unwrap_or_else(PoisonError::into_inner).get(resource).copied();
+        let kept = self.kept.lock().get(resource).copied();
         let holds = |until: Option<Instant>| until.is_none_or(|until| Instant::now() < until);
         kept.is_some_and(|(of, until)| of == crc && holds(until))
     }
@@ -137,12 +137,12 @@ impl Drbd {
     }
 
     pub(super) fn keep_note(&self, resource: &str, crc: u32, until: Option<Instant>) {
-        let mut kept = self.kept.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut kept = self.kept.lock();
         kept.insert(resource.to_owned(), (crc, until));
     }
 
     fn forget_note(&self, resource: &str) -> io::Result<()> {
-        self.kept.lock().unwrap_or_else(PoisonError::into_inner).remove(resource);
+        self.kept.lock().remove(resource);
         match fs::remove_file(self.notes.join(resource)) {
             Err(error) if error.kind() != ErrorKind::NotFound => Err(error),
             Ok(()) | Err(_) => Ok(()),
@@ -189,25 +189,6 @@ fn ours(path: &Path) -> io::Result<Option<String>> {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
         Err(error) => Err(error),
     }
-}
-
-/// Written beside, synced, renamed. The name ends so that drbdadm's `*.res` does not match it.
-///
-/// # Errors
-/// An I/O error.
-pub fn replace(path: &Path, text: &str) -> io::Result<()> {
-    let mut beside = path.as_os_str().to_owned();
-    beside.push(".new");
-    match fs::remove_file(&beside) {
-        Err(error) if error.kind() != ErrorKind::NotFound => return Err(error),
-        Ok(()) | Err(_) => {}
-    }
-    // It carries the links' secret.
-    let mut file = fs::OpenOptions::new().write(true).create_new(true).mode(0o600).open(&beside)?;
-    file.write_all(text.as_bytes())?;
-    file.sync_all()?;
-    fs::rename(&beside, path)?;
-    sync_folder(path)
 }
 
 fn sync_folder(path: &Path) -> io::Result<()> {

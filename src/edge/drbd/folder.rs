@@ -6,9 +6,10 @@ use std::{
     io::{self, ErrorKind},
     os::unix::fs::MetadataExt,
     path::Path,
-    sync::{Mutex, PoisonError},
     time::{SystemTime, UNIX_EPOCH},
 };
+
+use parking_lot::Mutex;
 
 /// Timestamps may have whole seconds, so a file that changed this recently can change again unnoticed.
 const SETTLED_AFTER_S: u64 = 2;
@@ -39,7 +40,7 @@ impl<T: Copy> FolderCache<T> {
         suffix: &str,
         read: impl Fn(&Path) -> io::Result<T>,
     ) -> io::Result<BTreeMap<String, T>> {
-        let mut cache = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut cache = self.0.lock();
         let (before, mut found) = (std::mem::take(&mut *cache), BTreeMap::new());
         for entry in fs::read_dir(folder)? {
             let entry = entry?;
@@ -81,7 +82,7 @@ mod tests {
                 |path: &Path| fs::read(path).map(|bytes| bytes[0]).inspect(|_| reads.update(|n| n + 1));
             (Vec::from_iter(cache.scan_at(now_s, folder, ".res", read).unwrap().into_values()), reads.take())
         };
-        for name in ["a.res", "b.res", "c.res", "d.res.new"] {
+        for name in ["a.res", "b.res", "c.res", "d.res.holdfast-new"] {
             fs::write(folder.join(name), [1]).unwrap();
         }
         let settled = changed_s("c.res") + 3_600;

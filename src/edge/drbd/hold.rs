@@ -11,7 +11,7 @@ use std::{
     fs::File,
     io::{self, BufRead, BufReader, Write},
     process::ChildStdin,
-    sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc},
+    sync::{Arc, mpsc},
     thread,
     time::Duration,
 };
@@ -21,6 +21,7 @@ use holdfast_model::{
     report::hold::{Held, Pause, WrittenResources},
     step::{StepError, errors::refused},
 };
+use parking_lot::{Mutex, MutexGuard};
 
 use super::{DEADLINE, Drbd};
 use crate::{outcome::system_error, run::Programs};
@@ -90,7 +91,7 @@ impl Holds {
 
         watches.iter_mut().for_each(Watch::begin);
         self.check(held, true)?;
-        lock(&self.on).insert(round.clone(), Holder { held: held.to_vec(), process, watches });
+        self.on.lock().insert(round.clone(), Holder { held: held.to_vec(), process, watches });
         Ok(())
     }
 
@@ -128,15 +129,15 @@ impl Holds {
             let why_ended = holder.process.as_ref().and_then(|process| process.said.try_recv().ok());
             why_ended.map_or_else(|| Ok(holder.held.clone()), |why| Err(refused(why)))
         };
-        let held = lock(&self.on).get(round).map_or_else(|| Err(refused(NOT_HELD)), still_held);
+        let held = self.on.lock().get(round).map_or_else(|| Err(refused(NOT_HELD)), still_held);
 
         held.and_then(|held| each(items, |item| act(item, &held)))
-            .inspect_err(|_| drop(lock(&self.on).remove(round)))
+            .inspect_err(|_| drop(self.on.lock().remove(round)))
     }
 
     /// Ends the hold. Refused if it had ended before, or the links are not as they were.
     pub fn let_go(&self, round: &Round, all_taken: bool) -> Result<(), StepError> {
-        let holder = lock(&self.on).remove(round);
+        let holder = self.on.lock().remove(round);
         if !all_taken {
             return Ok(());
         }
@@ -148,13 +149,13 @@ impl Holds {
 
         self.check(&held, true)?;
         each(&watches, |watch| watch.check_no_resync(&self.drbd))?;
-        lock(&self.written).extend((!written.is_empty()).then(|| (round.clone(), written)));
+        self.written.lock().extend((!written.is_empty()).then(|| (round.clone(), written)));
         Ok(())
     }
 
     /// What applications wrote during a hold that has ended in order. None: nothing, or it was asked before.
     pub fn take_written(&self, round: &Round) -> Option<WrittenResources> {
-        lock(&self.written).remove(round)
+        self.written.lock().remove(round)
     }
 
     fn mount_points(&self, held: &[Held], places: Places) -> Result<Vec<String>, StepError> {
@@ -181,10 +182,6 @@ impl Process {
             Err(_) => Err(refused("the process that suspended the I/O was killed, or does not answer")),
         }
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Does it to all of them side by side; the first error.

@@ -6,12 +6,12 @@
 use std::{
     fs,
     path::{Path, PathBuf},
-    sync::{Mutex, PoisonError},
     thread::sleep,
     time::{Duration, Instant},
 };
 
 use holdfast_model::drbd::res_file::ResFile;
+use parking_lot::Mutex;
 
 use super::Drbd;
 
@@ -66,7 +66,7 @@ impl Drbd {
     /// Names the devices as their `.res` file says, even before they exist. A device that still has one of these names
     /// loses it. Returns the names that are new.
     pub(super) fn name_devices(&self, resource: &str, conf: &str) -> Vec<Name> {
-        let _turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
+        let _turn = TURN.lock();
         let mut new = names(resource, conf);
         // One that lost its name is about to be renamed or removed. Until then its file must not take the name back.
         let is_lost = |name: &Name| {

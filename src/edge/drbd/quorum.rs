@@ -18,9 +18,10 @@ use holdfast_model::{
     step::{StepError, errors::refused},
 };
 
-use super::{Drbd, call, files::replace};
+use super::{Drbd, call};
 use crate::{
     outcome::{step_error, system_error},
+    replace,
     run::run,
 };
 
@@ -175,7 +176,7 @@ impl Drbd {
         let path = self.strict_path(resource);
         let folder = path.parent().map_or(Ok(()), fs::create_dir_all);
         folder
-            .and_then(|()| replace(&path, &res_file::with_strict_quorum(text)))
+            .and_then(|()| replace::durably(&path, res_file::with_strict_quorum(text), replace::PRIVATE))
             .map_err(|error| system_error(&path.display().to_string(), &error))
     }
 

@@ -3,18 +3,14 @@
 //! LVM's autoactivation would check a whole thin pool at each boot (lvm/thin_check.rs). It is therefore off for our
 //! thin LVs and our own thin pools, and the daemon activates these.
 
-use std::{
-    path::Path,
-    sync::{Mutex, MutexGuard, PoisonError, TryLockError},
-    thread,
-    time::Duration,
-};
+use std::{path::Path, thread, time::Duration};
 
 use holdfast_model::{
     step::{LvRef, SnapRef, StepError},
     storage::{lv, thin::THIN_LV},
     values::names::PoolName,
 };
+use parking_lot::{Mutex, MutexGuard};
 
 use super::{
     Call, Lvm, find_in, lv_facts,
@@ -137,14 +133,13 @@ impl Lvm {
     ) -> Result<MutexGuard<'l, ()>, StepError> {
         let site = self.site(vg);
         if site.foreign_thin().is_none() || is_active(&site) {
-            return Ok(lock.lock().unwrap_or_else(PoisonError::into_inner));
+            return Ok(lock.lock());
         }
         loop {
-            match lock.try_lock() {
-                Ok(turn) => return Ok(turn),
-                Err(TryLockError::Poisoned(turn)) => return Ok(turn.into_inner()),
-                Err(TryLockError::WouldBlock) => self.checks.refuse_during(&site)?,
+            if let Some(turn) = lock.try_lock() {
+                return Ok(turn);
             }
+            self.checks.refuse_during(&site)?;
             thread::sleep(TRY_LOCK_EVERY);
         }
     }

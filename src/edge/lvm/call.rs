@@ -1,7 +1,7 @@
 //! One LVM command. Groups and LVs are given by the pool's names, which differ from LVM's in a shared group. The
 //! translation always adds the pool's prefix, so a command cannot name another program's LV.
 
-use std::{collections::BTreeSet, fs::File, sync::PoisonError, thread, time::Instant};
+use std::{collections::BTreeSet, fs::File, thread, time::Instant};
 
 use holdfast_model::{
     step::{LvRef, StepClass, StepError, errors::refused},
@@ -116,7 +116,7 @@ impl<'a> Call<'a> {
 
     /// The disks whose metadata it may write. Without a named group, those of all pools.
     fn written(&self) -> BTreeSet<String> {
-        let ours = self.lvm.ours.lock().unwrap_or_else(PoisonError::into_inner);
+        let ours = self.lvm.ours.lock();
         let sites = ours.values().map(|it| &it.site);
         let sites = sites.filter(|it| self.site.as_ref().is_none_or(|named| named.vg == it.vg));
         sites.flat_map(|it| &it.devices).chain(&self.devices).cloned().collect()
@@ -132,7 +132,7 @@ impl<'a> Call<'a> {
         {
             lvm.resume_after(error, site, &lvs);
         }
-        *lvm.changed.lock().unwrap_or_else(PoisonError::into_inner) = Instant::now();
+        *lvm.changed.lock() = Instant::now();
         result
     }
 

@@ -3,12 +3,13 @@
 
 use std::{
     collections::BTreeMap,
-    sync::{Arc, Mutex, PoisonError},
+    sync::Arc,
     thread,
     time::{Duration, Instant},
 };
 
 use holdfast_model::{report::Vg, values::size::Size};
+use parking_lot::Mutex;
 
 use super::{report, site::Site, thin::is_snapshot, thin_tools};
 use crate::run::Programs;
@@ -39,7 +40,7 @@ impl Costs {
         if ids.is_empty() || site.foreign_thin().is_some() {
             return;
         }
-        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = self.0.lock();
         let found = all.entry(vg.name.clone()).or_default();
         facts
             .snapshots
@@ -52,7 +53,7 @@ impl Costs {
         let read = move || {
             let begun = Instant::now();
             let by_id = thin_tools::exclusive(&programs, &site);
-            let mut all = all.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut all = all.lock();
             let found = all.entry(vg).or_default();
             found.reads = false;
             found.not_before = Some(Instant::now() + REST.max(begun.elapsed() * RESTS));

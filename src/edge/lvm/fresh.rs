@@ -5,7 +5,7 @@ use std::{
     fs::{self, OpenOptions},
     os::unix::fs::OpenOptionsExt,
     path::Path,
-    sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock},
+    sync::Arc,
     time::{Duration, Instant},
 };
 
@@ -18,6 +18,7 @@ use holdfast_model::{
     },
 };
 use nix::fcntl::OFlag;
+use parking_lot::{Mutex, MutexGuard, RwLock};
 
 use super::{Call, Lvm, activation::NO_AUTOACTIVATION, busy, foreign, full_name, report::Kind, size_arg};
 use crate::{
@@ -44,7 +45,7 @@ impl Fresh {
     /// Creators share this lock, and `finish` takes it alone. So all creates that are queued go first, and one
     /// lvchange serves them all. Only speed depends on it.
     pub fn batch(&self, pool: &PoolName) -> Arc<RwLock<()>> {
-        let mut batches = self.batches.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut batches = self.batches.lock();
         Arc::clone(batches.entry(pool.clone()).or_default())
     }
 
@@ -54,7 +55,7 @@ impl Fresh {
     }
 
     fn made(&self) -> MutexGuard<'_, BTreeMap<LvRef, (Instant, Kind)>> {
-        self.made.lock().unwrap_or_else(PoisonError::into_inner)
+        self.made.lock()
     }
 }
 
@@ -90,7 +91,7 @@ impl Lvm {
         let vg = lv::vg_name(&lv.pool);
         let (batch, lock) = (self.fresh.batch(&lv.pool), self.lock(&vg));
         let _queued = batch.read();
-        let _turn = lock.lock().unwrap_or_else(PoisonError::into_inner);
+        let _turn = lock.lock();
         if !self.is_ours(&vg)? {
             return Err(foreign(&vg));
         }
@@ -149,11 +150,11 @@ impl Lvm {
 
     /// Takes the fresh mark off. Who has the turn does it for those that wait for theirs, too.
     fn finish(&self, lv: &LvRef, kind: Kind, zeroed: bool) -> Result<(), StepError> {
-        let finished = || self.fresh.finished.lock().unwrap_or_else(PoisonError::into_inner);
+        let finished = || self.fresh.finished.lock();
         finished().insert(lv.clone(), (kind, zeroed));
         let (batch, lock) = (self.fresh.batch(&lv.pool), self.lock(&lv::vg_name(&lv.pool)));
         let _alone = batch.write();
-        let _turn = lock.lock().unwrap_or_else(PoisonError::into_inner);
+        let _turn = lock.lock();
         if finished().remove(lv).is_none() {
             return Ok(());
         }

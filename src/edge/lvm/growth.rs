@@ -1,7 +1,5 @@
 //! Growing an LV: into its [headroom](holdfast_model::storage::headroom) by a tag, or else by `lvextend`.
 
-use std::sync::PoisonError;
-
 use holdfast_model::{
     report::{Lv, Tail},
     step::{LvRef, StepError},
@@ -44,7 +42,7 @@ impl Lvm {
     pub fn grow(&self, lv: &LvRef, size: Size, headroom: Size) -> Result<(), StepError> {
         let vg = lv::vg_name(&lv.pool);
         let lock = self.lock(&vg);
-        let _turn = lock.lock().unwrap_or_else(PoisonError::into_inner);
+        let _turn = lock.lock();
         let recent = self.recent_report()?;
         let has_headroom = find_in(&recent, lv).is_ok_and(|found| size.bytes() <= found.size_bytes);
         let report = if has_headroom { recent } else { self.report()? };

@@ -1,6 +1,6 @@
 //! The disks of a pool's volume group: claiming, adopting, emptying and releasing them.
 
-use std::{collections::BTreeSet, path::Path, sync::PoisonError, thread};
+use std::{collections::BTreeSet, path::Path, thread};
 
 use holdfast_model::{
     step::{StepClass, StepError, errors::refused},
@@ -45,11 +45,11 @@ impl Lvm {
         clean: impl Fn(&str, &DiskIdent) -> Result<(), StepError>,
     ) -> Result<(), StepError> {
         let vg = lv::vg_name(pool);
-        let claims = || self.claims.lock().unwrap_or_else(PoisonError::into_inner);
+        let claims = || self.claims.lock();
         claims().insert(device.to_owned(), (vg.clone(), ident.clone()));
         thread::sleep(TOGETHER);
         let lock = self.lock(&vg);
-        let _turn = lock.lock().unwrap_or_else(PoisonError::into_inner);
+        let _turn = lock.lock();
         if claims().remove(device).is_none() {
             return Ok(());
         }
@@ -135,7 +135,7 @@ impl Lvm {
     ) -> Result<(), StepError> {
         let vg = lv::vg_name(pool);
         let lock = self.lock(&vg);
-        let _turn = lock.lock().unwrap_or_else(PoisonError::into_inner);
+        let _turn = lock.lock();
         let report = self.report()?;
         if let Some(name) = [group, &vg].into_iter().find(|name| report.ambiguous.contains(*name)) {
             return Err(ambiguous(name));
@@ -214,7 +214,7 @@ impl Lvm {
     ) -> Result<(), StepError> {
         self.on_own_group(pool, |vg| {
             let is_moving = self.is_moving(&vg.name, device)?;
-            let mut begun = self.moves.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut begun = self.moves.lock();
             // One that a daemon before this one began, or that a loss of power cut off, has nobody who ends
             // it.
             if is_moving && begun.contains(device) {

@@ -6,15 +6,13 @@
 //! metadata and transaction id stay valid, and `lvremove` accepts a device that is missing after a crash.
 //! Messages: the kernel's thin-provisioning.rst.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Mutex, MutexGuard, PoisonError},
-};
+use std::collections::BTreeMap;
 
 use holdfast_model::{
     step::{SnapRef, StepError, Take, errors::refused},
     storage::lv,
 };
+use parking_lot::{Mutex, MutexGuard};
 
 use super::{DEADLINE, Lvm, find_in, foreign, site::Site, thin::find_snapshot};
 use crate::{
@@ -36,7 +34,7 @@ pub(super) struct Placeholders(Mutex<BTreeMap<String, Placeholder>>);
 
 impl Placeholders {
     fn lock(&self) -> MutexGuard<'_, BTreeMap<String, Placeholder>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     pub(super) fn forget(&self, lv: &SnapRef) {

@@ -5,18 +5,13 @@
 //! them belongs to the users, and opening one could promote it. What must not go in: what LVM says of groups and
 //! volumes (lvm_report.rs).
 
-use std::{
-    collections::BTreeMap,
-    fs,
-    os::unix::fs::MetadataExt,
-    path::PathBuf,
-    sync::{Arc, Mutex, PoisonError},
-};
+use std::{collections::BTreeMap, fs, os::unix::fs::MetadataExt, path::PathBuf, sync::Arc};
 
 use holdfast_model::{
     step::{StepError, errors::refused},
     values::names::DiskIdent,
 };
+use parking_lot::Mutex;
 
 use super::{DEADLINE, site::Site, thin_check::QUICK};
 use crate::{
@@ -151,7 +146,7 @@ impl Settings {
     }
 
     fn now(&self) -> Result<Arc<Told>, StepError> {
-        let mut last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last = self.last.lock();
         let stamp = stamp();
         if let Some(told) = last.1.as_ref().filter(|_| last.0 == stamp) {
             return Ok(Arc::clone(told));
@@ -176,7 +171,7 @@ impl Settings {
             return Ok(false);
         }
         let key = (device.to_owned(), ident.clone());
-        let known = || told.hidden.lock().unwrap_or_else(PoisonError::into_inner);
+        let known = || told.hidden.lock();
         if let Some(hidden) = known().get(&key) {
             return Ok(*hidden);
         }

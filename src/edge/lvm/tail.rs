@@ -3,7 +3,6 @@
 use std::{
     fs::File,
     io::{Seek, SeekFrom},
-    sync::PoisonError,
 };
 
 use holdfast_model::{
@@ -33,7 +32,7 @@ impl Lvm {
             return Ok(());
         }
         let lock = self.lock(&lv::vg_name(&lv.pool));
-        let _turn = lock.lock().unwrap_or_else(PoisonError::into_inner);
+        let _turn = lock.lock();
         self.replace_tag(lv, &found, tags::TAIL, &tags::of_tail(new))
     }
 }

@@ -8,7 +8,6 @@ use std::{
     fs::{File, OpenOptions},
     io::{self, Read},
     path::Path,
-    sync::PoisonError,
 };
 
 use holdfast_model::{
@@ -333,7 +332,7 @@ impl Lvm {
     pub fn take_snapshot(&self, take: &Take) -> Result<(), StepError> {
         let vg = lv::vg_name(&take.lv.pool);
         let lock = self.lock(&vg);
-        let _turn = lock.lock().unwrap_or_else(PoisonError::into_inner);
+        let _turn = lock.lock();
         if !self.is_ours(&vg)? {
             return Err(foreign(&vg));
         }

@@ -11,12 +11,13 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     fs,
     path::{Path, PathBuf},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
     thread,
     time::{Duration, Instant},
 };
 
 use holdfast_model::step::{StepClass, StepError, errors::refused};
+use parking_lot::{Mutex, MutexGuard};
 
 use super::{DEADLINE, Lvm, site::Site};
 use crate::{
@@ -54,7 +55,7 @@ pub(super) struct FullChecks(Arc<Mutex<BTreeMap<String, FullCheck>>>);
 
 impl FullChecks {
     fn all(&self) -> MutexGuard<'_, BTreeMap<String, FullCheck>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     fn is_ours(&self, metadata: &str) -> bool {

@@ -1,7 +1,7 @@
 //! Zeroing freed extents. All state is in LVM's tags, and is written before the extents are freed, so that a
 //! crash at any point only repeats work. See docs/internals/wipe.md.
 
-use std::{path::Path, sync::PoisonError, time::Duration};
+use std::{path::Path, time::Duration};
 
 use holdfast_model::{
     step::{StepError, errors::refused},
@@ -82,7 +82,7 @@ impl Lvm {
 
     /// The PV arguments that keep a thick copy off dirty devices, and on `wanted` if that is given.
     pub(super) fn allocatable(&self, vg: &str, wanted: Option<&str>) -> Result<Vec<String>, StepError> {
-        let ours = self.ours.lock().unwrap_or_else(PoisonError::into_inner);
+        let ours = self.ours.lock();
         let Some(mut clean) = ours.get(vg).ok_or_else(|| foreign(vg))?.clean.clone() else {
             return Ok(Vec::from_iter(wanted.map(str::to_owned)));
         };

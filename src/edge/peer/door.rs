@@ -1,10 +1,8 @@
 //! Who may wait in a handshake: strangers take no places of members, and nobody those of all others.
 
-use std::{
-    collections::BTreeMap,
-    net::IpAddr,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-};
+use std::{collections::BTreeMap, net::IpAddr, sync::Arc};
+
+use parking_lot::{Mutex, MutexGuard};
 
 use super::types::{MAX_HANDSHAKES, MAX_HANDSHAKES_FROM_ONE};
 
@@ -20,7 +18,7 @@ struct Waiting {
 
 impl Door {
     fn lock(&self) -> MutexGuard<'_, Waiting> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     /// A place for a connection, or why there is none. `is_member`: it comes from the address of a member.

@@ -9,7 +9,7 @@ use std::{
     net::{IpAddr, SocketAddr, TcpListener},
     os::fd::AsRawFd,
     sync::{
-        Arc, Condvar, Mutex, MutexGuard, PoisonError,
+        Arc,
         atomic::{AtomicBool, AtomicUsize, Ordering},
         mpsc::{Receiver, SyncSender, sync_channel},
     },
@@ -23,6 +23,7 @@ use nix::sys::{
         sockopt::{Ipv6V6Only, ReuseAddr},
     },
 };
+use parking_lot::{Condvar, Mutex, MutexGuard};
 
 use super::{
     channel::{Channel, Closer, Identity},
@@ -257,8 +258,7 @@ impl Drop for Links {
 
 impl Shared {
     pub(super) fn lock(&self) -> MutexGuard<'_, State> {
-        // Each change of the state is complete by itself, so a thread that panicked left it whole.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     /// This box's own key pairs, the one that counts first.
@@ -322,7 +322,7 @@ impl Shared {
             }
             let Some(old) = state.links.get_mut(name) else { break };
             old.cut("a new connection replaces the old one");
-            state = self.changed.wait(state).unwrap_or_else(PoisonError::into_inner);
+            self.changed.wait(&mut state);
         }
         state.last_id += 1;
         let id = state.last_id;
@@ -371,7 +371,7 @@ impl Shared {
             if !wanted || left.is_zero() {
                 return wanted;
             }
-            state = self.changed.wait_timeout(state, left).unwrap_or_else(PoisonError::into_inner).0;
+            self.changed.wait_for(&mut state, left);
         }
     }
 }

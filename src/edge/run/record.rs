@@ -13,7 +13,6 @@ use std::{
     os::unix::fs::{DirBuilderExt, OpenOptionsExt},
     path::{Path, PathBuf},
     sync::{
-        Mutex, PoisonError,
         atomic::{AtomicBool, Ordering},
         mpsc::{Receiver, SyncSender, TrySendError, sync_channel},
     },
@@ -22,6 +21,7 @@ use std::{
 };
 
 use holdfast_model::refusal::quote;
+use parking_lot::Mutex;
 
 use super::{Ended, without_secrets};
 
@@ -218,7 +218,7 @@ impl Recorder {
 impl Drop for Recorder {
     fn drop(&mut self) {
         self.queue = None;
-        let thread = self.written.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let thread = self.written.lock().take();
         if let Some((written, thread)) = thread
             && written.recv_timeout(STOP_WITHIN).is_ok()
         {

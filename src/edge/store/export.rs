@@ -26,13 +26,12 @@ use super::{
     record,
     types::{Records, StoreError, io_error},
 };
+use crate::replace;
 
 /// Newest first.
 const NAMES: [&str; 3] = ["export.txt", "export.1", "export.2"];
-const TEMPORARY: &str = "export.tmp";
 /// What tells how old the store has to be at least: an export of just that.
 const NEWEST: &str = "newest.txt";
-const NEWEST_TEMPORARY: &str = "newest.tmp";
 /// Of the format; another one is refused.
 const VERSION: u32 = 1;
 /// Longest file that is read, in bytes: hundreds of times a large cluster's.
@@ -50,21 +49,16 @@ pub fn export_paths(dir: &Path) -> Vec<PathBuf> {
 /// `Io`; the newest of the older exports is then still readable under one of its names.
 pub fn write_export(dir: &Path, records: &Records) -> Result<(), StoreError> {
     fs::DirBuilder::new().recursive(true).mode(0o700).create(dir).map_err(io_error("create", dir))?;
-    let temporary = dir.join(TEMPORARY);
-    let written = write_synced(&temporary, render(records).as_bytes());
-    if written.is_err() {
-        // On a full disk its bytes are better free; that it could not be written is what is reported.
-        let _ = fs::remove_file(&temporary);
-    }
-    written?;
     let paths = export_paths(dir);
-    for pair in paths.windows(2).rev() {
-        if pair[0].exists() {
-            fs::rename(&pair[0], &pair[1]).map_err(io_error("rename", &pair[0]))?;
-        }
-    }
-    fs::rename(&temporary, &paths[0]).map_err(io_error("rename", &temporary))?;
-    sync_dir(dir)
+    let move_down = || {
+        paths
+            .windows(2)
+            .rev()
+            .filter(|pair| pair[0].exists())
+            .try_for_each(|pair| fs::rename(&pair[0], &pair[1]))
+    };
+    replace::durably_after(&paths[0], render(records), replace::PRIVATE, move_down)
+        .map_err(io_error("write", &paths[0]))
 }
 
 /// Notes that the store in `dir` is at least as new as `records`, which are but what says so; on disk when it
@@ -73,9 +67,8 @@ pub fn write_export(dir: &Path, records: &Records) -> Result<(), StoreError> {
 /// # Errors
 /// `Io`; the note before it is then still there.
 pub(super) fn write_newest(dir: &Path, records: &Records) -> Result<(), StoreError> {
-    let temporary = dir.join(NEWEST_TEMPORARY);
-    write_synced(&temporary, render(records).as_bytes())?;
-    super::dir::rename_synced(&temporary, &dir.join(NEWEST), dir)
+    let path = dir.join(NEWEST);
+    replace::durably(&path, render(records), replace::PRIVATE).map_err(io_error("write", &path))
 }
 
 /// What was noted last; None: nothing.
@@ -94,14 +87,6 @@ pub(super) fn remove_newest(dir: &Path) -> Result<(), StoreError> {
         Err(error) if error.kind() != std::io::ErrorKind::NotFound => Err(io_error("remove", &path)(error)),
         Ok(()) | Err(_) => sync_dir(dir),
     }
-}
-
-fn write_synced(path: &Path, bytes: &[u8]) -> Result<(), StoreError> {
-    // Keys and links' secrets are in it.
-    let opened = fs::OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(path);
-    let mut file = opened.map_err(io_error("create", path))?;
-    file.write_all(bytes).map_err(io_error("write", path))?;
-    file.sync_all().map_err(io_error("sync", path))
 }
 
 /// Reads one export back.
@@ -185,7 +170,7 @@ fn unescape(text: &str) -> Option<Vec<u8>> {
         rest = tail;
         if first == b'\\' {
             let (escape, tail) = rest.split_at_checked(3)?;
-            bytes.extend(hex::bytes(escape.strip_prefix(b"x")?)?);
+            bytes.extend(hex::decode(escape.strip_prefix(b"x")?).ok()?);
             rest = tail;
         } else {
             bytes.push(first);

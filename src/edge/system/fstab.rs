@@ -23,6 +23,7 @@ use holdfast_model::{
 };
 
 use super::{mountinfo::Mount, mounts::drbd_minor, setup::foreign};
+use crate::replace;
 
 /// Not in /var, which may be unmounted when generators run.
 const TAGS: &str = "etc/drbd.d/holdfast-fstab-tags";
@@ -135,7 +136,7 @@ fn update_tags(root: &Path, fstab: &str, mounts: &[Mount]) -> io::Result<()> {
     } else if new.0.is_empty() {
         fs::remove_file(path)
     } else {
-        replace(&path, &new.text())
+        replace::durably(&path, new.text(), replace::PUBLIC)
     }
 }
 
@@ -158,16 +159,6 @@ fn tagged_volume(
         .device(chosen)
         .filter(|device| matches!(device, Device::Volume(..)))
         .map(|device| device.link())
-}
-
-/// The next boot reads it, also after a power cut.
-fn replace(path: &Path, text: &str) -> io::Result<()> {
-    let temporary = path.with_extension("new");
-    let mut file = fs::File::create(&temporary)?;
-    file.write_all(text.as_bytes())?;
-    file.sync_all()?;
-    fs::rename(temporary, path)?;
-    path.parent().map_or(Ok(()), |dir| fs::File::open(dir)?.sync_all())
 }
 
 #[cfg(test)]

@@ -3,6 +3,7 @@
 use std::{fs, io, path::PathBuf};
 
 use nix::sys::stat::{major, makedev, minor};
+use procfs_core::process::MountInfo;
 
 /// One line.
 pub struct Mount {
@@ -44,19 +45,17 @@ pub fn parse(text: &str) -> Vec<Mount> {
 }
 
 fn parse_line(line: &str) -> Option<Mount> {
-    let fields: Vec<_> = line.split(' ').collect();
-    let [id, parent, number, _root, place, options, rest @ ..] = &fields[..] else { return None };
-    let of_filesystem =
-        |nr| rest.iter().copied().skip_while(|field| *field != "-").nth(nr).unwrap_or_default();
-    let (major, minor) = number.split_once(':')?;
+    let line = MountInfo::from_line(line).ok()?;
+    let (major, minor) = line.majmin.split_once(':')?;
+    let escaped_place = line.mount_point.to_str()?.to_owned();
     Some(Mount {
-        id: id.parse().ok()?,
-        parent: parent.parse().ok()?,
+        id: line.mnt_id.try_into().ok()?,
+        parent: line.pid.try_into().ok()?,
         device: makedev(major.parse().ok()?, minor.parse().ok()?),
-        place: place.replace("\\040", " ").replace("\\134", "\\").into(),
-        escaped_place: (*place).to_owned(),
-        kind: of_filesystem(1).to_owned(),
-        source: of_filesystem(2).to_owned(),
-        refuses_writes: options.starts_with("rw") && of_filesystem(3).starts_with("ro"),
+        place: escaped_place.replace("\\040", " ").replace("\\134", "\\").into(),
+        escaped_place,
+        refuses_writes: line.mount_options.contains_key("rw") && line.super_options.contains_key("ro"),
+        kind: line.fs_type,
+        source: line.mount_source.unwrap_or_default(),
     })
 }

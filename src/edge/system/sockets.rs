@@ -10,14 +10,10 @@ use std::{
     path::Path,
 };
 
-const ESTABLISHED: u8 = 1;
-const LISTENING: u8 = 10;
-
-struct Socket {
-    local: SocketAddr,
-    remote: SocketAddr,
-    state: u8,
-}
+use procfs_core::{
+    ExplicitSystemInfo, FromBufReadSI,
+    net::{TcpNetEntries, TcpNetEntry, TcpState},
+};
 
 /// The addresses on which this port is open.
 pub fn listeners(port: u16) -> Vec<IpAddr> {
@@ -27,35 +23,33 @@ pub fn listeners(port: u16) -> Vec<IpAddr> {
 /// All listening sockets, from the `proc` below `root`.
 pub fn listening(root: &Path) -> impl Iterator<Item = SocketAddr> {
     // Listeners come first, so the connections of a busy box are not read.
-    tables(root).flat_map(|table| table.take_while(|it| it.state == LISTENING)).map(|it| it.local)
+    tables(root)
+        .flat_map(|table| table.take_while(|it| it.state == TcpState::Listen))
+        .map(|it| canonical(it.local_address))
 }
 
 /// The other ends of a server's connections.
 pub fn clients(server: SocketAddr) -> BTreeSet<SocketAddr> {
     tables(Path::new("/"))
         .flatten()
-        .filter(|it| it.state == ESTABLISHED && it.local == server)
-        .map(|it| it.remote)
+        .filter(|it| it.state == TcpState::Established && canonical(it.local_address) == server)
+        .map(|it| canonical(it.remote_address))
         .collect()
 }
 
-fn tables(root: &Path) -> impl Iterator<Item = impl Iterator<Item = Socket>> {
+fn tables(root: &Path) -> impl Iterator<Item = impl Iterator<Item = TcpNetEntry>> {
     let files = ["proc/net/tcp", "proc/net/tcp6"].into_iter().flat_map(|file| File::open(root.join(file)));
     files.map(|file| BufReader::new(file).lines().map_while(Result::ok).filter_map(|line| socket(&line)))
 }
 
-fn socket(line: &str) -> Option<Socket> {
-    let mut fields = line.split_whitespace().skip(1);
-    let (local, remote) = (address(fields.next()?)?, address(fields.next()?)?);
-    Some(Socket { local, remote, state: u8::from_str_radix(fields.next()?, 16).ok()? })
+/// The library reads whole tables, so each line becomes one, below an empty header.
+fn socket(line: &str) -> Option<TcpNetEntry> {
+    let is_little_endian = cfg!(target_endian = "little");
+    let machine =
+        ExplicitSystemInfo { boot_time_secs: 0, ticks_per_second: 0, page_size: 0, is_little_endian };
+    TcpNetEntries::from_buf_read(format!("\n{line}").as_bytes(), &machine).ok()?.0.pop()
 }
 
-fn address(field: &str) -> Option<SocketAddr> {
-    let (words, port) = field.split_once(':')?;
-    let word = |at| Some(u32::from_str_radix(words.get(at..at + 8)?, 16).ok()?.to_ne_bytes());
-    let ip = match words.len() {
-        8 => IpAddr::from(word(0)?),
-        _ => <[u8; 16]>::try_from([word(0)?, word(8)?, word(16)?, word(24)?].as_flattened()).ok()?.into(),
-    };
-    Some(SocketAddr::new(ip.to_canonical(), u16::from_str_radix(port, 16).ok()?))
+fn canonical(address: SocketAddr) -> SocketAddr {
+    SocketAddr::new(address.ip().to_canonical(), address.port())
 }

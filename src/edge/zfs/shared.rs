@@ -5,7 +5,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     fs,
-    sync::{Arc, PoisonError},
+    sync::Arc,
     time::{Duration, Instant},
 };
 
@@ -102,7 +102,7 @@ pub(super) fn child(backing: &Backing, pool: &PoolName) -> String {
 impl Zfs {
     /// The result of the last search.
     pub(super) fn datasets(&self) -> Arc<Datasets> {
-        Arc::clone(&self.datasets.lock().unwrap_or_else(PoisonError::into_inner))
+        Arc::clone(&self.datasets.lock())
     }
 
     /// The datasets that a pool could share, as [`Zfs::vgs`] last found them.
@@ -131,7 +131,7 @@ impl Zfs {
         let said = BTreeMap::from_iter(foreign_zpools().into_iter().map(ask));
         let found = Datasets::parse(&String::from_iter(said.values().map(String::as_str)));
         let times = Some((begun, Instant::now() + FRESH_FOR.max(begun.elapsed() * 10)));
-        let mut last = self.datasets.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last = self.datasets.lock();
         if last.times < times {
             *last = Arc::new(Datasets { said, times, ..found });
         }

@@ -1,22 +1,16 @@
 //! Times as people write them.
 
+use time::{Date, Month, UtcDateTime};
+
 use super::typed::Number;
 use crate::refusal::{Errno, Refusal, quote};
 
-/// Seconds since 1970 as UTC: `2026-03-01T12:00:00Z`.
+/// Seconds since 1970 as UTC: `2026-03-01T12:00:00Z`. The last is that of the year 9999.
 pub fn utc(seconds: u64) -> String {
-    let (days, rest) = (seconds / 86_400, seconds % 86_400);
-    // The Gregorian calendar repeats every 400 years of 146097 days; counted from 1 March, leap days come
-    // last in a year.
-    let shifted = days + 719_468;
-    let (era, day_of_era) = (shifted / 146_097, shifted % 146_097);
-    let year_of_era = (day_of_era - day_of_era / 1_460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
-    let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-    let month_from_march = (5 * day_of_year + 2) / 153;
-    let day = day_of_year - (153 * month_from_march + 2) / 5 + 1;
-    let month = if month_from_march < 10 { month_from_march + 3 } else { month_from_march - 9 };
-    let year = era * 400 + year_of_era + u64::from(month <= 2);
-    let (hour, minute, second) = (rest / 3_600, rest / 60 % 60, rest % 60);
+    let at = i64::try_from(seconds).ok().and_then(|seconds| UtcDateTime::from_unix_timestamp(seconds).ok());
+    let at = at.unwrap_or(UtcDateTime::MAX);
+    let ((year, month, day), (hour, minute, second)) = (at.to_calendar_date(), at.as_hms());
+    let month = u8::from(month);
     format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}Z")
 }
 
@@ -34,7 +28,7 @@ pub fn end_of(text: &str) -> Option<u64> {
     let (time, zone) = time.split_at(time.find(['+', '-']).unwrap_or(time.len()));
 
     let day = match two_digit_numbers(date, '-')?[..] {
-        [century, year, month, day] => day_number(century * 100 + year, month, day)?,
+        [century, year, month, day] => midnight(century * 100 + year, month, day)?,
         _ => return None,
     };
     let second = match two_digit_numbers(time.trim(), ':')?[..] {
@@ -50,7 +44,7 @@ pub fn end_of(text: &str) -> Option<u64> {
         _ => return None,
     };
 
-    let local = day * 86_400 + second;
+    let local = day + second;
     if zone.starts_with('-') { Some(local + offset) } else { local.checked_sub(offset) }
 }
 
@@ -62,12 +56,11 @@ fn two_digit_numbers(text: &str, separator: char) -> Option<Vec<u64>> {
     text.split(separator).flat_map(|part| part.as_bytes().chunks(2)).map(number).collect()
 }
 
-/// Days since 1970: the inverse of [`utc`], which also tells whether the date exists.
-fn day_number(year: u64, month: u64, day: u64) -> Option<u64> {
-    let (years, month_from_march) = (year.checked_sub(u64::from(month <= 2))?, (month + 9) % 12);
-    let days = 365 * years + years / 4 - years / 100 + years / 400 + (153 * month_from_march + 2) / 5 + day;
-    let days = days.checked_sub(719_469)?;
-    utc(days * 86_400).starts_with(&format!("{year:04}-{month:02}-{day:02}")).then_some(days)
+/// The first second of a day, since 1970. None if there is no such date.
+fn midnight(year: u64, month: u64, day: u64) -> Option<u64> {
+    let month = Month::try_from(u8::try_from(month).ok()?).ok()?;
+    let date = Date::from_calendar_date(year.try_into().ok()?, month, day.try_into().ok()?).ok()?;
+    date.midnight().as_utc().unix_timestamp().try_into().ok()
 }
 
 /// Seconds in each unit of a span of time, the largest first.

@@ -133,7 +133,7 @@ fn escape(text: &str) -> PercentEncode<'_> {
 
 fn unescape(text: &str) -> Option<String> {
     // The decoder would pass a malformed escape through.
-    text.split('%').skip(1).try_for_each(|part| hex::bytes(part.get(..2)?).map(drop))?;
+    text.split('%').skip(1).try_for_each(|part| hex::decode(part.get(..2)?).map(drop).ok())?;
     percent_decode_str(text).decode_utf8().ok().map(String::from)
 }
 

@@ -85,7 +85,7 @@ impl Token {
         let length = length.map_err(|_| TokenError::TooLong { what: "the list of addresses" })?;
         body[..LENGTH_BYTES].copy_from_slice(&length.to_be_bytes());
         body.extend(crc32fast::hash(&body).to_be_bytes());
-        Ok(format!("{PREFIX}{}", hex::text(&body)))
+        Ok(format!("{PREFIX}{}", hex::encode(body)))
     }
 
     /// Reads a token; spaces around it and capitals do not matter.

@@ -7,13 +7,13 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     fs::{self, File},
     io::{self, Read, Write},
-    os::unix::fs::FileTypeExt,
+    os::unix::fs::{FileTypeExt, PermissionsExt},
     path::Path,
     thread::sleep,
     time::{Duration, Instant},
 };
 
-use holdfast_edge::stream::is_stream;
+use holdfast_edge::{replace, stream::is_stream};
 use holdfast_model::{
     refusal::quote,
     util::ascii,
@@ -173,15 +173,13 @@ fn save(file: &str, text: &str) -> io::Result<()> {
         return writeln!(File::create(file)?, "{text}");
     }
     let file = fs::canonicalize(file).unwrap_or_else(|_| file.into());
-    let beside = file.with_extension(format!("new{}", std::process::id()));
-    let mut new = File::create_new(&beside)?;
-    let mut fill = || {
-        there.as_ref().map_or(Ok(()), |there| new.set_permissions(there.permissions()))?;
-        writeln!(new, "{text}")?;
-        new.sync_all()?;
-        fs::rename(&beside, &file)
-    };
-    fill().inspect_err(|_| drop(fs::remove_file(&beside)))
+    let kept = there.map(|there| there.permissions());
+    replace::durably(
+        &file,
+        format!("{text}\n"),
+        kept.as_ref().map_or(replace::PUBLIC, PermissionsExt::mode),
+    )?;
+    kept.map_or(Ok(()), |kept| fs::set_permissions(&file, kept))
 }
 
 fn unfit(file: &str, why: &str) -> Failure {

@@ -4,11 +4,11 @@
 
 use std::{
     path::PathBuf,
-    sync::{Mutex, PoisonError},
     time::{Duration, Instant},
 };
 
 use holdfast_model::values::size::Size;
+use parking_lot::Mutex;
 
 use crate::{
     client::{tree::read, volume::Volume},
@@ -39,7 +39,7 @@ impl Space {
 
     /// Fails if a pool is known to be nearly full. Cheap enough to call for each write.
     pub(crate) fn check(&self) -> Outcome {
-        let mut next_check = self.next_check.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut next_check = self.next_check.lock();
         if Instant::now() < *next_check {
             return Ok(());
         }

@@ -17,6 +17,7 @@ use holdfast_daemon::{
 };
 use holdfast_edge::{
     drbd::{Drbd, files, generation::JOURNAL},
+    replace,
     run::Programs,
     store::{db::Store, types::Records},
 };
@@ -71,7 +72,7 @@ pub(crate) fn run(state_dir: &Path, dir: &Path, yes: bool, lost: &[String]) -> O
     // Before the journal: until that exists, the box can still go back to DRBD 8.4.
     Losses { plan: &plan, me: &me, named: lost, pools: &survey::pools(&host)? }.check().or_else(fail)?;
 
-    files::replace(journal, &serde_json::to_string(&surveys)?).map_err(about(journal))?;
+    replace::durably(journal, serde_json::to_string(&surveys)?, replace::PRIVATE).map_err(about(journal))?;
     apply::copies(&plan, &me, lost, &host, &drbd)
         .and_then(|()| apply::records(&plan, local, &mut store, stored, state_dir))
         .and_then(|()| apply::res_files(&plan, &me, &drbd))

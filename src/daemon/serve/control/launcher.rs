@@ -1,7 +1,9 @@
 //! Starts units in batches. systemd sends every change to every waiting systemctl, so ten calls side by side
 //! cost more than twice as much as one call for ten units.
 
-use std::sync::{Mutex, PoisonError, mpsc};
+use std::sync::mpsc;
+
+use parking_lot::Mutex;
 
 use crate::serve::{system::call, units::DEADLINE};
 
@@ -16,7 +18,7 @@ pub(super) struct Launcher {
 impl Launcher {
     /// Starts it together with those that other threads wait for. An error may concern any of them.
     pub fn start(&self, unit: &str) -> Outcome {
-        let waiting = || self.waiting.lock().unwrap_or_else(PoisonError::into_inner);
+        let waiting = || self.waiting.lock();
         let (tell, told) = mpsc::channel();
         waiting().push((unit.to_owned(), tell));
         let _turn = self.turn.lock();

@@ -7,13 +7,14 @@ use std::{
     collections::BTreeMap,
     fs, io,
     path::{Path, PathBuf},
-    sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError},
+    sync::{Arc, OnceLock},
     thread,
     time::{Duration, Instant},
 };
 
 use holdfast_model::service::{Config, Phase, Unit};
 use nix::sys::inotify::{AddWatchFlags, InitFlags, Inotify};
+use parking_lot::{Mutex, MutexGuard};
 
 use super::guest_checks;
 use crate::serve::{
@@ -101,7 +102,7 @@ impl Observer {
     }
 
     fn lacks(&self) -> MutexGuard<'_, BTreeMap<String, Lacks>> {
-        self.lacks.lock().unwrap_or_else(PoisonError::into_inner)
+        self.lacks.lock()
     }
 
     pub fn look(self: &Arc<Self>) -> Result<BTreeMap<String, Unit>, String> {
@@ -139,7 +140,7 @@ impl Observer {
         }
         let State { run, phase, why, stuck, pinged, guest, .. } = state;
         if phase == Phase::Pending {
-            *self.started.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
+            *self.started.lock() = Some(Instant::now());
         }
         let why = why.into_iter().chain(stuck).reduce(|why, stuck| format!("{why}; {stuck}"));
         // Without a checksum, the plan writes the configuration again.
@@ -159,7 +160,7 @@ impl Observer {
 
     /// Checks an inactive service again. Some if the result differs.
     fn refresh(&self, resource: &str, before: &Lacks) -> Option<()> {
-        let is_busy = self.started.lock().ok()?.is_some_and(|at| at.elapsed() < REFRESH_EVERY);
+        let is_busy = self.started.lock().is_some_and(|at| at.elapsed() < REFRESH_EVERY);
         if is_busy && before.clause().is_none() && before.software_checked.elapsed() < 2 * RECHECK_EVERY {
             return None;
         }

@@ -5,12 +5,13 @@
 
 use std::{
     collections::BTreeMap,
-    sync::{Arc, Mutex, PoisonError},
+    sync::Arc,
     thread,
     time::{Duration, Instant},
 };
 
 use holdfast_model::values::names::DiskIdent;
+use parking_lot::Mutex;
 use serde::Deserialize;
 
 use super::{Late, record::Record};
@@ -83,7 +84,7 @@ impl Verdicts {
     /// What the disk said last. It is asked again from time to time and not waited for: `late` is called when
     /// it says something else.
     pub fn fails(&self, programs: &Arc<Programs>, record: &Record, late: Option<&Late>) -> bool {
-        let mut verdicts = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut verdicts = self.0.lock();
         let last = verdicts.get(&record.ident());
         let fails = last.is_some_and(|last| last.fails);
         if last.is_none_or(|last| last.asked.elapsed() >= EVERY) {
@@ -92,7 +93,7 @@ impl Verdicts {
             let (device, ident) = (record.device.clone(), record.ident());
             let ask = move || {
                 let answer = is_failing(&programs, &device);
-                let mut verdicts = verdicts.lock().unwrap_or_else(PoisonError::into_inner);
+                let mut verdicts = verdicts.lock();
                 let Some(last) = verdicts.get_mut(&ident) else { return };
                 let is_new = last.take(answer);
                 drop(verdicts);

@@ -10,12 +10,13 @@ use std::{
     io::{BufRead, BufReader, Read},
     path::PathBuf,
     process::Child,
-    sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
     thread,
     time::{Duration, Instant},
 };
 
 use holdfast_model::drbd::{DrbdVersion, Resource};
+use parking_lot::{Condvar, Mutex, MutexGuard};
 
 use super::{Event, Model, parse_line};
 use crate::run::{Recorder, start_talker};
@@ -60,7 +61,7 @@ struct State {
 
 impl Shared {
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 }
 
@@ -124,8 +125,7 @@ impl Drop for EventStream {
             log::debug!("drbdsetup events2 cannot be killed: {error}");
         }
         self.shared.changed.notify_all();
-        let waited = self.shared.changed.wait_timeout_while(state, STOP_LIMIT, |state| !state.stopped);
-        if waited.is_ok_and(|(_, timeout)| timeout.timed_out()) {
+        if self.shared.changed.wait_while_for(&mut state, |state| !state.stopped, STOP_LIMIT).timed_out() {
             log::warn!("drbdsetup events2 was killed but has not exited: abandoning it");
         }
     }
@@ -160,7 +160,7 @@ impl Follower {
             (self.on)(StreamEvent::Lost(why));
             let until = Instant::now() + pause;
             let is_waiting = |state: &mut State| !state.stopping && Instant::now() < until;
-            drop(self.shared.changed.wait_timeout_while(self.shared.lock(), pause, is_waiting));
+            self.shared.changed.wait_while_for(&mut self.shared.lock(), is_waiting, pause);
             pause = (pause * 2).min(LONGEST_PAUSE);
         }
         self.recorder = None; // who waits for the end finds all lines written

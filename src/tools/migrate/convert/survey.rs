@@ -12,7 +12,7 @@ use std::{
 
 use holdfast_core::node::Facts;
 use holdfast_daemon::{host::Host, own_store::Local};
-use holdfast_edge::drbd::files;
+use holdfast_edge::{drbd::files, replace};
 use holdfast_model::{
     intent::{Intent, Record},
     report::{Known, Source, Vg},
@@ -150,7 +150,7 @@ pub(super) fn collect(
     }
     if !yes {
         let path = dir.join(format!("{}.survey", own.on));
-        files::replace(&path, &serde_json::to_string(&own)?).map_err(about(&path))?;
+        replace::durably(&path, serde_json::to_string(&own)?, replace::PRIVATE).map_err(about(&path))?;
     }
     surveys.insert(own.on.clone(), own);
     Ok(surveys)

@@ -9,7 +9,6 @@ use std::{
     ops::Range,
     os::unix::fs::{FileExt, OpenOptionsExt},
     panic::resume_unwind,
-    sync::{Mutex, PoisonError},
     thread,
 };
 
@@ -20,6 +19,7 @@ use nix::{
     libc,
     unistd::{Whence, lseek},
 };
+use parking_lot::Mutex;
 
 use super::{
     qemu::path_of,
@@ -169,7 +169,7 @@ pub(super) fn copy(
 ) -> Result<u64, Failure> {
     let reader =
         Mutex::new(Reader { source, pipe: source.head.as_slice().chain(&source.file), left: 0..bytes });
-    let lock = || reader.lock().unwrap_or_else(PoisonError::into_inner);
+    let lock = || reader.lock();
     let next = |buffer: &mut [u8]| {
         let mut reader = lock();
         report(reader.left.start).and_then(|()| reader.next(buffer))

@@ -11,6 +11,7 @@ use std::{
 };
 
 use holdfast_api::{Local, linstor::Cluster};
+use holdfast_edge::replace;
 use holdfast_model::{refusal::Errno, values::properties::Owner, wish::Wish};
 use holdfast_tree::inventory::{Inventory, Scope, Volume};
 use serde::{Deserialize, Serialize};
@@ -137,12 +138,7 @@ impl Job {
     }
 
     pub fn save(&self) -> Outcome {
-        let (path, new) = (self.dir.join(JOURNAL), self.dir.join(JOURNAL).with_extension("new"));
-        let mut file = File::options().write(true).create(true).truncate(true).mode(0o600).open(&new)?;
-        file.write_all(&serde_json::to_vec(&self.journal)?)?;
-        file.sync_all()?;
-        fs::rename(new, path)?;
-        Ok(File::open(&self.dir)?.sync_all()?)
+        Ok(replace::durably(&self.dir.join(JOURNAL), serde_json::to_vec(&self.journal)?, replace::PRIVATE)?)
     }
 
     /// Commits, and retries while the leader waits for the boxes.
