@@ -6,6 +6,7 @@
 
 pub mod aliases;
 mod cluster;
+mod group;
 pub mod growth_history;
 mod guest;
 pub mod set;
@@ -41,8 +42,9 @@ use super::{
 };
 
 pub use cluster::{
-    Cluster, DiskWish, Duty, Group, Member, PAUSE_MAX_S, PAUSE_S, Pool, PoolKind, is_majority_of_use, moved,
+    Cluster, DiskWish, Duty, Member, PAUSE_MAX_S, PAUSE_S, Pool, PoolKind, is_majority_of_use, moved,
 };
+pub use group::{Group, GroupChange};
 pub use snapshot::{Back, Copies, LiveClone, Round, Snapshot, SnapshotState, Taken};
 pub use tally::Tally;
 pub use verify::{VerifyPass, VerifyRange};

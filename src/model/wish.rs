@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::{
     backup::BackupWish,
     drbd::{bitmaps::Peers, options::Options},
-    intent::{Checking, Duty, Group, Member, Place, PoolKind, Record, Round, Volume},
+    intent::{Checking, Duty, GroupChange, Member, Place, PoolKind, Record, Round, Volume},
     level,
     storage::wipe::Wipe,
     values::{
@@ -160,64 +160,6 @@ impl VolumeChange {
             Some((on, false)) => drop(to.clients.remove(on)),
             None => {}
         }
-    }
-}
-
-/// Defaults of a group that one write changes.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct GroupChange {
-    /// `replicas`
-    pub replicas: Option<u8>,
-    /// `pool`
-    pub pool: Option<PoolName>,
-    /// `options`
-    pub options: Option<Options>,
-    /// `spread`
-    pub spread: Option<Spread>,
-    /// `check-every`, in seconds; 0: never.
-    pub check_every_s: Option<u64>,
-    /// `local-after`, in seconds; 0: never.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub local_after_s: Option<u64>,
-    /// `snapshot-every`, in seconds; 0: never.
-    pub snapshot_every_s: Option<u64>,
-    /// `snapshot-keep`
-    pub snapshot_keep: Option<Keep>,
-    /// `snapshot-yield`
-    pub snapshot_yields: Option<bool>,
-    /// No existing copy is removed or moved: see [`GroupChange::spare`].
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub keeps_copies: bool,
-}
-
-impl GroupChange {
-    /// Makes the group what is asked.
-    pub fn apply(&self, to: &mut Group) {
-        to.replicas = self.replicas.unwrap_or(to.replicas);
-        self.pool.iter().for_each(|pool| to.pool.clone_from(pool));
-        self.options.iter().for_each(|options| to.options.clone_from(options));
-        self.spread.iter().for_each(|spread| to.spread.clone_from(spread));
-        to.check_every_s = self.check_every_s.or(to.check_every_s);
-        to.local_after_s = self.local_after_s.or(to.local_after_s).filter(|after_s| *after_s > 0);
-        to.schedule.every_s = self.snapshot_every_s.unwrap_or(to.schedule.every_s);
-        self.snapshot_keep.iter().for_each(|keep| to.schedule.keep.clone_from(keep));
-        to.schedule.yields = self.snapshot_yields.unwrap_or(to.schedule.yields);
-    }
-
-    /// The volume with its own value for each setting of `old`, its group, whose change could cost it a copy.
-    pub fn spare(&self, old: &Group, volume: &Volume) -> Volume {
-        let mut new = volume.clone();
-        if self.replicas.is_some_and(|count| count < old.replicas) && volume.place == Place::Auto {
-            new.replicas.get_or_insert(old.replicas);
-        }
-        if self.pool.as_ref().is_some_and(|pool| *pool != old.pool) {
-            new.pool.get_or_insert_with(|| old.pool.clone());
-        }
-        if self.spread.as_ref().is_some_and(|spread| *spread != old.spread) {
-            new.spread.get_or_insert_with(|| old.spread.clone());
-        }
-        new
     }
 }
 

@@ -15,6 +15,7 @@ mod backings;
 mod backups;
 mod docs;
 pub mod document;
+mod groups;
 pub mod inventory;
 mod lines;
 mod metrics;

@@ -191,31 +191,6 @@ pub fn pool_promised(view: &View, args: &Args<'_>) -> Text {
     }))
 }
 
-pub fn group_replicas(view: &View, args: &Args<'_>) -> Text {
-    Some(args.group(view)?.replicas.to_string())
-}
-
-pub fn group_pool(view: &View, args: &Args<'_>) -> Text {
-    Some(args.group(view)?.pool.to_string())
-}
-
-pub fn group_options(view: &View, args: &Args<'_>) -> Text {
-    Some(args.group(view)?.options.to_string())
-}
-
-pub fn group_spread(view: &View, args: &Args<'_>) -> Text {
-    Some(args.group(view)?.spread.to_string())
-}
-
-pub fn group_check_every(view: &View, args: &Args<'_>) -> Text {
-    let every_s = args.group(view)?.check_every_s.unwrap_or_default();
-    Some(if every_s == 0 { "never".to_owned() } else { span_text(every_s) })
-}
-
-pub fn group_local_after(view: &View, args: &Args<'_>) -> Text {
-    Some(args.group(view)?.local_after_s.map_or_else(|| "never".to_owned(), span_text))
-}
-
 pub fn box_labels(view: &View, args: &Args<'_>) -> Text {
     Some(args.member(view)?.labels.to_string())
 }

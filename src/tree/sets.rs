@@ -2,14 +2,14 @@
 
 use holdfast_core::world::view::View;
 use holdfast_model::{
-    intent::set::SET_PROPERTY,
+    intent::{GroupChange, set::SET_PROPERTY},
     refusal::{Refusal, quote},
     values::{
         names::{GroupName, SnapshotName, VolumeName},
         properties::{Owner, Properties},
         typed::words,
     },
-    wish::{GroupChange, SnapWish, Whose, Wish},
+    wish::{SnapWish, Whose, Wish},
 };
 
 use super::{args::Args, read_volume::Text, value::invalid};

@@ -10,7 +10,7 @@ use holdfast_core::{
     },
 };
 use holdfast_model::{
-    intent::{Back, PAUSE_MAX_S, PAUSE_S, PoolKind, Snapshot, SnapshotState, Volume},
+    intent::{Back, GroupChange, PAUSE_MAX_S, PAUSE_S, PoolKind, Snapshot, SnapshotState, Volume},
     refusal::{Refusal, one_line, quote},
     values::{
         date::{span, span_text, utc},
@@ -19,7 +19,7 @@ use holdfast_model::{
         size::Size,
         typed::{Number, flag},
     },
-    wish::{GroupChange, SnapWish, Whose, Wish},
+    wish::{SnapWish, Whose, Wish},
 };
 
 use super::{

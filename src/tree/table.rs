@@ -7,7 +7,7 @@
 use holdfast_model::refusal::Errno;
 
 use super::{
-    backings, backups, docs, document, metrics, names, properties, read, read_volume,
+    backings, backups, docs, document, groups, metrics, names, properties, read, read_volume,
     row::{Act, Names, Read, Row, Target, Verb, Write},
     services, sets, snapshots, write,
 };
@@ -530,31 +530,31 @@ pub static TABLE: &[Row] = &[
         Verb::Asks(write::make_group),
         Verb::Asks(write::remove_group),
     ),
-    wish("groups/GROUP/replicas", "the number of copies", read::group_replicas, write::group_replicas),
-    wish("groups/GROUP/pool", "the pool for the group's volumes", read::group_pool, write::group_pool),
+    wish("groups/GROUP/replicas", "the number of copies", groups::replicas, groups::set_replicas),
+    wish("groups/GROUP/pool", "the pool for the group's volumes", groups::pool, groups::set_pool),
     wish(
         "groups/GROUP/options",
         "DRBD options, in the same format as a volume's",
-        read::group_options,
-        write::group_options,
+        groups::options,
+        groups::set_options,
     ),
     wish(
         "groups/GROUP/spread",
         "the failure domain that a volume's copies must not share: box, or a label like rack",
-        read::group_spread,
-        write::group_spread,
+        groups::spread,
+        groups::set_spread,
     ),
     wish(
         "groups/GROUP/check-every",
         "how often each volume is verified, one at a time: an interval like 30d, or never",
-        read::group_check_every,
-        write::group_check_every,
+        groups::check_every,
+        groups::set_check_every,
     ),
     wish(
         "groups/GROUP/local-after",
         "DRBD 9: a copy moves to a box that has used the volume without one for this long, like 10m; or never",
-        read::group_local_after,
-        write::group_local_after,
+        groups::local_after,
+        groups::set_local_after,
     ),
     wish(
         "groups/GROUP/snapshot-every",

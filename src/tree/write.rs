@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use holdfast_core::{status, world::view::View};
 use holdfast_model::{
     drbd::{bitmaps::Peers, numbers::DEVICES_MAX, options::Options},
-    intent::{Checking, Duty, Place},
+    intent::{Checking, Duty, GroupChange, Place},
     refusal::{Errno, Refusal, quote},
     storage::{claim_policy::Policy, disk::Disk, wipe::Wipe},
     util::hex,
@@ -20,7 +20,7 @@ use holdfast_model::{
         token::Token,
         typed::{flag, pairs, words},
     },
-    wish::{DeviceChange, GroupChange, KEY_LOST, Or, VolumeChange, WipeOrder, Wish},
+    wish::{DeviceChange, KEY_LOST, Or, VolumeChange, WipeOrder, Wish},
 };
 
 use super::{
@@ -38,8 +38,6 @@ const KEYS: &str = "size, devices, peers, replicas, place, pool, group, spread, 
 const BYTES_LEAST: u64 = 4 << 20;
 /// Two boxes that write at once are an exception: a day is enough for any migration.
 const TWO_PRIMARIES_MAX_S: u64 = 86_400;
-/// Copies are compared so often at most.
-const CHECK_EVERY_LEAST_S: u64 = 3_600;
 
 pub fn name(_: &View, _: &Args<'_>, value: &str) -> Wished {
     Ok(Wish::SetClusterName(ClusterName::new(value)?.into()))
@@ -421,44 +419,6 @@ pub fn kind(view: &View, args: &Args<'_>, value: &str) -> Wished {
         change.once = volume.place == Place::Auto;
     }
     Ok(Wish::ChangeVolume(name, change))
-}
-
-fn change_group(args: &Args<'_>, change: GroupChange) -> Wished {
-    Ok(Wish::ChangeGroup(GroupName::new(args.group)?, change))
-}
-
-pub fn group_replicas(_: &View, args: &Args<'_>, value: &str) -> Wished {
-    change_group(args, GroupChange { replicas: Some(parse_replicas(value)?), ..GroupChange::default() })
-}
-
-pub fn group_pool(_: &View, args: &Args<'_>, value: &str) -> Wished {
-    change_group(args, GroupChange { pool: Some(PoolName::new(value)?), ..GroupChange::default() })
-}
-
-pub fn group_options(_: &View, args: &Args<'_>, value: &str) -> Wished {
-    change_group(args, GroupChange { options: Some(Options::parse(value)?), ..GroupChange::default() })
-}
-
-pub fn group_spread(_: &View, args: &Args<'_>, value: &str) -> Wished {
-    change_group(args, GroupChange { spread: Some(Spread::parse(value)?), ..GroupChange::default() })
-}
-
-pub fn group_check_every(_: &View, args: &Args<'_>, value: &str) -> Wished {
-    let check_every_s = match span_or_off(value, "never")? {
-        Some(seconds) if seconds < CHECK_EVERY_LEAST_S => {
-            return Err(invalid(format!(
-                "{} is too often: verification reads every copy in full; write 1h or more",
-                quote(value)
-            )));
-        }
-        every => Some(every.unwrap_or_default()),
-    };
-    change_group(args, GroupChange { check_every_s, ..GroupChange::default() })
-}
-
-pub fn group_local_after(_: &View, args: &Args<'_>, value: &str) -> Wished {
-    let after_s = span_or_off(value, "never")?.unwrap_or_default();
-    change_group(args, GroupChange { local_after_s: Some(after_s), ..GroupChange::default() })
 }
 
 pub fn disk_pool(view: &View, args: &Args<'_>, value: &str) -> Wished {

@@ -14,9 +14,9 @@ use holdfast_model::{
         vote::{Grant, VoteMessage},
     },
     intent::{
-        Assignment, Back, Change, Check, Checking, Cluster, Copies, DiskWish, Duty, Group, Leg, LiveClone,
-        Member, Place, Pool, PoolKind, Record, Removal, Removed, Snapshot, SnapshotState, Stamp, Taken, Txn,
-        Volume,
+        Assignment, Back, Change, Check, Checking, Cluster, Copies, DiskWish, Duty, Group, GroupChange, Leg,
+        LiveClone, Member, Place, Pool, PoolKind, Record, Removal, Removed, Snapshot, SnapshotState, Stamp,
+        Taken, Txn, Volume,
     },
     message::Message,
     refusal::{Errno, Refusal},
@@ -38,7 +38,7 @@ use holdfast_model::{
         schedule::Schedule,
         size::Size,
     },
-    wish::{DeviceChange, GroupChange, Or, Request, SnapWish, VolumeChange, Whose, WipeOrder, Wish},
+    wish::{DeviceChange, Or, Request, SnapWish, VolumeChange, Whose, WipeOrder, Wish},
 };
 use holdfast_testkit::random::Random;
 
@@ -437,19 +437,13 @@ pub fn record(random: &mut Random) -> Record {
         1 => Record::Member(member(random)),
         2 => Record::Pool(Pool { kind: kind(random), ..Pool::new(pool(random)) }),
         3 => Record::Group(Group {
-            name: group_name(random),
-            id: None,
-            replicas: random.below(4) as u8,
-            pool: pool(random),
             options: word(random, &OPTIONS),
             spread: spread(random),
             check_every_s: Some(random.any()),
             local_after_s: maybe(random, Random::any),
             schedule: Schedule { every_s: random.number(), yields: random.one_in(2), ..Schedule::default() },
-            backup: None,
-            backup_secrets: Default::default(),
-            operators: None,
             properties: properties(random),
+            ..Group::new(group_name(random), random.below(4) as u8, pool(random))
         }),
         4 => Record::Disk(DiskWish {
             on: on(random),

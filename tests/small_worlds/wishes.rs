@@ -15,14 +15,14 @@ use holdfast_model::{
         ConnectionState, Device, DiskState, ReplicationState, Resource, Role,
         numbers::{MINOR_FIRST, PORT_FIRST},
     },
-    intent::*,
+    intent::{GroupChange, *},
     report::{Known, Lv, Report, Vg},
     storage::{
         disk::{Disk, Standing},
         lv,
     },
     values::{names::*, size::Size},
-    wish::{GroupChange, Or, VolumeChange, WipeOrder, Wish},
+    wish::{Or, VolumeChange, WipeOrder, Wish},
 };
 
 use super::{

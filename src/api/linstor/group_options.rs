@@ -5,9 +5,9 @@
 
 use holdfast_model::{
     drbd::options::Options,
-    intent::Group,
+    intent::{Group, GroupChange},
     values::properties::Properties,
-    wish::{GroupChange, Wish},
+    wish::Wish,
 };
 use holdfast_tree::inventory::Inventory;
 

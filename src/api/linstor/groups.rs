@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use holdfast_model::{
-    intent::Group,
+    intent::{Group, GroupChange},
     values::properties::{Owner, Properties},
-    wish::{GroupChange, Wish},
+    wish::Wish,
 };
 use holdfast_tree::inventory::{Inventory, Scope};
 use serde_json::{Value, json};

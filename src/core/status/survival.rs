@@ -7,14 +7,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_model::{
     drbd::DrbdVersion,
-    intent::{Assignment, Intent, Volume},
+    intent::{Assignment, GroupChange, Intent, Volume},
     layout::{Domain, Layout},
     step::lane,
     values::{
         labels::Spread,
         names::{BoxName, LabelName, PoolName},
     },
-    wish::{GroupChange, Or, VolumeChange, Wish},
+    wish::{Or, VolumeChange, Wish},
 };
 
 use super::{

@@ -2,14 +2,13 @@
 
 use holdfast_model::{
     drbd::bitmaps::Peers,
-    intent::{Change, Group, Intent, Record, Removed, Txn, Volume},
+    intent::{Change, Group, GroupChange, Intent, Record, Removed, Txn, Volume},
     refusal::{Errno, Refusal},
     values::{
         names::{BoxName, GroupName},
         properties::Properties,
         typed::check_is_no_word,
     },
-    wish::GroupChange,
 };
 
 use super::{copies, find_group, find_pool, limits, put, put_changed, refuse, volume};
