@@ -6,6 +6,7 @@
 
 pub mod aliases;
 mod cluster;
+mod fencing;
 mod group;
 pub mod growth_history;
 mod guest;
@@ -44,6 +45,7 @@ use super::{
 pub use cluster::{
     Cluster, DiskWish, Duty, Member, PAUSE_MAX_S, PAUSE_S, Pool, PoolKind, is_majority_of_use, moved,
 };
+pub use fencing::Fencing;
 pub use group::{Group, GroupChange};
 pub use snapshot::{Back, Copies, LiveClone, Round, Snapshot, SnapshotState, Taken};
 pub use tally::Tally;

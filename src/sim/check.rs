@@ -261,7 +261,7 @@ impl World {
                 let spared = self.replicas(&a.id).any(|(on, lv)| !hit(on, lv) && stays(on));
                 let primary = self.kernels.look(at, &a.resource).filter(|r| r.role == Role::Primary);
                 let seen = |r: Resource| r.peers.values().all(|p| p.connection == ConnectionState::Connected);
-                let votes = self.version.is_9() || a.fenced;
+                let votes = self.version.is_9() || a.is_fenced();
                 let safe = primary.is_none_or(|r| votes && seen(r));
                 let left = || self.replicas(&a.id).filter(|(on, lv)| !hit(*on, lv)).map(|(on, _)| on);
                 let name = &self.boxes[at].name;
@@ -269,7 +269,7 @@ impl World {
                     let grant = m.votes.get(&a.id).and_then(|vote| vote.grant.as_ref());
                     grant.is_some_and(|grant| &grant.side == name)
                 };
-                let apart = a.fenced && self.kernels.look(at, &a.resource).is_some_and(|r| !seen(r));
+                let apart = a.is_fenced() && self.kernels.look(at, &a.resource).is_some_and(|r| !seen(r));
                 if apart || self.boxes.iter().any(voted) {
                     return false; // the boxes have agreed that this is the copy that counts, or are about to
                 }

@@ -4,7 +4,7 @@
 //! What must not go in: what is answered; that is the node's, as on a real box.
 
 use holdfast_core::node::Input;
-use holdfast_model::drbd::fence::FenceCode;
+use holdfast_model::{drbd::fence::FenceCode, intent::Fencing};
 
 use super::{
     drbd::{BoxId, HelperCall},
@@ -93,9 +93,8 @@ mod tests {
             pins: Default::default(),
             more: [].into(),
             born: true,
-            asks: true,
+            fencing: Fencing::Voted,
             asks_count: 0,
-            fenced: true,
             seed: None,
             legs: (0..2).map(|at| (world.boxes[at].name.clone(), leg(at))).collect(),
             gone: BTreeSet::new(),

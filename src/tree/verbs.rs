@@ -147,7 +147,7 @@ fn verb(verb: &Verb, fit: &Fit<'_>, path: &str, done: &str) -> Result<Wish, Refu
 /// moves to another box. Never EXDEV or EINVAL: mv would begin to copy.
 pub fn rename(view: &View, from: &str, to: &str) -> Result<Wish, Refusal> {
     // After EOPNOTSUPP mv tries a second time.
-    for_leader(view, renamed(view, from, to)?).map_err(|old| Refusal::new(Errno::Busy, old.text))
+    for_leader(view, renamed(view, from, to)?)
 }
 
 fn renamed(view: &View, from: &str, to: &str) -> Result<Wish, Refusal> {

@@ -16,7 +16,7 @@ use holdfast_model::{
         numbers::META_NAME,
         vote::{Vote, VoteMessage},
     },
-    intent::Intent,
+    intent::{Fencing, Intent},
     message::Message,
     report::{Known, Report},
     step::{Job, Step},
@@ -29,7 +29,7 @@ use crate::support::builders::{self, EIGHT, on};
 /// Three boxes, of which box1 led last, and the meta resource on the first two of them: its files ask.
 fn intent(fenced: bool) -> Intent {
     let mut meta = builders::meta(&[on("box1"), on("box2")], &[]);
-    (meta.asks, meta.asks_count, meta.fenced) = (true, 1, fenced);
+    (meta.fencing, meta.asks_count) = (if fenced { Fencing::Voted } else { Fencing::Requested }, 1);
     builders::cluster(3, meta)
 }
 

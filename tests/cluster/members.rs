@@ -25,7 +25,7 @@ use holdfast_model::{
         res_file::ConfFile,
         vote::{Vote, VoteMessage},
     },
-    intent::{Change, Intent, Record, Removed, Stamp, Txn},
+    intent::{Change, Fencing, Intent, Record, Removed, Stamp, Txn},
     message::Message,
     refusal::{Errno, Refusal},
     report::{Known, Lv, Report, Vg},
@@ -52,7 +52,7 @@ impl Seen {
     fn new(n: usize, copies: &[usize]) -> Self {
         let replicas: Vec<_> = copies.iter().map(|at| on(*at)).collect();
         let mut meta = builders::meta(&replicas, &[]);
-        (meta.asks, meta.fenced) = (copies.len() == 2, copies.len() == 2);
+        meta.fencing = if copies.len() == 2 { Fencing::Voted } else { Fencing::Off };
         let mut seen = Self {
             intent: builders::cluster(n, meta),
             reports: BTreeMap::new(),
@@ -210,10 +210,10 @@ fn votes_end_with_the_third_box_when_both_sides_know_that_it_is_gone() {
     seen.remove(3).unwrap();
     seen.learn([1]);
     seen.decide();
-    assert!(seen.intent.meta().unwrap().fenced, "box2 may count box3, and be granted it");
+    assert!(seen.intent.meta().unwrap().is_fenced(), "box2 may count box3, and be granted it");
     seen.learn([2]);
     seen.decide();
-    assert!(!seen.intent.meta().unwrap().fenced);
+    assert!(!seen.intent.meta().unwrap().is_fenced());
 }
 
 /// A node that has heard what the others say of themselves.

@@ -13,7 +13,7 @@ use holdfast_model::{
         ConnectionState, DiskState, DrbdVersion, Peer, PeerDevice, ReplicationState, Resource, Role,
         numbers::META_NAME, res_file::ConfFile, vote::Grant,
     },
-    intent::{Change, Cluster, Intent, Record, Stamp},
+    intent::{Change, Cluster, Fencing, Intent, Record, Stamp},
     message::Message,
     refusal::Errno,
     report::{Known, Report},
@@ -356,7 +356,7 @@ fn a_store_that_was_being_opened_while_another_came_to_lead_is_closed_again() {
 fn voted(boxes: &[&str], votes: BTreeMap<VolumeId, Grant>) -> Node {
     let mut known = intent(boxes, &["box1", "box2"]);
     let mut meta = known.meta().unwrap().clone();
-    (meta.asks, meta.fenced) = (true, true);
+    meta.fencing = Fencing::Voted;
     known.apply(&[Change::Put(Record::Assignment(meta))]);
     let mut node = box2(EIGHT, known, Known::Known(alone(DiskState::UpToDate)));
     if boxes.contains(&"box3") {

@@ -59,8 +59,8 @@ impl Leader {
         let (txn, _) = assign(&mut self.tip, &self.reports, &alive, &on("box1"));
         let mut there = self.tip.intent.clone();
         there.apply(&txn);
-        let Assignment { asks, asks_count, fenced, .. } = there.meta().unwrap();
-        (*asks, *asks_count, *fenced)
+        let meta = there.meta().unwrap();
+        (meta.asks(), meta.asks_count, meta.is_fenced())
     }
 }
 

@@ -7,7 +7,7 @@ use holdfast_model::{
         bitmaps::Peers,
         res_file::{self, ConfFile},
     },
-    intent::{Assignment, Leg},
+    intent::{Assignment, Fencing, Leg},
     report::{Known, Lv, Source, Vg},
     step::{LvFrom, LvRef, Only, Step, StepClass, StepError},
     storage::{
@@ -82,7 +82,7 @@ pub fn lone(b: &dyn Bench) -> Assignment {
 /// The .res file.
 pub fn text(b: &dyn Bench, assignment: &Assignment) -> String {
     // No daemon runs here that the kernel could ask.
-    let alone = Assignment { asks: false, fenced: false, ..assignment.clone() };
+    let alone = Assignment { fencing: Fencing::Off, ..assignment.clone() };
     res_file::render(&alone, &b.members(), b.drbd())
 }
 

@@ -17,7 +17,7 @@ use holdfast_model::{
         options::{Options, Setting, TABLE, Values},
         res_file,
     },
-    intent::{Assignment, Leg, Member},
+    intent::{Assignment, Fencing, Leg, Member},
     values::{
         names::{BoxName, PoolName, VolumeId},
         size::Size,
@@ -122,7 +122,8 @@ fn golden_path(name: &str) -> PathBuf {
 fn files_are_written_as_the_golden_ones() {
     for (name, assignment, drbd, net) in cases() {
         let fenced = name.ends_with("-fencing");
-        let assignment = Assignment { asks: fenced, fenced, ..assignment };
+        let assignment =
+            Assignment { fencing: if fenced { Fencing::Voted } else { Fencing::Off }, ..assignment };
         let members = if name.ends_with("-paths") { with_seconds(members(net)) } else { members(net) };
         let text = res_file::render(&assignment, &members, drbd);
         holdfast_testkit::golden::golden(golden_path(name), &text);
@@ -143,7 +144,7 @@ fn fencing_is_only_on_where_a_majority_can_outlive_a_box() {
         let found = words.map(|word| text.contains(word));
         assert_eq!(found[0], found[1], "the word needs the handler: {text}");
         if !found[0] {
-            let without = Assignment { asks: false, fenced: false, ..a.clone() };
+            let without = Assignment { fencing: Fencing::Off, ..a.clone() };
             assert_eq!(text, res_file::render(&without, members, drbd), "nothing else depends on it");
         }
         found[0]

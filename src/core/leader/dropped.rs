@@ -66,7 +66,7 @@ pub fn keep_apart(world: &World<'_>, volume: &Volume, a: &Assignment, request: &
     let has_trash = world.intent.cluster.as_ref().is_some_and(|cluster| cluster.trash_keep_s > 0);
     let has_good = keeps_a_copy(world, a);
     let apart = copies.filter(|_| has_trash).filter(|copy| match has_good {
-        true => copy.may_be_written_unseen() || a.fenced && !copy.is_heard() && !copy.is_outvoted(),
+        true => copy.may_be_written_unseen() || a.is_fenced() && !copy.is_heard() && !copy.is_outvoted(),
         false => copy.has_data() || copy.has_unknown_data(),
     });
     to_trash(world, volume, a, apart.map(|copy| removal(a, copy.on, copy.leg.clone())), true, request)

@@ -35,7 +35,7 @@ pub(super) fn is_allowed(world: &World<'_>, a: &Assignment, volume: &Volume, drb
 
 /// DRBD 8.4: votes decide between two Primaries.
 pub fn can_share(a: &Assignment) -> bool {
-    a.fenced && a.replicas().count() == 2
+    a.is_fenced() && a.replicas().count() == 2
 }
 
 /// DRBD 8.4: the box that is still Primary, although the role has moved to another.

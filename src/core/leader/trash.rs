@@ -70,7 +70,8 @@ fn is_surely_good(copy: &Replica<'_>) -> bool {
     let mut devices = copy.resource().into_iter().flat_map(|resource| resource.devices.values());
     let cut_off = devices.any(|device| device.quorum == Some(false));
     let is_source = copy.resource().is_some_and(|resource| resource.peers.values().any(Peer::is_sync_target));
-    let cannot_go_on = |other: Replica<'_>| copy.a.fenced && !other.is_heard() && !other.may_have_votes();
+    let cannot_go_on =
+        |other: Replica<'_>| copy.a.is_fenced() && !other.is_heard() && !other.may_have_votes();
     let is_left = Replica::copies(&copy.world, copy.a).any(cannot_go_on);
     good && !cut_off
         && !may_be_old(copy)

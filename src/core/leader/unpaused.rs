@@ -57,7 +57,7 @@ impl<'a> Writes<'a> {
 /// It stays until fencing is enabled, which must be the only change of its file (`res_file::crc_before_fencing`).
 pub(super) fn needs_checksums(world: &World<'_>, a: &Assignment, drbd: DrbdVersion) -> bool {
     let is_synced = Replica::copies(world, a).all(|copy| copy.is_up_to_date());
-    let awaits_fencing = !a.fenced && res_file::may_fence(a, &world.intent.members, drbd);
+    let awaits_fencing = !a.is_fenced() && res_file::may_fence(a, &world.intent.members, drbd);
 
     !a.born || !is_synced || awaits_fencing
 }

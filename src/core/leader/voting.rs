@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use holdfast_model::{
     drbd::{DrbdVersion, res_file, vote::majority},
-    intent::{Assignment, Change, Record, Txn, is_majority_of_use},
+    intent::{Assignment, Change, Fencing, Record, Txn, is_majority_of_use},
     values::names::{BoxName, VolumeId},
 };
 
@@ -17,10 +17,12 @@ use crate::world::{
 /// What leads to votes about it (8.4), one step a commit: the files ask, and then, once both kernels were
 /// brought to those, the boxes vote.
 pub(crate) fn begin_votes(world: &World<'_>, a: &mut Assignment, drbd: DrbdVersion) {
-    if !a.asks && res_file::may_fence(a, &world.intent.members, drbd) && have_met(world, a) {
-        (a.asks, a.asks_count) = (true, a.asks_count.wrapping_add(1));
+    if !a.asks() && res_file::may_fence(a, &world.intent.members, drbd) && have_met(world, a) {
+        (a.fencing, a.asks_count) = (Fencing::Requested, a.asks_count.wrapping_add(1));
     }
-    a.fenced = a.fenced || is_fenced(world, a);
+    if is_fenced(world, a) {
+        a.fencing = Fencing::Voted;
+    }
 }
 
 /// Both replicas' kernels ask (8.4), as boxes say that know of the commit by which they are to. Until then
@@ -28,7 +30,7 @@ pub(crate) fn begin_votes(world: &World<'_>, a: &mut Assignment, drbd: DrbdVersi
 /// whatever was voted before this is over.
 fn is_fenced(world: &World<'_>, a: &Assignment) -> bool {
     let asks = |name: &BoxName| {
-        a.asks && world.current(name).is_some_and(|report| report.fences.get(&a.id) == Some(&a.asks_count))
+        a.asks() && world.current(name).is_some_and(|report| report.fences.get(&a.id) == Some(&a.asks_count))
     };
     let members = &world.intent.members;
     let votes = |name: &BoxName| world.current(name).is_some_and(|report| !report.unsure.contains(&a.id));
@@ -50,18 +52,13 @@ pub(crate) fn votes_over(world: &World<'_>, touched: &BTreeSet<VolumeId>) -> Txn
         let single =
             intent.with_leaving(a).replicas().filter(|name| intent.members.contains_key(*name)).count() < 2;
         let of_use = is_majority_of_use(&intent.members);
-        let too_soon = !a.fenced && have_parted(world, a);
+        let too_soon = !a.is_fenced() && have_parted(world, a);
         let both_know = || a.replicas().all(|name| knows_members(world, name));
         single || too_soon || !of_use && have_met(world, a) && both_know()
     };
     // First what costs nothing: on DRBD 9 nothing is voted about.
-    let over = touched
-        .iter()
-        .filter_map(|id| intent.assignments.get(id))
-        .filter(|a| a.asks || a.fenced)
-        .filter(over);
-    over.map(|a| Change::Put(Record::Assignment(Assignment { asks: false, fenced: false, ..a.clone() })))
-        .collect()
+    let over = touched.iter().filter_map(|id| intent.assignments.get(id)).filter(|a| a.asks()).filter(over);
+    over.map(|a| Change::Put(Record::Assignment(Assignment { fencing: Fencing::Off, ..a.clone() }))).collect()
 }
 
 /// A resource that boxes have voted about (8.4), and among `members` those who have not might be a majority
@@ -80,7 +77,7 @@ pub fn outvoted<'a>(world: &World<'a>, members: &BTreeSet<&BoxName>) -> Option<&
         })
     };
     let two = |a: &&Assignment| a.replicas().count() == 2 && a.replicas().all(|side| members.contains(side));
-    world.intent.assignments.values().filter(|a| a.fenced).filter(two).find(could_lose)
+    world.intent.assignments.values().filter(|a| a.is_fenced()).filter(two).find(could_lose)
 }
 
 /// Most boxes are there, and yet no copy that is there can be voted for by a majority of all (8.4): too many
@@ -96,7 +93,7 @@ pub fn voted_for_away<'a>(world: &World<'a>, a: &'a Assignment) -> Option<(&'a B
     let mut away = a.replicas().filter(|side| world.current(side).is_none());
     away.find_map(|side| {
         let voters: Vec<_> = there.iter().copied().filter(|name| voted(name, side)).collect();
-        let bound = a.fenced && there.len() >= enough && there.len() - voters.len() < enough;
+        let bound = a.is_fenced() && there.len() >= enough && there.len() - voters.len() < enough;
         bound.then_some((side, voters))
     })
 }
@@ -108,6 +105,6 @@ pub fn left_to_vote<'a>(world: &World<'a>, leaving: &BoxName) -> Option<&'a Assi
     let mut rest = world.intent.members.clone();
     rest.remove(leaving);
     let two = |a: &&Assignment| a.replicas().filter(|name| rest.contains_key(*name)).count() == 2;
-    let mut voted = world.intent.assignments.values().filter(|a| a.fenced).filter(two);
+    let mut voted = world.intent.assignments.values().filter(|a| a.is_fenced()).filter(two);
     voted.find(|a| !is_majority_of_use(&rest) && !have_met(world, a))
 }

@@ -62,7 +62,9 @@ pub(super) fn resize(own: &Own<'_>) -> Option<Next> {
     }
     // With 8.4 a copy that came back alone is Consistent until it is Primary. No other is left that could be newer.
     let is_only = a.replicas().count() == 1;
-    if device.disk != DiskState::UpToDate && !(is_only && !a.fenced && device.disk == DiskState::Consistent) {
+    if device.disk != DiskState::UpToDate
+        && !(is_only && !a.is_fenced() && device.disk == DiskState::Consistent)
+    {
         return None; // `sync` says why
     }
     if let Some(why) = out_of_step(here, a) {

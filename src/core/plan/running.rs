@@ -136,7 +136,7 @@ pub(super) fn format(own: &Own<'_>) -> Option<Next> {
 /// call it Consistent until it is Primary, and the LV of the other would be kept for as long.
 fn is_left_alone(own: &Own<'_>, device: &Device) -> bool {
     let Own { here, a, .. } = *own;
-    let asks = a.asks || a.fenced || own.file.is_none_or(|file| file.majority);
+    let asks = a.asks() || own.file.is_none_or(|file| file.majority);
     let is_only = || here.world.intent.with_leaving(a).replicas().eq([here.me]);
     !own.drbd.is_9() && !a.is_meta() && device.disk == DiskState::Consistent && !asks && is_only()
 }
@@ -198,14 +198,14 @@ pub(super) fn role(own: &Own<'_>) -> Option<Next> {
     // One that came back alone says Consistent; its kernel asks whether it is the one that counts, or takes
     // it for that where it has nobody to ask.
     let file = here.report.conf.known()?.get(&a.resource);
-    let sure = a.fenced || file.is_some_and(|file| file.adjusted && !file.majority);
+    let sure = a.is_fenced() || file.is_some_and(|file| file.adjusted && !file.majority);
     let good = device.disk == DiskState::UpToDate || sure && device.disk == DiskState::Consistent;
     let is_there =
         || elsewhere(here, a).any(|d| matches!(d.disk, DiskState::UpToDate | DiskState::Consistent));
     // A kernel that is connected asks nobody, even if there is no copy at the other end and this one is old.
     let voted = match fence::linked_disk(resource) {
         // It may be connected by the time that the command runs.
-        None if a.fenced => {
+        None if a.is_fenced() => {
             let is_known = resource
                 .peers
                 .values()
@@ -215,16 +215,16 @@ pub(super) fn role(own: &Own<'_>) -> Option<Next> {
         // Nobody votes, and the other copy is there, too: which one is newer is known when they have met.
         None => fence::stands_alone(resource) || !is_there(),
         Some(DiskState::UpToDate | DiskState::Inconsistent) => true,
-        Some(_) => !a.fenced || here.verdicts.get(&a.id) == Some(&Verdict::Won),
+        Some(_) => !a.is_fenced() || here.verdicts.get(&a.id) == Some(&Verdict::Won),
     };
     Some(if let Some(by) = primary_peer(here, &a.id, resource).filter(|_| !may_be_second_primary(own)) {
         // DRBD refuses a second one: the other has to be Secondary first.
         Next::Wait(WaitsFor::Closed(by))
-    } else if let Some(by) = here.report.contested.get(&a.resource).filter(|_| !a.fenced) {
+    } else if let Some(by) = here.report.contested.get(&a.resource).filter(|_| !a.is_fenced()) {
         Next::Wait(WaitsFor::StillOpen(by.clone()))
     } else if !good {
         return None; // `sync` says why
-    } else if !voted && a.fenced {
+    } else if !voted && a.is_fenced() {
         Next::Wait(WaitsFor::Votes)
     } else if !voted {
         Next::Wait(WaitsFor::InStep(a.replicas().find(|name| *name != here.me)?.clone()))

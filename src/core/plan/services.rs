@@ -136,7 +136,7 @@ pub(super) fn start(own: &Own<'_>) -> Option<Next> {
 pub(super) fn ping(own: &Own<'_>) -> Option<Next> {
     let Own { here, a, drbd, .. } = *own;
     // Votes guard the promotion if the link fails at that moment.
-    if drbd.is_9() || !a.served || !a.fenced || a.two_primaries {
+    if drbd.is_9() || !a.served || !a.is_fenced() || a.two_primaries {
         return None;
     }
     let run = here.world.intent.volume_of(a)?.wanted_service()?.run.as_ref().filter(|run| run.started)?;

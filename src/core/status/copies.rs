@@ -147,7 +147,7 @@ fn held_by_away(view: &View, volume: &Volume, about: &str) -> Option<String> {
 
 /// 8.4: the role was moved from a box that kept it, and is away now.
 fn contested(view: &View, volume: &Volume, assignment: &Assignment, about: &str) -> Option<String> {
-    let on = volume.manual_primary().filter(|_| !assignment.fenced)?;
+    let on = volume.manual_primary().filter(|_| !assignment.is_fenced())?;
     let by = view.current(on)?.contested.get(&assignment.resource).filter(|by| !view.alive.contains(*by))?;
     Some(format!(
         "{about}: {on} is not made Primary, since {by} is unreachable and may still use the volume: bring \
@@ -178,7 +178,7 @@ fn unborn(view: &View, assignment: &Assignment, about: &str) -> Option<String> {
 fn perhaps_old(view: &View, assignment: &Assignment, about: &str) -> Option<String> {
     let me = view.me.as_ref().filter(|me| assignment.replicas().any(|name| name == *me))?;
     let nine = view.current(me)?.drbd_version?.is_9();
-    let decided = if nine { assignment.legs.len() != 2 } else { assignment.fenced };
+    let decided = if nine { assignment.legs.len() != 2 } else { assignment.is_fenced() };
     let other = assignment.replicas().find(|name| *name != me && !view.reports.contains_key(*name))?;
     (!decided && assignment.born).then(|| {
         format!(
@@ -217,7 +217,8 @@ fn waited_for(view: &View, assignment: &Assignment, about: &str) -> Option<Strin
     let mut given_up = Replica::copies(&world, assignment).filter(|copy| world.is_given_up(copy.on));
     given_up.find_map(|copy| {
         let name = copy.on;
-        let undecided = assignment.legs.len() == 2 && !assignment.fenced && view.intent.members.len() > 2;
+        let undecided =
+            assignment.legs.len() == 2 && !assignment.is_fenced() && view.intent.members.len() > 2;
         if undecided && copy.blocker().is_none() {
             let remove = advised(view, Wish::RemoveBox(name.clone()), format!("rmdir nodes/{name}"));
             return Some(format!(
@@ -253,7 +254,7 @@ fn waited_for(view: &View, assignment: &Assignment, about: &str) -> Option<Strin
 fn let_vote(view: &View, a: &Assignment) -> Option<String> {
     let world = view.world();
     let copy = Replica::copies(&world, a).find(|copy| copy.disk() == Some(DiskState::Consistent))?;
-    (a.fenced && !a.is_meta() && may_win(&world, a, copy.on)).then(|| {
+    (a.is_fenced() && !a.is_meta() && may_win(&world, a, copy.on)).then(|| {
         format!(
             ", or have the boxes confirm the copy on {}: run holdfast wait --primary {} there",
             copy.on,
@@ -384,7 +385,7 @@ fn kept(view: &View, assignment: &Assignment, about: &str) -> Vec<Problem> {
 
 /// 8.4: the copies are in sync again, but until the votes are returned, only one of them could continue alone.
 fn unreturned_votes(view: &View, a: &Assignment, about: &str, state: &State) -> Option<String> {
-    let has_two_good_copies = *state == State::Ready && a.fenced && a.replicas().count() == 2;
+    let has_two_good_copies = *state == State::Ready && a.is_fenced() && a.replicas().count() == 2;
     let side =
         &view.all_current().find_map(|(_, it)| it.votes.get(&a.id)).filter(|_| has_two_good_copies)?.side;
     Some(format!(
@@ -419,7 +420,7 @@ fn frozen(view: &View, assignment: &Assignment, about: &str) -> Vec<String> {
                  fails as soon as another copy is UpToDate"
             ));
         }
-        if resource.is_frozen_by("fencing") && !assignment.fenced {
+        if resource.is_frozen_by("fencing") && !assignment.is_fenced() {
             let how = match assignment.is_meta() {
                 true if view.alive.contains(other) => format!("the copy on {other} is up again"),
                 true => format!("{other} is back; if it is permanently lost: holdfast takeover on {name}"),
@@ -443,7 +444,7 @@ fn frozen(view: &View, assignment: &Assignment, about: &str) -> Vec<String> {
             ));
         }
         let apart =
-            assignment.fenced && device.disk == DiskState::Diskless && linked_disk(resource).is_none();
+            assignment.is_fenced() && device.disk == DiskState::Diskless && linked_disk(resource).is_none();
         apart.then(|| {
             format!(
                 "{about}: {name} has detached its copy, which may lack writes made on {other}, so I/O on \
@@ -468,7 +469,7 @@ fn split_meta(view: &View, meta: &Assignment) -> Option<String> {
 /// 8.4: boxes that do not know what they have voted, while it is needed.
 fn unsure(view: &View, assignment: &Assignment, about: &str) -> Option<String> {
     let is_there = |name: &BoxName| view.all_current().any(|(there, _)| there == name);
-    let away = assignment.fenced && assignment.replicas().any(|name| !is_there(name));
+    let away = assignment.is_fenced() && assignment.replicas().any(|name| !is_there(name));
     let unsure = view.all_current().filter(|(_, report)| away && report.unsure.contains(&assignment.id));
     let unsure: Vec<_> = unsure.map(|(name, _)| name.as_str()).collect();
     (!unsure.is_empty()).then(|| {

@@ -246,7 +246,7 @@ fn leader(view: &View) -> Option<Problem> {
                 ),
             );
         }
-        let boxes = if view.intent.meta().is_some_and(|meta| meta.fenced) {
+        let boxes = if view.intent.meta().is_some_and(|meta| meta.is_fenced()) {
             "boxes"
         } else {
             "boxes with the cluster store"
@@ -283,7 +283,7 @@ fn leader(view: &View) -> Option<Problem> {
 fn is_elected_now(view: &View) -> bool {
     let Some(meta) = view.intent.meta() else { return false };
     let voters: Vec<_> =
-        if meta.fenced { view.intent.members.keys().collect() } else { meta.legs.keys().collect() };
+        if meta.is_fenced() { view.intent.members.keys().collect() } else { meta.legs.keys().collect() };
     voters.iter().filter(|name| view.alive.contains(**name)).count() >= majority(voters.len())
 }
 

@@ -143,7 +143,7 @@ fn has_old_device(view: &View, volume: &Volume, on: &BoxName) -> bool {
 fn lacks_vote(view: &View, a: &Assignment, drbd: DrbdVersion) -> bool {
     let (world, members) = (view.world(), &view.intent.members);
     if !drbd.is_9() {
-        return !a.fenced && may_fence(a, members, drbd) && view.alive.len() >= majority(members.len());
+        return !a.is_fenced() && may_fence(a, members, drbd) && view.alive.len() >= majority(members.len());
     }
     if !a.replicas().count().is_multiple_of(2) {
         return false;

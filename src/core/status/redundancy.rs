@@ -19,7 +19,7 @@ pub fn usable_copies(view: &View, a: &Assignment) -> Vec<BoxName> {
 /// The fewest box failures that would cost the resource its quorum, or on DRBD 8.4 its majority of votes. 0: that has
 /// happened. None: it has neither.
 pub fn failures_to_lose_quorum(view: &View, assignment: &Assignment) -> Option<usize> {
-    if assignment.fenced {
+    if assignment.is_fenced() {
         return Some((view.alive.len() + 1).saturating_sub(majority(view.intent.members.len())));
     }
     let nine = assignment.legs.keys().any(|name| view.world().drbd(name).is_some_and(|drbd| drbd.is_9()));

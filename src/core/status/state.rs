@@ -351,7 +351,7 @@ fn unusable(view: &View, assignment: &Assignment) -> State {
             && primary != Some(copy.on)
             && can_win(&copy.world, assignment, copy.on)
     };
-    let can_be_promoted = assignment.fenced
+    let can_be_promoted = assignment.is_fenced()
         && !assignment.is_meta()
         && Replica::copies(&view.world(), assignment).any(has_votes);
     if can_be_promoted || legs.iter().any(|leg| matches!(leg, LegState::Unknown(_))) {

@@ -89,7 +89,7 @@ fn costs(view: &View, leg: &Replica<'_>) -> Vec<String> {
     }
     let (members, others) =
         (view.intent.members.len(), view.alive.iter().filter(|other| *other != name).count());
-    if a.fenced && leg.has_copy() && others < majority(members) {
+    if a.is_fenced() && leg.has_copy() && others < majority(members) {
         line(format!("{others} of {members} boxes would be left to vote, which is not a majority"));
     }
     if a.is_meta() && view.leader.as_ref() == Some(name) && !a.elects(&view.intent.members, drbd) {

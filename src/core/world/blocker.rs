@@ -62,7 +62,7 @@ impl Replica<'_> {
     /// The others go on without this leg now. 8.4: boxes that are not told yet could still let its copy go
     /// on, unless they have voted for the other.
     pub fn is_done_without(&self) -> bool {
-        let may_ask = self.a.fenced && self.has_copy() && (self.a.is_meta() || !self.is_heard());
+        let may_ask = self.a.is_fenced() && self.has_copy() && (self.a.is_meta() || !self.is_heard());
         self.is_dispensable() && (!may_ask || self.is_outvoted())
     }
 
@@ -81,7 +81,7 @@ impl Replica<'_> {
         let elected = if drbd.is_9() {
             rest.legs.len() > 1 && is_known
         } else {
-            self.a.fenced || self.was_never_filled()
+            self.a.is_fenced() || self.was_never_filled()
         };
         let sure = !self.has_copy() || elected;
         sure && is_linked(&self.world, &rest, drbd) && self.blocker().is_none()
@@ -100,7 +100,7 @@ impl Replica<'_> {
             None => last.conf.known().is_some_and(|files| !files.contains_key(&a.resource)),
         });
         let has_role = world.intent.volume_of(a).is_some_and(|volume| volume.primary.as_ref() == Some(*on));
-        let awaits_votes = !a.is_meta() && !a.asks && is_majority_of_use(&world.intent.members);
+        let awaits_votes = !a.is_meta() && !a.asks() && is_majority_of_use(&world.intent.members);
         awaits_votes
             && !self.is_heard()
             && link.is_some_and(|link| !link.is_connected())

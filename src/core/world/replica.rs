@@ -299,5 +299,5 @@ pub(super) fn lacks_votes(world: &World<'_>, a: &Assignment, on: &BoxName, resou
     let members = &world.intent.members;
     let reachable = members.keys().filter(|name| world.alive.contains(*name)).count();
     let is_alone = resource.role != Role::Primary && linked_disk(resource).is_none();
-    a.fenced && is_alone && reachable < majority(members.len())
+    a.is_fenced() && is_alone && reachable < majority(members.len())
 }

@@ -144,7 +144,7 @@ impl<'a> Replica<'a> {
     /// A majority decides whether this copy may be written without the others.
     pub fn is_guarded(&self) -> bool {
         let file = self.report().and_then(|report| report.conf.known()?.get(&self.a.resource));
-        if self.is_9() { file.is_some_and(|file| file.majority) } else { self.a.fenced }
+        if self.is_9() { file.is_some_and(|file| file.majority) } else { self.a.is_fenced() }
     }
 
     /// Its box runs DRBD 9.

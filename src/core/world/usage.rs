@@ -64,7 +64,7 @@ pub fn works_on(world: &World<'_>, a: &Assignment, on: &BoxName) -> bool {
     let resource = world.current(on).and_then(|report| report.resource(&a.resource));
     let Some((resource, device)) = resource.and_then(|r| Some((r, r.device()?))) else { return false };
     // 8.4: its kernel asks nobody when it is to be Primary.
-    let alone = device.disk == DiskState::Consistent && device.quorum.is_none() && !a.asks;
+    let alone = device.disk == DiskState::Consistent && device.quorum.is_none() && !a.asks();
     let near = device.disk == DiskState::UpToDate || alone;
     (near || resource.peers.values().any(Peer::has_good_copy))
         && device.quorum != Some(false)

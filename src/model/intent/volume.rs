@@ -7,6 +7,7 @@ use serde::{Deserialize, Deserializer, Serialize, de::Error};
 use super::verify::{VerifyPass, VerifyRange};
 use super::{
     cluster::{self, Member},
+    fencing::Fencing,
     growth_history::Growth,
     snapshot::{Back, LiveClone},
 };
@@ -368,16 +369,12 @@ pub struct Assignment {
     pub peers: Peers,
     /// Some replica has been UpToDate: from now on data is only ever taken from an UpToDate copy.
     pub born: bool,
-    /// Both replicas have been connected and UpToDate, and their files ask for fencing (8.4): not before,
-    /// since a replica that still waits for the other would not come up alone.
-    #[serde(default)]
-    pub asks: bool,
-    /// How often that began: what a box says of an earlier time says nothing of this one.
+    /// Whether the boxes vote about it (8.4).
+    #[serde(flatten)]
+    pub fencing: Fencing,
+    /// How often fencing was requested: what a box says of an earlier time says nothing of this one.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub asks_count: u32,
-    /// The kernels of both replicas ask before they go on alone (8.4): from now on boxes vote about it.
-    #[serde(default)]
-    pub fenced: bool,
     /// Who makes the first copy UpToDate, while not born.
     pub seed: Option<BoxName>,
     /// The legs by box.
@@ -521,9 +518,8 @@ impl Assignment {
             more: BTreeMap::new(),
             peers: Peers::USUAL,
             born: false,
-            asks: false,
+            fencing: Fencing::Off,
             asks_count: 0,
-            fenced: false,
             seed: None,
             legs: BTreeMap::new(),
             gone: BTreeSet::new(),
@@ -555,6 +551,16 @@ impl Assignment {
     /// The copies that were left out, unless a leg has that node id again.
     pub fn left_out(&self) -> impl Iterator<Item = (&BoxName, u8)> {
         self.left_out.iter().filter(|(_, id)| self.gone.contains(id)).map(|(on, id)| (on, *id))
+    }
+
+    /// DRBD 8.4: its files ask for fencing, or are to.
+    pub fn asks(&self) -> bool {
+        self.fencing != Fencing::Off
+    }
+
+    /// DRBD 8.4: the boxes vote about it.
+    pub fn is_fenced(&self) -> bool {
+        self.fencing == Fencing::Voted
     }
 
     /// The meta resource: other options, other rules.
@@ -606,7 +612,7 @@ impl Assignment {
     pub fn elects(&self, members: &BTreeMap<BoxName, Member>, drbd: Option<DrbdVersion>) -> bool {
         match drbd {
             Some(drbd) if drbd.is_9() => self.legs.len() >= VOTERS_MIN,
-            Some(_) => self.fenced && cluster::is_majority_of_use(members),
+            Some(_) => self.is_fenced() && cluster::is_majority_of_use(members),
             None => false,
         }
     }

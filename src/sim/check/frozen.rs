@@ -41,7 +41,7 @@ impl World {
             // It was given up, and then the copy that stayed was wiped. Only an operator takes it back.
             return false;
         }
-        if !a.fenced && a.replicas().count() == 2 {
+        if !a.is_fenced() && a.replicas().count() == 2 {
             // Nobody votes yet: a leader that hears of it lets it go on. Without one, for the lead itself, an
             // operator does.
             return self.hears_a_leader(at);

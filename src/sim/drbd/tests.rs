@@ -7,7 +7,7 @@ use holdfast_model::{
         ConnectionState, DiskState, DrbdVersion, PeerDevice, ReplicationState, Resource, Role,
         bitmaps::Peers, options::Options, res_file,
     },
-    intent::{Assignment, Leg, Member},
+    intent::{Assignment, Fencing, Leg, Member},
     step::{SeedHow, StepClass, StepError},
     storage::lv,
     values::{
@@ -69,9 +69,8 @@ impl Lab {
             pins: Default::default(),
             more: BTreeMap::new(),
             born: true,
-            asks: true,
+            fencing: Fencing::Requested,
             asks_count: 0,
-            fenced: false,
             seed: None,
             legs,
             gone: std::collections::BTreeSet::new(),
@@ -122,7 +121,10 @@ impl Lab {
         let member =
             |n: usize| Member::new(box_name(n), String::new(), format!("10.0.0.{n}").parse().unwrap());
         let members = (1..=4).map(|n| (box_name(n), member(n))).collect();
-        let a = Assignment { asks: self.fencing, fenced: self.fencing, ..self.a.clone() };
+        let a = Assignment {
+            fencing: if self.fencing { Fencing::Voted } else { Fencing::Off },
+            ..self.a.clone()
+        };
         res_file::render(&a, &members, self.version)
     }
 

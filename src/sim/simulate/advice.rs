@@ -206,8 +206,9 @@ pub(super) fn meet_left_out(world: &mut World) -> bool {
 /// of its two, and then its quorum; or it has forked.
 /// No majority can say which copy counts, so `health` asks for an order, and gets it.
 pub(super) fn take_over(world: &mut World) {
-    let needs =
-        |a: &&Assignment| a.is_meta() && (a.asks && !a.fenced || world.version.is_9() || world.check.forked);
+    let needs = |a: &&Assignment| {
+        a.is_meta() && (a.asks() && !a.is_fenced() || world.version.is_9() || world.check.forked)
+    };
     let meta = assignments(&world.check.durable).find(needs);
     let Some(meta) = meta.filter(|_| world.leader().is_none()) else { return };
     let is_leg = |at: &BoxId| meta.replicas().any(|on| *on == world.boxes[*at].name);
@@ -230,7 +231,7 @@ pub(super) fn end_tie(world: &mut World) {
     let Some(meta) = assignments(&world.check.durable).find(|a| a.is_meta()) else { return };
     let has_copy = |on: &BoxName| world.replicas(&meta.id).any(|(at, _)| world.boxes[at].name == *on);
     let has_votes = |machine: &Machine| machine.mind.is_none() || knows_votes(machine, &meta.id);
-    let is_whole = meta.replicas().all(has_copy) && (!meta.fenced || world.boxes.iter().all(has_votes));
+    let is_whole = meta.replicas().all(has_copy) && (!meta.is_fenced() || world.boxes.iter().all(has_votes));
     let copies = || world.replicas(&meta.id);
     let was_detached = |at: BoxId| world.check.may_return.contains(&at) || world.check.weakened.contains(&at);
     let is_outdated = copies().any(|(at, _)| was_detached(at))

@@ -335,7 +335,7 @@ fn without_votes(world: &World) -> Option<String> {
         let is_unsure = view.all_current().any(|(_, report)| report.unsure.contains(&a.id));
         may_fence(a, &view.intent.members, world.version)
             && have_met(&view.world(), a)
-            && (!a.fenced || is_unsure)
+            && (!a.is_fenced() || is_unsure)
     };
     view.intent.assignments.values().find(lacks).map(|a| a.resource.clone())
 }

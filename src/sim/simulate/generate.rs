@@ -154,13 +154,13 @@ fn wipe_order(world: &World, rng: &mut Rng, at: &str, slot: &str) -> Verb {
 
 /// With 8.4: nothing is written on both sides.
 fn all_vote(world: &World) -> bool {
-    assignments(&world.check.durable).all(|a| a.fenced || a.replicas().count() < 2)
+    assignments(&world.check.durable).all(|a| a.is_fenced() || a.replicas().count() < 2)
 }
 
 /// No box has lost its own store a moment ago: with those of most boxes lost at once, nobody knows who won.
 fn all_know_votes(world: &World) -> bool {
     let knows = |m: &Machine, a: &Assignment| m.votes.get(&a.id).is_some_and(|vote| vote.known);
-    let voted: Vec<_> = assignments(&world.check.durable).filter(|a| a.fenced).collect();
+    let voted: Vec<_> = assignments(&world.check.durable).filter(|a| a.is_fenced()).collect();
     let members = world.boxes.iter().enumerate().filter(|(at, _)| !world.is_stranger(*at));
     members.into_iter().all(|(_, m)| voted.iter().all(|a| knows(m, a)))
 }
@@ -206,7 +206,7 @@ fn called(world: &World, resource: &str) -> String {
 /// 8.4: the two copies of one resource are set against each other: the wire between them, their boxes and
 /// daemons, who is to be Primary, and what is written.
 fn contest(world: &World, rng: &mut Rng) -> Option<Command> {
-    let two = assignments(&world.check.durable).filter(|a| a.fenced && a.replicas().count() == 2);
+    let two = assignments(&world.check.durable).filter(|a| a.is_fenced() && a.replicas().count() == 2);
     let voters = |a: &Assignment| -> Vec<String> {
         let voted = |m: &&Machine| m.votes.get(&a.id).is_some_and(|vote| vote.grant.is_some());
         world.boxes.iter().filter(voted).map(|m| m.name.to_string()).collect()

@@ -80,7 +80,7 @@ pub(super) fn write(world: &World, rng: &mut Rng, a: &Assignment) -> Option<Vec<
     }
     let role = if here.role == Role::Primary { "secondary" } else { "primary" };
     let verb = Verb::Write(format!("volumes/{VOLUME}/on/{on}/role"), role.to_owned());
-    (!nine && a.fenced).then(|| vec![Command::Ask(some_box(world, rng), verb)])
+    (!nine && a.is_fenced()).then(|| vec![Command::Ask(some_box(world, rng), verb)])
 }
 
 /// One box at a time, so that any of two may be the first to come back.

@@ -68,7 +68,7 @@ mod tests {
     use holdfast_daemon::own_store::Identity;
     use holdfast_edge::peer;
     use holdfast_model::{
-        intent::{Cluster, Intent, Leg, Member, Record},
+        intent::{Cluster, Fencing, Intent, Leg, Member, Record},
         values::names::{BoxName, PoolName},
     };
 
@@ -107,7 +107,7 @@ mod tests {
         }
         check_not_needed(&box1(3), nine).unwrap();
         let mut voting = box1(2);
-        voting.intent.assignments.values_mut().for_each(|meta| meta.fenced = true);
+        voting.intent.assignments.values_mut().for_each(|meta| meta.fencing = Fencing::Voted);
         check_not_needed(&voting, eight).unwrap();
         voting.intent.members.pop_last();
         check_not_needed(&voting, eight).unwrap_err();

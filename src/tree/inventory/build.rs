@@ -164,7 +164,7 @@ fn volume(view: &View, volume: &intent::Volume) -> Volume {
         two_primaries: volume.two_primaries_always,
         exact_name: volume.exact_name,
         role: volume.primary.clone(),
-        fenced: a.is_some_and(|a| a.fenced),
+        fenced: a.is_some_and(|a| a.is_fenced()),
         verifying: a.is_some_and(|a| a.to_check().is_some()),
         gets_copy: a.is_some_and(|a| gets_copy(view, volume, a)),
         state: state_line(view, volume),

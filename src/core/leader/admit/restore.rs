@@ -1,7 +1,7 @@
 //! A volume comes back from the trash.
 
 use holdfast_model::{
-    intent::{Assignment, Change, Record, Removal, Txn},
+    intent::{Assignment, Change, Fencing, Record, Removal, Txn},
     refusal::{Errno, Refusal},
     values::names::VolumeName,
     wish::Request,
@@ -74,7 +74,7 @@ pub(super) fn bring_back(
     volume.clients.retain(|on| intent.members.get(on).is_some_and(|member| !member.leaving));
     a.rename(name);
     // Boxes have forgotten what they voted of it (8.4): that begins anew when the copies have met.
-    (a.asks, a.fenced) = (false, false);
+    a.fencing = Fencing::Off;
     // All copies were good, and those that can be seen do: others would be waited for, by DRBD or by who
     // votes.
     let (there, away): (Vec<_>, Vec<_>) =

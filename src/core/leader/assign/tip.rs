@@ -147,7 +147,7 @@ pub(super) fn is_complete(intent: &Intent, a: &Assignment, wanted: &Wanted<'_>) 
     let (present, needed) = tie_breakers(a, clients, false);
     let has_tie_breaker = present.len() == needed
         || present.len() < needed && intent.staying().all(|member| a.legs.contains_key(&member.name));
-    let has_votes = a.fenced || !res_file::may_fence(a, &intent.members, drbd);
+    let has_votes = a.is_fenced() || !res_file::may_fence(a, &intent.members, drbd);
     // Whether clients vote depends on what the boxes report.
     let has_clients = !clients.is_empty() || a.legs.values().any(|leg| leg.silent);
 

@@ -3,7 +3,7 @@
 use std::slice;
 
 use holdfast_model::{
-    intent::{Assignment, Change, Intent, Record, Removal, Txn},
+    intent::{Assignment, Change, Fencing, Intent, Record, Removal, Txn},
     values::names::{BoxName, PoolName},
 };
 
@@ -20,7 +20,7 @@ pub fn continue_alone(a: &Assignment, on: &BoxName) -> (Assignment, Txn) {
     let txn = others.filter_map(|name| take_leg(&mut alone, name)).map(unlink).collect();
 
     // 8.4: nobody votes about a single copy.
-    (alone.asks, alone.fenced) = (false, false);
+    alone.fencing = Fencing::Off;
     (alone, txn)
 }
 

@@ -2,7 +2,7 @@
 
 use holdfast_model::{
     drbd::{DrbdVersion, bitmaps::NODE_IDS},
-    intent::{Assignment, Intent, Leg, Removal},
+    intent::{Assignment, Fencing, Intent, Leg, Removal},
     values::names::{BoxName, PoolName},
 };
 
@@ -72,7 +72,9 @@ pub fn take_leg(a: &mut Assignment, on: &BoxName) -> Option<Removal> {
     a.lives = a.lives.max(leg.life);
 
     // 8.4: before votes have begun, a kernel with fencing would stay frozen when this leg goes down.
-    a.asks &= a.fenced;
+    if a.fencing == Fencing::Requested {
+        a.fencing = Fencing::Off;
+    }
     move_seed(a, on);
     Some(removal(a, on, leg))
 }

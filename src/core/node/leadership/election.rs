@@ -63,12 +63,12 @@ impl Leadership {
         let device = resource.device()?;
         // 8.4: votes about a single copy end only with a leader's next commit.
         let elects = cx.elects(meta) && cx.intent.with_leaving(meta).legs.len() > 1;
-        let votes = elects && meta.fenced;
+        let votes = elects && meta.is_fenced();
         let ordered = !elects && cx.is_ordered;
         // Whoever led on without its own copy has let go of it since; or an operator let go of the others.
         let only = meta.replicas().eq([cx.me]);
         // One that came back alone, whose kernel asks: the boxes, or as the operator orders.
-        let unsure = (votes || only || ordered && meta.asks)
+        let unsure = (votes || only || ordered && meta.asks())
             && device.disk == DiskState::Consistent
             && resource.role != Role::Primary;
         let disk = device.disk == DiskState::UpToDate || unsure;

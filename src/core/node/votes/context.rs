@@ -144,7 +144,7 @@ impl Context<'_> {
 
     /// The same, if boxes vote about it.
     pub(super) fn voted_copy(&self, id: &VolumeId) -> Option<OwnCopy<'_>> {
-        self.copy(id).filter(|_| self.intent.assignments.get(id).is_some_and(|a| a.fenced))
+        self.copy(id).filter(|_| self.intent.assignments.get(id).is_some_and(|a| a.is_fenced()))
     }
 
     /// This copy may be one of two Primaries, and must not ask for votes yet.

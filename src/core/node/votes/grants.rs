@@ -24,7 +24,7 @@ impl Votes {
         counted: &Counted,
         primary: bool,
     ) -> bool {
-        let Some(a) = cx.intent.assignments.get(id).filter(|a| a.fenced) else { return true };
+        let Some(a) = cx.intent.assignments.get(id).filter(|a| a.is_fenced()) else { return true };
         if !cx.sides(a).any(|name| name == side) || cx.is_behind(counted) {
             return true;
         }
@@ -95,7 +95,7 @@ impl Votes {
     /// known either.
     pub(super) fn check_unsure(&mut self, cx: &Context<'_>) {
         let two = |a: &&Assignment| {
-            let votes = a.fenced || is_majority_of_use(&cx.intent.members);
+            let votes = a.is_fenced() || is_majority_of_use(&cx.intent.members);
             votes && cx.sides(a).count() == 2 && !self.is_known(&a.id)
         };
         let unsure: BTreeSet<VolumeId> =

@@ -138,6 +138,6 @@ fn demote_without_data(it: &Primary<'_>) -> Option<Vec<Step>> {
         it.device.disk != DiskState::Diskless || it.resource.peers.values().any(Peer::is_connected);
     let was_refused = here.report.trouble_kind(&lane(&a.resource)) == Some(TroubleKind::Adjust);
 
-    (!it.is_frozen && !has_data && (a.fenced || was_refused && !a.is_meta()))
+    (!it.is_frozen && !has_data && (a.is_fenced() || was_refused && !a.is_meta()))
         .then(|| vec![Step::Demote { resource: it.own.name() }])
 }

@@ -51,7 +51,7 @@ fn readdress(own: &Own<'_>) -> Option<Vec<Step>> {
     let have_shared_records = a.legs.len() > 1 && a.legs.keys().all(|on| here.world.alive.contains(on));
     // 8.4: the file is ahead of the local store, but where boxes vote no copy leads without fencing. A reboot would
     // rewrite it too.
-    let lacks_fencing = a.fenced && !file.majority;
+    let lacks_fencing = a.is_fenced() && !file.majority;
     let may_replace = stands_alone(here, a) || is_idle && (have_shared_records || lacks_fencing);
 
     let forget = if may_replace { forgotten(own) } else { Vec::new() };

@@ -184,7 +184,7 @@ impl<'a> Replica<'a> {
     /// DRBD 8.4: a majority has voted for this copy, or may have.
     pub fn may_have_votes(&self) -> bool {
         let members = &self.world.intent.members;
-        self.a.fenced
+        self.a.is_fenced()
             && members.keys().filter(|voter| self.may_have_vote_of(voter)).count() >= majority(members.len())
     }
 

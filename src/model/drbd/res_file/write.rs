@@ -34,7 +34,7 @@ struct Host<'a> {
 /// replicas that have met, in a cluster in which a majority outlives one box, and wherever boxes vote
 /// already. DRBD 9 has its quorum.
 pub fn fences(a: &Assignment, members: &BTreeMap<BoxName, Member>, drbd: DrbdVersion) -> bool {
-    has_two(a, members, drbd) && (a.fenced || a.asks && is_majority_of_use(members))
+    has_two(a, members, drbd) && (a.is_fenced() || a.asks() && is_majority_of_use(members))
 }
 
 /// Boxes could vote about it, now or later.

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use holdfast_core::leader::snapshots::is_going_back;
 use holdfast_model::{
     drbd::bitmaps::Peers,
-    intent::{Assignment, Intent, Record, Stamp, Volume},
+    intent::{Assignment, Fencing, Intent, Record, Stamp, Volume},
     report::Vg,
     storage::{lv::data_in, lv_sizes::lv_sizes},
     values::{
@@ -108,7 +108,7 @@ impl Plan {
         if !a.born || a.unformatted || a.from.is_some() || a.to_check().is_some() {
             return Err("it is being created, verified or repaired".to_owned());
         }
-        (a.asks, a.fenced) = (false, false);
+        a.fencing = Fencing::Off;
         // The new metadata has no former peers to forget.
         a.gone.clear();
         for (nr, size) in Vec::from_iter(a.devices()) {

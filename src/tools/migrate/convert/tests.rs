@@ -5,7 +5,7 @@ use std::{fs, os::unix::fs::FileExt, process::Command};
 use holdfast_core::leader::assign::found_meta;
 use holdfast_model::{
     drbd::bitmaps::Peers,
-    intent::{Assignment, Leg, Member, Record, Removed, Stamp, Volume},
+    intent::{Assignment, Fencing, Leg, Member, Record, Removed, Stamp, Volume},
     report::{Lv, SnapLv, Vg},
     step::{LvRef, SnapStep, Step},
     storage::{lv, lv_sizes::lv_sizes, thin::Thin, wipe::WipeStep},
@@ -105,7 +105,7 @@ fn name(number: u8) -> BoxName {
 fn cluster() -> Surveys {
     let pool = PoolName::new("main").unwrap();
     let mut meta =
-        Assignment { born: true, asks: true, fenced: true, ..found_meta(&name(1), &pool, "5".into()) };
+        Assignment { born: true, fencing: Fencing::Voted, ..found_meta(&name(1), &pool, "5".into()) };
     meta.legs = [1, 2].map(|n| (name(n), Leg::new(n, Some(pool.clone()), 1))).into();
     let volume = |called: &str, digit: &str, size| {
         let id = VolumeId::parse(&digit.repeat(16)).unwrap();
@@ -155,7 +155,7 @@ fn every_device_keeps_its_size_and_fits_a_further_copy() {
         let DeviceCopy { lv, metadata, .. } = job.copy;
         let mut all = intent.assignments.values().chain(intent.trash.values().map(|it| &it.assignment));
         let a = all.find(|a| a.id == lv.id).unwrap();
-        assert!(!a.asks && !a.fenced && !a.is_growing());
+        assert!(!a.asks() && !a.is_fenced() && !a.is_growing());
         assert_eq!(a.pins[&lv.device_nr], metadata.device);
         assert!(lv_sizes(a, NINE).any(|new| new == (lv.device_nr, job.lv_size)));
         assert!(lv::data_in(job.lv_size, NINE, job.peers) > metadata.device);

@@ -252,7 +252,7 @@ fn is_copy_down<'a>(it: &Candidate<'a>) -> Option<Obstacle<'a>> {
 /// Prevents: an Outdated or incomplete copy replaces one with newer commits.
 fn is_copy_stale<'a>(it: &Candidate<'a>) -> Option<Obstacle<'a>> {
     let disk = it.own_copy()?.disk()?;
-    let came_up_alone = disk == DiskState::Consistent && (it.meta.asks || it.has_lost_majority);
+    let came_up_alone = disk == DiskState::Consistent && (it.meta.asks() || it.has_lost_majority);
     (disk != DiskState::UpToDate && !came_up_alone).then_some(Obstacle::StaleCopy(disk))
 }
 
@@ -309,12 +309,13 @@ impl Context<'_> {
         let elects = self.elects(meta);
         // A takeover that failed before this daemon started has left the kernel without quorum enabled.
         let file = self.mine.conf.known().and_then(|files| files.get(&meta.resource));
-        let is_alone = elects && !meta.fenced && file.is_some_and(|file| file.adjusted && !file.majority);
+        let is_alone =
+            elects && !meta.is_fenced() && file.is_some_and(|file| file.adjusted && !file.majority);
         // A box that has just started will soon know its votes.
         let wins = if self.adrift { can_win } else { may_win };
 
         self.meta_quorum() == Some(false)
             || is_alone
-            || elects && meta.fenced && !wins(&self.world, meta, self.me)
+            || elects && meta.is_fenced() && !wins(&self.world, meta, self.me)
     }
 }

@@ -104,7 +104,11 @@ impl Candidate<'_> {
 
     /// On DRBD 8.4 all boxes vote, and on 9 the store's legs.
     fn voters(&self) -> String {
-        if self.meta.fenced { words(self.cx.intent.members.keys()) } else { words(self.meta.legs.keys()) }
+        if self.meta.is_fenced() {
+            words(self.cx.intent.members.keys())
+        } else {
+            words(self.meta.legs.keys())
+        }
     }
 
     /// What a takeover means now. The first line begins with this box's name. `met_s`: when its copy was last in sync.
