@@ -1,42 +1,14 @@
 #!/bin/bash
-# A cluster that the released version made is upgraded one box after the other under a writer, and then goes back to it. Meanwhile
-# boxes of both versions work together, and each version leads. If the release has services, one runs throughout under another writer,
+# A cluster that the previous release made is upgraded one box after the other under a writer, and then goes back to it. Meanwhile
+# boxes of both versions work together, and each version leads. A service runs throughout under another writer,
 # and each version moves and stops services that the other started.
-# COMMIT names the release, a folder of tests/released. RELEASED names its binary; without it, one is built.
 # deadline: 5400
 . "$(dirname "$0")/../../lib/common.sh"
 . "$(dirname "$0")/../../lib/services.sh"
 
-COMMIT=${COMMIT:-b02d74eb}
+COMMIT=b02d74eb
+. "$(dirname "$0")/../../lib/releases.sh"
 declare -A ADDRESS=([app]=10.77.0.50 [moved]=10.77.0.51 [stopped]=10.77.0.52) started=()
-repo=$(cd "$(dirname "$0")/../../.." && pwd -P)
-git -C "$repo" cat-file -e "$COMMIT^{commit}" 2>/dev/null ||
-    skip "the released version, commit $COMMIT, is not in the history of this clone"
-source=$repo/target/released-$COMMIT
-mkdir -p "$source/target/release"
-git -C "$repo" archive "$COMMIT" | tar -x -C "$source"
-
-# stage VERSION TREE [OPTION...]: what `make install` puts into a box.
-stage() {
-    local version=$1 tree=$2
-    shift 2
-    rm -rf "$repo/target/stage-$version"
-    must make -s -C "$tree" "$@" install "DESTDIR=$repo/target/stage-$version" >/dev/null
-}
-RELEASED=${RELEASED:-$("$repo/vm-tests/build-release" "$COMMIT")}
-must cp "$RELEASED" "$source/target/release/holdfast"
-stage old "$source" -o release
-if [ -n "${LAB_DAEMON:-}" ]; then
-    stage new "$repo" -o release "PROGRAM=$LAB_DAEMON"
-else
-    stage new "$repo"
-fi
-
-# install_on N VERSION: `make install` there.
-install_on() {
-    tar -C "$repo/target/stage-$2" -c usr/sbin usr/lib | must box "$1" "tar -x -C / --no-same-owner
-        systemctl daemon-reload && udevadm control --reload"
-}
 
 # replace N VERSION: as docs/upgrade.md says. Nothing is asked of the other boxes.
 replace() {
@@ -59,11 +31,7 @@ all_is_well() {
         must box "$number" "! sed '1,/^exists -/d' /run/events | grep -v conn-name:box$third | grep -E \
             -e '^destroy .*name:db( |\$)' -e '^change .*name:db .*(connection|disk):' -e '^destroy resource name:holdfast-meta'"
     done
-    if has_services; then services_undisturbed; fi
-}
-
-has_services() {
-    [ -e "$source/systemd/holdfast-serve@.service" ]
+    services_undisturbed
 }
 
 # `app` is left running until the end. `moved` and `stopped` are for move_and_stop.
@@ -159,38 +127,17 @@ wishes() {
 asked() {
     box "$1" 'cd /cluster && grep -r . name id volumes/*/spec volumes/*/id volumes/*/options pools/*/kind \
         groups/*/replicas groups/*/pool groups/*/options groups/*/spread groups/*/check-every nodes/*/disks/*/pool nodes/*/labels'
-    if has_services; then box "$1" "grep . $V/*/serve"; fi
+    box "$1" "grep . $V/*/serve"
 }
 
-# join N: with the token that there is now.
-join() {
-    must box "$1" "holdfast join '$(box 1 cat /cluster/token)' --address 10.77.0.$1 && systemctl enable --now holdfast"
-    until_box 1 90 "grep -x up /cluster/nodes/box$1/state"
-}
-
-say "the released version makes a cluster"
-must "$LAB" down
-must "$LAB" up --bare 3
-for number in 1 2 3; do
-    # The lab has put the new version elsewhere.
-    must box $number "rm -rf /usr/local/sbin/holdfast /etc/systemd/system/holdfast* /etc/udev/rules.d/*holdfast*"
-    install_on $number old
-done
-must box 1 "holdfast init --name lab --address 10.77.0.1 --disk \$(readlink -f /dev/disk/by-id/virtio-box1-d1) && systemctl enable --now holdfast"
-until_box 1 90 "grep -x box1 /cluster/leader"
-join 2
-join 3
-until_box 1 120 "[ \$(grep -lx claimed /cluster/nodes/*/disks/*/state | wc -l) = 3 ]"
-GENERATION=$(generation)
-whole_store 3
-healthy 240
+released_cluster
 
 # The box that can lead, too: with 8.4 the cluster's own state has two copies. The third is only asked for votes.
 other=2 third=3
 box 2 "[ -e /etc/drbd.d/holdfast-meta.res ]" || other=3 third=2
 make_volume 1 db "size=64M place=box1,box$other"
 must box 1 "mkdir $V/later /cluster/groups/mine && echo group=mine place=box2,box3 >$V/later/spec && echo rack=a >/cluster/nodes/box1/labels"
-if has_services; then start_services; fi
+start_services
 wanted=$(asked 1)
 use 1 db
 start_writer 1 db
@@ -215,7 +162,7 @@ all_is_well
 replace "$third" new
 replace 1 new
 expect_eq "what was asked for" "$(asked 1)" "$wanted"
-if has_services; then move_and_stop "$other" 1; fi
+move_and_stop "$other" 1
 
 say "and back"
 replace "$other" old
@@ -224,9 +171,9 @@ wishes "$third" "$other"
 replace "$third" old
 replace 1 old
 expect_eq "what was asked for" "$(asked 1)" "$wanted"
-if has_services; then move_and_stop 1 "$other"; fi
+move_and_stop 1 "$other"
 ends_whole 1 "$other" db
-if has_services; then end_services; fi
+end_services
 healthy 60
 # What comes next wants the new version.
 must "$LAB" down
