@@ -3,7 +3,7 @@
 //! The cache lets a box serve reads and bring up its resources without a leader. It is also the first source
 //! for restoring a lost cluster store.
 //!
-//! Votes (`vote/ID`, core/model/drbd/vote.rs) are never exported, because an export may be stale. After a
+//! Votes (`vote/ID`, model/drbd/vote.rs) are never exported, because an export may be stale. After a
 //! rebuild, the box does not vote until its peers have supplied the current state. To detect lost commits, the
 //! commit count is written beside the store before a vote is acknowledged.
 //!

@@ -202,7 +202,10 @@ impl Intent {
 
     /// That level, and a box that has it. One that is stored with less than the previous release's can only return upgraded.
     pub fn least_upgraded(&self) -> Option<(u32, &BoxName)> {
-        self.members.values().map(|member| (member.level.unwrap_or(0).max(level::PREVIOUS), &member.name)).min()
+        self.members
+            .values()
+            .map(|member| (member.level.unwrap_or(0).max(level::PREVIOUS), &member.name))
+            .min()
     }
 
     /// Takes the changes of `txn` over, in order.

@@ -151,7 +151,7 @@ pub struct Machine {
     pub missed_writes: BTreeMap<VolumeId, MissedWrites>,
     /// The resources whose lost copies may be the newest, as its store has it.
     pub alone: BTreeSet<String>,
-    /// The file of `daemon::vouches`.
+    /// The file of `event_loop::vouches`.
     pub vouches: Vouches,
     /// Its versions that are not on disk yet.
     pub unsaved_vouches: VecDeque<Vouches>,

@@ -44,7 +44,7 @@ impl World {
         all.for_each(|at| self.start(at));
     }
 
-    /// Promote, mount, open, read: as daemon/cluster_store.rs has it done.
+    /// Promote, mount, open, read: as daemon/event_loop/cluster_store.rs has it done.
     pub(super) fn store_open(&mut self, at: BoxId, found: bool) {
         let opening = self.boxes[at].mind.as_ref().is_some_and(|m| matches!(m.store, MetaStore::Opening));
         if !opening {

@@ -68,7 +68,7 @@ pub fn adjust_brings_up_what_the_file_says(b: &dyn Bench) {
     assert_eq!((device.minor, device.disk, device.client), (MINOR, DiskState::Inconsistent, false));
     let quorum = b.drbd().is_9().then_some(true);
     assert_eq!(device.quorum, quorum);
-    // 8.4 has a peer where nobody is, see core/model/drbd/res_file.rs.
+    // 8.4 has a peer where nobody is, see model/drbd/res_file.rs.
     let peers: Vec<_> = up.peers.values().map(|peer| peer.connection).collect();
     let connecting = if b.drbd().is_9() { 0 } else { 1 };
     assert_eq!(peers.len(), connecting, "{up:?}");

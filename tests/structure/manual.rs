@@ -118,5 +118,5 @@ fn the_manual_names_only_what_exists() {
     let broken =
         "[a](none.md) [b](#none) `src/none.rs` tests/none*.rs, `place::no_such_word` `Assignment::none_such`";
     assert_eq!(missing(&readme, broken).len(), 6);
-    assert!(missing(&readme, "[a](docs/tree.md#the-tree-cluster) `place::place`, src/lib.rs.").is_empty());
+    assert!(missing(&readme, "[a](docs/tree.md#the-tree-cluster) `place::place`, src/main.rs.").is_empty());
 }

@@ -1,5 +1,5 @@
 //! The vote on DRBD 8.4: what this box grants, what it asks for, and what its kernel is told when it asks
-//! about a peer. The rules are in core/model/drbd/vote.rs; which steps follow is the plan's.
+//! about a peer. The rules are in model/drbd/vote.rs; which steps follow is the plan's.
 //!
 //! [`Votes`] reads a [`Context`], and changes the rest of the node only through [`Effect`]s.
 //!

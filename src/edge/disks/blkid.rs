@@ -6,7 +6,7 @@
 //! encrypted as a whole, or what its tools bring back from a copy further in. So a disk is blank only if it
 //! is also empty (zeroes.rs). Devices are only ever opened for reading: closing one that was open for writing
 //! makes udev look again, and whoever answers that by probing again never ends. What must not go in: what
-//! follows from the answer (core/model/storage/disk.rs).
+//! follows from the answer (model/storage/disk.rs).
 
 pub mod zeroes;
 

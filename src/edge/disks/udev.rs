@@ -1,12 +1,12 @@
 //! The box's disks: udev's record of each, the kernel's facts, and an own probe, put together for
-//! `core::model::storage::disk`.
+//! `model::storage::disk`.
 //!
 //! Why: a disk is taken by what several who know say, so all of them are asked: udev's database, sysfs, the
 //! mounts, LVM and the device itself. Probing costs two processes and a read from every disk, so the answer
 //! is kept as long as udev's record of the disk does not change; before a disk is claimed it is asked again.
 //! All disks are asked at once, and one that does not answer holds up nobody: what it says later is a reason
 //! to look again. A missed event cannot hurt, since every look is at all disks. What must not go in: whether
-//! a disk is blank (core/model/storage/disk.rs).
+//! a disk is blank (model/storage/disk.rs).
 
 mod monitor;
 mod record;

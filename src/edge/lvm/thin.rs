@@ -1,7 +1,7 @@
 //! A group's thin pool, the LVs in it, and snapshots in pools of both kinds.
 //!
 //! Formats and flags: lvmthin(7), LVM 2.03.16. What must not go in: how large a thin pool is to be
-//! (core/model/storage/thin.rs).
+//! (model/storage/thin.rs).
 
 use std::{
     collections::BTreeMap,

@@ -1,6 +1,6 @@
 //! Reads /etc/fstab and what decides the meaning of its lines, and keeps the file of tags for the generator.
 //!
-//! What must not go in: what follows from a line (core/model/fstab.rs), and anything that touches a volume or a
+//! What must not go in: what follows from a line (model/fstab.rs), and anything that touches a volume or a
 //! server, which could block.
 
 use std::{

@@ -10,7 +10,7 @@
 //! | xfs | `stat` of its root answers EIO, before it looks at anything but memory |
 //! | btrfs | the file system is `ro`, though `rw` was asked for |
 //!
-//! What must not go in: what is wrong with a line (core/model/fstab.rs), and whose device it is.
+//! What must not go in: what is wrong with a line (model/fstab.rs), and whose device it is.
 
 use std::{
     collections::BTreeMap,

@@ -238,7 +238,7 @@ fn is_guarded(rule: &'static str, test: &str) -> bool {
     proofs.take(PROOFS).count() == PROOFS
 }
 
-/// The names in the tables of `core::model::rule`, and in the calls of its `is_on`, in and below this path.
+/// The names in the tables of `model::rule`, and in the calls of its `is_on`, in and below this path.
 fn named_rules(path: &Path) -> BTreeSet<String> {
     if path.is_dir() {
         return fs::read_dir(path).unwrap().flat_map(|it| named_rules(&it.unwrap().path())).collect();

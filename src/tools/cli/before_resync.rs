@@ -1,4 +1,4 @@
-//! `holdfast before-resync ID SECONDS`: DRBD's `before-resync-target` handler. See core/model/storage/fallback.rs.
+//! `holdfast before-resync ID SECONDS`: DRBD's `before-resync-target` handler. See model/storage/fallback.rs.
 //!
 //! The resync waits for it, and so do the Primary's writes. A second process, called without SECONDS, therefore
 //! does the work. That one is never killed: if it is late, it has to remove its snapshot again.
