@@ -357,9 +357,8 @@ fn nothing_is_left(world: &mut World) {
                 .all(|(on, leg)| is_away(on, leg) || world.check.wiped.contains(&(a.id.clone(), on.clone())))
         };
         let is_spare = is_spare || kept(durable).any(|a| a.id == removal.id && is_lost(a));
-        // And for as long as a thick snapshot needs it.
-        let is_needed =
-            |record: &Record| matches!(record, Record::Snapshot(it) if it.on.contains_key(&removal.on));
+        // And for as long as its own thick snapshot needs it.
+        let is_needed = |record: &Record| matches!(record, Record::Snapshot(it) if it.resource.id == removal.id && it.on.contains_key(&removal.on));
         let is_spare = is_spare || removal.for_snapshot && durable.values().any(is_needed);
         // The side of a fork that lost had removed the box, which then left: it has to be removed again.
         if world.check.forked && world.find(removal.on.as_str()).is_some_and(|at| world.is_stranger(at)) {
