@@ -6,4 +6,5 @@ mod pure;
 mod renamed;
 mod states;
 mod typed;
+mod typed_files;
 mod warnings;

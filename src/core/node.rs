@@ -392,6 +392,7 @@ impl Node {
             demoting: self.work.temporary.demoting.clone(),
             notes,
             activity: Arc::default(),
+            refused_writes: BTreeMap::new(),
             disk_errors: self.work.errors.detached,
             plan: steps.chain(waits).collect(),
             counters: vec![

@@ -94,7 +94,7 @@ impl Mounted {
             view: RwLock::new(view),
             files: Mutex::default(),
             inodes: Mutex::default(),
-            refused: Mutex::default(),
+            refused_pid: Mutex::default(),
             gids: Mutex::default(),
             mounted_at: SystemTime::now(),
             owner: (uid.as_raw(), gid.as_raw()),
@@ -128,7 +128,8 @@ impl Mounted {
     /// From now on reads are served from `view`. Whoever polls a file whose text it changes is woken soon.
     pub fn publish(&self, view: Arc<View>) {
         let mut shown = self.shared.view.write();
-        *shown = view;
+        let before = std::mem::replace(&mut *shown, view);
+        refused::carry_over(&before, &mut shown);
         let gids = self.shared.gids.lock();
         gids::note_unknown(&mut shown, &gids);
         if !gids.keys().eq(tree::all_operators(&shown)) {
@@ -211,7 +212,7 @@ impl<S: Sink> Tree<S> {
         Box::new(move |result| {
             // One that timed out may still be made.
             let refused = result.as_ref().is_err_and(|refusal| refusal.errno != Errno::TimedOut);
-            shared.refused.lock().answered(about, refused);
+            refused::note(&mut shared.view.write(), about, refused);
             answer(result);
         })
     }
@@ -227,9 +228,9 @@ impl<S: Sink> Tree<S> {
         })
     }
 
-    /// Refuses what a program may try on each file of the tree.
+    /// Refuses what a program may try on each file of the tree: `rm -r` and `chmod -R` get one line in `errors`.
     fn refuse_once(&self, request: &Request, path: &str, refusal: Refusal, answer: Answer) {
-        let is_first = self.shared.refused.lock().is_first_of(request.pid());
+        let is_first = self.shared.refused_pid.lock().replace(request.pid()) != Some(request.pid());
         if is_first { self.sink.refused(tree::about(path), refusal, answer) } else { answer(Err(refusal)) }
     }
 

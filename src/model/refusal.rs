@@ -72,18 +72,6 @@ pub enum Kind {
     Other,
 }
 
-impl Kind {
-    /// Its word in the file `debug/refusal`.
-    pub fn word(self) -> &'static str {
-        match self {
-            Self::Conflict => "conflict",
-            Self::NamedBox => "named-box",
-            Self::Sectors => "sectors",
-            Self::Other => "other",
-        }
-    }
-}
-
 /// Why something was not done: nothing was changed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Refusal {

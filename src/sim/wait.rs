@@ -1,6 +1,10 @@
 //! `holdfast wait` on a model box. It ends at the first event after which the real command could.
 
-use holdfast_tree::{self as tree, wait};
+use holdfast_tree::{
+    self as tree,
+    inventory::Progress,
+    wait::{self, Verdict},
+};
 
 use super::{
     command::{Until, Verb},
@@ -18,31 +22,30 @@ impl World {
             let dir = what
                 .split_once('@')
                 .map_or(what.to_owned(), |(of, name)| format!("volumes/{of}/snapshots/{name}"));
-            return self.watch(|world| wait::snapshot(what, &world.text(at, &format!("{dir}/state"))?));
+            return self.watch(|world| {
+                let json = world.text(at, &tree::typed_file(&format!("{dir}/state")))?;
+                wait::snapshot(what, &serde_json::from_str(&json).map_err(|error| error.to_string())?)
+            });
         }
-        let file = |world: &World, name: &str| world.text(at, &format!("volumes/{what}/{name}"));
+
+        let look = |world: &World| {
+            let now = world.view(at).and_then(|view| Progress::of(&view, what));
+            now.ok_or_else(|| format!("volumes/{what}/state: no such file"))
+        };
         if matches!(until, Until::Usable | Until::Synced) {
-            let (mut synced, serve_on) = (until == Until::Synced, file(self, "serve-on").unwrap_or_default());
-            self.watch(|world| {
-                wait::check_served(what, &file(world, "serving")?, &serve_on)?;
-                Ok(wait::volume(what, &file(world, "state")?, &file(world, "pending")?, &mut synced))
-            })?;
-            return wait::check_rolled_back(what, &file(self, "error")?);
+            let mut usable = wait::usable(until == Until::Synced);
+            return self.watch(|world| usable(&look(world)?));
         }
-        if wait::rollback(what, &file(self, "pending")?).is_some() {
-            self.watch(|world| Ok(wait::rollback(what, &file(world, "pending")?)))?;
-            wait::check_rolled_back(what, &file(self, "error")?)?;
-        }
+
+        let mut rolled_back = wait::rolled_back();
+        self.watch(|world| rolled_back(&look(world)?))?;
         if until == Until::Primary {
-            let me = self.text(at, "debug/box")?;
-            let role = format!("on/{me}/role");
-            self.watch(|world| {
-                Ok(wait::links(what, &file(world, "pending")?).filter(|_| file(world, &role).is_err()))
-            })?;
-            if file(self, &role)? != "primary"
-                && !self.text(at, &format!("nodes/{me}/drbd"))?.starts_with('9')
-            {
-                let promote = Verb::Write(format!("volumes/{what}/{role}"), "primary".to_owned());
+            self.watch(|world| wait::arrived(&look(world)?))?;
+            let (now, role) =
+                (look(self)?, format!("volumes/{what}/on/{}/role", self.text(at, "debug/box")?));
+            let is_primary = now.primary_here.ok_or_else(|| format!("{role}: no such file"))?;
+            if !is_primary && !now.promotes_by_opening {
+                let promote = Verb::Write(role, "primary".to_owned());
                 let ticket = self.ask(at, &promote).map_err(|refusal| refusal.text)?;
                 self.watch(|world| match world.answers.get(&ticket) {
                     Some(answer) => answer.clone().map(|()| None).map_err(|refusal| refusal.text),
@@ -50,7 +53,7 @@ impl World {
                 })?;
             }
         }
-        self.watch(|world| Ok(wait::device(what, &world.text(at, "debug/usable")?)))
+        self.watch(|world| Ok(wait::device(&look(world)?)))
     }
 
     /// A file of a box's tree, without its last newline.
@@ -59,10 +62,7 @@ impl World {
         Ok(String::from_utf8_lossy(&bytes.ok_or(format!("{path}: no such file"))?).trim_end().to_owned())
     }
 
-    fn watch(
-        &mut self,
-        mut missing: impl FnMut(&Self) -> Result<Option<String>, String>,
-    ) -> Result<(), String> {
+    fn watch(&mut self, mut missing: impl FnMut(&Self) -> Verdict) -> Result<(), String> {
         let limit_ms = self.now_ms + TIMEOUT_MS;
         while let Some(why) = missing(self)? {
             if self.check.broken.is_some() || !self.step(limit_ms) {

@@ -7,7 +7,7 @@ mod text;
 
 use std::{collections::BTreeSet, fs, thread::sleep, time::Duration};
 
-use holdfast_tree::document::Status;
+use holdfast_tree::inventory::{Inventory, VolumeState};
 
 use crate::{
     client::Tree,
@@ -26,10 +26,10 @@ pub(crate) fn run(tree: Tree<'_>, apply: bool) -> Outcome {
         say("On DRBD 8.4 a move leaves one usable copy until its sync ends.");
     }
 
-    for volume in status.volumes.iter().filter(|it| it.state == "moving" || it.replaces_copy) {
+    for volume in status.volumes.iter().filter(|it| it.state == VolumeState::Moving || it.replaces_copy) {
         say(format_args!("{} is moving, which will change the usage", volume.name));
         if apply {
-            tree.volume(&volume.name).wait(true)?;
+            tree.volume(volume.name.as_str()).wait(true)?;
         }
     }
     if apply {
@@ -48,10 +48,7 @@ pub(crate) fn run(tree: Tree<'_>, apply: bool) -> Outcome {
     }
 }
 
-fn check_can_plan(status: &Status) -> Outcome {
-    if status.boxes.iter().any(|it| it.duty.is_empty()) {
-        return fail("this box's daemon is older than this command: systemctl restart holdfast");
-    }
+fn check_can_plan(status: &Inventory) -> Outcome {
     match status.boxes.iter().find(|it| !it.reachable) {
         Some(away) => fail(format!("{} is away, so no moves can be planned: see holdfast health", away.name)),
         None => Ok(()),
@@ -98,8 +95,9 @@ fn carry_out(tree: Tree<'_>, mut plans: Vec<Plan>) -> Outcome {
 /// Hours may have passed since the plan. A copy that has come into use stays.
 fn make(tree: Tree<'_>, Move { volume, from, to, .. }: &Move) -> Outcome {
     let volume = tree.volume(volume);
-    let (state, users) = (volume.read("state")?, volume.read("used-by")?);
-    if state != "ready" || users.split(' ').any(|on| on == from) {
+    let now = volume.progress()?;
+    if now.state != VolumeState::Ready || now.is_used_on(from) {
+        let (state, users) = (&now.detail, now.used_by());
         return fail(format!("{} stays on {from}: it is {state}, and is used by {users}", volume.name));
     }
 

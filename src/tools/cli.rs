@@ -26,7 +26,6 @@ mod replay;
 mod report;
 mod sandbox;
 mod serve;
-mod status;
 mod storage;
 mod takeover;
 mod top;
@@ -94,7 +93,7 @@ pub fn main() -> ExitCode {
 /// Returns the exit code.
 fn dispatch(args: &Global, command: &Command) -> Result<u8, Failure> {
     match command {
-        Command::Status { json } => status::run(args, *json),
+        Command::Status { json } => args.tree().read(if *json { "status.json" } else { "status" }).map(say),
         Command::Health => return Ok(health::run(args)),
         Command::Top { once } => top::run(args, *once),
         Command::Events { follow, after } => events::run(args, *follow, *after),

@@ -11,5 +11,5 @@ pub(crate) use self::{
     space::Space,
     spec::Spec,
     tree::{DEFAULT_MOUNT, Tree, read, unreadable},
-    volume::Volume,
+    volume::{Volume, settled},
 };

@@ -1,12 +1,16 @@
 //! How a command fails.
 
-use std::fmt;
+use std::{collections::BTreeSet, fmt};
+
+use holdfast_model::refusal;
 
 /// One sentence for the person who typed it.
 #[derive(Clone, Debug)]
 pub(crate) struct Failure {
     pub(crate) text: String,
     pub(crate) kind: Kind,
+    /// The kinds of the cluster's refusal, if it is one.
+    pub(crate) refused_for: BTreeSet<refusal::Kind>,
 }
 
 /// What a caller may decide by. No decision reads the text.
@@ -32,7 +36,7 @@ pub(crate) enum Kind {
 
 impl Failure {
     pub(crate) fn new(text: impl Into<String>) -> Self {
-        Self { text: text.into(), kind: Kind::Other }
+        Self { text: text.into(), kind: Kind::Other, refused_for: BTreeSet::new() }
     }
 
     pub(crate) fn used_wrongly(text: impl fmt::Display) -> Self {

@@ -3,7 +3,7 @@
 //! | module | purpose |
 //! |---|---|
 //! | `cli` | the command line, including the sandbox |
-//! | `client` | the tree as tools use it |
+//! | `client` | the tree as tools use it: its values, its typed files, and requests with their refusals |
 //! | `top` | the screen of `holdfast top` |
 //! | `backup` | tools that save and restore: settings, streams, off-site backups, standbys |
 //! | `balance` | `holdfast balance`: plans moves, and makes them |

@@ -16,7 +16,7 @@ use rows::Item;
 pub use theme::Theme;
 
 use holdfast_model::activity::Event;
-use holdfast_tree::document::Status;
+use holdfast_tree::inventory::{Inventory, VolumeState};
 
 /// The lists, from top to bottom.
 const TITLES: [&str; 4] = ["problems", "volumes", "boxes", "events"];
@@ -28,7 +28,7 @@ const PAGE: isize = 10;
 #[derive(Default)]
 pub struct Screen {
     theme: Theme,
-    status: Status,
+    status: Inventory,
     events: String,
     is_stale: bool,
     filter: String,
@@ -48,12 +48,12 @@ impl Screen {
     }
 
     /// Takes new contents of `status.json` and `events`.
-    pub fn update(&mut self, mut status: Status, events: String) {
+    pub fn update(&mut self, mut status: Inventory, events: String) {
         status.volumes.sort_by_key(|volume| {
             let serves = volume.service.as_ref().is_none_or(|service| service.is_settled());
             (
                 volume.size_bytes.is_none(),
-                serves && volume.state == "ready",
+                serves && volume.state == VolumeState::Ready,
                 serves && volume.usable_copies > 0,
             )
         });

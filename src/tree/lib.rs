@@ -14,9 +14,9 @@ pub mod args;
 mod backings;
 mod backups;
 mod docs;
-pub mod document;
 mod groups;
 pub mod inventory;
+mod json;
 mod lines;
 mod metrics;
 mod names;
@@ -38,6 +38,7 @@ mod write;
 
 pub use access::{Role, authorise, authorised};
 pub use docs::{manual, tree_text};
+pub use json::{plain_file, typed_file};
 pub use lines::Lines;
 pub use operators::{all_operators, operators};
 pub use path::{Entry, NodeRef, about, is_costly, list, read, resolve, target};

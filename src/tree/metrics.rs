@@ -9,17 +9,17 @@ use holdfast_core::{
     status::{backups::Backup, problem::Severity},
     world::view::View,
 };
-use holdfast_model::{activity::Latency, drbd::numbers::RECORDS_MAX, util::ascii};
+use holdfast_model::{activity::Latency, drbd::numbers::RECORDS_MAX, util::ascii, values::names::BoxName};
 
 use super::{
     args::Args,
-    document::{Leg, Pool, Status, Volume},
+    inventory::{Inventory, Leg, PoolPart, Readiness, Scope, ServiceState, Volume},
 };
 
 /// A name without the prefix, its help, and its value for one object. Names that end in `_total` are counters.
 type Metric<T> = (&'static str, &'static str, fn(&T) -> Option<f64>);
 
-const POOL: [Metric<Pool>; 4] = [
+const POOL: [Metric<PoolPart>; 4] = [
     ("pool_size_bytes", "Data that the pool can hold on this box.", |it| Some(it.size_bytes as f64)),
     (
         "pool_used_bytes",
@@ -36,7 +36,7 @@ const POOL: [Metric<Pool>; 4] = [
 
 const VOLUME: [Metric<Volume>; 7] = [
     ("service_up", "1 if the volume's service runs; absent while it is stopped on request.", |it| {
-        it.service.as_ref().filter(|it| it.state != "stopped").map(|it| it.is_settled().into())
+        it.service.as_ref().filter(|it| it.state != ServiceState::Stopped).map(|it| it.is_settled().into())
     }),
     ("volume_size_bytes", "Requested size.", |it| Some(it.size_bytes? as f64)),
     ("volume_wanted_copies", "Requested copies.", |it| it.size_bytes.map(|_| it.wanted_copies.into())),
@@ -45,7 +45,7 @@ const VOLUME: [Metric<Volume>; 7] = [
         Some(it.quorum_margin? as f64)
     }),
     ("volume_last_snapshot_timestamp_seconds", "Time of the newest usable snapshot.", |it| {
-        Some(it.snapshots.iter().rfind(|snapshot| snapshot.state == "ready")?.created as f64)
+        Some(it.snapshots.iter().rfind(|snapshot| snapshot.state == Readiness::Ready)?.created as f64)
     }),
     (
         "volume_last_verify_timestamp_seconds",
@@ -82,25 +82,28 @@ const LEG: [Metric<Leg>; 8] = [
 
 /// The text of `metrics`.
 pub fn text(view: &View, _: &Args<'_>) -> Option<String> {
-    let (status, mut out) = (Status::of(view), Exposition::default());
+    let (status, mut out) = (Inventory::of(view, &Scope::Status), Exposition::default());
     cluster(&mut out, &status);
     store(&mut out, view);
     boxes(&mut out, &status);
-    let states = status.volumes.iter().map(|it| (labels([("volume", &it.name), ("state", &it.state)]), 1));
-    out.family("volume_state", "1 for the state that the volume is in.", states);
-    out.table(&VOLUME, status.volumes.iter().map(|it| (labels([("volume", &it.name)]), it)));
-    let legs = status
+    let states = status
         .volumes
         .iter()
-        .flat_map(|it| it.copies.iter().map(|leg| (labels([("volume", &it.name), ("box", &leg.on)]), leg)));
+        .map(|it| (labels([("volume", it.name.as_str()), ("state", it.state.as_str())]), 1));
+    out.family("volume_state", "1 for the state that the volume is in.", states);
+    out.table(&VOLUME, status.volumes.iter().map(|it| (labels([("volume", it.name.as_str())]), it)));
+    let legs = status.volumes.iter().flat_map(|it| {
+        it.copies.iter().map(|leg| (labels([("volume", it.name.as_str()), ("box", leg.on.as_str())]), leg))
+    });
     out.table(&LEG, legs);
     backups(&mut out, &status);
     daemon(&mut out, view);
     Some(out.0)
 }
 
-fn cluster(out: &mut Exposition, status: &Status) {
-    let [name, me] = [&status.cluster, &status.on].map(|name| name.as_deref().unwrap_or_default());
+fn cluster(out: &mut Exposition, status: &Inventory) {
+    let (name, me) =
+        (status.cluster.as_deref().unwrap_or_default(), status.on.as_ref().map_or("", BoxName::as_str));
     let info = labels([("name", name), ("box", me), ("version", env!("CARGO_PKG_VERSION"))]);
     out.family("info", "The cluster's name, and the box that answered.", [(info, 1)]);
     out.family("timestamp_seconds", "When these metrics were read.", [("", status.time)]);
@@ -127,8 +130,8 @@ fn store(out: &mut Exposition, view: &View) {
     out.family("store_limit_bytes", "Size at which the cluster store is full.", [("", RECORDS_MAX.bytes())]);
 }
 
-fn boxes(out: &mut Exposition, status: &Status) {
-    let all = || status.boxes.iter().map(|it| (labels([("box", &it.name)]), it));
+fn boxes(out: &mut Exposition, status: &Inventory) {
+    let all = || status.boxes.iter().map(|it| (labels([("box", it.name.as_str())]), it));
     out.family(
         "box_up",
         "1 if the box is reachable.",
@@ -142,7 +145,7 @@ fn boxes(out: &mut Exposition, status: &Status) {
             let [model, serial] = [&disk.model, &disk.serial].map(|text| text.as_deref().unwrap_or_default());
             (
                 labels([
-                    ("box", &it.name),
+                    ("box", it.name.as_str()),
                     ("disk", &disk.name),
                     ("state", &disk.state),
                     ("model", model),
@@ -153,13 +156,15 @@ fn boxes(out: &mut Exposition, status: &Status) {
         })
     });
     out.family("disk_state", "1 for the state that the disk is in.", disks);
-    let pools = reachable()
-        .flat_map(|it| it.pools.iter().map(|pool| (labels([("box", &it.name), ("pool", &pool.name)]), pool)));
+    let pools = reachable().flat_map(|it| {
+        it.pools.iter().map(|pool| (labels([("box", it.name.as_str()), ("pool", pool.name.as_str())]), pool))
+    });
     out.table(&POOL, pools);
 }
 
-fn backups(out: &mut Exposition, status: &Status) {
-    let all = || status.volumes.iter().flat_map(|it| it.backups.iter().map(|backup| (&it.name, backup)));
+fn backups(out: &mut Exposition, status: &Inventory) {
+    let all =
+        || status.volumes.iter().flat_map(|it| it.backups.iter().map(|backup| (it.name.as_str(), backup)));
     out.table(&BACKUP, all().map(|(volume, it)| (labels([("volume", volume), ("kind", &it.kind)]), it)));
     // A series of its own, so that a changing text does not interrupt `backup_failed`.
     let errors = all().filter_map(|(volume, it)| {

@@ -2,11 +2,11 @@
 
 use holdfast_core::{
     leader::disks::{pool_for, twin},
-    status::{self, state},
+    status::{self, state, words::BoxState},
     world::view::{self, SANDBOX, View},
 };
 use holdfast_model::{
-    intent::{DiskWish, Duty},
+    intent::{DiskWish, Duty, Member},
     refusal,
     report::{ErrorLine, Vg},
     storage::disk::{Disk, Standing},
@@ -17,13 +17,17 @@ use holdfast_model::{
     },
 };
 
-use super::args::Args;
+use super::{args::Args, inventory::Refused};
 
 pub(crate) type Text = Option<String>;
 
+/// The text on one line, unless it is blank.
+pub fn stated(text: &str) -> Option<String> {
+    Some(refusal::one_line(text)).filter(|line| !line.is_empty())
+}
+
 fn or_dash(text: &str) -> String {
-    let text = text.trim();
-    if text.is_empty() { "-".to_owned() } else { refusal::one_line(text) }
+    stated(text).unwrap_or_else(|| "-".to_owned())
 }
 
 pub fn version(_: &View, _: &Args<'_>) -> Text {
@@ -97,17 +101,7 @@ pub fn open_problems(view: &View, _: &Args<'_>) -> Text {
 }
 
 pub fn errors(view: &View, _: &Args<'_>) -> Text {
-    let lines = refusals(view).into_iter();
-    let lines = lines.map(|(line, on)| {
-        format!("{} {on} {}: {}", utc(line.at_s), line.about, refusal::one_line(&line.text))
-    });
-    Some(lines.collect::<Vec<_>>().join("\n"))
-}
-
-pub fn refusal_kinds(view: &View, _: &Args<'_>) -> Text {
-    let last = refusals(view).pop().map(|(line, _)| line).filter(|line| !line.kinds.is_empty());
-    let words = |line: &ErrorLine| Vec::from_iter(line.kinds.iter().map(|kind| kind.word())).join(" ");
-    Some(last.map_or_else(|| "-".to_owned(), |line| format!("{}: {}", line.about, words(line))))
+    Some(Vec::from_iter(Refused::all(view).iter().map(Refused::to_string)).join("\n"))
 }
 
 /// The refusals of all boxes with the box that refused, oldest first.
@@ -219,19 +213,20 @@ pub fn box_duty(view: &View, args: &Args<'_>) -> Text {
     Some(args.member(view)?.duty.as_str().to_owned())
 }
 
+pub fn state_of_box(view: &View, member: &Member) -> BoxState {
+    match member.duty {
+        _ if member.leaving => BoxState::Leaving,
+        _ if !view.alive.contains(&member.name) => BoxState::Away,
+        Duty::Drain if status::copies_on(view, &member.name) == 0 => BoxState::Drained,
+        Duty::Drain => BoxState::Draining,
+        Duty::Active | Duty::Away => BoxState::Up,
+    }
+}
+
 pub fn box_state(view: &View, args: &Args<'_>) -> Text {
-    let member = args.member(view)?;
-    let word = match (member.leaving, view.alive.contains(args.on)) {
-        (false, true) if member.duty == Duty::Drain => match status::copies_on(view, &member.name) {
-            0 => "drained",
-            _ => "draining",
-        },
-        (false, true) => "up",
-        (false, false) => "away",
-        (true, true) => "leaving",
-        (true, false) => "leaving (away)",
-    };
-    Some(word.to_owned())
+    let state = state_of_box(view, args.member(view)?);
+    let is_leaving_unheard = state == BoxState::Leaving && !view.alive.contains(args.on);
+    Some(if is_leaving_unheard { format!("{state} (away)") } else { state.to_string() })
 }
 
 pub fn box_health(view: &View, args: &Args<'_>) -> Text {
@@ -311,6 +306,10 @@ pub fn disk_state(view: &View, args: &Args<'_>) -> Text {
 }
 
 pub fn disk_reason(view: &View, args: &Args<'_>) -> Text {
+    reason_of_disk(view, args).or_else(|| Some("-".to_owned()))
+}
+
+pub fn reason_of_disk(view: &View, args: &Args<'_>) -> Option<String> {
     let Some(disk) = args.disk(view) else {
         let wish = args.missing_disk(view)?;
         return Some(format!(
@@ -328,7 +327,7 @@ pub fn disk_reason(view: &View, args: &Args<'_>) -> Text {
                 _ => format!("{} are still to be moved off this disk", left.about()),
             }
         }
-        Standing::Claimed(_) => or_dash(disk.ails.as_deref().unwrap_or_default()),
+        Standing::Claimed(_) => stated(disk.ails.as_deref()?)?,
         Standing::Blank if disk_wish(view, args).is_some_and(|wish| wish.pool.is_some()) => {
             let (on, name) = (BoxName::new(args.on).ok()?, DiskName::new(args.disk).ok()?);
             let pool = disk_wish(view, args).and_then(|wish| wish.pool.as_ref());
@@ -337,10 +336,9 @@ pub fn disk_reason(view: &View, args: &Args<'_>) -> Text {
             });
             let failed = || {
                 let lane = format!("nodes/{on}/disks/{name}");
-                let failed = view.troubles(&lane).next().map(|(_, text)| state::trouble_line(text));
-                failed.unwrap_or_else(|| "-".to_owned())
+                view.troubles(&lane).next().map(|(_, text)| state::trouble_line(text))
             };
-            twin.or_else(|| status::waits_for(view, &on, pool?, disk)).unwrap_or_else(failed)
+            twin.or_else(|| status::waits_for(view, &on, pool?, disk)).or_else(failed)?
         }
         Standing::Blank if disk.ails.is_some() => {
             format!("{}: unplug it", or_dash(disk.ails.as_deref().unwrap_or_default()))
@@ -348,9 +346,9 @@ pub fn disk_reason(view: &View, args: &Args<'_>) -> Text {
         Standing::Blank => {
             let (on, name) = (BoxName::new(args.on).ok()?, DiskName::new(args.disk).ok()?);
             let pool = pool_for(&view.world(), &on, &name, disk);
-            or_dash(&pool.map_or_else(|why| why, |pool| format!("pool {pool} is about to claim this disk")))
+            stated(&pool.map_or_else(|why| why, |pool| format!("pool {pool} is about to claim this disk")))?
         }
-        Standing::Foreign(what) | Standing::InUse(what) | Standing::Unfit(what) => or_dash(what),
+        Standing::Foreign(what) | Standing::InUse(what) | Standing::Unfit(what) => stated(what)?,
     })
 }
 
@@ -367,12 +365,15 @@ fn disk_wish<'v>(view: &'v View, args: &Args<'_>) -> Option<&'v DiskWish> {
 }
 
 pub fn disk_pool(view: &View, args: &Args<'_>) -> Text {
+    Some(pool_of_disk(view, args).map_or("none", PoolName::as_str).to_owned())
+}
+
+pub fn pool_of_disk<'v>(view: &'v View, args: &Args<'_>) -> Option<&'v PoolName> {
     let claimed = || match &args.disk(view)?.standing {
         Standing::Claimed(pool) => Some(pool),
         Standing::Blank | Standing::Foreign(_) | Standing::InUse(_) | Standing::Unfit(_) => None,
     };
-    let pool = disk_wish(view, args).map_or_else(claimed, |wish| wish.pool.as_ref());
-    Some(pool.map_or("none", PoolName::as_str).to_owned())
+    disk_wish(view, args).map_or_else(claimed, |wish| wish.pool.as_ref())
 }
 
 pub fn box_volume(_: &View, args: &Args<'_>) -> Text {

@@ -151,7 +151,7 @@ pub fn state(view: &View, args: &Args<'_>) -> Text {
 }
 
 pub fn pending(view: &View, args: &Args<'_>) -> Text {
-    let words = status::pending(view, args.volume(view)?);
+    let words = Vec::from_iter(status::pending(view, args.volume(view)?).into_iter().map(|it| it.as_str()));
     Some(if words.is_empty() { "-".to_owned() } else { words.join(" ") })
 }
 
@@ -187,14 +187,22 @@ pub fn id(view: &View, args: &Args<'_>) -> Text {
     Some(args.volume(view)?.first_id().to_string())
 }
 
+/// This box is still making it Primary (8.4). DRBD says so before the device can be written.
+pub fn is_promoting(view: &View, a: &Assignment, on: &BoxName) -> bool {
+    view.me.as_ref() == Some(on) && view.promoting.contains(&a.resource)
+}
+
+/// The boxes where it is Primary.
+pub fn users(view: &View, a: &Assignment) -> Vec<BoxName> {
+    primaries(&view.world(), a).into_iter().filter(|on| !is_promoting(view, a, on)).cloned().collect()
+}
+
+pub fn names_or_dash(boxes: &[BoxName]) -> String {
+    if boxes.is_empty() { "-".to_owned() } else { boxes.join(" ") }
+}
+
 pub fn used_by(view: &View, args: &Args<'_>) -> Text {
-    let users = |a: &Assignment| {
-        let is_through =
-            |on: &&BoxName| Some(*on) != view.me.as_ref() || !view.promoting.contains(&a.resource);
-        primaries(&view.world(), a).into_iter().filter(is_through).map(BoxName::to_string).collect()
-    };
-    let names: Vec<_> = args.assignment(view).map(users).unwrap_or_default();
-    Some(if names.is_empty() { "-".to_owned() } else { names.join(" ") })
+    Some(names_or_dash(&args.assignment(view).map(|a| users(view, a)).unwrap_or_default()))
 }
 
 pub fn leg_kind(view: &View, args: &Args<'_>) -> Text {
@@ -207,14 +215,17 @@ pub fn promotes_by_opening(view: &View, args: &Args<'_>) -> bool {
 }
 
 /// With DRBD 9 what is, with 8.4 what was asked.
-pub fn leg_role(view: &View, args: &Args<'_>) -> Text {
-    let primary = if promotes_by_opening(view, args) {
-        let primaries = args.assignment(view).map_or(Vec::new(), |a| primaries(&view.world(), a));
-        primaries.iter().any(|name| name.as_str() == args.on)
+pub fn is_primary(view: &View, args: &Args<'_>) -> bool {
+    let is_named = |name: &BoxName| name.as_str() == args.on;
+    if promotes_by_opening(view, args) {
+        args.assignment(view).is_some_and(|a| primaries(&view.world(), a).into_iter().any(is_named))
     } else {
-        args.volume(view)?.primary.as_ref().is_some_and(|name| name.as_str() == args.on)
-    };
-    Some(if primary { "primary" } else { "secondary" }.to_owned())
+        args.volume(view).and_then(|volume| volume.primary.as_ref()).is_some_and(is_named)
+    }
+}
+
+pub fn leg_role(view: &View, args: &Args<'_>) -> Text {
+    Some(if is_primary(view, args) { "primary" } else { "secondary" }.to_owned())
 }
 
 /// Of a client that has no leg yet nothing is known.

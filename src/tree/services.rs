@@ -2,6 +2,7 @@
 
 use holdfast_core::{status::services, world::view::View};
 use holdfast_model::{
+    intent::Volume,
     refusal::Refusal,
     values::{
         names::{BoxName, VolumeName},
@@ -42,9 +43,13 @@ pub fn set_chap(_: &View, args: &Args<'_>, value: &str) -> Result<Wish, Refusal>
 
 pub fn on(view: &View, args: &Args<'_>) -> Text {
     let volume = args.volume(view)?;
-    let ordered =
-        volume.wanted_service().and_then(|it| it.next.as_ref().or(it.run.as_ref())).filter(|run| run.ordered);
-    or_none((!volume.service_stopped).then(|| ordered.map_or("auto", |run| run.on.as_str())))
+    or_none((!volume.service_stopped).then(|| ordered_box(volume).map_or("auto", BoxName::as_str)))
+}
+
+/// The box that the operator has moved the service to.
+pub fn ordered_box(volume: &Volume) -> Option<&BoxName> {
+    let run = volume.wanted_service().and_then(|it| it.next.as_ref().or(it.run.as_ref()))?;
+    run.ordered.then_some(&run.on)
 }
 
 pub fn set_on(view: &View, args: &Args<'_>, value: &str) -> Result<Wish, Refusal> {

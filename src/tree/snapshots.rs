@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use holdfast_core::{
     leader::snapshots::is_going_back,
+    status::words::Readiness,
     world::{
         snapshots::{lvs_on, needs_device, vg_of},
         view::View,
@@ -91,52 +92,57 @@ pub fn remove(args: &Args<'_>) -> Wished {
     Ok(Wish::Snap(SnapWish::Remove(whose(args)?, SnapshotName::new(args.snapshot)?)))
 }
 
-/// Of several the one that is furthest from ready. It is not before it can be read on each box that is heard.
 pub fn state(view: &View, args: &Args<'_>) -> Text {
-    named(view, args).into_iter().map(|(_, snapshot)| state_of(view, snapshot)).min().map(|(_, line)| line)
+    readiness(view, args).map(|(_, line)| line)
+}
+
+/// Of several the one that is furthest from ready. It is not before it can be read on each box that is heard.
+pub fn readiness(view: &View, args: &Args<'_>) -> Option<(Readiness, String)> {
+    let partial = args.group(view).and_then(|_| why_partial(view, args));
+    let least = || named(view, args).into_iter().map(|(_, snapshot)| state_of(view, snapshot)).min();
+    partial.map(|why| (Readiness::Partial, format!("partial: {why}"))).or_else(least)
 }
 
 /// How close to ready it is, and its line.
-pub fn state_of(view: &View, snapshot: &Snapshot) -> (u8, String) {
+pub fn state_of(view: &View, snapshot: &Snapshot) -> (Readiness, String) {
     let lvs = || snapshot.on.keys().filter_map(|on| lvs_on(&view.world(), snapshot, on));
     let has_devices = || !needs_device(&view.world(), snapshot) || lvs().flatten().all(|lv| lv.active);
     // As after the daemon's start. Its `device` may not be there.
     let mine = view.me.as_ref().filter(|me| snapshot.on.contains_key(*me));
     let is_unseen = mine.is_some_and(|me| view.world().current(me).is_none_or(|r| r.vgs.known().is_none()));
     match &snapshot.state {
-        SnapshotState::Failed(why) => (0, format!("failed: {}", one_line(why))),
+        SnapshotState::Failed(why) => (Readiness::Failed, format!("failed: {}", one_line(why))),
         SnapshotState::Ready if is_unseen => {
-            (1, "away: this box has not seen the snapshot's LVs yet".to_owned())
+            (Readiness::Away, "away: this box has not seen the snapshot's LVs yet".to_owned())
         }
         SnapshotState::Ready if lvs().next().is_none() => match view.world().snapshot_lost_on(snapshot) {
-            Some(on) => (1, format!("away: it is lost with a disk of {on}")),
-            None => (1, "away: no reachable box can read the snapshot".to_owned()),
+            Some(on) => (Readiness::Away, format!("away: it is lost with a disk of {on}")),
+            None => (Readiness::Away, "away: no reachable box can read the snapshot".to_owned()),
         },
-        SnapshotState::Ready if has_devices() => (3, "ready".to_owned()),
+        SnapshotState::Ready if has_devices() => (Readiness::Ready, "ready".to_owned()),
         SnapshotState::Ready | SnapshotState::Taking | SnapshotState::Removed => {
             match snapshot.is_queued().then(|| view.world().snapshot_awaits_wipe(snapshot)).flatten() {
-                Some((on, pool)) => {
-                    (2, format!("taking ({on} waits for freed space in pool {pool} to be wiped)"))
-                }
-                None => (2, "taking".to_owned()),
+                Some((on, pool)) => (
+                    Readiness::Taking,
+                    format!("taking ({on} waits for freed space in pool {pool} to be wiped)"),
+                ),
+                None => (Readiness::Taking, "taking".to_owned()),
             }
         }
     }
 }
 
-/// The same for a group, unless the snapshots only share their name. Volumes that came later do not count.
-pub fn group_state(view: &View, args: &Args<'_>) -> Text {
+/// Why a group's snapshots only share their name. Volumes that came later do not count.
+fn why_partial(view: &View, args: &Args<'_>) -> Option<String> {
     let all = named(view, args);
     let (_, first) = all.first()?;
     if all.iter().any(|(_, s)| s.round != first.round) {
-        return Some("partial: its volumes' snapshots were not taken at the same instant".to_owned());
+        return Some("its volumes' snapshots were not taken at the same instant".to_owned());
     }
     let is_whole = first.group_size.map_or(all.len() > 1, |size| size == all.len());
     let lacks = |v: &&Volume| view.intent.is_deployed(v) && view.intent.snapshot(v, args.snapshot).is_none();
-    match volumes(view, args).into_iter().find(lacks).filter(|_| !is_whole) {
-        Some(volume) => Some(format!("partial: {} has no snapshot of this name", volume.name)),
-        None => state(view, args),
-    }
+    let lacking = volumes(view, args).into_iter().find(lacks).filter(|_| !is_whole)?;
+    Some(format!("{} has no snapshot of this name", lacking.name))
 }
 
 pub fn of_volumes(view: &View, args: &Args<'_>) -> Text {

@@ -7,7 +7,7 @@
 use holdfast_model::refusal::Errno;
 
 use super::{
-    backings, backups, docs, document, groups, metrics, names, properties, read, read_volume,
+    backings, backups, docs, groups, json, metrics, names, properties, read, read_volume,
     row::{Act, Names, Read, Row, Target, Verb, Write},
     services, sets, snapshots, write,
 };
@@ -113,7 +113,7 @@ pub static TABLE: &[Row] = &[
     fact(
         "status.json",
         "boxes, disks, pools, volumes, copies, snapshots and problems, as JSON",
-        document::build::json,
+        json::status,
     ),
     fact(
         "metrics",
@@ -607,7 +607,7 @@ pub static TABLE: &[Row] = &[
         "groups/GROUP/snapshots/SNAP/state",
         "the state of the least ready snapshot; partial if a volume lacks its snapshot, or the snapshots \
          were not taken at the same instant",
-        snapshots::group_state,
+        snapshots::state,
     ),
     fact("groups/GROUP/snapshots/SNAP/volumes", "the volumes that have this snapshot", snapshots::of_volumes),
     wish(
@@ -763,11 +763,6 @@ pub static TABLE: &[Row] = &[
         read::checking_here,
     ),
     fact(
-        "debug/refusal",
-        "what the last refusal in errors was about, and its kinds: conflict, named-box or sectors; - if it has none",
-        read::refusal_kinds,
-    ),
-    fact(
         "debug/copied",
         "the volumes that are resyncing from this box, which has their only UpToDate copy; - if none",
         read::copied_from_here,
@@ -800,4 +795,16 @@ pub static TABLE: &[Row] = &[
         read::open_problems,
     ),
     fact("debug/counters", "name and value of each internal counter, one per line", read::counters),
+    fact("debug/errors.json", "errors, typed for holdfast's commands", json::errors),
+    dir("debug/volumes", "the state of volumes, typed for holdfast's commands"),
+    each(dir("debug/volumes/VOL", "one volume"), names::VOLUMES),
+    fact("debug/volumes/VOL/state.json", "what `holdfast wait` needs to know", json::progress),
+    dir("debug/volumes/VOL/snapshots", "its snapshots"),
+    each(dir("debug/volumes/VOL/snapshots/SNAP", "one snapshot"), snapshots::SNAPSHOTS),
+    fact("debug/volumes/VOL/snapshots/SNAP/state.json", "its state", json::readiness),
+    dir("debug/groups", "the same for groups"),
+    each(dir("debug/groups/GROUP", "one group"), names::GROUPS),
+    dir("debug/groups/GROUP/snapshots", "its snapshots"),
+    each(dir("debug/groups/GROUP/snapshots/SNAP", "one snapshot"), snapshots::SNAPSHOTS),
+    fact("debug/groups/GROUP/snapshots/SNAP/state.json", "its state", json::readiness),
 ];

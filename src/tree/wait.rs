@@ -1,94 +1,111 @@
-//! When `holdfast wait` ends, by the texts of the tree's files. The command and the simulation both go by this.
-//!
-//! Each function returns what is still missing, as a sentence; None ends the wait.
+//! When `holdfast wait` ends. The command and the simulation both go by this.
 
-use holdfast_core::status::snapshots::STAYED;
+use holdfast_model::values::names::BoxName;
 
-fn has(words: &str, word: &str) -> bool {
-    words.split(' ').any(|one| one == word)
+use super::inventory::{Pending, Progress, Readiness, ServiceState, VolumeState};
+
+/// What is still missing, as a sentence; None ends the wait. The error says why it can never end well.
+pub type Verdict = Result<Option<String>, String>;
+
+/// A write that was refused no longer ago than this is taken for what is waited for.
+const JUST_NOW_MS: u64 = 3_000;
+
+/// Whether a refused write still makes a wait fail. Both times are by this box's clock.
+pub fn is_just_now(refused_at_ms: u64, now_ms: u64) -> bool {
+    now_ms.checked_sub(refused_at_ms).is_some_and(|ago_ms| ago_ms <= JUST_NOW_MS)
 }
 
-/// The word that a `state` begins with.
-pub fn first_word(state: &str) -> &str {
-    state.split([' ', ':']).next().unwrap_or_default()
-}
-
-/// `wait VOLUME`, by its `state` and `pending`. `synced` is the option, and is set once the volume is seen to move.
-pub fn volume(name: &str, state: &str, pending: &str, synced: &mut bool) -> Option<String> {
-    *synced |= has(pending, "move");
-    let word = first_word(state);
-    let usable = word == "ready" || !*synced && matches!(word, "syncing" | "moving" | "degraded");
-    if !usable {
-        Some(format!("{name} is still {state}"))
-    } else if let Some(why) = rollback(name, pending) {
-        Some(why)
-    } else if has(pending, "size") {
-        Some(format!("{name} is still smaller than requested (state: {state})"))
-    } else if has(pending, "move") {
-        Some(format!("{name} is still moving its copies to other boxes"))
-    } else if *synced && has(pending, "vote") {
-        Some(format!("{name} is still without its third quorum vote"))
-    } else if has(pending, "serve") {
-        Some(format!("{name} is still starting or stopping its service: see its `serving` file"))
-    } else {
-        links(name, pending)
+/// `wait VOLUME`, for each look in turn. `synced` is the option, and also holds once the volume is seen to move.
+pub fn usable(mut synced: bool) -> impl FnMut(&Progress) -> Verdict {
+    let mut first_serve_on = None;
+    move |now| {
+        check_served(now, first_serve_on.get_or_insert_with(|| now.serve_on.clone()).as_ref())?;
+        synced |= now.pending.contains(&Pending::Move);
+        missing(now, synced).map_or_else(|| check_rolled_back(now), |why| Ok(Some(why)))
     }
 }
 
-/// What `--here` and `--primary` wait for first, by `pending`: until then the device is the old one.
-pub fn rollback(name: &str, pending: &str) -> Option<String> {
-    has(pending, "from").then(|| format!("{name} is still being made from its snapshot"))
+fn missing(now: &Progress, synced: bool) -> Option<String> {
+    let Progress { name, state, detail, .. } = now;
+    let lacks_copy = matches!(state, VolumeState::Syncing | VolumeState::Moving | VolumeState::Degraded);
+    let is_usable = *state == VolumeState::Ready || lacks_copy && !synced;
+    if !is_usable {
+        return Some(format!("{name} is still {detail}"));
+    }
+
+    let order = [Pending::From, Pending::Size, Pending::Move, Pending::Vote, Pending::Serve, Pending::Link];
+    order
+        .into_iter()
+        .filter(|change| synced || *change != Pending::Vote)
+        .find_map(|change| still(now, change))
 }
 
-/// What `--primary` waits for on a box that is not in the volume's `on`, by `pending`.
-pub fn links(name: &str, pending: &str) -> Option<String> {
-    has(pending, "link").then(|| format!("{name} is still waiting for its DRBD connections or device links"))
+/// The sentence about a change, if it is pending.
+fn still(now: &Progress, change: Pending) -> Option<String> {
+    let what = match now.pending.iter().find(|it| **it == change)? {
+        Pending::From => "being made from its snapshot",
+        Pending::Size => &format!("smaller than requested (state: {})", now.detail),
+        Pending::Move => "moving its copies to other boxes",
+        Pending::Vote => "without its third quorum vote",
+        Pending::Serve => "starting or stopping its service: see its `serving` file",
+        Pending::Link => "waiting for its DRBD connections or device links",
+        // Its state says that it is being created.
+        Pending::Filesystem => return None,
+    };
+    Some(format!("{} is still {what}", now.name))
 }
 
-/// What `--here` and `--primary` wait for last, by `debug/usable`.
-pub fn device(name: &str, usable: &str) -> Option<String> {
-    (!has(usable, name)).then(|| format!("{name} cannot be opened on this box"))
+/// What `--here` and `--primary` wait for first: until then the device is the old one. A rollback that had failed
+/// before the first look stops no boot and no failover.
+pub fn rolled_back() -> impl FnMut(&Progress) -> Verdict {
+    let mut was_under_way = false;
+    move |now| {
+        let why = still(now, Pending::From);
+        was_under_way |= why.is_some();
+        if was_under_way && why.is_none() { check_rolled_back(now) } else { Ok(why) }
+    }
 }
 
-/// Whether `--plus-check` waits without a timeout for one of these volumes, by `debug/checking`.
-pub fn is_checked(names: &str, checking: &str) -> bool {
-    checking != "-" && names.split(' ').any(|name| has(checking, name))
+/// What `--primary` waits for on a box that was just made a client.
+pub fn arrived(now: &Progress) -> Verdict {
+    Ok(still(now, Pending::Link).filter(|_| now.primary_here.is_none()))
 }
 
-/// Fails with a sentence if the volume's `error` says that its rollback has failed.
-pub fn check_rolled_back(name: &str, error: &str) -> Result<(), String> {
-    error
-        .split_once(STAYED)
-        .map_or(Ok(()), |(_, why)| Err(format!("{name}{}{why}", STAYED.trim_start_matches("it"))))
+/// What `--here` and `--primary` wait for last.
+pub fn device(now: &Progress) -> Option<String> {
+    (!now.opens_here).then(|| format!("{} cannot be opened on this box", now.name))
 }
 
-/// Fails with a sentence if `serving` says that the volume's service has failed on every box, or runs on another than
-/// the one in `serve-on` when the wait began.
-pub fn check_served(name: &str, serving: &str, serve_on: &str) -> Result<(), String> {
-    let line = serving.lines().next().unwrap_or_default();
-    let failure =
-        serving.lines().find(|line| line.starts_with(&format!("its migration to {serve_on} failed")));
-    match line.strip_prefix("running on ") {
-        Some(_) if failure.is_some() => {
-            Err(format!("the guest of {name} is still {line}: {}", failure.unwrap_or_default()))
-        }
-        Some(on) if !["auto", "none", on].contains(&serve_on) => Err(format!(
-            "the service of {name} did not start on {serve_on}, and is {line}: see /cluster/health for \
-                 the reason"
+fn check_rolled_back(now: &Progress) -> Verdict {
+    now.rollback_failure.as_ref().map_or(Ok(None), |why| Err(format!("{} did not go back: {why}", now.name)))
+}
+
+/// Fails if the service has failed on every box, or runs on another than the one that it was `ordered` to.
+fn check_served(now: &Progress, ordered: Option<&BoxName>) -> Result<(), String> {
+    let Progress { name, service: Some(service), .. } = now else { return Ok(()) };
+    if service.state == ServiceState::Failed {
+        return Err(format!("the service of {name} {service}"));
+    }
+
+    let running_on = service.on.as_ref().filter(|_| service.state == ServiceState::Running);
+    let Some((ordered, on)) = ordered.zip(running_on) else { return Ok(()) };
+    match &now.failed_migration {
+        Some((to, why)) if to == ordered => Err(format!("the guest of {name} is still {service}: {why}")),
+        Some(_) | None if on != ordered => Err(format!(
+            "the service of {name} did not start on {ordered}, and is {service}: see /cluster/health for the reason"
         )),
-        None if first_word(line) == "failed" => Err(format!("the service of {name} {line}")),
         Some(_) | None => Ok(()),
     }
 }
 
-/// `wait VOLUME@SNAPSHOT`, by its `state`. Fails with a sentence if it will never be ready.
-pub fn snapshot(name: &str, state: &str) -> Result<Option<String>, String> {
-    match first_word(state) {
-        "ready" => Ok(None),
-        "failed" => Err(format!("{name} has {state}")),
-        "partial" => {
-            Err(format!("{name} is {state}; take a new group snapshot: mkdir groups/GROUP/snapshots/NEW"))
+/// `wait VOLUME@SNAPSHOT`, by its state and the line in `state`.
+pub fn snapshot(name: &str, (state, line): &(Readiness, String)) -> Verdict {
+    match state {
+        Readiness::Ready => Ok(None),
+        Readiness::Failed => Err(format!("{name} has {line}")),
+        Readiness::Partial => {
+            Err(format!("{name} is {line}; take a new group snapshot: mkdir groups/GROUP/snapshots/NEW"))
         }
-        _ => Ok(Some(format!("{name} is still {state}"))),
+        Readiness::Away | Readiness::Taking => Ok(Some(format!("{name} is still {line}"))),
     }
 }

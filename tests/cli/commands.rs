@@ -18,7 +18,10 @@ use holdfast_model::{
     },
 };
 use holdfast_testkit::poll::until;
+use holdfast_tree::inventory::{Progress, VolumeState};
 use nix::sys::inotify::{AddWatchFlags, InitFlags, Inotify};
+
+use crate::support::sample_cluster;
 
 #[test]
 fn what_could_not_be_said_is_an_error_but_a_closed_pipe_is_none() {
@@ -182,6 +185,8 @@ fn a_token_can_be_given_where_other_users_do_not_see_it() {
     assert!(said.contains("the token is of another version (hf2)"), "{said}");
 }
 
+const DB_STATE: &str = "debug/volumes/db/state.json";
+
 /// A tree of plain files, as far as `holdfast takeover` looks.
 fn tree(risks: &str) -> tempfile::TempDir {
     let temp = tempfile::tempdir().unwrap();
@@ -190,6 +195,19 @@ fn tree(risks: &str) -> tempfile::TempDir {
     fs::write(dir.join("debug/takeover"), risks).unwrap();
     fs::write(dir.join("takeover"), "box1\n").unwrap();
     temp
+}
+
+/// Gives that tree a volume db, which is ready and cannot be opened here, unless `change` says otherwise.
+fn show_db(dir: &Path, change: impl FnOnce(&mut Progress)) {
+    let sample = Progress::of(&sample_cluster::world(), "db").unwrap();
+    let mut db = Progress { state: VolumeState::Ready, pending: Vec::new(), opens_here: false, ..sample };
+    change(&mut db);
+
+    fs::create_dir_all(dir.join("volumes/db")).unwrap();
+    fs::create_dir_all(dir.join("debug/volumes/db")).unwrap();
+    // One write of a fixed length, so that no reader sees a part of it.
+    let file = OpenOptions::new().write(true).create(true).truncate(false).open(dir.join(DB_STATE));
+    file.unwrap().write_all(format!("{:4000}", serde_json::to_string(&db).unwrap()).as_bytes()).unwrap();
 }
 
 #[test]
@@ -234,14 +252,12 @@ fn wait_here_ends_when_all_is_there_and_says_what_is_not_after_its_time() {
     fs::write(dir.join("debug/down"), "db: not in the kernel\nweb: Attaching\n").unwrap();
     let (code, why) = wait(&[]);
     assert!(code == 1 && why.contains("db: not in the kernel; web: Attaching"), "{why}");
-    fs::write(dir.join("debug/usable"), "dbs web\n").unwrap();
     let (code, why) = wait(&["db"]);
     assert!(code == 1 && why.contains("cannot be read"), "{why}");
-    fs::create_dir_all(dir.join("volumes/db")).unwrap();
-    fs::write(dir.join("volumes/db/state"), "ready\n").unwrap();
+    show_db(dir, |_| {});
     let (code, why) = wait(&["db"]);
     assert!(code == 1 && why.contains("db cannot be opened on this box"), "{why}");
-    fs::write(dir.join("debug/usable"), "db web\n").unwrap();
+    show_db(dir, |db| db.opens_here = true);
     assert_eq!(wait(&["db"]), (0, String::new()));
     assert!(wait(&["none"]).1.contains("there is no volume"));
     assert_eq!(wait(&["db", "--synced"]).0, 2);
@@ -251,10 +267,7 @@ fn wait_here_ends_when_all_is_there_and_says_what_is_not_after_its_time() {
 fn wait_plus_check_outlasts_its_timeout_only_during_a_check() {
     let temp = tree("");
     let dir = temp.path();
-    fs::create_dir_all(dir.join("volumes/db")).unwrap();
-    fs::write(dir.join("volumes/db/state"), "stopped\n").unwrap();
-    fs::write(dir.join("debug/usable"), "-\n").unwrap();
-    fs::write(dir.join("debug/checking"), "db\n").unwrap();
+    show_db(dir, |db| (db.state, db.checked_here) = (VolumeState::Stopped, true));
     let wait = |options: &[&str]| {
         let mut command = Command::new(env!("CARGO_BIN_EXE_holdfast"));
         command.args(["wait", "db", "--here", "--mount"]).arg(dir).args(options).spawn().unwrap()
@@ -263,11 +276,10 @@ fn wait_plus_check_outlasts_its_timeout_only_during_a_check() {
     let mut patient = wait(&["--timeout", "1", "--plus-check"]);
     assert_eq!(wait(&["--timeout", "3"]).wait().unwrap().code(), Some(1));
     assert_eq!(patient.try_wait().unwrap(), None);
-    fs::write(dir.join("debug/usable"), "db\n").unwrap();
+    show_db(dir, |db| db.opens_here = true);
     assert!(patient.wait().unwrap().success());
 
-    fs::write(dir.join("debug/usable"), "-\n").unwrap();
-    fs::write(dir.join("debug/checking"), "web\n").unwrap();
+    show_db(dir, |_| {});
     assert_eq!(wait(&["--timeout", "1", "--plus-check"]).wait().unwrap().code(), Some(1));
 }
 
@@ -291,9 +303,8 @@ fn wait_boot_needs_a_leader_and_the_volumes() {
 fn wait_goes_on_when_a_box_failed_once_since_it_tries_again() {
     let temp = tree("");
     let dir = temp.path();
-    fs::create_dir_all(dir.join("volumes/db")).unwrap();
-    let state = dir.join("volumes/db/state");
-    fs::write(&state, "failed: box2: adjust db: no answer within 5 seconds\n").unwrap();
+    let detail = "failed: box2: adjust db: no answer within 5 seconds".to_owned();
+    show_db(dir, |db| (db.state, db.detail) = (VolumeState::Failed, detail));
     let wait = |timeout: &str| {
         let mut command = Command::new(env!("CARGO_BIN_EXE_holdfast"));
         command.args(["wait", "--timeout", timeout, "--mount"]).arg(dir).arg("db");
@@ -303,15 +314,15 @@ fn wait_goes_on_when_a_box_failed_once_since_it_tries_again() {
     let why = String::from_utf8(output.stderr).unwrap();
     assert!(output.status.code() == Some(1) && why.contains("db is still failed: box2: adjust db"), "{why}");
     let inotify = Inotify::init(InitFlags::IN_NONBLOCK | InitFlags::IN_CLOEXEC).unwrap();
-    // The opens keep the kernel from merging the first two reads into one event.
-    inotify.add_watch(&state, AddWatchFlags::IN_ACCESS | AddWatchFlags::IN_OPEN).unwrap();
+    // The opens keep the kernel from merging the first three reads into one event.
+    inotify.add_watch(&dir.join(DB_STATE), AddWatchFlags::IN_ACCESS | AddWatchFlags::IN_OPEN).unwrap();
     let (mut waits, mut reads) = (wait("60"), 0);
     until("it finds the volume, sees the failure and reads again", || {
         assert!(waits.try_wait().unwrap().is_none(), "it waits");
         let events = inotify.read_events().unwrap_or_default();
         reads += events.iter().filter(|event| event.mask == AddWatchFlags::IN_ACCESS).count();
-        reads >= 3
+        reads >= 4
     });
-    fs::write(&state, "ready\n").unwrap();
+    show_db(dir, |_| {});
     assert!(waits.wait().unwrap().success());
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use holdfast_model::layout::EVEN;
 use holdfast_sim::{Command, Rng, Session};
 use holdfast_tools::balance::plan::{self, Plan};
-use holdfast_tree::document::Status;
+use holdfast_tree::inventory::{Inventory, Scope};
 
 fn run(session: &mut Session, lines: &str) {
     for line in lines.split("; ") {
@@ -14,7 +14,7 @@ fn run(session: &mut Session, lines: &str) {
 }
 
 fn plan(session: &Session) -> Plan {
-    plan::all(&Status::of(&session.world.view(0).unwrap()), &BTreeSet::new()).remove(0)
+    plan::all(&Inventory::of(&session.world.view(0).unwrap(), &Scope::Status), &BTreeSet::new()).remove(0)
 }
 
 /// box1 to box3 have 24 volumes, which are a quarter written if they are thin. box4 is empty.

@@ -51,10 +51,7 @@ impl Cluster for Lab {
     fn look(&mut self, scope: &Scope) -> Result<Inventory, Refusal> {
         let view = self.session.world.view(self.at).filter(|_| !self.is_dead);
         let mut seen = Inventory::of(&view.ok_or_else(no_daemon)?, scope);
-        seen.volumes
-            .iter_mut()
-            .flat_map(|it| it.legs.values_mut())
-            .for_each(|leg| leg.usable &= !self.is_stalled);
+        seen.volumes.iter_mut().flat_map(|it| &mut it.copies).for_each(|leg| leg.usable &= !self.is_stalled);
         self.volumes_seen = self.volumes_seen.max(seen.volumes.len());
         Ok(serde_json::from_slice(&serde_json::to_vec(&seen).unwrap()).unwrap())
     }

@@ -1,8 +1,9 @@
 //! What `top` shows at 80 by 24.
 
+use holdfast_model::values::names::VolumeName;
 use holdfast_testkit::golden::golden;
 use holdfast_tools::top::{Screen, Theme};
-use holdfast_tree::document::Volume;
+use holdfast_tree::inventory::{Volume, VolumeState};
 use ratatui::{
     buffer::Buffer,
     crossterm::event::KeyCode::{self, Char, Down, End, Enter, Esc, Tab},
@@ -68,12 +69,16 @@ fn rates_resyncs_and_pages_need_neither_colour_nor_unicode() {
 #[test]
 fn a_thousand_volumes_scroll_filter_and_keep_their_selection() {
     let (mut status, mut screen) = (Site::new("cluster 3 9").status(), Screen::new(FULL));
-    status.volumes =
-        (0..1_000).map(|nr| Volume { name: format!("vm-{nr:03}"), ..status.volumes[0].clone() }).collect();
+    status.volumes = (0..1_000)
+        .map(|nr| Volume {
+            name: VolumeName::new(format!("vm-{nr:03}")).unwrap(),
+            ..status.volumes[0].clone()
+        })
+        .collect();
     screen.update(status.clone(), String::new());
     let text = after(&mut screen, &[End]);
     assert!(text.contains(">vm-999") && text.contains("1000 of 1000") && text.contains("leader  "), "{text}");
-    status.volumes[999].state = "stopped".to_owned();
+    status.volumes[999].state = VolumeState::Stopped;
     screen.update(status.clone(), String::new());
     let text = after(&mut screen, &[]);
     assert!(text.contains(">vm-999") && text.contains(" 1 of 1000"), "{text}");

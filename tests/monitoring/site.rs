@@ -8,7 +8,7 @@ use holdfast_model::{
     report::Known,
 };
 use holdfast_sim::{Command, Session, monitors::Monitors};
-use holdfast_tree::{self as tree, document::Status};
+use holdfast_tree::{self as tree, inventory::Inventory};
 
 /// Text that would break out of a JSON string, a label, a shell word or a terminal.
 pub const HOSTILE: &str = "a\"b\\c\u{1b}[2J\u{7f}\u{9b} $(id) \u{e4}\u{1f4be}";
@@ -148,7 +148,7 @@ impl Site {
         String::from_utf8(tree::read(&self.view(), path).unwrap()).unwrap()
     }
 
-    pub fn status(&mut self) -> Status {
+    pub fn status(&mut self) -> Inventory {
         serde_json::from_str(&self.read("status.json")).unwrap()
     }
 }

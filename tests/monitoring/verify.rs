@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use holdfast_core::status;
 use holdfast_model::intent::Group;
-use holdfast_tree::document::Status;
+use holdfast_tree::inventory::{Inventory, Scope};
 
 use super::site::Site;
 
@@ -152,7 +152,10 @@ fn only_a_group_without_a_choice_gets_advice() {
         let group: Group = serde_json::from_str(&record).unwrap();
         assert_eq!(serde_json::to_string(&group).unwrap(), record);
         Arc::make_mut(&mut view.intent).groups.insert(group.name.clone(), group);
-        assert_eq!(Status::of(&view).problems.iter().any(|it| it.code == "verify-advice"), is_advised);
+        assert_eq!(
+            Inventory::of(&view, &Scope::Status).problems.iter().any(|it| it.code == "verify-advice"),
+            is_advised
+        );
         assert_eq!(status::health(&view), [""; 0]);
     }
 }

@@ -21,14 +21,16 @@ fn text(view: &View, path: &str) -> String {
     String::from_utf8(tree::read(view, path).unwrap_or_else(|| panic!("no {path}"))).unwrap()
 }
 
-/// The whole tree with all texts, but the README, whose text is docs/tree.md's, and the files that tests/monitoring checks.
+/// The whole tree with all texts, but the README, whose text is docs/tree.md's, and the files that other tests check.
 fn dump(view: &View) -> String {
     let mut lines = String::new();
     for (path, kind) in walk(view) {
         match kind {
             Kind::Dir => lines += &format!("{path}/\n"),
             Kind::Link => lines += &format!("{path} -> {}\n", tree::target(view, &path).unwrap()),
-            Kind::Fact | Kind::Wish | Kind::Secret if path == "README" || tree::is_costly(&path) => {
+            Kind::Fact | Kind::Wish | Kind::Secret
+                if ["README", "metrics"].contains(&path.as_str()) || path.ends_with(".json") =>
+            {
                 lines += &format!("{path}\n")
             }
             Kind::Fact | Kind::Wish | Kind::Secret => {

@@ -10,7 +10,7 @@ use holdfast_model::{
     values::names::{BoxName, VolumeName},
     wish::{VolumeChange, Wish},
 };
-use holdfast_tree::inventory::{Inventory, Scope, Volume};
+use holdfast_tree::inventory::{Inventory, Pending, Scope, Volume, VolumeState};
 use serde_json::{Value, json};
 
 use super::{
@@ -138,7 +138,7 @@ impl Call<'_> {
         self.change(&Scope::Storage, |seen, _| {
             let mut storage =
                 Inventory { groups: Vec::new(), properties: Default::default(), ..seen.clone() };
-            storage.members.iter_mut().for_each(|member| member.properties = Default::default());
+            storage.boxes.iter_mut().for_each(|member| member.properties = Default::default());
             Ok(storage)
         })
     }
@@ -272,8 +272,8 @@ impl Call<'_> {
 
 /// See [`Call::until_usable`].
 pub fn is_usable(volume: &Volume, on: Option<&BoxName>) -> bool {
-    !["from", "filesystem", "link"].iter().any(|word| volume.awaits(word))
-        && volume.legs.iter().any(|(name, leg)| leg.usable && on.is_none_or(|on| on == name))
+    ![Pending::From, Pending::Filesystem, Pending::Link].into_iter().any(|change| volume.awaits(change))
+        && volume.copies.iter().any(|leg| leg.usable && on.is_none_or(|on| *on == leg.on))
 }
 
 /// Has a call wait until the volume is `what`.
@@ -281,11 +281,16 @@ pub fn expect(volume: &Volume, is_so: bool, what: &str) -> Result<()> {
     if is_so {
         return Ok(());
     }
-    let Volume { name, state, pending, .. } = volume;
+    let Volume { name, detail, .. } = volume;
+    let pending = Vec::from_iter(volume.pending.iter().map(|change| change.as_str()));
     let pending =
         if pending.is_empty() { String::new() } else { format!(", pending: {}", pending.join(" ")) };
     let text = format!(
-        "{name} is not {what} yet ({state}{pending}): run holdfast wait --synced {name}, then try again"
+        "{name} is not {what} yet ({detail}{pending}): run holdfast wait --synced {name}, then try again"
     );
-    Err(Code::Unknown.because(text).after(if volume.state_word() == "failed" { A_WHILE } else { DEADLINE }))
+    Err(Code::Unknown.because(text).after(if volume.state == VolumeState::Failed {
+        A_WHILE
+    } else {
+        DEADLINE
+    }))
 }

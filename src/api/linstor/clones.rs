@@ -7,7 +7,7 @@ use holdfast_model::{
     values::{names::BoxName, properties::Owner},
     wish::{Or, SnapWish, Wish},
 };
-use holdfast_tree::inventory::{Scope, Snapshot, Volume};
+use holdfast_tree::inventory::{Pending, Scope, Snapshot, Volume, VolumeState};
 use serde_json::json;
 
 use super::{
@@ -28,7 +28,7 @@ const CSI_DONE: &str = "Aux/csi-provisioning-completed-by";
 
 /// It failed before it had any copy. The boxes retry what fails later.
 fn has_failed(clone: &Volume) -> bool {
-    clone.state_word() == "failed" && clone.port.is_none()
+    clone.state == VolumeState::Failed && clone.port.is_none()
 }
 
 /// The clone has its final properties from the start, because Incus finds volumes by them.
@@ -49,13 +49,13 @@ pub fn start(call: &mut Call<'_>) -> Result<Response> {
                 Some(source.two_primaries && source.properties.get(MIGRATING).is_none());
             if group.name != source.group {
                 it.pool = Some(Or::Set(group.pool.clone()));
-            } else if source.replicas != group.replicas {
-                it.replicas = Some(Or::Set(source.replicas));
+            } else if source.wanted_copies != group.replicas {
+                it.replicas = Some(Or::Set(source.wanted_copies));
             }
         });
         // CSI resizes the clone, which would wait for the resync of a further copy, and then adds such copies itself.
-        if edit.changes.contains_key(CSI_DONE) && source.replicas < group.replicas {
-            plan.change(name, |it| it.replicas = Some(Or::Set(source.replicas)));
+        if edit.changes.contains_key(CSI_DONE) && source.wanted_copies < group.replicas {
+            plan.change(name, |it| it.replicas = Some(Or::Set(source.wanted_copies)));
         }
         zone::keep(seen, plan, name, group, &source.holders(), group.replicas);
         for prefix in ["", DEVICES] {
@@ -74,7 +74,7 @@ pub fn start(call: &mut Call<'_>) -> Result<Response> {
         Ok(has_failed(clone).then(|| {
             plan.guard(clone);
             plan.wishes.push(Wish::RemoveVolume(name.clone()));
-            clone.state.clone()
+            clone.detail.clone()
         }))
     })?;
     if let Some(state) = failed {
@@ -100,7 +100,7 @@ pub fn status(call: &mut Call<'_>) -> Result<Response> {
     if has_failed(clone) || !clone.is_deployed() {
         return Err(Code::Unknown.because(format!(
             "The clone \"{name}\" has no data ({}): run linstor resource-definition delete {name}, then clone again",
-            clone.state
+            clone.detail
         )));
     }
     // Incus and CSI resize a complete clone at once, which needs synced copies. An offline one may never get there.
@@ -140,7 +140,7 @@ pub fn restore(call: &mut Call<'_>) -> Result<Response> {
     let ((of, name, to), nodes) = (read_restore(call)?, call.body.get("nodes").names()?);
     let (request, scope) = (call.identity(), Scope::Named(vec![of.clone(), to.clone()]));
     // Proxmox uses one snapshot name for all backups.
-    let identity_of = |snapshot: &Snapshot| format!("{request}-{}", snapshot.at_s);
+    let identity_of = |snapshot: &Snapshot| format!("{request}-{}", snapshot.created);
     call.change(&scope, |seen, plan| {
         let identity = identity_of(snapshots::find(seen, &of, &name)?.1);
         leftovers::set_aside(seen, plan, seen.volume(&to)?, &request, &identity)
@@ -158,14 +158,17 @@ pub fn restore(call: &mut Call<'_>) -> Result<Response> {
         let mut boxes: BTreeSet<_> =
             nodes.iter().map(|node| seen.online(node).cloned()).collect::<Result<_>>()?;
         // Proxmox names no group for the temporary volume of a backup.
-        let usual =
-            if names::of_group(&target.group) == DEFAULT_GROUP { source.replicas } else { target.replicas };
+        let usual = if names::of_group(&target.group) == DEFAULT_GROUP {
+            source.wanted_copies
+        } else {
+            target.wanted_copies
+        };
         let mut count = usual.max(u8::try_from(boxes.len()).unwrap_or(u8::MAX));
         // CSI names one box and adds the others later. Now they need no resync.
         let is_active =
-            |on: &&BoxName| seen.members.iter().any(|member| &&member.name == on && member.is_active());
-        let others: Vec<_> = snapshot.on.difference(&boxes).filter(is_active).cloned().collect();
-        if let Some(on) = boxes.difference(&snapshot.on).next() {
+            |on: &&BoxName| seen.boxes.iter().any(|member| &&member.name == on && member.is_active());
+        let others: Vec<_> = snapshot.boxes.difference(&boxes).filter(is_active).cloned().collect();
+        if let Some(on) = boxes.difference(&snapshot.boxes).next() {
             return Err(Code::InvalidRequest
                 .because(format!("\"{on}\" does not have {name}: see linstor snapshot list")));
         }
@@ -179,7 +182,7 @@ pub fn restore(call: &mut Call<'_>) -> Result<Response> {
         }
         plan.guard(target);
         plan.change(&target.name, |it| {
-            it.replicas = (count != target.replicas).then_some(Or::Set(count));
+            it.replicas = (count != target.wanted_copies).then_some(Or::Set(count));
             if !nodes.is_empty() {
                 (it.place, it.once) = (Some(Place::Boxes(boxes)), true);
             }
@@ -188,7 +191,8 @@ pub fn restore(call: &mut Call<'_>) -> Result<Response> {
         plan.wishes.push(Wish::Snap(SnapWish::SetFrom(target.name.clone(), from)));
         Ok(identity)
     })?;
-    let waited = call.until(&to, |it| expect(it, is_usable(it, None) && !it.awaits("size"), "restored"));
+    let waited =
+        call.until(&to, |it| expect(it, is_usable(it, None) && !it.awaits(Pending::Size), "restored"));
     leftovers::note(call, &to, &identity, waited)?;
     call.refs.insert("RscDfn", to.clone());
     call.done(200, Note::Created, &format!("Resource '{to}' restored from '{name}'."))

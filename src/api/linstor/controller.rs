@@ -47,11 +47,11 @@ pub fn no_remotes(_: &mut Call<'_>) -> Result<Response> {
 
 pub fn count(call: &mut Call<'_>) -> Result<Response> {
     let count = match call.arg("Kind").as_str() {
-        "nodes" => call.look(&Scope::Cluster)?.members.len(),
+        "nodes" => call.look(&Scope::Cluster)?.boxes.len(),
         "resource-groups" => call.look(&Scope::Cluster)?.groups.len(),
-        "storage-pools" => call.look(&Scope::Storage)?.members.iter().map(|it| it.space.len() + 1).sum(),
+        "storage-pools" => call.look(&Scope::Storage)?.boxes.iter().map(|it| it.space.len() + 1).sum(),
         "resource-definitions" => call.look(&Scope::All)?.volumes.len(),
-        "resources" => call.look(&Scope::All)?.volumes.iter().map(|it| it.legs.len()).sum(),
+        "resources" => call.look(&Scope::All)?.volumes.iter().map(|it| it.copies.len()).sum(),
         "error-reports" => 0,
         other => return Ok(unserved(&format!("GET /v1/stats/{other}"))),
     };

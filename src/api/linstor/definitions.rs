@@ -5,7 +5,7 @@ use holdfast_model::{
     values::{properties::Owner, typed::flag},
     wish::{Or, SnapWish, Whose, Wish},
 };
-use holdfast_tree::inventory::{Inventory, Scope, Volume};
+use holdfast_tree::inventory::{Inventory, Pending, Scope, Volume, VolumeState};
 use serde_json::{Value, json};
 
 use super::{
@@ -32,9 +32,9 @@ fn show(volume: &Volume, with_sizes: bool) -> Value {
         "name": volume.name,
         "external_name": volume.properties.get(EXTERNAL_NAME),
         "props": properties::of_definition(volume),
-        "flags": volume.awaits("from").then_some(["CLONING"]),
+        "flags": volume.awaits(Pending::From).then_some(["CLONING"]),
         "layer_data": volume.port.map(|_| json!([{"type": "DRBD", "data": drbd_data(volume)}, {"type": "STORAGE"}])),
-        "uuid": uuid(volume.id.as_str()),
+        "uuid": uuid(&volume.id),
         "resource_group_name": names::of_group(&volume.group),
         "volume_definitions": with_sizes.then(|| Vec::from_iter(sizes::show_all(volume))),
     })
@@ -63,7 +63,7 @@ pub fn sync_status(call: &mut Call<'_>) -> Result<Response> {
     let name = call.arg("RscDfn");
     let seen = call.look(&names::scope(&name))?;
     let volume = seen.volume(&name)?;
-    Ok(respond(200, json!({"synced_on_all": !volume.is_deployed() || volume.state_word() == "ready"})))
+    Ok(respond(200, json!({"synced_on_all": !volume.is_deployed() || volume.state == VolumeState::Ready})))
 }
 
 /// Plans a new volume without a size.
@@ -199,11 +199,11 @@ pub fn modify(call: &mut Call<'_>) -> Result<Response> {
         let volume = seen.volume(&name)?;
         let group = group.as_ref().map(|group| seen.group(group)).transpose()?;
         if let Some(group) = group.filter(|group| group.name != volume.group) {
-            let keeps_count = volume.is_deployed() && group.replicas < volume.replicas;
+            let keeps_count = volume.is_deployed() && group.replicas < volume.wanted_copies;
             plan.guard(volume);
             plan.change(&volume.name, |it| {
                 (it.group, it.replicas) =
-                    (Some(group.name.clone()), keeps_count.then_some(Or::Set(volume.replicas)));
+                    (Some(group.name.clone()), keeps_count.then_some(Or::Set(volume.wanted_copies)));
             });
         }
         leftovers::claim(plan, volume);

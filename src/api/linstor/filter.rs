@@ -83,7 +83,7 @@ impl Filter {
                 "no box has the label {label}, which {} needs: echo {label}=VALUE > /cluster/nodes/BOX/labels",
                 quote(key)
             );
-            let is_set = seen.members.iter().any(|it| it.labels.get(label).is_some());
+            let is_set = seen.boxes.iter().any(|it| it.labels.get(label).is_some());
             if is_set { Ok(()) } else { Err(Code::InvalidRequest.because(text).after(LAG)) }
         };
         let rule = self.same.as_deref().filter(|rule| !rule.is_empty());

@@ -64,7 +64,7 @@ pub fn take(seen: &Inventory, group: &Group, edit: &Edit, changes: &mut Props) -
 /// The group's `local-after` in seconds if `changes` set it, or 0 if they end it. The stored property, which never has an
 /// effect, is then deleted.
 pub fn take_local_after(seen: &Inventory, changes: &mut Props) -> Option<u64> {
-    let minutes = changes.get_mut(AUTO_DISKFUL).filter(|_| seen.knows_local_after && !seen.manual_roles)?;
+    let minutes = changes.get_mut(AUTO_DISKFUL).filter(|_| !seen.manual_roles)?;
     Some(std::mem::take(minutes).parse().map_or(0, |minutes: u64| minutes * 60))
 }
 

@@ -89,24 +89,9 @@ fn configure(seen: &Inventory, plan: &mut Plan, old: &Group, body: Field<'_>, ed
         keeps_copies: true,
         ..GroupChange::default()
     };
-    check_copies_stay(seen, old, &change)?;
     plan.wishes.push(Wish::ChangeGroup(old.name.clone(), change));
     plan.store(Owner::Group(old.name.clone()), "", changes);
     Ok(())
-}
-
-/// A leader of an older version ignores `keeps_copies`.
-fn check_copies_stay(seen: &Inventory, old: &Group, change: &GroupChange) -> Result<()> {
-    let mut new = old.clone();
-    change.apply(&mut new);
-    let is_harmless = new.replicas >= old.replicas && (&new.pool, &new.spread) == (&old.pool, &old.spread);
-    if is_harmless || seen.settings.is_some() || seen.volumes.iter().all(|it| it.group != old.name) {
-        return Ok(());
-    }
-    Err(Code::InvalidRequest.because(format!(
-        "\"{}\" has volumes, which would lose copies while a box runs an older holdfast: upgrade all boxes first",
-        names::of_group(&old.name)
-    )))
 }
 
 pub fn create(call: &mut Call<'_>) -> Result<Response> {
@@ -134,7 +119,7 @@ pub fn create(call: &mut Call<'_>) -> Result<Response> {
 pub fn modify(call: &mut Call<'_>) -> Result<Response> {
     let body = call.body.object(&format!("{EDIT} description select_filter"), "peer_slots")?;
     let (name, edit) = (call.arg("RscGrp"), Edit::read(body)?);
-    call.change(&Scope::OnePerGroup, |seen, plan| configure(seen, plan, seen.group(&name)?, body, &edit))?;
+    call.change(&Scope::Cluster, |seen, plan| configure(seen, plan, seen.group(&name)?, body, &edit))?;
     call.done(200, Note::Modified, &format!("Resource group '{name}' modified."))
 }
 

@@ -75,7 +75,7 @@ pub fn set_aside(
     identity: &str,
 ) -> Result<()> {
     let is_stale = old.properties.get(UNFINISHED).is_some_and(|it| it.starts_with(request) && it != identity);
-    let is_used = old.hold || old.legs.values().any(|leg| leg.primary) || !of_definition(old).is_empty();
+    let is_used = old.hold || old.copies.iter().any(|leg| leg.promoted) || !of_definition(old).is_empty();
     if is_stale && is_unfinished(old) && !is_used {
         let (name, aside) = (&old.name, VolumeName::new(format!("unfinished-{}", old.id))?);
         plan.guard(old);

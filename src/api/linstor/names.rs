@@ -90,7 +90,7 @@ impl Find for Inventory {
     }
 
     fn member(&self, name: &str) -> Result<&Member> {
-        pick(&self.members, name, |it| it.name.as_str()).ok_or_else(|| missing(Code::NoNode, "Node", name))
+        pick(&self.boxes, name, |it| it.name.as_str()).ok_or_else(|| missing(Code::NoNode, "Node", name))
     }
 
     fn online(&self, name: &str) -> Result<&BoxName> {
@@ -108,7 +108,7 @@ impl Find for Inventory {
     fn leg(&self, volume: &str, on: &str) -> Result<(&Volume, &BoxName, &Leg)> {
         let (volume, on) = (self.volume(volume)?, &self.member(on)?.name);
         let absent = || missing(Code::NoResource, "Resource", &format!("{} on {on}", volume.name));
-        Ok((volume, on, volume.legs.get(on).ok_or_else(absent)?))
+        Ok((volume, on, volume.leg(on).ok_or_else(absent)?))
     }
 }
 

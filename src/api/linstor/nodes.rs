@@ -39,7 +39,7 @@ fn props(member: &Member) -> Props {
 }
 
 fn show(seen: &Inventory, member: &Member) -> Value {
-    let flags = [(member.duty == Duty::Drain).then_some("EVACUATE"), member.evicted.then_some("EVICTED")];
+    let flags = [member.is_evacuated().then_some("EVACUATE"), member.evicted.then_some("EVICTED")];
     let providers = seen.pools.values().map(|pool| provider(Some(pool))).chain([provider(None)]);
     json!({
         "name": member.name,
@@ -63,8 +63,7 @@ fn show(seen: &Inventory, member: &Member) -> Value {
 
 pub fn list(call: &mut Call<'_>) -> Result<Response> {
     let (seen, is_named) = (call.look(&Scope::Cluster)?, call.query.names("nodes"));
-    let members =
-        seen.members.iter().filter(|it| is_named(it.name.as_str()) && call.query.admits(&props(it)));
+    let members = seen.boxes.iter().filter(|it| is_named(it.name.as_str()) && call.query.admits(&props(it)));
     call.query.list(members.map(|member| show(&seen, member)))
 }
 

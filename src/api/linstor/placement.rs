@@ -46,7 +46,7 @@ pub fn check_not_held(volume: &Volume) -> Result<()> {
 /// The leader refuses this too, but in a way that the call would wait out.
 pub fn check_no_thick_snapshot(volume: &Volume, on: Option<&BoxName>, action: &str) -> Result<()> {
     let mut thick = volume.snapshots.iter().filter(|it| it.thick && !it.automatic);
-    thick.find(|it| on.is_none_or(|on| it.on.contains(on))).map_or(Ok(()), |snapshot| {
+    thick.find(|it| on.is_none_or(|on| it.boxes.contains(on))).map_or(Ok(()), |snapshot| {
         Err(Code::InvalidRequest.because(format!(
             "\"{0}\" cannot {action} while it has a snapshot in a thick pool: run linstor snapshot delete {0} {1}",
             volume.name, snapshot.name
@@ -92,7 +92,7 @@ pub fn candidates(
     holders: &BTreeSet<BoxName>,
     count: u8,
 ) -> Result<BTreeSet<BoxName>> {
-    let allowed = seen.members.iter().filter(|it| it.is_active() && filter.allows(it.name.as_str()));
+    let allowed = seen.boxes.iter().filter(|it| it.is_active() && filter.allows(it.name.as_str()));
     let all: BTreeSet<_> = allowed.map(|it| &it.name).chain(holders).cloned().collect();
     if all.len() < count.into() {
         return Err(Code::NotEnoughNodes.because(format!(
@@ -143,7 +143,7 @@ pub fn place(
     mut change: VolumeChange,
 ) -> Result<()> {
     let group = group_of(seen, volume)?;
-    if count != volume.replicas {
+    if count != volume.wanted_copies {
         let follows_group = count == group.replicas && volume.place == Place::Auto;
         change.replicas = Some(if follows_group { Or::Default } else { Or::Set(count) });
     }
@@ -175,7 +175,7 @@ pub fn exactly(seen: &Inventory, plan: &mut Plan, volume: &Volume, boxes: BTreeS
 /// The largest device that the box can take into the volume's pool, if the volume fits. `storage` has the free space.
 pub fn room(storage: &Inventory, volume: &Volume, on: &BoxName) -> Option<Size> {
     let needed = volume.devices.values().map(|device| device.size).fold(Size(0), Size::plus);
-    let member = storage.members.iter().find(|member| &member.name == on && member.is_active())?;
+    let member = storage.boxes.iter().find(|member| &member.name == on && member.is_active())?;
     Some(member.space.get(volume.pool.as_ref()?)?.largest).filter(|largest| *largest >= needed)
 }
 
@@ -200,7 +200,7 @@ pub fn confine(
 /// How many copies an `autoplace` asks for in all.
 pub fn wanted(seen: &Inventory, volume: &Volume, filter: &Filter) -> Result<u8> {
     let holders = u8::try_from(volume.holders().len()).unwrap_or(u8::MAX);
-    let usual = if volume.is_deployed() { group_of(seen, volume)?.replicas } else { volume.replicas };
+    let usual = if volume.is_deployed() { group_of(seen, volume)?.replicas } else { volume.wanted_copies };
     Ok(filter.additional.map(|more| holders.saturating_add(more)).or(filter.count).unwrap_or(usual))
 }
 
@@ -236,7 +236,7 @@ pub fn automatically(
     }
     // Copies that are still to be healed stay requested.
     if volume.is_deployed() && filter.nodes.is_empty() {
-        count = count.max(volume.replicas);
+        count = count.max(volume.wanted_copies);
     }
     choose_pool(seen, plan, volume, filter.pool.as_deref(), holders.is_empty())?;
     let mut change = VolumeChange { pool: None, ..constraints(seen, filter)? };
@@ -258,7 +258,7 @@ pub fn automatically(
         let is_first_of_csi =
             (filter.count, filter.additional) == (Some(1), Some(1)) && !filter.nodes.is_empty();
         let best = boxes.iter().max_by_key(|on| room(storage, volume, on));
-        if let Some(on) = best.filter(|_| is_first_of_csi && volume.replicas > 1) {
+        if let Some(on) = best.filter(|_| is_first_of_csi && volume.wanted_copies > 1) {
             // If its zone is too small, CSI tries the next node.
             confine(
                 seen,
@@ -267,7 +267,7 @@ pub fn automatically(
                 volume,
                 &Filter::default(),
                 Some(on),
-                volume.replicas,
+                volume.wanted_copies,
             )?;
             plan.set(Owner::Volume(name.clone()), PREFERRED, on.as_str());
             plan.notes.push((
@@ -278,7 +278,7 @@ pub fn automatically(
         }
         change.near = volume.properties.get(PREFERRED).and_then(|on| boxes.get(on)).cloned();
         if change.near.is_some() && count == 1 {
-            (change.place, change.once, count) = (None, false, volume.replicas);
+            (change.place, change.once, count) = (None, false, volume.wanted_copies);
         }
     }
     let among = if change.place.is_none() && change.near.is_some() { &Filter::default() } else { filter };

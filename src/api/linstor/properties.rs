@@ -181,9 +181,9 @@ impl Edit {
             self.warn_if_late(plan, old);
         }
         let two_primaries = changes.remove(TWO_PRIMARIES).map(|it| flag(&it) == Some(true));
-        let two_primaries = two_primaries.filter(|is_on| !is_on || seen.allows_two_primaries());
+        let two_primaries = two_primaries.filter(|is_on| !is_on || seen.allows_two_primaries);
         let may_be_restored = seen.manual_roles || old.is_some_and(|old| !old.exact_name);
-        let is_marked = two_primaries.is_some() && may_be_restored && seen.allows_two_primaries();
+        let is_marked = two_primaries.is_some() && may_be_restored && seen.allows_two_primaries;
         changes.extend(is_marked.then(|| (CHOSE_TWO_PRIMARIES.into(), "yes".into())));
         changes.extend(two_primaries.map(|_| (MIGRATING.into(), String::new())));
         let pool = changes.remove(POOL).filter(|pool| !pool.is_empty());

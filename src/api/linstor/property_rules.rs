@@ -127,7 +127,7 @@ impl Pair<'_> {
             |list: &str| is_in(list, self.value) || flag(list).is_some_and(|it| flag(self.value) == Some(it));
         let only_9 = "Net/rr-conflict Net/fencing Resource/auto-promote Resource/on-suspended-* Resource/quorum auto-*";
         match (name, self.value) {
-            ("Resource/quorum", "majority") if seen.members.len() < 3 => {
+            ("Resource/quorum", "majority") if seen.boxes.len() < 3 => {
                 self.refuse("a quorum needs three boxes; add one, or leave the property out")
             }
             ("Resource/on-no-data-accessible", "suspend-io") => {
@@ -165,7 +165,7 @@ pub fn check(seen: &Inventory, level: Level, key: &str, value: &str) -> Result<O
             Some(true) if level != Level::Definition => {
                 pair.warn("set it on each resource definition, as the platforms do for a live migration")
             }
-            Some(true) => Ok((!seen.allows_two_primaries()).then(|| {
+            Some(true) => Ok((!seen.allows_two_primaries).then(|| {
                 format!(
                     "{key} is not set: on DRBD 8.4 it needs three boxes with holdfast 0.4.0 or later, so migrate \
                      offline."
@@ -175,7 +175,6 @@ pub fn check(seen: &Inventory, level: Level, key: &str, value: &str) -> Result<O
         AUTO_DISKFUL if level != Level::Group => pair.warn("set it on a resource group"),
         AUTO_DISKFUL if value.parse::<u32>().is_err() => pair.refuse("use a number of minutes"),
         AUTO_DISKFUL if seen.manual_roles => pair.warn("it requires DRBD 9"),
-        AUTO_DISKFUL if !seen.knows_local_after => pair.warn("set it again when all boxes run holdfast 0.4.0 or later"),
         AUTO_DISKFUL => Ok(None),
         FILESYSTEM | MKFS_OPTIONS if !is_whole && level != Level::Device(0) => {
             pair.refuse("set it on a resource group, a resource definition or its volume 0")

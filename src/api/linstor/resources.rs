@@ -3,12 +3,13 @@
 use std::collections::BTreeSet;
 
 use holdfast_model::{
+    drbd::DiskState,
     intent::Place,
     refusal::quote,
     values::{names::BoxName, properties::Owner},
     wish::{Or, VolumeChange},
 };
-use holdfast_tree::inventory::{Inventory, Scope, Volume};
+use holdfast_tree::inventory::{Inventory, Leg, Pending, Scope, Volume, VolumeState};
 
 use super::{
     Response,
@@ -43,8 +44,8 @@ fn set_client(plan: &mut Plan, volume: &Volume, on: &BoxName, wanted: bool) {
 fn until_placed(call: &mut Call<'_>, name: &str) -> Result<()> {
     call.until_usable(name, None)?;
     call.linger(name, "on all its boxes", |volume| {
-        let copies = volume.legs.values().filter(|leg| leg.holder && leg.pool.is_some());
-        copies.filter(|leg| leg.disk.as_deref() != Some("Diskless")).count() >= volume.replicas.into()
+        let copies = volume.copies.iter().filter(|leg| leg.holder && leg.pool.is_some());
+        copies.filter(|leg| leg.disk != Some(DiskState::Diskless)).count() >= volume.wanted_copies.into()
             && is_usable(volume, None)
     });
     Ok(())
@@ -66,7 +67,7 @@ fn withdraw(call: &mut Call<'_>, name: &str, added: &BTreeSet<BoxName>, mut fail
 }
 
 fn is_client(volume: &Volume, on: &BoxName) -> bool {
-    volume.legs.get(on).is_some_and(|leg| leg.client)
+    volume.leg(on).is_some_and(|leg| leg.client)
 }
 
 pub fn autoplace(call: &mut Call<'_>) -> Result<Response> {
@@ -76,7 +77,7 @@ pub fn autoplace(call: &mut Call<'_>) -> Result<Response> {
     let mut count = None;
     let is_deployed = call.change(&names::scope(&name), |seen, plan| {
         let volume = seen.volume(&name)?;
-        expect(volume, !volume.awaits("from"), "cloned")?;
+        expect(volume, !volume.awaits(Pending::From), "cloned")?;
         let count = *count.get_or_insert(placement::wanted(seen, volume, &filter)?);
         placement::automatically(seen, &storage, plan, volume, &filter, count)
     })?;
@@ -131,7 +132,7 @@ pub fn create(call: &mut Call<'_>) -> Result<Response> {
         let (mut holders, mut clients) = (volume.holders(), BTreeSet::new());
         for wanted in &all {
             let on = seen.online(&wanted.node)?;
-            if volume.legs.get(on).is_some_and(|leg| leg.holder || leg.client && wanted.is_diskless) {
+            if volume.leg(on).is_some_and(|leg| leg.holder || leg.client && wanted.is_diskless) {
                 plan.notes.push((Note::AlreadyExists, format!("Resource '{name}' already exists on {on}.")));
             }
             if !holders.contains(on) {
@@ -178,7 +179,7 @@ pub fn make_available(call: &mut Call<'_>) -> Result<Response> {
     let storage = deploys.then(|| call.storage()).transpose()?;
     let (on, manual_roles) = call.change(&names::scope(&name), |seen, plan| {
         let (volume, on) = (seen.volume(&name)?, seen.online(&node)?);
-        expect(volume, !volume.awaits("from"), "cloned")?;
+        expect(volume, !volume.awaits(Pending::From), "cloned")?;
         let mut holders = volume.holders();
         if holders.insert(on.clone()) {
             if !volume.is_deployed() {
@@ -190,13 +191,13 @@ pub fn make_available(call: &mut Call<'_>) -> Result<Response> {
                     volume,
                     &Filter::default(),
                     near.as_ref(),
-                    volume.replicas,
+                    volume.wanted_copies,
                 )?;
                 placement::place(
                     seen,
                     plan,
                     volume,
-                    volume.replicas,
+                    volume.wanted_copies,
                     VolumeChange { near, ..VolumeChange::default() },
                 )?;
             } else if diskful {
@@ -209,7 +210,7 @@ pub fn make_available(call: &mut Call<'_>) -> Result<Response> {
         }
         leftovers::claim(plan, volume);
         // Never for a second box alone: for a file system, DRBD's refusal of a second Primary is the last guard.
-        let is_open_elsewhere = volume.legs.iter().any(|(other, leg)| other != on && leg.open);
+        let is_open_elsewhere = volume.copies.iter().any(|leg| leg.on != *on && leg.open);
         if migrates && is_open_elsewhere && !volume.two_primaries && !seen.manual_roles {
             plan.guard(volume);
             plan.change(&volume.name, |it| it.two_primaries_always = Some(true));
@@ -221,7 +222,7 @@ pub fn make_available(call: &mut Call<'_>) -> Result<Response> {
     if manual_roles {
         // A copy that is alone may become usable only by its promotion.
         call.until(&name, |it| {
-            expect(it, it.state_word() != "creating" && !it.awaits("filesystem"), "created")
+            expect(it, it.state != VolumeState::Creating && !it.awaits(Pending::Filesystem), "created")
         })?;
         roles::hand_over(call, &name, Some(&on))?;
     }
@@ -235,7 +236,7 @@ pub fn unmake_available(call: &mut Call<'_>) -> Result<Response> {
     let (name, node) = (call.arg("RscDfn"), call.arg("Node"));
     roles::while_closed(call, &name, Some(&node), |seen, plan| {
         let (volume, on) = (seen.volume(&name)?, &seen.member(&node)?.name);
-        if volume.legs.get(on).is_some_and(|leg| !leg.holder && leg.pool.is_none()) {
+        if volume.leg(on).is_some_and(|leg| !leg.holder && leg.pool.is_none()) {
             remove(seen, plan, volume, on)?;
         }
         if volume.properties.get(MIGRATING).is_some() {
@@ -277,8 +278,8 @@ pub fn add_disk(call: &mut Call<'_>) -> Result<Response> {
 fn until_diskless(call: &mut Call<'_>, name: &str, node: &str) {
     call.linger(name, &format!("removed from {node}"), |volume| {
         let has_copy =
-            volume.legs.iter().any(|(on, leg)| on.as_str().eq_ignore_ascii_case(node) && leg.pool.is_some());
-        !has_copy && !volume.awaits("move") && !volume.awaits("link")
+            volume.copies.iter().any(|leg| leg.on.as_str().eq_ignore_ascii_case(node) && leg.pool.is_some());
+        !has_copy && !volume.awaits(Pending::Move) && !volume.awaits(Pending::Link)
     });
 }
 
@@ -316,7 +317,7 @@ fn remove(seen: &Inventory, plan: &mut Plan, volume: &Volume, on: &BoxName) -> R
         set_client(plan, volume, on, false);
         return Ok(());
     }
-    if let Some((client, _)) = volume.legs.iter().find(|(other, leg)| *other != on && leg.client) {
+    if let Some(Leg { on: client, .. }) = volume.copies.iter().find(|leg| leg.on != *on && leg.client) {
         return Err(Code::InUse.because(format!(
             "\"{on}\" has the last copy of {name}, which the diskless resource on {client} needs: run \
              linstor resource delete {client} {name} first"

@@ -7,6 +7,7 @@
 use std::time::Duration;
 
 use holdfast_model::{
+    drbd::DiskState,
     values::{names::BoxName, properties::Owner},
     wish::Wish,
 };
@@ -32,10 +33,10 @@ fn in_use(volume: &Volume, on: &BoxName) -> Failure {
 /// If two Primaries are allowed and one exists, waits until the kernels would accept the second.
 pub fn until_shared(call: &mut Call<'_>, name: &str) -> Result<()> {
     call.until(name, |volume| {
-        let is_needed = volume.two_primaries && volume.legs.values().any(|leg| leg.open);
+        let is_needed = volume.two_primaries && volume.copies.iter().any(|leg| leg.open);
         // On 8.4 the kernels allow it only during a handover.
         let is_needed = is_needed && !volume.fenced;
-        let is_applied = volume.legs.values().all(|leg| leg.two_primaries || !leg.usable);
+        let is_applied = volume.copies.iter().all(|leg| leg.two_primaries || !leg.usable);
         expect(volume, is_applied || !is_needed, "ready for a second Primary")
     })
 }
@@ -50,10 +51,9 @@ pub fn restore_discarded_permission(seen: &Inventory, plan: &mut Plan, volume: &
     let group = seen.group(volume.group.as_str()).ok();
     let options = group.map_or_else(|| volume.options.clone(), |group| volume.options.over(&group.options));
     let is_asynchronous = options.all().any(|(option, value)| option.name == "protocol" && value != "C");
-    let is_needed =
-        volume.legs.iter().any(|(other, leg)| other != on && leg.primary) && !volume.two_primaries;
+    let is_needed = volume.copies.iter().any(|leg| leg.on != *on && leg.promoted) && !volume.two_primaries;
 
-    if is_from_proxmox && !was_applied && !is_asynchronous && is_needed && seen.allows_two_primaries() {
+    if is_from_proxmox && !was_applied && !is_asynchronous && is_needed && seen.allows_two_primaries {
         plan.change(&volume.name, |it| it.two_primaries_always = Some(true));
         plan.set(Owner::Volume(volume.name.clone()), CHOSE_TWO_PRIMARIES, "yes");
     }
@@ -70,25 +70,25 @@ fn request(plan: &mut Plan, volume: &Volume, to: Option<&BoxName>) {
 
 /// The box that is Primary, or else the one that is to be.
 fn holder(volume: &Volume) -> Option<&BoxName> {
-    let primaries = volume.legs.iter().filter(|(_, leg)| leg.primary).map(|(on, _)| on);
+    let primaries = volume.copies.iter().filter(|leg| leg.promoted).map(|leg| &leg.on);
     primaries.max_by_key(|on| volume.role.as_ref() == Some(*on)).or(volume.role.as_ref())
 }
 
 /// The end of a message that names a box which can take the role, if there is one.
 fn alternative(volume: &Volume) -> String {
-    let good = volume.legs.iter().find(|(_, leg)| has_current_data(leg));
-    good.map(|(on, _)| format!("; or run linstor resource make-available {on} {}", volume.name))
+    let good = volume.copies.iter().find(|leg| has_current_data(leg));
+    good.map(|leg| format!("; or run linstor resource make-available {} {}", leg.on, volume.name))
         .unwrap_or_default()
 }
 
 /// A copy that started alone is Consistent until its promotion.
 fn has_current_data(leg: &Leg) -> bool {
-    matches!(leg.disk.as_deref(), Some("UpToDate" | "Consistent"))
+    matches!(leg.disk, Some(DiskState::UpToDate | DiskState::Consistent))
 }
 
 /// The other box keeps the role while this one could not take it.
 fn check_promotable(volume: &Volume, on: &BoxName) -> Result<()> {
-    let can = volume.legs.get(on).is_some_and(|leg| leg.primary || has_current_data(leg));
+    let can = volume.leg(on).is_some_and(|leg| leg.promoted || has_current_data(leg));
     expect(volume, can, &format!("UpToDate on {on}"))
         .map_err(|failure| Failure { message: failure.message + &alternative(volume), ..failure })
 }
@@ -146,15 +146,14 @@ pub fn hand_over(call: &mut Call<'_>, name: &str, to: Option<&BoxName>) -> Resul
         if let Some(other) = volume.role.as_ref().filter(|on| Some(*on) != to) {
             return Err(in_use(volume, other));
         }
-        if let Some(leg) =
-            to.and_then(|to| volume.legs.get(to)).filter(|_| volume.two_primaries && volume.fenced)
+        if let Some(leg) = to.and_then(|to| volume.leg(to)).filter(|_| volume.two_primaries && volume.fenced)
         {
-            return expect(volume, leg.primary, "promoted");
+            return expect(volume, leg.promoted, "promoted");
         }
-        if let Some((on, _)) = volume.legs.iter().find(|(on, leg)| leg.open && Some(*on) != to) {
+        if let Some(Leg { on, .. }) = volume.copies.iter().find(|leg| leg.open && Some(&leg.on) != to) {
             return Err(in_use(volume, on).after(DEMOTION));
         }
-        let is_done = volume.legs.iter().all(|(on, leg)| leg.primary == (Some(on) == to));
+        let is_done = volume.copies.iter().all(|leg| leg.promoted == (Some(&leg.on) == to));
         expect(volume, is_done, if to.is_some() { "promoted" } else { "demoted" })
     });
     moved.map_err(|failure| restore(call, name, to, old.as_ref(), failure)).map(|()| old)
@@ -178,7 +177,7 @@ pub fn while_closed(
         make(seen, plan)?;
         let Some(volume) = seen.volume(name).ok().filter(|_| !plan.wishes.is_empty()) else { return Ok(()) };
         plan.guard(volume);
-        let primaries = volume.legs.iter().filter(|(_, leg)| leg.primary).map(|(on, _)| on);
+        let primaries = volume.copies.iter().filter(|leg| leg.promoted).map(|leg| &leg.on);
         let user = primaries.chain(volume.role.iter().filter(|_| seen.manual_roles)).find(|on| matters(on));
         user.map_or(Ok(()), |on| Err(in_use(volume, on).after(LAG)))
     });

@@ -7,7 +7,7 @@ use holdfast_model::{
     values::{names::VolumeName, properties::Owner, size::Size},
     wish::{DeviceChange, VolumeChange},
 };
-use holdfast_tree::inventory::{Device, Inventory, Volume};
+use holdfast_tree::inventory::{Device, Inventory, Pending, Volume};
 use serde_json::{Value, json};
 
 use super::{
@@ -180,7 +180,7 @@ pub fn modify(call: &mut Call<'_>) -> Result<Response> {
         edit.store(seen, plan, Level::Device(nr), owner, &volume.properties, &of_device(nr))
     })?;
     if size.is_some() {
-        call.until(&name, |volume| expect(volume, !volume.awaits("size"), "at its new size"))?;
+        call.until(&name, |volume| expect(volume, !volume.awaits(Pending::Size), "at its new size"))?;
     }
     call.done(200, Note::Modified, &format!("Volume definition {nr} of '{name}' modified."))
 }

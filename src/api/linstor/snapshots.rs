@@ -3,11 +3,12 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use holdfast_model::{
-    intent::SnapshotState,
     values::names::SnapshotName,
     wish::{SnapWish, Whose, Wish},
 };
-use holdfast_tree::inventory::{Inventory, Scope, Snapshot, Volume, is_undo};
+use holdfast_tree::inventory::{
+    Inventory, Pending, Readiness, Scope, Snapshot, Volume, VolumeState, is_undo,
+};
 use serde_json::{Value, json};
 
 use super::{
@@ -37,21 +38,21 @@ pub fn find<'a>(seen: &'a Inventory, volume: &str, name: &str) -> Result<(&'a Vo
 }
 
 fn show(volume: &Volume, snapshot: &Snapshot) -> Value {
-    let id = format!("{}@{}/{}", volume.id, snapshot.name, snapshot.at_s);
+    let id = format!("{}@{}/{}", volume.id, snapshot.name, snapshot.created);
     let flag = match snapshot.state {
-        SnapshotState::Ready => Some("SUCCESSFUL"),
-        SnapshotState::Failed(_) => Some("FAILED_DEPLOYMENT"),
-        SnapshotState::Taking | SnapshotState::Removed => None,
+        Readiness::Ready | Readiness::Away => Some("SUCCESSFUL"),
+        Readiness::Failed => Some("FAILED_DEPLOYMENT"),
+        Readiness::Taking | Readiness::Partial => None,
     };
     // Incus and CSI read the time from the first entry, also if no box has the snapshot any more.
-    let boxes = snapshot.on.iter().map(|on| on.as_str()).chain(snapshot.on.is_empty().then_some(""));
+    let boxes = snapshot.boxes.iter().map(|on| on.as_str()).chain(snapshot.boxes.is_empty().then_some(""));
     let parts = boxes.map(|on| {
         let volumes =
             snapshot.devices.keys().map(|nr| json!({"vlm_nr": nr, "uuid": uuid(&format!("{id}/{on}/{nr}"))}));
         json!({
             "snapshot_name": snapshot.name,
             "node_name": on,
-            "create_timestamp": snapshot.at_s.saturating_mul(1000),
+            "create_timestamp": snapshot.created.saturating_mul(1000),
             "uuid": uuid(&format!("{id}/{on}")),
             "snapshot_volumes": Vec::from_iter(volumes),
         })
@@ -61,7 +62,7 @@ fn show(volume: &Volume, snapshot: &Snapshot) -> Value {
     json!({
         "name": snapshot.name,
         "resource_name": volume.name,
-        "nodes": snapshot.on,
+        "nodes": snapshot.boxes,
         "props": {},
         "flags": flag.as_slice(),
         "volume_definitions": Vec::from_iter(sizes),
@@ -73,7 +74,7 @@ fn show(volume: &Volume, snapshot: &Snapshot) -> Value {
 pub fn all(call: &mut Call<'_>) -> Result<Response> {
     let (seen, is_node) = (call.look(&call.query.scope("resources"))?, call.query.names("nodes"));
     let all = seen.volumes.iter().flat_map(|volume| visible(volume).map(move |snapshot| (volume, snapshot)));
-    let chosen = all.filter(|(_, it)| it.on.is_empty() || it.on.iter().any(|on| is_node(on.as_str())));
+    let chosen = all.filter(|(_, it)| it.boxes.is_empty() || it.boxes.iter().any(|on| is_node(on.as_str())));
     call.query.list(chosen.map(|(volume, snapshot)| show(volume, snapshot)))
 }
 
@@ -127,7 +128,7 @@ fn take(call: &mut Call<'_>, volumes: &[String], name: &SnapshotName) -> Result<
     }
     let scope = Scope::Named(volumes.to_vec());
     // Incus orders snapshots by their times, and deletes the later ones for a rollback. Times are whole seconds.
-    let is_recent = |seen: Inventory| seen.volumes.iter().flat_map(visible).any(|it| it.at_s >= seen.time_s);
+    let is_recent = |seen: Inventory| seen.volumes.iter().flat_map(visible).any(|it| it.created >= seen.time);
     if call.look(&scope).is_ok_and(is_recent) {
         call.sleep(Duration::from_secs(1));
     }
@@ -140,8 +141,9 @@ fn take(call: &mut Call<'_>, volumes: &[String], name: &SnapshotName) -> Result<
                 return Err(Code::SnapshotExists.because(text));
             }
             check_deployed(volume)?;
-            let is_busy = matches!(volume.state_word(), "creating" | "syncing" | "growing")
-                || volume.snapshots.iter().any(|it| it.automatic && it.thick);
+            let is_busy =
+                matches!(volume.state, VolumeState::Creating | VolumeState::Syncing | VolumeState::Growing)
+                    || volume.snapshots.iter().any(|it| it.automatic && it.thick);
             expect(volume, !is_busy, "ready for a snapshot")?;
             all.insert(volume.name.clone());
         }
@@ -150,12 +152,11 @@ fn take(call: &mut Call<'_>, volumes: &[String], name: &SnapshotName) -> Result<
         Ok(whose)
     })?;
     let taken = volumes.iter().try_for_each(|volume| {
-        call.until(volume, |volume| match &of(volume, name.as_str(), Code::Unknown)?.state {
-            SnapshotState::Failed(why) => {
+        call.until(volume, |volume| match of(volume, name.as_str(), Code::Unknown)? {
+            Snapshot { failure: Some(why), .. } => {
                 Err(Code::Unknown.because(format!("Snapshot \"{name}\" failed: {why}")))
             }
-            SnapshotState::Ready => Ok(()),
-            SnapshotState::Taking | SnapshotState::Removed => expect(volume, false, "done with its snapshot"),
+            it => expect(volume, it.state != Readiness::Taking, "done with its snapshot"),
         })
     });
     if let Err(mut failure) = taken {
@@ -206,6 +207,6 @@ pub fn roll_back(call: &mut Call<'_>) -> Result<Response> {
             .push(Wish::Snap(SnapWish::RollBackWithoutUndo(volume.name.clone(), snapshot.name.clone())));
         Ok(())
     })?;
-    call.until(&volume, |it| expect(it, is_usable(it, None) && !it.awaits("size"), "rolled back"))?;
+    call.until(&volume, |it| expect(it, is_usable(it, None) && !it.awaits(Pending::Size), "rolled back"))?;
     call.done(200, Note::Modified, &format!("Resource '{volume}' rolled back to '{name}'."))
 }

@@ -59,7 +59,7 @@ fn show(seen: &Inventory, member: &Member, name: &str) -> Value {
 
 pub fn pools(call: &mut Call<'_>) -> Result<Response> {
     let (seen, node) = (call.look(&Scope::Storage)?, call.arg("Node"));
-    let members = if node.is_empty() { &seen.members } else { std::slice::from_ref(seen.member(&node)?) };
+    let members = if node.is_empty() { &seen.boxes } else { std::slice::from_ref(seen.member(&node)?) };
     let (is_node, is_pool) = (call.query.names("nodes"), call.query.names("storage_pools"));
     let mut all = Vec::new();
     for member in members.iter().filter(|member| is_node(member.name.as_str())) {
@@ -75,7 +75,7 @@ pub fn pools(call: &mut Call<'_>) -> Result<Response> {
 pub fn blank_disks(call: &mut Call<'_>) -> Result<Response> {
     let seen = call.look(&Scope::Storage)?;
     let mut kinds = BTreeMap::<_, BTreeMap<_, Vec<_>>>::new();
-    for member in &seen.members {
+    for member in &seen.boxes {
         for disk in &member.blank_disks {
             let nodes = kinds.entry((disk.size.bytes(), disk.rotational)).or_default();
             nodes.entry(member.name.as_str()).or_default().push(json!({"device": disk.device}));
@@ -113,7 +113,7 @@ fn size_info(seen: &Inventory, group: &Group, filter: &Filter) -> Result<Value> 
     let spread = filter.spread.as_ref().unwrap_or(&group.spread).label();
     // Each failure domain holds at most one copy of a volume.
     let mut domains = BTreeMap::<_, Vec<_>>::new();
-    for member in seen.members.iter().filter(|member| filter.allows(member.name.as_str())) {
+    for member in seen.boxes.iter().filter(|member| filter.allows(member.name.as_str())) {
         let domain =
             spread.map_or(Some(member.name.as_str()), |label| Some(member.labels.get(label)?.as_str()));
         if let Some((domain, space)) = domain.zip(member.space.get(&pool)) {

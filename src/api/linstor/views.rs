@@ -2,7 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_model::values::names::{BoxName, PoolName};
+use holdfast_model::{
+    drbd::{ConnectionState, DiskState, ReplicationState},
+    values::names::{BoxName, PoolName},
+};
 use holdfast_tree::inventory::{Device, Inventory, Leg, Volume};
 use serde_json::{Value, json};
 
@@ -28,7 +31,8 @@ struct Resource<'a> {
 impl<'a> Resource<'a> {
     /// The one in use comes last, because Proxmox takes `in_use` from the last entry.
     fn all(seen: &'a Inventory, volume: &'a Volume) -> Vec<Self> {
-        let mut all: Vec<_> = volume.legs.iter().map(|(on, leg)| Self { seen, volume, on, leg }).collect();
+        let mut all: Vec<_> =
+            volume.copies.iter().map(|leg| Self { seen, volume, on: &leg.on, leg }).collect();
         all.sort_by_key(|resource| resource.leg.open);
         all
     }
@@ -64,7 +68,7 @@ impl<'a> Resource<'a> {
     /// A `make-available` would have nothing to do.
     fn is_available(&self) -> bool {
         let Self { seen, volume, on, leg } = *self;
-        let has_role = leg.primary && volume.role.as_ref() == Some(on);
+        let has_role = leg.promoted && volume.role.as_ref() == Some(on);
         (leg.holder || leg.client) && is_usable(volume, Some(on)) && (has_role || !seen.manual_roles)
     }
 
@@ -94,12 +98,10 @@ impl<'a> Resource<'a> {
     fn show_volume(&self, nr: u16, device: &Device) -> Value {
         let Self { seen, volume, on, leg } = *self;
         let states = leg.links.iter().filter_map(|(peer, (_, state))| {
-            let done = match state.as_deref()? {
-                "SyncTarget" => leg.sync_hundredths,
-                "SyncSource" => volume.legs.get(peer)?.sync_hundredths,
-                _ => None,
-            };
-            let done = done.map(|hundredths| f64::from(hundredths) / 100.0);
+            let state = (*state)?;
+            let target = if state == ReplicationState::SyncSource { volume.leg(peer)? } else { leg };
+            let is_syncing = matches!(state, ReplicationState::SyncSource | ReplicationState::SyncTarget);
+            let done = target.resync.as_ref().filter(|_| is_syncing).map(|resync| resync.percent);
             Some((peer.as_str(), json!({"replication_state": state, "done_percentage": done})))
         });
         json!({
@@ -110,7 +112,7 @@ impl<'a> Resource<'a> {
             "allocated_size_kib": self.allocated_kib(nr),
             "props": under(&volume.properties, &(of_leg(on) + &of_device(nr))),
             "state": {
-                "disk_state": leg.disk.as_deref().unwrap_or("DUnknown"),
+                "disk_state": leg.disk.unwrap_or(DiskState::DUnknown),
                 "replication_states": BTreeMap::from_iter(states),
             },
             "layer_data_list": [
@@ -137,7 +139,7 @@ impl<'a> Resource<'a> {
     fn show(&self) -> Value {
         let Self { volume, on, leg, .. } = *self;
         let connections = leg.links.iter().map(|(peer, (state, _))| {
-            (peer.as_str(), json!({"connected": state == "Connected", "message": state}))
+            (peer.as_str(), json!({"connected": *state == ConnectionState::Connected, "message": state}))
         });
         json!({
             "name": volume.name,
@@ -156,8 +158,8 @@ impl<'a> Resource<'a> {
                     "drbd_volumes": self.each_device(Self::drbd_volume),
                     "connections": BTreeMap::from_iter(connections),
                     // As in DRBD 9, 0 is unusable and a local copy ranks higher.
-                    "promotion_score": if leg.usable { 1 + u8::from(leg.disk.as_deref() == Some("UpToDate")) } else { 0 },
-                    "may_promote": leg.usable && !volume.legs.values().any(|leg| leg.open),
+                    "promotion_score": if leg.usable { 1 + u8::from(leg.is_up_to_date()) } else { 0 },
+                    "may_promote": leg.usable && !volume.copies.iter().any(|leg| leg.open),
                 },
                 "children": [{"type": "STORAGE", "storage": {"storage_volumes": self.each_device(Self::storage_volume)}}],
             },

@@ -47,7 +47,7 @@ pub fn choose(
     let pool = filter.pool(storage)?.unwrap_or_else(|| group.pool.clone());
     let spread = filter.spread.as_ref().and_then(|it| it.label()).or(group.spread.label());
     let mut zones = BTreeMap::<_, BTreeMap<_, Size>>::new();
-    for member in &storage.members {
+    for member in &storage.boxes {
         let domain = spread.map_or(Some(member.name.as_str()), |it| Some(member.labels.get(it)?.as_str()));
         let is_allowed =
             on.contains(&member.name) || member.is_active() && filter.allows(member.name.as_str());
@@ -57,7 +57,7 @@ pub fn choose(
         }
     }
     zones.retain(|zone, _| {
-        let mut given = storage.members.iter().filter(|it| on.contains(&it.name));
+        let mut given = storage.boxes.iter().filter(|it| on.contains(&it.name));
         fixed.is_none_or(|it| it == zone.as_str()) && given.all(|it| it.labels.get(&label) == Some(*zone))
     });
     let by_room = zones.into_iter().filter_map(|(zone, domains)| {

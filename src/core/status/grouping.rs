@@ -11,6 +11,7 @@ use super::{
     problem::{CLUSTER, Code, Effect, Problem},
     redundancy::is_healthy,
     services::serving,
+    words::ServiceState,
 };
 use crate::world::{replica::Replica, view::View};
 
@@ -104,7 +105,7 @@ fn affected<'a>(view: &'a View, problem: &Problem) -> Option<&'a Assignment> {
         return view.intent.meta();
     }
     let volume = view.intent.volumes.get(problem.path.strip_prefix("volumes/")?)?;
-    let fails_itself = problem.is(Code::ServiceDown) && serving(view, volume)?.state != "waiting";
+    let fails_itself = problem.is(Code::ServiceDown) && serving(view, volume)?.state != ServiceState::Waiting;
     view.intent.assignments.get(&volume.id).filter(|_| !fails_itself)
 }
 

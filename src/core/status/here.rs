@@ -2,6 +2,7 @@
 
 use holdfast_model::{
     drbd::{DiskState, DrbdVersion, Resource},
+    intent::Assignment,
     refusal::one_line,
 };
 
@@ -23,11 +24,19 @@ pub fn checking_here(view: &View) -> Vec<String> {
     own(view).filter(Replica::awaits_check).map(|leg| leg.a.name().to_owned()).collect()
 }
 
+/// Whether [`checking_here`] lists this resource.
+pub fn is_checked_here(view: &View, a: &Assignment) -> bool {
+    own_leg(view, a).is_some_and(|leg| leg.awaits_check())
+}
+
 fn own(view: &View) -> impl Iterator<Item = Replica<'_>> {
+    view.intent.assignments.values().filter_map(|a| own_leg(view, a))
+}
+
+fn own_leg<'a>(view: &'a View, a: &'a Assignment) -> Option<Replica<'a>> {
     // What has no first copy yet is being made, which is no matter of booting.
-    let born = view.intent.assignments.values().filter(|a| a.born);
-    let own = born.filter_map(|a| Replica::of(&view.world(), a, view.me.as_ref()?));
-    own.filter(|leg| leg.has_copy() || drbd(view).is_some_and(DrbdVersion::is_9))
+    let leg = Replica::of(&view.world(), a, view.me.as_ref()?).filter(|_| a.born)?;
+    (leg.has_copy() || drbd(view).is_some_and(DrbdVersion::is_9)).then_some(leg)
 }
 
 fn drbd(view: &View) -> Option<DrbdVersion> {
@@ -48,27 +57,27 @@ fn why_down(view: &View, leg: &Replica<'_>) -> Option<String> {
     (leg.has_copy() && coming).then(|| device.disk.to_string())
 }
 
-/// The volumes that can be opened on this box. With 8.4 the kernel lets only a Primary. What is on a box that
-/// was removed is old.
+/// The volumes that can be opened on this box.
 pub fn open_here(view: &View) -> Vec<String> {
-    if view.removed.is_some() {
-        return Vec::new();
-    }
-    let opens = |leg: &Replica<'_>| {
-        let by_opening = drbd(view).is_some_and(DrbdVersion::is_9);
-        let primary = leg.resource().is_some_and(Resource::is_used)
-            && !view.promoting.contains(&leg.a.resource)
-            && !view.demoting.contains(&leg.a.resource);
-        !is_replaced(view, leg)
-            && !leg.a.is_meta()
-            && !leg.a.unformatted
-            && works_on(&leg.world, leg.a, leg.on)
-            && (by_opening || primary)
-    };
-    let volume = |leg: Replica<'_>| Some(view.intent.volume_of(leg.a)?.name.to_string());
-    let mut names: Vec<_> = own(view).filter(opens).filter_map(volume).collect();
+    let open = view.intent.assignments.values().filter(|a| is_open_here(view, a));
+    let mut names: Vec<_> = open.filter_map(|a| Some(view.intent.volume_of(a)?.name.to_string())).collect();
     names.sort();
     names
+}
+
+/// Whether this volume can be opened on this box. With 8.4 the kernel lets only a Primary. What is on a box that
+/// was removed is old.
+pub fn is_open_here(view: &View, a: &Assignment) -> bool {
+    let Some(leg) = own_leg(view, a).filter(|_| view.removed.is_none()) else { return false };
+    let by_opening = drbd(view).is_some_and(DrbdVersion::is_9);
+    let primary = leg.resource().is_some_and(Resource::is_used)
+        && !view.promoting.contains(&a.resource)
+        && !view.demoting.contains(&a.resource);
+    !is_replaced(view, &leg)
+        && !a.is_meta()
+        && !a.unformatted
+        && works_on(&leg.world, a, leg.on)
+        && (by_opening || primary)
 }
 
 /// The volumes that a guest on this box might need, and cannot use yet. With 8.4, a copy that is not to be Primary

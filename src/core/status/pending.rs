@@ -11,6 +11,7 @@ use super::{
     services::serving,
     state::{State, is_moving, volume_state},
     stop::is_there,
+    words::Pending,
 };
 use crate::{
     leader::{
@@ -22,10 +23,15 @@ use crate::{
     world::{World, links::is_whole, replica::Replica, snapshots::lacks_link, view::View},
 };
 
-/// Some of the words `size`, `move`, `vote`, `from`, `link`, `filesystem` and `serve`, in this order.
-pub fn pending(view: &View, volume: &Volume) -> Vec<&'static str> {
+/// The changes that are not complete, in the order of [`Pending`].
+pub fn pending(view: &View, volume: &Volume) -> Vec<Pending> {
     let Some(a) = view.intent.assignments.get(&volume.id) else {
-        return volume.live_clone.iter().filter(|clone| clone.failure.is_none()).map(|_| "from").collect();
+        return volume
+            .live_clone
+            .iter()
+            .filter(|clone| clone.failure.is_none())
+            .map(|_| Pending::From)
+            .collect();
     };
     let world = view.world();
     // Also where there is no copy: the device may be used there.
@@ -41,13 +47,13 @@ pub fn pending(view: &View, volume: &Volume) -> Vec<&'static str> {
     let drbd = a.replicas().find_map(|on| world.drbd(on));
     let vote = drbd.is_some_and(|drbd| lacks_vote(view, a, drbd));
     [
-        ("size", size),
-        ("move", moves),
-        ("vote", vote),
-        ("from", a.from.is_some() || is_going_back(volume)),
-        ("link", is_linking(view, volume, a)),
-        ("filesystem", a.unformatted),
-        ("serve", serving(view, volume).is_some_and(|it| !it.is_settled())),
+        (Pending::Size, size),
+        (Pending::Move, moves),
+        (Pending::Vote, vote),
+        (Pending::From, a.from.is_some() || is_going_back(volume)),
+        (Pending::Link, is_linking(view, volume, a)),
+        (Pending::Filesystem, a.unformatted),
+        (Pending::Serve, serving(view, volume).is_some_and(|it| !it.is_settled())),
     ]
     .into_iter()
     .filter_map(|(word, is)| is.then_some(word))

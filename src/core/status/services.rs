@@ -11,7 +11,10 @@ use holdfast_model::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::problem::{Code, Problem};
+use super::{
+    problem::{Code, Problem},
+    words::ServiceState,
+};
 use crate::{
     leader::{place::Wanted, replicas::find_places, services::holder},
     world::{
@@ -22,33 +25,32 @@ use crate::{
 };
 
 /// The first line of `serving`, as it appears in `status.json`.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Serving {
-    /// `stopped`, `waiting`, `starting`, `running`, `migrating`, `stopping` or `failed`.
-    pub state: String,
+    /// Its first word.
+    pub state: ServiceState,
     /// The box that this is about.
     #[serde(rename = "box")]
-    pub on: Option<String>,
+    pub on: Option<BoxName>,
     /// Why it does not run. It may quote foreign text.
     pub reason: Option<String>,
 }
 
 impl Serving {
-    fn new(state: &str, on: Option<&BoxName>, reason: Option<&str>) -> Self {
-        Self { state: state.to_owned(), on: on.map(BoxName::to_string), reason: reason.map(one_line) }
+    fn new(state: ServiceState, on: Option<&BoxName>, reason: Option<&str>) -> Self {
+        Self { state, on: on.cloned(), reason: reason.map(one_line) }
     }
 
     /// It is as the operator asked.
     pub fn is_settled(&self) -> bool {
-        matches!(self.state.as_str(), "running" | "stopped")
+        matches!(self.state, ServiceState::Running | ServiceState::Stopped)
     }
 }
 
 impl fmt::Display for Serving {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.state)?;
-        let word = if self.state == "migrating" { "to" } else { "on" };
+        f.write_str(self.state.as_str())?;
+        let word = if self.state == ServiceState::Migrating { "to" } else { "on" };
         self.on.iter().try_for_each(|on| write!(f, " {word} {on}"))?;
         self.reason.iter().try_for_each(|why| write!(f, ": {why}"))
     }
@@ -60,28 +62,36 @@ pub fn serving(view: &View, volume: &Volume) -> Option<Serving> {
     let stopping = || {
         let units = Replica::all(&view.world(), a?).filter_map(|leg| Some((leg, leg.unit()?)));
         let mut active = units.filter(|(_, unit)| unit.phase.is_active() && unit.phase != Phase::Pending);
-        active.next().map(|(leg, unit)| Serving::new("stopping", Some(leg.on), unit.why.as_deref()))
+        active
+            .next()
+            .map(|(leg, unit)| Serving::new(ServiceState::Stopping, Some(leg.on), unit.why.as_deref()))
     };
     let Some(service) = volume.wanted_service() else {
-        return stopping().or_else(|| volume.service.as_ref().map(|_| Serving::new("stopped", None, None)));
+        return stopping()
+            .or_else(|| volume.service.as_ref().map(|_| Serving::new(ServiceState::Stopped, None, None)));
     };
-    let Some(a) = a else { return Some(Serving::new("waiting", None, Some("the volume has no copies yet"))) };
+    let Some(a) = a else {
+        return Some(Serving::new(ServiceState::Waiting, None, Some("the volume has no copies yet")));
+    };
     if let Some(next) = &service.next {
-        return Some(Serving::new("migrating", Some(&next.on), None));
+        return Some(Serving::new(ServiceState::Migrating, Some(&next.on), None));
     }
     let state =
         holder(&view.world(), volume).and_then(|(leg, run)| match leg.unit_in(run).map(|unit| unit.phase) {
-            Some(Phase::Running) => Some("running"),
-            Some(Phase::Starting) => Some("starting"),
+            Some(Phase::Running) => Some(ServiceState::Running),
+            Some(Phase::Starting) => Some(ServiceState::Starting),
             Some(_) => None,
             // It needs neither its daemon nor a link to this box.
             None if leg.report().is_none_or(|it| it.services.known().is_none()) && leg.is_seen_in_use()
                 || run.started && leg.is_heard_elsewhere() =>
             {
-                Some("running")
+                Some(ServiceState::Running)
             }
-            None if leg.unit().is_some_and(|unit| unit.phase == Phase::Pending) => Some("starting"),
-            None => (view.leader.is_some() && leg.start_obstacle(run.alone).is_none()).then_some("starting"),
+            None if leg.unit().is_some_and(|unit| unit.phase == Phase::Pending) => {
+                Some(ServiceState::Starting)
+            }
+            None => (view.leader.is_some() && leg.start_obstacle(run.alone).is_none())
+                .then_some(ServiceState::Starting),
         });
     state
         .map(|state| Serving::new(state, service.on(), None))
@@ -99,7 +109,7 @@ pub fn failed_migration(service: &Service) -> Option<String> {
 /// The last run that ended with an error.
 pub fn last_failure(service: &Service) -> Option<Serving> {
     let failed = service.failed.as_ref()?;
-    Some(Serving::new("failed", Some(&failed.on), Some(failed.why.as_ref()?)))
+    Some(Serving::new(ServiceState::Failed, Some(&failed.on), Some(failed.why.as_ref()?)))
 }
 
 fn obstacles<'a>(view: &'a View, a: &'a Assignment) -> Vec<(&'a BoxName, Obstacle<'a>)> {
@@ -119,12 +129,12 @@ fn down(view: &View, a: &Assignment, service: &Service) -> Serving {
         _ if view.leader.is_none() => "no box leads".to_owned(),
         _ if all.len() < copies => "the leader is choosing a box".to_owned(),
         Some((on, why)) if all.iter().all(|(_, why)| matches!(why, Obstacle::Lacks(_))) => {
-            return Serving::new("failed", Some(on), Some(&format!("it {why}")));
+            return Serving::new(ServiceState::Failed, Some(on), Some(&format!("it {why}")));
         }
         Some((_, Obstacle::InUse(on))) => format!("the volume is in use on {on}"),
         Some(_) | None => reasons,
     };
-    Serving::new("waiting", None, Some(&why))
+    Serving::new(ServiceState::Waiting, None, Some(&why))
 }
 
 /// Settings that lock clients out, or could make a user root.
@@ -164,7 +174,7 @@ pub(super) fn problems(view: &View, volume: &Volume) -> Vec<Problem> {
     // Between retries it is down all the same.
     let retries =
         volume.wanted_service().filter(|it| it.failures > 1 && !serving.is_settled()).and_then(last_failure);
-    if let Some(failed) = retries.as_ref().or((serving.state == "failed").then_some(&serving)) {
+    if let Some(failed) = retries.as_ref().or((serving.state == ServiceState::Failed).then_some(&serving)) {
         all.push(Code::ServiceDown.at(
             &about,
             format!("{about}: its service {failed}; to retry now: echo auto > {about}/serve-on"),
@@ -176,7 +186,7 @@ pub(super) fn problems(view: &View, volume: &Volume) -> Vec<Problem> {
         );
     }
     for leg in Replica::copies(&view.world(), a).filter(|_| volume.wanted_service().is_some()) {
-        let unit = leg.unit().filter(|_| serving.on.as_deref() != Some(leg.on.as_str()));
+        let unit = leg.unit().filter(|_| serving.on.as_ref() != Some(leg.on));
         let stuck = unit.filter(|unit| unit.phase == Phase::Stopping).and_then(|unit| unit.why.as_ref());
         let lacks = || Some(format!("{}{}", unit?.lacks.as_ref()?, alternative(view, volume, &leg)));
         let why = stuck.map(|why| format!("is still stopping the service: {why}")).or_else(lacks);

@@ -24,8 +24,6 @@ use crate::{
     },
 };
 
-/// How a volume's `error` says that it is as it was before a write into `from`.
-pub const STAYED: &str = "it did not go back: ";
 /// Shows what the cluster calls each zvol and snapshot.
 pub(super) const ZFS_LIST: &str = "zfs list -t all -o name,holdfast:tags";
 /// A pool that will be full within so many days is spoken of.
@@ -253,9 +251,14 @@ fn orphans(view: &View) -> Vec<Problem> {
 
 /// Why a volume did not go back, where it was asked to.
 pub fn stayed(volume: &Volume) -> Option<String> {
+    rollback_failure(volume).map(|why| format!("it did not go back: {why}"))
+}
+
+/// The cause of a failed rollback, and what to do.
+pub fn rollback_failure(volume: &Volume) -> Option<String> {
     let Some(Back::Failed(why)) = volume.back.as_deref() else { return None };
     Some(format!(
-        "{STAYED}{}; write the snapshot's name into the volume's `from` file to retry the rollback, or \
+        "{}; write the snapshot's name into the volume's `from` file to retry the rollback, or \
          none to cancel it",
         one_line(why)
     ))

@@ -15,6 +15,7 @@ use super::{
     cause::Stop,
     leg::{LegState, leg_state},
     placing::no_place,
+    words::VolumeState,
 };
 use crate::{
     leader::{place::misplaced, split::split_pair},
@@ -60,21 +61,26 @@ pub enum State {
 }
 
 impl State {
+    /// The state without its detail.
+    pub fn kind(&self) -> VolumeState {
+        match self {
+            State::Unsized => VolumeState::Unsized,
+            State::Undeployed => VolumeState::Undeployed,
+            State::Creating => VolumeState::Creating,
+            State::Ready => VolumeState::Ready,
+            State::Syncing(_) => VolumeState::Syncing,
+            State::Moving(_) | State::Waiting => VolumeState::Moving,
+            State::Growing => VolumeState::Growing,
+            State::Degraded(_) => VolumeState::Degraded,
+            State::Stopped(_) => VolumeState::Stopped,
+            State::Wedged(_) => VolumeState::Wedged,
+            State::Failed(_) => VolumeState::Failed,
+        }
+    }
+
     /// The first word of the state.
     pub fn word(&self) -> &'static str {
-        match self {
-            State::Unsized => "unsized",
-            State::Undeployed => "undeployed",
-            State::Creating => "creating",
-            State::Ready => "ready",
-            State::Syncing(_) => "syncing",
-            State::Moving(_) | State::Waiting => "moving",
-            State::Growing => "growing",
-            State::Degraded(_) => "degraded",
-            State::Stopped(_) => "stopped",
-            State::Wedged(_) => "wedged",
-            State::Failed(_) => "failed",
-        }
+        self.kind().as_str()
     }
 
     /// The state without detail in sentences, for columns.
@@ -152,7 +158,11 @@ pub(super) fn is_moving(view: &View, volume: &Volume, assignment: &Assignment) -
 
 /// A volume's state, with what is waited for where that has been so for a while: `state`, `status`.
 pub fn state_line(view: &View, volume: &Volume) -> String {
-    let state = volume_state(view, volume);
+    line_of(view, volume, &volume_state(view, volume))
+}
+
+/// The same for a state that is known already.
+pub fn line_of(view: &View, volume: &Volume, state: &State) -> String {
     match state {
         State::Creating | State::Waiting | State::Moving(_) | State::Growing => {}
         State::Degraded(_) | State::Stopped(_) => {}
@@ -167,7 +177,7 @@ pub fn state_line(view: &View, volume: &Volume) -> String {
         }
     }
     let assignment = view.intent.assignments.get(&volume.id);
-    let stuck = assignment.filter(|_| state == State::Waiting).and_then(|a| no_place(view, volume, a));
+    let stuck = assignment.filter(|_| *state == State::Waiting).and_then(|a| no_place(view, volume, a));
     let text = state.to_string();
     match (stuck.or_else(|| waits(view, &assignment?.resource)), text.strip_suffix(')')) {
         (None, _) => text,

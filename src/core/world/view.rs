@@ -71,6 +71,9 @@ pub struct View {
     pub disk_errors: u64,
     /// Events and rates. They are only shown, so the node leaves this empty and the loop fills it in.
     pub activity: Arc<Activity>,
+    /// The objects whose last write through this box's tree was refused a moment ago, with the time in milliseconds
+    /// since 1970. The mount fills it in.
+    pub refused_writes: BTreeMap<String, u64>,
     /// Counters for `debug/`, name and value.
     pub counters: Vec<(&'static str, u64)>,
 }

@@ -1,36 +1,26 @@
-//! What the mount remembers of its own refusals.
+//! Keeps [`View::refused_writes`], by which `holdfast wait` knows that what it would wait for was refused.
 
-use std::{collections::VecDeque, time::SystemTime};
+use std::{sync::Arc, time::UNIX_EPOCH};
 
-/// As many as `errors` keeps of a box.
-const KEPT: usize = 32;
+use holdfast_core::world::view::View;
+use holdfast_tree::wait::is_just_now;
 
-#[derive(Default)]
-pub struct Refused {
-    /// Objects whose last write here was refused, and when; the oldest first.
-    writes: VecDeque<(String, SystemTime)>,
-    /// The process that last tried what is no verb here.
-    pid: Option<u32>,
+fn now_ms() -> u64 {
+    UNIX_EPOCH.elapsed().map_or(0, |time| time.as_millis() as u64)
 }
 
-impl Refused {
-    /// A write about this object was answered.
-    pub fn answered(&mut self, about: String, refused: bool) {
-        self.writes.retain(|(other, _)| *other != about);
-        self.writes.extend(refused.then(|| (about, SystemTime::now())));
-        if self.writes.len() > KEPT {
-            self.writes.pop_front();
-        }
+/// A write about this object was answered.
+pub(super) fn note(shown: &mut Arc<View>, about: String, is_refused: bool) {
+    if is_refused {
+        Arc::make_mut(shown).refused_writes.insert(about, now_ms());
+    } else if shown.refused_writes.contains_key(&about) {
+        Arc::make_mut(shown).refused_writes.remove(&about);
     }
+}
 
-    /// When the last write about this object was refused, if it was.
-    pub fn at(&self, about: &str) -> Option<SystemTime> {
-        self.writes.iter().find(|(other, _)| other == about).map(|(_, at)| *at)
-    }
-
-    /// Whether this process is new to being refused: `rm -r` and `chmod -R` get one line in `errors`, and not
-    /// one for each file.
-    pub fn is_first_of(&mut self, pid: u32) -> bool {
-        self.pid.replace(pid) != Some(pid)
+/// Passes the recent ones on to the next view.
+pub(super) fn carry_over(before: &View, shown: &mut Arc<View>) {
+    for (about, at_ms) in before.refused_writes.iter().filter(|(_, at_ms)| is_just_now(**at_ms, now_ms())) {
+        Arc::make_mut(shown).refused_writes.insert(about.clone(), *at_ms);
     }
 }

@@ -18,7 +18,6 @@ use parking_lot::{Mutex, MutexGuard, RwLock};
 use super::{
     handles::{Handles, OpenFile},
     inodes::Inodes,
-    refused::Refused,
 };
 
 /// The numbers of the operators' groups; None: this box knows no such group, and then only root writes.
@@ -32,7 +31,8 @@ pub(super) struct Shared {
     pub view: RwLock<Arc<View>>,
     pub files: Mutex<Handles<OpenFile<PollNotifier>>>,
     pub inodes: Mutex<Inodes>,
-    pub refused: Mutex<Refused>,
+    /// The process that last tried what is no verb here.
+    pub refused_pid: Mutex<Option<u32>>,
     pub gids: Mutex<Gids>,
     pub mounted_at: SystemTime,
     /// Whom the files belong to: whoever mounted them.
@@ -97,9 +97,7 @@ impl Shared {
         if let (Kind::Dir | Kind::Wish, Some(gid)) = (node.kind, self.operators(view, path)) {
             (attr.gid, attr.perm) = (gid, attr.perm | 0o020);
         }
-        // By this `holdfast wait` knows how old a refusal is, whatever other boxes' clocks say.
-        let refused = path.strip_suffix("/error").and_then(|about| self.refused.lock().at(about));
-        Some(FileAttr { mtime: refused.unwrap_or(attr.mtime), ..attr })
+        Some(attr)
     }
 
     pub(super) fn attributes(&self, ino: u64, kind: FileType, perm: u16, size: u64) -> FileAttr {

@@ -17,10 +17,11 @@ use holdfast_model::{
     util::hex,
     values::{names::VolumeName, sector_size::SectorSize, size::Size},
 };
+use holdfast_tree::inventory::{Progress, VolumeState};
 
 use crate::{
     backup::send::Source,
-    client::{Spec, Tree, Volume, unfinished::Unfinished},
+    client::{Spec, Tree, Volume, settled, unfinished::Unfinished},
     console::{progress, say, warn},
     failure::{Failure, Outcome, fail},
 };
@@ -69,8 +70,7 @@ pub(crate) fn begin<'a>(
     asked: &Spec,
     head: &Head,
 ) -> Result<(Unfinished<'a>, Spec), Failure> {
-    let (name, tree) = (&target.name, target.tree);
-    let (sizes, me) = (Spec::default().with_sizes(&sizes(asked, head)?), tree.me()?);
+    let (sizes, me) = (Spec::default().with_sizes(&sizes(asked, head)?), target.tree.me()?);
     if !asked.is_part_of(&asked.without_filesystem()) {
         return Err(Failure::used_wrongly(format_args!(
             "\"{asked}\" asks for a file system, but the stream would overwrite it: leave the file system \
@@ -82,13 +82,10 @@ pub(crate) fn begin<'a>(
         target.write("spec", &format!("size=none {}", asked.split(&Spec::SIZES).1))?;
         let placement = target.spec()?.split(&Spec::PLACEMENT).0;
         let sectors = sector_bytes(asked, head);
-        if let Some(Err(failure)) = sectors.map(|bytes| target.write(Spec::SECTOR_SIZE, &bytes.to_string())) {
-            // An older leader does not know the setting.
-            warn(format_args!("{name} may get another sector size than the stream: {}", failure.text));
-        }
+        sectors.iter().try_for_each(|bytes| target.write(Spec::SECTOR_SIZE, &bytes.to_string()))?;
         // Its first copy is here, to be written.
         target.write("spec", &format!("{sizes} replicas=1 place={me} spread=box")).map_err(|failure| {
-            match sectors.filter(|_| target.was_refused_for(refusal::Kind::Sectors)) {
+            match sectors.filter(|_| failure.refused_for.contains(&refusal::Kind::Sectors)) {
                 Some(bytes) => failure.advise(&other_sectors(bytes)),
                 None => failure,
             }
@@ -146,11 +143,11 @@ fn fill_empty(target: &Volume<'_>, asked: &Spec, head: &Head, stream: &mut Reade
              volume: rmdir volumes/{name}, then holdfast receive {name} {words}"
         ))
     };
-    let (me, users) = (target.tree.me()?, target.read("used-by")?);
+    let (me, now) = (target.tree.me()?, target.progress()?);
     let obstacles = [
         (target.read("size")? == "none", "has no size".to_owned()),
-        (users != "-", format!("is in use on {users}")),
-        (!target.path("on").join(&me).exists(), format!("is not on {me}")),
+        (!now.users.is_empty(), format!("is in use on {}", now.used_by())),
+        (now.primary_here.is_none(), format!("is not on {me}")),
         (
             !spec.sizes().or_else(fail)?.keys().eq(sizes.keys()),
             "has different devices than the stream".to_owned(),
@@ -166,9 +163,10 @@ fn fill_empty(target: &Volume<'_>, asked: &Spec, head: &Head, stream: &mut Reade
         return refuse(&format!("has {own}-byte sectors ({})", other_sectors(bytes)));
     }
     // This box's copy may be stale: it may be empty while another is not, and promoting it risks a split brain.
-    let is_degraded = |state: &str| state.starts_with("degraded") || state.starts_with("stopped");
-    let state = target.read_after("state", is_degraded)?;
-    if is_degraded(&state) {
+    let is_degraded = |now: &Progress| matches!(now.state, VolumeState::Degraded | VolumeState::Stopped);
+    let now = settled(|| target.progress(), |now| now.is_ok_and(is_degraded))?;
+    if is_degraded(&now) {
+        let state = now.detail;
         return fail(format!(
             "{name} is there already, and is {state}: run holdfast wait --synced {name}, then repeat \
              holdfast receive"

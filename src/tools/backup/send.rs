@@ -22,6 +22,7 @@ use holdfast_model::{
     storage::extent::{self, Extent},
     values::{names::SnapshotName, sector_size::SectorSize},
 };
+use holdfast_tree::inventory::Readiness;
 
 use crate::{
     client::{Tree, read, wait::Snapshot},
@@ -65,9 +66,7 @@ impl Source {
                  {volumes}"
             ));
         }
-        let is_decided =
-            |state: String| ["ready", "away", "failed"].iter().any(|word| state.starts_with(word));
-        while !is_decided(read(&dir.join("state"))?) {
+        while snapshot.readiness()?.0 == Readiness::Taking {
             sleep(CHECK_EVERY);
         }
         let (on, me) = (read(&dir.join("on"))?, tree.me()?);

@@ -191,13 +191,13 @@ pub(crate) fn restore(tree: Tree<'_>, file: &str, dry_run: bool) -> Outcome {
 }
 
 /// Writes what differs from the `text` of `file`. It continues after a refusal, and fails at the end.
-pub(crate) fn apply(Tree { mount: tree }: Tree<'_>, file: &str, text: &str, dry_run: bool) -> Outcome {
+pub(crate) fn apply(cluster: Tree<'_>, file: &str, text: &str, dry_run: bool) -> Outcome {
+    let tree = cluster.mount;
     let settings = parse(text).map_err(|why| unfit(file, &why))?;
     let leader = fs::read_to_string(tree.join("leader")).map_err(|error| unreadable(tree, &error))?;
     if leader.trim() == "-" {
         return Err(unfit(file, "no box leads: see /cluster/health"));
     }
-    let errors = || fs::read_to_string(tree.join("errors")).unwrap_or_default();
     let (mut written, mut refused) = (0, 0);
     let with_spec: BTreeSet<_> = settings
         .iter()
@@ -217,7 +217,7 @@ pub(crate) fn apply(Tree { mount: tree }: Tree<'_>, file: &str, text: &str, dry_
             }
             continue;
         }
-        let before = errors();
+        let refusal = cluster.refusal_from_now(file);
         match await_space(storage_due, || set(tree, file, value, chaps.get(file).copied(), dry_run)) {
             Ok(None) => {}
             Ok(Some(value)) => {
@@ -228,12 +228,8 @@ pub(crate) fn apply(Tree { mount: tree }: Tree<'_>, file: &str, text: &str, dry_
                 written += 1;
             }
             Err(error) => {
-                let now = errors();
-                let why = now.lines().last().filter(|_| now != before).and_then(|line| line.split_once(": "));
-                warn(format_args!(
-                    "{file} is refused: {}",
-                    why.map_or(error.to_string(), |(_, why)| why.to_owned())
-                ));
+                let why = refusal().ok().flatten().map_or_else(|| error.to_string(), |it| it.line.text);
+                warn(format_args!("{file} is refused: {why}"));
                 refused += 1;
             }
         }

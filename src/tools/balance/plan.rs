@@ -12,11 +12,10 @@ use holdfast_model::{
     layout::{EVEN, Layout, POINT, Site, Usage},
     values::{
         labels::{Labels, Zones},
-        names::LabelName,
         size::Size,
     },
 };
-use holdfast_tree::document::{self, Status};
+use holdfast_tree::inventory::{self, Inventory, LegKind, PoolPart, Snapshot, VolumeState};
 
 /// A plan ends a little below the limit, so that the next run finds nothing to do.
 const AIM: u64 = EVEN - POINT;
@@ -63,23 +62,23 @@ impl Plan {
 }
 
 /// A plan for each pool. No move starts or ends at one of the `fixed` copies.
-pub fn all(status: &Status, fixed: &Copies) -> Vec<Plan> {
+pub fn all(status: &Inventory, fixed: &Copies) -> Vec<Plan> {
     let pools = BTreeSet::from_iter(status.boxes.iter().flat_map(|it| &it.pools).map(|it| it.name.as_str()));
     let labels =
-        status.boxes.iter().map(|it| (it.name.as_str(), Labels::parse(&it.labels).unwrap_or_default()));
+        status.boxes.iter().map(|it| (it.name.as_str(), Labels::parse(&it.labels_text).unwrap_or_default()));
     let labels = BTreeMap::from_iter(labels);
     pools.into_iter().map(|pool| Planner::new(status, pool, &labels, fixed).run(pool)).collect()
 }
 
 /// Whether the cluster runs DRBD 8.4.
-pub fn is_on_8(status: &Status) -> bool {
+pub fn is_on_8(status: &Inventory) -> bool {
     status.boxes.iter().any(|it| it.drbd.as_ref().is_some_and(|version| version.starts_with('8')))
 }
 
 /// An active box's part of the pool.
 struct Part<'a> {
     site: Site<'a>,
-    pool: &'a document::Pool,
+    pool: &'a PoolPart,
     usage: Usage,
     available: Size,
     /// Its copies that have not moved, smallest first: the space that each takes, and an index of `volumes`.
@@ -88,9 +87,8 @@ struct Part<'a> {
 
 /// A volume of the pool, and where its copies are after the moves so far.
 struct Volume<'a> {
-    facts: &'a document::Volume,
+    facts: &'a inventory::Volume,
     boxes: Vec<Site<'a>>,
-    spread: Option<LabelName>,
     zones: Option<Zones>,
     /// It is a Kubernetes claim on DRBD 8.4, whose pods run only on the boxes of its first copies.
     is_pinned: bool,
@@ -104,30 +102,31 @@ struct Planner<'a> {
 }
 
 impl<'a> Planner<'a> {
-    fn new(status: &'a Status, pool: &str, labels: &'a BTreeMap<&str, Labels>, fixed: &'a Copies) -> Self {
+    fn new(status: &'a Inventory, pool: &str, labels: &'a BTreeMap<&str, Labels>, fixed: &'a Copies) -> Self {
         let site = |name: &'a str| Some(Site { name, labels: labels.get(name)? });
         let is_on_8 = is_on_8(status);
         let volumes =
-            status.volumes.iter().filter(|it| it.pool.as_deref() == Some(pool)).map(|facts| Volume {
-                facts,
-                boxes: facts
-                    .copies
-                    .iter()
-                    .filter(|it| it.kind == "replica")
-                    .filter_map(|it| site(&it.on))
-                    .collect(),
-                spread: facts.spread.as_deref().and_then(|label| LabelName::new(label).ok()),
-                zones: Zones::parse(&Vec::from_iter(facts.place.split(' '))).ok(),
-                is_pinned: is_on_8 && facts.name.starts_with("pvc-"),
-            });
+            status.volumes.iter().filter(|it| it.pool.as_ref().is_some_and(|its| its.as_str() == pool)).map(
+                |facts| Volume {
+                    facts,
+                    boxes: facts
+                        .copies
+                        .iter()
+                        .filter(|it| it.kind == LegKind::Replica)
+                        .filter_map(|it| site(it.on.as_str()))
+                        .collect(),
+                    zones: Zones::parse(&Vec::from_iter(facts.place_text.split(' '))).ok(),
+                    is_pinned: is_on_8 && facts.name.as_str().starts_with("pvc-"),
+                },
+            );
         let volumes = Vec::from_iter(volumes);
 
-        let active = status.boxes.iter().filter(|it| it.state == "up" && it.duty == "active");
+        let active = status.boxes.iter().filter(|it| it.is_active());
         let parts = active.filter_map(|it| {
-            Part::new(site(&it.name)?, it.pools.iter().find(|it| it.name == pool)?, &volumes)
+            Part::new(site(it.name.as_str())?, it.pools.iter().find(|it| it.name.as_str() == pool)?, &volumes)
         });
         let parts = Vec::from_iter(parts);
-        Self { is_thin: parts.iter().any(|it| it.pool.kind != "lvm"), parts, volumes, fixed }
+        Self { is_thin: parts.iter().any(|it| it.pool.kind.is_thin()), parts, volumes, fixed }
     }
 
     fn run(mut self, pool: &str) -> Plan {
@@ -178,7 +177,7 @@ impl<'a> Planner<'a> {
         self.parts[to].available = self.parts[to].available.minus(volume.size());
         let stranded = volume.snapshots_on(source.name).map(|it| volume.label(it)).collect();
         Some(Move {
-            volume: volume.facts.name.clone(),
+            volume: volume.facts.name.to_string(),
             from: source.name.to_owned(),
             to: target.name.to_owned(),
             bytes,
@@ -220,7 +219,7 @@ impl<'a> Planner<'a> {
         let (from, to) = (source.site.name, target.site.name);
         let after = target.usage.with_copy(bytes, bytes);
         let is_fixed = |on: &str| {
-            !self.fixed.is_empty() && self.fixed.contains(&(volume.facts.name.clone(), on.to_owned()))
+            !self.fixed.is_empty() && self.fixed.contains(&(volume.facts.name.to_string(), on.to_owned()))
         };
 
         // Like the leader, it leaves space for DRBD's metadata.
@@ -239,12 +238,12 @@ impl<'a> Planner<'a> {
 }
 
 impl<'a> Part<'a> {
-    fn new(site: Site<'a>, pool: &'a document::Pool, volumes: &[Volume<'_>]) -> Option<Self> {
+    fn new(site: Site<'a>, pool: &'a PoolPart, volumes: &[Volume<'_>]) -> Option<Self> {
         let (size, available) = (Size(pool.size_bytes), Size(pool.available_bytes?));
         let own = volumes.iter().enumerate().filter_map(|(at, it)| Some((it.bytes_on(site.name)?, at)));
         let mut copies = Vec::from_iter(own);
         copies.sort();
-        if pool.kind == "lvm" {
+        if !pool.kind.is_thin() {
             let usage = Usage { size, used: size.minus(available), unwritten: Size(0) };
             return Some(Self { site, pool, usage, available, copies });
         }
@@ -279,15 +278,15 @@ impl<'a> Volume<'a> {
     }
 
     fn bytes_on(&self, on: &str) -> Option<Size> {
-        self.facts.copies.iter().find(|it| it.on == on)?.used_bytes.map(Size)
+        self.facts.copies.iter().find(|it| it.on.as_str() == on)?.used_bytes.map(Size)
     }
 
-    fn label(&self, snapshot: &document::Snapshot) -> String {
+    fn label(&self, snapshot: &Snapshot) -> String {
         format!("{}@{}", self.facts.name, snapshot.name)
     }
 
-    fn snapshots_on(&self, on: &str) -> impl Iterator<Item = &'a document::Snapshot> {
-        self.facts.snapshots.iter().filter(move |it| it.boxes.iter().any(|it| it == on))
+    fn snapshots_on(&self, on: &str) -> impl Iterator<Item = &'a Snapshot> {
+        self.facts.snapshots.iter().filter(move |it| it.boxes.contains(on))
     }
 
     /// What its snapshots hold on a box without a copy, if all of them will expire.
@@ -299,27 +298,28 @@ impl<'a> Volume<'a> {
 
     /// The snapshots that keep its copy on this box: a manual one, which would keep its space anyway, and the base of the
     /// next backup or standby transfer, unless another copy has an identical one.
-    fn ties(&self, on: &str) -> impl Iterator<Item = &'a document::Snapshot> {
-        let is_elsewhere = move |snapshot: &document::Snapshot| {
+    fn ties(&self, on: &str) -> impl Iterator<Item = &'a Snapshot> {
+        let is_elsewhere = move |snapshot: &Snapshot| {
             let mut others = self.boxes.iter().filter(|other| other.name != on);
-            snapshot.identical && others.any(|other| snapshot.boxes.iter().any(|it| it == other.name))
+            snapshot.identical && others.any(|other| snapshot.boxes.contains(other.name))
         };
-        self.snapshots_on(on).filter(move |it| it.manual || is_own_snapshot(&it.name) && !is_elsewhere(it))
+        self.snapshots_on(on)
+            .filter(move |it| it.manual || is_own_snapshot(it.name.as_str()) && !is_elsewhere(it))
     }
 
     fn can_leave(&self, on: &str) -> bool {
         let facts = self.facts;
-        facts.state == "ready"
-            && (facts.place == "auto" || self.zones.is_some())
-            && !is_temporary(&facts.name)
+        facts.state == VolumeState::Ready
+            && (facts.place_text == "auto" || self.zones.is_some())
+            && !is_temporary(facts.name.as_str())
             && !self.is_pinned
-            && !facts.copies.iter().any(|it| it.on == on && it.primary)
+            && !facts.copies.iter().any(|it| it.on.as_str() == on && it.primary)
             && self.ties(on).next().is_none()
     }
 
     /// A move to a box that cannot run the service would cost a failover.
     fn can_be_served_on(&self, on: &str) -> bool {
-        self.facts.service.is_none() || self.facts.service_boxes.iter().any(|it| it == on)
+        self.facts.service.is_none() || self.facts.service_boxes.iter().any(|it| it.as_str() == on)
     }
 
     /// Whether `place` and `spread` allow the copy of `from` on that box.
@@ -329,14 +329,18 @@ impl<'a> Volume<'a> {
         let has_place = |zones: &'_ Zones| to.labels.get(&zones.label).map_or(0, |value| zones.most(value));
 
         beside().all(|it| it.name != to.name)
-            && self.spread.as_ref().is_none_or(|label| to.labels.get(label).is_some() && sharing(label) == 0)
+            && self
+                .facts
+                .spread
+                .as_ref()
+                .is_none_or(|label| to.labels.get(label).is_some() && sharing(label) == 0)
             && self.zones.as_ref().is_none_or(|zones| sharing(&zones.label) < has_place(zones))
     }
 
     /// With this copy in place of that of `from`. The usage of the others is the same either way.
     fn layout<'s>(&'s self, from: &str, copy: (Site<'s>, Usage)) -> Layout<'s> {
         let beside = self.boxes.iter().filter(|it| it.name != from).map(|it| (*it, Usage::default()));
-        let labels = self.spread.iter().chain(self.zones.iter().map(|it| &it.label)).collect();
+        let labels = self.facts.spread.iter().chain(self.zones.iter().map(|it| &it.label)).collect();
         Layout { copies: beside.chain([copy]).collect(), labels, ..Layout::default() }
     }
 }

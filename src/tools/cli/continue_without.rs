@@ -2,14 +2,14 @@
 //!
 //! The leader checks each request again, so a volume that has continued by itself meanwhile loses nothing.
 
-use std::{fs, path::Path};
+use std::fs;
 
 use holdfast_core::status::problem::Code;
 use holdfast_model::{drbd::DiskState, refusal::quote};
-use holdfast_tree::document::{Status, Volume};
+use holdfast_tree::inventory::{Inventory, LegKind, Volume};
 
-use super::{Failure, Global, Outcome, fail, say, status, warn};
-use crate::console::confirm;
+use super::{Failure, Global, Outcome, fail, say, warn};
+use crate::{client::Tree, console::confirm};
 
 /// What lets one volume continue.
 struct Remedy<'a> {
@@ -21,7 +21,7 @@ struct Remedy<'a> {
 
 /// Lists the volumes and what may be lost, asks unless `yes`, and continues them.
 pub(super) fn run(args: &Global, dead: &str, yes: bool) -> Outcome {
-    let (mount, status) = (args.mount(), status::load(args.mount())?);
+    let (tree, status) = (args.tree(), args.tree().status()?);
     let dead = dead_box(&status, dead)?;
     let remedies = Vec::from_iter(status.volumes.iter().filter_map(|volume| remedy(&status, volume, dead)));
     if remedies.is_empty() {
@@ -29,7 +29,7 @@ pub(super) fn run(args: &Global, dead: &str, yes: bool) -> Outcome {
         return Ok(());
     }
     remedies.iter().for_each(|it| say(format_args!("{}: {}", it.volume, it.effect)));
-    let fate = match status::read(mount, "trash-keep")?.trim() {
+    let fate = match tree.read("trash-keep")?.as_str() {
         "0s" => "are deleted, because trash-keep is 0s",
         _ => "go to the trash as VOLUME.dropped, until their space is needed",
     };
@@ -39,8 +39,8 @@ pub(super) fn run(args: &Global, dead: &str, yes: bool) -> Outcome {
     if !yes {
         confirm(&format!("continue without {dead}"), &format!("holdfast continue-without {dead} --yes"))?;
     }
-    dead_box(&status::load(mount)?, dead)?;
-    let left = Vec::from_iter(remedies.iter().filter(|it| !apply(mount, it)).map(|it| it.volume));
+    dead_box(&tree.status()?, dead)?;
+    let left = Vec::from_iter(remedies.iter().filter(|it| !apply(tree, it)).map(|it| it.volume));
     if !left.is_empty() {
         return fail(format!("not continued: {}; see holdfast health", left.join(" ")));
     }
@@ -48,8 +48,8 @@ pub(super) fn run(args: &Global, dead: &str, yes: bool) -> Outcome {
     Ok(())
 }
 
-fn dead_box<'a>(status: &'a Status, name: &str) -> Result<&'a str, Failure> {
-    match status.boxes.iter().find(|it| it.name == name.trim()) {
+fn dead_box<'a>(status: &'a Inventory, name: &str) -> Result<&'a str, Failure> {
+    match status.boxes.iter().find(|it| it.name.as_str() == name.trim()) {
         None => fail(format!("{} is not a box of this cluster: holdfast status lists them", quote(name))),
         Some(it) if it.reachable => {
             fail(format!("{} is running, so its copies still count: see holdfast health", quote(name)))
@@ -57,17 +57,16 @@ fn dead_box<'a>(status: &'a Status, name: &str) -> Result<&'a str, Failure> {
         Some(_) if status.leader.is_none() => {
             fail("no box leads, so no volume can be changed: see holdfast health")
         }
-        Some(it) => Ok(&it.name),
+        Some(it) => Ok(it.name.as_str()),
     }
 }
 
-fn remedy<'a>(status: &Status, volume: &'a Volume, dead: &str) -> Option<Remedy<'a>> {
-    let copies = || volume.copies.iter().filter(|leg| leg.kind == "replica");
-    copies().find(|leg| leg.on == dead)?;
+fn remedy<'a>(status: &Inventory, volume: &'a Volume, dead: &str) -> Option<Remedy<'a>> {
+    let copies = || volume.copies.iter().filter(|leg| leg.kind == LegKind::Replica);
+    copies().find(|leg| leg.on.as_str() == dead)?;
     let path = format!("volumes/{}", volume.name);
     let has = |code| status.problems.iter().any(|it| it.is(code) && it.path == path);
-    let others =
-        copies().filter(|leg| leg.on != dead).map(|leg| (&leg.on, leg.disk.clone().map(DiskState::from)));
+    let others = copies().filter(|leg| leg.on.as_str() != dead).map(|leg| (&leg.on, leg.disk));
     let (request, effect) = match Vec::from_iter(others)[..] {
         [] => (None, format!("stays stopped: its only copy is on {dead}")),
         [(on, Some(disk))] if has(Code::VolumeStopped) && disk.has_data() => (
@@ -86,17 +85,17 @@ fn remedy<'a>(status: &Status, volume: &'a Volume, dead: &str) -> Option<Remedy<
         ),
         _ => return None,
     };
-    Some(Remedy { volume: &volume.name, request, effect })
+    Some(Remedy { volume: volume.name.as_str(), request, effect })
 }
 
 /// Whether the request was accepted.
-fn apply(mount: &Path, remedy: &Remedy<'_>) -> bool {
+fn apply(tree: Tree<'_>, remedy: &Remedy<'_>) -> bool {
     let Some((file, value)) = &remedy.request else { return false };
-    let Err(error) = fs::write(mount.join("volumes").join(remedy.volume).join(file), format!("{value}\n"))
-    else {
-        return true;
-    };
-    let errors = status::read(mount, "errors").unwrap_or_default();
-    warn(format_args!("{} ({error}): {}", remedy.volume, errors.lines().last().unwrap_or_default()));
+    let path = format!("volumes/{}/{file}", remedy.volume);
+    let refusal = tree.refusal_from_now(&path);
+    let Err(error) = fs::write(tree.path(&path), format!("{value}\n")) else { return true };
+
+    let why = refusal().ok().flatten().map(|it| it.to_string());
+    warn(format_args!("{} ({error}): {}", remedy.volume, why.unwrap_or_default()));
     false
 }

@@ -12,7 +12,7 @@ use std::{
 use holdfast_model::activity::Event;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 
-use super::{Global, Outcome, say, status, warn};
+use super::{Global, Outcome, say, warn};
 use crate::console::check_all_said;
 
 /// The longest wait for a change, and the pause while the tree is gone.
@@ -20,7 +20,7 @@ const WAIT_MS: u16 = 2_000;
 
 pub(super) fn run(args: &Global, follow: bool, after: u64) -> Outcome {
     let mut follower = Follower::new(&path::absolute(args.mount())?, after);
-    follower.take_new(&status::read(args.mount(), "events")?).iter().for_each(say);
+    follower.take_new(&args.tree().events()?).iter().for_each(say);
     let mut was_there = true;
     while follow && has_reader() {
         let new = follower.wait();

@@ -5,7 +5,7 @@ use std::{sync::mpsc::channel, thread, time::Duration};
 use holdfast_core::status::problem::{Problem, Severity};
 use holdfast_model::util::ascii;
 
-use super::{Global, fail, say, status};
+use super::{Global, fail, say};
 
 /// Less than the 10 s for which NRPE waits by default.
 const DEADLINE: Duration = Duration::from_secs(9);
@@ -13,7 +13,7 @@ const DEADLINE: Duration = Duration::from_secs(9);
 /// Prints a summary, then one line for each problem. Returns the exit code.
 pub(super) fn run(args: &Global) -> u8 {
     let ((sender, answer), args) = (channel(), args.clone());
-    thread::spawn(move || drop(sender.send(status::load(args.mount()))));
+    thread::spawn(move || drop(sender.send(args.tree().status())));
     let late = |_| fail("the daemon does not answer: systemctl status holdfast");
     let (code, lines) = match answer.recv_timeout(DEADLINE).unwrap_or_else(late) {
         Ok(status) => verdict(&status.problems),

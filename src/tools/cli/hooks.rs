@@ -21,7 +21,8 @@ use holdfast_edge::{
 };
 use holdfast_model::util::ascii;
 
-use super::{Global, Outcome, fail, say, status, warn};
+use super::{Global, Outcome, fail, say, warn};
+use crate::client::Tree;
 
 /// A restart or an upgrade of the daemon takes less.
 const DOWN_AFTER: Duration = Duration::from_secs(60);
@@ -90,7 +91,7 @@ struct Hooks<'a> {
 impl Hooks<'_> {
     /// A daemon that hangs blocks this until its watchdog kills it.
     fn read(&self, name: &str) -> Option<String> {
-        status::read(self.mount, name).ok().map(|text| text.trim_end().to_owned())
+        Tree { mount: self.mount }.read(name).ok()
     }
 
     /// In the order of their names, without what editors and dpkg leave behind.

@@ -10,7 +10,6 @@ use std::{
 use holdfast_model::values::addresses::{SEEK_FOR_S, parse};
 
 use super::{Failure, Global, Outcome, fail, say};
-use crate::client::unreadable;
 
 const LOOK_EVERY: Duration = Duration::from_millis(500);
 
@@ -18,14 +17,16 @@ const LOOK_EVERY: Duration = Duration::from_millis(500);
 pub(super) fn run(args: &Global, addresses: &[String]) -> Outcome {
     let line = addresses.join(" ");
     let wanted = parse(&line).map_err(Failure::used_wrongly)?;
-    let path = args.mount().join("addresses");
-    let read = || fs::read_to_string(&path).map_err(|error| unreadable(&path, &error));
-    let refusal = || {
-        let errors = fs::read_to_string(args.mount().join("errors")).ok()?;
-        errors.lines().rev().find_map(|line| Some(line.split_once(" addresses: ")?.1.to_owned()))
+    let tree = args.tree();
+    let read = || tree.read("addresses");
+    let refusal_from_now = || {
+        let refusal = tree.refusal_from_now("addresses");
+        move || Some(refusal().ok()??.line.text)
     };
     read()?;
-    match fs::write(&path, line).map_err(|error| (error.kind(), error.to_string())) {
+
+    let refusal = refusal_from_now();
+    match fs::write(tree.path("addresses"), line).map_err(|error| (error.kind(), error.to_string())) {
         Ok(()) => return Ok(()),
         Err((ErrorKind::TimedOut, _)) => {
             say("the boxes are now trying to reach each other at these addresses")
@@ -33,9 +34,9 @@ pub(super) fn run(args: &Global, addresses: &[String]) -> Outcome {
         Err((ErrorKind::PermissionDenied, _)) => return fail("this needs root"),
         Err((_, error)) => return fail(refusal().unwrap_or(error)),
     }
-    let (begun, before) = (Instant::now(), refusal());
+    let (begun, refusal) = (Instant::now(), refusal_from_now());
     while begun.elapsed().as_secs() < SEEK_FOR_S {
-        let now = parse(read()?.trim())?;
+        let now = parse(&read()?)?;
         // A box that was renamed may have been given by its first name.
         let is_so =
             |(name, ip)| now.get(name).map_or_else(|| now.values().any(|any| any == ip), |its| its == ip);
@@ -43,7 +44,7 @@ pub(super) fn run(args: &Global, addresses: &[String]) -> Outcome {
             say("the addresses are stored, and the volumes are being updated: see holdfast status");
             return Ok(());
         }
-        if let Some(why) = refusal().filter(|why| Some(why) != before.as_ref()) {
+        if let Some(why) = refusal() {
             return fail(why);
         }
         sleep(LOOK_EVERY);

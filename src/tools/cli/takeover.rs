@@ -3,15 +3,15 @@
 //! The daemon knows what it would mean and whether it can be (`debug/takeover`), and carries it out
 //! (`takeover`). This asks.
 
-use std::{fs, path::Path};
+use std::fs;
 
 use super::{Failure, Global, Outcome, fail, say};
-use crate::{client::unreadable, console::confirm};
+use crate::console::confirm;
 
 /// Says what it risks, asks, and does it.
 pub(super) fn run(args: &Global, yes: Option<&str>) -> Outcome {
-    let mount = args.mount();
-    let risks = read(&mount.join("debug/takeover"))?;
+    let tree = args.tree();
+    let risks = tree.read("debug/takeover")?;
     if let Some(why) = risks.strip_prefix("no: ") {
         return fail(why);
     }
@@ -26,18 +26,13 @@ pub(super) fn run(args: &Global, yes: Option<&str>) -> Outcome {
         }
         None => confirm(&format!("let {me} lead"), &format!("holdfast takeover --yes={me}"))?,
     }
-    if let Err(error) = fs::write(mount.join("takeover"), format!("{me}\n")) {
-        let why = fs::read_to_string(mount.join("errors")).unwrap_or_default();
-        let why = why.lines().last().unwrap_or("see errors in /cluster").to_owned();
+    let refusal = tree.refusal_from_now("takeover");
+    if let Err(error) = fs::write(tree.path("takeover"), format!("{me}\n")) {
+        let why = refusal().ok().flatten().map_or("see errors in /cluster".to_owned(), |it| it.to_string());
         return fail(format!("{me} did not take over ({error}): {why}"));
     }
     say(format_args!(
         "{me} leads; the previous leader rejoins as a follower when it returns; see /cluster/health"
     ));
     Ok(())
-}
-
-fn read(path: &Path) -> Result<String, Failure> {
-    let text = fs::read_to_string(path).map_err(|error| unreadable(path, &error))?;
-    Ok(text.trim_end().to_owned())
 }

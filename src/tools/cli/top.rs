@@ -13,25 +13,29 @@ use std::{
     time::{Duration, Instant},
 };
 
-use holdfast_tree::document::Status;
+use holdfast_tree::inventory::Inventory;
 use ratatui::{
     DefaultTerminal,
     crossterm::{event, terminal},
 };
 use signal_hook::consts::{SIGINT, SIGTERM};
 
-use super::{Failure, Global, Outcome, say, status};
-use crate::top::{Screen, Theme};
+use super::{Failure, Global, Outcome, say};
+use crate::{
+    client::Tree,
+    top::{Screen, Theme},
+};
 
 /// The pause between two reads, unless a read takes more than a fifth of it.
 const EVERY: Duration = Duration::from_secs(1);
 /// After this time without an answer, the screen says that it is out of date.
 const STALE_AFTER: Duration = Duration::from_secs(10);
 
-type Reading = Result<(Status, String), Failure>;
+type Reading = Result<(Inventory, String), Failure>;
 
 fn read(mount: &Path) -> Reading {
-    Ok((status::load(mount)?, status::read(mount, "events")?))
+    let tree = Tree { mount };
+    Ok((tree.status()?, tree.events()?))
 }
 
 pub(super) fn run(args: &Global, once: bool) -> Outcome {

@@ -4,12 +4,11 @@
 use std::time::{Duration, Instant};
 
 use holdfast_edge::run::{self, Cmd};
-use holdfast_tree::wait::is_checked;
 
 use super::{Failure, Outcome, grammar::Wait, say};
 use crate::client::{
     Tree,
-    wait::{Awaited, Snapshot, watch, watch_plus_check},
+    wait::{Awaited, Snapshot, plus_check, watch},
 };
 
 const SYSTEMD_WITHIN: Duration = Duration::from_secs(10);
@@ -85,24 +84,29 @@ pub(super) fn run(tree: Tree<'_>, args: &Wait) -> Outcome {
 
 /// All that this box has of volumes, and of the cluster's store.
 fn own_replicas(tree: Tree<'_>, until: Option<Instant>) -> Outcome {
-    let path = tree.path("debug/down");
-    watch(&[path], until, |texts| match texts[0].as_str() {
+    watch(tree, &["debug/down"], until, |texts| match texts[0].as_str() {
         "" => Ok(None),
         down => Ok(Some(format!("this box's own replicas are not all up: {}", down.replace('\n', "; ")))),
     })
 }
 
 /// Platforms need a leader to activate a disk.
-fn ready_for_guests(tree: Tree<'_>, deadline: impl Fn() -> Option<Instant>, plus_check: bool) -> Outcome {
-    let files = ["leader", "debug/awaited"].into_iter().chain(plus_check.then_some("debug/checking"));
+fn ready_for_guests(tree: Tree<'_>, deadline: impl Fn() -> Option<Instant>, outlasts_check: bool) -> Outcome {
+    let files = Vec::from_iter(
+        ["leader", "debug/awaited"].into_iter().chain(outlasts_check.then_some("debug/checking")),
+    );
     let missing = |texts: &[String]| match (texts[0].as_str(), texts[1].as_str()) {
         ("-", _) => Some("this box reaches no leader".to_owned()),
         (_, "-") => None,
         (_, volumes) => Some(format!("this box cannot use {volumes}")),
     };
-    let awaits_check =
-        |texts: &[String]| texts.get(2).is_some_and(|checking| is_checked(&texts[1], checking));
-    watch_plus_check(&Vec::from_iter(files.map(|file| tree.path(file))), deadline, missing, awaits_check)
+    let awaits_check = |texts: &[String]| {
+        let mut checked = texts.get(2).into_iter().flat_map(|names| names.split(' '));
+        checked.any(|name| name != "-" && texts[1].split(' ').any(|awaited| awaited == name))
+    };
+    plus_check(deadline, |until, pass| {
+        watch(tree, &files, until, |texts| pass(missing(texts), awaits_check(texts)))
+    })
 }
 
 /// systemd is about to end everything; false where it cannot say.
@@ -114,15 +118,14 @@ fn goes_down() -> bool {
 
 /// systemd has stopped their units already. The next box may need this daemon to start them.
 fn served_here(tree: Tree<'_>, until: Option<Instant>) -> Outcome {
-    watch(&[tree.path("debug/served")], until, |texts| {
+    watch(tree, &["debug/served"], until, |texts| {
         Ok((texts[0] != "-").then(|| format!("no other box serves {} yet", texts[0])))
     })
 }
 
 fn copied_from_here(tree: Tree<'_>, until: Option<Instant>) -> Outcome {
-    let path = tree.path("debug/copied");
     let mut said = false;
-    watch(&[path], until, |texts| {
+    watch(tree, &["debug/copied"], until, |texts| {
         let copied = &texts[0];
         if copied == "-" {
             return Ok(None);

@@ -7,9 +7,13 @@ use std::{
 
 use holdfast_edge::drbd;
 use holdfast_model::backup::Plan;
-use holdfast_tree::document::Status;
+use holdfast_tree::{
+    inventory::{Inventory, Refused},
+    typed_file,
+};
+use serde::de::DeserializeOwned;
 
-use crate::failure::Failure;
+use crate::failure::{Failure, fail};
 
 /// Where the daemon mounts the tree.
 pub(crate) const DEFAULT_MOUNT: &str = "/cluster";
@@ -20,7 +24,7 @@ pub(crate) struct Tree<'a> {
     pub(crate) mount: &'a Path,
 }
 
-impl Tree<'_> {
+impl<'a> Tree<'a> {
     pub(crate) fn path(self, file: impl AsRef<Path>) -> PathBuf {
         self.mount.join(file)
     }
@@ -28,6 +32,12 @@ impl Tree<'_> {
     /// A file without its newline.
     pub(crate) fn read(self, file: impl AsRef<Path>) -> Result<String, Failure> {
         read(&self.path(file))
+    }
+
+    /// The file `events`, whose last line may end with a blank.
+    pub(crate) fn events(self) -> Result<String, Failure> {
+        let path = self.path("events");
+        fs::read_to_string(&path).map_err(|error| unreadable(&path, &error))
     }
 
     /// The entries of a directory.
@@ -55,8 +65,28 @@ impl Tree<'_> {
         Ok(self.read(format!("nodes/{on}/drbd"))?.starts_with('8'))
     }
 
-    pub(crate) fn status(self) -> Result<Status, Failure> {
-        Ok(serde_json::from_str(&self.read("status.json")?)?)
+    pub(crate) fn status(self) -> Result<Inventory, Failure> {
+        let path = self.path("status.json");
+        serde_json::from_str(&read(&path)?).or_else(|error| {
+            fail(format!("{} is not a holdfast status file ({error}): check --mount", path.display()))
+        })
+    }
+
+    /// The typed form of a file.
+    pub(crate) fn typed<T: DeserializeOwned>(self, file: &str) -> Result<T, Failure> {
+        let json =
+            fs::read(self.path(typed_file(file))).map_err(|error| unreadable(&self.path(file), &error))?;
+        Ok(serde_json::from_slice(&json)?)
+    }
+
+    /// To be called before a request for `path`. The result looks for the newest refusal about that object since then.
+    pub(crate) fn refusal_from_now(
+        self,
+        path: &str,
+    ) -> impl Fn() -> Result<Option<Refused>, Failure> + use<'a> {
+        let all = move || self.typed::<Vec<Refused>>("errors");
+        let (about, earlier) = (holdfast_tree::about(path), all().unwrap_or_default());
+        move || Ok(all()?.into_iter().rfind(|it| it.line.about == about && !earlier.contains(it)))
     }
 
     /// A group's `backup`.

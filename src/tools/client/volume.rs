@@ -13,9 +13,9 @@ use std::{
 use holdfast_edge::stream::apply::Zeroing;
 use holdfast_model::{
     backup::{Plan, is_own_snapshot},
-    refusal,
     values::{properties::Properties, size::Size},
 };
+use holdfast_tree::inventory::Progress;
 use nix::fcntl::OFlag;
 
 use crate::{
@@ -36,15 +36,23 @@ pub(crate) struct Volume<'a> {
     pub(crate) name: String,
 }
 
-/// The last result, after trying again for as long as it is EBUSY.
-fn retry(request: impl Fn() -> io::Result<()>) -> io::Result<()> {
+/// The first result that is not transient, or the last of [`TRIES`].
+pub(crate) fn settled<T, E>(
+    attempt: impl Fn() -> Result<T, E>,
+    is_transient: impl Fn(Result<&T, &E>) -> bool,
+) -> Result<T, E> {
     for _ in 0..TRIES.0 {
-        match request() {
-            Err(error) if error.kind() == ErrorKind::ResourceBusy => sleep(TRIES.1),
+        match attempt() {
+            result if is_transient(result.as_ref()) => sleep(TRIES.1),
             result => return result,
         }
     }
-    request()
+    attempt()
+}
+
+/// Tries again for as long as the result is EBUSY.
+fn retry(request: impl Fn() -> io::Result<()>) -> io::Result<()> {
+    settled(request, |result| result.is_err_and(|error| error.kind() == ErrorKind::ResourceBusy))
 }
 
 impl<'a> Tree<'a> {
@@ -67,19 +75,8 @@ impl Volume<'_> {
         read(&self.path(file))
     }
 
-    /// Reads a file once `is_transient` no longer holds for it, or after [`TRIES`].
-    pub(crate) fn read_after(
-        &self,
-        file: &str,
-        is_transient: impl Fn(&str) -> bool,
-    ) -> Result<String, Failure> {
-        for _ in 0..TRIES.0 {
-            match self.read(file)? {
-                text if is_transient(&text) => sleep(TRIES.1),
-                text => return Ok(text),
-            }
-        }
-        self.read(file)
+    pub(crate) fn progress(&self) -> Result<Progress, Failure> {
+        self.tree.typed(&format!("volumes/{}/state", self.name))
     }
 
     pub(crate) fn spec(&self) -> Result<Spec, Failure> {
@@ -102,26 +99,18 @@ impl Volume<'_> {
             .collect()
     }
 
-    /// A request in the tree; the failure has the cluster's own sentence.
+    /// A request in the tree; the failure has the cluster's own sentence and kinds.
     pub(crate) fn ask(&self, request: impl Fn() -> io::Result<()>) -> Outcome {
-        self.ask_once(retry(request))
+        self.ask_once(|| retry(request))
     }
 
-    /// The same for the result of a single attempt.
-    pub(crate) fn ask_once(&self, result: io::Result<()>) -> Outcome {
-        result.or_else(|error| {
-            let errors = self.tree.read("errors")?;
-            match errors.lines().last().and_then(|line| refusal_of(&self.name, line)) {
-                Some(why) => fail(why),
-                None => fail(format!("{}: {error}", self.path("").display())),
-            }
+    /// The same with a single attempt.
+    pub(crate) fn ask_once(&self, request: impl FnOnce() -> io::Result<()>) -> Outcome {
+        let refusal = self.tree.refusal_from_now(&format!("volumes/{}", self.name));
+        request().or_else(|error| match refusal()? {
+            Some(it) => Err(Failure { refused_for: it.line.kinds, ..Failure::new(it.line.text) }),
+            None => fail(format!("{}: {error}", self.path("").display())),
         })
-    }
-
-    /// Whether the last refusal was about this volume, and has that kind. False if the daemon is too old to tell.
-    pub(crate) fn was_refused_for(&self, kind: refusal::Kind) -> bool {
-        let line = self.tree.read("debug/refusal").unwrap_or_default();
-        refusal_of(&self.name, &line).is_some_and(|kinds| kinds.split(' ').any(|it| it == kind.word()))
     }
 
     pub(crate) fn write(&self, file: &str, value: &str) -> Outcome {
@@ -158,22 +147,11 @@ impl Volume<'_> {
         self.read(&format!("snapshots/{snapshot}/identical")).is_ok_and(|it| it == "0")
     }
 
-    /// Whether a copy may lie in another pool than the volume's. `pending` hides moves while a box is drained.
-    fn may_move(&self) -> Result<bool, Failure> {
-        for on in self.list("on")? {
-            let node = self.tree.path("nodes").join(on);
-            if read(&node.join("duty"))? == "drain" || read(&node.join("state"))?.starts_with("leaving") {
-                return Ok(true);
-            }
-        }
-        Ok(self.read("pending")?.contains("move") || self.read("state")?.starts_with("moving"))
-    }
-
     /// What is safe for the copies that it has now.
     pub(crate) fn zeroing(&self) -> Zeroing {
         match self.is_thin() {
             Ok(false) => Zeroing::Write,
-            Ok(true) if self.may_move().is_ok_and(|moves| !moves) => Zeroing::Discard,
+            Ok(true) if self.progress().is_ok_and(|now| !now.may_move) => Zeroing::Discard,
             Ok(true) | Err(_) => Zeroing::Compare,
         }
     }
@@ -231,7 +209,7 @@ impl Volume<'_> {
     /// Runs `work` with all devices open exclusively, by number. This box has its previous role afterwards.
     pub(crate) fn with_devices(&self, work: impl FnOnce(&BTreeMap<u16, File>) -> Outcome) -> Outcome {
         let (volume, me) = (Awaited::find(self.tree, &self.name)?, self.tree.me()?);
-        let was_primary = self.read(&format!("on/{me}/role")).is_ok_and(|role| role == "primary");
+        let was_primary = self.progress()?.primary_here == Some(true);
         let open = |nr: String| {
             let path = self.path(&format!("devices/{nr}/device"));
             match File::options().read(true).write(true).custom_flags(OFlag::O_EXCL.bits()).open(&path) {
@@ -247,24 +225,8 @@ impl Volume<'_> {
             return worked;
         }
         // The next command is to find it unused.
-        let released = |()| self.read_after("used-by", |users| users.split(' ').any(|on| on == me)).map(drop);
+        let released =
+            |()| settled(|| self.progress(), |now| now.is_ok_and(|it| it.is_used_on(&me))).map(drop);
         worked.and(self.demote(&me).and_then(released))
-    }
-}
-
-/// The rest of a line of `errors` or `debug/refusal`, if it is about that volume.
-fn refusal_of<'a>(name: &str, line: &'a str) -> Option<&'a str> {
-    let (about, rest) = line.split_once(": ")?;
-    (about.rsplit(['/', ' ']).next() == Some(name)).then_some(rest)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_refusal_of_a_longer_name_is_another_volumes() {
-        assert_eq!(refusal_of("db", "volumes/db: sectors"), Some("sectors"));
-        assert_eq!(refusal_of("db", "volumes/mydb: sectors"), None);
     }
 }

@@ -7,5 +7,5 @@ mod watch;
 pub(crate) use self::{
     snapshot::Snapshot,
     volume::Awaited,
-    watch::{watch, watch_plus_check},
+    watch::{plus_check, watch},
 };

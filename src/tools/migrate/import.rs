@@ -16,6 +16,7 @@ use holdfast_model::{
     refusal,
     values::{names::VolumeName, size::Size},
 };
+use holdfast_tree::inventory::{Progress, VolumeState};
 
 use crate::{
     client::{Space, Spec, Tree, Volume, unfinished::Unfinished},
@@ -104,14 +105,14 @@ fn deploy(target: &Volume<'_>, spec: &Spec, source: &Source, me: &str) -> Result
     let deployed = match target.write("deployed", &format!("1 on={me}")) {
         Ok(()) => Ok(true),
         Err(_) if has_clients => target.write("deployed", "1").map(|()| false),
-        Err(failure) if target.was_refused_for(refusal::Kind::NamedBox) => {
+        Err(failure) if failure.refused_for.contains(&refusal::Kind::NamedBox) => {
             let why = failure.text.rsplit_once(": ").map_or(failure.text.as_str(), |(why, _)| why);
             fail(format!("{why}: with DRBD 8.4, run holdfast import on a box that gets a copy"))
         }
         Err(failure) => Err(failure),
     };
     deployed.map_err(|failure| {
-        if !is_implied || !target.was_refused_for(refusal::Kind::Sectors) {
+        if !is_implied || !failure.refused_for.contains(&refusal::Kind::Sectors) {
             return failure;
         }
         failure.advise(&Spec::other_sectors(&source.name, source.sector_bytes))
@@ -135,7 +136,7 @@ fn check_is_new(target: &Volume<'_>) -> Outcome {
     let name = &target.name;
     if !target.exists()? {
         Ok(())
-    } else if target.read("properties")?.contains(MARK) {
+    } else if target.properties()?.get(MARK).is_some() {
         fail(format!("{name} was left empty by an interrupted import: rmdir volumes/{name}, and repeat this"))
     } else {
         fail(format!("volume \"{name}\" exists: choose another name, or remove it with rmdir volumes/{name}"))
@@ -174,10 +175,10 @@ pub(crate) fn run(tree: Tree<'_>, import: &Import) -> Outcome {
         warn(format_args!("remove the scheduled snapshots of {name}, which lack data: {}", failure.text));
     }
     unfinished.finish(&target)?;
-    let state = target.read("state")?;
-    if !state.starts_with("ready") {
+    let Progress { state, detail, .. } = target.progress()?;
+    if state != VolumeState::Ready {
         warn(format_args!(
-            "{name} has all data, but is {state}; waiting for its copies, which Ctrl-C does not affect"
+            "{name} has all data, but is {detail}; waiting for its copies, which Ctrl-C does not affect"
         ));
     }
     target.wait(true)?;

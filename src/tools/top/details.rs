@@ -1,7 +1,7 @@
 //! The page that Enter opens.
 
 use holdfast_model::{activity::Event, values::date::utc};
-use holdfast_tree::document::{Member, Status, Volume};
+use holdfast_tree::inventory::{Inventory, Member, Volume};
 use ratatui::{style::Stylize, text::Line};
 
 use super::{
@@ -15,7 +15,7 @@ const EVENTS: usize = 20;
 type Section = (String, Vec<Line<'static>>);
 
 /// All lines of an item's page.
-pub(super) fn page(rows: &Rows<'_>, item: &Item<'_>, status: &Status, events: &str) -> Vec<Line<'static>> {
+pub(super) fn page(rows: &Rows<'_>, item: &Item<'_>, status: &Inventory, events: &str) -> Vec<Line<'static>> {
     let mut sections = match item {
         Item::Problem(problem, _) => {
             let all = &status.problems;
@@ -64,7 +64,7 @@ fn volume(rows: &Rows<'_>, it: &Volume) -> Vec<Section> {
             or_dash(it.verified.map(utc))
         ),
     ];
-    let width = it.copies.iter().map(|leg| leg.on.len()).fold(4, usize::max);
+    let width = it.copies.iter().map(|leg| leg.on.as_str().len()).fold(4, usize::max);
     let row = |[on, kind, role, disk, lacks, read, written]: [&str; 7]| {
         format!(" {on:width$} {kind:11} {role:9} {disk:12} {lacks:>7} {read:>7} {written:>7}")
     };
@@ -73,8 +73,8 @@ fn volume(rows: &Rows<'_>, it: &Volume) -> Vec<Section> {
             leg.io.map(|io| (io.read_bytes_per_second, io.written_bytes_per_second)).unzip();
         let role = if leg.primary { "primary" } else { leg.disk.as_ref().map_or("-", |_| "secondary") };
         let text = row([
-            &leg.on,
-            &leg.kind,
+            leg.on.as_str(),
+            leg.kind.as_str(),
             role,
             &or_dash(leg.disk.as_ref()),
             &bytes(leg.out_of_sync_bytes),
@@ -85,11 +85,15 @@ fn volume(rows: &Rows<'_>, it: &Volume) -> Vec<Section> {
             .into_iter()
             .chain(leg.resync.as_ref().map(|resync| rows.theme.resync(&leg.on, resync)))
     });
-    let snapshots = it
-        .snapshots
-        .iter()
-        .rev()
-        .map(|s| format!("{} {}: {} on {}", utc(s.created), s.name, s.state, s.boxes.join(" ")));
+    let snapshots = it.snapshots.iter().rev().map(|s| {
+        format!(
+            "{} {}: {} on {}",
+            utc(s.created),
+            s.name,
+            s.state,
+            Vec::from_iter(s.boxes.iter().cloned()).join(" ")
+        )
+    });
     vec![
         section(rows, &format!("VOLUME {}", it.name), facts),
         section(rows, "USED FOR", it.consumer.clone()),
@@ -103,23 +107,23 @@ fn volume(rows: &Rows<'_>, it: &Volume) -> Vec<Section> {
     ]
 }
 
-fn member(rows: &Rows<'_>, it: &Member, status: &Status) -> Vec<Section> {
+fn member(rows: &Rows<'_>, it: &Member, status: &Inventory) -> Vec<Section> {
     let facts = [format!(
         "{} at {}, holdfast {}, DRBD {}, labels: {}",
         it.state,
         it.address,
         or_dash(it.version.as_ref()),
         or_dash(it.drbd.as_ref()),
-        it.labels
+        it.labels_text
     )];
     let pools = it.pools.iter().map(|pool| {
         let metadata =
             pool.thin_metadata_percent.map(|percent| format!(", metadata {percent}%")).unwrap_or_default();
-        format!("  {}, {}{metadata}", rows.pool(pool), pool.kind).into()
+        format!("  {}, {}{metadata}", rows.pool(pool), pool.kind.as_str()).into()
     });
     let disks = it.disks.iter().map(|disk| {
-        let [pool, model, serial] =
-            [&disk.pool, &disk.model, &disk.serial].map(|text| or_dash(text.as_ref()));
+        let pool = or_dash(disk.pool.as_ref());
+        let [model, serial] = [&disk.model, &disk.serial].map(|text| or_dash(text.as_ref()));
         let reason = disk.reason.as_ref().map(|reason| format!(": {reason}")).unwrap_or_default();
         format!(
             "{} {} ({model}, {serial}), pool {pool}, {}{reason}",

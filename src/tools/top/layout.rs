@@ -29,10 +29,10 @@ impl Screen {
             .status
             .volumes
             .iter()
-            .map(|it| it.name.len())
-            .chain(self.status.boxes.iter().map(|it| it.name.len()));
+            .map(|it| it.name.as_str().len())
+            .chain(self.status.boxes.iter().map(|it| it.name.as_str().len()));
         let name_width = names.max().unwrap_or(0).min(width.saturating_sub(BESIDE_NAME)).max("VOLUME".len());
-        let rows = Rows { theme: self.theme, leader: self.status.leader.as_deref(), width, name_width };
+        let rows = Rows { theme: self.theme, leader: self.status.leader.as_ref(), width, name_width };
         let mut body = match self.opened {
             None => self.overview(&rows, height),
             Some(scrolled) => {
@@ -61,8 +61,9 @@ impl Screen {
         let worst =
             status.problems.first().map(|problem| problem.severity).filter(|worst| *worst > Severity::Advice);
         let health = worst.map_or(self.theme.paint("OK", Color::Green), |worst| self.theme.severity(worst));
-        let [cluster, on, leader] =
-            [&status.cluster, &status.on, &status.leader].map(|name| name.as_deref().unwrap_or("none"));
+        let cluster = status.cluster.as_deref().unwrap_or("none");
+        let [on, leader] =
+            [&status.on, &status.leader].map(|name| name.as_ref().map_or("none", |it| it.as_str()));
         let left = ascii::line(&format!("  cluster {cluster}, seen from {on}, leader {leader}"));
         let space = width.saturating_sub(health.width() + time.len());
         health.bold() + Span::from(format!("{left:space$} {time}"))

@@ -6,8 +6,9 @@ use holdfast_core::status::problem::{CLUSTER, Effect, Problem};
 use holdfast_model::{
     activity::{Event, Io},
     util::ascii,
+    values::names::BoxName,
 };
-use holdfast_tree::document::{Member, Pool, Volume};
+use holdfast_tree::inventory::{BoxState, LegKind, Member, PoolPart, Volume, VolumeState};
 use ratatui::{
     style::{Color, Stylize},
     text::{Line, Span},
@@ -54,9 +55,9 @@ impl<'a> Item<'a> {
                 format!("{} {} {}", problem.severity.as_str(), problem.code, problem.text)
             }
             Self::Volume(it) => {
-                let uses =
-                    it.consumer.iter().chain(&it.service_name).chain(it.service.iter().map(|it| &it.state));
-                let words = it.copies.iter().map(|leg| &leg.on).chain(uses);
+                let uses = it.consumer.iter().chain(&it.service_name).map(String::as_str);
+                let service = it.service.iter().map(|it| it.state.as_str());
+                let words = it.copies.iter().map(|leg| leg.on.as_str()).chain(uses).chain(service);
                 words.fold(format!("{} {}", it.name, it.state), |all, word| all + " " + word)
             }
             Self::Member(member) => format!("{} {}", member.name, member.state),
@@ -68,7 +69,7 @@ impl<'a> Item<'a> {
 /// How rows are formatted.
 pub(super) struct Rows<'a> {
     pub theme: Theme,
-    pub leader: Option<&'a str>,
+    pub leader: Option<&'a BoxName>,
     /// The columns of a whole row.
     pub width: usize,
     /// The columns for the name of a volume or box.
@@ -145,22 +146,23 @@ impl Rows<'_> {
         line
     }
 
+    #[allow(clippy::wildcard_enum_match_arm)] // only a colour
     fn volume(&self, volume: &Volume) -> Vec<Line<'static>> {
         let io = volume.copies.iter().filter_map(|leg| leg.io).reduce(Io::plus);
-        let colour = match volume.state.as_str() {
-            "ready" | "unsized" | "undeployed" => Color::Reset,
-            "stopped" | "failed" | "wedged" => Color::Red,
+        let colour = match volume.state {
+            VolumeState::Ready | VolumeState::Unsized | VolumeState::Undeployed => Color::Reset,
+            VolumeState::Stopped | VolumeState::Failed | VolumeState::Wedged => Color::Red,
             _ => Color::Yellow,
         };
         let (read, written) = io.map(|io| (io.read_bytes_per_second, io.written_bytes_per_second)).unzip();
         let mut lines = vec![Line::from(vec![
-            format!("{} {:>6} ", self.name(&volume.name), bytes(volume.size_bytes)).into(),
+            format!("{} {:>6} ", self.name(volume.name.as_str()), bytes(volume.size_bytes)).into(),
             self.theme.paint(format!("{:8}", volume.state), colour),
             format!(" {:>7} {:>7} ", bytes(read), bytes(written)).into(),
         ])];
         for leg in &volume.copies {
             let star = if leg.primary { "*" } else { "" };
-            let name = if leg.kind == "replica" {
+            let name = if leg.kind == LegKind::Replica {
                 format!("{}{star}", leg.on)
             } else {
                 format!("({}{star})", leg.on)
@@ -182,11 +184,11 @@ impl Rows<'_> {
     }
 
     fn member(&self, member: &Member) -> Vec<Line<'static>> {
-        let state =
-            if self.leader == Some(&member.name) && member.state == "up" { "leader" } else { &member.state };
+        let leads = self.leader == Some(&member.name) && member.state == BoxState::Up;
+        let state = if leads { "leader" } else { member.state.as_str() };
         let rest = format!(" {state:8} {:5}", or_dash(member.drbd.as_ref()));
         let mut lines = vec![Line::from(vec![
-            (self.name(&member.name) + " ").into(),
+            (self.name(member.name.as_str()) + " ").into(),
             self.theme.mark(member.reachable),
             format!("{rest:16}").into(),
         ])];
@@ -196,7 +198,7 @@ impl Rows<'_> {
         lines
     }
 
-    pub fn pool(&self, pool: &Pool) -> String {
+    pub fn pool(&self, pool: &PoolPart) -> String {
         let percent = 100.0 * pool.used_bytes as f64 / pool.size_bytes.max(1) as f64;
         format!("{} {} of {}", pool.name, self.theme.bar(percent, 5), bytes(Some(pool.size_bytes)))
     }

@@ -1,8 +1,11 @@
 //! Colours, symbols and the formats of numbers. Nothing is told by colour alone.
 
 use holdfast_core::status::problem::Severity;
-use holdfast_model::{util::ascii, values::size::Size};
-use holdfast_tree::document::Resync;
+use holdfast_model::{
+    util::ascii,
+    values::{names::BoxName, size::Size},
+};
+use holdfast_tree::inventory::Resync;
 use ratatui::{
     style::{Color, Style},
     text::{Line, Span},
@@ -42,7 +45,7 @@ impl Theme {
         format!("{}{} {:.0}%", full.repeat(filled), empty.repeat(width - filled), percent.floor())
     }
 
-    pub(super) fn resync(self, on: &str, resync: &Resync) -> Line<'static> {
+    pub(super) fn resync(self, on: &BoxName, resync: &Resync) -> Line<'static> {
         let speed = resync.bytes_per_second.zip(resync.seconds_left);
         let speed = speed.map_or("waiting".to_owned(), |(rate, left_s)| {
             format!("{}/s, {} left", bytes(Some(rate)), span(left_s))

@@ -1,22 +1,18 @@
-//! Builds the [`Inventory`] of a view.
+//! Builds the [`Inventory`] of a view, with its boxes and their storage.
+
+mod volume;
 
 use std::collections::BTreeSet;
 
 use holdfast_core::{
-    leader::{place::Wanted, replicas::find_places},
-    status::{self, state::state_line},
-    world::{
-        replica::Replica,
-        usage::{primaries, works_on},
-        view::View,
-    },
+    status,
+    world::{snapshots::fullness, view::View},
 };
 use holdfast_model::{
-    backup::{Secrets, is_own_snapshot},
-    drbd::{DrbdVersion, bitmaps::Peers, minor_of},
-    intent::{self, Duty, Intent, SnapshotState, is_majority_of_use},
+    backup::Secrets,
+    drbd::bitmaps::Peers,
+    intent::{self, Assignment, Intent, is_majority_of_use},
     report::Vg,
-    step::lane,
     storage::{disk::Standing, lv},
     values::{
         names::{BoxName, PoolName},
@@ -24,54 +20,71 @@ use holdfast_model::{
     },
 };
 
-use super::{Device, Disk, Inventory, Leg, Member, Pool, Scope, Snapshot, Space, Volume, is_undo};
-use crate::snapshots;
+use super::{BlankDisk, Disk, Inventory, Member, Pool, PoolPart, Scope, Space};
+use crate::{args::Args, names, read};
 
-/// How drbdsetup words `SS_DEVICE_IN_USE` (drbd_strings.c).
-const HELD_OPEN: &str = "Device is held open by someone";
+impl Scope {
+    /// The value of a field that is only for the socket. `status.json` neither shows it nor pays for it.
+    fn socket<T: Default>(&self, value: impl FnOnce() -> T) -> T {
+        if *self == Self::Status { T::default() } else { value() }
+    }
 
-impl Inventory {
-    /// What this view shows of the scope.
-    pub fn of(view: &View, scope: &Scope) -> Self {
-        let intent = &view.intent;
-        let volumes: Vec<_> = match scope {
-            Scope::Cluster | Scope::Storage => Vec::new(),
-            Scope::Named(names) => {
+    /// The value of a field that is too costly for each call of the API.
+    fn status<T: Default>(&self, value: impl FnOnce() -> T) -> T {
+        if *self == Self::Status { value() } else { T::default() }
+    }
+
+    fn volumes<'a>(&self, intent: &'a Intent) -> Vec<&'a intent::Volume> {
+        match self {
+            Self::Cluster | Self::Storage => Vec::new(),
+            Self::Named(names) => {
                 let names: BTreeSet<_> = names.iter().flat_map(|name| spellings(intent, name)).collect();
                 names.iter().filter_map(|name| intent.volumes.get(name.as_str())).collect()
             }
-            Scope::Having(pairs) => {
+            Self::Having(pairs) => {
                 let has_all = |it: &&intent::Volume| {
                     pairs.iter().all(|(key, value)| it.properties.get(key) == Some(value))
                 };
                 intent.volumes.values().filter(has_all).collect()
             }
-            Scope::OnePerGroup => {
+            Self::OnePerGroup => {
                 let mut groups = BTreeSet::new();
                 intent.volumes.values().filter(|it| groups.insert(&it.group)).collect()
             }
-            Scope::All => intent.volumes.values().collect(),
-        };
+            Self::Status | Self::All => intent.volumes.values().collect(),
+        }
+    }
+}
+
+impl Inventory {
+    /// What this view shows of the scope. The cost is linear in the number of its volumes and snapshots.
+    pub fn of(view: &View, scope: &Scope) -> Self {
+        let (intent, cluster) = (&view.intent, view.intent.cluster.as_ref());
+        let problems = || status::problems(view).into_iter().chain(status::advice(view)).collect();
+        let drbd = view.leader.iter().chain(view.reports.keys()).find_map(|on| view.world().drbd(on));
+        let manual_roles = drbd.is_some_and(|drbd| !drbd.is_9());
         let pool = |it: &intent::Pool| Pool {
             kind: it.kind,
             vg: intent.vg_name(&it.name),
             overcommit_percent: it.overcommit(),
         };
-        let drbd = view.leader.iter().chain(view.reports.keys()).find_map(|on| view.world().drbd(on));
+
         Self {
-            id: intent.cluster.as_ref().map(|cluster| cluster.id.clone()).unwrap_or_default(),
-            time_s: view.activity.now_s,
+            cluster: cluster.map(|it| it.name.clone()),
+            on: view.me.clone(),
+            time: view.activity.now_s,
             leader: view.leader.clone(),
-            settings: matches!(scope, Scope::Cluster | Scope::OnePerGroup)
-                .then(|| view.intent.settings_fingerprint()),
-            manual_roles: drbd.is_some_and(|drbd| !drbd.is_9()),
-            knows_local_after: true,
-            shares_on_84: is_majority_of_use(&intent.members),
-            properties: intent.cluster.as_ref().map(|cluster| cluster.properties.clone()).unwrap_or_default(),
-            members: intent.members.values().map(|it| member(view, it, scope)).collect(),
-            pools: intent.pools.values().map(|it| (it.name.clone(), pool(it))).collect(),
-            groups: intent.groups.values().map(without_secrets).collect(),
-            volumes: volumes.into_iter().map(|it| volume(view, it)).collect(),
+            store: intent.meta().into_iter().flat_map(Assignment::replicas).cloned().collect(),
+            problems: scope.status(|| status::grouped(view, problems())),
+            boxes: intent.members.values().map(|it| member(view, scope, it)).collect(),
+            volumes: scope.volumes(intent).into_iter().map(|it| volume::of(view, scope, it)).collect(),
+            id: scope.socket(|| cluster.map(|it| it.id.clone()).unwrap_or_default()),
+            manual_roles: scope.socket(|| manual_roles),
+            allows_two_primaries: scope.socket(|| !manual_roles || is_majority_of_use(&intent.members)),
+            settings: (*scope == Scope::Cluster).then(|| intent.settings_fingerprint()),
+            properties: scope.socket(|| cluster.map(|it| it.properties.clone()).unwrap_or_default()),
+            pools: scope.socket(|| intent.pools.values().map(|it| (it.name.clone(), pool(it))).collect()),
+            groups: scope.socket(|| intent.groups.values().map(without_secrets).collect()),
         }
     }
 }
@@ -97,24 +110,69 @@ fn spellings(intent: &Intent, name: &str) -> Vec<String> {
     })
 }
 
-fn member(view: &View, member: &intent::Member, scope: &Scope) -> Member {
-    let report = view.reports.get(&member.name).filter(|_| *scope == Scope::Storage);
-    let vgs = report.and_then(|report| report.vgs.known()).into_iter().flatten();
-    let disks = report.and_then(|report| report.disks.known()).into_iter().flatten();
+fn member(view: &View, scope: &Scope, member: &intent::Member) -> Member {
+    let (on, args) = (&member.name, Args { on: member.name.as_str(), ..Args::default() });
+    let report = args.report(view);
+    let vgs = || report.and_then(|it| it.vgs.known()).into_iter().flatten();
+    let disks = report.and_then(|it| it.disks.known()).into_iter().flatten();
+    let named = |name: &String| disk(view, &Args { disk: name, ..args });
+    let uses = member.uses.iter().map(|(pool, backing)| (pool.clone(), backing.name.clone()));
+    let is_storage = *scope == Scope::Storage;
+
     Member {
-        uses: member.uses.iter().map(|(pool, backing)| (pool.clone(), backing.name.clone())).collect(),
-        name: member.name.clone(),
+        name: on.clone(),
+        state: read::state_of_box(view, member),
+        reachable: view.alive.contains(on),
+        duty: member.duty,
         address: member.address,
-        reachable: view.alive.contains(&member.name),
-        duty: if member.leaving { Duty::Drain } else { member.duty },
-        evicted: member.given_up,
-        labels: member.labels.clone(),
-        properties: member.properties.clone(),
-        space: vgs.map(|(pool, vg)| (pool.clone(), space(view, &member.name, pool, vg))).collect(),
-        blank_disks: disks
-            .filter(|(_, disk)| disk.standing == Standing::Blank)
-            .map(|(_, it)| Disk { device: it.device.clone(), size: it.size, rotational: it.rotational })
+        labels_text: member.labels.to_string(),
+        version: report.and_then(|it| read::stated(&it.version)),
+        drbd: report.and_then(|it| it.drbd_version).map(|version| version.to_string()),
+        disks: scope.status(|| (names::DISKS.list)(view, &args).iter().map(named).collect()),
+        pools: scope.status(|| vgs().map(|(pool, vg)| part(view, on, pool, vg)).collect()),
+        evicted: scope.socket(|| member.given_up),
+        labels: scope.socket(|| member.labels.clone()),
+        properties: scope.socket(|| member.properties.clone()),
+        uses: scope.socket(|| uses.collect()),
+        space: vgs()
+            .filter(|_| is_storage)
+            .map(|(pool, vg)| (pool.clone(), space(view, on, pool, vg)))
             .collect(),
+        blank_disks: disks
+            .filter(|(_, disk)| is_storage && disk.standing == Standing::Blank)
+            .map(|(_, it)| BlankDisk { device: it.device.clone(), size: it.size, rotational: it.rotational })
+            .collect(),
+    }
+}
+
+fn disk(view: &View, args: &Args<'_>) -> Disk {
+    let disk = args.disk(view);
+    let serial = disk.map(|it| &it.serial).or_else(|| Some(&args.missing_disk(view)?.serial));
+    // Some disks report a placeholder.
+    let reported = |text: &String| read::stated(text).filter(|text| text != "-" && text != "none");
+
+    Disk {
+        name: args.disk.to_owned(),
+        state: read::disk_state(view, args).unwrap_or_default(),
+        reason: read::reason_of_disk(view, args),
+        pool: read::pool_of_disk(view, args).cloned(),
+        size_bytes: disk.map(|it| it.size.bytes()),
+        model: disk.and_then(|it| reported(&it.model)),
+        serial: serial.and_then(reported),
+    }
+}
+
+fn part(view: &View, on: &BoxName, name: &PoolName, vg: &Vg) -> PoolPart {
+    let (size, used) = vg.thin.map_or((vg.size, vg.size.minus(vg.free)), |thin| (vg.thin_room(), thin.used));
+    PoolPart {
+        name: name.clone(),
+        kind: view.intent.pools.get(name).map_or(vg.kind(), |pool| pool.kind),
+        size_bytes: size.bytes(),
+        used_bytes: used.bytes(),
+        available_bytes: view.world().room(on, name).map(Size::bytes),
+        sector_bytes: view.world().block_bytes(on, name),
+        thin_metadata_percent: fullness(vg).filter(|_| !vg.zpool).map(|(_, metadata)| metadata),
+        lvm_metadata_percent: vg.metadata_percent,
     }
 }
 
@@ -128,102 +186,4 @@ fn space(view: &View, on: &BoxName, pool: &PoolName, vg: &Vg) -> Space {
         (vg.size, room)
     };
     Space { size, free, largest: largest.unwrap_or_default() }
-}
-
-fn volume(view: &View, volume: &intent::Volume) -> Volume {
-    let (world, a) = (view.world(), view.intent.assignments.get(&volume.id));
-    let device = |(nr, size): (&u16, &Option<Size>)| {
-        let (size, minor) = ((*size)?, a.map(|a| minor_of(a.minor, *nr)));
-        let seen = a.into_iter().flat_map(|a| Replica::all(&world, a)).filter_map(|leg| leg.size(*nr));
-        let path = minor.map(|minor| view.device(minor));
-        Some((*nr, Device { size, present_size: seen.fold(size, Size::min), minor, path }))
-    };
-    let (holders, primaries) =
-        (view.intent.holders_of(volume), a.map(|a| primaries(&world, a)).unwrap_or_default());
-    let mut boxes = view.intent.boxes_of(volume);
-    boxes.extend(&holders);
-    let legs = boxes.into_iter().filter_map(|on| {
-        let assigned = Replica::of(&world, a?, on).map(|it| leg(view, &it, primaries.contains(&on)));
-        let (holder, client) = (holders.contains(on), volume.clients.contains(on));
-        Some((on.clone(), Leg { holder, client, ..assigned.unwrap_or_default() }))
-    });
-    let mut snapshots: Vec<_> = view.intent.snapshots_of(volume).map(|it| snapshot(view, it)).collect();
-    snapshots.sort_by_key(|snapshot| snapshot.at_s);
-    Volume {
-        name: volume.name.clone(),
-        id: volume.first_id().clone(),
-        fingerprint: volume.fingerprint(),
-        group: volume.group.clone(),
-        pool: view.intent.pool_of(volume),
-        replicas: view.intent.replicas_of(volume),
-        place: volume.place.clone(),
-        has_zones: volume.zones.is_some(),
-        options: volume.options.clone(),
-        properties: volume.properties.clone(),
-        hold: volume.hold,
-        two_primaries: volume.two_primaries_always,
-        exact_name: volume.exact_name,
-        role: volume.primary.clone(),
-        fenced: a.is_some_and(|a| a.is_fenced()),
-        verifying: a.is_some_and(|a| a.to_check().is_some()),
-        gets_copy: a.is_some_and(|a| gets_copy(view, volume, a)),
-        state: state_line(view, volume),
-        pending: status::pending(view, volume).into_iter().map(str::to_owned).collect(),
-        port: a.map(|a| a.port),
-        devices: [(&0, &volume.size)].into_iter().chain(&volume.more).filter_map(device).collect(),
-        legs: legs.collect(),
-        snapshots,
-    }
-}
-
-fn gets_copy(view: &View, volume: &intent::Volume, a: &intent::Assignment) -> bool {
-    let drbd = a.replicas().find_map(|on| view.world().drbd(on));
-    drbd.zip(view.intent.pool_of(volume)).is_some_and(|(drbd, pool)| {
-        let wanted = Wanted::of(&view.intent, volume, &pool, drbd);
-        a.replicas().count() < wanted.replicas && !find_places(&view.world(), a, &wanted, 1).0.is_empty()
-    })
-}
-
-fn leg(view: &View, leg: &Replica<'_>, primary: bool) -> Leg {
-    let Replica { world, a, on, .. } = *leg;
-    let link = |other: Replica<'_>| {
-        let peer = leg.peer(&other)?;
-        let replication = peer.device().map(|device| device.replication.to_string());
-        Some((other.on.clone(), (peer.connection.to_string(), replication)))
-    };
-    let trouble = leg.report().and_then(|report| report.trouble.get(&lane(&a.resource)));
-    let refuses_demotion = || trouble.is_some_and(|text| text.contains(HELD_OPEN));
-    let file = leg.report().and_then(|report| report.conf.known()?.get(&a.resource));
-    let is_promoting = view.me.as_ref() == Some(on) && view.promoting.contains(&a.resource);
-    let vg = leg.leg.pool.as_ref().map(|pool| view.intent.vg_name(pool)).unwrap_or_default();
-    let dir = if view.is_sandbox() { "/nonexistent" } else { "/dev" };
-    Leg {
-        pool: leg.leg.pool.clone(),
-        node_id: Some(leg.leg.node_id),
-        disk: leg.disk().map(|disk| disk.to_string()),
-        usable: a.born && leg.running().is_some() && works_on(&world, a, on),
-        primary: primary && !is_promoting,
-        open: primary && (world.drbd(on).is_none_or(DrbdVersion::is_9) || refuses_demotion()),
-        two_primaries: file.is_some_and(|file| file.adjusted && file.two_primaries),
-        sync_hundredths: status::sync_done_hundredths(view, a, on),
-        lvs: leg.lvs().map(|lv| (lv.device_nr, (format!("{dir}/{vg}/{}", lv.name), lv.size))).collect(),
-        links: Replica::all(&world, a).filter(|other| other.on != on).filter_map(link).collect(),
-        ..Leg::default()
-    }
-}
-
-fn snapshot(view: &View, snapshot: &intent::Snapshot) -> Snapshot {
-    let is_taking = snapshots::state_of(view, snapshot).1.starts_with("taking");
-    Snapshot {
-        name: snapshot.name.clone(),
-        at_s: snapshot.at_s,
-        automatic: snapshot.scheduled
-            || snapshot.temporary
-            || is_undo(&snapshot.name)
-            || is_own_snapshot(snapshot.name.as_str()),
-        thick: snapshot.is_kept() && !snapshot.on.values().all(|pool| view.intent.is_thin(pool)),
-        state: if is_taking { SnapshotState::Taking } else { snapshot.state.clone() },
-        on: snapshot.on.keys().cloned().collect(),
-        devices: snapshot.resource.devices.clone(),
-    }
 }

@@ -1,7 +1,7 @@
 //! Whether this box backs a volume up now.
 
 use holdfast_model::backup::{Destination, Plan, State, snapshot_time};
-use holdfast_tree::document::{Snapshot, Status, Volume};
+use holdfast_tree::inventory::{Inventory, Readiness, Snapshot, Volume, VolumeState};
 
 /// Another box retries a failed run after so long, and the same box after twice that.
 const RETRY_S: u64 = 600;
@@ -15,7 +15,7 @@ pub(crate) struct Facts<'a> {
     pub(crate) now_s: u64,
     /// The operator has named the volume, so it is due.
     pub(crate) is_manual: bool,
-    pub(crate) status: &'a Status,
+    pub(crate) status: &'a Inventory,
     pub(crate) volume: &'a Volume,
     pub(crate) plan: Option<&'a Plan>,
     pub(crate) state: &'a State,
@@ -46,7 +46,7 @@ pub(crate) enum Turn {
 
 /// Why a snapshot would be refused for now. Asking anyway would make a user's `holdfast wait` fail.
 pub(crate) fn obstacle(volume: &Volume) -> Option<String> {
-    let is_settled = ["ready", "degraded", "moving"].contains(&volume.state.as_str())
+    let is_settled = matches!(volume.state, VolumeState::Ready | VolumeState::Degraded | VolumeState::Moving)
         && volume.copies.iter().all(|it| it.resync.is_none());
     (!is_settled && !volume.replaces_copy).then(|| format!("the volume is {}", volume.detail))
 }
@@ -59,9 +59,11 @@ pub(crate) fn base_of(state: &State) -> Option<&String> {
 /// The newest snapshot that was taken for a volume's whole set, and is yet to be stored, with its time. One from the future is from a wrong clock.
 pub(crate) fn pending<'a>(volume: &'a Volume, state: &State, now_s: u64) -> Option<(&'a Snapshot, u64)> {
     let is_for_standby =
-        |it: &Snapshot| [&state.standby.base, &state.offered].contains(&&Some(it.name.clone()));
-    let usable = volume.snapshots.iter().filter(|it| ["ready", "taking"].contains(&it.state.as_str()));
-    let own = usable.filter(|it| !is_for_standby(it)).filter_map(|it| Some((it, snapshot_time(&it.name)?)));
+        |it: &Snapshot| [&state.standby.base, &state.offered].contains(&&Some(it.name.to_string()));
+    let usable =
+        volume.snapshots.iter().filter(|it| matches!(it.state, Readiness::Ready | Readiness::Taking));
+    let own =
+        usable.filter(|it| !is_for_standby(it)).filter_map(|it| Some((it, snapshot_time(it.name.as_str())?)));
 
     let newest = own.filter(|(_, at_s)| *at_s <= now_s + SKEW_S).max_by_key(|(_, at_s)| *at_s);
     newest.filter(|(_, at_s)| volume.set.is_some() && Some(*at_s) > state.stored.at_s)
@@ -101,12 +103,12 @@ impl Facts<'_> {
     }
 
     fn is_up(&self, name: &str) -> bool {
-        self.status.boxes.iter().any(|it| it.name == name && it.reachable)
+        self.status.boxes.iter().any(|it| it.name.as_str() == name && it.reachable)
     }
 
     /// The boxes that could run it.
     fn able(&self) -> Vec<&str> {
-        let current = self.volume.copies.iter().filter(|it| it.disk.as_deref() == Some("UpToDate"));
+        let current = self.volume.copies.iter().filter(|it| it.is_up_to_date());
         current.map(|it| it.on.as_str()).filter(|on| self.is_up(on)).collect()
     }
 
@@ -125,17 +127,19 @@ impl Facts<'_> {
     fn goes_first(&self, plan: &Plan, able: &[&str]) -> bool {
         let (state, pending) = (self.state, pending(self.volume, self.state, self.now_s).map(|(it, _)| it));
         let waited_s = self.now_s.abs_diff(state.tried_s);
-        if pending.is_some_and(|it| it.state == "taking") {
+        if pending.is_some_and(|it| it.state == Readiness::Taking) {
             return false;
         }
         if !state.running && (state.stored.error.is_some() || state.standby.error.is_some()) {
             return waited_s >= plan.every_s.min(RETRY_S) * (1 + u64::from(state.by == self.me));
         }
 
-        let base = self.volume.snapshots.iter().find(|it| Some(&it.name) == base_of(state));
-        let has = |snapshot: Option<&Snapshot>, on: &str| {
-            snapshot.is_some_and(|it| it.boxes.iter().any(|its| its == on))
-        };
+        let base = self
+            .volume
+            .snapshots
+            .iter()
+            .find(|it| base_of(state).is_some_and(|base| base == it.name.as_str()));
+        let has = |snapshot: Option<&Snapshot>, on: &str| snapshot.is_some_and(|it| it.boxes.contains(on));
         let rank = |on: &str| (has(pending, on), has(base, on) && (self.is_base_identical || on == state.by));
         able.iter().all(|other| rank(other) <= rank(self.me)) || waited_s > plan.stale_after_s()
     }
@@ -145,16 +149,15 @@ impl Facts<'_> {
 #[allow(clippy::unwrap_used)]
 mod tests {
     use holdfast_model::backup::snapshot_name;
-    use holdfast_tree::document::{Leg, Member};
+    use serde_json::{Value, json};
 
     use super::*;
 
     const BOXES: [&str; 2] = ["one", "two"];
     const NOW_S: u64 = 1_000 * 86_400;
 
-    fn snapshot(name: &str, boxes: &[&str]) -> Snapshot {
-        let boxes = boxes.iter().map(ToString::to_string).collect();
-        Snapshot { name: name.into(), state: "ready".into(), boxes, ..Snapshot::default() }
+    fn snapshot(name: &str, boxes: &[&str]) -> Value {
+        json!({"name": name, "state": "ready", "created": 0, "manual": false, "identical": true, "boxes": boxes})
     }
 
     /// After a run on the first box.
@@ -165,15 +168,23 @@ mod tests {
     }
 
     /// Whether each box starts a run.
-    fn runs(state: &State, snapshots: &[Snapshot], is_base_identical: bool) -> [bool; 2] {
-        let copies =
-            BOXES.map(|on| Leg { on: on.into(), disk: Some("UpToDate".into()), ..Leg::default() }).into();
-        let set = Some("shop".into());
-        let volume =
-            &Volume { state: "ready".into(), set, copies, snapshots: snapshots.into(), ..Volume::default() };
-        let boxes =
-            BOXES.map(|name| Member { name: name.into(), reachable: true, ..Member::default() }).into();
-        let status = &Status { leader: Some("one".into()), boxes, ..Status::default() };
+    fn runs(state: &State, snapshots: &[Value], is_base_identical: bool) -> [bool; 2] {
+        let copies = BOXES.map(
+            |on| json!({"box": on, "kind": "replica", "primary": false, "disk": "UpToDate", "healthy": true}),
+        );
+        let volume = json!({
+            "name": "db", "state": "ready", "detail": "ready", "group": "default", "place": "auto", "set": "shop",
+            "replaces_copy": false, "wanted_copies": 2, "usable_copies": 2, "service_boxes": [], "backups": [],
+            "copies": copies, "snapshots": snapshots,
+        });
+        let boxes = BOXES.map(|name| {
+            json!({
+                "name": name, "state": "up", "reachable": true, "duty": "active", "address": "192.0.2.1",
+                "labels": "none", "disks": [], "pools": [],
+            })
+        });
+        let status = &serde_json::from_value(json!({"leader": "one", "boxes": boxes})).unwrap();
+        let volume = &serde_json::from_value(volume).unwrap();
 
         let plan = &Plan::parse("to=/backup").unwrap();
         BOXES.map(|me| {

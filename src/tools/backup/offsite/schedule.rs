@@ -6,7 +6,7 @@ use holdfast_model::{
     backup::{Destination, Plan, Repository, State},
     values::names::VolumeName,
 };
-use holdfast_tree::document::Status;
+use holdfast_tree::inventory::Inventory;
 
 use super::{
     options::Extras,
@@ -41,7 +41,7 @@ struct Run<'a> {
     is_manual: bool,
     extras: Extras,
     /// Read when needed, and again after each backup.
-    status: Option<Status>,
+    status: Option<Inventory>,
     settings: Option<Settings>,
     /// The errors in a row of each destination that has timed out.
     stalls: BTreeMap<String, Vec<Failure>>,
@@ -130,10 +130,11 @@ impl Run<'_> {
             Some(status) => status,
             unread => unread.insert(self.tree.status()?),
         };
-        let Some(seen) = status.volumes.iter().find(|it| it.name == claim.volume.name) else {
+        let Some(seen) = status.volumes.iter().find(|it| it.name.as_str() == claim.volume.name) else {
             return skip("it is too new: repeat the command".to_owned());
         };
-        let lacks_secrets = |to| secrets_of(self.tree, &seen.group).is_ok_and(|it| it.missing(to).is_some());
+        let lacks_secrets =
+            |to| secrets_of(self.tree, seen.group.as_str()).is_ok_and(|it| it.missing(to).is_some());
         let facts = Facts {
             me: &self.me,
             now_s: now_s(),
@@ -157,7 +158,7 @@ impl Run<'_> {
                 // An operator wants the present data.
                 let is_fresh = |at_s: &u64| !is_manual || *at_s >= self.begun_s;
                 let here = pending(seen, &claim.state, now_s())
-                    .filter(|(it, _)| due.target && it.boxes.contains(&self.me));
+                    .filter(|(it, _)| due.target && it.boxes.contains(self.me.as_str()));
                 let pending_s = here.map(|(_, at_s)| at_s).filter(is_fresh);
                 let set = Set::of(self.tree, status, seen, &plan, is_manual)?;
                 self.status = None;

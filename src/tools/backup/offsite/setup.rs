@@ -7,7 +7,7 @@ use holdfast_model::{
     backup::{Plan, Repository, Secrets},
     values::{names::GroupName, size::Size},
 };
-use holdfast_tree::document::Volume;
+use holdfast_tree::inventory::Volume;
 
 use super::{
     catalog::{self, CATALOG},
@@ -45,7 +45,7 @@ pub(crate) fn run(tree: Tree<'_>, group: &str, file: Option<&Path>, may_start_ov
     let site = Site::new(to, secrets.clone(), timeout_s.min(INTERACTIVE_TIMEOUT_S))
         .map_err(|it| it.advise(HOW_TO_GIVE))?;
     let mut volumes = tree.status()?.volumes;
-    volumes.retain(|it| !it.backups.is_empty() && groups.iter().any(|(name, _)| *name == it.group));
+    volumes.retain(|it| !it.backups.is_empty() && groups.iter().any(|(name, _)| name == it.group.as_str()));
     let is_new = open_catalog(tree, &site, &volumes, may_start_over)? && !may_start_over;
 
     secrets.iter().for_each(|(name, value)| say(format_args!("{name}='{value}'")));
@@ -57,10 +57,11 @@ pub(crate) fn run(tree: Tree<'_>, group: &str, file: Option<&Path>, may_start_ov
                 ))
             },
         )?;
-        let checking = plan.clone().for_new_target().to_string();
-        // A cluster with an older box refuses it.
-        if is_new && let Err(error) = fs::write(tree.path(format!("groups/{group}/backup")), checking) {
-            warn(format_args!("{group}: read-all was not added: {error}; see the file errors"));
+        if is_new {
+            fs::write(tree.path(format!("groups/{group}/backup")), plan.clone().for_new_target().to_string())
+                .or_else(|error| {
+                    fail(format!("{group}: read-all was not added: {error}; see the file errors"))
+                })?;
         }
         tree.plan(group)?.iter().for_each(|plan| explain(group, plan, &volumes));
     }
@@ -119,15 +120,19 @@ fn open_catalog(
     };
 
     for Volume { name, .. } in backed_up.into_iter().filter(|_| may_start_over) {
-        catalog::register(site, &catalog, &tree.volume(name).read("id")?, name)?;
+        catalog::register(site, &catalog, &tree.volume(name.as_str()).read("id")?, name.as_str())?;
     }
     Ok(verdict == Verdict::Initialise)
 }
 
 /// What the group's checks download, and what its `keep` may not be meant to do.
 fn explain(group: &str, plan: &Plan, volumes: &[Volume]) {
-    let bytes: u128 =
-        volumes.iter().filter(|it| it.group == group).filter_map(|it| it.size_bytes).map(u128::from).sum();
+    let bytes: u128 = volumes
+        .iter()
+        .filter(|it| it.group.as_str() == group)
+        .filter_map(|it| it.size_bytes)
+        .map(u128::from)
+        .sum();
     match plan.read_all_s {
         None => warn(format_args!(
             "{group}: checks read only a sample; to read all data, add read-all=1y to its line"

@@ -10,7 +10,7 @@ use holdfast_model::{
     backup::{Plan, snapshot_name},
     intent::set::TOGETHER_MAX,
 };
-use holdfast_tree::document::{self, Status};
+use holdfast_tree::inventory::{self, Inventory};
 
 use crate::{
     backup::{
@@ -39,8 +39,8 @@ impl Set {
     /// Empty for a volume that is alone. `is_manual`: all count as due.
     pub(super) fn of(
         tree: Tree<'_>,
-        status: &Status,
-        own: &document::Volume,
+        status: &Inventory,
+        own: &inventory::Volume,
         plan: &Plan,
         is_manual: bool,
     ) -> Result<Self, Failure> {
@@ -49,20 +49,20 @@ impl Set {
         };
         let mut members = Vec::new();
         for other in status.volumes.iter().filter(|it| it.set.is_some() && it.set == own.set) {
-            members.extend(tree.volume(&other.name).plan()?.filter(is_alike).map(|_| other));
+            members.extend(tree.volume(other.name.as_str()).plan()?.filter(is_alike).map(|_| other));
         }
         let mut parts = members.chunks(TOGETHER_MAX).filter(|part| part.len() > 1);
         let part = parts.find(|part| part.iter().any(|it| it.name == own.name)).unwrap_or_default();
 
         let mut set = Self::default();
         for member in part {
-            let claim = Claim::read(tree.volume(&member.name))?;
+            let claim = Claim::read(tree.volume(member.name.as_str()))?;
             let state = claim.state.for_plan(&claim.id, plan);
             // One that has not stored the last snapshot yet would only collect more.
             let is_behind = !state.running && pending(member, &state, now_s()).is_some();
             let is_due = is_manual || plan.is_due(state.stored.at_s, now_s());
             if member.name != own.name && is_due && obstacle(member).is_none() && !is_behind {
-                set.partners.push(member.name.clone());
+                set.partners.push(member.name.to_string());
             }
             set.ids.push(claim.id);
         }
@@ -86,7 +86,7 @@ pub(super) fn take(volume: &Volume<'_>, partners: &[String]) -> Result<u64, Fail
     }
 
     let at_s = unused_time(volume)?;
-    volume.ask_once(fs::create_dir(volume.path("snapshots").join(snapshot_name(at_s))))?;
+    volume.ask_once(|| fs::create_dir(volume.path("snapshots").join(snapshot_name(at_s))))?;
     wait(volume, at_s).map(|()| at_s)
 }
 

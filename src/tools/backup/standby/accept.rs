@@ -11,6 +11,7 @@ use std::{
 
 use holdfast_edge::stream::Reader;
 use holdfast_model::backup::is_own_snapshot;
+use holdfast_tree::inventory::Readiness;
 
 use super::link::{Impatient, Request, Unpacked, read_line, write_line};
 use crate::{
@@ -18,7 +19,7 @@ use crate::{
         child::work_dir,
         receive::{self, local_name},
     },
-    client::{Spec, Tree, Volume, read},
+    client::{Spec, Tree, Volume, read, settled},
     failure::{Failure, Outcome, fail},
 };
 
@@ -32,13 +33,12 @@ fn received(target: &Volume<'_>) -> Result<(Vec<String>, Vec<String>), Failure> 
     let is_received = |name: &String| name.split_once('.').is_some_and(|(name, _)| is_own_snapshot(name));
     let (mut ready, mut failed) = (Vec::new(), Vec::new());
     for name in target.list("snapshots")?.into_iter().filter(is_received) {
-        let is_undecided = |state: &str| state != "ready" && !state.starts_with("failed");
-        match target.read_after(&format!("snapshots/{name}/state"), is_undecided)?.as_str() {
-            "ready" => ready.push(name),
-            state if is_undecided(state) => {
-                return fail(format!("{}@{name} is {state}: see health there", target.name));
-            }
-            _ => failed.push(name),
+        let look = || target.tree.typed(&format!("volumes/{}/snapshots/{name}/state", target.name));
+        let is_undecided = |(state, _): &(_, String)| !matches!(state, Readiness::Ready | Readiness::Failed);
+        match settled(look, |now| now.is_ok_and(is_undecided))? {
+            (Readiness::Ready, _) => ready.push(name),
+            (Readiness::Failed, _) => failed.push(name),
+            (_, state) => return fail(format!("{}@{name} is {state}: see health there", target.name)),
         }
     }
     Ok((ready, failed))
@@ -48,7 +48,7 @@ fn received(target: &Volume<'_>) -> Result<(Vec<String>, Vec<String>), Failure> 
 /// then rolled back. That keeps an undo snapshot, in case somebody has written to it since.
 fn bases(target: &Volume<'_>) -> Result<Vec<String>, Failure> {
     let (ready, failed) = received(target)?;
-    let is_standby = target.read("group")? == GROUP && target.read("used-by")? == "-";
+    let is_standby = target.read("group")? == GROUP && target.progress()?.users.is_empty();
     if let Some(base) = ready.last().filter(|base| is_standby && failed.iter().any(|it| it > *base)) {
         target.write("from", base)?;
         target.wait(true)?;
@@ -89,7 +89,7 @@ pub(crate) fn run(tree: Tree<'_>) -> Outcome {
             })?
         }
         (Some(since), Some(earlier)) if earlier.contains(&local_name(since)) => {
-            if target.read("used-by")? != "-" {
+            if !target.progress()?.users.is_empty() {
                 return fail(format!(
                     "{name} is in use in the second cluster: close it there, and use a clone instead"
                 ));
@@ -129,7 +129,7 @@ fn spec(target: &Volume<'_>, request: &Request) -> Result<Spec, Failure> {
 fn roll_back(target: &Volume<'_>, base: &str, failure: Failure) -> Failure {
     sleep(SETTLE);
     match target
-        .ask_once(fs::write(target.path("from"), format!("{base} undo=no")))
+        .ask_once(|| fs::write(target.path("from"), format!("{base} undo=no")))
         .and_then(|()| target.wait(false))
     {
         Ok(()) => {

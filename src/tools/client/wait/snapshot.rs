@@ -3,34 +3,37 @@
 use std::{path::PathBuf, time::Instant};
 
 use holdfast_model::values::names::{GroupName, SnapshotName};
-use holdfast_tree::wait;
+use holdfast_tree::{inventory::Readiness, wait};
 
-use super::watch::watch;
+use super::watch::watch_typed;
 use crate::{
     client::tree::{Tree, unreadable},
     failure::{Failure, Outcome, fail},
 };
 
 /// A snapshot's directory in the tree.
-pub(crate) struct Snapshot {
+pub(crate) struct Snapshot<'a> {
+    tree: Tree<'a>,
     /// As it was typed.
     pub(crate) name: String,
     pub(crate) dir: PathBuf,
+    /// Its file `state`, relative to the tree.
+    state: String,
 }
 
-impl Snapshot {
+impl<'a> Snapshot<'a> {
     /// By `VOLUME@SNAPSHOT`, or its directory, also in a group. None: the word is not like that. Fails where
     /// there is none.
-    pub(crate) fn find(tree: Tree<'_>, word: &str) -> Option<Result<Self, Failure>> {
+    pub(crate) fn find(tree: Tree<'a>, word: &str) -> Option<Result<Self, Failure>> {
         let word = word.trim_end_matches('/');
         let (whose, name) = word.rsplit_once("/snapshots/").or(word.split_once('@'))?;
         let (above, whose) = whose.rsplit_once('/').unwrap_or(("", whose));
         let found = || {
-            let kind = tree.path(if above.ends_with("groups") { "groups" } else { "volumes" });
+            let what = if above.ends_with("groups") { "group" } else { "volume" };
+            let kind = tree.path(format!("{what}s"));
             kind.metadata().map_err(|error| unreadable(&kind, &error))?;
             let all = kind.join(GroupName::new(whose)?.as_str()).join("snapshots");
             if !all.exists() {
-                let what = if kind.ends_with("groups") { "group" } else { "volume" };
                 return fail(format!(
                     "there is no {what} \"{whose}\": to see the existing names, run ls {}",
                     kind.display()
@@ -43,14 +46,23 @@ impl Snapshot {
                     all.display()
                 ));
             }
-            Ok(Self { name: format!("{whose}@{name}"), dir })
+            Ok(Self {
+                tree,
+                name: format!("{whose}@{name}"),
+                dir,
+                state: format!("{what}s/{whose}/snapshots/{name}/state"),
+            })
         };
         Some(found())
     }
 
+    /// With the line in `state`.
+    pub(crate) fn readiness(&self) -> Result<(Readiness, String), Failure> {
+        self.tree.typed(&self.state)
+    }
+
     /// Until it can be read.
     pub(crate) fn wait(&self, until: Option<Instant>) -> Outcome {
-        let name = &self.name;
-        watch(&[self.dir.join("state")], until, |texts| wait::snapshot(name, &texts[0]).or_else(fail))
+        watch_typed(self.tree, &self.state, until, |now| wait::snapshot(&self.name, now))
     }
 }

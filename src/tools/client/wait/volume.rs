@@ -1,16 +1,19 @@
-//! One volume that is waited for, as its directory in the tree shows it.
+//! One volume that is waited for, by its [`Progress`].
 
 use std::{
     fs,
-    path::{Path, PathBuf},
+    path::PathBuf,
     thread::sleep,
-    time::{Duration, Instant},
+    time::{Duration, Instant, UNIX_EPOCH},
 };
 
 use holdfast_model::values::names::VolumeName;
-use holdfast_tree::wait;
+use holdfast_tree::{
+    inventory::{Progress, VolumeState},
+    wait::{self, Verdict},
+};
 
-use super::watch::{watch, watch_plus_check};
+use super::watch::{plus_check, watch_typed};
 use crate::{
     client::tree::{Tree, unreadable},
     failure::{Failure, Outcome, fail},
@@ -20,19 +23,14 @@ use crate::{
 const FAILED_FOR: Duration = Duration::from_secs(30);
 /// A size that was just written on another box is looked for so often, with this pause.
 const LOOKS: (u32, Duration) = (20, Duration::from_millis(50));
-/// A write that was refused no longer ago than this is taken for what is waited for.
-const JUST_NOW: Duration = Duration::from_secs(3);
 /// So many names are offered for one that is not there.
 const NAMES_SHOWN: usize = 8;
 
 pub(crate) struct Awaited<'a> {
     tree: Tree<'a>,
-    name: VolumeName,
     dir: PathBuf,
-}
-
-fn read(path: &Path) -> String {
-    fs::read_to_string(path).unwrap_or_default().trim_end().to_owned()
+    /// Its file `state`, relative to the tree.
+    state: String,
 }
 
 impl<'a> Awaited<'a> {
@@ -41,148 +39,119 @@ impl<'a> Awaited<'a> {
         let word = word.trim_end_matches('/');
         let name = VolumeName::new(word.rsplit_once("volumes/").map_or(word, |(_, name)| name))?;
         let volumes = tree.path("volumes");
-        let volume = Self { tree, dir: volumes.join(name.as_str()), name };
-        let name = &volume.name;
+        let volume = Self { tree, dir: volumes.join(name.as_str()), state: format!("volumes/{name}/state") };
         if !volume.dir.exists() {
             let all = fs::read_dir(&volumes).map_err(|error| unreadable(&volumes, &error))?;
             let all = all.flatten().map(|entry| entry.file_name().to_string_lossy().into_owned());
             let others = alike(name.as_str(), all.collect());
             return fail(format!("there is no volume \"{name}\" in {}; {others}", volumes.display()));
         }
+
         for _ in 0..LOOKS.0 {
-            if !matches!(read(&volume.dir.join("state")).as_str(), "unsized" | "undeployed") {
+            if !matches!(volume.look()?.state, VolumeState::Unsized | VolumeState::Undeployed) {
                 return Ok(volume);
             }
             volume.check_not_refused()?;
             sleep(LOOKS.1);
         }
-        fail(match volume.error().as_str() {
-            _ if read(&volume.dir.join("state")) == "undeployed" => {
-                format!("{name} has no copies: to create them, echo 1 > {}/deployed", volume.dir.display())
+
+        let (now, dir) = (volume.look()?, volume.dir.display());
+        fail(match now.error.as_str() {
+            _ if now.state == VolumeState::Undeployed => {
+                format!("{name} has no copies: to create them, echo 1 > {dir}/deployed")
             }
-            "" => format!("{name} has no size yet: echo 20G > {}/size", volume.dir.display()),
+            "" => format!("{name} has no size yet: echo 20G > {dir}/size"),
             why => format!("{name} has no size yet: {why}"),
         })
     }
 
-    fn error(&self) -> String {
-        read(&self.dir.join("error"))
+    fn look(&self) -> Result<Progress, Failure> {
+        self.tree.typed(&self.state)
     }
 
-    /// Fails where the last write on this box was refused a moment ago: only then `error` is newer than the
-    /// files beside it.
+    fn watch(&self, until: Option<Instant>, missing: impl FnMut(&Progress) -> Verdict) -> Outcome {
+        watch_typed(self.tree, &self.state, until, missing)
+    }
+
+    /// Fails where the last write on this box was refused a moment ago.
     pub(crate) fn check_not_refused(&self) -> Outcome {
-        let time = |file| fs::metadata(self.dir.join(file)).and_then(|about| about.modified()).ok();
-        let refused = time("error").filter(|at| Some(*at) > time("id"));
-        let just_now = refused.and_then(|at| at.elapsed().ok()).is_some_and(|ago| ago <= JUST_NOW);
-        match just_now.then(|| self.error()).filter(|why| !why.is_empty()) {
-            Some(why) => fail(format!("the last write to a setting of {} was refused: {why}", self.name)),
-            None => Ok(()),
-        }
-    }
-
-    /// Until it can be used at the size that was asked. With `synced`, and once it is seen to move, until it has
-    /// all copies and votes.
-    pub(crate) fn wait(&self, mut synced: bool, until: Option<Instant>) -> Outcome {
-        let name = &self.name;
-        let mut paths = vec![self.dir.join("state")];
-        // A daemon of an older version has no such files.
-        paths.extend(
-            ["pending", "serving"].map(|file| self.dir.join(file)).into_iter().filter(|path| path.exists()),
-        );
-        let serve_on = read(&self.dir.join("serve-on"));
-        let mut failed = Lasting::default();
-        watch(&paths, until, |texts| {
-            let state = &texts[0];
-            if failed.has_lasted(matches!(wait::first_word(state), "failed" | "wedged")) {
-                return fail(format!("{name} is {state}; see {}/error", self.dir.display()));
-            }
-            wait::check_served(name.as_str(), texts.get(2).map_or("", String::as_str), &serve_on)
-                .or_else(fail)?;
-            Ok(wait::volume(name.as_str(), state, texts.get(1).map_or("", String::as_str), &mut synced))
-        })?;
-        wait::check_rolled_back(name.as_str(), &self.error()).or_else(fail)
-    }
-
-    /// Until a rollback that is under way is done; fails if it fails. One that failed earlier stops no boot and
-    /// no failover.
-    pub(crate) fn rolled_back(&self, until: Option<Instant>) -> Outcome {
-        if self.watch_pending(wait::rollback, until)? {
-            return wait::check_rolled_back(self.name.as_str(), &self.error()).or_else(fail);
+        let Progress { name, error, refused_at_ms, .. } = self.look()?;
+        let now_ms = UNIX_EPOCH.elapsed().map_or(0, |time| time.as_millis() as u64);
+        if !error.is_empty() && refused_at_ms.is_some_and(|at_ms| wait::is_just_now(at_ms, now_ms)) {
+            return fail(format!("the last write to a setting of {name} was refused: {error}"));
         }
         Ok(())
     }
 
-    /// Until this box has its leg, if it was just made a client.
-    pub(crate) fn arrived(&self, until: Option<Instant>) -> Outcome {
-        let here = self.dir.join("on").join(read(&self.tree.path("debug/box")));
-        self.watch_pending(|name, pending| wait::links(name, pending).filter(|_| !here.exists()), until)
-            .map(drop)
+    /// Until it can be used at the size that was asked. With `synced`, and once it is seen to move, until it has
+    /// all copies and votes.
+    pub(crate) fn wait(&self, synced: bool, until: Option<Instant>) -> Outcome {
+        let (mut usable, mut failed) = (wait::usable(synced), Lasting::default());
+        self.watch(until, |now| {
+            if failed.has_lasted(matches!(now.state, VolumeState::Failed | VolumeState::Wedged)) {
+                return Err(format!("{} is {}; see {}/error", now.name, now.detail, self.dir.display()));
+            }
+            usable(now)
+        })
     }
 
-    /// Until nothing is `missing` by the name and `pending`. False: nothing was.
-    fn watch_pending(
-        &self,
-        missing: impl Fn(&str, &str) -> Option<String>,
-        until: Option<Instant>,
-    ) -> Result<bool, Failure> {
-        let (name, path) = (self.name.as_str(), self.dir.join("pending"));
-        if missing(name, &read(&path)).is_none() {
-            return Ok(false);
-        }
-        watch(&[path], until, |texts| Ok(missing(name, &texts[0]))).map(|()| true)
+    /// Until a rollback that is under way is done; fails if it fails.
+    pub(crate) fn rolled_back(&self, until: Option<Instant>) -> Outcome {
+        self.watch(until, wait::rolled_back())
+    }
+
+    /// Until this box has its leg, if it was just made a client.
+    pub(crate) fn arrived(&self, until: Option<Instant>) -> Outcome {
+        self.watch(until, wait::arrived)
+    }
+
+    fn why_closed(&self, now: &Progress) -> Option<String> {
+        wait::device(now).map(|why| format!("{why}; see {}/status", self.dir.display()))
     }
 
     /// Until it can be opened on this box. `patient`: also while a box keeps failing at it.
     pub(crate) fn openable(&self, patient: bool, until: Option<Instant>) -> Outcome {
-        let name = &self.name;
         let mut failed = Lasting::default();
-        watch(&[self.tree.path("debug/usable")], until, |texts| {
-            let Some(why) = wait::device(name.as_str(), &texts[0]) else { return Ok(None) };
-            if failed.has_lasted(!patient && !self.error().is_empty()) {
-                return fail(format!("{why}: {}", self.error()));
+        self.watch(until, |now| match wait::device(now) {
+            Some(why) if failed.has_lasted(!patient && !now.error.is_empty()) => {
+                Err(format!("{why}: {}", now.error))
             }
-            Ok(Some(format!("{why}; see {}/status", self.dir.display())))
+            Some(_) | None => Ok(self.why_closed(now)),
         })
     }
 
     /// Until it can be opened on this box, however long its thin pool is checked.
     pub(crate) fn openable_after_check(&self, deadline: impl Fn() -> Option<Instant>) -> Outcome {
-        let name = self.name.as_str();
-        let paths = ["debug/usable", "debug/checking"].map(|file| self.tree.path(file));
-        let missing = |texts: &[String]| {
-            wait::device(name, &texts[0]).map(|why| format!("{why}; see {}/status", self.dir.display()))
-        };
         self.rolled_back(deadline())?;
-        watch_plus_check(&paths, deadline, missing, |texts| wait::is_checked(name, &texts[1]))
+        plus_check(deadline, |until, pass| {
+            self.watch(until, |now| pass(self.why_closed(now), now.checked_here))
+        })
     }
 
     /// Asks for the role primary on this box, where DRBD needs that. It is never taken from another box.
     pub(crate) fn promote(&self) -> Outcome {
-        let (name, dir, path) = (&self.name, self.dir.display(), self.tree.path("debug/box"));
-        let me = fs::read_to_string(&path).map_err(|error| unreadable(&path, &error))?;
-        let me = me.trim_end();
-        let nine = read(&self.tree.path(format!("nodes/{me}/drbd"))).starts_with('9');
-        let role = self.dir.join(format!("on/{me}/role"));
-        if !role.exists() {
-            let how =
-                if nine { format!("mkdir {dir}/on/{me}") } else { format!("mv {dir}/on/BOX {dir}/on/{me}") };
+        let (me, now, dir) = (self.tree.me()?, self.look()?, self.dir.display());
+        let name = &now.name;
+        let Some(is_primary) = now.primary_here else {
+            let how = match now.promotes_by_opening {
+                true => format!("mkdir {dir}/on/{me}"),
+                false => format!("mv {dir}/on/BOX {dir}/on/{me}"),
+            };
             return fail(format!(
                 "{name} is not on {me}: run this on a box listed in {dir}/on, or make the volume available \
                  here: {how}"
             ));
-        }
-        if nine {
-            let users = read(&self.dir.join("used-by"));
-            let is_free = users.split(' ').any(|on| on == "-" || on == me);
-            if !is_free && read(&self.dir.join("two-primaries")) == "none" {
-                return fail(format!("{name} is in use on {users}: unmount it there first"));
+        };
+
+        if now.promotes_by_opening {
+            if !now.users.is_empty() && !now.is_used_on(&me) && !now.two_primaries {
+                return fail(format!("{name} is in use on {}: unmount it there first", now.used_by()));
             }
-        } else if read(&role) != "primary"
-            && let Err(error) = fs::write(&role, "primary\n")
+        } else if !is_primary
+            && let Err(error) = fs::write(self.dir.join(format!("on/{me}/role")), "primary\n")
         {
-            let why = Some(self.error()).filter(|why| !why.is_empty()).unwrap_or_else(|| error.to_string());
-            return fail(format!("{me} was not made Primary: {why}"));
+            let why = self.look().ok().map(|now| now.error).filter(|why| !why.is_empty());
+            return fail(format!("{me} was not made Primary: {}", why.unwrap_or_else(|| error.to_string())));
         }
         Ok(())
     }

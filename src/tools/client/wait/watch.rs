@@ -8,11 +8,13 @@ use std::{
     time::Instant,
 };
 
+use holdfast_tree::{plain_file, typed_file, wait::Verdict};
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
+use serde::de::DeserializeOwned;
 
 use crate::{
-    client::tree::unreadable,
-    failure::{Failure, Outcome, fail},
+    client::tree::{Tree, unreadable},
+    failure::{Outcome, fail},
 };
 
 /// A change is noticed so soon even if the wake-up was missed.
@@ -20,23 +22,26 @@ const LOOK_EVERY_MS: u16 = 1_000;
 
 /// Gives `missing` the texts of the files until it says that nothing is (None), or fails, or the time is up.
 pub(crate) fn watch(
-    paths: &[PathBuf],
+    tree: Tree<'_>,
+    files: &[&str],
     until: Option<Instant>,
-    mut missing: impl FnMut(&[String]) -> Result<Option<String>, Failure>,
+    mut missing: impl FnMut(&[String]) -> Verdict,
 ) -> Outcome {
-    let open = |path: &PathBuf| File::open(path).map_err(|error| unreadable(path, &error));
-    let files = paths.iter().map(open).collect::<Result<Vec<_>, _>>()?;
+    let paths = Vec::from_iter(files.iter().map(|file| tree.path(plain_file(file))));
+    let open =
+        |(file, path): (_, &PathBuf)| File::open(tree.path(file)).map_err(|error| unreadable(path, &error));
+    let files = files.iter().zip(&paths).map(open).collect::<Result<Vec<_>, _>>()?;
     let mut progress = Progress::default();
     loop {
         let mut texts = Vec::new();
-        for (mut file, path) in files.iter().zip(paths) {
+        for (mut file, path) in files.iter().zip(&paths) {
             let mut text = String::new();
             if let Err(error) = file.rewind().and_then(|()| file.read_to_string(&mut text)) {
                 return fail(format!("{} cannot be read any longer: {error}", path.display()));
             }
             texts.push(text.trim_end().to_owned());
         }
-        let Some(why) = missing(&texts)? else { return Ok(()) };
+        let Some(why) = missing(&texts).or_else(fail)? else { return Ok(()) };
         if until.is_some_and(|until| Instant::now() >= until) {
             return fail(format!("{why} after the timeout"));
         }
@@ -50,20 +55,29 @@ pub(crate) fn watch(
     }
 }
 
-/// The same, but without a timeout while a thin pool's check is the reason: `is_checked` says so. `deadline` is for
-/// the time before a check, and again for the time after it.
-pub(crate) fn watch_plus_check(
-    paths: &[PathBuf],
+/// The same for the typed form of one file.
+pub(super) fn watch_typed<T: DeserializeOwned>(
+    tree: Tree<'_>,
+    file: &str,
+    until: Option<Instant>,
+    mut missing: impl FnMut(&T) -> Verdict,
+) -> Outcome {
+    watch(tree, &[&typed_file(file)], until, |texts| {
+        missing(&serde_json::from_str(&texts[0]).map_err(|error| error.to_string())?)
+    })
+}
+
+/// Has no timeout while a thin pool's check is the reason to wait. `deadline` is for the time before a check, and again
+/// for the time after it. `watch` passes what is missing, and whether a check is why, through its second argument.
+pub(crate) fn plus_check(
     deadline: impl Fn() -> Option<Instant>,
-    missing: impl Fn(&[String]) -> Option<String>,
-    is_checked: impl Fn(&[String]) -> bool,
+    watch: impl Fn(Option<Instant>, &mut dyn FnMut(Option<String>, bool) -> Verdict) -> Outcome,
 ) -> Outcome {
     let (mut is_done, mut during_check) = (false, false);
     while !is_done {
-        watch(paths, if during_check { None } else { deadline() }, |texts| {
-            let why = missing(texts);
+        watch(if during_check { None } else { deadline() }, &mut |why, is_checked| {
             is_done = why.is_none();
-            Ok(why.filter(|_| is_checked(texts) == during_check))
+            Ok(why.filter(|_| is_checked == during_check))
         })?;
         during_check = !during_check;
     }

@@ -44,8 +44,8 @@ pub fn undo(job: &mut Job, yes: bool) -> Outcome {
             "{name}: return to the original; move volume {} to the trash, and delete its snapshots",
             volume.name
         ));
-        let users = volume.legs.iter().filter(|(_, leg)| leg.primary || leg.open);
-        causes.extend(users.map(|(on, _)| format!("{} is in use on {on} (stop its guest)", volume.name)));
+        let users = volume.copies.iter().filter(|leg| leg.promoted || leg.open);
+        causes.extend(users.map(|leg| format!("{} is in use on {} (stop its guest)", volume.name, leg.on)));
         causes.extend(volume.hold.then(|| format!("{0} is held (echo 0 > volumes/{0}/hold)", volume.name)));
         removals.push(transfer::removal(volume));
     }

@@ -98,8 +98,7 @@ impl Job {
         if asked.yes && journal.stage != Stage::New {
             catch_up(&mut cluster, &me)?;
         }
-        let seen =
-            Inventory { members: cluster.look(&Scope::Storage)?.members, ..cluster.look(&Scope::All)? };
+        let seen = Inventory { boxes: cluster.look(&Scope::Storage)?.boxes, ..cluster.look(&Scope::All)? };
         let boxes = Boxes { addresses: addresses(&journal.answers, &seen)?, me, rsh: asked.rsh.clone() };
         // One after the other, because ssh may ask for a password.
         let look = |on: &String| match boxes.run(on, &facts::script()) {
@@ -217,7 +216,7 @@ fn begin(seen: &Inventory, asked: &ImportLinstor, me: &str) -> Result<Journal, F
 fn addresses(answers: &Answers, seen: &Inventory) -> Result<BTreeMap<String, std::net::IpAddr>, Failure> {
     let (mut found, mut missing) = (BTreeMap::new(), Vec::new());
     for node in &answers.nodes {
-        match seen.members.iter().find(|it| it.reachable && it.name.as_str() == node.name) {
+        match seen.boxes.iter().find(|it| it.reachable && it.name.as_str() == node.name) {
             Some(member) => drop(found.insert(node.name.clone(), member.address)),
             None if node.kind == "CONTROLLER" => {}
             None => missing.push(node.name.as_str()),

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_tree::inventory::Volume;
+use holdfast_tree::inventory::{Volume, VolumeState};
 
 use super::{
     answers::{Answers, Definition},
@@ -49,7 +49,7 @@ pub fn why_kept(volume: Option<&Volume>, had_copies: bool, is_named: bool) -> Op
     match volume {
         None => only_copy("was deleted"),
         Some(it) if !it.is_deployed() => only_copy("has no copies").filter(|_| had_copies),
-        Some(it) => (it.state_word() != "ready").then(|| format!("volume {} is {}", it.name, it.state)),
+        Some(it) => (it.state != VolumeState::Ready).then(|| format!("volume {} is {}", it.name, it.detail)),
     }
 }
 

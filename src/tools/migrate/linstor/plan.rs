@@ -310,7 +310,7 @@ impl<'a> Planner<'a> {
             ));
         }
         for (on, Original { place: Place { pool, kind, backing }, .. }) in planned.originals() {
-            let member = self.seen.members.iter().find(|it| it.name.as_str() == on);
+            let member = self.seen.boxes.iter().find(|it| it.name.as_str() == on);
             let uses = member.and_then(|it| it.uses.get(pool.as_str()));
             if member.is_some_and(|it| it.space.contains_key(pool.as_str()))
                 && (*kind == Kind::Thick || uses == Some(backing))
@@ -334,7 +334,7 @@ impl<'a> Planner<'a> {
         let pool = original.place.pool.as_str();
         let needed = self.needed.entry((on.to_owned(), pool.to_owned())).or_default();
         *needed = needed.plus(original.size);
-        let (needed, member) = (*needed, self.seen.members.iter().find(|it| it.name.as_str() == on));
+        let (needed, member) = (*needed, self.seen.boxes.iter().find(|it| it.name.as_str() == on));
         if let Some(room) =
             member.and_then(|it| it.space.get(pool)).map(|it| it.largest).filter(|it| *it < needed)
         {

@@ -7,7 +7,7 @@ use holdfast_model::{
     drbd::{DrbdVersion, bitmaps::Peers},
     intent::Round,
     storage::lv::{lv_size_for, shared_name},
-    values::{names::VolumeId, size::Size},
+    values::size::Size,
 };
 
 use super::{answers::Pool, boxes::word, facts::Facts};
@@ -76,7 +76,7 @@ impl Place {
     }
 
     /// Removes the clones that were staged for a volume. `vg` is `holdfast-POOL`.
-    pub fn sweep(&self, vg: &str, id: &VolumeId) -> String {
+    pub fn sweep(&self, vg: &str, id: &str) -> String {
         let (parent, ours) = (word(self.parent()), word(&format!("{}/{vg}", self.parent())));
         match self.kind {
             Kind::Thick => String::new(),
@@ -158,7 +158,7 @@ pub struct Staged<'a> {
     pub of: &'a Original,
     /// `holdfast-POOL`
     pub vg: &'a str,
-    pub id: &'a VolumeId,
+    pub id: &'a str,
     pub round: &'a Round,
     pub nr: u16,
 }

@@ -19,7 +19,7 @@ use holdfast_model::{
     },
     wish::{DeviceChange, Or, Prepared, SnapWish, VolumeChange, Whose, Wish},
 };
-use holdfast_tree::inventory::{Scope, Volume};
+use holdfast_tree::inventory::{Pending, Scope, Volume};
 
 use super::{
     facts::{self, Facts, files_of},
@@ -54,8 +54,9 @@ pub fn run(job: &mut Job, it: &Move) -> Outcome {
     }
     job.journal.moved.insert(name.to_owned());
     job.save()?;
-    let is_usable =
-        |now: Volume| !now.awaits("from") && !now.awaits("link") && now.legs.values().all(|leg| leg.usable);
+    let is_usable = |now: Volume| {
+        !now.awaits(Pending::From) && !now.awaits(Pending::Link) && now.copies.iter().all(|leg| leg.usable)
+    };
     until(|| {
         let is_done = it.copies.is_empty() || look(job, name)?.is_some_and(is_usable);
         Ok((!is_done).then(|| format!("{name} is imported, but not usable yet: run holdfast wait {name}")))
@@ -93,7 +94,7 @@ pub fn removal(volume: &Volume) -> Vec<Wish> {
     let remove = |name| Wish::Snap(SnapWish::Remove(Whose::Volume(volume.name.clone()), name));
     // A clone that never came up holds on to its snapshot.
     let undeploy = VolumeChange { deployed: Some(false), ..VolumeChange::default() };
-    let undeploy = volume.awaits("from").then(|| Wish::ChangeVolume(volume.name.clone(), undeploy));
+    let undeploy = volume.awaits(Pending::From).then(|| Wish::ChangeVolume(volume.name.clone(), undeploy));
     undeploy
         .into_iter()
         .chain(volume.snapshots.iter().map(|it| remove(it.name.clone())))
@@ -235,7 +236,7 @@ fn layout(it: &Move, volume: &Volume, sizes: &Sizes) -> Result<VolumeChange, Fai
     Ok(VolumeChange {
         size: sizes.get(&0).copied(),
         devices: sizes.range(1..).map(|(nr, size)| (*nr, DeviceChange::Size(*size))).collect(),
-        replicas: (count != volume.replicas).then_some(Or::Set(count)),
+        replicas: (count != volume.wanted_copies).then_some(Or::Set(count)),
         pool: pool.filter(|pool| Some(pool) != volume.pool.as_ref()).map(Or::Set),
         ..VolumeChange::default()
     })
@@ -294,7 +295,7 @@ fn stage(job: &Job, volume: &Volume, name: &SnapshotName, copies: &Copies) -> Re
     Ok(Prepared {
         name: name.clone(),
         round,
-        at_s: job.seen.time_s,
+        at_s: job.seen.time,
         devices,
         copies: copies.len(),
         temporary: false,
