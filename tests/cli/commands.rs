@@ -21,8 +21,6 @@ use holdfast_testkit::poll::until;
 use holdfast_tree::inventory::{Progress, VolumeState};
 use nix::sys::inotify::{AddWatchFlags, InitFlags, Inotify};
 
-use crate::support::sample_cluster;
-
 #[test]
 fn what_could_not_be_said_is_an_error_but_a_closed_pipe_is_none() {
     let holdfast = || Command::new(env!("CARGO_BIN_EXE_holdfast"));
@@ -199,8 +197,12 @@ fn tree(risks: &str) -> tempfile::TempDir {
 
 /// Gives that tree a volume db, which is ready and cannot be opened here, unless `change` says otherwise.
 fn show_db(dir: &Path, change: impl FnOnce(&mut Progress)) {
-    let sample = Progress::of(&sample_cluster::world(), "db").unwrap();
-    let mut db = Progress { state: VolumeState::Ready, pending: Vec::new(), opens_here: false, ..sample };
+    let ready = serde_json::json!({
+        "name": "db", "state": "ready", "detail": "ready", "pending": [], "error": "", "users": [],
+        "two_primaries": false, "may_move": false, "promotes_by_opening": true, "opens_here": false,
+        "checked_here": false,
+    });
+    let mut db = serde_json::from_value(ready).unwrap();
     change(&mut db);
 
     fs::create_dir_all(dir.join("volumes/db")).unwrap();
