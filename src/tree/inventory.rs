@@ -9,7 +9,6 @@
 
 mod build;
 mod progress;
-mod refused;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -31,7 +30,7 @@ use holdfast_model::{
 };
 use serde::{Deserialize, Serialize};
 
-pub use self::{progress::Progress, refused::Refused};
+pub use self::progress::Progress;
 
 /// Declares a struct with public fields. Those under `socket` are left out of the JSON while they are empty.
 macro_rules! record {

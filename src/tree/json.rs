@@ -6,9 +6,9 @@ use serde::Serialize;
 
 use super::{
     args::Args,
-    inventory::{Inventory, Progress, Refused, Scope},
+    inventory::{Inventory, Progress, Scope},
     read::Text,
-    snapshots,
+    refusals, snapshots,
 };
 
 /// The path of a file's typed form.
@@ -26,7 +26,7 @@ pub fn status(view: &View, _: &Args<'_>) -> Text {
 }
 
 pub fn errors(view: &View, _: &Args<'_>) -> Text {
-    text(&Refused::all(view))
+    text(&refusals::typed(view))
 }
 
 pub fn progress(view: &View, args: &Args<'_>) -> Text {

@@ -8,7 +8,7 @@ use holdfast_core::{
 use holdfast_model::{
     intent::{DiskWish, Duty, Member},
     refusal,
-    report::{ErrorLine, Vg},
+    report::Vg,
     storage::disk::{Disk, Standing},
     values::{
         date::{span_text, utc},
@@ -17,7 +17,7 @@ use holdfast_model::{
     },
 };
 
-use super::{args::Args, inventory::Refused};
+use super::args::Args;
 
 pub(crate) type Text = Option<String>;
 
@@ -98,22 +98,6 @@ pub fn events(view: &View, _: &Args<'_>) -> Text {
 
 pub fn open_problems(view: &View, _: &Args<'_>) -> Text {
     Some(view.activity.problems.as_deref().unwrap_or("-").to_owned())
-}
-
-pub fn errors(view: &View, _: &Args<'_>) -> Text {
-    Some(Vec::from_iter(Refused::all(view).iter().map(Refused::to_string)).join("\n"))
-}
-
-/// The refusals of all boxes with the box that refused, oldest first.
-pub fn refusals(view: &View) -> Vec<(&ErrorLine, &BoxName)> {
-    let mut all: Vec<_> = view
-        .reports
-        .iter()
-        .flat_map(|(name, report)| report.errors.iter().map(move |line| (line, name)))
-        .collect();
-    // Stable: what two boxes refused at the same time is shown in the same order on every box.
-    all.sort_by_key(|(line, _)| line.number);
-    all
 }
 
 pub fn pool_kind(view: &View, args: &Args<'_>) -> Text {

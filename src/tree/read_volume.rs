@@ -15,10 +15,7 @@ use holdfast_model::{
     values::{date::span_text, names::BoxName, sector_size::SectorSize, size::Size},
 };
 
-use super::{
-    args::Args,
-    read::{or_ok, refusals},
-};
+use super::{args::Args, read::or_ok, refusals};
 
 pub(crate) type Text = Option<String>;
 
@@ -162,7 +159,7 @@ pub fn health(view: &View, args: &Args<'_>) -> Text {
 pub fn error(view: &View, args: &Args<'_>) -> Text {
     let about = lane(args.volume(view)?.name.as_str());
     let answered = view.reports.values().filter_map(|report| report.answered.get(&about)).max();
-    let refused = refusals(view).into_iter().rfind(|(line, _)| line.about == about);
+    let refused = refusals::sorted(view).into_iter().rfind(|(line, _)| line.about == about);
     let refused = refused.filter(|(line, _)| answered.is_none_or(|answered| line.number > *answered));
     let mut parts: Vec<_> = refused.map(|(line, _)| refusal::one_line(&line.text)).into_iter().collect();
     let lane = args.assignment(view).map(|a| lane(&a.resource));

@@ -7,7 +7,7 @@
 use holdfast_model::refusal::Errno;
 
 use super::{
-    backings, backups, docs, groups, json, metrics, names, properties, read, read_volume,
+    backings, backups, docs, groups, json, metrics, names, properties, read, read_volume, refusals,
     row::{Act, Names, Read, Row, Target, Verb, Write},
     services, sets, snapshots, write,
 };
@@ -142,7 +142,7 @@ pub static TABLE: &[Row] = &[
         "secret KEY=VALUE properties; holdfast api stores its keys and clients here",
         Act::Secret(properties::credentials, properties::set_credentials),
     ),
-    fact("errors", "the latest refused requests: time, box, path and reason", read::errors),
+    fact("errors", "the latest refused requests: time, box, path and reason", refusals::errors),
     dir("volumes", "replicated block devices: mkdir creates one, mv renames it, rmdir moves it to the trash"),
     verbs(
         each(dir("volumes/VOL", "one volume; no space is allocated until its size is set"), names::VOLUMES),

@@ -4,8 +4,8 @@ use holdfast_core::world::view::View;
 use holdfast_model::refusal::Kind;
 use holdfast_sim::{Command, Session};
 use holdfast_tree::{
-    self as tree,
-    inventory::{Progress, Readiness, Refused},
+    self as tree, Refused,
+    inventory::{Progress, Readiness},
 };
 
 use crate::support::sample_cluster::{self as world, walk};

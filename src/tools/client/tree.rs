@@ -7,10 +7,7 @@ use std::{
 
 use holdfast_edge::drbd;
 use holdfast_model::backup::Plan;
-use holdfast_tree::{
-    inventory::{Inventory, Refused},
-    typed_file,
-};
+use holdfast_tree::{Refused, inventory::Inventory, typed_file};
 use serde::de::DeserializeOwned;
 
 use crate::failure::{Failure, fail};
