@@ -378,7 +378,7 @@ impl Node {
             alive: self.alive.clone(),
             leader: self.leader.clone(),
             removed: cx.removed(),
-            gives_up_s: self.silence.gives_up_s(&self.intent),
+            evicts_s: self.silence.evicts_s(&self.intent),
             takeover: self.leadership.takeover(&cx).unwrap_or_else(|why| vec![format!("no: {}", why.text)]),
             is_early: self.recent.has_just_started(self.now_ms)
                 && self.reports.len() == 1

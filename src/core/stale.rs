@@ -18,7 +18,7 @@
 //! | [`UntrustedVotes`] | a peer votes without its disk, which may have been newer | memory, report | this copy meets a good one, serves a Primary or goes down, or the peer's daemon clears the doubt |
 //! | [`unnoticed_partition::primaries_by_tie`] | a box was last heard as Primary with only this tie-breaker's vote | report | that box is heard again, or is removed |
 //! | [`LastLinks`] | a silent box last reported a link to this copy | memory | this copy meets a good one, is used, loses quorum or goes down |
-//! | [`witness`] | which of two copies cannot have been left behind | a file, report | the other copy could be written alone, the legs change, or DRBD events were lost |
+//! | [`vouching`] | which of two copies cannot have been left behind | a file, report | the other copy could be written alone, the legs change, or DRBD events were lost |
 //! | [`dual_primary`] | which of two Primaries writes, and whether the other has stopped | memory, report | this box is the only Primary and not frozen, or is Secondary |
 //!
 //! All of it is recorded after the fact, so each piece leaves a short window: docs/internals/known-cases.md lists them.
@@ -29,7 +29,7 @@ pub mod lost_copies;
 pub mod missed_writes;
 pub mod unnoticed_partition;
 pub mod untrusted_votes;
-pub mod witness;
+pub mod vouching;
 
 use holdfast_model::drbd::Resource;
 
@@ -37,7 +37,7 @@ use dual_primary::DualPrimaries;
 use lost_copies::LostCopies;
 use unnoticed_partition::LastLinks;
 use untrusted_votes::UntrustedVotes;
-use witness::Witness;
+use vouching::Vouching;
 
 /// The evidence that a daemon keeps outside its report.
 #[derive(Clone, Debug, Default)]
@@ -49,7 +49,7 @@ pub struct Evidence {
     /// About partitions that only the other side noticed.
     pub links: LastLinks,
     /// About which of two copies are current.
-    pub witness: Witness,
+    pub vouching: Vouching,
     /// About volumes with two Primaries.
     pub dual: DualPrimaries,
 }
@@ -71,7 +71,7 @@ impl Evidence {
         new: Option<&Resource>,
         now_ms: u64,
     ) {
-        self.witness.due.insert(name.to_owned());
+        self.vouching.due.insert(name.to_owned());
         self.dual.resource_changes(name, old, new);
         self.votes.resource_changes(name, old, new);
         self.links.resource_changes(name, old, new);

@@ -81,8 +81,8 @@ impl<'a> World<'a> {
     }
 
     /// It has been away for so long that the others do without it.
-    pub fn is_given_up(&self, name: &BoxName) -> bool {
-        !self.alive.contains(name) && self.intent.members.get(name).is_some_and(|member| member.given_up)
+    pub fn is_evicted(&self, name: &BoxName) -> bool {
+        !self.alive.contains(name) && self.intent.members.get(name).is_some_and(|member| member.evicted)
     }
 
     /// A blank disk cannot be taken into the box's part of the pool: LVM adds none to a group that misses
@@ -103,7 +103,7 @@ impl<'a> World<'a> {
         if self.intent.backing(name, pool).is_some() {
             return vg.is_none_or(|vg| vg.missing_pvs > 0);
         }
-        // Disks and groups are looked at apart. One that has just come back must not pass for one that is given up.
+        // Disks and groups are looked at apart. One that has just come back must not pass for one that is evicted.
         let is_just_back = |disk: &Disk| {
             let lacks = |vg: &Vg| {
                 vg.missing_pvs > 0

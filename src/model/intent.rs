@@ -47,7 +47,7 @@ pub use cluster::{
 };
 pub use fencing::Fencing;
 pub use group::{Group, GroupChange};
-pub use snapshot::{Back, Copies, LiveClone, Round, Snapshot, SnapshotState, Taken};
+pub use snapshot::{Copies, LiveClone, Rollback, Round, Snapshot, SnapshotState, Taken};
 pub use tally::Tally;
 pub use verify::{VerifyPass, VerifyRange};
 pub use volume::{Assignment, Check, Checking, Leg, Place, Removal, Removed, Volume};
@@ -422,7 +422,7 @@ impl Intent {
 
     /// The volume that is still to be made of this snapshot of `of`, or needs it for a rollback.
     pub fn user_of<'a>(&'a self, of: &'a Volume, snapshot: &Snapshot) -> Option<&'a str> {
-        if matches!(of.back.as_deref(), Some(Back::Waits { to, after }) if [to, after].contains(&&snapshot.round))
+        if matches!(of.rollback.as_deref(), Some(Rollback::Waits { to, after }) if [to, after].contains(&&snapshot.round))
         {
             return Some(of.name.as_str());
         }

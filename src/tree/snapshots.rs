@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use holdfast_core::{
-    leader::snapshots::is_going_back,
+    leader::snapshots::is_rolling_back,
     status::words::Readiness,
     world::{
         snapshots::{lvs_on, needs_device, vg_of},
@@ -11,7 +11,7 @@ use holdfast_core::{
     },
 };
 use holdfast_model::{
-    intent::{Back, GroupChange, PAUSE_MAX_S, PAUSE_S, PoolKind, Snapshot, SnapshotState, Volume},
+    intent::{GroupChange, PAUSE_MAX_S, PAUSE_S, PoolKind, Rollback, Snapshot, SnapshotState, Volume},
     refusal::{Refusal, one_line, quote},
     values::{
         date::{span, span_text, utc},
@@ -214,9 +214,9 @@ pub fn from(view: &View, args: &Args<'_>) -> Text {
     if let Some(of) = volume.live_clone.as_ref().and_then(|clone| intent.volume_with(&clone.of)) {
         return Some(format!("{}@", of.name));
     }
-    let source = match volume.back.as_deref() {
-        Some(Back::Waits { to, .. }) => intent.snapshots.get(&Snapshot::key(volume.first_id(), to)),
-        Some(Back::Failed(_)) | None => args.assignment(view).and_then(|a| intent.source_of(a)),
+    let source = match volume.rollback.as_deref() {
+        Some(Rollback::Waits { to, .. }) => intent.snapshots.get(&Snapshot::key(volume.first_id(), to)),
+        Some(Rollback::Failed(_)) | None => args.assignment(view).and_then(|a| intent.source_of(a)),
     };
     let Some(source) = source else { return Some("none".to_owned()) };
     let of = intent.volume_with(&source.of).filter(|of| of.id != volume.id);
@@ -226,7 +226,7 @@ pub fn from(view: &View, args: &Args<'_>) -> Text {
 pub fn set_from(view: &View, args: &Args<'_>, value: &str) -> Wished {
     let name = VolumeName::new(args.volume)?;
     let is_made = args.assignment(view).is_some_and(|a| a.from.is_some());
-    if value == "none" && is_made && !args.volume(view).is_some_and(is_going_back) {
+    if value == "none" && is_made && !args.volume(view).is_some_and(is_rolling_back) {
         return Err(invalid(format!(
             "\"none\" comes too late: {name} is already being created from its snapshot; to wait for the \
              result, run holdfast wait {name}"

@@ -225,7 +225,7 @@ fn trouble(view: &mut View, name: &str, text: &str) {
 }
 
 /// Both copies of `db` are on disks that are there, and nothing of it is in the kernel.
-fn asleep(active: bool) -> View {
+fn inactive(active: bool) -> View {
     let mut view = well();
     let a = view.intent.assignments[&world::id(1)].clone();
     for name in ["box1", "box2"] {
@@ -259,13 +259,13 @@ fn a_copy_that_only_sleeps_is_named_and_nobody_is_told_to_give_it_up() {
         let stopped = lines.iter().find(|line| line.starts_with("volumes/db: stopped: ")).cloned();
         stopped.unwrap_or_else(|| panic!("{lines:#?}"))
     };
-    let mut view = asleep(false);
+    let mut view = inactive(false);
     let said = line(&view);
     assert!(said.contains("its LV on box1 is not active: `lvchange -ay holdfast-main/db.0` there"), "{said}");
     assert!(!said.contains("only BOX") && !said.contains("rmdir"), "{said}");
     change_report(&mut view, "box2", |r| r.drbd_version = None);
     assert!(line(&view).contains("the DRBD module is not loaded on box2: run `modprobe drbd` there"));
-    assert!(line(&asleep(true)).contains("box1 has the copy on disk but has not brought it up yet"));
+    assert!(line(&inactive(true)).contains("box1 has the copy on disk but has not brought it up yet"));
     // Without a disk on any box, `only BOX` would be refused.
     for name in ["box1", "box2"] {
         change_report(&mut view, name, |r| {

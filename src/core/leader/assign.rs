@@ -65,7 +65,7 @@ impl Draft<'_> {
                 return Txn::new();
             };
             let cloning =
-                clones::go_back(world, volume, drbd).or_else(|| live_clones::next(world, me, volume));
+                clones::roll_back(world, volume, drbd).or_else(|| live_clones::next(world, me, volume));
             cloning.map_or_else(|| assign_volume(world, volume, drbd, turns), Ok).unwrap_or_else(|refusal| {
                 refused = Some(refusal.text);
                 volume::assign_votes(world, volume, drbd)

@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use holdfast_model::{
     backup::is_temporary,
     drbd::DrbdVersion,
-    intent::{Assignment, Back, Change, Duty, Pool, Record, Round, Snapshot, SnapshotState, Txn, Volume},
+    intent::{Assignment, Change, Duty, Pool, Record, Rollback, Round, Snapshot, SnapshotState, Txn, Volume},
     layout::EVEN,
     mutant,
     refusal::{Errno, Refusal},
@@ -26,7 +26,7 @@ use super::{
     place::Wanted,
     replicas::{add_client, add_replicas, check_tie_breaker, find_places, take_leg},
     sectors,
-    snapshots::is_going_back,
+    snapshots::is_rolling_back,
     trash::put_away,
     tuning,
 };
@@ -80,7 +80,7 @@ pub fn assignment(
     };
     let old_pool = |on: &BoxName| old.and_then(|old| old.legs.get(on)?.pool.as_ref());
     // A rollback was promised its room when it was accepted.
-    let is_accepted = old.and_then(|old| world.intent.volume_of(old)).is_some_and(is_going_back);
+    let is_accepted = old.and_then(|old| world.intent.volume_of(old)).is_some_and(is_rolling_back);
     let needed = lvs_size_for(&a, drbd);
     let why_not = |on: &BoxName, pool: &PoolName| {
         why_not_on(world, snapshot, on, pool, if old_pool(on) == Some(pool) { Size(0) } else { needed })
@@ -210,8 +210,8 @@ pub(super) fn drop_lacking(world: &World<'_>, a: &mut Assignment) -> Option<Chan
 }
 
 /// The next step of a volume that goes back; None: it does not, or waits for its snapshots.
-pub(super) fn go_back(world: &World<'_>, volume: &Volume, drbd: DrbdVersion) -> Option<Txn> {
-    let Some(Back::Waits { to, after }) = volume.back.as_deref() else { return None };
+pub(super) fn roll_back(world: &World<'_>, volume: &Volume, drbd: DrbdVersion) -> Option<Txn> {
+    let Some(Rollback::Waits { to, after }) = volume.rollback.as_deref() else { return None };
     if world.intent.taking().any(|s| s.resource.id == volume.id) {
         return None;
     }
@@ -227,7 +227,10 @@ pub(super) fn go_back(world: &World<'_>, volume: &Volume, drbd: DrbdVersion) -> 
         Some(SnapshotState::Removed) | None => Err("the undo snapshot was removed".to_owned()),
     };
     Some(result.unwrap_or_else(|why| {
-        vec![Change::Put(Record::Volume(Volume { back: Some(Back::Failed(why).into()), ..volume.clone() }))]
+        vec![Change::Put(Record::Volume(Volume {
+            rollback: Some(Rollback::Failed(why).into()),
+            ..volume.clone()
+        }))]
     }))
 }
 
@@ -262,7 +265,7 @@ pub(super) fn replace_unused(
     let mut a = assignment(world, &new, to, Some(old), drbd).map_err(|refusal| refusal.text)?;
     if mutant::is("go back under the old id") {
         let a = Assignment { born: false, from: a.from, ..old.clone() };
-        return Ok([Record::Volume(Volume { back: None, ..volume.clone() }), Record::Assignment(a)]
+        return Ok([Record::Volume(Volume { rollback: None, ..volume.clone() }), Record::Assignment(a)]
             .map(Change::Put)
             .into());
     }

@@ -19,7 +19,7 @@ use holdfast_model::{
 };
 
 use super::{clones, split::are_split};
-use crate::world::{World, inactive_replicas::asleep, links::newest_is_lost, replica::Replica};
+use crate::world::{World, inactive_replicas::inactive, links::newest_is_lost, replica::Replica};
 
 /// What the chosen box has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -92,7 +92,7 @@ pub fn left_on(world: &World<'_>, a: &Assignment, on: &BoxName) -> Result<Left, 
             format!("{name} can be used, and its copy on {good} is UpToDate: no copy needs to be discarded"),
         );
     }
-    if let Some((other, why)) = asleep(world, a, Some(on)).into_iter().next() {
+    if let Some((other, why)) = inactive(world, a, Some(on)).into_iter().next() {
         return refuse(
             Errno::Busy,
             format!(

@@ -45,7 +45,7 @@ fn step(world: &World<'_>, me: &BoxName, volume: &Volume, clone: &LiveClone) -> 
         SnapshotState::Ready if snapshot.on.keys().any(|on| lvs_on(world, snapshot, on).is_some()) => {
             make_clone(world, me, volume, snapshot).map_err(|refusal| refusal.text)
         }
-        SnapshotState::Ready if snapshot.on.keys().any(|on| world.is_given_up(on)) => {
+        SnapshotState::Ready if snapshot.on.keys().any(|on| world.is_evicted(on)) => {
             Err("the box with the snapshot of its source was evicted".to_owned())
         }
         SnapshotState::Ready | SnapshotState::Taking => Ok(Txn::new()),

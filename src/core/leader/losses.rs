@@ -91,7 +91,7 @@ impl Loss<'_> {
             return Some(format!("{name} has a service, so first run echo none > volumes/{name}/serve-on"));
         }
 
-        let on = opener(world, a, volume).filter(|on| !world.is_given_up(on))?;
+        let on = opener(world, a, volume).filter(|on| !world.is_evicted(on))?;
         let role = volume
             .manual_primary()
             .map(|on| format!(", and run echo secondary > volumes/{name}/on/{on}/role"));

@@ -8,7 +8,7 @@ use holdfast_model::{
     values::names::BoxName,
 };
 
-use super::{guests, place::Wanted, replicas::staying, snapshots::is_going_back};
+use super::{guests, place::Wanted, replicas::staying, snapshots::is_rolling_back};
 use crate::world::{World, replica::Replica, services::Obstacle};
 
 /// The pause before a box that has failed is tried again. It doubles with each further failure.
@@ -24,7 +24,7 @@ const PORTS_WITHIN_MS: u64 = 60_000;
 /// The volume with the leader's next decision, if one is due. `age_ms`: how long its service record has been as it is, while not
 /// [held up](is_held_up). `linked_ms`: how long the leader's box has heard a majority.
 pub fn decide(world: &World<'_>, volume: &Volume, mut age_ms: u64, linked_ms: u64) -> Option<Volume> {
-    let old = volume.wanted_service().filter(|_| !is_going_back(volume))?;
+    let old = volume.wanted_service().filter(|_| !is_rolling_back(volume))?;
     let a = world.intent.assignments.get(&volume.id)?;
     let mut service = old.clone();
     let with = |service: Service, service_stopped| {

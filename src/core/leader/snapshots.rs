@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use holdfast_model::{
     drbd::{DiskState, DrbdVersion, Peer, Role, options::Section},
     intent::{
-        Assignment, Back, Change, Copies, Intent, Record, Round, Snapshot, SnapshotState, Taken, Volume,
+        Assignment, Change, Copies, Intent, Record, Rollback, Round, Snapshot, SnapshotState, Taken, Volume,
     },
     refusal::Errno,
     report::{Report, Vg},
@@ -61,7 +61,7 @@ pub fn begin(world: &World<'_>, volume: &Volume, what: &Begin<'_>) -> Result<Sna
     if let Some(why) = world.intent.why_full() {
         return Err((Errno::NoSpace, why));
     }
-    if is_going_back(volume) {
+    if is_rolling_back(volume) {
         return Err(busy(name, "it is being rolled back"));
     }
     let snapshot = lay_out(world, volume, what)?;
@@ -170,13 +170,13 @@ fn is_fenced(peer: &Peer) -> bool {
 }
 
 /// It waits for the snapshot that is taken before it goes back.
-pub fn is_going_back(volume: &Volume) -> bool {
-    matches!(volume.back.as_deref(), Some(Back::Waits { .. }))
+pub fn is_rolling_back(volume: &Volume) -> bool {
+    matches!(volume.rollback.as_deref(), Some(Rollback::Waits { .. }))
 }
 
 /// A snapshot or a rollback of the volume is accepted and not done. Until then its size, legs and options stay.
 pub fn is_under_way(intent: &Intent, volume: &Volume) -> bool {
-    is_going_back(volume) || intent.taking().any(|s| s.resource.id == volume.id)
+    is_rolling_back(volume) || intent.taking().any(|s| s.resource.id == volume.id)
 }
 
 /// The copy on this box may be removed to give the volume the places and the number of copies that it asks for.

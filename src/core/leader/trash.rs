@@ -38,7 +38,7 @@ pub fn put_away(world: &World<'_>, volume: &Volume, a: &Assignment, at_s: u64) -
     }
     let volume = Volume {
         primary: None,
-        back: None,
+        rollback: None,
         service: None,
         service_stopped: false,
         chap: None,

@@ -196,7 +196,7 @@ pub enum Output {
         /// False: forget it.
         alone: bool,
     },
-    /// Replace the stored [vouches](crate::stale::witness). They must not outlive the daemon, except in a power cut.
+    /// Replace the stored [vouches](crate::stale::vouching). They must not outlive the daemon, except in a power cut.
     KeepVouches(Vouches),
     /// The cluster is founded: it never will be again.
     Founded,

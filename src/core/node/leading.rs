@@ -57,12 +57,12 @@ impl Node {
             Effect::Released(seq) => self.with_lead(|lead, cx| lead.committed(cx, seq, Ok(()))),
             Effect::Resumed => {
                 self.facts_changed = true;
-                self.grant_backlog();
+                self.admit_backlog();
             }
             Effect::NotAhead(name, stamp) => {
                 self.links.known.insert(name.clone(), stamp);
                 self.facts_changed = true;
-                self.grant_backlog();
+                self.admit_backlog();
                 self.out.push(Output::Send(name, self.state()));
             }
             Effect::Resigned => {
@@ -96,7 +96,7 @@ impl Node {
         self.publish_members();
         self.forward();
         // A refused one leaves no commit behind that would call for the next.
-        self.grant_backlog();
+        self.admit_backlog();
         self.with_lead(Leadership::finish_hand_over);
     }
 

@@ -102,7 +102,7 @@ impl Node {
         // Who kept this box from leading may be the one that is gone.
         self.leadership.retry_at(self.now_ms);
         self.facts_changed = true;
-        self.grant_backlog();
+        self.admit_backlog();
     }
 
     pub(super) fn message(&mut self, from: BoxName, message: Message) {
@@ -204,7 +204,7 @@ impl Node {
 
     fn asked(&mut self, from: BoxName, request: &Request, since: Option<u64>) {
         if self.leads() {
-            self.grant(Asker::There { name: from, seed: request.seed.clone() }, request, since);
+            self.admit(Asker::There { name: from, seed: request.seed.clone() }, request, since);
         } else {
             self.out.push(Output::Send(from, Message::Resigned));
         }

@@ -94,7 +94,7 @@ impl Node {
         }
         for (ticket, request, since) in asks {
             if self.leads() {
-                self.grant(Asker::Here { ticket }, &request, since);
+                self.admit(Asker::Here { ticket }, &request, since);
             } else {
                 let message = match since {
                     Some(since) => Message::AskAgain { request, since },
@@ -106,9 +106,9 @@ impl Node {
     }
 
     /// The leader's answer to one request: refused now, or committed first. `since`: it was asked before.
-    pub(super) fn grant(&mut self, asker: Asker, request: &Request, since: Option<u64>) {
+    pub(super) fn admit(&mut self, asker: Asker, request: &Request, since: Option<u64>) {
         self.writes.retried.retain(|(_, other, _)| other.seed != request.seed);
-        self.try_to_grant(asker, request, since, self.now_ms);
+        self.try_to_admit(asker, request, since, self.now_ms);
     }
 
     fn has_room(&self) -> bool {
@@ -116,18 +116,18 @@ impl Node {
     }
 
     /// Wishes that waited for a leader.
-    pub(super) fn grant_backlog(&mut self) {
+    pub(super) fn admit_backlog(&mut self) {
         while self.has_room()
             && let Some((asker, request, since)) = self.writes.backlog.pop_front()
         {
-            self.grant(asker, &request, since);
+            self.admit(asker, &request, since);
         }
     }
 
     /// See [`Self::patience_ms`].
     pub(super) fn retry(&mut self) {
         for (asker, request, first_ms) in std::mem::take(&mut self.writes.retried) {
-            self.try_to_grant(asker, &request, None, first_ms);
+            self.try_to_admit(asker, &request, None, first_ms);
         }
     }
 
@@ -150,7 +150,7 @@ impl Node {
         }
     }
 
-    fn try_to_grant(&mut self, asker: Asker, request: &Request, since: Option<u64>, first_ms: u64) {
+    fn try_to_admit(&mut self, asker: Asker, request: &Request, since: Option<u64>, first_ms: u64) {
         let Some(tip) = self.leadership.tip() else { return };
         if !self.has_room() {
             self.writes.backlog.push_back((asker, request.clone(), since));

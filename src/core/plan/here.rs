@@ -230,7 +230,7 @@ pub(super) fn has_good_elsewhere(here: &Here<'_>, a: &Assignment) -> bool {
 pub(crate) fn are_all_good_elsewhere(here: &Here<'_>, a: &Assignment) -> bool {
     let good = |d: &Device| d.disk == DiskState::UpToDate && d.quorum != Some(false);
     // What is on a box that is given up is waited for by nobody.
-    let others = a.replicas().filter(|name| *name != here.me && !here.world.is_given_up(name)).count();
+    let others = a.replicas().filter(|name| *name != here.me && !here.world.is_evicted(name)).count();
     others > 0 && elsewhere(here, a).filter(|d| good(d)).count() == others
 }
 

@@ -91,7 +91,7 @@ const RULES: &[(Class, Rule, &str)] = &[
     (Voters,     evicted::vote_last,               "a new tie-breaker waits until no copy counts an evicted box"),
     (Voters,     evicted::drop_last,               "a copy drops an evicted box last, and only with quorum"),
     (Voters,     leaving::keep_links,              "links and quorum stay until a removed leg is down"),
-    (Voters,     leaving::drop_given_up_copy,      "a tie-breaker detaches its evicted copy"),
+    (Voters,     leaving::drop_evicted_copy,      "a tie-breaker detaches its evicted copy"),
     (TieBreaker, tie_breaker::regain,              "a copy that is proven current regains its quorum"),
     (Routine,    bring_up::bring_up,               "LVs, .res file and kernel are brought to the wanted state"),
 ];

@@ -140,8 +140,8 @@ fn tend(here: &Here<'_>, snapshot: &Snapshot) -> Vec<SnapStep> {
     let step = |nr: &u16| {
         let lv = snap_ref(snapshot, pool, *nr);
         let there = vg.snapshots.get(&lv.name)?;
-        let is_asleep = is_read && !there.active && !there.invalid && !is_partial;
-        if goes { Some(SnapStep::Remove(lv)) } else { is_asleep.then_some(SnapStep::Activate(lv)) }
+        let is_inactive = is_read && !there.active && !there.invalid && !is_partial;
+        if goes { Some(SnapStep::Remove(lv)) } else { is_inactive.then_some(SnapStep::Activate(lv)) }
     };
     snapshot.resource.devices.keys().filter_map(step).collect()
 }

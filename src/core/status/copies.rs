@@ -30,7 +30,7 @@ use crate::{
         split::{are_split, split_pair},
     },
     world::{
-        blocker::Blocker, differences::may_be_from_guest, inactive_replicas::asleep, links::may_win,
+        blocker::Blocker, differences::may_be_from_guest, inactive_replicas::inactive, links::may_win,
         replica::Replica, view::View,
     },
 };
@@ -214,7 +214,7 @@ fn differ(view: &View, assignment: &Assignment, about: &str) -> Option<Problem> 
 /// A box is given up, and its copy is not made anew all the same.
 fn waited_for(view: &View, assignment: &Assignment, about: &str) -> Option<String> {
     let world = view.world();
-    let mut given_up = Replica::copies(&world, assignment).filter(|copy| world.is_given_up(copy.on));
+    let mut given_up = Replica::copies(&world, assignment).filter(|copy| world.is_evicted(copy.on));
     given_up.find_map(|copy| {
         let name = copy.on;
         let undecided =
@@ -330,8 +330,8 @@ fn sentence(view: &View, assignment: Option<&Assignment>, about: &str, state: &S
              restore the volume from a backup"
         )),
         State::Stopped(why) => {
-            if let Some(asleep) = assignment.and_then(|assignment| sleeping(view, assignment)) {
-                return Some(format!("{about}: stopped: {why}; a copy exists but is inactive: {asleep}"));
+            if let Some(inactive) = assignment.and_then(|assignment| sleeping(view, assignment)) {
+                return Some(format!("{about}: stopped: {why}; a copy exists but is inactive: {inactive}"));
             }
             if view.is_early {
                 return Some(format!("{about}: stopped: {why}; {EARLY}"));
@@ -523,6 +523,6 @@ fn split(view: &View, assignment: &Assignment, about: &str) -> Option<String> {
 
 /// Why copies are not up whose disks are there, with what mends that.
 pub(super) fn sleeping(view: &View, assignment: &Assignment) -> Option<String> {
-    let all: Vec<_> = asleep(&view.world(), assignment, None).into_iter().map(|(_, why)| why).collect();
+    let all: Vec<_> = inactive(&view.world(), assignment, None).into_iter().map(|(_, why)| why).collect();
     (!all.is_empty()).then(|| all.join("; "))
 }

@@ -336,8 +336,8 @@ fn what_follows(view: &View, member: &Member) -> String {
     let names: Vec<_> = stay.iter().map(|copy| copy.a.name()).collect();
     let but =
         if stay.is_empty() { String::new() } else { format!(" (except those of {})", names.join(", ")) };
-    match view.gives_up_s.get(name) {
-        _ if member.given_up && (removes || !anew.is_empty()) => format!(
+    match view.evicts_s.get(name) {
+        _ if member.evicted && (removes || !anew.is_empty()) => format!(
             "; its copies{but} are recreated on other boxes where there is space, and it deletes its old \
              copies when it is back"
         ),

@@ -17,7 +17,7 @@ use crate::{
     leader::{
         place::Wanted,
         replicas::check_tie_breaker,
-        snapshots::{is_going_back, is_to_grow, is_under_way},
+        snapshots::{is_rolling_back, is_to_grow, is_under_way},
         taken::clash,
     },
     world::{World, links::is_whole, replica::Replica, snapshots::lacks_link, view::View},
@@ -50,7 +50,7 @@ pub fn pending(view: &View, volume: &Volume) -> Vec<Pending> {
         (Pending::Size, size),
         (Pending::Move, moves),
         (Pending::Vote, vote),
-        (Pending::From, a.from.is_some() || is_going_back(volume)),
+        (Pending::From, a.from.is_some() || is_rolling_back(volume)),
         (Pending::Link, is_linking(view, volume, a)),
         (Pending::Filesystem, a.unformatted),
         (Pending::Serve, serving(view, volume).is_some_and(|it| !it.is_settled())),
@@ -111,7 +111,7 @@ fn is_linking(view: &View, volume: &Volume, a: &Assignment) -> bool {
 /// Whoever opens the volume on this box may get the data from before a rollback, or of the last volume with this name.
 pub(super) fn is_replaced(view: &View, leg: &Replica<'_>) -> bool {
     view.intent.volume_of(leg.a).is_some_and(|volume| {
-        is_going_back(volume)
+        is_rolling_back(volume)
             || leg.running().is_none()
             || view.linking.contains_key(&volume.id)
                 && (lacks_name(leg) || has_old_device(view, volume, leg.on))

@@ -39,7 +39,7 @@ fn forbidden(view: &View, volume: &Volume, a: &Assignment, lost: Option<&BoxName
     if beside.len() >= usize::from(view.intent.replicas_of(volume)) {
         return None;
     }
-    let active = view.intent.staying().filter(|member| member.duty == Duty::Active && !member.given_up);
+    let active = view.intent.staying().filter(|member| member.duty == Duty::Active && !member.evicted);
     let free = active.map(|member| &member.name).filter(|name| !a.replicas().any(|on| on == *name));
     let why = |name: &BoxName| match volume.place.boxes() {
         Some(named) if !named.contains(name) => Some(Cause::Place),
@@ -52,7 +52,7 @@ fn forbidden(view: &View, volume: &Volume, a: &Assignment, lost: Option<&BoxName
 fn kept(view: &View, volume: &Volume, a: &Assignment, about: &str) -> Option<String> {
     let world = view.world();
     let homeless = |on: &BoxName| view.current(on).is_some_and(|report| report.homeless.contains(&a.id));
-    let lost = a.replicas().find(|on| homeless(on) || world.is_given_up(on));
+    let lost = a.replicas().find(|on| homeless(on) || world.is_evicted(on));
     let cause = forbidden(view, volume, a, lost)?;
     let what = match lost {
         Some(on) if homeless(on) => format!("{on} has no disk for its copy"),

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use holdfast_model::{
-    intent::{Assignment, Back, Duty, Pool, Snapshot, SnapshotState, Volume},
+    intent::{Assignment, Duty, Pool, Rollback, Snapshot, SnapshotState, Volume},
     refusal::one_line,
     report::{Report, Vg},
     storage::fallback,
@@ -256,7 +256,7 @@ pub fn stayed(volume: &Volume) -> Option<String> {
 
 /// The cause of a failed rollback, and what to do.
 pub fn rollback_failure(volume: &Volume) -> Option<String> {
-    let Some(Back::Failed(why)) = volume.back.as_deref() else { return None };
+    let Some(Rollback::Failed(why)) = volume.rollback.as_deref() else { return None };
     Some(format!(
         "{}; write the snapshot's name into the volume's `from` file to retry the rollback, or \
          none to cancel it",

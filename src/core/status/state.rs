@@ -240,7 +240,7 @@ pub fn resource_state(view: &View, assignment: &Assignment, about: &str) -> Stat
     }
     let failed = || troubles.first().map(|(name, text)| State::Failed(format!("{name}: {}", one_line(text))));
     if !assignment.born || assignment.unformatted {
-        let lost = assignment.creator().filter(|on| view.world().is_given_up(on)).map(|on| {
+        let lost = assignment.creator().filter(|on| view.world().is_evicted(on)).map(|on| {
             State::Failed(format!(
                 "{on} was lost while creating it, and no other box can take over; bring {on} back, or remove \
                  the volume"

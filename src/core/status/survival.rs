@@ -52,7 +52,7 @@ pub(super) fn advice(view: &View) -> Vec<Problem> {
     let boxes = intent.members.keys().filter(|on| view.alive.contains(*on));
     let domains = by_domains(intent, &labels, boxes, []).domains();
 
-    let is_whole = intent.members.keys().all(|on| view.alive.contains(on) || view.world().is_given_up(on));
+    let is_whole = intent.members.keys().all(|on| view.alive.contains(on) || view.world().is_evicted(on));
     let outages =
         if is_whole && intent.members.len() > 2 { outages(view, drbd, &labels) } else { BTreeMap::new() };
     let stops = outages.iter().map(|(domain, outage)| sentence(view, drbd, *domain, outage));

@@ -66,7 +66,7 @@ impl Replica<'_> {
         self.is_dispensable() && (!may_ask || self.is_outvoted())
     }
 
-    /// What is on a box that is given up cannot be newer than the others' copies: without it there was a
+    /// What is on a box that is evicted cannot be newer than the others' copies: without it there was a
     /// majority, or there were votes. And all others are told now: a kernel that is not could make a majority
     /// of the old legs with this one when it is back. While a copy joins, a box that is not heard may have a
     /// majority of its own.
@@ -77,7 +77,7 @@ impl Replica<'_> {
             return false;
         };
         let is_known =
-            self.is_heard() || !rest.legs.values().any(|leg| leg.joins) && !self.may_count_given_up();
+            self.is_heard() || !rest.legs.values().any(|leg| leg.joins) && !self.may_count_evicted();
         let elected = if drbd.is_9() {
             rest.legs.len() > 1 && is_known
         } else {
@@ -107,13 +107,13 @@ impl Replica<'_> {
             && (was_empty && !has_role || link.and_then(Peer::disk) == Some(DiskState::Inconsistent))
     }
 
-    /// DRBD 9: another copy was given up and is not removed yet, and this box has not said that its kernel knows.
+    /// DRBD 9: another copy was evicted and is not removed yet, and this box has not said that its kernel knows.
     /// The two may have met and been written.
-    fn may_count_given_up(&self) -> bool {
+    fn may_count_evicted(&self) -> bool {
         let last = self.world.reports.get(self.on).and_then(|report| report.resource(&self.a.resource));
         let orders = self.world.intent.removals_of(&self.a.id).map(|(_, order)| order);
-        let mut given_up = orders.filter(|order| !order.is_linked() && order.leg.pool.is_some());
-        given_up.any(|order| {
+        let mut evicted = orders.filter(|order| !order.is_linked() && order.leg.pool.is_some());
+        evicted.any(|order| {
             order
                 .node_id_of_copy()
                 .is_some_and(|id| last.is_none_or(|resource| resource.peers.contains_key(&id)))

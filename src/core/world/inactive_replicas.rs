@@ -15,7 +15,7 @@ impl Replica<'_> {
     }
 
     /// Why the copy is not up or not seen, with what mends that. None: it is up, or its box or disk is away.
-    pub fn why_asleep(&self) -> Option<String> {
+    pub fn why_inactive(&self) -> Option<String> {
         let (on, disk) = (self.on, self.disk());
         let Some(report) = self.report() else {
             let hears =
@@ -57,7 +57,11 @@ impl Replica<'_> {
 }
 
 /// The boxes with such a copy, but for `but`, each with why.
-pub fn asleep<'a>(world: &World<'a>, a: &'a Assignment, but: Option<&BoxName>) -> Vec<(&'a BoxName, String)> {
+pub fn inactive<'a>(
+    world: &World<'a>,
+    a: &'a Assignment,
+    but: Option<&BoxName>,
+) -> Vec<(&'a BoxName, String)> {
     let others = Replica::copies(world, a).filter(|copy| Some(copy.on) != but);
-    others.filter_map(|copy| Some((copy.on, copy.why_asleep()?))).collect()
+    others.filter_map(|copy| Some((copy.on, copy.why_inactive()?))).collect()
 }

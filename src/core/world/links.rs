@@ -91,9 +91,8 @@ fn are_connected(there: Vec<Replica<'_>>, drbd: DrbdVersion) -> bool {
 fn may_miss(leg: &Replica<'_>) -> bool {
     let is_optional = || {
         let volume = leg.world.intent.volume_of(leg.a);
-        volume.is_some_and(|it| {
-            it.clients.contains(leg.on) || leg.leg.detached || leg.world.is_given_up(leg.on)
-        })
+        volume
+            .is_some_and(|it| it.clients.contains(leg.on) || leg.leg.detached || leg.world.is_evicted(leg.on))
     };
     let off = || !leg.is_heard() && !leg.runs_without_daemon();
     !leg.has_copy() && leg.a.replicas().count() > 1 && off() && is_optional()

@@ -37,7 +37,7 @@ impl Shown {
             alive: aliases.set(&view.alive),
             leader: view.leader.as_ref().map(|name| aliases.of_box(name)),
             removed: view.removed.as_ref().map(|text| aliases.text(text)),
-            gives_up_s: aliases.keys(&view.gives_up_s),
+            evicts_s: aliases.keys(&view.evicts_s),
             takeover: lines(&view.takeover),
             notes: lines(&view.notes),
             ..view.clone()

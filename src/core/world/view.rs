@@ -42,7 +42,7 @@ pub struct View {
     pub removed: Option<String>,
     /// When boxes that are away will have been for so long that the others do without them, in seconds since
     /// 1970.
-    pub gives_up_s: BTreeMap<BoxName, u64>,
+    pub evicts_s: BTreeMap<BoxName, u64>,
     /// What it means if this box takes the lead now, by an operator's order, in lines of which the first
     /// begins with its name; or one line `no: ` with the reason.
     pub takeover: Vec<String>,

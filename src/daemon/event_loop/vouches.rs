@@ -1,4 +1,4 @@
-//! The file that keeps this box's [vouches](holdfast_core::stale::witness) through a power cut, as JSON.
+//! The file that keeps this box's [vouches](holdfast_core::stale::vouching) through a power cut, as JSON.
 //!
 //! holdfast.service deletes it whenever the daemon ends, because the kernel then continues to vote unobserved. A daemon that was
 //! started in another way has no such file.

@@ -50,7 +50,7 @@ pub struct Cluster {
     /// Who is to lead while it can; None: whoever does.
     #[serde(default)]
     pub preferred: Option<BoxName>,
-    /// A box that has been away for so long is given up: its copies are made anew elsewhere. None: never.
+    /// A box that has been away for so long is evicted: its copies are made anew elsewhere. None: never.
     #[serde(default = "heal_after")]
     pub heal_after_s: Option<u64>,
     /// For so long a removed volume can be restored. 0: it is gone at once.
@@ -175,8 +175,8 @@ pub struct Member {
     #[serde(default, skip_serializing_if = "Duty::is_active")]
     pub duty: Duty,
     /// It has been away for so long that the others do without it, until it is heard again.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub given_up: bool,
+    #[serde(default, rename = "given_up", skip_serializing_if = "std::ops::Not::not")]
+    pub evicted: bool,
     /// The [`level`] that it last reported. None: a release before 0.4.0 stored it, and it has not reported since.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub level: Option<u32>,
@@ -194,7 +194,7 @@ pub struct Member {
 impl Member {
     /// A box that is to stay, and runs this version.
     pub fn new(name: BoxName, public_key: String, address: IpAddr) -> Self {
-        let (duty, given_up, labels) = (Duty::Active, false, Labels::default());
+        let (duty, evicted, labels) = (Duty::Active, false, Labels::default());
         Self {
             name,
             alias: None,
@@ -206,7 +206,7 @@ impl Member {
             leaving: false,
             new_key: false,
             duty,
-            given_up,
+            evicted,
             level: Some(level::CURRENT),
             labels,
             uses: BTreeMap::new(),
@@ -221,7 +221,7 @@ impl Member {
 
     /// What it has stays there.
     pub fn is_in_service(&self) -> bool {
-        self.duty != Duty::Drain && !self.given_up
+        self.duty != Duty::Drain && !self.evicted
     }
 }
 

@@ -190,7 +190,7 @@ impl Snapshot {
 /// How a volume goes back to one of its snapshots.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Back {
+pub enum Rollback {
     /// It will, once the snapshot of what is there now is ready.
     Waits {
         /// The snapshot that it goes back to.

@@ -9,7 +9,7 @@ use super::{
     cluster::{self, Member},
     fencing::Fencing,
     growth_history::Growth,
-    snapshot::{Back, LiveClone},
+    snapshot::{LiveClone, Rollback},
 };
 use crate::{
     backup,
@@ -66,8 +66,8 @@ pub struct Volume {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub was: Option<VolumeId>,
     /// It was asked to go back to a snapshot.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub back: Option<Box<Back>>,
+    #[serde(default, rename = "back", skip_serializing_if = "Option::is_none")]
+    pub rollback: Option<Box<Rollback>>,
     /// The secret its DRBD links share: 32 hexadecimal digits, made when the volume was made.
     #[serde(deserialize_with = "secret")]
     pub secret: String,
@@ -213,7 +213,7 @@ impl Volume {
     pub fn start_over(&self, id: &VolumeId) -> (Self, Self) {
         let (was, secret) = (Some(self.first_id().clone()), format!("{:.32}{id}", self.secret));
         let removed = Self { was: Some(id.clone()), properties: Properties::default(), ..self.clone() };
-        (Self { id: id.clone(), was, secret, back: None, ..self.clone() }, removed)
+        (Self { id: id.clone(), was, secret, rollback: None, ..self.clone() }, removed)
     }
 
     /// The same volume, undeployed, and without what only its copies could have.
@@ -247,7 +247,7 @@ impl Volume {
             name,
             id,
             was: None,
-            back: None,
+            rollback: None,
             secret,
             size: None,
             replicas: None,

@@ -1,4 +1,4 @@
-//! DRBD 9: what a box knows about the two copies of a volume. `core::stale::witness` maintains it.
+//! DRBD 9: what a box knows about the two copies of a volume. `core::stale::vouching` maintains it.
 
 use std::collections::BTreeSet;
 

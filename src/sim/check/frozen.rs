@@ -29,16 +29,16 @@ impl World {
         };
         let is_wiped = |on: &BoxName| self.check.wiped.contains(&(a.id.clone(), on.clone()));
         let is_last = || self.replicas(&a.id).all(|(on, lv)| on == at || !self.is_good(&a.id, lv.backing));
-        let is_given_up = |(_, record): (_, &Record)| {
+        let is_evicted = |(_, record): (_, &Record)| {
             let Record::Removal(it) = record else { return false };
             it.id == a.id && it.on == self.boxes[at].name && !it.is_linked()
         };
         if !a.is_meta()
             && a.replicas().any(is_wiped)
-            && self.check.durable.iter().any(is_given_up)
+            && self.check.durable.iter().any(is_evicted)
             && is_last()
         {
-            // It was given up, and then the copy that stayed was wiped. Only an operator takes it back.
+            // It was evicted, and then the copy that stayed was wiped. Only an operator takes it back.
             return false;
         }
         if !a.is_fenced() && a.replicas().count() == 2 {

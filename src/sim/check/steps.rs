@@ -273,7 +273,7 @@ impl World {
             let in_place = volumes(after).any(|v| v.id == l.id && v.in_place);
             let moves = ordered && (unheard || !nine || in_place) || weak && !nine;
             // Without the copy of one that is away for long there are fewer until another is made.
-            let given_up = |r: &Record| matches!(r, Record::Member(m) if m.name == l.on && m.given_up);
+            let given_up = |r: &Record| matches!(r, Record::Member(m) if m.name == l.on && m.evicted);
             let moves = moves || after.values().any(given_up) || a.goes_on_with().is_some();
             let wanted = if moves { 1 } else { replicas_wished(after, &l.id) };
             let left = a.replicas().count();

@@ -2,7 +2,7 @@
 
 #![allow(clippy::wildcard_enum_match_arm)] // most records and steps do not concern a check
 
-use holdfast_core::leader::snapshots::is_going_back;
+use holdfast_core::leader::snapshots::is_rolling_back;
 use holdfast_model::{
     backup::BackupWish,
     intent::{Change, Checking, Cluster, DiskWish, Member, Pool, Record, Stamp, Volume},
@@ -105,13 +105,13 @@ impl Checker {
                         || is_creating(old) && is_recreated(old, new)
                         || is_service_placed(old, new)
                         || is_role_returned(old, new)
-                        || is_going_back(old)
+                        || is_rolling_back(old)
                             && *new
                                 == Volume {
                                     id: new.id.clone(),
                                     was: new.was.clone(),
                                     secret: new.secret.clone(),
-                                    back: new.back.clone(),
+                                    rollback: new.rollback.clone(),
                                     aim: new.aim.clone(),
                                     aim_is_automatic: new.aim_is_automatic,
                                     ..old.clone()
@@ -125,7 +125,7 @@ impl Checker {
                     let renewed =
                         Member { public_key: new.public_key.clone(), new_key: false, ..old.clone() };
                     old.new_key && *new == renewed
-                        || *new == Member { given_up: new.given_up, level: new.level, ..old.clone() }
+                        || *new == Member { evicted: new.evicted, level: new.level, ..old.clone() }
                 }
                 Some(_) | None => false,
             },
@@ -139,10 +139,10 @@ impl Checker {
             },
             // It was there for longer, or one of its copies is gone; or it is what a volume had before it went back.
             Change::Put(Record::Trash(new)) => {
-                let goes_back = matches!(tip.get(&format!("volume/{}", new.volume.name)), Some(Record::Volume(v)) if is_going_back(v));
+                let rolls_back = matches!(tip.get(&format!("volume/{}", new.volume.name)), Some(Record::Volume(v)) if is_rolling_back(v));
                 let is_its = |v: &Volume| v.name == new.volume.name || is_dropped(&new.volume, &v.name);
                 let is_origin = |it: &Record| matches!(it, Record::Trash(old) if is_dropped(&new.volume, &old.volume.name));
-                goes_back
+                rolls_back
                     || new.unseen && tip.values().any(is_origin)
                     || volumes(tip).any(|v| is_creating(v) && is_its(v))
                     || tip.contains_key(&Record::Trash(new.clone()).key())

@@ -10,7 +10,7 @@ use holdfast_core::{
         replicas::{self, check_silence, check_tie_breaker, removal, take_leg},
         sync_turns::SyncTurns,
     },
-    stale::{lost_copies::LostCopies, missed_writes::Records, untrusted_votes::doubted, witness},
+    stale::{lost_copies::LostCopies, missed_writes::Records, untrusted_votes::doubted, vouching},
     world::view::View,
 };
 use holdfast_model::{
@@ -264,7 +264,7 @@ fn a_record_inherits_the_list_of_a_lost_copy() {
 #[test]
 fn nobody_vouches_for_a_copy_that_lost_its_disk() {
     let mut view = healthy("3 9", PAIR);
-    let vouched = |view: &View| witness::review(&leg(view, "box3"), None).unwrap().copies;
+    let vouched = |view: &View| vouching::review(&leg(view, "box3"), None).unwrap().copies;
     assert_eq!(vouched(&view), node_ids(&view, &["box1", "box2"]));
 
     list(&mut view, "box1", "box2");

@@ -5,7 +5,7 @@
 //! written after its wait or is the one from before a rollback, or if `health` is silent on a missed schedule.
 
 use holdfast_model::{
-    intent::{Back, Record, SnapshotState},
+    intent::{Record, Rollback, SnapshotState},
     values::size::Size,
 };
 
@@ -328,7 +328,7 @@ impl Script<'_> {
                 return Err(format!("snapshot {} was accepted, and has failed: {why}", s.name));
             }
             if let Record::Volume(volume) = record
-                && let Some(Back::Failed(why)) = volume.back.as_deref()
+                && let Some(Rollback::Failed(why)) = volume.rollback.as_deref()
             {
                 return Err(format!("the rollback of {} was accepted, and has failed: {why}", volume.name));
             }

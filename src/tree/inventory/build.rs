@@ -130,7 +130,7 @@ fn member(view: &View, scope: &Scope, member: &intent::Member) -> Member {
         drbd: report.and_then(|it| it.drbd_version).map(|version| version.to_string()),
         disks: scope.status(|| (names::DISKS.list)(view, &args).iter().map(named).collect()),
         pools: scope.status(|| vgs().map(|(pool, vg)| part(view, on, pool, vg)).collect()),
-        evicted: scope.socket(|| member.given_up),
+        evicted: scope.socket(|| member.evicted),
         labels: scope.socket(|| member.labels.clone()),
         properties: scope.socket(|| member.properties.clone()),
         uses: scope.socket(|| uses.collect()),

@@ -127,7 +127,7 @@ pub(super) fn check_growth(
         wanted.is_some_and(|wanted| !find_places(world, a, &wanted, 1).0.is_empty())
     };
     if let Some((name, _)) = legs.clone().find(|(name, _)| world.current(name).is_none())
-        && (fits(a) || world.is_given_up(name))
+        && (fits(a) || world.is_evicted(name))
         && !fits(later)
     {
         return refuse(

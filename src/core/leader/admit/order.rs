@@ -12,7 +12,7 @@ use holdfast_model::{
 
 use super::refuse;
 use crate::{
-    leader::snapshots::{is_going_back, may_leave},
+    leader::snapshots::{is_rolling_back, may_leave},
     world::World,
 };
 
@@ -33,7 +33,7 @@ pub(super) fn check(world: &World<'_>, wish: &Wish, txn: &Txn) -> Result<(), Ref
         return Ok(());
     }
     if let Wish::SetRole(name, on, true) = wish
-        && intent.volumes.get(name).is_some_and(is_going_back)
+        && intent.volumes.get(name).is_some_and(is_rolling_back)
     {
         return refuse(
             Errno::Busy,

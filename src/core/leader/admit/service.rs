@@ -16,7 +16,7 @@ use crate::{
     leader::{
         guests::can_migrate,
         services::{holder, is_to_be_left, migrates, new_run, with_role},
-        snapshots::is_going_back,
+        snapshots::is_rolling_back,
     },
     world::{World, replica::Replica, services::Obstacle},
 };
@@ -128,7 +128,7 @@ fn move_to(world: &World<'_>, volume: &Volume, to: &BoxName) -> Result<Run, Refu
         return Ok(run.clone());
     }
     let cannot = |errno, why: String| refuse(errno, format!("{name} cannot be served on \"{to}\": {why}"));
-    let Some(a) = world.intent.assignments.get(&volume.id).filter(|_| !is_going_back(volume)) else {
+    let Some(a) = world.intent.assignments.get(&volume.id).filter(|_| !is_rolling_back(volume)) else {
         return cannot(Errno::Busy, format!("the volume is not ready; holdfast wait {name}"));
     };
     let Some(leg) = Replica::of(world, a, to).filter(Replica::has_copy) else {

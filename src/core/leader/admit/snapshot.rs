@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use holdfast_model::{
     backup::is_own_snapshot,
     intent::{
-        Assignment, Back, Intent, Pool, PoolKind, Record, Round, Snapshot, SnapshotState, Txn, Volume,
+        Assignment, Intent, Pool, PoolKind, Record, Rollback, Round, Snapshot, SnapshotState, Txn, Volume,
         set::TOGETHER_MAX,
     },
     refusal::{Errno, Refusal},
@@ -27,7 +27,7 @@ use crate::{
     leader::{
         clones,
         rounds::in_turn,
-        snapshots::{Begin, begin, is_going_back, is_under_way, remove},
+        snapshots::{Begin, begin, is_rolling_back, is_under_way, remove},
     },
     world::{
         World,
@@ -103,7 +103,7 @@ pub(super) fn decide(
         }
         SnapWish::SetFrom(name, None) => {
             let old = find_volume(intent, name)?;
-            Ok(put_changed(Record::Volume, old, Volume { back: None, live_clone: None, ..old.clone() }))
+            Ok(put_changed(Record::Volume, old, Volume { rollback: None, live_clone: None, ..old.clone() }))
         }
         SnapWish::SetFrom(name, Some((of, snapshot))) => {
             set_from(world, me, name, (of, snapshot), &round, request)
@@ -124,8 +124,7 @@ fn set_from(
 ) -> Result<Txn, Refusal> {
     let intent = world.intent;
     let (volume, snapshot) = (find_volume(intent, name)?, find_ready(intent, of, snapshot)?);
-    let is_aim =
-        matches!(volume.back.as_deref(), Some(Back::Waits { to, .. }) if name == of && *to == snapshot.round);
+    let is_aim = matches!(volume.rollback.as_deref(), Some(Rollback::Waits { to, .. }) if name == of && *to == snapshot.round);
     let unborn = intent.assignments.get(&volume.id).and_then(|a| Some((a, intent.source_of(a)?)));
     let goes_on = |a: &Assignment| a.replicas().all(|on| lvs_on(world, snapshot, on).is_some());
     if is_aim || unborn.is_some_and(|(a, source)| source == snapshot && goes_on(a)) {
@@ -136,7 +135,7 @@ fn set_from(
         clones::replace(world, volume, snapshot, round, request.at_s, drbd)
             .map_err(|why| Refusal::new(Errno::Busy, why))
     } else if name == of && intent.is_deployed(volume) {
-        go_back(world, me, volume, snapshot, round, request)
+        roll_back(world, me, volume, snapshot, round, request)
     } else {
         make_clone(world, me, volume, snapshot)
     }
@@ -315,7 +314,7 @@ pub(super) fn check_may_grow(intent: &Intent, volume: &Volume) -> Result<(), Ref
     }
 }
 
-fn go_back(
+fn roll_back(
     world: &World<'_>,
     me: &BoxName,
     old: &Volume,
@@ -326,7 +325,7 @@ fn go_back(
     let (intent, name, at_s) = (world.intent, &old.name, request.at_s);
     let cannot =
         |errno, why: String| refuse(errno, format!("{name} cannot go back to \"{}\": {why}", to.name));
-    let a = intent.assignments.get(&old.id).filter(|_| !is_going_back(old));
+    let a = intent.assignments.get(&old.id).filter(|_| !is_rolling_back(old));
     let Some(a) = a else {
         return cannot(Errno::Busy, format!("another rollback is in progress; holdfast wait {name}"));
     };
@@ -371,8 +370,8 @@ fn go_back(
     let free = names.take(300).find(|name| intent.snapshot(old, name).is_none()).unwrap_or_default();
     match begin(world, old, &Begin { name: &SnapshotName::new(free)?, round, at_s, near: None }) {
         Ok(undo) => {
-            let back = Some(Back::Waits { to: to.round.clone(), after: round.clone() }.into());
-            Ok([in_turn(world, vec![undo]), put(Record::Volume(Volume { back, ..old.clone() }))].concat())
+            let rollback = Some(Rollback::Waits { to: to.round.clone(), after: round.clone() }.into());
+            Ok([in_turn(world, vec![undo]), put(Record::Volume(Volume { rollback, ..old.clone() }))].concat())
         }
         Err((errno, why)) => cannot(
             errno,

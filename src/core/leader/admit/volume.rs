@@ -96,7 +96,7 @@ pub(super) fn remove_copies(
     }
     // An evicted box is not waited for. If it does have the device open, it keeps its copy up until that is closed.
     let seen = || Replica::all(world, a).find(Replica::is_seen_in_use).map(|leg| leg.on);
-    if let Some(on) = opener(world, a, volume).filter(|on| !world.is_given_up(on)).or_else(seen) {
+    if let Some(on) = opener(world, a, volume).filter(|on| !world.is_evicted(on)).or_else(seen) {
         let evict = format!("if {on} is dead, rmdir again once it is evicted (see heal-after)");
         let text = match (world.drbd(on).is_some_and(DrbdVersion::is_9), &volume.primary) {
             (true, _) if seen().is_none() => {

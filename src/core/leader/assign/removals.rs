@@ -55,7 +55,7 @@ fn end_finished(world: &World<'_>, key: &str, removal: &Removal) -> Option<Chang
 ///
 /// Prevents: a box dies while its copy is being removed. The others keep counting its vote, and the volume never changes again.
 fn unlink_evicted(world: &World<'_>, _: &str, removal: &Removal) -> Option<Change> {
-    let is_evicted = removal.is_linked() && world.is_given_up(&removal.on);
+    let is_evicted = removal.is_linked() && world.is_evicted(&removal.on);
     let a = world.intent.assignments.get(&removal.id).filter(|_| is_evicted)?;
     Replica::new(world, a, &removal.on, &removal.leg).is_done_without().then(|| unlink(removal))?
 }

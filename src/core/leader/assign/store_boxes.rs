@@ -53,7 +53,7 @@ fn in_order(world: &World<'_>, a: &Assignment, usual: &Wanted<'_>, label: &Label
 /// With the best tie-breaker. A box that is away for a while still counts, so that its reboot moves no copy.
 fn fatal_domains(world: &World<'_>, label: &LabelName, copies: &[BoxName]) -> usize {
     let others = world.intent.staying().map(|it| &it.name).filter(|on| !copies.contains(on));
-    let voters = others.filter(|on| !world.is_given_up(on) && world.drbd(on).is_none_or(DrbdVersion::is_9));
+    let voters = others.filter(|on| !world.is_evicted(on) && world.drbd(on).is_none_or(DrbdVersion::is_9));
     let with = |voter| by_domains(world.intent, &[label], copies, voter).rate().fatal;
     voters.map(Some).chain([None]).map(with).min().unwrap_or_default()
 }

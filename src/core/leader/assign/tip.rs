@@ -90,7 +90,7 @@ pub(super) fn update_open(open: &mut BTreeSet<VolumeName>, world: &World<'_>, dr
 /// `assign_volume` changes nothing, whatever the boxes report, except for what [`update_open`] adds.
 fn is_decided(intent: &Intent, volume: &Volume, drbd: DrbdVersion) -> bool {
     let has_timer = volume.two_primaries_s > 0 || volume.wanted_service().is_some();
-    if has_timer || snapshots::is_going_back(volume) || volume.live_clone.is_some() {
+    if has_timer || snapshots::is_rolling_back(volume) || volume.live_clone.is_some() {
         return false;
     }
     if !intent.is_deployed(volume) {

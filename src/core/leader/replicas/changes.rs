@@ -121,7 +121,7 @@ impl Legs<'_> {
     /// Nobody waits for that box: it is evicted, or is away while its leg blocks a request. On DRBD 8.4 only the former
     /// counts, since it may have a frozen Primary.
     fn is_abandoned(&self, on: &BoxName) -> bool {
-        self.world.is_given_up(on)
+        self.world.is_evicted(on)
             || self.wanted.drbd.is_9() && !self.world.alive.contains(on) && self.blocks_request(on)
     }
 

@@ -34,7 +34,7 @@ fn is_allowed(copy: &Replica<'_>, wanted: &Wanted<'_>) -> bool {
     let is_wanted = wanted.only.is_none_or(|only| only.contains(on))
         && fits_zone(world.intent, wanted.zones, on, iter::empty())
         && leg.pool.as_ref() == Some(wanted.pool);
-    let box_stays = world.duty(on) != Duty::Drain && !world.is_leaving(on) && !world.is_given_up(on);
+    let box_stays = world.duty(on) != Duty::Drain && !world.is_leaving(on) && !world.is_evicted(on);
     is_wanted && box_stays && !copy.is_homeless()
 }
 

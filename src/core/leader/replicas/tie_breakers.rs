@@ -113,11 +113,7 @@ fn supports_silence(world: &World<'_>, a: &Assignment, on: &BoxName) -> bool {
 /// A leg exists only for its vote, on a box that is not evicted.
 fn has_tie_breaker(world: &World<'_>, a: &Assignment, clients: &Clients) -> bool {
     a.legs.iter().any(|(on, leg)| {
-        leg.pool.is_none()
-            && !leg.had_copy
-            && !leg.detached
-            && !clients.contains(on)
-            && !world.is_given_up(on)
+        leg.pool.is_none() && !leg.had_copy && !leg.detached && !clients.contains(on) && !world.is_evicted(on)
     })
 }
 

@@ -103,7 +103,7 @@ fn unless_empty(txn: Txn) -> Option<Txn> {
 fn check_creators(cx: &Context<'_>, tip: &Tip) -> Option<Txn> {
     let (world, drbd) = (cx.world_at(tip), cx.mine.drbd_version?);
     let is_lost = |on: &BoxName| {
-        world.is_given_up(on) || cx.silence.since_ms(on).is_some_and(|ms| cx.now_ms >= ms + CREATOR_AWAY_MS)
+        world.is_evicted(on) || cx.silence.since_ms(on).is_some_and(|ms| cx.now_ms >= ms + CREATOR_AWAY_MS)
     };
     tip.open_volumes().find_map(|it| recreate::without_lost_box(&world, it, is_lost, cx.now_s, drbd))
 }

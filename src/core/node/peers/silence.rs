@@ -1,4 +1,4 @@
-//! Members that are not heard: since when, and when they are given up.
+//! Members that are not heard: since when, and when they are evicted.
 
 use std::collections::BTreeMap;
 
@@ -9,9 +9,9 @@ use holdfast_model::{
 
 use crate::world::World;
 
-/// A box that is to be emptied and goes away is given up after that.
+/// A box that is to be emptied and goes away is evicted after that.
 const DRAIN_AWAY_S: u64 = 30;
-/// So long before a box is given up the other copies ask for votes (8.4): then all have them, and are healed
+/// So long before a box is evicted the other copies ask for votes (8.4): then all have them, and are healed
 /// in their order.
 const VOTES_MS: u64 = 3_000;
 
@@ -42,42 +42,47 @@ impl Silence {
         self.since.get(name).map(|(since_ms, _)| *since_ms)
     }
 
-    /// For the leader: members that have been away for long are given up, and are back when they are heard. Their
+    /// For the leader: members that have been away for long are evicted, and are back when they are heard. Their
     /// levels are recorded for the time when they are not.
     pub(in crate::node) fn updates(&self, world: &World<'_>, now_ms: u64) -> Txn {
         let update = |member: &Member| {
-            let given_up =
-                self.due_ms(world.intent, member).is_some_and(|due_ms| member.given_up || now_ms >= due_ms);
+            let evicted =
+                self.due_ms(world.intent, member).is_some_and(|due_ms| member.evicted || now_ms >= due_ms);
             let level = world.current(&member.name).map(|report| report.level).or(member.level);
-            ((given_up, level) != (member.given_up, member.level))
-                .then(|| Change::Put(Record::Member(Member { given_up, level, ..member.clone() })))
+            ((evicted, level) != (member.evicted, member.level))
+                .then(|| Change::Put(Record::Member(Member { evicted, level, ..member.clone() })))
         };
         world.intent.members.values().filter_map(update).collect()
     }
 
-    /// That box is given up, or will be in a moment.
-    pub(in crate::node) fn is_about_given_up(&self, world: &World<'_>, name: &BoxName, now_ms: u64) -> bool {
+    /// That box is evicted, or will be in a moment.
+    pub(in crate::node) fn is_about_to_be_evicted(
+        &self,
+        world: &World<'_>,
+        name: &BoxName,
+        now_ms: u64,
+    ) -> bool {
         let due_ms = || self.due_ms(world.intent, world.intent.members.get(name)?);
-        world.is_given_up(name) || due_ms().is_some_and(|due_ms| now_ms + VOTES_MS >= due_ms)
+        world.is_evicted(name) || due_ms().is_some_and(|due_ms| now_ms + VOTES_MS >= due_ms)
     }
 
     fn due_ms(&self, intent: &Intent, member: &Member) -> Option<u64> {
-        let after_s = given_up_after_s(intent, member)?;
+        let after_s = evicted_after_s(intent, member)?;
         Some(self.since_ms(&member.name)?.saturating_add(after_s.saturating_mul(1_000)))
     }
 
     /// For who looks at it: when that will be, as this box counts.
-    pub(in crate::node) fn gives_up_s(&self, intent: &Intent) -> BTreeMap<BoxName, u64> {
+    pub(in crate::node) fn evicts_s(&self, intent: &Intent) -> BTreeMap<BoxName, u64> {
         let due = self.since.iter().filter_map(|(name, (_, since_s))| {
-            let after_s = given_up_after_s(intent, intent.members.get(name)?)?;
+            let after_s = evicted_after_s(intent, intent.members.get(name)?)?;
             Some((name.clone(), since_s.saturating_add(after_s)))
         });
         due.collect()
     }
 }
 
-/// For how long a member is waited for that is not heard; None: it is not given up.
-fn given_up_after_s(intent: &Intent, member: &Member) -> Option<u64> {
+/// For how long a member is waited for that is not heard; None: it is not evicted.
+fn evicted_after_s(intent: &Intent, member: &Member) -> Option<u64> {
     match member.duty {
         Duty::Active => intent.cluster.as_ref()?.heal_after_s,
         Duty::Drain => Some(DRAIN_AWAY_S),

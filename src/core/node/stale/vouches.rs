@@ -1,4 +1,4 @@
-//! Feeds [`witness`], stores its records, and reports those that a copy waits for.
+//! Feeds [`vouching`], stores its records, and reports those that a copy waits for.
 
 use holdfast_model::{
     drbd::Resource,
@@ -10,26 +10,26 @@ use holdfast_model::{
 
 use crate::{
     node::{Node, Output},
-    stale::witness,
+    stale::vouching,
     world::replica::Replica,
 };
 
 impl Node {
     /// Restores the records from before a power cut.
     pub fn remember_vouches(&mut self, records: Vouches) {
-        self.work.stale.witness.records = records;
+        self.work.stale.vouching.records = records;
     }
 
     /// Runs after each input, so no state of the kernel is skipped.
     pub(super) fn review_vouches(&mut self) {
         let mut changed = false;
-        for name in std::mem::take(&mut self.work.stale.witness.due) {
+        for name in std::mem::take(&mut self.work.stale.vouching.due) {
             let own = self.intent.assignment_of(&name).and_then(|a| Replica::of(&self.world(), a, &self.me));
-            let old = self.work.stale.witness.records.get(&name);
-            let new = own.and_then(|own| witness::review(&own, old));
-            let told = new.clone().filter(|_| own.as_ref().is_some_and(witness::is_awaited));
+            let old = self.work.stale.vouching.records.get(&name);
+            let new = own.and_then(|own| vouching::review(&own, old));
+            let told = new.clone().filter(|_| own.as_ref().is_some_and(vouching::is_awaited));
             if new.as_ref() != old {
-                self.work.stale.witness.records.set(name.clone(), new);
+                self.work.stale.vouching.records.set(name.clone(), new);
                 changed = true;
             }
             if told.as_ref() != self.mine().vouches.get(&name) {
@@ -45,20 +45,20 @@ impl Node {
     /// A box is gone, or any assignment may have changed.
     pub(in crate::node) fn review_all_vouches(&mut self) {
         let up = self.reports[&self.me].drbd.known().into_iter().flat_map(Shared::keys);
-        let witness = &mut self.work.stale.witness;
-        witness.due.extend(up.chain(witness.records.keys()).cloned());
+        let vouching = &mut self.work.stale.vouching;
+        vouching.due.extend(up.chain(vouching.records.keys()).cloned());
     }
 
     /// DRBD's events have ended or begun. Whatever was or is up may have changed unseen.
     pub(in crate::node) fn void_vouches(&mut self, now: &Known<Shared<String, Resource>>) {
         let up = [&self.reports[&self.me].drbd, now].into_iter().filter_map(Known::known);
-        let witness = &mut self.work.stale.witness;
-        let before = witness.records.len();
+        let vouching = &mut self.work.stale.vouching;
+        let before = vouching.records.len();
         for name in up.flat_map(Shared::keys) {
-            witness.records.remove(name);
-            witness.due.insert(name.clone());
+            vouching.records.remove(name);
+            vouching.due.insert(name.clone());
         }
-        if witness.records.len() < before {
+        if vouching.records.len() < before {
             self.keep_vouches();
         }
     }
@@ -70,7 +70,7 @@ impl Node {
         else {
             return self.review_all_vouches();
         };
-        let due = &mut self.work.stale.witness.due;
+        let due = &mut self.work.stale.vouching.due;
         due.extend(changed(&old.drbd, &new.drbd).into_iter().chain(changed(&old.conf, &new.conf)));
     }
 
@@ -81,11 +81,11 @@ impl Node {
             Change::Put(_) => None,
             Change::Delete(key) => self.intent.removals.get(key).map(|order| order.resource.clone()),
         });
-        self.work.stale.witness.due.extend(resources);
+        self.work.stale.vouching.due.extend(resources);
     }
 
     fn keep_vouches(&mut self) {
-        self.out.push(Output::KeepVouches(self.work.stale.witness.records.clone()));
+        self.out.push(Output::KeepVouches(self.work.stale.vouching.records.clone()));
     }
 }
 

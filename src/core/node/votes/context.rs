@@ -138,7 +138,7 @@ impl Context<'_> {
         let resource = self.mine.resource(&a.resource);
         let resource = resource.filter(|r| r.device().is_none_or(|d| d.minor == a.minor));
         let is_ahead = a.is_meta() && self.holds_commits;
-        let is_left = self.silence.is_about_given_up(&self.world, other, self.now_ms);
+        let is_left = self.silence.is_about_to_be_evicted(&self.world, other, self.now_ms);
         Some(OwnCopy { other, resource, is_left, is_ahead })
     }
 

@@ -75,7 +75,7 @@ fn is_sync_source(own: &Own<'_>, resource: &Resource, removal: &Removal) -> bool
 ///
 /// Prevents: an evicted box returns, attaches its copy, and is made a tie-breaker. DRBD compares that copy with no other,
 /// so `adjust` never detaches it, and it stays UpToDate with stale data.
-pub(in crate::plan) fn drop_given_up_copy(own: &Own<'_>) -> Option<Next> {
+pub(in crate::plan) fn drop_evicted_copy(own: &Own<'_>) -> Option<Next> {
     let Own { here, a, leg, .. } = *own;
     let resource = own.resource.filter(|_| leg.pool.is_none() && !needs_new_file(own))?;
     let has_idle_copy = resource.role == Role::Secondary && resource.disk() == Some(DiskState::UpToDate);

@@ -5,7 +5,7 @@ use holdfast_model::step::Step;
 
 use crate::{
     plan::{here::Own, waits::Next},
-    stale::witness,
+    stale::vouching,
 };
 
 /// An unused copy without an UpToDate peer drops its quorum if a diskless leg reports that an unreachable Primary
@@ -20,7 +20,7 @@ pub(in crate::plan) fn give_up_tie(own: &Own<'_>) -> Option<Next> {
         .then(|| Next::Do(vec![Step::DropQuorum { resource: own.name() }]))
 }
 
-/// One of two copies that reaches only diskless boxes regains its quorum if they [prove](witness) it current, and there is
+/// One of two copies that reaches only diskless boxes regains its quorum if they [prove](vouching) it current, and there is
 /// a leader. Never under a Primary: one that lost quorum may have skipped its new data generation (`make_new_current_uuid`
 /// in DRBD 9.3.3), and the other copy would then return without a resync.
 ///
@@ -28,5 +28,5 @@ pub(in crate::plan) fn give_up_tie(own: &Own<'_>) -> Option<Next> {
 pub(in crate::plan) fn regain(own: &Own<'_>) -> Option<Next> {
     own.own_running().filter(|(resource, _)| own.here.current && resource.is_stranded())?;
     own.file.filter(|file| file.crc == own.crc && file.adjusted && file.majority && !file.strict)?;
-    witness::is_proven(&own.replica()).then(|| Next::Do(vec![Step::RegainQuorum { resource: own.name() }]))
+    vouching::is_proven(&own.replica()).then(|| Next::Do(vec![Step::RegainQuorum { resource: own.name() }]))
 }

@@ -35,7 +35,7 @@ pub(super) fn is_redundant(
 /// For an evicted copy, which DRBD will never compare: all others are usable, and none needs it as a reserve or for its vote.
 fn is_replaced(here: &Here<'_>, a: &Assignment, removal: &Removal) -> bool {
     // 8.4: the target of a move stays assigned when its box is evicted.
-    let is_fallback = removal.reserve && !is_9(here) && a.replicas().any(|on| here.world.is_given_up(on));
+    let is_fallback = removal.reserve && !is_9(here) && a.replicas().any(|on| here.world.is_evicted(on));
     are_all_good_elsewhere(here, a)
         && !is_fallback
         && !removal.is_reserve_of(a)

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use holdfast_core::leader::snapshots::is_going_back;
+use holdfast_core::leader::snapshots::is_rolling_back;
 use holdfast_model::{
     drbd::bitmaps::Peers,
     intent::{Assignment, Fencing, Intent, Record, Stamp, Volume},
@@ -175,7 +175,7 @@ fn why_busy(volume: &Volume) -> Option<String> {
     if volume.wanted_service().is_some() {
         return Some(format!("{name} is served: echo none > /cluster/volumes/{name}/serve-on"));
     }
-    (is_going_back(volume) || volume.live_clone.is_some())
+    (is_rolling_back(volume) || volume.live_clone.is_some())
         .then(|| format!("{name} is being cloned or rolled back: holdfast wait {name}"))
 }
 

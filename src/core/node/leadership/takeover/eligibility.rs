@@ -16,7 +16,7 @@ use crate::{
     leader::replicas::leaving_copy,
     node::leadership::Context,
     world::{
-        inactive_replicas::asleep,
+        inactive_replicas::inactive,
         links::{can_win, may_win},
         replica::Replica,
     },
@@ -206,11 +206,11 @@ fn is_only_candidate<'a>(it: &Candidate<'a>) -> Option<Obstacle<'a>> {
     (!it.has_lost_copies && it.rivals().is_empty()).then_some(Obstacle::OnlyCandidate)
 }
 
-/// Another box is known to run, and may have the LV of its copy, but that is [not attached](asleep).
+/// Another box is known to run, and may have the LV of its copy, but that is [not attached](inactive).
 ///
 /// Prevents: that copy has the newest commits, and only fails to come up. The takeover discards it.
 fn has_inactive_copy<'a>(it: &Candidate<'a>) -> Option<Obstacle<'a>> {
-    let (on, why) = asleep(&it.cx.world, it.meta, Some(it.cx.me)).into_iter().next()?;
+    let (on, why) = inactive(&it.cx.world, it.meta, Some(it.cx.me)).into_iter().next()?;
     Some(Obstacle::InactiveCopy(on, why))
 }
 

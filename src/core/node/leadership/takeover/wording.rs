@@ -82,7 +82,7 @@ impl Candidate<'_> {
                 words(self.meta.replicas())
             ),
             Obstacle::CopyDown => {
-                let why = Replica::of(&self.cx.world, self.meta, me).and_then(|copy| copy.why_asleep());
+                let why = Replica::of(&self.cx.world, self.meta, me).and_then(|copy| copy.why_inactive());
                 let why = why.as_deref().unwrap_or("see health");
                 format!("{me}'s copy of the cluster store is down, or its state is unknown: {why}")
             }

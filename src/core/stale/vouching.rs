@@ -23,7 +23,7 @@ use crate::world::replica::Replica;
 
 /// This box's records.
 #[derive(Clone, Debug, Default)]
-pub struct Witness {
+pub struct Vouching {
     /// As last sent to the disk.
     pub records: Vouches,
     /// The resources of which something has changed since.
