@@ -3,7 +3,11 @@
 
 use holdfast_core::plan::{Part, here::Here};
 use holdfast_model::{
-    drbd::{ConnectionState, Device, DiskState, Peer, ReplicationState, Resource, Role, res_file::ConfFile},
+    drbd::{
+        ConnectionState, Device, DiskState, Peer, ReplicationState, Resource, Role,
+        dual_primary::{DualStep, primary_peers},
+        res_file::ConfFile,
+    },
     intent::{Assignment, Leg, Removal},
     report::{Lv, Report},
     step::{LvRef, SeedHow, Step},
@@ -162,7 +166,8 @@ fn orders_that_may_be_old_only_bring_up(case: &Case<'_>) -> Result<(), String> {
     case.each(|step| {
         let brings_up = match step {
             Step::Adjust { .. } | Step::ActivateLv { .. } | Step::RefreshLv { .. } => true,
-            Step::StrictQuorum { .. } => true,
+            // They follow the kernel and the file, and no order.
+            Step::StrictQuorum { .. } | Step::DualPrimary { act: DualStep::Fence(_), .. } => true,
             // It follows no order, and the copy comes up only after it.
             Step::EndAttach { .. } => {
                 case.report().resource(case.resource).and_then(|up| up.disk()) == Some(DiskState::Negotiating)
@@ -184,7 +189,8 @@ fn what_is_unknown_is_left_alone(case: &Case<'_>) -> Result<(), String> {
         let brings_up = matches!(step, Step::WriteConf { .. } | Step::Adjust { .. });
         let version =
             report.drbd_version.is_some() || !(brings_up || step.lv().is_some()) || is_removal(step);
-        let needs_no_lv = matches!(step, Step::StrictQuorum { .. });
+        let needs_no_lv =
+            matches!(step, Step::StrictQuorum { .. } | Step::DualPrimary { act: DualStep::Fence(_), .. });
         let known = rest
             && version
             && (vgs || needs_no_lv || brings_up && !diskful || is_about_the_kernel(step) && !diskful);
@@ -606,5 +612,7 @@ pub fn is_right(case: &Case<'_>) -> bool {
     let primary = resource.role == Role::Primary;
     let role = version.is_9() || told.is_none_or(|told| (told == Some(case.here.me)) == primary);
     let right = a.born && device.minor == a.minor && device.disk == disk;
+    let can_diverge = version.is_9() && primary && file.majority && a.replicas().count() > 1;
+    let file = ConfFile { fenced: if can_diverge { primary_peers(resource) } else { 0 }, ..file };
     right && lv_right && conf.get(&a.resource) == Some(&file) && links && large && role
 }

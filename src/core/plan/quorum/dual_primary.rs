@@ -66,7 +66,11 @@ pub(in crate::plan) fn switch_fencing(here: &Here<'_>, name: &str, steps: &mut V
     let file = here.report.conf.known().and_then(|files| files.get(name));
     let (Some(file), Some(resources)) = (file, here.report.drbd.known()) else { return };
     let resource = resources.get(name);
-    if resource.is_some_and(is_fenced) || here.report.drbd_version.is_none_or(|drbd| !drbd.is_9()) {
+    let minor = here.world.intent.assignment_of(name).map(|a| a.minor);
+    let is_anothers = |it: &Resource| minor.is_some_and(|minor| it.device_of(minor).is_none());
+    if resource.is_some_and(|it| is_fenced(it) || is_anothers(it))
+        || here.report.drbd_version.is_none_or(|drbd| !drbd.is_9())
+    {
         return;
     }
 
