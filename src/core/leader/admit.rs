@@ -204,7 +204,7 @@ pub fn check_level(intent: &Intent, wish: &Wish) -> Result<(), Refusal> {
     refuse(
         Errno::NotSupported,
         format!(
-            "this request is new in this release of holdfast, which {on} does not run yet: upgrade that box, or rmdir nodes/{on}"
+            "the request is new in this release of holdfast, which {on} does not run yet: upgrade that box, or rmdir nodes/{on}"
         ),
     )
 }
