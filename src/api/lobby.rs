@@ -8,7 +8,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use tokio::task::{AbortHandle, Id};
 
 /// For connections that have not made an authorised request yet.
@@ -56,7 +56,8 @@ impl Lobby {
 
     /// For each authorised request.
     pub fn admit(&self, task: Id) {
-        let take = |seats| seats.lock().extract_if(.., |seat| seat.task.id() == task).next();
+        let take =
+            |seats: &Mutex<Vec<Seat>>| seats.lock().extract_if(.., |seat| seat.task.id() == task).next();
         if let Some(seat) = take(&self.waiting).or_else(|| take(&self.admitted)) {
             add(&mut self.admitted.lock(), seat, ADMITTED);
         }

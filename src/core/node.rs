@@ -35,7 +35,6 @@ mod votes;
 mod voting;
 
 pub use input::{Facts, Input, Output};
-pub use leadership::{ROUND_MS, TIDY_EVERY_MS};
 pub use peers::outbox::Outbox;
 
 use std::{

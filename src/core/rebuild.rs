@@ -223,13 +223,7 @@ fn assignment(seen: &Seen, file: &Content, notes: &mut Vec<String>) -> Result<As
     let size = if file.resource == META_NAME { store_size } else { size_of(0, notes)? };
     let more = file.more.iter().map(|nr| Ok((*nr, size_of(*nr, notes)?))).collect::<Result<_, String>>()?;
     Ok(Assignment {
-        id: file.id.clone(),
-        resource: file.resource.clone(),
         called: file.called.clone(),
-        secret: file.secret.clone(),
-        minor: file.minor,
-        port: file.port,
-        size,
         more,
         pins,
         peers: file.peers,
@@ -237,24 +231,19 @@ fn assignment(seen: &Seen, file: &Content, notes: &mut Vec<String>) -> Result<As
         born: true,
         // What was voted is lost, too: boxes vote again once both copies are UpToDate.
         fencing: if file.asks { Fencing::Requested } else { Fencing::Off },
-        asks_count: 0,
         seed: legs.iter().find(|(_, leg)| leg.pool.is_some()).map(|(name, _)| name.clone()),
         legs,
-        gone: BTreeSet::new(),
-        left_out: BTreeMap::new(),
-        lives: 0,
-        block_bytes: 0,
-        exact_blocks: false,
         forced_blocks: file.forced_blocks,
         options: file.options.clone(),
         tuned: file.tuned.clone(),
-        two_primaries: false,
-        check: None,
-        from: None,
-        checksum_resync: false,
-        unformatted: false,
-        served: false,
-        pass: None,
+        ..Assignment::new(
+            file.id.clone(),
+            file.resource.clone(),
+            file.secret.clone(),
+            file.minor,
+            file.port,
+            size,
+        )
     })
 }
 

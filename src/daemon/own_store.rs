@@ -371,5 +371,4 @@ pub fn put_aside(state_dir: &Path) -> Result<Vec<PathBuf>, LocalError> {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
 mod tests;

@@ -724,5 +724,4 @@ fn late_at_attach(resource: &Resource) -> BTreeSet<u8> {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
 mod tests;

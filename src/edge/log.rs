@@ -104,7 +104,6 @@ pub fn start(debug: bool) {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
 

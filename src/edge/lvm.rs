@@ -478,7 +478,6 @@ fn lv_facts(lv: &report::Lv) -> Option<Lv> {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
 

@@ -13,7 +13,6 @@ mod pipes;
 mod programs;
 mod record;
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
 mod tests;
 
 use nix::{

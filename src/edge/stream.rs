@@ -262,7 +262,6 @@ impl<R: Read> Reader<R> {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
 

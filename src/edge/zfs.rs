@@ -414,5 +414,4 @@ fn dataset_of(link: &Path) -> Option<String> {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
 mod tests;

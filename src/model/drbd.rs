@@ -628,7 +628,6 @@ impl Default for PeerDevice {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
 

@@ -577,7 +577,6 @@ impl Intent {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
     use crate::drbd::numbers::META_NAME;

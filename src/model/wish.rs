@@ -20,7 +20,6 @@ use super::{
         labels::{Labels, Spread, Zones},
         names::{BoxName, DiskName, GroupName, PoolName, SnapshotName, UnixGroup, VolumeName},
         properties::{Owner, Properties},
-        schedule::Keep,
         sector_size::SectorSize,
         service::{Chap, Spec},
         size::Size,

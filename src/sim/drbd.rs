@@ -94,5 +94,4 @@ pub use kernels::Kernels;
 pub use types::{BackingId, BoxId, HelperCall, IoError, OpenError, ReplicaView, Spot, UseView, Version};
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
 mod tests;

@@ -4,7 +4,7 @@
 //! What must not go in: what is answered; that is the node's, as on a real box.
 
 use holdfast_core::node::Input;
-use holdfast_model::{drbd::fence::FenceCode, intent::Fencing};
+use holdfast_model::drbd::fence::FenceCode;
 
 use super::{
     drbd::{BoxId, HelperCall},
@@ -56,13 +56,11 @@ impl World {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
 mod tests {
-    use std::collections::BTreeSet;
 
     use holdfast_model::{
-        drbd::{ConnectionState, DiskState, DrbdVersion, Role, bitmaps::Peers, options::Options, res_file},
-        intent::{Assignment, Leg},
+        drbd::{ConnectionState, DiskState, DrbdVersion, Role, bitmaps::Peers, res_file},
+        intent::{Assignment, Fencing, Leg},
         step::{SeedHow, Step, StepClass},
         storage::lv,
         values::{
@@ -83,36 +81,17 @@ mod tests {
         let pool = PoolName::new("main").unwrap();
         let leg = |at: BoxId| Leg::new(at as u8, Some(pool.clone()), 1);
         let a = Assignment {
-            id: VolumeId::parse("0123456789abcdef").unwrap(),
-            resource: DB.to_owned(),
-            called: None,
-            secret: "0011".to_owned(),
-            minor: 1000,
-            port: 7000,
-            size: Size(1 << 30),
-            pins: Default::default(),
-            more: [].into(),
             born: true,
             fencing: Fencing::Voted,
-            asks_count: 0,
-            seed: None,
             legs: (0..2).map(|at| (world.boxes[at].name.clone(), leg(at))).collect(),
-            gone: BTreeSet::new(),
-            left_out: std::collections::BTreeMap::new(),
-            lives: 0,
-            block_bytes: 0,
-            exact_blocks: false,
-            forced_blocks: false,
-            options: Options::default(),
-            tuned: Options::default(),
-            peers: Peers::USUAL,
-            two_primaries: false,
-            check: None,
-            from: None,
-            checksum_resync: false,
-            unformatted: false,
-            served: false,
-            pass: None,
+            ..Assignment::new(
+                VolumeId::parse("0123456789abcdef").unwrap(),
+                DB.into(),
+                "0011".into(),
+                1000,
+                7000,
+                Size(1 << 30),
+            )
         };
         let members = (0..3).filter_map(|at| world.member(at)).map(|m| (m.name.clone(), m)).collect();
         let text = res_file::render(&a, &members, EIGHT);

@@ -209,7 +209,6 @@ pub fn place(view: &View, value: &str) -> Result<Place, Refusal> {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
 

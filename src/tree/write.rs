@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use holdfast_core::{status, world::view::View};
 use holdfast_model::{
     drbd::{bitmaps::Peers, numbers::DEVICES_MAX, options::Options},
-    intent::{Checking, Duty, GroupChange, Place},
+    intent::{Checking, Duty, Place},
     refusal::{Errno, Refusal, quote},
     storage::{claim_policy::Policy, disk::Disk, wipe::Wipe},
     util::hex,

@@ -5,7 +5,6 @@ use holdfast_model::{
     activity::{Activity, Hung, Sample},
     drbd::DiskState,
     intent::{Change, Record, Snapshot},
-    report::hold::Written,
     values::names::BoxName,
 };
 use holdfast_sim::{Command, Session};

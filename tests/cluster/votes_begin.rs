@@ -9,7 +9,6 @@ use std::{
 use holdfast_core::leader::assign::{Tip, assign};
 use holdfast_model::{
     drbd::{ConnectionState, DiskState, Peer, PeerDevice, Resource, Role, numbers::META_NAME},
-    intent::Assignment,
     report::{Known, Report},
     values::names::{BoxName, VolumeId},
 };

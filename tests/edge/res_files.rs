@@ -47,7 +47,7 @@ fn legs(diskful: u8, diskless: u8) -> BTreeMap<BoxName, Leg> {
 fn volume(legs: BTreeMap<BoxName, Leg>) -> Assignment {
     Assignment {
         born: true,
-        asks: true,
+        fencing: Fencing::Requested,
         seed: Some(box_name(1)),
         legs,
         ..Assignment::new(

@@ -131,11 +131,11 @@ fn id(random: &mut Random) -> VolumeId {
 }
 
 fn secret(random: &mut Random) -> String {
-    hex::encode(&random.bytes(16))
+    hex::encode(random.bytes(16))
 }
 
 fn key(random: &mut Random) -> String {
-    hex::encode(&random.bytes(32))
+    hex::encode(random.bytes(32))
 }
 
 fn size(random: &mut Random) -> Size {

@@ -92,7 +92,13 @@ fn handed_over(view: &View, on: &BoxName, name: &DiskName, pool: Option<PoolName
 fn granted(view: &View, wish: &Wish) -> Intent {
     let mut intent = Intent::clone(&view.intent);
     match wish {
-        Wish::ChangeVolume(name, change) => change.apply(intent.volumes.get_mut(name).unwrap()),
+        Wish::ChangeVolume(name, change) => {
+            let volume = intent.volumes.get_mut(name).unwrap();
+            change.apply(volume);
+            if volume.undeployed {
+                intent.assignments.remove(&volume.id);
+            }
+        }
         Wish::Backup(BackupWish::Plan(name, plan)) => {
             intent.groups.get_mut(name).unwrap().backup.clone_from(plan)
         }
@@ -267,9 +273,13 @@ fn a_value_is_refused_in_a_sentence_or_reads_back_and_changes_nothing_when_writt
         match tree::write(view, path, &value, 0) {
             Ok(wish) => {
                 assert!(matches!(kind, Kind::Wish | Kind::Secret), "{path} is {kind:?}");
-                reads_back(view, path, &wish);
                 taken += 1;
                 let request = Request { at_s: 0, seed: "5".repeat(64), wish };
+                if matches!(&request.wish, Wish::SetProperties(_, it) if it.unfit_key().is_some()) {
+                    assert_eq!(ask(view, &request), None, "a pair that no write could restore is refused");
+                } else {
+                    reads_back(view, path, &request.wish);
+                }
                 if let Some(intent) = ask(view, &request) {
                     let after = wanting(view, intent);
                     assert_eq!(ask(&after, &request).as_ref(), Some(&*after.intent), "the second time");

@@ -9,6 +9,7 @@ use holdfast_core::node::{Facts, Input, Node, Output};
 use holdfast_model::{
     drbd::{DiskState, DrbdVersion, numbers::META_NAME},
     intent::*,
+    level,
     message::Message,
     report::{Known, Report},
     values::names::*,
@@ -61,7 +62,7 @@ impl Cluster3 {
         let version = Some(DrbdVersion { major: 9, minor: 2, patch: 18 });
         let node = |(n, intent)| {
             let name = b(&format!("box{}", n + 1));
-            let report = Report { drbd_version: version, ..Report::default() };
+            let report = Report { drbd_version: version, level: level::CURRENT, ..Report::default() };
             (name.clone(), Node::new(name, intent, false, report, 0))
         };
         let mut new = Self {

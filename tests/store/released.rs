@@ -105,6 +105,11 @@ fn check_whole(old: &Value, new: Option<&Value>, about: &str) {
     match (old, new) {
         (_, None) => assert!(says_nothing, "{about} is lost: {old}"),
         (Value::Object(old), Some(Value::Object(new))) => {
+            // The one migration: a resource that is voted about asks for fencing, which the first releases could leave unset.
+            let mut old = old.clone();
+            if old.get("fenced") == Some(&Value::Bool(true)) {
+                old.insert("asks".to_owned(), Value::Bool(true));
+            }
             old.iter().for_each(|(key, value)| check_whole(value, new.get(key), &format!("{about}.{key}")));
         }
         (Value::Array(old), Some(Value::Array(new))) if old.len() == new.len() => {

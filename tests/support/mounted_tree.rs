@@ -198,6 +198,7 @@ fn grant(view: &mut View, wish: Wish) {
             Some(group) => intent.groups.get_mut(&group).unwrap().operators = who,
             None => intent.cluster.as_mut().unwrap().operators = who,
         }),
+        Wish::All(parts) => parts.into_iter().for_each(|part| grant(view, part)),
         Wish::SetRole(..)
         | Wish::Serve(..)
         | Wish::Backup(_)
@@ -231,7 +232,6 @@ fn grant(view: &mut View, wish: Wish) {
         | Wish::Join(..)
         | Wish::Snap(_)
         | Wish::SetProperties(..)
-        | Wish::All(_)
         | Wish::Unchanged(..)
         | Wish::SettingsUnchanged(_)
         | Wish::Bring(..)

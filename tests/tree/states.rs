@@ -10,7 +10,7 @@ use holdfast_core::{
 use holdfast_model::{
     drbd::{ConnectionState, DiskState, ReplicationState, Resource, Role},
     intent::Duty,
-    report::{Known, Lv, Waits},
+    report::{Known, Lv, TroubleKind, Waits},
     values::{names::BoxName, size::Size},
 };
 use world::{EIGHT, G, NINE, change_intent, change_report, change_resource};
@@ -79,7 +79,9 @@ fn each_kind_of_trouble_has_its_word() {
             born(v, false);
             trouble(v, "box2", "lvcreate: no room\n  try again\n");
         }),
-        ("wedged (box2: drbdadm down db)", |v| trouble(v, "box2", "wedged: drbdadm down db")),
+        ("wedged (box2: drbdadm down db)", |v| {
+            trouble_of(v, "box2", TroubleKind::Wedged, "wedged: drbdadm down db")
+        }),
         ("ready", |v| trouble(v, "box2", "lvcreate: no room")),
         ("degraded (box2 is away)", |v| away(v, "box2")),
         ("ready", |v| away(v, "box3")),
@@ -221,7 +223,11 @@ fn assigned(intent: &mut holdfast_model::intent::Intent) -> &mut holdfast_model:
 }
 
 fn trouble(view: &mut View, name: &str, text: &str) {
-    change_report(view, name, |r| drop(r.trouble.insert("volumes/db".to_owned(), text.to_owned())));
+    trouble_of(view, name, TroubleKind::Failed, text);
+}
+
+fn trouble_of(view: &mut View, name: &str, kind: TroubleKind, text: &str) {
+    change_report(view, name, |r| r.set_trouble("volumes/db", kind, text.to_owned()));
 }
 
 /// Both copies of `db` are on disks that are there, and nothing of it is in the kernel.

@@ -185,7 +185,7 @@ fn the_thousandth_volume_has_a_port_of_the_second_range() {
 fn a_target_of_an_older_version_only_gets_advice_to_read_all() {
     let mut view = cluster();
     let stored = Some(holdfast_model::backup::Plan::parse("to=/backup").unwrap().into());
-    std::sync::Arc::make_mut(&mut view.intent).groups.get_mut("default").unwrap().backup = stored;
+    Arc::make_mut(&mut view.intent).groups.get_mut("default").unwrap().backup = stored;
     write(&mut view, "groups/default/backup-secrets", "RESTIC_PASSWORD=hush", 1).unwrap();
     write(&mut view, "groups/default/backup", "to=/backup keep=365d", 1).unwrap();
     assert!(read(&view, "health").contains("add read-all=1y"));

@@ -1,4 +1,4 @@
-// The parts of the page, as functions of status.json (src/tree/document.rs) and events.
+// The parts of the page, as functions of status.json (src/tree/inventory.rs) and events.
 
 import { el, table } from "./dom.js";
 

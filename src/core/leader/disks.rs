@@ -189,7 +189,6 @@ fn is_order_over(wish: &DiskWish, disk: &Disk) -> bool {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
 mod tests {
     use std::collections::{BTreeMap, BTreeSet};
 

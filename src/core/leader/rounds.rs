@@ -21,6 +21,11 @@ use crate::world::{
     snapshots::{lacks_link, lvs_on},
 };
 
+/// A round may take so long beside its pause: dirty pages are written before it.
+pub const ROUND_MS: u64 = 120_000;
+/// So often the leader checks those snapshots for which only a new look at LVM shows a change.
+pub const TIDY_EVERY_MS: u64 = 60_000;
+
 /// A round whose turn it is waits so long for links that are being made. A second attempt always does, since DRBD
 /// may not have noticed the fault yet.
 const SETTLE_MS: u64 = 20_000;

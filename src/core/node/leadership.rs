@@ -11,7 +11,6 @@ mod timers;
 
 pub(super) use commits::Pending;
 pub(super) use context::{Context, MetaVote};
-pub use timers::snapshots::{ROUND_MS, TIDY_EVERY_MS};
 
 use std::{
     collections::{BTreeMap, VecDeque},

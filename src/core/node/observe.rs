@@ -458,7 +458,6 @@ fn put_counters(resource: &mut Resource, counters: &BTreeMap<u32, Counters>) -> 
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
 mod tests {
     use holdfast_model::{
         drbd::Device,

@@ -107,7 +107,6 @@ fn is_cut_off(old: Option<&Resource>, new: Option<&Resource>) -> bool {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
 mod tests {
     use holdfast_model::drbd::ConnectionState;
 

@@ -259,7 +259,7 @@ mod tests {
 
     #[test]
     fn the_manual_has_each_reason_in_order() {
-        let manual = std::fs::read_to_string("docs/troubleshooting.md").unwrap_or_default();
+        let manual = include_str!("../../../docs/troubleshooting.md");
         let rows = manual.lines().skip_while(|line| !line.starts_with("| `waits for` |")).skip(2);
         let rows = rows.take_while(|line| line.starts_with("| `"));
         let said: Vec<_> = rows.filter_map(|line| line.split('`').nth(1)).map(str::to_owned).collect();

@@ -265,7 +265,6 @@ fn is_complete(resource: &Resource) -> bool {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
 pub(crate) mod tests {
     use holdfast_model::drbd::{ConnectionState, Device, Peer, PeerDevice, ReplicationState};
 

@@ -26,7 +26,7 @@ use holdfast_edge::{
     },
 };
 use holdfast_model::drbd::numbers::META_MINOR;
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 
 use super::event::Event;
 
@@ -188,7 +188,6 @@ fn give_back(mount: &Meta, stuck: bool) {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
 mod tests {
     use holdfast_edge::store::write_export;
 

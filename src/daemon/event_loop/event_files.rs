@@ -4,7 +4,7 @@
 use std::{
     fs::{self, File},
     io::{self, Write},
-    path::{Path, PathBuf},
+    path::PathBuf,
 };
 
 use holdfast_core::monitor::Monitor;
@@ -49,13 +49,11 @@ impl EventFiles {
             .filter(|bytes| *bytes < REWRITE_AFTER_BYTES);
         match appended {
             Some(_) => write(File::options().append(true).open(path)?, &new)?,
-            None => replace::durably(&path, &text_after(0), replace::PUBLIC)?,
+            None => replace::durably(&path, text_after(0), replace::PUBLIC)?,
         }
         if new.lines().filter_map(Event::parse).any(|event| matches!(event.kind, "problem" | "cleared")) {
-            replace(
-                &self.dir.join(PROBLEMS),
-                &serde_json::to_string(&Vec::from_iter(monitor.open_problems()))?,
-            )?;
+            let problems = serde_json::to_string(&Vec::from_iter(monitor.open_problems()))?;
+            replace::durably(&self.dir.join(PROBLEMS), problems, replace::PUBLIC)?;
         }
         (self.saved, self.appended_bytes) = (*newest, Some(appended.unwrap_or(0)));
         Ok(())

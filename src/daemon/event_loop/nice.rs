@@ -23,7 +23,6 @@ fn nice_offset(priority: Priority) -> i32 {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
 mod tests {
     use std::{process::Command, thread};
 

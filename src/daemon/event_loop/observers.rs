@@ -145,7 +145,6 @@ fn unknown(source: Source) -> Facts {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
 mod tests {
     use std::sync::mpsc::Receiver;
 

@@ -55,7 +55,6 @@ impl TooOld {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
 mod tests {
     use holdfast_model::{
         intent::{Member, Record},

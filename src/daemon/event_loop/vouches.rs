@@ -48,7 +48,6 @@ fn write(path: &Path, records: &Vouches) -> io::Result<()> {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
 mod tests {
     use holdfast_model::report::vouch::Vouch;
 

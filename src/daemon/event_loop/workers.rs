@@ -122,7 +122,6 @@ fn work(host: &dyn Host, job: &Job, monitor: &Notes) -> Option<(Step, StepError)
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
 mod tests {
     use holdfast_model::{
         drbd::numbers::META_NAME,

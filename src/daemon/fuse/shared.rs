@@ -13,7 +13,7 @@ use fuser::{FileAttr, FileType, INodeNo, PollNotifier, Request};
 use holdfast_core::world::view::View;
 use holdfast_model::values::names::UnixGroup;
 use holdfast_tree::{self as tree, Kind, Role};
-use parking_lot::{Mutex, MutexGuard, RwLock};
+use parking_lot::{Mutex, RwLock};
 
 use super::{
     handles::{Handles, OpenFile},

@@ -5,9 +5,9 @@ use std::{
     collections::BTreeMap,
     fmt,
     fs::{self, DirBuilder, File},
-    io::{self, Write},
+    io,
     net::IpAddr,
-    os::unix::fs::{DirBuilderExt, OpenOptionsExt},
+    os::unix::fs::DirBuilderExt,
     path::{Path, PathBuf},
     time::Duration,
 };

@@ -15,7 +15,7 @@ use std::{
 
 use holdfast_model::service::{Config, Phase};
 use nix::sys::signal::{Signal, kill};
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 
 use self::virsh::{Domain, DomainState};
 use super::{

@@ -10,7 +10,7 @@ use std::{
 };
 
 use holdfast_core::world::view::View;
-use parking_lot::{Condvar, Mutex, MutexGuard};
+use parking_lot::{Condvar, Mutex};
 
 /// What a look costs besides rendering: system calls, and the API's own work.
 const OVERHEAD: Duration = Duration::from_micros(250);

@@ -32,7 +32,7 @@ use holdfast_model::{
     storage::disk::{Disk, Evidence, Opinion, PvOf, Standing, is_foreign_pv, standing, unfit},
     values::names::{DiskIdent, DiskName},
 };
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 
 use super::{blkid, residue};
 use crate::{
@@ -296,7 +296,6 @@ pub fn one(device: &str, ident: &DiskIdent) -> Result<Record, StepError> {
 const PV: &str = "LVM2_member";
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
 mod tests {
     use std::{fs, process::Command};
 

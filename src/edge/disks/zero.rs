@@ -164,7 +164,6 @@ fn samples_are_zero(file: &mut File, size_bytes: u64) -> io::Result<bool> {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
 

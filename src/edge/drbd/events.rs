@@ -10,7 +10,6 @@
 mod model;
 mod stream;
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
 mod tests;
 
 pub use model::Model;

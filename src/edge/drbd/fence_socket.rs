@@ -218,7 +218,6 @@ fn ask_unbounded(path: &Path, line: &str) -> Result<FenceCode, String> {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
 

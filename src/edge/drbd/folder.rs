@@ -65,7 +65,6 @@ impl<T: Copy> FolderCache<T> {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
 mod tests {
     use std::cell::Cell;
 

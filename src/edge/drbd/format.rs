@@ -76,7 +76,6 @@ fn format(programs: &Programs, device: &str, filesystem: &Filesystem) -> Result<
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
 mod tests {
     use std::fs;
 

@@ -21,7 +21,7 @@ use holdfast_model::{
     report::hold::{Held, Pause, WrittenResources},
     step::{StepError, errors::refused},
 };
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 
 use super::{DEADLINE, Drbd};
 use crate::{outcome::system_error, run::Programs};

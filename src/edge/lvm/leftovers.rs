@@ -158,7 +158,6 @@ fn held(left: &[Mapping]) -> StepError {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
 mod tests {
     use std::os::unix::fs::symlink;
 

@@ -451,5 +451,4 @@ fn number<T: std::str::FromStr>(field: &str, text: &str) -> Result<T, String> {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
 mod tests;

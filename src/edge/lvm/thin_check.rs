@@ -272,7 +272,6 @@ fn half_active(site: &Site) -> StepError {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
 mod tests {
     use std::process::Command;
 

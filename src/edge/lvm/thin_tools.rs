@@ -190,7 +190,6 @@ fn read_delta(xml: Lines<'_>, with_same: bool) -> Option<Vec<Extent>> {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
 

@@ -43,7 +43,6 @@ fn arrives(address: SocketAddr, bytes: usize) -> Option<bool> {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
 

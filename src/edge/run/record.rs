@@ -322,5 +322,4 @@ impl Recording {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
 mod tests;

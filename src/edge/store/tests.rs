@@ -1,5 +1,3 @@
-#![allow(clippy::unwrap_used)]
-
 use std::{
     fs::{self, File},
     path::{Path, PathBuf},

@@ -124,7 +124,6 @@ fn discard(file: &File, range: &Range<u64>) -> io::Result<()> {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
 mod tests {
     use std::os::unix::fs::MetadataExt;
 

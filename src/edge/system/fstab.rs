@@ -6,7 +6,7 @@
 use std::{
     collections::BTreeMap,
     fs,
-    io::{self, Write},
+    io::{self},
     path::Path,
 };
 
@@ -162,7 +162,6 @@ fn tagged_volume(
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
 mod tests {
     use holdfast_model::report::mounts::Cause;
 

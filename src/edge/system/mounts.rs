@@ -209,7 +209,6 @@ fn begun_ms(pid_stat: &str, uptime: &str, now_ms: u64) -> Option<u64> {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
 

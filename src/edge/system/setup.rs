@@ -156,7 +156,6 @@ fn hides_drbd(said: &str, has_list: bool) -> bool {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
 mod tests {
     use holdfast_model::drbd::foreign::Foreign;
 

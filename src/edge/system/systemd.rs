@@ -68,7 +68,6 @@ fn send(to: &SocketAddr, text: &str) -> io::Result<()> {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
     use std::{sync::mpsc, thread};

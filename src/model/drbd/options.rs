@@ -312,7 +312,6 @@ impl From<String> for Options {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
 

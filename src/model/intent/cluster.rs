@@ -6,8 +6,6 @@ use serde::{Deserialize, Serialize};
 
 use super::growth_history::Growth;
 use crate::{
-    backup::{Plan, Secrets},
-    drbd::options::Options,
     level,
     storage::{
         backing::{Backing, Form},
@@ -18,10 +16,9 @@ use crate::{
     },
     values::{
         addresses::Addresses,
-        labels::{Labels, Spread},
-        names::{BoxName, DiskIdent, DiskName, GroupName, PoolName, UnixGroup},
+        labels::Labels,
+        names::{BoxName, DiskIdent, DiskName, PoolName, UnixGroup},
         properties::Properties,
-        schedule::Schedule,
     },
 };
 

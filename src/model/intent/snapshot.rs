@@ -58,7 +58,7 @@ pub struct Snapshot {
 
 /// Whether a snapshot's copies are identical. On DRBD 8.4 they differ by the writes that arrived while it was taken.
 ///
-/// Older versions take all boxes in `on` for identical. So a record of differing copies is stored with one box in
+/// Releases before 0.4.0 took all boxes in `on` for identical. So a record of differing copies is stored with one box in
 /// `on`, and the others in this field. In memory, `on` has all of them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Copies(Option<BTreeMap<BoxName, PoolName>>);

@@ -152,7 +152,6 @@ impl From<String> for Policy {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
 mod tests {
 
     use super::*;

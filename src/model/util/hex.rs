@@ -13,7 +13,6 @@ pub fn crc(text: &str) -> u32 {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
 

@@ -128,7 +128,6 @@ impl fmt::Display for Spread {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
 

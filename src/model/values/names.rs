@@ -256,7 +256,6 @@ impl fmt::Display for VolumeId {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
 

@@ -117,11 +117,6 @@ impl Keep {
         }
     }
 
-    /// Whether [`Keep::parse`] takes it.
-    pub fn suits_snapshots(&self) -> bool {
-        Self::parse(&self.to_string()).is_ok()
-    }
-
     /// The shortest span of which one is kept, in seconds, if one is taken more often: each then replaces the one before.
     pub fn replaces_within_s(&self, every_s: u64) -> Option<u64> {
         let spans =
@@ -163,7 +158,6 @@ impl fmt::Display for Keep {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
 

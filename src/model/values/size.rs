@@ -115,7 +115,6 @@ impl fmt::Display for Size {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
 

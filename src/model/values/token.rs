@@ -160,7 +160,6 @@ fn take_string(rest: &mut &[u8]) -> Option<String> {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
 

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use holdfast_model::{
     drbd::{
         ConnectionState, DiskState, DrbdVersion, PeerDevice, ReplicationState, Resource, Role,
-        bitmaps::Peers, options::Options, res_file,
+        bitmaps::Peers, res_file,
     },
     intent::{Assignment, Fencing, Leg, Member},
     step::{SeedHow, StepClass, StepError},
@@ -59,36 +59,17 @@ impl Lab {
     fn new(version: DrbdVersion, diskful: usize, diskless: usize) -> Self {
         let legs = (1..=diskful + diskless).map(|n| leg(n, n <= diskful)).collect();
         let a = Assignment {
-            id: VolumeId::parse("0123456789abcdef").unwrap(),
-            resource: DB.to_owned(),
-            called: None,
-            secret: "0011".to_owned(),
-            minor: 1000,
-            port: 7000,
-            size: Size(GIB),
-            pins: Default::default(),
-            more: BTreeMap::new(),
             born: true,
             fencing: Fencing::Requested,
-            asks_count: 0,
-            seed: None,
             legs,
-            gone: std::collections::BTreeSet::new(),
-            left_out: BTreeMap::new(),
-            lives: 0,
-            block_bytes: 0,
-            exact_blocks: false,
-            forced_blocks: false,
-            options: Options::default(),
-            tuned: Options::default(),
-            peers: Peers::USUAL,
-            two_primaries: false,
-            check: None,
-            from: None,
-            checksum_resync: false,
-            unformatted: false,
-            served: false,
-            pass: None,
+            ..Assignment::new(
+                VolumeId::parse("0123456789abcdef").unwrap(),
+                DB.into(),
+                "0011".into(),
+                1000,
+                7000,
+                Size(GIB),
+            )
         };
         let disks = BTreeMap::new();
         let mut lab = Lab { k: Kernels::new(version), version, a, disks, now: 0, fencing: false };

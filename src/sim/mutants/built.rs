@@ -1,5 +1,4 @@
 //! States that the model's kernels and leader never produce, or leave too quickly for a script: a healthy cluster, edited.
-#![allow(clippy::unwrap_used)]
 
 use std::{collections::BTreeSet, sync::Arc};
 

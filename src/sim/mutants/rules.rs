@@ -1,5 +1,4 @@
 //! Each named rule is switched off once, and a test has to notice.
-#![allow(clippy::unwrap_used)]
 
 use std::{collections::BTreeSet, fs, path::Path, sync::Arc};
 

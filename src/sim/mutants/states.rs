@@ -1,5 +1,4 @@
 //! Rules that no script needs, each in a [built](super::built) state. tests/rules.txt names these tests.
-#![allow(clippy::unwrap_used)]
 
 use std::{collections::BTreeSet, sync::Arc};
 

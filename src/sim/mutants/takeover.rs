@@ -1,5 +1,4 @@
 //! Obstacles to a takeover that no script meets. Each test edits the survivor of two boxes, which may take over otherwise.
-#![allow(clippy::unwrap_used)]
 
 use std::sync::Arc;
 

@@ -1,7 +1,7 @@
 //! The end of a run: the faults stop, and the cluster has to come to rest with all that it acknowledged.
 
 use holdfast_core::{
-    node::{ROUND_MS, TIDY_EVERY_MS},
+    leader::rounds::{ROUND_MS, TIDY_EVERY_MS},
     plan::waits::WaitsFor,
     status::{cause::Cause, problem::Code, problems},
     world::links::have_met,

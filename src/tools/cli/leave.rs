@@ -62,7 +62,6 @@ fn check_not_needed(local: &Local, drbd: Option<DrbdVersion>) -> Outcome {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
 mod tests {
     use holdfast_core::leader::assign::found_meta;
     use holdfast_daemon::own_store::Identity;

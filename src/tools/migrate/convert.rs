@@ -16,7 +16,7 @@ use holdfast_daemon::{
     own_store::{self, Local, LocalError},
 };
 use holdfast_edge::{
-    drbd::{Drbd, files, generation::JOURNAL},
+    drbd::{Drbd, generation::JOURNAL},
     replace,
     run::Programs,
     store::{db::Store, types::Records},
@@ -134,5 +134,4 @@ fn show(plan: &Plan) {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
 mod tests;

@@ -109,7 +109,6 @@ fn first_data(file: &mut File, start: u64, length: u64) -> io::Result<Option<u64
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
 mod tests {
     use std::{fs, os::unix::fs::FileExt};
 

@@ -146,7 +146,6 @@ fn wait(socket: &udev::MonitorSocket, stopped: &PipeReader, in_burst: bool) -> i
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
     use std::sync::mpsc;

@@ -276,7 +276,6 @@ fn for_each_line(from: impl Read, mut take: impl FnMut(Result<&str, String>)) ->
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
 mod tests {
     use std::sync::mpsc::{Receiver, channel};
 

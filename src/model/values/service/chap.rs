@@ -24,8 +24,7 @@ pub struct Chap {
 }
 
 impl Chap {
-    /// The user that `holdfast restore` sets, with a random password. Under a leader of an older version the export
-    /// can start with it, but no client can log in.
+    /// The user that `holdfast restore` sets, with a random password.
     pub const PLACEHOLDER: &str = "holdfast-not-restored";
 
     /// The real credentials have yet to be written.

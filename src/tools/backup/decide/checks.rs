@@ -60,7 +60,6 @@ pub(crate) fn due(plan: &Plan, state: &State, now_s: u64, is_requested: bool) ->
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
 

@@ -62,7 +62,6 @@ impl Retention<'_> {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
 mod tests {
     use super::{
         super::listing::tests::{backup, entry},

@@ -146,7 +146,6 @@ impl Facts<'_> {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
 mod tests {
     use holdfast_model::backup::snapshot_name;
     use serde_json::{Value, json};

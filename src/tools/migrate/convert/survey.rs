@@ -12,7 +12,7 @@ use std::{
 
 use holdfast_core::node::Facts;
 use holdfast_daemon::{host::Host, own_store::Local};
-use holdfast_edge::{drbd::files, replace};
+use holdfast_edge::replace;
 use holdfast_model::{
     intent::{Intent, Record},
     report::{Known, Source, Vg},

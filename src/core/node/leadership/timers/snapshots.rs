@@ -15,7 +15,7 @@ use super::{Context, unless_empty};
 use crate::{
     leader::{
         assign::Tip,
-        rounds::{next_rounds, retry_or_fail, start_late},
+        rounds::{ROUND_MS, TIDY_EVERY_MS, next_rounds, retry_or_fail, start_late},
         schedule,
         snapshots::keep,
     },
@@ -24,10 +24,6 @@ use crate::{
 
 /// The leader looks at schedules so often.
 const LOOK_EVERY_MS: u64 = 2_000;
-/// And so often at what needs a new look at LVM to have changed.
-pub const TIDY_EVERY_MS: u64 = 60_000;
-/// A round may take so long beside its pause: dirty pages are written before it.
-pub const ROUND_MS: u64 = 120_000;
 
 /// What the leader remembers between two looks at snapshots. A new one begins anew.
 #[derive(Debug, Default)]
