@@ -72,7 +72,7 @@ use event::Event;
 use exports::Exports;
 use monitor::{Note, Notes};
 use observers::Observers;
-use too_old::{TooOld, Verdict};
+use too_old::TooOld;
 use udev_debounce::UdevDebounce;
 use workers::Workers;
 
@@ -263,10 +263,9 @@ impl Daemon {
 
     fn take(&mut self, event: Event) {
         match event {
-            Event::Node(input) => match self.too_old.judge(&input) {
-                Verdict::Take => self.node_takes(input),
-                Verdict::Ignore => {}
-                Verdict::TurnAway(name) => {
+            Event::Node(input) => match self.too_old.pass(input) {
+                Ok(inputs) => inputs.into_iter().flatten().for_each(|input| self.node_takes(input)),
+                Err(name) => {
                     self.edges.links.turn_away(name.as_str(), &level::too_old(name.as_str()), too_old::PAUSE);
                 }
             },

@@ -1,8 +1,12 @@
 //! Keeps boxes of releases before the previous one away from the node.
 //!
-//! Their handshake is the same as ours. The level is in the report that follows the greeting on each link.
+//! Their handshake is the same as ours. The level is in the report that follows the greeting on each link, so that
+//! greeting waits for it: the node would follow a leader on its greeting alone.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use holdfast_core::node::Input;
 use holdfast_model::{intent::Intent, level, message::Message, values::names::BoxName};
@@ -10,41 +14,36 @@ use holdfast_model::{intent::Intent, level, message::Message, values::names::Box
 /// Such a box gets its next chance after this long, since it may have been upgraded.
 pub(super) const PAUSE: Duration = Duration::from_secs(15);
 
-/// What to do with an input.
-#[derive(Debug, PartialEq, Eq)]
-pub(super) enum Verdict {
-    Take,
-    /// It was on its way when its link was cut.
-    Ignore,
-    TurnAway(BoxName),
-}
-
 #[derive(Default)]
 pub(super) struct TooOld {
     /// Their last report had too low a level.
     boxes: BTreeSet<BoxName>,
-    /// Those whose link is not down yet.
-    closing: BTreeSet<BoxName>,
+    /// The links on which no acceptable report has come yet, each with the message that waits for one.
+    unproven: BTreeMap<BoxName, Option<Input>>,
 }
 
 impl TooOld {
-    pub(super) fn judge(&mut self, input: &Input) -> Verdict {
-        if let Input::LinkDown(name) = input {
-            self.closing.remove(name);
+    /// What the node may take now, in order.
+    ///
+    /// # Errors
+    /// The box that has to be turned away.
+    pub(super) fn pass(&mut self, input: Input) -> Result<[Option<Input>; 2], BoxName> {
+        if let Input::LinkUp(name) = &input {
+            self.unproven.insert(name.clone(), None);
         }
-        let Input::Message(from, message) = input else { return Verdict::Take };
-        if self.closing.contains(from) {
-            return Verdict::Ignore;
-        }
+        let Input::Message(from, message) = &input else { return Ok([None, Some(input)]) };
+        let Some(waiting) = self.unproven.get_mut(from) else { return Ok([None, Some(input)]) };
+        let Message::Report(report) = message else {
+            waiting.get_or_insert(input);
+            return Ok([None, None]);
+        };
 
-        let Message::Report(report) = message else { return Verdict::Take };
-        if report.level >= level::PREVIOUS {
-            self.boxes.remove(from);
-            return Verdict::Take;
+        if report.level < level::PREVIOUS {
+            self.boxes.insert(from.clone());
+            return Err(from.clone());
         }
-        self.boxes.insert(from.clone());
-        self.closing.insert(from.clone());
-        Verdict::TurnAway(from.clone())
+        self.boxes.remove(from);
+        Ok([self.unproven.remove(from).flatten(), Some(input)])
     }
 
     /// Lines for `health`, about those that are still members.
@@ -74,14 +73,16 @@ mod tests {
         let says = |message| Input::Message(name.clone(), message);
         let reports = |level| says(Message::Report(Report { level, ..Report::default() }.into()));
         let mut door = TooOld::default();
+        let mut link = |level| {
+            let inputs =
+                [Input::LinkUp(name.clone()), says(Message::Resigned), reports(level), says(Message::Recall)];
+            let passed = inputs.map(|input| door.pass(input).map(|all| all.iter().flatten().count()));
+            (passed, door.notes(&intent).concat())
+        };
 
-        assert_eq!(door.judge(&reports(level::PREVIOUS - 1)), Verdict::TurnAway(name.clone()));
-        assert_eq!(door.judge(&says(Message::Recall)), Verdict::Ignore);
-        assert_eq!(door.judge(&Input::LinkDown(name.clone())), Verdict::Take);
-        assert!(door.notes(&intent).concat().contains("upgrade all boxes to 0.4.0 first"));
-        assert_eq!(door.notes(&Intent::default()), [""; 0]);
-
-        assert_eq!(door.judge(&reports(level::PREVIOUS)), Verdict::Take);
-        assert_eq!(door.notes(&intent), [""; 0]);
+        let (passed, notes) = link(level::PREVIOUS - 1);
+        assert_eq!(passed, [Ok(1), Ok(0), Err(name.clone()), Ok(0)]);
+        assert!(notes.contains("upgrade all boxes to 0.4.0 first"), "{notes}");
+        assert_eq!(link(level::PREVIOUS), ([Ok(1), Ok(0), Ok(2), Ok(1)], String::new()));
     }
 }
