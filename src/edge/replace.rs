@@ -40,14 +40,13 @@ pub fn durably_after(
     }
 
     let new = write_beside(path, content.as_ref(), mode, 0)?;
-    new.as_file().sync_all()?;
     make_way()?;
     new.persist(path)?;
     File::open(path::absolute(path)?.with_file_name("."))?.sync_all()
 }
 
-/// For a file in `/run`: nothing is synced, and there may be several writers.
-pub fn in_memory(path: &Path, content: impl AsRef<[u8]>, mode: u32) -> io::Result<()> {
+/// For a path that may have several writers. A power cut may undo it, and may leave a temporary file.
+pub fn among_writers(path: &Path, content: impl AsRef<[u8]>, mode: u32) -> io::Result<()> {
     write_beside(path, content.as_ref(), mode, 6)?.persist(path)?;
     Ok(())
 }
@@ -60,6 +59,7 @@ fn write_beside(path: &Path, content: &[u8], mode: u32, random_letters: usize) -
         .permissions(Permissions::from_mode(mode))
         .tempfile_in(path.with_file_name("."))?;
     new.as_file_mut().write_all(content)?;
+    new.as_file().sync_all()?;
     Ok(new)
 }
 

@@ -104,7 +104,7 @@ impl Files {
 
     fn write(&self, name: &str, value: &impl Serialize) -> Result<(), String> {
         let text = serde_json::to_string(value).map_err(|error| self.failed(name, error))? + "\n";
-        replace::in_memory(&self.0.join(name), text, replace::PRIVATE)
+        replace::among_writers(&self.0.join(name), text, replace::PRIVATE)
             .map_err(|error| self.failed(name, error))
     }
 

@@ -174,7 +174,7 @@ fn save(file: &str, text: &str) -> io::Result<()> {
     }
     let file = fs::canonicalize(file).unwrap_or_else(|_| file.into());
     let kept = there.map(|there| there.permissions());
-    replace::durably(
+    replace::among_writers(
         &file,
         format!("{text}\n"),
         kept.as_ref().map_or(replace::PUBLIC, PermissionsExt::mode),
