@@ -278,7 +278,8 @@ record! {
         service: Option<Serving>,
         /// That service's kind of export, or else its first unit or its mount point.
         service_name: Option<String>,
-        /// The boxes that are known to have all that its service needs, whether or not they have a copy.
+        /// The boxes that are known to have all that its service needs, whether or not they have a copy. 0.4.0 lists none.
+        #[serde(default)]
         service_boxes: Vec<BoxName>,
         /// What a platform uses it for: `VM 100`, `claim NAMESPACE/NAME`, or its name in Incus. It is foreign text.
         consumer: Option<String>,

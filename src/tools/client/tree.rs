@@ -100,6 +100,11 @@ pub(crate) fn read(path: &Path) -> Result<String, Failure> {
 
 /// The tree, or a part of it, that is not there.
 pub(crate) fn unreadable(path: &Path, error: &io::Error) -> Failure {
+    // What is missing then is its typed form.
+    if error.kind() == io::ErrorKind::NotFound && path.is_file() {
+        return Failure::new("the daemon is older than this program: systemctl restart holdfast");
+    }
+
     let path = path.display();
     let sandbox = if Path::new(DEFAULT_MOUNT).exists() { "" } else { "; in a sandbox, add --mount DIR/BOX" };
     let why = drbd::module_version()

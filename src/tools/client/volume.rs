@@ -107,7 +107,7 @@ impl Volume<'_> {
     /// The same with a single attempt.
     pub(crate) fn ask_once(&self, request: impl FnOnce() -> io::Result<()>) -> Outcome {
         let refusal = self.tree.refusal_from_now(&format!("volumes/{}", self.name));
-        request().or_else(|error| match refusal()? {
+        request().or_else(|error| match refusal().ok().flatten() {
             Some(it) => Err(Failure { refused_for: it.line.kinds, ..Failure::new(it.line.text) }),
             None => fail(format!("{}: {error}", self.path("").display())),
         })
