@@ -3,7 +3,8 @@
 #
 #   build.sh resolve                 prints the release, the kernel and the kernel package's version
 #   build.sh base OUT KERNEL MORE    OUT/tree (the root file system, with the packages MORE, too), OUT/vmlinuz
-#   build.sh root TREE KERNEL OUT [DIR...]    OUT/root.erofs, with the modules and .deb files in each DIR; DRBD's replace the kernel's own
+#   build.sh root TREE KERNEL OUT [PATH...]   OUT/root.erofs, with the modules and .deb files in each folder, and with each file as
+#                                             drbd-utils' package. DRBD's modules replace the kernel's own
 #   build.sh initrd TREE KERNEL AGENT OUT     OUT, a cpio: busybox, the modules to reach the root, the agent
 #
 # The lab keys its cache with this file and its neighbours, so nothing in here may depend on the time or the place.
@@ -131,14 +132,15 @@ root() {
     tree=$base
     mkdir -p "$out"
     if [ $# -gt 0 ]; then
-        # Hard links: only the module tree is replaced, never written through.
         tree=$out/tree
         rm -rf "$tree"
-        cp -al "$base" "$tree"
-        rm -rf "$tree/usr/lib/modules"
-        cp -a "$base/usr/lib/modules" "$tree/usr/lib/modules"
+        cp -a "$base" "$tree"
         mkdir "$tree/usr/lib/modules/$kernel/updates"
         for folder; do
+            if [ -f "$folder" ]; then
+                "$here/install-package" "$tree" "$folder"
+                continue
+            fi
             [ ! -e "$folder/drbd.ko" ] || find "$tree/usr/lib/modules/$kernel/kernel" -name 'drbd*.ko*' -delete
             cp "$folder"/*.ko "$tree/usr/lib/modules/$kernel/updates/"
             for package in "$folder"/*.deb; do
@@ -147,6 +149,7 @@ root() {
             [ ! -e "$folder/zfs.ko" ] || chroot "$tree" systemctl -q enable zfs-load-module zfs-import-cache zfs-import.target zfs.target
         done
         for module in "$tree/usr/lib/modules/$kernel/updates"/*.ko; do
+            [ -e "$module" ] || continue
             magic=$(modinfo -F vermagic "$module")
             case $magic in
             "$kernel "*) ;;

@@ -70,6 +70,7 @@ install() {
     rm -rf "${work:?}"/*
     cp -a "$cache/$1/tree" "$work/tree"
     [ -z "${DRBD_MODULES:-}" ] || add_modules "$DRBD_MODULES"
+    [ -z "${DRBD_UTILS:-}" ] || must "$repo/vm-tests/image/install-package" "$work/tree" "$DRBD_UTILS"
     [ -n "${DEB:-}" ] || must make -s -C "$repo" deb >/dev/null
     said=$("$stock/image.sh" install "$work" "${DEB:-$(echo "$repo"/holdfast_*.deb)}" 2>&1) || fail "$said"
     exec 9>&-

@@ -8,6 +8,7 @@ use std::path::PathBuf;
 
 const ENVIRONMENT: &str = "\
 environment: DRBD_MODULES=DIR  DRBD 9 modules for the boxes instead of the kernel's own 8.4
+             DRBD_UTILS=FILE   a package of drbd-utils instead of Debian's
              ZFS_MODULES=DIR   ZFS's modules, and the .deb files of zfsutils-linux and its libraries
              LAB_PACKAGES=A,B  more of Debian's packages for the boxes
              LAB_MEMORY=MIB    of each box (512)

@@ -56,7 +56,7 @@ pub fn check_host() -> Result<()> {
     Ok(())
 }
 
-/// Builds what is missing. `modules`: folders with more modules, and packages that go with them.
+/// Builds what is missing. `modules`: folders with more modules and the packages that go with them, or drbd-utils' package.
 pub fn ensure(paths: &Paths, modules: &[PathBuf]) -> Result<Image> {
     let script = paths.build_script();
     let folder = script.parent().context("the build script is nowhere")?;

@@ -33,9 +33,15 @@ pub fn installation(paths: &Paths, daemon: Option<&Path>) -> Result<Vec<Installe
         files.push(Installed { from: daemon.into(), to, mode: 0o755 });
     }
     let units = ["service", "socket", "target", "timer", "mount", "path"];
-    for (folder, kinds, to) in
-        [("systemd", &units[..], "/etc/systemd/system"), ("udev-rules", &["rules"][..], "/etc/udev/rules.d")]
-    {
+    for (folder, kinds, to) in [
+        ("systemd", &units[..], "/etc/systemd/system"),
+        (
+            "systemd/drbd-graceful-disconnect.service.d",
+            &["conf"][..],
+            "/etc/systemd/system/drbd-graceful-disconnect.service.d",
+        ),
+        ("udev-rules", &["rules"][..], "/etc/udev/rules.d"),
+    ] {
         let Ok(entries) = fs::read_dir(paths.repo.join(folder)) else { continue };
         for entry in entries {
             let from = entry?.path();

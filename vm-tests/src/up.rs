@@ -39,7 +39,7 @@ pub struct Wish {
 pub fn build(paths: &Paths) -> Result<(Image, Machine, PathBuf)> {
     image::check_host()?;
     let _lock = lock(&paths.cache.join("lock"))?;
-    let modules: Vec<_> = [modules("drbd")?, modules("zfs")?].into_iter().flatten().collect();
+    let modules: Vec<_> = [modules("drbd")?, modules("zfs")?, utils()?].into_iter().flatten().collect();
     let image = image::ensure(paths, &modules)?;
     let initrd = image::ensure_initrd(paths, &image)?;
     let accel = accel::ensure(paths, &image.vmlinuz, &initrd)?;
@@ -60,6 +60,13 @@ fn modules(of: &str) -> Result<Option<PathBuf>> {
         bail!("{name}={}: there is no {of}.ko in it", folder.display());
     }
     Ok(Some(folder))
+}
+
+/// The package that DRBD_UTILS names.
+fn utils() -> Result<Option<PathBuf>> {
+    let Some(file) = env::var_os("DRBD_UTILS").filter(|file| !file.is_empty()) else { return Ok(None) };
+    let found = fs::canonicalize(&file).ok().filter(|path| path.is_file());
+    found.map(Some).with_context(|| format!("DRBD_UTILS={}: name a .deb file", file.to_string_lossy()))
 }
 
 /// Does what is wished.
