@@ -19,7 +19,7 @@ VM_FEW ?= snapshots/one-disk
 SLOW := mutants:: cluster::simulation:: cluster::survival:: cluster::matrix:: cluster::growth:: small_worlds:: fuzz:: edge::peer:: \
 	edge::lvm_settings:: store::power_cut:: store::damage:: store::capacity:: cli::manual:: cli::sandbox:: tree::mount:: \
 	monitoring::prometheus:: api_server::page:: python::
-SCRIPTS := initramfs/hooks/holdfast vm-tests/cases/*/*.sh vm-tests/{lib,bench,long,image,stock}/*.sh vm-tests/{build-release,demo,lab,qualify,run,self-test,setup} .ci/{lint,run,stages} \
+SCRIPTS := initramfs/hooks/holdfast vm-tests/cases/*/*.sh vm-tests/{lib,bench,long,image,stock}/*.sh vm-tests/{build-release,image/install-package,demo,lab,qualify,run,self-test,setup} .ci/{lint,run,stages} \
 	tests/offsite/{run,*.sh} \
 	tests/manual/blocks tests/manual/run tests/manual/*.sh tests/cli/sandbox/{with-devices,*.sh} tests/monitoring/get-prometheus packaging/monitoring/mail-hook \
 	packaging/deb/{build,Satellite} tests/linstor/get-python-linstor packaging/kubernetes/failover/drbdsetup
@@ -69,7 +69,7 @@ $(TEST_PROGRAM): build
 lintian: setup deb
 	lintian --fail-on error,warning holdfast_*.deb holdfast-linstor_*.deb
 
-# DRBD_MODULES and ZFS_MODULES add DRBD 9 and ZFS.
+# DRBD_MODULES and ZFS_MODULES add DRBD 9 and ZFS. DRBD_UTILS names the package of drbd-utils for DRBD 9.
 qualify: setup release lintian soak
 	bash vm-tests/qualify $(VM_TESTS)
 
@@ -144,6 +144,7 @@ target/release/holdfast: release
 install: $(PROGRAM)
 	install -D -m 0755 $(PROGRAM) $(DESTDIR)/usr/sbin/holdfast
 	install -D -m 0644 -t $(DESTDIR)/usr/lib/systemd/system systemd/*.service systemd/*.target systemd/*.timer systemd/*.path
+	install -D -m 0644 -t $(DESTDIR)/usr/lib/systemd/system/drbd-graceful-disconnect.service.d systemd/drbd-graceful-disconnect.service.d/holdfast.conf
 	install -D -m 0755 systemd/generator $(DESTDIR)/usr/lib/systemd/system-generators/holdfast
 	install -D -m 0755 initramfs/hooks/holdfast $(DESTDIR)/usr/share/initramfs-tools/hooks/holdfast
 	install -D -m 0644 -t $(DESTDIR)/usr/share/holdfast/initramfs initramfs/*.rules
