@@ -15,6 +15,7 @@ pub mod locality;
 pub mod losses;
 mod moves;
 mod new_resource;
+pub mod overwritten;
 mod pairs;
 pub mod passed;
 pub mod place;

@@ -18,6 +18,7 @@
 //! | [`UntrustedVotes`] | a peer votes without its disk, which may have been newer | memory, report | this copy meets a good one, serves a Primary or goes down, or the peer's daemon clears the doubt |
 //! | [`unnoticed_partition::primaries_by_tie`] | a box was last heard as Primary with only this tie-breaker's vote | report | that box is heard again, or is removed |
 //! | [`LastLinks`] | a silent box last reported a link to this copy | memory | this copy meets a good one, is used, loses quorum or goes down |
+//! | [`Evidence::unmet`] | a copy knows the others only from its metadata | memory | it meets a peer, or goes down |
 //! | [`vouching`] | which of two copies cannot have been left behind | a file, report | the other copy could be written alone, the legs change, or DRBD events were lost |
 //! | [`dual_primary`] | which of two Primaries writes, and whether the other has stopped | memory, report | this box is the only Primary and not frozen, or is Secondary |
 //!
@@ -31,7 +32,9 @@ pub mod unnoticed_partition;
 pub mod untrusted_votes;
 pub mod vouching;
 
-use holdfast_model::drbd::Resource;
+use std::collections::BTreeSet;
+
+use holdfast_model::drbd::{Peer, Resource};
 
 use dual_primary::DualPrimaries;
 use lost_copies::LostCopies;
@@ -52,6 +55,8 @@ pub struct Evidence {
     pub vouching: Vouching,
     /// About volumes with two Primaries.
     pub dual: DualPrimaries,
+    /// The resources that have come up here, and have met no peer since.
+    pub unmet: BTreeSet<String>,
 }
 
 impl Evidence {
@@ -71,6 +76,11 @@ impl Evidence {
         new: Option<&Resource>,
         now_ms: u64,
     ) {
+        if new.is_none_or(|it| it.peers.values().any(Peer::is_connected)) {
+            self.unmet.remove(name);
+        } else if old.is_none() {
+            self.unmet.insert(name.to_owned());
+        }
         self.vouching.due.insert(name.to_owned());
         self.dual.resource_changes(name, old, new);
         self.votes.resource_changes(name, old, new);

@@ -10,6 +10,7 @@ mod backings;
 pub mod backups;
 pub mod cause;
 mod copies;
+mod differences;
 mod disks;
 mod grouping;
 mod healing;

@@ -116,7 +116,7 @@ impl RealHost {
     /// A command failed, or the resync began too soon. What was taken is removed then.
     pub fn take_fallback(&self, resource: &str, of: &VolumeId) -> Result<(), StepError> {
         let pending = self.drbd.pending_resync(resource)?;
-        let Some((text, kib)) = pending.filter(|(text, kib)| fallback::is_long(text, *kib)) else {
+        let Some((text, kib)) = pending.filter(|(text, kib)| fallback::is_due(text, *kib)) else {
             return Ok(());
         };
         let takes: Vec<_> = match self.vgs() {
@@ -348,7 +348,9 @@ impl Host for RealHost {
             Step::Resize { resource, sizes } => self.drbd.resize(resource, sizes),
             Step::PauseSync { resource, on } => self.drbd.pause_sync(resource, *on),
             Step::Verify { resource, range } => self.drbd.verify(resource, *range),
-            Step::InvalidateRemote { resource } => self.drbd.invalidate_remote(resource),
+            Step::InvalidateRemote { resource, while_used } => {
+                self.drbd.invalidate_remote(resource, *while_used)
+            }
             Step::Down { resource, minor, only } => self.drbd.down(resource, *minor, *only),
             Step::RemoveConf { resource } => self.drbd.remove_conf(resource),
             Step::RelabelLv { lv, name, id } => self.lvm.relabel(lv, name, id),

@@ -39,6 +39,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use answers::ANSWER_LOOKS;
 use folder::FolderCache;
 pub use hold::{Holds, process::hold};
 use holdfast_model::{
@@ -48,12 +49,11 @@ use holdfast_model::{
         covered, fence,
         numbers::META_NAME,
         res_file::{self, ConfFile, ResFile},
-        versions::SILENT_CLIENTS,
     },
     report::Known,
     step::{
         Only, SeedHow, StepClass, StepError, check_forgotten, check_source,
-        errors::{is_in_transit, is_written, lacks_quorum, refused},
+        errors::{cannot_skip_sync, is_in_transit, is_written, lacks_quorum, refused},
     },
 };
 use parking_lot::Mutex;
@@ -95,19 +95,6 @@ pub fn is_written_alone(minor: u32) -> bool {
     let said = fs::read_to_string("/proc/drbd").unwrap_or_default();
     !DrbdVersion::parse_proc_drbd(&said).is_some_and(DrbdVersion::is_9)
         && fence::may_miss_write(fence::parse_peer_disk(&said, minor))
-}
-
-/// Whether this module and its tools (drbd-utils 9.34) know clients that do not vote.
-pub fn knows_silent_clients(programs: &Programs, version: DrbdVersion) -> bool {
-    version.has(&SILENT_CLIENTS)
-        && run(&programs.cmd(Tool::Drbdadm, DEADLINE).args(["--version"]))
-            .is_ok_and(|said| tools_version(&said.stdout) >= Some(0x09_22_00))
-}
-
-/// `DRBDADM_VERSION_CODE=0x092200` is 9.34.0.
-fn tools_version(said: &str) -> Option<u32> {
-    let code = said.lines().find_map(|line| line.strip_prefix("DRBDADM_VERSION_CODE=0x"))?;
-    u32::from_str_radix(code.trim(), 16).ok()
 }
 
 /// Sizes from sysfs and, with 8.4, progress from what `/proc/drbd` says, by minor. A device that goes
@@ -295,6 +282,9 @@ impl Drbd {
         self.bound_discards(&text);
         let file = self.path_to_adjust(resource, &text)?;
         let is_new = self.take_new_metadata(&text);
+        if self.is_9() && !is_new && (running.is_none() || negotiates) {
+            quorum::forget_old_quorum(&text);
+        }
         let keeps_log = running
             .as_ref()
             .map_or(Ok(false), |found| self.must_keep_activity_log(resource, &text, found))?;
@@ -308,7 +298,12 @@ impl Drbd {
                 })
             }
             Some(found) => {
-                let adjust = || self.adjust_but_size(resource, &file, &text, found, keeps_log);
+                let adjust = || {
+                    if enables_quorum {
+                        self.try_quorum(found)?;
+                    }
+                    self.adjust_running(resource, &file, &text, found, keeps_log)
+                };
                 if negotiates { with_nice(ATTACH_NICE, adjust) } else { adjust() }
             }
         };
@@ -424,13 +419,30 @@ impl Drbd {
                 // The first one last: it may have ended midway.
                 let mut due =
                     each.devices.values().rev().filter(|device| device.disk == DiskState::Inconsistent);
-                due.try_for_each(|device| {
+                let cleared = due.try_for_each(|device| {
                     let cmd = self.programs.cmd(Tool::Drbdsetup, self.patience(resource));
                     call(&cmd.args(["new-current-uuid", &device.minor.to_string(), "--clear-bitmap"]))
-                })
+                });
+                if cleared.as_ref().is_err_and(cannot_skip_sync) {
+                    self.seed_with_sync(resource)
+                } else {
+                    cleared
+                }
             }
             SeedHow::Force | SeedHow::Only | SeedHow::Outdated => self.force_up_to_date(resource),
         }
+    }
+
+    /// DRBD skips the initial sync only once, and only over idle links. If no copy has become UpToDate by that, it has to run.
+    fn seed_with_sync(&self, resource: &str) -> Result<(), StepError> {
+        for _ in 0..ANSWER_LOOKS {
+            let found = self.needed(resource)?;
+            if found.disk() == Some(DiskState::UpToDate) || found.has_up_to_date_peer() {
+                return Ok(());
+            }
+            sleep(LOOK_PAUSE);
+        }
+        self.seed(resource, SeedHow::Force)
     }
 
     fn force_up_to_date(&self, resource: &str) -> Result<(), StepError> {

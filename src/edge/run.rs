@@ -2,7 +2,7 @@
 //!
 //! Why: lvm, drbdadm and their like may hang (a DRBD command even unkillably), write more than anyone wants
 //! to keep, or leave a child behind that holds a pipe open. Here each of these is bounded once: argv without
-//! a shell, an environment of three variables, output with a limit, a deadline after which the whole process
+//! a shell, an environment of four variables, output with a limit, a deadline after which the whole process
 //! group is killed, and an answer within two more seconds even if the kernel does not let go of the process.
 //! How: the calling thread serves all pipes itself with poll(2); no helper threads, so nothing can be left
 //! behind by them. What must not go in: what a program's output or exit code means. That is the business of
@@ -366,6 +366,8 @@ fn kill(mut child: Child) -> bool {
 fn bare_command(program: &Path) -> Command {
     let mut command = Command::new(program);
     command.env_clear().env("PATH", programs::FOLDERS.join(":")).env("LC_ALL", "C");
+    // drbdsetup would prefer the family drbd2, whose errors have no numbers.
+    command.env("DRBD_NETLINK_FAMILY", "drbd");
     // LVM complains of every descriptor it inherits; ours are close-on-exec, but a service manager may pass
     // some.
     command.env("LVM_SUPPRESS_FD_WARNINGS", "1").current_dir("/");

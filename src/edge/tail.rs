@@ -7,7 +7,7 @@ mod metadata;
 
 use std::{
     fs::{self, File, OpenOptions},
-    io::{self, ErrorKind},
+    io::{self, ErrorKind, Seek, SeekFrom},
     ops::Range,
     os::unix::fs::{FileExt, OpenOptionsExt},
     time::{Duration, Instant},
@@ -45,6 +45,27 @@ pub fn device_size(minor: u32) -> Option<Size> {
     sectors.trim().parse::<u64>().ok()?.checked_mul(512).map(Size)
 }
 
+/// The open device, and whether DRBD has it attached. If not, it cannot attach it meanwhile.
+fn open(path: &str) -> io::Result<(File, bool)> {
+    let open = |flags: OFlag| {
+        OpenOptions::new().read(true).write(true).custom_flags((flags | OFlag::O_DIRECT).bits()).open(path)
+    };
+    match open(OFlag::O_EXCL) {
+        Err(error) if error.kind() == ErrorKind::ResourceBusy => Ok((open(OFlag::empty())?, true)),
+        result => Ok((result?, false)),
+    }
+}
+
+/// Clears the members in the DRBD 9 metadata on this device, unless it is attached.
+///
+/// # Errors
+/// An I/O error.
+pub fn forget_members(path: &str) -> io::Result<()> {
+    let (mut file, is_attached) = open(path)?;
+    let end = Size(file.seek(SeekFrom::End(0))?);
+    Superblock::read(&file, end)?.filter(|_| !is_attached).map_or(Ok(()), |found| found.forget_members(&file))
+}
+
 impl Backing<'_> {
     /// Takes the step, and returns what the tag is to say afterwards.
     ///
@@ -63,23 +84,8 @@ impl Backing<'_> {
         result.map_err(|error| system_error(self.path, &error))
     }
 
-    /// The open device, and whether DRBD has it attached. If not, it cannot attach it meanwhile.
-    fn open(&self) -> io::Result<(File, bool)> {
-        let open = |flags: OFlag| {
-            OpenOptions::new()
-                .read(true)
-                .write(true)
-                .custom_flags((flags | OFlag::O_DIRECT).bits())
-                .open(self.path)
-        };
-        match open(OFlag::O_EXCL) {
-            Err(error) if error.kind() == ErrorKind::ResourceBusy => Ok((open(OFlag::empty())?, true)),
-            result => Ok((result?, false)),
-        }
-    }
-
     fn move_metadata(&self) -> io::Result<()> {
-        let (file, is_attached) = self.open()?;
+        let (file, is_attached) = open(self.path)?;
         if is_attached || Superblock::read(&file, self.size)?.is_some() {
             return Ok(());
         }
@@ -92,7 +98,7 @@ impl Backing<'_> {
     /// # Errors
     /// An I/O error.
     pub fn erase_foreign_superblock(&self) -> io::Result<()> {
-        let (file, _) = self.open()?;
+        let (file, _) = open(self.path)?;
         let (old, new) = (Superblock::read(&file, self.tail.old_lv)?, Superblock::read(&file, self.size)?);
         // With the same device size it is ours, moved by a reconnect.
         if old.zip(new).is_some_and(|(old, new)| old.device() != new.device()) {
@@ -105,7 +111,7 @@ impl Backing<'_> {
     /// Zeroes the range and its part of the bitmap, and returns how far it got. From `end` on, the LV is zero already.
     fn zero(&self, minor: u32, range: Range<Size>, end: Size) -> io::Result<Size> {
         let Range { start: from, end: mut to } = range;
-        let (file, is_attached) = self.open()?;
+        let (file, is_attached) = open(self.path)?;
         let moved = Superblock::read(&file, self.size)?.filter(|found| found.device() <= from);
         let old = Superblock::read(&file, self.tail.old_lv)?;
         let Some(metadata) = moved.as_ref().or(old.as_ref()).filter(|metadata| to <= metadata.start()) else {

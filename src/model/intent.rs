@@ -49,8 +49,8 @@ pub use fencing::Fencing;
 pub use group::{Group, GroupChange};
 pub use snapshot::{Copies, LiveClone, Rollback, Round, Snapshot, SnapshotState, Taken};
 pub use tally::Tally;
-pub use verify::{VerifyPass, VerifyRange};
-pub use volume::{Assignment, Check, Checking, Leg, Place, Removal, Removed, Volume};
+pub use verify::{Check, Checking, VerifyPass, VerifyRange};
+pub use volume::{Assignment, Leg, Place, Removal, Removed, Volume};
 pub use weight::Weight;
 
 /// The blocks that its file system has: with these a copy can be on any disk.

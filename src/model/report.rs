@@ -25,7 +25,7 @@ use super::{
         res_file::ConfFile,
         vote::Grant,
     },
-    intent::{Member, PoolKind, Round},
+    intent::{Assignment, Member, PoolKind, Round},
     refusal::Kind,
     service::Unit,
     storage::{
@@ -98,6 +98,26 @@ impl<K: Ord, V> Known<BTreeMap<K, V>> {
     /// What was seen, as a report keeps it.
     pub fn shared(self) -> Known<Shared<K, V>> {
         self.map(Shared::from_iter)
+    }
+}
+
+/// Resyncs that began after a verification had found differences.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Overwrite {
+    /// When that verification began, in seconds since 1970.
+    pub at_s: u64,
+    /// How much it had found, in KiB.
+    pub differs_kib: u64,
+    /// Their targets.
+    pub on: BTreeSet<BoxName>,
+}
+
+impl Overwrite {
+    /// It is about that resource's present verification, and not recorded there.
+    pub fn is_news(&self, a: &Assignment) -> bool {
+        let is_recorded =
+            a.check.as_ref().is_some_and(|it| it.at_s == self.at_s && self.on.is_subset(&it.overwritten));
+        a.marked_since_s() == Some(self.at_s) && !is_recorded
     }
 }
 
@@ -504,6 +524,13 @@ pub struct Report {
     pub fences: Shared<VolumeId, u32>,
     /// The newest comparison that this box has ended, by its number, and how much differed then, in KiB.
     pub checked: Shared<VolumeId, (u32, u64)>,
+    /// The volumes whose copy here went down during a resync, until the leader has them as
+    /// [unverified](super::intent::Assignment::unverified).
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub interrupted: BTreeSet<VolumeId>,
+    /// The resyncs that it has seen after a verification found differences, until the leader has recorded them.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub overwrites: BTreeMap<VolumeId, Overwrite>,
     /// The new volumes whose file system it has made lately.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub formatted: BTreeSet<VolumeId>,

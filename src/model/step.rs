@@ -363,6 +363,8 @@ pub enum Step {
     InvalidateRemote {
         /// The resource.
         resource: String,
+        /// DRBD 9: also while another box uses the volume, since the other replica is known to be the wrong one.
+        while_used: bool,
     },
     /// Take the resource out of the kernel; refused by DRBD while it is open here.
     Down {
@@ -657,7 +659,7 @@ impl fmt::Display for Step {
                 Some(VerifyRange::ALL) => write!(f, "compare the replicas of {resource}"),
                 Some(range) => write!(f, "compare the replicas of {resource} from {}", range.from),
             },
-            Step::InvalidateRemote { resource } => {
+            Step::InvalidateRemote { resource, .. } => {
                 write!(f, "repair the other replicas of {resource} from this copy")
             }
             Step::Down { resource, .. } => write!(f, "take {resource} down"),

@@ -3,6 +3,7 @@
 pub mod backing;
 pub mod claim_policy;
 pub mod disk;
+pub mod evidence;
 pub mod extent;
 pub mod fallback;
 pub mod headroom;

@@ -501,7 +501,7 @@ impl World {
             Step::DualPrimary { resource, act } => self.dual_primary(at, resource, *act),
             Step::PauseSync { resource, on } => self.with_file(at, resource)?.pause_sync(at, resource, *on),
             Step::Verify { resource, range } => self.with_file(at, resource)?.verify(at, resource, *range),
-            Step::InvalidateRemote { resource } => {
+            Step::InvalidateRemote { resource, .. } => {
                 self.with_file(at, resource)?.invalidate_remote(at, resource)
             }
             Step::Detach { resource } => {

@@ -3,7 +3,7 @@
 //! Why: what holdfast decides is right only if DRBD then does what is expected of it, in every order in which
 //! power, networks and disks fail. Here all kernels are one value that is asked and told: commands of a box,
 //! use of a device, cut wires, power cuts, and time, which is an argument. From it come the facts that a box
-//! would see, and what lies on the disks, which no box sees. The rules are those of drbd 9.2.18's source
+//! would see, and what lies on the disks, which no box sees. The rules are those of drbd 9.2.21's source
 //! (`drbd_uuid_compare`, `calc_quorum`, `sanitize_state`) and of what was seen in the lab (fixtures in
 //! tests/fixtures/drbd, which the tests compare with). What must not go in: clocks, threads, files, chance;
 //! decisions about volumes.
@@ -27,7 +27,9 @@
 //!   write that reached only some.
 //! - **Quorum.** Majority with tie-breakers, outdated peers that do not count, the last man standing, peers
 //!   that were removed and never forgotten, io-error and suspend-io, force-secondary of a suspended Primary
-//!   that was outdated.
+//!   that was outdated. A copy that last ran without other copies has its quorum back when it is attached.
+//! - **Verification.** It marks the blocks that have rotted. On 9 the marks outlive a link, and start a resync when it returns.
+//!   A sync target that loses power loses some blocks.
 //! - **Use.** Opening promotes and closing demotes (9 with auto-promote); a client, or a box whose disk died,
 //!   reads and writes by its peers. A write is answered when all replicas that take writes have it. While a
 //!   peer is silent and that is not noticed yet, the write is on all others, unanswered; afterwards it is

@@ -10,7 +10,7 @@ impl World {
         for (at, resource, kib) in self.kernels.take_resyncs() {
             let (machine, kernels) = (&mut self.boxes[at], &mut self.kernels);
             let Some(text) = machine.conf.get(&resource) else { continue };
-            let Some(of) = fallback::handled(text).filter(|_| fallback::is_long(text, kib)) else { continue };
+            let Some(of) = fallback::handled(text).filter(|_| fallback::is_due(text, kib)) else { continue };
             let storage = &mut machine.storage;
             for (pool, vg) in storage.look_vgs() {
                 // The resync starts whether or not this works.

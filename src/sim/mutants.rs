@@ -100,6 +100,15 @@ fn a_key_that_is_forgotten_while_another_box_needs_it_is_found() {
     is_found_by(AWAY, "forget keys that are needed", 11);
 }
 
+#[test]
+fn a_stale_copy_that_boots_with_its_old_quorum_is_found() {
+    let text = include_str!("../../tests/plan/quorum/copy-that-ran-alone-boots.txt");
+    mutant::set("trust the quorum in the metadata");
+    let seen = script::transcript(text).unwrap_or_default();
+    mutant::set("");
+    assert_eq!(seen + "open: ReadOnly\n", text);
+}
+
 /// A script in which DRBD 8.4 takes a group's snapshot s, while its volumes data and log are written in turn.
 fn busy_group() -> String {
     let setup = "> cluster 3 8\n> mkdir pools/fast\n> write pools/fast/kind thin\n> write pools/main/claim none\n\

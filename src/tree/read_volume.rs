@@ -128,7 +128,10 @@ pub fn options(view: &View, args: &Args<'_>) -> Text {
 pub fn check(view: &View, args: &Args<'_>) -> Text {
     args.volume(view)?;
     let what = args.assignment(view).and_then(Assignment::to_check).map(|(check, _)| &check.what);
-    let scheduled = args.assignment(view).and_then(|a| a.pass).map(|_| &Checking::Verify);
+    let scheduled = args
+        .assignment(view)
+        .filter(|a| a.pass.is_some() || !a.unverified.is_empty())
+        .map(|_| &Checking::Verify);
     Some(match what.or(scheduled) {
         None | Some(Checking::None) => "none".to_owned(),
         Some(Checking::Verify) => "verify".to_owned(),

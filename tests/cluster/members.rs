@@ -363,6 +363,7 @@ fn removals(disk: DiskState, other: Option<DiskState>) -> (usize, Vec<String>) {
             strict: false,
             fenced: 0,
             name_crc: None,
+            evidence: None,
         },
     )]));
     match theirs {

@@ -290,6 +290,8 @@ pub fn assignment(random: &mut Random) -> Assignment {
             number: random.below(3) as u32,
             force: false,
             on_failing_disk: false,
+            automatic: random.one_in(3),
+            overwritten: some(random, 2, on).into_iter().collect(),
             at_s: random.any(),
             differs_kib: maybe(random, Random::any),
         }),
@@ -297,6 +299,7 @@ pub fn assignment(random: &mut Random) -> Assignment {
         checksum_resync: random.one_in(9),
         served: false,
         pass: None,
+        unverified: some(random, 2, on).into_iter().collect(),
     }
 }
 
@@ -718,6 +721,8 @@ pub fn report(random: &mut Random) -> Report {
         waits: some(random, 2, |random| (text(random), Waits { on: maybe(random, on), text: text(random) }))
             .into_iter()
             .collect(),
+        interrupted: some(random, 2, id).into_iter().collect(),
+        overwrites: [].into(),
         formatted: some(random, 2, id).into_iter().collect(),
         services: Default::default(),
     }

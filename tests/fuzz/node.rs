@@ -176,7 +176,7 @@ fn check_step(step: &Step) {
         | Step::Verify { resource, .. }
         | Step::Format { resource, .. }
         | Step::PauseSync { resource, .. }
-        | Step::InvalidateRemote { resource }
+        | Step::InvalidateRemote { resource, .. }
         | Step::Detach { resource }
         | Step::DetachByForce { resource }
         | Step::ResumeIo { resource }
@@ -249,6 +249,7 @@ fn facts(random: &mut Random, mind: &Mind) -> Facts {
                 strict: false,
                 fenced: 0,
                 name_crc: None,
+                evidence: None,
             };
             Facts::Conf(Known::Known(make::resources(random).into_keys().map(|name| (name, file)).collect()))
         }

@@ -132,7 +132,7 @@ fn resource_of(step: &Step) -> Option<&str> {
         Step::Verify { resource, .. }
         | Step::Format { resource, .. }
         | Step::Link { resource, .. }
-        | Step::InvalidateRemote { resource }
+        | Step::InvalidateRemote { resource, .. }
         | Step::PauseSync { resource, .. } => Some(resource),
         Step::Detach { resource }
         | Step::DetachByForce { resource }

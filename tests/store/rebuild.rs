@@ -257,6 +257,7 @@ fn three(drbd: DrbdVersion) -> Intent {
             from: None,
             unformatted: false,
             checksum_resync: false,
+            unverified: [].into(),
             served: false,
             pass: None,
         }))]);

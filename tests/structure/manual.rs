@@ -91,12 +91,11 @@ fn the_manual_has_the_table_of_drbd_versions() {
         };
         format!("| {} | {class} | {} | {} |\n", it.versions, it.can, it.holdfast)
     };
-    let [newer, older] = versions::RECOMMENDED;
     let section = format!(
-        "**On DRBD 9, install {older} or a later 9.2, or else {newer} or newer.** \
-         holdfast itself could be tested only up to {}.\n\n\
+        "**On DRBD 9, install {} with drbd-utils {}.**\n\n\
          | version | | DRBD can | holdfast |\n|---|---|---|---|\n{}",
-        versions::NEWEST_TESTED,
+        versions::RECOMMENDED,
+        versions::RECOMMENDED_UTILS,
         versions::TABLE.iter().map(row).collect::<String>()
     );
 

@@ -104,7 +104,8 @@ fn a_drbd_with_a_data_fault_is_named() {
         (3, 3, Some("leave UpToDate copies different")),
         (2, 20, Some("acknowledge writes")),
         (2, 21, None),
-        (3, 5, None),
+        (3, 5, Some("write stale memory")),
+        (3, 6, None),
     ] {
         let mut view = cluster();
         let drbd = DrbdVersion { major: 9, minor, patch };
@@ -113,7 +114,7 @@ fn a_drbd_with_a_data_fault_is_named() {
         let health = read(&view, "health");
         let advice = format!("ok\nadvice: box2 runs DRBD {drbd}, which can {}", fault.unwrap_or_default());
         assert_eq!(
-            health.starts_with(&advice) && health.contains("install 9.3.5 or 9.2.21"),
+            health.starts_with(&advice) && health.contains("install 9.2.21"),
             fault.is_some(),
             "{health}"
         );

@@ -1,31 +1,16 @@
-"""The exceptions of docs/guarantees.md and docs/kernels.md that random rounds meet. They are counted, and repaired as the manual says.
+"""The defect in docs/kernels.md that random rounds meet. It is counted, and repaired as the manual says.
 
-Each needs its own evidence, so that it cannot excuse another fault.
+It needs its own evidence, so that it cannot excuse another fault.
 """
 
-from copies import LostBlocks
 from lab import BOXES, GENERATION, at_once, shell, succeeds, until
 from load import Volume
 
-IS_AFFECTED = "grep -x '9.3.[0-3]' /sys/module/drbd/version"
 
 
 def forget_evidence() -> None:
     """The journal keeps the kernel's messages."""
     at_once(lambda box: shell(box, "dmesg --clear"), BOXES)
-
-
-def missed_client_in_resync(volume: Volume, loss: LostBlocks) -> bool:
-    """On DRBD 9.3.3, what a diskless client writes during the resync of a returning copy may never reach that copy."""
-    was_skipped = f"dmesg | grep 'drbd {volume.name}/.* {loss.box}: pdsk( .* -> Inconsistent ).* replication( yes -> no )'"
-    return all(box not in volume.copies and succeeds(box, f"{IS_AFFECTED} && {was_skipped}") for box in loss.writers)
-
-
-def acknowledged_frozen_write(volume: Volume, loss: LostBlocks) -> bool:
-    """On DRBD 9.3.3, a forced demotion reports success for the frozen write that only the local disk has. That is a writer's last."""
-    (lane, number), *others = loss.missing
-    was_forced = f"dmesg | grep -A 99 'drbd {volume.name}: susp-io( no -> quorum )' | grep 'drbd {volume.name}: Failing IOs'"
-    return not others and number == volume.counts[lane] - 1 and succeeds(BOXES[lane], f"{IS_AFFECTED} && {was_forced}")
 
 
 def has_false_difference(volume: Volume) -> bool:

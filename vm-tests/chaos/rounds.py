@@ -94,26 +94,7 @@ def await_health(requests: list[Request], line: str = "ok") -> None:
     """No command helps: the accepted requests are done, and on all boxes `health` has only such lines, and advice."""
     done = " && ".join(f"{{ {request.done}; }}" for request in requests if request.is_accepted) or "true"
     settled = f"cat health && ! grep -vxE '{line}|advice: .*' health && ! grep -vx -e - volumes/*/pending && grep ^running {SERVICE}/serving"
-    at_once(lambda box: until(box, f"{settled} && {done}"), BOXES)
-
-
-def check_copies(volume: Volume) -> bool:
-    """False if it met a listed exception, and has passed after the repair."""
-    try:
-        copies.check_volume(volume)
-        return True
-    except copies.LostBlocks as loss:
-        if listed.missed_client_in_resync(volume, loss):
-            listed.repair(volume, next(box for box in volume.copies if box != loss.box))
-        elif listed.acknowledged_frozen_write(volume, loss):
-            # No copy has it.
-            volume.counts[loss.missing[0][0]] -= 1
-        else:
-            raise
-        say(f"    a listed data fault of DRBD: {loss}")
-        tally["listed data faults of DRBD"] += 1
-        copies.check_volume(volume)
-        return False
+    at_once(lambda box: until(box, f"{settled} && ! grep -vx none volumes/*/check && {done}"), BOXES)
 
 
 def judge(sessions: list[Session], fault: Fault, moving: list[Volume]) -> None:
@@ -144,10 +125,10 @@ def play(random: Random, load: Load, fault: Fault, requests: list[Request]) -> N
     load.stop()
 
     await_health([], OK_OR_RESULT)
-    sound = [volume for volume, is_sound in zip(VOLUMES, at_once(check_copies, VOLUMES)) if is_sound]
-    judge([session for session in load.sessions if session.volume in sound], fault, moving)
+    at_once(copies.check_volume, VOLUMES)
+    judge(load.sessions, fault, moving)
     for request in requests:
-        if request.captures and request.is_accepted and request.captures[0] in sound:
+        if request.captures and request.is_accepted:
             is_taken = copies.check_snapshot(*request.captures, request.counts_before)
             tally["snapshots checked" if is_taken else "snapshots failed"] += 1
         until("box1", request.cleanup)

@@ -26,7 +26,8 @@ use holdfast_model::{
 };
 
 use super::{
-    clones, disks, exact_names, live_clones, moves, rounds, sync_turns::SyncTurns, trash, voting::votes_over,
+    clones, disks, exact_names, live_clones, moves, overwritten, rounds, sync_turns::SyncTurns, trash,
+    verify, voting::votes_over,
 };
 use crate::world::{World, replica::Replica};
 
@@ -96,6 +97,8 @@ pub fn assign(
     draft.decide(|world| votes_over(world, &touched));
     draft.decide(|world| moves::ended(world, open.iter(), drbd));
     draft.decide(rounds::decide);
+    draft.decide(verify::note_interrupted);
+    draft.decide(overwritten::note);
 
     tip::update_open(open, &draft.world(), drbd);
     let mut turns = None;

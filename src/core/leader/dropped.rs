@@ -132,14 +132,7 @@ fn as_removed(
     let (Assignment { legs, gone, lives, seed, block_bytes, forced_blocks, .. }, _) =
         continue_alone(a, &copy.on);
     // DRBD may call it Outdated when it comes up again.
-    let check = Some(Check {
-        what: Checking::Only(copy.on.clone()),
-        number: 0,
-        at_s: request.at_s,
-        differs_kib: None,
-        on_failing_disk: false,
-        force: false,
-    });
+    let check = Some(Check::new(Checking::Only(copy.on.clone()), 0, request.at_s));
     let mut new = first_assignment(world, &volume, a.size).ok()?;
     name_for_trash(world, &mut new, &volume.name);
     let assignment =

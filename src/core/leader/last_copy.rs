@@ -5,7 +5,7 @@
 
 use holdfast_model::{
     drbd::DiskState,
-    intent::{Assignment, Copies, Leg, Removal, Snapshot, SnapshotState, Taken, Volume},
+    intent::{Assignment, Copies, Leg, Removal, Round, Snapshot, SnapshotState, Taken, Volume},
     refusal::{Errno, Refusal},
     storage::{
         fallback,
@@ -145,12 +145,31 @@ pub(super) fn check_has_copy(a: &Assignment, on: &BoxName) -> Result<(), Refusal
 /// it. `at_s`: seconds since 1970, for its name.
 pub fn snapshot(world: &World<'_>, volume: &Volume, on: &BoxName, at_s: u64) -> Option<Snapshot> {
     let a = world.intent.assignments.get(&volume.id)?;
+    let round = fallback::round(&a.id, a.legs.get(on)?.life)?;
+    let name = SnapshotName::new(format!("before-resync-{}", stamp(at_s))).ok()?;
+    let taken = taken_by_handler(world, volume, on, round, name, at_s)?;
+
+    let is_new = !world.intent.snapshots.contains_key(&Snapshot::key(&taken.of, &taken.round));
+    (is_new && clones::assignment(world, volume, &taken, Some(a), taken.resource.drbd).is_ok())
+        .then_some(taken)
+}
+
+/// The record for what DRBD's handler has taken of the copy on this box, if all its LVs are there.
+pub(super) fn taken_by_handler(
+    world: &World<'_>,
+    volume: &Volume,
+    on: &BoxName,
+    round: Round,
+    name: SnapshotName,
+    at_s: u64,
+) -> Option<Snapshot> {
+    let a = world.intent.assignments.get(&volume.id)?;
     let (copy, drbd) = (Replica::of(world, a, on)?, world.drbd(on)?);
     let (_, vg) = copy.lv()?;
     let mut taken = Snapshot {
         of: volume.first_id().clone(),
-        round: fallback::round(&a.id, copy.leg.life)?,
-        name: SnapshotName::new(format!("before-resync-{}", stamp(at_s))).ok()?,
+        round,
+        name,
         at_s,
         scheduled: false,
         retried: false,
@@ -170,8 +189,7 @@ pub fn snapshot(world: &World<'_>, volume: &Volume, on: &BoxName, at_s: u64) -> 
         let size = pinned.or_else(|| (lv < wanted).then(|| size_for_lv(lv, drbd, a.peers)));
         taken.resource.devices.extend(size.map(|size| (nr, size)));
     }
-    let is_new = !world.intent.snapshots.contains_key(&Snapshot::key(&taken.of, &taken.round));
-    (is_new && clones::assignment(world, volume, &taken, Some(a), drbd).is_ok()).then_some(taken)
+    Some(taken)
 }
 
 /// The command that uses an Inconsistent copy, after what may be wrong with it.

@@ -29,6 +29,9 @@ impl Node {
         let mut planned = std::mem::take(&mut self.work.planned);
         let renewed = planned.renew(self.here());
         self.work.planned = planned;
+        if renewed {
+            self.forget_resyncs();
+        }
         if renewed || self.standstills.is_due(&self.mine().waits, self.now_ms) {
             // That a box is away is said where its copy is.
             let is_there = |why: &WaitsFor| why.on().is_none_or(|on| self.alive.contains(on));
@@ -55,6 +58,9 @@ impl Node {
                 for step in &job.steps {
                     if let Step::Verify { resource, range } = step {
                         self.looks.verifying.insert(resource.clone(), *range);
+                    }
+                    if let Step::CreateMd { lv, .. } = step {
+                        self.looks.not_syncing.insert(lv.id.clone());
                     }
                 }
                 self.out.push(Output::Run(job.clone()));

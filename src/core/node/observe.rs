@@ -2,6 +2,7 @@
 
 pub(super) mod missed_schedules;
 pub(super) mod recent;
+pub(super) mod resyncs;
 mod usage;
 
 use std::{
@@ -14,8 +15,8 @@ use holdfast_model::{
         Counters, Device, DiskState, DrbdVersion, Peer, PeerDevice, ReplicationState, Resource,
         res_file::ConfFile,
     },
-    intent::DiskWish,
-    report::{Known, Source, Vg},
+    intent::{DiskWish, Volume},
+    report::{Known, Source, Vg, setup::Setup},
     step::{Step, lane},
     storage::{
         backing,
@@ -76,8 +77,10 @@ impl Node {
             }
             Facts::Setup(setup) => {
                 let changed = self.mine().setup.as_ref().is_none_or(|old| old.foreign != setup.foreign);
-                if self.mine().setup.as_ref().is_none_or(|old| old.host_name != setup.host_name) {
-                    self.work.planned.intent_replaced(); // it is in the .res files
+                let keeps_files =
+                    |old: &Setup| (&old.host_name, old.drbd_utils) == (&setup.host_name, setup.drbd_utils);
+                if !self.mine().setup.as_deref().is_some_and(keeps_files) {
+                    self.work.planned.intent_replaced();
                 }
                 self.change_mine().setup = Some(setup.into());
                 changed
@@ -316,6 +319,7 @@ impl Node {
         self.work.stale.resource_changes(&name, old, resource.as_ref(), self.now_ms);
         if let Some(new) = &resource {
             self.prompt_kernel(old, new);
+            self.note_resyncs(old, new);
             self.keep_missed_writes(self.records().on_change(old, new));
             self.with_votes(|votes, cx| votes.note_met(cx, new));
         }
@@ -382,7 +386,10 @@ impl Node {
         let begins = self.work.lanes.takes(&lane(name), |step| matches!(step, Step::Verify { .. }));
         let most_kib = differ.filter(|_| !begins).and_then(|differ| differ.into_iter().max());
         let id = a.id.clone();
-        match most_kib.filter(|kib| *kib == 0 || !a.is_repairing()) {
+        // A running guest can cause new differences for ever.
+        let is_automatic = a.check.as_ref().is_some_and(|check| check.automatic);
+        let repairs_once = is_automatic && self.intent.volume_of(a).is_some_and(Volume::is_guest_disk);
+        match most_kib.filter(|kib| *kib == 0 || !a.is_repairing() || repairs_once) {
             Some(kib) => {
                 self.looks.verifying.remove(name);
                 self.change_mine().checked.insert(id, (wanted, kib));

@@ -49,6 +49,10 @@ pub(super) struct Looks {
     pub(super) compared: BTreeMap<VolumeId, (u32, BTreeSet<u8>)>,
     /// By resource, the range that this daemon last told DRBD to verify. None: it was stopped, or failed to start.
     pub(super) verifying: BTreeMap<String, Option<VerifyRange>>,
+    /// What the verifications that this box takes part in have marked.
+    pub(super) marks: BTreeMap<VolumeId, super::observe::resyncs::Marks>,
+    /// The detached copies that are new, or were complete when they were detached.
+    pub(super) not_syncing: BTreeSet<VolumeId>,
     /// This box's own, at the last look.
     pub(super) addresses: BTreeSet<IpAddr>,
     /// Blank disks of this box that came or changed a moment ago, and when they will have been there for long

@@ -7,7 +7,7 @@ use holdfast_model::{
 
 use super::{
     growth::grow_to_meet,
-    here::{Own, forgotten, is_detached, lacks_pin, needs_new_file},
+    here::{Own, forgotten, has_other_evidence, is_detached, lacks_pin, needs_new_file},
     lvs::lv_steps,
     quorum::{joining::is_new_to_kernel, missed_writes::needs_source},
     running::{differs, role},
@@ -28,7 +28,7 @@ pub(super) fn bring_up(own: &Own<'_>) -> Option<Next> {
         if is_new_to_kernel(own) {
             return Some(Next::Do(steps));
         }
-    } else if lacks_pin(a, own.file) {
+    } else if lacks_pin(a, own.file) || has_other_evidence(own) {
         steps.push(Step::WriteConf { resource: own.name(), text: here.conf(a, drbd) });
     }
     let larger = grow_to_meet(own);

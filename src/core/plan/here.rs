@@ -11,7 +11,7 @@ use holdfast_model::{
     intent::{Assignment, Leg, Removal, moved},
     report::{Lv, Report},
     step::Step,
-    storage::{fallback, thin},
+    storage::{evidence, fallback, thin},
     values::{
         addresses::Addresses,
         names::{BoxName, PoolName, VolumeId},
@@ -77,6 +77,8 @@ impl<'a> Here<'a> {
         let text = if inherits { res_file::with_inherited_quorum(&text) } else { text };
         let is_client = a.legs.get(self.me).is_some_and(|leg| leg.pool.is_none());
         let text = if is_client { res_file::with_waiting_client(&text, drbd) } else { text };
+        let utils = self.report.setup.as_ref().and_then(|setup| setup.drbd_utils);
+        let text = res_file::with_eager_resync(&text, drbd, utils);
         // The store's LV is thick in a thin pool, too.
         let is_thin = !a.is_meta()
             && a.legs.get(self.me).and_then(|leg| leg.pool.as_ref()).is_some_and(|pool| intent.is_thin(pool));
@@ -85,12 +87,21 @@ impl<'a> Here<'a> {
             Some((volume, cluster)) => fallback::with_handler(&text, volume.first_id(), cluster.pause_s()),
             None => text,
         };
+        let text =
+            self.evidence(a).map_or_else(|| text.clone(), |number| res_file::with_evidence(&text, number));
         let alias = intent.members.get(self.me).and_then(|member| member.alias.clone());
         let host = self.report.setup.as_ref().map(|setup| setup.host_name.as_str());
         let host = host
             .filter(|host| !["", self.me.as_str()].contains(host))
             .and_then(|host| BoxName::new(host).ok());
         alias.iter().chain(&host).fold(text, |text, host| res_file::with_host_name(&text, self.me, host))
+    }
+
+    /// The number of the [evidence] that this box's .res file is to ask for.
+    pub(super) fn evidence(&self, a: &Assignment) -> Option<u32> {
+        let intent = self.world.intent;
+        a.legs.get(self.me)?.pool.as_ref().filter(|pool| intent.is_thin(pool))?;
+        evidence::number(a, intent.volume_of(a)?, self.me)
     }
 
     /// What was on this box's copy, whose disk is gone, another has: that was seen when it went; or the disk
@@ -272,6 +283,11 @@ pub(super) fn needs_new_file(own: &Own<'_>) -> bool {
 /// A pin was raised since this file was written.
 pub(super) fn lacks_pin(a: &Assignment, file: Option<&ConfFile>) -> bool {
     file.and_then(|file| file.pinned) < a.pins.values().copied().reduce(Size::plus)
+}
+
+/// The file asks for other evidence than it should. Without a leader, this box's records may be older than its file.
+pub(super) fn has_other_evidence(own: &Own<'_>) -> bool {
+    own.here.current && own.file.is_some_and(|file| file.evidence != own.here.evidence(own.a))
 }
 
 /// The kernel has let go of the copy, and its disk is there.

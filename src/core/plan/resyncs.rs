@@ -8,7 +8,8 @@ use holdfast_model::{
     intent::Round,
     report::{Report, Vg},
     step::{Job, SnapRef, SnapStep, Step},
-    storage::fallback,
+    storage::{evidence, fallback},
+    values::names::VolumeId,
 };
 
 use super::here::Here;
@@ -53,17 +54,19 @@ pub fn of_resyncs<'a>(
     running.into_iter().skip(AT_ONCE).map(|(name, _)| (name, true)).chain(go_on)
 }
 
-/// A job for each LV of a [fallback snapshot](fallback) on this box, without steps while it is needed. One that
-/// the operator has used has a record, and is treated like any other snapshot.
+/// A job for each LV of a [fallback] or of [evidence] on this box, without steps while it is needed. One that
+/// has a record is treated like any other snapshot.
 pub(super) fn of_fallbacks(here: &Here<'_>) -> Vec<Job> {
     let mut jobs = Vec::new();
     for (pool, vg) in here.report.vgs.known().into_iter().flatten() {
-        for (name, round) in vg.snapshots.keys().filter_map(|name| Some((name, fallback::round_in(name)?))) {
+        for (name, round) in vg.snapshots.keys().filter_map(|name| Some((name, round_in(name)?))) {
             let mut recorded = here.world.intent.snapshots.values();
             if recorded.any(|snapshot| snapshot.round == round && snapshot.on.contains_key(here.me)) {
                 continue;
             }
-            let goes = here.current && is_spare(here, vg, &round);
+            let goes = here.current
+                && evidence::named(name)
+                    .map_or_else(|| is_spare(here, vg, &round), |(of, _)| is_stray(here, vg, &of));
             let remove =
                 Step::Snap(SnapStep::Remove(SnapRef { pool: pool.clone(), name: name.clone(), round }));
             jobs.push(Job {
@@ -73,6 +76,18 @@ pub(super) fn of_fallbacks(here: &Here<'_>) -> Vec<Job> {
         }
     }
     jobs
+}
+
+/// The round of a snapshot that DRBD's handler has taken.
+fn round_in(lv_name: &str) -> Option<Round> {
+    fallback::round_in(lv_name).or_else(|| Some(evidence::named(lv_name)?.1))
+}
+
+/// The leader will not record this volume's evidence: it has no copy here any more, or the pool needs the room.
+fn is_stray(here: &Here<'_>, vg: &Vg, of: &VolumeId) -> bool {
+    let intent = here.world.intent;
+    let a = intent.volume_with(of).and_then(|volume| intent.assignments.get(&volume.id));
+    !a.is_some_and(|a| a.replicas().any(|on| on == here.me)) || !fallback::has_room(vg, 0)
 }
 
 /// Its copy is UpToDate or was removed; or the resync needs the room, and has a source.

@@ -60,6 +60,7 @@ const RULES: &[(Class, Rule, &str)] = &[
     (EmptyVote,  lost_disks::wait_for_unheard,     "a returned disk waits for a silent box that lost its own"),
     (EmptyVote,  lost_disks::refuse_vote,          "a copy that was away refuses an untrusted vote"),
     (TieBreaker, tie_breaker::give_up_tie,         "a copy that missed writes drops its tie-breaker quorum"),
+    (Voters,     leaderless::distrust_metadata,    "a copy that boots alone drops a quorum from its metadata"),
     (Routine,    bring_up::see_files,              "unreadable .res files are left alone"),
     (LastCopy,   last_copy::keep_copy,             "a leaving copy stays until the others have its data"),
     (LastCopy,   last_copy::detach_vanished,       "a copy whose volume group is gone is detached"),

@@ -166,10 +166,11 @@ pub(super) fn check(own: &Own<'_>) -> Option<Next> {
     if !a.is_repairing() || !differs {
         return Some(Next::Do(vec![Step::Verify { resource: own.name(), range: Some(range) }]));
     }
-    // What others read must not change under them.
-    Some(match primary_peer(here, &a.id, resource) {
+    // What others read must not change under them, unless it is known to be wrong.
+    let while_used = drbd.is_9() && a.check.as_ref().is_some_and(|check| check.automatic);
+    Some(match primary_peer(here, &a.id, resource).filter(|_| !while_used) {
         Some(by) => Next::Wait(WaitsFor::Closed(by)),
-        None => Next::Do(vec![Step::InvalidateRemote { resource: own.name() }]),
+        None => Next::Do(vec![Step::InvalidateRemote { resource: own.name(), while_used }]),
     })
 }
 

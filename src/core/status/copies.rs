@@ -14,6 +14,7 @@ use holdfast_model::{
     wish::Wish,
 };
 
+use super::differences;
 use super::{
     advised::{advised, not_yet},
     cause::{Cause, Stop},
@@ -29,10 +30,7 @@ use crate::{
         place,
         split::{are_split, split_pair},
     },
-    world::{
-        blocker::Blocker, differences::may_be_from_guest, inactive_replicas::inactive, links::may_win,
-        replica::Replica, view::View,
-    },
+    world::{blocker::Blocker, inactive_replicas::inactive, links::may_win, replica::Replica, view::View},
 };
 
 /// In place of any advice to go on without other boxes.
@@ -114,7 +112,7 @@ pub(super) fn replication(view: &View, volume: &Volume) -> Vec<Problem> {
         lines.extend(Code::CopyBlocked.each(&about, unborn(view, assignment, &about)));
         lines.extend(Code::VoteMissing.each(&about, network::without_link(view, assignment, &about)));
         lines.extend(Code::CopyMaybeStale.each(&about, perhaps_old(view, assignment, &about)));
-        lines.extend(differ(view, assignment, &about));
+        lines.extend(differences::problem(view, assignment, &about));
         lines.extend(Code::CopyBlocked.each(&about, waited_for(view, assignment, &about)));
         lines.extend(kept(view, assignment, &about));
         lines.extend(Code::VolumeFrozen.each(&about, frozen(view, assignment, &about)));
@@ -187,28 +185,6 @@ fn perhaps_old(view: &View, assignment: &Assignment, about: &str) -> Option<Stri
              back"
         )
     })
-}
-
-/// A comparison found that copies differ which DRBD took for equal: a disk has changed, or lost, what it was
-/// given, or a guest changed it on its way.
-fn differ(view: &View, assignment: &Assignment, about: &str) -> Option<Problem> {
-    let check = assignment.check.as_ref()?;
-    let differs_kib = check.differs_kib.filter(|differs_kib| *differs_kib > 0)?;
-    let names: Vec<_> = assignment.replicas().map(BoxName::as_str).collect();
-
-    let (code, advice) = if may_be_from_guest(&view.world(), assignment) {
-        let causes = "either its guest changed memory while that was being written, which is harmless and can \
-                      happen with cache=none, or a copy missed replicated writes; to make them equal,";
-        (Code::GuestCopiesDiffer, causes)
-    } else {
-        (Code::CopiesDiffer, "check for a failing disk, then")
-    };
-    let text = format!(
-        "{about}: {differs_kib}K differ between the copies on {}, although no write failed: {advice} write the \
-         name of the box with the correct data into {about}/check to resync the other copies from it",
-        names.join(" ")
-    );
-    Some(code.at(about, text))
 }
 
 /// A box is given up, and its copy is not made anew all the same.

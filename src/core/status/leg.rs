@@ -210,12 +210,19 @@ pub fn check_words(view: &View, assignment: &Assignment) -> String {
         let percent = pass.done.bytes() / (assignment.largest_device().bytes() / 100).max(1);
         return format!("{percent}%{}", if pass.paused { " (paused)" } else { "" });
     }
+    if !assignment.unverified.is_empty() && assignment.marked_since_s().is_none() {
+        return "waits until all copies are connected".to_owned();
+    }
     let check =
         assignment.check.as_ref().filter(|check| !matches!(check.what, Checking::None | Checking::Only(_)));
     let Some(check) = check else { return "-".to_owned() };
     let asked = utc(check.at_s);
     match check.differs_kib {
         Some(0) => return format!("ok ({asked})"),
+        Some(differs_kib) if !check.overwritten.is_empty() => {
+            let on = Vec::from_iter(check.overwritten.iter().map(BoxName::as_str)).join(" ");
+            return format!("{differs_kib}K differed ({asked}), then a resync overwrote the copy on {on}");
+        }
         Some(differs_kib) => return format!("{differs_kib}K differ ({asked})"),
         None => {}
     }

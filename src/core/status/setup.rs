@@ -3,7 +3,7 @@
 use holdfast_model::{
     drbd::{
         foreign::Foreign,
-        versions::{self, Class},
+        versions::{self, Class, RECOMMENDED, RECOMMENDED_UTILS},
     },
     refusal::quote,
     report::setup::{LOOK_EVERY_S, Setup},
@@ -34,7 +34,7 @@ pub fn advice(view: &View) -> impl Iterator<Item = String> {
     let kernels = view.reports.iter().map(|(name, report)| kernel(view, name, report.setup.as_ref()?));
     let each =
         kernels.chain(all(view).flat_map(|(name, setup)| [module(view, name, setup), guests(name, setup)]));
-    each.chain([faulty_drbd(view), clocks(view), large_packets(view)]).flatten()
+    each.chain([faulty_drbd(view), old_utils(view), clocks(view), large_packets(view)]).flatten()
 }
 
 /// What is to be put right before this box reboots.
@@ -106,18 +106,29 @@ fn module(view: &View, name: &BoxName, setup: &Setup) -> Option<String> {
     })
 }
 
-/// The worst known data fault on any box.
+/// The worst data fault on any box that the recommended version lacks.
 fn faulty_drbd(view: &View) -> Option<String> {
-    let mut faults = versions::TABLE.iter().filter(|it| it.class == Class::DataFault);
+    let mut faults = versions::TABLE.iter().filter(|it| it.class == Class::DataFault && !RECOMMENDED.has(it));
     let (name, drbd, fault) = faults.find_map(|fault| {
         view.all_current().find_map(|(name, report)| {
             Some((name, report.drbd_version.filter(|it| it.has(fault))?, fault.can))
         })
     })?;
 
-    let [newer, older] = versions::RECOMMENDED;
     Some(format!(
-        "{name} runs DRBD {drbd}, which can {fault}: install {newer} or {older}, or newer, on each box that runs this version"
+        "{name} runs DRBD {drbd}, which can {fault}: install {RECOMMENDED} on each box that runs this version"
+    ))
+}
+
+fn old_utils(view: &View) -> Option<String> {
+    let (name, utils) = all(view).find_map(|(name, setup)| {
+        let is_9 = view.world().drbd(name)?.is_9();
+        Some((name, setup.drbd_utils.filter(|utils| is_9 && *utils < RECOMMENDED_UTILS)?))
+    })?;
+
+    Some(format!(
+        "{name} has drbd-utils {utils}, which can make DRBD 9 resync the wrong blocks after a crash: install LINBIT's \
+         {RECOMMENDED_UTILS} or newer on each box that has this version"
     ))
 }
 

@@ -6,7 +6,7 @@ use holdfast_model::{
     intent::{Assignment, Duty, Pool, Rollback, Snapshot, SnapshotState, Volume},
     refusal::one_line,
     report::{Report, Vg},
-    storage::fallback,
+    storage::{evidence, fallback},
     values::{date::span_text, names::BoxName, schedule::Keep, size::Size},
     wish::{SnapWish, Whose, Wish},
 };
@@ -95,7 +95,8 @@ pub fn advice(view: &View) -> impl Iterator<Item = Problem> {
     let snapshots = left_behind(view)
         .chain(on_replaced_copies(view))
         .chain(short_schedules(view))
-        .chain(on_drained_boxes(view));
+        .chain(on_drained_boxes(view))
+        .chain(super::differences::advice(view));
     Code::CapacityAdvice.each(CLUSTER, full_soon(view)).chain(Code::SnapshotAdvice.each(CLUSTER, snapshots))
 }
 
@@ -230,7 +231,11 @@ fn orphans(view: &View) -> Vec<Problem> {
             lines.extend(
                 vg.snapshots
                     .keys()
-                    .filter(|name| !known.contains(*name) && fallback::round_in(name).is_none())
+                    .filter(|name| {
+                        !known.contains(*name)
+                            && fallback::round_in(name).is_none()
+                            && evidence::named(name).is_none()
+                    })
                     .map(|name| {
                         let path = vg.lvm_name(&group, name);
                         let (look, remove) = match vg.zpool {

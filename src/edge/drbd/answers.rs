@@ -6,7 +6,7 @@
 use std::{fs, io::ErrorKind, thread::sleep};
 
 use holdfast_model::{
-    drbd::{ConnectionState, DiskState, Peer, Resource, Role},
+    drbd::{ConnectionState, DiskState, Peer, Resource, Role, versions::CLEARED_MARKS},
     step::{StepClass, StepError},
 };
 
@@ -17,8 +17,8 @@ use crate::outcome::system_error;
 pub(super) const ANSWER_LOOKS: u32 = 20;
 /// A link comes up when all agree: as long as a third box may be dead without being noticed.
 const LINK_LOOKS: u32 = 120;
-/// With the minor: what drbdsetup locks while it works on a device (`dt_lock_drbd` in drbd-utils).
-const LOCK: &str = "/var/lock/drbd-147-";
+/// With the minor: what drbdsetup locks while it works on a device (`dt_lock_drbd` in drbd-utils), before 9.25 and since.
+const LOCKS: [&str; 2] = ["/var/lock/drbd-147-", "/run/drbd/lock/drbd-147-"];
 
 impl Drbd {
     /// See [`Step::EndAttach`](holdfast_model::step::Step::EndAttach). As a rule the answer is only late, and
@@ -40,10 +40,12 @@ impl Drbd {
                  retry"
             );
             // The attach that waits cannot be killed, and keeps its lock. It touches the disk no more.
-            if let Err(error) = fs::remove_file(format!("{LOCK}{minor}"))
-                && error.kind() != ErrorKind::NotFound
-            {
-                return Err(system_error(&format!("remove {LOCK}{minor}"), &error));
+            for lock in LOCKS.map(|start| format!("{start}{minor}")) {
+                if let Err(error) = fs::remove_file(&lock)
+                    && error.kind() != ErrorKind::NotFound
+                {
+                    return Err(system_error(&format!("remove {lock}"), &error));
+                }
             }
             call(&self.drbdsetup().args(["detach", &minor.to_string(), "--force"]))?;
         }
@@ -110,8 +112,10 @@ impl Drbd {
         linked.and(self.adjust(resource, &[], false))
     }
 
-    /// If the peer's bitmap does not come and the volume stays unused, reconnects with a new generation. With the same
-    /// one, DRBD would clear the marked blocks instead of sending them. It creates one only without any link.
+    /// Reconnects if the peer's bitmap does not come and the volume stays unused.
+    ///
+    /// A DRBD that would then [clear the marked blocks](CLEARED_MARKS) needs a new generation, which it creates only
+    /// without any link. Others get none: it also makes them forget what absent copies lack (commit 48820b17c).
     pub(super) fn restart_resync(&self, resource: &str, node_id: u8) -> Result<(), StepError> {
         let mut found = Resource::default();
         for _ in 0..ANSWER_LOOKS {
@@ -124,16 +128,15 @@ impl Drbd {
             }
         }
         log::warn!("{resource}: DRBD on peer {node_id} has not joined the resync: restarting it");
-        let open = found
-            .peers
-            .iter()
-            .filter(|(id, it)| **id != node_id && it.connection != ConnectionState::StandAlone);
+        let needs_generation = self.version().is_none_or(|it| it.has(&CLEARED_MARKS));
+        let open =
+            found.peers.iter().filter(|(id, it)| needs_generation && **id != node_id && !it.is_standalone());
         // That peer goes last, so that an earlier failure leaves the marks as they are.
         let ids = Vec::from_iter(open.map(|(id, _)| id).chain([&node_id]).map(u8::to_string));
         for id in &ids {
             call(&self.drbdsetup().args(["disconnect", "--force", resource, id]))?;
         }
-        for device in found.devices.values() {
+        for device in found.devices.values().filter(|_| needs_generation) {
             call(&self.drbdsetup().args(["new-current-uuid", &device.minor.to_string()]))?;
         }
         ids.iter().rev().try_for_each(|id| call(&self.drbdsetup().args(["connect", resource, id])))

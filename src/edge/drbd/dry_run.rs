@@ -7,13 +7,23 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use holdfast_model::{drbd::res_file::ResFile, step::StepError};
+use holdfast_model::{
+    drbd::{
+        Resource,
+        res_file::{self, ResFile},
+    },
+    step::{
+        StepClass, StepError,
+        errors::{needs_primary, too_early},
+    },
+};
 
 use super::{Drbd, call, netlink};
 use crate::{
     outcome::step_error,
     run::{Tool, run},
     system::address,
+    tail::device_size,
 };
 
 /// Where drbdadm notes the file of each resource and minor (registry.c in drbd-utils).
@@ -37,18 +47,24 @@ impl Planned {
             "drbdmeta" => Tool::Drbdmeta,
             _ => return None,
         };
-        let (options, words) = words.partition(|word| word.starts_with("--"));
+        // An option's value can be a word of its own.
+        let mut words = Vec::from_iter(words);
+        let options =
+            words.split_off(words.iter().position(|word| word.starts_with("--")).unwrap_or(words.len()));
         Some(Self { tool, words, options })
     }
 
-    pub fn sets_disk_options(&self) -> bool {
-        self.words.first().is_some_and(|verb| verb == "disk-options")
+    fn is(&self, verb: &str) -> bool {
+        self.words.first().is_some_and(|first| first == verb)
+    }
+
+    fn sets_disk_options(&self) -> bool {
+        self.is("disk-options")
     }
 
     /// It ends a link, or configures one without starting it.
     pub fn prepares_link(&self) -> bool {
-        let verbs = ["disconnect", "del-path", "del-peer", "new-peer", "new-path"];
-        self.words.first().is_some_and(|verb| verbs.contains(&verb.as_str()))
+        ["disconnect", "del-path", "del-peer", "new-peer", "new-path"].iter().any(|verb| self.is(verb))
     }
 
     /// The node id of the peer that it connects.
@@ -59,8 +75,8 @@ impl Planned {
         }
     }
 
-    pub fn resizes(&self) -> bool {
-        self.words.first().is_some_and(|verb| verb == "resize" || verb == "check-resize")
+    fn resizes(&self) -> bool {
+        self.is("resize") || self.is("check-resize")
     }
 }
 
@@ -68,7 +84,7 @@ impl Drbd {
     /// What `drbdadm VERB` would run by `file`.
     pub(super) fn dry_run(&self, resource: &str, file: &Path, verb: &str) -> Result<Vec<Planned>, StepError> {
         let dry = self.drbdadm_by(resource, file).recorded_by(None).args(["-d", verb, resource]);
-        Ok(run(&dry).map_err(|error| step_error(&error))?.stdout.lines().filter_map(Planned::parse).collect())
+        Ok(planned(&run(&dry).map_err(|error| step_error(&error))?.stdout))
     }
 
     pub(super) fn run_planned(&self, resource: &str, command: &Planned) -> Result<(), StepError> {
@@ -109,6 +125,63 @@ impl Drbd {
         }
         Ok(())
     }
+
+    /// `drbdadm adjust` by `file`, whose text is `text`. `found` is what the kernel has, device by device.
+    ///
+    /// drbdadm resizes a device whose pin differs from the kernel's: with a resync, and also to a smaller size. 8.4's
+    /// has no option against that. It may also [delete peers late](delete_peers_first). In both cases, the commands of
+    /// its corrected dry run are run instead.
+    pub(super) fn adjust_running(
+        &self,
+        resource: &str,
+        file: &Path,
+        text: &str,
+        found: &Resource,
+        keeps_disk_options: bool,
+    ) -> Result<(), StepError> {
+        let would_resize = res_file::pins(text).into_iter().any(|(nr, pin)| {
+            let attached = found.devices.get(&nr).filter(|device| !device.is_diskless());
+            attached.is_some_and(|device| device_size(device.minor) != Some(pin))
+        });
+        let deletes_peer =
+            ResFile(text).is_for_9() && found.peers.keys().any(|id| !ResFile(text).has_node_id(*id));
+        if !would_resize && !deletes_peer && !keeps_disk_options {
+            match call(&self.drbdadm_by(resource, file).args(["adjust", resource])) {
+                Err(error) if needs_primary(&error) || too_early(&error) => {}
+                result => return result,
+            }
+        }
+        let mut result = Ok(());
+        let mut commands = self.dry_run(resource, file, "adjust")?;
+        commands.retain(|it| !(it.resizes() || keeps_disk_options && it.sets_disk_options()));
+        for command in commands {
+            match self.run_planned(resource, &command) {
+                // A disk must not be attached after its activity log could not be applied.
+                Err(error) if error.class == StepClass::Wedged || command.tool == Tool::Drbdmeta => {
+                    return Err(error);
+                }
+                this => result = result.and(this),
+            }
+        }
+        result
+    }
+}
+
+/// The commands to run for this output of a dry run. A wait for a link fails if its peer is away, and the plan waits for links anyway.
+fn planned(output: &str) -> Vec<Planned> {
+    delete_peers_first(
+        output.lines().filter_map(Planned::parse).filter(|it| !it.is("wait-connect-connection")).collect(),
+    )
+}
+
+/// From 9.35, drbdadm deletes peers after it has connected the new ones. The kernel then refuses a box that returns with
+/// another node id. And the rules in `plan::quorum` never let it count an old voter beside a new one.
+fn delete_peers_first(commands: Vec<Planned>) -> Vec<Planned> {
+    let touches_link = |it: &Planned| it.prepares_link() || it.connects().is_some() || it.is("attach");
+    let first = commands.iter().position(touches_link).unwrap_or_default();
+    let mut numbered = Vec::from_iter(commands.into_iter().enumerate());
+    numbered.sort_by_key(|(at, it)| (*at >= first, *at >= first && !it.is("del-peer")));
+    numbered.into_iter().map(|(_, it)| it).collect()
 }
 
 fn has_own_address(resource: &str, text: &str) -> bool {
@@ -148,6 +221,25 @@ mod tests {
             lines.map(|line| Planned::parse(line).map(|it| it.resizes())),
             [true, true, false].map(Some)
         );
+    }
+
+    #[test]
+    fn peers_are_deleted_before_others_are_added() {
+        let output = "drbdsetup resource-options db --set-defaults --quorum=majority
+            drbdsetup new-peer db 3 --_name=box1
+            drbdsetup new-path db 3 ipv4:192.0.2.2:7000 ipv4:192.0.2.1:7000
+            drbdsetup connect db 3
+            drbdsetup wait-connect-connection db 3 --wfc-timeout 4 --degr-wfc-timeout 4
+            drbdsetup del-peer db 0";
+        let verbs = Vec::from_iter(planned(output).into_iter().map(|it| it.words[0].clone()));
+        assert_eq!(verbs, ["resource-options", "del-peer", "new-peer", "new-path", "connect"]);
+    }
+
+    #[test]
+    fn a_value_stays_behind_its_option() {
+        let command =
+            Planned::parse("drbdsetup wait-connect db 3 --wfc-timeout 4 --degr-wfc-timeout 5").unwrap();
+        assert_eq!(command.options, ["--wfc-timeout", "4", "--degr-wfc-timeout", "5"]);
     }
 
     #[test]

@@ -12,10 +12,13 @@ use std::{
 
 use holdfast_model::{
     drbd::{
-        ConnectionState, PeerDevice, Resource, Role,
+        ConnectionState, Peer, PeerDevice, Resource, Role,
         res_file::{self, ResFile},
     },
-    step::{StepError, errors::refused},
+    step::{
+        StepError,
+        errors::{NO_QUORUM, refused},
+    },
 };
 
 use super::{Drbd, call};
@@ -23,7 +26,21 @@ use crate::{
     outcome::{step_error, system_error},
     replace,
     run::run,
+    tail,
 };
+
+/// Before the disks of this .res file are attached: makes them forget which nodes they last ran with.
+///
+/// A copy that ran without other copies would have quorum at once (`may_restore_quorum` in drbd_nl.c), even if the volume
+/// has since continued without it. `plan::quorum` restores a quorum only with proof.
+pub(super) fn forget_old_quorum(text: &str) {
+    for disk in ResFile(text).disks() {
+        // A disk that cannot be written is not attached either, and drbdmeta says why.
+        if let Err(error) = tail::forget_members(disk) {
+            log::debug!("{disk}: {error}");
+        }
+    }
+}
 
 impl Drbd {
     /// See [`Step::DropQuorum`](holdfast_model::step::Step::DropQuorum). 32 is the most that DRBD takes.
@@ -62,6 +79,22 @@ impl Drbd {
         let show = self.drbdsetup().recorded_by(None).args(["show", &found.name]);
         let shown = run(&show).map_err(|error| step_error(&error))?.stdout;
         Ok(!shown.lines().any(|line| line.split_whitespace().next() == Some("quorum")))
+    }
+
+    /// Enables quorum on a Primary that misses a peer, in a way that fails no request. Kernels after 9.3.5 and 9.2.21 end its
+    /// quorum at once (commit 578f54651), where older ones refuse the next state change.
+    ///
+    /// # Errors
+    /// The Primary has no quorum now, and is frozen until [`Drbd::postpone_quorum`].
+    pub(super) fn try_quorum(&self, found: &Resource) -> Result<(), StepError> {
+        if found.peers.values().all(Peer::is_connected) {
+            return Ok(());
+        }
+        self.set_options(&found.name, &["--on-no-quorum=suspend-io", "--quorum=majority"])?;
+        match self.needed(&found.name)?.lacks_quorum() {
+            true => Err(refused(format!("{}: {NO_QUORUM}", found.name))),
+            false => Ok(()),
+        }
     }
 
     /// Rolls back the quorum that a failed `adjust` by `file` has enabled, and updates the links that ran `before` it.

@@ -1,18 +1,17 @@
-//! Resizing devices, and keeping `drbdadm adjust` from doing so.
+//! Resizing devices.
 
 use std::{
-    path::Path,
     thread::sleep,
     time::{Duration, Instant},
 };
 
 use holdfast_model::{
     drbd::{
-        ConnectionState, Resource, Role,
+        ConnectionState, Role,
         res_file::{self, ResFile},
     },
     step::{
-        NewSize, StepClass, StepError,
+        NewSize, StepError,
         errors::{needs_primary, refused, too_early},
     },
 };
@@ -99,42 +98,5 @@ impl Drbd {
         call(&self.drbdadm(resource).args(["primary", resource]))?;
         let resized = resize();
         self.step_down(resource).and(resized)
-    }
-
-    /// `drbdadm adjust` by `file`, whose text is `text`. `found` is what the kernel has, device by device.
-    ///
-    /// drbdadm resizes a device whose pin differs from the kernel's: with a resync, and also to a smaller size. 8.4's
-    /// has no option against that. So where it would, the other commands of its dry run are run instead.
-    pub(super) fn adjust_but_size(
-        &self,
-        resource: &str,
-        file: &Path,
-        text: &str,
-        found: &Resource,
-        keeps_disk_options: bool,
-    ) -> Result<(), StepError> {
-        let would_resize = res_file::pins(text).into_iter().any(|(nr, pin)| {
-            let attached = found.devices.get(&nr).filter(|device| !device.is_diskless());
-            attached.is_some_and(|device| device_size(device.minor) != Some(pin))
-        });
-        if !would_resize && !keeps_disk_options {
-            match call(&self.drbdadm_by(resource, file).args(["adjust", resource])) {
-                Err(error) if needs_primary(&error) || too_early(&error) => {}
-                result => return result,
-            }
-        }
-        let mut result = Ok(());
-        let mut commands = self.dry_run(resource, file, "adjust")?;
-        commands.retain(|it| !(it.resizes() || keeps_disk_options && it.sets_disk_options()));
-        for command in commands {
-            match self.run_planned(resource, &command) {
-                // A disk must not be attached after its activity log could not be applied.
-                Err(error) if error.class == StepClass::Wedged || command.tool == Tool::Drbdmeta => {
-                    return Err(error);
-                }
-                this => result = result.and(this),
-            }
-        }
-        result
     }
 }

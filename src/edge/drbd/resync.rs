@@ -56,12 +56,12 @@ impl Drbd {
     /// copies wait for the next call.
     ///
     /// # Errors
-    /// The volume is in use on another box, or DRBD refuses.
-    pub fn invalidate_remote(&self, resource: &str) -> Result<(), StepError> {
+    /// The volume is in use on another box and `while_used` is not set, or DRBD refuses.
+    pub fn invalidate_remote(&self, resource: &str, while_used: bool) -> Result<(), StepError> {
         self.file(resource)?;
         let found = self.with_marks(resource)?;
         // Somebody may have opened it since that was decided.
-        if found.peers.values().any(|peer| peer.role == Role::Primary) {
+        if !while_used && found.peers.values().any(|peer| peer.role == Role::Primary) {
             return Err(refused(format!(
                 "{resource} is used on another box, and resyncing from this copy would change the data in \
                  use there"

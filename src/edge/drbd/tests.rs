@@ -171,16 +171,6 @@ fn paths_that_the_file_has_no_more_are_found() {
 }
 
 #[test]
-fn the_tools_version_is_a_number() {
-    let said = |code: &str| {
-        format!("DRBDADM_BUILDTAG=GIT-hash:\\ 7f\nDRBDADM_API_VERSION=2\nDRBDADM_VERSION_CODE={code}\n")
-    };
-    assert_eq!(tools_version(&said("0x092200")), Some(0x09_22_00));
-    assert!(tools_version(&said("0x091600")) < Some(0x09_22_00));
-    assert_eq!(tools_version("DRBDADM_VERSION=9.34.0"), None);
-}
-
-#[test]
 fn metadata_of_any_size_are_written_in_time() {
     for (drbd, peers) in [("9.2.18", "7"), ("9.2.18", "31"), ("8.4.11", "7")] {
         let drbd = DrbdVersion::parse_proc_drbd(&format!("version: {drbd}")).unwrap();

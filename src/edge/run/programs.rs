@@ -86,6 +86,8 @@ pub struct Programs {
     own: PathBuf,
     recorder: Option<Arc<Recorder>>,
     held: Option<Arc<File>>,
+    /// The module is a DRBD 9 that poses as 8.4. drbd-utils from 9.36 would drive it as 9.
+    poses_as_84: bool,
 }
 
 impl Programs {
@@ -96,7 +98,9 @@ impl Programs {
             find(file).map(|path| (tool, path)).ok_or(MissingProgram { file, package })
         };
         let paths = Tool::ALL.into_iter().map(find).collect::<Result<_, _>>()?;
-        Ok(Programs { paths, own: OWN.into(), recorder: None, held: None })
+        let poses_as_84 =
+            std::fs::read_to_string("/proc/drbd").is_ok_and(|said| said.contains("(compat 8.4)"));
+        Ok(Programs { paths, own: OWN.into(), recorder: None, held: None, poses_as_84 })
     }
 
     /// The same programs; holdfast itself is this file. For tests, which are another program.
@@ -137,6 +141,10 @@ impl Programs {
 
     /// A call of `tool`, to be given its arguments.
     pub fn cmd(&self, tool: Tool, deadline: Duration) -> Cmd {
-        Cmd::new(self.path(tool), deadline).recorded_by(self.recorder.clone()).holding(self.held.clone())
+        let version = self.poses_as_84.then(|| ("DRBD_DRIVER_VERSION_OVERRIDE", "8.4.11".to_owned()));
+        Cmd::new(self.path(tool), deadline)
+            .env(version)
+            .recorded_by(self.recorder.clone())
+            .holding(self.held.clone())
     }
 }

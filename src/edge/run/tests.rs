@@ -47,11 +47,11 @@ fn a_program_that_does_not_exist_is_named() {
 }
 
 #[test]
-fn the_environment_holds_three_variables() {
+fn the_environment_holds_four_variables() {
     let output = run(&Cmd::new("/usr/bin/env", Duration::from_secs(20))).unwrap();
     let mut names: Vec<_> = output.stdout.lines().map(|line| line.split('=').next().unwrap_or("")).collect();
     names.sort();
-    assert_eq!(names, ["LC_ALL", "LVM_SUPPRESS_FD_WARNINGS", "PATH"]);
+    assert_eq!(names, ["DRBD_NETLINK_FAMILY", "LC_ALL", "LVM_SUPPRESS_FD_WARNINGS", "PATH"]);
 }
 
 #[test]

@@ -17,6 +17,7 @@ use std::{
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
+use holdfast_model::drbd::DrbdVersion;
 use holdfast_model::report::setup::{Kernel, LOOK_EVERY_S, Setup};
 
 use crate::run::{Cmd, Programs, Tool, find, run};
@@ -63,11 +64,18 @@ fn look(programs: &Programs) -> Setup {
         unloaded_drbd: installed_drbd().and_then(|modinfo| unloaded_drbd(root, &modinfo)),
         lvm_sees_guests: HYPERVISORS.iter().any(|path| Path::new(path).exists())
             && ask(Tool::Lvm, &filters).is_some_and(|said| !hides_drbd(&said, has_list)),
+        drbd_utils: drbd_utils(programs),
         lacks_block_size: ask(Tool::Drbdsetup, &["xml-help", "new-minor"])
             .is_some_and(|said| !said.contains("block-size")),
         foreign: foreign::look(root, || ask(Tool::Drbdsetup, &["show", "all"]).unwrap_or_default()),
         at_s: SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs()),
     }
+}
+
+/// The version of drbd-utils; None where it cannot be told.
+pub fn drbd_utils(programs: &Programs) -> Option<DrbdVersion> {
+    let said = run(&Cmd::new(programs.path(Tool::Drbdadm), DEADLINE).arg("--version"));
+    DrbdVersion::parse_utils(&said.inspect_err(|error| log::debug!("{error}")).ok()?.stdout)
 }
 
 /// The kernel's host name; empty where it cannot be told.

@@ -5,7 +5,7 @@
 //! (`v08_move_internal_md_after_resize`). The format is `meta_data_on_disk_9` in drbd_meta_data.h, and
 //! `md_on_disk_08` in drbdmeta.c.
 
-use std::{fs::File, io};
+use std::{fs::File, io, ops::Range};
 
 use holdfast_model::values::size::Size;
 
@@ -16,6 +16,9 @@ const COPY_BYTES: u64 = 4 << 20;
 /// Clean and unclean metadata of DRBD 8.4.
 const MAGICS_8: [u32; 2] = [0x8374_026b, 0x8374_026c];
 const MAGIC_9: u32 = 0x8374_026d;
+
+/// DRBD 9: the node ids that were last in reach, as bits.
+const MEMBERS: Range<usize> = 16..24;
 
 // Offsets of big-endian fields of 32 bits. Sizes and offsets are in sectors.
 const MAGIC: usize = 60;
@@ -77,6 +80,15 @@ impl Superblock {
         self.bytes[BM_OFFSET..][..4].copy_from_slice(&(8 - sectors).to_be_bytes());
         write(file, end.0 - page, &self.bytes)?;
         file.sync_all()
+    }
+
+    /// Clears [`MEMBERS`], as drbdmeta did before 9.27. Only the next attach reads them, so this needs no flush.
+    pub(super) fn forget_members(mut self, file: &File) -> io::Result<()> {
+        if self.field(MAGIC) != MAGIC_9 || self.bytes[MEMBERS] == [0; 8] {
+            return Ok(());
+        }
+        self.bytes[MEMBERS].fill(0);
+        write(file, self.end - Size::PAGE.0, &self.bytes)
     }
 
     fn field(&self, at: usize) -> u32 {

@@ -15,7 +15,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use super::{DrbdVersion, bitmaps::Peers, versions::LOST_FROZEN_WRITES};
+use super::{
+    DrbdVersion,
+    bitmaps::Peers,
+    versions::{LOST_FROZEN_WRITES, MISSED_CLIENT_WRITES, UTILS_WITH_EAGER_RESYNC},
+};
 use crate::{
     util::hex,
     values::{names::BoxName, size::Size},
@@ -30,6 +34,9 @@ pub const NOBODY: &str = "holdfast-nobody";
 pub const FENCE_HANDLER: &str = "/usr/sbin/holdfast fence-peer";
 /// Begins the line that says for how many peers the metadata are made, where that is not the usual number.
 const PEERS: &str = "# Peers: ";
+/// Begins the line that asks the handler for [evidence](crate::storage::evidence). It does not count for checksums, since
+/// the kernel needs no adjustment for it.
+const EVIDENCE: &str = "# Snapshot before any resync: ";
 /// With this line the kernel asks for a majority.
 const MAJORITY: &str = "quorum majority;";
 /// With this line, too, only UpToDate copies make that majority.
@@ -74,6 +81,11 @@ impl<'a> ResFile<'a> {
         self.0.lines().any(|line| line.trim_start().starts_with("node-id "))
     }
 
+    /// DRBD 9: a host in it has this node id.
+    pub fn has_node_id(self, id: u8) -> bool {
+        self.0.contains(&format!(" node-id {id};"))
+    }
+
     /// 8.4's kernel asks the boxes' daemons before it goes on without its peer.
     pub fn asks(self) -> bool {
         self.0.contains(FENCING)
@@ -93,6 +105,11 @@ impl<'a> ResFile<'a> {
     pub fn peers(self) -> Option<Peers> {
         let noted = self.0.lines().find_map(|line| line.trim().strip_prefix(PEERS));
         noted.map_or(Some(Peers::USUAL), |count| Peers::parse(count).ok())
+    }
+
+    /// The number of the [evidence](crate::storage::evidence) that the handler is to take.
+    pub fn evidence(self) -> Option<u32> {
+        self.0.lines().find_map(|line| line.strip_prefix(EVIDENCE)?.parse().ok())
     }
 
     /// There is no other replica (8.4).
@@ -162,6 +179,11 @@ pub fn with_host_name(text: &str, on: &BoxName, host: &BoxName) -> String {
     text.replacen(&format!(" on \"{on}\" "), &format!(" on \"{on}\" \"{host}\" "), 1)
 }
 
+/// The same file, which asks for the [evidence](crate::storage::evidence) with this number.
+pub fn with_evidence(text: &str, number: u32) -> String {
+    text.replacen('\n', &format!("\n{EVIDENCE}{number}\n"), 1)
+}
+
 /// The same file (DRBD 9) without the links to these boxes. Links are the last thing in it.
 pub fn without_links(text: &str, to: &[&BoxName]) -> String {
     const BEGIN: &str = "    connection {";
@@ -190,6 +212,15 @@ pub fn with_inherited_quorum(text: &str) -> String {
 pub fn with_waiting_client(text: &str, drbd: DrbdVersion) -> String {
     match drbd.is_9() && !drbd.has(&LOST_FROZEN_WRITES) && ResFile(text).suspends() {
         true => text.replacen("on-no-data-accessible io-error;", "on-no-data-accessible suspend-io;", 1),
+        false => text.to_owned(),
+    }
+}
+
+/// The same file, in which a sync target asks for all writes from the start, where DRBD would otherwise
+/// [miss some](MISSED_CLIENT_WRITES) and these drbd-utils know the option.
+pub fn with_eager_resync(text: &str, drbd: DrbdVersion, utils: Option<DrbdVersion>) -> String {
+    match drbd.has(&MISSED_CLIENT_WRITES) && utils >= Some(UTILS_WITH_EAGER_RESYNC) {
+        true => text.replacen("    disk {\n", "    disk {\n        resync-without-replication no;\n", 1),
         false => text.to_owned(),
     }
 }
@@ -234,6 +265,9 @@ pub struct ConfFile {
     /// The checksum of its volume's name.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name_crc: Option<u32>,
+    /// The number of the [evidence](crate::storage::evidence) that it asks for.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub evidence: Option<u32>,
 }
 
 impl ConfFile {
@@ -251,6 +285,7 @@ impl ConfFile {
             fenced: 0,
             two_primaries: text.contains(TWO_PRIMARIES),
             name_crc: ResFile(text).volume().map(hex::crc),
+            evidence: ResFile(text).evidence(),
             pinned: pins(text).into_values().reduce(Size::plus),
         }
     }
@@ -288,6 +323,26 @@ mod tests {
         };
         assert!(waits("suspend-io", 3, 5) && waits("suspend-io", 2, 21));
         assert!(!waits("suspend-io", 3, 4) && !waits("suspend-io", 2, 20) && !waits("io-error", 3, 5));
+    }
+
+    #[test]
+    fn a_sync_target_asks_for_all_writes_only_where_that_is_needed_and_known() {
+        let nine = |minor, patch| DrbdVersion { major: 9, minor, patch };
+        let asks =
+            |drbd, utils| with_eager_resync("    disk {\n", drbd, Some(utils)).contains("replication no;");
+        assert!(asks(nine(3, 0), nine(32, 0)) && asks(nine(3, 3), nine(36, 2)));
+        assert!(
+            !asks(nine(3, 3), nine(22, 0))
+                && !asks(nine(3, 4), nine(36, 2))
+                && !asks(nine(2, 21), nine(36, 2))
+        );
+    }
+
+    #[test]
+    fn a_request_for_evidence_needs_no_adjustment() {
+        let text = "# Made by holdfast\nresource db {\n}\n";
+        let [plain, asking] = [text, &with_evidence(text, 7)].map(|text| ConfFile::of(text, true));
+        assert_eq!(asking, ConfFile { evidence: Some(7), ..plain });
     }
 
     #[test]

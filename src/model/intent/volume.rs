@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Deserializer, Serialize, de::Error};
 
-use super::verify::{VerifyPass, VerifyRange};
+use super::verify::{Check, Checking, VerifyPass};
 use super::{
     cluster::{self, Member},
     fencing::Fencing,
@@ -418,6 +418,10 @@ pub struct Assignment {
     /// The scheduled verification that is under way. Its result becomes `check`, differences as soon as they are found.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pass: Option<VerifyPass>,
+    /// The boxes whose copy [may lack blocks](crate::drbd::versions::UNFLUSHED_RESYNC), since it went down during a resync
+    /// and was not verified afterwards.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub unverified: BTreeSet<BoxName>,
     /// The key of the snapshot that its first copies are made of, while it is not born.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub from: Option<String>,
@@ -431,58 +435,6 @@ pub struct Assignment {
     /// It has a [service](Volume::wanted_service), whose clients must see neither errors nor long pauses.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub served: bool,
-}
-
-/// What the operator wants done about copies that may differ though DRBD takes them for equal.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum Checking {
-    /// Nothing.
-    None,
-    /// All of them are read and compared.
-    Verify,
-    /// The others get what this box has, where they differ.
-    From(BoxName),
-    /// What is missing is gone for good: it goes on with the copy on this box alone, however old that is.
-    Only(BoxName),
-    /// The same, even if that copy is Inconsistent. It is stored as `Only` with [`Check::force`].
-    Force(BoxName),
-}
-
-/// One such wish, and what came of it.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Check {
-    /// What is to be done.
-    pub what: Checking,
-    /// Random: what a box says of another says nothing of this one.
-    pub number: u32,
-    /// When it was asked, in seconds since 1970.
-    pub at_s: u64,
-    /// How much differs after it, in KiB; None: it is not through.
-    pub differs_kib: Option<u64>,
-    /// See [`Checking::Force`].
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub force: bool,
-    /// A disk below a copy was failing when the differences were found. Moving the copy off it does not undo them.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub on_failing_disk: bool,
-}
-
-impl Check {
-    /// One that has no result yet.
-    pub fn new(what: Checking, number: u32, at_s: u64) -> Self {
-        Self { what, number, at_s, differs_kib: None, force: false, on_failing_disk: false }
-    }
-
-    /// It has found differences.
-    pub fn differs(&self) -> bool {
-        self.differs_kib.is_some_and(|kib| kib > 0)
-    }
-
-    /// It is this scheduled verification's result so far, or its cancellation.
-    pub fn is_of(&self, pass: VerifyPass) -> bool {
-        self.at_s == pass.at_s
-    }
 }
 
 /// It becomes a part of names of files and of LVs, so it has to be a name.
@@ -537,6 +489,7 @@ impl Assignment {
             unformatted: false,
             served: false,
             pass: None,
+            unverified: BTreeSet::new(),
         }
     }
 
@@ -615,30 +568,6 @@ impl Assignment {
             Some(_) => self.is_fenced() && cluster::is_majority_of_use(members),
             None => false,
         }
-    }
-
-    /// What is still to be done about copies that may differ, and the box that does it.
-    pub fn to_check(&self) -> Option<(&Check, &BoxName)> {
-        let check = self.check.as_ref().filter(|check| check.differs_kib.is_none())?;
-        let by = match &check.what {
-            Checking::From(name) | Checking::Only(name) | Checking::Force(name) => Some(name),
-            Checking::None | Checking::Verify => self.replicas().next(),
-        };
-        Some((check, by?))
-    }
-
-    /// What DRBD is to verify now: the number under which the result is reported, the range, and the box that does it.
-    pub fn to_verify(&self) -> Option<(u32, VerifyRange, &BoxName)> {
-        let Some(pass) = self.pass else {
-            return self.to_check().map(|(check, by)| (check.number, VerifyRange::ALL, by));
-        };
-        let range = VerifyRange { from: pass.done, to: pass.slice_end(self.largest_device()) };
-        (!pass.paused).then_some((pass.number, range, self.replicas().next()?))
-    }
-
-    /// The differences that this verification finds are to be overwritten.
-    pub fn is_repairing(&self) -> bool {
-        self.pass.is_none() && self.to_check().is_some_and(|(check, _)| check.what != Checking::Verify)
     }
 
     /// The size of its largest device.

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, net::IpAddr};
 
 use serde::{Deserialize, Serialize};
 
-use crate::drbd::foreign::Foreign;
+use crate::drbd::{DrbdVersion, foreign::Foreign};
 
 /// A box looks at all this so often, in seconds.
 pub const LOOK_EVERY_S: u64 = 60;
@@ -30,6 +30,9 @@ pub struct Setup {
     pub unloaded_drbd: Option<String>,
     /// It runs virtual machines, and its own LVM looks into DRBD's devices.
     pub lvm_sees_guests: bool,
+    /// The version of its drbd-utils.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub drbd_utils: Option<DrbdVersion>,
     /// Its drbd-utils do not know the option `block-size`.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub lacks_block_size: bool,

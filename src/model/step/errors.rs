@@ -40,7 +40,7 @@ pub fn needs_primary(error: &StepError) -> bool {
 }
 
 /// DRBD 9 refuses a state change after which a Primary would have no quorum.
-const NO_QUORUM: &str = "(-25) No quorum";
+pub const NO_QUORUM: &str = "(-25) No quorum";
 
 /// Whether a state change was refused for lack of quorum.
 pub fn lacks_quorum(error: &StepError) -> bool {
@@ -53,6 +53,12 @@ const RESYNCS: &str = "(130) Resize not allowed during resync";
 /// Whether a resize failed only because it is too early: the size that is observed after the resync tells.
 pub fn too_early(error: &StepError) -> bool {
     error.text.contains(RESYNCS)
+}
+
+/// Whether `new-current-uuid --clear-bitmap` has found a copy with a generation, or a busy link (`should_skip_initial_sync` in
+/// drbd_nl.c).
+pub fn cannot_skip_sync(error: &StepError) -> bool {
+    error.text.contains("(151) Need to be StandAlone")
 }
 
 /// SS_IN_TRANSIENT_STATE in drbd.h: a link comes up or goes down just now.

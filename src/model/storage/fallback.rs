@@ -4,6 +4,7 @@
 //! daemon. There is no record of it: its name follows from the copy's tags. What must not go in: when it is
 //! removed (`plan::resyncs`), and how it is used (`leader::last_copy`).
 
+use super::evidence;
 use crate::{
     drbd::{DiskState, Resource, res_file::ResFile},
     intent::Round,
@@ -66,29 +67,43 @@ pub fn is_intact(found: &Resource) -> bool {
     found.devices.values().map(|device| device.disk).all(DiskState::has_data)
 }
 
-/// Whether a resync of so many KiB gets a snapshot. DRBD starts the first of several devices before it knows how
+/// Whether a resync of so many KiB gets any snapshot.
+pub fn is_due(res_file: &str, kib: u64) -> bool {
+    is_long(res_file, kib) || ResFile(res_file).evidence().is_some()
+}
+
+/// Whether it gets a fallback. DRBD starts the first of several devices before it knows how
 /// much the others lack, so such a volume always gets one.
-pub fn is_long(res_file: &str, kib: u64) -> bool {
+fn is_long(res_file: &str, kib: u64) -> bool {
     kib >= LONG_KIB || ResFile(res_file).minors().len() > 1
 }
 
-/// The snapshots to take in this pool before `kib` KiB of the file's resource are resynced. None if the copy is
-/// elsewhere, has a fallback snapshot already, or the pool has no room for the blocks that it would keep.
+/// The snapshots to take in this pool before `kib` KiB of the file's resource are resynced: the [evidence] and the fallback,
+/// unless they exist. None if the copy is elsewhere, or the pool has no room for the blocks that they would keep.
 pub fn takes(res_file: &str, of: &VolumeId, pool: &PoolName, vg: &Vg, kib: u64) -> Vec<Take> {
     let disks = ResFile(res_file).disks();
     let is_named = |lv: &&Lv| disks.contains(&super::lv::lv_path(pool, &lv.name).as_str());
-    let take = |lv: &Lv| {
-        let Lv { name, id, device_nr, life, size, .. } = lv;
-        let round = round(id, *life)?;
-        Some(Take {
-            called: format!("{name}/before-resync"),
-            of: LvRef::of(pool, lv),
-            lv: SnapRef { pool: pool.clone(), name: format!("{of}+{round}.{device_nr}"), round },
-            size: *size,
-            room: None,
-        })
+    let lvs = Vec::from_iter(vg.lvs.iter().filter(is_named));
+    let Some(first) = lvs.first().filter(|_| has_room(vg, kib.saturating_mul(1024))) else {
+        return Vec::new();
     };
-    let takes: Vec<_> = vg.lvs.iter().filter(is_named).filter_map(take).collect();
-    let exists = takes.iter().any(|take| vg.snapshots.contains_key(&take.lv.name));
-    if exists || !has_room(vg, kib.saturating_mul(1024)) { Vec::new() } else { takes }
+
+    let take = |lv: &Lv, round: &Round| Take {
+        called: format!("{}/before-resync", lv.name),
+        of: LvRef::of(pool, lv),
+        lv: SnapRef {
+            pool: pool.clone(),
+            name: format!("{of}+{round}.{}", lv.device_nr),
+            round: round.clone(),
+        },
+        size: lv.size,
+        room: None,
+    };
+    let fallback = round(&first.id, first.life).filter(|_| is_long(res_file, kib));
+    let rounds = ResFile(res_file).evidence().and_then(evidence::round).into_iter().chain(fallback);
+    let snapshots = rounds.map(|round| Vec::from_iter(lvs.iter().map(|lv| take(lv, &round))));
+    snapshots
+        .filter(|takes| !takes.iter().any(|take| vg.snapshots.contains_key(&take.lv.name)))
+        .flatten()
+        .collect()
 }

@@ -103,7 +103,7 @@ fn resource_of(step: &Step) -> Option<&str> {
         | Step::Link { resource, .. }
         | Step::StrictQuorum { resource, .. }
         | Step::DualPrimary { resource, .. }
-        | Step::InvalidateRemote { resource }
+        | Step::InvalidateRemote { resource, .. }
         | Step::PauseSync { resource, .. } => Some(resource),
         Step::Disconnect { resource }
         | Step::Connect { resource }

@@ -1,9 +1,13 @@
 //! A replica comes and goes: attach, detach, disks that die.
 
-use holdfast_model::drbd::{DiskState, Role};
+use holdfast_model::{
+    drbd::{DiskState, Role},
+    mutant,
+};
 
 use super::{
     cluster::{Cluster, World},
+    disk::Slot,
     types::{BackingId, BoxId},
 };
 
@@ -18,7 +22,7 @@ impl Cluster {
         world: &mut World,
     ) -> Result<(), String> {
         let Some(node) = self.nodes.get(&at) else { return Err("(127) Device minor not allocated".into()) };
-        let node_size = node.size_kib;
+        let (node_size, me) = (node.size_kib, node.me);
         let links: Vec<(u8, bool)> = node.links.iter().map(|link| (link.id, link.client)).collect();
         let refused = node.links.iter().any(|link| {
             let peer = link.peer.and_then(|peer| self.nodes.get(&peer));
@@ -64,8 +68,14 @@ impl Cluster {
         for (peer, client) in links {
             md.slot_mut(peer).has_bitmap |= !client;
         }
-        let members = md.members;
-        let restore = md.have_quorum && md.up_to_date && !met;
+        // `edge::drbd` does this before each attach.
+        if !mutant::is("trust the quorum in the metadata") {
+            md.members = 0;
+        }
+        let is_voter = |slot: &&Slot| slot.id != me && (slot.has_bitmap || slot.seen);
+        let voters = md.slots.iter().filter(is_voter).fold(0, |bits, slot| bits | 1 << slot.id);
+        let ran_alone = md.members & 1 << me != 0 && md.members & voters == 0;
+        let restore = md.have_quorum && md.up_to_date && ran_alone && !met;
         let (crashed, lost_quorum) = (md.crashed, md.lost_quorum);
         let Some(node) = self.nodes.get_mut(&at) else { return Ok(()) };
         for link in node.links.iter_mut().filter(|link| !link.is_up()) {
@@ -73,7 +83,7 @@ impl Cluster {
                 link.disk = DiskState::Outdated;
             }
         }
-        node.restore_quorum = restore && members == 1 << node.me;
+        node.restore_quorum = restore;
         node.crashed = crashed && (node.exposed == 0 || !nine); // 8.4 goes by what the metadata says
         node.lost_quorum = lost_quorum && !node.quorum;
         node.backing = Some(id);

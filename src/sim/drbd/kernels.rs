@@ -599,6 +599,7 @@ impl Kernels {
         self.with_all(
             |cluster| cluster.nodes.contains_key(&at),
             |cluster, world| {
+                cluster.lose_cache(at, world);
                 cluster.forget(at, world);
                 cluster.settle(world);
             },

@@ -92,7 +92,10 @@ impl Cluster {
         let ends = was_up || to == ConnectionState::StandAlone && link.state != to;
         link.state = to;
         link.role = Role::Unknown;
-        (link.repl, link.differs_kib) = (ReplicationState::Off, [0; 2]);
+        link.repl = ReplicationState::Off;
+        if !world.nine {
+            link.differs_kib = [0; 2];
+        }
         link.paused = "no";
         link.lost_at = None;
         link.session = 0;
@@ -283,7 +286,10 @@ impl Cluster {
     fn apply(&mut self, shake: Shake, a: BoxId, b: BoxId, world: &mut World) {
         match shake {
             Shake::Sync { source, target, full } => self.start_run(source, target, full, world),
-            Shake::NoSync => self.level(a, b, world),
+            Shake::NoSync => {
+                self.level(a, b, world);
+                self.resync_marks(a, b, world);
+            }
             Shake::Outdate(target) => {
                 if let Some(node) = self.nodes.get_mut(&target) {
                     node.disk = DiskState::Outdated;

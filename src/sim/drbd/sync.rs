@@ -1,7 +1,7 @@
 //! Generations and resyncs: a new generation begun, a resync begun, broken off and ended.
 
 use holdfast_model::{
-    drbd::{DiskState, ReplicationState, Role},
+    drbd::{DiskState, ReplicationState, Role, numbers::META_NAME},
     intent::VerifyRange,
 };
 
@@ -9,7 +9,7 @@ use super::{
     acts::Answer,
     cluster::{Cluster, Link, Node, Run, World},
     disk::JUST_CREATED,
-    types::{BoxId, Spot},
+    types::{BoxId, BySpot, Spot},
 };
 
 const NOT_CONNECTED: (u8, &str) = (17, "State change failed: (-15) Need a connection for this");
@@ -46,11 +46,57 @@ impl Cluster {
         }
         let run = Run { source, target, total_kib: left_kib, left_kib, since_ms, active: false };
         self.runs.push(run);
+        self.overwrite_marks(source, target, world);
         if let Some(node) = self.nodes.get_mut(&target) {
             world.resyncs.extend(node.disk.has_data().then(|| (target, self.name.clone(), left_kib)));
             node.disk = DiskState::Inconsistent;
         }
         self.choose_runs(world);
+    }
+
+    /// Two copies of one generation have connected. If a verification has left marks, the Primary or else the lower node id sends
+    /// those blocks (`maybe_reconcile_equal_uuid_bitmap` in drbd_receiver.c).
+    pub(super) fn resync_marks(&mut self, a: BoxId, b: BoxId, world: &mut World) {
+        let is_good = |at| self.nodes.get(&at).is_some_and(|node| node.disk == DiskState::UpToDate);
+        if self.marked(a, b) == [false; 2] || !is_good(a) || !is_good(b) {
+            return;
+        }
+        let rank = |at| self.nodes.get(&at).map(|node| (node.role != Role::Primary, node.me));
+        let (source, target) = if rank(a) < rank(b) { (a, b) } else { (b, a) };
+        self.start_run(source, target, false, world);
+    }
+
+    /// The spots that either end of the link has marked.
+    fn marked(&self, a: BoxId, b: BoxId) -> BySpot<bool> {
+        let has = |at, peer, spot: usize| {
+            self.nodes
+                .get(&at)
+                .and_then(|node| node.link_to(peer))
+                .is_some_and(|link| link.differs_kib[spot] > 0)
+        };
+        [0, 1].map(|spot| has(a, b, spot) || has(b, a, spot))
+    }
+
+    /// A resync includes the marked blocks. Afterwards the two are equal there, whichever was right.
+    fn overwrite_marks(&mut self, source: BoxId, target: BoxId, world: &mut World) {
+        let marked = self.marked(source, target);
+        for spot in [Spot::Start, Spot::End].into_iter().filter(|spot| marked[*spot as usize]) {
+            self.set_differs(source, target, spot, 0);
+            for id in [source, target].iter().filter_map(|at| self.nodes.get(at)?.backing) {
+                world.disks.get_mut(id).into_iter().for_each(|it| it.rotten_kib[spot as usize] = 0);
+            }
+        }
+    }
+
+    /// A box loses power. What a running resync has last written to it was only in its write cache.
+    pub(super) fn lose_cache(&self, at: BoxId, world: &mut World) {
+        let is_target =
+            self.runs.iter().any(|run| run.target == at && run.active && run.since_ms < world.now_ms);
+        let backing =
+            self.nodes.get(&at).and_then(|node| node.backing).filter(|_| is_target && self.name != META_NAME);
+        if let Some(backing) = backing.and_then(|id| world.disks.get_mut(id)) {
+            backing.rotten_kib[Spot::Start as usize] += 8;
+        }
     }
 
     /// Of several resyncs with one target one goes on and the rest wait.
@@ -163,12 +209,6 @@ impl Cluster {
             |peer: &BoxId| Some(self.nodes.get(&at)?.link_to(*peer)?.differs_kib.iter().sum::<u64>());
         if let Some(peer) = peers.into_iter().find(|peer| marked(peer) > Some(0)) {
             self.start_run(at, peer, false, world);
-            let backing = self.nodes.get(&peer).and_then(|node| node.backing);
-            if let Some(backing) = backing.and_then(|id| world.disks.get_mut(id)) {
-                backing.rotten_kib = [0; 2];
-            }
-            self.set_differs(at, peer, Spot::Start, 0);
-            self.set_differs(at, peer, Spot::End, 0);
         }
         self.settle(world);
         Ok(())

@@ -49,7 +49,11 @@ use holdfast_edge::{
     system::{mounts, setup, systemd::Systemd},
 };
 use holdfast_model::{
-    drbd::{DrbdVersion, numbers::PEER_PORT},
+    drbd::{
+        DrbdVersion,
+        numbers::PEER_PORT,
+        versions::{SILENT_CLIENTS, UTILS_WITH_SILENT_CLIENTS},
+    },
     report::{Known, Report, setup::Setup},
     util::hex,
 };
@@ -98,8 +102,7 @@ pub(super) fn run(args: &Global, options: &grammar::Daemon) -> Outcome {
         log::warn!("commands of the previous daemon are still running after {} s", COMMANDS_WITHIN.as_secs());
     }
     let programs = Arc::new(programs.holding(Some(held)));
-    let report =
-        Report { silent_clients: drbd::knows_silent_clients(&programs, version), ..first_report(version) };
+    let report = first_report(version, setup::drbd_utils(&programs));
     let mut node = Node::new(local.identity.name.clone(), local.intent.clone(), local.founding, report, 0);
     node.remember_votes(local.votes.clone());
     node.remember_missed_writes(local.missed_writes.clone());
@@ -145,14 +148,15 @@ fn open_local(
     Ok((store, own_store::read_own(args.state_dir(), &records)?, note))
 }
 
-fn first_report(version: DrbdVersion) -> Report {
+fn first_report(version: DrbdVersion, drbd_utils: Option<DrbdVersion>) -> Report {
     let kernel = nix::sys::utsname::uname();
     Report {
         version: env!("CARGO_PKG_VERSION").to_owned(),
         level: holdfast_model::level::CURRENT,
         kernel: kernel.map_or_else(|_| String::new(), |u| u.release().to_string_lossy().into_owned()),
         drbd_version: Some(version),
-        setup: Some(Setup { host_name: setup::host_name(), ..Setup::default() }.into()),
+        silent_clients: version.has(&SILENT_CLIENTS) && drbd_utils >= Some(UTILS_WITH_SILENT_CLIENTS),
+        setup: Some(Setup { host_name: setup::host_name(), drbd_utils, ..Setup::default() }.into()),
         since_s: SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |d| d.as_secs()),
         ..Report::default()
     }

@@ -254,7 +254,7 @@ pub(super) fn check(
             let cancelled = Check { differs_kib: Some(0), ..Check::new(Checking::None, number, at_s) };
             let known = a.check.clone().filter(Check::differs);
             let check = known.map_or(cancelled, |known| Check { what: Checking::None, at_s, ..known });
-            Some(Assignment { check: Some(check), ..a.clone() })
+            Some(Assignment { check: Some(check), unverified: [].into(), ..a.clone() })
         });
         return Ok(none.into_iter().map(|a| Change::Put(Record::Assignment(a))).collect());
     }

@@ -67,6 +67,7 @@ pub fn assign_volume(
     replicas::check_silence(world, &mut a, wanted.clients);
     sectors::settle(world, &mut a, volume);
     end_check(world, &mut a);
+    verify::repair_unverified(world, &mut a, drbd);
     choose_seed(world, &mut a);
     if mutant::is("drop a leg that is needed") && a.born && old.is_some_and(|old| !old.born) {
         let dropped = a.replicas().last().cloned();
@@ -206,6 +207,7 @@ pub(super) fn end_check(world: &World<'_>, a: &mut Assignment) {
     });
     if let Some((check, kib)) = a.check.clone().zip(differs_kib) {
         a.check = Some(verify::with_result(world, a, check, kib));
+        verify::end_doubt(a);
     }
 }
 

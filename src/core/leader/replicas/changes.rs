@@ -69,6 +69,7 @@ const RULES: &[Named<Rule>] = &[
     (add_first_tie_breaker, "a tie-breaker joins before the second copy"),
     (add_copy,              "a missing copy is added"),
     (await_mutual_sync,     "no copy is released until all see each other UpToDate"),
+    (await_verification,    "the last verified copy stays until the others are verified"),
     (add_early_tie_breaker, "a tie-breaker joins before the third copy leaves"),
     (release_surplus_copy,  "a surplus copy is released"),
     (keep_tie_breaker,      "the tie-breaker stays while the second copy waits"),
@@ -351,6 +352,16 @@ fn add_copy(it: &mut Legs<'_>) -> Option<Decision> {
 fn await_mutual_sync(it: &mut Legs<'_>) -> Option<Decision> {
     (it.wanted.drbd.is_9() && !it.surplus().is_empty() && !see_each_other(it.world, it.a))
         .then_some(Decision::Wait)
+}
+
+/// A surplus copy stays while all that would remain may be [unverified](Assignment::unverified).
+///
+/// Prevents: the only copy moves from A to B, and B loses power during the sync, with blocks that count as synced. A is
+/// deleted after the sync, and nothing can repair them.
+fn await_verification(it: &mut Legs<'_>) -> Option<Decision> {
+    let surplus = if it.a.unverified.is_empty() { Vec::new() } else { it.surplus() };
+    let keeps_verified = it.a.replicas().any(|on| !it.a.unverified.contains(on) && !surplus.contains(on));
+    (!surplus.is_empty() && !keeps_verified).then_some(Decision::Wait)
 }
 
 /// DRBD 9: before three copies become two, a fourth box gets the tie-breaker. Not with clients, which may break the tie, nor

@@ -93,7 +93,7 @@ fn promoted(step: &Step) -> Option<&str> {
     let (Step::Seed { resource, how: SeedHow::Force | SeedHow::Only | SeedHow::Outdated }
     | Step::Format { resource, .. }
     | Step::Resize { resource, .. }
-    | Step::InvalidateRemote { resource }) = step
+    | Step::InvalidateRemote { resource, .. }) = step
     else {
         return None;
     };

@@ -14,7 +14,7 @@ use holdfast_model::{
 
 use super::{Context, Leadership, MetaVote};
 use crate::leader::{
-    assign::Tip, dual_primary::former_primary, locality, recreate, trash::grow_older, verify,
+    assign::Tip, dual_primary::former_primary, locality, overwritten, recreate, trash::grow_older, verify,
 };
 use snapshots::SnapshotLooks;
 
@@ -25,6 +25,9 @@ const COUNTS: u64 = 24;
 
 /// Which volumes are to be compared is looked at so often.
 const CHECKS_EVERY_MS: u64 = 60_000;
+
+/// How often the leader looks at what resyncs have left.
+const RESYNCS_EVERY_MS: u64 = 5_000;
 
 /// How often the leader looks for boxes that use a volume without a copy.
 const USERS_EVERY_MS: u64 = 10_000;
@@ -53,6 +56,9 @@ pub(super) struct Timers {
     cut_off_ms: u64,
     /// When it is looked at next which volumes are to be compared.
     checks_ms: u64,
+    /// The evidence that had no record at the last look, and when the next one is due.
+    evidence: BTreeSet<overwritten::Found>,
+    resyncs_ms: u64,
     /// Each service's record, and since when it has been so.
     services: BTreeMap<VolumeId, (Service, u64)>,
     /// When they are looked at next.
@@ -73,6 +79,7 @@ impl Leadership {
         let has_room = self.has_room(cx, vote);
         self.run(|timers, tip| timers.follow_users(cx, tip, has_room));
         self.run(|timers, tip| timers.schedule_verification(cx, tip?));
+        self.run(|timers, tip| timers.follow_resyncs(cx, tip?));
     }
 
     /// Moves the services that are due. It goes on counting while the lead is handed over.
@@ -208,7 +215,24 @@ impl Timers {
             return None;
         }
         self.checks_ms = cx.now_ms + CHECKS_EVERY_MS;
-        let next = verify::next(&cx.world_at(tip), cx.mine.drbd_version?, cx.now_s)?;
+        let next = verify::next(&cx.world_at(tip), cx.mine.drbd_version?, cx.now_s, false)?;
         Some(vec![Change::Put(Record::Assignment(next))])
+    }
+
+    /// Verifies the copies whose resync was interrupted, and records or removes evidence. A handler that was late removes its
+    /// snapshot again, so only one that the last look has seen too is recorded.
+    fn follow_resyncs(&mut self, cx: &Context<'_>, tip: &Tip) -> Option<Txn> {
+        if cx.now_ms < self.resyncs_ms {
+            return None;
+        }
+        self.resyncs_ms = cx.now_ms + RESYNCS_EVERY_MS;
+        let world = cx.world_at(tip);
+
+        let before = std::mem::replace(&mut self.evidence, overwritten::unrecorded(&world));
+        let record =
+            before.intersection(&self.evidence).find_map(|it| overwritten::record(&world, it, cx.now_s));
+        let next = verify::next(&world, cx.mine.drbd_version?, cx.now_s, true)
+            .map(|a| Change::Put(Record::Assignment(a)));
+        unless_empty([record, overwritten::yielding(&world), next].into_iter().flatten().collect())
     }
 }

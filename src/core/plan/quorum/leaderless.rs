@@ -25,6 +25,17 @@ pub(in crate::plan) fn thaw(own: &Own<'_>) -> Option<Next> {
     Some(steps.map_or(Next::Wait(WaitsFor::Votes), Next::Do))
 }
 
+/// DRBD 9: an unused copy that has come up, and has met neither a peer nor a leader, drops the quorum that it has because its
+/// metadata call all other copies Outdated. `adjust` restores it under a leader.
+///
+/// Prevents: A outdates B, and dies. The operator continues with B. A boots without a network, and serves stale data.
+pub(in crate::plan) fn distrust_metadata(own: &Own<'_>) -> Option<Next> {
+    let is_unconfirmed = !own.here.current && own.here.stale.unmet.contains(&own.a.resource);
+    own.file
+        .filter(|file| is_unconfirmed && !own.a.is_meta() && file.majority && file.disks.count_ones() > 1)?;
+    own.own_running()?.0.has_quorum_alone().then(|| Next::Do(vec![Step::DropQuorum { resource: own.name() }]))
+}
+
 /// Without a leader, a running resource keeps its `.res` file even if the box's records ask for another. It is only
 /// brought to the file that it has. Exempt are a [short file](has_short_file), and what an [election needs](readdress).
 ///

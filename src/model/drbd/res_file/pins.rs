@@ -47,7 +47,7 @@ pub fn keep_pins(old: &str, new: &str) -> String {
     lines(new).map(keep).collect()
 }
 
-/// CRC-32 of a file's text without the values of its pins, which are no matter for `drbdadm adjust`.
+/// CRC-32 of a file's text without the values of its pins and a request for evidence, which are no matter for `drbdadm adjust`.
 pub fn crc(text: &str) -> u32 {
     let mut hasher = crc32fast::Hasher::new();
     for line in text.split_inclusive('\n') {
@@ -57,7 +57,11 @@ pub fn crc(text: &str) -> u32 {
 }
 
 pub(super) fn without_value(line: &str) -> &str {
-    if parse(line).is_some() { START } else { line }
+    match parse(line) {
+        Some(_) => START,
+        None if line.starts_with(super::EVIDENCE) => "",
+        None => line,
+    }
 }
 
 #[cfg(test)]
