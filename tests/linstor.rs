@@ -5,6 +5,8 @@
 mod bad_input;
 #[path = "linstor/clients.rs"]
 mod clients;
+#[path = "linstor/deletion.rs"]
+mod deletion;
 #[path = "linstor/lab.rs"]
 mod lab;
 #[path = "linstor/placement.rs"]

@@ -2,7 +2,7 @@
 //!
 //! A call looks at an [`Inventory`], derives one transaction from it with a pure function, commits that, and waits until
 //! the boxes have done the work. It keeps no state, so it may be repeated or cut off. Shapes and codes are those of
-//! LINSTOR 1.33.3, as recorded in tests/linstor/answers.jsonl.
+//! LINSTOR 1.33.3, as recorded in tests/linstor/answers.jsonl. Later calls follow rest_v1_openapi.yaml of LINSTOR 1.35.
 //!
 //! What must not go in: sockets, clocks and authentication.
 

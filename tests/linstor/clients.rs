@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use crate::lab::{Fault, Lab, column};
 
-/// linstor-proxmox 8.3.0.
+/// linstor-proxmox 8.3.0 to 8.4.0.
 fn proxmox(lab: &mut Lab, drbd: u8) {
     let activate = |lab: &mut Lab, volume: &str, on: &str| {
         lab.ok(&format!("PUT RD/{volume} {{'override_props':{{'DrbdOptions/ExactSize':'False'}}}}"));
@@ -91,8 +91,8 @@ fn until_cloned(lab: &mut Lab, path: &str) {
     assert_eq!(lab.ok(&format!("GET {path}"))["status"], "COMPLETE");
 }
 
-/// linstor-csi 1.11.2.
-fn csi(lab: &mut Lab, drbd: u8) {
+/// linstor-csi 1.11.2, the driver of the overlay of 0.4.0.
+fn csi_1_11(lab: &mut Lab, drbd: u8) {
     let define = |lab: &mut Lab, name: &str| {
         lab.ok(&format!(
             "POST RD {{'resource_definition':{{'name':'{name}','resource_group_name':'sc',
@@ -139,7 +139,72 @@ fn csi(lab: &mut Lab, drbd: u8) {
     lab.ok("DELETE RG/sc");
 }
 
-/// Incus 7, with a virtual machine in a pool named `default`. It refuses DRBD 8.4.
+fn csi_attach_and_detach(lab: &mut Lab, volume: &str, on: &str) {
+    let path = format!("RD/{volume}/resources/{on}");
+    lab.ok(&format!("POST {path}/make-available {{}}"));
+    assert!(lab.ok(&format!("GET {path}/volumes/0"))["device_path"].is_string());
+    lab.write(volume, on);
+    lab.ok(&format!("POST {path}/unmake-available"));
+    assert_ne!(lab.say(&format!("cat volumes/{volume}/on/{on}/kind")), "client");
+}
+
+fn csi_truncate(lab: &mut Lab, volume: &str) {
+    lab.run("run 5s");
+    let all = lab.ok(&format!("GET RD/{volume}/resources"));
+    assert!(all.as_array().unwrap().iter().all(|it| it["state"]["in_use"] != true), "{all}");
+
+    lab.ok(&format!("DELETE RD/{volume}/resources?delete_empty_resource_definition=true"));
+    if lab.call(&format!("GET RD/{volume}/volume-definitions")).0 != 404 {
+        lab.ok(&format!("DELETE RD/{volume}/volume-definitions/0"));
+    }
+}
+
+/// linstor-csi 1.13.4.
+fn csi(lab: &mut Lab, drbd: u8) {
+    const DONE: &str = "Aux/csi-provisioning-completed-by";
+    let define =
+        |name| format!("POST RD {{'resource_definition':{{'name':'{name}','resource_group_name':'sc'}}}}");
+    assert_eq!(lab.ok("GET /v1/controller/version")["rest_api_version"], "1.29.1");
+    lab.ok("POST RG {'name':'sc','select_filter':{}}");
+    lab.ok("PUT RG/sc {'select_filter':{'place_count':2,'storage_pool_list':['thin']}}");
+
+    lab.ok(&define("pvc-1"));
+    lab.ok("POST RD/pvc-1/volume-definitions {'volume_definition':{'volume_number':0,'size_kib':97657,
+        'props':{'FileSystem/Type':'ext4','FileSystem/MkfsParams':''}}}");
+    lab.ok("POST RD/pvc-1/autoplace {'select_filter':{'node_name_list':['box4'],'place_count':1,'additional_place_count':1}}");
+    lab.ok("POST RD/pvc-1/autoplace {'select_filter':{'node_name_list':['box2','box3','box4']}}");
+    lab.ok(&format!("PUT RD/pvc-1 {{'override_props':{{'{DONE}':'linstor-csi'}}}}"));
+    assert_eq!(lab.say("cat volumes/pvc-1/filesystem"), "ext4");
+    let copies = lab.copies("pvc-1");
+    for on in if drbd == 9 { "box1 box2 box3 box4" } else { &copies }.split(' ') {
+        csi_attach_and_detach(lab, "pvc-1", on);
+    }
+    lab.ok("POST /v1/actions/snapshot/multi {'snapshots':[{'name':'snapshot-1','resource_name':'pvc-1'}]}");
+
+    // A larger clone, as a block volume.
+    lab.ok(&format!(
+        "POST RD/pvc-1/clone {{'name':'pvc-2','resource_group':'sc','volume_sizes':[131072],
+        'delete_props':['{DONE}','Aux/qos.linbit.com/rbps','FileSystem/Type','FileSystem/MkfsParams']}}"
+    ));
+    until_cloned(lab, "RD/pvc-1/clone/pvc-2");
+    assert_eq!(lab.ok("GET RD/pvc-2/volume-definitions/0")["size_kib"], 131_072);
+    lab.ok("PUT RD/pvc-2/volume-definitions/0 {'delete_props':['FileSystem/Type']}");
+    csi_attach_and_detach(lab, "pvc-2", "box4");
+    csi_truncate(lab, "pvc-2");
+    lab.refuses("DELETE RG/sc", 501);
+
+    // The snapshot outlives its volume.
+    csi_truncate(lab, "pvc-1");
+    lab.ok(&define("pvc-3"));
+    lab.ok("POST RD/pvc-1/snapshot-restore-volume-definition/snapshot-1 {'to_resource':'pvc-3'}");
+    lab.ok("POST RD/pvc-1/snapshot-restore-resource/snapshot-1 {'to_resource':'pvc-3','nodes':['box4']}");
+    csi_attach_and_detach(lab, "pvc-3", "box4");
+    csi_truncate(lab, "pvc-3");
+    lab.ok("DELETE RD/pvc-1/snapshots/snapshot-1?delete_empty_resource_definition=true");
+    lab.ok("DELETE RG/sc");
+}
+
+/// Incus 7.8, with a virtual machine in a pool named `default`. It refuses DRBD 8.4.
 fn incus(lab: &mut Lab, _: u8) {
     let mount = |lab: &mut Lab, volume: &str, on: &str| {
         lab.ok(&format!("POST RD/{volume}/resources/{on}/make-available {{}}"));
@@ -160,12 +225,14 @@ fn incus(lab: &mut Lab, _: u8) {
     lab.ok("PUT RD/image {'override_props':{'DrbdOptions/ExactSize':'true'}}");
     lab.ok("POST RD/image/autoplace {'select_filter':{}}");
     mount(lab, "image", "box4");
-    lab.ok("POST RD/image/clone {'name':'vm','resource_group':'default','override_props':{'Aux/Incus/name':'b c/d'}}");
+    lab.ok("POST RD/image/clone {'name':'vm','resource_group':'default','override_props':{'Aux/Incus/name':'b c/d'},
+        'volume_sizes':[131072,0],'delete_props':['DrbdOptions/ExactSize']}");
     for (name, found) in [("a", "image"), ("b+c%2Fd", "vm")] {
         let list = lab.ok(&format!("GET RD?props=Aux%2FIncus%2Fname%3D{name}&props=Aux%2FIncus%2Ftype%3Dt"));
         assert_eq!([column(&list, "name"), column(&list, "resource_group_name")], [found, "default"]);
     }
     until_cloned(lab, "RD/image/clone/vm");
+    assert_eq!(lab.ok("GET RD/vm/volume-definitions/0")["size_kib"], 131_072);
     lab.ok("DELETE RD/image");
     for on in ["box1", "box3", "box3", "box4", "box4"] {
         mount(lab, "vm", on);
@@ -244,6 +311,6 @@ macro_rules! with_each_fault {
 }
 
 with_each_fault!(
-    proxmox_9: proxmox on 9, proxmox_84: proxmox on 8, csi_9: csi on 9, csi_84: csi on 8, incus_9: incus on 9,
-    command_9: command on 9, command_84: command on 8
+    proxmox_9: proxmox on 9, proxmox_84: proxmox on 8, csi_9: csi on 9, csi_84: csi on 8,
+    csi_1_11_9: csi_1_11 on 9, csi_1_11_84: csi_1_11 on 8, incus_9: incus on 9, command_9: command on 9, command_84: command on 8
 );

@@ -196,3 +196,31 @@ fn auto_diskful_sets_local_after_only_when_a_client_writes_it() {
     assert!(lab.ok("GET RG/g")["props"][KEY].is_null());
     assert_eq!(lab.say("cat groups/g/local-after"), "never");
 }
+
+#[test]
+fn toggle_disk_takes_its_operation_from_the_body() {
+    let mut lab = Lab::with_db(4, 9);
+    let toggle = |on: &str, operation: &str, rest: &str| {
+        format!("PUT RD/db/resources/{on}/toggle-disk {{'operation':'{operation}'{rest}}}")
+    };
+    lab.ok("POST RD/db/resources [{'resource':{'node_name':'box3'},'drbd_client':true}]");
+    assert_eq!(lab.say("cat volumes/db/on/box3/kind"), "client");
+
+    assert!(lab.refuses(&toggle("box3", "INTO_SPACE", ""), 234).contains("\"INTO_SPACE\""));
+    lab.refuses("PUT RD/db/resources/box3/toggle-disk", 234);
+    lab.refuses(&toggle("box3", "INTO_DRBD_DISKFUL", ",'storage_pool':'main'"), 234);
+    lab.refuses(&toggle("box1", "INTO_DRBD_CLIENT", ",'migrate_from':'box2'"), 234);
+
+    for (line, copies) in [
+        (toggle("box3", "INTO_DRBD_DISKFUL", ",'storage_pool':'thin'"), "box1 box2 box3"),
+        (toggle("box1", "INTO_DRBD_CLIENT", ""), "box2 box3"),
+        (toggle("box4", "into_drbd_diskful", ",'migrate_from':'box2'"), "box3 box4"),
+        (toggle("box3", "INTO_DRBD_DISKLESS", ",'storage_pool':'DfltDisklessStorPool'"), "box4"),
+    ] {
+        lab.ok(&line);
+        lab.run("quiet");
+        assert_eq!(lab.copies("db"), copies, "{line}");
+    }
+    lab.write("db", "box1");
+    lab.write("db", "box3");
+}

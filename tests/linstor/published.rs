@@ -211,3 +211,30 @@ fn the_zone_has_the_most_space_in_the_volumes_own_pool() {
         assert_eq!(lab.copies(name), "box2 box4");
     }
 }
+
+#[test]
+fn a_volume_that_changes_its_group_gets_the_zone_or_a_warning() {
+    let mut lab = labelled();
+    lab.ok("POST RG {'name':'near','select_filter':{'storage_pool':'thin','replicas_on_same':['Aux/zone']}}");
+    lab.run("mkdir volumes/one; write volumes/one/spec size=8M group=g place=box2,box4; quiet");
+    let regroup = |lab: &mut Lab, name: &str, group: &str| {
+        let answer = lab.ok(&format!("PUT RD/{name} {{'resource_group':'{group}'}}"));
+        let warns = column(&answer, "message").contains("\"Aux/zone\" has no effect");
+        (lab.say(&format!("cat volumes/{name}/place")), warns)
+    };
+
+    assert_eq!(regroup(&mut lab, "db", "near"), ("auto".to_owned(), true));
+    assert_eq!(regroup(&mut lab, "one", "near"), ("box2 box4".to_owned(), true));
+
+    lab.run("write volumes/one/place auto");
+    assert_eq!(regroup(&mut lab, "one", "g"), ("auto".to_owned(), false));
+    assert_eq!(regroup(&mut lab, "one", "near"), ("zone:b".to_owned(), false));
+
+    // Without copies, it gives up the zone of its former rule.
+    lab.ok("POST RG/g/spawn {'resource_definition_name':'new','volume_sizes':[8192],'definitions_only':true,
+        'select_filter':{'replicas_on_same':['Aux/zone=a']}}");
+    lab.ok("PUT RG/near {'select_filter':{'replicas_on_same':['Aux/zone=b']}}");
+    regroup(&mut lab, "new", "near");
+    lab.ok("POST RD/new/autoplace");
+    assert_eq!(lab.copies("new"), "box2 box4");
+}

@@ -21,6 +21,7 @@ fn an_open_device_keeps_its_role_and_its_data() {
             lab.run("get db box1; put db box1");
         };
         blocked(&mut lab, "DELETE RD/db");
+        blocked(&mut lab, "DELETE RD/db/resources");
         blocked(&mut lab, "DELETE RD/db/resources/box1");
         lab.ok("POST RD/db/snapshots {'name':'s'}");
         blocked(&mut lab, "POST RD/db/snapshot-rollback/s");
@@ -176,4 +177,18 @@ fn the_role_does_not_move_to_a_sync_target_on_84() {
     lab.run("write volumes/db/spec replicas=2 place=box1,box2; run 5s");
     assert!(lab.refuses("POST RD/db/resources/box2/make-available", 998).ends_with("make-available box1 db"));
     lab.write("db", "box1");
+}
+
+/// As CSI after the taint `out-of-service`: it attaches the volume elsewhere only once the detach has succeeded.
+#[test]
+fn a_volume_is_detached_from_a_dead_box() {
+    for (drbd, dead) in [(8, "box1"), (9, "box1"), (9, "box4")] {
+        let mut lab = Lab::with_db(4, drbd);
+        lab.ok(&format!("POST RD/db/resources/{dead}/make-available"));
+        lab.run(&format!("quiet; use db {dead}; put db {dead}; power-off {dead}; run 20s"));
+
+        lab.ok(&format!("POST RD/db/resources/{dead}/unmake-available"));
+        lab.ok("POST RD/db/resources/box2/make-available");
+        lab.write("db", "box2");
+    }
 }

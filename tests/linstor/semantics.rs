@@ -261,3 +261,36 @@ fn a_thick_clone_is_complete_only_when_it_can_grow() {
     assert_eq!(lab.ok("GET RD/copy/sync-status")["synced_on_all"], true);
     lab.ok("PUT RD/copy/volume-definitions/0 {'size_kib':1100000}");
 }
+
+#[test]
+fn a_clone_is_complete_only_at_its_requested_sizes() {
+    for (drbd, group) in [(8, "g"), (9, "g"), (9, "DfltRscGrp")] {
+        let mut lab = Lab::new(3, drbd);
+        lab.ok(&format!(
+            "POST RG/{group}/spawn {{'resource_definition_name':'db','volume_sizes':[8192,8192]}}"
+        ));
+        lab.run("quiet");
+        let clone =
+            |name: &str, sizes: &str| format!("POST RD/db/clone {{'name':'{name}','volume_sizes':{sizes}}}");
+        let sizes_of = |lab: &mut Lab, name: &str| {
+            let all = lab.ok(&format!("GET RD/{name}/volume-definitions"));
+            [0, 1].map(|nr| all[nr]["size_kib"].as_u64().unwrap())
+        };
+
+        assert!(lab.refuses(&clone("bad", "[4096]"), 206).contains("at least 8M"));
+        lab.refuses(&clone("bad", "[-1]"), 206);
+        lab.refuses(&clone("bad", "[0,0,16384]"), 303);
+        lab.fails(&clone("bad", "[999999999999]"), 998);
+        lab.refuses("GET RD/bad", 301);
+
+        lab.ok(&clone("first", "[16384]"));
+        assert_eq!(sizes_of(&mut lab, "first"), [16_384, 8192]);
+
+        lab.cut_off(&clone("second", "[0,32768]"));
+        assert!((0..10_000).any(|_| {
+            lab.run("run 20ms");
+            lab.ok("GET RD/db/clone/second")["status"] == "COMPLETE"
+        }));
+        assert_eq!([sizes_of(&mut lab, "second"), sizes_of(&mut lab, "db")], [[8192, 32_768], [8192, 8192]]);
+    }
+}

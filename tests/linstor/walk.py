@@ -39,7 +39,12 @@ with linstor.Linstor(sys.argv[1]) as api:
     ok(api.snapshot_create([], "db", "s"))
     assert [(s.name, s.flags) for s in api.snapshot_dfn_list_raise().snapshots] == [("s", ["SUCCESSFUL"])]
     assert api.resource_dfn_delete("db")[0].is_error(linstor.consts.FAIL_EXISTS_SNAPSHOT_DFN)
-    ok(api.snapshot_delete("db", "s"))
-    ok(api.resource_dfn_delete("db"))
+    ok(api.snapshot_delete("db", "s", delete_empty_resource_definition=True))
+
+    ok(api.resource_dfn_clone("db", "copy", volume_sizes=["256M"]).messages)
+    assert (volume.with_name("copy") / "size").read_text() == "256M\n"
+    ok(api.resource_dfn_delete("copy"))
+
+    ok(api.resource_dfn_truncate("db", delete_empty=True))
     ok(api.resource_group_delete("rg"))
     assert not resources()

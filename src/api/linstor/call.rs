@@ -7,7 +7,10 @@ use std::{
 
 use holdfast_model::{
     refusal::{Errno, Kind},
-    values::names::{BoxName, VolumeName},
+    values::{
+        names::{BoxName, VolumeName},
+        typed::flag,
+    },
     wish::{VolumeChange, Wish},
 };
 use holdfast_tree::inventory::{Inventory, Pending, Scope, Volume, VolumeState};
@@ -63,6 +66,11 @@ pub struct Query(pub BTreeMap<String, BTreeSet<String>>);
 impl Query {
     pub fn all(&self, key: &str) -> impl Iterator<Item = &String> + use<'_> {
         self.0.get(key).into_iter().flatten()
+    }
+
+    /// Whether the switch with this key is on.
+    pub fn is_on(&self, key: &str) -> bool {
+        self.all(key).any(|value| flag(value) == Some(true))
     }
 
     /// Whether a name passes the filter with this key, in any case.

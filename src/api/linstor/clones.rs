@@ -1,10 +1,10 @@
 //! New volumes with the data of a live volume or of a snapshot.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_model::{
     intent::Place,
-    values::{names::BoxName, properties::Owner},
+    values::{names::BoxName, properties::Owner, size::Size},
     wish::{Or, SnapWish, Wish},
 };
 use holdfast_tree::inventory::{Pending, Scope, Snapshot, Volume, VolumeState};
@@ -12,6 +12,7 @@ use serde_json::json;
 
 use super::{
     Response,
+    body::Field,
     call::{Call, expect, is_usable, respond},
     definitions,
     failure::{Code, Note, Result},
@@ -31,10 +32,35 @@ fn has_failed(clone: &Volume) -> bool {
     clone.state == VolumeState::Failed && clone.port.is_none()
 }
 
+/// It is usable, and has the sizes that it was asked for.
+fn is_made(clone: &Volume) -> bool {
+    is_usable(clone, None) && !clone.awaits(Pending::Size)
+}
+
+/// The devices that are to be larger than the source's. `wanted` lists KiB by volume number, and 0 keeps a size.
+fn larger_sizes(source: &Volume, wanted: Field<'_>) -> Result<BTreeMap<u16, Size>> {
+    let mut larger = BTreeMap::new();
+    for (nr, field) in wanted.items()?.enumerate() {
+        if field.number()?.unwrap_or(0) == 0 {
+            continue;
+        }
+
+        let (size, (nr, device)) = (sizes::read(field)?, sizes::find(source, &nr.to_string())?);
+        if size < device.size {
+            return Err(Code::InvalidSize.because(format!(
+                "\"{size}\" is smaller than volume {nr} of {}: give at least {}, or 0 to keep that size",
+                source.name, device.size
+            )));
+        }
+        larger.extend((size > device.size).then_some((nr, size)));
+    }
+    Ok(larger)
+}
+
 /// The clone has its final properties from the start, because Incus finds volumes by them.
 pub fn start(call: &mut Call<'_>) -> Result<Response> {
-    let known = format!("{EDIT} name external_name resource_group layer_list use_zfs_clone");
-    let body = call.body.object(&known, "volume_passphrases volume_sizes")?;
+    let known = format!("{EDIT} name external_name resource_group layer_list use_zfs_clone volume_sizes");
+    let body = call.body.object(&known, "volume_passphrases")?;
     body.get("layer_list").check_layers()?;
     let (new, edit) = (NewName::read(body.get("name"), body.get("external_name"))?, Edit::read(body)?);
     let (name, of, group) = (&new.name, call.arg("RscDfn"), body.get("resource_group").name()?);
@@ -43,6 +69,7 @@ pub fn start(call: &mut Call<'_>) -> Result<Response> {
         snapshots::check_deployed(source)?;
         let group = group.as_ref().map_or_else(|| group_of(seen, source), |group| seen.group(group))?;
         definitions::make(seen, plan, &new, group)?;
+        sizes::define(plan, name, &larger_sizes(source, body.get("volume_sizes"))?);
         plan.change(name, |it| {
             it.options = Some(source.options.clone());
             it.two_primaries_always =
@@ -66,9 +93,7 @@ pub fn start(call: &mut Call<'_>) -> Result<Response> {
         plan.wishes.push(Wish::Snap(SnapWish::Clone(name.clone(), source.name.clone())));
         Ok(())
     })?;
-    call.linger(name.as_str(), "cloned", |clone| {
-        is_usable(clone, None) && clone.is_synced() || has_failed(clone)
-    });
+    call.linger(name.as_str(), "cloned", |clone| is_made(clone) && clone.is_synced() || has_failed(clone));
     let failed = call.change(&names::scope(name.as_str()), |seen, plan| {
         let clone = seen.volume(name.as_str())?;
         Ok(has_failed(clone).then(|| {
@@ -105,7 +130,7 @@ pub fn status(call: &mut Call<'_>) -> Result<Response> {
     }
     // Incus and CSI resize a complete clone at once, which needs synced copies. An offline one may never get there.
     let is_stuck = clone.holders().iter().any(|on| seen.online(on.as_str()).is_err());
-    let is_complete = is_usable(clone, None) && (clone.is_synced() || is_stuck);
+    let is_complete = is_made(clone) && (clone.is_synced() || is_stuck);
     Ok(respond(200, json!({"status": if is_complete { "COMPLETE" } else { "CLONING" }})))
 }
 
@@ -191,8 +216,7 @@ pub fn restore(call: &mut Call<'_>) -> Result<Response> {
         plan.wishes.push(Wish::Snap(SnapWish::SetFrom(target.name.clone(), from)));
         Ok(identity)
     })?;
-    let waited =
-        call.until(&to, |it| expect(it, is_usable(it, None) && !it.awaits(Pending::Size), "restored"));
+    let waited = call.until(&to, |it| expect(it, is_made(it), "restored"));
     leftovers::note(call, &to, &identity, waited)?;
     call.refs.insert("RscDfn", to.clone());
     call.done(200, Note::Created, &format!("Resource '{to}' restored from '{name}'."))

@@ -28,12 +28,13 @@ pub fn health(call: &mut Call<'_>) -> Result<Response> {
     })
 }
 
-/// From REST 1.28 on, clients would use other calls.
+/// Clients choose their calls by these: python-linstor and CSI by the API's version, Incus by the controller's. From
+/// REST 1.30 on, the `linstor` command would ask for error reports in another way.
 pub fn version(_: &mut Call<'_>) -> Result<Response> {
     let build = concat!("holdfast-", env!("CARGO_PKG_VERSION"));
     Ok(respond(
         200,
-        json!({"version": "1.33.3", "git_hash": build, "build_time": "<Unknown>", "rest_api_version": "1.27.0"}),
+        json!({"version": "1.35.0", "git_hash": build, "build_time": "<Unknown>", "rest_api_version": "1.29.1"}),
     ))
 }
 

@@ -2,7 +2,7 @@
 
 use holdfast_model::{
     intent::{Group, Place},
-    values::{properties::Owner, typed::flag},
+    values::properties::Owner,
     wish::{Or, SnapWish, Whose, Wish},
 };
 use holdfast_tree::inventory::{Inventory, Pending, Scope, Volume, VolumeState};
@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use super::{
     Response,
-    call::{Call, Plan, respond},
+    call::{Call, Plan, expect, respond},
     failure::{Code, Note, Result, both},
     filter::Filter,
     groups::volume_groups,
@@ -21,6 +21,9 @@ use super::{
     property_rules::{POOL, TWO_PRIMARIES},
     roles, sizes, zone,
 };
+
+/// The switch that has a definition go with its last resource or snapshot.
+const DELETE_EMPTY: &str = "delete_empty_resource_definition";
 
 /// LINSTOR also shows DRBD's shared secret here.
 pub fn drbd_data(volume: &Volume) -> Value {
@@ -49,7 +52,7 @@ pub fn list(call: &mut Call<'_>) -> Result<Response> {
         scope = Scope::Having(stored.map(|(key, value)| (key.into(), value.into())).collect());
     }
     let seen = call.look(&scope)?;
-    let with_sizes = call.query.all("with_volume_definitions").any(|it| flag(it) == Some(true));
+    let with_sizes = call.query.is_on("with_volume_definitions");
     let volumes = seen.volumes.iter().filter(|it| call.query.admits(&properties::of_definition(it)));
     call.query.list(volumes.map(|volume| show(volume, with_sizes)))
 }
@@ -205,6 +208,7 @@ pub fn modify(call: &mut Call<'_>) -> Result<Response> {
                 (it.group, it.replicas) =
                     (Some(group.name.clone()), keeps_count.then_some(Or::Set(volume.wanted_copies)));
             });
+            zone::regroup(seen, plan, volume, group);
         }
         leftovers::claim(plan, volume);
         edit.apply(seen, plan, &volume.name, Some(volume))
@@ -215,12 +219,17 @@ pub fn modify(call: &mut Call<'_>) -> Result<Response> {
     call.done(200, Note::Modified, &format!("Resource definition '{name}' modified."))
 }
 
-/// Plans to remove the snapshots that clients do not see, and so could never remove.
-fn remove_hidden_snapshots(plan: &mut Plan, volume: &Volume) {
+/// Plans to remove a volume with the snapshots that clients do not see, and so could never remove.
+fn remove(plan: &mut Plan, volume: &Volume) {
     let hidden = volume.snapshots.iter().filter(|snapshot| snapshot.automatic);
     plan.wishes.extend(
         hidden.map(|it| Wish::Snap(SnapWish::Remove(Whose::Volume(volume.name.clone()), it.name.clone()))),
     );
+    plan.wishes.push(Wish::RemoveVolume(volume.name.clone()));
+}
+
+fn shows_snapshots(volume: &Volume) -> bool {
+    volume.snapshots.iter().any(|snapshot| !snapshot.automatic)
 }
 
 pub fn delete(call: &mut Call<'_>) -> Result<Response> {
@@ -236,9 +245,55 @@ pub fn delete(call: &mut Call<'_>) -> Result<Response> {
             return Err(Code::SnapshotExists.because(text));
         }
         placement::check_not_held(volume)?;
-        remove_hidden_snapshots(plan, volume);
-        plan.wishes.push(Wish::RemoveVolume(volume.name.clone()));
+        remove(plan, volume);
         Ok(())
     })?;
     call.done(200, Note::Deleted, &format!("Resource definition '{name}' deleted."))
+}
+
+/// Deletes all resources in one transaction.
+pub fn truncate(call: &mut Call<'_>) -> Result<Response> {
+    let (name, deletes_empty) = (call.arg("RscDfn"), call.query.is_on(DELETE_EMPTY));
+    roles::while_closed(call, &name, None, |seen, plan| {
+        let Some(volume) = plan.if_found(seen.volume(&name)) else { return Ok(()) };
+        if deletes_empty && !shows_snapshots(volume) {
+            placement::check_not_held(volume)?;
+            remove(plan, volume);
+        } else if volume.is_deployed() {
+            placement::check_not_held(volume)?;
+            placement::check_no_thick_snapshot(volume, None, "lose its copies")?;
+            // A clone that still waits for its snapshot would get its copies afterwards.
+            expect(volume, volume.port.is_some(), "cloned")?;
+            placement::undeploy(plan, volume);
+        }
+        Ok(())
+    })?;
+
+    delete_if_empty(call)?;
+    call.done(200, Note::Deleted, &format!("Resources of '{name}' deleted."))
+}
+
+/// Deletes the call's definition if it has neither resources nor snapshots, and the client has asked for that. This follows
+/// the call's own commit, so that of two calls which each delete one of the last parts, the later sees that nothing is left.
+pub fn delete_if_empty(call: &mut Call<'_>) -> Result<()> {
+    if !call.query.is_on(DELETE_EMPTY) {
+        return Ok(());
+    }
+
+    let name = call.arg("RscDfn");
+    call.change(&names::scope(&name), |seen, plan| {
+        let Ok(volume) = seen.volume(&name) else { return Ok(()) };
+        if volume.is_deployed() || shows_snapshots(volume) {
+            return Ok(());
+        }
+
+        match placement::check_not_held(volume) {
+            Ok(()) => {
+                plan.guard(volume);
+                remove(plan, volume);
+            }
+            Err(held) => plan.notes.push((Note::NoEffect, held.message)),
+        }
+        Ok(())
+    })
 }

@@ -22,7 +22,7 @@ use super::{
     failure::{Code, Failure, Note, Result},
     filter::Filter,
     names::{self, Find},
-    properties::of_device,
+    properties::{LEGS, MIGRATING, of_device},
     property_rules::{FILESYSTEM, MKFS_OPTIONS},
     zone,
 };
@@ -170,6 +170,26 @@ pub fn exactly(seen: &Inventory, plan: &mut Plan, volume: &Volume, boxes: BTreeS
         count,
         VolumeChange { place: Some(Place::Boxes(boxes)), once, ..VolumeChange::default() },
     )
+}
+
+/// Plans to give up all copies and clients, and what was chosen for them. The next deployment follows the group again.
+pub fn undeploy(plan: &mut Plan, volume: &Volume) {
+    plan.change(&volume.name, |it| it.deployed = Some(false));
+    plan.forget(Owner::Volume(volume.name.clone()), &volume.properties, LEGS);
+    end_migration(plan, volume);
+
+    if !zone::is_placed_by_hand(volume) {
+        plan.change(&volume.name, |it| it.replicas = Some(Or::Default));
+        zone::forget(plan, volume);
+    }
+}
+
+/// Plans to take back the permission for two Primaries, if `make-available` has given it.
+pub fn end_migration(plan: &mut Plan, volume: &Volume) {
+    if volume.properties.get(MIGRATING).is_some() {
+        plan.change(&volume.name, |it| it.two_primaries_always = Some(false));
+        plan.set(Owner::Volume(volume.name.clone()), MIGRATING, "");
+    }
 }
 
 /// The largest device that the box can take into the volume's pool, if the volume fits. `storage` has the free space.

@@ -39,6 +39,8 @@ pub const MIGRATING: &str = "linstor/migrating";
 /// A client's choice of two Primaries has been applied. On DRBD 8.4 versions before 0.4.0 discarded it.
 pub const CHOSE_TWO_PRIMARIES: &str = "linstor/chose-two-primaries";
 pub const DEVICES: &str = "linstor/device/";
+/// The prefix of all resources' properties.
+pub const LEGS: &str = "linstor/on/";
 
 /// The prefix of a volume definition's or volume group's properties.
 pub fn of_device(nr: u16) -> String {
@@ -47,7 +49,7 @@ pub fn of_device(nr: u16) -> String {
 
 /// The prefix of a resource's properties. Those of its volumes are nested in them.
 pub fn of_leg(on: &BoxName) -> String {
-    format!("linstor/on/{on}/")
+    format!("{LEGS}{on}/")
 }
 
 /// The properties of the object with this prefix, which is empty for the owner itself.

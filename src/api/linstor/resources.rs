@@ -4,10 +4,9 @@ use std::collections::BTreeSet;
 
 use holdfast_model::{
     drbd::DiskState,
-    intent::Place,
     refusal::quote,
     values::{names::BoxName, properties::Owner},
-    wish::{Or, VolumeChange},
+    wish::VolumeChange,
 };
 use holdfast_tree::inventory::{Inventory, Leg, Pending, Scope, Volume, VolumeState};
 
@@ -22,11 +21,10 @@ use super::{
     placement,
     properties::{EDIT, Edit, MIGRATING, of_device, of_leg},
     property_rules::{Level, POOL},
-    roles, sizes, zone,
+    roles, sizes,
 };
 
-const UNSUPPORTED: &str =
-    "copy_all_snaps snap_names drbd_node_id drbd_tcp_ports drbd_tcp_port_count drbd_client";
+const UNSUPPORTED: &str = "copy_all_snaps snap_names drbd_node_id drbd_tcp_ports drbd_tcp_port_count";
 
 /// Checks what the bodies of these calls have in common.
 fn read<'a>(body: Field<'a>, known: &str) -> Result<Field<'a>> {
@@ -98,7 +96,7 @@ struct Wanted {
 impl Wanted {
     fn read(entry: Field<'_>, node: Option<&String>) -> Result<Self> {
         let known = "name node_name props flags layer_object state uuid create_timestamp";
-        let resource = read(entry, "resource")?.get("resource").object(known, "")?;
+        let resource = read(entry, "resource drbd_client")?.get("resource").object(known, "")?;
         let flags = resource.get("flags").names()?;
         if let Some(flag) = flags.iter().find(|flag| !matches!(flag.as_str(), "DISKLESS" | "DRBD_DISKLESS")) {
             return Err(
@@ -107,8 +105,9 @@ impl Wanted {
         }
         let mut edit = Edit::setting(resource.get("props").map()?);
         let pool = edit.changes.remove(POOL);
-        let is_diskless =
-            !flags.is_empty() || pool.as_ref().is_some_and(|it| it.eq_ignore_ascii_case(DISKLESS_POOL));
+        let is_diskless = !flags.is_empty()
+            || entry.get("drbd_client").flag()?
+            || pool.as_ref().is_some_and(|it| it.eq_ignore_ascii_case(DISKLESS_POOL));
         let node = node.cloned().unwrap_or(resource.get("node_name").text()?);
         Ok(Self { node, is_diskless, pool: pool.filter(|_| !is_diskless), edit })
     }
@@ -160,7 +159,7 @@ pub fn create(call: &mut Call<'_>) -> Result<Response> {
 /// Properties of a resource, or of one of its volumes.
 pub fn modify(call: &mut Call<'_>) -> Result<Response> {
     let (name, node, nr) = (call.arg("RscDfn"), call.arg("Node"), call.arg("VlmNr"));
-    let edit = Edit::read(call.body.object(EDIT, "drbd_client")?)?;
+    let edit = Edit::read(call.body.object(EDIT, "drbd_client drbd_tiebreaker")?)?;
     call.change(&names::scope(&name), |seen, plan| {
         let (volume, on, _) = seen.leg(&name, &node)?;
         let prefix =
@@ -232,42 +231,74 @@ pub fn make_available(call: &mut Call<'_>) -> Result<Response> {
     call.done(200, Note::Done, &format!("Resource '{name}' is available on {on}."))
 }
 
+/// On DRBD 8.4 an offline box keeps the role, which only the next `make-available` can take from it. CSI sends that only after
+/// this call has succeeded.
+fn keeps_role(seen: &Inventory, node: &str) -> bool {
+    seen.manual_roles && seen.online(node).is_err()
+}
+
 pub fn unmake_available(call: &mut Call<'_>) -> Result<Response> {
     let (name, node) = (call.arg("RscDfn"), call.arg("Node"));
-    roles::while_closed(call, &name, Some(&node), |seen, plan| {
+    let make = |seen: &Inventory, plan: &mut Plan| {
         let (volume, on) = (seen.volume(&name)?, &seen.member(&node)?.name);
         if volume.leg(on).is_some_and(|leg| !leg.holder && leg.pool.is_none()) {
             remove(seen, plan, volume, on)?;
         }
-        if volume.properties.get(MIGRATING).is_some() {
-            plan.change(&volume.name, |it| it.two_primaries_always = Some(false));
-            plan.set(Owner::Volume(volume.name.clone()), MIGRATING, "");
-        }
+        placement::end_migration(plan, volume);
         Ok(())
-    })?;
+    };
+
+    if keeps_role(&call.look(&Scope::Cluster)?, &node) {
+        call.change(&names::scope(&name), make)?;
+    } else {
+        roles::while_closed(call, &name, Some(&node), make)?;
+    }
     call.done(200, Note::Done, &format!("Resource '{name}' is released on {node}."))
+}
+
+/// Both diskless kinds are clients: whether one votes depends on DRBD's version and on the other boxes.
+pub fn toggle_disk(call: &mut Call<'_>) -> Result<Response> {
+    let body = read(call.body, "operation storage_pool migrate_from")?;
+    let (operation, from) = (body.get("operation").text()?, body.get("migrate_from").text()?);
+
+    match operation.to_ascii_uppercase().as_str() {
+        "INTO_DRBD_DISKFUL" => give_disk(call, &from, &body.get("storage_pool").text()?),
+        "INTO_DRBD_DISKLESS" | "INTO_DRBD_CLIENT" => {
+            body.check_empty("migrate_from").and_then(|()| remove_disk(call))
+        }
+        _ => Err(Code::InvalidRequest.because(format!(
+            "{} is not an operation of toggle-disk: send INTO_DRBD_DISKFUL, INTO_DRBD_DISKLESS or \
+             INTO_DRBD_CLIENT",
+            quote(&operation)
+        ))),
+    }
 }
 
 /// `toggle-disk/diskful` and `migrate-disk`.
 pub fn add_disk(call: &mut Call<'_>) -> Result<Response> {
     read(call.body, "")?;
-    let (name, node, from, pool) =
-        (call.arg("RscDfn"), call.arg("Node"), call.arg("From"), call.arg("StorPool"));
+    let (from, pool) = (call.arg("From"), call.arg("StorPool"));
+    give_disk(call, &from, &pool)
+}
+
+/// The call's node gets a copy in `pool`, in place of that on the box `from`. Either may be empty.
+fn give_disk(call: &mut Call<'_>, from: &str, pool: &str) -> Result<Response> {
+    let (name, node) = (call.arg("RscDfn"), call.arg("Node"));
     let make = |seen: &Inventory, plan: &mut Plan| {
         let (volume, on) = (seen.volume(&name)?, seen.online(&node)?);
         let mut holders = volume.holders();
         if from.is_empty() {
             seen.leg(&name, &node)?;
-        } else if !holders.remove(&seen.member(&from)?.name) && !holders.contains(on) {
+        } else if !holders.remove(&seen.member(from)?.name) && !holders.contains(on) {
             return Err(Code::InvalidRequest
                 .because(format!("\"{from}\" has no copy of {name}: see linstor resource list")));
         }
         holders.insert(on.clone());
-        placement::choose_pool(seen, plan, volume, Some(&pool), false)?;
+        placement::choose_pool(seen, plan, volume, Some(pool), false)?;
         placement::exactly(seen, plan, volume, holders)
     };
     if call.look(&Scope::Cluster)?.manual_roles {
-        roles::while_closed(call, &name, Some(&from), make)?;
+        roles::while_closed(call, &name, Some(from), make)?;
     } else {
         call.change(&names::scope(&name), make)?;
     }
@@ -324,11 +355,7 @@ fn remove(seen: &Inventory, plan: &mut Plan, volume: &Volume, on: &BoxName) -> R
         )));
     }
 
-    plan.change(name, |it| it.deployed = Some(false));
-    if volume.place == Place::Auto && (!volume.has_zones || volume.properties.get(zone::SAME).is_some()) {
-        plan.change(name, |it| (it.replicas, it.place) = (Some(Or::Default), Some(Place::Auto)));
-        plan.forget(Owner::Volume(name.clone()), &volume.properties, zone::SAME);
-    }
+    placement::undeploy(plan, volume);
     Ok(())
 }
 

@@ -96,6 +96,7 @@ const ROUTES: &[(&str, &[Route])] = &[
         ("POST",   "autoplace", CREATE | RESOURCE, resources::autoplace),
         ("GET",    "resources", 0, views::list),
         ("POST",   "resources", CREATE | RESOURCE, resources::create),
+        ("DELETE", "resources", DELETE | DEFINITION, definitions::truncate),
         ("PUT",    "resource-connections/:Node/:Peer", MODIFY | RESOURCE, nodes::modify_part),
         ("GET",    "snapshots", 0, snapshots::list),
         ("POST",   "snapshots", CREATE | SNAPSHOT, snapshots::create),
@@ -117,6 +118,7 @@ const ROUTES: &[(&str, &[Route])] = &[
         ("PUT",    "volumes/:VlmNr", MODIFY | VOLUME, resources::modify),
         ("POST",   "make-available", CREATE | RESOURCE, resources::make_available),
         ("POST",   "unmake-available", DELETE | RESOURCE, resources::unmake_available),
+        ("PUT",    "toggle-disk", MODIFY | RESOURCE, resources::toggle_disk),
         ("PUT",    "toggle-disk/diskful", MODIFY | RESOURCE, resources::add_disk),
         ("PUT",    "toggle-disk/diskful/:StorPool", MODIFY | RESOURCE, resources::add_disk),
         ("PUT",    "toggle-disk/diskless", MODIFY | RESOURCE, resources::remove_disk),
@@ -126,9 +128,19 @@ const ROUTES: &[(&str, &[Route])] = &[
     ]),
 ];
 
+/// Without its last slash, this path means all resources of a definition.
+fn names_empty_node(path: &str) -> bool {
+    let parts = Vec::from_iter(path.trim_start_matches('/').split('/'));
+    matches!(parts[..], ["v1", "resource-definitions", _, "resources", "", ..])
+}
+
 /// The names in the path, and the route.
 fn find(method: &str, path: &str) -> Option<(BTreeMap<&'static str, String>, Route)> {
-    // An empty name inside the path must not turn one call into another.
+    // An empty name must not turn one call into another.
+    if method == "DELETE" && names_empty_node(path) {
+        return None;
+    }
+
     let path: Vec<_> = path.trim_matches('/').split('/').map(decode).collect();
     let routes = ROUTES.iter().flat_map(|(base, routes)| routes.iter().map(move |route| (base, route)));
     routes.filter(|(_, route)| route.0 == method).find_map(|(base, route)| {

@@ -15,6 +15,7 @@ use super::{
     Response,
     body::Field,
     call::{Call, expect, is_usable, respond},
+    definitions,
     failure::{Code, Note, Result},
     names::{self, Find, missing, pick, uuid},
     placement, roles,
@@ -191,6 +192,7 @@ pub fn delete(call: &mut Call<'_>) -> Result<Response> {
         }
         Ok(())
     })?;
+    definitions::delete_if_empty(call)?;
     call.done(200, Note::Deleted, &format!("Snapshot '{name}' of '{volume}' deleted."))
 }
 

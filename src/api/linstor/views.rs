@@ -176,7 +176,7 @@ pub fn all(call: &mut Call<'_>) -> Result<Response> {
     let chosen =
         all.filter(|it| is_node(it.on.as_str()) && is_pool(it.pool_name()) && call.query.admits(&it.props()));
     // linstor-csi reads all resources through golinstor's cache, which sends this.
-    let is_cached = call.query.all("cached").any(|it| it == "true");
+    let is_cached = call.query.is_on("cached");
     call.query.list(chosen.map(|resource| {
         let mut shown = if is_cached { resource.show_to_csi() } else { resource.show() };
         shown["volumes"] = resource.each_device(Resource::show_volume).into();

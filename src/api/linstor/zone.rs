@@ -15,7 +15,7 @@ use holdfast_model::{
         size::Size,
     },
 };
-use holdfast_tree::inventory::Inventory;
+use holdfast_tree::inventory::{Inventory, Volume};
 
 use super::{
     call::Plan,
@@ -78,7 +78,7 @@ pub fn choose(
     Ok(())
 }
 
-/// For a clone, which starts `on` its source's boxes. As in LINSTOR, it stays there if they break the group's rule.
+/// For a volume whose copies are or start `on` these boxes. As in LINSTOR, they stay there if they break the group's rule.
 pub fn keep(
     seen: &Inventory,
     plan: &mut Plan,
@@ -88,11 +88,42 @@ pub fn keep(
     count: u8,
 ) {
     if choose(seen, plan, name, group, &Filter::default(), on, count).is_err() {
-        let text = format!(
-            "{} has no effect on {name}, whose source's boxes cannot meet it: to move it, write LABEL:VALUE into \
-             /cluster/volumes/{name}/place",
-            quote(group.properties.get(SAME).unwrap_or_default())
-        );
-        plan.notes.push((Note::NoEffect, text));
+        warn(plan, name, group, "whose boxes cannot meet it");
+    }
+}
+
+fn warn(plan: &mut Plan, name: &VolumeName, group: &Group, why: &str) {
+    let Some(rule) = group.properties.get(SAME) else { return };
+    let text = format!(
+        "{} has no effect on {name}, {why}: to move it, write LABEL:VALUE into /cluster/volumes/{name}/place",
+        quote(rule)
+    );
+    plan.notes.push((Note::NoEffect, text));
+}
+
+/// Its `place` names boxes, or a zone that no rule has chosen.
+pub fn is_placed_by_hand(volume: &Volume) -> bool {
+    volume.place != Place::Auto || volume.has_zones && volume.properties.get(SAME).is_none()
+}
+
+/// Plans to drop the zone that a rule has chosen.
+pub fn forget(plan: &mut Plan, volume: &Volume) {
+    plan.change(&volume.name, |it| it.place = Some(Place::Auto));
+    plan.forget(Owner::Volume(volume.name.clone()), &volume.properties, SAME);
+}
+
+/// Applies the rule of the group that a volume moves to. A volume without copies gets its zone when it is deployed.
+pub fn regroup(seen: &Inventory, plan: &mut Plan, volume: &Volume, group: &Group) {
+    if group.properties.get(SAME).is_none() {
+        return;
+    }
+
+    if is_placed_by_hand(volume) {
+        warn(plan, &volume.name, group, "which has a place of its own");
+    } else if volume.is_deployed() {
+        let count = group.replicas.max(volume.wanted_copies);
+        keep(seen, plan, &volume.name, group, &volume.holders(), count);
+    } else {
+        forget(plan, volume);
     }
 }
