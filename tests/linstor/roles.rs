@@ -179,6 +179,32 @@ fn the_role_does_not_move_to_a_sync_target_on_84() {
     lab.write("db", "box1");
 }
 
+#[test]
+fn a_refusal_names_the_service_that_uses_the_volume() {
+    for drbd in [8, 9] {
+        let mut lab = Lab::with_db(3, drbd);
+        lab.ok("POST RD/db/snapshots {'name':'s'}");
+        lab.run("write volumes/db/serve mount=/srv/db; write volumes/db/serve-on box1; quiet");
+        let blocked = |lab: &mut Lab, line: &str| {
+            let message = lab.refuses(line, 997);
+            assert!(message.contains("its service") && message.contains("db/serve-on"), "{line}: {message}");
+        };
+
+        for line in
+            ["POST RD/db/snapshot-rollback/s", "DELETE RD/db/resources/box1", "DELETE RD/db/resources"]
+        {
+            blocked(&mut lab, line);
+        }
+        lab.ok("DELETE RD/db/snapshots/s");
+        blocked(&mut lab, "DELETE RD/db");
+
+        lab.run("write volumes/db/serve-on none; quiet");
+        lab.ok("DELETE RD/db/resources/box1");
+        lab.run("write volumes/db/serve none; quiet");
+        lab.ok("DELETE RD/db");
+    }
+}
+
 /// As CSI after the taint `out-of-service`: it attaches the volume elsewhere only once the detach has succeeded.
 #[test]
 fn a_volume_is_detached_from_a_dead_box() {

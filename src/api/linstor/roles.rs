@@ -11,7 +11,7 @@ use holdfast_model::{
     values::{names::BoxName, properties::Owner},
     wish::Wish,
 };
-use holdfast_tree::inventory::{Inventory, Leg, Volume};
+use holdfast_tree::inventory::{Inventory, Leg, ServiceState, Volume};
 
 use super::{
     call::{Call, Plan, expect},
@@ -23,11 +23,21 @@ use super::{
 /// A box retries a refused demotion within this time, so an older refusal does not count.
 const DEMOTION: Duration = Duration::from_secs(10);
 
+fn is_served(volume: &Volume) -> bool {
+    volume.service.as_ref().is_some_and(|service| service.state != ServiceState::Stopped)
+}
+
 fn in_use(volume: &Volume, on: &BoxName) -> Failure {
-    Code::InUse.because(format!(
-        "\"{}\" is in use on {on}: stop what uses the volume on that box, then try again",
-        volume.name
-    ))
+    let name = &volume.name;
+    Code::InUse.because(if is_served(volume) {
+        format!(
+            "\"{name}\" is in use by its service on {on}: stop the service with echo none > \
+             /cluster/volumes/{name}/serve-on (or into serve, if the data is to be removed or replaced), \
+             holdfast wait {name}, then try again"
+        )
+    } else {
+        format!("\"{name}\" is in use on {on}: stop what uses the volume on that box, then try again")
+    })
 }
 
 /// If two Primaries are allowed and one exists, waits until the kernels would accept the second.
