@@ -7,6 +7,10 @@
     # Otherwise all labels and pools of a box become CSI topology, which must not change after registration.
     - --property-namespace=Aux/topology
     - --label-by-storage-pool=false
+# The driver exits at its start if the API refuses it. `kubectl describe` then shows why.
+- op: add
+  path: /spec/template/spec/containers/0/terminationMessagePolicy
+  value: FallbackToLogsOnError
 - op: add
   path: /spec/template/spec/containers/0/env
   value:

@@ -8,7 +8,7 @@ patches:
     target: {kind: Deployment|DaemonSet}
 # A newer sidecar may need more permissions in rbac.yaml.
 images:
-  - {name: driver, newName: quay.io/piraeusdatastore/piraeus-csi, newTag: v1.11.2}
+  - {name: driver, newName: quay.io/piraeusdatastore/piraeus-csi, newTag: v1.13.4}
   - {name: provisioner, newName: registry.k8s.io/sig-storage/csi-provisioner, newTag: v5.3.0}
   - {name: attacher, newName: registry.k8s.io/sig-storage/csi-attacher, newTag: v4.9.0}
   - {name: resizer, newName: registry.k8s.io/sig-storage/csi-resizer, newTag: v1.14.0}

@@ -54,7 +54,7 @@ spec:
         - name: registrar
           image: registrar
           args: [--kubelet-registration-path=/var/lib/kubelet/plugins/linstor.csi.linbit.com/socket]
-          # `kubectl describe` then shows why the API refused the driver.
+          # `kubectl describe` then shows why the driver cannot find its node.
           terminationMessagePolicy: FallbackToLogsOnError
           securityContext: *unprivileged
           volumeMounts:
