@@ -113,6 +113,9 @@ fn import(job: &mut Job, names: &BTreeSet<String>, yes: bool) -> Outcome {
                 "{on}: stop and mask {}",
                 Vec::from_iter(facts.units.keys().cloned()).join(" ")
             ));
+            if facts.has_token() {
+                say(format_args!("{on}: set aside {}, whose token holdfast would refuse", facts::TOKEN));
+            }
         }
     }
     let (ready, Left { blocked, waiting }) = review(job, names);

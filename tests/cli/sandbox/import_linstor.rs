@@ -11,22 +11,34 @@ use super::{Sandbox, skipped, until};
 const RECORDING: &str = "tests/fixtures/import-linstor";
 const THIN: &str = "pm-837b4245";
 
-/// Runs the command on a copy of the recording that the shell command `edit` has changed.
-fn run(sandbox: &Sandbox, edit: &str, words: &str) -> (i32, String) {
-    let (dir, work) = (sandbox.dir.display(), tempfile::tempdir().unwrap());
-    let (code, out, err) = sandbox.shell(&format!(
-        r#"set -e; cd {}; cp {}/{RECORDING}/* .
-        {edit}
+/// A script that copies the recording into the current directory, with a `curl` and an `rsh` that answer from it.
+fn copy_recording() -> String {
+    format!(
+        r#"cp {}/{RECORDING}/* .
         echo '#!/bin/bash
         path=${{*: -1}}; path=${{path#*/v1/}}; path=${{path%%\?*}}; cat "${{path//\//-}}.json"' >curl
         echo '#!/bin/sh
         cat "box${{1##*.}}.txt"' >rsh
-        chmod +x curl rsh
-        PATH=$PWD:$PATH {} import-linstor --mount {dir}/box1 --socket {dir}/sockets/box1 --state-dir . --rsh ./rsh {words}"#,
-        work.path().display(),
+        chmod +x curl rsh"#,
         env!("CARGO_MANIFEST_DIR"),
-        env!("CARGO_BIN_EXE_holdfast"),
-    ));
+    )
+}
+
+/// The command line for such a directory.
+fn command(sandbox: &Sandbox, words: &str) -> String {
+    let (dir, program) = (sandbox.dir.display(), env!("CARGO_BIN_EXE_holdfast"));
+    format!(
+        "PATH=$PWD:$PATH {program} import-linstor --mount {dir}/box1 --socket {dir}/sockets/box1 --state-dir . \
+         --rsh ./rsh {words}"
+    )
+}
+
+/// Runs the command on a copy of the recording that the shell command `edit` has changed.
+fn run(sandbox: &Sandbox, edit: &str, words: &str) -> (i32, String) {
+    let work = tempfile::tempdir().unwrap();
+    let (copy, import) = (copy_recording(), command(sandbox, words));
+    let (code, out, err) =
+        sandbox.shell(&format!("set -e; cd {}; {copy}\n{edit}\n{import}", work.path().display()));
     assert!(!work.path().join("import-linstor.json").exists(), "LINSTOR was stopped: {out}{err}");
     (code, out + &err)
 }
@@ -81,4 +93,55 @@ fn the_plan_names_each_obstacle_and_changes_nothing() {
         assert!(code == 1 && said.contains(cause), "{words}: {said}");
     }
     assert_eq!(sandbox.good("ls box1/groups; ls box1/volumes"), "default\n");
+}
+
+/// Each box's script runs in a directory that stands for its root. `systemctl` notes whether the token is in place.
+const RSH_WITH_FILES: &str = r#"#!/bin/bash
+root=$PWD/box${1##*.} script=$(cat)
+systemctl() { case $* in *satellite) echo "$*" $(ls "$root") >>"$root.log" ;; is-active*) false ;; esac; }
+case $script in
+*events2*) grep ^unit "$root.txt"; for file in $(ls "$root"); do echo "file /var/lib/linstor.d/$file"; done ;;
+*'is not installed'*) ;;
+*) set -e; eval "${script//\/var\/lib\/linstor.d/$root}" ;;
+esac
+"#;
+
+#[test]
+fn linstors_token_is_set_aside_until_the_way_back() {
+    if skipped("linstors_token_is_set_aside") {
+        return;
+    }
+    let sandbox = &Sandbox::start(&["--drbd", "9", "--api", "127.0.0.1:0"], Stdio::null());
+    let work = tempfile::tempdir().unwrap();
+    let in_work = |script: &str| sandbox.good(&format!("set -e; cd {}; {script}", work.path().display()));
+    let import = |words: &str| in_work(&command(sandbox, words));
+    in_work(&format!(
+        "{}; echo [] | tee resource-definitions.json view-resources.json view-snapshots.json
+        mkdir box1 box2 box3; echo one >box1/auth.json; echo two >box2/auth.json",
+        copy_recording()
+    ));
+    std::fs::write(work.path().join("rsh"), RSH_WITH_FILES).unwrap();
+    let tokens = || in_work("grep -r . box1 box2 box3 | sort");
+    let before = tokens();
+
+    let plan = import("");
+    assert!(
+        plan.contains("box2: set aside /var/lib/linstor.d/auth.json") && !plan.contains("box3: set"),
+        "{plan}"
+    );
+    assert_eq!(tokens(), before);
+
+    import("--yes");
+    assert_eq!(tokens(), "box1/auth.json.reserved:one\nbox2/auth.json.reserved:two\n");
+
+    in_work("echo own >box1/auth.json");
+    import("--yes");
+    assert!(tokens().contains("box1/auth.json:own") && tokens().contains("box1/auth.json.reserved:one"));
+
+    import("--undo --yes");
+    assert_eq!(tokens(), before);
+
+    // A running satellite would write the file again.
+    let calls = in_work("grep -E '^(stop|start)' box2.log | sed -n '1p;$p'");
+    assert_eq!(calls, "stop linstor-satellite auth.json\nstart --no-block linstor-satellite auth.json\n");
 }

@@ -8,6 +8,8 @@ use super::boxes::word;
 
 /// Where satellites write their `.res` files.
 const FILES: &str = "/var/lib/linstor.d";
+/// With token authentication, each satellite keeps a token here. LINSTOR's clients then send it, and Proxmox's plugin uses only HTTPS.
+pub const TOKEN: &str = "/var/lib/linstor.d/auth.json";
 pub const SATELLITE: &str = "linstor-satellite";
 pub const CONTROLLER: &str = "linstor-controller";
 
@@ -82,6 +84,10 @@ impl Facts {
 
     pub fn has_file(&self, name: &str) -> bool {
         self.files.contains(&format!("{FILES}/{name}.res"))
+    }
+
+    pub fn has_token(&self) -> bool {
+        self.files.contains(TOKEN)
     }
 
     pub fn is_set_aside(&self, name: &str) -> bool {

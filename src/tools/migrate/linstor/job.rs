@@ -11,14 +11,14 @@ use std::{
 
 use holdfast_api::{Local, linstor::Cluster};
 use holdfast_edge::replace;
-use holdfast_model::{refusal::Errno, values::properties::Owner, wish::Wish};
+use holdfast_model::{drbd::foreign::RESERVED, refusal::Errno, values::properties::Owner, wish::Wish};
 use holdfast_tree::inventory::{Inventory, Scope, Volume};
 use serde::{Deserialize, Serialize};
 
 use super::{
     answers::Answers,
     boxes::Boxes,
-    facts::{self, CONTROLLER, Facts, SATELLITE},
+    facts::{self, CONTROLLER, Facts, SATELLITE, TOKEN},
 };
 use crate::{
     client::Tree,
@@ -170,7 +170,10 @@ impl Job {
             let installed = self.facts.iter().filter(|(_, it)| it.units.contains_key(unit));
             self.boxes.run_all(installed.map(|(on, _)| (on, script.clone())))?;
         }
+
+        // A token that appears later is not LINSTOR's.
         if self.journal.stage == Stage::Stopping {
+            self.move_everywhere(TOKEN, &format!("{TOKEN}{RESERVED}"))?;
             self.journal.stage = Stage::Importing;
         }
         self.save()
@@ -178,6 +181,8 @@ impl Job {
 
     /// The reverse, after which nothing remembers the import.
     pub fn restart_linstor(&mut self) -> Outcome {
+        self.move_everywhere(&format!("{TOKEN}{RESERVED}"), TOKEN)?;
+
         for unit in [SATELLITE, CONTROLLER, "drbd-reactor"] {
             self.boxes.run_all(self.journal.units.iter().filter_map(|(on, units)| {
                 let start = if *units.get(unit)? { "systemctl start --no-block" } else { ":" };
@@ -187,6 +192,12 @@ impl Job {
         self.commit(&[importer("")])?;
         fs::remove_file(self.dir.join(JOURNAL))?;
         Ok(File::open(&self.dir)?.sync_all()?)
+    }
+
+    /// Renames a file on each box that has it.
+    fn move_everywhere(&self, from: &str, to: &str) -> Outcome {
+        let script = format!("if [ -e {from} ]; then mv {from} {to}; sync $(dirname {to}); fi");
+        self.boxes.everywhere(&script).map(drop)
     }
 }
 
