@@ -32,6 +32,8 @@ pub(crate) enum Kind {
     SomeUnread,
     /// restic read no file, because its index lacks a part of one.
     Unindexed,
+    /// restic gave up at an entry that it cannot load. This has the first eight hex digits of its id.
+    UnreadEntry(u32),
 }
 
 impl Failure {
@@ -67,7 +69,8 @@ impl Failure {
             | Kind::Absent
             | Kind::Locked
             | Kind::SomeUnread
-            | Kind::Unindexed => 1,
+            | Kind::Unindexed
+            | Kind::UnreadEntry(_) => 1,
         }
     }
 }

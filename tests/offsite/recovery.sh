@@ -70,6 +70,44 @@ lost_catalog() {
     holdfast offsite run --init db | has 'passed its check'
 }
 
+# Has an older restic fail at an entry that it cannot load, in the words of version 0.20.
+fail_at_unreadable_entries() {
+    script /strict 'json=$("$@" 2>/warnings) || { cat /warnings >&2; exit 1; }
+        id=$(sed -nE "s/^(could not load snapshot |Ignoring .)([0-9a-f]{8}).*/\2/p" /warnings | head -n 1)
+        [ -n "$id" ] || exec echo "$json"
+        echo "{\"message_type\":\"exit_error\",\"code\":1,\"message\":\"failed to load snapshot $id: invalid data\"}" >&2
+        exit 1'
+    before_restic '[ "$1" != snapshots ] || exec /strict $real "$@"'
+}
+
+unreadable_entries() {
+    local dir
+    start 8M keep=1
+    scribble volumes/db/device 0 "$MIB"
+    holdfast offsite run
+    cp volumes/db/device /expected
+    fail_at_unreadable_entries
+
+    # Another host's entry is no backup, whatever its tags say.
+    echo | in_repository backup --stdin --host other --tag "volume=db,time=4000000000,snapshot=x,bytes=1"
+    echo | in_repository backup --stdin --host other --tag "time=4000000000,complete=$(
+        in_repository snapshots --json --host other | grep -o '"short_id":"[0-9a-f]*' | cut -d '"' -f 4
+    )"
+    for dir in "$(cat volumes/db/id)"{,} catalog; do
+        head -c 500 /dev/urandom >/entry
+        cp /entry "/backup/$dir/snapshots/$(sha256sum </entry | cut -c -64)"
+    done
+
+    [ "$(times_of_backups | wc -l)" = 1 ]
+    refused 'newest backup is unknown' holdfast offsite restore db --as copy
+    restores_as /expected --skip-damaged
+
+    # Backups continue, and none expires.
+    scribble volumes/db/device 0 "$MIB"
+    holdfast offsite run db
+    [ "$(times_of_backups | wc -l)" = 2 ]
+}
+
 # spoil PACK: changes one byte in its first blob.
 spoil() {
     dd if="$1" bs=1 skip=1000 count=1 status=none | tr '\000-\377' '\001-\377\000' | dd of="$1" bs=1 seek=1000 conv=notrunc status=none

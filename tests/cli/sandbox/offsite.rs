@@ -79,3 +79,8 @@ fn another_group_or_a_namesake_changes_neither_retention_nor_a_restore() {
 fn a_set_is_backed_up_and_restored_from_one_instant() {
     scene("sets");
 }
+
+#[test]
+fn an_unreadable_entry_hides_no_other_backup() {
+    scene("unreadable_entries");
+}

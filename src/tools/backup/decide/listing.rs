@@ -9,6 +9,8 @@ use serde::Deserialize;
 #[derive(Deserialize)]
 pub(crate) struct Entry {
     pub(crate) id: String,
+    #[serde(default)]
+    pub(crate) hostname: String,
     /// Its id before `restic copy` or `restic repair snapshots`.
     original: Option<String>,
     #[serde(default)]
@@ -146,6 +148,7 @@ pub(super) mod tests {
     pub(crate) fn entry(id: &str, original: Option<&str>, tags: &str) -> Entry {
         Entry {
             id: id.into(),
+            hostname: "holdfast".into(),
             original: original.map(Into::into),
             tags: tags.split(',').map(Into::into).collect(),
         }

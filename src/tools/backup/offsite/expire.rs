@@ -4,7 +4,10 @@ use std::collections::BTreeSet;
 
 use holdfast_model::{backup::Plan, values::date::utc};
 
-use super::{catalog, restic::Restic};
+use super::{
+    catalog,
+    restic::{IDS_AT_ONCE, Restic},
+};
 use crate::{
     backup::{
         claim::Claim,
@@ -17,8 +20,6 @@ use crate::{
 
 /// At restic's default of 5%, scattered writes make pruning transfer seven times as much as the backups do.
 const MAX_UNUSED: &str = "--max-unused=30%";
-/// A command line holds 2 MiB.
-const IDS_AT_ONCE: usize = 10_000;
 
 /// The ids of the groups that keep the same backups as this plan.
 pub(super) fn groups_like(tree: Tree<'_>, plan: &Plan) -> Result<BTreeSet<String>, Failure> {

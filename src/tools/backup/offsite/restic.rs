@@ -1,4 +1,4 @@
-//! The calls of restic, as versions 0.14 and 0.18 take them ("Scripting" in its manual).
+//! The calls of restic, as versions 0.14 to 0.20 take them ("Scripting" in its manual).
 
 use std::{
     env, fs,
@@ -16,13 +16,15 @@ use serde_json::Value;
 use crate::{
     backup::{
         child::{Child, Control, buffer, text_of, work_dir},
-        decide::listing::Listing,
+        decide::listing::{Entry, Listing},
     },
     failure::{Failure, Kind, Outcome, fail},
 };
 
 /// Any box may continue another's backups, so none puts its own name on them.
 const HOST: &str = "--host=holdfast";
+/// A command line holds 2 MiB.
+pub(super) const IDS_AT_ONCE: usize = 10_000;
 
 /// How a directory, SFTP and S3 say that a repository's `config` does not exist.
 const NO_CONFIG: [&str; 3] =
@@ -43,8 +45,23 @@ fn classify(errors: &str) -> Kind {
     } else if errors.contains("Fatal: There were ") {
         Kind::SomeUnread
     } else {
-        Kind::Other
+        unread_entry(errors).map_or(Kind::Other, Kind::UnreadEntry)
     }
+}
+
+/// The entry that the last such error names (`LoadSnapshot` in snapshot.go).
+fn unread_entry(errors: &str) -> Option<u32> {
+    short_id(errors.rsplit_once("failed to load snapshot ")?.1)
+}
+
+/// The eight hex digits that `text` begins with.
+fn short_id(text: &str) -> Option<u32> {
+    u32::from_str_radix(text.get(..8)?, 16).ok()
+}
+
+/// It passes the filter [`HOST`].
+fn is_own(entry: &Entry) -> bool {
+    HOST.strip_prefix("--host=") == Some(&entry.hostname)
 }
 
 /// A target with all that is needed to open it.
@@ -150,9 +167,18 @@ impl Restic {
         self.output(command?, &Control::default()).map(drop)
     }
 
-    /// restic exits with 0 even if it could not list or load them, and only warns (find.go).
+    /// Leaves out the entries that cannot be read. From version 0.20 on, restic lists none if there is such an entry.
     pub(super) fn list(&self) -> Result<Listing, Failure> {
-        let command = self.command("restic", &["snapshots", "--json", "--no-lock", HOST])?;
+        match self.list_chosen(&[HOST]) {
+            Err(Failure { kind: Kind::UnreadEntry(_), .. }) => self.list_by_id(),
+            listed => listed,
+        }
+    }
+
+    /// Before version 0.20, restic exits with 0 even if it could not list or load them, and only warns (find.go).
+    fn list_chosen(&self, filter_or_ids: &[&str]) -> Result<Listing, Failure> {
+        let command =
+            self.command("restic", &[&["snapshots", "--json", "--no-lock"], filter_or_ids].concat())?;
         let (json, warnings) = self.output(command, &Control::default())?;
         if warnings.contains("could not load snapshots") {
             return fail(format!("restic cannot list {}: see restic snapshots", self.address));
@@ -161,6 +187,30 @@ impl Restic {
         let entries = serde_json::from_str::<Option<_>>(&json)?.unwrap_or_default();
         let is_whole = !["could not load snapshot", "Ignoring "].iter().any(|it| warnings.contains(it));
         Ok(Listing { entries, is_whole })
+    }
+
+    /// Names each entry, and drops those at which restic gives up. restic takes no filter together with ids.
+    fn list_by_id(&self) -> Result<Listing, Failure> {
+        let ids = self.run(&["list", "snapshots", "--no-lock"])?;
+        let mut left = Vec::from_iter(ids.lines());
+        let mut all = Listing { entries: Vec::new(), is_whole: true };
+
+        while !left.is_empty() {
+            let count = left.len().min(IDS_AT_ONCE);
+            match self.list_chosen(&left[..count]) {
+                Ok(part) => {
+                    all.entries.extend(part.entries.into_iter().filter(is_own));
+                    all.is_whole &= part.is_whole;
+                    left.drain(..count);
+                }
+                Err(failure) => {
+                    let is_unread = |id: &&str| short_id(id).map(Kind::UnreadEntry) == Some(failure.kind);
+                    left.remove(left.iter().position(is_unread).ok_or(failure)?);
+                    all.is_whole = false;
+                }
+            }
+        }
+        Ok(all)
     }
 
     /// Only after [`verdict`](crate::backup::decide::init::verdict) has allowed it.
@@ -208,7 +258,7 @@ impl Restic {
         // Otherwise each directory is stored again if the mount has another device number. Other versions lack the
         // flag, and refuse an unknown one.
         let version = self.run(&["version"])?;
-        let has_flag = ["restic 0.17.", "restic 0.18."].iter().any(|it| version.starts_with(it));
+        let has_flag = (17..=20).any(|minor| version.starts_with(&format!("restic 0.{minor}.")));
         // getcwd(2) fails in a detached mount, and Go asks PWD first.
         let enter = |command: &mut Command| {
             command.envs(has_flag.then_some(("RESTIC_FEATURES", "device-id-for-hardlinks")));
