@@ -1,6 +1,7 @@
 //! A libvirt guest as a service: its start, its live migration and its stop. See docs/internals/migration.md.
 
 pub mod check;
+mod shutdown;
 mod virsh;
 
 use std::{
@@ -17,7 +18,10 @@ use holdfast_model::service::{Config, Phase};
 use nix::sys::signal::{Signal, kill};
 use parking_lot::Mutex;
 
-use self::virsh::{Domain, DomainState};
+use self::{
+    shutdown::{Listener, Origin},
+    virsh::{Domain, DomainState},
+};
 use super::{
     files::{Files, Migration},
     machine::{RealMachine, size_bytes},
@@ -54,6 +58,7 @@ pub struct Guest {
     leaving_since: Mutex<Option<Instant>>,
     /// By device, as the guest knows them.
     sizes_bytes: Mutex<Vec<u64>>,
+    shutdown: Listener,
 }
 
 impl Guest {
@@ -68,6 +73,7 @@ impl Guest {
             is_alone,
             leaving_since: Mutex::default(),
             sizes_bytes: Mutex::default(),
+            shutdown: Listener::default(),
         }
     }
 
@@ -143,10 +149,17 @@ impl Guest {
         }
     }
 
+    /// If libvirt's event was missed, its state decides: a guest must not restart after each power-off.
+    fn has_powered_itself_off(&self, state: DomainState) -> bool {
+        state == DomainState::PoweredOff
+            && !self.is_shutting_down()
+            && self.shutdown.origin(SETTLES_WITHIN) != Some(Origin::Host)
+    }
+
     /// The guest's process is gone.
     fn explain_exit(&self) -> Result<(), String> {
         let state = self.settled_state(&[DomainState::Present, DomainState::InTransit])?;
-        if state == DomainState::PoweredOff && !self.is_shutting_down() {
+        if self.has_powered_itself_off(state) {
             return self.end(true, "the guest has powered itself off");
         }
         Err(format!(
@@ -249,8 +262,10 @@ impl Machine for Guest {
     fn start(&self, stage: Stage, is_stopping: &dyn Fn() -> bool) -> Result<(), String> {
         match stage {
             Stage::Volume => self.volume.start(stage, is_stopping).and_then(|()| self.check_startable()),
-            Stage::Units if self.files.state()?.incoming => self.receive(is_stopping),
-            Stage::Units => self.boot(),
+            Stage::Units => {
+                self.domain().report_to(&self.shutdown)?;
+                if self.files.state()?.incoming { self.receive(is_stopping) } else { self.boot() }
+            }
             Stage::Mount | Stage::Addresses | Stage::Export | Stage::Open => Ok(()),
         }
     }

@@ -1,10 +1,10 @@
 #!/bin/bash
 # A libvirt guest as a service, which checks its writes. It survives ten migrations, a growth, a failed migration, a drain, a shutdown and a
-# network outage without a restart. It restarts after a partition and after a power cut, and stays off when it powers off.
+# network outage without a restart. It restarts after a partition, a power cut and SIGTERM, and stays off when it powers off.
 # deadline: 3600
 . "$(dirname "$0")/../../lib/common.sh"
 . "$(dirname "$0")/../../lib/guests.sh"
-PARTS=${PARTS:-migrations growth refusal maintenance outage partition power off}
+PARTS=${PARTS:-migrations growth refusal maintenance outage partition power signal off}
 guest_cluster
 make_guest_volume
 
@@ -92,6 +92,16 @@ if wants power; then
     say_gap "the failure" guest_writes $((5 - source))
     power_on_libvirt "$source"
     until_rejoined
+fi
+
+if wants signal; then
+    say "it restarts after its QEMU has got SIGTERM"
+    booted=$(boots)
+    must box "$(guest_box)" "pkill -F /run/libvirt/qemu/web.pid"
+    for _ in {1..120}; do [ "$(boots)" = "$booted" ] || break; sleep 1; done
+    expect_eq "the number of boots" "$(boots)" $((booted + 1))
+    until_box 1 120 "grep '^running on' $V/web/serving"
+    guest_writes .
 fi
 
 if wants off; then

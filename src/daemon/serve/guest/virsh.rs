@@ -5,6 +5,7 @@ use std::{fs, net::IpAddr, path::PathBuf, time::Duration};
 use holdfast_edge::run::{self, NO_DEADLINE, RunError};
 use nix::unistd::Pid;
 
+use super::shutdown::Listener;
 use crate::serve::system::program;
 
 const DEADLINE: Duration = Duration::from_secs(60);
@@ -19,7 +20,7 @@ pub enum DomainState {
     Present,
     /// It is paused at one end of a migration.
     InTransit,
-    /// The guest has powered itself off.
+    /// The guest has powered itself off, or QEMU has ended on a signal.
     PoweredOff,
     /// It has crashed, was destroyed, has migrated away, or was never started.
     Absent,
@@ -115,6 +116,15 @@ impl Domain<'_> {
         self.call("start", &["--force-boot"], NO_DEADLINE).map(drop)
     }
 
+    /// Passes its lifecycle events to the listener from now on.
+    pub fn report_to(self, listener: &Listener) -> Result<(), String> {
+        let virsh = run::find("virsh").ok_or("virsh is not installed")?;
+        let args =
+            ["--quiet", "--connect", LOCAL, "event", "--domain", self.0, "--event", "lifecycle", "--loop"];
+        let started = listener.start(virsh, args.map(str::to_owned).into());
+        started.map_err(|error| format!("libvirt's events cannot be read: {error}"))
+    }
+
     /// Presses its power button.
     pub fn shut_down(self) -> Result<(), String> {
         self.call("shutdown", &[], DEADLINE).map(drop)
@@ -155,7 +165,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_guests_own_shutdown_counts_as_powered_off() {
+    fn only_an_orderly_shutdown_counts_as_powered_off() {
         for (text, state) in [
             ("shut off (shutdown)\n", DomainState::PoweredOff),
             ("shut off (crashed)\n", DomainState::Absent),
