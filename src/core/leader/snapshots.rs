@@ -138,7 +138,7 @@ pub(super) fn lay_out(world: &World<'_>, volume: &Volume, what: &Begin<'_>) -> R
         copies: Copies::IDENTICAL,
         state: SnapshotState::Taking,
         resource: Taken::of(a, drbd),
-        on: places(volume, &good, what, drbd)?,
+        on: places(volume, &verified(good), what, drbd)?,
         holders,
     };
     for on in &snapshot.holders {
@@ -149,6 +149,15 @@ pub(super) fn lay_out(world: &World<'_>, volume: &Volume, what: &Begin<'_>) -> R
             .map_err(|why| busy(&format!("on {on} {why}")))?;
     }
     Ok(snapshot)
+}
+
+/// Without the copies that [may lack blocks](Assignment::unverified), unless all may.
+fn verified(mut copies: Vec<Replica<'_>>) -> Vec<Replica<'_>> {
+    let is_verified = |copy: &Replica<'_>| !copy.a.unverified.contains(copy.on);
+    if copies.iter().any(is_verified) {
+        copies.retain(is_verified);
+    }
+    copies
 }
 
 fn is_good(copy: &Replica<'_>) -> bool {

@@ -26,8 +26,8 @@ const COUNTS: u64 = 24;
 /// Which volumes are to be compared is looked at so often.
 const CHECKS_EVERY_MS: u64 = 60_000;
 
-/// How often the leader looks at what resyncs have left.
-const RESYNCS_EVERY_MS: u64 = 5_000;
+/// How often the leader looks for [evidence](holdfast_model::storage::evidence).
+const EVIDENCE_EVERY_MS: u64 = 5_000;
 
 /// How often the leader looks for boxes that use a volume without a copy.
 const USERS_EVERY_MS: u64 = 10_000;
@@ -58,7 +58,7 @@ pub(super) struct Timers {
     checks_ms: u64,
     /// The evidence that had no record at the last look, and when the next one is due.
     evidence: BTreeSet<overwritten::Found>,
-    resyncs_ms: u64,
+    evidence_ms: u64,
     /// Each service's record, and since when it has been so.
     services: BTreeMap<VolumeId, (Service, u64)>,
     /// When they are looked at next.
@@ -79,7 +79,8 @@ impl Leadership {
         let has_room = self.has_room(cx, vote);
         self.run(|timers, tip| timers.follow_users(cx, tip, has_room));
         self.run(|timers, tip| timers.schedule_verification(cx, tip?));
-        self.run(|timers, tip| timers.follow_resyncs(cx, tip?));
+        self.run(|_, tip| verify_interrupted(cx, tip?));
+        self.run(|timers, tip| timers.check_evidence(cx, tip?));
     }
 
     /// Moves the services that are due. It goes on counting while the lead is handed over.
@@ -113,6 +114,14 @@ fn check_creators(cx: &Context<'_>, tip: &Tip) -> Option<Txn> {
         world.is_evicted(on) || cx.silence.since_ms(on).is_some_and(|ms| cx.now_ms >= ms + CREATOR_AWAY_MS)
     };
     tip.open_volumes().find_map(|it| recreate::without_lost_box(&world, it, is_lost, cx.now_s, drbd))
+}
+
+/// A copy whose resync was interrupted is verified as soon as it can be.
+fn verify_interrupted(cx: &Context<'_>, tip: &Tip) -> Option<Txn> {
+    let mut open = tip.open_volumes().filter_map(|volume| tip.intent.assignments.get(&volume.id));
+    open.find(|a| !a.unverified.is_empty())?;
+    let next = verify::next(&cx.world_at(tip), cx.mine.drbd_version?, cx.now_s, true)?;
+    Some(vec![Change::Put(Record::Assignment(next))])
 }
 
 impl Timers {
@@ -219,20 +228,18 @@ impl Timers {
         Some(vec![Change::Put(Record::Assignment(next))])
     }
 
-    /// Verifies the copies whose resync was interrupted, and records or removes evidence. A handler that was late removes its
+    /// Records or removes evidence. A handler that was late removes its
     /// snapshot again, so only one that the last look has seen too is recorded.
-    fn follow_resyncs(&mut self, cx: &Context<'_>, tip: &Tip) -> Option<Txn> {
-        if cx.now_ms < self.resyncs_ms {
+    fn check_evidence(&mut self, cx: &Context<'_>, tip: &Tip) -> Option<Txn> {
+        if cx.now_ms < self.evidence_ms {
             return None;
         }
-        self.resyncs_ms = cx.now_ms + RESYNCS_EVERY_MS;
+        self.evidence_ms = cx.now_ms + EVIDENCE_EVERY_MS;
         let world = cx.world_at(tip);
 
         let before = std::mem::replace(&mut self.evidence, overwritten::unrecorded(&world));
         let record =
             before.intersection(&self.evidence).find_map(|it| overwritten::record(&world, it, cx.now_s));
-        let next = verify::next(&world, cx.mine.drbd_version?, cx.now_s, true)
-            .map(|a| Change::Put(Record::Assignment(a)));
-        unless_empty([record, overwritten::yielding(&world), next].into_iter().flatten().collect())
+        unless_empty(record.into_iter().chain(overwritten::yielding(&world)).collect())
     }
 }
