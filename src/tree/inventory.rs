@@ -459,7 +459,7 @@ record! {
         boxes: BTreeSet<BoxName>,
     }
     socket {
-        /// holdfast took it by itself: for a schedule, a backup, a clone or to undo a rollback.
+        /// holdfast took it by itself: for a schedule, a backup, a clone, before a resync or to undo a rollback.
         automatic: bool,
         /// It is in a thick pool.
         thick: bool,

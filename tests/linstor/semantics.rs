@@ -53,6 +53,18 @@ fn automatic_snapshots_are_hidden_and_go_with_their_volume() {
 }
 
 #[test]
+fn a_snapshot_from_before_a_resync_keeps_no_client_from_deleting_its_volume() {
+    let mut lab = Lab::with_db(3, 9);
+    lab.run(
+        "rot db box1; write volumes/db/check verify; quiet; power-off box2; run 20s; power-on box2; run 60s",
+    );
+    assert!(lab.say("ls volumes/db/snapshots").starts_with("overwritten-"));
+
+    assert_eq!(column(&lab.ok("GET /v1/view/snapshots"), "name"), "");
+    lab.ok("DELETE RD/db");
+}
+
+#[test]
 fn snapshots_of_several_volumes_are_all_or_none() {
     let mut lab = Lab::with_db(3, 9);
     let both = "POST /v1/actions/snapshot/multi {'snapshots':[{'name':'s','resource_name':'db'},{'name':'s','resource_name':'log'}]}";

@@ -55,7 +55,8 @@ impl Machine {
     /// With holdfast enabled, volume db, and a resource of another program.
     fn new() -> Self {
         let machine = Self(tempfile::Builder::new().prefix("fstab").tempdir().unwrap());
-        for unit in fs::read_dir(repo().join("systemd")).unwrap().map(|entry| entry.unwrap()) {
+        let entries = fs::read_dir(repo().join("systemd")).unwrap().map(|entry| entry.unwrap());
+        for unit in entries.filter(|entry| entry.path().is_file()) {
             let text = fs::read_to_string(unit.path()).unwrap().replace("/usr/sbin/holdfast", HOLDFAST);
             machine.put(&format!("lib/{}", unit.file_name().to_str().unwrap()), &text);
         }

@@ -45,7 +45,7 @@ fn said(output: &Output) -> String {
 /// The units with the daemon that was built here, as systemd says of them.
 fn verify(dir: &Path) -> Option<Output> {
     let mut units = Vec::new();
-    for path in files("systemd").into_iter().filter(|path| path.extension().is_some()) {
+    for path in files("systemd").into_iter().filter(|path| path.is_file() && path.extension().is_some()) {
         let text = fs::read_to_string(&path).unwrap();
         let unit = dir.join(name(&path));
         fs::write(&unit, text.replace("/usr/sbin/holdfast", env!("CARGO_BIN_EXE_holdfast"))).unwrap();

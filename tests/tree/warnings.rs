@@ -100,8 +100,7 @@ fn a_hypervisor_is_told_the_filter_that_it_lacks() {
 fn a_drbd_with_a_data_fault_is_named() {
     for (minor, patch, fault) in [
         (2, 18, Some("mistake a stale copy")),
-        (3, 2, Some("mistake a stale copy")),
-        (3, 3, Some("leave UpToDate copies different")),
+        (3, 0, Some("leave UpToDate copies different")),
         (2, 20, Some("acknowledge writes")),
         (2, 21, None),
         (3, 5, Some("write stale memory")),

@@ -93,9 +93,10 @@ pub(super) fn end_doubt(a: &mut Assignment) {
     }
 }
 
-/// The verification of an unverified copy has found differences.
+/// The verification of an unverified copy has found differences, and no resync has overwritten a verified copy since.
 fn awaits_repair(a: &Assignment) -> bool {
-    a.check.as_ref().is_some_and(|check| check.automatic && check.what == Checking::Verify && check.differs())
+    let is_finding = |check: &Check| check.automatic && check.what == Checking::Verify && check.differs();
+    a.check.as_ref().is_some_and(|check| is_finding(check) && check.overwritten.is_empty())
 }
 
 /// Records the copies that their boxes report as interrupted. A verification starts over for them.
@@ -143,7 +144,8 @@ pub(super) fn result_so_far(world: &World<'_>, a: &Assignment, pass: VerifyPass,
     with_result(world, a, check, kib.max(earlier.and_then(|check| check.differs_kib).unwrap_or_default()))
 }
 
-/// The group or an unverified copy asks for it, no repair is due, and the operator has neither cancelled it nor replaced it with a request.
+/// The group or an unverified copy asks for it, no repair is due, and the operator has neither cancelled it nor
+/// replaced it with a request.
 fn is_wanted(world: &World<'_>, a: &Assignment, volume: &Volume) -> bool {
     let cancels =
         |check: &Check| check.what == Checking::None && a.pass.is_some_and(|pass| check.is_of(pass));

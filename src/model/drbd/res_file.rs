@@ -34,9 +34,6 @@ pub const NOBODY: &str = "holdfast-nobody";
 pub const FENCE_HANDLER: &str = "/usr/sbin/holdfast fence-peer";
 /// Begins the line that says for how many peers the metadata are made, where that is not the usual number.
 const PEERS: &str = "# Peers: ";
-/// Begins the line that asks the handler for [evidence](crate::storage::evidence). It does not count for checksums, since
-/// the kernel needs no adjustment for it.
-const EVIDENCE: &str = "# Snapshot before any resync: ";
 /// With this line the kernel asks for a majority.
 const MAJORITY: &str = "quorum majority;";
 /// With this line, too, only UpToDate copies make that majority.
@@ -109,7 +106,7 @@ impl<'a> ResFile<'a> {
 
     /// The number of the [evidence](crate::storage::evidence) that the handler is to take.
     pub fn evidence(self) -> Option<u32> {
-        self.0.lines().find_map(|line| line.strip_prefix(EVIDENCE)?.parse().ok())
+        self.0.lines().find_map(|line| line.strip_prefix(pins::EVIDENCE)?.parse().ok())
     }
 
     /// There is no other replica (8.4).
@@ -181,7 +178,7 @@ pub fn with_host_name(text: &str, on: &BoxName, host: &BoxName) -> String {
 
 /// The same file, which asks for the [evidence](crate::storage::evidence) with this number.
 pub fn with_evidence(text: &str, number: u32) -> String {
-    text.replacen('\n', &format!("\n{EVIDENCE}{number}\n"), 1)
+    text.replacen('\n', &format!("\n{}{number}\n", pins::EVIDENCE), 1)
 }
 
 /// The same file (DRBD 9) without the links to these boxes. Links are the last thing in it.

@@ -228,8 +228,8 @@ impl Timers {
         Some(vec![Change::Put(Record::Assignment(next))])
     }
 
-    /// Records or removes evidence. A handler that was late removes its
-    /// snapshot again, so only one that the last look has seen too is recorded.
+    /// Records or removes evidence. A handler that was late removes its snapshot again, so only one that the last
+    /// look has seen too is recorded.
     fn check_evidence(&mut self, cx: &Context<'_>, tip: &Tip) -> Option<Txn> {
         if cx.now_ms < self.evidence_ms {
             return None;

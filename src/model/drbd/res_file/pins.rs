@@ -6,6 +6,9 @@ use std::collections::BTreeMap;
 
 use crate::values::size::Size;
 
+/// Begins the line that asks the handler for [evidence](crate::storage::evidence). It does not count for checksums, since
+/// the kernel needs no adjustment for it.
+pub(super) const EVIDENCE: &str = "# Snapshot before any resync: ";
 const START: &str = "            disk { size ";
 const END: &str = "s; }";
 const SECTOR: u64 = 512;
@@ -59,7 +62,7 @@ pub fn crc(text: &str) -> u32 {
 pub(super) fn without_value(line: &str) -> &str {
     match parse(line) {
         Some(_) => START,
-        None if line.starts_with(super::EVIDENCE) => "",
+        None if line.starts_with(EVIDENCE) => "",
         None => line,
     }
 }

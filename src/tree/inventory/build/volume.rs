@@ -18,6 +18,7 @@ use holdfast_model::{
     intent::{self, Assignment, Checking, SnapshotState},
     report::{Lv, TroubleKind},
     step::lane,
+    storage::evidence,
     values::{names::BoxName, properties::Properties, service::Spec, size::Size},
 };
 
@@ -202,6 +203,7 @@ fn links(leg: &Replica<'_>) -> BTreeMap<BoxName, (ConnectionState, Option<Replic
 
 fn snapshot(view: &View, scope: &Scope, snapshot: &intent::Snapshot) -> Snapshot {
     let has_own_name = || is_undo(&snapshot.name) || is_own_snapshot(snapshot.name.as_str());
+    let is_unasked = snapshot.scheduled || snapshot.temporary || evidence::is_round(&snapshot.round);
     let is_thin = || snapshot.on.values().all(|pool| view.intent.is_thin(pool));
     let failure = if let SnapshotState::Failed(why) = &snapshot.state { Some(why) } else { None };
 
@@ -212,7 +214,7 @@ fn snapshot(view: &View, scope: &Scope, snapshot: &intent::Snapshot) -> Snapshot
         manual: snapshot.is_manual(),
         identical: snapshot.copies.are_identical(),
         boxes: snapshot.on.keys().cloned().collect(),
-        automatic: scope.socket(|| snapshot.scheduled || snapshot.temporary || has_own_name()),
+        automatic: scope.socket(|| is_unasked || has_own_name()),
         thick: scope.socket(|| snapshot.is_kept() && !is_thin()),
         failure: scope.socket(|| failure.cloned()),
         devices: scope.socket(|| snapshot.resource.devices.clone()),
