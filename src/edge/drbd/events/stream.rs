@@ -91,15 +91,17 @@ impl EventStream {
         Self::follow(drbdsetup.into(), args, recorder, Box::new(on))
     }
 
-    /// Like [`Self::start`], for one resource and without statistics.
+    /// Like [`Self::start`], for a caller that needs one resource and no statistics.
+    ///
+    /// On DRBD 9 it tells of all resources. From 9.28, drbdsetup orders events by their numbers after it has dropped those of
+    /// other resources, and then waits for these forever (`print_event` in drbdsetup_events2.c).
     pub fn of_resource(
         drbdsetup: PathBuf,
         version: DrbdVersion,
         resource: &str,
         on: impl Fn(StreamEvent) + Send + 'static,
     ) -> std::io::Result<EventStream> {
-        let args: &[&str] =
-            if version.is_9() { &["events2", "--full", resource] } else { &["events2", resource] };
+        let args: &[&str] = if version.is_9() { &["events2", "--full"] } else { &["events2", resource] };
         Self::follow(drbdsetup, args, None, Box::new(on))
     }
 
