@@ -51,7 +51,10 @@ use holdfast_model::{
 
 use super::{
     plan::waits::Standstills,
-    world::{World, view::View},
+    world::{
+        World,
+        view::{Takeover, View},
+    },
 };
 use leadership::Leadership;
 use observe::recent::Recent;
@@ -378,7 +381,10 @@ impl Node {
             leader: self.leader.clone(),
             removed: cx.removed(),
             evicts_s: self.silence.evicts_s(&self.intent),
-            takeover: self.leadership.takeover(&cx).unwrap_or_else(|why| vec![format!("no: {}", why.text)]),
+            takeover: self
+                .leadership
+                .takeover(&cx)
+                .map_or_else(|why| Takeover::Refused(why.text), Takeover::Accepted),
             is_early: self.recent.has_just_started(self.now_ms)
                 && self.reports.len() == 1
                 && self.intent.members.len() > 1,

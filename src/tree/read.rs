@@ -69,7 +69,7 @@ pub fn takeover(view: &View, _: &Args<'_>) -> Text {
 }
 
 pub fn takeover_risks(view: &View, _: &Args<'_>) -> Text {
-    Some(view.takeover.iter().map(|line| refusal::one_line(line)).collect::<Vec<_>>().join("\n"))
+    Some(view.takeover.lines().iter().map(|line| refusal::one_line(line)).collect::<Vec<_>>().join("\n"))
 }
 
 pub fn health(view: &View, _: &Args<'_>) -> Text {

@@ -123,7 +123,7 @@ fn no_copy_but_an_up_to_date_one_is_taken() {
             let done = order(&mut node, 60_000, "box2");
             assert_eq!(refused(&done), Some(Errno::NotPermitted), "{disk}: {done:?}");
             assert!(!opens(&done));
-            let shown = node.view().takeover;
+            let shown = node.view().takeover.lines();
             assert!(
                 shown.len() == 1 && shown[0].starts_with("no: ") && shown[0].contains(disk.as_str()),
                 "{shown:?}"
@@ -193,7 +193,7 @@ fn where_a_majority_elects_nobody_is_told_to_lead() {
     let done = order(&mut node, 60_000, "box2");
     assert_eq!(refused(&done), Some(Errno::NotPermitted));
     assert!(!opens(&done));
-    assert!(node.view().takeover[0].contains("no takeover is needed"), "{:?}", node.view().takeover);
+    assert!(node.view().takeover.lines()[0].contains("no takeover is needed"), "{:?}", node.view().takeover);
 }
 
 /// How long box2, one of three with a copy, has no leader before it takes the lead. `there`: the others that
@@ -373,7 +373,7 @@ fn who_most_have_voted_for_and_is_away_is_named() {
     let mut node = voted(&["box1", "box2", "box3"], BTreeMap::from([(VolumeId::meta(), grant)]));
     assert_eq!(refused(&order(&mut node, 2_000, "box2")), Some(Errno::NotPermitted), "it may lead yet");
     node.take(60_000, 1_060, Input::Tick);
-    let shown = node.view().takeover;
+    let shown = node.view().takeover.lines();
     assert!(
         shown.iter().any(|line| line.starts_with("votes: box3 voted to continue with the copy on box1")),
         "{shown:#?}"
@@ -383,7 +383,7 @@ fn who_most_have_voted_for_and_is_away_is_named() {
     assert_eq!(refused(&order(&mut node, 60_001, "box2")), None);
     assert!(node.intent().meta().unwrap().legs.keys().eq([&on("box2")]), "it goes on with its own copy");
     let free = voted(&["box1", "box2", "box3"], BTreeMap::new()).view();
-    assert!(free.takeover[0].contains("no takeover is needed"), "{:?}", free.takeover);
+    assert!(free.takeover.lines()[0].contains("no takeover is needed"), "{:?}", free.takeover);
     assert!(!health(&free).iter().any(|line| line.contains("voted to continue with the copy")));
 }
 

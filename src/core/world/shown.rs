@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use holdfast_model::{intent::aliases::Aliases, report::Report, values::names::BoxName};
 
-use super::view::View;
+use super::view::{Takeover, View};
 
 /// Translates views. It keeps the last one and its translation: most of the next is the same.
 #[derive(Debug, Default)]
@@ -38,7 +38,10 @@ impl Shown {
             leader: view.leader.as_ref().map(|name| aliases.of_box(name)),
             removed: view.removed.as_ref().map(|text| aliases.text(text)),
             evicts_s: aliases.keys(&view.evicts_s),
-            takeover: lines(&view.takeover),
+            takeover: match &view.takeover {
+                Takeover::Accepted(consequences) => Takeover::Accepted(lines(consequences)),
+                Takeover::Refused(why) => Takeover::Refused(aliases.text(why)),
+            },
             notes: lines(&view.notes),
             ..view.clone()
         };

@@ -25,6 +25,31 @@ use super::World;
 pub const SANDBOX: &str =
     "sandbox: simulated boxes in one process; a volume's `device` link points to nothing";
 
+/// What follows if an operator makes a box the leader.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Takeover {
+    /// Its consequences, in lines of which the first begins with the box's name.
+    Accepted(Vec<String>),
+    /// The reason.
+    Refused(String),
+}
+
+impl Default for Takeover {
+    fn default() -> Self {
+        Self::Refused(String::new())
+    }
+}
+
+impl Takeover {
+    /// The lines of `debug/takeover`.
+    pub fn lines(&self) -> Vec<String> {
+        match self {
+            Self::Accepted(lines) => lines.clone(),
+            Self::Refused(why) => vec![format!("no: {why}")],
+        }
+    }
+}
+
 /// Everything a read may look at. Cheap to clone: the parts are shared.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct View {
@@ -43,9 +68,8 @@ pub struct View {
     /// When boxes that are away will have been for so long that the others do without them, in seconds since
     /// 1970.
     pub evicts_s: BTreeMap<BoxName, u64>,
-    /// What it means if this box takes the lead now, by an operator's order, in lines of which the first
-    /// begins with its name; or one line `no: ` with the reason.
-    pub takeover: Vec<String>,
+    /// What an operator's order to lead would do on this box now.
+    pub takeover: Takeover,
     /// Its daemon has just started and has heard no other box yet: nothing is to be given up by what it knows.
     pub is_early: bool,
     /// Resources that got other legs in the last minute: not all links have to stand yet. The values are
@@ -86,7 +110,7 @@ impl View {
 
     /// Whether this box would accept a takeover now.
     pub fn can_take_over(&self) -> bool {
-        self.takeover.first().is_some_and(|line| !line.starts_with("no: "))
+        matches!(self.takeover, Takeover::Accepted(_))
     }
 
     /// The path of a block device. A model's must not be that of a real one on the machine that runs it.
