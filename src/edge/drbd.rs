@@ -240,6 +240,8 @@ impl Drbd {
             .remove(&0)
             .ok_or_else(|| refused(format!("{resource}.res names no minor")))?;
         let running = if self.is_down(resource, &text) { None } else { self.look_at_each(resource)? };
+        let host = nix::unistd::gethostname().map_err(|e| system_error("gethostname", &e.into()))?;
+        let host = host.to_string_lossy();
         let mut negotiates = false;
         if let Some(each) = running.clone() {
             let each = self.end_half_made_links(resource, each)?;
@@ -254,8 +256,7 @@ impl Drbd {
                 );
                 return Err(refused(text));
             }
-            let host = nix::unistd::gethostname().map_err(|e| system_error("gethostname", &e.into()))?;
-            let attaches = self.is_9() && ResFile(&text).has_disk_on(&host.to_string_lossy());
+            let attaches = self.is_9() && ResFile(&text).has_disk_on(&host);
             if self.is_9() && !attaches {
                 Only::Spare.check(&found)?;
             }
@@ -283,7 +284,7 @@ impl Drbd {
         let file = self.path_to_adjust(resource, &text)?;
         let is_new = self.take_new_metadata(&text);
         if self.is_9() && !is_new && (running.is_none() || negotiates) {
-            quorum::forget_old_quorum(&text);
+            quorum::forget_old_quorum(ResFile(&text), &host);
         }
         let keeps_log = running
             .as_ref()

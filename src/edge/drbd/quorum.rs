@@ -29,12 +29,12 @@ use crate::{
     tail,
 };
 
-/// Before the disks of this .res file are attached: makes them forget which nodes they last ran with.
+/// Before this host's disks in a .res file are attached: makes them forget which nodes they last ran with.
 ///
 /// A copy that ran without other copies would have quorum at once (`may_restore_quorum` in drbd_nl.c), even if the volume
 /// has since continued without it. `plan::quorum` restores a quorum only with proof.
-pub(super) fn forget_old_quorum(text: &str) {
-    for disk in ResFile(text).disks() {
+pub(super) fn forget_old_quorum(file: ResFile<'_>, host: &str) {
+    for disk in file.disks_on(host) {
         // A disk that cannot be written is not attached either, and drbdmeta says why.
         if let Err(error) = tail::forget_members(disk) {
             log::debug!("{disk}: {error}");

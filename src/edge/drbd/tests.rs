@@ -151,6 +151,7 @@ fn only_a_secondary_attaches_apart_from_all_good_peers_but_one() {
     assert!(late_at_attach(&with(Role::Secondary, UpToDate, [UpToDate; 2])).is_empty());
     let text = "    on \"a\" {\n        disk none;\n    }\n    on \"b\" {\n        disk \"/dev/x\";\n    }\n";
     assert!(["a", "b", "c"].map(|host| ResFile(text).has_disk_on(host)) == [false, true, false]);
+    assert_eq!(ResFile(&text.replace("none", "\"/dev/y\"")).disks_on("a"), ["/dev/y"].into());
 }
 
 #[test]

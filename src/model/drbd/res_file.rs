@@ -132,7 +132,7 @@ impl<'a> ResFile<'a> {
 
     /// The block devices below it, of all hosts.
     pub fn disks(self) -> BTreeSet<&'a str> {
-        self.0.lines().filter_map(|line| line.trim().strip_prefix("disk \"")?.strip_suffix("\";")).collect()
+        self.0.lines().filter_map(disk).collect()
     }
 
     /// The box that has this host name, by its first name.
@@ -140,11 +140,15 @@ impl<'a> ResFile<'a> {
         hosts(self.0.lines().find(|line| hosts(line).any(|name| name == host))?).next()
     }
 
+    /// The block devices below it on this host.
+    pub fn disks_on(self, host: &str) -> BTreeSet<&'a str> {
+        let from_own = self.0.lines().skip_while(|line| !hosts(line).any(|name| name == host));
+        from_own.skip(1).take_while(|line| hosts(line).next().is_none()).filter_map(disk).collect()
+    }
+
     /// This host has a disk in it.
     pub fn has_disk_on(self, host: &str) -> bool {
-        let mut lines =
-            self.0.lines().map(str::trim).skip_while(|line| !hosts(line).any(|name| name == host));
-        lines.find(|line| line.starts_with("disk ")).is_some_and(|line| line != "disk none;")
+        !self.disks_on(host).is_empty()
     }
 
     /// DRBD 9's node ids of the hosts that have a disk, as bits.
@@ -160,6 +164,11 @@ impl<'a> ResFile<'a> {
         }
         found
     }
+}
+
+/// The block device that a line names.
+fn disk(line: &str) -> Option<&str> {
+    line.trim().strip_prefix("disk \"")?.strip_suffix("\";")
 }
 
 /// The host names in a line that begins a box's section.
