@@ -112,6 +112,29 @@ impl Drbd {
         linked.and(self.adjust(resource, &[], false))
     }
 
+    /// Demotes a Primary. If that had kept its quorum without any peer, it may have refused a connection that the peer had
+    /// committed, and neither side tries again (`FATAL: Local commit of prepared`). So its links start over.
+    ///
+    /// # Errors
+    /// Those of [`Drbd::demote_patiently`]. `adjust` opens a link that stays closed.
+    pub(super) fn demote_for_peers(&self, resource: &str) -> Result<(), StepError> {
+        let is_alone = |it: &Resource| {
+            it.role == Role::Primary && !it.lacks_quorum() && !it.peers.values().any(Peer::is_connected)
+        };
+        let alone = self.look(resource).ok().flatten().filter(|it| it.peers.len() > 1 && is_alone(it));
+        self.demote_patiently(resource)?;
+
+        for (node_id, _) in alone.iter().flat_map(|it| &it.peers).filter(|(_, peer)| !peer.is_standalone()) {
+            let link = |verb: &[&str]| {
+                call(&self.drbdsetup().args(verb.iter().copied()).args([resource, &node_id.to_string()]))
+            };
+            if let Err(error) = link(&["disconnect", "--force"]).and_then(|()| link(&["connect"])) {
+                log::warn!("{resource}: the link to peer {node_id} could not be started over: {error}");
+            }
+        }
+        Ok(())
+    }
+
     /// Reconnects if the peer's bitmap does not come and the volume stays unused.
     ///
     /// A DRBD that would then [clear the marked blocks](CLEARED_MARKS) needs a new generation, which it creates only

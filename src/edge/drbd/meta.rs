@@ -157,7 +157,7 @@ impl Meta {
         if frozen? {
             return Err(MetaError::Frozen);
         }
-        match self.drbd.demote_patiently(META_NAME) {
+        match self.drbd.demote_for_peers(META_NAME) {
             Err(error) if error.class == StepClass::Gone => Ok(()),
             result => Ok(result?),
         }

@@ -94,13 +94,16 @@ impl Context<'_> {
         self.mine.resource(&meta.resource)?.disk()
     }
 
-    /// DRBD 9: both other copies have left in good order, as when addresses change, and one wants to come back.
-    /// A Primary refuses that for ever: it would lose its quorum by `quorum-minimum-redundancy`.
+    /// DRBD 9: all other copies are stale and not connected, as when addresses change, and one wants to come back.
+    /// A Primary refuses that for ever: it would lose its quorum by `quorum-minimum-redundancy`. A peer with a lower node id
+    /// does not learn of the refusal, and counts as connected.
     pub(super) fn keeps_others_out(&self, meta: &Assignment) -> bool {
         let Some(own) = Replica::of(&self.world, meta, self.me) else { return false };
         let others = || Replica::copies(&self.world, meta).filter(|copy| copy.on != own.on);
-        let has_left = |peer: &Peer| !peer.is_connected() && peer.disk() == Some(DiskState::Outdated);
-        let knocks = |peer: &Peer| peer.connection == ConnectionState::Connecting;
+        let is_stale =
+            |peer: &Peer| matches!(peer.disk(), Some(DiskState::Outdated | DiskState::Inconsistent));
+        let has_left = |peer: &Peer| !peer.is_connected() && is_stale(peer);
+        let knocks = |peer: &Peer| peer.connection == ConnectionState::Connecting || peer.is_connected();
         others().count() > 1
             && others().all(|copy| own.peer(&copy).is_some_and(has_left))
             && others().any(|copy| copy.peer(&own).is_some_and(knocks))
