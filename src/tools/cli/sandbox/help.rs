@@ -3,7 +3,7 @@
 use std::fmt::Write;
 
 /// An example, and what it does.
-const ROWS: [(&str, &str); 55] = [
+const ROWS: [(&str, &str); 56] = [
     ("", "in the leader's /cluster directory:"),
     ("mkdir volumes/db", "also rmdir, cat, ls, mv"),
     ("write volumes/db/size 1G", "echo 1G > volumes/db/size"),
@@ -43,6 +43,7 @@ const ROWS: [(&str, &str); 55] = [
     ("break-disk box1 sdc", "all I/O on the disk fails"),
     ("overflow box1 fast", "fill the thin pool named fast; in a thick pool, overflow its snapshots"),
     ("weaken box1 sdc", "the disk returns an I/O error every 12 s"),
+    ("rot db box1", "silently change some blocks of that copy"),
     ("wipe box1 sdc", "make it blank"),
     ("fill box1 sdc ext4", "write foreign data to the disk"),
     ("steer box1 sdc ssd", "simulate a udev rule with HOLDFAST_POOL=ssd"),
@@ -55,7 +56,7 @@ const ROWS: [(&str, &str); 55] = [
     ),
     ("blind box1 lvm", "LVM queries fail; in place of lvm: disks, conf or drbd"),
     ("stale box1 500ms", "delay the results of its queries"),
-    ("level 3", "limit all daemons to this protocol level"),
+    ("level 11", "from their next start, the daemons report this level; 11 is that of 0.4.0"),
     ("exact-names", "let volumes take resource names back from the trash"),
     ("", "the simulation:"),
     ("show volumes", "also boxes, disks, health, plan, steps (since last shown)"),
