@@ -315,7 +315,7 @@ pub static TABLE: &[Row] = &[
     ),
     fact(
         "volumes/VOL/checked",
-        "the verification's progress, or its result (ok, or the amount that differs) and start time; - if \
+        "the verification's progress or what it waits for, or its result (ok, or the amount that differs) and start time; - if \
          none was requested, or it was cancelled",
         read_volume::checked,
     ),

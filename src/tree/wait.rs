@@ -33,6 +33,12 @@ fn missing(now: &Progress, synced: bool) -> Option<String> {
         return Some(format!("{name} is still {detail}"));
     }
 
+    if synced && now.unverified {
+        return Some(format!(
+            "{name} is still being verified after an interrupted resync: see its `checked` file"
+        ));
+    }
+
     let order = [Pending::From, Pending::Size, Pending::Move, Pending::Vote, Pending::Serve, Pending::Link];
     order
         .into_iter()

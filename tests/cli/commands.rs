@@ -201,6 +201,7 @@ fn show_db(dir: &Path, change: impl FnOnce(&mut Progress)) {
         "name": "db", "state": "ready", "detail": "ready", "pending": [], "error": "", "users": [],
         "two_primaries": false, "may_move": false, "promotes_by_opening": true, "opens_here": false,
         "checked_here": false,
+        "unverified": false,
     });
     let mut db = serde_json::from_value(ready).unwrap();
     change(&mut db);

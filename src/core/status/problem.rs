@@ -178,6 +178,8 @@ codes! {
         "A replicated volume has one usable copy.";
     CopyMaybeStale = "copy-maybe-stale", Warning, "cat {path}/status",
         "Without quorum, this box cannot tell whether the unreachable copy is newer than its own.";
+    CopyUnverified = "copy-unverified", Warning, "cat {path}/checked",
+        "A copy went down during a resync, and may lack blocks until it is verified.";
     CopyBlocked = "copy-blocked", Warning, "cat {path}/status",
         "A copy cannot be created, replaced or removed yet.";
     CopyMisplaced = "copy-misplaced", Warning, "cat {path}/spec",
@@ -223,7 +225,7 @@ codes! {
     BackupAdvice = "backup-advice", Advice, "grep ^never volumes/*/backed-up",
         "Volumes await their first off-site backup.";
     SnapshotAdvice = "snapshot-advice", Advice, "cat health",
-        "A thick snapshot is old, a schedule keeps too few snapshots, or some stay behind on a drained box.";
+        "A thick snapshot is old, a schedule keeps too few snapshots, some stay behind on a drained box, or one has what a resync overwrote.";
 }
 
 impl Code {

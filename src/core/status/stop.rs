@@ -50,6 +50,7 @@ fn good_elsewhere(view: &View, a: &Assignment, name: &BoxName) -> usize {
     let is_good = |other: &Replica<'_>| {
         other.on != name
             && is_there(other)
+            && !a.unverified.contains(other.on)
             && matches!(leg_state(view, a, other.on), LegState::Good | LegState::Small)
     };
     Replica::copies(&view.world(), a).filter(is_good).count()

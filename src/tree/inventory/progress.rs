@@ -50,6 +50,8 @@ pub struct Progress {
     pub two_primaries: bool,
     /// A copy is moving, or is on a box that is being emptied. `pending` hides the latter.
     pub may_move: bool,
+    /// A copy may lack blocks until it is verified.
+    pub unverified: bool,
     /// Whether this box's `role` is primary; None if the volume is not on this box.
     pub primary_here: Option<bool>,
     /// This box runs DRBD 9, which needs no request for that role.
@@ -87,6 +89,7 @@ impl Progress {
             may_move: state.kind() == VolumeState::Moving
                 || pending.contains(&Pending::Move)
                 || view.intent.boxes_of(volume).into_iter().any(is_emptied),
+            unverified: a.is_some_and(|a| !a.unverified.is_empty()),
             primary_here: args.part(view).map(|_| read_volume::is_primary(view, args)),
             promotes_by_opening: read_volume::promotes_by_opening(view, args),
             opens_here: a.is_some_and(|a| status::is_open_here(view, a)),
