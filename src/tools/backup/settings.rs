@@ -358,7 +358,7 @@ fn set(
 ) -> io::Result<Option<String>> {
     let path = tree.join(file);
     if file.ends_with("/serve-chap") {
-        chap::check_not_running(&path, value)?;
+        chap::check_not_running(Tree { mount: tree }, &path, value)?;
         return Ok(chap::restore(&path, value, dry_run)?.then(|| value.to_owned()));
     }
     let missing = path.parent().filter(|dir| !dir.exists());

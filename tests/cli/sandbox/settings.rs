@@ -104,4 +104,10 @@ fn a_restored_export_waits_for_its_chap_password() {
     }
     assert_eq!(restore(&new, "", &saved), "0 written\n");
     assert!(!new.reads("box1/health").contains("CHAP"));
+
+    // A password would lock the clients of a running export out.
+    new.good(&format!("echo 64M >box1/volumes/open/size && {HOLDFAST} wait --mount box1 open"));
+    let said = new.bad(&format!("echo volumes/open/serve-chap:required | {HOLDFAST} restore --mount box1 -"));
+    assert!(said.contains("running without CHAP"), "{said}");
+    assert_eq!(new.reads("box1/volumes/open/serve-chap").trim(), "none");
 }

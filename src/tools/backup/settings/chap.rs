@@ -7,6 +7,9 @@ use holdfast_model::values::{
     service::{Chap, Export, Spec},
     typed::unquoted,
 };
+use holdfast_tree::inventory::ServiceState;
+
+use crate::client::Tree;
 
 /// The values of a line for `serve-chap`.
 pub(super) const VALUES: [&str; 2] = ["none", REQUIRED];
@@ -40,9 +43,12 @@ pub(super) fn restore(file: &Path, value: &str, dry_run: bool) -> io::Result<boo
 }
 
 /// Refuses a line that would lock the clients of a running export out.
-pub(super) fn check_not_running(file: &Path, value: &str) -> io::Result<()> {
-    let serving = fs::read_to_string(file.with_file_name("serving")).unwrap_or_default();
-    if serving.starts_with("running") && restore(file, value, true)? {
+pub(super) fn check_not_running(tree: Tree<'_>, file: &Path, value: &str) -> io::Result<()> {
+    let volume = file.parent().filter(|dir| dir.exists()).and_then(Path::file_name);
+    let (Some(volume), true) = (volume, restore(file, value, true)?) else { return Ok(()) };
+
+    let now = tree.volume(volume.to_string_lossy()).progress().map_err(|why| io::Error::other(why.text))?;
+    if now.service.is_some_and(|it| it.state == ServiceState::Running) {
         return Err(io::Error::other(
             "the export is running without CHAP: write USER PASSWORD into that file",
         ));
