@@ -35,7 +35,7 @@ fn missing(now: &Progress, synced: bool) -> Option<String> {
 
     if synced && now.unverified {
         return Some(format!(
-            "{name} is still being verified after an interrupted resync: see its `checked` file"
+            "{name} still awaits its verification or repair after an interrupted resync: see its `health` file"
         ));
     }
 

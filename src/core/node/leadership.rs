@@ -38,6 +38,10 @@ const REOPEN_AFTER_MS: u64 = 3_000;
 const PROMOTE_AGAIN_MS: u64 = 1_000;
 /// A leader does not hand over twice to the same box in that time: it could not keep the lead.
 const HAND_OVER_AGAIN_MS: u64 = 60_000;
+/// DRBD 9: stale copies of the store connect only to a Secondary. A leader that resigns for them waits this long.
+const LET_IN_MS: u64 = 10_000;
+/// Their links may be blocked, so a leader resigns for them only this often.
+const LET_IN_EVERY_MS: u64 = 60_000;
 /// A leader that waits so long for votes (8.4) cannot commit, and gives up.
 const UNVOTED_MS: u64 = 4_000;
 
@@ -53,6 +57,8 @@ pub(super) struct Leadership {
     give_back_ms: u64,
     /// To whom this box handed the lead over, and when, for some time.
     handed_over: Option<(BoxName, u64)>,
+    /// When this box last resigned to let stale copies connect.
+    let_in_ms: Option<u64>,
     /// The daemon is to end.
     stopping: bool,
     /// Of the newest commit.
@@ -202,9 +208,11 @@ impl Leadership {
         if !self.has_begun() {
             return;
         }
+        let may_let_in = self.let_in_ms.is_none_or(|ms| cx.now_ms >= ms + LET_IN_EVERY_MS);
         let why = if cx.meta_quorum() == Some(false) {
             "the cluster store lost quorum"
-        } else if meta.is_some_and(|meta| cx.keeps_others_out(meta)) {
+        } else if may_let_in && meta.is_some_and(|meta| cx.keeps_others_out(meta)) {
+            self.let_in_ms = Some(cx.now_ms);
             "the other copies of the cluster store cannot connect while this box's copy is Primary"
         } else if !cx.intent.members.contains_key(cx.me) {
             "the cluster store shows that this box was removed"
@@ -282,7 +290,7 @@ impl Leadership {
 
     /// Gives up all rights first, then the store. Who waits here or elsewhere asks the next leader again.
     fn resign(&mut self, cx: &Context<'_>, why: String) {
-        let again_ms = cx.now_ms + REOPEN_AFTER_MS;
+        let again_ms = (cx.now_ms + REOPEN_AFTER_MS).max(self.let_in_ms.map_or(0, |ms| ms + LET_IN_MS));
         let old = std::mem::replace(&mut self.lead, Lead::Failed { why, again_ms });
         self.held = None;
         self.output(Output::CloseStore);

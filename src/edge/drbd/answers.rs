@@ -121,16 +121,22 @@ impl Drbd {
         let is_alone = |it: &Resource| {
             it.role == Role::Primary && !it.lacks_quorum() && !it.peers.values().any(Peer::is_connected)
         };
-        let alone = self.look(resource).ok().flatten().filter(|it| it.peers.len() > 1 && is_alone(it));
+        let was_alone =
+            self.look(resource).ok().flatten().is_some_and(|it| it.peers.len() > 1 && is_alone(&it));
         self.demote_patiently(resource)?;
 
-        for (node_id, _) in alone.iter().flat_map(|it| &it.peers).filter(|(_, peer)| !peer.is_standalone()) {
-            let link = |verb: &[&str]| {
-                call(&self.drbdsetup().args(verb.iter().copied()).args([resource, &node_id.to_string()]))
-            };
-            if let Err(error) = link(&["disconnect", "--force"]).and_then(|()| link(&["connect"])) {
-                log::warn!("{resource}: the link to peer {node_id} could not be started over: {error}");
-            }
+        if was_alone && let Err(error) = self.restart_connecting(resource) {
+            log::warn!("the links of {resource} could not be started over: {error}");
+        }
+        Ok(())
+    }
+
+    fn restart_connecting(&self, resource: &str) -> Result<(), StepError> {
+        let peers = self.needed(resource)?.peers;
+        for (node_id, _) in peers.iter().filter(|(_, peer)| peer.connection == ConnectionState::Connecting) {
+            let id = node_id.to_string();
+            call(&self.drbdsetup().args(["disconnect", "--force", resource, &id]))?;
+            call(&self.drbdsetup().args(["connect", resource, &id]))?;
         }
         Ok(())
     }

@@ -24,8 +24,6 @@ const HEIR_MS: u64 = 30_000;
 const PRIMARY_MS: u64 = 1_000;
 /// So much later where nothing says that this copy is the newest: the other one may be about to connect.
 const CONSISTENT_MS: u64 = 2_000;
-/// So much later while stale copies are about to connect, which they can only to a Secondary.
-const LET_IN_MS: u64 = 10_000;
 /// Without a leader for so long, none may come before boxes know what they lack of each other.
 const ADRIFT_MS: u64 = 15_000;
 
@@ -105,7 +103,6 @@ impl Leadership {
             return None;
         }
         let unsure_ms = if unsure { CONSISTENT_MS } else { 0 };
-        let let_in_ms = if cx.keeps_others_out(meta) { LET_IN_MS } else { 0 };
         // One that was named and cannot lead is not waited for by those whose copies are as good. And one
         // that comes back alone waits, too: an operator may have told another to lead meanwhile.
         let after_ms = if elects || only || succeeds || named && cx.meets_all(meta) {
@@ -113,7 +110,7 @@ impl Leadership {
         } else {
             HEIR_MS
         };
-        let due_ms = again_ms.max(self.leaderless_ms? + after_ms + unsure_ms + let_in_ms);
+        let due_ms = again_ms.max(self.leaderless_ms? + after_ms + unsure_ms);
         (!elects || cx.has_quorum_on(meta) && (votes || cx.is_backed(meta))).then_some(due_ms)
     }
 
