@@ -39,6 +39,7 @@ impl Shown {
             removed: view.removed.as_ref().map(|text| aliases.text(text)),
             evicts_s: aliases.keys(&view.evicts_s),
             takeover: match &view.takeover {
+                Takeover::Unknown => Takeover::Unknown,
                 Takeover::Accepted(consequences) => Takeover::Accepted(lines(consequences)),
                 Takeover::Refused(why) => Takeover::Refused(aliases.text(why)),
             },

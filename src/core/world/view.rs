@@ -26,24 +26,22 @@ pub const SANDBOX: &str =
     "sandbox: simulated boxes in one process; a volume's `device` link points to nothing";
 
 /// What follows if an operator makes a box the leader.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub enum Takeover {
+    /// No node has said.
+    #[default]
+    Unknown,
     /// Its consequences, in lines of which the first begins with the box's name.
     Accepted(Vec<String>),
     /// The reason.
     Refused(String),
 }
 
-impl Default for Takeover {
-    fn default() -> Self {
-        Self::Refused(String::new())
-    }
-}
-
 impl Takeover {
     /// The lines of `debug/takeover`.
     pub fn lines(&self) -> Vec<String> {
         match self {
+            Self::Unknown => Vec::new(),
             Self::Accepted(lines) => lines.clone(),
             Self::Refused(why) => vec![format!("no: {why}")],
         }
