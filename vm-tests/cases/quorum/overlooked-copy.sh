@@ -1,6 +1,6 @@
 #!/bin/bash
 # DRBD 9 misses that a returning copy has become UpToDate, and sends it no writes. holdfast resyncs them, whether or not the volume
-# is still in use.
+# is still in use. From 9.3.5 and 9.2.21 (commit cf2201fd9), the same stall has to leave the copy replicated.
 # deadline: 600
 . "$(dirname "$0")/../../lib/common.sh"
 need_drbd 9 "DRBD 8.4 connects without a two-phase commit"
@@ -8,6 +8,11 @@ need_cluster 3
 
 # Takes the CPU for 0.3 s after each line of input.
 HOG='sub used { (times)[0] + (times)[1] } while (sysread STDIN, $_, 9999) { $end = used() + .3; 1 while used() < $end }'
+
+version=$(box 2 cat /sys/module/drbd/version)
+[[ $version = 9.2.* ]] && fixed_in=9.2.21 || fixed_in=9.3.5
+after_stall="peer-disk:Outdated | grep out-of-sync:1024"
+if dpkg --compare-versions "$version" ge "$fixed_in"; then after_stall="peer-disk:UpToDate | grep -w sent:1024"; fi
 
 make_volume 2 db "size=16M place=box2,box3"
 must box 2 "mountpoint -q /sys/kernel/tracing || mount -t tracefs none /sys/kernel/tracing
@@ -25,7 +30,7 @@ for role in primary secondary; do
     must box 3 "drbdadm connect db:box2 && drbdadm wait-connect db"
     until_box 2 30 "! drbdsetup status db | grep Connecting"
     must box 2 "kill \$(</run/hog) && dd if=/dev/urandom of=/dev/holdfast/db bs=1M count=1 oflag=direct status=none && drbdadm $role db"
-    must box 2 "drbdsetup status --statistics db | grep -A 1 peer-disk:Outdated | grep out-of-sync:1024"
+    must box 2 "drbdsetup status --statistics db | grep -A 1 $after_stall"
     must box 3 "drbdadm dstate db | grep ^UpToDate"
 
     for number in 2 3; do must box $number "systemctl start holdfast"; done
