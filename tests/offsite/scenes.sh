@@ -3,7 +3,7 @@
 
 # Random writes, discards, growth, rollbacks and kills. Every backup that is kept must restore byte for byte.
 history() {
-    local size=$((20 * MIB + 4096)) round offset time
+    local size=$((20 * MIB + 4096)) round offset time box
     echo "SEED=${SEED:=1}"
     RANDOM=$SEED
     start $size keep=7
@@ -18,7 +18,8 @@ history() {
         1) size=$((size + (RANDOM % 1536 + 1) * 4096)) && echo $size >volumes/db/size ;;
         2) echo early undo=no >volumes/db/from && : >/rolled-back ;;
         esac
-        holdfast wait --synced db
+        # Either box may run the backup, and each goes by the reports that it has got.
+        for box in box1 box2; do holdfast --mount /near/$box wait --synced db; done
         if rm /rolled-back 2>/dev/null; then cat /early >volumes/db/device; fi
         truncate -s $size volumes/db/device
         if ((round % 2)); then killed_run $(((round / 2 + SEED) % 4 + 1)) $((RANDOM % 15)); fi
