@@ -367,6 +367,14 @@ impl Peer {
         self.is_connected() && self.devices.values().any(PeerDevice::is_overlooked)
     }
 
+    /// The link stands and no resync is due, yet the peer's copy is Inconsistent.
+    pub fn lacks_resync(&self) -> bool {
+        let is_left = |d: &PeerDevice| {
+            d.replication == ReplicationState::Established && d.disk == DiskState::Inconsistent
+        };
+        self.is_connected() && self.devices.values().any(is_left)
+    }
+
     /// DRBD 9: this box waits for the bitmap of a copy that claims to be UpToDate. The kernel shows it as Consistent.
     pub fn reconciles(&self) -> bool {
         self.lacks_bitmap() && self.devices.values().any(|d| d.disk == DiskState::Consistent)

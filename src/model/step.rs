@@ -261,8 +261,8 @@ pub enum Step {
         /// The resource.
         resource: String,
     },
-    /// DRBD 9: take down the link to a peer whose bitmap does not arrive before a resync, and have it come
-    /// up again. I/O that has no majority meanwhile waits, and does not fail.
+    /// DRBD 9: take down the link to a peer whose resync does not begin, and have it come up again.
+    /// I/O that has no majority meanwhile waits, and does not fail.
     LinkAnew {
         /// The resource.
         resource: String,

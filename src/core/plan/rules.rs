@@ -70,6 +70,7 @@ const RULES: &[(Class, Rule, &str)] = &[
     (Defect,     overlooked::resync,               "a copy that is wrongly taken for stale gets its writes"),
     (Defect,     overlooked::restart,              "a resync that only its source began is restarted"),
     (Defect,     overlooked::cancel,               "such a resync is cancelled if the Primary's copy equals both"),
+    (Defect,     overlooked::resume,               "an Inconsistent copy that has no resync is reconnected"),
     (Defect,     outdated::revive,                 "copies that outdated each other continue"),
     (LastCopy,   lvs::give_up_missing,             "a copy on a missing disk is dropped if another has its data"),
     (EmptyVote,  lvs::stay_down,                   "a resource whose lost copy may be the newest stays down"),

@@ -174,7 +174,7 @@ impl Drbd {
 
 fn needs_reconnect(found: &Resource, node_id: u8, under: Option<u8>) -> bool {
     let is_primary = |peer: &Peer| peer.role == Role::Primary && peer.has_good_copy();
-    found.peers.get(&node_id).is_some_and(Peer::lacks_bitmap)
+    found.peers.get(&node_id).is_some_and(|peer| peer.lacks_bitmap() || peer.lacks_resync())
         && under.is_none_or(|id| found.peers.get(&id).is_some_and(is_primary))
 }
 

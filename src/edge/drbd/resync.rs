@@ -17,7 +17,8 @@ fn marked_kib(peer: &Peer) -> u64 {
 /// The numbers of the devices whose marked blocks this box is to send to that peer.
 ///
 /// Two copies that lose their Primary each see the other as Consistent for a moment. If both began a resync, both would
-/// stay Inconsistent, and DRBD does not prevent that. So that state has to last, and twice as long on the box that yields.
+/// stay Inconsistent, and DRBD does not prevent that. A copy is also Outdated for a moment before it syncs from a third.
+/// So the state has to last unless this box writes, and twice as long on the box that yields.
 fn overlooked_devices(
     mut found: Resource,
     node_id: u8,
@@ -31,9 +32,7 @@ fn overlooked_devices(
             && (found.role == Role::Primary || !found.has_primary());
         let peer = found.peers.get(&node_id).filter(|_| is_source);
         let due = Vec::from_iter(peer.iter().flat_map(|it| &it.devices).filter(|(_, it)| it.is_overlooked()));
-        let may_be_mutual =
-            found.role != Role::Primary && due.iter().any(|(_, it)| it.disk == DiskState::Consistent);
-        if !may_be_mutual || looks == 0 {
+        if due.is_empty() || found.role == Role::Primary || looks == 0 {
             return Ok(due.into_iter().map(|(nr, _)| *nr).collect());
         }
         (found, looks) = (look_again()?, looks - 1);
@@ -156,13 +155,14 @@ mod tests {
 
     #[test]
     fn two_copies_that_lose_their_primary_do_not_invalidate_each_other() -> Result<(), StepError> {
-        use DiskState::{Consistent, Outdated, UpToDate};
+        use DiskState::{Consistent, Inconsistent, Outdated, UpToDate};
         use Role::{Primary, Secondary};
         for (role, [first, later], yields, expected) in [
             (Secondary, [Consistent, UpToDate], false, (vec![], 1)),
             (Secondary, [Consistent, Consistent], false, (vec![0], ANSWER_LOOKS)),
             (Secondary, [Consistent, Consistent], true, (vec![0], 2 * ANSWER_LOOKS)),
-            (Secondary, [Outdated, Outdated], true, (vec![0], 0)),
+            (Secondary, [Outdated, Inconsistent], false, (vec![], 1)),
+            (Secondary, [Outdated, Outdated], false, (vec![0], ANSWER_LOOKS)),
             (Primary, [Consistent, Consistent], true, (vec![0], 0)),
         ] {
             let mut looks = 0;

@@ -15,7 +15,7 @@ use holdfast_testkit::{
     rules::{table, unit_test_fails},
 };
 
-use super::built::{PAIR, device, healthy, other_copy, plan_of, resource};
+use super::built::{PAIR, device, healthy, other_copy, peer, plan_of, resource};
 use crate::{script, simulate};
 
 /// A script has to need its rule with this many timings, so that it does not depend on a lucky one.
@@ -28,7 +28,7 @@ type Case = (&'static str, &'static str, fn(&mut View), &'static str);
 
 /// States that the model's kernels and leader never produce, or leave too quickly for a script to show a difference. The
 /// volume has copies on box1 and box2, and box3 breaks ties.
-const BUILT: [Case; 9] = [
+const BUILT: [Case; 10] = [
     (
         "a copy stuck in Negotiating is detached",
         "box1",
@@ -82,6 +82,7 @@ const BUILT: [Case; 9] = [
         stall_under_third_copy,
         "LinkAnew",
     ),
+    ("an Inconsistent copy that has no resync is reconnected", "box1", strand_other_copy, "LinkAnew"),
     (
         "a diskless Primary changes its addresses last",
         "box3",
@@ -105,6 +106,31 @@ const BUILT: [Case; 9] = [
         "InStep",
     ),
 ];
+
+fn strand_other_copy(view: &mut View) {
+    other_copy(view).disk = DiskState::Inconsistent;
+    device(view, "box2").disk = DiskState::Inconsistent;
+}
+
+#[test]
+fn an_inconsistent_copy_keeps_its_link_while_a_reconnect_would_not_help() {
+    let reasons: [fn(&mut View); 4] = [
+        |view| device(view, "box1").disk = DiskState::Outdated,
+        |view| resource(view, "box2").role = Role::Primary,
+        |view| peer(view, "box3").role = Role::Primary,
+        |view| {
+            let link = resource(view, "box2").peers.values_mut().last().unwrap();
+            link.devices.get_mut(&0).unwrap().replication = ReplicationState::SyncTarget;
+        },
+    ];
+    for (number, reason) in reasons.into_iter().enumerate() {
+        let plan = built_plan("box1", |view| {
+            strand_other_copy(view);
+            reason(view);
+        });
+        assert!(!plan.contains("LinkAnew"), "{number}: {plan}");
+    }
+}
 
 /// box3 has a copy and is Primary, and box1 waits for the bitmap of box2.
 fn stall_under_third_copy(view: &mut View) {

@@ -1,11 +1,11 @@
-//! DRBD 9 can lose the news that a peer's copy is UpToDate.
+//! DRBD 9 can lose the news that a peer's copy is UpToDate, or that it needs a resync.
 //!
 //! An Outdated copy that missed no write becomes UpToDate as it connects. If it says so before the other kernel has
 //! finished connecting, that ignores it (`receive_state` in drbd_receiver.c, 9.3.3), and only marks its writes from then
 //! on. Reconnecting would clear the marks without a resync.
 
 use holdfast_model::{
-    drbd::{DiskState, Peer, ReplicationState, Role},
+    drbd::{DiskState, Peer, ReplicationState, Resource, Role},
     step::Step,
 };
 
@@ -59,6 +59,32 @@ pub(in crate::plan) fn cancel(own: &Own<'_>) -> Option<Next> {
         let (node_id, under) = (target.leg.node_id, Some(primary.leg.node_id));
         Next::Do(vec![Step::LinkAnew { resource: own.name(), node_id, under }])
     })
+}
+
+/// A copy stays Inconsistent after a resync from the neighbour of a Primary that it could not reach. DRBD decides again
+/// only if that source becomes stable after the resync (`receive_uuids110`, 9.2.21), or at a reconnect.
+///
+/// Prevents: the Primary is demoted during such a resync, and the volume lacks that copy for good.
+pub(in crate::plan) fn resume(own: &Own<'_>) -> Option<Next> {
+    let resource = own.resource.filter(|it| own.drbd.is_9() && it.peers.values().any(Peer::lacks_resync))?;
+    let source = Replica::new(&own.here.world, own.a, own.here.me, own.leg);
+    let is_better_source = |peer: &Peer| peer.role == Role::Primary && peer.has_good_copy();
+    if !source.is_up_to_date() || resource.peers.values().any(is_better_source) {
+        return None;
+    }
+
+    let is_stranded = |there: &Resource| {
+        let reaches_primary = there.has_primary() || !resource.has_primary();
+        there.role != Role::Primary
+            && reaches_primary
+            && there.peers.values().filter(|it| it.is_connected()).all(is_idle)
+    };
+    let target = Replica::copies(&own.here.world, own.a).find(|copy| {
+        source.peer(copy).is_some_and(Peer::lacks_resync)
+            && copy.disk() == Some(DiskState::Inconsistent)
+            && copy.resource().is_some_and(is_stranded)
+    })?;
+    Some(Next::Do(vec![Step::LinkAnew { resource: own.name(), node_id: target.leg.node_id, under: None }]))
 }
 
 /// The target of this copy's resync, if that has not joined it. Two copies can disagree on whether to resync after
