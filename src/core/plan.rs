@@ -142,7 +142,7 @@ pub fn plan(
             || a.to_verify().is_some()
             || removals_elsewhere(here, a).next().is_some()
             || facts.is_some_and(|r| waits_for_role(here, a, r) || r.peers.values().any(Peer::lacks_bitmap))
-            || facts.is_some_and(|r| r.peers.values().any(Peer::is_overlooked))
+            || facts.is_some_and(|r| r.peers.values().any(|peer| peer.is_overlooked() || peer.lacks_resync()))
             || facts.is_some_and(|r| r.devices.values().any(|d| a.is_larger_than(d)));
         part.counts = facts.is_some_and(|r| counts(here, a, r)) || here.stale.dual.awaits_write(resource);
         part.homeless = is_homeless(here, a, leg);

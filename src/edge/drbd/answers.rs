@@ -94,8 +94,7 @@ impl Drbd {
             }
         }
         log::warn!(
-            "{resource}: DRBD on peer {node_id} missed a reply while attaching its disk or connecting: \
-             reconnecting to that peer"
+            "{resource}: DRBD does not begin its resync with peer {node_id}: reconnecting to that peer"
         );
         // Whatever comes between: the kernel has not what the file says before it is adjusted.
         self.unadjust(resource)?;

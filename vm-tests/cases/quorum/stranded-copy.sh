@@ -22,7 +22,10 @@ must box 3 "drbdadm connect db:box1 && drbdadm wait-connect db && drbdsetup stat
 until_box 3 120 "! drbdsetup status db | grep SyncTarget"
 must box 3 "drbdadm dstate db | grep ^Inconsistent"
 
-for number in 1 2 3; do must box $number "systemctl start holdfast"; done
+say "box3's report arrives last, and is all that changes for box2"
+for number in 1 2; do must box $number "systemctl start holdfast"; done
+until_box 2 60 "echo 31m >/cluster/heal-after"
+must box 3 "systemctl start holdfast"
 healthy 120
 must box 2 "journalctl -u holdfast | grep 'db: .*reconnecting to that peer'"
 expect_eq "the copy on box3" "$(box 3 "$CHECKSUM")" "$(box 2 "$CHECKSUM")"
