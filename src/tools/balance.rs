@@ -5,47 +5,58 @@
 pub mod plan;
 mod text;
 
-use std::{collections::BTreeSet, fs, thread::sleep, time::Duration};
+use std::{
+    collections::BTreeSet,
+    fs::{self, File},
+    thread::sleep,
+    time::Duration,
+};
 
 use holdfast_tree::inventory::{Inventory, VolumeState};
 
 use crate::{
     client::Tree,
     console::{say, warn},
-    failure::{Outcome, fail},
+    failure::{Failure, Outcome, fail},
 };
-use plan::{Move, Plan};
+use plan::Move;
 
 /// A box reads the usage of its thin pools at least this often.
 const USAGE_WITHIN: Duration = Duration::from_secs(65);
 
 pub(crate) fn run(tree: Tree<'_>, apply: bool) -> Outcome {
-    let mut status = tree.status()?;
+    let status = tree.status()?;
     check_can_plan(&status)?;
     if plan::is_on_8(&status) {
         say("On DRBD 8.4 a move leaves one usable copy until its sync ends.");
     }
-
-    for volume in status.volumes.iter().filter(|it| it.state == VolumeState::Moving || it.replaces_copy) {
-        say(format_args!("{} is moving, which will change the usage", volume.name));
-        if apply {
-            tree.volume(volume.name.as_str()).wait(true)?;
-        }
-    }
     if apply {
-        status = tree.status()?;
+        return carry_out(tree);
     }
 
+    moving(&status).for_each(|name| say(format_args!("{name} is moving, which will change the usage")));
     let plans = plan::all(&status, &BTreeSet::new());
     say(text::of(&plans));
-    match apply {
-        true => carry_out(tree, plans),
-        false if plans.iter().all(|it| it.moves.is_empty()) => Ok(()),
-        false => {
-            say("To make these moves: holdfast balance --apply");
-            Ok(())
-        }
+    if plans.iter().any(|it| !it.moves.is_empty()) {
+        say("To make these moves: holdfast balance --apply");
     }
+    Ok(())
+}
+
+fn moving(status: &Inventory) -> impl Iterator<Item = &str> {
+    let volumes = status.volumes.iter().filter(|it| it.state == VolumeState::Moving || it.replaces_copy);
+    volumes.map(|it| it.name.as_str())
+}
+
+/// The cluster after the moves that are under way, whoever has asked for them.
+fn at_rest(tree: Tree<'_>) -> Result<Inventory, Failure> {
+    let status = tree.status()?;
+    check_can_plan(&status)?;
+    for name in moving(&status) {
+        say(format_args!("{name} is moving, which will change the usage"));
+        tree.volume(name).wait(true)?;
+    }
+    if moving(&status).next().is_some() { tree.status() } else { Ok(status) }
 }
 
 fn check_can_plan(status: &Inventory) -> Outcome {
@@ -56,32 +67,41 @@ fn check_can_plan(status: &Inventory) -> Outcome {
 }
 
 /// A thin copy's size is an estimate, so further moves may be due afterwards. No copy moves twice.
-fn carry_out(tree: Tree<'_>, mut plans: Vec<Plan>) -> Outcome {
+fn carry_out(tree: Tree<'_>) -> Outcome {
+    let lock = File::open(tree.mount)?;
+    if lock.try_lock().is_err() {
+        return fail("holdfast balance --apply is running on this box already: wait for it to end");
+    }
+
     let (mut tried, mut refused) = (BTreeSet::new(), 0);
+    let mut status = at_rest(tree)?;
+    let mut plans = plan::all(&status, &tried);
+    say(text::of(&plans));
     while plans.iter().any(|it| !it.moves.is_empty()) {
         let moves = Vec::from_iter(plans.iter().flat_map(|it| &it.moves));
-        for (at, it) in moves.iter().enumerate() {
+        for (it, number) in moves.iter().zip(1..) {
+            let now = at_rest(tree)?;
             say(format_args!(
-                "[{}/{}] moving {} from {} to {}",
-                at + 1,
+                "[{number}/{}] moving {} from {} to {}",
                 moves.len(),
                 it.volume,
                 it.from,
                 it.to
             ));
-            check_can_plan(&tree.status()?)?;
-            if let Err(why) = make(tree, it) {
+            if let Err(why) = check_place(&status, &now, it).and_then(|()| make(tree, it)) {
                 warn(why.text);
                 refused += 1;
             }
             tried.extend([&it.from, &it.to].map(|on| (it.volume.clone(), on.clone())));
         }
 
-        plans = plan::all(&tree.status()?, &tried);
+        status = at_rest(tree)?;
+        plans = plan::all(&status, &tried);
         if plans.iter().any(|it| it.is_thin && !it.moves.is_empty()) {
             say("waiting a minute for the pools' new usage");
             sleep(USAGE_WITHIN);
-            plans = plan::all(&tree.status()?, &tried);
+            status = at_rest(tree)?;
+            plans = plan::all(&status, &tried);
         }
         say(text::of(&plans));
     }
@@ -89,6 +109,16 @@ fn carry_out(tree: Tree<'_>, mut plans: Vec<Plan>) -> Outcome {
         fail(format!("{refused} of the moves failed: fix the errors above, and repeat the command"))
     } else {
         Ok(())
+    }
+}
+
+/// `mv` would rewrite a `place` that was written after the plan.
+fn check_place(planned: &Inventory, now: &Inventory, Move { volume, from, .. }: &Move) -> Outcome {
+    let [then, now] = [planned, now]
+        .map(|status| status.volumes.iter().find(|it| it.name.as_str() == volume).map(|it| &it.place_text));
+    match now.filter(|_| now != then) {
+        Some(place) => fail(format!("{volume} stays on {from}: its place is {place} now")),
+        None => Ok(()),
     }
 }
 

@@ -3,6 +3,7 @@
 
 mod access;
 mod backup;
+mod balance;
 mod import;
 mod import_linstor;
 mod lab;
