@@ -3,8 +3,9 @@
 use std::net::IpAddr;
 
 use holdfast_model::{
-    intent::{Intent, Member, Record, Txn, moved},
+    intent::{Intent, Member, Record, Txn, Volume, moved},
     refusal::{Errno, Refusal},
+    service::Service,
     values::{addresses::Addresses, names::BoxName},
 };
 
@@ -13,7 +14,7 @@ use crate::world::World;
 
 /// All or none of them. They are checked against each other, so they may change places, or the family.
 pub(super) fn set_all(world: &World<'_>, all: &Addresses) -> Result<Txn, Refusal> {
-    let after = Intent { members: moved(&world.intent.members, all).into_owned(), ..Intent::default() };
+    let after = Intent { members: moved(&world.intent.members, all).into_owned(), ..world.intent.clone() };
     let mut txn = Txn::new();
     for (name, address) in all {
         let old = find_box(world.intent, name)?;
@@ -100,7 +101,7 @@ pub(super) fn readdress(intent: &Intent, old: &Member, new: Member) -> Result<Tx
     Ok(put(Record::Member(new)))
 }
 
-/// What other boxes can reach and no other member has.
+/// What other boxes can reach and no other member or service has.
 fn check_usable(intent: &Intent, name: &BoxName, address: IpAddr) -> Result<(), Refusal> {
     let mut others = intent.members.values().filter(|m| &m.name != name);
     let useless = match address {
@@ -120,6 +121,15 @@ fn check_usable(intent: &Intent, name: &BoxName, address: IpAddr) -> Result<(), 
         return refuse(
             Errno::Exists,
             format!("\"{address}\" is the address of {} already; give {name} another", other.name),
+        );
+    }
+    let has_it = |service: &Service| service.spec.addresses.iter().any(|it| it.ip == address);
+    if let Some(Volume { name: served, .. }) =
+        intent.volumes.values().find(|it| it.service.as_deref().is_some_and(has_it))
+    {
+        return refuse(
+            Errno::Exists,
+            format!("\"{address}\" is in use by volumes/{served}/serve; give {name} another"),
         );
     }
     Ok(())
