@@ -414,9 +414,12 @@ pub fn kind(view: &View, args: &Args<'_>, value: &str) -> Wished {
             format!("{} is the only box with a copy of {name}: add a copy on another box first", args.on),
         ));
     }
-    if replicas.is_some() {
-        (change.replicas, change.place) = (replicas.map(Or::Set), Some(Place::Boxes(holders)));
+    if let Some(replicas) = replicas {
         change.once = volume.place == Place::Auto;
+        let follows_group =
+            change.once && view.intent.group_of(volume).is_some_and(|it| it.replicas == replicas);
+        change.replicas = Some(if follows_group { Or::Default } else { Or::Set(replicas) });
+        change.place = Some(Place::Boxes(holders));
     }
     Ok(Wish::ChangeVolume(name, change))
 }
