@@ -3,6 +3,7 @@
 mod backups;
 mod events;
 mod formats;
+mod mounts;
 mod prometheus;
 mod scope;
 mod screens;

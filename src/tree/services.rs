@@ -25,8 +25,9 @@ pub fn line(view: &View, args: &Args<'_>) -> Text {
     or_none(args.volume(view)?.service.as_ref().map(|service| &service.spec))
 }
 
-pub fn set_line(_: &View, args: &Args<'_>, value: &str) -> Result<Wish, Refusal> {
-    ask(args, ServeWish::Line(if is_off(value) { None } else { Some(Spec::parse(value)?.into()) }))
+pub fn set_line(view: &View, args: &Args<'_>, value: &str) -> Result<Wish, Refusal> {
+    let old = args.volume(view).and_then(|volume| Some(&volume.service.as_ref()?.spec));
+    ask(args, ServeWish::Line(if is_off(value) { None } else { Some(Spec::replacing(value, old)?.into()) }))
 }
 
 pub fn chap(view: &View, args: &Args<'_>) -> Text {

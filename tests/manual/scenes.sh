@@ -398,7 +398,7 @@ scene_services() {
     holdfast backup /tmp/settings
     echo none >volumes/db/serve
     holdfast restore /tmp/settings
-    ends_with volumes/db/serve 'mount=/srv/db address=192.0.2.50/24'
+    ends_with volumes/db/serve 'mount=/srv/db options=nosuid,nodev address=192.0.2.50/24'
     ends_with volumes/db/serving stopped
     echo box1 box2 >volumes/db/place
     model quiet

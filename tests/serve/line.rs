@@ -187,3 +187,33 @@ fn the_password_is_in_no_refusal_log_or_command() {
     );
     assert!(commands.contains("-v ann") && !format!("{commands}{chap:?}").contains("hunter2"));
 }
+
+#[test]
+fn a_first_mount_is_nosuid_and_nodev_and_a_rewrite_keeps_its_meaning() {
+    let nfs = format!("{NFS} allow=192.0.2.0/24 mount=/srv/a");
+    for (old, typed, options) in [
+        (None, "mount=/srv/a", "nosuid,nodev"),
+        (None, "mount=/srv/a options=noatime,suid", "noatime,suid,nodev"),
+        (None, &nfs, ""),
+        (Some("units=a"), "mount=/srv/a", "nosuid,nodev"),
+        (Some(&nfs), "mount=/srv/a", "nosuid,nodev"),
+        (Some("mount=/srv/a"), "mount=/srv/b units=a", ""),
+        (Some("mount=/srv/a options=nosuid,nodev"), "mount=/srv/a", "nosuid,nodev"),
+        (Some("mount=/srv/a options=nosuid,nodev"), "mount=/srv/a options=dev", "dev,nosuid"),
+        (Some("mount=/srv/a options=suid,dev"), "mount=/srv/a", "suid,dev"),
+    ] {
+        let old = old.map(|old: &str| Spec::parse(old).unwrap());
+        let new = Spec::replacing(typed, old.as_ref()).unwrap();
+        assert_eq!(Vec::from_iter(new.options.iter().map(|it| it.as_str())).join(","), options, "{typed}");
+        assert_eq!(Spec::replacing(typed, Some(&new)), Ok(new), "{typed}");
+    }
+}
+
+#[test]
+fn options_of_an_export_are_refused_but_stored_ones_open() {
+    for option in ["root_squash", "ALL_SQUASH", "no_subtree_check", "anonuid=1000", "fsid=0", "insecure"] {
+        let line = format!("{NFS} allow=192.0.2.0/24 options={option}");
+        assert!(Spec::replacing(&line, None).unwrap_err().text.contains("use squash="), "{option}");
+        assert!(Spec::parse(&line).is_ok(), "{option}");
+    }
+}

@@ -78,6 +78,33 @@ impl Spec {
         Some(spec).filter(|spec| spec.to_string().len() <= LINE_MAX_BYTES).ok_or_else(too_long)
     }
 
+    /// A line that is written in place of `old`. Whoever fills a volume could otherwise become root, so its first
+    /// mount gets `nosuid,nodev`.
+    ///
+    /// # Errors
+    /// Those of [`Spec::parse`], and EINVAL for options of an NFS export, which stored lines may have.
+    pub fn replacing(text: &str, old: Option<&Self>) -> Result<Self, Refusal> {
+        let spec = Self::parse(text)?;
+        spec.options.iter().try_for_each(MountOption::check_is_no_export_option)?;
+        spec.with_flags(old, ["nosuid", "nodev"])
+    }
+
+    /// Where it does not say whether setuid programs and devices work, it says what `old` does. If that mounts nothing,
+    /// it gets the option in `first`.
+    ///
+    /// # Errors
+    /// EINVAL if the line gets too long.
+    pub fn with_flags(mut self, old: Option<&Self>, first: [&str; 2]) -> Result<Self, Refusal> {
+        let before = old.filter(|old| old.needs_filesystem()).map_or(first.into(), Self::mount_options);
+        for pair in [["nosuid", "suid"], ["nodev", "dev"]] {
+            let is_open = self.mount.is_some() && !self.mount_options().iter().any(|it| pair.contains(it));
+            if let Some(option) = before.iter().rfind(|it| is_open && pair.contains(it)) {
+                self.options.push(MountOption::parse(option)?);
+            }
+        }
+        Self::parse(&self.to_string())
+    }
+
     /// Why parts that are valid alone do not fit together.
     fn conflict(&self) -> Option<&'static str> {
         let Self { mount, options, addresses, units, export, vm } = self;

@@ -68,9 +68,10 @@ pub fn pairs(text: &str) -> Result<Vec<(&str, &str)>, &str> {
     while let Some((before, _)) = mask[..rest.len()].rsplit_once('=') {
         let begin = before.trim_end().rfind(BETWEEN).map_or(0, |at| at + 1);
         let (name, value) = rest[begin..].split_once('=').ok_or(rest)?;
-        pairs.insert(0, (name.trim(), unquoted(value.trim_matches(BETWEEN))));
+        pairs.push((name.trim(), unquoted(value.trim_matches(BETWEEN))));
         rest = rest[..begin].trim_end_matches(BETWEEN);
     }
+    pairs.reverse();
     if rest.is_empty() && !pairs.is_empty() { Ok(pairs) } else { Err(rest) }
 }
 

@@ -17,9 +17,9 @@ use holdfast_edge::{replace, stream::is_stream};
 use holdfast_model::{
     refusal::quote,
     util::ascii,
-    values::{size::Size, typed::masked},
+    values::{service, size::Size, typed::masked},
 };
-use holdfast_tree::has_secret;
+use holdfast_tree::{args::VALUE_MAX_BYTES, has_secret};
 
 use crate::{
     client::{Spec, Tree, unreadable},
@@ -318,6 +318,11 @@ fn parse(text: &str) -> Result<Vec<(&str, &str)>, String> {
                 "line {number} has neither required nor none: write the password into serve-chap itself"
             ));
         }
+        if setting.is_some_and(|(_, value)| value.len() > VALUE_MAX_BYTES) {
+            return Err(format!(
+                "line {number} has a value of more than {VALUE_MAX_BYTES} bytes: shorten it"
+            ));
+        }
         let shown = || quote(if has_secret(line.as_bytes()) { "..." } else { line });
         settings.push(setting.filter(|(file, value)| rank(file).is_some() && !value.is_empty()).ok_or_else(
             || format!("line {number}, {}, is not a setting: holdfast backup shows the format", shown()),
@@ -372,7 +377,9 @@ fn set(
         let device = if *nr == 0 { String::new() } else { format!(" for device {nr}") };
         say(format_args!("{file} keeps its size of {size}{device}: volumes cannot shrink"));
     }
-    let value = larger.map_or_else(|| value.to_owned(), |(_, spec)| spec);
+    let rewritten =
+        if file.ends_with("/serve") { with_saved_flags(value, &now) } else { larger.map(|(_, spec)| spec) };
+    let value = rewritten.unwrap_or_else(|| value.to_owned());
     let has_size = || fs::read_to_string(path.with_file_name("size")).map(|size| size.trim() != "none");
     let would_lose_copies =
         file.ends_with("/kind") && now.trim() == "replica" || file.ends_with("/deployed") && has_size()?;
@@ -396,6 +403,12 @@ fn set(
     fs::write(&path, &value)?;
     // It may have been the same in other words.
     Ok((missing.is_some() || fs::read_to_string(&path)? != now).then_some(value))
+}
+
+/// A saved `mount=` without `nosuid` or `nodev` ran without them, which a first `mount=` must say.
+fn with_saved_flags(line: &str, now: &str) -> Option<String> {
+    let (saved, now) = (service::Spec::parse(line).ok()?, service::Spec::parse(now).ok());
+    Some(saved.with_flags(now.as_ref(), ["suid", "dev"]).ok()?.to_string())
 }
 
 /// The devices that have grown since, and the spec with their sizes. None if none has.
@@ -441,6 +454,18 @@ mod tests {
     }
 
     #[test]
+    fn a_restored_mount_keeps_its_meaning() {
+        for (saved, now, written) in [
+            ("mount=/srv/a", "none", "mount=/srv/a options=suid,dev"),
+            ("mount=/srv/a", "mount=/srv/a", "mount=/srv/a"),
+            ("mount=/srv/a", "mount=/srv/a options=suid,dev\n", "mount=/srv/a options=suid,dev"),
+            ("mount=/srv/a options=nosuid,nodev", "none", "mount=/srv/a options=nosuid,nodev"),
+        ] {
+            assert_eq!(with_saved_flags(saved, now).as_deref(), Some(written), "{saved} over {now}");
+        }
+    }
+
+    #[test]
     fn what_is_not_whole_or_no_setting_is_refused() {
         for (text, why) in [
             ("\n", "it contains no settings"),
@@ -448,6 +473,7 @@ mod tests {
             ("volumes/db/spec:size=1G\ngroup=fast", "line 2"),
             ("volumes/../spec:size=1G", "line 1"),
             ("/etc/name:lab", "line 1"),
+            (&format!("volumes/db/spec:{}", "size=1G ".repeat(616_000)), "line 1 has a value of more than"),
             ("volumes/db/check:only box1", "line 1"),
         ] {
             assert!(parse(text).is_err_and(|said| said.starts_with(why)), "{text:?}");

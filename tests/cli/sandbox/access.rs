@@ -41,26 +41,3 @@ fn operators_reach_neither_other_groups_nor_the_data_of_a_service() {
     lab.good(&by("staff,games", "rmdir trash/payroll@* groups/hr"));
     lab.good(&by("users", "echo site@ >volumes/copy/from"));
 }
-
-#[test]
-fn health_warns_of_a_mount_whose_contents_others_can_choose() {
-    if skipped("health_warns_of_a_mount") {
-        return;
-    }
-    let lab = Sandbox::start(&[], Stdio::null());
-    for (script, warns) in [
-        ("mkdir volumes/a; echo mount=/srv/a >volumes/a/serve", false),
-        ("echo client/a=read-only:0:0 >credentials", false),
-        ("echo client/b=read-write:0:0 >credentials", true),
-        ("echo client/b= >credentials; echo staff >operators", true),
-        ("echo mount=/srv/a options=nosuid >volumes/a/serve", true),
-        ("echo mount=/srv/a options=nosuid,nodev >volumes/a/serve", false),
-        ("echo mount=/srv/a options=suid,dev >volumes/a/serve", false),
-    ] {
-        assert_eq!(
-            lab.good(&format!("cd box1; {script}; cat health")).contains("nosuid,nodev"),
-            warns,
-            "{script}"
-        );
-    }
-}

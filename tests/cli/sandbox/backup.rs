@@ -151,6 +151,9 @@ fn restores_whole(lab: &Lab, parts: &[&str]) {
     let restored = lab.good("holdfast restore /settings >/dev/null; holdfast backup /again; cat /again");
     let saved = lab.good("cat /settings");
     assert!(parts.iter().all(|part| saved.contains(part)));
+    // A mount that allowed setuid programs and devices says so now.
+    assert_eq!(restored.contains("noatime,suid,dev"), saved.contains("mount="));
+    let restored = restored.replace("noatime,suid,dev", "noatime");
     for line in saved.lines() {
         assert!(restored.lines().any(|again| again == line), "{line} is missing from:\n{restored}");
     }

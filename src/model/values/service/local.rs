@@ -18,6 +18,9 @@ const FOREIGN_OPTIONS: &str = "bind rbind move remount loop offset sizelimit hel
     journal_path logdev rtdev device noauto nofail";
 /// Options that lose synced writes in a power cut.
 const UNSAFE_OPTIONS: &str = "nobarrier barrier=0 noload norecovery nologreplay";
+/// Options of exports(5) that no file system knows.
+const EXPORT_OPTIONS: &str = "root_squash no_root_squash all_squash no_all_squash anonuid anongid subtree_check \
+    no_subtree_check fsid secure insecure secure_locks insecure_locks crossmnt hide nohide wdelay no_wdelay sec";
 
 const UNIT_TYPES: &str = "service target socket timer path mount";
 const OTHER_UNIT_TYPES: &str = "automount device scope slice swap";
@@ -92,6 +95,12 @@ impl MountOption {
             return Ok(Self(text.to_owned()));
         };
         Err(invalid(text, why))
+    }
+
+    pub(super) fn check_is_no_export_option(&self) -> Result<(), Refusal> {
+        let name = self.0.split('=').next().unwrap_or(&self.0).to_ascii_lowercase();
+        let why = "belongs in /etc/exports, and options= is for the mount: leave it out, and use squash= and allow=";
+        if is_among(EXPORT_OPTIONS, &name) { Err(invalid(&self.0, why)) } else { Ok(()) }
     }
 }
 
