@@ -17,6 +17,9 @@ use super::{
     },
 };
 
+/// The group of the volumes that another cluster sends here. It has no schedule, which could catch half a transfer.
+pub const STANDBY_GROUP: &str = "standby";
+
 const SNAPSHOT_PREFIX: &str = "holdfast-backup-";
 
 /// The name of the snapshot that a run takes at this time, in seconds since 1970.
@@ -35,11 +38,14 @@ pub fn snapshot_time(name: &str) -> Option<u64> {
     end_of(name.strip_prefix(SNAPSHOT_PREFIX).filter(|_| is_own_snapshot(name))?)
 }
 
-/// Volumes that are not backed up: unfinished ones, and the clone from which Proxmox makes its own backup.
+/// Volumes that are not backed up: unfinished ones, and the clone and the scratch disks of Proxmox's own backup.
 pub fn is_temporary(volume: &str) -> bool {
+    let is_number = |text: &str| text.parse::<u32>().is_ok();
+    let fleece = volume.strip_prefix("vm-").and_then(|rest| rest.split_once("-fleece-"));
     volume.ends_with(".receiving")
         || volume.ends_with(".importing")
         || volume.starts_with("snap_") && volume.ends_with("_vzdump")
+        || fleece.is_some_and(|(guest, disk)| is_number(guest) && is_number(disk))
 }
 
 /// A write into one of the files. `none` is None.

@@ -33,6 +33,10 @@ pub fn progress(view: &View, args: &Args<'_>) -> Text {
     text(&Progress::of(view, args.volume)?)
 }
 
+pub fn lacks_backup_choice(view: &View, args: &Args<'_>) -> Text {
+    text(&args.group(view)?.lacks_backup_choice())
+}
+
 pub fn readiness(view: &View, args: &Args<'_>) -> Text {
     snapshots::readiness(view, args).and_then(|(state, line)| text(&(state, ascii::line(&line))))
 }

@@ -804,6 +804,11 @@ pub static TABLE: &[Row] = &[
     fact("debug/volumes/VOL/snapshots/SNAP/state.json", "its state", json::readiness),
     dir("debug/groups", "the same for groups"),
     each(dir("debug/groups/GROUP", "one group"), names::GROUPS),
+    fact(
+        "debug/groups/GROUP/backup.json",
+        "whether its `backup` was never written",
+        json::lacks_backup_choice,
+    ),
     dir("debug/groups/GROUP/snapshots", "its snapshots"),
     each(dir("debug/groups/GROUP/snapshots/SNAP", "one snapshot"), snapshots::SNAPSHOTS),
     fact("debug/groups/GROUP/snapshots/SNAP/state.json", "its state", json::readiness),

@@ -269,3 +269,45 @@ sets() {
     echo before-upgrade db log >snapshot-together
     eventually '[ -e volumes/db/snapshots/before-upgrade ] && [ -e volumes/log/snapshots/before-upgrade ]'
 }
+
+# The README's setup, in a cluster that already has a platform's group and guest.
+defaults() {
+    local night
+    mkdir groups/{guests,scratch,standby}
+    echo none >groups/scratch/backup
+    volume pm-1 4M group=guests
+    volume vm-100-fleece-0 4M group=guests
+    echo Aux/pm/vmid=100 >volumes/pm-1/properties
+    echo always >volumes/pm-1/two-primaries
+    echo to=/backup every=366d >groups/default/backup
+    has 'groups/guests: its volumes are not backed up' <health
+    holdfast offsite setup 2>&1 >/secrets | has 'guests: its volumes are backed up too'
+    [ "$(cat groups/{scratch,standby}/backup | xargs)" = 'none none' ]
+    [ "$(grep -c 'not backed up' health)" = 0 ]
+
+    echo good 1<>volumes/pm-1/device
+    holdfast offsite run | has '^pm-1: read'
+    [ "$(cat volumes/vm-100-fleece-0/backed-up)" = none ]
+    night=$(times_of_backups pm-1)
+    echo damaged 1<>volumes/pm-1/device
+    for _ in 1 2; do holdfast offsite run pm-1; done
+    [ "$(times_of_backups pm-1 | wc -l)" = 3 ]
+
+    holdfast offsite restore pm-1 --as copy replicas=1 2>&1 | has 'left out.*Aux/pm/vmid, two-primaries'
+    [ "$(cat volumes/copy/{properties,two-primaries} | xargs)" = 'none none' ]
+    for name in copy pm-1; do remove $name; done
+    holdfast offsite restore pm-1 --at "$night"
+    [ "$(head -qn 1 volumes/pm-1/{device,properties,two-primaries} | xargs)" = 'good Aux/pm/vmid=100 always' ]
+}
+
+# The newest backup of a volume was made outside its set.
+left_set() {
+    start 4M
+    volume log 4M
+    echo shop | tee volumes/{db,log}/set
+    holdfast offsite run db
+    echo none >volumes/db/set
+    holdfast offsite run db
+    holdfast offsite restore db --set --as %-old replicas=1
+    ls -d volumes/{db,log}-old
+}

@@ -3,6 +3,7 @@
 use holdfast_model::{
     backup::Destination,
     intent::Volume,
+    level,
     util::ascii,
     values::date::{span_text, utc},
 };
@@ -112,7 +113,23 @@ pub(super) fn advice(view: &View) -> impl Iterator<Item = Problem> {
             Code::BackupPlanAdvice.at(format!("groups/{name}"), format!("groups/{name}: {text}"))
         })
     });
-    awaits_first(view).into_iter().chain(of_plans)
+    awaits_first(view).into_iter().chain(of_plans).chain(undecided(view))
+}
+
+/// Groups that were left out while another has a target.
+fn undecided(view: &View) -> impl Iterator<Item = Problem> {
+    let groups = || view.intent.groups.values();
+    let target = groups().find_map(|group| group.backup.as_ref()?.to.as_ref());
+    let can_decline = view.intent.level() >= level::CURRENT;
+
+    groups().filter(move |group| can_decline && group.lacks_backup_choice()).filter_map(move |group| {
+        let (name, to) = (&group.name, target?.as_str());
+        let text = format!(
+            "groups/{name}: its volumes are not backed up: echo to={to} > groups/{name}/backup, and run holdfast \
+             offsite setup {name}; or write none there"
+        );
+        Some(Code::BackupUndecided.at(format!("groups/{name}"), text))
+    })
 }
 
 /// Volumes that wait for their first backup.

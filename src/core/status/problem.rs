@@ -222,6 +222,8 @@ codes! {
         "A group from an older version has no verification schedule.";
     BackupPlanAdvice = "backup-plan-advice", Advice, "cat {path}/backup",
         "A group's backups are never read in full, or `keep` deletes most of them at once.";
+    BackupUndecided = "backup-undecided", Advice, "cat {path}/backup",
+        "Another group has off-site backups, and this one has neither a target nor `none`.";
     BackupAdvice = "backup-advice", Advice, "grep ^never volumes/*/backed-up",
         "Volumes await their first off-site backup.";
     SnapshotAdvice = "snapshot-advice", Advice, "cat health",

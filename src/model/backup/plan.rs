@@ -1,6 +1,6 @@
 //! The line in `groups/GROUP/backup`. Everyone may read it and its refusals, so neither may contain a password.
 
-use std::fmt;
+use std::{collections::BTreeSet, fmt};
 
 use serde::{Deserialize, Serialize};
 
@@ -228,8 +228,19 @@ impl Plan {
 
     /// Whether a run is due if the newest backup is of `last_s`. Also one from the future is in another interval.
     pub fn is_due(&self, last_s: Option<u64>, now_s: u64) -> bool {
-        let interval = |time_s: u64| time_s.saturating_sub(self.at_s).checked_div(self.every_s);
-        last_s.is_none_or(|last_s| interval(last_s) != interval(now_s))
+        last_s.is_none_or(|last_s| self.interval(last_s) != self.interval(now_s))
+    }
+
+    fn interval(&self, time_s: u64) -> Option<u64> {
+        time_s.saturating_sub(self.at_s).checked_div(self.every_s)
+    }
+
+    /// Which backups stay, by their times in seconds since 1970. The schedule makes the first of each interval. A further
+    /// one was made by hand, perhaps of a damaged volume, so it replaces none.
+    pub fn kept(&self, times: &BTreeSet<u64>) -> BTreeSet<u64> {
+        let mut seen = BTreeSet::new();
+        let regular = times.iter().copied().filter(|at_s| seen.insert(self.interval(*at_s))).collect();
+        self.keep.as_ref().map_or_else(|| times.clone(), |keep| keep.with_extras(times, &regular))
     }
 
     /// The age in seconds from which a backup is stale.
@@ -293,6 +304,27 @@ impl fmt::Display for Plan {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_backup_by_hand_replaces_none_and_expires_with_its_day() -> Result<(), Refusal> {
+        for line in ["to=/backup", "to=/backup at=22:00", "to=/backup keep=7d"] {
+            let plan = Plan::parse(line)?;
+            let (mut scheduled, mut all) = (BTreeSet::new(), BTreeSet::new());
+            for night_s in (0..60).map(|day| day * DAY_S + plan.at_s) {
+                scheduled.insert(night_s);
+                scheduled = plan.kept(&scheduled);
+                all.insert(night_s);
+                all = plan.kept(&all);
+
+                for by_hand_s in [night_s + 600, night_s + 40_000] {
+                    all.insert(by_hand_s);
+                    assert_eq!(plan.kept(&all), all, "{line}");
+                }
+                assert!(all.is_superset(&scheduled) && all.len() <= scheduled.len() + 14, "{line}");
+            }
+        }
+        Ok(())
+    }
 
     #[test]
     fn a_target_keeps_its_read_all() -> Result<(), Refusal> {

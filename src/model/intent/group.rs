@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::volume::{Place, Volume};
 use crate::{
-    backup::{Plan, Secrets},
+    backup::{Plan, STANDBY_GROUP, Secrets},
     drbd::options::Options,
     values::{
         labels::Spread,
@@ -51,6 +51,9 @@ pub struct Group {
     /// Where and when its volumes are backed up.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup: Option<Box<Plan>>,
+    /// `none` was written into `backup`. Version 0.4.0 did not record that.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub declines_backup: bool,
     /// What restic needs for that.
     #[serde(default, skip_serializing_if = "Secrets::is_empty")]
     pub backup_secrets: Secrets,
@@ -63,6 +66,11 @@ impl Group {
     /// What backups know it by, since operators can rename it. For `default` and older groups, it is the first name.
     pub fn id(&self) -> &str {
         self.id.as_deref().unwrap_or(self.name.as_str())
+    }
+
+    /// Nobody has said whether its volumes are to be backed up. Standbys are backups themselves.
+    pub fn lacks_backup_choice(&self) -> bool {
+        self.backup.is_none() && !self.declines_backup && self.name.as_str() != STANDBY_GROUP
     }
 
     /// One that asks for nothing special.
@@ -80,6 +88,7 @@ impl Group {
             operators: None,
             schedule: Schedule::default(),
             backup: None,
+            declines_backup: false,
             backup_secrets: Secrets::default(),
             properties: Properties::default(),
         }

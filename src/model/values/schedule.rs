@@ -2,7 +2,7 @@
 //!
 //! Snapshots are kept by number, never by age: a clock that jumps, or a month without any, costs none.
 
-use std::{collections::BTreeSet, fmt};
+use std::{array, collections::BTreeSet, fmt};
 
 use serde::{Deserialize, Serialize};
 
@@ -127,16 +127,31 @@ impl Keep {
 
     /// Which of these times stay, in seconds since 1970.
     pub fn of(&self, times: &BTreeSet<u64>) -> BTreeSet<u64> {
-        let spans = UNITS.iter().map(|(_, span_s)| *span_s).zip(self.spans).chain([(1, self.last)]);
-        let newest_of_each = |(span_s, count): (u64, u16)| {
-            let mut seen = BTreeSet::new();
-            times.iter().rev().filter(move |at_s| seen.insert(**at_s / span_s)).take(count.into())
-        };
+        self.with_extras(times, times)
+    }
 
-        let mut seen = BTreeSet::new();
-        let is_newest_of_month = |at_s: &&u64| seen.insert(format!("{:.7}", utc(**at_s)));
-        let monthly = times.iter().rev().filter(is_newest_of_month).take(self.months.unwrap_or(0).into());
-        spans.flat_map(newest_of_each).chain(monthly).copied().collect()
+    /// The same if only the `regular` ones stand for their spans. Each other one stays as long as the shortest unit
+    /// keeps a regular one that is older.
+    pub fn with_extras(&self, times: &BTreeSet<u64>, regular: &BTreeSet<u64>) -> BTreeSet<u64> {
+        let by_unit = self.by_unit(regular);
+        let oldest = by_unit.iter().find_map(|kept| kept.last()).copied().unwrap_or(u64::MAX);
+        let extras = times.range(oldest..).filter(|at_s| !regular.contains(at_s));
+
+        let newest = times.iter().rev().take(self.last.into());
+        by_unit.iter().flatten().chain(extras).chain(newest).copied().collect()
+    }
+
+    /// What hours, days, weeks, months and years keep, each with the newest first.
+    fn by_unit(&self, times: &BTreeSet<u64>) -> [Vec<u64>; 5] {
+        fn newest_of_each<T: Ord>(times: &BTreeSet<u64>, count: u16, span: impl Fn(u64) -> T) -> Vec<u64> {
+            let mut seen = BTreeSet::new();
+            times.iter().rev().copied().filter(|at_s| seen.insert(span(*at_s))).take(count.into()).collect()
+        }
+
+        let [hours, days, weeks, years] =
+            array::from_fn(|unit| newest_of_each(times, self.spans[unit], |at_s| at_s / UNITS[unit].1));
+        let months = newest_of_each(times, self.months.unwrap_or(0), |at_s| format!("{:.7}", utc(at_s)));
+        [hours, days, weeks, months, years]
     }
 }
 

@@ -81,6 +81,16 @@ fn a_set_is_backed_up_and_restored_from_one_instant() {
 }
 
 #[test]
+fn a_set_is_restored_although_a_later_backup_was_made_outside_it() {
+    scene("left_set");
+}
+
+#[test]
+fn with_defaults_a_guest_is_backed_up_keeps_its_nightly_backup_and_returns_to_its_owner() {
+    scene("defaults");
+}
+
+#[test]
 fn an_unreadable_entry_hides_no_other_backup() {
     scene("unreadable_entries");
 }

@@ -3,6 +3,7 @@
 use holdfast_model::{
     backup::BackupWish,
     intent::{Group, Record, Txn, Volume},
+    level,
     refusal::{Errno, Refusal},
 };
 
@@ -13,7 +14,12 @@ pub(super) fn decide(world: &World<'_>, wish: &BackupWish) -> Result<Txn, Refusa
     match wish {
         BackupWish::Plan(name, plan) => {
             let old = find_group(world.intent, name)?;
-            Ok(put_changed(Record::Group, old, Group { backup: plan.clone(), ..old.clone() }))
+            let declines_backup = plan.is_none() && world.intent.level() >= level::CURRENT;
+            Ok(put_changed(
+                Record::Group,
+                old,
+                Group { backup: plan.clone(), declines_backup, ..old.clone() },
+            ))
         }
         BackupWish::Secrets(name, secrets) => {
             let old = find_group(world.intent, name)?;

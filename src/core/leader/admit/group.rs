@@ -24,6 +24,7 @@ pub(super) fn make(intent: &Intent, name: &GroupName, id: &str) -> Result<Txn, R
         name: name.clone(),
         id: Some(id.to_owned()),
         operators: None,
+        declines_backup: false,
         properties: Properties::default(),
         ..model.clone()
     })))

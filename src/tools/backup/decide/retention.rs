@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use holdfast_model::values::schedule::Keep;
+use holdfast_model::backup::Plan;
 
 use super::listing::{Backup, Listing, shared};
 
 /// What retention knows.
 pub(crate) struct Retention<'a> {
-    pub(crate) keep: &'a Keep,
+    pub(crate) plan: &'a Plan,
     /// From before the run.
     pub(crate) listing: &'a Listing,
     /// The run's backup.
@@ -44,8 +44,8 @@ impl Retention<'_> {
             self.listing.backups().into_iter().filter(|it| it.at_s < now_s && !foreign.contains(&it.at_s));
         let own = Vec::from_iter(earlier.chain([self.new.clone()]));
         let complete = BTreeSet::from_iter(own.iter().map(|it| it.at_s));
-        let mut kept = self.keep.of(&complete);
-        kept.extend(self.keep.of(&shared(&own, partners).iter().map(|it| it.at_s).collect()));
+        let mut kept = self.plan.kept(&complete);
+        kept.extend(self.plan.kept(&shared(&own, partners).iter().map(|it| it.at_s).collect()));
 
         // An unconfirmed entry may be a good backup whose confirmation was lost.
         let was_never_recorded = |at_s| self.recorded_s.is_some_and(|recorded_s| recorded_s < at_s);
@@ -77,9 +77,10 @@ mod tests {
 
     /// After a backup at 50 in the group `own`.
     fn expired(keep: &str, listing: &Listing, recorded_s: Option<u64>, partners: &[Vec<Backup>]) -> Vec<u64> {
-        let (keep, groups) = (&Keep::parse(keep).unwrap(), &["own".to_owned()].into());
+        let (plan, groups) =
+            (&Plan::parse(&format!("to=/backup keep={keep}")).unwrap(), &["own".to_owned()].into());
         let new = &Backup { group: Some("own".into()), ..backup(50) };
-        Vec::from_iter(Retention { keep, listing, new, recorded_s, groups: Some(groups) }.expired(partners))
+        Vec::from_iter(Retention { plan, listing, new, recorded_s, groups: Some(groups) }.expired(partners))
     }
 
     #[test]

@@ -19,6 +19,8 @@ use crate::{
     failure::{Failure, Kind, Outcome, fail},
 };
 
+/// What all properties begin with that restores set.
+pub(super) const MARKS: &str = "holdfast/restored-";
 /// Marks a volume with the backup that it was restored from, so that a repeated command knows it.
 const RESTORED_BACKUP: &str = "holdfast/restored-backup";
 /// The number of ranges that were skipped in it.
@@ -46,6 +48,8 @@ pub(super) struct Attempt<'a> {
     pub(super) skips_damage: bool,
     /// With these properties, it is also marked for [`is_restored`].
     pub(super) marks: Option<&'a str>,
+    /// Files and values that it gets before its name.
+    pub(super) settings: &'a [(&'a str, &'a str)],
 }
 
 fn mark_of(id: &str, backup: &Backup) -> String {
@@ -113,6 +117,11 @@ impl<'a> Attempt<'a> {
             say(format_args!("{name}: skipped bytes {} to {} of device {nr}", range.start, range.end - 1));
         }
 
+        for (file, value) in self.settings {
+            if let Err(failure) = aside.write(file, value) {
+                warn(format_args!("{name}: its {file} is left out: {}", failure.text));
+            }
+        }
         if let Some(marks) = self.marks {
             let count = if gaps.is_empty() { String::new() } else { gaps.len().to_string() };
             aside.write(

@@ -3,7 +3,7 @@
 use holdfast_model::values::{date::utc, names::VolumeName};
 
 use super::{
-    attempt::{Attempt, is_restored, unmark},
+    attempt::{Attempt, MARKS, is_restored, unmark},
     fetch::Stored,
     options::Restoring,
     search::{Search, none_found},
@@ -53,8 +53,10 @@ pub(crate) fn run(tree: Tree<'_>, word: &str, pattern: &str, with_set: bool, opt
         ));
     }
 
-    let chosen = if with_set && !backup.set.is_empty() {
-        whole_set(&mut search, &backup, options)?
+    // A later backup may have been made while the volume was out of its set.
+    let in_set = search.backups[&id].iter().rfind(|it| with_set && !it.set.is_empty()).cloned();
+    let chosen = if let Some(in_set) = in_set {
+        whole_set(&mut search, &in_set, options)?
     } else {
         if !backup.set.is_empty() {
             warn(format_args!(
@@ -83,6 +85,7 @@ pub(crate) fn run(tree: Tree<'_>, word: &str, pattern: &str, with_set: bool, opt
                 spec,
                 skips_damage: options.skip_damaged,
                 marks: with_set.then_some(""),
+                settings: &own_settings(stored, &volume.name),
             }
             .run(id)
         };
@@ -97,6 +100,25 @@ pub(crate) fn run(tree: Tree<'_>, word: &str, pattern: &str, with_set: bool, opt
         chosen.iter().try_for_each(|(_, backup)| unmark(&volume_of(backup)?))?;
     }
     result
+}
+
+/// The files and values by which platforms know a volume. Under another name it must not claim the same owner.
+fn own_settings<'a>(stored: &'a Stored, name: &str) -> Vec<(&'a str, &'a str)> {
+    let old_name = &stored.backup.name;
+    let lines = stored.settings.iter().flat_map(|text| text.lines());
+    let own = lines.filter_map(|line| line.strip_prefix(&format!("volumes/{old_name}/"))?.split_once(':'));
+    let is_wanted = |(file, value): &(&str, &str)| {
+        *file == "two-primaries" || *file == "properties" && !value.starts_with(MARKS)
+    };
+    let wanted = Vec::from_iter(own.filter(is_wanted));
+    if name == old_name || wanted.is_empty() {
+        return wanted;
+    }
+
+    let names = wanted.iter().map(|(file, value)| value.split_once('=').map_or(*file, |(key, _)| key));
+    let names = Vec::from_iter(names).join(", ");
+    warn(format_args!("{name}: left out, since they belong to {old_name}: {}", names.escape_debug()));
+    Vec::new()
 }
 
 /// Another target may have older backups of the volume, but its newest are in its own.

@@ -8,7 +8,7 @@ use holdfast_model::{
 };
 
 use super::{
-    attempt::{Attempt, is_restored},
+    attempt::{Attempt, MARKS, is_restored},
     fetch::Stored,
     options::Restoring,
     restore::saved_spec,
@@ -27,8 +27,6 @@ use crate::{
     failure::{Failure, Kind, Outcome, fail},
 };
 
-/// What all properties begin with that restores set.
-const MARKS: &str = "holdfast/restored-";
 /// The id of a restored volume's original.
 const RESTORED_FROM: &str = "holdfast/restored-from";
 /// Set while a restored volume lacks its settings.
@@ -179,8 +177,15 @@ impl Recovery<'_> {
         let marks = format!("{RESTORED_FROM}={id} {RESTORED_PART}=data");
         let restore = || {
             let stored = &Stored::read(self.search.restic(backup), backup)?;
-            Attempt { stored, volume, spec, skips_damage: self.options.skip_damaged, marks: Some(&marks) }
-                .run(id)
+            Attempt {
+                stored,
+                volume,
+                spec,
+                skips_damage: self.options.skip_damaged,
+                marks: Some(&marks),
+                settings: &[],
+            }
+            .run(id)
         };
 
         let data =

@@ -29,7 +29,7 @@ pub(crate) fn run(tree: Tree<'_>, group: &str, file: Option<&Path>, may_start_ov
     if !names.contains(&group) {
         return fail(format!("there is no group {group:?}: the groups are {}", names.join(" ")));
     }
-    let Some(Plan { to: Some(to), timeout_s, .. }) = tree.plan(&group)? else {
+    let Some(ref own @ Plan { to: Some(ref to), timeout_s, .. }) = tree.plan(&group)? else {
         return fail(format!("group {group:?} has no target: echo to=TARGET > groups/{group}/backup"));
     };
     if to.as_str().starts_with('/') && !Path::new(to.as_str()).is_dir() {
@@ -39,14 +39,18 @@ pub(crate) fn run(tree: Tree<'_>, group: &str, file: Option<&Path>, may_start_ov
         ));
     }
 
-    let mut groups = groups_with(tree, &to)?;
+    let mut groups = groups_with(tree, to)?;
     groups.sort_by_key(|(other, _)| *other != group);
-    let secrets = choose_secrets(tree, &groups, &to, file)?;
-    let site = Site::new(to, secrets.clone(), timeout_s.min(INTERACTIVE_TIMEOUT_S))
+    let secrets = choose_secrets(tree, &groups, to, file)?;
+    let site = Site::new(to.clone(), secrets.clone(), timeout_s.min(INTERACTIVE_TIMEOUT_S))
         .map_err(|it| it.advise(HOW_TO_GIVE))?;
-    let mut volumes = tree.status()?.volumes;
-    volumes.retain(|it| !it.backups.is_empty() && groups.iter().any(|(name, _)| name == it.group.as_str()));
-    let is_new = open_catalog(tree, &site, &volumes, may_start_over)? && !may_start_over;
+    let is_new = open_catalog(tree, &site, &volumes_in(tree, &groups)?, may_start_over)? && !may_start_over;
+
+    // Later, a group without a line may be one that version 0.4.0 was told to leave out.
+    if group == "default" && secrets_of(tree, &group)?.is_empty() {
+        groups.extend(cover_undecided(tree, own)?);
+    }
+    let volumes = volumes_in(tree, &groups)?;
 
     secrets.iter().for_each(|(name, value)| say(format_args!("{name}='{value}'")));
     for (group, plan) in &groups {
@@ -79,6 +83,28 @@ fn groups_with(tree: Tree<'_>, target: &Repository) -> Result<Vec<(String, Plan)
         found.extend(plan.map(|plan| (group, plan)));
     }
     Ok(found)
+}
+
+/// Those that have a plan.
+fn volumes_in(tree: Tree<'_>, groups: &[(String, Plan)]) -> Result<Vec<Volume>, Failure> {
+    let mut volumes = tree.status()?.volumes;
+    volumes.retain(|it| !it.backups.is_empty() && groups.iter().any(|(name, _)| name == it.group.as_str()));
+    Ok(volumes)
+}
+
+/// Gives the plan to the groups that would have copied it, had they been created later. Returns them.
+fn cover_undecided(tree: Tree<'_>, plan: &Plan) -> Result<Vec<(String, Plan)>, Failure> {
+    let mut covered = Vec::new();
+    for group in tree.names("groups")? {
+        let file = format!("groups/{group}/backup");
+        if tree.typed(&file)? {
+            fs::write(tree.path(&file), plan.to_string())
+                .or_else(|error| fail(format!("{file} was not written: {error}; see the file errors")))?;
+            warn(format_args!("{group}: its volumes are backed up too; to exclude them: echo none > {file}"));
+            covered.push((group, plan.clone()));
+        }
+    }
+    Ok(covered)
 }
 
 /// The operator's, or else the groups', or else a new password.

@@ -70,7 +70,7 @@ impl Job<'_> {
         let checker = Checker { restic, new, manifest: &manifest, source: self.new, seed: before.checked_s };
         self.confirm(claim, &checker, check.as_ref(), &earlier)?;
 
-        if claim.state.stored.damage.is_none() {
+        if self.plan.keep.is_some() && claim.state.stored.damage.is_none() {
             self.expire(claim, restic, &listing, new, before)?;
         }
         let is_renamed = earlier.last().is_some_and(|last| last.name != *name);
@@ -126,13 +126,18 @@ impl Job<'_> {
         new: &Backup,
         before: &State,
     ) -> Outcome {
-        let Some(keep) = &self.plan.keep else { return Ok(()) };
         let groups =
             (!self.extras.expire).then(|| expire::groups_like(claim.volume.tree, self.plan)).transpose()?;
         expire::run(
             restic,
             claim,
-            &Retention { keep, listing, new, recorded_s: before.stored.at_s, groups: groups.as_ref() },
+            &Retention {
+                plan: self.plan,
+                listing,
+                new,
+                recorded_s: before.stored.at_s,
+                groups: groups.as_ref(),
+            },
             before.stored.error.is_some(),
         )
     }

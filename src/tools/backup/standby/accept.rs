@@ -10,7 +10,7 @@ use std::{
 };
 
 use holdfast_edge::stream::Reader;
-use holdfast_model::backup::is_own_snapshot;
+use holdfast_model::backup::{STANDBY_GROUP, is_own_snapshot};
 use holdfast_tree::inventory::Readiness;
 
 use super::link::{Impatient, Request, Unpacked, read_line, write_line};
@@ -23,8 +23,6 @@ use crate::{
     failure::{Failure, Outcome, fail},
 };
 
-/// New standbys go into this group, since a schedule could catch half a transfer.
-const GROUP: &str = "standby";
 /// The leader has heard by then that a device is closed.
 const SETTLE: Duration = Duration::from_secs(2);
 
@@ -48,7 +46,7 @@ fn received(target: &Volume<'_>) -> Result<(Vec<String>, Vec<String>), Failure> 
 /// then rolled back. That keeps an undo snapshot, in case somebody has written to it since.
 fn bases(target: &Volume<'_>) -> Result<Vec<String>, Failure> {
     let (ready, failed) = received(target)?;
-    let is_standby = target.read("group")? == GROUP && target.progress()?.users.is_empty();
+    let is_standby = target.read("group")? == STANDBY_GROUP && target.progress()?.users.is_empty();
     if let Some(base) = ready.last().filter(|base| is_standby && failed.iter().any(|it| it > *base)) {
         target.write("from", base)?;
         target.wait(true)?;
@@ -110,7 +108,7 @@ pub(crate) fn run(tree: Tree<'_>) -> Outcome {
 }
 
 fn spec(target: &Volume<'_>, request: &Request) -> Result<Spec, Failure> {
-    let group = target.tree.path("groups").join(GROUP);
+    let group = target.tree.path("groups").join(STANDBY_GROUP);
     if fs::create_dir(&group).is_ok() {
         ["backup", "snapshot-every"].iter().try_for_each(|file| fs::write(group.join(file), "never"))?;
     }
@@ -121,7 +119,9 @@ fn spec(target: &Volume<'_>, request: &Request) -> Result<Spec, Failure> {
         ));
     }
     Spec::of_operands(&Vec::from_iter(
-        [format!("pool={pool} group={GROUP}")].into_iter().chain(Spec::unusual_sectors(&request.sector_size)),
+        [format!("pool={pool} group={STANDBY_GROUP}")]
+            .into_iter()
+            .chain(Spec::unusual_sectors(&request.sector_size)),
     ))
 }
 
