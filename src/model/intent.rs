@@ -506,6 +506,13 @@ impl Intent {
         plan.filter(|_| self.is_deployed(volume) && !backup::is_temporary(volume.name.as_str()))
     }
 
+    /// Nobody has said whether the group's volumes are to be backed up. One with secrets has had a target, standbys are
+    /// backups themselves, and a box of the previous release would forget a `none`.
+    pub fn lacks_backup_choice(&self, group: &Group) -> bool {
+        let has_chosen = group.backup.is_some() || group.declines_backup || !group.backup_secrets.is_empty();
+        !has_chosen && group.name.as_str() != backup::STANDBY_GROUP && self.level() >= level::CURRENT
+    }
+
     /// DRBD's options of a volume: its own go over its group's.
     pub fn options_of(&self, volume: &Volume) -> Options {
         self.group_of(volume).map_or_else(|| volume.options.clone(), |g| volume.options.over(&g.options))

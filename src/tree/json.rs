@@ -34,7 +34,7 @@ pub fn progress(view: &View, args: &Args<'_>) -> Text {
 }
 
 pub fn lacks_backup_choice(view: &View, args: &Args<'_>) -> Text {
-    text(&args.group(view)?.lacks_backup_choice())
+    text(&view.intent.lacks_backup_choice(args.group(view)?))
 }
 
 pub fn readiness(view: &View, args: &Args<'_>) -> Text {

@@ -273,7 +273,8 @@ sets() {
 # The README's setup, in a cluster that already has a platform's group and guest.
 defaults() {
     local night
-    mkdir groups/{guests,scratch,standby}
+    mkdir groups/{guests,scratch,standby,ended}
+    echo RESTIC_PASSWORD=former >groups/ended/backup-secrets
     echo none >groups/scratch/backup
     volume pm-1 4M group=guests
     volume vm-100-fleece-0 4M group=guests
@@ -282,7 +283,8 @@ defaults() {
     echo to=/backup every=366d >groups/default/backup
     has 'groups/guests: its volumes are not backed up' <health
     holdfast offsite setup 2>&1 >/secrets | has 'guests: its volumes are backed up too'
-    [ "$(cat groups/{scratch,standby}/backup | xargs)" = 'none none' ]
+    [ "$(cat groups/{scratch,standby,ended}/backup | xargs)" = 'none none none' ]
+    has former <groups/ended/backup-secrets
     [ "$(grep -c 'not backed up' health)" = 0 ]
 
     echo good 1<>volumes/pm-1/device
@@ -295,7 +297,9 @@ defaults() {
 
     holdfast offsite restore pm-1 --as copy replicas=1 2>&1 | has 'left out.*Aux/pm/vmid, two-primaries'
     [ "$(cat volumes/copy/{properties,two-primaries} | xargs)" = 'none none' ]
-    for name in copy pm-1; do remove $name; done
+    mv volumes/pm-1 volumes/broken
+    holdfast offsite restore pm-1 replicas=1 2>&1 | has 'left out, since they belong to broken'
+    for name in copy broken pm-1; do remove $name; done
     holdfast offsite restore pm-1 --at "$night"
     [ "$(head -qn 1 volumes/pm-1/{device,properties,two-primaries} | xargs)" = 'good Aux/pm/vmid=100 always' ]
 }
@@ -308,6 +312,6 @@ left_set() {
     holdfast offsite run db
     echo none >volumes/db/set
     holdfast offsite run db
-    holdfast offsite restore db --set --as %-old replicas=1
+    holdfast offsite restore db --set --as %-old replicas=1 2>&1 | has 'but its set does not'
     ls -d volumes/{db,log}-old
 }

@@ -3,7 +3,6 @@
 use holdfast_model::{
     backup::Destination,
     intent::Volume,
-    level,
     util::ascii,
     values::date::{span_text, utc},
 };
@@ -120,9 +119,8 @@ pub(super) fn advice(view: &View) -> impl Iterator<Item = Problem> {
 fn undecided(view: &View) -> impl Iterator<Item = Problem> {
     let groups = || view.intent.groups.values();
     let target = groups().find_map(|group| group.backup.as_ref()?.to.as_ref());
-    let can_decline = view.intent.level() >= level::CURRENT;
 
-    groups().filter(move |group| can_decline && group.lacks_backup_choice()).filter_map(move |group| {
+    groups().filter(|group| view.intent.lacks_backup_choice(group)).filter_map(move |group| {
         let (name, to) = (&group.name, target?.as_str());
         let text = format!(
             "groups/{name}: its volumes are not backed up: echo to={to} > groups/{name}/backup, and run holdfast \

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::volume::{Place, Volume};
 use crate::{
-    backup::{Plan, STANDBY_GROUP, Secrets},
+    backup::{Plan, Secrets},
     drbd::options::Options,
     values::{
         labels::Spread,
@@ -66,11 +66,6 @@ impl Group {
     /// What backups know it by, since operators can rename it. For `default` and older groups, it is the first name.
     pub fn id(&self) -> &str {
         self.id.as_deref().unwrap_or(self.name.as_str())
-    }
-
-    /// Nobody has said whether its volumes are to be backed up. Standbys are backups themselves.
-    pub fn lacks_backup_choice(&self) -> bool {
-        self.backup.is_none() && !self.declines_backup && self.name.as_str() != STANDBY_GROUP
     }
 
     /// One that asks for nothing special.

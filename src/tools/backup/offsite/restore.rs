@@ -10,7 +10,7 @@ use super::{
 };
 use crate::{
     backup::decide::{choice, listing::Backup},
-    client::{Spec, Tree},
+    client::{Spec, Tree, Volume},
     console::warn,
     failure::{Failure, Kind, Outcome, fail},
 };
@@ -56,6 +56,9 @@ pub(crate) fn run(tree: Tree<'_>, word: &str, pattern: &str, with_set: bool, opt
     // A later backup may have been made while the volume was out of its set.
     let in_set = search.backups[&id].iter().rfind(|it| with_set && !it.set.is_empty()).cloned();
     let chosen = if let Some(in_set) = in_set {
+        if in_set.at_s < backup.at_s {
+            warn(format_args!("{} has a backup of {}, but its set does not", backup.name, utc(backup.at_s)));
+        }
         whole_set(&mut search, &in_set, options)?
     } else {
         if !backup.set.is_empty() {
@@ -85,7 +88,7 @@ pub(crate) fn run(tree: Tree<'_>, word: &str, pattern: &str, with_set: bool, opt
                 spec,
                 skips_damage: options.skip_damaged,
                 marks: with_set.then_some(""),
-                settings: &own_settings(stored, &volume.name),
+                settings: &own_settings(stored, id, volume)?,
             }
             .run(id)
         };
@@ -102,23 +105,31 @@ pub(crate) fn run(tree: Tree<'_>, word: &str, pattern: &str, with_set: bool, opt
     result
 }
 
-/// The files and values by which platforms know a volume. Under another name it must not claim the same owner.
-fn own_settings<'a>(stored: &'a Stored, name: &str) -> Vec<(&'a str, &'a str)> {
-    let old_name = &stored.backup.name;
+/// The files and values by which platforms know a volume. A second copy must not claim the same owner: one under another
+/// name, or beside the original of this `id`.
+fn own_settings<'a>(
+    stored: &'a Stored,
+    id: &str,
+    new: &Volume<'_>,
+) -> Result<Vec<(&'a str, &'a str)>, Failure> {
+    let (old_name, name, tree) = (&stored.backup.name, &new.name, new.tree);
     let lines = stored.settings.iter().flat_map(|text| text.lines());
     let own = lines.filter_map(|line| line.strip_prefix(&format!("volumes/{old_name}/"))?.split_once(':'));
     let is_wanted = |(file, value): &(&str, &str)| {
         *file == "two-primaries" || *file == "properties" && !value.starts_with(MARKS)
     };
     let wanted = Vec::from_iter(own.filter(is_wanted));
-    if name == old_name || wanted.is_empty() {
-        return wanted;
+    let original =
+        tree.names("volumes")?.into_iter().find(|it| tree.volume(it).read("id").is_ok_and(|it| it == id));
+    let owner = original.as_ref().unwrap_or(old_name);
+    if name == owner || wanted.is_empty() {
+        return Ok(wanted);
     }
 
     let names = wanted.iter().map(|(file, value)| value.split_once('=').map_or(*file, |(key, _)| key));
     let names = Vec::from_iter(names).join(", ");
-    warn(format_args!("{name}: left out, since they belong to {old_name}: {}", names.escape_debug()));
-    Vec::new()
+    warn(format_args!("{name}: left out, since they belong to {owner}: {}", names.escape_debug()));
+    Ok(Vec::new())
 }
 
 /// Another target may have older backups of the volume, but its newest are in its own.
