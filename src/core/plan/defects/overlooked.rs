@@ -69,7 +69,8 @@ pub(in crate::plan) fn resume(own: &Own<'_>) -> Option<Next> {
     let resource = own.resource.filter(|it| own.drbd.is_9() && it.peers.values().any(Peer::lacks_resync))?;
     let source = Replica::new(&own.here.world, own.a, own.here.me, own.leg);
     let is_better_source = |peer: &Peer| peer.role == Role::Primary && peer.has_good_copy();
-    if !source.is_up_to_date() || resource.peers.values().any(is_better_source) {
+    let is_due = own.here.current && own.a.born;
+    if !is_due || !source.is_up_to_date() || resource.peers.values().any(is_better_source) {
         return None;
     }
 
