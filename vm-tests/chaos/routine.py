@@ -40,8 +40,9 @@ def place(random: Random, volume: Volume) -> Request:
     spare = [box for box in BOXES if box not in volume.copies]
     if not spare or (GENERATION == 9 and random.random() < 0.3):
         copies = 2 if not spare else 3
-        done = f"[ $(cat {volume}/on/*/kind | grep -cx replica) = {copies} ] && [ $(cat {volume}/on/*/disk | grep -cx UpToDate) = {copies} ]"
-        return Request(f"echo {copies} >{volume}/replicas", done, moves=volume)
+        are_assigned = f"[ $(cat {volume}/on/*/kind | grep -cx replica) = {copies} ]"
+        have_data = f"[ $(cat {volume}/on/*/disk | grep -cx UpToDate) = {copies} ]"
+        return Request(f"echo {copies} >{volume}/replicas", f"{are_assigned} && {have_data}", moves=volume)
 
     # On DRBD 8.4, the copy of a Primary that no service manages would wait for the operator.
     is_pinned = GENERATION == 8 and not volume.is_served
