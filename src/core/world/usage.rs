@@ -30,9 +30,9 @@ impl Replica<'_> {
         !nine && volume.is_some_and(|v| v.primary.as_ref() == Some(self.on)) || self.is_seen_in_use()
     }
 
-    /// By its own word or its peers'.
+    /// By its own word or its peers'. What stays open after a forced demotion gets only errors, and does not count.
     pub fn is_seen_in_use(&self) -> bool {
-        if self.resource().is_some_and(|resource| is_open(self.a, resource)) {
+        if self.resource().is_some_and(|resource| is_open(self.a, resource) && !resource.force_io_failures) {
             return true;
         }
         Replica::all(&self.world, self.a).filter(|other| other.on != self.on).any(|other| {

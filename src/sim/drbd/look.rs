@@ -22,7 +22,7 @@ impl Cluster {
             quorum: nine.then_some(node.quorum),
             size_kib: node.told_kib,
             backing: Some(node.path.clone()).filter(|path| nine && !path.is_empty()),
-            open: None,
+            open: nine.then_some(node.openers > 0),
             more: BTreeMap::new(),
             torn: false,
             worst: 0,
