@@ -62,7 +62,10 @@ part_freeze() {
         until_box "$here" 60 "$HAS_ADDRESS"
         expect_eq "the service's process" "$(process)" "$before"
     fi
-    all_boxes "systemctl start holdfast"
+    # A leader that did not hear the other copy's box yet would restart the service here.
+    for number in 1 "$there"; do must box "$number" "systemctl start holdfast"; done
+    until_box 1 60 "grep -x up /cluster/nodes/box$there/state"
+    must box "$here" "systemctl start holdfast"
     until_serving "running on box$((GENERATION == 8 ? here : there))" app
 }
 
