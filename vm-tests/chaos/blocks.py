@@ -9,10 +9,13 @@ blocks.py PATH VOLUME LANE PAUSE_S LIMIT COUNT...
 """
 
 import _thread
+import itertools
 import mmap
 import os
 import select
 import sys
+import time
+from collections.abc import Iterator
 
 BLOCK_BYTES = 4096
 LANES = 3
@@ -21,6 +24,9 @@ AREA_BYTES = LANES * SLOTS * BLOCK_BYTES
 # The remaining slots may hold newer blocks, whose acknowledgements a power cut has kept from the host.
 WINDOW = SLOTS - 64
 EXIT_LOST = 3
+# A request is in flight for about a third of the time.
+REST_FACTOR = 2
+REST_MAX_S = 1
 
 
 def content(volume: str, lane: int, number: int) -> bytes:
@@ -57,10 +63,18 @@ def end(code: int, reason: object) -> None:
     os._exit(code)
 
 
+def turns(pause_s: float) -> Iterator[int]:
+    """Counts until the input ends. Slow requests lengthen the pause, or a slow host would have no time left to heal."""
+    for turn in itertools.count():
+        began = time.monotonic()
+        yield turn
+        rest_s = min(REST_FACTOR * (time.monotonic() - began), REST_MAX_S)
+        if select.select([0], [], [], max(pause_s, rest_s))[0]:
+            return
+
+
 def keep_reading(target: int, volume: str, counts: list[int], pause_s: float) -> None:
-    turn = 0
-    while not select.select([0], [], [], pause_s)[0]:
-        turn += 1
+    for turn in turns(pause_s):
         lane = turn % LANES
         numbers = window(counts[lane])
         if not numbers:
@@ -82,7 +96,7 @@ def use(path: str, volume: str, lane: int, pause_s: float, limit: int, counts: l
     _thread.start_new_thread(keep_reading, (target, volume, counts, pause_s))
 
     aligned = mmap.mmap(-1, BLOCK_BYTES)
-    while True:
+    for _ in turns(pause_s):
         number = counts[lane]
         if number < limit:
             aligned[:] = content(volume, lane, number)
@@ -90,8 +104,6 @@ def use(path: str, volume: str, lane: int, pause_s: float, limit: int, counts: l
                 end(1, "short write")
             counts[lane] += 1
             os.write(1, b"%d\n" % number)
-        if select.select([0], [], [], pause_s)[0]:
-            return
 
 
 if __name__ == "__main__":

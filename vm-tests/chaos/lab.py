@@ -50,10 +50,13 @@ def succeeds(box: str, command: str) -> bool:
 
 
 def until(box: str, condition: str, seconds: int = PATIENCE_S) -> None:
-    """Waits for a shell condition in /cluster. Raises Failure with its last output if it does not hold in time."""
+    """Waits for a shell condition in /cluster. Raises Failure with its last output if it does not hold in time.
+
+    It asks less often as it waits, because an emulated box would otherwise spend its time on the answers.
+    """
     loop = f"""until said=$(exec 2>&1; cd /cluster && {condition}); do
         [ $SECONDS -lt {seconds} ] || {{ echo "$said"; exit 1; }}
-        sleep 1
+        sleep $((1 + SECONDS / 20))
     done"""
     result = attempt("sh", box, loop)
     if result.returncode != 0:

@@ -119,7 +119,8 @@ class Load:
             self.followers[-1].start()
 
     def write_while_serving(self, service: Volume, box: str) -> None:
-        waiting = f"until [ -d {UNIT_RUNS} ]; do [ $SECONDS -lt 4 ] || exit 1; sleep 0.5; done"
+        # `read` from a silent pipe pauses without starting a program.
+        waiting = f"until [ -d {UNIT_RUNS} ]; do [ $SECONDS -lt 4 ] || exit 1; read -t 0.5 <&3; done 3<> <(:)"
         while not self.is_over.wait(0.2):
             if succeeds(box, waiting) and not self.is_over.is_set():
                 session = Session(service, box)

@@ -94,7 +94,8 @@ def await_health(requests: list[Request], line: str = "ok") -> None:
     """No command helps: the accepted requests are done, and on all boxes `health` has only such lines, and advice."""
     done = " && ".join(f"{{ {request.done}; }}" for request in requests if request.is_accepted) or "true"
     settled = f"cat health && ! grep -vxE '{line}|advice: .*' health && ! grep -vx -e - volumes/*/pending && grep ^running {SERVICE}/serving"
-    at_once(lambda box: until(box, f"{settled} && ! grep -vx none volumes/*/check && {done}"), BOXES)
+    for box in BOXES:
+        until(box, f"{settled} && ! grep -vx none volumes/*/check && {done}")
 
 
 def judge(sessions: list[Session], fault: Fault, moving: list[Volume]) -> None:
