@@ -24,7 +24,7 @@ AREA_BYTES = LANES * SLOTS * BLOCK_BYTES
 # The remaining slots may hold newer blocks, whose acknowledgements a power cut has kept from the host.
 WINDOW = SLOTS - 64
 EXIT_LOST = 3
-# A request is in flight for about a third of the time.
+# After a request, the pause is at least this multiple of its duration, up to the limit.
 REST_FACTOR = 2
 REST_MAX_S = 1
 

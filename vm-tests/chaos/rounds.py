@@ -19,7 +19,7 @@ import keepsakes
 import listed
 import routine
 from faults import DroppedWrites, Fault
-from lab import BOXES, GENERATION, Failure, at_once, say, shell, succeeds, until
+from lab import BOXES, GENERATION, PATIENCE_S, Failure, at_once, say, shell, succeeds, until
 from load import BUSY_S, IDLE_S, Load, Session, Volume
 from routine import Request
 
@@ -94,8 +94,9 @@ def await_health(requests: list[Request], line: str = "ok") -> None:
     """No command helps: the accepted requests are done, and on all boxes `health` has only such lines, and advice."""
     done = " && ".join(f"{{ {request.done}; }}" for request in requests if request.is_accepted) or "true"
     settled = f"cat health && ! grep -vxE '{line}|advice: .*' health && ! grep -vx -e - volumes/*/pending && grep ^running {SERVICE}/serving"
+    deadline = time.monotonic() + PATIENCE_S
     for box in BOXES:
-        until(box, f"{settled} && ! grep -vx none volumes/*/check && {done}")
+        until(box, f"{settled} && ! grep -vx none volumes/*/check && {done}", int(deadline - time.monotonic()))
 
 
 def judge(sessions: list[Session], fault: Fault, moving: list[Volume]) -> None:

@@ -23,5 +23,5 @@ must box 1 "cd /var/tmp; ./csi-sanity --csi.endpoint /run/csi.sock --csi.testvol
     --csi.testvolumesize $((16 << 20)) --csi.testvolumeexpandsize $((32 << 20)) --ginkgo.timeout 80m"
 
 say "the tests leave no volume"
-until_box 1 120 "! ls $V | grep ."
+until_box 1 120 "ls $V >/run/left && ! grep . /run/left"
 must "$LAB" down
