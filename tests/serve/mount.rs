@@ -70,6 +70,7 @@ fn mounts_beside_its_clone_and_grows(kind: &str) {
     says(origin.mount("/srv/a", &["nonsense"]).err(), "cannot be mounted");
     let mut mounted = origin.mount("/srv/a", &["dirsync", "nosuid", "nodev", "suid", "noatime"]).unwrap();
     says(Some(sh("grep /srv/a /proc/mounts")), &format!("{kind} rw,dirsync,nodev,noatime"));
+    says(Some(sh("grep /srv/a /proc/mounts")), if kind == "xfs" { "wsync" } else { "commit=1" });
     let cloned = clone.mount("/srv/b", &[]).unwrap();
     sh(&format!("truncate -s 640M /run/a; losetup -c {}", origin.path));
     let size_mib = || sh("df -m --output=size /srv/a | tail -1").parse::<u32>().unwrap();

@@ -114,6 +114,10 @@ impl Filesystem {
         )?;
         // A clone has its origin's UUID.
         let (mut flags, mut data) = (MsFlags::empty(), if kind == "xfs" { vec!["nouuid"] } else { vec![] });
+        // `dirsync` leaves out chmod, chown and truncate. XFS can sync those too, and ext4 can only commit sooner.
+        if options.contains(&"dirsync") {
+            data.push(if kind == "xfs" { "wsync" } else { "commit=1" });
+        }
         for option in options {
             match FLAGS.iter().find(|(on, off, _)| option == on || option == off) {
                 Some((on, _, flag)) => flags.set(*flag, option == on),
