@@ -165,6 +165,9 @@ pub struct Unit {
     /// Only for a guest.
     #[serde(skip_serializing_if = "GuestState::is_default")]
     pub guest: GuestState,
+    /// For a guest: what libvirt keeps on the box, and a failover would leave behind, like `TPM state`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub local_state: Option<String>,
     /// For a guest: the boxes whose libvirt this one cannot use, and why.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub unreachable: BTreeMap<BoxName, String>,

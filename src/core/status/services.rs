@@ -257,6 +257,9 @@ fn remedy(view: &View, a: &Assignment, about: &str) -> String {
 /// What would keep a service from failing over, by design or by experience.
 pub(super) fn advice(view: &View, volume: &Volume) -> Option<Problem> {
     let (service, about) = (volume.wanted_service()?, lane(volume.name.as_str()));
+    let mut copies =
+        view.intent.assignments.get(&volume.id).into_iter().flat_map(|a| Replica::copies(&view.world(), a));
+    let local_state = copies.find_map(|copy| copy.unit()?.local_state.as_deref()).map(one_line);
     let text = match &service.failed {
         Some(Failure { on, why: Some(why), started: false, is_migration })
             if service.run.as_ref().is_some_and(|run| run.started) =>
@@ -281,7 +284,10 @@ pub(super) fn advice(view: &View, volume: &Volume) -> Option<Problem> {
                  synchronous"
             )
         }
-        _ => return None,
+        _ => format!(
+            "has its guest's {} on the box, which a failover leaves behind: see \"TPM and UEFI\" in docs/guests.md",
+            local_state?
+        ),
     };
     Some(Code::ServiceAdvice.at(&about, format!("{about}: its service {text}")))
 }

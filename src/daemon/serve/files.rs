@@ -79,6 +79,8 @@ pub struct Checked {
     pub crc: u32,
     /// See [`Unit::lacks`](holdfast_model::service::Unit::lacks).
     pub lacks: Option<String>,
+    /// See [`Unit::local_state`](holdfast_model::service::Unit::local_state).
+    pub local_state: Option<String>,
     /// The boxes whose libvirt cannot be used from here, and why.
     pub unreachable: BTreeMap<BoxName, String>,
 }

@@ -1,6 +1,7 @@
 //! A libvirt guest as a service: its start, its live migration and its stop. See docs/internals/migration.md.
 
 pub mod check;
+mod needs;
 mod shutdown;
 mod virsh;
 

@@ -155,7 +155,8 @@ impl Observer {
         });
         let checked = guest_checks::result(&files, crc);
         let lacks = lacks.clause().or(checked.lacks.filter(|_| !phase.is_active()));
-        Ok(Unit { crc, lacks, run, phase, why, pinged, guest, unreachable: checked.unreachable })
+        let (local_state, unreachable) = (checked.local_state, checked.unreachable);
+        Ok(Unit { crc, lacks, run, phase, why, pinged, guest, local_state, unreachable })
     }
 
     /// Checks an inactive service again. Some if the result differs.

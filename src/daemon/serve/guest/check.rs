@@ -1,11 +1,14 @@
 //! What a box lacks for a guest. `holdfast serve --check` finds that out, so that the daemon never talks to libvirt.
 
-use std::{fs, thread};
+use std::{fs, path::Path, thread};
 
 use holdfast_edge::run::find;
 use holdfast_model::service::Config;
 
-use super::virsh::{Disk, Domain, reach};
+use super::{
+    needs::Need,
+    virsh::{Disk, Domain, has_network, reach},
+};
 use crate::serve::{files::Checked, machine::path_of};
 
 /// Checks this box's domain, and the libvirt of each box with a copy but this one. Takes a minute if one does not answer.
@@ -19,7 +22,29 @@ pub fn run(config: &Config) -> Checked {
         let tries = Vec::from_iter(others.map(|(on, ip)| (on, scope.spawn(|| reach(*ip)))));
         tries.into_iter().filter_map(|(on, tried)| Some((on.clone(), tried.join().ok()?.err()?))).collect()
     });
-    Checked { crc: config.crc(), lacks: lacks(config, Domain(name.as_str())), unreachable }
+
+    let domain = Domain(name.as_str());
+    let needs = domain.needs().unwrap_or_default();
+    Checked {
+        crc: config.crc(),
+        lacks: lacks(config, domain).or_else(|| needs.all.iter().find_map(|need| unmet(name.as_str(), need))),
+        local_state: Some(needs.local_state.join(" and ")).filter(|state| !state.is_empty()),
+        unreachable,
+    }
+}
+
+/// A clause like that of [`lacks`], if this box is known to lack it.
+fn unmet(domain: &str, need: &Need) -> Option<String> {
+    let is_absent = |path: &Path| path.try_exists().is_ok_and(|exists| !exists);
+    match need {
+        Need::Image(path) => is_absent(Path::new(path))
+            .then(|| format!("lacks the image {path:?} of the domain {domain}: copy it there")),
+        Need::Interface(name) => is_absent(&Path::new("/sys/class/net").join(name))
+            .then(|| format!("lacks the network interface {name:?} of the domain {domain}: create it there")),
+        Need::Network(name) => (has_network(name) == Ok(false)).then(|| {
+            format!("does not run libvirt's network {name:?} of the domain {domain}: use virsh net-start and net-autostart there")
+        }),
+    }
 }
 
 /// The minor of the volume's device that this disk is.
@@ -47,5 +72,24 @@ pub(super) fn lacks(config: &Config, domain: Domain<'_>) -> Option<String> {
                 disk.source
             )
         }),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_absent_image_or_interface_is_named() {
+        assert_eq!(unmet("web", &Need::Image("/dev/null".into())), None);
+        assert_eq!(unmet("web", &Need::Interface("lo".into())), None);
+        for (need, name) in
+            [(Need::Image("/no/seed.iso".into()), "seed.iso"), (Need::Interface("no-br0".into()), "no-br0")]
+        {
+            assert!(
+                unmet("web", &need)
+                    .is_some_and(|clause| clause.starts_with("lacks") && clause.contains(name))
+            );
+        }
     }
 }

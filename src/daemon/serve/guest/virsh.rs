@@ -5,7 +5,7 @@ use std::{fs, net::IpAddr, path::PathBuf, time::Duration};
 use holdfast_edge::run::{self, NO_DEADLINE, RunError};
 use nix::unistd::Pid;
 
-use super::shutdown::Listener;
+use super::{needs::Needs, shutdown::Listener};
 use crate::serve::system::program;
 
 const DEADLINE: Duration = Duration::from_secs(60);
@@ -86,6 +86,11 @@ pub fn reach(ip: IpAddr) -> Result<(), String> {
     virsh(&remote(ip), &["uri"], DEADLINE).map(drop)
 }
 
+/// Whether this box's libvirt runs the network of this name.
+pub fn has_network(name: &str) -> Result<bool, String> {
+    virsh(LOCAL, &["net-list", "--name"], DEADLINE).map(|text| text.lines().any(|line| line.trim() == name))
+}
+
 /// A domain of this box's libvirt, by name.
 #[derive(Clone, Copy)]
 pub struct Domain<'a>(pub &'a str);
@@ -103,6 +108,11 @@ impl Domain<'_> {
     /// Its disks.
     pub fn disks(self) -> Result<Vec<Disk>, String> {
         self.call("domblklist", &["--details"], DEADLINE).map(|text| parse_disks(&text))
+    }
+
+    /// What its next start takes from this box.
+    pub fn needs(self) -> Result<Needs, String> {
+        Needs::parse(&self.call("dumpxml", &["--inactive"], DEADLINE)?)
     }
 
     /// Whether libvirt starts it at boot.
